@@ -12,8 +12,7 @@ static bool
 is_port(const char *text)
 {
     size_t length = strspn(text, "0123456789");
-    return length > 0 && length <= 5 && text[length] == '\0' &&
-           strtol(text, NULL, 10) <= 65535;
+    return length > 0 && length <= 5 && text[length] == '\0' && strtol(text, NULL, 10) <= 65535;
 }
 
 enum status
@@ -70,8 +69,7 @@ address_numeric(const struct address *address, struct sockaddr_storage *ret_addr
 socklen_t
 address_size(const struct sockaddr_storage *addr)
 {
-    return addr->ss_family == AF_INET ? sizeof(struct sockaddr_in)
-                                      : sizeof(struct sockaddr_in6);
+    return addr->ss_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
 }
 
 bool

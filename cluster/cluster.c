@@ -79,13 +79,12 @@ static struct peer *
 add_provisional_peer(struct cluster *c, const struct frame_hello *hello)
 {
     struct rlog_member member = {.id = hello->node};
-    if (hello->members_index <= c->own.members_index ||
-        hello->cluster_address[0] == '\0' || c->peer_count == LIMIT_PEERS)
+    if (hello->members_index <= c->own.members_index || hello->cluster_address[0] == '\0' ||
+        c->peer_count == LIMIT_PEERS)
         return NULL;
     memcpy(member.address, hello->cluster_address, sizeof member.address);
-    log_event(LOG_INFO, "peer.provisional",
-              "peer=%" PRIu64 " address=%s members_index=%" PRIu64, member.id,
-              log_quote(member.address), hello->members_index);
+    log_event(LOG_INFO, "peer.provisional", "peer=%" PRIu64 " address=%s members_index=%" PRIu64,
+              member.id, log_quote(member.address), hello->members_index);
     add_peer(c, &member);
     return find_peer(c, hello->node);
 }
@@ -103,8 +102,7 @@ on_hello(void *ctx, const struct frame_hello *hello)
         p = add_provisional_peer(c, hello);
     if (p == NULL)
         return FRAME_REFUSE_UNKNOWN;
-    if ((hello->features & FRAME_FEATURE_EMPTY) != 0 &&
-        has_voter(&c->members, hello->node))
+    if ((hello->features & FRAME_FEATURE_EMPTY) != 0 && has_voter(&c->members, hello->node))
         return FRAME_REFUSE_EMPTY;
     if (is_of_another_backup(c, hello))
         return FRAME_REFUSE_BACKUP_ID;
@@ -197,8 +195,8 @@ cluster_set_members(struct cluster *c, const struct rlog_members *members)
     c->members = *members;
     /* The peers array has LIMIT_PEERS slots. A provisional peer (a non-member with a
      * newer configuration) stays only if the members leave a slot free. */
-    uint32_t spare_slots = LIMIT_PEERS - members->count +
-                           (rlog_members_find(members, c->own.node) != NULL);
+    uint32_t spare_slots =
+        LIMIT_PEERS - members->count + (rlog_members_find(members, c->own.node) != NULL);
     for (uint32_t i = c->peer_count; i-- > 0;) {
         struct peer *p = c->peers[i];
         uint64_t id = peer_id(p);
@@ -252,8 +250,7 @@ cluster_set_members_index(struct cluster *c, uint64_t index)
 uint32_t
 cluster_feature_format_version(uint64_t features)
 {
-    return (uint32_t)(features >> FRAME_FEATURE_FORMAT_SHIFT) &
-           FRAME_FEATURE_FORMAT_MASK;
+    return (uint32_t)(features >> FRAME_FEATURE_FORMAT_SHIFT) & FRAME_FEATURE_FORMAT_MASK;
 }
 
 /* --- Frames --- */
@@ -302,8 +299,7 @@ cluster_reload_certificates(struct cluster *c)
     char reason[TLS_REASON_MAX];
     enum status status = cluster_tls_reload(c->tls, reason);
     if (status != ST_OK)
-        log_event(LOG_ERROR, "certificate.refused", "use=cluster reason=%s",
-                  log_quote(reason));
+        log_event(LOG_ERROR, "certificate.refused", "use=cluster reason=%s", log_quote(reason));
     else
         log_event(LOG_INFO, "certificate.loaded", "use=cluster expires_s=%" PRId64,
                   cluster_tls_expires_s(c->tls));
@@ -387,8 +383,7 @@ open_tls(struct cluster *c, const struct cluster_options *options)
     };
     enum status status = cluster_tls_open(&tls, reason, &c->tls);
     if (status != ST_OK)
-        log_event(LOG_ERROR, "certificate.refused", "use=cluster reason=%s",
-                  log_quote(reason));
+        log_event(LOG_ERROR, "certificate.refused", "use=cluster reason=%s", log_quote(reason));
     return status;
 }
 

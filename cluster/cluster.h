@@ -142,17 +142,15 @@ void cluster_send(struct cluster *c, uint64_t peer, const struct rlog_frame *fra
 
 /* Queues a caller-defined frame for a peer, as cluster_send() does, and copies `body`.
  * `kind` must be at least CLUSTER_FRAME_USER. */
-void
-cluster_send_user(struct cluster *c, uint64_t peer, uint8_t kind, struct slice body);
+void cluster_send_user(struct cluster *c, uint64_t peer, uint8_t kind, struct slice body);
 
 /* Writes the queued frames of all peers as far as possible without blocking. */
 void cluster_flush(struct cluster *c);
 
 /* Copies the current information about a peer to ret_info. Returns ST_NOTFOUND if there
  * is no such peer. */
-enum status cluster_peer(const struct cluster *c,
-                         uint64_t peer,
-                         struct cluster_peer_info *ret_info) MUST_USE;
+enum status
+cluster_peer(const struct cluster *c, uint64_t peer, struct cluster_peer_info *ret_info) MUST_USE;
 /* Returns the expiry time of this node's certificate, in seconds since 1970. */
 int64_t cluster_certificate_expires_s(const struct cluster *c);
 

@@ -11,8 +11,7 @@ static const uint8_t hello_magic[4] = {'H', 'F', 'c', 'l'};
 bool
 frame_is_forwarded(uint8_t kind)
 {
-    return (kind >= FRAME_RAFT_FIRST && kind <= FRAME_RAFT_LAST) ||
-           kind >= FRAME_USER_FIRST;
+    return (kind >= FRAME_RAFT_FIRST && kind <= FRAME_RAFT_LAST) || kind >= FRAME_USER_FIRST;
 }
 
 uint32_t

@@ -99,8 +99,7 @@ bool frame_is_forwarded(uint8_t kind);
 /* Writes the first eight bytes of a frame header and returns their checksum. The
  * caller extends the checksum over the body with crc32c() and passes it to
  * frame_header_end(). */
-uint32_t
-frame_header_begin(uint8_t out[FRAME_HEADER_BYTES], uint8_t kind, uint32_t size);
+uint32_t frame_header_begin(uint8_t out[FRAME_HEADER_BYTES], uint8_t kind, uint32_t size);
 
 /* Completes a frame header by storing its checksum. */
 void frame_header_end(uint8_t out[FRAME_HEADER_BYTES], uint32_t crc);
@@ -111,8 +110,7 @@ enum status frame_header_read(const uint8_t in[FRAME_HEADER_BYTES],
                               uint32_t max_bytes,
                               struct frame_header *ret_header) MUST_USE;
 /* Verifies the checksum of a frame. Returns ST_CORRUPT on a mismatch. */
-enum status frame_check(const uint8_t header[FRAME_HEADER_BYTES],
-                        struct slice body) MUST_USE;
+enum status frame_check(const uint8_t header[FRAME_HEADER_BYTES], struct slice body) MUST_USE;
 
 /* Appends a complete frame, with header and body, to out. */
 void frame_put(struct bytes *out, uint8_t kind, struct slice body);

@@ -47,8 +47,7 @@ void frame_reader_fill(struct frame_reader *in, size_t count);
 /* Returns the current frame. The caller owns the reference to the body, which is never
  * NULL. Returns ST_AGAIN if the frame is incomplete, and ST_CORRUPT if its checksum is
  * wrong. */
-enum status frame_reader_next(struct frame_reader *in,
-                              uint8_t *ret_kind,
-                              struct blob **ret_body) MUST_USE;
+enum status
+frame_reader_next(struct frame_reader *in, uint8_t *ret_kind, struct blob **ret_body) MUST_USE;
 
 #endif

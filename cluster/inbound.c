@@ -143,15 +143,14 @@ on_closed(void *ctx, const struct link_end *end)
 
     if (peer != 0) {
         log_limited(end->was_reset ? LOG_INFO : LOG_WARN, "peer.disconnected",
-                    "peer=%" PRIu64 " from=%s cause=%s", peer, il->from,
-                    log_quote(end->text));
+                    "peer=%" PRIu64 " from=%s cause=%s", peer, il->from, log_quote(end->text));
     } else if (end->was_reset) {
         /* This is a port scan, or a peer that only tests whether this node is running.
          * Neither needs a warning. */
         log_event(LOG_DEBUG, "peer.closed_before_handshake", "from=%s", il->from);
     } else {
-        log_limited(LOG_WARN, "cluster.refused", "from=%s cause=%s consequence=closed",
-                    il->from, log_quote(end->text));
+        log_limited(LOG_WARN, "cluster.refused", "from=%s cause=%s consequence=closed", il->from,
+                    log_quote(end->text));
     }
     forget(il);
     if (peer != 0)

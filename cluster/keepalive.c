@@ -7,18 +7,15 @@
 void
 keepalive_init(struct keepalive *p, bool is_dialler, uint64_t now_ms)
 {
-    *p = (struct keepalive){.heard_ms = now_ms,
-                            .sent_ms = now_ms,
-                            .ticked_ms = now_ms,
-                            .is_dialler = is_dialler};
+    *p = (struct keepalive){
+        .heard_ms = now_ms, .sent_ms = now_ms, .ticked_ms = now_ms, .is_dialler = is_dialler};
 }
 
 enum keepalive_verdict
 keepalive_tick(struct keepalive *p, struct keepalive_backlog backlog, uint64_t now_ms)
 {
     bool was_suspended = now_ms - p->ticked_ms > SUSPENDED_MS;
-    bool is_in_transit =
-        p->is_dialler && backlog.queued_bytes + backlog.unacknowledged_bytes > 0;
+    bool is_in_transit = p->is_dialler && backlog.queued_bytes + backlog.unacknowledged_bytes > 0;
     bool is_stuck = backlog.queued_bytes > 0 && !p->is_moving;
 
     if (was_suspended || (is_in_transit && !is_stuck))

@@ -44,10 +44,8 @@ enum link_state {
 };
 
 static const bool transitions[LINK_STATES][LINK_STATES] = {
-    [LINK_CONNECTING] =
-        {[LINK_HANDSHAKE] = true, [LINK_ENDING] = true, [LINK_CLOSED] = true},
-    [LINK_HANDSHAKE] =
-        {[LINK_HELLO] = true, [LINK_ENDING] = true, [LINK_CLOSED] = true},
+    [LINK_CONNECTING] = {[LINK_HANDSHAKE] = true, [LINK_ENDING] = true, [LINK_CLOSED] = true},
+    [LINK_HANDSHAKE] = {[LINK_HELLO] = true, [LINK_ENDING] = true, [LINK_CLOSED] = true},
     [LINK_HELLO] = {[LINK_OPEN] = true, [LINK_ENDING] = true, [LINK_CLOSED] = true},
     [LINK_OPEN] = {[LINK_ENDING] = true, [LINK_CLOSED] = true},
     [LINK_ENDING] = {[LINK_CLOSED] = true},
@@ -147,8 +145,7 @@ finish_errno(struct peer_link *l, int error)
 {
     l->end.was_reset = error == ECONNRESET || error == EPIPE || error == 0;
     l->end.was_refused = error == ECONNREFUSED;
-    finish(l, ST_CLOSED, "%s",
-           error == 0 ? "closed by the other side" : strerror(error));
+    finish(l, ST_CLOSED, "%s", error == 0 ? "closed by the other side" : strerror(error));
 }
 
 /* Ends the link after a failed TLS operation. */
@@ -255,16 +252,14 @@ handle_hello(struct peer_link *l, uint8_t kind, struct blob *body)
     if (kind == FRAME_REFUSAL && l->is_dialled) {
         enum frame_refusal refusal = frame_refusal_read(blob_slice(body));
         l->end.refusal = refusal;
-        finish(l, ST_DENIED, "the peer refused this node: %s",
-               frame_refusal_name(refusal));
+        finish(l, ST_DENIED, "the peer refused this node: %s", frame_refusal_name(refusal));
         return;
     }
     enum status status = ST_INVALID;
     if (kind == FRAME_HELLO)
         status = frame_hello_read(blob_slice(body), &hello);
     if (status != ST_OK) {
-        refuse(l, status == ST_VERSION ? FRAME_REFUSE_VERSION : FRAME_REFUSE_HELLO,
-               hello.node);
+        refuse(l, status == ST_VERSION ? FRAME_REFUSE_VERSION : FRAME_REFUSE_HELLO, hello.node);
         return;
     }
     if (cluster_tls_check_peer(l->ssl, hello.node) != ST_OK) {
@@ -304,8 +299,7 @@ handle_frame(void *ctx, uint8_t kind, struct blob *body)
     } else {
         enum status status = l->o.callbacks->frame_cb(l->o.ctx, kind, body);
         if (status != ST_OK)
-            finish(l, status, "frame of kind %u rejected: %s", kind,
-                   status_name(status));
+            finish(l, status, "frame of kind %u rejected: %s", kind, status_name(status));
     }
     return is_live(l);
 }
@@ -419,21 +413,16 @@ static void
 on_setup_timeout(uv_timer_t *timer)
 {
     struct peer_link *l = timer->data;
-    finish(l, ST_TIMEOUT, "%s timed out",
-           l->state == LINK_CONNECTING ? "connect" : "handshake");
+    finish(l, ST_TIMEOUT, "%s timed out", l->state == LINK_CONNECTING ? "connect" : "handshake");
 }
 
 /* Creates a link. Takes ownership of fd and closes it on failure. */
 static enum status
-start(const struct link_options *options,
-      int fd,
-      bool is_dialled,
-      struct peer_link **ret_link)
+start(const struct link_options *options, int fd, bool is_dialled, struct peer_link **ret_link)
 {
     struct peer_link *l = mem_try_calloc(1, sizeof *l);
     if (l == NULL ||
-        (!is_dialled &&
-         cluster_tls_session(options->tls, fd, false, &l->pace, &l->ssl)) ||
+        (!is_dialled && cluster_tls_session(options->tls, fd, false, &l->pace, &l->ssl)) ||
         uv_poll_init(options->loop, &l->poll, fd) != 0) {
         if (l != NULL)
             SSL_free(l->ssl);
@@ -471,8 +460,8 @@ link_dial(const struct link_options *options,
         return ST_OK;
     *ret_end = (struct link_end){.status = status};
     ret_end->was_refused = error == ECONNREFUSED;
-    ret_end->was_local = error == 0 || error == EMFILE || error == ENFILE ||
-                         error == ENOMEM || error == ENOBUFS;
+    ret_end->was_local =
+        error == 0 || error == EMFILE || error == ENFILE || error == ENOMEM || error == ENOBUFS;
     snprintf(ret_end->text, sizeof ret_end->text, "%s",
              error == 0 ? "out of memory" : strerror(error));
     return status;

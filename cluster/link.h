@@ -86,9 +86,8 @@ enum status link_dial(const struct link_options *options,
                       struct peer_link **ret_link) MUST_USE;
 /* Creates a link for an accepted socket. Takes ownership of fd, also when it fails with
  * ST_NOMEM. */
-enum status link_accept(const struct link_options *options,
-                        int fd,
-                        struct peer_link **ret_link) MUST_USE;
+enum status
+link_accept(const struct link_options *options, int fd, struct peer_link **ret_link) MUST_USE;
 
 /* Closes the link and discards its queued frames. closed_cb is not called. l may be
  * NULL. */

@@ -124,11 +124,10 @@ bind_all(struct listener *l)
 
     if (address_parse(l->o.address, &address) != ST_OK)
         return ST_INVALID;
-    if (getaddrinfo(address.host[0] == '\0' ? NULL : address.host, address.port, &hints,
-                    &found) != 0)
+    if (getaddrinfo(address.host[0] == '\0' ? NULL : address.host, address.port, &hints, &found) !=
+        0)
         return ST_NOTFOUND;
-    for (const struct addrinfo *a = found; a != NULL && l->count < SOCKETS_MAX;
-         a = a->ai_next) {
+    for (const struct addrinfo *a = found; a != NULL && l->count < SOCKETS_MAX; a = a->ai_next) {
         int one = add(l, a, found->ai_next == NULL);
         /* An unsupported address family is not an error if another family works. */
         if (one == EAFNOSUPPORT || one == EADDRNOTAVAIL)
@@ -141,8 +140,8 @@ bind_all(struct listener *l)
     freeaddrinfo(found);
     if (error == 0)
         return ST_OK;
-    log_event(LOG_ERROR, "cluster.listen", "address=%s error=%s",
-              log_quote(l->o.address), log_quote(strerror(error)));
+    log_event(LOG_ERROR, "cluster.listen", "address=%s error=%s", log_quote(l->o.address),
+              log_quote(strerror(error)));
     return error == EADDRINUSE ? ST_EXISTS : ST_IO;
 }
 

@@ -73,8 +73,7 @@ lookup_start(struct lookup *l, const struct address *address)
     if (l->is_running)
         return ST_OK;
     l->asked = l->wanted;
-    if (uv_getaddrinfo(l->loop, &l->request, on_found, l->asked.host, l->asked.port,
-                       &hints) != 0)
+    if (uv_getaddrinfo(l->loop, &l->request, on_found, l->asked.host, l->asked.port, &hints) != 0)
         return ST_IO;
     l->is_running = true;
     refcount_get(l->refcount);

@@ -27,8 +27,7 @@ typedef void lookup_cb(void *ctx, const struct lookup_result *result);
 
 /* Creates a resolver that passes its results to cb. The caller frees it with
  * lookup_free(). */
-struct lookup *
-lookup_new(uv_loop_t *loop, struct refcount *refcount, lookup_cb *cb, void *ctx)
+struct lookup *lookup_new(uv_loop_t *loop, struct refcount *refcount, lookup_cb *cb, void *ctx)
     __attribute__((returns_nonnull));
 /* Starts to resolve address. The callback runs later from the event loop. Returns ST_IO
  * if the request cannot be started. */

@@ -115,8 +115,7 @@ outq_put(struct outq *q, struct slice bytes)
         uint32_t count = bytes.size < available ? (uint32_t)bytes.size : available;
         memcpy(q->chunk->data + q->chunk_used, bytes.data, count);
         struct outq_chunk *last = q->count == 0 ? NULL : chunk_at(q, q->count - 1);
-        if (last != NULL && last->blob == q->chunk &&
-            last->offset + last->size == q->chunk_used)
+        if (last != NULL && last->blob == q->chunk && last->offset + last->size == q->chunk_used)
             last->size += count;
         else
             push(q, blob_get(q->chunk), q->chunk_used, count);
@@ -193,8 +192,7 @@ outq_front(struct outq *q)
             return slice_of(chunk->blob->data + chunk->offset, chunk->size);
         gather(q);
     }
-    return slice_of(q->gather == NULL ? (const uint8_t *)""
-                                      : q->gather + q->gather_done,
+    return slice_of(q->gather == NULL ? (const uint8_t *)"" : q->gather + q->gather_done,
                     q->gather_size - q->gather_done);
 }
 

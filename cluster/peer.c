@@ -38,12 +38,9 @@ static const bool transitions[PEER_STATES][PEER_STATES] = {
                       [PEER_RESOLVING] = true,
                       [PEER_DIALLING] = true,
                       [PEER_GONE] = true},
-    [PEER_RESOLVING] =
-        {[PEER_WAITING] = true, [PEER_DIALLING] = true, [PEER_GONE] = true},
-    [PEER_DIALLING] = {[PEER_WAITING] = true,
-                       [PEER_DIALLING] = true,
-                       [PEER_UP] = true,
-                       [PEER_GONE] = true},
+    [PEER_RESOLVING] = {[PEER_WAITING] = true, [PEER_DIALLING] = true, [PEER_GONE] = true},
+    [PEER_DIALLING] =
+        {[PEER_WAITING] = true, [PEER_DIALLING] = true, [PEER_UP] = true, [PEER_GONE] = true},
     [PEER_UP] = {[PEER_WAITING] = true, [PEER_GONE] = true},
 };
 
@@ -167,8 +164,8 @@ wait(struct peer *p)
 static void
 log_unreachable(struct peer *p, const char *cause)
 {
-    log_limited(LOG_WARN, "peer.unreachable", "peer=%" PRIu64 " address=%s cause=%s",
-                p->info.id, log_quote(p->text), log_quote(cause));
+    log_limited(LOG_WARN, "peer.unreachable", "peer=%" PRIu64 " address=%s cause=%s", p->info.id,
+                log_quote(p->text), log_quote(cause));
 }
 
 /* --- Dialling --- */
@@ -300,8 +297,7 @@ on_open(void *ctx)
     p->has_last = true;
     p->up_ms = uv_now(p->o.loop);
     p->info.is_connected = true;
-    log_event(LOG_INFO, "peer.up", "peer=%" PRIu64 " address=%s", p->info.id,
-              log_quote(p->text));
+    log_event(LOG_INFO, "peer.up", "peer=%" PRIu64 " address=%s", p->info.id, log_quote(p->text));
     if (p->is_down_pending) {
         uv_timer_stop(&p->verdict);
         report_down(p);
@@ -323,8 +319,8 @@ leave_up(struct peer *p, const char *cause)
         p->wait_ms = PEER_WAIT_MIN_MS;
     p->reset_retries = RESET_RETRIES;
     schedule_down(p, false, PEER_VERDICT_MS);
-    log_event(LOG_INFO, "peer.down", "peer=%" PRIu64 " cause=%s consequence=redial",
-              p->info.id, log_quote(cause));
+    log_event(LOG_INFO, "peer.down", "peer=%" PRIu64 " cause=%s consequence=redial", p->info.id,
+              log_quote(cause));
     set_state(p, PEER_WAITING);
 }
 
@@ -504,8 +500,8 @@ peer_send(struct peer *p, const struct rlog_frame *frame)
     enum status status = link_send(p->link, frame);
     if (status == ST_AGAIN && !p->is_dropping)
         log_limited(LOG_WARN, "peer.slow",
-                    "peer=%" PRIu64 " waiting_bytes=%zu consequence=dropping",
-                    p->info.id, link_backlog(p->link));
+                    "peer=%" PRIu64 " waiting_bytes=%zu consequence=dropping", p->info.id,
+                    link_backlog(p->link));
     p->is_dropping = status == ST_AGAIN;
 }
 

@@ -52,8 +52,7 @@ struct peer_options {
 
 /* Creates a peer that starts to dial in the next event loop iteration. The caller
  * releases it with peer_close(). */
-struct peer *peer_new(const struct peer_options *options,
-                      const struct rlog_member *member)
+struct peer *peer_new(const struct peer_options *options, const struct rlog_member *member)
     __attribute__((returns_nonnull));
 /* Closes the peer's links and frees it when its libuv handles have closed. No callback
  * follows. */

@@ -76,8 +76,7 @@ int
 sock_accept(int listener, struct sockaddr_storage *ret_addr, int *ret_fd)
 {
     socklen_t size = sizeof *ret_addr;
-    int fd = accept4(listener, (struct sockaddr *)ret_addr, &size,
-                     SOCK_NONBLOCK | SOCK_CLOEXEC);
+    int fd = accept4(listener, (struct sockaddr *)ret_addr, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd < 0)
         return errno;
     sock_tune(fd);

@@ -15,8 +15,7 @@
 
 /* AES-128 is preferred, because it is sufficiently secure here and a third faster than
  * AES-256. */
-#define CIPHERS                                                                        \
-    "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
+#define CIPHERS         "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 #define CHAIN_BYTES_MAX (32u << 10) /* The maximum size of a peer's certificates. */
 
 struct cluster_tls {
@@ -64,8 +63,8 @@ format_error(char why[TLS_REASON_MAX], const char *what, const char *file)
     const char *reason = code == 0 ? NULL : ERR_reason_error_string(code);
     if (ERR_SYSTEM_ERROR(code))
         reason = strerror(ERR_GET_REASON(code));
-    snprintf(why, TLS_REASON_MAX, "%s %.80s%s%.40s", what, file,
-             reason == NULL ? "" : ": ", reason == NULL ? "" : reason);
+    snprintf(why, TLS_REASON_MAX, "%s %.80s%s%.40s", what, file, reason == NULL ? "" : ": ",
+             reason == NULL ? "" : reason);
     ERR_clear_error();
     return ST_INVALID;
 }
@@ -123,14 +122,12 @@ new_context(void)
     SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION);
     SSL_CTX_set_ciphersuites(context, CIPHERS);
     SSL_CTX_set_security_level(context, 2);
-    SSL_CTX_set_options(context,
-                        SSL_OP_NO_TICKET | SSL_OP_NO_COMPRESSION |
-                            SSL_OP_NO_RENEGOTIATION | SSL_OP_CIPHER_SERVER_PREFERENCE |
-                            SSL_OP_IGNORE_UNEXPECTED_EOF | SSL_OP_CLEANSE_PLAINTEXT);
+    SSL_CTX_set_options(context, SSL_OP_NO_TICKET | SSL_OP_NO_COMPRESSION |
+                                     SSL_OP_NO_RENEGOTIATION | SSL_OP_CIPHER_SERVER_PREFERENCE |
+                                     SSL_OP_IGNORE_UNEXPECTED_EOF | SSL_OP_CLEANSE_PLAINTEXT);
     SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
-    SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE |
-                                  SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
+    SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
                                   SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_read_ahead(context, 1);
     SSL_CTX_set_max_cert_list(context, CHAIN_BYTES_MAX);
@@ -158,20 +155,17 @@ load(const struct cluster_tls *t,
         status = format_error(reason, "cannot use CA file", t->ca_file);
     } else if (SSL_CTX_use_certificate_chain_file(context, t->cert_file) != 1) {
         status = format_error(reason, "cannot use certificate", t->cert_file);
-    } else if (SSL_CTX_use_PrivateKey_file(context, t->key_file, SSL_FILETYPE_PEM) !=
-                   1 ||
+    } else if (SSL_CTX_use_PrivateKey_file(context, t->key_file, SSL_FILETYPE_PEM) != 1 ||
                SSL_CTX_check_private_key(context) != 1) {
         status = format_error(reason, "cannot use key", t->key_file);
     } else if (cert = SSL_CTX_get0_certificate(context),
                !is_node_certificate(cert, t->id, XKU_SSL_SERVER | XKU_SSL_CLIENT)) {
         status = format_error(
             reason,
-            "certificate must name this node and allow serverAuth and clientAuth:",
-            t->cert_file);
+            "certificate must name this node and allow serverAuth and clientAuth:", t->cert_file);
     } else if (!is_trusted(context, cert)) {
-        status = format_error(
-            reason,
-            "certificate has expired or is not signed by the CA:", t->cert_file);
+        status = format_error(reason,
+                              "certificate has expired or is not signed by the CA:", t->cert_file);
     } else {
         *ret_context = context;
         *ret_expires_s = expiry_of(cert);
@@ -238,11 +232,8 @@ cluster_tls_expires_s(const struct cluster_tls *t)
 }
 
 enum status
-cluster_tls_session(const struct cluster_tls *t,
-                    int fd,
-                    bool is_client,
-                    struct tls_pace *pace,
-                    SSL **ret_ssl)
+cluster_tls_session(
+    const struct cluster_tls *t, int fd, bool is_client, struct tls_pace *pace, SSL **ret_ssl)
 {
     ERR_clear_error();
     SSL *ssl = SSL_new(t->context);

@@ -47,8 +47,7 @@ enum status cluster_tls_open(const struct cluster_tls_options *options,
 void cluster_tls_free(struct cluster_tls *t);
 /* Reloads the files. On failure, returns ST_INVALID with the cause in reason and leaves
  * t unchanged. */
-enum status cluster_tls_reload(struct cluster_tls *t,
-                               char reason[TLS_REASON_MAX]) MUST_USE;
+enum status cluster_tls_reload(struct cluster_tls *t, char reason[TLS_REASON_MAX]) MUST_USE;
 /* Returns the expiry time of this node's certificate, in seconds since 1970. */
 int64_t cluster_tls_expires_s(const struct cluster_tls *t);
 
@@ -71,8 +70,7 @@ enum status cluster_tls_handshake(SSL *ssl) MUST_USE;
 
 /* Reads at most size bytes and stores their number in ret_size. Returns the same errors
  * as cluster_tls_handshake(). */
-enum status
-cluster_tls_read(SSL *ssl, uint8_t *out, size_t size, size_t *ret_size) MUST_USE;
+enum status cluster_tls_read(SSL *ssl, uint8_t *out, size_t size, size_t *ret_size) MUST_USE;
 /* Returns true if OpenSSL has buffered input that has not been returned yet. */
 bool cluster_tls_has_more(const SSL *ssl);
 

@@ -45,10 +45,7 @@ tls_io_out(struct tls_io *p, SSL *ssl, struct outq *out, bool *ret_is_blocked)
 /* Feeds the bytes in `rest` to the frame reader and passes all completed frames to cb.
  * Returns ST_CLOSED if cb returned false. */
 static enum status
-deliver_frames(struct frame_reader *in,
-               struct slice rest,
-               tls_io_frame_cb *cb,
-               void *ctx)
+deliver_frames(struct frame_reader *in, struct slice rest, tls_io_frame_cb *cb, void *ctx)
 {
     do {
         uint8_t kind;
@@ -73,8 +70,7 @@ deliver_frames(struct frame_reader *in,
 }
 
 enum status
-tls_io_in(
-    struct tls_io *p, SSL *ssl, struct frame_reader *in, tls_io_frame_cb *cb, void *ctx)
+tls_io_in(struct tls_io *p, SSL *ssl, struct frame_reader *in, tls_io_frame_cb *cb, void *ctx)
 {
     uint8_t scratch[SCRATCH_BYTES];
 
@@ -83,9 +79,8 @@ tls_io_in(
         size_t count = 0;
         uint8_t *body = frame_reader_space(in, &available);
         bool is_direct = available > 0;
-        enum status status =
-            cluster_tls_read(ssl, is_direct ? body : scratch,
-                             is_direct ? available : sizeof scratch, &count);
+        enum status status = cluster_tls_read(ssl, is_direct ? body : scratch,
+                                              is_direct ? available : sizeof scratch, &count);
         if (status != ST_OK)
             return status;
         done += count;

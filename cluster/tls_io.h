@@ -28,8 +28,7 @@ typedef bool tls_io_frame_cb(void *ctx, uint8_t kind, struct blob *body);
 /* Writes queued bytes, and returns ST_OK if the queue is now empty. Returns ST_AGAIN if
  * bytes remain, and sets *ret_is_blocked if the caller must wait for a writable socket.
  * Other errors are those of cluster_tls_write(). */
-enum status
-tls_io_out(struct tls_io *p, SSL *ssl, struct outq *out, bool *ret_is_blocked) MUST_USE;
+enum status tls_io_out(struct tls_io *p, SSL *ssl, struct outq *out, bool *ret_is_blocked) MUST_USE;
 
 /* Reads from the session and passes each complete frame to cb. Returns one of these
  * results:
@@ -38,10 +37,7 @@ tls_io_out(struct tls_io *p, SSL *ssl, struct outq *out, bool *ret_is_blocked) M
  * - ST_AGAIN if no more input is available.
  * - ST_CLOSED or ST_INVALID from cluster_tls_read().
  * - ST_CORRUPT for a malformed frame, ST_RANGE for an oversized frame, or ST_NOMEM. */
-enum status tls_io_in(struct tls_io *p,
-                      SSL *ssl,
-                      struct frame_reader *in,
-                      tls_io_frame_cb *cb,
-                      void *ctx) MUST_USE;
+enum status tls_io_in(
+    struct tls_io *p, SSL *ssl, struct frame_reader *in, tls_io_frame_cb *cb, void *ctx) MUST_USE;
 
 #endif

@@ -115,12 +115,11 @@ promote(const struct rlog_status *leader,
     /* Promote a standby only if it has caught up and is not recovering from a crash
      * (rule PROMOTE in docs/internals/raft.md). A recovering node does not vote, so if
      * the leader failed and the quorum needed this node, no leader could be elected. */
-    if (p->match_index < now_index ||
-        p->match_index + RLOG_CHANGE_NEAR < leader->last_index || p->is_recovering)
+    if (p->match_index < now_index || p->match_index + RLOG_CHANGE_NEAR < leader->last_index ||
+        p->is_recovering)
         return RLOG_CHANGE_CATCHING_UP;
     member->is_voter = true;
-    return can_continue(leader, now_index, next, 0) ? RLOG_CHANGE_STEP
-                                                    : RLOG_CHANGE_TOO_FEW;
+    return can_continue(leader, now_index, next, 0) ? RLOG_CHANGE_STEP : RLOG_CHANGE_TOO_FEW;
 }
 
 /* Computes the step that changes a member's address. The other nodes will drop their
@@ -136,8 +135,7 @@ change_address(const struct rlog_status *leader,
 {
     if (!set_address(member, address) || rlog_members_check(next) != ST_OK)
         return RLOG_CHANGE_IMPOSSIBLE;
-    if (rlog_members_voters(next) > 1 &&
-        !can_continue(leader, now_index, next, member->id))
+    if (rlog_members_voters(next) > 1 && !can_continue(leader, now_index, next, member->id))
         return RLOG_CHANGE_TOO_FEW;
     return RLOG_CHANGE_STEP;
 }
@@ -183,8 +181,7 @@ next_removal_step(const struct rlog_status *leader,
         member->is_voter = false;
     else
         drop(next, change->id);
-    return can_continue(leader, now_index, next, 0) ? RLOG_CHANGE_STEP
-                                                    : RLOG_CHANGE_TOO_FEW;
+    return can_continue(leader, now_index, next, 0) ? RLOG_CHANGE_STEP : RLOG_CHANGE_TOO_FEW;
 }
 
 enum rlog_change_state
@@ -197,10 +194,9 @@ rlog_change_next(const struct rlog_status *leader,
     *ret_next = *now;
     if (!has_settled(leader, now_index))
         return RLOG_CHANGE_BUSY;
-    enum rlog_change_state state =
-        change->target == RLOG_TARGET_REMOVED
-            ? next_removal_step(leader, now_index, change, ret_next)
-            : next_join_step(leader, now_index, change, ret_next);
+    enum rlog_change_state state = change->target == RLOG_TARGET_REMOVED
+                                       ? next_removal_step(leader, now_index, change, ret_next)
+                                       : next_join_step(leader, now_index, change, ret_next);
     if (state == RLOG_CHANGE_STEP && rlog_members_check(ret_next) != ST_OK)
         return RLOG_CHANGE_IMPOSSIBLE;
     return state;

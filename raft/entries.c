@@ -82,11 +82,8 @@ add_row(struct rlog_entries *e, uint32_t size)
 }
 
 void
-rlog_entries_load(struct rlog_entries *e,
-                  uint64_t term,
-                  enum rlog_type type,
-                  bool is_sync,
-                  uint32_t size)
+rlog_entries_load(
+    struct rlog_entries *e, uint64_t term, enum rlog_type type, bool is_sync, uint32_t size)
 {
     assert(e->cached_first == e->last + 1);
     struct rlog_row *row = add_row(e, size);
@@ -99,9 +96,7 @@ rlog_entries_load(struct rlog_entries *e,
 }
 
 void
-rlog_entries_append(struct rlog_entries *e,
-                    const struct rlog_entry *entry,
-                    uint64_t position)
+rlog_entries_append(struct rlog_entries *e, const struct rlog_entry *entry, uint64_t position)
 {
     assert(entry->index == e->last + 1);
     assert(entry->size == 0 || entry->blob != NULL);
@@ -124,8 +119,7 @@ void
 rlog_entries_truncate(struct rlog_entries *e, uint64_t index)
 {
     assert(index >= e->first && index <= e->last + 1);
-    for (uint64_t i = index < e->cached_first ? e->cached_first : index; i <= e->last;
-         i++)
+    for (uint64_t i = index < e->cached_first ? e->cached_first : index; i <= e->last; i++)
         drop_cached(e, i);
     e->last = index - 1;
     if (e->cached_first > e->last + 1)
@@ -182,9 +176,7 @@ rlog_entries_bytes(const struct rlog_entries *e, uint64_t index)
 }
 
 bool
-rlog_entries_cached(const struct rlog_entries *e,
-                    uint64_t index,
-                    struct rlog_entry *ret_entry)
+rlog_entries_cached(const struct rlog_entries *e, uint64_t index, struct rlog_entry *ret_entry)
 {
     if (index < e->cached_first || index > e->last)
         return false;

@@ -55,16 +55,11 @@ void rlog_entries_fini(struct rlog_entries *e);
 /* Appends a row for an entry that was found on disk at startup. The row has no cached
  * payload, and its stream position is 0, which marks it as already synced. The cache
  * must be empty. */
-void rlog_entries_load(struct rlog_entries *e,
-                       uint64_t term,
-                       enum rlog_type type,
-                       bool is_sync,
-                       uint32_t size);
+void rlog_entries_load(
+    struct rlog_entries *e, uint64_t term, enum rlog_type type, bool is_sync, uint32_t size);
 /* Appends an entry, whose index must be last + 1, and takes its own reference to the
  * blob. */
-void rlog_entries_append(struct rlog_entries *e,
-                         const struct rlog_entry *entry,
-                         uint64_t position);
+void rlog_entries_append(struct rlog_entries *e, const struct rlog_entry *entry, uint64_t position);
 /* Removes the entry at `index` and all later entries. `index` must be from e->first to
  * e->last + 1. */
 void rlog_entries_truncate(struct rlog_entries *e, uint64_t index);
@@ -74,8 +69,7 @@ void rlog_entries_trim(struct rlog_entries *e, uint64_t keep_first);
 void rlog_entries_reset(struct rlog_entries *e, uint64_t first);
 /* Evicts the oldest payloads from the cache until at most limit_bytes are cached.
  * Payloads at or above the index keep_from are never evicted. */
-void
-rlog_entries_evict(struct rlog_entries *e, uint64_t keep_from, uint64_t limit_bytes);
+void rlog_entries_evict(struct rlog_entries *e, uint64_t keep_from, uint64_t limit_bytes);
 
 /* Returns true if the log contains an entry with the given index. */
 static inline bool
@@ -97,8 +91,7 @@ uint64_t rlog_entries_term(const struct rlog_entries *e, uint64_t index);
  * overhead. An index below e->first is treated as e->first - 1. */
 uint64_t rlog_entries_bytes(const struct rlog_entries *e, uint64_t index);
 /* Returns true and fills ret_entry if the payload is cached. The blob is borrowed. */
-bool rlog_entries_cached(const struct rlog_entries *e,
-                         uint64_t index,
-                         struct rlog_entry *ret_entry);
+bool
+rlog_entries_cached(const struct rlog_entries *e, uint64_t index, struct rlog_entry *ret_entry);
 
 #endif

@@ -30,8 +30,7 @@
 
 #include <raft.h>
 
-_Static_assert(RAFT_VERSION_NUMBER == 2201,
-               "review the workarounds in docs/internals/raft.md");
+_Static_assert(RAFT_VERSION_NUMBER == 2201, "review the workarounds in docs/internals/raft.md");
 
 /* The simulator overrides the following limits with smaller values. */
 #ifndef RLOG_INFLIGHT_ENTRIES
@@ -340,8 +339,7 @@ void rlog_step(struct rlog *r, struct raft_event *event, const struct rlog_sourc
 
 /* Works like rlog_step(), but returns the Raft library's error code instead of
  * stopping. */
-int
-rlog_try_step(struct rlog *r, struct raft_event *event, const struct rlog_source *src);
+int rlog_try_step(struct rlog *r, struct raft_event *event, const struct rlog_source *src);
 
 /* Does the work that must follow each public rlog function. It reports role changes,
  * applies committed entries, advances a recovery or leadership transfer, and requests
@@ -349,8 +347,7 @@ rlog_try_step(struct rlog *r, struct raft_event *event, const struct rlog_source
 void rlog_settle(struct rlog *r);
 /* Reports to the Raft library that the configuration at index is committed. A repeated
  * report is ignored. */
-void
-rlog_report_change(struct rlog *r, uint64_t index, const struct rlog_members *members);
+void rlog_report_change(struct rlog *r, uint64_t index, const struct rlog_members *members);
 /* Returns an entry from the cache or the disk. The caller owns a reference to its blob.
  * On failure, calls rlog_fatal() and returns false. */
 bool rlog_load_entry(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry);
@@ -382,9 +379,7 @@ void rlog_check_positions(const struct rlog *r);
 
 /* Sends a message that the Raft library emitted, after correcting the fields that the
  * library gets wrong (rules G1 and G10 in docs/internals/raft.md). */
-void rlog_send_message(struct rlog *r,
-                       const struct raft_message *m,
-                       const struct rlog_source *src);
+void rlog_send_message(struct rlog *r, const struct raft_message *m, const struct rlog_source *src);
 
 /* Sends a frame that consists of r->header and the payloads of entries. */
 void rlog_send_frame(struct rlog *r,
@@ -502,9 +497,8 @@ void rlog_tick_recovery(struct rlog *r);
  * entries, the leader forgets which entries it had acknowledged (rule LOST_TAIL in
  * docs/internals/raft.md). If the peer is recovering, this node replies with its own
  * last term and index. */
-void rlog_recovery_position(struct rlog *r,
-                            struct rlog_peer *p,
-                            const struct rlog_position *position);
+void
+rlog_recovery_position(struct rlog *r, struct rlog_peer *p, const struct rlog_position *position);
 
 /* Sends this node's last term, last index and recovery state to a peer. */
 void rlog_send_position(struct rlog *r, uint64_t peer, bool is_reply);
@@ -540,9 +534,7 @@ void rlog_offer_stop(struct rlog *r, struct rlog_peer *p);
 void rlog_offer_stop_all(struct rlog *r);
 
 /* Handles a snapshot acknowledgement and sends further chunks. */
-void rlog_offer_replied(struct rlog *r,
-                        struct rlog_peer *p,
-                        const struct rlog_snapshot_ack *ack);
+void rlog_offer_replied(struct rlog *r, struct rlog_peer *p, const struct rlog_snapshot_ack *ack);
 
 /* Offers the snapshot to a peer again after a reconnect, if a transfer to that peer is
  * in progress. The peer replies with the offset at which to continue. */

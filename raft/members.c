@@ -157,14 +157,12 @@ rlog_members_equal(const struct rlog_members *a, const struct rlog_members *b)
 }
 
 void
-rlog_members_to_raft(const struct rlog_members *m,
-                     struct raft_configuration *ret_configuration)
+rlog_members_to_raft(const struct rlog_members *m, struct raft_configuration *ret_configuration)
 {
     raft_configuration_init(ret_configuration);
     for (uint32_t i = 0; i < m->count; i++) {
-        int rv = raft_configuration_add(
-            ret_configuration, m->members[i].id, m->members[i].address,
-            m->members[i].is_voter ? RAFT_VOTER : RAFT_STANDBY);
+        int rv = raft_configuration_add(ret_configuration, m->members[i].id, m->members[i].address,
+                                        m->members[i].is_voter ? RAFT_VOTER : RAFT_STANDBY);
         /* The members were validated, and allocation failures abort. */
         assert(rv == 0);
         (void)rv;

@@ -22,8 +22,7 @@ void rlog_members_sort(struct rlog_members *m);
 void rlog_members_encode(const struct rlog_members *m, struct bytes *out);
 /* Decodes a configuration. Returns ST_INVALID unless s is exactly one valid
  * encoding. */
-enum status rlog_members_decode(struct slice s,
-                                struct rlog_members *ret_members) MUST_USE;
+enum status rlog_members_decode(struct slice s, struct rlog_members *ret_members) MUST_USE;
 /* Returns the member with this id, or NULL. */
 const struct rlog_member *rlog_members_find(const struct rlog_members *m, uint64_t id);
 

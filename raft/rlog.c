@@ -195,8 +195,7 @@ load_found(struct rlog *r)
     const struct rlog_found *found = &r->disk->found;
     rlog_entries_init(&r->log, found->first_index);
     for (uint64_t i = 0; i < found->count; i++)
-        rlog_entries_load(&r->log, found->entries[i].term,
-                          (enum rlog_type)found->entries[i].type,
+        rlog_entries_load(&r->log, found->entries[i].term, (enum rlog_type)found->entries[i].type,
                           found->entries[i].is_sync, found->entries[i].size);
     r->stored = r->synced = r->log.last;
     r->snapshot = found->snapshot;
@@ -224,11 +223,9 @@ found_is_sane(const struct rlog_found *f, const struct rlog_options *o)
     if (o->is_rejoining && f->term == 0 && o->initial_members == NULL)
         return false;
     if (f->snapshot.index == 0)
-        return f->first_index == 1 &&
-               (f->count == 0 || f->entries[0].type == RLOG_CHANGE) &&
+        return f->first_index == 1 && (f->count == 0 || f->entries[0].type == RLOG_CHANGE) &&
                (f->count == 0 || f->term > 0);
-    return f->term > 0 && f->first_index <= f->snapshot.index + 1 &&
-           last >= f->snapshot.index;
+    return f->term > 0 && f->first_index <= f->snapshot.index + 1 && last >= f->snapshot.index;
 }
 
 static void
@@ -245,8 +242,8 @@ open_log(struct rlog *r)
     if (!rlog_raise_term(r, &term, &vote))
         return;
     if (r->snapshot.index != 0) {
-        enum status st = r->callbacks.restore_cb(r->callbacks.ctx, r->snapshot.index,
-                                                 r->snapshot.term);
+        enum status st =
+            r->callbacks.restore_cb(r->callbacks.ctx, r->snapshot.index, r->snapshot.term);
         if (st != ST_OK) {
             rlog_fatal(r, st, "the snapshot could not be restored");
             return;
@@ -448,9 +445,8 @@ rlog_get_members(const struct rlog *r, struct rlog_members *ret_members)
 static uint64_t
 newest_members_index(const struct rlog *r)
 {
-    return r->raft.configuration_uncommitted_index != 0
-               ? r->raft.configuration_uncommitted_index
-               : r->raft.configuration_committed_index;
+    return r->raft.configuration_uncommitted_index != 0 ? r->raft.configuration_uncommitted_index
+                                                        : r->raft.configuration_committed_index;
 }
 
 uint64_t
@@ -490,8 +486,8 @@ rlog_applied(const struct rlog *r)
 const char *
 rlog_role_name(enum rlog_role role)
 {
-    static const char *const names[RLOG_STOPPED + 1] = {"follower", "candidate",
-                                                        "leader", "stopped"};
+    static const char *const names[RLOG_STOPPED + 1] = {"follower", "candidate", "leader",
+                                                        "stopped"};
     return names[role];
 }
 

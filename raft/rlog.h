@@ -48,8 +48,7 @@ struct rlog_entry {
 static inline struct slice
 rlog_payload(const struct rlog_entry *e)
 {
-    return e->size == 0 ? slice_of("", 0)
-                        : slice_of(e->blob->data + e->offset, e->size);
+    return e->size == 0 ? slice_of("", 0) : slice_of(e->blob->data + e->offset, e->size);
 }
 
 /* An outgoing frame. Its body consists of the bytes in `header`, followed by the
@@ -167,11 +166,8 @@ uint64_t rlog_deadline(const struct rlog *r);
  * the entries that it retains. Returns ST_INVALID for a malformed frame, which has no
  * effect, and the caller must then close the link. Returns ST_CLOSED if the log has
  * stopped. */
-enum status rlog_receive(struct rlog *r,
-                         uint64_t peer,
-                         uint8_t kind,
-                         struct blob *frame,
-                         uint64_t now_ms) MUST_USE;
+enum status rlog_receive(
+    struct rlog *r, uint64_t peer, uint8_t kind, struct blob *frame, uint64_t now_ms) MUST_USE;
 /* A leader's commit index that reached this node outside Raft, in a frame that carries
  * the leader's replies to this node's clients. */
 struct rlog_commit {
@@ -182,8 +178,7 @@ struct rlog_commit {
 /* Advances a follower's commit index to commit->index without waiting for the next
  * AppendEntries, and applies the committed entries that the follower has stored. Sends
  * nothing. Has no effect unless this node follows commit->leader in commit->term. */
-void
-rlog_learn_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms);
+void rlog_learn_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms);
 /* Reports that the link to a peer is up. */
 void rlog_peer_up(struct rlog *r, uint64_t peer, uint64_t now_ms);
 
@@ -200,10 +195,8 @@ void rlog_peer_down(struct rlog *r, uint64_t peer, bool was_refused, uint64_t no
  * Returns ST_NOTLEADER if this node is not the leader or is transferring leadership,
  * and ST_RANGE if payload exceeds LIMIT_ENTRY_BYTES. Returns ST_AGAIN if too many
  * entries are uncommitted, and the caller can retry after the next commit. */
-enum status rlog_submit(struct rlog *r,
-                        struct blob *payload,
-                        bool is_sync,
-                        uint64_t *ret_index) MUST_USE;
+enum status
+rlog_submit(struct rlog *r, struct blob *payload, bool is_sync, uint64_t *ret_index) MUST_USE;
 
 /* Starts a leadership transfer to target, or to the best voter if target is 0.
  * rlog_submit() returns ST_NOTLEADER until the transfer completes or times out. Returns
@@ -298,10 +291,8 @@ uint64_t rlog_snapshot_backlog_bytes(const struct rlog *r);
 /* Reads at most max bytes of the current snapshot at offset, during or after
  * restore_cb. The caller owns ret_chunk, which is empty at the end. Returns
  * ST_NOTFOUND, ST_CORRUPT or ST_IO on failure. */
-enum status rlog_snapshot_read(struct rlog *r,
-                               uint64_t offset,
-                               size_t max,
-                               struct blob **ret_chunk) MUST_USE;
+enum status
+rlog_snapshot_read(struct rlog *r, uint64_t offset, size_t max, struct blob **ret_chunk) MUST_USE;
 
 /* Returns the size of the current snapshot in bytes. */
 uint64_t rlog_snapshot_bytes(const struct rlog *r);
@@ -422,7 +413,6 @@ uint64_t rlog_applied(const struct rlog *r);
 
 /* Returns the applied hash at index in ret_applied_hash. Returns false if that entry is
  * not applied yet or its hash is no longer retained. */
-bool
-rlog_applied_hash_at(const struct rlog *r, uint64_t index, uint64_t *ret_applied_hash);
+bool rlog_applied_hash_at(const struct rlog *r, uint64_t index, uint64_t *ret_applied_hash);
 
 #endif

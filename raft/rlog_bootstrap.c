@@ -83,17 +83,14 @@ decide_founding(const struct rlog *r, uint64_t *ret_peer)
         return RLOG_BOOTSTRAP_SILENT;
     if (rlog_members_find(&b->initial, r->options.id) == NULL)
         return RLOG_BOOTSTRAP_UNLISTED;
-    return r->now_ms < b->listen_until_ms ? RLOG_BOOTSTRAP_LISTENING
-                                          : RLOG_BOOTSTRAP_FOUND;
+    return r->now_ms < b->listen_until_ms ? RLOG_BOOTSTRAP_LISTENING : RLOG_BOOTSTRAP_FOUND;
 }
 
 /* Decides whether this node may rejoin an existing cluster (rule BLANK in
  * docs/internals/raft.md). `members` is the member list of the peer with the most recent
  * log. */
 static enum rlog_bootstrap_state
-decide_rejoining(const struct rlog *r,
-                 const struct rlog_members *members,
-                 uint64_t *ret_peer)
+decide_rejoining(const struct rlog *r, const struct rlog_members *members, uint64_t *ret_peer)
 {
     uint32_t intact = 0;
     *ret_peer = find_silent(r, members);

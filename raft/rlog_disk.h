@@ -112,10 +112,7 @@ struct rlog_disk_ops {
      * be called at any time before the installation, even without a snapshot, and no
      * completion follows it. */
     void (*incoming_begin)(void *ctx, const struct rlog_snapshot_meta *meta);
-    void (*incoming_write)(void *ctx,
-                           struct blob *blob,
-                           uint32_t offset,
-                           uint32_t size);
+    void (*incoming_write)(void *ctx, struct blob *blob, uint32_t offset, uint32_t size);
     void (*incoming_finish)(void *ctx);
     void (*incoming_cancel)(void *ctx);
     /* Atomically activates the complete incoming snapshot and discards the entire log,
@@ -129,11 +126,8 @@ struct rlog_disk_ops {
      * ret_chunk, which is empty at the end of the snapshot. Returns ST_NOTFOUND if the
      * snapshot was deleted, which never happens to the newest snapshot or to one that
      * snapshot_hold() protects. */
-    enum status (*snapshot_read)(void *ctx,
-                                 uint64_t index,
-                                 uint64_t offset,
-                                 size_t max,
-                                 struct blob **ret_chunk);
+    enum status (*snapshot_read)(
+        void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk);
     /* These operations acquire and release a counted reference that prevents the
      * deletion of a snapshot. */
     void (*snapshot_hold)(void *ctx, uint64_t index);

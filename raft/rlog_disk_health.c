@@ -66,8 +66,7 @@ rlog_bytes_after(const struct rlog *r, uint64_t index)
         return 0;
     if (index < r->log.first)
         index = r->log.first - 1;
-    return rlog_entries_bytes(&r->log, r->log.last) -
-           rlog_entries_bytes(&r->log, index);
+    return rlog_entries_bytes(&r->log, r->log.last) - rlog_entries_bytes(&r->log, index);
 }
 
 uint64_t
@@ -111,7 +110,6 @@ rlog_better_leader(const struct rlog *r)
     const struct rlog_peer *p = target == 0 ? NULL : rlog_peer_find_const(r, target);
     raft_index match = 0;
     bool is_better = p != NULL && p->has_reported && !p->is_full && !p->is_slow &&
-                     raft_match_index(&r->raft, target, &match) == 0 &&
-                     match >= r->commit;
+                     raft_match_index(&r->raft, target, &match) == 0 && match >= r->commit;
     return is_better ? target : 0;
 }

@@ -127,8 +127,8 @@ rlog_fast_heard(struct rlog *r, uint64_t peer)
 void
 rlog_fast_on_prevote(struct rlog *r)
 {
-    if (r->raft.state != RAFT_FOLLOWER || rlog_known_leader(r) == 0 ||
-        r->fast.until_ms != 0 || r->now_ms < r->listen_until_ms)
+    if (r->raft.state != RAFT_FOLLOWER || rlog_known_leader(r) == 0 || r->fast.until_ms != 0 ||
+        r->now_ms < r->listen_until_ms)
         return;
     uint64_t silent_ms = r->options.election_ms / 3;
     if (silent_ms < 3 * r->options.heartbeat_ms)
@@ -174,8 +174,8 @@ rlog_fast_boot(struct rlog *r)
         const struct rlog_position *at = &p->position;
         if (at->last_term > last_term ||
             (at->last_term == last_term && at->last_index > r->log.last) ||
-            (at->last_term == last_term && at->last_index == r->log.last &&
-             s->id < r->options.id && !at->is_recovering))
+            (at->last_term == last_term && at->last_index == r->log.last && s->id < r->options.id &&
+             !at->is_recovering))
             return;
     }
     if (is_voter && known + 1 > voters / 2)
@@ -224,8 +224,7 @@ void
 rlog_tick_election(struct rlog *r)
 {
     tick_fast(r);
-    if (r->is_stopped || raft_clock(r) < raft_timeout(&r->raft) ||
-        r->now_ms < r->listen_until_ms)
+    if (r->is_stopped || raft_clock(r) < raft_timeout(&r->raft) || r->now_ms < r->listen_until_ms)
         return;
     /* Pause between timeouts, so that the timer does not fire continuously. On a node
      * that takes no part in elections, the Raft library's deadline stays in the past

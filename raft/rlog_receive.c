@@ -7,8 +7,7 @@
 #include <string.h>
 
 static const char peer_address[] = "peer";
-static const char snapshot_conflict[] =
-    "the local snapshot conflicts with the leader's log";
+static const char snapshot_conflict[] = "the local snapshot conflicts with the leader's log";
 
 static bool
 term_is_sane(const struct rlog *r, uint64_t term)
@@ -17,10 +16,7 @@ term_is_sane(const struct rlog *r, uint64_t term)
 }
 
 static void
-feed(struct rlog *r,
-     uint64_t peer,
-     struct raft_message *m,
-     const struct rlog_source *src)
+feed(struct rlog *r, uint64_t peer, struct raft_message *m, const struct rlog_source *src)
 {
     struct raft_event event;
     memset(&event, 0, sizeof event);
@@ -135,9 +131,8 @@ is_behind_snapshot(const struct rlog *r, const struct raft_append_entries *ae)
         at = s->index;
     if (at < ae->prev_log_index)
         return false;
-    uint64_t term = at == ae->prev_log_index
-                        ? ae->prev_log_term
-                        : r->in_entries[at - ae->prev_log_index - 1].term;
+    uint64_t term = at == ae->prev_log_index ? ae->prev_log_term
+                                             : r->in_entries[at - ae->prev_log_index - 1].term;
     return contradicts_snapshot(r, at, term);
 }
 
@@ -148,8 +143,7 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
     uint64_t timestamp_ms;
     enum status st = rlog_wire_get_append(frame, &ae, &timestamp_ms, r->in_entries);
     uint64_t term = raft_current_term(&r->raft);
-    if (st != ST_OK || !term_is_sane(r, ae.term) ||
-        (rlog_is_leader(r) && ae.term == term))
+    if (st != ST_OK || !term_is_sane(r, ae.term) || (rlog_is_leader(r) && ae.term == term))
         return ST_INVALID;
     if (ae.term >= term) {
         r->leader_timestamp_ms = timestamp_ms;
@@ -300,8 +294,7 @@ receive_vote(struct rlog *r, uint64_t peer, struct slice body)
     if (rlog_wire_get_vote(body, &m.request_vote) != ST_OK ||
         !term_is_sane(r, m.request_vote.term) || m.request_vote.candidate_id != peer)
         return ST_INVALID;
-    if (!rlog_recovery_may_vote(r, m.request_vote.last_log_term,
-                                m.request_vote.last_log_index))
+    if (!rlog_recovery_may_vote(r, m.request_vote.last_log_term, m.request_vote.last_log_index))
         return ST_OK;
     if (rlog_recovery_misses_leader(r))
         m.request_vote.disrupt_leader = true;
@@ -331,8 +324,7 @@ receive_vote_result(struct rlog *r, uint64_t peer, struct slice body)
         m.request_vote_result.term > raft_current_term(&r->raft) + 1)
         return ST_INVALID;
     feed(r, peer, &m, NULL);
-    if (m.request_vote_result.pre_vote && !m.request_vote_result.vote_granted &&
-        !r->is_stopped)
+    if (m.request_vote_result.pre_vote && !m.request_vote_result.vote_granted && !r->is_stopped)
         rlog_fast_refused(r);
     return ST_OK;
 }
@@ -360,8 +352,7 @@ receive_position(struct rlog *r, uint64_t peer, struct slice body)
     struct rlog_position position;
     if (rlog_wire_get_position(body, &position) != ST_OK)
         return ST_INVALID;
-    if (peer == rlog_known_leader(r) &&
-        position.last_term == raft_current_term(&r->raft) &&
+    if (peer == rlog_known_leader(r) && position.last_term == raft_current_term(&r->raft) &&
         contradicts_snapshot(r, position.last_index, position.last_term))
         rlog_fatal(r, ST_CONFLICT, snapshot_conflict);
     else
@@ -435,8 +426,7 @@ receive(struct rlog *r, uint64_t peer, enum rlog_frame_kind kind, struct blob *f
 }
 
 enum status
-rlog_receive(
-    struct rlog *r, uint64_t peer, uint8_t kind, struct blob *frame, uint64_t now_ms)
+rlog_receive(struct rlog *r, uint64_t peer, uint8_t kind, struct blob *frame, uint64_t now_ms)
 {
     rlog_update_time(r, now_ms);
     if (r->is_stopped)
@@ -458,8 +448,7 @@ rlog_learn_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now
     rlog_update_time(r, now_ms);
     uint64_t index = commit->index < r->stored ? commit->index : r->stored;
     if (r->is_stopped || r->is_installing || index <= r->commit || rlog_is_leader(r) ||
-        commit->term != raft_current_term(&r->raft) ||
-        commit->leader != rlog_known_leader(r) ||
+        commit->term != raft_current_term(&r->raft) || commit->leader != rlog_known_leader(r) ||
         rlog_term_of(r, r->log.last) != commit->term)
         return;
     struct raft_message m;

@@ -111,8 +111,7 @@ rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index)
     uint64_t index;
     if (!r->recovery.is_active)
         return true;
-    return best_of_all(r, &term, &index) &&
-           is_at_least(last_term, last_index, term, index);
+    return best_of_all(r, &term, &index) && is_at_least(last_term, last_index, term, index);
 }
 
 /* The Raft library forgets a silent leader only when its timer fires, and the timer
@@ -121,8 +120,7 @@ rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index)
 bool
 rlog_recovery_misses_leader(const struct rlog *r)
 {
-    return r->recovery.is_active &&
-           r->now_ms - r->recovery.heard_ms >= r->options.election_ms;
+    return r->recovery.is_active && r->now_ms - r->recovery.heard_ms >= r->options.election_ms;
 }
 
 bool
@@ -179,8 +177,7 @@ rlog_recovery_check(struct rlog *r)
      * docs/internals/raft.md). */
     if (rlog_is_leader(r) && rlog_term_of(r, r->commit) == raft_current_term(&r->raft))
         r->recovery.target = r->commit;
-    if (r->recovery.target == 0 || r->commit < r->recovery.target ||
-        r->synced < r->recovery.target)
+    if (r->recovery.target == 0 || r->commit < r->recovery.target || r->synced < r->recovery.target)
         return;
     finish_recovery(r);
     for (int i = 0; i < RLOG_PEERS_MAX; i++)
@@ -211,8 +208,7 @@ report_as_standby(struct rlog *r)
 {
     const struct raft_server *self = rlog_server(r, r->options.id);
     const struct rlog_peer *leader = rlog_peer_find(r, rlog_known_leader(r));
-    if (self == NULL || self->role == RAFT_VOTER || leader == NULL ||
-        !leader->is_connected ||
+    if (self == NULL || self->role == RAFT_VOTER || leader == NULL || !leader->is_connected ||
         r->now_ms < r->recovery.reported_ms + r->options.election_ms)
         return;
     r->recovery.reported_ms = r->now_ms;
@@ -232,8 +228,8 @@ rlog_tick_recovery(struct rlog *r)
     }
     if (r->now_ms < r->recovery.reported_ms + r->options.heartbeat_ms)
         return;
-    bool is_changed = r->recovery.reported_index != r->log.last ||
-                      r->recovery.reported_term != rlog_last_term(r);
+    bool is_changed =
+        r->recovery.reported_index != r->log.last || r->recovery.reported_term != rlog_last_term(r);
     /* Send this node's last term and index to the leader even if they have not changed.
      * The leader's reply supplies the index up to which this node must catch up. */
     uint64_t leader = rlog_known_leader(r);
@@ -357,8 +353,8 @@ recount(struct rlog *r, struct rlog_peer *p)
     bool is_back = p->position.is_recovering && p->must_reset_match;
     if (p->position.is_recovering)
         p->must_reset_match = false;
-    if (!rlog_is_leader(r) || raft_match_index(&r->raft, p->id, &match) != 0 ||
-        match == 0 || (p->position.last_index >= match && !is_back))
+    if (!rlog_is_leader(r) || raft_match_index(&r->raft, p->id, &match) != 0 || match == 0 ||
+        (p->position.last_index >= match && !is_back))
         return;
     size_t i = (size_t)(rlog_server(r, p->id) - r->raft.configuration.servers);
     struct raft_progress *progress = &r->raft.leader_state.progress[i];
@@ -367,9 +363,7 @@ recount(struct rlog *r, struct rlog_peer *p)
 }
 
 void
-rlog_recovery_position(struct rlog *r,
-                       struct rlog_peer *p,
-                       const struct rlog_position *position)
+rlog_recovery_position(struct rlog *r, struct rlog_peer *p, const struct rlog_position *position)
 {
     p->has_position = true;
     p->has_recovered = !position->is_recovering;

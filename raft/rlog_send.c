@@ -114,8 +114,7 @@ collect(struct rlog *r, const struct rlog_peer *p, uint64_t limit)
         if (!rlog_entries_has(&r->log, index))
             break;
         const struct rlog_row *row = rlog_entries_row(&r->log, index);
-        if (count > 0 &&
-            (bytes + row->size > LIMIT_AE_BYTES || row->type == RLOG_CHANGE))
+        if (count > 0 && (bytes + row->size > LIMIT_AE_BYTES || row->type == RLOG_CHANGE))
             break;
         if (!rlog_load_entry(r, index, &r->send_entries[count]))
             break;
@@ -178,14 +177,12 @@ send_entries(struct rlog *r,
 {
     uint64_t end = m->prev_log_index + m->n_entries;
     uint64_t sent_before = p->sent;
-    bool is_stuck =
-        p->sent > p->acked && r->now_ms - p->progress_ms >= r->options.election_ms;
+    bool is_stuck = p->sent > p->acked && r->now_ms - p->progress_ms >= r->options.election_ms;
     /* Resend entries only after a rejection, a reconnect or a long time without
      * progress, because a link otherwise delivers all frames in order. The Raft library
      * itself repeats the same entries at every heartbeat while it searches for the end
      * of a peer's log. */
-    if (p->must_rewind || src->rejecting == p->id || m->prev_log_index > p->want ||
-        is_stuck) {
+    if (p->must_rewind || src->rejecting == p->id || m->prev_log_index > p->want || is_stuck) {
         p->must_rewind = false;
         p->sent = sent_before = m->prev_log_index;
         p->want = end;
@@ -211,8 +208,7 @@ send_entries(struct rlog *r,
 static uint8_t
 disk_flags(const struct rlog *r)
 {
-    return (uint8_t)((r->is_full ? RLOG_WIRE_FULL : 0) |
-                     (rlog_is_slow(r) ? RLOG_WIRE_SLOW : 0));
+    return (uint8_t)((r->is_full ? RLOG_WIRE_FULL : 0) | (rlog_is_slow(r) ? RLOG_WIRE_SLOW : 0));
 }
 
 void
@@ -241,8 +237,8 @@ send_append_result(struct rlog *r,
     if (src->is_stale)
         m.rejected = m.last_log_index = 0;
     bytes_clear(&r->header);
-    rlog_wire_put_append_result(
-        &r->header, &m, src->is_stale ? 0 : r->leader_timestamp_ms, disk_flags(r));
+    rlog_wire_put_append_result(&r->header, &m, src->is_stale ? 0 : r->leader_timestamp_ms,
+                                disk_flags(r));
     rlog_send_frame(r, message->server_id, RLOG_FRAME_APPEND_RESULT, NULL, 0);
 }
 
@@ -260,9 +256,7 @@ send_vote_result(struct rlog *r, const struct raft_message *message)
 }
 
 void
-rlog_send_message(struct rlog *r,
-                  const struct raft_message *m,
-                  const struct rlog_source *src)
+rlog_send_message(struct rlog *r, const struct raft_message *m, const struct rlog_source *src)
 {
     assert(m->server_id != 0 && m->server_id != r->options.id);
     bytes_clear(&r->header);

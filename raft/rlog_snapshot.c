@@ -25,8 +25,8 @@ rlog_snapshot_begin(struct rlog *r, uint64_t *ret_index)
 {
     /* A snapshot may begin only if the last applied entry is stored locally and is
      * newer than the previous snapshot (rule R8 in docs/internals/raft.md). */
-    if (r->is_stopped || r->is_snapshotting || r->is_installing ||
-        r->applied > r->stored || r->applied == 0)
+    if (r->is_stopped || r->is_snapshotting || r->is_installing || r->applied > r->stored ||
+        r->applied == 0)
         return ST_AGAIN;
     if (r->applied <= r->snapshot.index)
         return ST_EXISTS;
@@ -98,8 +98,7 @@ rlog_snapshot_read(struct rlog *r, uint64_t offset, size_t max, struct blob **re
 {
     if (max > LIMIT_SNAPSHOT_CHUNK)
         max = LIMIT_SNAPSHOT_CHUNK;
-    return r->disk->ops->snapshot_read(r->disk->ctx, r->snapshot.index, offset, max,
-                                       ret_chunk);
+    return r->disk->ops->snapshot_read(r->disk->ctx, r->snapshot.index, offset, max, ret_chunk);
 }
 
 static void
@@ -150,9 +149,7 @@ snapshot_stored(struct rlog *r, const struct rlog_snapshot_meta *meta)
 }
 
 static void
-local_ended(struct rlog *r,
-            enum rlog_snapshot_event event,
-            const struct rlog_snapshot_meta *meta)
+local_ended(struct rlog *r, enum rlog_snapshot_event event, const struct rlog_snapshot_meta *meta)
 {
     /* Do not report a cancelled local snapshot to the Raft library. Installing a
      * snapshot from the leader cancels the local one (rule R8 in
@@ -193,10 +190,7 @@ rlog_drop_incoming(struct rlog *r)
  * not call this function during another installation, because the library would leak
  * its copy of the snapshot's configuration (rule G12 in docs/internals/raft.md). */
 static void
-feed_install(struct rlog *r,
-             uint64_t peer,
-             uint64_t term,
-             const struct rlog_snapshot_meta *meta)
+feed_install(struct rlog *r, uint64_t peer, uint64_t term, const struct rlog_snapshot_meta *meta)
 {
     struct raft_message m;
     struct raft_event event;
@@ -227,8 +221,8 @@ has_all_of(const struct rlog *r, const struct rlog_snapshot_meta *meta)
 static bool
 is_same_snapshot(const struct rlog_snapshot_meta *a, const struct rlog_snapshot_meta *b)
 {
-    return a->index == b->index && a->term == b->term &&
-           a->size_bytes == b->size_bytes && a->crc == b->crc;
+    return a->index == b->index && a->term == b->term && a->size_bytes == b->size_bytes &&
+           a->crc == b->crc;
 }
 
 static void
@@ -283,10 +277,9 @@ rlog_receive_chunk(struct rlog *r,
                    struct blob *frame)
 {
     struct rlog_incoming *in = &r->incoming;
-    if (!in->is_active || in->peer != peer || in->is_finishing ||
-        in->meta.index != chunk->index || in->meta.term != chunk->snapshot_term) {
-        struct rlog_snapshot_meta other = {.index = chunk->index,
-                                           .term = chunk->snapshot_term};
+    if (!in->is_active || in->peer != peer || in->is_finishing || in->meta.index != chunk->index ||
+        in->meta.term != chunk->snapshot_term) {
+        struct rlog_snapshot_meta other = {.index = chunk->index, .term = chunk->snapshot_term};
         if (!in->is_active && !r->is_installing)
             reply(r, peer, &other, 0, RLOG_SNAPSHOT_ABORT);
         return;
@@ -342,8 +335,8 @@ incoming_complete(struct rlog *r)
     /* Installing the snapshot discards the log. The log may be this node's only copy of
      * data that the snapshot refers to but does not contain, so the caller may postpone
      * the installation (rule KEEP_COPY in docs/internals/raft.md). */
-    in->is_held = r->callbacks.hold_cb != NULL &&
-                  r->callbacks.hold_cb(r->callbacks.ctx, in->meta.index);
+    in->is_held =
+        r->callbacks.hold_cb != NULL && r->callbacks.hold_cb(r->callbacks.ctx, in->meta.index);
     if (!in->is_held && !r->is_stopped)
         install_incoming(r);
 }

@@ -37,8 +37,7 @@ rlog_offer_start(struct rlog *r, struct rlog_peer *p, uint64_t index)
     if (out->is_active && out->term == raft_current_term(&r->raft) &&
         r->now_ms - out->progress_ms < 3 * r->options.election_ms)
         return;
-    if (out->is_active && out->meta.index == index &&
-        out->term == raft_current_term(&r->raft)) {
+    if (out->is_active && out->meta.index == index && out->term == raft_current_term(&r->raft)) {
         out->progress_ms = r->now_ms;
         send_offer(r, p);
         return;
@@ -94,8 +93,7 @@ is_sending(const struct rlog_peer *p)
 {
     const struct rlog_outgoing *out = &p->out;
     return out->is_active && out->is_replied && p->is_connected &&
-           out->next < out->meta.size_bytes &&
-           out->next - out->acked < RLOG_SNAPSHOT_WINDOW;
+           out->next < out->meta.size_bytes && out->next - out->acked < RLOG_SNAPSHOT_WINDOW;
 }
 
 static void
@@ -104,13 +102,12 @@ send_chunks(struct rlog *r, struct rlog_peer *p)
     struct rlog_outgoing *out = &p->out;
     while (is_sending(p) && !r->is_stopped && has_credit(r)) {
         struct blob *data = NULL;
-        enum status st = r->disk->ops->snapshot_read(
-            r->disk->ctx, out->meta.index, out->next, LIMIT_SNAPSHOT_CHUNK, &data);
+        enum status st = r->disk->ops->snapshot_read(r->disk->ctx, out->meta.index, out->next,
+                                                     LIMIT_SNAPSHOT_CHUNK, &data);
         if (st != ST_OK || data->size == 0) {
             if (st == ST_OK)
                 blob_put(data);
-            rlog_fatal(r, st == ST_OK ? ST_CORRUPT : st,
-                       "the snapshot could not be read");
+            rlog_fatal(r, st == ST_OK ? ST_CORRUPT : st, "the snapshot could not be read");
             return;
         }
         struct rlog_chunk chunk = {
@@ -132,13 +129,11 @@ send_chunks(struct rlog *r, struct rlog_peer *p)
 }
 
 void
-rlog_offer_replied(struct rlog *r,
-                   struct rlog_peer *p,
-                   const struct rlog_snapshot_ack *ack)
+rlog_offer_replied(struct rlog *r, struct rlog_peer *p, const struct rlog_snapshot_ack *ack)
 {
     struct rlog_outgoing *out = &p->out;
-    if (!out->is_active || ack->index != out->meta.index ||
-        ack->snapshot_term != out->meta.term || ack->next > out->meta.size_bytes)
+    if (!out->is_active || ack->index != out->meta.index || ack->snapshot_term != out->meta.term ||
+        ack->next > out->meta.size_bytes)
         return;
     switch (ack->reply) {
     case RLOG_SNAPSHOT_ABORT:
@@ -150,8 +145,7 @@ rlog_offer_replied(struct rlog *r,
          * the transfer, offer that snapshot now. Otherwise the library would wait until
          * its request times out. */
         rlog_offer_stop(r, p);
-        if (out->is_superseded && rlog_is_leader(r) &&
-            out->term == raft_current_term(&r->raft))
+        if (out->is_superseded && rlog_is_leader(r) && out->term == raft_current_term(&r->raft))
             rlog_offer_start(r, p, r->snapshot.index);
         return;
     case RLOG_SNAPSHOT_CONTINUE:
@@ -191,8 +185,7 @@ rlog_tick_offers(struct rlog *r)
         if (!p->out.is_active || !p->is_connected)
             continue;
         send_chunks(r, p);
-        if (r->now_ms - p->out.progress_ms >= wait_ms &&
-            r->now_ms - p->out.offered_ms >= wait_ms)
+        if (r->now_ms - p->out.progress_ms >= wait_ms && r->now_ms - p->out.offered_ms >= wait_ms)
             send_offer(r, p);
     }
 }
@@ -202,8 +195,7 @@ credit_at(const struct rlog *r)
 {
     if (r->credit_bytes > 0)
         return r->now_ms;
-    return r->credit_ms + (uint64_t)(-r->credit_bytes) / (LIMIT_SNAPSHOT_RATE / 1000) +
-           1;
+    return r->credit_ms + (uint64_t)(-r->credit_bytes) / (LIMIT_SNAPSHOT_RATE / 1000) + 1;
 }
 
 uint64_t
@@ -215,8 +207,8 @@ rlog_offer_deadline(const struct rlog *r)
         const struct rlog_peer *p = &r->peers[i];
         if (!p->out.is_active || !p->is_connected)
             continue;
-        uint64_t since = p->out.progress_ms > p->out.offered_ms ? p->out.progress_ms
-                                                                : p->out.offered_ms;
+        uint64_t since =
+            p->out.progress_ms > p->out.offered_ms ? p->out.progress_ms : p->out.offered_ms;
         if (since + wait_ms < at)
             at = since + wait_ms;
         if (is_sending(p) && credit_at(r) < at)

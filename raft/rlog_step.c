@@ -38,17 +38,14 @@ store_term(struct rlog *r, const struct raft_update *u)
  * some of the entries in the event (`src`), or the empty barrier entry that the library
  * creates for a new leader. */
 static bool
-store_update_entries(struct rlog *r,
-                     const struct raft_update *u,
-                     const struct rlog_source *src)
+store_update_entries(struct rlog *r, const struct raft_update *u, const struct rlog_source *src)
 {
     uint64_t index = u->entries.index;
     /* Stop the log if the leader tries to replace committed entries. The Raft library
      * can miss that, because its own commit index can decrease (rule G5 in
      * docs/internals/raft.md). */
     if (index <= r->commit) {
-        rlog_fatal(r, ST_CONFLICT,
-                   "the leader replaces entries that were committed here");
+        rlog_fatal(r, ST_CONFLICT, "the leader replaces entries that were committed here");
         return false;
     }
     if (u->entries.batch == &r->raft.barrier) {
@@ -62,8 +59,7 @@ store_update_entries(struct rlog *r,
         return true;
     }
     assert(src->raft_entries != NULL && u->entries.batch >= src->raft_entries);
-    const struct rlog_entry *entries =
-        src->entries + (u->entries.batch - src->raft_entries);
+    const struct rlog_entry *entries = src->entries + (u->entries.batch - src->raft_entries);
     assert(entries[0].index == index && entries[0].term == u->entries.batch[0].term);
     rlog_store_entries(r, index, entries, u->entries.n);
     return true;
@@ -152,8 +148,7 @@ rlog_load_entry(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry)
         rlog_fatal(r, st, "an entry of the log could not be read");
         return false;
     }
-    if (e.index != index || e.term != row->term || e.size != row->size ||
-        e.type != row->type) {
+    if (e.index != index || e.term != row->term || e.size != row->size || e.type != row->type) {
         if (e.blob != NULL)
             blob_put(e.blob);
         rlog_fatal(r, ST_CORRUPT, "an entry on disk does not match the log in memory");
@@ -239,8 +234,8 @@ report_role(struct rlog *r)
         role = RLOG_CANDIDATE;
     uint64_t term = raft_current_term(&r->raft);
     uint64_t leader = rlog_known_leader(r);
-    if (r->is_stopped || (role == r->reported_role && term == r->reported_term &&
-                          leader == r->reported_leader))
+    if (r->is_stopped ||
+        (role == r->reported_role && term == r->reported_term && leader == r->reported_leader))
         return false;
     r->reported_role = role;
     r->reported_term = term;

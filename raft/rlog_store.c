@@ -10,10 +10,7 @@
 #include <string.h>
 
 void
-rlog_store_entries(struct rlog *r,
-                   uint64_t index,
-                   const struct rlog_entry *entries,
-                   uint32_t count)
+rlog_store_entries(struct rlog *r, uint64_t index, const struct rlog_entry *entries, uint32_t count)
 {
     assert(count > 0 && index <= r->log.last + 1 && !r->is_installing);
     /* Discard a snapshot whose installation is postponed (hold_cb). The caller chose

@@ -52,8 +52,8 @@ window_has_capacity(const struct rlog *r, size_t size)
 {
     if (r->log.last - r->commit >= RLOG_UNCOMMITTED_ENTRIES)
         return false;
-    uint64_t bytes = rlog_entries_bytes(&r->log, r->log.last) -
-                     rlog_entries_bytes(&r->log, r->commit);
+    uint64_t bytes =
+        rlog_entries_bytes(&r->log, r->log.last) - rlog_entries_bytes(&r->log, r->commit);
     return bytes == 0 || bytes + size <= RLOG_UNCOMMITTED_BYTES;
 }
 
@@ -107,9 +107,7 @@ is_one_step(const struct rlog_members *a, const struct rlog_members *b)
 }
 
 enum status
-rlog_change_members(struct rlog *r,
-                    const struct rlog_members *members,
-                    uint64_t *ret_index)
+rlog_change_members(struct rlog *r, const struct rlog_members *members, uint64_t *ret_index)
 {
     if (r->is_stopped || !rlog_is_leader(r) || r->transfer != RLOG_TRANSFER_NONE)
         return ST_NOTLEADER;

@@ -103,8 +103,7 @@ read_entry(struct reader *r, struct rlog_entry *e, uint64_t index)
     uint8_t type = read_u8(r);
     uint8_t is_sync = read_u8(r);
     read_zeros(r, 6);
-    if (type < RLOG_COMMAND || type > RLOG_CHANGE || is_sync > 1 ||
-        e->size > LIMIT_ENTRY_BYTES)
+    if (type < RLOG_COMMAND || type > RLOG_CHANGE || is_sync > 1 || e->size > LIMIT_ENTRY_BYTES)
         r->bad = true;
     else
         e->type = (enum rlog_type)type;
@@ -152,8 +151,7 @@ rlog_wire_get_append(struct blob *frame,
     m->leader_commit = read_number(&r);
     uint64_t timestamp_ms = read_u64(&r);
     if (r.bad || count > RLOG_WIRE_ENTRIES_MAX || m->term == 0 ||
-        (m->prev_log_index == 0) != (m->prev_log_term == 0) ||
-        m->prev_log_term > m->term)
+        (m->prev_log_index == 0) != (m->prev_log_term == 0) || m->prev_log_term > m->term)
         return ST_INVALID;
     uint64_t term = m->prev_log_term == 0 ? 1 : m->prev_log_term;
     for (uint32_t i = 0; i < count; i++) {
@@ -207,8 +205,7 @@ rlog_wire_get_append_result(struct slice body,
     m->rejected = read_number(&r);
     m->last_log_index = read_number(&r);
     uint64_t timestamp_ms = read_u64(&r);
-    if (!reader_done(&r) || m->term == 0 ||
-        (m->rejected > 0 && m->last_log_index >= m->rejected))
+    if (!reader_done(&r) || m->term == 0 || (m->rejected > 0 && m->last_log_index >= m->rejected))
         return ST_INVALID;
     *ret_timestamp_ms = timestamp_ms;
     *ret_disk = disk;
@@ -219,8 +216,8 @@ void
 rlog_wire_put_vote(struct bytes *out, const struct raft_request_vote *m)
 {
     bytes_put_u8(out, m->version);
-    bytes_put_u8(out, (uint8_t)((m->pre_vote ? FLAG_PRE_VOTE : 0) |
-                                (m->disrupt_leader ? FLAG_DISRUPT : 0)));
+    bytes_put_u8(
+        out, (uint8_t)((m->pre_vote ? FLAG_PRE_VOTE : 0) | (m->disrupt_leader ? FLAG_DISRUPT : 0)));
     put_zeros(out, 6);
     bytes_put_u64(out, m->term);
     bytes_put_u64(out, m->candidate_id);
@@ -244,8 +241,7 @@ rlog_wire_get_vote(struct slice body, struct raft_request_vote *m)
     m->last_log_index = read_number(&r);
     m->last_log_term = read_number(&r);
     if (!reader_done(&r) || m->term == 0 || m->candidate_id == 0 ||
-        (m->last_log_index == 0) != (m->last_log_term == 0) ||
-        m->last_log_term > m->term)
+        (m->last_log_index == 0) != (m->last_log_term == 0) || m->last_log_term > m->term)
         return ST_INVALID;
     return ST_OK;
 }
@@ -254,8 +250,8 @@ void
 rlog_wire_put_vote_result(struct bytes *out, const struct raft_request_vote_result *m)
 {
     bytes_put_u8(out, m->version);
-    bytes_put_u8(out, (uint8_t)((m->pre_vote ? FLAG_PRE_VOTE : 0) |
-                                (m->vote_granted ? FLAG_GRANTED : 0)));
+    bytes_put_u8(
+        out, (uint8_t)((m->pre_vote ? FLAG_PRE_VOTE : 0) | (m->vote_granted ? FLAG_GRANTED : 0)));
     bytes_put_u16(out, m->features);
     bytes_put_u16(out, m->capacity);
     put_zeros(out, 2);
@@ -310,8 +306,8 @@ void
 rlog_wire_put_position(struct bytes *out, const struct rlog_position *p)
 {
     bytes_put_u8(out, VERSION_POSITION);
-    bytes_put_u8(out, (uint8_t)((p->is_recovering ? FLAG_RECOVERING : 0) |
-                                (p->is_reply ? FLAG_REPLY : 0)));
+    bytes_put_u8(
+        out, (uint8_t)((p->is_recovering ? FLAG_RECOVERING : 0) | (p->is_reply ? FLAG_REPLY : 0)));
     put_zeros(out, 6);
     bytes_put_u64(out, p->last_term);
     bytes_put_u64(out, p->last_index);
@@ -396,9 +392,7 @@ rlog_meta_get(struct reader *r, struct rlog_snapshot_meta *meta)
 }
 
 void
-rlog_wire_put_offer(struct bytes *out,
-                    uint64_t term,
-                    const struct rlog_snapshot_meta *meta)
+rlog_wire_put_offer(struct bytes *out, uint64_t term, const struct rlog_snapshot_meta *meta)
 {
     bytes_put_u64(out, VERSION_SNAPSHOT);
     bytes_put_u64(out, term);
@@ -406,9 +400,7 @@ rlog_wire_put_offer(struct bytes *out,
 }
 
 enum status
-rlog_wire_get_offer(struct slice body,
-                    uint64_t *ret_term,
-                    struct rlog_snapshot_meta *meta)
+rlog_wire_get_offer(struct slice body, uint64_t *ret_term, struct rlog_snapshot_meta *meta)
 {
     struct reader r = reader_of(body);
     uint64_t version = read_u64(&r);
@@ -445,8 +437,7 @@ rlog_wire_get_chunk(struct slice body, struct rlog_chunk *c)
     c->offset = read_number(&r);
     c->size = read_u32(&r);
     c->crc = read_u32(&r);
-    if (r.bad || c->term == 0 || c->index == 0 || c->size == 0 ||
-        c->size > LIMIT_SNAPSHOT_CHUNK)
+    if (r.bad || c->term == 0 || c->index == 0 || c->size == 0 || c->size > LIMIT_SNAPSHOT_CHUNK)
         return ST_INVALID;
     struct slice data = read_slice(&r, c->size);
     if (!reader_done(&r) || crc32c(0, data.data, data.size) != c->crc)

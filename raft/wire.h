@@ -108,8 +108,7 @@ void rlog_wire_put_append_result(struct bytes *out,
 void rlog_wire_put_vote(struct bytes *out, const struct raft_request_vote *m);
 
 /* Encodes a RequestVote result. */
-void rlog_wire_put_vote_result(struct bytes *out,
-                               const struct raft_request_vote_result *m);
+void rlog_wire_put_vote_result(struct bytes *out, const struct raft_request_vote_result *m);
 
 /* Encodes a TimeoutNow. */
 void rlog_wire_put_timeout_now(struct bytes *out, const struct raft_timeout_now *m);
@@ -122,9 +121,7 @@ void rlog_wire_put_position(struct bytes *out, const struct rlog_position *p);
 void rlog_wire_put_history(struct bytes *out, const struct rlog_history *h);
 
 /* Encodes a leader's offer to send a snapshot. `term` is the leader's current term. */
-void rlog_wire_put_offer(struct bytes *out,
-                         uint64_t term,
-                         const struct rlog_snapshot_meta *meta);
+void rlog_wire_put_offer(struct bytes *out, uint64_t term, const struct rlog_snapshot_meta *meta);
 
 /* Encodes the header of a snapshot chunk. The caller sends the data after it. */
 void rlog_wire_put_chunk(struct bytes *out, const struct rlog_chunk *c);
@@ -155,8 +152,7 @@ enum status rlog_wire_get_vote_result(struct slice body,
                                       struct raft_request_vote_result *m) MUST_USE;
 
 /* Decodes a TimeoutNow. */
-enum status rlog_wire_get_timeout_now(struct slice body,
-                                      struct raft_timeout_now *m) MUST_USE;
+enum status rlog_wire_get_timeout_now(struct slice body, struct raft_timeout_now *m) MUST_USE;
 
 /* Decodes a position report, which contains the term and index of the sender's last
  * entry. */
@@ -174,8 +170,7 @@ enum status rlog_wire_get_offer(struct slice body,
 enum status rlog_wire_get_chunk(struct slice body, struct rlog_chunk *c) MUST_USE;
 
 /* Decodes a snapshot acknowledgement. */
-enum status rlog_wire_get_snapshot_ack(struct slice body,
-                                       struct rlog_snapshot_ack *a) MUST_USE;
+enum status rlog_wire_get_snapshot_ack(struct slice body, struct rlog_snapshot_ack *a) MUST_USE;
 
 /* Encodes snapshot metadata for a frame or a snapshot file. */
 void rlog_meta_put(struct bytes *out, const struct rlog_snapshot_meta *meta);

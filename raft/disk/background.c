@@ -84,10 +84,8 @@ static bool
 create_segment(struct background *h, struct disk_job *job)
 {
     struct disk *d = h->d;
-    struct segment_header header = {.number = job->segment,
-                                    .salt = job->salt,
-                                    .cluster = d->cluster,
-                                    .node_id = d->node_id};
+    struct segment_header header = {
+        .number = job->segment, .salt = job->salt, .cluster = d->cluster, .node_id = d->node_id};
     int fd = disk_create_segment(&d->sys, d->log_fd, &header, job->bytes);
     if (fd < 0 && disk_errno_status(errno) == ST_FULL) {
         atomic_store(&d->is_full, true);
@@ -126,8 +124,7 @@ remove_segment(struct background *h, uint64_t number)
 {
     char name[DISK_NAME_MAX];
     disk_segment_name(number, name);
-    if ((unlinkat(h->d->log_fd, name, 0) != 0 && errno != ENOENT) ||
-        fsync(h->d->log_fd) != 0) {
+    if ((unlinkat(h->d->log_fd, name, 0) != 0 && errno != ENOENT) || fsync(h->d->log_fd) != 0) {
         disk_report_failure(h->d, "deleting a log segment", errno);
     }
 }
@@ -184,8 +181,7 @@ maintain_reserve(struct background *h)
     if (is_failed(h) || h->is_quitting || !is_due)
         return;
     disk_reserve_refill(h->d, h->prepare != NULL);
-    h->check_at_ms =
-        now_ms + (atomic_load(&h->d->is_full) ? FULL_CHECK_MS : SPACE_CHECK_MS);
+    h->check_at_ms = now_ms + (atomic_load(&h->d->is_full) ? FULL_CHECK_MS : SPACE_CHECK_MS);
 }
 
 static void

@@ -102,11 +102,10 @@ disk_open_directory(struct disk *d, struct disk_error *e)
         fstatat(d->dir_fd, "meta-2", &stat, 0) != 0)
         is_there = false;
     if (!is_there) {
-        disk_error_set(
-            e,
-            "%s: no data here. For a new cluster, run: holdfastctl data init. If this "
-            "node was a member, do not run it and see REPLACING in holdfast-cluster(7)",
-            d->dir);
+        disk_error_set(e,
+                       "%s: no data here. For a new cluster, run: holdfastctl data init. If this "
+                       "node was a member, do not run it and see REPLACING in holdfast-cluster(7)",
+                       d->dir);
         return ST_NOTFOUND;
     }
     return ST_OK;
@@ -139,9 +138,8 @@ log_salvaged(const struct disk *d)
         const struct disk_salvaged *s = &d->salvaged[i];
         disk_segment_name(s->segment, name);
         log_event(LOG_WARN, "disk.body_damaged",
-                  "file=log/%s offset=%" PRIu64 " index=%" PRIu64 " consequence=%s",
-                  name, s->offset, s->index,
-                  log_quote("the damaged message is dead-lettered"));
+                  "file=log/%s offset=%" PRIu64 " index=%" PRIu64 " consequence=%s", name,
+                  s->offset, s->index, log_quote("the damaged message is dead-lettered"));
     }
 }
 
@@ -245,9 +243,7 @@ open_disk(struct disk *d, const struct disk_options *o, struct disk_error *e)
 }
 
 enum status
-disk_open(const struct disk_options *options,
-          struct disk **ret_disk,
-          struct disk_error *ret_error)
+disk_open(const struct disk_options *options, struct disk **ret_disk, struct disk_error *ret_error)
 {
     memset(ret_error, 0, sizeof *ret_error);
     if (strlen(options->boot_id) > DISK_BOOT_ID_MAX) {
@@ -340,10 +336,7 @@ disk_damage(const struct disk *d)
 }
 
 static void
-deliver_snapshot(struct disk *d,
-                 struct rlog *r,
-                 const struct disk_done *done,
-                 uint64_t now_ms)
+deliver_snapshot(struct disk *d, struct rlog *r, const struct disk_done *done, uint64_t now_ms)
 {
     uint64_t now = done->is_incoming ? d->incoming_generation : d->local_generation;
     if (done->generation != now)

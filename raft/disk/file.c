@@ -21,10 +21,7 @@ disk_error_set(struct disk_error *e, const char *format, ...)
 }
 
 void
-disk_error_set_location(struct disk_error *e,
-                        const char *dir,
-                        const char *name,
-                        uint64_t at)
+disk_error_set_location(struct disk_error *e, const char *dir, const char *name, uint64_t at)
 {
     snprintf(e->file, sizeof e->file, "%s%s%s", dir, dir[0] != 0 ? "/" : "", name);
     e->offset = at;
@@ -45,8 +42,7 @@ disk_segment_name(uint64_t number, char out[DISK_NAME_MAX])
 void
 disk_snapshot_name(const struct rlog_snapshot_meta *m, char out[DISK_NAME_MAX])
 {
-    snprintf(out, DISK_NAME_MAX, "%016" PRIx64 "-%016" PRIx64 ".snap", m->index,
-             m->term);
+    snprintf(out, DISK_NAME_MAX, "%016" PRIx64 "-%016" PRIx64 ".snap", m->index, m->term);
 }
 
 const char *
@@ -77,16 +73,15 @@ parse_hex16(const char *text, uint64_t *ret_value)
 bool
 disk_segment_parse(const char *name, uint64_t *ret_number)
 {
-    return strlen(name) == 20 && strcmp(name + 16, ".seg") == 0 &&
-           parse_hex16(name, ret_number) && *ret_number != 0;
+    return strlen(name) == 20 && strcmp(name + 16, ".seg") == 0 && parse_hex16(name, ret_number) &&
+           *ret_number != 0;
 }
 
 bool
 disk_snapshot_parse(const char *name, uint64_t *ret_index, uint64_t *ret_term)
 {
     return strlen(name) == 38 && name[16] == '-' && strcmp(name + 33, ".snap") == 0 &&
-           parse_hex16(name, ret_index) && parse_hex16(name + 17, ret_term) &&
-           *ret_index != 0;
+           parse_hex16(name, ret_index) && parse_hex16(name + 17, ret_term) && *ret_index != 0;
 }
 
 int
@@ -116,8 +111,7 @@ disk_write_resume(const struct disk_sys *sys, int fd, struct disk_pending_write 
 }
 
 int
-disk_write_at(
-    const struct disk_sys *sys, int fd, const void *data, size_t size, uint64_t offset)
+disk_write_at(const struct disk_sys *sys, int fd, const void *data, size_t size, uint64_t offset)
 {
     struct iovec iov = {.iov_base = (void *)(uintptr_t)data, .iov_len = size};
     struct disk_pending_write left = {&iov, size > 0 ? 1 : 0, offset};
@@ -144,11 +138,8 @@ disk_read_at(int fd, void *data, size_t size, uint64_t offset)
 }
 
 int
-disk_replace_file(const struct disk_sys *sys,
-                  int dir_fd,
-                  const char *name,
-                  const void *data,
-                  size_t size)
+disk_replace_file(
+    const struct disk_sys *sys, int dir_fd, const char *name, const void *data, size_t size)
 {
     char temporary[DISK_NAME_MAX];
     snprintf(temporary, sizeof temporary, "%s.tmp", name);
@@ -231,8 +222,7 @@ disk_salt(uint64_t base, uint64_t number)
 void
 disk_fill_system(struct disk_sys *out, const struct disk_sys *in)
 {
-    *out = (struct disk_sys){pwritev, fdatasync, fallocate, fsync,
-                             mkdirat, renameat,  fstatvfs};
+    *out = (struct disk_sys){pwritev, fdatasync, fallocate, fsync, mkdirat, renameat, fstatvfs};
     if (in == NULL)
         return;
     if (in->pwritev != NULL)

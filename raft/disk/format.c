@@ -69,8 +69,7 @@ record_crc(const uint8_t *header, uint64_t salt)
 {
     uint8_t bytes[8];
     put_u64(bytes, salt);
-    return crc32c(crc32c(0, bytes, sizeof bytes), header + 4,
-                  DISK_RECORD_HEADER_BYTES - 4);
+    return crc32c(crc32c(0, bytes, sizeof bytes), header + 4, DISK_RECORD_HEADER_BYTES - 4);
 }
 
 void
@@ -188,8 +187,7 @@ snapshot_header_get(const uint8_t in[SNAPSHOT_FILE_HEADER_BYTES],
     if (st != ST_OK)
         return st;
     size_t size = get_u32(in + 24);
-    if (get_u32(in + 12) != SNAPSHOT_CHUNK_BYTES ||
-        size > SNAPSHOT_FILE_HEADER_BYTES - 64)
+    if (get_u32(in + 12) != SNAPSHOT_CHUNK_BYTES || size > SNAPSHOT_FILE_HEADER_BYTES - 64)
         return ST_CORRUPT;
     struct reader r = reader_of(slice_of(in + 32, size));
     if (rlog_meta_get(&r, m) != ST_OK || !reader_done(&r))

@@ -90,8 +90,7 @@ record_bytes(size_t payload_size)
 }
 
 /* Encodes a segment header. */
-void segment_header_put(uint8_t out[SEGMENT_HEADER_BYTES],
-                        const struct segment_header *h);
+void segment_header_put(uint8_t out[SEGMENT_HEADER_BYTES], const struct segment_header *h);
 
 /* Decodes a segment header from SEGMENT_HEADER_BYTES bytes. */
 enum status segment_header_get(const uint8_t *in, struct segment_header *h) MUST_USE;
@@ -103,8 +102,7 @@ void record_header_put(uint8_t out[DISK_RECORD_HEADER_BYTES],
                        uint64_t salt);
 /* Decodes a record header. Returns false if the bytes are not a valid header for the
  * segment with this salt. */
-bool
-record_header_get(const uint8_t *in, uint64_t salt, struct record_header *h) MUST_USE;
+bool record_header_get(const uint8_t *in, uint64_t salt, struct record_header *h) MUST_USE;
 
 /* Encodes a meta file, which stores the node's identity and its Raft term and vote. */
 void disk_meta_put(uint8_t out[META_BYTES], const struct disk_meta *m);
@@ -148,8 +146,7 @@ uint64_t snapshot_file_bytes(uint64_t snapshot_bytes);
 static inline uint64_t
 snapshot_chunk_offset(uint64_t chunk)
 {
-    return SNAPSHOT_FILE_HEADER_BYTES +
-           chunk * (SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES);
+    return SNAPSHOT_FILE_HEADER_BYTES + chunk * (SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES);
 }
 
 #endif

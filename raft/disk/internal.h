@@ -320,10 +320,7 @@ enum status disk_open_dirs(struct disk *d, struct disk_error *e) MUST_USE;
 void disk_error_set(struct disk_error *e, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Stores the location of corruption in `e`: the file `name` in the subdirectory `dir`,
  * which may be "", and the byte offset `at`. */
-void disk_error_set_location(struct disk_error *e,
-                             const char *dir,
-                             const char *name,
-                             uint64_t at);
+void disk_error_set_location(struct disk_error *e, const char *dir, const char *name, uint64_t at);
 
 /* Returns ST_FULL for ENOSPC and EDQUOT, and ST_IO for other errors. */
 enum status disk_errno_status(int error);
@@ -352,20 +349,16 @@ struct disk_pending_write {
 };
 
 /* Writes all of *left, and advances *left past the written bytes even on failure. */
-int
-disk_write_resume(const struct disk_sys *sys, int fd, struct disk_pending_write *left);
+int disk_write_resume(const struct disk_sys *sys, int fd, struct disk_pending_write *left);
 
 /* Writes exactly size bytes at offset. */
-int disk_write_at(
-    const struct disk_sys *sys, int fd, const void *data, size_t size, uint64_t offset);
+int
+disk_write_at(const struct disk_sys *sys, int fd, const void *data, size_t size, uint64_t offset);
 /* Reads exactly size bytes at offset. Returns 1 if the file is too short. */
 int disk_read_at(int fd, void *data, size_t size, uint64_t offset);
 /* Creates or replaces a file atomically and durably. */
-int disk_replace_file(const struct disk_sys *sys,
-                      int dir_fd,
-                      const char *name,
-                      const void *data,
-                      size_t size);
+int disk_replace_file(
+    const struct disk_sys *sys, int dir_fd, const char *name, const void *data, size_t size);
 /* Durably creates a preallocated segment with its header. Returns a descriptor that the
  * caller owns, or -1. */
 int disk_create_segment(const struct disk_sys *sys,
@@ -398,9 +391,8 @@ enum status disk_lock(struct disk *d, struct disk_error *e) MUST_USE;
 enum status disk_read_meta(struct disk *d, struct disk_error *e) MUST_USE;
 
 /* Returns ST_DENIED if d->meta names another cluster or node than the options. */
-enum status disk_check_owner(struct disk *d,
-                             const struct disk_options *o,
-                             struct disk_error *e) MUST_USE;
+enum status
+disk_check_owner(struct disk *d, const struct disk_options *o, struct disk_error *e) MUST_USE;
 
 /* Writes and fsyncs d->meta to both copies in sequence. Returns ST_FULL or ST_IO on
  * failure. */
@@ -409,8 +401,7 @@ enum status disk_write_meta(struct disk *d) MUST_USE;
 /* Loads the boot file into d->boot and compares it with boot_id to detect a machine
  * crash. A missing or corrupt file counts as a crash. Returns ST_VERSION or ST_IO on
  * failure. */
-enum status
-disk_read_boot(struct disk *d, const char *boot_id, struct disk_error *e) MUST_USE;
+enum status disk_read_boot(struct disk *d, const char *boot_id, struct disk_error *e) MUST_USE;
 
 /* Writes d->boot durably. Returns ST_FULL or ST_IO on failure. */
 enum status disk_write_boot(struct disk *d) MUST_USE;
@@ -432,14 +423,12 @@ bool disk_quarantine_parse(const char *name, int64_t *ret_time);
 /* Checks whether another quarantine directory may be created. Returns ST_RANGE if
  * DISK_QUARANTINES_MAX exist. If is_hourly is set, returns ST_AGAIN if
  * DISK_QUARANTINES_PER_HOUR were created in the last hour. */
-enum status
-disk_check_quarantines(struct disk *d, bool is_hourly, struct disk_error *e) MUST_USE;
+enum status disk_check_quarantines(struct disk *d, bool is_hourly, struct disk_error *e) MUST_USE;
 /* Creates the directory "quarantine", which will receive a corrupt log. It stores the
  * text `reason` there, with copies of the boot and meta files. Returns ST_FULL or ST_IO
  * on failure. */
-enum status disk_create_quarantine(struct disk *d,
-                                   const char *reason,
-                                   struct disk_error *e) MUST_USE;
+enum status
+disk_create_quarantine(struct disk *d, const char *reason, struct disk_error *e) MUST_USE;
 
 /* Durably renames "quarantine" to an unused name with the current date, which ret_name
  * receives. Returns ST_FULL or ST_IO on failure. */
@@ -452,15 +441,13 @@ enum status disk_name_quarantine(struct disk *d,
 /* Reads all segments into s without changing them. On success, the caller releases s
  * with disk_scan_fini(). Returns ST_CORRUPT with the file and offset in e, ST_DENIED,
  * ST_VERSION, ST_NOMEM or ST_IO. */
-enum status
-disk_scan_log(struct disk *d, struct disk_scan *s, struct disk_error *e) MUST_USE;
+enum status disk_scan_log(struct disk *d, struct disk_scan *s, struct disk_error *e) MUST_USE;
 
 /* Frees the arrays of a scan and clears it. */
 void disk_scan_fini(struct disk_scan *s);
 /* Lists the segment files of the log in s->segments, which must be empty, in ascending
  * order. Only their numbers are set. Returns ST_IO on failure. */
-enum status
-disk_list_segments(struct disk *d, struct disk_scan *s, struct disk_error *e) MUST_USE;
+enum status disk_list_segments(struct disk *d, struct disk_scan *s, struct disk_error *e) MUST_USE;
 /* Reads a segment file into a buffer that the caller frees, and sets segment->bytes.
  * Returns ST_CORRUPT for an impossible size, ST_NOMEM or ST_IO. */
 enum status disk_load_segment(struct disk *d,
@@ -510,9 +497,8 @@ void disk_reserve_refill(struct disk *d, bool is_log_waiting);
 enum status disk_find_snapshots(struct disk *d, struct disk_error *e) MUST_USE;
 /* Verifies the header and size of a snapshot file and returns its metadata. Returns
  * ST_CORRUPT, ST_VERSION or ST_IO on failure. */
-enum status disk_check_snapshot(struct disk *d,
-                                const char *name,
-                                struct rlog_snapshot_meta *meta) MUST_USE;
+enum status
+disk_check_snapshot(struct disk *d, const char *name, struct rlog_snapshot_meta *meta) MUST_USE;
 /* Verifies a snapshot file like disk_check_snapshot(), and also verifies all its data.
  * On ST_CORRUPT, ret_offset receives the location. */
 enum status disk_verify_snapshot(struct disk *d,
@@ -520,8 +506,7 @@ enum status disk_verify_snapshot(struct disk *d,
                                  struct rlog_snapshot_meta *meta,
                                  uint64_t *ret_offset) MUST_USE;
 /* Lists the snapshot file names, newest first, and returns their number. */
-unsigned disk_list_snapshots(struct disk *d,
-                             char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX]);
+unsigned disk_list_snapshots(struct disk *d, char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX]);
 /* Checks that the log continues the newest snapshot without a gap (rule R9 in
  * docs/internals/raft.md), and that no entry has a newer term than the meta files.
  * Returns ST_CORRUPT otherwise.
@@ -537,9 +522,8 @@ enum status disk_check_continuity(struct disk *d,
  * an incomplete write at the end of the log and deletes leftover files. It then
  * describes the stored state in d->rlog.found. Returns ST_CORRUPT, ST_FULL or ST_IO
  * on failure. */
-enum status disk_finish_recovery(struct disk *d,
-                                 struct disk_scan *s,
-                                 struct disk_error *e) MUST_USE;
+enum status
+disk_finish_recovery(struct disk *d, struct disk_scan *s, struct disk_error *e) MUST_USE;
 
 /* ---- read.c (core thread) ---- */
 
@@ -547,8 +531,8 @@ enum status disk_finish_recovery(struct disk *d,
 enum status disk_read_entry(void *ctx, uint64_t index, struct rlog_entry *ret_entry);
 
 /* Implements rlog_disk_ops.snapshot_read. */
-enum status disk_read_snapshot(
-    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk);
+enum status
+disk_read_snapshot(void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk);
 
 /* Returns the snapshot with this index, or NULL. Index 0 finds a free slot. */
 struct disk_snapshot *disk_snapshot_find(struct disk *d, uint64_t index);
@@ -602,8 +586,7 @@ void disk_prepare_next(struct disk *d);
 
 /* Records the disk location of an entry and makes it the last entry of the log. `index`
  * must be from d->first to d->last + 1. */
-void
-disk_set_location(struct disk *d, uint64_t index, const struct disk_location *place);
+void disk_set_location(struct disk *d, uint64_t index, const struct disk_location *place);
 
 /* ---- thread.c ---- */
 

@@ -65,28 +65,24 @@ disk_read_meta(struct disk *d, struct disk_error *e)
     for (int i = 0; i < 2; i++)
         if (st[i] == ST_VERSION || st[i] == ST_IO) {
             disk_error_set(e, "%s/%s: %s", d->dir, meta_name[i],
-                           st[i] == ST_VERSION ? disk_version_error(bytes[i])
-                                               : strerror(errno));
+                           st[i] == ST_VERSION ? disk_version_error(bytes[i]) : strerror(errno));
             return st[i];
         }
     if (st[0] == ST_NOTFOUND && st[1] == ST_NOTFOUND) {
-        disk_error_set(
-            e,
-            "%s: no data here. For a new cluster, run: holdfastctl data init. If this "
-            "node was a member, do not run it and see REPLACING in holdfast-cluster(7)",
-            d->dir);
+        disk_error_set(e,
+                       "%s: no data here. For a new cluster, run: holdfastctl data init. If this "
+                       "node was a member, do not run it and see REPLACING in holdfast-cluster(7)",
+                       d->dir);
         return ST_NOTFOUND;
     }
     if (st[0] != ST_OK && st[1] != ST_OK) {
-        disk_error_set(e, "%s/%s and %s/%s: both copies are damaged", d->dir,
-                       meta_name[0], d->dir, meta_name[1]);
+        disk_error_set(e, "%s/%s and %s/%s: both copies are damaged", d->dir, meta_name[0], d->dir,
+                       meta_name[1]);
         disk_error_set_location(e, "", meta_name[0], 0);
         e->is_final = true;
         return ST_CORRUPT;
     }
-    int best = st[0] != ST_OK                                    ? 1
-               : st[1] == ST_OK && m[1].sequence > m[0].sequence ? 1
-                                                                 : 0;
+    int best = st[0] != ST_OK ? 1 : st[1] == ST_OK && m[1].sequence > m[0].sequence ? 1 : 0;
     d->meta = m[best];
     return ST_OK;
 }
@@ -99,8 +95,8 @@ disk_check_owner(struct disk *d, const struct disk_options *o, struct disk_error
         return ST_DENIED;
     }
     if (d->meta.node_id != o->node_id) {
-        disk_error_set(e, "%s: belongs to node %" PRIu64 ", this is node %" PRIu64,
-                       d->dir, d->meta.node_id, o->node_id);
+        disk_error_set(e, "%s: belongs to node %" PRIu64 ", this is node %" PRIu64, d->dir,
+                       d->meta.node_id, o->node_id);
         return ST_DENIED;
     }
     return ST_OK;

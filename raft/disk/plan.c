@@ -29,8 +29,7 @@ disk_add_segment(struct disk *d, uint64_t number, uint64_t salt, uint64_t bytes)
     assert(d->segment_count == 0 || d->segments[d->segment_count - 1].number < number);
     if (d->segment_count == d->segment_capacity) {
         d->segment_capacity = d->segment_capacity == 0 ? 16 : d->segment_capacity * 2;
-        d->segments =
-            mem_realloc(d->segments, d->segment_capacity * sizeof *d->segments);
+        d->segments = mem_realloc(d->segments, d->segment_capacity * sizeof *d->segments);
     }
     d->segments[d->segment_count++] = (struct disk_segment){number, salt, bytes};
 }

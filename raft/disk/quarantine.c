@@ -39,8 +39,7 @@ static enum status
 fail(struct disk *d, struct disk_error *e, const char *what)
 {
     enum status st = disk_errno_status(errno);
-    disk_error_set(e, "%s: cannot quarantine the log: %s: %s", d->dir, what,
-                   strerror(errno));
+    disk_error_set(e, "%s: cannot quarantine the log: %s: %s", d->dir, what, strerror(errno));
     return st;
 }
 
@@ -98,8 +97,7 @@ count_quarantines(struct disk *d, struct quarantines *a)
     const struct dirent *entry;
     while ((entry = readdir(dir)) != NULL) {
         int64_t at;
-        if (strlen(entry->d_name) >= sizeof a->first ||
-            !disk_quarantine_parse(entry->d_name, &at))
+        if (strlen(entry->d_name) >= sizeof a->first || !disk_quarantine_parse(entry->d_name, &at))
             continue;
         a->count++;
         a->recent += at > now - HOUR_SECS && at <= now + HOUR_SECS;
@@ -187,9 +185,7 @@ disk_name_quarantine(struct disk *d,
 /* Moves the log and snapshots into quarantine/, and renames that directory to
  * quarantine-DATE/ (steps 3 and 4 in the file comment). */
 static enum status
-move_away(struct disk *d,
-          char ret_name[DISK_QUARANTINE_NAME_BYTES],
-          struct disk_error *e)
+move_away(struct disk *d, char ret_name[DISK_QUARANTINE_NAME_BYTES], struct disk_error *e)
 {
     int fd = openat(d->dir_fd, "quarantine", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)
@@ -240,8 +236,7 @@ disk_create_quarantine(struct disk *d, const char *reason, struct disk_error *e)
 {
     char name[DISK_QUARANTINE_NAME_BYTES];
     enum status st = ST_OK;
-    if (exists(d->dir_fd, "quarantine/log") ||
-        exists(d->dir_fd, "quarantine/snapshots"))
+    if (exists(d->dir_fd, "quarantine/log") || exists(d->dir_fd, "quarantine/snapshots"))
         st = disk_name_quarantine(d, name, e);
     if (st != ST_OK)
         return st;

@@ -22,14 +22,9 @@ disk_forget_fds(struct disk *d)
 
 /* Records the location of the corruption for disk_damage(), and returns ST_CORRUPT. */
 static enum status
-damaged(struct disk *d,
-        const char *dir,
-        const char *name,
-        uint64_t offset,
-        const char *what)
+damaged(struct disk *d, const char *dir, const char *name, uint64_t offset, const char *what)
 {
-    disk_error_set(&d->damage, "%s/%s/%s: at %" PRIu64 ": %s", d->dir, dir, name,
-                   offset, what);
+    disk_error_set(&d->damage, "%s/%s/%s: at %" PRIu64 ": %s", d->dir, dir, name, offset, what);
     disk_error_set_location(&d->damage, dir, name, offset);
     return ST_CORRUPT;
 }
@@ -80,11 +75,9 @@ disk_read_entry(void *ctx, uint64_t index, struct rlog_entry *ret_entry)
         rv = disk_read_at(d->read_fd, blob->data, h.size,
                           location->offset + DISK_RECORD_HEADER_BYTES);
     uint32_t crc = rv != 0 || blob == NULL ? 0 : crc32c(0, blob->data, h.size);
-    if (rv != 0 ||
-        (crc != h.crc && !disk_is_salvaged(d, location->segment, location->offset))) {
+    if (rv != 0 || (crc != h.crc && !disk_is_salvaged(d, location->segment, location->offset))) {
         blob_put(blob);
-        return rv < 0 ? ST_IO
-                      : damaged(d, "log", name, location->offset, "damaged record");
+        return rv < 0 ? ST_IO : damaged(d, "log", name, location->offset, "damaged record");
     }
     *ret_entry = (struct rlog_entry){
         .index = index,
@@ -138,8 +131,8 @@ disk_reap_snapshots(struct disk *d)
 {
     for (int i = 0; i < DISK_SNAPSHOTS_MAX; i++) {
         struct disk_snapshot *snapshot = &d->snapshots[i];
-        if (snapshot->meta.index == 0 || snapshot->meta.index == d->newest ||
-            snapshot->holds > 0 || !d->is_newest_valid)
+        if (snapshot->meta.index == 0 || snapshot->meta.index == d->newest || snapshot->holds > 0 ||
+            !d->is_newest_valid)
             continue;
         struct disk_job *job = disk_job_new(JOB_SNAPSHOT_REMOVE, 0);
         job->meta = mem_alloc(sizeof *job->meta);
@@ -160,8 +153,7 @@ load_chunk(struct disk *d, struct disk_snapshot *snapshot, uint64_t chunk)
     uint8_t header[SNAPSHOT_CHUNK_HEADER];
     uint64_t left = snapshot->meta.size_bytes - chunk * SNAPSHOT_CHUNK_BYTES;
     uint32_t size = left < SNAPSHOT_CHUNK_BYTES ? (uint32_t)left : SNAPSHOT_CHUNK_BYTES;
-    if (d->chunk != NULL && d->chunk_snapshot == snapshot->meta.index &&
-        d->chunk_number == chunk)
+    if (d->chunk != NULL && d->chunk_snapshot == snapshot->meta.index && d->chunk_number == chunk)
         return ST_OK;
     drop_chunk(d);
     disk_snapshot_name(&snapshot->meta, name);
@@ -171,16 +163,15 @@ load_chunk(struct disk *d, struct disk_snapshot *snapshot, uint64_t chunk)
             return ST_IO;
     }
     struct blob *blob = blob_new(size);
-    int rv =
-        disk_read_at(snapshot->fd, header, sizeof header, snapshot_chunk_offset(chunk));
+    int rv = disk_read_at(snapshot->fd, header, sizeof header, snapshot_chunk_offset(chunk));
     if (rv == 0)
         rv = disk_read_at(snapshot->fd, blob->data, size,
                           snapshot_chunk_offset(chunk) + SNAPSHOT_CHUNK_HEADER);
     if (rv != 0 || !snapshot_chunk_check(header, chunk, blob->data, size)) {
         blob_put(blob);
-        return rv < 0 ? ST_IO
-                      : damaged(d, "snapshots", name, snapshot_chunk_offset(chunk),
-                                "damaged chunk");
+        return rv < 0
+                   ? ST_IO
+                   : damaged(d, "snapshots", name, snapshot_chunk_offset(chunk), "damaged chunk");
     }
     d->chunk = blob;
     d->chunk_snapshot = snapshot->meta.index;
@@ -189,8 +180,7 @@ load_chunk(struct disk *d, struct disk_snapshot *snapshot, uint64_t chunk)
 }
 
 enum status
-disk_read_snapshot(
-    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk)
+disk_read_snapshot(void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk)
 {
     struct disk *d = ctx;
     struct disk_snapshot *snapshot = index == 0 ? NULL : disk_snapshot_find(d, index);
@@ -209,7 +199,6 @@ disk_read_snapshot(
     if (from == 0 && left <= max)
         *ret_chunk = blob_get(d->chunk);
     else
-        *ret_chunk =
-            blob_copy(slice_of(d->chunk->data + from, left < max ? left : max));
+        *ret_chunk = blob_copy(slice_of(d->chunk->data + from, left < max ? left : max));
     return ST_OK;
 }

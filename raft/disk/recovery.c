@@ -69,14 +69,12 @@ disk_verify_snapshot(struct disk *d,
     uint64_t left = meta->size_bytes;
     uint32_t crc = 0;
     for (uint64_t i = 0; st == ST_OK && left > 0; i++) {
-        uint32_t size =
-            left < SNAPSHOT_CHUNK_BYTES ? (uint32_t)left : SNAPSHOT_CHUNK_BYTES;
+        uint32_t size = left < SNAPSHOT_CHUNK_BYTES ? (uint32_t)left : SNAPSHOT_CHUNK_BYTES;
         *ret_offset = snapshot_chunk_offset(i);
         int rv = disk_read_at(fd, chunk, SNAPSHOT_CHUNK_HEADER + size, *ret_offset);
         if (rv < 0)
             st = ST_IO;
-        else if (rv > 0 ||
-                 !snapshot_chunk_check(chunk, i, chunk + SNAPSHOT_CHUNK_HEADER, size))
+        else if (rv > 0 || !snapshot_chunk_check(chunk, i, chunk + SNAPSHOT_CHUNK_HEADER, size))
             st = ST_CORRUPT;
         crc = crc32c(crc, chunk + SNAPSHOT_CHUNK_HEADER, size);
         left -= size;
@@ -200,8 +198,7 @@ disk_check_continuity(struct disk *d,
         if (!s->has_record)
             return hole(d, e, "the log is empty, and there is no snapshot");
         if (s->first != 1 || s->entries[0].type != RLOG_CHANGE)
-            return hole(d, e,
-                        "the log does not begin at entry 1, and there is no snapshot");
+            return hole(d, e, "the log does not begin at entry 1, and there is no snapshot");
         return ST_OK;
     }
     if (!s->has_record)
@@ -233,8 +230,7 @@ settle_tail(struct disk *d, struct disk_scan *s)
     disk_segment_name(segment->number, name);
     if (s->is_torn)
         log_event(LOG_WARN, "raft.tail_truncated",
-                  "segment=%s offset=%" PRIu64 " last_index=%" PRIu64
-                  " consequence=continuing",
+                  "segment=%s offset=%" PRIu64 " last_index=%" PRIu64 " consequence=continuing",
                   name, s->tail_offset, s->first + s->count - 1);
     int fd = openat(d->log_fd, name, O_RDWR | O_CLOEXEC);
     if (fd < 0)
@@ -259,8 +255,7 @@ settle_segments(struct disk *d, struct disk_scan *s, bool is_discarded)
     if (keep > 0 && settle_tail(d, s) != 0)
         return -1;
     for (size_t i = 0; i < keep; i++)
-        disk_add_segment(d, s->segments[i].number, s->segments[i].salt,
-                         s->segments[i].bytes);
+        disk_add_segment(d, s->segments[i].number, s->segments[i].salt, s->segments[i].bytes);
     return 0;
 }
 
@@ -279,10 +274,8 @@ fill_found(struct disk *d, const struct disk_scan *s, bool is_discarded)
     f->entries = mem_calloc(f->count + 1, sizeof *f->entries);
     for (uint64_t i = 0; i < f->count; i++) {
         const struct disk_scan_entry *e = &s->entries[i];
-        f->entries[i] = (struct rlog_found_entry){.term = e->term,
-                                                  .size = e->location.size,
-                                                  .type = e->type,
-                                                  .is_sync = e->is_sync};
+        f->entries[i] = (struct rlog_found_entry){
+            .term = e->term, .size = e->location.size, .type = e->type, .is_sync = e->is_sync};
         disk_set_location(d, f->first_index + i, &e->location);
     }
     f->term = d->meta.term;
@@ -293,9 +286,7 @@ fill_found(struct disk *d, const struct disk_scan *s, bool is_discarded)
  * process crashed and the log ends in invalid bytes. Those bytes look like an
  * incomplete write, but they may be an acknowledged record that has become corrupt. */
 static enum status
-require_recovery_if_torn(struct disk *d,
-                         const struct disk_scan *s,
-                         struct disk_error *e)
+require_recovery_if_torn(struct disk *d, const struct disk_scan *s, struct disk_error *e)
 {
     if (!s->is_torn || d->boot.is_clean || d->boot.is_crashed)
         return ST_OK;
@@ -327,7 +318,6 @@ disk_finish_recovery(struct disk *d, struct disk_scan *s, struct disk_error *e)
         return fail(d, e, "log");
     fill_found(d, s, is_discarded);
     d->number_base = s->number;
-    d->next_segment =
-        s->segment_count == 0 ? 1 : s->segments[s->segment_count - 1].number + 1;
+    d->next_segment = s->segment_count == 0 ? 1 : s->segments[s->segment_count - 1].number + 1;
     return ST_OK;
 }

@@ -144,8 +144,7 @@ create_reserve_file(struct disk *d, uint32_t i)
 {
     char name[DISK_NAME_MAX];
     name_of(i, name);
-    int fd =
-        openat(d->dir_fd, "reserve.tmp", O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = openat(d->dir_fd, "reserve.tmp", O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return -1;
     int rv = d->sys.fallocate(fd, 0, 0, (off_t)d->segment_bytes);

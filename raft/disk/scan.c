@@ -47,11 +47,7 @@ disk_scan_fini(struct disk_scan *s)
 }
 
 static enum status
-corrupt(struct disk *d,
-        struct disk_error *e,
-        uint64_t segment,
-        uint64_t offset,
-        const char *what)
+corrupt(struct disk *d, struct disk_error *e, uint64_t segment, uint64_t offset, const char *what)
 {
     char name[DISK_NAME_MAX];
     disk_segment_name(segment, name);
@@ -154,8 +150,7 @@ disk_load_segment(struct disk *d,
     close(fd);
     if (rv != 0) {
         disk_error_set(e, "%s/log/%s: %s", d->dir, name,
-                       rv < 0 ? strerror(errno)
-                              : "the file was truncated while it was being read");
+                       rv < 0 ? strerror(errno) : "the file was truncated while it was being read");
         mem_free(bytes);
         return ST_IO;
     }
@@ -232,9 +227,7 @@ add_entry(struct disk_scan *s,
         s->entries = mem_realloc(s->entries, s->capacity * sizeof *s->entries);
     }
     s->entries[s->count++] = (struct disk_scan_entry){
-        .location = {.segment = segment->number,
-                     .offset = (uint32_t)offset,
-                     .size = h->size},
+        .location = {.segment = segment->number, .offset = (uint32_t)offset, .size = h->size},
         .term = h->term,
         .type = h->type,
         .is_sync = h->is_sync,
@@ -301,8 +294,7 @@ is_known_durable(struct disk *d,
         bytes[offset + DISK_RECORD_HEADER_BYTES + h.size - 1] != 0)
         return true;
     for (; offset + DISK_RECORD_HEADER_BYTES <= segment->bytes; offset += 8) {
-        if (bytes[offset + 12] == 0 ||
-            !record_header_get(bytes + offset, segment->salt, &h))
+        if (bytes[offset + 12] == 0 || !record_header_get(bytes + offset, segment->salt, &h))
             continue;
         if (h.synced >= next || (h.type == RECORD_SYNC_MARKER && h.number >= next))
             return true;
@@ -347,8 +339,8 @@ scan_records(struct disk *d,
             return bad_record(d, s, e, s->segments[s->tail].number, s->tail_offset,
                               "damaged record, followed by intact records");
         s->is_torn = false;
-        const char *wrong = accept_record(s, &h, segment, offset,
-                                          bytes + offset + DISK_RECORD_HEADER_BYTES);
+        const char *wrong =
+            accept_record(s, &h, segment, offset, bytes + offset + DISK_RECORD_HEADER_BYTES);
         if (wrong != NULL)
             return corrupt(d, e, segment->number, offset, wrong);
         offset += record_bytes(h.size);
@@ -379,13 +371,11 @@ scan_segment(struct disk *d, struct disk_scan *s, size_t i, struct disk_error *e
         st = scan_records(d, s, i, bytes, &end, e);
     if (st == ST_OK && is_known_durable(d, s, segment, bytes, end)) {
         uint64_t number = s->is_torn ? s->segments[s->tail].number : segment->number;
-        st = bad_record(d, s, e, number, s->is_torn ? s->tail_offset : end,
-                        "damaged record");
+        st = bad_record(d, s, e, number, s->is_torn ? s->tail_offset : end, "damaged record");
     }
     /* If the rest of the segment is neither zeros nor a valid record, it is a torn
      * tail: the remains of an interrupted write. */
-    if (st == ST_OK && end < segment->bytes &&
-        !is_zero(bytes + end, segment->bytes - end) &&
+    if (st == ST_OK && end < segment->bytes && !is_zero(bytes + end, segment->bytes - end) &&
         !disk_get_record(d, segment, bytes, end, &h) && !s->is_torn) {
         s->is_torn = true;
         s->tail = i;
@@ -416,10 +406,9 @@ scan_all(struct disk *d, struct disk_scan *s, struct disk_error *e)
         return st;
     if (s->is_torn)
         (void)bad_record(d, s, e, s->segments[s->tail].number, s->tail_offset, "");
-    disk_error_set(e,
-                   "%s/log: ends at record %" PRIu64
-                   ", but the last clean stop was at record %" PRIu64,
-                   d->dir, s->number, d->boot.number);
+    disk_error_set(
+        e, "%s/log: ends at record %" PRIu64 ", but the last clean stop was at record %" PRIu64,
+        d->dir, s->number, d->boot.number);
     return ST_CORRUPT;
 }
 
@@ -440,13 +429,11 @@ salvage(struct disk *d, const struct disk_scan *s)
     struct record_header h;
     uint8_t *bytes = NULL;
     if (d->salvage_cb == NULL || d->salvaged_count == DISK_SALVAGED_MAX ||
-        known_members(d, s)->count != 1 ||
-        disk_load_segment(d, &segment, &bytes, &e) != ST_OK)
+        known_members(d, s)->count != 1 || disk_load_segment(d, &segment, &bytes, &e) != ST_OK)
         return false;
     const uint8_t *payload = bytes + s->bad_offset + DISK_RECORD_HEADER_BYTES;
     bool is_valid = disk_check_segment(d, &segment, bytes, &e) == ST_OK &&
-                    get_header(&segment, bytes, s->bad_offset, &h) &&
-                    h.type == RLOG_COMMAND &&
+                    get_header(&segment, bytes, s->bad_offset, &h) && h.type == RLOG_COMMAND &&
                     d->salvage_cb(slice_of(payload, h.size), h.crc);
     if (is_valid)
         d->salvaged[d->salvaged_count++] =

@@ -107,8 +107,7 @@ disk_snapshot_reader_meta(const struct disk_snapshot_reader *p)
 enum status
 disk_snapshot_reader_next(struct disk_snapshot_reader *p, struct slice *ret_chunk)
 {
-    uint32_t size =
-        p->left < SNAPSHOT_CHUNK_BYTES ? (uint32_t)p->left : SNAPSHOT_CHUNK_BYTES;
+    uint32_t size = p->left < SNAPSHOT_CHUNK_BYTES ? (uint32_t)p->left : SNAPSHOT_CHUNK_BYTES;
     *ret_chunk = slice_of(NULL, 0);
     if (size == 0)
         return p->crc == p->meta.crc ? ST_OK : ST_CORRUPT;

@@ -126,8 +126,7 @@ flush_chunk(struct disk_snapshot_writer *w)
     const struct disk_sys *sys = &w->d->sys;
     if (w->chunk_size == 0)
         return true;
-    snapshot_chunk_put(w->chunk, w->chunk_number, w->chunk + SNAPSHOT_CHUNK_HEADER,
-                       w->chunk_size);
+    snapshot_chunk_put(w->chunk, w->chunk_number, w->chunk + SNAPSHOT_CHUNK_HEADER, w->chunk_size);
     if (!write_at(w, w->chunk, SNAPSHOT_CHUNK_HEADER + w->chunk_size,
                   snapshot_chunk_offset(w->chunk_number)))
         return false;
@@ -171,12 +170,10 @@ is_readable(struct disk_snapshot_writer *w)
 {
     uint64_t left = w->meta.size_bytes;
     for (uint64_t chunk = 0; left > 0; chunk++) {
-        uint32_t size =
-            left < SNAPSHOT_CHUNK_BYTES ? (uint32_t)left : SNAPSHOT_CHUNK_BYTES;
+        uint32_t size = left < SNAPSHOT_CHUNK_BYTES ? (uint32_t)left : SNAPSHOT_CHUNK_BYTES;
         if (disk_read_at(w->fd, w->chunk, SNAPSHOT_CHUNK_HEADER + size,
                          snapshot_chunk_offset(chunk)) != 0 ||
-            !snapshot_chunk_check(w->chunk, chunk, w->chunk + SNAPSHOT_CHUNK_HEADER,
-                                  size))
+            !snapshot_chunk_check(w->chunk, chunk, w->chunk + SNAPSHOT_CHUNK_HEADER, size))
             return false;
         left -= size;
     }

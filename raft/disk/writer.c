@@ -54,7 +54,7 @@ struct writer {
     struct disk_pending_write left;
     bool is_stuck;
     struct disk_job *gathered; /* The jobs that own the memory to which iov points. */
-    uint64_t offset; /* The end offset of the gathered records in the segment. */
+    uint64_t offset;           /* The end offset of the gathered records in the segment. */
     /* The stream position of the last record that was collected for writing. A stream
      * position counts the records appended since the disk was opened. */
     uint64_t position;
@@ -150,8 +150,7 @@ flush(struct writer *w)
 static void
 add(struct writer *w, const void *data, size_t size)
 {
-    w->iov[w->iov_count++] =
-        (struct iovec){.iov_base = (void *)(uintptr_t)data, .iov_len = size};
+    w->iov[w->iov_count++] = (struct iovec){.iov_base = (void *)(uintptr_t)data, .iov_len = size};
     w->gather_bytes += size;
 }
 
@@ -220,8 +219,8 @@ has_mail(const struct writer *w)
 static bool
 is_own_sync_best(const struct writer *w)
 {
-    return w->appends <= 1 && w->sync_us <= OWN_SYNC_US && !w->is_syncing &&
-           !has_mail(w) && disk_micros_now() - w->unsynced_at_us > ALL_SYNCED_US;
+    return w->appends <= 1 && w->sync_us <= OWN_SYNC_US && !w->is_syncing && !has_mail(w) &&
+           disk_micros_now() - w->unsynced_at_us > ALL_SYNCED_US;
 }
 
 static void
@@ -280,8 +279,7 @@ drop_ready(struct writer *w, uint64_t below)
         *at = (struct disk_job *)job->mail.next;
         disk_segment_name(job->segment, name);
         disk_job_free(job);
-        if ((unlinkat(w->d->log_fd, name, 0) != 0 && errno != ENOENT) ||
-            fsync(w->d->log_fd) != 0)
+        if ((unlinkat(w->d->log_fd, name, 0) != 0 && errno != ENOENT) || fsync(w->d->log_fd) != 0)
             fail(w, "deleting a log segment");
     }
 }
@@ -352,8 +350,7 @@ install(struct writer *w, struct disk_job *job)
     }
     for (uint32_t i = job->count; i-- > 0;) {
         disk_segment_name(get_u64(job->records[i].header), name);
-        if ((unlinkat(d->log_fd, name, 0) != 0 && errno != ENOENT) ||
-            fsync(d->log_fd) != 0) {
+        if ((unlinkat(d->log_fd, name, 0) != 0 && errno != ENOENT) || fsync(d->log_fd) != 0) {
             fail(w, "deleting the log that a snapshot replaces");
             return;
         }
@@ -484,8 +481,7 @@ run_waiting(struct writer *w, bool is_idle)
         sync_segment(w);
     else if (w->wanted > w->synced)
         request_sync(w);
-    if (w->is_marker_due && (is_idle || w->is_quitting) && w->first == NULL &&
-        !has_mail(w)) {
+    if (w->is_marker_due && (is_idle || w->is_quitting) && w->first == NULL && !has_mail(w)) {
         w->is_marker_due = false;
         write_sync_marker(w);
     }

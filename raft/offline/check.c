@@ -90,8 +90,7 @@ check_meta(struct check *c)
             f.term = m.term;
             f.size_bytes = sizeof bytes;
             snprintf(f.detail, sizeof f.detail,
-                     "node %" PRIu64 ", term %" PRIu64 ", vote %" PRIu64
-                     ", sequence %" PRIu64 "%s",
+                     "node %" PRIu64 ", term %" PRIu64 ", vote %" PRIu64 ", sequence %" PRIu64 "%s",
                      m.node_id, m.term, m.vote, m.sequence,
                      m.rejoin == DISK_REJOIN_NONE      ? ""
                      : m.rejoin == DISK_REJOIN_JOINING ? ", joining"
@@ -134,8 +133,7 @@ count_later(const struct disk *d,
     uint64_t count = 0;
     struct record_header h;
     for (; offset + DISK_RECORD_HEADER_BYTES <= segment->bytes; offset += 8) {
-        if (bytes[offset + 12] == 0 ||
-            !disk_get_record(d, segment, bytes, offset, &h) ||
+        if (bytes[offset + 12] == 0 || !disk_get_record(d, segment, bytes, offset, &h) ||
             h.type == RECORD_SYNC_MARKER)
             continue;
         count++;
@@ -164,8 +162,7 @@ disk_walk_segment(const struct disk *d,
     uint64_t offset = SEGMENT_HEADER_BYTES;
     uint64_t last = 0;
     struct record_header h = {0};
-    while (disk_get_record(d, segment, bytes, offset, &h) &&
-           h.type != RECORD_SYNC_MARKER) {
+    while (disk_get_record(d, segment, bytes, offset, &h) && h.type != RECORD_SYNC_MARKER) {
         if (f->records++ == 0)
             f->first_index = h.index;
         f->last_index = h.index;
@@ -177,8 +174,8 @@ disk_walk_segment(const struct disk *d,
     uint64_t later = count_later(d, segment, bytes, rest, &last);
     if (f->records > 0)
         snprintf(f->detail, sizeof f->detail,
-                 "%" PRIu64 " records, entries %" PRIu64 " to %" PRIu64, f->records,
-                 f->first_index, f->last_index);
+                 "%" PRIu64 " records, entries %" PRIu64 " to %" PRIu64, f->records, f->first_index,
+                 f->last_index);
     else
         snprintf(f->detail, sizeof f->detail, "no records");
     f->has_offset = later > 0 || !is_all_zeros(bytes + rest, segment->bytes - rest);
@@ -187,11 +184,10 @@ disk_walk_segment(const struct disk *d,
     if (later > 0) {
         f->is_damaged = true;
         snprintf(f->detail + size, sizeof f->detail - size,
-                 "; damage at %" PRIu64 ", %" PRIu64 " intact records after it", offset,
-                 later);
+                 "; damage at %" PRIu64 ", %" PRIu64 " intact records after it", offset, later);
     } else if (f->has_offset) {
-        snprintf(f->detail + size, sizeof f->detail - size,
-                 "; invalid data from offset %" PRIu64, offset);
+        snprintf(f->detail + size, sizeof f->detail - size, "; invalid data from offset %" PRIu64,
+                 offset);
     }
     return last;
 }
@@ -207,8 +203,8 @@ apply_verdict(const struct check *c, struct disk_finding *f)
         f->is_damaged = f->has_offset = true;
         f->offset = c->v->error.offset;
         size_t size = strlen(f->detail);
-        snprintf(f->detail + size, sizeof f->detail - size, "%s%.80s",
-                 size > 0 ? "; " : "", what != NULL ? what + 2 : c->v->error.text);
+        snprintf(f->detail + size, sizeof f->detail - size, "%s%.80s", size > 0 ? "; " : "",
+                 what != NULL ? what + 2 : c->v->error.text);
     }
     for (uint32_t i = 0; i < c->d->salvaged_count; i++) {
         char name[DISK_NAME_MAX];
@@ -245,9 +241,8 @@ check_segments(struct check *c, struct disk_error *e)
              * corruption. They are incomplete records that were never acknowledged, and
              * the start truncates them. */
             f.is_damaged = false;
-        else if (bytes != NULL &&
-                 is_all_zeros(bytes + SEGMENT_HEADER_BYTES,
-                              s.segments[i].bytes - SEGMENT_HEADER_BYTES))
+        else if (bytes != NULL && is_all_zeros(bytes + SEGMENT_HEADER_BYTES,
+                                               s.segments[i].bytes - SEGMENT_HEADER_BYTES))
             snprintf(f.detail, sizeof f.detail, "no records; damaged header");
         if (st != ST_OK)
             f.is_damaged = true;
@@ -276,8 +271,8 @@ check_snapshot(struct check *c, const char *name, uint64_t newest)
     if (st == ST_OK) {
         f.size_bytes = meta.size_bytes;
         snprintf(f.detail, sizeof f.detail,
-                 "up to entry %" PRIu64 ", term %" PRIu64 ", %" PRIu64 " bytes%s",
-                 meta.index, meta.term, meta.size_bytes,
+                 "up to entry %" PRIu64 ", term %" PRIu64 ", %" PRIu64 " bytes%s", meta.index,
+                 meta.term, meta.size_bytes,
                  meta.index != newest ? "; obsolete, will be deleted" : "");
     } else {
         f.is_damaged = f.has_offset = true;
@@ -303,8 +298,7 @@ check_snapshots(struct check *c)
          * so report that it would not start. */
         if (i == 0 && st != ST_OK && c->v->status == ST_OK) {
             c->v->status = st;
-            disk_error_set(&c->v->error, "%s/snapshots/%s: damaged chunk", c->d->dir,
-                           names[i]);
+            disk_error_set(&c->v->error, "%s/snapshots/%s: damaged chunk", c->d->dir, names[i]);
             disk_error_set_location(&c->v->error, "snapshots", names[i], 0);
         }
         if (st == ST_OK && c->v->snapshot_index == 0)
@@ -394,14 +388,13 @@ fill_verdict(struct check *c, const struct disk_scan *s)
     v->damaged_bodies = d->salvaged_count;
     v->members = v->status == ST_OK && s->members.count > 0 ? s->members
                  : v->error.members.count > 0               ? v->error.members
-                                              : d->rlog.found.snapshot.members;
+                                                            : d->rlog.found.snapshot.members;
     if (v->status != ST_OK || !s->has_record)
         return;
     v->is_torn = s->is_torn;
     v->first_index = s->first;
     v->last_index = s->first + s->count - 1;
-    v->last_term =
-        s->count > 0 ? s->entries[s->count - 1].term : d->rlog.found.snapshot.term;
+    v->last_term = s->count > 0 ? s->entries[s->count - 1].term : d->rlog.found.snapshot.term;
 }
 
 static enum status

@@ -42,8 +42,7 @@ static void
 index_entries(struct disk *d, const struct disk_scan *s)
 {
     for (size_t i = 0; i < s->segment_count; i++)
-        disk_add_segment(d, s->segments[i].number, s->segments[i].salt,
-                         s->segments[i].bytes);
+        disk_add_segment(d, s->segments[i].number, s->segments[i].salt, s->segments[i].bytes);
     d->first = s->first;
     d->last = s->first - 1;
     for (uint64_t i = 0; i < s->count; i++)
@@ -86,9 +85,9 @@ disk_entries_open(const struct disk_options *options,
     struct disk_error meta_error;
     memset(ret_error, 0, sizeof *ret_error);
     entries->disk = disk_new(options);
-    enum status st = is_writable ? open_writable(entries->disk, options, ret_error)
-                                 : disk_open_read_only(entries->disk, options,
-                                                       &meta_error, ret_error);
+    enum status st = is_writable
+                         ? open_writable(entries->disk, options, ret_error)
+                         : disk_open_read_only(entries->disk, options, &meta_error, ret_error);
     if (st == ST_OK)
         st = scan(entries, ret_error);
     if (st == ST_OK)
@@ -114,9 +113,7 @@ disk_entries_info(const struct disk_entries *entries)
 }
 
 enum status
-disk_entries_read(struct disk_entries *entries,
-                  uint64_t index,
-                  struct rlog_entry *ret_entry)
+disk_entries_read(struct disk_entries *entries, uint64_t index, struct rlog_entry *ret_entry)
 {
     return disk_read_entry(entries->disk, index, ret_entry);
 }
@@ -161,18 +158,15 @@ write_segment(struct disk *d,
             continue;
         assert(payload.size == location->size);
         if (!disk_get_record(d, &segment, bytes, location->offset, &h)) {
-            disk_error_set(e, "%s/log/%s changed while it was being read", d->dir,
-                           name);
+            disk_error_set(e, "%s/log/%s changed while it was being read", d->dir, name);
             st = ST_IO;
             break;
         }
         h.crc = crc32c(0, payload.data, payload.size);
         record_header_put(bytes + location->offset, &h, segment.salt);
-        memcpy(bytes + location->offset + DISK_RECORD_HEADER_BYTES, payload.data,
-               payload.size);
+        memcpy(bytes + location->offset + DISK_RECORD_HEADER_BYTES, payload.data, payload.size);
     }
-    if (st == ST_OK &&
-        disk_replace_file(&d->sys, to_fd, name, bytes, segment.bytes) != 0)
+    if (st == ST_OK && disk_replace_file(&d->sys, to_fd, name, bytes, segment.bytes) != 0)
         st = write_failed(d, name, e);
     mem_free(bytes);
     return st;
@@ -194,8 +188,7 @@ write_segments(struct disk *d,
     for (size_t i = count; st == ST_OK && i-- > 0;) {
         uint64_t number = location_of(d, &replacements[i])->segment;
         if (number != written)
-            st = write_segment(d, number, replacements, keeps_originals ? 0 : count,
-                               to_fd, e);
+            st = write_segment(d, number, replacements, keeps_originals ? 0 : count, to_fd, e);
         written = number;
     }
     return st;

@@ -33,8 +33,8 @@ static void
 set_not_empty_error(const char *dir, int dir_fd, const char *name, struct disk_error *e)
 {
     struct stat stat;
-    bool is_node = fstatat(dir_fd, "meta-1", &stat, 0) == 0 ||
-                   fstatat(dir_fd, "meta-2", &stat, 0) == 0;
+    bool is_node =
+        fstatat(dir_fd, "meta-1", &stat, 0) == 0 || fstatat(dir_fd, "meta-2", &stat, 0) == 0;
     disk_error_set(e, "%s: not empty (%.100s)%s; nothing was changed", dir, name,
                    is_node ? ": it already contains a node's data" : "");
 }
@@ -90,8 +90,7 @@ write_first_entry(const struct disk_sys *sys,
 {
     struct bytes record = {0};
     struct bytes payload = {0};
-    struct segment_header header = {
-        .number = 1, .cluster = cluster, .node_id = node_id};
+    struct segment_header header = {.number = 1, .cluster = cluster, .node_id = node_id};
     if (getrandom(&header.salt, sizeof header.salt, 0) != sizeof header.salt)
         return -1;
     rlog_members_encode(members, &payload);
@@ -108,11 +107,8 @@ write_first_entry(const struct disk_sys *sys,
     bytes_put(&record, payload.data, payload.size);
     while (record.size % 8 != 0)
         bytes_put_u8(&record, 0);
-    int fd =
-        disk_create_segment(sys, log_fd, &header, SEGMENT_HEADER_BYTES + record.size);
-    int rv =
-        fd < 0 ? -1
-               : disk_write_at(sys, fd, record.data, record.size, SEGMENT_HEADER_BYTES);
+    int fd = disk_create_segment(sys, log_fd, &header, SEGMENT_HEADER_BYTES + record.size);
+    int rv = fd < 0 ? -1 : disk_write_at(sys, fd, record.data, record.size, SEGMENT_HEADER_BYTES);
     if (rv == 0)
         rv = sys->fdatasync(fd);
     int error = errno;
@@ -150,8 +146,7 @@ create_empty_dir(int dir_fd, const char *name)
 int
 disk_create_dirs(int dir_fd)
 {
-    return create_empty_dir(dir_fd, "log") != 0 ? -1
-                                                : create_empty_dir(dir_fd, "snapshots");
+    return create_empty_dir(dir_fd, "log") != 0 ? -1 : create_empty_dir(dir_fd, "snapshots");
 }
 
 enum status
@@ -206,7 +201,8 @@ disk_mark_restoring(const char *dir, int dir_fd, struct disk_error *e)
                : ST_OK;
 }
 
-/* Returns true if disk_mark_restoring() has marked the directory and the restore has not finished. */
+/* Returns true if disk_mark_restoring() has marked the directory and the restore has not
+ * finished. */
 static bool
 is_restoring(const char *dir)
 {
@@ -288,9 +284,7 @@ create_directory(const char *dir,
 }
 
 enum status
-disk_sort_first_members(struct rlog_members *members,
-                        uint64_t node_id,
-                        struct disk_error *e)
+disk_sort_first_members(struct rlog_members *members, uint64_t node_id, struct disk_error *e)
 {
     rlog_members_sort(members);
     const struct rlog_member *self = rlog_members_find(members, node_id);
@@ -322,8 +316,7 @@ disk_join(const char *dir,
           const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],
           struct disk_error *ret_error)
 {
-    struct disk_meta meta = {
-        .node_id = node_id, .term = 1, .rejoin = DISK_REJOIN_JOINING};
+    struct disk_meta meta = {.node_id = node_id, .term = 1, .rejoin = DISK_REJOIN_JOINING};
     memset(ret_error, 0, sizeof *ret_error);
     return create_directory(dir, meta, cluster_id, NULL, ret_error);
 }

@@ -7,13 +7,11 @@
 /* Creates and opens a directory, and marks it as incomplete until
  * disk_finish_directory(). The caller closes ret_dir_fd. Returns ST_EXISTS if it has
  * contents that are not from an interrupted initialization, ST_FULL or ST_IO. */
-enum status
-disk_begin_directory(const char *dir, int *ret_dir_fd, struct disk_error *e) MUST_USE;
+enum status disk_begin_directory(const char *dir, int *ret_dir_fd, struct disk_error *e) MUST_USE;
 
 /* Records that a restore is filling the directory that disk_begin_directory() has opened, so
  * that disk_init_blank() rejects it. Returns ST_FULL or ST_IO on failure. */
-enum status
-disk_mark_restoring(const char *dir, int dir_fd, struct disk_error *e) MUST_USE;
+enum status disk_mark_restoring(const char *dir, int dir_fd, struct disk_error *e) MUST_USE;
 /* Creates empty log and snapshots directories. Returns 0, or -1 with errno set. */
 int disk_create_dirs(int dir_fd);
 /* Durably writes the boot and meta files and marks the directory as complete. Returns

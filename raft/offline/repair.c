@@ -47,8 +47,8 @@ choose_snapshot(struct disk *d, struct disk_repair *m)
             return;
         }
         if (!m->drops_snapshots)
-            snprintf(m->reason, sizeof m->reason,
-                     "snapshots/%.47s: damaged at %" PRIu64, names[i], offset);
+            snprintf(m->reason, sizeof m->reason, "snapshots/%.47s: damaged at %" PRIu64, names[i],
+                     offset);
         m->drops_snapshots = true;
     }
 }
@@ -116,8 +116,7 @@ plan_drop(struct disk *d, struct disk_repair *m)
         return false;
     for (size_t i = 1; i < s.segment_count && m->drop_below == 0; i++) {
         d->scan_from = s.segments[i].number;
-        if (try_scan(d, &last, &is_discarded, &e) == ST_OK && !is_discarded &&
-            last >= seen)
+        if (try_scan(d, &last, &is_discarded, &e) == ST_OK && !is_discarded && last >= seen)
             m->drop_below = d->scan_from;
     }
     d->scan_from = 0;
@@ -132,8 +131,7 @@ find_truncation_point(struct disk *d, const struct disk_error *e, struct disk_re
 {
     struct disk_error other;
     struct disk_scan s = {0};
-    if (strncmp(e->file, "log/", 4) == 0 &&
-        disk_segment_parse(e->file + 4, &m->truncate_segment)) {
+    if (strncmp(e->file, "log/", 4) == 0 && disk_segment_parse(e->file + 4, &m->truncate_segment)) {
         m->truncate_offset = e->offset < SEGMENT_HEADER_BYTES ? 0 : e->offset;
         return true;
     }
@@ -158,8 +156,8 @@ plan_truncation(struct disk *d, const struct disk_error *reason, struct disk_rep
     /* Scan as if the boot file recorded a machine crash, as it will after the
      * repair. */
     d->boot = (struct disk_boot){.is_crashed = true};
-    m->is_boot = reason->file[0] == 0 &&
-                 try_scan(d, &last, &is_discarded, &e) == ST_OK && !is_discarded;
+    m->is_boot =
+        reason->file[0] == 0 && try_scan(d, &last, &is_discarded, &e) == ST_OK && !is_discarded;
     if (m->is_boot) {
         m->is_possible = true;
         m->lost_first = last + 1;
@@ -217,10 +215,7 @@ plan_meta(struct disk *d, const struct disk_options *o, struct disk_repair *m)
 }
 
 static enum status
-plan(struct disk *d,
-     const struct disk_options *o,
-     struct disk_repair *m,
-     struct disk_error *e)
+plan(struct disk *d, const struct disk_options *o, struct disk_repair *m, struct disk_error *e)
 {
     struct disk_error meta_error;
     struct rlog_members members = {0};
@@ -412,8 +407,8 @@ repair(struct disk *d,
     /* Acknowledged entries may be lost, so the node must start in the recovering
      * state. */
     d->boot = (struct disk_boot){.is_crashed = true};
-    if (disk_write_boot(d) != ST_OK || disk_write_meta(d) != ST_OK ||
-        drop_snapshots(d, m) != 0 || truncate_log(d, m) != 0)
+    if (disk_write_boot(d) != ST_OK || disk_write_meta(d) != ST_OK || drop_snapshots(d, m) != 0 ||
+        truncate_log(d, m) != 0)
         return fail(d, e, "writing");
     return ST_OK;
 }

@@ -42,8 +42,7 @@ static enum status
 fail_snapshot(const struct disk_restore *s, struct disk_error *e)
 {
     enum status st = disk_errno_status(errno);
-    disk_error_set(e, "%s/snapshots/%s: %s", s->dir, disk_temporary_name(false),
-                   strerror(errno));
+    disk_error_set(e, "%s/snapshots/%s: %s", s->dir, disk_temporary_name(false), strerror(errno));
     return st;
 }
 
@@ -75,8 +74,8 @@ begin(struct disk_restore *s, struct disk_error *e)
     s->snap_fd = openat(s->dir_fd, "snapshots", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (s->snap_fd < 0)
         return fail(s, "snapshots", e);
-    s->fd = openat(s->snap_fd, disk_temporary_name(false),
-                   O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    s->fd = openat(s->snap_fd, disk_temporary_name(false), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC,
+                   0600);
     return s->fd < 0 ? fail_snapshot(s, e) : ST_OK;
 }
 
@@ -110,17 +109,14 @@ disk_restore_begin(const struct disk_restore_options *options,
 }
 
 enum status
-disk_restore_write(struct disk_restore *s,
-                   struct slice chunk,
-                   struct disk_error *ret_error)
+disk_restore_write(struct disk_restore *s, struct slice chunk, struct disk_error *ret_error)
 {
     uint8_t header[SNAPSHOT_CHUNK_HEADER];
     uint64_t offset = snapshot_chunk_offset(s->chunk);
     assert(chunk.size > 0 && chunk.size <= SNAPSHOT_CHUNK_BYTES);
     snapshot_chunk_put(header, s->chunk, chunk.data, (uint32_t)chunk.size);
     if (disk_write_at(&s->sys, s->fd, header, sizeof header, offset) != 0 ||
-        disk_write_at(&s->sys, s->fd, chunk.data, chunk.size, offset + sizeof header) !=
-            0)
+        disk_write_at(&s->sys, s->fd, chunk.data, chunk.size, offset + sizeof header) != 0)
         return fail_snapshot(s, ret_error);
     s->meta.crc = crc32c(s->meta.crc, chunk.data, chunk.size);
     s->meta.size_bytes += chunk.size;
@@ -129,16 +125,14 @@ disk_restore_write(struct disk_restore *s,
 }
 
 static int
-write_backup_id(const struct disk_restore *s,
-                const uint8_t backup_id[DISK_BACKUP_ID_BYTES])
+write_backup_id(const struct disk_restore *s, const uint8_t backup_id[DISK_BACKUP_ID_BYTES])
 {
     uint8_t bytes[BACKUP_ID_FILE_BYTES] = {0};
     memcpy(bytes, BACKUP_ID_MAGIC, 8);
     put_u32(bytes + 8, BACKUP_ID_VERSION);
     memcpy(bytes + 16, backup_id, DISK_BACKUP_ID_BYTES);
     put_u64(bytes + 32, s->meta.index);
-    put_u32(bytes + BACKUP_ID_FILE_BYTES - 4,
-            crc32c(0, bytes, BACKUP_ID_FILE_BYTES - 4));
+    put_u32(bytes + BACKUP_ID_FILE_BYTES - 4, crc32c(0, bytes, BACKUP_ID_FILE_BYTES - 4));
     return disk_replace_file(&s->sys, s->dir_fd, "origin", bytes, sizeof bytes);
 }
 
@@ -161,8 +155,7 @@ disk_restore_finish(struct disk_restore *s,
                     const uint8_t backup_id[DISK_BACKUP_ID_BYTES],
                     struct disk_error *ret_error)
 {
-    struct disk_meta meta = {
-        .sequence = 1, .node_id = s->options.node_id, .term = s->meta.term};
+    struct disk_meta meta = {.sequence = 1, .node_id = s->options.node_id, .term = s->meta.term};
     struct disk_boot boot = {.is_clean = true};
     memcpy(meta.cluster_id, s->options.cluster_id, DISK_CLUSTER_ID_BYTES);
     enum status st = ST_OK;
@@ -191,10 +184,8 @@ disk_read_backup_id(const char *dir, uint8_t ret_backup_id[DISK_BACKUP_ID_BYTES]
     close(fd);
     if (rv != 0)
         return rv < 0 ? ST_IO : ST_CORRUPT;
-    if (memcmp(bytes, BACKUP_ID_MAGIC, 8) != 0 ||
-        get_u32(bytes + 8) != BACKUP_ID_VERSION ||
-        get_u32(bytes + BACKUP_ID_FILE_BYTES - 4) !=
-            crc32c(0, bytes, BACKUP_ID_FILE_BYTES - 4))
+    if (memcmp(bytes, BACKUP_ID_MAGIC, 8) != 0 || get_u32(bytes + 8) != BACKUP_ID_VERSION ||
+        get_u32(bytes + BACKUP_ID_FILE_BYTES - 4) != crc32c(0, bytes, BACKUP_ID_FILE_BYTES - 4))
         return ST_CORRUPT;
     memcpy(ret_backup_id, bytes + 16, DISK_BACKUP_ID_BYTES);
     return ST_OK;

@@ -43,8 +43,7 @@ command_kind_of(const struct command *command, const struct queue *q)
         return KIND_TOPIC;
     if (q->is_dedicated)
         return KIND_SUBSCRIPTION;
-    return queue_of_dlq(replica_state(command->node->replica), q) != NULL ? KIND_DLQ
-                                                                          : KIND_QUEUE;
+    return queue_of_dlq(replica_state(command->node->replica), q) != NULL ? KIND_DLQ : KIND_QUEUE;
 }
 
 const char *
@@ -67,26 +66,22 @@ command_noun_kind(const struct command *command)
 }
 
 const char *
-command_stored_name(enum queue_kind kind,
-                    const char *name,
-                    char buffer[STORED_NAME_BYTES + 1])
+command_stored_name(enum queue_kind kind, const char *name, char buffer[STORED_NAME_BYTES + 1])
 {
     if (kind != KIND_TOPIC)
         return name;
-    (void)snprintf(
-        buffer, STORED_NAME_BYTES + 1, TOPIC_NAME_PREFIX "%s",
-        strlen(name_plain_text(name)) <= TOPIC_NAME_BYTES ? name_plain_text(name) : "");
+    (void)snprintf(buffer, STORED_NAME_BYTES + 1, TOPIC_NAME_PREFIX "%s",
+                   strlen(name_plain_text(name)) <= TOPIC_NAME_BYTES ? name_plain_text(name) : "");
     return buffer;
 }
 
 const struct queue *
 command_lookup(const struct command *command, const char *name)
 {
-    const struct queue *q = state_queue_or_topic(replica_state(command->node->replica),
-                                                 slice_from_text(name));
+    const struct queue *q =
+        state_queue_or_topic(replica_state(command->node->replica), slice_from_text(name));
     bool is_exact = q != NULL && strcmp(q->name, name) == 0;
-    return is_exact || (q != NULL && caller_has(command, ACCESS_ANY, q->name)) ? q
-                                                                               : NULL;
+    return is_exact || (q != NULL && caller_has(command, ACCESS_ANY, q->name)) ? q : NULL;
 }
 
 bool
@@ -122,8 +117,7 @@ command_find(struct command *command, enum queue_kind kind, const char *name)
     if (command->queue_permissions != 0 &&
         !caller_require(command, command->queue_permissions, stored))
         return NULL;
-    bool is_seen =
-        command->queue_permissions != 0 || (q != NULL && caller_may_see(command, q));
+    bool is_seen = command->queue_permissions != 0 || (q != NULL && caller_may_see(command, q));
     if (!is_seen && !caller_require(command, ACCESS_TO_SEE, stored))
         return NULL;
     if (q != NULL && !command->allows_fenced && command_refuse_fenced(command, q))
@@ -139,8 +133,8 @@ command_find(struct command *command, enum queue_kind kind, const char *name)
     unsigned code = kind == KIND_TOPIC          ? FAILURE_NO_TOPIC
                     : kind == KIND_SUBSCRIPTION ? FAILURE_NO_SUBSCRIPTION
                                                 : FAILURE_NO_QUEUE;
-    command_refuse(command, code, "there is no %s '%s'%s%s", command_kind_name(kind),
-                   name, q != NULL ? ": that name belongs to a " : "",
+    command_refuse(command, code, "there is no %s '%s'%s%s", command_kind_name(kind), name,
+                   q != NULL ? ": that name belongs to a " : "",
                    q != NULL ? command_kind_name(command_kind_of(command, q)) : "");
     return NULL;
 }
@@ -155,8 +149,7 @@ const struct queue *
 command_find_queue(struct command *command)
 {
     const struct state *s = replica_state(command->node->replica);
-    const char *name =
-        command->options.queue != NULL ? command->options.queue : command->own_queue;
+    const char *name = command->options.queue != NULL ? command->options.queue : command->own_queue;
     const struct queue *q = NULL;
     if (name != NULL) {
         q = command_find(command, KIND_QUEUE, name);
@@ -164,9 +157,8 @@ command_find_queue(struct command *command)
         q = command_find(command, KIND_QUEUE, first_queue(s)->name);
     } else {
         command_fail(command, s->queue_count == 0 ? EXIT_NOT_FOUND : EXIT_USAGE,
-                     s->queue_count == 0
-                         ? "there is no queue"
-                         : "a queue is required: specify it with --queue");
+                     s->queue_count == 0 ? "there is no queue"
+                                         : "a queue is required: specify it with --queue");
     }
     return q;
 }
@@ -187,12 +179,11 @@ command_fail_status(struct command *command, enum status st, const char *not_fou
         command_fail(command, EXIT_REFUSED,
                      "key-mode can be changed only while the queue is empty");
     else if (st == ST_CORRUPT)
-        command_fail(
-            command, EXIT_FAILED,
-            "'%s %s' was rejected because it would write a log record with a value "
-            "out of range. Nothing was changed. Check the arguments, and report "
-            "this as a bug",
-            command->argv[0], command->argv[1]);
+        command_fail(command, EXIT_FAILED,
+                     "'%s %s' was rejected because it would write a log record with a value "
+                     "out of range. Nothing was changed. Check the arguments, and report "
+                     "this as a bug",
+                     command->argv[0], command->argv[1]);
     else
         command_fail(command, st == ST_NOTLEADER ? EXIT_NO_LEADER : EXIT_FAILED,
                      "the command failed: %s", status_name(st));
@@ -245,14 +236,11 @@ command_role_name(enum login_role role)
 }
 
 void
-command_login_name(const char *queue,
-                   enum login_role role,
-                   char ret_name[LIMIT_USERNAME_BYTES + 1])
+command_login_name(const char *queue, enum login_role role, char ret_name[LIMIT_USERNAME_BYTES + 1])
 {
     const char *name = command_role_name(role);
     (void)snprintf(ret_name, LIMIT_USERNAME_BYTES + 1, "%.*s-%s",
-                   (int)(LIMIT_USERNAME_BYTES - 1 - strlen(name)),
-                   name_plain_text(queue), name);
+                   (int)(LIMIT_USERNAME_BYTES - 1 - strlen(name)), name_plain_text(queue), name);
 }
 
 bool
@@ -280,11 +268,9 @@ command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES])
     time_t secs = (time_t)(ms / 1000);
     struct tm tm;
     char text[COMMAND_TIME_BYTES];
-    if (gmtime_r(&secs, &tm) == NULL ||
-        strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm) == 0)
+    if (gmtime_r(&secs, &tm) == NULL || strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm) == 0)
         text[0] = '\0';
-    (void)snprintf(ret_text, COMMAND_TIME_BYTES, "%.24s.%03uZ", text,
-                   (unsigned)(ms % 1000));
+    (void)snprintf(ret_text, COMMAND_TIME_BYTES, "%.24s.%03uZ", text, (unsigned)(ms % 1000));
 }
 
 void

@@ -30,10 +30,11 @@ enum queue_kind command_noun_kind(const struct command *command);
  * an error reply, frees the command and returns NULL. */
 const struct queue *
 command_find(struct command *command, enum queue_kind kind, const char *name) MUST_USE;
-/* Returns the stored name (base/topic_name.h) of the object with this kind and name. The result points to `name` or `buffer`. A topic name that is too long yields a stored name that no topic can have. */
-const char *command_stored_name(enum queue_kind kind,
-                                const char *name,
-                                char buffer[STORED_NAME_BYTES + 1]);
+/* Returns the stored name (base/topic_name.h) of the object with this kind and name. The result
+ * points to `name` or `buffer`. A topic name that is too long yields a stored name that no topic
+ * can have. */
+const char *
+command_stored_name(enum queue_kind kind, const char *name, char buffer[STORED_NAME_BYTES + 1]);
 /* Returns the queue or topic with this name, or NULL. Unlike state_queue_or_topic(), it
  * finds a topic by its plain name (without "topics/") only if the caller has a
  * permission on that topic. Error messages therefore do not reveal to other callers
@@ -47,8 +48,7 @@ void command_reply(struct command *command);
  * can therefore inspect a cluster that is unable to commit. */
 void command_reply_query(struct command *command);
 /* Appends the JSON and text for one queue to a reply. */
-typedef void
-command_put_cb(struct command *command, struct json_writer *w, const struct queue *q);
+typedef void command_put_cb(struct command *command, struct json_writer *w, const struct queue *q);
 
 /* Replies to a list command with a JSON array whose member name is `name`. Calls put_cb
  * for each queue that the caller may see. --queue selects a single queue. Takes
@@ -56,8 +56,7 @@ command_put_cb(struct command *command, struct json_writer *w, const struct queu
 void command_list(struct command *command, const char *name, command_put_cb *put_cb);
 /* Fails and frees the command with the error that corresponds to a broker status.
  * not_found is the message for ST_NOTFOUND. */
-void
-command_fail_status(struct command *command, enum status st, const char *not_found);
+void command_fail_status(struct command *command, enum status st, const char *not_found);
 /* Fails and frees the command with an error code from rpc/error.h. */
 void command_fail_code(struct command *command, unsigned code);
 
@@ -80,14 +79,14 @@ bool command_read_number(const char *text, uint64_t *ret_number);
 /* Parses a time in a format of base/text/calendar.h into milliseconds since 1970. On the
  * leader, relative times use cluster time. The result is 0 only if text is NULL. On
  * failure, sends an error reply, frees the command and returns false. */
-bool
-command_read_time(struct command *command, const char *text, uint64_t *ret_ms) MUST_USE;
+bool command_read_time(struct command *command, const char *text, uint64_t *ret_ms) MUST_USE;
 #define COMMAND_TIME_BYTES 32
 
 /* Formats milliseconds since 1970 as "2026-11-30T12:00:00.123Z". */
 void command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES]);
 
-/* If q is fenced (broker/admin/fence.h), sends an error reply, frees the command and returns true. */
+/* If q is fenced (broker/admin/fence.h), sends an error reply, frees the command and returns
+ * true. */
 bool command_refuse_fenced(struct command *command, const struct queue *q) MUST_USE;
 /* Returns a static text that explains the state of a fenced or draining queue. The text continues a
  * sentence that begins with the queue's name. */

@@ -2,8 +2,8 @@
  * on the control socket, and has all permissions. */
 #include "admin/authz.h"
 
-#include "broker/tenant/access.h"
 #include "broker/delivery/dead_letters.h"
+#include "broker/tenant/access.h"
 #include "broker/tenant/quota.h"
 #include "broker/work.h"
 
@@ -60,8 +60,7 @@ caller_has(const struct command *command, uint8_t permissions, const char *name)
     /* Every listing calls this for each queue, also for those that it omits. */
     work_charge(replica_broker(command->node->replica), WORK_VISIT_STEPS);
     return command->caller == NULL ||
-           access_allows(replica_state(command->node->replica), command->caller, name,
-                         permissions);
+           access_allows(replica_state(command->node->replica), command->caller, name, permissions);
 }
 
 struct tenant *
@@ -70,10 +69,9 @@ command_tenant(const struct command *command)
     const struct state *s = replica_state(command->node->replica);
     if (command->caller == NULL)
         return NULL;
-    const struct queue *q =
-        command->own_queue == NULL
-            ? NULL
-            : state_queue_by_name(s, slice_from_text(command->own_queue));
+    const struct queue *q = command->own_queue == NULL
+                                ? NULL
+                                : state_queue_by_name(s, slice_from_text(command->own_queue));
     return tenant_of_key(s, command->caller->number, q);
 }
 
@@ -98,9 +96,7 @@ next_controlling(const struct command *command,
 }
 
 const char *
-caller_controlling_topic(const struct command *command,
-                         const struct queue *q,
-                         uint8_t permissions)
+caller_controlling_topic(const struct command *command, const struct queue *q, uint8_t permissions)
 {
     const struct subscription *sub = NULL;
     const char *name = NULL;
@@ -125,8 +121,7 @@ caller_may_see(const struct command *command, const struct queue *q)
 }
 
 bool
-caller_may_see_subscription(const struct command *command,
-                            const struct subscription *sub)
+caller_may_see_subscription(const struct command *command, const struct subscription *sub)
 {
     return caller_has(command, ACCESS_TO_SEE, subscription_queue_name(sub)) ||
            caller_has(command, ACCESS_TO_SEE, sub->topic->name);
@@ -139,8 +134,7 @@ caller_may_see_task(const struct command *command,
 {
     if (!task_is_replay(task->kind))
         return caller_may_see(command, q);
-    const struct queue *topic =
-        state_queue(replica_state(command->node->replica), task->topic);
+    const struct queue *topic = state_queue(replica_state(command->node->replica), task->topic);
     return caller_has(command, ACCESS_TO_SEE, q->name) ||
            (topic != NULL && caller_has(command, ACCESS_TO_SEE, topic->name));
 }
@@ -171,18 +165,15 @@ caller_require(struct command *command, uint8_t permissions, const char *name)
                       : (permissions & ACCESS_INSPECT) != 0 ? "inspect"
                       : (permissions & ACCESS_MANAGE) != 0  ? "manage"
                                                             : "admin";
-    command_refuse(command, FAILURE_DENIED,
-                   "this command requires the %s permission on '%s'", min, name);
+    command_refuse(command, FAILURE_DENIED, "this command requires the %s permission on '%s'", min,
+                   name);
     return false;
 }
 
 bool
-caller_require_shared(struct command *command,
-                      uint8_t permissions,
-                      const struct queue *q)
+caller_require_shared(struct command *command, uint8_t permissions, const struct queue *q)
 {
-    const struct queue *dlq =
-        dead_letters_shared_queue(replica_state(command->node->replica), q);
+    const struct queue *dlq = dead_letters_shared_queue(replica_state(command->node->replica), q);
     return dlq == NULL || caller_require(command, permissions, dlq->name);
 }
 

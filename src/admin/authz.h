@@ -8,8 +8,8 @@
 #define HF_ADMIN_AUTHZ_H
 
 #include "admin/socket.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/topic/subscription.h"
 #include "rpc/access.h"
 
 /* Pass this in place of a queue name to check for a permission on all queues. It is not
@@ -20,8 +20,7 @@
  * permissions that the command requires. Sets command->queue_permissions.
  * On failure,
  * sends an error reply, frees the command and returns false. */
-bool caller_admit(struct command *command,
-                  const struct command_permission *needed) MUST_USE;
+bool caller_admit(struct command *command, const struct command_permission *needed) MUST_USE;
 /* Returns true if the command's caller has at least one of the given permissions on the
  * given queue name. */
 bool caller_has(const struct command *command, uint8_t permissions, const char *name);
@@ -29,8 +28,7 @@ bool caller_has(const struct command *command, uint8_t permissions, const char *
  * queues that the topic controls (caller_controlling_topic()), but no other queue. */
 bool caller_may_see(const struct command *command, const struct queue *q);
 /* Returns true if the caller has permission to see the subscription's topic or its queue. */
-bool caller_may_see_subscription(const struct command *command,
-                                 const struct subscription *sub);
+bool caller_may_see_subscription(const struct command *command, const struct subscription *sub);
 /* Returns true if the caller may see a task of q. Permission to see a topic includes the
  * replays from that topic, but not those from other topics. */
 bool caller_may_see_task(const struct command *command,
@@ -44,23 +42,21 @@ bool caller_may_see_task(const struct command *command,
  * use permissions on the controlling topics, but needs them on all of these topics. If
  * the caller has none of `permissions` on one of them, the function returns that topic,
  * so that a permission check on the result fails. */
-const char *caller_controlling_topic(const struct command *command,
-                                     const struct queue *q,
-                                     uint8_t permissions);
+const char *
+caller_controlling_topic(const struct command *command, const struct queue *q, uint8_t permissions);
 /* Checks permissions like caller_has(), and records the check in command->grant so that
  * caller_recheck() can repeat it. If the check fails, replies with FAILURE_DENIED,
  * frees the command and returns false. */
+bool caller_require(struct command *command, uint8_t permissions, const char *name) MUST_USE;
+
+/* Works like caller_require() for the shared dead-letter queue of q
+ * (broker/delivery/dead_letters.h). Returns true if q has none. */
 bool
-caller_require(struct command *command, uint8_t permissions, const char *name) MUST_USE;
+caller_require_shared(struct command *command, uint8_t permissions, const struct queue *q) MUST_USE;
 
-/* Works like caller_require() for the shared dead-letter queue of q (broker/delivery/dead_letters.h).
- * Returns true if q has none. */
-bool caller_require_shared(struct command *command,
-                           uint8_t permissions,
-                           const struct queue *q) MUST_USE;
-
-/* Returns the tenant that is charged for the command (queue/tenant/tenant.h), without adding a reference.
- * Returns NULL for the operator, or if the caller's access key or queue no longer exists. */
+/* Returns the tenant that is charged for the command (queue/tenant/tenant.h), without adding a
+ * reference. Returns NULL for the operator, or if the caller's access key or queue no longer
+ * exists. */
 struct tenant *command_tenant(const struct command *command);
 
 /* Returns true if a command may continue. Its credential must still be valid on this

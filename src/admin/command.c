@@ -13,9 +13,7 @@
 #include <string.h>
 
 struct command *
-command_new(struct node *n,
-            void (*done_cb)(void *ctx, struct command *command),
-            void *done_ctx)
+command_new(struct node *n, void (*done_cb)(void *ctx, struct command *command), void *done_ctx)
 {
     struct command *command = mem_calloc(1, sizeof *command);
     command->node = n;
@@ -77,8 +75,7 @@ set_failure(struct command *command, enum control_exit exit, const char *text)
     bytes_put_text(&command->text, text);
 }
 
-static void
-fail(struct command *command, enum control_exit exit, const char *format, va_list args)
+static void fail(struct command *command, enum control_exit exit, const char *format, va_list args)
     PRINTF_LIKE(3, 0);
 
 static void
@@ -210,8 +207,7 @@ command_read(struct command *command, struct slice line)
         bool is_passed_on = command->actor.kind == ACTOR_CLUSTER;
         if (is_passed_on)
             read_actor(command, o);
-        const struct json_member *m =
-            json_find(o, is_passed_on ? argv_name(command) : "argv");
+        const struct json_member *m = json_find(o, is_passed_on ? argv_name(command) : "argv");
         if (m != NULL && m->type == JSON_ARRAY)
             st = read_argv(command, m->value);
     }
@@ -234,8 +230,7 @@ command_write(const struct command *command, struct bytes *out)
         bytes_printf(out, ",\"key\":\"%s:%s\"", command->login->given.id,
                      command->login->given.secret);
     if (command->actor.kind == ACTOR_USER)
-        json_put_text(&w, "user",
-                      slice_of(command->actor.name, command->actor.name_size));
+        json_put_text(&w, "user", slice_of(command->actor.name, command->actor.name_size));
     json_object_end(&w);
 }
 

@@ -7,9 +7,8 @@
 
 /* Allocates an empty command with a deadline of CONTROL_DEADLINE_MS from now.
  * command_done() calls done_cb once and then frees the command. */
-struct command *command_new(struct node *n,
-                            void (*done_cb)(void *ctx, struct command *command),
-                            void *done_ctx);
+struct command *
+command_new(struct node *n, void (*done_cb)(void *ctx, struct command *command), void *done_ctx);
 /* Attaches a copy of an access key's id and secret. The command then runs with that
  * key's permissions on whichever node executes it. */
 void command_set_login(struct command *command, const struct access_login *login);

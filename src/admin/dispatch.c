@@ -1,6 +1,6 @@
-/* Routes admin commands. A pending command is in one of five lists: deferred until
- * leadership is settled, waiting for the work budget (broker/work.h), waiting for a batch or reply, waiting for a scan, or forwarded to
- * another node. */
+/* Routes admin commands. A pending command is in one of five lists: deferred until leadership is
+ * settled, waiting for the work budget (broker/work.h), waiting for a batch or reply, waiting for a
+ * scan, or forwarded to another node. */
 #include "admin/dispatch.h"
 
 #include "admin/args.h"
@@ -56,8 +56,7 @@ forward(struct dispatcher *e, struct command *command, uint64_t leader)
     command->peer = leader;
     bytes_put_u64(&body, command->id);
     command_write(command, &body);
-    cluster_send_user(e->node->cluster, leader, CONTROL_REQUEST,
-                      slice_of(body.data, body.size));
+    cluster_send_user(e->node->cluster, leader, CONTROL_REQUEST, slice_of(body.data, body.size));
     bytes_fini(&body);
     list_push_back(&e->forwarded, &command->link);
 }
@@ -111,8 +110,7 @@ static bool
 is_between_leaders(const struct node *n, const struct replica_status *status)
 {
     return replica_is_transferring(n->replica) ||
-           (status->log.leader == n->config->node_id && !status->is_serving &&
-            !status->is_fenced);
+           (status->log.leader == n->config->node_id && !status->is_serving && !status->is_fenced);
 }
 
 /* Runs one step of a command with its actor set for the audit log. The step may free
@@ -154,15 +152,13 @@ route(struct dispatcher *e, struct command *command)
         command_fail(command, EXIT_NO_LEADER, "the leader has just changed: try again");
     else if (n->is_removed && routing != COMMAND_AT_LEADER_IF_ANY)
         command_reply_removed(command);
-    else if (!n->is_removed && status.log.leader != 0 &&
-             status.log.leader != n->config->node_id)
+    else if (!n->is_removed && status.log.leader != 0 && status.log.leader != n->config->node_id)
         forward(e, command, status.log.leader);
     else if (routing == COMMAND_AT_LEADER_IF_ANY)
         command_run(command);
     else
-        command_fail(
-            command, EXIT_NO_LEADER,
-            "there is no leader: a quorum of nodes must be running and connected");
+        command_fail(command, EXIT_NO_LEADER,
+                     "there is no leader: a quorum of nodes must be running and connected");
 }
 
 /* The commands of the control socket never wait behind those of tenants. */
@@ -237,8 +233,7 @@ dispatcher_frame(struct dispatcher *e, uint64_t peer, uint8_t kind, struct slice
     if (kind != CONTROL_REQUEST || body.size < 8)
         return ST_INVALID;
     struct command_sender *sender = mem_calloc(1, sizeof *sender);
-    *sender = (struct command_sender){
-        .node = e->node, .peer = peer, .id = get_u64(body.data)};
+    *sender = (struct command_sender){.node = e->node, .peer = peer, .id = get_u64(body.data)};
     dispatcher_begin(e, command_new(e->node, forwarded_done_cb, sender),
                      slice_of(body.data + 8, body.size - 8));
     return ST_OK;
@@ -266,8 +261,7 @@ command_begin_job(struct command *command)
     if (command->charge.owner != 0)
         return true;
     broker_set_actor(b, &command->actor);
-    struct tenant *t =
-        admin_job_tenant(b, state_queue_by_name(s, slice_from_text(own)));
+    struct tenant *t = admin_job_tenant(b, state_queue_by_name(s, slice_from_text(own)));
     unsigned code = admin_job_admit(b, t);
     if (code != 0) {
         command_fail_code(command, code);
@@ -290,8 +284,7 @@ command_has_scanned(struct command *command,
                     void (*retry_cb)(struct command *command))
 {
     struct node *n = command->node;
-    if (status != ST_AGAIN && status != ST_TIMEOUT && status != ST_IO &&
-        status != ST_NOMEM)
+    if (status != ST_AGAIN && status != ST_TIMEOUT && status != ST_IO && status != ST_NOMEM)
         return true;
     if (status != ST_AGAIN || node_now_ms() + SCAN_MARGIN_MS >= command->deadline_ms) {
         unsigned code = scan_failure(status);
@@ -419,8 +412,7 @@ tick_scanning(struct dispatcher *e, uint64_t now_ms)
     LIST_FOREACH (node, &e->scanning)
         count++;
     for (; count > 0; count--) {
-        struct command *command =
-            CONTAINER_OF(list_pop_front(&e->scanning), struct command, link);
+        struct command *command = CONTAINER_OF(list_pop_front(&e->scanning), struct command, link);
         void (*retry_cb)(struct command * command) = command->then_cb;
         if (replica_batch_status(replica, command->lead_count, 0) == ST_CLOSED) {
             command_fail(command, EXIT_NO_LEADER,
@@ -447,8 +439,7 @@ static bool
 is_idempotent(const struct command *command)
 {
     const struct command_def *def = command_definition(command);
-    return def != NULL &&
-           (def->routing == COMMAND_AT_LEADER_IF_ANY || def->allows_control);
+    return def != NULL && (def->routing == COMMAND_AT_LEADER_IF_ANY || def->allows_control);
 }
 
 /* Sends a forwarded command to the current leader again, because the former leader may
@@ -472,8 +463,8 @@ tick_forwarded(struct dispatcher *e, uint64_t now_ms)
         struct cluster_peer_info info;
         struct replica_status status;
         replica_get_status(n->replica, &status);
-        bool is_connected = cluster_peer(n->cluster, command->peer, &info) == ST_OK &&
-                            info.is_connected;
+        bool is_connected =
+            cluster_peer(n->cluster, command->peer, &info) == ST_OK && info.is_connected;
         if (command->peer != status.log.leader && is_idempotent(command))
             redispatch(e, command);
         else if (is_connected)
@@ -481,11 +472,10 @@ tick_forwarded(struct dispatcher *e, uint64_t now_ms)
         else if (n->is_removed)
             command_reply_removed(command);
         else
-            command_fail(
-                command, EXIT_NO_LEADER,
-                "the connection to the leader, node %llu, was lost, so the command's "
-                "outcome is unknown: check the result before retrying",
-                (unsigned long long)command->peer);
+            command_fail(command, EXIT_NO_LEADER,
+                         "the connection to the leader, node %llu, was lost, so the command's "
+                         "outcome is unknown: check the result before retrying",
+                         (unsigned long long)command->peer);
     }
 }
 
@@ -506,8 +496,7 @@ fail_all(struct list *commands)
 {
     struct list_node *node;
     while ((node = list_first(commands)) != NULL)
-        command_fail(CONTAINER_OF(node, struct command, link), EXIT_FAILED,
-                     "the node is stopping");
+        command_fail(CONTAINER_OF(node, struct command, link), EXIT_FAILED, "the node is stopping");
 }
 
 void

@@ -11,11 +11,10 @@ struct dispatcher {
     struct node *node;
     /* Commands that cannot start until a leadership change ends. */
     struct list deferred;
-    struct list
-        over_budget; /* Commands that wait for the work budget, in order of arrival. */
-    struct list waiting;   /* Commands that wait for a batch or a broker reply. */
-    struct list scanning;  /* Commands whose scan must be repeated. */
-    struct list forwarded; /* Commands that another node is running. */
+    struct list over_budget; /* Commands that wait for the work budget, in order of arrival. */
+    struct list waiting;     /* Commands that wait for a batch or a broker reply. */
+    struct list scanning;    /* Commands whose scan must be repeated. */
+    struct list forwarded;   /* Commands that another node is running. */
     uint64_t next_id;
 };
 
@@ -29,10 +28,8 @@ void dispatcher_run(struct dispatcher *e, struct command *command);
 void dispatcher_begin(struct dispatcher *e, struct command *command, struct slice line);
 /* Handles a forwarded command or its reply from a peer. Returns ST_INVALID if the frame
  * is malformed. */
-enum status dispatcher_frame(struct dispatcher *e,
-                             uint64_t peer,
-                             uint8_t kind,
-                             struct slice body) MUST_USE;
+enum status
+dispatcher_frame(struct dispatcher *e, uint64_t peer, uint8_t kind, struct slice body) MUST_USE;
 /* Completes the command that is waiting for this broker reply, if there is one. Does
  * not take ownership of r. */
 void dispatcher_handle_reply(struct dispatcher *e, const struct request *r);

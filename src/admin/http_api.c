@@ -52,17 +52,16 @@ put_header(struct http_response *r, unsigned status, const char *media_type)
 {
     r->status = status;
     bytes_printf(&r->headers, "Content-Type: %s\r\n", media_type);
-    bytes_put_text(
-        &r->headers,
-        "Cache-Control: no-store\r\n"
-        "Content-Security-Policy: default-src 'none'; script-src 'self'; "
-        "style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
-        "form-action 'none'; frame-ancestors 'none'; "
-        "require-trusted-types-for 'script'\r\n"
-        "Cross-Origin-Opener-Policy: same-origin\r\n"
-        "Cross-Origin-Resource-Policy: same-origin\r\n"
-        "Referrer-Policy: no-referrer\r\n"
-        "X-Content-Type-Options: nosniff\r\n");
+    bytes_put_text(&r->headers,
+                   "Cache-Control: no-store\r\n"
+                   "Content-Security-Policy: default-src 'none'; script-src 'self'; "
+                   "style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
+                   "form-action 'none'; frame-ancestors 'none'; "
+                   "require-trusted-types-for 'script'\r\n"
+                   "Cross-Origin-Opener-Policy: same-origin\r\n"
+                   "Cross-Origin-Resource-Policy: same-origin\r\n"
+                   "Referrer-Policy: no-referrer\r\n"
+                   "X-Content-Type-Options: nosniff\r\n");
     /* Offer only Bearer authentication, because Basic would open the browser's login
      * dialog. */
     if (status == 401)
@@ -94,9 +93,7 @@ static struct admin_request *
 fail_method(struct http_exchange *x, const char *allowed)
 {
     bytes_printf(&x->response.headers, "Allow: %s\r\n", allowed);
-    return fail(
-        x, 405,
-        "method not allowed: use POST for commands, and GET for files and streams");
+    return fail(x, 405, "method not allowed: use POST for commands, and GET for files and streams");
 }
 
 static void
@@ -104,8 +101,7 @@ refuse(struct http_exchange *x)
 {
     unsigned status = x->response.status;
     (void)fail(x, status,
-               status == 503
-                   ? "this node is stopping or low on memory: try another node"
+               status == 503   ? "this node is stopping or low on memory: try another node"
                : status == 403 ? "the access key was revoked or has lost a permission"
                : status == 429 ? failure_text(FAILURE_QUOTA_CONNECTIONS)
                : status == 413 ? "the request is larger than 1 MiB"
@@ -122,8 +118,7 @@ serve_file(struct http_exchange *x, struct slice name)
         file++;
     if (file->name == NULL && !is_openapi)
         return fail(x, 404,
-                    "not found: the console is at /, and " API
-                    "openapi.json describes the API");
+                    "not found: the console is at /, and " API "openapi.json describes the API");
     if (!is(x->request->method, "GET") && !is(x->request->method, "HEAD"))
         return fail_method(x, "GET, HEAD");
     put_header(&x->response, 200, is_openapi ? "application/json" : file->media_type);
@@ -161,8 +156,7 @@ read_login(const struct http_request *r, struct access_login *ret_login)
     if (header_token_equal(scheme, "bearer"))
         return access_login_read(token, ret_login);
     struct bytes pair = {.is_secret = true};
-    bool is_valid = header_token_equal(scheme, "basic") &&
-                    base64_decode(token, &pair) == ST_OK &&
+    bool is_valid = header_token_equal(scheme, "basic") && base64_decode(token, &pair) == ST_OK &&
                     access_login_read(slice_of(pair.data, pair.size), ret_login);
     bytes_fini(&pair);
     return is_valid;
@@ -190,12 +184,10 @@ admit(struct http_exchange *x, struct admin_request *q)
         return q;
     }
     if (!q->has_begun && q->login_tries == 0)
-        http_auth_failed(x, AUTH_ADMIN, slice_from_text(q->login.id),
-                         AUTH_WRONG_CREDENTIALS);
+        http_auth_failed(x, AUTH_ADMIN, slice_from_text(q->login.id), AUTH_WRONG_CREDENTIALS);
     if (q->has_begun) {
         x->closes = true;
-    } else if (q->text.size <= LIMIT_HTTP_SMALL_BYTES &&
-               q->login_tries++ < LOGIN_TRIES) {
+    } else if (q->text.size <= LIMIT_HTTP_SMALL_BYTES && q->login_tries++ < LOGIN_TRIES) {
         x->is_delayed = true;
         x->delay_ms = LOGIN_RETRY_MS;
         return q;
@@ -243,10 +235,8 @@ read_watch(struct http_exchange *x, struct slice rest, struct admin_request *q)
         set_name(q, slice_from_text("overview show"));
         bytes_put_text(&q->text, "{}");
     } else if (strcmp(q->stream, OVERVIEW) == 0) {
-        (void)fail(x, 404,
-                   "unknown stream: use watch, watch/audit or watch/notifications");
-    } else if (last.size > 0 &&
-               (json_plain_integer(last, &after) != ST_OK || after < 0)) {
+        (void)fail(x, 404, "unknown stream: use watch, watch/audit or watch/notifications");
+    } else if (last.size > 0 && (json_plain_integer(last, &after) != ST_OK || after < 0)) {
         (void)fail(x, 400, "Last-Event-ID must be an event number");
     } else {
         set_name(q, slice_from_text("admin events"));
@@ -409,8 +399,7 @@ const struct http_handler *
 admin_http_handler(void)
 {
     static const struct http_handler protocol = {.name = "admin",
-                                                 .max_body_bytes =
-                                                     LIMIT_CONTROL_LINE_BYTES,
+                                                 .max_body_bytes = LIMIT_CONTROL_LINE_BYTES,
                                                  .is_for = is_for,
                                                  .step = step,
                                                  .refuse = refuse};

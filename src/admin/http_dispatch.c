@@ -166,8 +166,7 @@ progress_cb(void *ctx, struct slice json)
     struct http_job *job = ctx;
     if (!enforce(job, &job->command->grant))
         return false;
-    if (json.size > 0 && job->conn != 0 && job->form == ADMIN_REQUEST_LINE &&
-        job->out.size == 0) {
+    if (json.size > 0 && job->conn != 0 && job->form == ADMIN_REQUEST_LINE && job->out.size == 0) {
         command_write_progress(json, &job->out);
         send_next(job);
     }
@@ -216,10 +215,9 @@ done_cb(void *ctx, struct command *command)
     } else if (job->form == ADMIN_REQUEST_CONTROL) {
         command_find_failure(command);
         job->admin_request->code = (uint16_t)json_request_code(command);
-        bytes_put_slice(&job->out,
-                        command->exit == EXIT_DONE
-                            ? command_json(command)
-                            : slice_of(command->text.data, command->text.size));
+        bytes_put_slice(&job->out, command->exit == EXIT_DONE
+                                       ? command_json(command)
+                                       : slice_of(command->text.data, command->text.size));
     } else {
         command_find_failure(command);
         job->status = status_of(command);
@@ -266,8 +264,7 @@ has_capacity(const struct http_dispatcher *d,
     unsigned own = 0;
     LIST_FOREACH (node, &d->jobs) {
         const struct http_job *job = CONTAINER_OF(node, struct http_job, link);
-        bool is_counted =
-            job->is_operator == is_operator && shares_limit(job->form, q->form);
+        bool is_counted = job->is_operator == is_operator && shares_limit(job->form, q->form);
         all += is_counted;
         own += is_counted && strcmp(job->key, q->login.id) == 0;
     }
@@ -323,9 +320,8 @@ run(struct http_job *job)
     command_set_login(command, &q->login);
     if (job->form == ADMIN_REQUEST_LINE)
         dispatcher_begin(control_dispatcher(n->control), command, text);
-    else if (job->form == ADMIN_REQUEST_CONTROL
-                 ? json_request_read(command, text)
-                 : json_request_read_fields(command, q->name, text))
+    else if (job->form == ADMIN_REQUEST_CONTROL ? json_request_read(command, text)
+                                                : json_request_read_fields(command, q->name, text))
         dispatcher_run(control_dispatcher(n->control), command);
 }
 
@@ -348,11 +344,9 @@ reject(struct http_dispatcher *d, struct admin_request *q, unsigned max)
     q->status = 429;
     q->code = FAILURE_LOGINS;
     bytes_put_text(&q->reply, is_json ? "{\"error\":\"" : "");
-    bytes_printf(
-        &q->reply,
-        "too many %s at once: a node accepts %u per access key and %u in total",
-        q->form == ADMIN_REQUEST_WATCH ? "streams" : "requests", max,
-        LIMIT_ADMIN_SHARES * max);
+    bytes_printf(&q->reply, "too many %s at once: a node accepts %u per access key and %u in total",
+                 q->form == ADMIN_REQUEST_WATCH ? "streams" : "requests", max,
+                 LIMIT_ADMIN_SHARES * max);
     if (is_json)
         bytes_printf(&q->reply, "\",\"exit\":%d}", EXIT_REFUSED);
     return_request(d, q);
@@ -361,8 +355,7 @@ reject(struct http_dispatcher *d, struct admin_request *q, unsigned max)
 static void
 begin(struct http_dispatcher *d, struct admin_request *q)
 {
-    unsigned max =
-        q->form == ADMIN_REQUEST_WATCH ? LIMIT_ADMIN_WATCHES : LIMIT_ADMIN_REQUESTS;
+    unsigned max = q->form == ADMIN_REQUEST_WATCH ? LIMIT_ADMIN_WATCHES : LIMIT_ADMIN_REQUESTS;
     const struct access_key *key =
         access_key_find(d->node->keyring.keys, slice_from_text(q->login.id));
     bool is_operator = key != NULL && key->quotas.is_exempt;

@@ -10,8 +10,7 @@
 #include "node/node.h"
 
 /* Allocates a dispatcher. Never returns NULL. */
-struct http_dispatcher *http_dispatcher_new(struct node *n)
-    __attribute__((returns_nonnull));
+struct http_dispatcher *http_dispatcher_new(struct node *n) __attribute__((returns_nonnull));
 /* Frees the dispatcher. The network threads must have ended and all commands must be
  * complete. Accepts NULL. */
 void http_dispatcher_free(struct http_dispatcher *d);
@@ -19,8 +18,8 @@ void http_dispatcher_free(struct http_dispatcher *d);
  * Takes ownership of the messages. http_dispatcher is a struct http_dispatcher, passed
  * as void * to match the protocol callback. Any thread may call it. */
 void http_dispatcher_post(void *http_dispatcher, struct mail_list *rpcs);
-/* Reads the mailbox, and starts at most four commands. Call it once per event loop iteration. Returns true if it started a command, in
- * which case the next iteration must not block. */
+/* Reads the mailbox, and starts at most four commands. Call it once per event loop iteration.
+ * Returns true if it started a command, in which case the next iteration must not block. */
 bool http_dispatcher_tick(struct http_dispatcher *d) MUST_USE;
 
 #endif

@@ -20,8 +20,7 @@ static bool
 add_argument(struct command *command, struct bytes *arg)
 {
     bytes_put_u8(arg, 0);
-    if (command->argc == CONTROL_ARGS_MAX ||
-        strlen((const char *)arg->data) != arg->size - 1 ||
+    if (command->argc == CONTROL_ARGS_MAX || strlen((const char *)arg->data) != arg->size - 1 ||
         !utf8_is_valid(slice_of(arg->data, arg->size))) {
         bytes_fini(arg);
         return false;
@@ -81,11 +80,9 @@ add_settings(struct command *command, const struct json_member *m)
 {
     struct json_object o;
     json_object_init(&o);
-    bool is_valid =
-        m->type == JSON_OBJECT && json_parse(&o, m->value) == JSON_IS_OBJECT;
+    bool is_valid = m->type == JSON_OBJECT && json_parse(&o, m->value) == JSON_IS_OBJECT;
     for (size_t i = 0; is_valid && i < o.count; i++)
-        is_valid =
-            add_value(command, &o.members[i], true) && !ends_with_option(command);
+        is_valid = add_value(command, &o.members[i], true) && !ends_with_option(command);
     json_object_fini(&o);
     return is_valid;
 }
@@ -94,9 +91,8 @@ static bool
 add_noun_and_verb(struct command *command, const struct json_member *cmd)
 {
     struct bytes verb = {0};
-    char *space = cmd != NULL && add_value(command, cmd, false)
-                      ? strchr(command->argv[0], ' ')
-                      : NULL;
+    char *space =
+        cmd != NULL && add_value(command, cmd, false) ? strchr(command->argv[0], ' ') : NULL;
     if (space == NULL)
         return false;
     *space = '\0';
@@ -107,9 +103,7 @@ add_noun_and_verb(struct command *command, const struct json_member *cmd)
 /* Returns the field for the positional argument at this index, or NULL. The first
  * argument of every command may also be called "name" or "id". */
 static const struct json_member *
-find_positional(const struct command_def *def,
-                const struct json_object *o,
-                size_t index)
+find_positional(const struct command_def *def, const struct json_object *o, size_t index)
 {
     const struct parameter *p = command_argument(def, index);
     if (p == NULL || p->kind == PARAMETER_SETTINGS)
@@ -122,9 +116,7 @@ find_positional(const struct command_def *def,
 
 /* Appends a positional argument. Rejects a value that would be parsed as an option. */
 static bool
-add_positional(struct command *command,
-               const struct parameter *p,
-               const struct json_member *m)
+add_positional(struct command *command, const struct parameter *p, const struct json_member *m)
 {
     if (p->schema != NULL && m->type == JSON_OBJECT) {
         struct bytes arg = {0};
@@ -147,16 +139,14 @@ add_fields(struct command *command, const struct json_object *o, bool is_wss)
         if (!add_positional(command, command_argument(def, count), m))
             return m;
     const struct parameter *rest = command_argument(def, count);
-    const char *pairs =
-        rest != NULL && rest->kind == PARAMETER_SETTINGS ? rest->name : "settings";
+    const char *pairs = rest != NULL && rest->kind == PARAMETER_SETTINGS ? rest->name : "settings";
     for (m = o->members; m < o->members + o->count; m++) {
         bool is_done = is_wss && (is_named(m, "cmd") || is_named(m, "context"));
         for (size_t i = 0; i < count; i++)
             is_done |= m == find_positional(def, o, i);
         if (is_done)
             continue;
-        if (is_wss && is_named(m, "text") &&
-            (m->type == JSON_TRUE || m->type == JSON_FALSE))
+        if (is_wss && is_named(m, "text") && (m->type == JSON_TRUE || m->type == JSON_FALSE))
             command->wants_text = m->type == JSON_TRUE;
         else if (!(is_named(m, pairs) ? add_settings : add_option)(command, m))
             return m;
@@ -171,10 +161,8 @@ read_fields(struct command *command, const struct json_object *o, bool is_wss)
 {
     const struct json_member *wrong = add_fields(command, o, is_wss);
     if (wrong != NULL)
-        command_fail(command, EXIT_USAGE,
-                     "the field '%.*s' is unknown or has an invalid value",
-                     wrong->key.size < NAME_SHOWN_BYTES ? (int)wrong->key.size
-                                                        : NAME_SHOWN_BYTES,
+        command_fail(command, EXIT_USAGE, "the field '%.*s' is unknown or has an invalid value",
+                     wrong->key.size < NAME_SHOWN_BYTES ? (int)wrong->key.size : NAME_SHOWN_BYTES,
                      (const char *)wrong->key.data);
     return wrong == NULL;
 }
@@ -195,8 +183,7 @@ json_request_read(struct command *command, struct slice request)
     struct json_object o;
     json_object_init(&o);
     bool is_known = json_parse(&o, request) == JSON_IS_OBJECT &&
-                    add_noun_and_verb(command, json_find(&o, "cmd")) &&
-                    is_allowed(command);
+                    add_noun_and_verb(command, json_find(&o, "cmd")) && is_allowed(command);
     if (!is_known)
         command_fail_code(command, FAILURE_COMMAND);
     bool is_valid = is_known && read_fields(command, &o, true);
@@ -207,8 +194,7 @@ json_request_read(struct command *command, struct slice request)
 bool
 json_request_read_fields(struct command *command, const char *name, struct slice fields)
 {
-    const struct json_member cmd = {.value = slice_from_text(name),
-                                    .type = JSON_STRING};
+    const struct json_member cmd = {.value = slice_from_text(name), .type = JSON_STRING};
     struct json_object o;
     bool is_valid = false;
     json_object_init(&o);
@@ -264,8 +250,7 @@ done_cb(void *ctx, struct command *command)
     r->reply.shape = REPLY_RESULT;
     json_request->result = blob_copy(command_json(command));
     if (r->reply.code != 0 || command->wants_text)
-        json_request->text =
-            blob_copy(slice_of(command->text.data, command->text.size));
+        json_request->text = blob_copy(slice_of(command->text.data, command->text.size));
     if (r->reply.code == FAILURE_UNKNOWN) {
         rpc = mem_calloc(1, sizeof *rpc);
         rpc->conn = r->rpc.conn;
@@ -278,9 +263,7 @@ done_cb(void *ctx, struct command *command)
 }
 
 bool
-json_request_intercept(struct node *n,
-                       struct rpc_msg *rpc,
-                       json_request_send_cb *send_cb)
+json_request_intercept(struct node *n, struct rpc_msg *rpc, json_request_send_cb *send_cb)
 {
     struct request *r = CONTAINER_OF(rpc, struct request, rpc);
     if (rpc->kind != RPC_ADMIN || r->admin->remote.caller == NULL ||

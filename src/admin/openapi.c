@@ -85,8 +85,7 @@ put_parameters(struct json_writer *w,
                void (*put_cb)(struct json_writer *w, const struct parameter *p))
 {
     struct parameter option;
-    for (const struct parameter *p = c->parameters;
-         p != NULL && p->kind != PARAMETER_END; p++)
+    for (const struct parameter *p = c->parameters; p != NULL && p->kind != PARAMETER_END; p++)
         if (p->kind != PARAMETER_OPTION)
             put_cb(w, p);
         else if (command_option(c, p->id, SCOPE_SERVER, &option))
@@ -153,8 +152,7 @@ static void
 put_description(struct json_writer *w, const struct command_def *c)
 {
     /* The names are in the order of the ACCESS_ bits. */
-    static const char *const names[] = {"publish", "consume", "inspect", "manage",
-                                        "admin"};
+    static const char *const names[] = {"publish", "consume", "inspect", "manage", "admin"};
     const struct command_permission *p = &c->permission;
     uint8_t any_of = p->scope == PERMISSION_CLUSTER_ADMIN ? ACCESS_ADMIN : p->any_of;
     struct bytes text = {0};
@@ -184,8 +182,7 @@ put_operation_id(struct json_writer *w, const struct command_def *c)
     bytes_put_text(&id, c->noun);
     for (const char *p = c->verb; *p != '\0'; p++)
         if (*p != '-')
-            bytes_put_u8(&id,
-                         (uint8_t)(p == c->verb || p[-1] == '-' ? toupper(*p) : *p));
+            bytes_put_u8(&id, (uint8_t)(p == c->verb || p[-1] == '-' ? toupper(*p) : *p));
     json_put_text(w, "operationId", slice_of(id.data, id.size));
     bytes_fini(&id);
 }
@@ -222,8 +219,7 @@ openapi_write(struct bytes *out)
     while (strcmp(file->name, "openapi_shared.json") != 0)
         file++;
     struct slice shared = file->content;
-    const uint8_t *paths =
-        memmem(shared.data, shared.size, PATHS_BEGIN, strlen(PATHS_BEGIN));
+    const uint8_t *paths = memmem(shared.data, shared.size, PATHS_BEGIN, strlen(PATHS_BEGIN));
     assert(paths != NULL);
     size_t head = (size_t)(paths - shared.data) + strlen(PATHS_BEGIN);
     bytes_put(out, shared.data, head);

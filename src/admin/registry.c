@@ -8,8 +8,7 @@
 const struct command_def *
 command_definition(const struct command *command)
 {
-    return command->argc < 2 ? NULL
-                             : command_def_find(command->argv[0], command->argv[1]);
+    return command->argc < 2 ? NULL : command_def_find(command->argv[0], command->argv[1]);
 }
 
 enum command_routing
@@ -23,10 +22,10 @@ bool
 command_parse(struct command *command, const struct command_def *def)
 {
     char error[OPTIONS_ERROR_BYTES];
-    if (options_read(&command->options, SCOPE_SERVER, command->argc - 2,
-                     command->argv + 2, command->args, &command->arg_count, error) &&
-        command_check(def, SCOPE_SERVER, &command->options, command->arg_count,
-                      command->args, error))
+    if (options_read(&command->options, SCOPE_SERVER, command->argc - 2, command->argv + 2,
+                     command->args, &command->arg_count, error) &&
+        command_check(def, SCOPE_SERVER, &command->options, command->arg_count, command->args,
+                      error))
         return true;
     command_fail(command, EXIT_USAGE, "%s", error);
     return false;

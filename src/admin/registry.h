@@ -10,8 +10,7 @@
 typedef void command_handler_cb(struct command *command);
 
 struct command_binding {
-    command_handler_cb
-        *run_cb; /* NULL for a command that only holdfastctl implements. */
+    command_handler_cb *run_cb; /* NULL for a command that only holdfastctl implements. */
 };
 
 /* The server stores this in node->command_handlers, so that the dispatcher does not

@@ -121,12 +121,10 @@ client_write(struct control_connection *client, struct bytes *line)
     }
     client->reply = *line;
     *line = (struct bytes){0};
-    uv_buf_t buf =
-        uv_buf_init((char *)client->reply.data, (unsigned)client->reply.size);
+    uv_buf_t buf = uv_buf_init((char *)client->reply.data, (unsigned)client->reply.size);
     client->write.data = client;
     client->is_writing = true;
-    if (uv_write(&client->write, (uv_stream_t *)&client->pipe, &buf, 1, written_cb) !=
-        0)
+    if (uv_write(&client->write, (uv_stream_t *)&client->pipe, &buf, 1, written_cb) != 0)
         client_close(client);
 }
 
@@ -212,8 +210,8 @@ static void
 try_next(struct control_connection *client)
 {
     struct bytes *line = &client->line;
-    if (client->is_closing || client->is_busy || client->is_writing ||
-        client->stream != NULL || line->size == 0)
+    if (client->is_closing || client->is_busy || client->is_writing || client->stream != NULL ||
+        line->size == 0)
         return;
     uint8_t *end = memchr(line->data, '\n', line->size);
     if (end == NULL)
@@ -260,8 +258,7 @@ put_user(struct bytes *out, uid_t uid)
     struct passwd *read = NULL;
     char line[1024];
     bool is_found = false;
-    while (file != NULL && !is_found &&
-           fgetpwent_r(file, &entry, line, sizeof line, &read) == 0)
+    while (file != NULL && !is_found && fgetpwent_r(file, &entry, line, sizeof line, &read) == 0)
         is_found = entry.pw_uid == uid;
     if (is_found)
         bytes_put_text(out, entry.pw_name);
@@ -305,8 +302,7 @@ accept_cb(uv_stream_t *listener, int status)
     c->client_count++;
     if (uv_accept(listener, (uv_stream_t *)&client->pipe) != 0 ||
         c->client_count > LIMIT_CONTROL_CLIENTS ||
-        uv_read_start((uv_stream_t *)&client->pipe, alloc_cb, read_cb) != 0 ||
-        !identify(client))
+        uv_read_start((uv_stream_t *)&client->pipe, alloc_cb, read_cb) != 0 || !identify(client))
         client_close(client);
 }
 
@@ -364,16 +360,14 @@ static bool
 is_stuck(struct control_connection *client, uint64_t now_ms)
 {
     size_t waiting = uv_stream_get_write_queue_size((uv_stream_t *)&client->pipe);
-    if (!client->is_writing || waiting != client->waiting_bytes ||
-        client->moved_ms == 0) {
+    if (!client->is_writing || waiting != client->waiting_bytes || client->moved_ms == 0) {
         client->moved_ms = now_ms;
         client->waiting_bytes = waiting;
     }
     if (now_ms - client->moved_ms < LIMIT_STREAM_STUCK_MS)
         return false;
     log_limited(LOG_WARN, "control.stream_stuck", "sent_bytes=%llu consequence=%s",
-                (unsigned long long)client->sent_bytes,
-                log_quote("closing the connection"));
+                (unsigned long long)client->sent_bytes, log_quote("closing the connection"));
     return true;
 }
 
@@ -381,8 +375,7 @@ bool
 control_tick(struct control *c, uint64_t now_ms)
 {
     LIST_FOREACH_SAFE (node, &c->clients) {
-        struct control_connection *client =
-            CONTAINER_OF(node, struct control_connection, link);
+        struct control_connection *client = CONTAINER_OF(node, struct control_connection, link);
         if (client->stream != NULL && is_stuck(client, now_ms))
             client_close(client);
     }

@@ -95,7 +95,7 @@ struct command {
     /* Called when the batch commits. If it is NULL, the command completes then. */
     void (*then_cb)(struct command *command);
     struct admin_job charge; /* See command_begin_job(). */
-    void *job; /* The handler's private data, which is freed with the command. */
+    void *job;               /* The handler's private data, which is freed with the command. */
     /* The data that follows the reply, or NULL. The command owns it. */
     struct control_stream *stream;
     void (*done_cb)(void *ctx, struct command *command);
@@ -117,10 +117,8 @@ void control_close(struct control *c);
 bool control_tick(struct control *c, uint64_t now_ms);
 /* Handles a CONTROL_REQUEST or CONTROL_REPLY frame from a peer. Ignores it if c is
  * NULL. Returns ST_INVALID if the frame is malformed. */
-enum status control_frame(struct control *c,
-                          uint64_t peer,
-                          uint8_t kind,
-                          struct slice body) MUST_USE;
+enum status
+control_frame(struct control *c, uint64_t peer, uint8_t kind, struct slice body) MUST_USE;
 
 /* Handles a broker reply whose connection id has CONTROL_CONN set. Takes ownership of
  * rpc. */
@@ -131,8 +129,7 @@ void command_done(struct command *command);
 
 /* Replaces the reply with an error, sends it and frees the command. The message is
  * truncated to 511 bytes. */
-void
-command_fail(struct command *command, enum control_exit exit, const char *format, ...)
+void command_fail(struct command *command, enum control_exit exit, const char *format, ...)
     PRINTF_LIKE(3, 4);
 /* Fails the command like command_fail(), but takes an error code from rpc/error.h and
  * derives the exit code from it. */

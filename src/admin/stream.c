@@ -94,9 +94,8 @@ worked_cb(uv_work_t *work, int cancelled)
         control_stream_free(s);
         return;
     }
-    const char *error = s->source.amend_cb == NULL
-                            ? NULL
-                            : s->source.amend_cb(s->source.ctx, &s->chunk);
+    const char *error =
+        s->source.amend_cb == NULL ? NULL : s->source.amend_cb(s->source.ctx, &s->chunk);
     if (error != NULL)
         put_error(s, error);
     struct bytes chunk = s->chunk;

@@ -42,7 +42,6 @@ void control_stream_free(struct control_stream *s);
 uint64_t control_stream_bytes(const struct control_stream *s);
 /* Starts producing the next chunk. chunk_cb is called once, asynchronously, and may
  * free the stream. Only one chunk may be pending. */
-void
-control_stream_next(struct control_stream *s, control_chunk_cb *chunk_cb, void *ctx);
+void control_stream_next(struct control_stream *s, control_chunk_cb *chunk_cb, void *ctx);
 
 #endif

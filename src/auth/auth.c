@@ -67,8 +67,7 @@ add_failure(struct auth *a, const struct verify *v, uint64_t now_ms)
     struct pending_failure *failure = mem_calloc(1, sizeof *failure);
     failure->conn = v->conn;
     a->failure_count++;
-    heap_insert(&a->failures, &failure->node,
-                now_ms + (source_ms > name_ms ? source_ms : name_ms));
+    heap_insert(&a->failures, &failure->node, now_ms + (source_ms > name_ms ? source_ms : name_ms));
 }
 
 enum status

@@ -29,8 +29,7 @@ void auth_free(struct auth *a);
  * Returns ST_DENIED if either is wrong. The caller must then not reply until
  * auth_pop_failure() returns verify->conn. Returns ST_NOMEM if the hash cannot be
  * computed. now_ms is monotonic and greater than 0. */
-enum status
-auth_check(struct auth *a, const struct verify *verify, uint64_t now_ms) MUST_USE;
+enum status auth_check(struct auth *a, const struct verify *verify, uint64_t now_ms) MUST_USE;
 
 /* Removes one failed login whose reply is due, and stores its connection in ret_conn.
  * Returns false if no reply is due. */

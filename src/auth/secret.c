@@ -56,14 +56,11 @@ auth_make_login(struct slice username,
     memcpy(ret_secret->username, username.data, username.size);
     fill_random(ret_secret->salt, LOGIN_SALT_BYTES);
     auth_make_password(ret_password);
-    return hash_password(ret_secret->salt, slice_from_text(ret_password),
-                         ret_secret->hash);
+    return hash_password(ret_secret->salt, slice_from_text(ret_password), ret_secret->hash);
 }
 
 enum status
-auth_compare(const struct login_secret *secret,
-             struct slice username,
-             struct slice password)
+auth_compare(const struct login_secret *secret, struct slice username, struct slice password)
 {
     uint8_t hash[LOGIN_HASH_BYTES];
     if (hash_password(secret->salt, password, hash) != ST_OK)

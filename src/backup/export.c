@@ -12,13 +12,13 @@
 #include "base/mem.h"
 #include "base/version.h"
 #include "queue/backlog/backlog.h"
-#include "queue/message/dedup.h"
 #include "queue/import.h"
-#include "queue/metadata_fields.h"
+#include "queue/message/dedup.h"
 #include "queue/message/producer.h"
-#include "queue/topic/subscription.h"
+#include "queue/metadata_fields.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/subscription.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -48,8 +48,7 @@ struct merge_key {
 };
 
 struct resident {
-    struct merge_key
-        key; /* Must be first, because compare_keys() sorts these structs. */
+    struct merge_key key; /* Must be first, because compare_keys() sorts these structs. */
     const struct message *message;
 };
 
@@ -69,8 +68,7 @@ flush(struct exporter *e)
 {
     if (e->code == EXIT_DONE && e->out.size > 0 &&
         (fwrite(e->out.data, e->out.size, 1, stdout) != 1 || fflush(stdout) != 0))
-        e->code = backup_fail(e->options, EXIT_FAILED, "standard output: %s",
-                              strerror(errno));
+        e->code = backup_fail(e->options, EXIT_FAILED, "standard output: %s", strerror(errno));
     bytes_clear(&e->out);
 }
 
@@ -87,8 +85,7 @@ static bool
 fail_read(struct exporter *e, uint64_t offset)
 {
     if (e->code == EXIT_DONE)
-        e->code = backup_fail(e->options, EXIT_FAILED,
-                              "%s: cannot read the message at offset %llu",
+        e->code = backup_fail(e->options, EXIT_FAILED, "%s: cannot read the message at offset %llu",
                               backup_name(e->options), (unsigned long long)offset);
     return false;
 }
@@ -102,14 +99,13 @@ read_message(struct exporter *e, enum store_kind kind, uint64_t offset)
     uint8_t header[RECORD_HEADER_BYTES];
     if (offset == e->scratch_offset)
         return true;
-    bool is_next =
-        e->scratch_offset != 0 && offset == e->scratch_offset + e->scratch.size;
+    bool is_next = e->scratch_offset != 0 && offset == e->scratch_offset + e->scratch.size;
     e->scratch_offset = 0;
     if ((!is_next && fseeko(file, (off_t)offset, SEEK_SET) != 0) ||
         fread(header, sizeof header, 1, file) != 1)
         return fail_read(e, offset);
-    size_t size = kind == STORE_BACKLOG ? get_u32(header)
-                                        : (size_t)get_u32(header + 1) + sizeof header;
+    size_t size =
+        kind == STORE_BACKLOG ? get_u32(header) : (size_t)get_u32(header + 1) + sizeof header;
     if (size <= sizeof header || size > LIMIT_ENTRY_BYTES)
         return fail_read(e, offset);
     bytes_clear(&e->scratch);
@@ -180,8 +176,7 @@ compare_cursors(const struct tree_node *x, const struct tree_node *y)
 static void
 put_stored(struct exporter *e, uint8_t index, uint64_t segment, uint64_t source_queue)
 {
-    struct import_frame frame = {.type = IMPORT_MESSAGE,
-                                 .name = name_of(e, source_queue)};
+    struct import_frame frame = {.type = IMPORT_MESSAGE, .name = name_of(e, source_queue)};
     frame.message.queue = index;
     frame.message.segment = segment;
     frame.message.stored.encoded = slice_of(e->scratch.data, e->scratch.size);
@@ -211,13 +206,11 @@ put_resident(struct exporter *e, uint8_t index, const struct message *original)
 
 /* Reads and decodes the cursor's message. Returns false after an error. */
 static bool
-read_stored(struct exporter *e,
-            const struct segment_cursor *c,
-            struct stored_message *ret)
+read_stored(struct exporter *e, const struct segment_cursor *c, struct stored_message *ret)
 {
     return read_message(e, STORE_BACKLOG, c->offset) &&
-           (stored_message_decode(slice_of(e->scratch.data, e->scratch.size),
-                                  c->segment->id, ret) == ST_OK ||
+           (stored_message_decode(slice_of(e->scratch.data, e->scratch.size), c->segment->id,
+                                  ret) == ST_OK ||
             fail_read(e, c->offset));
 }
 
@@ -228,8 +221,7 @@ static void
 schedule(struct exporter *e, struct tree *cursors, struct segment_cursor *c)
 {
     struct stored_message stored;
-    for (; c->offset < c->end && read_stored(e, c, &stored);
-         c->offset += stored.encoded.size) {
+    for (; c->offset < c->end && read_stored(e, c, &stored); c->offset += stored.encoded.size) {
         if (!backlog_has_message(c->segment, stored.number))
             continue;
         c->key = key_of(state_queue(e->state, c->segment->queue), &stored.message);
@@ -241,17 +233,13 @@ schedule(struct exporter *e, struct tree *cursors, struct segment_cursor *c)
 
 /* Writes the paged-out messages that sort before `limit`, or all of them if it is NULL. */
 static void
-put_paged(struct exporter *e,
-          uint8_t index,
-          struct tree *cursors,
-          const struct merge_key *limit)
+put_paged(struct exporter *e, uint8_t index, struct tree *cursors, const struct merge_key *limit)
 {
     struct stored_message stored;
     while (cursors->count > 0 && e->code == EXIT_DONE) {
         struct segment_cursor *c =
             CONTAINER_OF(tree_first(cursors), struct segment_cursor, in_cursors);
-        if ((limit != NULL && compare_keys(&c->key, limit) >= 0) ||
-            !read_stored(e, c, &stored))
+        if ((limit != NULL && compare_keys(&c->key, limit) >= 0) || !read_stored(e, c, &stored))
             return;
         put_stored(e, index, c->segment->id, stored.message.delivery.source_queue);
         tree_remove(cursors, &c->in_cursors);
@@ -285,7 +273,8 @@ count_sequences(const struct queue *q, const struct backlog_segment *g)
     return backlog_is_delay_stream(q, &g->stream) ? g->left.messages : 1;
 }
 
-/* Starts a cursor for each sequence of the queue's segments. The caller frees the returned array. */
+/* Starts a cursor for each sequence of the queue's segments. The caller frees the returned
+ * array. */
 static struct segment_cursor *
 start_cursors(struct exporter *e, const struct queue *q, struct tree *cursors)
 {
@@ -337,17 +326,16 @@ archive_offset(const struct exporter *e,
                const struct queue *topic,
                const struct archive_segment *segment)
 {
-    return backup_segment_offset(
-        e->loaded, STORE_ARCHIVE,
-        (struct segment_name){topic->number, segment->start.position});
+    return backup_segment_offset(e->loaded, STORE_ARCHIVE,
+                                 (struct segment_name){topic->number, segment->start.position});
 }
 
 static void
 put_position(struct exporter *e, uint64_t sequence, uint64_t last_ms, uint64_t since_ms)
 {
-    put_frame(e, &(struct import_frame){
-                     .type = IMPORT_POSITION,
-                     .position = {sequence, last_ms, min_u64(since_ms, last_ms + 1)}});
+    put_frame(
+        e, &(struct import_frame){.type = IMPORT_POSITION,
+                                  .position = {sequence, last_ms, min_u64(since_ms, last_ms + 1)}});
 }
 
 /* Writes the topic's archive. An IMPORT_POSITION frame precedes each segment and gives the
@@ -358,15 +346,13 @@ put_archive(struct exporter *e)
     const struct queue *q = e->queues[0];
     const struct topic *t = q->topic;
     uint32_t first = backup_first_archive_segment(e->loaded, q);
-    uint64_t since_ms = first == 0
-                            ? t->since_ms
-                            : max_u64(t->since_ms, t->segments[first - 1].last_ms + 1);
+    uint64_t since_ms =
+        first == 0 ? t->since_ms : max_u64(t->since_ms, t->segments[first - 1].last_ms + 1);
     for (uint32_t i = first; i < t->count && e->code == EXIT_DONE; i++) {
         const struct archive_segment *segment = &t->segments[i];
         uint64_t offset = archive_offset(e, q, segment);
         put_position(e, segment->start.sequence, segment->first_ms, since_ms);
-        for (uint32_t n = 0;
-             n < segment->count && read_message(e, STORE_ARCHIVE, offset); n++) {
+        for (uint32_t n = 0; n < segment->count && read_message(e, STORE_ARCHIVE, offset); n++) {
             struct import_frame frame = {.type = IMPORT_ARCHIVED};
             frame.archived.encoded = slice_of(e->scratch.data, e->scratch.size);
             put_frame(e, &frame);
@@ -382,30 +368,28 @@ static void
 put_producers(struct exporter *e)
 {
     const struct queue *q = e->queues[0];
-    for (const struct dedup *d = dedup_next(q, NULL); d != NULL;
-         d = dedup_next(q, &d->id))
-        put_frame(e, &(struct import_frame){
-                         .type = IMPORT_PUBLISHED,
-                         .published = {.id = d->id,
-                                       .received_ms = d->received_ms,
-                                       .dedup = slice_of(d->bytes, d->size)}});
+    for (const struct dedup *d = dedup_next(q, NULL); d != NULL; d = dedup_next(q, &d->id))
+        put_frame(e, &(struct import_frame){.type = IMPORT_PUBLISHED,
+                                            .published = {.id = d->id,
+                                                          .received_ms = d->received_ms,
+                                                          .dedup = slice_of(d->bytes, d->size)}});
     for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
-        put_frame(e, &(struct import_frame){.type = IMPORT_PRODUCER,
-                                            .producer = {p->id, p->fields.generation,
-                                                         p->fields.used_ms,
-                                                         p->fields.forgotten, 0}});
+        put_frame(e,
+                  &(struct import_frame){.type = IMPORT_PRODUCER,
+                                         .producer = {p->id, p->fields.generation,
+                                                      p->fields.used_ms, p->fields.forgotten, 0}});
         for (uint32_t i = 0; i < producer_window_size(p); i++)
-            put_frame(e, &(struct import_frame){
-                             .type = IMPORT_PUBLISHED,
-                             .published = {.id = producer_window_at(p, i)->id,
-                                           .received_ms = p->fields.used_ms,
-                                           .producer = p->number,
-                                           .seq = producer_window_at(p, i)->seq}});
+            put_frame(e,
+                      &(struct import_frame){.type = IMPORT_PUBLISHED,
+                                             .published = {.id = producer_window_at(p, i)->id,
+                                                           .received_ms = p->fields.used_ms,
+                                                           .producer = p->number,
+                                                           .seq = producer_window_at(p, i)->seq}});
     }
 }
 
-/* Returns a frame that describes the subscription's topic, and the next message of the subscription or,
- * if it is not NULL, of `replay`. */
+/* Returns a frame that describes the subscription's topic, and the next message of the subscription
+ * or, if it is not NULL, of `replay`. */
 static struct import_frame
 frame_of(const struct exporter *e,
          enum import_frame_type type,
@@ -416,16 +400,15 @@ frame_of(const struct exporter *e,
     struct import_frame frame = {
         .type = type,
         .name = name_of(e, sub->topic->number),
-        .topic = {import_origin_ms(sub->topic), sub->topic->created_ms, t->end.sequence,
-                  t->last_ms, max_u64(e->state->timestamp_ms, t->last_ms + 1)},
-        .sequence = replay != NULL ? replay->cursor.sequence
-                                   : t->end.sequence - subscription_lag(sub),
+        .topic = {import_origin_ms(sub->topic), sub->topic->created_ms, t->end.sequence, t->last_ms,
+                  max_u64(e->state->timestamp_ms, t->last_ms + 1)},
+        .sequence =
+            replay != NULL ? replay->cursor.sequence : t->end.sequence - subscription_lag(sub),
     };
     frame.missed = t->end.sequence - frame.sequence;
     for (uint32_t i = t->count; i > 0 && frame.missed > 0; i--) {
         const struct archive_segment *g = &t->segments[i - 1];
-        frame.missed -=
-            min_u64(g->count, excess_u64(g->start.sequence + g->count, frame.sequence));
+        frame.missed -= min_u64(g->count, excess_u64(g->start.sequence + g->count, frame.sequence));
     }
     return frame;
 }
@@ -439,9 +422,9 @@ read_archived(struct exporter *e, uint64_t offset, struct record_publish *ret_pu
     return topic_read_message(&bytes, ret_publish) == ST_OK || fail_read(e, offset);
 }
 
-/* Writes the archived messages that the subscription, or `replay` if it is not NULL, has yet to read, and
- * returns their number. If is_dry is true, only counts them. A replay omits the messages that the
- * subscription will deliver anyway. */
+/* Writes the archived messages that the subscription, or `replay` if it is not NULL, has yet to
+ * read, and returns their number. If is_dry is true, only counts them. A replay omits the messages
+ * that the subscription will deliver anyway. */
 static uint64_t
 put_unread(struct exporter *e,
            struct subscription *sub,
@@ -467,9 +450,8 @@ put_unread(struct exporter *e,
             offset += e->scratch.size;
             if (at < frame.sequence)
                 continue;
-            bool is_wanted =
-                (replay == NULL || publish.fields.received_ms < replay->before_ms) &&
-                subscription_wants(sub, replay, &publish, &steps);
+            bool is_wanted = (replay == NULL || publish.fields.received_ms < replay->before_ms) &&
+                             subscription_wants(sub, replay, &publish, &steps);
             if (is_wanted && !is_dry) {
                 bytes_clear(&stored);
                 subscription_put_copy(&stored, sub, &publish, replay != NULL,
@@ -495,15 +477,14 @@ put_binding(struct exporter *e, const struct subscription *sub)
     put_frame(e, &frame);
 }
 
-/* Writes the exported queue's subscriptions and its replay, each after its unread messages. Returns the
- * number of those messages. If is_dry is true, only counts them. */
+/* Writes the exported queue's subscriptions and its replay, each after its unread messages. Returns
+ * the number of those messages. If is_dry is true, only counts them. */
 static uint64_t
 put_readers(struct exporter *e, bool is_dry)
 {
     const struct queue *q = e->queues[0];
     const struct queue_task *replay = task_running(q, TASK_REPLAY);
-    struct subscription *sub =
-        subscription_first_of(e->state, slice_from_text(q->name));
+    struct subscription *sub = subscription_first_of(e->state, slice_from_text(q->name));
     uint64_t count = 0;
     for (; sub != NULL && q->topic == NULL; sub = subscription_next_of(sub)) {
         count += put_unread(e, sub, NULL, is_dry);
@@ -559,8 +540,7 @@ describe(const struct exporter *e, uint8_t index, struct import_queue *out)
     out->messages = q->counts.messages;
     if (q->topic == NULL)
         return;
-    for (uint32_t i = backup_first_archive_segment(e->loaded, q); i < q->topic->count;
-         i++)
+    for (uint32_t i = backup_first_archive_segment(e->loaded, q); i < q->topic->count; i++)
         out->messages += q->topic->segments[i].count;
 }
 
@@ -608,20 +588,16 @@ select_queues(struct exporter *e)
                            "created: use another backup",
                            backup_name(o), o->queue);
     const char *name = name_plain_text(o->new_name != NULL ? o->new_name : q->name);
-    size_t max = q->topic != NULL ? TOPIC_NAME_BYTES
-                 : q->is_dedicated
-                     ? LIMIT_QUEUE_NAME_BYTES - strlen(SUBSCRIPTION_DLQ_SUFFIX)
-                     : LIMIT_QUEUE_NAME_BYTES;
+    size_t max = q->topic != NULL  ? TOPIC_NAME_BYTES
+                 : q->is_dedicated ? LIMIT_QUEUE_NAME_BYTES - strlen(SUBSCRIPTION_DLQ_SUFFIX)
+                                   : LIMIT_QUEUE_NAME_BYTES;
     if (strlen(name) > max)
-        return backup_fail(o, EXIT_USAGE,
-                           "--as: the name can have at most %zu characters", max);
-    if (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 &&
-        queue_dead_target(e->state, q) == NULL)
-        (void)fprintf(
-            stderr,
-            "holdfastd: the backup does not contain the dead-letter queue of "
-            "'%s', so the restored queue has none: see 'holdfastctl queue set'\n",
-            q->name);
+        return backup_fail(o, EXIT_USAGE, "--as: the name can have at most %zu characters", max);
+    if (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && queue_dead_target(e->state, q) == NULL)
+        (void)fprintf(stderr,
+                      "holdfastd: the backup does not contain the dead-letter queue of "
+                      "'%s', so the restored queue has none: see 'holdfastctl queue set'\n",
+                      q->name);
     e->queues[0] = q;
     e->queues[1] = q->is_dedicated ? queue_dead_target(e->state, q) : NULL;
     (void)snprintf(e->names[0], sizeof e->names[0], "%s%s",

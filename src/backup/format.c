@@ -50,10 +50,8 @@ struct backup_reader {
 uint64_t
 backup_file_bytes(uint64_t snapshot_bytes)
 {
-    uint64_t chunks =
-        (snapshot_bytes + SNAPSHOT_CHUNK_BYTES - 1) / SNAPSHOT_CHUNK_BYTES;
-    return BACKUP_HEADER_BYTES + chunks * SNAPSHOT_CHUNK_HEADER + snapshot_bytes +
-           BACKUP_END_BYTES;
+    uint64_t chunks = (snapshot_bytes + SNAPSHOT_CHUNK_BYTES - 1) / SNAPSHOT_CHUNK_BYTES;
+    return BACKUP_HEADER_BYTES + chunks * SNAPSHOT_CHUNK_HEADER + snapshot_bytes + BACKUP_END_BYTES;
 }
 
 static void
@@ -64,9 +62,7 @@ count_bytes(struct backup_writer *w, const struct bytes *out, size_t from)
 }
 
 void
-backup_put_header(struct backup_writer *w,
-                  const struct backup_info *info,
-                  struct bytes *out)
+backup_put_header(struct backup_writer *w, const struct backup_info *info, struct bytes *out)
 {
     size_t from = out->size;
     *w = (struct backup_writer){0};
@@ -109,8 +105,8 @@ backup_put_chunk(struct backup_writer *w, struct slice snapshot, struct bytes *o
 {
     size_t from = out->size;
     assert(snapshot.size > 0 && snapshot.size <= SNAPSHOT_CHUNK_BYTES);
-    snapshot_chunk_put(bytes_extend(out, SNAPSHOT_CHUNK_HEADER), w->chunk,
-                       snapshot.data, (uint32_t)snapshot.size);
+    snapshot_chunk_put(bytes_extend(out, SNAPSHOT_CHUNK_HEADER), w->chunk, snapshot.data,
+                       (uint32_t)snapshot.size);
     bytes_put_slice(out, snapshot);
     keep_tail(w, snapshot);
     w->chunk++;
@@ -132,8 +128,7 @@ backup_put_end(struct backup_writer *w, struct bytes *out)
 /* --- reading --- */
 
 struct backup_reader *
-backup_reader_new(enum status (*snapshot_cb)(void *ctx, struct slice snapshot),
-                  void *ctx)
+backup_reader_new(enum status (*snapshot_cb)(void *ctx, struct slice snapshot), void *ctx)
 {
     struct backup_reader *r = mem_calloc(1, sizeof *r);
     r->snapshot_cb = snapshot_cb;
@@ -153,8 +148,8 @@ backup_reader_free(struct backup_reader *r)
 static enum status
 fail(struct backup_reader *r, enum status st, const char *what)
 {
-    (void)snprintf(r->reason, sizeof r->reason, "at offset %llu: %s",
-                   (unsigned long long)r->offset, what);
+    (void)snprintf(r->reason, sizeof r->reason, "at offset %llu: %s", (unsigned long long)r->offset,
+                   what);
     r->status = st;
     return st;
 }
@@ -182,8 +177,7 @@ parse_header(struct backup_reader *r, struct slice s)
     struct backup_info *i = &r->info;
     if (memcmp(s.data, HEADER_MAGIC, MAGIC_BYTES) != 0)
         return fail(r, ST_CORRUPT, "the file is not a Holdfast backup");
-    if (get_u32(s.data + BACKUP_HEADER_BYTES - 4) !=
-        crc32c(0, s.data, BACKUP_HEADER_BYTES - 4))
+    if (get_u32(s.data + BACKUP_HEADER_BYTES - 4) != crc32c(0, s.data, BACKUP_HEADER_BYTES - 4))
         return fail(r, ST_CORRUPT, "the file header is corrupt");
     (void)read_slice(&in, MAGIC_BYTES);
     uint32_t version = read_u32(&in);
@@ -250,8 +244,7 @@ parse_end(struct backup_reader *r, struct slice s)
     struct reader in = reader_of(s);
     struct backup_counts *c = &r->counts;
     if (memcmp(s.data, END_MAGIC, MAGIC_BYTES) != 0 ||
-        get_u32(s.data + BACKUP_END_BYTES - 4) !=
-            crc32c(0, s.data, BACKUP_END_BYTES - 4))
+        get_u32(s.data + BACKUP_END_BYTES - 4) != crc32c(0, s.data, BACKUP_END_BYTES - 4))
         return fail(r, ST_CORRUPT, "the end record is corrupt");
     (void)read_slice(&in, MAGIC_BYTES);
     uint64_t size = read_u64(&in);
@@ -262,8 +255,7 @@ parse_end(struct backup_reader *r, struct slice s)
     c->digest = read_u64(&in);
     if (size != r->offset + BACKUP_END_BYTES || read_u32(&in) != r->crc ||
         r->snapshot_crc != r->info.snapshot_crc)
-        return fail(r, ST_CORRUPT,
-                    "the end record does not match the file's size or checksum");
+        return fail(r, ST_CORRUPT, "the end record does not match the file's size or checksum");
     r->part = PART_NOTHING;
     return ST_OK;
 }

@@ -60,14 +60,11 @@ struct backup_writer {
  * given size. */
 uint64_t backup_file_bytes(uint64_t snapshot_bytes);
 /* Initializes the writer and appends the file header to out. */
-void backup_put_header(struct backup_writer *w,
-                       const struct backup_info *info,
-                       struct bytes *out);
+void backup_put_header(struct backup_writer *w, const struct backup_info *info, struct bytes *out);
 
 /* Appends one snapshot chunk to out. Every chunk except the last must have exactly
  * SNAPSHOT_CHUNK_BYTES bytes, and no chunk may be empty. */
-void
-backup_put_chunk(struct backup_writer *w, struct slice snapshot, struct bytes *out);
+void backup_put_chunk(struct backup_writer *w, struct slice snapshot, struct bytes *out);
 
 /* Appends the end record to out. Call it after the last chunk. */
 void backup_put_end(struct backup_writer *w, struct bytes *out);
@@ -77,8 +74,7 @@ struct backup_reader;
 /* Creates a reader that passes each verified snapshot chunk to snapshot_cb in order.
  * Reading fails if the callback returns a status other than ST_OK. */
 struct backup_reader *
-backup_reader_new(enum status (*snapshot_cb)(void *ctx, struct slice snapshot),
-                  void *ctx);
+backup_reader_new(enum status (*snapshot_cb)(void *ctx, struct slice snapshot), void *ctx);
 
 /* Frees the reader. Accepts NULL. */
 void backup_reader_free(struct backup_reader *r);

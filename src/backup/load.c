@@ -4,8 +4,8 @@
 
 #include "base/json/json.h"
 #include "base/mem.h"
-#include "queue/tenant/access.h"
 #include "queue/backlog/backlog.h"
+#include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
@@ -63,10 +63,8 @@ read_file(const struct backup_options *o,
     size_t n = 1;
     for (uint64_t at = 0; st == ST_OK && n > 0; at += n) {
         const struct backup_info *info = backup_reader_info(r);
-        uint64_t end = info == NULL ? BACKUP_HEADER_BYTES
-                                    : backup_file_bytes(info->snapshot_bytes);
-        n = fread(buffer, 1, end - at < READ_BYTES ? (size_t)(end - at) : READ_BYTES,
-                  file);
+        uint64_t end = info == NULL ? BACKUP_HEADER_BYTES : backup_file_bytes(info->snapshot_bytes);
+        n = fread(buffer, 1, end - at < READ_BYTES ? (size_t)(end - at) : READ_BYTES, file);
         st = backup_reader_feed(r, slice_of(buffer, n));
     }
     int error = errno;
@@ -79,8 +77,7 @@ read_file(const struct backup_options *o,
         return backup_fail(o, EXIT_FAILED, "%s: %s", backup_name(o),
                            snapshot_loader_version_error(loader));
     if (st != ST_OK)
-        return backup_fail(o, EXIT_FAILED, "%s: %s", backup_name(o),
-                           backup_reader_error(r));
+        return backup_fail(o, EXIT_FAILED, "%s: %s", backup_name(o), backup_reader_error(r));
     return EXIT_DONE;
 }
 
@@ -96,10 +93,10 @@ check_state(const struct backup_options *o, const struct loaded_backup *l)
         wrong = "the digest in the end record does not match the state";
     if (wrong == NULL && l->counts.queues != l->state->queue_count)
         wrong = "the queue count in the end record does not match the state";
-    return wrong == NULL ? EXIT_DONE
-                         : backup_fail(o, EXIT_FAILED,
-                                       "%s: the backup contains an invalid state: %s",
-                                       backup_name(o), wrong);
+    return wrong == NULL
+               ? EXIT_DONE
+               : backup_fail(o, EXIT_FAILED, "%s: the backup contains an invalid state: %s",
+                             backup_name(o), wrong);
 }
 
 int
@@ -118,8 +115,7 @@ backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
         l.counts = *backup_reader_counts(r);
         l.file_bytes = backup_file_bytes(l.info.snapshot_bytes);
         if (snapshot_loader_finish(loader, &l.state) != ST_OK)
-            code = backup_fail(o, EXIT_FAILED,
-                               "%s: the snapshot in the backup is incomplete",
+            code = backup_fail(o, EXIT_FAILED, "%s: the snapshot in the backup is incomplete",
                                backup_name(o));
     } else {
         snapshot_loader_free(loader);
@@ -153,8 +149,8 @@ backup_unload(struct loaded_backup *l)
 bool
 backup_includes(const struct state *s, const struct queue *q, const struct queue *kept)
 {
-    if (q == kept || (kept->fence.phase != FENCE_NONE &&
-                      uuid_compare(&q->fence.move, &kept->fence.move) == 0))
+    if (q == kept ||
+        (kept->fence.phase != FENCE_NONE && uuid_compare(&q->fence.move, &kept->fence.move) == 0))
         return true;
     return q->topic != NULL ? subscription_find(q, slice_from_text(kept->name)) != NULL
                             : queue_of_dlq(s, q) == kept;
@@ -177,8 +173,8 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
         return EXIT_DONE;
     const struct queue *kept = state_queue_or_topic(s, slice_from_text(o->queue));
     if (kept == NULL)
-        return backup_fail(o, EXIT_NOT_FOUND, "%s: the backup has no queue '%s'",
-                           backup_name(o), o->queue);
+        return backup_fail(o, EXIT_NOT_FOUND, "%s: the backup has no queue '%s'", backup_name(o),
+                           o->queue);
     /* Delete the newest queue first, so that a dedicated queue is deleted before its
      * dead-letter queue. */
     for (struct list_node *node = s->queues.head.prev; node != &s->queues.head;) {
@@ -196,8 +192,7 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
     const struct tree_node *key;
     while ((key = tree_first(&s->access)) != NULL) {
         struct record record = {.type = RECORD_ACCESS_DELETE};
-        record.access =
-            CONTAINER_OF(key, const struct stored_access, in_access)->fields;
+        record.access = CONTAINER_OF(key, const struct stored_access, in_access)->fields;
         state_apply_record(s, &record, s->timestamp_ms);
     }
     memset(l->info.queue, 0, sizeof l->info.queue);
@@ -266,9 +261,7 @@ put_queues(struct json_writer *w, const struct loaded_backup *l)
 }
 
 void
-backup_print_json(const struct backup_options *o,
-                  const struct loaded_backup *l,
-                  const char *origin)
+backup_print_json(const struct backup_options *o, const struct loaded_backup *l, const char *origin)
 {
     char cluster[33];
     struct bytes out = {0};

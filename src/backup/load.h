@@ -59,8 +59,7 @@ void backup_unload(struct loaded_backup *l);
  * a dedicated queue (queue/topic/subscription.h), it includes the dead-letter queue NAME.dlq.
  * If `kept` is moving to another cluster, it includes every queue and topic of that
  * move. */
-bool
-backup_includes(const struct state *s, const struct queue *q, const struct queue *kept);
+bool backup_includes(const struct state *s, const struct queue *q, const struct queue *kept);
 /* Deletes all access keys and all queues that a backup of o->queue does not include
  * from the loaded state. Does
  * nothing if o->queue is NULL. Returns EXIT_NOT_FOUND if the backup has no such
@@ -69,9 +68,7 @@ int backup_keep_queue(const struct backup_options *o, struct loaded_backup *l);
 /* Serializes the state and passes each snapshot chunk to the callback `put`. If the
  * callback returns a nonzero value, stops and returns that value. Returns 0
  * otherwise. */
-int backup_each_chunk(struct state *s,
-                      int (*put)(void *ctx, struct slice chunk),
-                      void *ctx);
+int backup_each_chunk(struct state *s, int (*put)(void *ctx, struct slice chunk), void *ctx);
 /* Prints a summary of the backup to stdout as JSON. For a restore, `origin` is the
  * backup id to include in the summary. Otherwise it is NULL. */
 void backup_print_json(const struct backup_options *o,
@@ -94,29 +91,25 @@ uint64_t backup_segment_offset(const struct loaded_backup *l,
                                struct segment_name name);
 /* Returns the index, in the manifest of topic q, of the first segment to restore. An archive cannot
  * have gaps, so the restored archive starts after the newest segment that the backup lacks. */
-uint32_t backup_first_archive_segment(const struct loaded_backup *l,
-                                      const struct queue *q);
+uint32_t backup_first_archive_segment(const struct loaded_backup *l, const struct queue *q);
 /* Returns the number of bytes of topic q's archive that a restore would recover. */
 uint64_t backup_archive_bytes(const struct loaded_backup *l, const struct queue *q);
 /* Returns EXIT_FAILED if the backup lacks a backlog segment that its state lists, or an archive
  * segment that a subscription has yet to read. */
-int backup_check_segments(const struct backup_options *o,
-                          const struct loaded_backup *l);
+int backup_check_segments(const struct backup_options *o, const struct loaded_backup *l);
 /* Passes each segment that the state lists for a store to the callback `put`, in the order of
  * their names. The backup must contain all of them. Returns EXIT_FAILED if reading fails. If the
  * callback returns a nonzero value, stops and returns that value. */
 int backup_each_segment(const struct backup_options *o,
                         const struct loaded_backup *l,
                         enum store_kind kind,
-                        int (*put)(void *ctx,
-                                   const struct listed_segment *s,
-                                   struct slice bytes),
+                        int (*put)(void *ctx, const struct listed_segment *s, struct slice bytes),
                         void *ctx);
 /* Removes the segments that the backup need not contain from the manifests of its topics, and
  * returns the number of archive segments that remain. */
 uint32_t backup_trim_archives(struct loaded_backup *l);
-/* Returns the last_ms for the restored topic q. It makes the next message start a new segment, by which
- * import_topic_continues() recognizes the sequence numbers that the topic reuses. */
+/* Returns the last_ms for the restored topic q. It makes the next message start a new segment, by
+ * which import_topic_continues() recognizes the sequence numbers that the topic reuses. */
 uint64_t backup_restored_last_ms(const struct queue *q);
 /* Copies the backup's segments into the data directory. Removes the segments that the
  * backup lacks from each topic's manifest (its list of archive segments). Returns

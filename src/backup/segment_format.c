@@ -56,8 +56,7 @@ backup_section_header_get(const uint8_t in[BACKUP_SECTION_HEADER_BYTES],
 }
 
 void
-backup_segment_header_put(uint8_t out[BACKUP_SEGMENT_HEADER_BYTES],
-                          const struct listed_segment *s)
+backup_segment_header_put(uint8_t out[BACKUP_SEGMENT_HEADER_BYTES], const struct listed_segment *s)
 {
     put_u64(out, s->name.queue);
     put_u64(out + 8, s->name.id);

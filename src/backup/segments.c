@@ -45,9 +45,7 @@ read_next(struct reading *r, size_t size)
 /* Looks up the named segment in the manifests of the backup's state. Returns false if
  * no manifest lists it. */
 static bool
-find_listed(const struct reading *r,
-            struct segment_name name,
-            struct listed_segment *ret_listed)
+find_listed(const struct reading *r, struct segment_name name, struct listed_segment *ret_listed)
 {
     const struct queue *q = state_queue(r->loaded->state, name.queue);
     if (q == NULL)
@@ -78,15 +76,13 @@ check_segment(struct reading *r, const struct listed_segment *s)
     r->last = s->name;
     if (crc32c(0, r->bytes.data, s->size_bytes) != s->crc) {
         segment_name_format(s->name, file);
-        (void)snprintf(r->reason, sizeof r->reason,
-                       "%s segment %s is corrupt in the backup",
+        (void)snprintf(r->reason, sizeof r->reason, "%s segment %s is corrupt in the backup",
                        store_kind_name(r->kind), file);
         return r->reason;
     }
     if (!find_listed(r, s->name, &wanted))
         return NULL;
-    if (wanted.name.id != s->name.id || wanted.size_bytes != s->size_bytes ||
-        wanted.crc != s->crc)
+    if (wanted.name.id != s->name.id || wanted.size_bytes != s->size_bytes || wanted.crc != s->crc)
         return "this segment does not match the backup's manifest";
     bytes_put(&l->segment_offsets[r->kind], &(struct carried){s->name, l->file_bytes},
               sizeof(struct carried));
@@ -124,8 +120,7 @@ read_sections(struct reading *r)
             return NULL;
         if (has_section[STORE_ARCHIVE])
             return "unexpected data follows the last segment";
-        if (reason != NULL ||
-            !backup_section_header_get(r->bytes.data, &r->kind, &count) ||
+        if (reason != NULL || !backup_section_header_get(r->bytes.data, &r->kind, &count) ||
             has_section[r->kind])
             return "the data here is not a backlog or archive section";
         has_section[r->kind] = true;
@@ -142,10 +137,9 @@ backup_read_segments(const struct backup_options *o, struct loaded_backup *l)
     bytes_fini(&r.bytes);
     if (reason == NULL && l->info.has_archives && !l->has_section[STORE_ARCHIVE])
         reason = INCOMPLETE;
-    return reason == NULL
-               ? EXIT_DONE
-               : backup_fail(o, EXIT_FAILED, "%s: at offset %llu: %s", backup_name(o),
-                             (unsigned long long)l->file_bytes, reason);
+    return reason == NULL ? EXIT_DONE
+                          : backup_fail(o, EXIT_FAILED, "%s: at offset %llu: %s", backup_name(o),
+                                        (unsigned long long)l->file_bytes, reason);
 }
 
 /* --- Finding segments --- */
@@ -153,8 +147,7 @@ backup_read_segments(const struct backup_options *o, struct loaded_backup *l)
 static int
 compare_cb(const void *a, const void *b)
 {
-    return segment_name_compare(*(const struct segment_name *)a,
-                                *(const struct segment_name *)b);
+    return segment_name_compare(*(const struct segment_name *)a, *(const struct segment_name *)b);
 }
 
 static const struct carried *
@@ -163,8 +156,7 @@ find(const struct loaded_backup *l, enum store_kind kind, struct segment_name na
     const struct bytes *offsets = &l->segment_offsets[kind];
     size_t count = offsets->size / sizeof(struct carried);
     return count == 0 ? NULL
-                      : bsearch(&name, offsets->data, count, sizeof(struct carried),
-                                compare_cb);
+                      : bsearch(&name, offsets->data, count, sizeof(struct carried), compare_cb);
 }
 
 /* Returns the archive position from which the backup must contain the segments of topic q. */
@@ -190,27 +182,23 @@ backup_check_segments(const struct backup_options *o, const struct loaded_backup
         }
         uint32_t first = q->topic == NULL ? 0 : backup_first_archive_segment(l, q);
         uint64_t from = first == 0 ? 0 : required_from(l, q);
-        for (; first > 0 && q->topic->segments[first - 1].start.position >= from;
-             first--) {
+        for (; first > 0 && q->topic->segments[first - 1].start.position >= from; first--) {
             segments++;
             messages += q->topic->segments[first - 1].count;
         }
         if (segments > 0)
-            return backup_fail(
-                o, EXIT_FAILED,
-                "%s: the backup is incomplete: it lacks %llu %s segments "
-                "with %llu messages of %s '%s'",
-                backup_name(o), segments, q->topic != NULL ? "archive" : "backlog",
-                messages, q->topic != NULL ? "topic" : "queue",
-                name_plain_text(q->name));
+            return backup_fail(o, EXIT_FAILED,
+                               "%s: the backup is incomplete: it lacks %llu %s segments "
+                               "with %llu messages of %s '%s'",
+                               backup_name(o), segments, q->topic != NULL ? "archive" : "backlog",
+                               messages, q->topic != NULL ? "topic" : "queue",
+                               name_plain_text(q->name));
     }
     return EXIT_DONE;
 }
 
 uint64_t
-backup_segment_offset(const struct loaded_backup *l,
-                      enum store_kind kind,
-                      struct segment_name name)
+backup_segment_offset(const struct loaded_backup *l, enum store_kind kind, struct segment_name name)
 {
     const struct carried *carried = find(l, kind, name);
     return carried == NULL ? 0 : carried->offset;
@@ -221,8 +209,7 @@ backup_first_archive_segment(const struct loaded_backup *l, const struct queue *
 {
     uint32_t first = q->topic->count;
     while (first > 0 &&
-           find(l, STORE_ARCHIVE,
-                archive_listed(q, &q->topic->segments[first - 1]).name) != NULL)
+           find(l, STORE_ARCHIVE, archive_listed(q, &q->topic->segments[first - 1]).name) != NULL)
         first--;
     return first;
 }
@@ -241,9 +228,7 @@ int
 backup_each_segment(const struct backup_options *o,
                     const struct loaded_backup *l,
                     enum store_kind kind,
-                    int (*put)(void *ctx,
-                               const struct listed_segment *s,
-                               struct slice bytes),
+                    int (*put)(void *ctx, const struct listed_segment *s, struct slice bytes),
                     void *ctx)
 {
     struct store_listing listing;
@@ -258,12 +243,10 @@ backup_each_segment(const struct backup_options *o,
         bytes_clear(&buffer);
         uint8_t *data = bytes_extend(&buffer, s->size_bytes);
         if (fseeko(l->file, (off_t)find(l, kind, s->name)->offset, SEEK_SET) == 0 &&
-            fread(data, s->size_bytes, 1, l->file) == 1 &&
-            crc32c(0, data, s->size_bytes) == s->crc)
+            fread(data, s->size_bytes, 1, l->file) == 1 && crc32c(0, data, s->size_bytes) == s->crc)
             code = put(ctx, s, slice_of(data, s->size_bytes));
         else
-            code = backup_fail(o, EXIT_FAILED,
-                               "%s: cannot reread the segments to copy them",
+            code = backup_fail(o, EXIT_FAILED, "%s: cannot reread the segments to copy them",
                                backup_name(o));
     }
     bytes_fini(&buffer);
@@ -280,10 +263,10 @@ struct destination {
 static int
 check_written(const struct destination *d, enum status st)
 {
-    return st == ST_OK ? EXIT_DONE
-                       : backup_fail(d->options, EXIT_FAILED, "%s/%s: %s",
-                                     d->options->config->data_dir,
-                                     store_kind_name(d->kind), status_name(st));
+    return st == ST_OK
+               ? EXIT_DONE
+               : backup_fail(d->options, EXIT_FAILED, "%s/%s: %s", d->options->config->data_dir,
+                             store_kind_name(d->kind), status_name(st));
 }
 
 static int
@@ -304,8 +287,7 @@ backup_trim_archives(struct loaded_backup *l)
             continue;
         uint64_t from = required_from(l, q);
         uint32_t count = 0;
-        while (count < q->topic->count &&
-               q->topic->segments[count].start.position < from)
+        while (count < q->topic->count && q->topic->segments[count].start.position < from)
             count++;
         if (count > 0)
             topic_trim(l->state, q, count);
@@ -318,8 +300,7 @@ uint64_t
 backup_restored_last_ms(const struct queue *q)
 {
     const struct topic *t = q->topic;
-    return t->last_ms +
-           (t->count > 0 && t->segments[t->count - 1].last_ms == t->last_ms);
+    return t->last_ms + (t->count > 0 && t->segments[t->count - 1].last_ms == t->last_ms);
 }
 
 int

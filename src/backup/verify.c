@@ -4,8 +4,8 @@
 #include "backup/load.h"
 #include "backup/segment_format.h"
 #include "base/crc32c.h"
-#include "queue/tenant/access.h"
 #include "queue/backlog/backlog.h"
+#include "queue/tenant/access.h"
 #include "queue/topic/topic.h"
 
 #include <errno.h>
@@ -31,9 +31,9 @@ print_text(const struct backup_options *o, const struct loaded_backup *l)
                  "%llu); saved sessions: %llu\n",
                  backup_name(o), (unsigned long long)l->file_bytes, when,
                  (unsigned long long)l->info.index, (unsigned long long)l->info.node_id,
-                 l->info.version, cluster, l->state->queue_count,
-                 (unsigned long long)t.messages, (unsigned long long)t.in_flight,
-                 (unsigned long long)t.dead, (unsigned long long)t.saved_sessions);
+                 l->info.version, cluster, l->state->queue_count, (unsigned long long)t.messages,
+                 (unsigned long long)t.in_flight, (unsigned long long)t.dead,
+                 (unsigned long long)t.saved_sessions);
     if (backlog_file_count(l->state) > 0)
         (void)printf("backlog segments: %llu (%llu bytes)\n",
                      (unsigned long long)backlog_file_count(l->state),
@@ -42,15 +42,13 @@ print_text(const struct backup_options *o, const struct loaded_backup *l)
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic != NULL) {
             (void)printf("topic %-24s %10llu of %llu archive bytes included\n",
-                         name_plain_text(q->name),
-                         (unsigned long long)backup_archive_bytes(l, q),
+                         name_plain_text(q->name), (unsigned long long)backup_archive_bytes(l, q),
                          (unsigned long long)topic_archive_bytes(q->topic));
             continue;
         }
-        (void)printf("queue %-24s %10llu messages %8llu in flight %8llu dead\n",
-                     q->name, (unsigned long long)q->counts.messages,
-                     (unsigned long long)q->counts.in_flight,
-                     (unsigned long long)q->counts.dead);
+        (void)printf("queue %-24s %10llu messages %8llu in flight %8llu dead\n", q->name,
+                     (unsigned long long)q->counts.messages,
+                     (unsigned long long)q->counts.in_flight, (unsigned long long)q->counts.dead);
     }
 }
 
@@ -101,8 +99,7 @@ write_out(struct extractor *c)
         if (n < 0 && errno == EINTR)
             continue;
         if (n < 0)
-            return backup_fail(c->options, EXIT_FAILED, "%s: %s", c->options->to,
-                               strerror(errno));
+            return backup_fail(c->options, EXIT_FAILED, "%s: %s", c->options->to, strerror(errno));
         at += n;
         left -= (size_t)n;
     }
@@ -133,8 +130,7 @@ write_section(struct extractor *c,
               enum store_kind kind,
               uint32_t count)
 {
-    backup_section_header_put(bytes_extend(&c->out, BACKUP_SECTION_HEADER_BYTES), kind,
-                              count);
+    backup_section_header_put(bytes_extend(&c->out, BACKUP_SECTION_HEADER_BYTES), kind, count);
     int code = write_out(c);
     return code == 0 ? backup_each_segment(c->options, l, kind, put_segment, c) : code;
 }
@@ -156,8 +152,7 @@ write_extract(struct extractor *c, const struct loaded_backup *l)
     if (code == 0 && (c->archive_segments > 0 || l->info.has_archives))
         code = write_section(c, l, STORE_ARCHIVE, c->archive_segments);
     if (code == 0 && fsync(c->fd) != 0)
-        code = backup_fail(c->options, EXIT_FAILED, "%s: %s", c->options->to,
-                           strerror(errno));
+        code = backup_fail(c->options, EXIT_FAILED, "%s: %s", c->options->to, strerror(errno));
     return code;
 }
 
@@ -168,8 +163,7 @@ drop_secrets(struct state *s)
 {
     struct tree_node *next = tree_first(&s->access);
     while (next != NULL) {
-        const struct stored_access *key =
-            CONTAINER_OF(next, const struct stored_access, in_access);
+        const struct stored_access *key = CONTAINER_OF(next, const struct stored_access, in_access);
         struct record record = {.type = RECORD_ACCESS_SET};
         record.access.id = key->fields.id;
         record.access.rules = key->fields.rules;
@@ -199,8 +193,8 @@ backup_extract(const struct backup_options *options)
         (void)backup_each_chunk(l.state, measure, &l.info);
         c.fd = open(options->to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
         if (c.fd < 0)
-            code = backup_fail(options, errno == EEXIST ? EXIT_EXISTS : EXIT_FAILED,
-                               "%s: %s", options->to, strerror(errno));
+            code = backup_fail(options, errno == EEXIST ? EXIT_EXISTS : EXIT_FAILED, "%s: %s",
+                               options->to, strerror(errno));
         else
             code = write_extract(&c, &l);
         if (c.fd >= 0)

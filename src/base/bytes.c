@@ -103,8 +103,7 @@ reserve_and_take(struct bytes *b, size_t count)
 uint8_t *
 bytes_extend(struct bytes *b, size_t count)
 {
-    return count < b->capacity - b->size ? take_reserved(b, count)
-                                         : reserve_and_take(b, count);
+    return count < b->capacity - b->size ? take_reserved(b, count) : reserve_and_take(b, count);
 }
 
 void
@@ -140,8 +139,7 @@ bytes_printf(struct bytes *b, const char *format, ...)
     assert(length >= 0);
     if ((size_t)length >= available) {
         bytes_reserve(b, (size_t)length + 1);
-        length =
-            vsnprintf((char *)b->data + b->size, (size_t)length + 1, format, again);
+        length = vsnprintf((char *)b->data + b->size, (size_t)length + 1, format, again);
     }
     va_end(again);
     b->size += (size_t)length;

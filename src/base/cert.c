@@ -37,8 +37,8 @@ set_error(char why[CERT_REASON_MAX], const char *what)
 {
     unsigned long code = ERR_peek_error(); /* The first error is the root cause. */
     const char *reason = code == 0 ? NULL : ERR_reason_error_string(code);
-    (void)snprintf(why, CERT_REASON_MAX, "%.160s%s%.80s", what,
-                   reason == NULL ? "" : ": ", reason == NULL ? "" : reason);
+    (void)snprintf(why, CERT_REASON_MAX, "%.160s%s%.80s", what, reason == NULL ? "" : ": ",
+                   reason == NULL ? "" : reason);
     ERR_clear_error();
     return ST_INVALID;
 }
@@ -64,9 +64,8 @@ read_ca(struct maker *m, const char *cert_pem, const char *key_pem)
     else if (m->ca_key == NULL)
         st = set_error(m->reason, "the CA's key cannot be read, or is encrypted");
     else if (X509_check_ca(m->ca) != 1)
-        st = set_error(
-            m->reason,
-            "the certificate is not a CA certificate, so it cannot sign others");
+        st = set_error(m->reason,
+                       "the certificate is not a CA certificate, so it cannot sign others");
     else if (X509_check_private_key(m->ca, m->ca_key) != 1)
         st = set_error(m->reason, "the CA's key does not match its certificate");
     else if (X509_cmp_current_time(X509_get0_notAfter(m->ca)) < 0)
@@ -102,20 +101,19 @@ check_request(const struct cert_request *r, char reason[CERT_REASON_MAX])
     if (r->name_count > CERT_NAMES_MAX || r->days > CERT_DAYS_MAX ||
         (r->kind == CERT_NODE && (r->node_id == 0 || r->node_id > CERT_NODE_ID_MAX)) ||
         (r->kind == CERT_SERVER && r->name_count == 0)) {
-        (void)snprintf(
-            reason, CERT_REASON_MAX,
-            "the number of names, the validity or the node id is out of range");
+        (void)snprintf(reason, CERT_REASON_MAX,
+                       "the number of names, the validity or the node id is out of range");
         return ST_RANGE;
     }
     if (r->common != NULL && strlen(r->common) > CERT_COMMON_BYTES) {
-        (void)snprintf(reason, CERT_REASON_MAX,
-                       "the common name is longer than %d bytes", CERT_COMMON_BYTES);
+        (void)snprintf(reason, CERT_REASON_MAX, "the common name is longer than %d bytes",
+                       CERT_COMMON_BYTES);
         return ST_RANGE;
     }
     for (size_t i = 0; i < r->name_count; i++)
         if (!is_address(r->names[i]) && !is_host_name(r->names[i])) {
-            (void)snprintf(reason, CERT_REASON_MAX,
-                           "not a host name or address: %.100s", r->names[i]);
+            (void)snprintf(reason, CERT_REASON_MAX, "not a host name or address: %.100s",
+                           r->names[i]);
             return ST_RANGE;
         }
     return ST_OK;
@@ -129,8 +127,7 @@ put_names(const struct cert_request *r, char *out, size_t size)
     size_t at = 0;
     int n = 0;
     if (r->kind == CERT_NODE)
-        n = snprintf(out, size, "DNS:node-%llu.holdfast.internal",
-                     (unsigned long long)r->node_id);
+        n = snprintf(out, size, "DNS:node-%llu.holdfast.internal", (unsigned long long)r->node_id);
     for (size_t i = 0; i < r->name_count && n >= 0; i++) {
         at += (size_t)n;
         n = snprintf(out + at, size - at, "%s%s:%s", at > 0 ? "," : "",
@@ -162,18 +159,15 @@ add_extensions(struct maker *m)
     if (!add_extension(m, NID_basic_constraints,
                        is_ca ? "critical,CA:TRUE" : "critical,CA:FALSE") ||
         !add_extension(m, NID_key_usage,
-                       is_ca ? "critical,keyCertSign,cRLSign"
-                             : "critical,digitalSignature") ||
+                       is_ca ? "critical,keyCertSign,cRLSign" : "critical,digitalSignature") ||
         !add_extension(m, NID_subject_key_identifier, "hash") ||
         !add_extension(m, NID_authority_key_identifier, "keyid:always"))
         return false;
     if (is_ca)
         return true;
     return add_extension(m, NID_ext_key_usage,
-                         r->kind == CERT_NODE ? "serverAuth,clientAuth"
-                                              : "serverAuth") &&
-           put_names(r, names, sizeof names) &&
-           add_extension(m, NID_subject_alt_name, names);
+                         r->kind == CERT_NODE ? "serverAuth,clientAuth" : "serverAuth") &&
+           put_names(r, names, sizeof names) && add_extension(m, NID_subject_alt_name, names);
 }
 
 static bool
@@ -187,14 +181,13 @@ set_subject(struct maker *m)
     else if (r->kind == CERT_CA)
         (void)snprintf(common, sizeof common, "Holdfast CA");
     else if (r->kind == CERT_NODE)
-        (void)snprintf(common, sizeof common, "holdfast-node-%llu",
-                       (unsigned long long)r->node_id);
+        (void)snprintf(common, sizeof common, "holdfast-node-%llu", (unsigned long long)r->node_id);
     else /* Clients check the SANs, so truncating the common name is harmless. */
         (void)snprintf(common, sizeof common, "%s", r->names[0]);
     return X509_NAME_add_entry_by_NID(subject, NID_commonName, MBSTRING_UTF8,
                                       (const unsigned char *)common, -1, -1, 0) == 1 &&
-           X509_set_issuer_name(m->cert, m->ca != NULL ? X509_get_subject_name(m->ca)
-                                                       : subject) == 1;
+           X509_set_issuer_name(m->cert, m->ca != NULL ? X509_get_subject_name(m->ca) : subject) ==
+               1;
 }
 
 /* Sets a validity period that starts an hour ago and ends no later than the CA's. */
@@ -259,8 +252,8 @@ make(struct maker *m, struct cert_pair *ret_pair)
     m->key = EVP_EC_gen("P-256");
     m->cert = X509_new();
     if (m->key == NULL || m->cert == NULL || X509_set_version(m->cert, 2) != 1 ||
-        X509_set_pubkey(m->cert, m->key) != 1 || !set_serial(m->cert) ||
-        !set_subject(m) || !set_validity(m) || !add_extensions(m) ||
+        X509_set_pubkey(m->cert, m->key) != 1 || !set_serial(m->cert) || !set_subject(m) ||
+        !set_validity(m) || !add_extensions(m) ||
         X509_sign(m->cert, m->ca != NULL ? m->ca_key : m->key, EVP_sha256()) == 0)
         return set_error(m->reason, "cannot create the certificate");
     return write_pair(m, ret_pair);

@@ -67,8 +67,7 @@ bool cert_is_trusted(const char *ca_cert_pem, const char *trusted_pem);
 
 /* Reads a file of at most 1 MiB into a NUL-terminated string, which the caller frees
  * with mem_free(). Returns ST_IO with a message in reason on failure. */
-enum status cert_read_file(const char *path,
-                           char reason[CERT_REASON_MAX],
-                           char **ret_text) MUST_USE;
+enum status
+cert_read_file(const char *path, char reason[CERT_REASON_MAX], char **ret_text) MUST_USE;
 
 #endif

@@ -19,22 +19,22 @@
 /* These macros generate the tables. Each entry is the XOR of the entries for the bits
  * of its index. */
 #define BIT(n, i, b) ((((n) >> (i)) & 1u) * (b))
-#define ENTRY(n, b0, b1, b2, b3, b4, b5, b6, b7)                                       \
-    (BIT(n, 0, b0) ^ BIT(n, 1, b1) ^ BIT(n, 2, b2) ^ BIT(n, 3, b3) ^ BIT(n, 4, b4) ^   \
+#define ENTRY(n, b0, b1, b2, b3, b4, b5, b6, b7)                                                   \
+    (BIT(n, 0, b0) ^ BIT(n, 1, b1) ^ BIT(n, 2, b2) ^ BIT(n, 3, b3) ^ BIT(n, 4, b4) ^               \
      BIT(n, 5, b5) ^ BIT(n, 6, b6) ^ BIT(n, 7, b7))
-#define ROW4(n, ...)                                                                   \
-    ENTRY((n), __VA_ARGS__), ENTRY((n) + 1u, __VA_ARGS__),                             \
-        ENTRY((n) + 2u, __VA_ARGS__), ENTRY((n) + 3u, __VA_ARGS__)
-#define ROW16(n, ...)                                                                  \
-    ROW4((n), __VA_ARGS__), ROW4((n) + 4u, __VA_ARGS__), ROW4((n) + 8u, __VA_ARGS__),  \
+#define ROW4(n, ...)                                                                               \
+    ENTRY((n), __VA_ARGS__), ENTRY((n) + 1u, __VA_ARGS__), ENTRY((n) + 2u, __VA_ARGS__),           \
+        ENTRY((n) + 3u, __VA_ARGS__)
+#define ROW16(n, ...)                                                                              \
+    ROW4((n), __VA_ARGS__), ROW4((n) + 4u, __VA_ARGS__), ROW4((n) + 8u, __VA_ARGS__),              \
         ROW4((n) + 12u, __VA_ARGS__)
-#define ROW64(n, ...)                                                                  \
-    ROW16((n), __VA_ARGS__), ROW16((n) + 16u, __VA_ARGS__),                            \
-        ROW16((n) + 32u, __VA_ARGS__), ROW16((n) + 48u, __VA_ARGS__)
-#define TABLE(...)                                                                     \
-    {                                                                                  \
-        ROW64(0u, __VA_ARGS__), ROW64(64u, __VA_ARGS__), ROW64(128u, __VA_ARGS__),     \
-            ROW64(192u, __VA_ARGS__)                                                   \
+#define ROW64(n, ...)                                                                              \
+    ROW16((n), __VA_ARGS__), ROW16((n) + 16u, __VA_ARGS__), ROW16((n) + 32u, __VA_ARGS__),         \
+        ROW16((n) + 48u, __VA_ARGS__)
+#define TABLE(...)                                                                                 \
+    {                                                                                              \
+        ROW64(0u, __VA_ARGS__), ROW64(64u, __VA_ARGS__), ROW64(128u, __VA_ARGS__),                 \
+            ROW64(192u, __VA_ARGS__)                                                               \
     }
 
 /* clang-format off */
@@ -67,8 +67,8 @@ extend_by_tables(uint32_t crc, const uint8_t *p, size_t size)
     for (; size >= 8; p += 8, size -= 8) {
         uint64_t v = get_u64(p) ^ crc;
         crc = tables[7][v & 255] ^ tables[6][v >> 8 & 255] ^ tables[5][v >> 16 & 255] ^
-              tables[4][v >> 24 & 255] ^ tables[3][v >> 32 & 255] ^
-              tables[2][v >> 40 & 255] ^ tables[1][v >> 48 & 255] ^ tables[0][v >> 56];
+              tables[4][v >> 24 & 255] ^ tables[3][v >> 32 & 255] ^ tables[2][v >> 40 & 255] ^
+              tables[1][v >> 48 & 255] ^ tables[0][v >> 56];
     }
     for (; size > 0; p++, size--)
         crc = crc >> 8 ^ tables[0][(crc ^ *p) & 255];

@@ -6,7 +6,7 @@
 enum control_exit {
     EXIT_DONE = 0,
     EXIT_FAILED = 1,
-    EXIT_USAGE = 2, /* Wrong usage or a missing confirmation. Nothing was changed. */
+    EXIT_USAGE = 2,     /* Wrong usage or a missing confirmation. Nothing was changed. */
     EXIT_NO_LEADER = 3, /* There was no leader or no quorum before the deadline. */
     EXIT_NOT_FOUND = 4,
     /* The object to create already exists, or a running node has the object open. */

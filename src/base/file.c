@@ -72,8 +72,7 @@ file_is_empty_dir(const char *path)
         return errno == ENOENT;
     bool is_empty = true;
     while (is_empty && (entry = readdir(listing)) != NULL)
-        is_empty = strcmp(entry->d_name, ".") == 0 ||
-                   strcmp(entry->d_name, "..") == 0 ||
+        is_empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
                    strcmp(entry->d_name, "lost+found") == 0;
     (void)closedir(listing);
     return is_empty;

@@ -4,9 +4,9 @@
 
 #include <assert.h>
 
-static const uint64_t BOUNDS_US[HISTOGRAM_BOUNDS] = {
-    100,   250,    500,    1000,   2500,    5000,    10000,   20000,
-    50000, 100000, 250000, 500000, 1000000, 2500000, 10000000};
+static const uint64_t BOUNDS_US[HISTOGRAM_BOUNDS] = {100,    250,    500,     1000,    2500,
+                                                     5000,   10000,  20000,   50000,   100000,
+                                                     250000, 500000, 1000000, 2500000, 10000000};
 
 uint64_t
 histogram_bound_us(size_t i)

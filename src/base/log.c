@@ -142,9 +142,8 @@ append_header(struct log_line *l, enum log_level level, const char *event)
     (void)clock_gettime(CLOCK_REALTIME, &now);
     (void)gmtime_r(&now.tv_sec, &utc);
     append(l, is_json ? "{\"ts\":\"" : "ts=");
-    append(l, "%04d-%02d-%02dT%02d:%02d:%02d.%03ldZ", utc.tm_year + 1900,
-           utc.tm_mon + 1, utc.tm_mday, utc.tm_hour, utc.tm_min, utc.tm_sec,
-           now.tv_nsec / 1000000);
+    append(l, "%04d-%02d-%02dT%02d:%02d:%02d.%03ldZ", utc.tm_year + 1900, utc.tm_mon + 1,
+           utc.tm_mday, utc.tm_hour, utc.tm_min, utc.tm_sec, now.tv_nsec / 1000000);
     append(l, is_json ? "\",\"level\":\"%s\"" : " level=%s", log_level_name(level));
     uint64_t node = atomic_load(&settings.node);
     if (node != 0)
@@ -166,8 +165,7 @@ write_line(enum log_level level,
     struct log_line l = {
         .text = text,
         .capacity = sizeof(text) - (sizeof(TAIL) - 1),
-        .format = (enum log_format)atomic_load_explicit(&settings.format,
-                                                        memory_order_relaxed),
+        .format = (enum log_format)atomic_load_explicit(&settings.format, memory_order_relaxed),
     };
     size_t size = length < 0 ? 0 : (size_t)length;
     bool is_truncated = size >= RAW_MAX_BYTES;
@@ -175,8 +173,7 @@ write_line(enum log_level level,
     if (suppressed > 0)
         append(&l, l.format == LOG_JSON ? ",\"suppressed\":%llu" : " suppressed=%llu",
                (unsigned long long)suppressed);
-    log_fields_put(&l, slice_of(raw, is_truncated ? RAW_MAX_BYTES - 1 : size),
-                   is_truncated);
+    log_fields_put(&l, slice_of(raw, is_truncated ? RAW_MAX_BYTES - 1 : size), is_truncated);
     l.capacity = sizeof(text);
     if (l.is_truncated)
         log_field_put(&l, "truncated", "true");
@@ -211,8 +208,7 @@ log_limited(enum log_level level, const char *event, const char *format, ...)
     va_end(args);
     uint64_t suppressed = 0;
     pthread_mutex_lock(&limit.lock);
-    bool is_written =
-        log_limit_allow(&limit.of, now_monotonic_ms(), event, raw, &suppressed);
+    bool is_written = log_limit_allow(&limit.of, now_monotonic_ms(), event, raw, &suppressed);
     pthread_mutex_unlock(&limit.lock);
     if (is_written)
         write_line(level, event, raw, length, suppressed);

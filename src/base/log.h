@@ -53,8 +53,7 @@ const char *log_format_name(enum log_format format);
  * produce fields of the form "key=value key=value", and may be "". Pass arbitrary text
  * through log_quote(). A line that is too long is truncated between fields and gets the
  * field truncated=true. */
-void log_event(enum log_level level, const char *event, const char *format, ...)
-    PRINTF_LIKE(3, 4);
+void log_event(enum log_level level, const char *event, const char *format, ...) PRINTF_LIKE(3, 4);
 /* Logs like log_event(), but with a rate limit (base/log_limit.h). Use it for events
  * that a client or peer can trigger at will. The next line of the event reports the
  * dropped lines as suppressed=N. Briefly takes a lock. */

@@ -20,8 +20,7 @@ static struct log_limit_event *
 find_event(struct log_limit *l, uint64_t event)
 {
     size_t i = 0;
-    while (i < LOG_LIMIT_EVENTS - 1 && l->events[i].event != event &&
-           l->events[i].event != 0)
+    while (i < LOG_LIMIT_EVENTS - 1 && l->events[i].event != event && l->events[i].event != 0)
         i++;
     l->events[i].event = event;
     return &l->events[i];

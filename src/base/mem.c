@@ -44,8 +44,7 @@ static _Thread_local uint64_t fail_at;
 static void __attribute__((noreturn, cold)) die(size_t size_bytes)
 {
     /* It is safe to log here, because logging allocates no memory. */
-    log_event(LOG_ERROR, "memory.exhausted", "bytes=%zu consequence=aborting",
-              size_bytes);
+    log_event(LOG_ERROR, "memory.exhausted", "bytes=%zu consequence=aborting", size_bytes);
     abort();
 }
 
@@ -193,8 +192,7 @@ mem_load_step(void)
     uintptr_t end = (uintptr_t)sbrk(0);
     if (heap_seen == 0 || end <= heap_seen)
         return;
-    uintptr_t from =
-        (heap_seen + LARGE_PAGE_BYTES - 1) & ~(uintptr_t)(LARGE_PAGE_BYTES - 1);
+    uintptr_t from = (heap_seen + LARGE_PAGE_BYTES - 1) & ~(uintptr_t)(LARGE_PAGE_BYTES - 1);
     uintptr_t to = end & ~(uintptr_t)(LARGE_PAGE_BYTES - 1);
     if (to > from)
         (void)madvise((void *)from, to - from, MADV_HUGEPAGE);
@@ -214,9 +212,8 @@ void
 mem_load_begin(void)
 {
     (void)mallopt(M_MMAP_THRESHOLD, OWN_MAP_BYTES);
-    (void)mallopt(M_TOP_PAD, has_limit(RLIMIT_AS) || has_limit(RLIMIT_DATA)
-                                 ? LIMITED_STEP_BYTES
-                                 : LOAD_STEP_BYTES);
+    (void)mallopt(M_TOP_PAD, has_limit(RLIMIT_AS) || has_limit(RLIMIT_DATA) ? LIMITED_STEP_BYTES
+                                                                            : LOAD_STEP_BYTES);
     heap_seen = (uintptr_t)sbrk(0);
     /* Force the heap to grow now, by allocating more than an idle heap has free.
      * mem_load_step() can then request huge pages before any of the new memory is

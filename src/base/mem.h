@@ -17,12 +17,10 @@
 void *mem_alloc(size_t size_bytes) __attribute__((malloc, returns_nonnull));
 
 /* Allocates a zeroed array or aborts. */
-void *mem_calloc(size_t count, size_t size_bytes)
-    __attribute__((malloc, returns_nonnull));
+void *mem_calloc(size_t count, size_t size_bytes) __attribute__((malloc, returns_nonnull));
 
 /* Returns a newly allocated copy of the bytes, or aborts. */
-void *mem_copy(const void *from, size_t size_bytes)
-    __attribute__((malloc, returns_nonnull));
+void *mem_copy(const void *from, size_t size_bytes) __attribute__((malloc, returns_nonnull));
 
 /* Resizes an allocation or aborts. old may be NULL. */
 void *mem_realloc(void *old, size_t size_bytes) __attribute__((returns_nonnull));

@@ -9,13 +9,8 @@
 #include "base/now.h"
 
 static void
-on_message(int is_written,
-           int version,
-           int content,
-           const void *data,
-           size_t size,
-           SSL *ssl,
-           void *ctx)
+on_message(
+    int is_written, int version, int content, const void *data, size_t size, SSL *ssl, void *ctx)
 {
     (void)version;
     if (is_written || size == 0 ||

@@ -39,9 +39,9 @@ name_is_fifo(struct slice name)
 static inline struct slice
 name_plain(struct slice name)
 {
-    return name_is_topic(name) ? slice_of(name.data + TOPIC_NAME_PREFIX_BYTES,
-                                          name.size - TOPIC_NAME_PREFIX_BYTES)
-                               : name;
+    return name_is_topic(name)
+               ? slice_of(name.data + TOPIC_NAME_PREFIX_BYTES, name.size - TOPIC_NAME_PREFIX_BYTES)
+               : name;
 }
 
 /* Works like name_plain() for a name that ends with a NUL byte. */

@@ -265,8 +265,7 @@ batch_deferred_until(const struct broker *b)
 {
     const struct batches *s = &b->batches;
     const struct batch_slot *slot = batch_slot(s, s->open);
-    return s->bytes.size > 0 && slot->is_sync && !slot->is_urgent ? s->hold_until_ms
-                                                                  : 0;
+    return s->bytes.size > 0 && slot->is_sync && !slot->is_urgent ? s->hold_until_ms : 0;
 }
 
 bool

@@ -27,9 +27,9 @@
  *
  * Code that adds records keeps a group within BATCH_GROUP_MAX_BYTES in one of three
  * ways:
- * 1. If the client determines the size, admission computes an upper bound and rejects
- *    the request before anything changes (publish_fits_entry(), broker/publish/transaction.c). Such a group contains
- *    nothing else.
+ * 1. If the client determines the size, admission computes an upper bound and rejects the request
+ *    before anything changes (publish_fits_entry(), broker/publish/transaction.c). Such a group
+ *    contains nothing else.
  * 2. If the work can wait, it stops when batch_is_overdue() returns true and continues
  *    in a later batch.
  * 3. Otherwise a constant limits the number of records, and BATCH_ASSERT_BOUNDED()
@@ -51,7 +51,7 @@
 #define BATCH_HOLD_MS 2
 
 #define BATCH_REPLIES_MAX_BYTES (256u << 10)
-#define BATCH_GROUP_MAX_BYTES                                                          \
+#define BATCH_GROUP_MAX_BYTES                                                                      \
     (LIMIT_ENTRY_BYTES - LIMIT_ENTRY_CLOSE_BYTES - BATCH_REPLIES_MAX_BYTES)
 /* An upper bound on the size of a log record, not counting its variable-length texts,
  * keys and bodies. It holds for the records about messages, sessions, subscriptions,
@@ -62,9 +62,9 @@
  * `count` records that must all be in the same entry, each with text_bytes of variable
  * data. It may use a quarter of BATCH_GROUP_MAX_BYTES, because one such group of
  * records never comes from more than four of these loops. */
-#define BATCH_ASSERT_BOUNDED(count, text_bytes)                                        \
-    _Static_assert((count) * (BATCH_RECORD_FIXED_BYTES + (text_bytes)) <=              \
-                       BATCH_GROUP_MAX_BYTES / 4,                                      \
+#define BATCH_ASSERT_BOUNDED(count, text_bytes)                                                    \
+    _Static_assert((count) * (BATCH_RECORD_FIXED_BYTES + (text_bytes)) <=                          \
+                       BATCH_GROUP_MAX_BYTES / 4,                                                  \
                    "these records could exceed the size limit of a log entry")
 
 struct broker;
@@ -150,8 +150,7 @@ void batch_untie(struct broker *b);
 /* Encodes a record into the open batch. Unless lq is NULL, also adds the record's size
  * to that queue's usage statistics. Returns the encoded bytes, which are valid until
  * the next call of a batch function. */
-struct slice
-batch_add(struct broker *b, struct leader_queue *lq, const struct record *record);
+struct slice batch_add(struct broker *b, struct leader_queue *lq, const struct record *record);
 /* Adds a record about one message. */
 void batch_add_message(struct broker *b,
                        struct leader_queue *lq,

@@ -7,36 +7,36 @@
 #include "broker/broker.h"
 
 #include "base/mem.h"
-#include "broker/delivery/ack_timeout.h"
 #include "broker/admin/admin.h"
-#include "broker/api/api.h"
 #include "broker/admin/audit.h"
-#include "broker/tenant/authz.h"
+#include "broker/admin/fence.h"
+#include "broker/admin/stats.h"
+#include "broker/admin/task.h"
+#include "broker/api/api.h"
 #include "broker/backlog/backlog_expiry.h"
-#include "broker/delivery/browser.h"
+#include "broker/backlog/segment_recovery.h"
 #include "broker/client/client.h"
 #include "broker/client/client_batch.h"
+#include "broker/client/link.h"
+#include "broker/client/login.h"
+#include "broker/client/temporary.h"
+#include "broker/delivery/ack_timeout.h"
+#include "broker/delivery/browser.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/expiry.h"
-#include "broker/admin/fence.h"
+#include "broker/delivery/lease.h"
+#include "broker/delivery/session.h"
+#include "broker/delivery/settle.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
-#include "broker/delivery/lease.h"
-#include "broker/client/link.h"
-#include "broker/client/login.h"
 #include "broker/outbox.h"
 #include "broker/publish/producer.h"
 #include "broker/publish/publish.h"
+#include "broker/tenant/authz.h"
 #include "broker/tenant/publish_rate.h"
-#include "broker/backlog/segment_recovery.h"
-#include "broker/delivery/session.h"
-#include "broker/delivery/settle.h"
-#include "broker/admin/stats.h"
-#include "broker/topic/subscription_budget.h"
-#include "broker/admin/task.h"
-#include "broker/client/temporary.h"
 #include "broker/timer.h"
+#include "broker/topic/subscription_budget.h"
 #include "queue/undo.h"
 #include "rpc/transaction.h"
 
@@ -132,8 +132,8 @@ broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
             b->clock.time_ms;
     LIST_FOREACH (node, &s->queues)
         if (s->has_damaged)
-            admin_dead_letter_damaged(
-                b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
+            admin_dead_letter_damaged(b,
+                                      leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
     authz_keys_changed(b);
     work_stop(b);
 }
@@ -157,8 +157,7 @@ clear_leader_pointers(struct state *s)
     LIST_FOREACH (node, &s->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         q->leader = NULL;
-        for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-             n = tree_next(n))
+        for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n))
             CONTAINER_OF(n, struct session, in_session_order)->leader = NULL;
     }
 }
@@ -444,8 +443,7 @@ is_for_role(const struct client *c, const struct request *r)
     enum rpc_kind kind = r->rpc.kind;
     if (kind == RPC_BATCH)
         return c->type == QUEUE_DISTRIBUTE && !c->is_link &&
-               c->role ==
-                   (r->batch->publishes != NULL ? ROLE_PUBLISHER : ROLE_SUBSCRIBER);
+               c->role == (r->batch->publishes != NULL ? ROLE_PUBLISHER : ROLE_SUBSCRIBER);
     if (kind == RPC_REFUSED || (kind == RPC_LOGOUT && c->is_link))
         return true;
     if (c->browser != NULL)
@@ -454,9 +452,8 @@ is_for_role(const struct client *c, const struct request *r)
         return kind == RPC_PUBLISH;
     if (c->role == ROLE_ADMIN)
         return kind == RPC_ADMIN;
-    return c->type == QUEUE_DISTRIBUTE &&
-           (kind == RPC_SETTLE || kind == RPC_CAPACITY || kind == RPC_LOGOUT ||
-            kind == RPC_TRANSACTION);
+    return c->type == QUEUE_DISTRIBUTE && (kind == RPC_SETTLE || kind == RPC_CAPACITY ||
+                                           kind == RPC_LOGOUT || kind == RPC_TRANSACTION);
 }
 
 /* Returns the error code with which to reject the request before its handler runs, or
@@ -594,10 +591,8 @@ static bool
 needs_now(const struct rpc_msg *rpc)
 {
     if (rpc->kind != RPC_API_REQUEST)
-        return rpc->kind != RPC_PUBLISH && rpc->kind != RPC_SETTLE &&
-               rpc->kind != RPC_BATCH;
-    enum api_operation operation =
-        CONTAINER_OF(rpc, const struct api_request, rpc)->operation;
+        return rpc->kind != RPC_PUBLISH && rpc->kind != RPC_SETTLE && rpc->kind != RPC_BATCH;
+    enum api_operation operation = CONTAINER_OF(rpc, const struct api_request, rpc)->operation;
     return operation != API_SEND && operation != API_DELETE;
 }
 
@@ -626,8 +621,7 @@ broker_handle(struct broker *b, struct rpc_msg *rpc)
         rpc_free(rpc);
         return;
     }
-    work_start(b, WORK_REQUESTS,
-               rpc->kind == RPC_TRANSACTION ? "transaction" : "request");
+    work_start(b, WORK_REQUESTS, rpc->kind == RPC_TRANSACTION ? "transaction" : "request");
     broker_handle_in_turn(b, rpc);
     work_stop(b);
 }

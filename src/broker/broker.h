@@ -134,13 +134,12 @@ struct queue_spec {
 /* Creates a queue, and stores in *ret_batch the number of the batch that contains the
  * change. The change is committed when broker_committed_batch() reaches that number.
  *
- * Returns ST_NOTLEADER, ST_EXISTS, ST_RANGE if there are too many queues, or ST_FULL if
- * the disks are full. Returns ST_DENIED if the current actor (broker/admin/audit.h), which becomes
- * the owner, has reached its max-queues, and ST_NOMEM if it has no memory for a queue. Returns ST_INVALID unless the name has 1 to 120 characters from
- * A-Z, a-z, 0-9, '-', '_' and '.'. */
-enum status broker_create_queue(struct broker *b,
-                                const struct queue_spec *spec,
-                                uint64_t *ret_batch) MUST_USE;
+ * Returns ST_NOTLEADER, ST_EXISTS, ST_RANGE if there are too many queues, or ST_FULL if the disks
+ * are full. Returns ST_DENIED if the current actor (broker/admin/audit.h), which becomes the owner,
+ * has reached its max-queues, and ST_NOMEM if it has no memory for a queue. Returns ST_INVALID
+ * unless the name has 1 to 120 characters from A-Z, a-z, 0-9, '-', '_' and '.'. */
+enum status
+broker_create_queue(struct broker *b, const struct queue_spec *spec, uint64_t *ret_batch) MUST_USE;
 /* Sets the default settings for queues that clients create, by copying SETTING_COUNT
  * values. The initial defaults are those of the standard tier on the smallest
  * machine. */
@@ -148,8 +147,7 @@ void broker_set_queue_settings(struct broker *b, const uint64_t *settings);
 /* Deletes a queue and closes its connections. Deleting a subscription also deletes its
  * NAME.dlq. Returns ST_NOTLEADER, ST_NOTFOUND, or ST_CONFLICT for a subscription's
  * NAME.dlq or a topic that has subscriptions. */
-enum status
-broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch) MUST_USE;
+enum status broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch) MUST_USE;
 /* Replaces the queue's credentials for one role. A subscription's admin credentials are
  * also set on its dead-letter queue. Returns ST_NOTLEADER or ST_NOTFOUND. */
 enum status broker_set_login(struct broker *b,
@@ -184,15 +182,13 @@ enum status broker_redrive(struct broker *b,
 /* Raises the cluster's format version (queue/record/format_version.h). The caller must have
  * checked that every member supports it. Returns ST_EXISTS if the cluster is already at
  * or above that version, ST_RANGE above FORMAT_VERSION_CURRENT, or ST_NOTLEADER. */
-enum status broker_raise_format_version(struct broker *b,
-                                        uint32_t version,
-                                        uint64_t *ret_batch) MUST_USE;
+enum status
+broker_raise_format_version(struct broker *b, uint32_t version, uint64_t *ret_batch) MUST_USE;
 /* Returns the cluster's format version. On the leader it may be uncommitted. */
 uint32_t broker_format_version(const struct broker *b);
 /* Adds network traffic to a queue's usage statistics. `sent` and `received` are the
  * bytes transferred on the queue's client connections since the previous call. */
-void
-broker_add_usage(struct broker *b, uint64_t queue, uint64_t sent, uint64_t received);
+void broker_add_usage(struct broker *b, uint64_t queue, uint64_t sent, uint64_t received);
 /* Returns the number of a batch whose commit proves that this node was still the leader
  * at the time of the call, or 0 if it is not the leader. Consistent reads wait for that
  * commit. So does a fenced leader, which sends no output until it has confirmed its
@@ -253,11 +249,10 @@ struct verify {
     /* Identifies the client and its gateway. Pass it to broker_verified(). */
     uint64_t conn;
     uint64_t queue;
-    const struct login_secret *secret; /* The role's current credentials. Never NULL. */
-    const struct login_secret
-        *previous;         /* The previous credentials if still valid, or NULL. */
-    const uint8_t *source; /* The client's address, LOGIN_SOURCE_BYTES long. */
-    const char *address;   /* The client's address and port as text, for the log. */
+    const struct login_secret *secret;   /* The role's current credentials. Never NULL. */
+    const struct login_secret *previous; /* The previous credentials if still valid, or NULL. */
+    const uint8_t *source;               /* The client's address, LOGIN_SOURCE_BYTES long. */
+    const char *address;                 /* The client's address and port as text, for the log. */
     struct slice username;
     struct slice password;
 };
@@ -283,9 +278,7 @@ struct queue_live {
 
 /* Returns the live statistics of a queue. On a follower, the leader-only counts are
  * 0. */
-void broker_queue_live(const struct broker *b,
-                       const struct queue *q,
-                       struct queue_live *ret_live);
+void broker_queue_live(const struct broker *b, const struct queue *q, struct queue_live *ret_live);
 
 /* Returns the cluster time of the last tick, or the state's timestamp on a follower. */
 uint64_t broker_cluster_time_ms(const struct broker *b);

@@ -3,8 +3,8 @@
 #include "broker/broker.h"
 
 #include "broker/delivery/dispatch.h"
-#include "broker/internal.h"
 #include "broker/delivery/session.h"
+#include "broker/internal.h"
 #include "queue/message/leased.h"
 #include "queue/message/waiting.h"
 
@@ -58,9 +58,7 @@ check_emission(const struct consumer *consumer)
     }
     if (consumer->client != NULL && last_mark > consumer->client->delivered)
         return "a delivery sequence number exceeds the client's delivery count";
-    return is_behind || consumer->next_emit == NULL
-               ? NULL
-               : "next_emit is not in the unacked list";
+    return is_behind || consumer->next_emit == NULL ? NULL : "next_emit is not in the unacked list";
 }
 
 static const char *
@@ -78,8 +76,7 @@ check_consumer(const struct leader_queue *lq, const struct session *x)
         return "ready_consumers does not match the consumers that are ready";
     if (tree_is_linked(&consumer->in_saved) != (x->is_saved && !consumer->is_awaited))
         return "the saved tree does not match the saved sessions";
-    if (timer_is_set(&consumer->restriction_end) !=
-        (consumer->restriction != RESTRICTION_NONE))
+    if (timer_is_set(&consumer->restriction_end) != (consumer->restriction != RESTRICTION_NONE))
         return "a consumer's timer does not match its restriction";
     if (x->unacked_count > 0 && lq->queue->settings[SETTING_ACK_TIMEOUT_SECS] > 0 &&
         !timer_is_set(&lq->timers[TIMER_ACKS]))
@@ -116,8 +113,7 @@ check_clients(const struct leader_queue *lq)
     }
     LIST_FOREACH (node, &lq->copy_subscribers)
         copies--;
-    if (queue_is_fenced(lq->queue) &&
-        (!list_is_empty(&lq->clients) || lq->poll_count > 0))
+    if (queue_is_fenced(lq->queue) && (!list_is_empty(&lq->clients) || lq->poll_count > 0))
         return "a fenced queue has a client or a long poll";
     if (copies != 0)
         return "the list of copy subscribers contains another queue's clients";
@@ -134,10 +130,8 @@ check_leases(const struct broker *b, const struct leader_queue *lq)
     if (first == NULL)
         return NULL;
     /* A lease that has already expired is handled in the next iteration. */
-    uint64_t at_ms =
-        first->until_ms > b->clock.time_ms ? first->until_ms : b->clock.time_ms + 1;
-    return timer_is_set(timer) &&
-                   (timer->node.at <= at_ms || queue_is_fenced(lq->queue))
+    uint64_t at_ms = first->until_ms > b->clock.time_ms ? first->until_ms : b->clock.time_ms + 1;
+    return timer_is_set(timer) && (timer->node.at <= at_ms || queue_is_fenced(lq->queue))
                ? NULL
                : "the lease timer is not set for the first lease to expire";
 }
@@ -147,8 +141,7 @@ static const char *
 check_idle(const struct broker *b, const struct leader_queue *lq)
 {
     if (!leader_queue_accepts_any(lq) || !queue_delivers(lq->queue) ||
-        dispatch_is_scheduled(b, lq) ||
-        waiting_ready(lq->queue, b->clock.time_ms) == NULL)
+        dispatch_is_scheduled(b, lq) || waiting_ready(lq->queue, b->clock.time_ms) == NULL)
         return NULL;
     return "a ready message was not dispatched to a waiting consumer";
 }
@@ -185,8 +178,7 @@ broker_check(const struct broker *b)
     const struct batches *s = &b->batches;
     const char *fault = NULL;
     uint64_t conns = 0;
-    if (!(s->first <= s->to_submit && s->to_submit <= s->to_take &&
-          s->to_take <= s->open))
+    if (!(s->first <= s->to_submit && s->to_submit <= s->to_take && s->to_take <= s->open))
         return "the batches are out of order";
     if (b->is_leading != (b->state->undo_log != NULL))
         return "the undo log must exist exactly while the broker leads";

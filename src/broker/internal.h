@@ -25,26 +25,26 @@
 #ifndef HF_BROKER_INTERNAL_H
 #define HF_BROKER_INTERNAL_H
 
-#include "broker/topic/backfill.h"
-#include "broker/batch.h"
-#include "broker/broker.h"
-#include "broker/clock.h"
-#include "broker/client/connection.h"
-#include "broker/delivery/consumer_policy.h"
-#include "broker/tenant/disk_space.h"
-#include "broker/delivery/dispatch.h"
 #include "broker/admin/events.h"
-#include "broker/delivery/failures.h"
-#include "broker/memory.h"
+#include "broker/api/poller.h"
 #include "broker/backlog/pager.h"
 #include "broker/backlog/parked.h"
-#include "broker/api/poller.h"
-#include "broker/tenant/quota.h"
-#include "broker/publish/rejections.h"
 #include "broker/backlog/scan_window.h"
+#include "broker/batch.h"
+#include "broker/broker.h"
+#include "broker/client/connection.h"
+#include "broker/clock.h"
+#include "broker/delivery/consumer_policy.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/delivery/failures.h"
 #include "broker/delivery/selective.h"
-#include "broker/timer.h"
+#include "broker/memory.h"
+#include "broker/publish/rejections.h"
 #include "broker/publish/transaction.h"
+#include "broker/tenant/disk_space.h"
+#include "broker/tenant/quota.h"
+#include "broker/timer.h"
+#include "broker/topic/backfill.h"
 #include "broker/work.h"
 #include "queue/message/dedup.h"
 #include "queue/message/waiting.h"
@@ -67,8 +67,8 @@ struct leader_queue {
     /* The consumers that can accept a message, in the order in which they are served:
      * stalled consumers last, then by consumer.round_robin_seq, and then by session number. */
     struct tree ready_consumers;
-    /* The number of selective consumers that can accept a message (broker/delivery/selective.h). They are not
-     * in ready_consumers. */
+    /* The number of selective consumers that can accept a message (broker/delivery/selective.h).
+     * They are not in ready_consumers. */
     uint64_t ready_selective;
     struct searches *searches; /* NULL until the queue has a selective consumer. */
     struct list draining;      /* AMQP links with a drain in progress. */
@@ -202,13 +202,14 @@ struct consumer {
     /* True while the session is retained for its gateway to reattach it
      * (broker_await_gateways()). It is then not in lq->saved. */
     bool is_awaited;
-    /* How often the consumer has stalled since it last responded (broker/delivery/ack_timeout.h). */
+    /* How often the consumer has stalled since it last responded
+     * (broker/delivery/ack_timeout.h). */
     uint8_t stalls;
     enum restriction restriction;
     struct timer restriction_end; /* Runs exactly while the consumer is restricted. */
-    uint64_t settled_ms;      /* When the consumer last sent an ack or nack, or 0. */
-    uint64_t timed_out_ms;    /* When one of its messages last timed out, or 0. */
-    uint64_t round_robin_seq; /* See leader_queue.round_robin_seq. */
+    uint64_t settled_ms;          /* When the consumer last sent an ack or nack, or 0. */
+    uint64_t timed_out_ms;        /* When one of its messages last timed out, or 0. */
+    uint64_t round_robin_seq;     /* See leader_queue.round_robin_seq. */
     /* These fields are zero except for AMQP links (broker/client/link.h). */
     bool is_presettled;
     /* The options (enum link_option) of the AMQP link that was last attached to this
@@ -223,8 +224,8 @@ struct consumer {
 /* The phase of a client, which exists from its login request on. */
 enum client_phase {
     CLIENT_VERIFYING, /* The password is being checked. */
-    CLIENT_OPEN,   /* Logged in. The login reply may still be waiting for a commit. */
-    CLIENT_ENDING, /* The last reply is posted, and RPC_CLOSED is expected. */
+    CLIENT_OPEN,      /* Logged in. The login reply may still be waiting for a commit. */
+    CLIENT_ENDING,    /* The last reply is posted, and RPC_CLOSED is expected. */
 };
 
 /* A client moves from VERIFYING to OPEN when its login succeeds, and to ENDING with a
@@ -242,8 +243,7 @@ struct client {
     /* The offset in buffered_replies of the first reply that the client's gateway may
      * not have received yet. The bytes before it are obsolete. */
     uint32_t buffered_from;
-    struct bytes
-        buffered_replies; /* Replies that are not logged yet (broker/reply_log.h). */
+    struct bytes buffered_replies; /* Replies that are not logged yet (broker/reply_log.h). */
     struct leader_queue *lq;
     /* The number of the client's access key, KEY_ANONYMOUS, or KEY_NONE for a queue password. */
     uint32_t key;
@@ -376,8 +376,7 @@ leader_queue_accepts_any(const struct leader_queue *lq)
 static inline bool
 leader_queue_has_demand(const struct leader_queue *lq)
 {
-    return (leader_queue_accepts_any(lq) || lq->ready_selective > 0) &&
-           queue_delivers(lq->queue);
+    return (leader_queue_accepts_any(lq) || lq->ready_selective > 0) && queue_delivers(lq->queue);
 }
 
 /* Returns the leader state of a queue, or NULL on a follower. */

@@ -2,22 +2,22 @@
 #include "broker/leader_queue.h"
 
 #include "base/mem.h"
-#include "broker/delivery/ack_timeout.h"
-#include "broker/api/api.h"
-#include "broker/api/receive_attempts.h"
 #include "broker/admin/audit.h"
-#include "broker/backlog/backlog_expiry.h"
-#include "broker/delivery/delay.h"
-#include "broker/delivery/expiry.h"
 #include "broker/admin/fence.h"
 #include "broker/admin/import.h"
-#include "broker/internal.h"
-#include "broker/delivery/lease.h"
-#include "broker/publish/producer.h"
-#include "broker/delivery/session.h"
 #include "broker/admin/stats.h"
 #include "broker/admin/task.h"
+#include "broker/api/api.h"
+#include "broker/api/receive_attempts.h"
+#include "broker/backlog/backlog_expiry.h"
 #include "broker/client/temporary.h"
+#include "broker/delivery/ack_timeout.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/expiry.h"
+#include "broker/delivery/lease.h"
+#include "broker/delivery/session.h"
+#include "broker/internal.h"
+#include "broker/publish/producer.h"
 #include "broker/timer.h"
 #include "queue/message/ledger.h"
 
@@ -35,8 +35,7 @@ compare_ready(const struct tree_node *a, const struct tree_node *b)
         return x->stalls > 0 ? 1 : -1;
     if (x->round_robin_seq != y->round_robin_seq)
         return x->round_robin_seq < y->round_robin_seq ? -1 : 1;
-    return (x->session->number > y->session->number) -
-           (x->session->number < y->session->number);
+    return (x->session->number > y->session->number) - (x->session->number < y->session->number);
 }
 
 static int
@@ -86,8 +85,7 @@ leader_queue_new(struct broker *b, struct queue *q)
         lq->timers[kind].owner = lq;
         lq->timers[kind].tenant = q->tenant;
     }
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
         struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         clear_in_flight_marks(x);
         consumer_new_saved(lq, x);
@@ -126,8 +124,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     pager_queue_fini(b, lq);
     delays_end(lq);
     failures_clear(lq);
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
         struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         if (consumer_of(x) != NULL) {
             timer_cancel(b, &consumer_of(x)->restriction_end);

@@ -18,9 +18,8 @@ void leader_queue_free(struct broker *b, struct leader_queue *lq);
 
 /* Finds a queue by name and stores it in *ret_queue. Returns ST_NOTLEADER if this node
  * is not the leader, or ST_NOTFOUND if there is no such queue. */
-enum status leader_queue_find(const struct broker *b,
-                              struct slice name,
-                              struct queue **ret_queue) MUST_USE;
+enum status
+leader_queue_find(const struct broker *b, struct slice name, struct queue **ret_queue) MUST_USE;
 
 /* Logs the counts of the durability-0 messages that have left the queue since the last call, if
  * there are any (queue/message/ledger.h). */

@@ -28,8 +28,7 @@ forward_lease(struct broker *b, const struct message *m)
     record.type = RECORD_LEASE;
     record.queue = m->queue->number;
     record.lease = (struct record_lease){
-        m->id, m->delivery.lease,
-        m->state == MESSAGE_LEASED ? m->until_ms : b->clock.time_ms,
+        m->id, m->delivery.lease, m->state == MESSAGE_LEASED ? m->until_ms : b->clock.time_ms,
         m->state == MESSAGE_LEASED ? m->credential : (struct credential){0, 0}, 0};
     batch_add(b, leader_queue_of(m->queue), &record);
 }
@@ -45,10 +44,8 @@ forward_assignment(struct broker *b, struct leader_queue *lq, const struct messa
         struct record record;
         record.type = RECORD_RETURN;
         record.queue = m->queue->number;
-        record.back = (struct record_return){.id = m->id,
-                                             .cause = RETURN_UNSEEN,
-                                             .ready_ms = m->ready_ms,
-                                             .order = m->order};
+        record.back = (struct record_return){
+            .id = m->id, .cause = RETURN_UNSEEN, .ready_ms = m->ready_ms, .order = m->order};
         batch_add(b, lq, &record);
     }
     struct record_message fields = {.id = m->id, .session = m->consumer->number};
@@ -88,8 +85,7 @@ static void
 forward_queue(struct forwarding *p, struct queue *q)
 {
     struct leader_queue *lq = leader_queue_of(q);
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         LIST_FOREACH (node, &x->unacked)
             forward_message(p, lq, CONTAINER_OF(node, struct message, in_unacked));
@@ -107,8 +103,8 @@ broker_begin_transfer(struct broker *b)
     assert(b->is_leading);
     reply_log_write_buffered(b);
     LIST_FOREACH (node, &b->state->queues)
-        leader_queue_replicate_ledger(
-            b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
+        leader_queue_replicate_ledger(b,
+                                      leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
     LIST_FOREACH (node, &b->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->counts.messages > q->counts.durable)

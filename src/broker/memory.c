@@ -1,8 +1,8 @@
 /* Computes the shares of the memory from the accounts, and keeps no counters of its own.
  *
  * Every share is a dynamic threshold: a tenant may grow while it uses less than a multiple of the
- * memory that would remain free. The largest tenant is therefore refused first, and it always leaves
- * something for the next one. */
+ * memory that would remain free. The largest tenant is therefore refused first, and it always
+ * leaves something for the next one. */
 #include "broker/memory.h"
 
 #include "broker/internal.h"
@@ -31,10 +31,8 @@ static const struct need_limits {
     uint8_t queue_ceiling;
     bool stops_under_pressure;
 } needs[MEMORY_NEEDS] = {
-    [MEMORY_SPARE] = {12, 4, 14, 0, 10, true},
-    [MEMORY_STORE] = {14, 9, 15, 32, 10, true},
-    [MEMORY_DELIVER] = {14, 15, 15, 0, 11, false},
-    [MEMORY_PROGRESS] = {15, 15, 15, 4, 16, false},
+    [MEMORY_SPARE] = {12, 4, 14, 0, 10, true},     [MEMORY_STORE] = {14, 9, 15, 32, 10, true},
+    [MEMORY_DELIVER] = {14, 15, 15, 0, 11, false}, [MEMORY_PROGRESS] = {15, 15, 15, 4, 16, false},
     [MEMORY_DELETE] = {16, 0, 16, 0, 16, false}, /* No tenant's share applies. */
 };
 
@@ -60,8 +58,8 @@ static const struct pool_limits {
 void
 memory_init(struct memory_admission *m, uint64_t budget_bytes)
 {
-    *m = (struct memory_admission){.budget_bytes = budget_bytes == 0 ? UNLIMITED_BYTES
-                                                                     : budget_bytes};
+    *m = (struct memory_admission){.budget_bytes =
+                                       budget_bytes == 0 ? UNLIMITED_BYTES : budget_bytes};
 }
 
 static uint64_t
@@ -110,13 +108,9 @@ memory_queue_used_bytes(const struct queue *q)
 /* Returns the largest growth after which own_bytes is at most numerator / denominator times the
  * memory that is still free. */
 static uint64_t
-growth_bytes(uint64_t own_bytes,
-             uint64_t free_bytes,
-             unsigned numerator,
-             unsigned denominator)
+growth_bytes(uint64_t own_bytes, uint64_t free_bytes, unsigned numerator, unsigned denominator)
 {
-    return excess_u64(numerator * free_bytes, denominator * own_bytes) /
-           (numerator + denominator);
+    return excess_u64(numerator * free_bytes, denominator * own_bytes) / (numerator + denominator);
 }
 
 static uint64_t
@@ -134,14 +128,12 @@ share_left_bytes(const struct broker *b, enum memory_need need, uint64_t own_byt
         return 0;
     if (limits->multiple == 0)
         return free_below(b, limits->ceiling);
-    uint64_t bytes = max_u64(
-        growth_bytes(own_bytes, free_below(b, limits->ceiling), limits->multiple, 1),
-        growth_bytes(own_bytes, free_below(b, limits->small_ceiling), 1,
-                     SMALL_DIVISOR));
-    return limits->last_divisor == 0
-               ? bytes
-               : max_u64(bytes, growth_bytes(own_bytes, free_below(b, 16), 1,
-                                             limits->last_divisor));
+    uint64_t bytes =
+        max_u64(growth_bytes(own_bytes, free_below(b, limits->ceiling), limits->multiple, 1),
+                growth_bytes(own_bytes, free_below(b, limits->small_ceiling), 1, SMALL_DIVISOR));
+    return limits->last_divisor == 0 ? bytes
+                                     : max_u64(bytes, growth_bytes(own_bytes, free_below(b, 16), 1,
+                                                                   limits->last_divisor));
 }
 
 static const struct account *
@@ -156,12 +148,11 @@ memory_available(const struct broker *b,
                  uint64_t account,
                  const struct queue *q)
 {
-    uint64_t bytes =
-        share_left_bytes(b, need, account_admitted_bytes(account_of(b, account)));
+    uint64_t bytes = share_left_bytes(b, need, account_admitted_bytes(account_of(b, account)));
     if (q == NULL || has_own_limit(q))
         return bytes;
-    return min_u64(bytes, excess_u64(sixteenths(b, needs[need].queue_ceiling),
-                                     memory_queue_used_bytes(q)));
+    return min_u64(
+        bytes, excess_u64(sixteenths(b, needs[need].queue_ceiling), memory_queue_used_bytes(q)));
 }
 
 /* --- Pools --- */
@@ -177,8 +168,7 @@ memory_pool_bytes(const struct broker *b, enum account_counter counter)
 static uint64_t
 pool_free_bytes(const struct broker *b, enum account_counter counter)
 {
-    return excess_u64(memory_pool_bytes(b, counter),
-                      b->state->accounts.sum.bytes[counter]);
+    return excess_u64(memory_pool_bytes(b, counter), b->state->accounts.sum.bytes[counter]);
 }
 
 bool
@@ -190,8 +180,7 @@ memory_pool_allows(const struct broker *b,
     uint64_t free_bytes = pool_free_bytes(b, counter);
     /* Nobody can reach a share while half of the pool is free. */
     return free_bytes >= memory_pool_bytes(b, counter) / 2 + size_bytes ||
-           quota_allows(QUOTA_AUTO, account_of(b, account)->bytes[counter], size_bytes,
-                        free_bytes);
+           quota_allows(QUOTA_AUTO, account_of(b, account)->bytes[counter], size_bytes, free_bytes);
 }
 
 /* --- Requests --- */
@@ -230,8 +219,7 @@ memory_admit(const struct broker *b, struct tenant *t, struct memory_charge char
 {
     const struct memory_charge *pending = &b->memory.pending;
     uint64_t bytes = pending->resident_bytes + charge.resident_bytes;
-    if (t != NULL &&
-        pending->stored_bytes + charge.stored_bytes > storage_quota_left(b, t))
+    if (t != NULL && pending->stored_bytes + charge.stored_bytes > storage_quota_left(b, t))
         return quota_reject(t, QUOTA_STORED_BYTES, 1);
     /* Nobody can reach a share while half of the budget is free. */
     if ((b->memory.has_pressure || memory_used_bytes(b) + bytes > sixteenths(b, 8)) &&
@@ -239,8 +227,7 @@ memory_admit(const struct broker *b, struct tenant *t, struct memory_charge char
         return reject(t, bytes > share_left_bytes(b, MEMORY_STORE, 0));
     return charge.dedup_bytes == 0
                ? 0
-               : admit_to_pool(b, t, ACCOUNT_DEDUPS,
-                               pending->dedup_bytes + charge.dedup_bytes);
+               : admit_to_pool(b, t, ACCOUNT_DEDUPS, pending->dedup_bytes + charge.dedup_bytes);
 }
 
 unsigned
@@ -251,8 +238,7 @@ memory_admit_objects(const struct broker *b,
 {
     /* Queues have a quota of their own. */
     struct memory_charge charge = {.resident_bytes = size_bytes,
-                                   .stored_bytes =
-                                       counter == ACCOUNT_QUEUES ? 0 : size_bytes};
+                                   .stored_bytes = counter == ACCOUNT_QUEUES ? 0 : size_bytes};
     unsigned code = memory_admit(b, t, charge);
     return code != 0 ? code : admit_to_pool(b, t, counter, size_bytes);
 }

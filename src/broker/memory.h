@@ -1,8 +1,8 @@
 /* Admits everything that makes the replicated state or the leader's state grow (decision 150).
  *
- * The budget is the node's memory for messages. queue/tenant/account.h counts how much of it each tenant
- * uses. A message is admitted with the largest history that it can get, so delivering, leasing,
- * requeuing and dead-lettering it need no further admission and cannot fail.
+ * The budget is the node's memory for messages. queue/tenant/account.h counts how much of it each
+ * tenant uses. A message is admitted with the largest history that it can get, so delivering,
+ * leasing, requeuing and dead-lettering it need no further admission and cannot fail.
  *
  * The caller names its need. Each need has a ceiling for the node, and leaves a part of the memory
  * below that ceiling to the other tenants. More urgent needs may go further:
@@ -87,8 +87,7 @@ uint64_t memory_available(const struct broker *b,
  *   deduplication ids.
  * - FAILURE_NO_MEMORY if the node has no memory for any tenant, or if a tenant without quotas has
  *   used its share. */
-unsigned
-memory_admit(const struct broker *b, struct tenant *t, struct memory_charge charge);
+unsigned memory_admit(const struct broker *b, struct tenant *t, struct memory_charge charge);
 
 /* Works like memory_admit() for size_bytes of objects in the pool that `counter` names, which is
  * ACCOUNT_METADATA, ACCOUNT_SUBSCRIPTIONS or ACCOUNT_QUEUES. */

@@ -7,10 +7,7 @@
 #include <assert.h>
 
 void
-outbox_post(struct broker *b,
-            struct client *c,
-            struct rpc_msg *rpc,
-            uint64_t required_batch)
+outbox_post(struct broker *b, struct client *c, struct rpc_msg *rpc, uint64_t required_batch)
 {
     assert(required_batch <= b->batches.open);
     b->state->work_steps += WORK_CHANGE_STEPS;
@@ -30,10 +27,7 @@ outbox_post(struct broker *b,
 }
 
 static void
-post_bare(struct broker *b,
-          struct client *c,
-          enum rpc_kind kind,
-          uint64_t required_batch)
+post_bare(struct broker *b, struct client *c, enum rpc_kind kind, uint64_t required_batch)
 {
     struct rpc_msg *rpc = mem_calloc(1, sizeof *rpc);
     rpc->conn = c->id;
@@ -62,25 +56,18 @@ outbox_revoke(struct broker *b, struct client *c, uint64_t required_batch)
 }
 
 void
-outbox_close_fenced(struct broker *b,
-                    uint16_t origin,
-                    uint64_t conn,
-                    uint64_t required_batch)
+outbox_close_fenced(struct broker *b, uint16_t origin, uint64_t conn, uint64_t required_batch)
 {
     struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
-    *rpc = (struct rpc_msg){
-        .conn = conn, .kind = RPC_CLOSE, .is_fenced = true, .origin = origin};
+    *rpc = (struct rpc_msg){.conn = conn, .kind = RPC_CLOSE, .is_fenced = true, .origin = origin};
     outbox_post(b, NULL, rpc, required_batch);
 }
 
 void
-outbox_close_unknown(struct broker *b,
-                     const struct rpc_msg *from,
-                     uint64_t required_batch)
+outbox_close_unknown(struct broker *b, const struct rpc_msg *from, uint64_t required_batch)
 {
     struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
-    *rpc =
-        (struct rpc_msg){.conn = from->conn, .kind = RPC_CLOSE, .origin = from->origin};
+    *rpc = (struct rpc_msg){.conn = from->conn, .kind = RPC_CLOSE, .origin = from->origin};
     outbox_post(b, NULL, rpc, required_batch);
 }
 
@@ -108,11 +95,8 @@ reply_id(struct broker *b,
 }
 
 void
-reply_refuse(struct broker *b,
-             struct client *c,
-             struct request *r,
-             unsigned code,
-             uint64_t required_batch)
+reply_refuse(
+    struct broker *b, struct client *c, struct request *r, unsigned code, uint64_t required_batch)
 {
     assert(code >= FAILURE_FIRST && code < FAILURE_END);
     b->refusals[code - FAILURE_FIRST]++;

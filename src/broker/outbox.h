@@ -15,10 +15,7 @@ struct client;
 
 /* Queues an RPC message until required_batch is committed, and takes ownership of it.
  * If c is NULL, the message is not ordered after the connection's earlier output. */
-void outbox_post(struct broker *b,
-                 struct client *c,
-                 struct rpc_msg *rpc,
-                 uint64_t required_batch);
+void outbox_post(struct broker *b, struct client *c, struct rpc_msg *rpc, uint64_t required_batch);
 /* Requests a keepalive check of the client. Its connection is closed if it does not
  * respond. */
 void outbox_probe(struct broker *b, struct client *c);
@@ -28,9 +25,7 @@ void outbox_close(struct broker *b, struct client *c, uint64_t required_batch);
 void outbox_revoke(struct broker *b, struct client *c, uint64_t required_batch);
 /* Closes the connection that sent the RPC message `from`. Use it when the broker has no
  * client for that connection. */
-void outbox_close_unknown(struct broker *b,
-                          const struct rpc_msg *from,
-                          uint64_t required_batch);
+void outbox_close_unknown(struct broker *b, const struct rpc_msg *from, uint64_t required_batch);
 /* Queues a success reply to the request r, to be sent once required_batch is committed.
  * `shape` selects the fields of the reply. Takes ownership of r. */
 void reply_ok(struct broker *b,
@@ -47,17 +42,11 @@ void reply_id(struct broker *b,
               uint64_t required_batch);
 /* Posts r as an error reply, and closes the connection afterwards if r->ends is set.
  * Takes ownership of r. c may be NULL. */
-void reply_refuse(struct broker *b,
-                  struct client *c,
-                  struct request *r,
-                  unsigned code,
-                  uint64_t required_batch);
+void reply_refuse(
+    struct broker *b, struct client *c, struct request *r, unsigned code, uint64_t required_batch);
 
-/* Closes the connection of a client whose queue is fenced (broker/admin/fence.h). For an AMQP link, this
- * closes the whole connection, so that the client reconnects. */
-void outbox_close_fenced(struct broker *b,
-                         uint16_t origin,
-                         uint64_t conn,
-                         uint64_t required_batch);
+/* Closes the connection of a client whose queue is fenced (broker/admin/fence.h). For an AMQP link,
+ * this closes the whole connection, so that the client reconnects. */
+void outbox_close_fenced(struct broker *b, uint16_t origin, uint64_t conn, uint64_t required_batch);
 
 #endif

@@ -38,10 +38,8 @@ grant(struct reads *reads, enum read_class class)
 {
     struct read_share *share = &reads->shares[class];
     while (share->slots < LIMITS[class].slots && !list_is_empty(&share->queued)) {
-        struct read *read =
-            CONTAINER_OF(list_first(&share->queued), struct read, in_reads);
-        if (share->slots > 0 &&
-            share->bytes + read->request.size_bytes > LIMITS[class].bytes)
+        struct read *read = CONTAINER_OF(list_first(&share->queued), struct read, in_reads);
+        if (share->slots > 0 && share->bytes + read->request.size_bytes > LIMITS[class].bytes)
             return;
         list_remove(&read->in_reads);
         list_push_back(&reads->granted, &read->in_reads);
@@ -105,8 +103,8 @@ broker_take_segment_read(struct broker *b, struct segment_read *ret_read)
         list_remove(node);
         read->state = READ_ISSUED;
         assert(reads->issued_count < SEGMENT_READS);
-        reads->issued[reads->issued_count++] = (struct issued_read){
-            read->request.id, read, read->class, read->request.size_bytes};
+        reads->issued[reads->issued_count++] =
+            (struct issued_read){read->request.id, read, read->class, read->request.size_bytes};
         *ret_read = read->request;
         return true;
     }

@@ -11,8 +11,9 @@
 #include <assert.h>
 #include <string.h>
 
-#define SPARE_BUFFER_BYTES                                                             \
-    256 /* A client's buffer of unlogged replies is freed when it becomes empty if it is larger than this. */
+/* A client's buffer of unlogged replies is freed when it becomes empty if it is larger than
+ * this. */
+#define SPARE_BUFFER_BYTES 256
 
 /* The maximum size of the replies that are buffered with one client and not yet in the
  * log. At this size they are logged immediately, because a later request would have to
@@ -80,8 +81,7 @@ add_record(struct broker *b, uint64_t gateway, const struct bytes *items)
     struct record record;
     record.type = RECORD_LOGGED_REPLIES;
     record.queue = 0;
-    record.logged_replies =
-        (struct record_logged_replies){gateway, {items->data, items->size}};
+    record.logged_replies = (struct record_logged_replies){gateway, {items->data, items->size}};
     entry_add(&b->batches.bytes, &record);
 }
 
@@ -136,8 +136,7 @@ reply_log_begin(struct broker *b, const struct rpc_msg *rpc, bool needs_now)
 {
     struct current_request outer = b->batches.current_request;
     if (rpc->origin != 0)
-        b->batches.current_request =
-            (struct current_request){rpc, needs_now, outer.is_tied};
+        b->batches.current_request = (struct current_request){rpc, needs_now, outer.is_tied};
     return outer;
 }
 
@@ -175,8 +174,7 @@ trim_buffered(struct client *c, const struct request *r)
     struct encoded_msg item;
     while (encoded_next(&reader, &item) &&
            r->rpc.seq - encoded_seq(&item) > r->oldest_pending_delta)
-        c->buffered_from =
-            (uint32_t)(c->buffered_replies.size - reader_left(&reader.in));
+        c->buffered_from = (uint32_t)(c->buffered_replies.size - reader_left(&reader.in));
     if (c->buffered_from <= c->buffered_replies.size / 2)
         return;
     c->buffered_replies.size -= c->buffered_from;
@@ -195,10 +193,7 @@ is_long(const struct request *r)
 /* Logs the client's buffered replies, followed by `reply`, in the open batch. Either c
  * or `reply` may be NULL. */
 static void
-add_logged_replies(struct broker *b,
-                   struct origin *o,
-                   struct client *c,
-                   struct rpc_msg *reply)
+add_logged_replies(struct broker *b, struct origin *o, struct client *c, struct rpc_msg *reply)
 {
     size_t before = o->logged_replies.size;
     encode_client(&o->logged_replies, &o->last_conn, c != NULL ? c->id : reply->conn);
@@ -280,18 +275,15 @@ reply_log_add_body_ref(struct broker *b,
         .size_bytes = body_bytes,
     };
     if (rpc->kind == RPC_API_REQUEST)
-        body_ref.message_index =
-            (uint16_t)(CONTAINER_OF(publish, const struct api_send, publish) -
-                       CONTAINER_OF(rpc, const struct api_request, rpc)->send);
+        body_ref.message_index = (uint16_t)(CONTAINER_OF(publish, const struct api_send, publish) -
+                                            CONTAINER_OF(rpc, const struct api_request, rpc)->send);
     else if (rpc->kind == RPC_BATCH)
         body_ref.message_index =
-            (uint16_t)(publish -
-                       CONTAINER_OF(rpc, const struct request, rpc)->batch->publishes);
+            (uint16_t)(publish - CONTAINER_OF(rpc, const struct request, rpc)->batch->publishes);
     else if (rpc->kind == RPC_TRANSACTION)
         body_ref.message_index =
             (uint16_t)(CONTAINER_OF(publish, const struct transaction_send, publish) -
-                       CONTAINER_OF(rpc, const struct request, rpc)
-                           ->transaction->sends);
+                       CONTAINER_OF(rpc, const struct request, rpc)->transaction->sends);
     bytes_put(&batch_slot(s, s->open)->body_refs, &body_ref, sizeof body_ref);
 }
 
@@ -299,8 +291,7 @@ void
 reply_log_write_buffered(struct broker *b)
 {
     LIST_FOREACH (in_state, &b->state->queues) {
-        struct leader_queue *lq =
-            leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+        struct leader_queue *lq = leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
         LIST_FOREACH (node, &lq->clients) {
             struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
             if (c->buffered_replies.size == 0)

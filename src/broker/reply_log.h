@@ -58,8 +58,7 @@ void origin_set_paused(struct broker *b, uint16_t origin, bool is_paused);
 
 /* Makes rpc the current request, and returns the previous one for reply_log_end().
  * Calls can nest, because handling one request may complete others. */
-struct current_request
-reply_log_begin(struct broker *b, const struct rpc_msg *rpc, bool needs_now);
+struct current_request reply_log_begin(struct broker *b, const struct rpc_msg *rpc, bool needs_now);
 
 /* Ends the handling of a request, and makes the previous request current again. `outer`
  * is the value that reply_log_begin() returned. */

@@ -4,8 +4,8 @@
  * reference to its tenant from its first timer until it is empty and its turn has ended. */
 #include "broker/timer.h"
 
-#include "broker/tenant/filter_pace.h"
 #include "broker/internal.h"
+#include "broker/tenant/filter_pace.h"
 
 #include <assert.h>
 
@@ -43,8 +43,7 @@ static const char *const NAMES[] = {
 static const char *
 name_of(enum timer_kind kind)
 {
-    return kind < sizeof NAMES / sizeof NAMES[0] && NAMES[kind] != NULL ? NAMES[kind]
-                                                                        : "timer";
+    return kind < sizeof NAMES / sizeof NAMES[0] && NAMES[kind] != NULL ? NAMES[kind] : "timer";
 }
 
 void
@@ -91,9 +90,8 @@ heap_of(struct broker *b, bool is_searching)
 static void
 await_turn(struct broker *b, struct run_queue *run, bool is_searching)
 {
-    run->served =
-        max_u64(run->served, is_searching ? b->clock.mono_ms * FILTER_PACE_MS_NS
-                                          : b->scheduler.served_steps);
+    run->served = max_u64(run->served, is_searching ? b->clock.mono_ms * FILTER_PACE_MS_NS
+                                                    : b->scheduler.served_steps);
     heap_insert(heap_of(b, is_searching), &run->node, run->served);
 }
 
@@ -188,8 +186,7 @@ static uint64_t
 search_wait_ms(const struct broker *b)
 {
     const struct heap_node *first = heap_first(&b->scheduler.searching);
-    return first == NULL ? UINT64_MAX
-                         : filter_pace_wait_ms(first->at, b->clock.mono_ms);
+    return first == NULL ? UINT64_MAX : filter_pace_wait_ms(first->at, b->clock.mono_ms);
 }
 
 /* --- Scheduling --- */
@@ -199,8 +196,8 @@ collect_due(struct broker *b)
 {
     struct heap_node *node;
     work_start(b, WORK_TIMERS, "timer");
-    while ((node = heap_first(&b->scheduler.pending)) != NULL &&
-           node->at <= b->clock.time_ms && work_may_continue(b)) {
+    while ((node = heap_first(&b->scheduler.pending)) != NULL && node->at <= b->clock.time_ms &&
+           work_may_continue(b)) {
         heap_remove(&b->scheduler.pending, node);
         enqueue(b, CONTAINER_OF(node, struct timer, node));
         work_charge(b, COLLECT_STEPS);
@@ -208,14 +205,14 @@ collect_due(struct broker *b)
     work_stop(b);
 }
 
-/* Fires the first timer of the tenant that has been served least. The handler may free the timer. */
+/* Fires the first timer of the tenant that has been served least. The handler may free the
+ * timer. */
 static void
 run_turn(struct broker *b, bool is_searching, timer_fire_cb *fire_cb)
 {
     struct heap *heap = heap_of(b, is_searching);
     struct run_queue *run = CONTAINER_OF(heap_first(heap), struct run_queue, node);
-    struct timer *timer =
-        CONTAINER_OF(list_pop_front(&run->timers), struct timer, in_run_queue);
+    struct timer *timer = CONTAINER_OF(list_pop_front(&run->timers), struct timer, in_run_queue);
     struct tenant *t = timer->tenant;
     heap_remove(heap, &run->node);
     b->scheduler.running = run;
@@ -253,7 +250,6 @@ scheduler_deadline(const struct broker *b)
         return b->clock.mono_ms;
     const struct heap_node *first = heap_first(&b->scheduler.pending);
     uint64_t at_ms = first == NULL ? UINT64_MAX : clock_to_mono(&b->clock, first->at);
-    return b->scheduler.searching.count == 0
-               ? at_ms
-               : min_u64(at_ms, b->clock.mono_ms + search_wait_ms(b));
+    return b->scheduler.searching.count == 0 ? at_ms
+                                             : min_u64(at_ms, b->clock.mono_ms + search_wait_ms(b));
 }

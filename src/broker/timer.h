@@ -1,13 +1,13 @@
 /* Runs the broker's timers within the work budget (broker/work.h), in turn by tenant.
  *
- * A timer waits in a heap until its cluster time has come. It is then due, and waits in its tenant's
- * run queue. The next turn goes to the tenant whose timers have done the least work, as in
+ * A timer waits in a heap until its cluster time has come. It is then due, and waits in its
+ * tenant's run queue. The next turn goes to the tenant whose timers have done the least work, as in
  * start-time fair queuing. A timer can thus fire several iterations late, and no handler may rely
  * on being punctual.
  *
  * Each tenant has a second run queue for selectors and browsers, because a client decides how
- * expensive those are. It is limited by a pace (broker/tenant/filter_pace.h), so searches neither keep the
- * core thread busy nor delay the tenant's other timers. Leader only, core thread only. */
+ * expensive those are. It is limited by a pace (broker/tenant/filter_pace.h), so searches neither
+ * keep the core thread busy nor delay the tenant's other timers. Leader only, core thread only. */
 #ifndef HF_BROKER_TIMER_H
 #define HF_BROKER_TIMER_H
 
@@ -66,8 +66,7 @@ struct scheduler {
     struct heap searching;     /* The run queues of searches. */
     struct run_queue shared;   /* The run queue of the timers without a tenant. */
     struct run_queue *running; /* The run queue whose timer is firing, or NULL. */
-    uint64_t
-        served_steps; /* run_queue.served at the start of the last ordinary turn. */
+    uint64_t served_steps;     /* run_queue.served at the start of the last ordinary turn. */
 };
 
 typedef void timer_fire_cb(struct broker *b, struct timer *timer);
@@ -82,7 +81,8 @@ void scheduler_fini(struct scheduler *all);
  * when it fires, but node.at keeps its value. */
 void scheduler_run(struct broker *b, timer_fire_cb *fire_cb);
 
-/* Returns the monotonic time in ms at which scheduler_run() has work, or UINT64_MAX if no timer is set. */
+/* Returns the monotonic time in ms at which scheduler_run() has work, or UINT64_MAX if no timer is
+ * set. */
 uint64_t scheduler_deadline(const struct broker *b);
 
 /* Returns true if a selector or browser of the tenant may examine a message now. Otherwise the

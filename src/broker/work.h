@@ -83,7 +83,8 @@ void work_begin_iteration(struct broker *b);
 /* Returns true if the class has not yet spent its part of this iteration. */
 bool work_may_start(const struct broker *b, enum work_class class);
 
-/* Ends the current turn and starts a new one. Turns are not nested. `name` must be a static text. */
+/* Ends the current turn and starts a new one. Turns are not nested. `name` must be a static
+ * text. */
 void work_start(struct broker *b, enum work_class class, const char *name);
 
 /* Ends the current turn. Work until the next work_start() belongs to WORK_OTHER. */

@@ -55,7 +55,6 @@ bool client_batch_read_confirm(struct reader *r,
                                struct holdfast_publish_result *ret_result,
                                struct holdfast_error *ret_error);
 /* Reads an entry of a delivery batch. Returns false if the entry is incomplete. */
-bool client_batch_read_delivery(struct reader *r,
-                                struct client_batch_delivery *ret_entry);
+bool client_batch_read_delivery(struct reader *r, struct client_batch_delivery *ret_entry);
 
 #endif

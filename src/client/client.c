@@ -39,9 +39,8 @@ client_fail(struct holdfast_error *error, int code, const char *format, ...)
 void
 client_log(const struct holdfast *c, enum holdfast_level level, const char *format, ...)
 {
-    static const char *const levels[] = {[HOLDFAST_INFO] = "info",
-                                         [HOLDFAST_WARNING] = "warning",
-                                         [HOLDFAST_ERROR] = "error"};
+    static const char *const levels[] = {
+        [HOLDFAST_INFO] = "info", [HOLDFAST_WARNING] = "warning", [HOLDFAST_ERROR] = "error"};
     char text[LOG_LINE_BYTES];
     va_list args;
     va_start(args, format);
@@ -56,8 +55,7 @@ client_log(const struct holdfast *c, enum holdfast_level level, const char *form
 static char *
 copy_text(const char *text)
 {
-    return text != NULL ? memcpy(mem_alloc(strlen(text) + 1), text, strlen(text) + 1)
-                        : NULL;
+    return text != NULL ? memcpy(mem_alloc(strlen(text) + 1), text, strlen(text) + 1) : NULL;
 }
 
 /* Returns "HOSTNAME:PID", which the caller frees. */
@@ -66,8 +64,7 @@ default_name(void)
 {
     char host[HOST_NAME_MAX + 1] = "";
     char name[sizeof host + 16];
-    if (gethostname(host, sizeof host - 1) != 0 ||
-        !utf8_is_valid(slice_from_text(host)))
+    if (gethostname(host, sizeof host - 1) != 0 || !utf8_is_valid(slice_from_text(host)))
         host[0] = '\0';
     (void)snprintf(name, sizeof name, "%s:%d", host, (int)getpid());
     return copy_text(name);
@@ -138,8 +135,7 @@ client_create(const struct holdfast_options *options,
     (void)pthread_cond_init(&c->cancelled, NULL);
     c->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (c->stop_fd < 0 || getentropy(&c->next_address, sizeof c->next_address) != 0)
-        code = client_fail(error, HOLDFAST_SYSTEM, "cannot create a client: %s",
-                           strerror(errno));
+        code = client_fail(error, HOLDFAST_SYSTEM, "cannot create a client: %s", strerror(errno));
     if (code == 0)
         *ret_client = c;
     else
@@ -209,8 +205,7 @@ client_note_declared(struct holdfast *c, const char *name)
     if (now >= c->declared_ms + PROPAGATION_MS)
         bytes_clear(&c->declared);
     if (!client_has_just_declared(c, name))
-        bytes_put(&c->declared, name_plain_text(name),
-                  strlen(name_plain_text(name)) + 1);
+        bytes_put(&c->declared, name_plain_text(name), strlen(name_plain_text(name)) + 1);
     c->declared_ms = now;
 }
 

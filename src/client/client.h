@@ -8,8 +8,8 @@
 #ifndef HF_CLIENT_CLIENT_H
 #define HF_CLIENT_CLIENT_H
 
-#include "base/json/json.h"
 #include "base/container/list.h"
+#include "base/json/json.h"
 #include "client/holdfast.h"
 
 #include <pthread.h>
@@ -41,7 +41,7 @@ struct holdfast {
     _Atomic uint64_t grace_by_ms;
     _Atomic uint64_t close_by_ms;
     _Atomic size_t consumer_count; /* The consumers that have not been freed yet. */
-    int stop_fd; /* An eventfd that becomes readable at holdfast_stop(). */
+    int stop_fd;                   /* An eventfd that becomes readable at holdfast_stop(). */
 
     pthread_mutex_t lock;
     /* Broadcast when a message is cancelled. holdfast_sleep() waits for it. */
@@ -67,8 +67,7 @@ struct holdfast {
 };
 
 /* Stores code and the formatted reason in error, unless error is NULL. Returns code. */
-int client_fail(struct holdfast_error *error, int code, const char *format, ...)
-    PRINTF_LIKE(3, 4);
+int client_fail(struct holdfast_error *error, int code, const char *format, ...) PRINTF_LIKE(3, 4);
 /* Validates and copies the options and creates a client without connecting. It uses
  * login instead of options->access_key, and does not read the environment. Returns 0,
  * HOLDFAST_INVALID or HOLDFAST_SYSTEM. */
@@ -91,10 +90,8 @@ void client_unlock(struct holdfast *client);
 bool client_wait(struct holdfast *client, pthread_cond_t *cond, uint64_t deadline_ms);
 /* Passes a line to the application's logger, or writes it to standard error. Call it
  * without the lock. */
-void client_log(const struct holdfast *client,
-                enum holdfast_level level,
-                const char *format,
-                ...) PRINTF_LIKE(3, 4);
+void client_log(const struct holdfast *client, enum holdfast_level level, const char *format, ...)
+    PRINTF_LIKE(3, 4);
 /* Returns HOLDFAST_INVALID unless name is NULL or can be the name of a queue. */
 int client_check_queue(const char *name, struct holdfast_error *error);
 /* Remembers that the client has just declared a name. Requires the lock. */

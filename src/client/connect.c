@@ -66,9 +66,8 @@ connect_check_urls(const char *urls, char *ret_reason, size_t size)
             url = slice_from_text("the URL");
         if (fault == NULL)
             continue;
-        (void)snprintf(ret_reason, size, "%.*s: %s: expected %s://HOST[:PORT]/",
-                       (int)url.size, (const char *)url.data, fault,
-                       is_https ? "https" : "wss");
+        (void)snprintf(ret_reason, size, "%.*s: %s: expected %s://HOST[:PORT]/", (int)url.size,
+                       (const char *)url.data, fault, is_https ? "https" : "wss");
         return ret_reason;
     }
     return count > 0 ? NULL : "the URL is empty: expected wss://HOST[:PORT]/";
@@ -78,8 +77,7 @@ static struct attempt *
 add_attempt(struct race *r, const struct dial_address *url)
 {
     struct attempt *a = &r->attempts[r->count];
-    *a = (struct attempt){
-        .url = *url, .number = r->count++, .due_ms = NEVER, .pause_ms = AGAIN_MS};
+    *a = (struct attempt){.url = *url, .number = r->count++, .due_ms = NEVER, .pause_ms = AGAIN_MS};
     return a;
 }
 
@@ -97,8 +95,7 @@ resolve(struct race *r, const struct dial_address *url)
         bytes_put_text(&a->reason, gai_strerror(rc));
         return;
     }
-    for (const struct addrinfo *i = list; i != NULL && r->count < TRIES_MAX;
-         i = i->ai_next) {
+    for (const struct addrinfo *i = list; i != NULL && r->count < TRIES_MAX; i = i->ai_next) {
         struct attempt *a = add_attempt(r, url);
         memcpy(&a->address, i->ai_addr, i->ai_addrlen);
         a->address_size = i->ai_addrlen;
@@ -130,8 +127,8 @@ static void
 end_silent(struct race *r, struct attempt *a, uint64_t now)
 {
     unsigned long long secs = (now - a->begun_ms + 500) / 1000;
-    bool is_unresponsive = !a->url.is_https && a->stage == HANDSHAKE_TLS &&
-                           !handshake_has_received(a->handshake);
+    bool is_unresponsive =
+        !a->url.is_https && a->stage == HANDSHAKE_TLS && !handshake_has_received(a->handshake);
     bytes_clear(&a->reason);
     if (is_unresponsive)
         bytes_printf(&a->reason,
@@ -233,8 +230,7 @@ wait_for_some(struct race *r, uint64_t now, uint64_t wake_ms)
         const struct handshake *o = r->attempts[i].handshake;
         if (o == NULL)
             continue;
-        fds[count] =
-            (struct pollfd){.fd = handshake_fd(o), .events = handshake_events(o)};
+        fds[count] = (struct pollfd){.fd = handshake_fd(o), .events = handshake_events(o)};
         of[count++] = &r->attempts[i];
     }
     uint64_t wait_ms = wake_ms > now ? wake_ms - now : 0;
@@ -255,8 +251,7 @@ is_same_reason(const struct attempt *a, const struct attempt *b)
 static bool
 is_same_url(const struct attempt *a, const struct attempt *b)
 {
-    return strcmp(a->url.host, b->url.host) == 0 &&
-           strcmp(a->url.port, b->url.port) == 0;
+    return strcmp(a->url.host, b->url.host) == 0 && strcmp(a->url.port, b->url.port) == 0;
 }
 
 /* Appends "host:port". Adds the IP address if other addresses of that host failed for a
@@ -267,13 +262,11 @@ put_name(const struct race *r, const struct attempt *a, struct bytes *out)
     char numeric[64] = "";
     bool is_one_of_many = false;
     for (size_t i = 0; i < r->count; i++)
-        is_one_of_many |=
-            is_same_url(a, &r->attempts[i]) && !is_same_reason(a, &r->attempts[i]);
-    bytes_printf(out, strchr(a->url.host, ':') != NULL ? "[%s]:%s" : "%s:%s",
-                 a->url.host, a->url.port);
-    if (is_one_of_many &&
-        getnameinfo((const struct sockaddr *)&a->address, a->address_size, numeric,
-                    sizeof numeric, NULL, 0, NI_NUMERICHOST) == 0)
+        is_one_of_many |= is_same_url(a, &r->attempts[i]) && !is_same_reason(a, &r->attempts[i]);
+    bytes_printf(out, strchr(a->url.host, ':') != NULL ? "[%s]:%s" : "%s:%s", a->url.host,
+                 a->url.port);
+    if (is_one_of_many && getnameinfo((const struct sockaddr *)&a->address, a->address_size,
+                                      numeric, sizeof numeric, NULL, 0, NI_NUMERICHOST) == 0)
         bytes_printf(out, " (%s)", numeric);
 }
 
@@ -297,16 +290,14 @@ explain(const struct race *r, struct bytes *out)
             is_reported[j] = j > i;
         }
         if (last != NULL)
-            bytes_printf(out, ": %.*s", (int)a->reason.size,
-                         (const char *)a->reason.data);
+            bytes_printf(out, ": %.*s", (int)a->reason.size, (const char *)a->reason.data);
     }
 }
 
 static bool
 is_cancelled(const struct connect_options *options)
 {
-    return options->is_cancelled_cb != NULL &&
-           options->is_cancelled_cb(options->context);
+    return options->is_cancelled_cb != NULL && options->is_cancelled_cb(options->context);
 }
 
 static enum status
@@ -373,8 +364,7 @@ find_winner(struct race *r, struct bytes *reason)
     if (st != ST_OK)
         explain(r, reason);
     if (options->next_address != NULL && r->count > 0)
-        *options->next_address =
-            st == ST_OK ? r->winner->number : r->attempts[r->count - 1].number;
+        *options->next_address = st == ST_OK ? r->winner->number : r->attempts[r->count - 1].number;
     return st;
 }
 

@@ -42,8 +42,7 @@ struct connect_options {
 
 /* Checks that all URLs are valid and have the same scheme. Returns NULL if they do, or
  * else a one-line error message, which may be stored in ret_reason. */
-const char *
-connect_check_urls(const char *urls, char *ret_reason, size_t size) MUST_USE;
+const char *connect_check_urls(const char *urls, char *ret_reason, size_t size) MUST_USE;
 /* Opens a WebSocket to any node. Retries until the timeout while the cluster has no
  * leader, and otherwise fails as soon as all addresses have failed.
  *

@@ -51,8 +51,7 @@ static_assert((int)HOLDFAST_WRONG_LOGIN == FAILURE_LOGIN &&
                   (int)HOLDFAST_MEMORY_SHARE == FAILURE_MEMORY_SHARE &&
                   (int)HOLDFAST_QUOTA_STORED_BYTES == FAILURE_QUOTA_STORED_BYTES &&
                   (int)HOLDFAST_QUOTA_PUBLISH_RATE == FAILURE_QUOTA_PUBLISH_RATE &&
-                  (int)HOLDFAST_QUOTA_PUBLISH_BYTES_RATE ==
-                      FAILURE_QUOTA_PUBLISH_BYTES_RATE,
+                  (int)HOLDFAST_QUOTA_PUBLISH_BYTES_RATE == FAILURE_QUOTA_PUBLISH_BYTES_RATE,
               "the codes of rpc/error.h");
 
 static bool
@@ -121,17 +120,14 @@ connection_log(struct connection *l, enum holdfast_level level, const char *form
     (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
     client_unlock(l->client);
-    client_log(l->client, level, "%s%s%s", l->queue_name, l->queue != NULL ? ": " : "",
-               text);
+    client_log(l->client, level, "%s%s%s", l->queue_name, l->queue != NULL ? ": " : "", text);
     client_lock(l->client);
 }
 
 /* Logs an event. An outage is logged at its start, once a minute and at its end,
  * regardless of the number of attempts to reconnect. */
 static void
-log_event(struct connection *l,
-          enum holdfast_event event,
-          const struct holdfast_error *reason)
+log_event(struct connection *l, enum holdfast_event event, const struct holdfast_error *reason)
 {
     uint64_t now = now_monotonic_ms();
     bool is_logged = l->outage_logged_ms != 0;
@@ -143,10 +139,9 @@ log_event(struct connection *l,
     } else if (event == HOLDFAST_DISCONNECTED &&
                (!is_logged || now >= l->outage_logged_ms + OUTAGE_LOG_MS)) {
         l->outage_logged_ms = now;
-        connection_log(l, HOLDFAST_WARNING,
-                       "the %s is %sdisconnected and will try again: %s",
-                       is_control(l) ? "client" : l->role->name,
-                       is_logged ? "still " : "", reason->reason);
+        connection_log(l, HOLDFAST_WARNING, "the %s is %sdisconnected and will try again: %s",
+                       is_control(l) ? "client" : l->role->name, is_logged ? "still " : "",
+                       reason->reason);
     }
 }
 
@@ -180,9 +175,8 @@ connection_read_refusal(const struct fields *reply, struct holdfast_error *error
 bool
 connection_is_retryable(int code)
 {
-    return (code >= FAILURE_INTERNAL && code <= FAILURE_NOT_SAVED) ||
-           code == FAILURE_MOVING || code == FAILURE_MAX_TASKS ||
-           code == FAILURE_QUOTA_CONNECTIONS;
+    return (code >= FAILURE_INTERNAL && code <= FAILURE_NOT_SAVED) || code == FAILURE_MOVING ||
+           code == FAILURE_MAX_TASKS || code == FAILURE_QUOTA_CONNECTIONS;
 }
 
 /* --- Time --- */
@@ -220,8 +214,7 @@ sleep_until(struct connection *l, short events, uint64_t due_ms)
     uint64_t now = now_monotonic_ms();
     eventfd_t count;
     client_unlock(l->client);
-    (void)poll(fds, sizeof fds / sizeof fds[0],
-               due_ms > now ? (int)MIN(due_ms - now, INT_MAX) : 0);
+    (void)poll(fds, sizeof fds / sizeof fds[0], due_ms > now ? (int)MIN(due_ms - now, INT_MAX) : 0);
     client_lock(l->client);
     if (l->is_woken)
         (void)eventfd_read(l->wake_fd, &count);
@@ -317,8 +310,7 @@ handle_batch(struct connection *l, struct slice payload)
         return set_failure(l, "the server sent an unexpected binary message");
     bool is_reply = batch.kind != CLIENT_BATCH_DELIVERIES;
     if ((is_reply && l->pending == 0) || !l->role->handle_batch_cb(l, &batch))
-        return set_failure(l,
-                           "the server sent an invalid batch or a temporary failure");
+        return set_failure(l, "the server sent an invalid batch or a temporary failure");
     l->pending -= is_reply;
     if (is_reply)
         end_outage(l);
@@ -364,9 +356,8 @@ send_ping(struct connection *l, uint64_t now_ms)
 static uint64_t
 send_by_ms(const struct connection *l)
 {
-    return l->is_logged_in && l->send_interval_ms != 0
-               ? l->sent_at_ms + l->send_interval_ms
-               : CLIENT_NEVER;
+    return l->is_logged_in && l->send_interval_ms != 0 ? l->sent_at_ms + l->send_interval_ms
+                                                       : CLIENT_NEVER;
 }
 
 /* Sends pings and enforces the heartbeat and reply timeouts. It counts the heartbeat
@@ -447,8 +438,8 @@ is_final(const struct connection *l)
      * replaced. */
     if (code == HOLDFAST_CERTIFICATE || code == HOLDFAST_INVALID)
         return is_control(l);
-    return code != HOLDFAST_CONNECTION && code != HOLDFAST_TOO_LARGE &&
-           code != FAILURE_SESSION && !connection_is_retryable(code);
+    return code != HOLDFAST_CONNECTION && code != HOLDFAST_TOO_LARGE && code != FAILURE_SESSION &&
+           !connection_is_retryable(code);
 }
 
 /* Notifies the connection's user (its role) of a permanent error, or of an outage that
@@ -458,8 +449,7 @@ fail(struct connection *l, const struct holdfast_error *reason)
 {
     l->role->fail_cb(l, reason);
     if (l->logs_failure)
-        connection_log(l, HOLDFAST_ERROR, "the %s has stopped: %s", l->role->name,
-                       reason->reason);
+        connection_log(l, HOLDFAST_ERROR, "the %s has stopped: %s", l->role->name, reason->reason);
 }
 
 /* Handles a failure. Selects the next address and schedules a retry with exponential
@@ -467,8 +457,7 @@ fail(struct connection *l, const struct holdfast_error *reason)
 static void
 back_off(struct connection *l, enum status status)
 {
-    uint64_t pause_ms =
-        l->reason.code == FAILURE_SESSION ? PAUSE_RESUME_MS : l->pause_ms;
+    uint64_t pause_ms = l->reason.code == FAILURE_SESSION ? PAUSE_RESUME_MS : l->pause_ms;
     uint16_t noise = 0;
     if (getentropy(&noise, sizeof noise) == 0)
         pause_ms -= noise % (pause_ms / 2);
@@ -477,8 +466,7 @@ back_off(struct connection *l, enum status status)
     l->next_address++;
     l->client->last_status = status;
     l->client->last_failure = l->reason;
-    if (l->reason.code == HOLDFAST_NO_SUCH_QUEUE &&
-        client_has_just_declared(l->client, l->queue))
+    if (l->reason.code == HOLDFAST_NO_SUCH_QUEUE && client_has_just_declared(l->client, l->queue))
         return;
     l->has_tried = true;
     connection_announce(l);
@@ -637,8 +625,7 @@ connection_start(struct connection *l, const char *queue, struct holdfast_error 
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (rc != 0) {
         (void)close(l->wake_fd);
-        return client_fail(error, HOLDFAST_SYSTEM, "cannot start a thread: %s",
-                           strerror(rc));
+        return client_fail(error, HOLDFAST_SYSTEM, "cannot start a thread: %s", strerror(rc));
     }
     (void)pthread_cond_init(&l->changed, NULL);
     l->pause_ms = PAUSE_FIRST_MS;

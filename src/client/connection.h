@@ -69,8 +69,7 @@ struct connection {
     /* The role may read the following fields. */
     struct wsclient *ws; /* NULL while disconnected. */
     bool is_logged_in;
-    bool
-        has_tried; /* True after the first attempt to log in has succeeded or failed. */
+    bool has_tried; /* True after the first attempt to log in has succeeded or failed. */
     /* The name of the queue. It is NULL for a control connection. It is also NULL if
      * the path of the client's URLs names the queue. */
     const char *queue;
@@ -106,8 +105,7 @@ struct connection {
  * l->is_needed. queue is copied and may be NULL. Returns 0, HOLDFAST_INVALID for an
  * invalid queue name, or HOLDFAST_SYSTEM. Do not call connection_join() after a
  * failure. */
-int
-connection_start(struct connection *l, const char *queue, struct holdfast_error *error);
+int connection_start(struct connection *l, const char *queue, struct holdfast_error *error);
 /* Waits for the thread to end and frees its resources. Call it without the lock. */
 void connection_join(struct connection *l);
 /* Wakes the thread, which then calls tick_cb and feed_cb. */
@@ -124,8 +122,7 @@ void connection_request(struct connection *l, struct slice request);
 void connection_request_batch(struct connection *l, const struct bytes *batch);
 /* Logs a line that begins with the name of the queue. It formats the arguments first,
  * and then releases the client's lock while the logger runs. */
-void
-connection_log(struct connection *l, enum holdfast_level level, const char *format, ...)
+void connection_log(struct connection *l, enum holdfast_level level, const char *format, ...)
     PRINTF_LIKE(3, 4);
 /* Logs an event and reports it to the application's `listener` callback, if there is
  * one. Releases the client's lock during both. */

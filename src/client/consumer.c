@@ -50,8 +50,7 @@ stop_by_ms(const struct holdfast_consumer *c)
 static uint64_t
 messages_left(const struct holdfast_consumer *c)
 {
-    return c->options.max_messages != 0 ? c->options.max_messages - c->started
-                                        : UINT32_MAX;
+    return c->options.max_messages != 0 ? c->options.max_messages - c->started : UINT32_MAX;
 }
 
 static bool
@@ -193,9 +192,7 @@ consumer_settle(struct holdfast_consumer *c,
 /* Signals the handler to stop. If the message is still unsettled, the consumer forgets
  * it without sending a verdict. */
 static void
-cancel(struct holdfast_consumer *c,
-       struct client_delivery *d,
-       enum holdfast_cancellation cause)
+cancel(struct holdfast_consumer *c, struct client_delivery *d, enum holdfast_cancellation cause)
 {
     struct unacked *x = detach(d);
     if (x != NULL)
@@ -259,8 +256,8 @@ expire_handlers(struct holdfast_consumer *c, uint64_t now_ms)
         consumer_settle(c, d, VERDICT_RETRY, &details);
         cancel(c, d, HOLDFAST_CANCEL_TIMEOUT);
         if (is_unsettled)
-            connection_log(&c->connection, HOLDFAST_ERROR,
-                           "message %s will be retried: %s", d->id, details.reason);
+            connection_log(&c->connection, HOLDFAST_ERROR, "message %s will be retried: %s", d->id,
+                           details.reason);
     }
     return d != NULL ? d->deadline_ms : CLIENT_NEVER;
 }
@@ -308,8 +305,7 @@ static void
 send_logout(struct holdfast_consumer *c)
 {
     c->has_logged_out = true;
-    connection_request(&c->connection,
-                       slice_from_text("{\"logout\":true,\"context\":\"logout\"}"));
+    connection_request(&c->connection, slice_from_text("{\"logout\":true,\"context\":\"logout\"}"));
 }
 
 /* Handles a rejected resume. The rejection is temporary if the server still considers
@@ -343,12 +339,10 @@ send_interval_ms(const struct fields *reply)
 {
     struct fields settings;
     const struct slice *raw = fields_find(reply, "settings", JSON_OBJECT);
-    uint64_t secs =
-        raw != NULL && fields_parse(&settings, *raw)
-            ? MIN(fields_number(&settings, "consumer-timeout-secs"), UINT32_MAX)
-            : 0;
-    return secs != 0 ? MIN(secs * 1000 / 3, SEND_INTERVAL_MAX_MS)
-                     : SEND_INTERVAL_MAX_MS;
+    uint64_t secs = raw != NULL && fields_parse(&settings, *raw)
+                        ? MIN(fields_number(&settings, "consumer-timeout-secs"), UINT32_MAX)
+                        : 0;
+    return secs != 0 ? MIN(secs * 1000 / 3, SEND_INTERVAL_MAX_MS) : SEND_INTERVAL_MAX_MS;
 }
 
 static void
@@ -398,8 +392,8 @@ end_grace_period(struct holdfast_consumer *c, uint64_t now_ms, uint64_t give_up_
     size_t count = requeue_all(c);
     if (count > 0 && !is_copy(c))
         connection_log(l, HOLDFAST_WARNING,
-                       "the grace period has ended, so %zu unfinished %s requeued",
-                       count, count == 1 ? "message is" : "messages are");
+                       "the grace period has ended, so %zu unfinished %s requeued", count,
+                       count == 1 ? "message is" : "messages are");
     if (now_ms < give_up_ms)
         return;
     if (!is_all_confirmed(c) && c->error.code == 0) {
@@ -418,8 +412,7 @@ static uint64_t
 check_idle(struct holdfast_consumer *c, uint64_t now_ms)
 {
     uint64_t idle_at_ms = c->busy_ms + c->options.idle_timeout_ms;
-    if (c->options.idle_timeout_ms == 0 || !c->connection.is_logged_in ||
-        !is_all_confirmed(c))
+    if (c->options.idle_timeout_ms == 0 || !c->connection.is_logged_in || !is_all_confirmed(c))
         return CLIENT_NEVER;
     c->has_idled_out |= now_ms >= idle_at_ms;
     return c->has_idled_out ? CLIENT_NEVER : idle_at_ms;
@@ -510,9 +503,7 @@ send_nack(struct holdfast_consumer *c, struct unacked *x)
  * rejected request leaves its messages in flight, so the library retries them as if
  * their handler had failed. */
 static void
-end_atomic_ack(struct holdfast_consumer *c,
-               struct unacked *x,
-               const struct holdfast_error *error)
+end_atomic_ack(struct holdfast_consumer *c, struct unacked *x, const struct holdfast_error *error)
 {
     struct nack_details details = {.has_delay = false};
     char id[HOLDFAST_ID_SIZE];
@@ -520,16 +511,16 @@ end_atomic_ack(struct holdfast_consumer *c,
     if (error != NULL) {
         struct slice reason = utf8_prefix(slice_from_text(error->reason), 200);
         (void)snprintf(details.reason, sizeof details.reason,
-                       "ack and publish failed with code %d: %.*s", error->code,
-                       (int)reason.size, (const char *)reason.data);
+                       "ack and publish failed with code %d: %.*s", error->code, (int)reason.size,
+                       (const char *)reason.data);
     }
     unacked_set_end_atomic_ack(&c->unacked_set, x, error != NULL ? &details : NULL);
     /* FAILURE_DELIVERY_ENDED is not worth logging. It means that the server has revoked
      * a message, or that the library has resent a request that had already
      * succeeded. */
     if (error != NULL && error->code != FAILURE_DELIVERY_ENDED)
-        connection_log(&c->connection, HOLDFAST_ERROR, "message %s will be retried: %s",
-                       id, details.reason);
+        connection_log(&c->connection, HOLDFAST_ERROR, "message %s will be retried: %s", id,
+                       details.reason);
 }
 
 /* Sends the atomic ack (struct atomic_ack) that includes x, the oldest message in the
@@ -544,8 +535,8 @@ send_atomic_ack(struct holdfast_consumer *c, struct unacked *x)
     if (ack->request.size > LIMIT_EXTENDED_FRAME_BYTES) {
         struct holdfast_error error;
         (void)client_fail(&error, FAILURE_TRANSACTION_SIZE,
-                          "the request has %zu bytes, but the limit is %u",
-                          ack->request.size, LIMIT_EXTENDED_FRAME_BYTES);
+                          "the request has %zu bytes, but the limit is %u", ack->request.size,
+                          LIMIT_EXTENDED_FRAME_BYTES);
         end_atomic_ack(c, x, &error);
         return;
     }
@@ -587,8 +578,7 @@ check_result(struct holdfast_consumer *c, const struct holdfast_error *error)
 {
     /* FAILURE_NO_MESSAGE is not an error here. It means that an earlier ack or other
      * verdict for the message succeeded, or that the message was removed. */
-    if (error->code == 0 || error->code == FAILURE_NO_MESSAGE ||
-        error->code == FAILURE_NACK)
+    if (error->code == 0 || error->code == FAILURE_NO_MESSAGE || error->code == FAILURE_NACK)
         return;
     c->error = *error;
     c->stop_by_ms = MIN(c->stop_by_ms, now_monotonic_ms());
@@ -623,8 +613,7 @@ handle_reply(struct holdfast_consumer *c, const struct fields *reply)
         end_atomic_ack(c, oldest, code != 0 ? &error : NULL);
         return true;
     }
-    size_t expected =
-        context != NULL ? c->capacity_requests : c->unacked_set.count[UNACKED_SENT];
+    size_t expected = context != NULL ? c->capacity_requests : c->unacked_set.count[UNACKED_SENT];
     if (expected == 0 || connection_is_retryable(code))
         return false;
     if (context != NULL) {
@@ -707,8 +696,7 @@ handle_revocation(struct holdfast_consumer *c, const struct fields *frame)
         unacked_set_forget(&c->unacked_set, x);
     } else if (x != NULL && x->state == UNACKED_HANDLING) {
         cancel(c, x->delivery, HOLDFAST_CANCEL_REVOKED);
-        connection_log(&c->connection, HOLDFAST_WARNING, "message %s was cancelled: %s",
-                       id,
+        connection_log(&c->connection, HOLDFAST_WARNING, "message %s was cancelled: %s", id,
                        is_timeout ? "the queue's ack-timeout-secs has expired"
                                   : "an operator has removed it");
     }

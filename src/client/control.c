@@ -109,8 +109,7 @@ execute(struct holdfast *client, struct control *c)
         .lost_cb = lost_cb,
         .fail_cb = fail_cb,
     };
-    c->connection =
-        (struct connection){.client = client, .role = &role, .is_needed = true};
+    c->connection = (struct connection){.client = client, .role = &role, .is_needed = true};
     c->deadline_ms = now_monotonic_ms() + client->options.connect_timeout_ms;
     client_lock(client);
     int code = connection_start(&c->connection, NULL, &c->error);
@@ -149,8 +148,7 @@ put_setting(struct json_writer *w, const char *text, size_t size)
     if (!utf8_is_valid(value))
         return false;
     if (value.size > 0 && value.size <= NUMBER_DIGITS &&
-        strspn(digits, "0123456789") == value.size &&
-        (digits[0] != '0' || value.size == 1))
+        strspn(digits, "0123456789") == value.size && (digits[0] != '0' || value.size == 1))
         json_put_raw(w, name, value);
     else
         json_put_text(w, name, value);
@@ -167,8 +165,7 @@ put_settings(struct json_writer *w, const char *settings, struct holdfast_error 
         size_t size = strcspn(at, SPACES);
         if (!put_setting(w, at, size))
             return client_fail(error, HOLDFAST_INVALID,
-                               "the setting '%.*s' must have the form NAME=VALUE",
-                               (int)size, at);
+                               "the setting '%.*s' must have the form NAME=VALUE", (int)size, at);
         at += size;
     }
     json_object_end(w);
@@ -198,8 +195,7 @@ make_declaration(const char *noun,
         if (members[i].value == NULL)
             continue;
         if (!utf8_is_valid(slice_from_text(members[i].value)))
-            return client_fail(error, HOLDFAST_INVALID, "%s must be UTF-8 text",
-                               members[i].name);
+            return client_fail(error, HOLDFAST_INVALID, "%s must be UTF-8 text", members[i].name);
         json_put_string(&w, members[i].name, members[i].value);
     }
     int code = s->settings != NULL ? put_settings(&w, s->settings, error) : 0;
@@ -225,19 +221,18 @@ declare(struct holdfast *client,
         code = make_declaration(noun, verb, name, s, &request, error);
     c.request = slice_of(request.data, request.size);
     if (code == 0 && execute(client, &c) != 0)
-        code = client_fail(error, c.error.code, "cannot %s the %s %s: %s", verb, noun,
-                           name, c.error.reason);
+        code = client_fail(error, c.error.code, "cannot %s the %s %s: %s", verb, noun, name,
+                           c.error.reason);
     if (code == 0) {
         client_lock(client);
         client_note_declared(client, name);
         client_unlock(client);
     }
     if (c.differences.size > 0)
-        client_log(
-            client, HOLDFAST_WARNING,
-            "the %s %s already exists and was not changed. These settings differ "
-            "from the declaration: %.*s",
-            noun, name, (int)c.differences.size, (const char *)c.differences.data);
+        client_log(client, HOLDFAST_WARNING,
+                   "the %s %s already exists and was not changed. These settings differ "
+                   "from the declaration: %.*s",
+                   noun, name, (int)c.differences.size, (const char *)c.differences.data);
     bytes_fini(&c.differences);
     bytes_fini(&request);
     return code;

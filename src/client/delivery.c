@@ -59,9 +59,8 @@ store_body(struct client_delivery *d, struct slice raw)
 {
     struct bytes encoded = {0};
     json_unescape_loosely(raw, d->message.is_binary ? &encoded : &d->texts);
-    bool is_valid =
-        !d->message.is_binary ||
-        base64_decode(slice_of(encoded.data, encoded.size), &d->texts) == ST_OK;
+    bool is_valid = !d->message.is_binary ||
+                    base64_decode(slice_of(encoded.data, encoded.size), &d->texts) == ST_OK;
     bytes_fini(&encoded);
     d->message.size = d->texts.size;
     bytes_put_u8(&d->texts, 0);
@@ -90,8 +89,7 @@ store_attributes(struct client_delivery *d, struct slice object)
             json_walk_skip(&walk);
         if (item.type != JSON_STRING)
             continue;
-        struct holdfast_attribute a = {store_text(d, &item.key),
-                                       store_text(d, &item.raw)};
+        struct holdfast_attribute a = {store_text(d, &item.key), store_text(d, &item.raw)};
         bytes_put(&d->attributes, &a, sizeof a);
         m->attribute_count++;
     }
@@ -242,8 +240,8 @@ client_delivery_finish(struct client_delivery *d)
                    "%s: the handler failed on delivery %u of message %s: %s", d->queue,
                    d->message.deliveries, d->id, failure);
     if (d->verdict == HOLDFAST_REJECT && !d->is_verdict_late)
-        client_log(d->client, HOLDFAST_WARNING,
-                   "%s: the handler rejected message %s: %s", d->queue, d->id, failure);
+        client_log(d->client, HOLDFAST_WARNING, "%s: the handler rejected message %s: %s", d->queue,
+                   d->id, failure);
     if (o->end_span != NULL)
         o->end_span(&d->span, failure, o->context);
     bytes_fini(&d->texts);
@@ -284,9 +282,7 @@ holdfast_retry(struct holdfast_message *message, const char *reason)
 }
 
 enum holdfast_verdict
-holdfast_retry_after(struct holdfast_message *message,
-                     uint32_t delay_secs,
-                     const char *reason)
+holdfast_retry_after(struct holdfast_message *message, uint32_t delay_secs, const char *reason)
 {
     struct nack_details *details = &delivery_of_message(message)->details;
     store_details(message, reason);

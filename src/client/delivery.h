@@ -33,7 +33,7 @@ struct client_delivery {
     struct nack_details details; /* Set by holdfast_retry() and related functions. */
 
     /* The lock protects these fields. */
-    struct list_node node; /* In consumer->deliveries or in client->orphans. */
+    struct list_node node;              /* In consumer->deliveries or in client->orphans. */
     struct holdfast_consumer *consumer; /* NULL after the consumer has ended. */
     /* NULL after the message was settled or cancelled. */
     struct unacked *unacked;

@@ -25,8 +25,7 @@ parse_port(const char *at, const char *end, char *out, size_t out_size)
         (void)snprintf(out, out_size, "443");
         return NULL;
     }
-    if (*at != ':' || size == 1 || size > out_size ||
-        strspn(at + 1, "0123456789") < size - 1)
+    if (*at != ':' || size == 1 || size > out_size || strspn(at + 1, "0123456789") < size - 1)
         return "the port is not a number";
     (void)snprintf(out, out_size, "%.*s", (int)size - 1, at + 1);
     long number = strtol(out, NULL, 10);

@@ -25,8 +25,7 @@ fields_parse(struct fields *f, struct slice text)
             item.raw = slice_of(bracket, (size_t)(walk.at - bracket));
         }
         if (f->count < JSON_MEMBERS_MAX)
-            f->members[f->count++] =
-                (struct json_member){item.key, item.raw, item.type};
+            f->members[f->count++] = (struct json_member){item.key, item.raw, item.type};
     }
     return json_walk_is_done(&walk);
 }
@@ -46,9 +45,7 @@ fields_number(const struct fields *f, const char *key)
 {
     const struct slice *raw = fields_find(f, key, JSON_NUMBER);
     int64_t value = 0;
-    return raw != NULL && json_integer(*raw, &value) == ST_OK && value > 0
-               ? (uint64_t)value
-               : 0;
+    return raw != NULL && json_integer(*raw, &value) == ST_OK && value > 0 ? (uint64_t)value : 0;
 }
 
 bool
@@ -58,8 +55,7 @@ fields_copy(const struct fields *f, const char *key, char *out, size_t size)
     struct bytes text = {.is_secret = true};
     bool is_text = raw != NULL && json_unescape(*raw, &text) == ST_OK;
     bytes_put_u8(&text, 0);
-    bool fits = is_text && text.size <= size &&
-                strlen((const char *)text.data) + 1 == text.size;
+    bool fits = is_text && text.size <= size && strlen((const char *)text.data) + 1 == text.size;
     if (fits)
         memcpy(out, text.data, text.size);
     bytes_fini(&text);

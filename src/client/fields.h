@@ -16,8 +16,7 @@ struct fields {
 /* Parses text into f. Returns false unless text is a JSON object in valid UTF-8. */
 bool fields_parse(struct fields *f, struct slice text);
 /* Returns the raw value of a member, or NULL if it is missing or has another type. */
-const struct slice *
-fields_find(const struct fields *f, const char *key, enum json_type type);
+const struct slice *fields_find(const struct fields *f, const char *key, enum json_type type);
 /* Returns the value of a member, or 0 unless it is a positive integer. */
 uint64_t fields_number(const struct fields *f, const char *key);
 /* Copies an unescaped string member to out and terminates it with NUL. Returns false

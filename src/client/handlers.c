@@ -151,11 +151,9 @@ add_output(struct client_delivery *d,
         bytes_put(&d->outputs, request.data, request.size);
     client_unlock(d->client);
     bytes_fini(&request);
-    return is_settled
-               ? client_fail(error, HOLDFAST_INVALID,
-                             "cannot add an output: message %s is already settled",
-                             d->id)
-               : 0;
+    return is_settled ? client_fail(error, HOLDFAST_INVALID,
+                                    "cannot add an output: message %s is already settled", d->id)
+                      : 0;
 }
 
 int
@@ -170,8 +168,7 @@ holdfast_publish_on_ack(struct holdfast_message *message,
     if (error == NULL)
         error = &unused;
     if (o->is_copy)
-        return client_fail(error, HOLDFAST_INVALID,
-                           "cannot add an output: copy mode has no acks");
+        return client_fail(error, HOLDFAST_INVALID, "cannot add an output: copy mode has no acks");
     if (to == NULL || to[0] == '\0' || !utf8_is_valid(slice_from_text(to)))
         return client_fail(error, HOLDFAST_INVALID,
                            "cannot add an output: `to` must name a queue or topic");
@@ -199,8 +196,7 @@ static size_t
 await_batch(struct holdfast_consumer *c)
 {
     while (!c->connection.is_over) {
-        const struct unacked *oldest =
-            unacked_set_first(&c->unacked_set, UNACKED_WAITING);
+        const struct unacked *oldest = unacked_set_first(&c->unacked_set, UNACKED_WAITING);
         size_t waiting = c->unacked_set.count[UNACKED_WAITING];
         size_t limit = (size_t)MIN(consumer_startable(c), c->options.batch_size);
         uint64_t due_ms = CLIENT_NEVER;
@@ -221,8 +217,7 @@ begin_call(struct handler_thread *t, size_t count)
 {
     struct holdfast_consumer *c = t->consumer;
     uint32_t timeout_ms = c->options.timeout_ms;
-    uint64_t deadline_ms =
-        timeout_ms != 0 ? now_monotonic_ms() + timeout_ms : CLIENT_NEVER;
+    uint64_t deadline_ms = timeout_ms != 0 ? now_monotonic_ms() + timeout_ms : CLIENT_NEVER;
     t->call = (struct handler_call){.count = count};
     for (size_t i = 0; i < count; i++) {
         struct unacked *x = unacked_set_first(&c->unacked_set, UNACKED_WAITING);
@@ -256,8 +251,7 @@ call_handler(struct handler_thread *t)
         if (client_delivery_begin(t->deliveries[i]))
             t->messages[valid++] = m;
         else
-            (void)holdfast_settle(m,
-                                  holdfast_reject(m, "the body is not valid base64"));
+            (void)holdfast_settle(m, holdfast_reject(m, "the body is not valid base64"));
     }
     if (valid == 0)
         return HOLDFAST_ACK; /* All messages are already settled. */
@@ -367,11 +361,10 @@ read_options(const struct holdfast_consume_options *given,
         o->batch_wait_ms = BATCH_WAIT_MS;
     uint64_t slots = (uint64_t)o->concurrency * o->batch_size + o->prefetch;
     if (slots > LIMIT_CAPACITY)
-        return client_fail(
-            error, HOLDFAST_TOO_MANY_SLOTS,
-            "concurrency * batch_size + prefetch is %llu, but a consumer "
-            "can have at most %d messages: start several consumers",
-            (unsigned long long)slots, LIMIT_CAPACITY);
+        return client_fail(error, HOLDFAST_TOO_MANY_SLOTS,
+                           "concurrency * batch_size + prefetch is %llu, but a consumer "
+                           "can have at most %d messages: start several consumers",
+                           (unsigned long long)slots, LIMIT_CAPACITY);
     return 0;
 }
 
@@ -413,8 +406,8 @@ start(struct holdfast *client,
       struct holdfast_error *error)
 {
     struct holdfast_consumer *c = mem_calloc(1, sizeof *c);
-    c->connection = (struct connection){
-        .client = client, .role = &CONSUMER_ROLE, .is_needed = true};
+    c->connection =
+        (struct connection){.client = client, .role = &CONSUMER_ROLE, .is_needed = true};
     client->consumer_count++;
     c->stop_by_ms = CLIENT_NEVER;
     unacked_set_init(&c->unacked_set);

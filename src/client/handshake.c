@@ -126,8 +126,7 @@ check_tls_error(struct handshake *o, int rc, struct bytes *why)
     const struct client_tls_target wanted = {
         .host = o->target.host,
         .ca = o->target.ca,
-        .port = o->target.is_https ? "admin port (admin-listen)"
-                                   : "client port (websocket-listen)",
+        .port = o->target.is_https ? "admin port (admin-listen)" : "client port (websocket-listen)",
         .has_flags = o->target.has_flags,
     };
     if (o->fault.error != X509_V_OK) {
@@ -173,21 +172,17 @@ read_reply(const struct handshake *o, struct bytes *reason)
                      "holdfast_declare_queue() or 'holdfastctl queue declare %s'",
                      o->target.queue, o->target.queue);
     else if (is_unknown && o->target.queue[0] != '\0')
-        bytes_printf(
-            reason,
-            "the server has no queue %s (run 'holdfastctl queue list' on a node)",
-            o->target.queue);
+        bytes_printf(reason, "the server has no queue %s (run 'holdfastctl queue list' on a node)",
+                     o->target.queue);
     else if (is_unknown)
         bytes_printf(reason,
                      "the server has no queue for the host name %s: the host name must "
                      "begin with a queue name (run 'holdfastctl queue list' on a "
                      "node); use %s to override the host in the URL",
-                     o->target.host,
-                     o->target.has_flags ? "--host" : "the option host");
+                     o->target.host, o->target.has_flags ? "--host" : "the option host");
     else
         bytes_printf(reason, "the server did not accept the WebSocket upgrade: '%.*s'",
-                     (int)strcspn((const char *)o->in.data, "\r\n"),
-                     (const char *)o->in.data);
+                     (int)strcspn((const char *)o->in.data, "\r\n"), (const char *)o->in.data);
     return is_unknown ? ST_NOTFOUND : ST_DENIED;
 }
 
@@ -214,9 +209,8 @@ step_upgrade(struct handshake *o, struct bytes *reason)
             return st;
         }
         if (o->in.size >= HEADER_MAX) {
-            bytes_put_text(
-                reason,
-                "the server's response header is too long for a WebSocket upgrade");
+            bytes_put_text(reason,
+                           "the server's response header is too long for a WebSocket upgrade");
             return ST_DENIED;
         }
         bytes_reserve(&o->in, HEADER_MAX);

@@ -27,9 +27,9 @@ struct wsclient;
 struct handshake_target {
     const struct sockaddr *address;
     socklen_t address_size;
-    const char *host;  /* The name for certificate verification and the Host header. */
-    const char *queue; /* The URL path without its leading slash. */
-    const char *ca;    /* The CA file, or NULL for the system store. */
+    const char *host;       /* The name for certificate verification and the Host header. */
+    const char *queue;      /* The URL path without its leading slash. */
+    const char *ca;         /* The CA file, or NULL for the system store. */
     struct ssl_ctx_st *tls; /* A context from client_tls_new(). */
     /* The TLS session to resume, as in connect_options, or NULL. */
     struct ssl_session_st **session;

@@ -22,9 +22,7 @@ or_environment(const char *value, const char *variable)
 }
 
 static int
-parse_access_key(const char *key,
-                 struct client_login *login,
-                 struct holdfast_error *error)
+parse_access_key(const char *key, struct client_login *login, struct holdfast_error *error)
 {
     if (key == NULL)
         return client_fail(error, HOLDFAST_INVALID,
@@ -35,8 +33,7 @@ parse_access_key(const char *key,
     size_t secret_size = strlen(secret);
     if (id_size == 0 || id_size >= sizeof login->username || secret_size == 0 ||
         secret_size >= sizeof login->password)
-        return client_fail(error, HOLDFAST_INVALID,
-                           "the access key must have the form ID:SECRET");
+        return client_fail(error, HOLDFAST_INVALID, "the access key must have the form ID:SECRET");
     memcpy(login->username, key, id_size);
     memcpy(login->password, secret, secret_size);
     return 0;
@@ -59,8 +56,7 @@ holdfast_connect(const struct holdfast_options *options,
         return client_fail(error, HOLDFAST_INVALID,
                            "no address: set HOLDFAST_URL or the option urls to "
                            "wss://HOST[:PORT]");
-    int code = parse_access_key(or_environment(o.access_key, "HOLDFAST_ACCESS_KEY"),
-                                &login, error);
+    int code = parse_access_key(or_environment(o.access_key, "HOLDFAST_ACCESS_KEY"), &login, error);
     if (code == 0)
         code = client_create(&o, &login, &client, error);
     explicit_bzero(&login, sizeof login);
@@ -82,9 +78,8 @@ holdfast_stop(struct holdfast *client)
     int saved_errno = errno;
     uint64_t never = CLIENT_NEVER;
     uint64_t now = now_monotonic_ms();
-    if (client != NULL &&
-        atomic_compare_exchange_strong(&client->grace_by_ms, &never,
-                                       now + client->options.grace_ms)) {
+    if (client != NULL && atomic_compare_exchange_strong(&client->grace_by_ms, &never,
+                                                         now + client->options.grace_ms)) {
         /* Handlers may still publish during the grace period. */
         uint64_t drained_ms = client->consumer_count > 0 ? client->grace_by_ms : now;
         client->close_by_ms = drained_ms + client->options.close_timeout_ms;

@@ -64,8 +64,7 @@ struct holdfast_error {
 enum holdfast_level { HOLDFAST_INFO, HOLDFAST_WARNING, HOLDFAST_ERROR };
 
 /* Receives one log line without a line feed. It may run on several threads at once. */
-typedef void
-holdfast_log_cb(enum holdfast_level level, const char *text, void *context);
+typedef void holdfast_log_cb(enum holdfast_level level, const char *text, void *context);
 
 enum holdfast_event {
     HOLDFAST_CONNECTED,    /* A publisher or consumer has logged in. */
@@ -102,9 +101,8 @@ struct holdfast_span {
 /* Starts a span. It runs on the thread that publishes or handles the message. */
 typedef void holdfast_begin_span_cb(struct holdfast_span *span, void *context);
 /* Ends a span, possibly on another thread. `failure` is NULL after a success. */
-typedef void holdfast_end_span_cb(const struct holdfast_span *span,
-                                  const char *failure,
-                                  void *context);
+typedef void
+holdfast_end_span_cb(const struct holdfast_span *span, const char *failure, void *context);
 
 /* --- The client --- */
 
@@ -267,8 +265,9 @@ typedef void holdfast_confirm_cb(const struct holdfast_publish_result *result,
                                  const struct holdfast_error *error,
                                  void *context);
 
-/* Publishes a message to a queue or topic, and waits for the confirmation. ret_result
- * may be NULL. If a queue and a topic have the same name, NAME means the queue and "topics/NAME" means the topic. */
+/* Publishes a message to a queue or topic, and waits for the confirmation. ret_result may be NULL.
+ * If a queue and a topic have the same name, NAME means the queue and "topics/NAME" means the
+ * topic. */
 int holdfast_publish(struct holdfast *client,
                      const char *queue,
                      const struct holdfast_publication *message,
@@ -338,31 +337,26 @@ enum holdfast_verdict {
 };
 
 /* Processes one message and returns its verdict. */
-typedef enum holdfast_verdict holdfast_handler_cb(struct holdfast_message *message,
-                                                  void *context);
+typedef enum holdfast_verdict holdfast_handler_cb(struct holdfast_message *message, void *context);
 /* Processes one or more messages. The verdict applies to all messages that the handler
  * has not passed to holdfast_settle(). If the handler has given one of those messages a
  * reason or delay, for example with holdfast_retry(), the others use it too unless they
  * have their own. */
-typedef enum holdfast_verdict holdfast_batch_handler_cb(
-    struct holdfast_message *const *messages, size_t count, void *context);
+typedef enum holdfast_verdict
+holdfast_batch_handler_cb(struct holdfast_message *const *messages, size_t count, void *context);
 
 /* Returns the value of a message's attribute, or NULL if it has none of that name. */
-const char *holdfast_get_attribute(const struct holdfast_message *message,
-                                   const char *name);
+const char *holdfast_get_attribute(const struct holdfast_message *message, const char *name);
 
 /* Stores a reason for the log and the message history, and returns HOLDFAST_RETRY.
  * Return the result from the handler, or pass it to holdfast_settle(). */
-enum holdfast_verdict holdfast_retry(struct holdfast_message *message,
-                                     const char *reason);
+enum holdfast_verdict holdfast_retry(struct holdfast_message *message, const char *reason);
 /* Works like holdfast_retry(), but replaces the queue's backoff with a delay of up to
  * 365 days. */
-enum holdfast_verdict holdfast_retry_after(struct holdfast_message *message,
-                                           uint32_t delay_secs,
-                                           const char *reason);
+enum holdfast_verdict
+holdfast_retry_after(struct holdfast_message *message, uint32_t delay_secs, const char *reason);
 /* Stores a reason like holdfast_retry(), and returns HOLDFAST_REJECT. */
-enum holdfast_verdict holdfast_reject(struct holdfast_message *message,
-                                      const char *reason);
+enum holdfast_verdict holdfast_reject(struct holdfast_message *message, const char *reason);
 /* Adds `output` to the messages that are published atomically with the ack of
  * `message`, so that a pipeline step takes effect exactly once. `to` is the name of a
  * queue, or "topics/NAME". Nothing is sent until `message` is acknowledged. If
@@ -458,8 +452,7 @@ int holdfast_consumer_start(struct holdfast *client,
 void holdfast_consumer_stop(struct holdfast_consumer *consumer);
 /* Waits until the consumer has ended and its handlers have returned, and frees it.
  * Returns the error that ended the consumer, or 0. Do not call it from a callback. */
-int holdfast_consumer_wait(struct holdfast_consumer *consumer,
-                           struct holdfast_error *error);
+int holdfast_consumer_wait(struct holdfast_consumer *consumer, struct holdfast_error *error);
 
 #ifdef __cplusplus
 }

@@ -9,8 +9,8 @@
 #include <sys/param.h>
 
 #define MESSAGE_MAX_BYTES  (1u << 20) /* The highest value of max-message-bytes. */
-#define LABEL_MAX_BYTES    1024 /* This exceeds the server's limit for every label. */
-#define ENTRY_HEADER_BYTES 6    /* The flags and the size of the body. */
+#define LABEL_MAX_BYTES    1024       /* This exceeds the server's limit for every label. */
+#define ENTRY_HEADER_BYTES 6          /* The flags and the size of the body. */
 
 /* The flags of an entry in a publish batch. Each flag except ENTRY_BINARY means that
  * the entry contains an optional field. These fields are encoded in the order of their
@@ -47,8 +47,7 @@ is_text(const char *text)
 static const char *
 find_fault(const struct holdfast_publication *m)
 {
-    const char *labels[] = {m->key,     m->dedupid,     m->kind,
-                            m->subject, m->traceparent, m->tracestate};
+    const char *labels[] = {m->key, m->dedupid, m->kind, m->subject, m->traceparent, m->tracestate};
     if ((m->text != NULL) + (m->json != NULL) + (m->body != NULL) > 1 ||
         (m->body == NULL && m->size > 0))
         return "set only one of text, json and body, and set size only with body";
@@ -110,9 +109,7 @@ has_attributes(const struct holdfast_publication *m)
 /* Writes the attributes as an object. If the library and the application set the same
  * attribute, the library's value is used. */
 static void
-put_attributes(struct json_writer *w,
-               const char *key,
-               const struct holdfast_publication *m)
+put_attributes(struct json_writer *w, const char *key, const struct holdfast_publication *m)
 {
     const struct holdfast_attribute own[] = {
         {MESSAGE_TRACEPARENT, m->traceparent},
@@ -161,10 +158,9 @@ check(const struct holdfast_publication *m, struct holdfast_error *error)
     for (size_t i = 0; i < m->attribute_count; i++)
         size += strlen(m->attributes[i].name) + strlen(m->attributes[i].value);
     if (size > MESSAGE_MAX_BYTES)
-        return client_fail(
-            error, HOLDFAST_TOO_LARGE,
-            "the message has %zu bytes, but no queue accepts more than %u", size,
-            MESSAGE_MAX_BYTES);
+        return client_fail(error, HOLDFAST_TOO_LARGE,
+                           "the message has %zu bytes, but no queue accepts more than %u", size,
+                           MESSAGE_MAX_BYTES);
     return 0;
 }
 

@@ -67,9 +67,9 @@ struct publisher {
     size_t count; /* The publishes in both lists. */
     size_t sent_count;
     size_t size_bytes;
-    size_t unreported;     /* The publishes whose callbacks have not returned yet. */
-    uint64_t deadline_ms;  /* A lower bound on the deadlines of all publishes. */
-    struct awaited *login; /* The request of publisher_log_in(), or NULL. */
+    size_t unreported;                  /* The publishes whose callbacks have not returned yet. */
+    uint64_t deadline_ms;               /* A lower bound on the deadlines of all publishes. */
+    struct awaited *login;              /* The request of publisher_log_in(), or NULL. */
     char producer_id[HOLDFAST_ID_SIZE]; /* Empty before the first login. */
     uint64_t last_seq;
     /* The highest sequence number that has received its final reply. The client never
@@ -159,8 +159,7 @@ report_unconfirmed(struct publisher *p, struct publish *x, int code, const char 
 static void
 report_uncertain(struct publisher *p, struct publish *x)
 {
-    report_unconfirmed(p, x, HOLDFAST_UNCERTAIN,
-                       "the server can no longer check a retry");
+    report_unconfirmed(p, x, HOLDFAST_UNCERTAIN, "the server can no longer check a retry");
 }
 
 static void
@@ -229,8 +228,7 @@ handle_login_cb(struct connection *l, const struct fields *reply)
 {
     struct publisher *p = publisher_of(l);
     char id[sizeof p->producer_id] = "";
-    if (!fields_copy(reply, "producerid", id, sizeof id) ||
-        strcmp(id, p->producer_id) == 0)
+    if (!fields_copy(reply, "producerid", id, sizeof id) || strcmp(id, p->producer_id) == 0)
         return;
     memcpy(p->producer_id, id, sizeof id);
     LIST_FOREACH_SAFE (node, &p->unsent) {
@@ -291,8 +289,7 @@ feed_cb(struct connection *l)
     struct publisher *p = publisher_of(l);
     struct publish *x = next_unsent(p);
     if (l->client->options.is_copy) {
-        for (size_t fed = 0; x != NULL && fed < CLIENT_BATCH_BYTES;
-             x = next_unsent(p)) {
+        for (size_t fed = 0; x != NULL && fed < CLIENT_BATCH_BYTES; x = next_unsent(p)) {
             mark_sent(p, x);
             connection_request(l, slice_of(x->request.data, x->request.size));
             fed += x->request.size;
@@ -364,8 +361,7 @@ static void
 refuse_from_size(struct publisher *p, struct list *list, size_t size_bytes)
 {
     struct holdfast_error error;
-    (void)client_fail(&error, HOLDFAST_TOO_LARGE, "%s",
-                      wsclient_close_text(WSCLIENT_TOO_LONG));
+    (void)client_fail(&error, HOLDFAST_TOO_LARGE, "%s", wsclient_close_text(WSCLIENT_TOO_LONG));
     LIST_FOREACH_SAFE (node, list) {
         if (publish_of(node)->request.size < size_bytes)
             continue;
@@ -498,8 +494,7 @@ static bool
 is_in_callback(struct holdfast *client)
 {
     LIST_FOREACH (node, &client->publishers)
-        if (pthread_equal(publisher_of_node(node)->connection.thread, pthread_self()) !=
-            0)
+        if (pthread_equal(publisher_of_node(node)->connection.thread, pthread_self()) != 0)
             return true;
     return false;
 }
@@ -510,8 +505,7 @@ check_may_wait(struct holdfast *client, struct holdfast_error *error)
     client_lock(client);
     bool is_refused = is_in_callback(client);
     client_unlock(client);
-    return is_refused ? client_fail(error, HOLDFAST_INVALID,
-                                    "a callback cannot wait for a publish")
+    return is_refused ? client_fail(error, HOLDFAST_INVALID, "a callback cannot wait for a publish")
                       : 0;
 }
 
@@ -523,13 +517,9 @@ has_capacity(const struct publisher *p)
 }
 
 static int
-append(struct publisher *p,
-       struct publish *x,
-       bool is_durable,
-       struct holdfast_error *error)
+append(struct publisher *p, struct publish *x, bool is_durable, struct holdfast_error *error)
 {
-    while (!has_capacity(p) && !p->connection.is_over &&
-           !is_in_callback(p->connection.client))
+    while (!has_capacity(p) && !p->connection.is_over && !is_in_callback(p->connection.client))
         if (!connection_await(&p->connection, x->deadline_ms))
             return client_fail(error, HOLDFAST_TIMEOUT,
                                "not sent in time: too many publishes are pending");
@@ -588,8 +578,8 @@ submit(struct publisher *p,
     struct publish *x = mem_calloc(1, sizeof *x);
     x->confirm_cb = confirm;
     x->context = context;
-    x->deadline_ms = message->timeout_ms != 0 ? now_monotonic_ms() + message->timeout_ms
-                                              : CLIENT_NEVER;
+    x->deadline_ms =
+        message->timeout_ms != 0 ? now_monotonic_ms() + message->timeout_ms : CLIENT_NEVER;
     bool is_durable = !client->options.is_copy && message->durability != HOLDFAST_ZERO;
     int code = encode(p, message, x, error);
     client_lock(client);
@@ -616,9 +606,8 @@ holdfast_publish_async(struct holdfast *client,
     if (confirm == NULL)
         return client_fail(error, HOLDFAST_INVALID, "confirm must not be NULL");
     int code = get_publisher(client, queue, &p, error);
-    return code == 0
-               ? submit(p, message, confirm, context, error != NULL ? error : &ignored)
-               : code;
+    return code == 0 ? submit(p, message, confirm, context, error != NULL ? error : &ignored)
+                     : code;
 }
 
 static void
@@ -636,16 +625,13 @@ outcome_cb(const struct holdfast_publish_result *result,
 /* Waits for all outcomes, and returns the first error. p may be NULL if w->pending is
  * 0. */
 static int
-await_outcomes(struct publisher *p,
-               const struct waiter *w,
-               struct holdfast_error *error)
+await_outcomes(struct publisher *p, const struct waiter *w, struct holdfast_error *error)
 {
     client_lock(w->client);
     while (w->pending > 0)
         (void)connection_await(&p->connection, CLIENT_NEVER);
     client_unlock(w->client);
-    return w->error.code != 0 ? client_fail(error, w->error.code, "%s", w->error.reason)
-                              : 0;
+    return w->error.code != 0 ? client_fail(error, w->error.code, "%s", w->error.reason) : 0;
 }
 
 int
@@ -660,13 +646,11 @@ holdfast_publish_many(struct holdfast *client,
     struct awaited *requests = mem_calloc(count, sizeof *requests);
     struct publisher *p = NULL;
     struct holdfast_error failure;
-    bool is_usable = check_may_wait(client, &failure) == 0 &&
-                     get_publisher(client, queue, &p, &failure) == 0;
+    bool is_usable =
+        check_may_wait(client, &failure) == 0 && get_publisher(client, queue, &p, &failure) == 0;
     for (size_t i = 0; i < count; i++) {
-        requests[i] =
-            (struct awaited){&w, i, ret_outcomes != NULL ? &ret_outcomes[i] : NULL};
-        if (!is_usable ||
-            submit(p, &messages[i], outcome_cb, &requests[i], &failure) != 0)
+        requests[i] = (struct awaited){&w, i, ret_outcomes != NULL ? &ret_outcomes[i] : NULL};
+        if (!is_usable || submit(p, &messages[i], outcome_cb, &requests[i], &failure) != 0)
             outcome_cb(NULL, &failure, &requests[i]);
     }
     int code = await_outcomes(p, &w, error);
@@ -711,9 +695,7 @@ holdfast_flush(struct holdfast *client, struct holdfast_error *error)
 }
 
 int
-publisher_log_in(struct holdfast *client,
-                 const char *queue,
-                 struct holdfast_error *error)
+publisher_log_in(struct holdfast *client, const char *queue, struct holdfast_error *error)
 {
     struct waiter w = {.client = client, .pending = 1};
     struct awaited login = {.waiter = &w};

@@ -7,9 +7,7 @@
 
 /* Logs in before the first publish and waits for the result. Returns 0 or an error
  * code. */
-int publisher_log_in(struct holdfast *client,
-                     const char *queue,
-                     struct holdfast_error *error);
+int publisher_log_in(struct holdfast *client, const char *queue, struct holdfast_error *error);
 /* Waits for pending publishes for at most close_timeout_ms, and frees all
  * publishers. */
 void publisher_close_all(struct holdfast *client);

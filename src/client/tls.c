@@ -18,8 +18,8 @@ client_tls_new(const char *ca)
     if (context == NULL)
         return NULL;
     (void)SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
-    (void)SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE |
-                                        SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+    (void)SSL_CTX_set_mode(context,
+                           SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     int ok = ca != NULL ? SSL_CTX_load_verify_locations(context, ca, NULL)
                         : SSL_CTX_set_default_verify_paths(context);
     if (ok == 1)
@@ -41,10 +41,8 @@ read_names(const X509 *cert, struct client_tls_error *fault)
         const char *text = (const char *)ASN1_STRING_get0_data(name->d.dNSName);
         int size = ASN1_STRING_length(name->d.dNSName);
         size_t left = sizeof fault->names - used;
-        int n = snprintf(fault->names + used, left, "%s%.*s", used > 0 ? ", " : "",
-                         size, text);
-        fault->is_of_a_node |=
-            memmem(text, (size_t)size, NODE_DOMAIN, strlen(NODE_DOMAIN)) != NULL;
+        int n = snprintf(fault->names + used, left, "%s%.*s", used > 0 ? ", " : "", size, text);
+        fault->is_of_a_node |= memmem(text, (size_t)size, NODE_DOMAIN, strlen(NODE_DOMAIN)) != NULL;
         if (n < 0 || (size_t)n >= left) {
             fault->names[used] = '\0';
             break;
@@ -57,15 +55,14 @@ read_names(const X509 *cert, struct client_tls_error *fault)
 static int
 verify_cb(int is_valid, X509_STORE_CTX *store)
 {
-    const SSL *ssl =
-        X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+    const SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
     struct client_tls_error *fault = ssl != NULL ? SSL_get_app_data(ssl) : NULL;
     const X509 *cert = X509_STORE_CTX_get0_cert(store);
     if (is_valid == 1 || fault == NULL || cert == NULL)
         return is_valid;
     fault->error = X509_STORE_CTX_get_error(store);
-    (void)X509_NAME_get_text_by_NID(X509_get_issuer_name(cert), NID_commonName,
-                                    fault->signer, sizeof fault->signer);
+    (void)X509_NAME_get_text_by_NID(X509_get_issuer_name(cert), NID_commonName, fault->signer,
+                                    sizeof fault->signer);
     read_names(cert, fault);
     return is_valid;
 }
@@ -74,32 +71,25 @@ static bool
 is_numeric(const char *name)
 {
     unsigned char address[16];
-    return inet_pton(AF_INET, name, address) == 1 ||
-           inet_pton(AF_INET6, name, address) == 1;
+    return inet_pton(AF_INET, name, address) == 1 || inet_pton(AF_INET6, name, address) == 1;
 }
 
 enum status
-client_tls_expect_name(struct ssl_st *ssl,
-                       const char *name,
-                       struct client_tls_error *fault)
+client_tls_expect_name(struct ssl_st *ssl, const char *name, struct client_tls_error *fault)
 {
     SSL_set_verify(ssl, SSL_VERIFY_PEER, verify_cb);
     if (SSL_set_app_data(ssl, fault) != 1)
         return ST_NOMEM;
     if (is_numeric(name))
-        return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1 ? ST_OK
-                                                                             : ST_NOMEM;
-    return SSL_set1_host(ssl, name) == 1 && SSL_set_tlsext_host_name(ssl, name) == 1
-               ? ST_OK
-               : ST_NOMEM;
+        return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1 ? ST_OK : ST_NOMEM;
+    return SSL_set1_host(ssl, name) == 1 && SSL_set_tlsext_host_name(ssl, name) == 1 ? ST_OK
+                                                                                     : ST_NOMEM;
 }
 
 /* Gives OpenSSL a copy of the session. When a connection fails, OpenSSL marks its
  * session as not resumable, but the client needs the session to reconnect. */
 void
-client_tls_offer_session(struct ssl_st *ssl,
-                         const struct ssl_session_st *session,
-                         const char *name)
+client_tls_offer_session(struct ssl_st *ssl, const struct ssl_session_st *session, const char *name)
 {
     SSL_SESSION *copy = session != NULL ? SSL_SESSION_dup(session) : NULL;
     X509 *cert = copy != NULL ? SSL_SESSION_get0_peer(copy) : NULL;
@@ -164,19 +154,16 @@ client_tls_explain(const struct client_tls_error *fault,
         bytes_printf(out,
                      "the server's certificate is not valid for %s, only for %s: use a "
                      "matching name in the URL, or pass %s",
-                     wanted->host,
-                     fault->names[0] != '\0' ? fault->names : "no host name",
+                     wanted->host, fault->names[0] != '\0' ? fault->names : "no host name",
                      wanted->has_flags ? "--host NAME" : "the option host");
         return;
     case X509_V_ERR_CERT_HAS_EXPIRED:
-        bytes_put_text(
-            out, "the server's certificate has expired: check this machine's clock, or "
-                 "ask the operator to renew the certificate (tls-cert)");
+        bytes_put_text(out, "the server's certificate has expired: check this machine's clock, or "
+                            "ask the operator to renew the certificate (tls-cert)");
         return;
     case X509_V_ERR_CERT_NOT_YET_VALID:
-        bytes_put_text(
-            out,
-            "the server's certificate is not valid yet: check this machine's clock");
+        bytes_put_text(out,
+                       "the server's certificate is not valid yet: check this machine's clock");
         return;
     default:
         bytes_printf(out, "cannot verify the server's certificate: %s",

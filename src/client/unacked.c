@@ -184,8 +184,7 @@ unacked_set_handle_reply(struct unacked_set *h, int code)
      * If the verdict did not apply to that delivery, the delivery is still in flight
      * and must be handled. */
     struct unacked *again = x->again;
-    bool is_new =
-        again != NULL && (code == FAILURE_NO_MESSAGE || is_next_attempt(x, again));
+    bool is_new = again != NULL && (code == FAILURE_NO_MESSAGE || is_next_attempt(x, again));
     if (is_new)
         x->again = NULL;
     unacked_set_forget(h, x);

@@ -10,9 +10,9 @@
 #define HF_CLIENT_UNACKED_H
 
 #include "base/bytes.h"
-#include "base/limits.h"
 #include "base/container/list.h"
 #include "base/container/tree.h"
+#include "base/limits.h"
 #include "client/holdfast.h"
 
 struct client_delivery;
@@ -99,12 +99,10 @@ struct unacked *unacked_set_find(const struct unacked_set *h, const char *id);
 /* Returns the newest message whose delivery state is `state`. There must be one. */
 struct unacked *unacked_set_last(const struct unacked_set *h, enum unacked_state state);
 /* Returns the oldest message whose delivery state is `state`, or NULL. */
-struct unacked *unacked_set_first(const struct unacked_set *h,
-                                  enum unacked_state state);
+struct unacked *unacked_set_first(const struct unacked_set *h, enum unacked_state state);
 
 /* Moves a message to the end of the list for a state. */
-void
-unacked_set_move(struct unacked_set *h, struct unacked *x, enum unacked_state state);
+void unacked_set_move(struct unacked_set *h, struct unacked *x, enum unacked_state state);
 
 /* Removes and frees a message. */
 void unacked_set_forget(struct unacked_set *h, struct unacked *x);

@@ -46,8 +46,7 @@ static const struct {
 } CLOSES[] = {
     {1002, true, "the server received an invalid WebSocket frame"},
     {1007, true, "the message is not valid UTF-8"},
-    {1008, true,
-     "the server did not receive the complete message in time (message-timeout-secs)"},
+    {1008, true, "the server did not receive the complete message in time (message-timeout-secs)"},
     {WSCLIENT_TOO_LONG, true, "the message is too long for the queue (max-ws-msg-len)"},
     {1011, true, "the server could not reassemble the message"},
     {1000, false, "the server ended the session"},
@@ -275,8 +274,7 @@ wsclient_receive(struct wsclient *c, struct slice *ret_payload)
             if (opcode == 8) {
                 c->close_code = 1005;
                 if (payload.size >= 2)
-                    c->close_code =
-                        (uint16_t)((unsigned)payload.data[0] << 8 | payload.data[1]);
+                    c->close_code = (uint16_t)((unsigned)payload.data[0] << 8 | payload.data[1]);
                 send_frame(c, 8, payload);
                 if (wsclient_flush(c) != ST_OK)
                     /* Discard the output, because the connection is closing. */

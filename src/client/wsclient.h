@@ -44,8 +44,7 @@ const char *wsclient_close_text(uint16_t code);
 bool wsclient_is_refusal(uint16_t code);
 /* Flushes the output and blocks until the next message arrives. Returns ST_TIMEOUT
  * after timeout_ms, or ST_CLOSED. */
-enum status wsclient_wait(struct wsclient *c,
-                          uint64_t timeout_ms,
-                          struct slice *ret_payload) MUST_USE;
+enum status
+wsclient_wait(struct wsclient *c, uint64_t timeout_ms, struct slice *ret_payload) MUST_USE;
 
 #endif

@@ -11,12 +11,12 @@
 #include <string.h>
 
 static const struct parameter OPTIONS[OPTION_IDS] = {
-#define OPTION(id_, type_, field, name_, ...)                                          \
-    {.kind = PARAMETER_OPTION,                                                         \
-     .id = OPTION_##id_,                                                               \
-     .type = TYPE_##type_,                                                             \
-     .offset = offsetof(struct options, field),                                        \
-     .name = name_,                                                                    \
+#define OPTION(id_, type_, field, name_, ...)                                                      \
+    {.kind = PARAMETER_OPTION,                                                                     \
+     .id = OPTION_##id_,                                                                           \
+     .type = TYPE_##type_,                                                                         \
+     .offset = offsetof(struct options, field),                                                    \
+     .name = name_,                                                                                \
      __VA_ARGS__},
 #include "command/commands.def"
 };
@@ -88,25 +88,22 @@ is_choice(const char *choices, const char *text)
 }
 
 bool
-parameter_check(const struct parameter *p,
-                const char *text,
-                char ret_error[OPTIONS_ERROR_BYTES])
+parameter_check(const struct parameter *p, const char *text, char ret_error[OPTIONS_ERROR_BYTES])
 {
     const char *dashes = p->kind == PARAMETER_OPTION ? "--" : "";
     const char *name = p->kind == PARAMETER_OPTION ? p->name : p->value;
     uint64_t amount = strlen(text);
     if (p->choices != NULL && !is_choice(p->choices, text))
         return options_fail(ret_error, "%s%s takes %s", dashes, name, p->choices);
-    if ((p->type != TYPE_NUMBER || option_read_number(text, &amount)) &&
-        amount >= p->min && (p->max == 0 || amount <= p->max))
+    if ((p->type != TYPE_NUMBER || option_read_number(text, &amount)) && amount >= p->min &&
+        (p->max == 0 || amount <= p->max))
         return true;
     if (p->type != TYPE_NUMBER)
-        return options_fail(ret_error,
-                            "%s%s takes a text of %" PRIu64 " to %" PRIu64 " bytes",
+        return options_fail(ret_error, "%s%s takes a text of %" PRIu64 " to %" PRIu64 " bytes",
                             dashes, name, p->min, p->max);
-    return options_fail(
-        ret_error, "%s%s takes an integer from %" PRIu64 " to %" PRIu64 "%s", dashes,
-        name, p->min, p->max, strcmp(p->value, "SECS") == 0 ? ", in seconds" : "");
+    return options_fail(ret_error, "%s%s takes an integer from %" PRIu64 " to %" PRIu64 "%s",
+                        dashes, name, p->min, p->max,
+                        strcmp(p->value, "SECS") == 0 ? ", in seconds" : "");
 }
 
 /* Returns the separator of a list option, which is a comma for "NAME,..." and a space
@@ -115,8 +112,7 @@ static char
 list_separator(const struct parameter *p)
 {
     size_t size = strlen(p->value);
-    return size > 4 && strcmp(p->value + size - 3, "...") == 0 ? p->value[size - 4]
-                                                               : '\0';
+    return size > 4 && strcmp(p->value + size - 3, "...") == 0 ? p->value[size - 4] : '\0';
 }
 
 static bool
@@ -130,11 +126,9 @@ set_value(struct options *o, const struct parameter *p, const char *text, char *
     if (o->given[p->id] && list_separator(p) != '\0') {
         char *joined = o->lists + o->lists_used;
         size_t left = sizeof o->lists - o->lists_used;
-        int size = snprintf(joined, left, "%s%c%s", option_text(o, p->id),
-                            list_separator(p), text);
+        int size = snprintf(joined, left, "%s%c%s", option_text(o, p->id), list_separator(p), text);
         if (size < 0 || (size_t)size >= left)
-            return options_fail(error, "the combined values of --%s are too long",
-                                p->name);
+            return options_fail(error, "the combined values of --%s are too long", p->name);
         o->lists_used += (size_t)size + 1;
         text = joined;
     }
@@ -153,20 +147,15 @@ fail_unknown(const char *word, enum option_scope program, char *error)
         if (is_known(p, program))
             nearest_consider(&n, slice_from_text(p->name));
     return options_fail(
-        error,
-        "there is no option %.*s%s%s%s: add --help to a command to list its options",
-        (int)size, word, n.best[0] != '\0' ? " (--" : "", n.best,
-        n.best[0] != '\0' ? "?)" : "");
+        error, "there is no option %.*s%s%s%s: add --help to a command to list its options",
+        (int)size, word, n.best[0] != '\0' ? " (--" : "", n.best, n.best[0] != '\0' ? "?)" : "");
 }
 
 /* Parses the option in word. next is the following argument or NULL. Returns the number
  * of arguments consumed, or 0 on failure. */
 static size_t
-read_option(struct options *o,
-            enum option_scope program,
-            const char *word,
-            const char *next,
-            char *error)
+read_option(
+    struct options *o, enum option_scope program, const char *word, const char *next, char *error)
 {
     size_t size = strcspn(word, "=");
     bool has_value = word[size] == '=';
@@ -201,16 +190,15 @@ options_read(struct options *o,
         const char *word = argv[i];
         /* holdfastctl treats "-x" as an option, because the user probably mistyped one.
          * The server treats it as an ordinary argument, such as a name. */
-        bool is_option = !is_over && word[0] == '-' &&
-                         (program == SCOPE_CLI ? word[1] != '\0' : word[1] == '-');
+        bool is_option =
+            !is_over && word[0] == '-' && (program == SCOPE_CLI ? word[1] != '\0' : word[1] == '-');
         used = 1;
         if (!is_option)
             ret_args[count++] = argv[i];
         else if (strcmp(word, "--") == 0)
             is_over = true;
         else
-            used = read_option(o, program, word, i + 1 < argc ? argv[i + 1] : NULL,
-                               ret_error);
+            used = read_option(o, program, word, i + 1 < argc ? argv[i + 1] : NULL, ret_error);
         if (used == 0)
             return false;
     }

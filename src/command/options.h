@@ -135,7 +135,6 @@ size_t option_term_size(const char *terms);
 const char *option_read_term(const char *terms, char *ret_term);
 
 /* Writes a message to ret_error. Always returns false. */
-bool options_fail(char ret_error[OPTIONS_ERROR_BYTES], const char *format, ...)
-    PRINTF_LIKE(2, 3);
+bool options_fail(char ret_error[OPTIONS_ERROR_BYTES], const char *format, ...) PRINTF_LIKE(2, 3);
 
 #endif

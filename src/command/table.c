@@ -59,8 +59,7 @@ command_transports(const struct command_def *c)
 const struct parameter *
 command_argument(const struct command_def *c, size_t index)
 {
-    for (const struct parameter *p = c->parameters;
-         p != NULL && p->kind != PARAMETER_END; p++)
+    for (const struct parameter *p = c->parameters; p != NULL && p->kind != PARAMETER_END; p++)
         if (p->kind != PARAMETER_OPTION && index-- == 0)
             return p;
     return NULL;
@@ -95,8 +94,7 @@ command_option(const struct command_def *c,
 {
     struct parameter option = *option_info(id);
     bool is_accepted = (option.transports & command_transports(c)) != 0;
-    for (const struct parameter *p = c->parameters;
-         p != NULL && p->kind != PARAMETER_END; p++)
+    for (const struct parameter *p = c->parameters; p != NULL && p->kind != PARAMETER_END; p++)
         if (p->kind == PARAMETER_OPTION && p->id == id) {
             override(&option, p);
             is_accepted = true;
@@ -115,9 +113,7 @@ command_put_arguments(const struct command_def *c, struct bytes *out)
 }
 
 void
-command_put_usage(const struct command_def *c,
-                  enum option_scope program,
-                  struct bytes *out)
+command_put_usage(const struct command_def *c, enum option_scope program, struct bytes *out)
 {
     struct parameter p;
     bytes_put_text(out, c->noun);
@@ -144,8 +140,7 @@ check_option(const struct command_def *c,
         return true;
     if (!o->given[id])
         return !p.is_required ||
-               options_fail(error, "this command requires --%s %s (%s)", p.name,
-                            p.value, p.help);
+               options_fail(error, "this command requires --%s %s (%s)", p.name, p.value, p.help);
     if (p.type == TYPE_FLAG)
         return true;
     if (option_info(id)->type != TYPE_NUMBER)
@@ -180,14 +175,13 @@ command_check(const struct command_def *c,
     for (enum option_id id = 0; id < OPTION_IDS; id++)
         if (o->given[id] && !command_option(c, id, program, NULL))
             return options_fail(ret_error, "%s%s%s does not take --%s", c->noun,
-                                c->verb != NULL ? " " : "",
-                                c->verb != NULL ? c->verb : "", option_info(id)->name);
+                                c->verb != NULL ? " " : "", c->verb != NULL ? c->verb : "",
+                                option_info(id)->name);
     if (!is_count_valid(c, count)) {
         struct bytes usage = {0};
         command_put_usage(c, program, &usage);
-        (void)options_fail(ret_error, "usage: %s%.*s",
-                           program == SCOPE_CLI ? "holdfastctl " : "", (int)usage.size,
-                           (const char *)usage.data);
+        (void)options_fail(ret_error, "usage: %s%.*s", program == SCOPE_CLI ? "holdfastctl " : "",
+                           (int)usage.size, (const char *)usage.data);
         bytes_fini(&usage);
         return false;
     }

@@ -116,9 +116,7 @@ void command_put_arguments(const struct command_def *c, struct bytes *out);
 
 /* Appends the name and the positional arguments, such as "queue show NAME". For
  * SCOPE_SERVER, also appends the options. */
-void command_put_usage(const struct command_def *c,
-                       enum option_scope program,
-                       struct bytes *out);
+void command_put_usage(const struct command_def *c, enum option_scope program, struct bytes *out);
 
 /* Checks the result of options_read() against c. args contains the positional arguments
  * after the noun and verb. On failure, writes a message to ret_error and returns

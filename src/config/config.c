@@ -57,18 +57,18 @@ struct key {
     bool is_required;
 };
 
-#define TEXT_KEY(name, field, required)                                                \
-    {                                                                                  \
-        name, KEY_TEXT, offsetof(struct config, field), 0, 0, required                 \
+#define TEXT_KEY(name, field, required)                                                            \
+    {                                                                                              \
+        name, KEY_TEXT, offsetof(struct config, field), 0, 0, required                             \
     }
-#define NUMBER_KEY(name, field, min, max, required)                                    \
-    {                                                                                  \
-        name, KEY_NUMBER, offsetof(struct config, field), min, max, required           \
+#define NUMBER_KEY(name, field, min, max, required)                                                \
+    {                                                                                              \
+        name, KEY_NUMBER, offsetof(struct config, field), min, max, required                       \
     }
 
 /* Only the WebSocket listener is required. */
-#define LISTEN_KEY(id, key, ...)                                                       \
-    {key, KEY_LISTEN, offsetof(struct config, listen[LISTENER_##id]),                  \
+#define LISTEN_KEY(id, key, ...)                                                                   \
+    {key, KEY_LISTEN, offsetof(struct config, listen[LISTENER_##id]),                              \
      0,   0,          LISTENER_##id == LISTENER_WEBSOCKET},
 #define LISTENER_ROW(id, key, name, protocol, tls_key, port) {key, name, tls_key, port},
 
@@ -77,24 +77,20 @@ const struct listener_info LISTENER_INFO[] = {LISTENERS(LISTENER_ROW)};
 static const struct key KEYS[] = {
     NUMBER_KEY("node-id", node_id, 1, NODE_ID_MAX, true),
     {"cluster-token", KEY_SECRET, offsetof(struct config, cluster_token), 0, 0, true},
-    {"cluster-token-file", KEY_SECRET_FILE, offsetof(struct config, cluster_token_file),
-     0, 0, false},
-    {"initial-admin-key", KEY_ACCESS_KEY, offsetof(struct config, initial_admin_key), 0,
+    {"cluster-token-file", KEY_SECRET_FILE, offsetof(struct config, cluster_token_file), 0, 0,
+     false},
+    {"initial-admin-key", KEY_ACCESS_KEY, offsetof(struct config, initial_admin_key), 0, 0, false},
+    {"initial-admin-key-file", KEY_SECRET_FILE, offsetof(struct config, initial_admin_key_file), 0,
      0, false},
-    {"initial-admin-key-file", KEY_SECRET_FILE,
-     offsetof(struct config, initial_admin_key_file), 0, 0, false},
-    {"initial-cluster", KEY_MEMBERS, offsetof(struct config, initial_cluster), 0, 0,
-     true},
+    {"initial-cluster", KEY_MEMBERS, offsetof(struct config, initial_cluster), 0, 0, true},
     TEXT_KEY("data-dir", data_dir, true),
-    {"cluster-listen", KEY_ADDRESS, offsetof(struct config, cluster_listen), 0, 0,
-     true},
+    {"cluster-listen", KEY_ADDRESS, offsetof(struct config, cluster_listen), 0, 0, true},
     TEXT_KEY("amqp-client-ca", amqp_client_ca, false),
     NUMBER_KEY("amqp-idle-secs", amqp_idle_secs, 1, 86400, false),
     NUMBER_KEY("amqp-transaction-secs", amqp_transaction_secs, 1, 86400, false),
     {"auto-init", KEY_SWITCH, offsetof(struct config, is_auto_init), 0, 0, false},
     {"auto-create", KEY_SWITCH, offsetof(struct config, auto_create), 0, 0, false},
-    {"allow-plaintext", KEY_SWITCH, offsetof(struct config, allow_plaintext), 0, 0,
-     false},
+    {"allow-plaintext", KEY_SWITCH, offsetof(struct config, allow_plaintext), 0, 0, false},
     TEXT_KEY("sqs-cors-origin", sqs_cors_origin, false),
     TEXT_KEY("metrics-listen", metrics_listen, false),
     TEXT_KEY("control-socket", control_socket, false),
@@ -110,8 +106,7 @@ static const struct key KEYS[] = {
     TEXT_KEY("boot-id-file", boot_id_file, false),
     TEXT_KEY("instance-type", instance_type, false),
     TEXT_KEY("region", region, false),
-    NUMBER_KEY(
-        "network-threads", network_threads, 0, CONFIG_NETWORK_THREADS_MAX, false),
+    NUMBER_KEY("network-threads", network_threads, 0, CONFIG_NETWORK_THREADS_MAX, false),
     NUMBER_KEY("election-timeout-ms", election_ms, 100, 60000, false),
     NUMBER_KEY("heartbeat-interval-ms", heartbeat_ms, 10, 10000, false),
     NUMBER_KEY("recovery-grace-secs", recovery_grace_secs, 1, 86400, false),
@@ -126,10 +121,10 @@ static const struct key KEYS[] = {
 struct reading {
     struct config *config;
     FILE *file;
-    int line;           /* The number of the line that was read last. */
-    int bad_line;       /* The number of the line with the first error. */
-    char what[400];     /* The message for the first invalid key, value or section. */
-    enum source source; /* The source that is being read. */
+    int line;                 /* The number of the line that was read last. */
+    int bad_line;             /* The number of the line with the first error. */
+    char what[400];           /* The message for the first invalid key, value or section. */
+    enum source source;       /* The source that is being read. */
     bool allows_weak_secrets; /* True if a secret may be short or a placeholder. */
     /* The source that has set each key and each queue setting. */
     enum source key_sources[KEY_COUNT];
@@ -223,8 +218,8 @@ parse_members(struct rlog_members *members, char *text)
             return false;
         *equals = '\0';
         const char *address = trim(equals + 1);
-        if (!config_parse_number(trim(item), &m.id) || m.id == 0 ||
-            !config_is_address(address) || strlen(address) >= sizeof m.address)
+        if (!config_parse_number(trim(item), &m.id) || m.id == 0 || !config_is_address(address) ||
+            strlen(address) >= sizeof m.address)
             return false;
         for (uint32_t i = 0; i < members->count; i++)
             if (members->members[i].id == m.id)
@@ -269,18 +264,15 @@ reject_value(struct reading *r, const struct key *key, const char *value)
     size_t used = strlen(r->what);
     if (is_first && key->type == KEY_NUMBER)
         (void)snprintf(r->what + used, sizeof r->what - used,
-                       ": expected an integer from %llu to %llu",
-                       (unsigned long long)key->min, (unsigned long long)key->max);
+                       ": expected an integer from %llu to %llu", (unsigned long long)key->min,
+                       (unsigned long long)key->max);
     else if (is_first)
-        (void)snprintf(r->what + used, sizeof r->what - used, ": expected %s",
-                       wanted[key->type]);
+        (void)snprintf(r->what + used, sizeof r->what - used, ": expected %s", wanted[key->type]);
     return false;
 }
 
 bool
-config_parse_access_key(const char *text,
-                        struct slice *ret_id,
-                        struct slice *ret_secret)
+config_parse_access_key(const char *text, struct slice *ret_id, struct slice *ret_secret)
 {
     static const char allowed[] = "abcdefghijklmnopqrstuvwxyz"
                                   "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
@@ -298,14 +290,12 @@ config_parse_access_key(const char *text,
 static bool
 is_placeholder(const char *secret)
 {
-    static const char *const words[] = {"changeme",   "change-me",  "change_me",
-                                        "replaceme",  "replace-me", "replace_me",
-                                        "placeholder"};
+    static const char *const words[] = {"changeme",   "change-me",  "change_me",  "replaceme",
+                                        "replace-me", "replace_me", "placeholder"};
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
         if (strcasestr(secret, words[i]) != NULL)
             return true;
-    return secret[0] == '<' || strncmp(secret, "${", 2) == 0 ||
-           strncmp(secret, "{{", 2) == 0;
+    return secret[0] == '<' || strncmp(secret, "${", 2) == 0 || strncmp(secret, "{{", 2) == 0;
 }
 
 /* Returns the reason why value is not valid for a secret key, or NULL if it is valid. */
@@ -313,8 +303,7 @@ static const char *
 find_secret_error(const struct reading *r, const struct key *key, const char *value)
 {
     struct slice id, secret;
-    if (value[0] == '\0' || strlen(value) > SECRET_MAX_BYTES ||
-        strchr(value, '\n') != NULL)
+    if (value[0] == '\0' || strlen(value) > SECRET_MAX_BYTES || strchr(value, '\n') != NULL)
         return "expected one line of 1 to 160 bytes";
     if (!r->allows_weak_secrets && is_placeholder(value))
         return "the secret is a placeholder: generate one with 'openssl rand -hex 16'";
@@ -337,10 +326,7 @@ text_field(struct config *c, const struct key *key)
 
 /* Sets a secret key. An error message begins with `origin` and omits the value. */
 static bool
-set_secret(struct reading *r,
-           const struct key *key,
-           const char *origin,
-           const char *value)
+set_secret(struct reading *r, const struct key *key, const char *origin, const char *value)
 {
     const char *error = find_secret_error(r, key, value);
     if (error != NULL)
@@ -397,8 +383,8 @@ set_key(struct reading *r, const struct key *key, const char *value)
                                               : true;
         break;
     case KEY_NUMBER:
-        is_valid = config_parse_number(value, field) &&
-                   *(uint64_t *)field >= key->min && *(uint64_t *)field <= key->max;
+        is_valid = config_parse_number(value, field) && *(uint64_t *)field >= key->min &&
+                   *(uint64_t *)field <= key->max;
         break;
     case KEY_SWITCH:
         is_valid = parse_switch(value, field);
@@ -424,8 +410,7 @@ set_key(struct reading *r, const struct key *key, const char *value)
 static bool
 is_configurable(enum setting_id id)
 {
-    return id != SETTING_COUNT && id != SETTING_LOG_LEVEL &&
-           id != SETTING_DEAD_LETTER_QUEUE;
+    return id != SETTING_COUNT && id != SETTING_LOG_LEVEL && id != SETTING_DEAD_LETTER_QUEUE;
 }
 
 static bool
@@ -447,8 +432,7 @@ set_setting(struct reading *r, const char *name, const char *value)
         /* The configuration file may specify a higher value than clients can set. */
         const struct key key = {
             .name = name, .type = KEY_NUMBER, .min = 1, .max = setting_hard_max(id)};
-        if (!config_parse_number(value, &number) || number < key.min ||
-            number > key.max)
+        if (!config_parse_number(value, &number) || number < key.min || number > key.max)
             return reject_value(r, &key, value);
     }
     r->config->settings[id] = number;
@@ -469,8 +453,7 @@ set_value(struct reading *r, const char *name, const char *value)
         enum source earlier = r->key_sources[row];
         if (earlier != SOURCE_NONE && earlier != r->source)
             return true;
-        if (earlier != SOURCE_NONE && KEYS[i].type != KEY_LISTEN &&
-            KEYS[i].type != KEY_MEMBERS)
+        if (earlier != SOURCE_NONE && KEYS[i].type != KEY_LISTEN && KEYS[i].type != KEY_MEMBERS)
             return fail(r, "%s is set more than once%.0s", KEYS[row].name, "");
         r->key_sources[row] = r->source;
         return set_key(r, &KEYS[i], value);
@@ -617,11 +600,8 @@ config_new(const char *name)
  * reading them, and is returned unchanged if it is an error. Frees the configuration on any
  * failure. */
 static enum status
-finish(struct reading *r,
-       enum status st,
-       char *error,
-       size_t error_size,
-       struct config **ret_config)
+finish(
+    struct reading *r, enum status st, char *error, size_t error_size, struct config **ret_config)
 {
     if (st == ST_OK)
         st = check_required(r, error, error_size);
@@ -635,10 +615,7 @@ finish(struct reading *r,
 }
 
 enum status
-config_read(const char *path,
-            char *error,
-            size_t error_size,
-            struct config **ret_config)
+config_read(const char *path, char *error, size_t error_size, struct config **ret_config)
 {
     struct reading r = {.config = config_new(path)};
     enum status st = read_environment(&r, error, error_size);
@@ -655,9 +632,8 @@ config_build(const char *name,
              size_t error_size,
              struct config **ret_config)
 {
-    struct reading r = {.config = config_new(name),
-                        .source = SOURCE_PROGRAM,
-                        .allows_weak_secrets = true};
+    struct reading r = {
+        .config = config_new(name), .source = SOURCE_PROGRAM, .allows_weak_secrets = true};
     enum status st = ST_OK;
     for (size_t i = 0; i < count && st == ST_OK; i++)
         if (!set_value(&r, values[i].key, values[i].value)) {
@@ -682,8 +658,8 @@ config_free(struct config *c)
     if (c == NULL)
         return;
     for (size_t i = 0; i < KEY_COUNT; i++)
-        if (KEYS[i].type == KEY_TEXT || KEYS[i].type == KEY_ADDRESS ||
-            KEYS[i].type == KEY_QUEUE || KEYS[i].type == KEY_SECRET_FILE)
+        if (KEYS[i].type == KEY_TEXT || KEYS[i].type == KEY_ADDRESS || KEYS[i].type == KEY_QUEUE ||
+            KEYS[i].type == KEY_SECRET_FILE)
             mem_free(*text_field(c, &KEYS[i]));
         else if (KEYS[i].type == KEY_SECRET || KEYS[i].type == KEY_ACCESS_KEY)
             mem_free_secret(*text_field(c, &KEYS[i]));
@@ -714,8 +690,8 @@ config_cluster_id(const struct config *c, uint8_t ret_id[16])
 {
     uint8_t digest[EVP_MAX_MD_SIZE];
     unsigned size = 0;
-    if (EVP_Digest(c->cluster_token, strlen(c->cluster_token), digest, &size,
-                   EVP_sha256(), NULL) != 1 ||
+    if (EVP_Digest(c->cluster_token, strlen(c->cluster_token), digest, &size, EVP_sha256(), NULL) !=
+            1 ||
         size < 16)
         abort(); /* SHA-256 fails only if memory is exhausted. */
     memcpy(ret_id, digest, 16);
@@ -759,8 +735,7 @@ check_members(const struct config *c, char *error, size_t error_size)
                                "%s: initial-cluster: nodes %llu and %llu have the same "
                                "address %s",
                                c->file, (unsigned long long)m->members[i].id,
-                               (unsigned long long)m->members[j].id,
-                               m->members[i].address);
+                               (unsigned long long)m->members[j].id, m->members[i].address);
                 return ST_INVALID;
             }
     return ST_OK;
@@ -789,11 +764,10 @@ check_plaintext(const struct config *c, char *error, size_t error_size)
             const char *address = c->listen[id].addresses[i];
             if (is_loopback(address))
                 continue;
-            (void)snprintf(
-                error, error_size,
-                "%s: %s: %s: a listener without TLS must use a loopback address such "
-                "as 127.0.0.1:%u; use %s, or set allow-plaintext = yes",
-                c->file, info->key, address, info->port, info->tls_key);
+            (void)snprintf(error, error_size,
+                           "%s: %s: %s: a listener without TLS must use a loopback address such "
+                           "as 127.0.0.1:%u; use %s, or set allow-plaintext = yes",
+                           c->file, info->key, address, info->port, info->tls_key);
             return ST_INVALID;
         }
     }
@@ -827,10 +801,9 @@ config_complete(struct config *c, char *error, size_t error_size)
         return ST_INVALID;
     complete_metrics_listen(c);
     if (c->metrics_listen != NULL && !config_is_address(c->metrics_listen)) {
-        (void)snprintf(
-            error, error_size,
-            "%s: metrics-listen: invalid value '%s': expected PORT or IP:PORT", c->file,
-            c->metrics_listen);
+        (void)snprintf(error, error_size,
+                       "%s: metrics-listen: invalid value '%s': expected PORT or IP:PORT", c->file,
+                       c->metrics_listen);
         return ST_INVALID;
     }
     if (c->control_socket == NULL) {

@@ -116,10 +116,8 @@ struct config {
  *
  * Returns ST_NOTFOUND if the file cannot be opened, and ST_INVALID if its content is
  * invalid. In both cases, error receives a message such as "FILE:LINE: reason". */
-enum status config_read(const char *path,
-                        char *error,
-                        size_t error_size,
-                        struct config **ret_config) MUST_USE;
+enum status
+config_read(const char *path, char *error, size_t error_size, struct config **ret_config) MUST_USE;
 
 struct config_value {
     const char *key;
@@ -157,9 +155,8 @@ bool config_parse_number(const char *text, uint64_t *ret_value) MUST_USE;
 
 /* Splits an access key of the form "ID:SECRET" into slices that borrow from text. Returns
  * false if the id or the secret is empty, is too long or has an invalid character. */
-bool config_parse_access_key(const char *text,
-                             struct slice *ret_id,
-                             struct slice *ret_secret) MUST_USE;
+bool
+config_parse_access_key(const char *text, struct slice *ret_id, struct slice *ret_secret) MUST_USE;
 
 /* Returns true if text is a valid HOST:PORT address. */
 bool config_is_address(const char *text);

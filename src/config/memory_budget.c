@@ -103,8 +103,7 @@ has_token(const char *list, const char *token)
     size_t size = strlen(token);
     for (const char *at = strstr(list, token); at != NULL; at = strstr(at + 1, token)) {
         char after = at[size];
-        if ((at == list || at[-1] == ',') &&
-            (after == '\0' || after == ',' || after == '\n'))
+        if ((at == list || at[-1] == ',') && (after == '\0' || after == ',' || after == '\n'))
             return true;
     }
     return false;
@@ -159,8 +158,7 @@ limit_of_mount(const char *proc, char *line)
     /* A container mounts only a subtree of the hierarchy, whose root can be the
      * process's own cgroup. */
     size_t size = strcmp(root, "/") == 0 ? 0 : strlen(root);
-    bool is_below =
-        strncmp(group, root, size) == 0 && (group[size] == '/' || group[size] == '\0');
+    bool is_below = strncmp(group, root, size) == 0 && (group[size] == '/' || group[size] == '\0');
     return walk_up(point, is_below ? group + size : "");
 }
 
@@ -195,8 +193,7 @@ static uint64_t
 resource_limit(int resource)
 {
     struct rlimit limit;
-    if (getrlimit((__rlimit_resource_t)resource, &limit) != 0 ||
-        limit.rlim_cur == RLIM_INFINITY)
+    if (getrlimit((__rlimit_resource_t)resource, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY)
         return NONE;
     return limit.rlim_cur;
 }
@@ -206,8 +203,7 @@ without_overhead(uint64_t addresses)
 {
     if (addresses == NONE)
         return NONE;
-    return addresses > 2 * ADDRESS_OVERHEAD ? addresses - ADDRESS_OVERHEAD
-                                            : addresses / 2;
+    return addresses > 2 * ADDRESS_OVERHEAD ? addresses - ADDRESS_OVERHEAD : addresses / 2;
 }
 
 static uint64_t
@@ -257,9 +253,7 @@ memory_use_now(void)
 }
 
 bool
-memory_has_pressure(const struct memory *m,
-                    const struct memory_use *use,
-                    bool had_pressure)
+memory_has_pressure(const struct memory *m, const struct memory_use *use, bool had_pressure)
 {
     uint64_t eighths = had_pressure ? 6 : 7;
     return use->resident_bytes > m->limit_bytes / 8 * eighths ||
@@ -294,15 +288,13 @@ memory_needed_bytes(const struct memory *m,
 {
     double expansion = EXPANSION_MAX;
     if (done_bytes >= MIB)
-        expansion = (double)(resident_bytes - min(base_bytes, resident_bytes)) /
-                    (double)done_bytes;
+        expansion = (double)(resident_bytes - min(base_bytes, resident_bytes)) / (double)done_bytes;
     if (expansion < EXPANSION_MIN)
         expansion = EXPANSION_MIN;
     if (expansion > EXPANSION_MAX)
         expansion = EXPANSION_MAX;
     /* Memory pressure ends at three quarters of the limit. */
-    uint64_t needed =
-        (resident_bytes + (uint64_t)(expansion * (double)left_bytes)) / 3 * 4;
+    uint64_t needed = (resident_bytes + (uint64_t)(expansion * (double)left_bytes)) / 3 * 4;
     if (m->configured_bytes > m->limit_bytes)
         needed += min(needed, ADDRESS_OVERHEAD);
     /* The node has run short of memory with the current limit, so recommend at least

@@ -27,8 +27,7 @@ struct memory {
 
 /* Computes the memory limit and the budgets. proc is "/proc/self" except in tests.
  * threads is the number of network threads. */
-void
-memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_memory);
+void memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_memory);
 /* Returns the lowest cgroup memory limit of the process in bytes, or UINT64_MAX if
  * there is none. */
 uint64_t memory_cgroup_limit(const char *proc);
@@ -45,9 +44,7 @@ struct memory_use memory_use_now(void);
 /* Returns true if the resident size exceeds 7/8 of the memory limit, or the virtual
  * size exceeds 15/16 of the address space limit. had_pressure is the previous result.
  * If it is true, the thresholds are 6/8 and 14/16, which prevents flapping. */
-bool memory_has_pressure(const struct memory *m,
-                         const struct memory_use *use,
-                         bool had_pressure);
+bool memory_has_pressure(const struct memory *m, const struct memory_use *use, bool had_pressure);
 
 /* Returns true if the process has enough free memory to continue loading its snapshot
  * or log. If RLIMIT_AS or RLIMIT_DATA is set, this function makes a trial

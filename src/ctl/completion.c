@@ -23,8 +23,7 @@ put_flags(struct bytes *out, const char *separator)
 {
     const char *before = "";
     for (enum option_id id = 0; id < OPTION_IDS; id++) {
-        if (option_info(id)->type != TYPE_FLAG ||
-            option_info(id)->scope == SCOPE_SERVER)
+        if (option_info(id)->type != TYPE_FLAG || option_info(id)->scope == SCOPE_SERVER)
             continue;
         bytes_printf(out, "%s--%s", before, option_info(id)->name);
         before = separator;
@@ -87,16 +86,15 @@ bash_values(struct bytes *out)
 static void
 bash_words(struct bytes *out)
 {
-    bytes_put_text(out,
-                   "    # The words before the cursor that are neither options nor "
-                   "their values.\n"
-                   "    for word in \"${COMP_WORDS[@]:1:COMP_CWORD-1}\"; do\n"
-                   "        if ((skip)); then\n"
-                   "            skip=0\n"
-                   "            continue\n"
-                   "        fi\n"
-                   "        case $word in\n"
-                   "        ");
+    bytes_put_text(out, "    # The words before the cursor that are neither options nor "
+                        "their values.\n"
+                        "    for word in \"${COMP_WORDS[@]:1:COMP_CWORD-1}\"; do\n"
+                        "        if ((skip)); then\n"
+                        "            skip=0\n"
+                        "            continue\n"
+                        "        fi\n"
+                        "        case $word in\n"
+                        "        ");
     put_flags(out, " | ");
     bytes_put_text(out, ") ;;\n"
                         "        --*=*) ;;\n"
@@ -252,8 +250,7 @@ zsh_specs(struct bytes *out)
             if ((c->verb == NULL) != (alone == 1))
                 continue;
             if (c->verb != NULL)
-                bytes_printf(out, "    '%s %s')\n        options=(\n", c->noun,
-                             c->verb);
+                bytes_printf(out, "    '%s %s')\n        options=(\n", c->noun, c->verb);
             else
                 bytes_printf(out, "    '%s '*)\n        options=(\n", c->noun);
             for (enum option_id i = 0; i < OPTION_IDS; i++)
@@ -331,17 +328,15 @@ static void
 fish_commands(struct bytes *out)
 {
     for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++) {
-        bytes_printf(out, "complete -c holdfastctl -n '__holdfastctl_at 0' -a %s -d ",
-                     n->noun);
+        bytes_printf(out, "complete -c holdfastctl -n '__holdfastctl_at 0' -a %s -d ", n->noun);
         put_quoted(out, n->help);
         bytes_put_u8(out, '\n');
     }
     FOR_EACH_COMMAND (c) {
         if (c->verb == NULL)
             continue;
-        bytes_printf(out,
-                     "complete -c holdfastctl -n '__holdfastctl_at 1 %s' -a %s -d ",
-                     c->noun, c->verb);
+        bytes_printf(out, "complete -c holdfastctl -n '__holdfastctl_at 1 %s' -a %s -d ", c->noun,
+                     c->verb);
         put_quoted(out, c->summary);
         bytes_put_u8(out, '\n');
     }
@@ -390,43 +385,40 @@ fish_option(struct bytes *out, enum option_id id)
 static void
 put_fish(struct bytes *out)
 {
-    bytes_put_text(
-        out,
-        "# Completion of holdfastctl(8) for fish.\n"
-        "\n"
-        "# The words before the cursor that are neither options nor their values.\n"
-        "function __holdfastctl_words\n"
-        "    set -l words (commandline -opc)\n"
-        "    set -l skip 0\n"
-        "    for word in $words[2..-1]\n"
-        "        if test $skip -eq 1\n"
-        "            set skip 0\n"
-        "        else if contains -- $word ");
+    bytes_put_text(out, "# Completion of holdfastctl(8) for fish.\n"
+                        "\n"
+                        "# The words before the cursor that are neither options nor their values.\n"
+                        "function __holdfastctl_words\n"
+                        "    set -l words (commandline -opc)\n"
+                        "    set -l skip 0\n"
+                        "    for word in $words[2..-1]\n"
+                        "        if test $skip -eq 1\n"
+                        "            set skip 0\n"
+                        "        else if contains -- $word ");
     put_flags(out, " ");
-    bytes_put_text(
-        out,
-        "; or string match -q -- '--*=*' $word\n"
-        "            continue\n"
-        "        else if string match -q -- '-*' $word\n"
-        "            set skip 1\n"
-        "        else\n"
-        "            echo $word\n"
-        "        end\n"
-        "    end\n"
-        "end\n"
-        "# Tests the number of words and the noun.\n"
-        "function __holdfastctl_at\n"
-        "    set -l words (__holdfastctl_words)\n"
-        "    test (count $words) -eq $argv[1]; and test \"$words[1]\" = \"$argv[2]\"\n"
-        "end\n"
-        "# Tests whether the noun or noun/verb is among the arguments.\n"
-        "function __holdfastctl_in\n"
-        "    set -l words (__holdfastctl_words)\n"
-        "    contains -- \"$words[1]\" $argv; or contains -- \"$words[1]/$words[2]\" "
-        "$argv\n"
-        "end\n"
-        "\n"
-        "complete -c holdfastctl -f\n");
+    bytes_put_text(out,
+                   "; or string match -q -- '--*=*' $word\n"
+                   "            continue\n"
+                   "        else if string match -q -- '-*' $word\n"
+                   "            set skip 1\n"
+                   "        else\n"
+                   "            echo $word\n"
+                   "        end\n"
+                   "    end\n"
+                   "end\n"
+                   "# Tests the number of words and the noun.\n"
+                   "function __holdfastctl_at\n"
+                   "    set -l words (__holdfastctl_words)\n"
+                   "    test (count $words) -eq $argv[1]; and test \"$words[1]\" = \"$argv[2]\"\n"
+                   "end\n"
+                   "# Tests whether the noun or noun/verb is among the arguments.\n"
+                   "function __holdfastctl_in\n"
+                   "    set -l words (__holdfastctl_words)\n"
+                   "    contains -- \"$words[1]\" $argv; or contains -- \"$words[1]/$words[2]\" "
+                   "$argv\n"
+                   "end\n"
+                   "\n"
+                   "complete -c holdfastctl -f\n");
     fish_commands(out);
     fish_files(out);
     bytes_put_u8(out, '\n');

@@ -54,8 +54,7 @@ transport_help(const struct command_def *c)
         [ON_MACHINE] = "Runs on this machine.",
         [ON_SOCKET] = "Uses the control socket of a node (--socket) or its admin "
                       "port\n(--url https://HOST:PORT or --context).",
-        [ON_WSS] =
-            "Connects to a queue as a client (--url wss://HOST:PORT/ or --context).",
+        [ON_WSS] = "Connects to a queue as a client (--url wss://HOST:PORT/ or --context).",
         [ON_SOCKET | ON_WSS] =
             "Uses the control socket of a node (--socket), its admin port\n(--url "
             "https://... or --context) or a queue (--url wss://... or --context).",
@@ -87,8 +86,8 @@ put_one(struct bytes *out, const struct command_def *c)
 {
     bytes_put_text(out, "usage: holdfastctl ");
     command_put_usage(c, SCOPE_CLI, out);
-    bytes_printf(out, " [OPTION...]\n\n  %s\n\n%s\n%s\n\n", c->summary,
-                 transport_help(c), permission_help(c));
+    bytes_printf(out, " [OPTION...]\n\n  %s\n\n%s\n%s\n\n", c->summary, transport_help(c),
+                 permission_help(c));
     put_options(out, c);
 }
 
@@ -99,8 +98,7 @@ put_noun(struct bytes *out, const struct ctl_noun *n)
     FOR_EACH_COMMAND (c)
         if (strcmp(c->noun, n->noun) == 0)
             put_row(out, c);
-    bytes_printf(out, "\nRun 'holdfastctl help %s VERB' to list a command's options.\n",
-                 n->noun);
+    bytes_printf(out, "\nRun 'holdfastctl help %s VERB' to list a command's options.\n", n->noun);
 }
 
 static void
@@ -172,11 +170,10 @@ ctl_help(const struct options *o, int argc, char **argv)
     int used = 0;
     const struct command_def *c = table_find(argc, argv, &used);
     const struct ctl_noun *n = argc > 0 ? table_find_noun(argv[0]) : NULL;
-    bool is_alone = n != NULL && c != NULL && c->verb == NULL &&
-                    table_next(c) != NULL && strcmp(table_next(c)->noun, n->noun) == 0;
+    bool is_alone = n != NULL && c != NULL && c->verb == NULL && table_next(c) != NULL &&
+                    strcmp(table_next(c)->noun, n->noun) == 0;
     if (argc > 0 && (n == NULL || (c == NULL && argc > 1)))
-        return ctl_fail(o, CTL_USAGE,
-                        "there is no command '%s%s%s': see holdfastctl help", argv[0],
+        return ctl_fail(o, CTL_USAGE, "there is no command '%s%s%s': see holdfastctl help", argv[0],
                         argc > 1 ? " " : "", argc > 1 ? argv[1] : "");
     if (argc == 0)
         put_all(&text);

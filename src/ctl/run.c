@@ -21,15 +21,12 @@
 static bool
 has_remote_option(const struct options *o)
 {
-    return o->url != NULL || o->context != NULL || o->login_file != NULL ||
-           o->key_file != NULL || o->ca != NULL || o->host != NULL;
+    return o->url != NULL || o->context != NULL || o->login_file != NULL || o->key_file != NULL ||
+           o->ca != NULL || o->host != NULL;
 }
 
 static enum ctl_exit
-check_arguments(const struct options *o,
-                const struct command_def *c,
-                int argc,
-                char **argv)
+check_arguments(const struct options *o, const struct command_def *c, int argc, char **argv)
 {
     char error[OPTIONS_ERROR_BYTES];
     return command_check(c, SCOPE_CLI, o, (size_t)argc, argv, error)
@@ -56,8 +53,7 @@ check_filter(const struct options *o, const struct command_def *c)
 static bool
 is_client(const struct options *o, const struct command_def *c, bool has_target)
 {
-    if ((command_transports(c) & ON_WSS) == 0 ||
-        (command_transports(c) & ON_SOCKET) == 0)
+    if ((command_transports(c) & ON_WSS) == 0 || (command_transports(c) & ON_SOCKET) == 0)
         return (command_transports(c) & ON_WSS) != 0;
     if (has_remote_option(o))
         return true;
@@ -95,11 +91,10 @@ choose_transport(const struct options *o,
         target_prefer_admin_port(o, target);
     bool is_https = target->url != NULL && dial_is_https(target->url);
     if (is_https && (command_transports(c) & ON_SOCKET) == 0)
-        return ctl_fail(
-            o, CTL_USAGE,
-            "%s connects to a queue, but an https URL refers to an admin port: use "
-            "--url wss://HOST:PORT/QUEUE (websocket-listen)",
-            c->noun);
+        return ctl_fail(o, CTL_USAGE,
+                        "%s connects to a queue, but an https URL refers to an admin port: use "
+                        "--url wss://HOST:PORT/QUEUE (websocket-listen)",
+                        c->noun);
     if (!is_https && is_named && (command_transports(c) & ON_WSS) == 0)
         return ctl_fail(o, CTL_USAGE,
                         "this command connects to a node, not a queue: use --url "
@@ -130,8 +125,8 @@ confirm_command(const struct options *o, const struct command_def *c, const char
         if (code != CTL_DONE)
             return code;
     } else if (at != NULL)
-        (void)snprintf(question, sizeof question, "%.*s%s%s", (int)(at - c->question),
-                       c->question, first != NULL ? first : "", at + 2);
+        (void)snprintf(question, sizeof question, "%.*s%s%s", (int)(at - c->question), c->question,
+                       first != NULL ? first : "", at + 2);
     else
         (void)snprintf(question, sizeof question, "%s", c->question);
     /* Show which cluster is affected, because users easily forget which context is
@@ -142,15 +137,11 @@ confirm_command(const struct options *o, const struct command_def *c, const char
 }
 
 static enum ctl_exit
-call(const struct options *o,
-     const struct command_def *c,
-     int argc,
-     char **argv,
-     int used)
+call(const struct options *o, const struct command_def *c, int argc, char **argv, int used)
 {
     const struct ctl_handlers *h = table_handlers(c);
-    bool needs_task = (o->given[OPTION_RATE] || o->has_no_wait) &&
-                      (command_transports(c) & ON_SOCKET) != 0;
+    bool needs_task =
+        (o->given[OPTION_RATE] || o->has_no_wait) && (command_transports(c) & ON_SOCKET) != 0;
     if (o->state->is_client && h->wss_cb != NULL && !needs_task) {
         enum ctl_exit code = h->wss_cb(o, argc - used, argv + used);
         /* If the handler has set request_cb, the server replied that the operation must
@@ -166,11 +157,7 @@ call(const struct options *o,
 }
 
 static enum ctl_exit
-run_command(const struct options *o,
-            const struct command_def *c,
-            int argc,
-            char **argv,
-            int used)
+run_command(const struct options *o, const struct command_def *c, int argc, char **argv, int used)
 {
     struct target target = {.url = NULL};
     struct https_target https = {.urls = NULL};
@@ -202,8 +189,8 @@ put_suggestion(const char *noun, const char *typed, char *out, size_t size)
         if (noun != NULL && c->verb != NULL && strcmp(c->noun, noun) == 0)
             nearest_consider(&n, slice_from_text(c->verb));
     if (n.best[0] != '\0')
-        (void)snprintf(out, size, " ('%s%s%s'?)", noun != NULL ? noun : "",
-                       noun != NULL ? " " : "", n.best);
+        (void)snprintf(out, size, " ('%s%s%s'?)", noun != NULL ? noun : "", noun != NULL ? " " : "",
+                       n.best);
 }
 
 /* Reports the error for a command line that matches no command. */
@@ -215,16 +202,14 @@ fail_unknown_command(const struct options *o, int argc, char **argv)
         return ctl_fail(o, CTL_USAGE, "a command is required: see holdfastctl help");
     if (table_find_noun(argv[0]) == NULL) {
         put_suggestion(NULL, argv[0], suggestion, sizeof suggestion);
-        return ctl_fail(o, CTL_USAGE,
-                        "there is no command '%s%s%s'%s: see holdfastctl help", argv[0],
-                        argc > 1 ? " " : "", argc > 1 ? argv[1] : "", suggestion);
+        return ctl_fail(o, CTL_USAGE, "there is no command '%s%s%s'%s: see holdfastctl help",
+                        argv[0], argc > 1 ? " " : "", argc > 1 ? argv[1] : "", suggestion);
     }
     if (argc == 1)
-        return ctl_fail(o, CTL_USAGE, "'%s' requires a verb: see holdfastctl help %s",
-                        argv[0], argv[0]);
+        return ctl_fail(o, CTL_USAGE, "'%s' requires a verb: see holdfastctl help %s", argv[0],
+                        argv[0]);
     put_suggestion(argv[0], argv[1], suggestion, sizeof suggestion);
-    return ctl_fail(o, CTL_USAGE,
-                    "there is no command '%s %s'%s: see holdfastctl help %s", argv[0],
+    return ctl_fail(o, CTL_USAGE, "there is no command '%s %s'%s: see holdfastctl help %s", argv[0],
                     argv[1], suggestion, argv[0]);
 }
 

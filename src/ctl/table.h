@@ -11,9 +11,7 @@ struct ctl_handlers {
     /* The function that CLIENT() or LOCAL() names in commands.def. */
     ctl_handler_cb *run_cb;
     ctl_handler_cb *wss_cb;
-    enum ctl_exit (*question_cb)(const struct options *o,
-                                 bool is_wss,
-                                 struct bytes *out);
+    enum ctl_exit (*question_cb)(const struct options *o, bool is_wss, struct bytes *out);
 };
 
 struct ctl_noun {
@@ -22,7 +20,7 @@ struct ctl_noun {
 };
 
 /* Loops over the commands that holdfastctl offers, in the order of the help. */
-#define FOR_EACH_COMMAND(c)                                                            \
+#define FOR_EACH_COMMAND(c)                                                                        \
     for (const struct command_def *c = table_next(NULL); c != NULL; c = table_next(c))
 
 /* Returns the command after c, or the first one if c is NULL. Returns NULL at the

@@ -9,8 +9,8 @@
 #include "protocol/content/content.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/bulk.h"
-#include "queue/topic/envelope.h"
 #include "queue/message/message_history.h"
+#include "queue/topic/envelope.h"
 
 #include <string.h>
 
@@ -38,9 +38,8 @@ decoded_init(struct decoded *o, const struct message *m)
     if (m->is_damaged)
         return;
     content_init(&o->content, &m->id, m->body, &m->fields, ATTRIBUTES_NONE);
-    enum status st = o->content.type == BODY_TEXT
-                         ? json_unescape(o->content.body, &o->body)
-                         : base64_decode(o->content.body, &o->body);
+    enum status st = o->content.type == BODY_TEXT ? json_unescape(o->content.body, &o->body)
+                                                  : base64_decode(o->content.body, &o->body);
     if (st != ST_OK)
         bytes_clear(&o->body);
 }
@@ -87,8 +86,7 @@ static void
 put_body(struct json_writer *w, const struct decoded *o, size_t max_bytes)
 {
     bool is_truncated = o->body.size > max_bytes;
-    struct slice prefix =
-        slice_of(o->body.data, is_truncated ? max_bytes : o->body.size);
+    struct slice prefix = slice_of(o->body.data, is_truncated ? max_bytes : o->body.size);
     if (o->content.type == BODY_TEXT)
         json_put_text(w, "body", utf8_prefix(prefix, max_bytes));
     else
@@ -109,8 +107,7 @@ put_fields(struct json_writer *w,
     json_put_string(w, "queue", q->name);
     json_put_string(w, "state", STATE_NAMES[state]);
     json_put_u64(w, "received_ms", m->fields.received_ms);
-    json_put_u64(w, "deliveries",
-                 m->queue == q ? m->deliveries : m->delivery.deliveries_before);
+    json_put_u64(w, "deliveries", m->queue == q ? m->deliveries : m->delivery.deliveries_before);
     json_put_u64(w, "durability", m->fields.durability);
     json_put_u64(w, "priority", m->fields.priority);
     if (m->fields.key_size > 0)
@@ -123,9 +120,8 @@ put_fields(struct json_writer *w,
         json_put_u64(w, "session", m->consumer->number);
     if (state == BROWSE_DEAD || m->delivery.source_queue != 0) {
         uint64_t dead_ms = 0;
-        json_put_string(
-            w, "reason",
-            msg_history_dead_reason_name(msg_history_dead_reason(m, &dead_ms)));
+        json_put_string(w, "reason",
+                        msg_history_dead_reason_name(msg_history_dead_reason(m, &dead_ms)));
         json_put_u64(w, "dead_ms", dead_ms);
     }
     if (msg_history_text(m).size > 0)
@@ -137,8 +133,7 @@ put_fields(struct json_writer *w,
 static bool
 contains(struct slice text, struct slice part)
 {
-    return text.size >= part.size &&
-           memmem(text.data, text.size, part.data, part.size) != NULL;
+    return text.size >= part.size && memmem(text.data, text.size, part.data, part.size) != NULL;
 }
 
 static bool
@@ -158,17 +153,14 @@ static void
 print_message(struct bytes *out, const struct decoded *o)
 {
     struct slice text = msg_history_text(o->m);
-    bytes_printf(out, "%s  deliveries %u%s", o->id, o->m->deliveries,
-                 text.size > 0 ? "  " : "");
+    bytes_printf(out, "%s  deliveries %u%s", o->id, o->m->deliveries, text.size > 0 ? "  " : "");
     printable_put_inline(out, text);
     bytes_put_u8(out, '\n');
 }
 
 /* Writes the message and returns true if it matches the search text. */
 static bool
-put_if_matching(struct json_writer *w,
-                const struct search *search,
-                const struct message *m)
+put_if_matching(struct json_writer *w, const struct search *search, const struct message *m)
 {
     struct slice match = search->match;
     struct decoded o;
@@ -176,8 +168,7 @@ put_if_matching(struct json_writer *w,
         return false;
     decoded_init(&o, m);
     bool is_match = match.size == 0 || contains(slice_from_text(o.id), match) ||
-                    contains(message_key(m), match) ||
-                    contains(msg_history_text(m), match) ||
+                    contains(message_key(m), match) || contains(msg_history_text(m), match) ||
                     contains(slice_of(o.body.data, o.body.size), match);
     if (is_match) {
         json_object_begin(w, NULL);
@@ -196,8 +187,7 @@ total_of(const struct state *s, const struct broker *b, const struct search *sea
 {
     struct queue_sample f = {0};
     sample_read_queue(&f, s, b, search->queue, broker_cluster_time_ms(b));
-    const uint64_t totals[BROWSE_STATES] = {f.waiting, f.delayed, f.retrying,
-                                            f.in_flight, f.dead};
+    const uint64_t totals[BROWSE_STATES] = {f.waiting, f.delayed, f.retrying, f.in_flight, f.dead};
     return totals[search->state];
 }
 
@@ -219,8 +209,8 @@ put_message_cb(void *ctx, struct message *m)
 {
     struct page *page = ctx;
     const struct search *search = page->search;
-    if (page->unseen == 0 || page->found == search->count ||
-        page->scanned == SEARCH_SCANNED_MAX || page->read_bytes >= SEARCH_BYTES_MAX)
+    if (page->unseen == 0 || page->found == search->count || page->scanned == SEARCH_SCANNED_MAX ||
+        page->read_bytes >= SEARCH_BYTES_MAX)
         return SCAN_STOP;
     page->scanned++;
     if (state_of(search->queue, m, page->now_ms) == search->state) {
@@ -238,8 +228,7 @@ static bool
 has_estimated_totals(const struct queue *q, uint64_t now_ms)
 {
     for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g =
-            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
         if (g->stream.kind != BACKLOG_DEAD && g->front.ready_ms <= now_ms &&
             g->last_ready_ms > now_ms)
             return true;
@@ -254,8 +243,7 @@ browse_put_page(struct json_writer *w,
                 const struct search *search)
 {
     const struct queue *q = search->queue;
-    struct page page = {w, search, broker_cluster_time_ms(b), total_of(s, b, search), 0,
-                        0, 0};
+    struct page page = {w, search, broker_cluster_time_ms(b), total_of(s, b, search), 0, 0, 0};
     struct scan_range range = scan_range_of(s, q, search->state == BROWSE_DEAD);
     struct scan_progress progress;
     json_put_string(w, "queue", q->name);
@@ -276,8 +264,8 @@ browse_put_page(struct json_writer *w,
         json_put_string(w, "next", next);
     }
     if (search->text != NULL)
-        bytes_printf(search->text, "listed %u of the %llu messages in the state %s%s%s",
-                     page.found, (unsigned long long)total, STATE_NAMES[search->state],
+        bytes_printf(search->text, "listed %u of the %llu messages in the state %s%s%s", page.found,
+                     (unsigned long long)total, STATE_NAMES[search->state],
                      next[0] != '\0' ? "; continue with --after " : "", next);
     return status;
 }

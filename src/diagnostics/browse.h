@@ -10,8 +10,7 @@
 #define SEARCH_COUNT_MAX   100
 /* The maximum number of messages scanned for one page. */
 #define SEARCH_SCANNED_MAX 5000
-#define SEARCH_BYTES_MAX                                                               \
-    (2u << 20) /* A page ends after this many body bytes were searched. */
+#define SEARCH_BYTES_MAX   (2u << 20) /* A page ends after this many body bytes were searched. */
 
 enum browse_state {
     BROWSE_WAITING,

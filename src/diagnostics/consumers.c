@@ -64,8 +64,7 @@ count_leases(const struct queue *q, struct poller_rows *found)
         uint64_t since_ms = msg_history_delivered_ms(m);
         found->unattributed--;
         row->in_flight++;
-        if (since_ms != 0 &&
-            (row->in_flight_since_ms == 0 || since_ms < row->in_flight_since_ms))
+        if (since_ms != 0 && (row->in_flight_since_ms == 0 || since_ms < row->in_flight_since_ms))
             row->in_flight_since_ms = since_ms;
     }
 }
@@ -75,16 +74,13 @@ consumer_find_pollers(const struct queue *q, uint64_t now_ms)
 {
     struct poller_rows found = {.unattributed = q->counts.leased};
     size_t total = 0;
-    for (const struct poller *p = poller_next(q, NULL); p != NULL;
-         p = poller_next(q, p))
+    for (const struct poller *p = poller_next(q, NULL); p != NULL; p = poller_next(q, p))
         total++;
     if (total == 0)
         return found;
     found.rows = mem_calloc(total, sizeof *found.rows);
-    for (const struct poller *p = poller_next(q, NULL); p != NULL;
-         p = poller_next(q, p))
-        found.rows[found.count++] =
-            (struct consumer_row){.poller = p, .identity = &p->identity};
+    for (const struct poller *p = poller_next(q, NULL); p != NULL; p = poller_next(q, p))
+        found.rows[found.count++] = (struct consumer_row){.poller = p, .identity = &p->identity};
     count_leases(q, &found);
     found.count = 0;
     for (size_t i = 0; i < total; i++)
@@ -159,8 +155,7 @@ consumer_put(struct json_writer *w, const struct consumer_row *row, uint64_t now
     put_known(w, "access_key", row->identity->access_key);
     json_put_u64(w, "in_flight", row->in_flight);
     if (row->in_flight_since_ms != 0)
-        json_put_u64(w, "oldest_in_flight_ms",
-                     sample_age_ms(row->in_flight_since_ms, now_ms));
+        json_put_u64(w, "oldest_in_flight_ms", sample_age_ms(row->in_flight_since_ms, now_ms));
     json_object_end(w);
 }
 
@@ -170,6 +165,6 @@ consumer_put_label(struct bytes *out, const struct client_identity *identity)
     const char *name = identity->name;
     const char *address = identity->address;
     if (name[0] != '\0' || address[0] != '\0')
-        bytes_printf(out, " (%s%s%s)", name,
-                     name[0] != '\0' && address[0] != '\0' ? " at " : "", address);
+        bytes_printf(out, " (%s%s%s)", name, name[0] != '\0' && address[0] != '\0' ? " at " : "",
+                     address);
 }

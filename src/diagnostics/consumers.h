@@ -30,16 +30,14 @@ struct poller_rows {
 struct consumer_row consumer_row_of(const struct session *x);
 /* Returns the pollers that have a lease or have polled within the last minute. Pollers
  * with the oldest leases come first. The caller frees the rows with mem_free(). */
-struct poller_rows consumer_find_pollers(const struct queue *q,
-                                         uint64_t now_ms) MUST_USE;
+struct poller_rows consumer_find_pollers(const struct queue *q, uint64_t now_ms) MUST_USE;
 
 /* Returns "websocket", "amqp", "sqs" or "smq". */
 const char *consumer_protocol(const struct consumer_row *row);
 /* Returns "connected", "saved" or "polling". */
 const char *consumer_state(const struct consumer_row *row);
 /* Writes the consumer as the JSON object that the OpenAPI schema Consumer describes. */
-void
-consumer_put(struct json_writer *w, const struct consumer_row *row, uint64_t now_ms);
+void consumer_put(struct json_writer *w, const struct consumer_row *row, uint64_t now_ms);
 /* Appends the known parts of the consumer's name and address, such as " (worker-1 at
  * 192.0.2.1:50000)". Appends nothing if both are unknown. */
 void consumer_put_label(struct bytes *out, const struct client_identity *identity);

@@ -14,13 +14,7 @@
 
 #include <assert.h>
 
-enum series {
-    SERIES_DEPTH,
-    SERIES_DEAD,
-    SERIES_OLDEST_SECS,
-    SERIES_UNACKED_SECS,
-    SERIES_COUNT
-};
+enum series { SERIES_DEPTH, SERIES_DEAD, SERIES_OLDEST_SECS, SERIES_UNACKED_SECS, SERIES_COUNT };
 
 struct queue_depths {
     struct tree_node in_depths;
@@ -88,10 +82,7 @@ store(uint32_t *stored, const uint64_t *sample, bool is_first)
 }
 
 void
-depths_sample(struct depths *d,
-              const struct state *s,
-              const struct broker *b,
-              uint64_t now_ms)
+depths_sample(struct depths *d, const struct state *s, const struct broker *b, uint64_t now_ms)
 {
     if (d->next_queue == 0)
         d->step = now_ms / DEPTHS_STEP_MS;
@@ -111,15 +102,12 @@ depths_sample(struct depths *d,
         const uint64_t sample[SERIES_COUNT] = {
             [SERIES_DEPTH] = q->counts.messages - q->counts.dead,
             [SERIES_DEAD] = dead_letters_count(s, q),
-            [SERIES_OLDEST_SECS] =
-                sample_age_ms(backlog_first_ready_ms(q), now_ms) / 1000,
-            [SERIES_UNACKED_SECS] =
-                sample_age_ms(backlog_first_received_ms(q), now_ms) / 1000,
+            [SERIES_OLDEST_SECS] = sample_age_ms(backlog_first_ready_ms(q), now_ms) / 1000,
+            [SERIES_UNACKED_SECS] = sample_age_ms(backlog_first_received_ms(q), now_ms) / 1000,
         };
         bool is_used = sample[SERIES_DEPTH] + sample[SERIES_DEAD] > 0;
         if (ring == NULL || ring->number != q->number) {
-            struct queue_depths *added =
-                is_used ? mem_try_calloc(1, sizeof *added) : NULL;
+            struct queue_depths *added = is_used ? mem_try_calloc(1, sizeof *added) : NULL;
             if (added == NULL)
                 continue;
             added->number = q->number;
@@ -129,9 +117,8 @@ depths_sample(struct depths *d,
         store(ring->values[step % DEPTHS_STEPS], sample, is_first);
         if (is_used)
             ring->used_step = step;
-        ring = step >= ring->used_step + DEPTHS_STEPS
-                   ? drop(d, ring)
-                   : ring_of(tree_next(&ring->in_depths));
+        ring = step >= ring->used_step + DEPTHS_STEPS ? drop(d, ring)
+                                                      : ring_of(tree_next(&ring->in_depths));
     }
     while (ring != NULL)
         ring = drop(d, ring);
@@ -148,8 +135,7 @@ depths_put_history(struct json_writer *w,
 {
     static const char *const names[SERIES_COUNT] = {"depth", "dead", "oldest_age_secs",
                                                     "unacked_age_secs"};
-    const struct queue_depths *ring =
-        ring_of(tree_find(&d->queues, &q->number, by_number_cb));
+    const struct queue_depths *ring = ring_of(tree_find(&d->queues, &q->number, by_number_cb));
     uint64_t first = now_ms / DEPTHS_STEP_MS + 1 - step_count;
     assert(step_count <= DEPTHS_STEPS);
     json_object_begin(w, "depth_history");

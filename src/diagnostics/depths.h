@@ -41,10 +41,8 @@ void depths_fini(struct depths *d);
  *
  * Frees the history of queues that were deleted or have been empty for an hour. If memory is short,
  * a queue's history starts at a later sample. */
-void depths_sample(struct depths *d,
-                   const struct state *s,
-                   const struct broker *b,
-                   uint64_t now_ms);
+void
+depths_sample(struct depths *d, const struct state *s, const struct broker *b, uint64_t now_ms);
 
 /* Writes the JSON member "depth_history" for the given number of steps (at most
  * DEPTHS_STEPS), ending with the step that contains the cluster time now_ms. */

@@ -38,10 +38,7 @@ loss_per_minute(const struct forecast *f)
 }
 
 void
-forecast_add(struct forecast *f,
-             uint64_t now_ms,
-             uint64_t free_bytes,
-             uint64_t log_bytes)
+forecast_add(struct forecast *f, uint64_t now_ms, uint64_t free_bytes, uint64_t log_bytes)
 {
     if (f->minute_end_ms == 0 || now_ms >= f->minute_end_ms + MINUTE_MS)
         *f = (struct forecast){.minute_end_ms = now_ms + MINUTE_MS};

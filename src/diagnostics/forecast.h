@@ -24,8 +24,7 @@ struct forecast {
     /* The highest reading of each recent complete minute, oldest first. */
     uint64_t peaks[FORECAST_MINUTES];
     uint32_t peak_count;
-    uint64_t
-        minute_end_ms; /* The end of the current minute, or 0 before any reading. */
+    uint64_t minute_end_ms; /* The end of the current minute, or 0 before any reading. */
     uint64_t minute_peak;
     /* The result, in bytes per minute. It is 0 if free space is not shrinking. */
     uint64_t loss_bytes;
@@ -33,10 +32,7 @@ struct forecast {
 
 /* Adds a reading, and updates f->loss_bytes if a minute has ended. Call it about once per
  * second with a monotonic time. After a minute without readings, the estimate restarts. */
-void forecast_add(struct forecast *f,
-                  uint64_t now_ms,
-                  uint64_t free_bytes,
-                  uint64_t log_bytes);
+void forecast_add(struct forecast *f, uint64_t now_ms, uint64_t free_bytes, uint64_t log_bytes);
 
 /* Returns the time until free_bytes are used up at a loss of loss_bytes per minute. Returns
  * UINT64_MAX if there is no loss or the time exceeds FORECAST_MAX_MS. */

@@ -39,8 +39,8 @@ count_groups(struct walk walk, uint32_t max, struct groups *groups)
         }
     }
     for (size_t i = 0; i < map.count; i++)
-        ranking_offer(&ranking, (struct ranked){.score = all[i].group.count,
-                                                .item = &all[i].group});
+        ranking_offer(&ranking,
+                      (struct ranked){.score = all[i].group.count, .item = &all[i].group});
     groups->count = ranking.count;
     for (uint32_t i = 0; i < ranking.count; i++)
         groups->top[i] = *(const struct group *)ranking.top[i].item;

@@ -29,8 +29,7 @@ by_number_cb(const void *key, const struct tree_node *node)
 static int
 compare_cb(const struct tree_node *a, const struct tree_node *b)
 {
-    return by_number_cb(&CONTAINER_OF(a, struct monitored_queue, in_monitor)->number,
-                        b);
+    return by_number_cb(&CONTAINER_OF(a, struct monitored_queue, in_monitor)->number, b);
 }
 
 void
@@ -86,8 +85,8 @@ monitor_cluster(struct monitor *v, const struct cluster_sample *sample, uint64_t
 static struct rates_reading
 reading_of(const struct queue *q, uint64_t now_ms)
 {
-    struct rates_reading r = {
-        now_ms, {[FLOW_IN] = q->totals.received, [FLOW_OUT] = q->totals.acked}};
+    struct rates_reading r = {now_ms,
+                              {[FLOW_IN] = q->totals.received, [FLOW_OUT] = q->totals.acked}};
     for (enum dead_reason reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
         r.totals[FLOW_DEAD] += q->totals.dead_for[reason];
     return r;
@@ -106,13 +105,11 @@ static struct monitored_queue *
 add_queue(struct monitor *v, const struct queue *q, uint64_t now_ms)
 {
     struct monitored_queue *sq = mem_calloc(1, sizeof *sq);
-    struct rates_reading first = v->at_ms == 0
-                                     ? reading_of(q, now_ms)
-                                     : (struct rates_reading){.at_ms = v->at_ms};
+    struct rates_reading first =
+        v->at_ms == 0 ? reading_of(q, now_ms) : (struct rates_reading){.at_ms = v->at_ms};
     sq->number = q->number;
     sq->sample.delivered_ms = sq->sample.caught_up_ms = sq->sample.advanced_ms = now_ms;
-    sq->sample.dead_lettered_ms =
-        q->notified.dead_since > 0 ? now_ms : q->notified.dead_ms;
+    sq->sample.dead_lettered_ms = q->notified.dead_since > 0 ? now_ms : q->notified.dead_ms;
     rates_init(&sq->rates, &first);
     tree_insert(&v->queues, &sq->in_monitor);
     return sq;
@@ -141,16 +138,12 @@ session_by_number_cb(const void *key, const struct tree_node *node)
  * session and up to `max` others. Successive scans take those others in round-robin
  * order. */
 static void
-find_slowest(struct monitored_queue *sq,
-             const struct queue *q,
-             uint32_t max,
-             uint64_t now_ms)
+find_slowest(struct monitored_queue *sq, const struct queue *q, uint32_t max, uint64_t now_ms)
 {
     sq->sample.slowest_age_ms = 0;
     if (q->counts.in_flight == 0)
         return;
-    update_slowest(&sq->sample, queue_session_by_number(q, sq->sample.slowest_session),
-                   now_ms);
+    update_slowest(&sq->sample, queue_session_by_number(q, sq->sample.slowest_session), now_ms);
     const struct tree_node *node =
         tree_lower(&q->session_order, &sq->last_session, true, session_by_number_cb);
     for (; node != NULL && max > 0; node = tree_next(node), max--) {
@@ -177,10 +170,8 @@ record_changes(struct monitored_queue *sq, const struct queue *q, uint64_t now_m
         f->caught_up_ms = now_ms;
     if (now_ms >= sq->checkpoint_ms + MINUTE_MS) {
         f->earlier_ms = sq->checkpoint_ms != 0 ? sq->checkpoint_ms : now_ms;
-        f->earlier_waiting =
-            sq->checkpoint_ms != 0 ? sq->checkpoint_waiting : f->waiting;
-        f->earlier_disk_bytes =
-            sq->checkpoint_ms != 0 ? sq->checkpoint_disk_bytes : f->disk_bytes;
+        f->earlier_waiting = sq->checkpoint_ms != 0 ? sq->checkpoint_waiting : f->waiting;
+        f->earlier_disk_bytes = sq->checkpoint_ms != 0 ? sq->checkpoint_disk_bytes : f->disk_bytes;
         sq->checkpoint_ms = now_ms;
         sq->checkpoint_disk_bytes = f->disk_bytes;
         sq->checkpoint_waiting = f->waiting;
@@ -225,10 +216,7 @@ scan_queue(struct monitor *v,
 }
 
 void
-monitor_queues(struct monitor *v,
-               const struct state *s,
-               const struct broker *b,
-               uint64_t now_ms)
+monitor_queues(struct monitor *v, const struct state *s, const struct broker *b, uint64_t now_ms)
 {
     struct monitored_queue *sq =
         monitored(tree_lower(&v->queues, &v->next_queue, false, by_number_cb));
@@ -257,8 +245,7 @@ monitor_queues(struct monitor *v,
 void
 monitor_move_advanced(struct monitor *v, const struct queue *q)
 {
-    struct monitored_queue *sq =
-        monitored(tree_find(&v->queues, &q->number, by_number_cb));
+    struct monitored_queue *sq = monitored(tree_find(&v->queues, &q->number, by_number_cb));
     if (sq != NULL)
         sq->has_move_advanced = true;
 }
@@ -272,8 +259,7 @@ monitor_find(const struct monitor *v, const struct queue *q)
 const struct monitored_queue *
 monitor_next(const struct monitor *v, const struct monitored_queue *after)
 {
-    return monitored(after == NULL ? tree_first(&v->queues)
-                                   : tree_next(&after->in_monitor));
+    return monitored(after == NULL ? tree_first(&v->queues) : tree_next(&after->in_monitor));
 }
 
 static void
@@ -285,8 +271,7 @@ count(const struct problems *p, uint32_t counts[PROBLEM_KIND_COUNT][SEVERITY_COU
 }
 
 void
-monitor_count(const struct monitor *v,
-              uint32_t counts[PROBLEM_KIND_COUNT][SEVERITY_COUNT])
+monitor_count(const struct monitor *v, uint32_t counts[PROBLEM_KIND_COUNT][SEVERITY_COUNT])
 {
     const struct monitored_queue *sq = NULL;
     count(&v->cluster_problems, counts);

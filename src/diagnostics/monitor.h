@@ -2,10 +2,10 @@
  * second. It stores the resulting samples, rates and problems, and diagnostic commands
  * read them from here.
  *
- * The monitor's data is not replicated. A new leader starts its rates from scratch and
- * reports when it began measuring. A scan costs O(queues + subscriptions), regardless of
- * the number of messages and sessions, and takes as many turns of the work budget (broker/work.h) as
- * it needs. Core thread only. */
+ * The monitor's data is not replicated. A new leader starts its rates from scratch and reports when
+ * it began measuring. A scan costs O(queues + subscriptions), regardless of the number of messages
+ * and sessions, and takes as many turns of the work budget (broker/work.h) as it needs. Core thread
+ * only. */
 #ifndef HF_DIAGNOSTICS_MONITOR_H
 #define HF_DIAGNOSTICS_MONITOR_H
 
@@ -22,9 +22,8 @@ struct monitored_queue {
     struct queue_sample sample;
     struct rates rates;
     struct problems problems;
-    bool
-        has_move_advanced; /* True if monitor_move_advanced() was called since the last scan. */
-    uint64_t delivered; /* The queue's delivery total at the last scan. */
+    bool has_move_advanced; /* True if monitor_move_advanced() was called since the last scan. */
+    uint64_t delivered;     /* The queue's delivery total at the last scan. */
     /* The number of the last consumer session that was checked for being slow. The next
      * scan continues after it. */
     uint64_t last_session;
@@ -60,29 +59,23 @@ void monitor_clear(struct monitor *v);
 
 /* Stores a copy of the cluster sample and updates the problems of the cluster and its
  * nodes. */
-void monitor_cluster(struct monitor *v,
-                     const struct cluster_sample *sample,
-                     uint64_t now_ms);
+void monitor_cluster(struct monitor *v, const struct cluster_sample *sample, uint64_t now_ms);
 /* Starts or continues a scan of all queues, until the current turn of the work budget ends. Clears
- * the cache if the scan is complete, and otherwise sets v->next_queue. If the broker is not leading, the scan updates
- * only the counts and computes no rates or problems. */
-void monitor_queues(struct monitor *v,
-                    const struct state *s,
-                    const struct broker *b,
-                    uint64_t now_ms);
+ * the cache if the scan is complete, and otherwise sets v->next_queue. If the broker is not
+ * leading, the scan updates only the counts and computes no rates or problems. */
+void
+monitor_queues(struct monitor *v, const struct state *s, const struct broker *b, uint64_t now_ms);
 
 /* Records that the command that moves q to another cluster is making progress. */
 void monitor_move_advanced(struct monitor *v, const struct queue *q);
 
 /* Returns the monitor's entry for q, or NULL if q was created after the last scan. */
-const struct monitored_queue *monitor_find(const struct monitor *v,
-                                           const struct queue *q);
+const struct monitored_queue *monitor_find(const struct monitor *v, const struct queue *q);
 /* Returns the monitored queue that follows the entry `after`, or the first one if
  * `after` is NULL. Returns NULL at the end. */
 const struct monitored_queue *monitor_next(const struct monitor *v,
                                            const struct monitored_queue *after);
 /* Adds the number of current problems of each kind and severity to counts. */
-void monitor_count(const struct monitor *v,
-                   uint32_t counts[PROBLEM_KIND_COUNT][SEVERITY_COUNT]);
+void monitor_count(const struct monitor *v, uint32_t counts[PROBLEM_KIND_COUNT][SEVERITY_COUNT]);
 
 #endif

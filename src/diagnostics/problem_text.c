@@ -6,8 +6,8 @@
 #include "base/text/plural.h"
 #include "base/text/text.h"
 #include "base/topic_name.h"
-#include "broker/tenant/quota.h"
 #include "broker/delivery/session.h"
+#include "broker/tenant/quota.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/groups.h"
@@ -51,8 +51,7 @@ static struct phrase
 counted(uint64_t n, const char *noun)
 {
     struct phrase p;
-    (void)snprintf(p.text, sizeof p.text, "%.26s %s%s", number(n).text, noun,
-                   n == 1 ? "" : "s");
+    (void)snprintf(p.text, sizeof p.text, "%.26s %s%s", number(n).text, noun, n == 1 ? "" : "s");
     return p;
 }
 
@@ -73,8 +72,7 @@ size(uint64_t bytes)
 {
     struct phrase p;
     bool is_large = bytes >> 30 >= 10;
-    (void)snprintf(p.text, sizeof p.text, "%.26s %s",
-                   number(bytes >> (is_large ? 30 : 20)).text,
+    (void)snprintf(p.text, sizeof p.text, "%.26s %s", number(bytes >> (is_large ? 30 : 20)).text,
                    is_large ? "GiB" : "MiB");
     return p;
 }
@@ -121,12 +119,10 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
 {
     const struct cluster_sample *c = of->cluster;
     bytes_printf(&s->text,
-                 "Node %" PRIu64
-                 " has no leader, so it cannot accept or deliver messages.",
+                 "Node %" PRIu64 " has no leader, so it cannot accept or deliver messages.",
                  c->node);
     bytes_printf(&s->cause, "It can reach %u of %s, including itself. A quorum is %u.",
-                 c->voters_connected, counted(c->voters, "voting node").text,
-                 majority(c));
+                 c->voters_connected, counted(c->voters, "voting node").text, majority(c));
     advise(s, of,
            c->voters_connected < majority(c)
                ? "Start the nodes that are down, or repair the network between them."
@@ -149,19 +145,16 @@ static void
 time_skew(struct problem_text *s, const struct problem_subject *of)
 {
     int64_t skew_ms = of->cluster->time_skew_ms;
-    bytes_printf(
-        &s->text, "Cluster time is %s %s the clocks of a majority of the nodes.",
-        duration((uint64_t)llabs(skew_ms)).text, skew_ms > 0 ? "ahead of" : "behind");
+    bytes_printf(&s->text, "Cluster time is %s %s the clocks of a majority of the nodes.",
+                 duration((uint64_t)llabs(skew_ms)).text, skew_ms > 0 ? "ahead of" : "behind");
     if (skew_ms > 0)
-        bytes_printf(
-            &s->cause,
-            "Cluster time cannot move backwards, so it runs at half speed for about "
-            "%s. Delays and visibility timeouts take twice as long until then.",
-            duration(2 * (uint64_t)skew_ms).text);
+        bytes_printf(&s->cause,
+                     "Cluster time cannot move backwards, so it runs at half speed for about "
+                     "%s. Delays and visibility timeouts take twice as long until then.",
+                     duration(2 * (uint64_t)skew_ms).text);
     else
-        bytes_put_text(&s->cause,
-                       "The clocks have moved forward. Cluster time will step "
-                       "forward to them within seconds.");
+        bytes_put_text(&s->cause, "The clocks have moved forward. Cluster time will step "
+                                  "forward to them within seconds.");
     advise(s, of, "Check that time synchronisation works on every node.");
 }
 
@@ -169,16 +162,12 @@ static void
 node_down(struct problem_text *s, const struct problem_subject *of)
 {
     const struct cluster_sample *c = of->cluster;
-    bytes_printf(&s->text, "The node is unreachable, which leaves %u of %s.",
-                 c->voters_connected, counted(c->voters, "voting node").text);
-    bytes_printf(&s->cause, "It is stopped or cannot connect to node %" PRIu64 ".",
-                 c->node);
+    bytes_printf(&s->text, "The node is unreachable, which leaves %u of %s.", c->voters_connected,
+                 counted(c->voters, "voting node").text);
+    bytes_printf(&s->cause, "It is stopped or cannot connect to node %" PRIu64 ".", c->node);
     if (c->voters_connected == majority(c))
-        bytes_put_text(&s->cause,
-                       " The cluster will lose its quorum if another voter fails.");
-    advise(
-        s, of,
-        "Start the node or check its network. If it is permanently lost, replace it.");
+        bytes_put_text(&s->cause, " The cluster will lose its quorum if another voter fails.");
+    advise(s, of, "Start the node or check its network. If it is permanently lost, replace it.");
 }
 
 /* Appends why a node without data waits, and returns the advice to the operator. */
@@ -187,9 +176,8 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
 {
     switch (wait) {
     case NODE_WAIT_DATA:
-        bytes_put_text(out,
-                       "The node is fetching the log, the backlogs and the archives "
-                       "from the other members.");
+        bytes_put_text(out, "The node is fetching the log, the backlogs and the archives "
+                            "from the other members.");
         return "Do not stop another node until this node is ready. If the cluster "
                "stays "
                "without a leader, too few voters may have data. In that case, see "
@@ -210,9 +198,8 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
                             "yet.");
         return "Correct node-id or initial-cluster.";
     case NODE_WAIT_QUORUM:
-        bytes_put_text(out,
-                       "The cluster exists, but the voters that still have data are "
-                       "not a quorum, so confirmed messages may be lost.");
+        bytes_put_text(out, "The cluster exists, but the voters that still have data are "
+                            "not a quorum, so confirmed messages may be lost.");
         return "Run 'holdfastctl cluster recover' on the node with the most recent "
                "log, "
                "and then 'holdfastctl cluster add' for each other node. See "
@@ -245,11 +232,10 @@ node_behind(struct problem_text *s, const struct problem_subject *of)
     const uint64_t *h = of->node->health;
     bytes_printf(&s->text, "The node is at least %s behind the leader.",
                  duration(of->node->lag_ms).text);
-    bytes_put_text(&s->cause,
-                   h[HEALTH_DISK_FULL] != 0 ? "Its disk is full."
-                   : h[HEALTH_DISK_SLOW] != 0
-                       ? "Its disk is slow."
-                       : "It is catching up, or its machine or network is slow.");
+    bytes_put_text(&s->cause, h[HEALTH_DISK_FULL] != 0 ? "Its disk is full."
+                              : h[HEALTH_DISK_SLOW] != 0
+                                  ? "Its disk is slow."
+                                  : "It is catching up, or its machine or network is slow.");
     advise(s, of, "Do not stop another node until this node has caught up.");
 }
 
@@ -271,14 +257,11 @@ disk_filling(struct problem_text *s, const struct problem_subject *of)
 {
     uint64_t free_bytes = of->node->health[HEALTH_DISK_FREE_BYTES];
     uint64_t loss_bytes = of->node->health[HEALTH_DISK_LOSS_BYTES];
-    bytes_printf(
-        &s->text,
-        "The disk will be full in about %s: %s free, shrinking by %s per hour.",
-        duration(forecast_full_in_ms(free_bytes, loss_bytes)).text,
-        size(free_bytes).text, size(60 * loss_bytes).text);
+    bytes_printf(&s->text, "The disk will be full in about %s: %s free, shrinking by %s per hour.",
+                 duration(forecast_full_in_ms(free_bytes, loss_bytes)).text, size(free_bytes).text,
+                 size(60 * loss_bytes).text);
     if (of->growing[0].name == NULL) {
-        bytes_put_text(&s->cause,
-                       "No queue or topic has grown on disk in the last minute.");
+        bytes_put_text(&s->cause, "No queue or topic has grown on disk in the last minute.");
         advise(s, of, "Look for other programs that write to the disk, or enlarge it.");
         return;
     }
@@ -287,12 +270,11 @@ disk_filling(struct problem_text *s, const struct problem_subject *of)
         bytes_printf(&s->cause, "%s%s (%s)", i > 0 ? ", " : "", of->growing[i].name,
                      size(60 * of->growing[i].bytes_per_minute).text);
     bytes_put_u8(&s->cause, '.');
-    advise(
-        s, of,
-        of->growing[1].name == NULL
-            ? "Fix the problems of that queue, purge or limit it, or enlarge the disk."
-            : "Fix the problems of those queues, purge or limit them, or enlarge the "
-              "disk.");
+    advise(s, of,
+           of->growing[1].name == NULL
+               ? "Fix the problems of that queue, purge or limit it, or enlarge the disk."
+               : "Fix the problems of those queues, purge or limit them, or enlarge the "
+                 "disk.");
 }
 
 static void
@@ -315,12 +297,10 @@ disk_slow(struct problem_text *s, const struct problem_subject *of)
     uint64_t sync_ms = of->node->health[HEALTH_SYNC_US] / 1000;
     bytes_put_text(&s->text, "The disk is slow");
     if (sync_ms > 0)
-        bytes_printf(&s->text, ": recent fsyncs took %s ms on average",
-                     number(sync_ms).text);
+        bytes_printf(&s->text, ": recent fsyncs took %s ms on average", number(sync_ms).text);
     bytes_put_u8(&s->text, '.');
-    bytes_put_text(&s->cause,
-                   "A write or fsync stalled recently. A leader with a slow disk "
-                   "transfers leadership to a node with a faster disk.");
+    bytes_put_text(&s->cause, "A write or fsync stalled recently. A leader with a slow disk "
+                              "transfers leadership to a node with a faster disk.");
     advise(s, of, "Check for other programs that use the disk, and for device errors.");
 }
 
@@ -333,17 +313,15 @@ quota_exceeded(struct problem_text *s, const struct problem_subject *of)
     const struct tenant *t = quota_find_tenant(of->state, h[HEALTH_QUOTA_TENANT]);
     uint64_t limit = t == NULL ? QUOTA_AUTO : quota_limit(&t->quotas, id);
     if (t != NULL && t->key != NULL) {
-        bytes_printf(&s->text, "The access key %s has exceeded %s in the last minute.",
-                     t->id, quota);
+        bytes_printf(&s->text, "The access key %s has exceeded %s in the last minute.", t->id,
+                     quota);
         bytes_printf(&s->next,
                      "Check the application with 'holdfastctl key show %s'. If it "
                      "needs more, run 'holdfastctl key set %s %s=N'.",
                      t->id, t->id, quota);
     } else {
-        bytes_printf(
-            &s->text,
-            "Clients without an access key have exceeded %s in the last minute.",
-            quota);
+        bytes_printf(&s->text, "Clients without an access key have exceeded %s in the last minute.",
+                     quota);
         advise(s, of,
                "Find the tenant in the node's log event quota.exceeded. To raise its "
                "quota, give the application an access key.");
@@ -365,10 +343,8 @@ clock_skew(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->text, "The clock is %s %s the rest of the cluster.",
                  duration(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]).text,
                  h[HEALTH_CLOCK_AHEAD_MS] != 0 ? "ahead of" : "behind");
-    bytes_put_text(
-        &s->cause,
-        "Cluster time ignores a minority of the clocks, but this node checks "
-        "request signatures and certificates with its own clock.");
+    bytes_put_text(&s->cause, "Cluster time ignores a minority of the clocks, but this node checks "
+                              "request signatures and certificates with its own clock.");
     advise(s, of,
            "Compare the nodes' clocks with the true time, and repair time "
            "synchronisation where they differ.");
@@ -399,14 +375,12 @@ certificate(struct problem_text *s, const struct problem_subject *of)
     bool is_client = which == HEALTH_CLIENT_CERTIFICATE_MS;
     uint64_t end_ms = of->node->health[which];
     uint64_t wall_ms = sample_wall_ms(of->cluster, of->now_ms);
-    bytes_printf(&s->text, "The certificate in %s ",
-                 is_client ? "tls-cert" : "cluster-cert");
+    bytes_printf(&s->text, "The certificate in %s ", is_client ? "tls-cert" : "cluster-cert");
     if (end_ms > wall_ms)
         bytes_printf(&s->text, "expires in %s.", duration(end_ms - wall_ms).text);
     else
         bytes_printf(&s->text, "expired %s ago.", duration(wall_ms - end_ms).text);
-    bytes_printf(&s->cause,
-                 "%s cannot connect to a node whose certificate has expired.",
+    bytes_printf(&s->cause, "%s cannot connect to a node whose certificate has expired.",
                  is_client ? "Clients" : "Other nodes");
     advise(s, of, "Install a new certificate and send SIGHUP to the node.");
 }
@@ -416,17 +390,16 @@ archive(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
     bool is_lost = h[HEALTH_SEGMENTS_LOST] > 0;
-    bytes_printf(&s->text, "%s %s.",
-                 counted(h[is_lost ? HEALTH_SEGMENTS_LOST : HEALTH_SEGMENTS_MISSING],
-                         "archive segment")
-                     .text,
-                 is_lost ? "lost" : "missing");
-    bytes_put_text(
-        &s->cause,
-        is_lost
-            ? "No node has an intact copy, so the affected messages cannot be replayed."
-            : "The node fetches missing segments from its peers if it has enough disk "
-              "space.");
+    bytes_printf(
+        &s->text, "%s %s.",
+        counted(h[is_lost ? HEALTH_SEGMENTS_LOST : HEALTH_SEGMENTS_MISSING], "archive segment")
+            .text,
+        is_lost ? "lost" : "missing");
+    bytes_put_text(&s->cause,
+                   is_lost
+                       ? "No node has an intact copy, so the affected messages cannot be replayed."
+                       : "The node fetches missing segments from its peers if it has enough disk "
+                         "space.");
     advise(s, of, "See 'holdfastctl archive status'.");
 }
 
@@ -465,12 +438,10 @@ static void
 look_ahead(struct problem_text *s, const struct problem_subject *of)
 {
     (void)of;
-    bytes_put_text(&s->text,
-                   "A consumer is idle although messages are waiting on disk.");
-    bytes_put_text(&s->cause,
-                   "The leader has read ahead as far as its memory limit allows, and "
-                   "all those messages wait for others with the same key, belong to "
-                   "other consumers' groups, or do not match the consumer's selector.");
+    bytes_put_text(&s->text, "A consumer is idle although messages are waiting on disk.");
+    bytes_put_text(&s->cause, "The leader has read ahead as far as its memory limit allows, and "
+                              "all those messages wait for others with the same key, belong to "
+                              "other consumers' groups, or do not match the consumer's selector.");
     advise(s, of,
            "Acknowledge or dead-letter the in-flight messages that block their keys, "
            "or consume or delete the messages that no selector matches.");
@@ -486,16 +457,13 @@ explain_stall(struct problem_text *s, const struct problem_subject *of)
         bytes_put_text(&s->cause, "Delivery is paused.");
         advise(s, of, "Run 'holdfastctl queue resume NAME'.");
     } else if (f->unreadable_segments > 0) {
-        bytes_put_text(&s->cause,
-                       "Messages wait behind a backlog segment that cannot be read.");
+        bytes_put_text(&s->cause, "Messages wait behind a backlog segment that cannot be read.");
         advise(s, of, "See 'holdfastctl backlog status'.");
     } else if (f->outage_ms != 0) {
-        bytes_put_text(&s->cause,
-                       "Deliveries are failing, and nothing is acknowledged.");
+        bytes_put_text(&s->cause, "Deliveries are failing, and nothing is acknowledged.");
         advise(s, of, "Fix the consumers. More of them would not help.");
     } else if (f->has_key_limit && f->retrying > 0 && f->in_flight == 0) {
-        bytes_put_text(&s->cause,
-                       "Messages wait for a retrying message with the same key.");
+        bytes_put_text(&s->cause, "Messages wait for a retrying message with the same key.");
         advise(s, of,
                "Find it with 'holdfastctl msg search --queue NAME --state retrying', "
                "and fix the consumer or run 'holdfastctl dlq move ID --queue NAME'.");
@@ -511,8 +479,7 @@ explain_dead(struct problem_text *s, const struct problem_subject *of)
 {
     const struct queue_sample *f = of->queue;
     if (!f->has_foreign_dead_letter) {
-        bytes_printf(&s->cause,
-                     "The queue consists mostly of %s, which consumers do not receive.",
+        bytes_printf(&s->cause, "The queue consists mostly of %s, which consumers do not receive.",
                      counted(f->dead, "dead letter").text);
         advise(s, of,
                "See 'holdfastctl dlq groups --queue NAME'. Then run 'holdfastctl dlq "
@@ -537,8 +504,7 @@ explain_contents(struct problem_text *s, const struct problem_subject *of)
     /* A subscription's dead letters are in a separate queue. */
     uint64_t dead = f->is_subscription ? 0 : f->dead;
     uint64_t max =
-        max_u64(max_u64(max_u64(dead, f->retrying), max_u64(f->delayed, f->in_flight)),
-                f->waiting);
+        max_u64(max_u64(max_u64(dead, f->retrying), max_u64(f->delayed, f->in_flight)), f->waiting);
     if (f->memory_percent > f->messages_percent && f->dedup_ids > 10 * max) {
         bytes_printf(&s->cause, "Most of the memory is used by %s.",
                      counted(f->dedup_ids, "deduplication id").text);
@@ -546,16 +512,14 @@ explain_contents(struct problem_text *s, const struct problem_subject *of)
     } else if (max > 0 && (max == dead || f->has_foreign_dead_letter)) {
         explain_dead(s, of);
     } else if (max > 0 && max == f->retrying) {
-        bytes_printf(
-            &s->cause,
-            "The queue consists mostly of %s in back-off after a failed delivery.",
-            counted(max, "message").text);
+        bytes_printf(&s->cause,
+                     "The queue consists mostly of %s in back-off after a failed delivery.",
+                     counted(max, "message").text);
         advise(s, of,
                "Read their failure reasons with 'holdfastctl msg search --queue NAME "
                "--state retrying', and fix the consumers.");
     } else if (max > 0 && max == f->delayed) {
-        bytes_printf(&s->cause,
-                     "The queue consists mostly of %s whose delay has not ended.",
+        bytes_printf(&s->cause, "The queue consists mostly of %s whose delay has not ended.",
                      counted(max, "message").text);
         advise(s, of,
                "Use shorter delays, or delete waiting and delayed messages with "
@@ -563,12 +527,9 @@ explain_contents(struct problem_text *s, const struct problem_subject *of)
     } else if (max > 0 && max == f->in_flight) {
         bytes_printf(&s->cause, "The queue consists mostly of %s in flight.",
                      counted(max, "message").text);
-        advise(
-            s, of,
-            "Look for stuck consumers with 'holdfastctl session list --queue NAME'.");
+        advise(s, of, "Look for stuck consumers with 'holdfastctl session list --queue NAME'.");
     } else if (!explain_stall(s, of)) {
-        bytes_put_text(&s->cause,
-                       "Messages arrive faster than consumers process them.");
+        bytes_put_text(&s->cause, "Messages arrive faster than consumers process them.");
         advise(s, of,
                f->consumers + f->polls + f->in_flight == 0 ? "Start a consumer."
                                                            : "Add consumers.");
@@ -581,21 +542,15 @@ nearly_full(struct problem_text *s, const struct problem_subject *of)
     const struct queue_sample *f = of->queue;
     bool is_memory = f->memory_percent > f->messages_percent;
     const char *limit =
-        setting_info(is_memory ? SETTING_MAX_MESSAGES_MEMORY : SETTING_MAX_MESSAGES)
-            ->name;
+        setting_info(is_memory ? SETTING_MAX_MESSAGES_MEMORY : SETTING_MAX_MESSAGES)->name;
     explain_contents(s, of);
-    if (f->resident_percent > f->memory_percent &&
-        f->resident_percent > f->messages_percent) {
-        bytes_printf(&s->text,
-                     "%" PRIu64 "%% of the memory that one queue may use is full.",
+    if (f->resident_percent > f->memory_percent && f->resident_percent > f->messages_percent) {
+        bytes_printf(&s->text, "%" PRIu64 "%% of the memory that one queue may use is full.",
                      f->resident_percent);
-        bytes_put_text(&s->cause,
-                       " The messages have durability 0, are in flight, or are not "
-                       "paged out because resident-bytes is 0. At 100%, the queue "
-                       "rejects new messages.");
-        advise(
-            s, of,
-            " Otherwise publish with durability 1 or 2, or set max-messages-memory.");
+        bytes_put_text(&s->cause, " The messages have durability 0, are in flight, or are not "
+                                  "paged out because resident-bytes is 0. At 100%, the queue "
+                                  "rejects new messages.");
+        advise(s, of, " Otherwise publish with durability 1 or 2, or set max-messages-memory.");
         return;
     }
     bytes_printf(&s->text, "%" PRIu64 "%% full.",
@@ -633,8 +588,7 @@ static void
 failing(struct problem_text *s, const struct problem_subject *of)
 {
     const struct queue_sample *f = of->queue;
-    bytes_printf(&s->text,
-                 "%s deliveries have failed and nothing was acknowledged for %s.",
+    bytes_printf(&s->text, "%s deliveries have failed and nothing was acknowledged for %s.",
                  number(f->failed).text,
                  duration(sample_age_ms(f->failing_since_ms, of->now_ms)).text);
     put_latest_failure(&s->text, of);
@@ -650,15 +604,14 @@ failing(struct problem_text *s, const struct problem_subject *of)
                "move ID --queue NAME'.");
         return;
     }
-    bytes_put_text(
-        &s->cause,
-        f->failure_cause == DELIVERY_CONSUMER_LOST
-            ? "The consumers crash or lose their connections while they have messages."
-        : f->failure_cause == DELIVERY_LEASE_EXPIRED ||
-                f->failure_cause == DELIVERY_ACK_TIMEOUT
-            ? "The consumers fail, hang, or need more time than the timeout allows."
-            : "The consumers fail on every message, probably because of a bug or a "
-              "service that they need.");
+    bytes_put_text(&s->cause,
+                   f->failure_cause == DELIVERY_CONSUMER_LOST
+                       ? "The consumers crash or lose their connections while they have messages."
+                   : f->failure_cause == DELIVERY_LEASE_EXPIRED ||
+                           f->failure_cause == DELIVERY_ACK_TIMEOUT
+                       ? "The consumers fail, hang, or need more time than the timeout allows."
+                       : "The consumers fail on every message, probably because of a bug or a "
+                         "service that they need.");
     advise(s, of,
            "Check the consumers' logs. Until they are fixed, 'holdfastctl queue pause "
            "NAME' keeps the messages from using up their attempts.");
@@ -669,8 +622,7 @@ missed(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "The subscription has missed %s from its topic.",
                  counted(of->queue->missed, "message").text);
-    bytes_printf(&s->cause,
-                 "The %s deleted from the archive before the subscription caught up.",
+    bytes_printf(&s->cause, "The %s deleted from the archive before the subscription caught up.",
                  of->queue->missed == 1 ? "message was" : "messages were");
     bytes_printf(&s->next, "Publish the message%s again. ", plural(of->queue->missed));
     advise(s, of,
@@ -683,24 +635,20 @@ queue_missing(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "The topic has %s whose queue does not exist.",
                  counted(of->queue->missing_queues, "subscription").text);
-    bytes_put_text(
-        &s->cause,
-        "An SNS subscription remains when its queue is deleted. Its messages go to its "
-        "fallback queue if it has one, and are otherwise missed.");
-    bytes_printf(
-        &s->next,
-        "See 'holdfastctl topic show %s'. Create each missing queue, or remove its "
-        "subscription with 'holdfastctl subscription unbind QUEUE --topic %s'.",
-        name_plain_text(of->name), name_plain_text(of->name));
+    bytes_put_text(&s->cause,
+                   "An SNS subscription remains when its queue is deleted. Its messages go to its "
+                   "fallback queue if it has one, and are otherwise missed.");
+    bytes_printf(&s->next,
+                 "See 'holdfastctl topic show %s'. Create each missing queue, or remove its "
+                 "subscription with 'holdfastctl subscription unbind QUEUE --topic %s'.",
+                 name_plain_text(of->name), name_plain_text(of->name));
 }
 
 /* Returns the group that contains more than half of the scanned messages, or NULL. */
 static const struct group *
 dominant(const struct groups *groups)
 {
-    return groups->count > 0 && 2 * groups->top[0].count > groups->scanned
-               ? &groups->top[0]
-               : NULL;
+    return groups->count > 0 && 2 * groups->top[0].count > groups->scanned ? &groups->top[0] : NULL;
 }
 
 /* If more than half of the newest dead letters have the same failure reason, describes
@@ -716,17 +664,15 @@ put_dominant_reason(struct problem_text *s, const struct problem_subject *of)
                         "An administrator dead-lettered them. "},
         [DEAD_DAMAGED] = {"Its body was corrupted on disk. ",
                           "Their bodies were corrupted on disk. "},
-        [DEAD_ATTEMPTS] = {"It used up its attempts. ",
-                           "They used up their attempts. "},
+        [DEAD_ATTEMPTS] = {"It used up its attempts. ", "They used up their attempts. "},
     };
     struct reasons *reasons = reasons_new(of->state, of->readable, SAMPLE_MESSAGES);
     const struct reason_group *g = &reasons->groups[0];
     bool is_dominant = 2 * g->count > reasons->scanned;
     if (is_dominant && g->text_size > 0) {
-        bytes_put_text(&s->text, g->count == reasons->total ? ": "
-                                 : reasons->scanned < reasons->total
-                                     ? ", the newest mostly "
-                                     : ", mostly ");
+        bytes_put_text(&s->text, g->count == reasons->total          ? ": "
+                                 : reasons->scanned < reasons->total ? ", the newest mostly "
+                                                                     : ", mostly ");
         put_quoted(&s->text, g->count == 1 ? slice_of(g->example, g->example_size)
                                            : slice_of(g->text, g->text_size));
     }
@@ -743,8 +689,7 @@ dead_letters(struct problem_text *s, const struct problem_subject *of)
         const char *pronoun = is_one ? "it" : "them";
         bytes_printf(&s->text, "%s dead-lettered within the last hour.",
                      is_one ? "A message was" : "Messages were");
-        bytes_printf(&s->cause,
-                     "%s moved to the queue named by the dead-letter-queue setting.",
+        bytes_printf(&s->cause, "%s moved to the queue named by the dead-letter-queue setting.",
                      is_one ? "It was" : "They were");
         bytes_printf(&s->next,
                      "Inspect %s in that queue, fix the cause, and return %s with "
@@ -756,29 +701,25 @@ dead_letters(struct problem_text *s, const struct problem_subject *of)
     if (of->readable != NULL)
         put_dominant_reason(s, of);
     bytes_put_u8(&s->text, '.');
-    bytes_put_text(&s->cause,
-                   "Dead letters are retained and do not block other messages.");
-    advise(
-        s, of,
-        of->queue->dead == 1
-            ? "See 'holdfastctl dlq list --queue NAME' and fix the cause. Then run "
-              "'holdfastctl dlq redrive --queue NAME --all'."
-            : "See 'holdfastctl dlq groups --queue NAME' and fix the cause. Then try "
-              "'holdfastctl dlq redrive --queue NAME --count 10' before you redrive "
-              "the "
-              "rest.");
+    bytes_put_text(&s->cause, "Dead letters are retained and do not block other messages.");
+    advise(s, of,
+           of->queue->dead == 1
+               ? "See 'holdfastctl dlq list --queue NAME' and fix the cause. Then run "
+                 "'holdfastctl dlq redrive --queue NAME --all'."
+               : "See 'holdfastctl dlq groups --queue NAME' and fix the cause. Then try "
+                 "'holdfastctl dlq redrive --queue NAME --count 10' before you redrive "
+                 "the "
+                 "rest.");
 }
 
 static void
 no_consumer(struct problem_text *s, const struct problem_subject *of)
 {
     const struct queue_sample *f = of->queue;
-    bytes_printf(&s->text, "%s waiting with no consumer.",
-                 counted(f->waiting, "message").text);
-    bytes_printf(
-        &s->cause,
-        "No consumer is connected, and nothing has been delivered for at least %s.",
-        duration(sample_age_ms(f->delivered_ms, of->now_ms)).text);
+    bytes_printf(&s->text, "%s waiting with no consumer.", counted(f->waiting, "message").text);
+    bytes_printf(&s->cause,
+                 "No consumer is connected, and nothing has been delivered for at least %s.",
+                 duration(sample_age_ms(f->delivered_ms, of->now_ms)).text);
     advise(s, of, "Start a consumer, or check why it cannot log in.");
 }
 
@@ -802,8 +743,7 @@ explain_waiting(struct problem_text *s, const struct problem_subject *of)
         bytes_printf(&s->cause, "All %s consumers are at full capacity.",
                      number(f->consumers).text);
     advise(s, of,
-           is_key_bound
-               ? "Spread the messages over more keys, or process each message faster."
+           is_key_bound ? "Spread the messages over more keys, or process each message faster."
            : f->slowest_age_ms >= PROBLEM_STUCK_MS
                ? "Look for stuck consumers with 'holdfastctl session list --queue "
                  "NAME' before you add more."
@@ -813,9 +753,8 @@ explain_waiting(struct problem_text *s, const struct problem_subject *of)
     const struct group *g = dominant(&groups);
     if (g == NULL || g->name.size == 0)
         return;
-    bytes_put_text(&s->cause, groups.scanned == 1
-                                  ? " The oldest message has the key "
-                                  : " Most of the oldest messages have the key ");
+    bytes_put_text(&s->cause, groups.scanned == 1 ? " The oldest message has the key "
+                                                  : " Most of the oldest messages have the key ");
     put_quoted(&s->cause, g->name);
     bytes_put_u8(&s->cause, '.');
 }
@@ -825,8 +764,7 @@ growing(struct problem_text *s, const struct problem_subject *of)
 {
     const struct queue_sample *f = of->queue;
     bytes_printf(&s->text, "%s waiting, up by %s in the last %s.",
-                 counted(f->waiting, "message").text,
-                 number(f->waiting - f->earlier_waiting).text,
+                 counted(f->waiting, "message").text, number(f->waiting - f->earlier_waiting).text,
                  duration(sample_age_ms(f->earlier_ms, of->now_ms)).text);
     explain_waiting(s, of);
 }
@@ -848,21 +786,18 @@ stuck_consumer(struct problem_text *s, const struct problem_subject *of)
         consumer_put_label(&s->text, session_identity(of->slowest));
     bytes_printf(&s->text, " has had a message in flight for %s.",
                  duration(of->queue->slowest_age_ms).text);
-    bytes_put_text(&s->cause,
-                   "The consumer has neither acknowledged nor returned the message.");
+    bytes_put_text(&s->cause, "The consumer has neither acknowledged nor returned the message.");
     advise(s, of,
            "If the consumer is stuck, requeue its messages with 'holdfastctl session "
            "end --queue NAME ");
-    bytes_printf(&s->next,
-                 "%" PRIu64 "'. The setting ack-timeout-secs does that automatically.",
+    bytes_printf(&s->next, "%" PRIu64 "'. The setting ack-timeout-secs does that automatically.",
                  of->queue->slowest_session);
 }
 
 static void
 behind(struct problem_text *s, const struct problem_subject *of)
 {
-    bytes_printf(&s->text, "%s behind its topic.",
-                 counted(of->queue->lag, "message").text);
+    bytes_printf(&s->text, "%s behind its topic.", counted(of->queue->lag, "message").text);
     explain_contents(s, of);
     bytes_put_text(&s->cause, " The subscription misses messages if they expire from "
                               "the archive before it has caught up.");
@@ -877,15 +812,11 @@ paused(struct problem_text *s, const struct problem_subject *of)
                      counted(f->waiting + f->lag, "message").text);
         bytes_put_text(&s->cause, "The queue still accepts messages until it is full. "
                                   "The audit log shows who paused it.");
-        advise(s, of,
-               "Run 'holdfastctl queue resume NAME' when the consumers are ready.");
+        advise(s, of, "Run 'holdfastctl queue resume NAME' when the consumers are ready.");
         return;
     }
-    bytes_printf(&s->text, "Paused, %s behind its topic.",
-                 counted(f->lag, "message").text);
-    bytes_put_text(
-        &s->cause,
-        "The subscription was paused manually. The audit log shows by whom.");
+    bytes_printf(&s->text, "Paused, %s behind its topic.", counted(f->lag, "message").text);
+    bytes_put_text(&s->cause, "The subscription was paused manually. The audit log shows by whom.");
     advise(s, of,
            "Run 'holdfastctl subscription resume NAME' before its messages expire "
            "from the archive, or delete the subscription. If the queue has several "
@@ -902,8 +833,7 @@ suspended(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(&s->cause, "The access key that set it up has lost its permission.");
     bytes_put_text(&s->next, "Restore the permission, or take over with 'holdfastctl ");
     advise(s, of,
-           is_binding ? "subscription resume NAME'."
-                      : "queue set NAME dead-letter-queue=QUEUE'.");
+           is_binding ? "subscription resume NAME'." : "queue set NAME dead-letter-queue=QUEUE'.");
 }
 
 static void
@@ -927,12 +857,10 @@ static void
 move_stalled(struct problem_text *s, const struct problem_subject *of)
 {
     enum fence_phase phase = of->queue->move_phase;
-    bytes_printf(
-        &s->text, "A move to another cluster remains in the phase '%s', so %s.",
-        fence_phase_name(phase),
-        phase == FENCE_DRAINING ? "nothing is delivered" : "clients are rejected");
-    bytes_put_text(&s->cause,
-                   "The move command was interrupted, or its copy makes no progress.");
+    bytes_printf(&s->text, "A move to another cluster remains in the phase '%s', so %s.",
+                 fence_phase_name(phase),
+                 phase == FENCE_DRAINING ? "nothing is delivered" : "clients are rejected");
+    bytes_put_text(&s->cause, "The move command was interrupted, or its copy makes no progress.");
     bytes_printf(&s->next, "If the command has ended, resume it with 'holdfastctl %s",
                  is_about_topic(of) ? "topic" : "queue");
     advise(s, of, " move NAME --to CONTEXT'.");
@@ -945,11 +873,9 @@ import_stalled(struct problem_text *s, const struct problem_subject *of)
 {
     char task[UUID_TEXT_SIZE + 1] = "";
     uuid_format(&of->queue->import_task, task);
-    bytes_put_text(&s->text,
-                   "An import is making no progress, and clients are rejected.");
-    bytes_put_text(&s->cause,
-                   "A restore or a move from another cluster was interrupted, "
-                   "or it is waiting for space or for other queues.");
+    bytes_put_text(&s->text, "An import is making no progress, and clients are rejected.");
+    bytes_put_text(&s->cause, "A restore or a move from another cluster was interrupted, "
+                              "or it is waiting for space or for other queues.");
     bytes_printf(&s->next, "Resume a restore with 'holdfastctl %s",
                  is_about_topic(of) ? "topic" : "queue");
     advise(s, of, " restore NAME FILE'");
@@ -960,9 +886,7 @@ import_stalled(struct problem_text *s, const struct problem_subject *of)
 }
 
 void
-problem_text_init(struct problem_text *s,
-                  enum problem_kind kind,
-                  const struct problem_subject *of)
+problem_text_init(struct problem_text *s, enum problem_kind kind, const struct problem_subject *of)
 {
     static void (*const writers[PROBLEM_KIND_COUNT])(struct problem_text *,
                                                      const struct problem_subject *) = {
@@ -1015,8 +939,7 @@ problem_text_fini(struct problem_text *s)
 void
 problem_text_print(const struct problem_text *s, uint64_t age_ms, struct bytes *out)
 {
-    bytes_printf(out, ", for %s\n       %.*s\n       %.*s\n       %.*s",
-                 duration(age_ms).text, (int)s->text.size, (const char *)s->text.data,
-                 (int)s->cause.size, (const char *)s->cause.data, (int)s->next.size,
-                 (const char *)s->next.data);
+    bytes_printf(out, ", for %s\n       %.*s\n       %.*s\n       %.*s", duration(age_ms).text,
+                 (int)s->text.size, (const char *)s->text.data, (int)s->cause.size,
+                 (const char *)s->cause.data, (int)s->next.size, (const char *)s->next.data);
 }

@@ -39,17 +39,15 @@ struct problem_text {
 };
 
 /* Builds the text for a problem. The caller releases it with problem_text_fini(). */
-void problem_text_init(struct problem_text *s,
-                       enum problem_kind kind,
-                       const struct problem_subject *of);
+void
+problem_text_init(struct problem_text *s, enum problem_kind kind, const struct problem_subject *of);
 
 /* Frees the buffers of a problem text. */
 void problem_text_fini(struct problem_text *s);
 /* Appends a problem to `out` as text for a terminal. `out` must already end with the
  * label that names the affected queue or node. The text is the problem's age, followed
  * by one line each for the symptom, the cause and the action. */
-void
-problem_text_print(const struct problem_text *s, uint64_t age_ms, struct bytes *out);
+void problem_text_print(const struct problem_text *s, uint64_t age_ms, struct bytes *out);
 
 /* Appends to `out` why a node that started without data is not ready, and what the
  * operator should do. `peer` is the member that `wait` refers to. */

@@ -51,10 +51,7 @@ critical_if(bool condition, enum severity otherwise)
 
 /* Sets the severity of one problem. since_ms is stored only if the problem is new. */
 static void
-set(struct problems *p,
-    enum problem_kind kind,
-    enum severity severity,
-    uint64_t since_ms)
+set(struct problems *p, enum problem_kind kind, enum severity severity, uint64_t since_ms)
 {
     if (severity != SEVERITY_NONE && p->severity[kind] == SEVERITY_NONE)
         p->since_ms[kind] = since_ms;
@@ -70,14 +67,12 @@ skew_severity(uint64_t skew_ms)
 }
 
 void
-problems_check_cluster(struct problems *p,
-                       const struct cluster_sample *f,
-                       uint64_t now_ms)
+problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint64_t now_ms)
 {
     p->worst = SEVERITY_NONE;
     set(p, PROBLEM_NO_LEADER, critical_if(!f->is_serving, SEVERITY_NONE), now_ms);
-    set(p, PROBLEM_NO_DISK_SPACE,
-        critical_if(f->is_serving && !f->has_disk_space, SEVERITY_NONE), now_ms);
+    set(p, PROBLEM_NO_DISK_SPACE, critical_if(f->is_serving && !f->has_disk_space, SEVERITY_NONE),
+        now_ms);
     set(p, PROBLEM_TIME_SKEW, skew_severity((uint64_t)llabs(f->time_skew_ms)), now_ms);
 }
 
@@ -106,11 +101,9 @@ certificate_severity(const struct node_sample *f, uint64_t wall_ms)
 static enum severity
 filling_severity(const uint64_t *h, enum severity before)
 {
-    uint64_t left_ms =
-        forecast_full_in_ms(h[HEALTH_DISK_FREE_BYTES], h[HEALTH_DISK_LOSS_BYTES]);
+    uint64_t left_ms = forecast_full_in_ms(h[HEALTH_DISK_FREE_BYTES], h[HEALTH_DISK_LOSS_BYTES]);
     uint64_t warn_ms = FILLING_WARN_MS / 2 * (before >= SEVERITY_WARN ? 3 : 2);
-    uint64_t critical_ms =
-        FILLING_CRITICAL_MS / 2 * (before == SEVERITY_CRITICAL ? 3 : 2);
+    uint64_t critical_ms = FILLING_CRITICAL_MS / 2 * (before == SEVERITY_CRITICAL ? 3 : 2);
     if (h[HEALTH_DISK_FULL] != 0)
         return SEVERITY_NONE;
     return critical_if(left_ms < critical_ms, warn_if(left_ms < warn_ms));
@@ -124,22 +117,19 @@ problems_check_node(struct problems *p,
 {
     const uint64_t *h = f->health;
     bool is_full = h[HEALTH_DISK_FULL] != 0;
-    bool is_low =
-        h[HEALTH_DISK_FREE_BYTES] < h[HEALTH_DISK_BYTES] / 100 * DISK_LOW_PERCENT;
+    bool is_low = h[HEALTH_DISK_FREE_BYTES] < h[HEALTH_DISK_BYTES] / 100 * DISK_LOW_PERCENT;
     p->worst = SEVERITY_NONE;
     set(p, PROBLEM_NODE_EMPTY, warn_if(h[HEALTH_WAIT] != NODE_WAIT_NONE), now_ms);
     set(p, PROBLEM_NODE_DOWN,
-        f->is_connected ? SEVERITY_NONE : critical_if(f->is_voter, SEVERITY_WARN),
-        now_ms);
+        f->is_connected ? SEVERITY_NONE : critical_if(f->is_voter, SEVERITY_WARN), now_ms);
     set(p, PROBLEM_NODE_BEHIND, warn_if(f->is_connected && f->lag_ms >= NODE_LAG_MS),
         now_ms - f->lag_ms);
     set(p, PROBLEM_DISK_FULL, critical_if(is_full, SEVERITY_NONE), now_ms);
-    set(p, PROBLEM_DISK_FILLING, filling_severity(h, p->severity[PROBLEM_DISK_FILLING]),
-        now_ms);
+    set(p, PROBLEM_DISK_FILLING, filling_severity(h, p->severity[PROBLEM_DISK_FILLING]), now_ms);
     set(p, PROBLEM_DISK_LOW, warn_if(is_low && !is_full), now_ms);
     set(p, PROBLEM_DISK_SLOW, warn_if(h[HEALTH_DISK_SLOW] != 0), now_ms);
-    set(p, PROBLEM_CLOCK_SKEW,
-        skew_severity(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]), now_ms);
+    set(p, PROBLEM_CLOCK_SKEW, skew_severity(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]),
+        now_ms);
     set(p, PROBLEM_MEMORY,
         critical_if(h[HEALTH_MEMORY_PRESSURE] != 0 ||
                         h[HEALTH_MEMORY_PERCENT] >= MEMORY_FULL_PERCENT,
@@ -151,9 +141,7 @@ problems_check_node(struct problems *p,
         now_ms);
     set(p, PROBLEM_CERTIFICATE, certificate_severity(f, wall_ms), now_ms);
     set(p, PROBLEM_ARCHIVE,
-        critical_if(h[HEALTH_SEGMENTS_LOST] > 0,
-                    warn_if(h[HEALTH_SEGMENTS_MISSING] > 0)),
-        now_ms);
+        critical_if(h[HEALTH_SEGMENTS_LOST] > 0, warn_if(h[HEALTH_SEGMENTS_MISSING] > 0)), now_ms);
     set(p, PROBLEM_BACKLOG_MISSING, warn_if(h[HEALTH_BACKLOG_MISSING] > 0), now_ms);
 }
 
@@ -199,13 +187,12 @@ check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
     bool has_no_consumer = f->consumers == 0 && f->polls == 0 && f->in_flight == 0 &&
                            !(f->has_key_limit && f->retrying > 0) &&
                            sample_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
-    bool is_slow = is_late && !has_no_consumer &&
-                   p->severity[PROBLEM_FAILING] != SEVERITY_CRITICAL;
+    bool is_slow = is_late && !has_no_consumer && p->severity[PROBLEM_FAILING] != SEVERITY_CRITICAL;
     bool is_growing = f->waiting >= f->earlier_waiting + GROWTH_MESSAGES;
     set(p, PROBLEM_NO_CONSUMER, warn_if(is_late && has_no_consumer), since_ms);
     set(p, PROBLEM_GROWING, warn_if(is_slow && is_growing), since_ms);
-    set(p, PROBLEM_BACKLOG,
-        warn_if(is_slow && !is_growing && f->oldest_age_ms >= BACKLOG_MS), since_ms);
+    set(p, PROBLEM_BACKLOG, warn_if(is_slow && !is_growing && f->oldest_age_ms >= BACKLOG_MS),
+        since_ms);
 }
 
 static enum severity
@@ -219,16 +206,16 @@ dead_letter_severity(const struct queue_sample *f, uint64_t now_ms)
 void
 problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
-    uint64_t percent = f->messages_percent > f->memory_percent ? f->messages_percent
-                                                               : f->memory_percent;
+    uint64_t percent =
+        f->messages_percent > f->memory_percent ? f->messages_percent : f->memory_percent;
     bool is_paused = f->is_paused || f->is_delivery_paused;
     bool is_behind = f->lag > 0 && sample_age_ms(f->caught_up_ms, now_ms) >= WAIT_MS;
     bool is_stalled = sample_age_ms(f->advanced_ms, now_ms) >= STALLED_MS;
     p->worst = SEVERITY_NONE;
     set(p, PROBLEM_MOVE_STALLED, warn_if(is_stalled && f->move_phase != FENCE_NONE),
         f->advanced_ms);
-    set(p, PROBLEM_IMPORT_STALLED,
-        warn_if(is_stalled && !uuid_is_zero(&f->import_task)), f->advanced_ms);
+    set(p, PROBLEM_IMPORT_STALLED, warn_if(is_stalled && !uuid_is_zero(&f->import_task)),
+        f->advanced_ms);
     set(p, PROBLEM_FAILING, failing_severity(f, now_ms), f->failing_since_ms);
     check_waiting(p, f, now_ms);
     set(p, PROBLEM_NEARLY_FULL,
@@ -236,8 +223,7 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
                     warn_if(percent >= NEARLY_FULL_PERCENT ||
                             f->resident_percent >= RESIDENT_FULL_PERCENT)),
         now_ms);
-    set(p, PROBLEM_UNREADABLE, critical_if(f->unreadable_segments > 0, SEVERITY_NONE),
-        now_ms);
+    set(p, PROBLEM_UNREADABLE, critical_if(f->unreadable_segments > 0, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_LOOK_AHEAD, warn_if(f->is_look_ahead_full), now_ms);
     set(p, PROBLEM_MISSED, critical_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
         f->missed_ms);
@@ -245,13 +231,11 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     set(p, PROBLEM_DEAD_LETTERS, dead_letter_severity(f, now_ms), f->dead_lettered_ms);
     set(p, PROBLEM_STUCK_CONSUMER, warn_if(f->slowest_age_ms >= PROBLEM_STUCK_MS),
         now_ms - f->slowest_age_ms);
-    set(p, PROBLEM_BEHIND,
-        warn_if(is_behind && !is_paused && !f->has_suspended_binding), f->caught_up_ms);
-    set(p, PROBLEM_SUSPENDED,
-        warn_if(f->has_suspended_binding || f->has_suspended_target), now_ms);
+    set(p, PROBLEM_BEHIND, warn_if(is_behind && !is_paused && !f->has_suspended_binding),
+        f->caught_up_ms);
+    set(p, PROBLEM_SUSPENDED, warn_if(f->has_suspended_binding || f->has_suspended_target), now_ms);
     set(p, PROBLEM_PAUSED, warn_if(is_paused), now_ms);
-    set(p, PROBLEM_TASK_FAILED, warn_if(is_recent(f->task_failed_ms, now_ms)),
-        f->task_failed_ms);
+    set(p, PROBLEM_TASK_FAILED, warn_if(is_recent(f->task_failed_ms, now_ms)), f->task_failed_ms);
 }
 
 const char *

@@ -74,9 +74,7 @@ struct problems {
 
 /* Updates the cluster's problems in p from a sample. A continuing problem retains its
  * since_ms. */
-void problems_check_cluster(struct problems *p,
-                            const struct cluster_sample *f,
-                            uint64_t now_ms);
+void problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint64_t now_ms);
 
 /* Updates a node's problems in p from a sample. A continuing problem retains its
  * since_ms. now_ms is cluster time, and wall_ms is the result of sample_wall_ms(). */
@@ -87,8 +85,7 @@ void problems_check_node(struct problems *p,
 
 /* Updates a queue's problems in p from a sample. A continuing problem retains its
  * since_ms. */
-void
-problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t now_ms);
+void problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t now_ms);
 
 /* Returns the index in f->health of the node's certificate that expires first. */
 enum health problems_first_certificate(const struct node_sample *f);

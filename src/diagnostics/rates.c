@@ -37,11 +37,9 @@ static void
 allocate_minutes(struct rates *t)
 {
     uint64_t minute = t->last.at_ms / MINUTE_MS;
-    uint64_t from_ms =
-        minute * MINUTE_MS > t->since_ms ? minute * MINUTE_MS : t->since_ms;
+    uint64_t from_ms = minute * MINUTE_MS > t->since_ms ? minute * MINUTE_MS : t->since_ms;
     t->minutes = mem_calloc(RATES_MINUTES, sizeof *t->minutes);
-    t->minutes[minute % RATES_MINUTES].measured_ms =
-        (uint32_t)(t->last.at_ms - from_ms);
+    t->minutes[minute % RATES_MINUTES].measured_ms = (uint32_t)(t->last.at_ms - from_ms);
 }
 
 static void
@@ -61,8 +59,7 @@ void
 rates_add(struct rates *t, const struct rates_reading *reading)
 {
     assert(reading->at_ms >= t->last.at_ms);
-    if (t->minutes == NULL &&
-        memcmp(reading->totals, t->last.totals, sizeof reading->totals) != 0)
+    if (t->minutes == NULL && memcmp(reading->totals, t->last.totals, sizeof reading->totals) != 0)
         allocate_minutes(t);
     if (t->minutes != NULL)
         add_to_minute(t, reading);
@@ -88,8 +85,7 @@ rates_has_rates(const struct rates *t)
 double
 rates_rate(const struct rates *t, enum flow flow)
 {
-    return rate_of(t->last.totals[flow] - t->base.totals[flow],
-                   t->last.at_ms - t->base.at_ms);
+    return rate_of(t->last.totals[flow] - t->base.totals[flow], t->last.at_ms - t->base.at_ms);
 }
 
 void
@@ -102,10 +98,7 @@ rates_put_rate(struct json_writer *w, const char *key, double rate)
 }
 
 static void
-put_minute(struct json_writer *w,
-           const struct rates *t,
-           enum flow flow,
-           uint64_t minute)
+put_minute(struct json_writer *w, const struct rates *t, enum flow flow, uint64_t minute)
 {
     struct rates_minute m = {0};
     if (t->minutes != NULL)

@@ -2,9 +2,9 @@
 #include "diagnostics/reasons.h"
 
 #include "base/container/map.h"
-#include "base/text/mask.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/text/mask.h"
 #include "broker/delivery/dead_letters.h"
 #include "diagnostics/walk.h"
 #include "queue/message/message_history.h"
@@ -56,8 +56,8 @@ reasons_add(struct reasons *reasons, const struct message *m)
     uint64_t dead_ms = 0;
     uint64_t redriven_ms = last_redrive_ms(m);
     struct slice text = msg_history_text(m);
-    struct reason_group *g = find_group(reasons, msg_history_dead_reason(m, &dead_ms),
-                                        mask_text(text, buffer));
+    struct reason_group *g =
+        find_group(reasons, msg_history_dead_reason(m, &dead_ms), mask_text(text, buffer));
     reasons->scanned++;
     if (g == NULL) {
         reasons->ungrouped++;

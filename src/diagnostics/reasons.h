@@ -22,9 +22,8 @@ struct reason_group {
     uint64_t retried_ms; /* The time of the latest such redrive. */
     uint16_t text_size;
     uint16_t example_size;
-    uint8_t text[LIMIT_REASON_BYTES]; /* The masked failure text. */
-    uint8_t
-        example[LIMIT_REASON_BYTES]; /* The failure text of the latest dead letter. */
+    uint8_t text[LIMIT_REASON_BYTES];    /* The masked failure text. */
+    uint8_t example[LIMIT_REASON_BYTES]; /* The failure text of the latest dead letter. */
 };
 
 /* A zeroed struct has no groups. */

@@ -45,28 +45,24 @@ offer_problems(struct ranking *ranking, const struct problems *p)
     for (uint32_t kind = 0; kind < PROBLEM_KIND_COUNT; kind++) {
         uint64_t severity = p->severity[kind];
         if (severity != SEVERITY_NONE)
-            ranking_offer(ranking, (struct ranked){severity * PROBLEM_KIND_COUNT - kind,
-                                                   p, kind});
+            ranking_offer(ranking, (struct ranked){severity * PROBLEM_KIND_COUNT - kind, p, kind});
     }
 }
 
 /* Fills ret_of with the cluster, node or queue that p belongs to. Returns the queue, or
  * NULL for the cluster or a node. */
 static const struct queue *
-find_subject(const struct report *r,
-             const struct problems *p,
-             struct problem_subject *ret_of)
+find_subject(const struct report *r, const struct problems *p, struct problem_subject *ret_of)
 {
     const struct monitor *v = r->monitor;
-    *ret_of = (struct problem_subject){
-        .now_ms = r->now_ms, .cluster = &v->cluster, .state = r->state};
+    *ret_of =
+        (struct problem_subject){.now_ms = r->now_ms, .cluster = &v->cluster, .state = r->state};
     for (uint32_t i = 0; i < v->cluster.node_count; i++)
         if (p == &v->node_problems[i])
             ret_of->node = &v->cluster.nodes[i];
     if (p == &v->cluster_problems || ret_of->node != NULL)
         return NULL;
-    const struct monitored_queue *sq =
-        CONTAINER_OF(p, struct monitored_queue, problems);
+    const struct monitored_queue *sq = CONTAINER_OF(p, struct monitored_queue, problems);
     const struct queue *q = state_queue(r->state, sq->number);
     ret_of->queue = &sq->sample;
     ret_of->slowest = queue_session_by_number(q, sq->sample.slowest_session);
@@ -93,15 +89,11 @@ find_growing(const struct report *r, struct problem_subject *of)
             ranking_offer(&ranking, (struct ranked){.score = rate, .item = q->name});
     }
     for (uint32_t i = 0; i < ranking.count; i++)
-        of->growing[i] =
-            (struct growing_queue){ranking.top[i].item, ranking.top[i].score};
+        of->growing[i] = (struct growing_queue){ranking.top[i].item, ranking.top[i].score};
 }
 
 static void
-put_problem(struct report *r,
-            const struct problems *p,
-            enum problem_kind kind,
-            struct bytes *text)
+put_problem(struct report *r, const struct problems *p, enum problem_kind kind, struct bytes *text)
 {
     struct json_writer *w = &r->w;
     struct problem_subject of;
@@ -291,9 +283,7 @@ report_storage(struct json_writer *w, const struct queue *q)
 /* Returns the subscription of q that follows `after` among those that the caller may see, or NULL.
  * If `after` is NULL, returns the first one. */
 static const struct subscription *
-next_subscription(const struct report *r,
-                  const struct queue *q,
-                  const struct subscription *after)
+next_subscription(const struct report *r, const struct queue *q, const struct subscription *after)
 {
     const struct subscription *sub =
         after != NULL ? subscription_next_of(after)
@@ -313,8 +303,7 @@ put_subscription_summary(struct report *r, const struct queue *q)
     uint64_t count = 0;
     uint64_t lag = 0;
     while ((sub = next_subscription(r, q, sub)) != NULL) {
-        if (worst == NULL ||
-            (sub->fields.position.is_behind && !worst->fields.position.is_paused))
+        if (worst == NULL || (sub->fields.position.is_behind && !worst->fields.position.is_paused))
             worst = sub;
         count++;
         lag += subscription_lag(sub);
@@ -366,11 +355,10 @@ static uint64_t
 attention_score(const struct monitored_queue *sq)
 {
     const struct queue_sample *f = &sq->sample;
-    bool is_used = sq->rates.minutes != NULL ||
-                   f->waiting + f->in_flight + f->delayed + f->retrying > 0;
+    bool is_used =
+        sq->rates.minutes != NULL || f->waiting + f->in_flight + f->delayed + f->retrying > 0;
     uint64_t kind = 0;
-    while (kind < PROBLEM_KIND_COUNT &&
-           sq->problems.severity[kind] != sq->problems.worst)
+    while (kind < PROBLEM_KIND_COUNT && sq->problems.severity[kind] != sq->problems.worst)
         kind++;
     return (uint64_t)sq->problems.worst << 62 | (PROBLEM_KIND_COUNT - kind) << 54 |
            (uint64_t)(f->dead > 0) << 53 | f->oldest_age_ms / 10000 << 1 | is_used;
@@ -397,8 +385,7 @@ report_queues(struct report *r, const char *match)
         if (q == NULL || strstr(q->name, match) == NULL || !is_listed(r, q))
             continue;
         sum_add(&all, sq);
-        ranking_offer(&ranking,
-                      (struct ranked){.score = attention_score(sq), .item = sq});
+        ranking_offer(&ranking, (struct ranked){.score = attention_score(sq), .item = sq});
     }
     json_array_begin(&r->w, "queues");
     for (uint32_t i = 0; i < ranking.count; i++) {
@@ -465,9 +452,7 @@ put_bindings(struct report *r, const struct queue *q)
 {
     const struct subscription *sub = NULL;
     json_array_begin(&r->w, "bindings");
-    for (int i = 0;
-         i < SUBSCRIPTIONS_LISTED && (sub = next_subscription(r, q, sub)) != NULL;
-         i++) {
+    for (int i = 0; i < SUBSCRIPTIONS_LISTED && (sub = next_subscription(r, q, sub)) != NULL; i++) {
         json_object_begin(&r->w, NULL);
         subscription_put(&r->w, sub, POLICY_LISTED_BYTES);
         json_object_end(&r->w);
@@ -513,8 +498,7 @@ put_hours(struct report *r, const struct topic *t)
             json_put_raw(&r->w, NULL, slice_from_text("null"));
         else
             json_put_u64(&r->w, NULL,
-                         topic_seek(t, at_ms + HOUR_MS).sequence -
-                             topic_seek(t, at_ms).sequence);
+                         topic_seek(t, at_ms + HOUR_MS).sequence - topic_seek(t, at_ms).sequence);
     }
     json_array_end(&r->w);
 }
@@ -549,8 +533,7 @@ report_topic(struct report *r, const struct queue *q)
         rates_put_rate(&r->w, "in", rates_rate(&sq->rates, FLOW_IN));
     json_put_u64(&r->w, "archive_days", q->settings[SETTING_ARCHIVE_DAYS]);
     if (q->settings[SETTING_ARCHIVE_MAX_BYTES] != 0)
-        json_put_u64(&r->w, "archive_since_ms",
-                     topic_replayable_since_ms(q, r->now_ms));
+        json_put_u64(&r->w, "archive_since_ms", topic_replayable_since_ms(q, r->now_ms));
     put_hours(r, q->topic);
     put_subscriptions(r, q->topic);
 }

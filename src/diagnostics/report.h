@@ -27,8 +27,7 @@ struct report {
 };
 
 /* Returns the queue of sq, or NULL if it was deleted or the caller may not see it. */
-const struct queue *report_visible_queue(const struct report *r,
-                                         const struct monitored_queue *sq);
+const struct queue *report_visible_queue(const struct report *r, const struct monitored_queue *sq);
 
 /* Writes up to RANKING_MAX problems, most severe first, and their total count. If the
  * parameter `only` is not NULL, writes just the problems of that queue. If `text` is

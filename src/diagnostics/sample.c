@@ -2,17 +2,17 @@
  * over messages. */
 #include "diagnostics/sample.h"
 
+#include "broker/backlog/pager_status.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/memory.h"
-#include "broker/backlog/pager_status.h"
 #include "diagnostics/subscriptions.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/dedup.h"
 #include "queue/message/message_history.h"
-#include "queue/topic/subscription.h"
-#include "queue/task.h"
-#include "queue/topic/topic.h"
 #include "queue/message/waiting.h"
+#include "queue/task.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
 
 static void
 read_tasks(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
@@ -37,8 +37,7 @@ read_tasks(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
 static void
 read_move_and_import(struct queue_sample *f, const struct queue *q)
 {
-    const struct queue_task *task =
-        f->is_subscription_dlq ? NULL : task_running(q, TASK_IMPORT);
+    const struct queue_task *task = f->is_subscription_dlq ? NULL : task_running(q, TASK_IMPORT);
     f->move_phase = q->fence.phase == FENCE_MOVED ? FENCE_NONE : q->fence.phase;
     f->import_task = task != NULL ? task->id : (struct uuid){0};
     f->import_bytes = task != NULL ? task->cursor.position : 0;
@@ -55,10 +54,8 @@ read_backlog(struct queue_sample *f, const struct broker *b, const struct queue 
      * subscription. A subscription without free memory falls behind its topic
      * instead. */
     if (!q->is_dedicated)
-        f->resident_percent =
-            100 * memory_queue_used_bytes(q) / memory_queue_max_bytes(b, q);
-    f->disk_bytes =
-        q->topic != NULL ? topic_archive_bytes(q->topic) : q->counts.segment_bytes;
+        f->resident_percent = 100 * memory_queue_used_bytes(q) / memory_queue_max_bytes(b, q);
+    f->disk_bytes = q->topic != NULL ? topic_archive_bytes(q->topic) : q->counts.segment_bytes;
 }
 
 static void
@@ -82,8 +79,7 @@ static void
 read_subscriptions(struct queue_sample *f, const struct state *s, const struct queue *q)
 {
     const struct subscription *sub =
-        q->subscription_count > 0 ? subscription_first_of(s, slice_from_text(q->name))
-                                  : NULL;
+        q->subscription_count > 0 ? subscription_first_of(s, slice_from_text(q->name)) : NULL;
     f->is_paused = f->has_suspended_binding = false;
     f->lag = f->missed = 0;
     for (; sub != NULL; sub = subscription_next_of(sub)) {
@@ -111,8 +107,8 @@ sample_read_queue(struct queue_sample *f,
     broker_queue_live(b, q, &live);
     f->retrying = live.retrying;
     f->delayed = live.columns[STATS_DELAYED] - live.retrying;
-    f->waiting = q->counts.messages - q->counts.dead - q->counts.in_flight -
-                 live.columns[STATS_DELAYED];
+    f->waiting =
+        q->counts.messages - q->counts.dead - q->counts.in_flight - live.columns[STATS_DELAYED];
     f->in_flight = q->counts.in_flight;
     f->dead = dead_letters_count(s, q);
     f->dead_elsewhere = !q->is_dedicated ? queue_dead_letters(s, q) - f->dead : 0;
@@ -121,11 +117,9 @@ sample_read_queue(struct queue_sample *f,
     f->consumers_ready = live.ready_consumers;
     f->polls = live.polls;
     f->messages_percent = 100 * q->counts.messages / q->settings[SETTING_MAX_MESSAGES];
-    f->memory_percent =
-        100 * queue_memory_bytes(q) / q->settings[SETTING_MAX_MESSAGES_MEMORY];
-    f->has_foreign_dead_letter = first != NULL
-                                     ? first->delivery.source_queue != 0
-                                     : f->waiting > 0 && queue_is_dead_target(s, q);
+    f->memory_percent = 100 * queue_memory_bytes(q) / q->settings[SETTING_MAX_MESSAGES_MEMORY];
+    f->has_foreign_dead_letter = first != NULL ? first->delivery.source_queue != 0
+                                               : f->waiting > 0 && queue_is_dead_target(s, q);
     f->has_key_limit = key_mode == KEY_MODE_ORDERED || key_mode == KEY_MODE_LIMIT;
     f->is_subscription = q->is_dedicated;
     f->is_subscription_dlq = queue_of_dlq(s, q) != NULL;
@@ -144,7 +138,6 @@ sample_in_flight_since_ms(const struct session *x)
 {
     if (x->unacked_count == 0)
         return 0;
-    const struct message *m =
-        CONTAINER_OF(list_first(&x->unacked), struct message, in_unacked);
+    const struct message *m = CONTAINER_OF(list_first(&x->unacked), struct message, in_unacked);
     return x->leader != NULL ? m->delivered_ms : msg_history_delivered_ms(m);
 }

@@ -53,14 +53,13 @@ struct queue_sample {
     uint64_t failing_since_ms;
     uint64_t outage_ms;
     enum delivery_failure failure_cause;
-    bool
-        has_failed_message; /* True if a message that has failed will be delivered again. */
-    uint64_t blocked;       /* The result of failures_count_blocked(). */
+    bool has_failed_message; /* True if a message that has failed will be delivered again. */
+    uint64_t blocked;        /* The result of failures_count_blocked(). */
     /* When a background task (a redrive, move or replay) last ran on this queue, or 0
      * if never. */
     uint64_t task_ms;
     uint64_t task_failed_ms; /* When the newest task failed, or 0 if it did not. */
-    uint64_t task_moved; /* The number of messages that the failed task had moved. */
+    uint64_t task_moved;     /* The number of messages that the failed task had moved. */
     unsigned task_failure;
     /* The phase of an unfinished move to another cluster, or FENCE_NONE. */
     enum fence_phase move_phase;
@@ -115,7 +114,7 @@ enum health {
     HEALTH_DISK_LOSS_BYTES, /* The loss of free space per minute (forecast.h). */
     HEALTH_DISK_FULL,       /* 1 if the disk is full, otherwise 0. */
     HEALTH_DISK_SLOW,       /* 1 if the disk is slow, otherwise 0. */
-    HEALTH_SYNC_US, /* The mean duration of recent fsyncs, or 0 if there were none. */
+    HEALTH_SYNC_US,         /* The mean duration of recent fsyncs, or 0 if there were none. */
     HEALTH_MEMORY_BYTES,
     HEALTH_MEMORY_PRESSURE, /* 1 if memory is short, otherwise 0. */
     HEALTH_MEMORY_PERCENT,  /* The percentage of the message memory budget in use. */

@@ -10,8 +10,7 @@ filter_parts_of(const struct subscription_options *options)
 {
     const struct slice empty = slice_from_text("");
     struct filter_parts parts = {empty, empty, empty, empty,
-                                 options->language == FILTER_SNS_BODY ? "body"
-                                                                      : "attributes"};
+                                 options->language == FILTER_SNS_BODY ? "body" : "attributes"};
     if (options->language == FILTER_LABELS)
         filter_labels_split(options->filter, &parts.kinds, &parts.prefix);
     else if (options->language == FILTER_JMS_SELECTOR)
@@ -43,9 +42,7 @@ subscription_put_options(struct json_writer *w,
 }
 
 void
-subscription_put(struct json_writer *w,
-                 const struct subscription *sub,
-                 size_t policy_bytes)
+subscription_put(struct json_writer *w, const struct subscription *sub, size_t policy_bytes)
 {
     const struct subscription_fields *f = &sub->fields;
     json_put_text(w, "subscription", f->queue);
@@ -56,8 +53,7 @@ subscription_put(struct json_writer *w,
     subscription_put_options(w, &f->options, policy_bytes);
     json_put_u64(w, "lag", subscription_lag(sub));
     json_put_u64(w, "missed", f->position.missed);
-    json_put_bool(w, "has_archive",
-                  sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] != 0);
+    json_put_bool(w, "has_archive", sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] != 0);
     if (sub->queue == NULL)
         json_put_bool(w, "queue_missing", true);
     if (f->options.fallback.size > 0)

@@ -31,9 +31,7 @@ void subscription_put_options(struct json_writer *w,
                               size_t policy_bytes);
 /* Writes the names, state, options and counters of a subscription as members of the open object.
  * Truncates a filter policy to policy_bytes. */
-void subscription_put(struct json_writer *w,
-                      const struct subscription *sub,
-                      size_t policy_bytes);
+void subscription_put(struct json_writer *w, const struct subscription *sub, size_t policy_bytes);
 
 /* Returns the number of subscriptions to the topic whose queue does not exist.
  * O(subscriptions of the topic). */

@@ -28,14 +28,13 @@ walk_next(struct walk *walk)
         if (walk->next[i] == NULL)
             continue;
         const struct message *m = CONTAINER_OF(walk->next[i], struct message, in_ids);
-        if (nearest == NULL ||
-            (uuid_compare(&m->id, &nearest->id) > 0) == walk->is_backward) {
+        if (nearest == NULL || (uuid_compare(&m->id, &nearest->id) > 0) == walk->is_backward) {
             nearest = m;
             from = i;
         }
     }
     if (nearest != NULL)
-        walk->next[from] = walk->is_backward ? tree_prev(&nearest->in_ids)
-                                             : tree_next(&nearest->in_ids);
+        walk->next[from] =
+            walk->is_backward ? tree_prev(&nearest->in_ids) : tree_next(&nearest->in_ids);
     return nearest;
 }

@@ -16,8 +16,7 @@ is_well_formed(const struct amqp_value *section)
         return true;
     if (kind == AMQP_DATA)
         return section->type == AMQP_BINARY;
-    bool is_list =
-        kind == AMQP_HEADER || kind == AMQP_PROPERTIES || kind == AMQP_SEQUENCE;
+    bool is_list = kind == AMQP_HEADER || kind == AMQP_PROPERTIES || kind == AMQP_SEQUENCE;
     struct amqp_fields items = amqp_fields_of(section);
     amqp_skip(&items, UINT_MAX);
     return section->type == (is_list ? AMQP_LIST : AMQP_MAP) && !items.is_bad;
@@ -44,8 +43,8 @@ amqp_sections_read(struct slice message, struct amqp_sections *ret)
         if (!amqp_read(&message, &section))
             return false;
         uint8_t kind = section.descriptor;
-        if (kind < AMQP_HEADER || kind > AMQP_FOOTER ||
-            (seen & excluded_by(kind)) != 0 || !is_well_formed(&section))
+        if (kind < AMQP_HEADER || kind > AMQP_FOOTER || (seen & excluded_by(kind)) != 0 ||
+            !is_well_formed(&section))
             return false;
         if (kind == AMQP_HEADER)
             ret->header = section;

@@ -38,9 +38,7 @@ bool amqp_sections_read(struct slice message, struct amqp_sections *ret) MUST_US
 static inline uint8_t
 amqp_priority_of(uint8_t queue_priority)
 {
-    return queue_priority < AMQP_PRIORITY_SUM
-               ? (uint8_t)(AMQP_PRIORITY_SUM - queue_priority)
-               : 0;
+    return queue_priority < AMQP_PRIORITY_SUM ? (uint8_t)(AMQP_PRIORITY_SUM - queue_priority) : 0;
 }
 
 /* Returns the queue priority for an AMQP priority. */

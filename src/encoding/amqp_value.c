@@ -10,18 +10,15 @@
  * 0 means that the standard does not define the constructor. */
 #define IS(type) (AMQP_##type + 1)
 static const uint8_t types[256] = {
-    [0x40] = IS(NULL),     [0x41] = IS(BOOLEAN),  [0x42] = IS(BOOLEAN),
-    [0x43] = IS(UNSIGNED), [0x44] = IS(UNSIGNED), [0x45] = IS(LIST),
-    [0x50] = IS(UNSIGNED), [0x51] = IS(SIGNED),   [0x52] = IS(UNSIGNED),
-    [0x53] = IS(UNSIGNED), [0x54] = IS(SIGNED),   [0x55] = IS(SIGNED),
-    [0x56] = IS(BOOLEAN),  [0x60] = IS(UNSIGNED), [0x61] = IS(SIGNED),
-    [0x70] = IS(UNSIGNED), [0x71] = IS(SIGNED),   [0x72] = IS(FLOAT),
-    [0x73] = IS(OTHER),    [0x74] = IS(OTHER),    [0x80] = IS(UNSIGNED),
-    [0x81] = IS(SIGNED),   [0x82] = IS(FLOAT),    [0x83] = IS(SIGNED),
-    [0x84] = IS(OTHER),    [0x94] = IS(OTHER),    [0x98] = IS(UUID),
-    [0xa0] = IS(BINARY),   [0xa1] = IS(STRING),   [0xa3] = IS(SYMBOL),
-    [0xb0] = IS(BINARY),   [0xb1] = IS(STRING),   [0xb3] = IS(SYMBOL),
-    [0xc0] = IS(LIST),     [0xc1] = IS(MAP),      [0xd0] = IS(LIST),
+    [0x40] = IS(NULL),     [0x41] = IS(BOOLEAN),  [0x42] = IS(BOOLEAN),  [0x43] = IS(UNSIGNED),
+    [0x44] = IS(UNSIGNED), [0x45] = IS(LIST),     [0x50] = IS(UNSIGNED), [0x51] = IS(SIGNED),
+    [0x52] = IS(UNSIGNED), [0x53] = IS(UNSIGNED), [0x54] = IS(SIGNED),   [0x55] = IS(SIGNED),
+    [0x56] = IS(BOOLEAN),  [0x60] = IS(UNSIGNED), [0x61] = IS(SIGNED),   [0x70] = IS(UNSIGNED),
+    [0x71] = IS(SIGNED),   [0x72] = IS(FLOAT),    [0x73] = IS(OTHER),    [0x74] = IS(OTHER),
+    [0x80] = IS(UNSIGNED), [0x81] = IS(SIGNED),   [0x82] = IS(FLOAT),    [0x83] = IS(SIGNED),
+    [0x84] = IS(OTHER),    [0x94] = IS(OTHER),    [0x98] = IS(UUID),     [0xa0] = IS(BINARY),
+    [0xa1] = IS(STRING),   [0xa3] = IS(SYMBOL),   [0xb0] = IS(BINARY),   [0xb1] = IS(STRING),
+    [0xb3] = IS(SYMBOL),   [0xc0] = IS(LIST),     [0xc1] = IS(MAP),      [0xd0] = IS(LIST),
     [0xd1] = IS(MAP),      [0xe0] = IS(OTHER),    [0xf0] = IS(OTHER),
 };
 
@@ -58,9 +55,7 @@ read_primitive(struct slice *rest, struct amqp_value *v)
         return false;
     v->type = (enum amqp_type)(types[code] - 1);
     v->data = slice_of(rest->data + 1, width);
-    v->number = code == CODE_TRUE
-                    ? 1
-                    : get_big_endian(v->data.data, width, v->type == AMQP_SIGNED);
+    v->number = code == CODE_TRUE ? 1 : get_big_endian(v->data.data, width, v->type == AMQP_SIGNED);
     *rest = after(*rest, 1 + width);
     if (code < FIRST_SIZED)
         return true;
@@ -94,8 +89,8 @@ descriptor_code(const struct amqp_value *descriptor)
         return descriptor->number > 0 && descriptor->number < AMQP_UNKNOWN
                    ? (uint8_t)descriptor->number
                    : AMQP_UNKNOWN;
-#define MATCH(name, code, symbol)                                                      \
-    if (amqp_is_text(descriptor, "amqp:" symbol))                                      \
+#define MATCH(name, code, symbol)                                                                  \
+    if (amqp_is_text(descriptor, "amqp:" symbol))                                                  \
         return code;
     AMQP_DESCRIPTORS(MATCH)
     return AMQP_UNKNOWN;

@@ -78,8 +78,8 @@ enum amqp_type {
 struct amqp_value {
     enum amqp_type type;
     uint8_t descriptor;
-    uint64_t number;   /* The bits of a number, or the item count of a list or map. */
-    struct slice data; /* The bytes after the constructor, size and count. */
+    uint64_t number;      /* The bits of a number, or the item count of a list or map. */
+    struct slice data;    /* The bytes after the constructor, size and count. */
     struct slice encoded; /* The complete encoding. */
 };
 

@@ -26,9 +26,7 @@ body_is_raw(enum body_type type)
 static inline enum body_type
 body_public_type(enum body_type type)
 {
-    return type == BODY_RAW_TEXT     ? BODY_TEXT
-           : type == BODY_RAW_BINARY ? BODY_BINARY
-                                     : type;
+    return type == BODY_RAW_TEXT ? BODY_TEXT : type == BODY_RAW_BINARY ? BODY_BINARY : type;
 }
 
 /* The encoding of a message's attributes. A BODY_AMQP message has its attributes inside

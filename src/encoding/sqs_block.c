@@ -16,8 +16,7 @@ sqs_block_put(const struct sqs_block *sqs_block, struct bytes *out)
     bytes_put_u8(out, (uint8_t)sqs_block->dedup.size);
     bytes_put_slice(out, sqs_block->dedup);
     bool has_sns_fields = sqs_block->region.size > 0;
-    bytes_put_u16(
-        out, (uint16_t)(sqs_block->trace.size | (has_sns_fields ? HAS_SNS_FIELDS : 0)));
+    bytes_put_u16(out, (uint16_t)(sqs_block->trace.size | (has_sns_fields ? HAS_SNS_FIELDS : 0)));
     bytes_put_slice(out, sqs_block->trace);
     if (has_sns_fields) {
         bytes_put_u8(out, (uint8_t)sqs_block->region.size);

@@ -40,9 +40,8 @@ struct sqs_block {
     struct slice sender;
     struct slice dedup;
     struct slice trace;
-    struct slice region; /* Empty unless the message was published through SNS. */
-    struct slice
-        subject; /* The Subject of SNS. It is stored only together with a region. */
+    struct slice region;  /* Empty unless the message was published through SNS. */
+    struct slice subject; /* The Subject of SNS. It is stored only together with a region. */
     uint8_t count;
     struct slice attributes;
 };
@@ -61,8 +60,7 @@ struct sqs_block_attribute {
 void sqs_block_put(const struct sqs_block *sqs_block, struct bytes *out);
 /* Parses a block. The slices in the result are borrowed from block. Returns ST_INVALID
  * if the block is truncated. */
-enum status sqs_block_read(struct slice block,
-                           struct sqs_block *ret_sqs_block) MUST_USE;
+enum status sqs_block_read(struct slice block, struct sqs_block *ret_sqs_block) MUST_USE;
 /* Parses the next attribute and advances rest. Returns false at the end or if the
  * attribute is corrupt. */
 bool sqs_block_next(struct slice *rest, struct sqs_block_attribute *ret);

@@ -65,10 +65,7 @@ calculate_exact(int64_t a, uint8_t operation, int64_t b)
 }
 
 static struct operand
-calculate(const struct evaluator *e,
-          struct operand a,
-          uint8_t operation,
-          struct operand b)
+calculate(const struct evaluator *e, struct operand a, uint8_t operation, struct operand b)
 {
     if (!is_number(a) || !is_number(b))
         return NULL_OPERAND;
@@ -91,8 +88,8 @@ static struct operand
 evaluate_arithmetic(const struct evaluator *e, const struct form_node *n)
 {
     struct operand result = operand_exact(0);
-    for (const struct form_node *child = n + 1;
-         child < after(n) && result.type != OPERAND_NULL; child = after(child))
+    for (const struct form_node *child = n + 1; child < after(n) && result.type != OPERAND_NULL;
+         child = after(child))
         result = calculate(e, result, child->operation, evaluate(e, child));
     return result;
 }
@@ -102,8 +99,8 @@ evaluate_arithmetic(const struct evaluator *e, const struct form_node *n)
 static bool
 texts_equal(const struct evaluator *e, struct slice a, struct slice b)
 {
-    return view_spend(e->view, 1) && a.size == b.size &&
-           view_spend(e->view, a.size / STEP_BYTES) && slice_equal(a, b);
+    return view_spend(e->view, 1) && a.size == b.size && view_spend(e->view, a.size / STEP_BYTES) &&
+           slice_equal(a, b);
 }
 
 static enum relation
@@ -123,10 +120,7 @@ relate_numbers(struct operand a, struct operand b)
 
 /* Tests whether the relation of a to b is in `relations`, a mask of enum relation. */
 static struct operand
-compare(const struct evaluator *e,
-        struct operand a,
-        unsigned relations,
-        struct operand b)
+compare(const struct evaluator *e, struct operand a, unsigned relations, struct operand b)
 {
     if (a.type == OPERAND_NULL || b.type == OPERAND_NULL)
         return NULL_OPERAND;
@@ -135,8 +129,7 @@ compare(const struct evaluator *e,
     if (a.type != b.type || a.type == OPERAND_OTHER ||
         (relations != RELATION_EQUAL && relations != RELATIONS_UNEQUAL))
         return operand_boolean(false);
-    bool is_equal =
-        a.type == OPERAND_BOOLEAN ? a.exact == b.exact : texts_equal(e, a.text, b.text);
+    bool is_equal = a.type == OPERAND_BOOLEAN ? a.exact == b.exact : texts_equal(e, a.text, b.text);
     return operand_boolean(is_equal == (relations == RELATION_EQUAL));
 }
 
@@ -147,9 +140,8 @@ evaluate_between(const struct evaluator *e, const struct form_node *n)
 {
     const struct form_node *low = after(n + 1);
     struct operand x = evaluate(e, n + 1);
-    struct operand first =
-        compare(e, x, n->is_negated ? RELATION_LESS : RELATION_GREATER | RELATION_EQUAL,
-                evaluate(e, low));
+    struct operand first = compare(
+        e, x, n->is_negated ? RELATION_LESS : RELATION_GREATER | RELATION_EQUAL, evaluate(e, low));
     struct operand second =
         compare(e, x, n->is_negated ? RELATION_GREATER : RELATION_LESS | RELATION_EQUAL,
                 evaluate(e, after(low)));
@@ -157,8 +149,7 @@ evaluate_between(const struct evaluator *e, const struct form_node *n)
      * comparison decides the result and one of them is NULL, the result is NULL. */
     if (first.type != OPERAND_NULL)
         return first.exact == n->is_negated ? first : second;
-    return second.type != OPERAND_NULL && second.exact == n->is_negated ? second
-                                                                        : first;
+    return second.type != OPERAND_NULL && second.exact == n->is_negated ? second : first;
 }
 
 /* --- Strings --- */
@@ -213,8 +204,7 @@ evaluate_string_test(const struct evaluator *e, const struct form_node *n)
     bool is_found = false;
     if (x.type != OPERAND_STRING)
         return x.type == OPERAND_NULL ? x : operand_boolean(false);
-    for (const struct form_node *child = after(n + 1); child < after(n) && !is_found;
-         child++)
+    for (const struct form_node *child = after(n + 1); child < after(n) && !is_found; child++)
         is_found = n->op == OP_LIKE ? is_like(e, x.text, text_of(e, child))
                                     : texts_equal(e, x.text, text_of(e, child));
     return operand_boolean(is_found != n->is_negated);
@@ -254,16 +244,13 @@ evaluate(const struct evaluator *e, const struct form_node *n)
     if (n->op == OP_IN || n->op == OP_LIKE)
         return evaluate_string_test(e, n);
     if (n->op == OP_IS_ABSENT)
-        return operand_boolean((evaluate(e, n + 1).type == OPERAND_NULL) !=
-                               n->is_negated);
+        return operand_boolean((evaluate(e, n + 1).type == OPERAND_NULL) != n->is_negated);
     enum truth truth = match_logic(e->view, e->texts, n);
     return truth == UNKNOWN ? NULL_OPERAND : operand_boolean(truth == IS_TRUE);
 }
 
 enum truth
-expression_test(struct filter_view *view,
-                const uint8_t *texts,
-                const struct form_node *n)
+expression_test(struct filter_view *view, const uint8_t *texts, const struct form_node *n)
 {
     struct operand result = evaluate(&(struct evaluator){view, texts}, n);
     if (result.type == OPERAND_NULL)

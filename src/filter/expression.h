@@ -10,12 +10,10 @@ enum truth { IS_FALSE, UNKNOWN, IS_TRUE };
 
 /* Evaluates the expression n as a condition. texts is the result of form_texts(). Returns
  * UNKNOWN if the value is NULL, and IS_FALSE if it is not a boolean. */
-enum truth expression_test(struct filter_view *view,
-                           const uint8_t *texts,
-                           const struct form_node *n);
+enum truth
+expression_test(struct filter_view *view, const uint8_t *texts, const struct form_node *n);
 
 /* Evaluates an OP_AND, OP_OR or OP_NOR node that is an operand in an expression. */
-enum truth
-match_logic(struct filter_view *view, const uint8_t *texts, const struct form_node *n);
+enum truth match_logic(struct filter_view *view, const uint8_t *texts, const struct form_node *n);
 
 #endif

@@ -93,17 +93,15 @@ static uint32_t
 entry_for(struct decoder *d, uint32_t parent, struct slice key)
 {
     struct field_table *f = d->f;
-    uint32_t hash = parent == FIELDS_NONE
-                        ? HASH_SEED
-                        : hash_more(f->entries[parent].hash, slice_of(".", 1));
+    uint32_t hash =
+        parent == FIELDS_NONE ? HASH_SEED : hash_more(f->entries[parent].hash, slice_of(".", 1));
     hash = hash_more(hash, key);
     for (uint32_t i = f->buckets[fields_bucket(f, hash)]; i != FIELDS_NONE;) {
         const struct field *e = &f->entries[i];
         bool is_candidate = e->hash == hash && e->parent == parent;
         if (is_candidate && slice_equal(slice_of(e->key, e->key_size), key))
             return i;
-        if (!view_spend(d->view,
-                        COLLISION_STEPS + (is_candidate ? key.size / STEP_BYTES : 0)))
+        if (!view_spend(d->view, COLLISION_STEPS + (is_candidate ? key.size / STEP_BYTES : 0)))
             break;
         i = e->next;
     }
@@ -125,8 +123,7 @@ static void
 add_value(struct field_table *f, uint32_t entry, struct value value)
 {
     if (f->value_count == f->value_capacity) {
-        f->value_capacity =
-            f->value_capacity == 0 ? FIRST_VALUES : 2 * f->value_capacity;
+        f->value_capacity = f->value_capacity == 0 ? FIRST_VALUES : 2 * f->value_capacity;
         f->values = mem_realloc(f->values, f->value_capacity * sizeof *f->values);
     }
     value.next = f->entries[entry].first_value;
@@ -283,9 +280,8 @@ add_smq_properties(struct decoder *d, struct slice block)
         struct value value =
             p.type == SMQ_TYPE_NUMBER ? number_value(p.value) : text_value(p.value);
         if (p.type == SMQ_TYPE_BOOLEAN)
-            value = (struct value){.type = slice_equal(p.value, slice_from_text("true"))
-                                               ? VALUE_TRUE
-                                               : VALUE_FALSE};
+            value = (struct value){
+                .type = slice_equal(p.value, slice_from_text("true")) ? VALUE_TRUE : VALUE_FALSE};
         add_value(d->f, entry, value);
     }
 }
@@ -356,8 +352,7 @@ add_amqp_properties(struct decoder *d, struct slice message)
         if (name.type != AMQP_STRING && name.type != AMQP_SYMBOL)
             continue;
         uint32_t entry = entry_for(d, FIELDS_NONE, name.data);
-        (void)view_spend(d->view, name.data.size +
-                                      (property.type == AMQP_FLOAT ? FLOAT_STEPS : 0));
+        (void)view_spend(d->view, name.data.size + (property.type == AMQP_FLOAT ? FLOAT_STEPS : 0));
         if (read_amqp_property(&property, &value))
             add_value(d->f, entry, value);
     }

@@ -46,8 +46,7 @@ struct field_table {
     struct field *entries;
     uint32_t entry_count;
     uint32_t *buckets;
-    unsigned
-        bucket_bits; /* There are 2^bucket_bits buckets, and space for as many entries. */
+    unsigned bucket_bits; /* There are 2^bucket_bits buckets, and space for as many entries. */
     struct value *values;
     uint32_t value_count;
     uint32_t value_capacity;

@@ -91,11 +91,10 @@ struct form_node {
     /* For OP_FIELD, makes the node true also if the field has no value. */
     bool accepts_absence;
     uint8_t prefix_bits;
-    uint32_t count;  /* The number of nodes in the subtree, including this node. */
-    uint32_t hash;   /* For OP_FIELD, the fields_hash() of the text. */
-    uint8_t variant; /* The meaning depends on `op`. */
-    uint8_t
-        operation; /* For a child of OP_ARITHMETIC, one of the characters + - * / %. */
+    uint32_t count;    /* The number of nodes in the subtree, including this node. */
+    uint32_t hash;     /* For OP_FIELD, the fields_hash() of the text. */
+    uint8_t variant;   /* The meaning depends on `op`. */
+    uint8_t operation; /* For a child of OP_ARITHMETIC, one of the characters + - * / %. */
     bool is_negated;
     union {
         int64_t exact;
@@ -154,8 +153,7 @@ bool builder_fail(struct builder *b, const char *format, ...) PRINTF_LIKE(2, 3);
 bool labels_compile(struct builder *b, struct slice text) MUST_USE;
 /* Compiles an SNS filter policy like labels_compile(). source is SOURCE_ATTRIBUTES or
  * SOURCE_BODY. */
-bool
-sns_policy_compile(struct builder *b, enum source source, struct slice text) MUST_USE;
+bool sns_policy_compile(struct builder *b, enum source source, struct slice text) MUST_USE;
 /* Compiles a JMS selector like labels_compile(). */
 bool selector_compile(struct builder *b, struct slice text) MUST_USE;
 

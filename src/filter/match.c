@@ -72,8 +72,7 @@ has_prefix(struct matcher *m, struct slice text, struct slice prefix)
 static ALWAYS_INLINE bool
 has_suffix(struct matcher *m, struct slice text, struct slice suffix)
 {
-    return suffix.size <= text.size &&
-           occurs_at(m, text, text.size - suffix.size, suffix);
+    return suffix.size <= text.size && occurs_at(m, text, text.size - suffix.size, suffix);
 }
 
 /* Advances rest past the first occurrence of part, which must not be empty. Returns
@@ -106,8 +105,7 @@ matches_wildcard(struct matcher *m, const struct form_node *n, struct slice text
     if (first.size + last.size > text.size || !has_prefix(m, text, first) ||
         !has_suffix(m, text, last))
         return false;
-    struct slice rest =
-        slice_of(text.data + first.size, text.size - first.size - last.size);
+    struct slice rest = slice_of(text.data + first.size, text.size - first.size - last.size);
     for (size_t i = 2; i + 1 < n->count; i++)
         if (!skip_past(m, &rest, text_of(m, n + i)))
             return false;
@@ -125,17 +123,14 @@ is_in_network(struct matcher *m, const struct form_node *n, const struct value *
     }
     size_t whole = n->prefix_bits / 8;
     unsigned bits = n->prefix_bits % 8;
-    return m->address.size == network.size &&
-           memcmp(m->address.bytes, network.data, whole) == 0 &&
-           (bits == 0 ||
-            (m->address.bytes[whole] ^ network.data[whole]) >> (8 - bits) == 0);
+    return m->address.size == network.size && memcmp(m->address.bytes, network.data, whole) == 0 &&
+           (bits == 0 || (m->address.bytes[whole] ^ network.data[whole]) >> (8 - bits) == 0);
 }
 
 static NEVER_INLINE bool
 equals_any_case(struct matcher *m, struct slice a, struct slice b)
 {
-    return a.size == b.size && view_spend(m->view, a.size) &&
-           scalar_equal_any_case(a, b);
+    return a.size == b.size && view_spend(m->view, a.size) && scalar_equal_any_case(a, b);
 }
 
 /* --- The tree --- */
@@ -201,14 +196,10 @@ evaluate(struct matcher *m, const struct form_node *n, const struct value *v)
 /* Evaluates the children of n until one of them gives `decisive`, which is then the
  * result. This is an OR if decisive is IS_TRUE, and an AND if it is IS_FALSE. */
 static ALWAYS_INLINE enum truth
-combine(struct matcher *m,
-        const struct form_node *n,
-        const struct value *v,
-        enum truth decisive)
+combine(struct matcher *m, const struct form_node *n, const struct value *v, enum truth decisive)
 {
     enum truth result = IS_TRUE - decisive;
-    for (const struct form_node *child = n + 1; child < n + n->count;
-         child += child->count) {
+    for (const struct form_node *child = n + 1; child < n + n->count; child += child->count) {
         if (!view_spend(m->view, 1))
             return UNKNOWN;
         enum truth truth = evaluate(m, child, v);
@@ -222,13 +213,9 @@ combine(struct matcher *m,
 
 /* Returns true if the keys on the path to an entry, joined by periods, equal name. */
 static bool
-has_name(struct matcher *m,
-         const struct field_table *f,
-         const struct field *e,
-         struct slice name)
+has_name(struct matcher *m, const struct field_table *f, const struct field *e, struct slice name)
 {
-    while (view_spend(m->view, 1) &&
-           has_suffix(m, name, slice_of(e->key, e->key_size))) {
+    while (view_spend(m->view, 1) && has_suffix(m, name, slice_of(e->key, e->key_size))) {
         name.size -= e->key_size;
         if (e->parent == FIELDS_NONE)
             return name.size == 0;
@@ -241,9 +228,7 @@ has_name(struct matcher *m,
 
 /* Evaluates an OP_FIELD node for the attributes or the body. */
 static enum truth
-evaluate_in_table(struct matcher *m,
-                  const struct form_node *n,
-                  const struct field_table *f)
+evaluate_in_table(struct matcher *m, const struct form_node *n, const struct field_table *f)
 {
     bool is_absent = true;
     if (!f->is_usable)

@@ -44,8 +44,7 @@ finish(struct builder *b, enum filter_language language, struct slice source)
     if (root->count > 1 && root[1].count == root->count - 1 && root[1].op <= OP_FIELD)
         root++;
     size_t nodes_size = root->count * sizeof *root;
-    struct predicate *p =
-        mem_alloc(sizeof *p + nodes_size + b->texts.size + source.size);
+    struct predicate *p = mem_alloc(sizeof *p + nodes_size + b->texts.size + source.size);
     p->texts_size = (uint32_t)b->texts.size;
     p->source_size = (uint32_t)source.size;
     p->language = language;
@@ -56,9 +55,7 @@ finish(struct builder *b, enum filter_language language, struct slice source)
 }
 
 struct predicate *
-predicate_compile(enum filter_language language,
-                  struct slice text,
-                  struct filter_error *ret_error)
+predicate_compile(enum filter_language language, struct slice text, struct filter_error *ret_error)
 {
     struct builder b = {0};
     struct predicate *p = NULL;
@@ -98,8 +95,7 @@ predicate_size_bytes(const struct predicate *p)
 {
     if (p == NULL)
         return 0;
-    return sizeof *p + p->nodes[0].count * sizeof p->nodes[0] + p->texts_size +
-           p->source_size;
+    return sizeof *p + p->nodes[0].count * sizeof p->nodes[0] + p->texts_size + p->source_size;
 }
 
 bool

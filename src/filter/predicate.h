@@ -69,8 +69,6 @@ bool predicate_matches(const struct predicate *p, struct filter_view *view);
 /* Appends the text of a FILTER_LABELS filter to out. */
 void filter_labels_put(struct slice kinds, struct slice prefix, struct bytes *out);
 /* Splits the text of a FILTER_LABELS filter. The results are borrowed from text. */
-void filter_labels_split(struct slice text,
-                         struct slice *ret_kinds,
-                         struct slice *ret_prefix);
+void filter_labels_split(struct slice text, struct slice *ret_kinds, struct slice *ret_prefix);
 
 #endif

@@ -100,8 +100,7 @@ operand_of_amqp(const struct amqp_value *v)
     case AMQP_FLOAT:
         memcpy(&single, &bits, sizeof single);
         memcpy(&number, &v->number, sizeof number);
-        return operand_approximate(v->data.size == sizeof single ? (double)single
-                                                                 : number);
+        return operand_approximate(v->data.size == sizeof single ? (double)single : number);
     case AMQP_STRING:
     case AMQP_SYMBOL:
         return operand_string(v->data);
@@ -119,8 +118,7 @@ operand_of_amqp(const struct amqp_value *v)
 static struct operand
 string_or_null(struct slice text)
 {
-    return text.size > 0 ? operand_string(text)
-                         : (struct operand){.type = OPERAND_NULL};
+    return text.size > 0 ? operand_string(text) : (struct operand){.type = OPERAND_NULL};
 }
 
 /* --- Properties --- */
@@ -190,7 +188,7 @@ add_sqs(struct properties *p, struct slice encoded)
         return;
     while (sqs_block_next(&block.attributes, &a))
         add(p, a.name,
-            a.is_binary ? (struct operand){.type = OPERAND_OTHER}
+            a.is_binary                           ? (struct operand){.type = OPERAND_OTHER}
             : slice_begins_with(a.type, "Number") ? number_of(a.value)
                                                   : operand_string(a.value));
 }
@@ -255,10 +253,8 @@ properties_find(struct filter_view *view, struct slice name)
 static bool
 has_type_prefix(struct slice id)
 {
-    return slice_begins_with(id, "ID:AMQP_STRING:") ||
-           slice_begins_with(id, "ID:AMQP_UUID:") ||
-           slice_begins_with(id, "ID:AMQP_ULONG:") ||
-           slice_begins_with(id, "ID:AMQP_BINARY:") ||
+    return slice_begins_with(id, "ID:AMQP_STRING:") || slice_begins_with(id, "ID:AMQP_UUID:") ||
+           slice_begins_with(id, "ID:AMQP_ULONG:") || slice_begins_with(id, "ID:AMQP_BINARY:") ||
            slice_begins_with(id, "ID:AMQP_NO_PREFIX:");
 }
 
@@ -291,9 +287,9 @@ convert_id(const struct amqp_value *id, bool is_message_id, struct bytes *out)
     } else if (id->type == AMQP_BINARY) {
         bytes_put_text(out, "ID:AMQP_BINARY:");
         for (size_t i = 0; i < 2 * id->data.size; i++)
-            bytes_put_u8(out, (uint8_t) "0123456789ABCDEF"[id->data.data[i / 2] >>
-                                                               (i % 2 == 0 ? 4 : 0) &
-                                                           15]);
+            bytes_put_u8(
+                out,
+                (uint8_t) "0123456789ABCDEF"[id->data.data[i / 2] >> (i % 2 == 0 ? 4 : 0) & 15]);
     }
     return string_or_null(slice_of(out->data, out->size));
 }
@@ -303,8 +299,7 @@ set_header_section(struct properties *p, bool is_durable, uint32_t priority)
 {
     p->headers[JMS_DELIVERY_MODE] =
         operand_string(slice_from_text(is_durable ? "PERSISTENT" : "NON_PERSISTENT"));
-    p->headers[JMS_PRIORITY] =
-        operand_exact((int64_t)min_u64(priority, JMS_PRIORITY_MAX));
+    p->headers[JMS_PRIORITY] = operand_exact((int64_t)min_u64(priority, JMS_PRIORITY_MAX));
 }
 
 /* Reads the header and properties sections (AMQP 1.0, sections 3.2.1 and 3.2.4). */
@@ -325,10 +320,8 @@ read_amqp_headers(struct properties *p)
     v = amqp_next(&f);
     p->headers[JMS_CORRELATION_ID] = convert_id(&v, false, &p->correlation_id);
     amqp_skip(&f, 2); /* content-type, content-encoding */
-    p->headers[JMS_EXPIRATION] =
-        operand_exact((int64_t)amqp_next_of(&f, AMQP_SIGNED).number);
-    p->headers[JMS_TIMESTAMP] =
-        operand_exact((int64_t)amqp_next_of(&f, AMQP_SIGNED).number);
+    p->headers[JMS_EXPIRATION] = operand_exact((int64_t)amqp_next_of(&f, AMQP_SIGNED).number);
+    p->headers[JMS_TIMESTAMP] = operand_exact((int64_t)amqp_next_of(&f, AMQP_SIGNED).number);
     v = amqp_next(&f);
     p->headers[JMS_GROUP_ID] = operand_of_amqp(&v);
     /* JMS has no unsigned type, so the AMQP JMS mapping reads the group-sequence as an int. */
@@ -345,8 +338,7 @@ derive_headers(struct properties *p, const struct message_source *source)
         bytes_put_text(&p->message_id, "ID:AMQP_NO_PREFIX:");
         put_uuid(&p->message_id, source->id->b);
     }
-    p->headers[JMS_MESSAGE_ID] =
-        string_or_null(slice_of(p->message_id.data, p->message_id.size));
+    p->headers[JMS_MESSAGE_ID] = string_or_null(slice_of(p->message_id.data, p->message_id.size));
     p->headers[JMS_TYPE] = string_or_null(source->kind);
     p->headers[JMS_EXPIRATION] = operand_exact(0);
     p->headers[JMS_TIMESTAMP] = operand_exact((int64_t)source->received_ms);
@@ -368,8 +360,7 @@ properties_header(struct filter_view *view, enum jms_header header)
             derive_headers(p, source);
         p->headers[JMS_REDELIVERED] = operand_boolean(source->deliveries > 0);
         p->headers[JMS_DELIVERY_COUNT] = operand_exact((int64_t)source->deliveries + 1);
-        (void)view_spend(view,
-                         HEADERS_STEPS + p->message_id.size + p->correlation_id.size);
+        (void)view_spend(view, HEADERS_STEPS + p->message_id.size + p->correlation_id.size);
     }
     return p->headers[header];
 }

@@ -30,18 +30,18 @@ struct operand {
 };
 
 /* The header fields and JMS-defined properties, as X(constant, identifier in a selector). */
-#define JMS_HEADERS(X)                                                                 \
-    X(MESSAGE_ID, "JMSMessageID")                                                      \
-    X(CORRELATION_ID, "JMSCorrelationID")                                              \
-    X(TYPE, "JMSType")                                                                 \
-    X(PRIORITY, "JMSPriority")                                                         \
-    X(TIMESTAMP, "JMSTimestamp")                                                       \
-    X(EXPIRATION, "JMSExpiration")                                                     \
-    X(DELIVERY_MODE, "JMSDeliveryMode")                                                \
-    X(REDELIVERED, "JMSRedelivered")                                                   \
-    X(DELIVERY_COUNT, "JMSXDeliveryCount")                                             \
-    X(GROUP_ID, "JMSXGroupID")                                                         \
-    X(GROUP_SEQ, "JMSXGroupSeq")                                                       \
+#define JMS_HEADERS(X)                                                                             \
+    X(MESSAGE_ID, "JMSMessageID")                                                                  \
+    X(CORRELATION_ID, "JMSCorrelationID")                                                          \
+    X(TYPE, "JMSType")                                                                             \
+    X(PRIORITY, "JMSPriority")                                                                     \
+    X(TIMESTAMP, "JMSTimestamp")                                                                   \
+    X(EXPIRATION, "JMSExpiration")                                                                 \
+    X(DELIVERY_MODE, "JMSDeliveryMode")                                                            \
+    X(REDELIVERED, "JMSRedelivered")                                                               \
+    X(DELIVERY_COUNT, "JMSXDeliveryCount")                                                         \
+    X(GROUP_ID, "JMSXGroupID")                                                                     \
+    X(GROUP_SEQ, "JMSXGroupSeq")                                                                   \
     X(USER_ID, "JMSXUserID")
 
 #define JMS_HEADER_CONSTANT(name, identifier) JMS_##name,

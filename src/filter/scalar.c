@@ -1,6 +1,6 @@
-/* Implements the parsers and comparisons for scalar values. They avoid the C library where they can,
- * because its results depend on the locale and its number parser is too slow for a body
- * with 500,000 numbers. */
+/* Implements the parsers and comparisons for scalar values. They avoid the C library where they
+ * can, because its results depend on the locale and its number parser is too slow for a body with
+ * 500,000 numbers. */
 #include "filter/scalar.h"
 
 #include <stdlib.h>
@@ -61,8 +61,7 @@ digit_at(struct slice a, struct slice b, int64_t index)
 {
     if (index < 0 || (size_t)index >= a.size + b.size)
         return 0;
-    return ((size_t)index < a.size ? a.data[index] : b.data[(size_t)index - a.size]) -
-           '0';
+    return ((size_t)index < a.size ? a.data[index] : b.data[(size_t)index - a.size]) - '0';
 }
 
 bool
@@ -76,13 +75,11 @@ scalar_parse_number(struct slice text, double *ret_number)
     int64_t exponent;
     if (count == 0 || !take_exponent(&r, &exponent) || r.at != r.end)
         return false;
-    int64_t point =
-        (int64_t)before.size + exponent; /* The index of the first decimal. */
+    int64_t point = (int64_t)before.size + exponent; /* The index of the first decimal. */
     double number = 0;
     /* A huge exponent cannot make this loop long. Once the digits are used up, each iteration
      * multiplies the number by 10, so it reaches NUMBER_MAX within 30 iterations. */
-    for (int64_t i = 0; i < point && number < NUMBER_MAX && (i < count || number > 0);
-         i++)
+    for (int64_t i = 0; i < point && number < NUMBER_MAX && (i < count || number > 0); i++)
         number = number * 10 + digit_at(before, after, i);
     if (point < count) {
         int decimals = 0;
@@ -207,8 +204,7 @@ lowercase(unsigned c)
     if (c >= 0x400 && c <= 0x40f)
         return c + 0x50;
     /* In Latin Extended-A, each lowercase letter follows its uppercase letter. */
-    if ((c >= 0x100 && c <= 0x12f) || (c >= 0x132 && c <= 0x137) ||
-        (c >= 0x14a && c <= 0x177))
+    if ((c >= 0x100 && c <= 0x12f) || (c >= 0x132 && c <= 0x137) || (c >= 0x14a && c <= 0x177))
         return c | 1;
     if ((c >= 0x139 && c <= 0x148) || (c >= 0x179 && c <= 0x17e))
         return c + (c & 1);

@@ -61,8 +61,7 @@ fail_at(struct parser *p, const uint8_t *at, const char *reason)
         return;
     for (const uint8_t *c = p->text.data; c < at; c++)
         character += (*c & 0xc0) != 0x80;
-    (void)builder_fail(p->b, "The selector is invalid at character %zu: %s.", character,
-                       reason);
+    (void)builder_fail(p->b, "The selector is invalid at character %zu: %s.", character, reason);
     p->has_failed = true;
     p->kind = TOKEN_END;
     p->token = slice_of(slice_end(p->text), 0);
@@ -93,8 +92,7 @@ upper(uint8_t c)
 static bool
 is_word_byte(uint8_t c)
 {
-    return (upper(c) >= 'A' && upper(c) <= 'Z') || is_digit(c) || c == '_' ||
-           c == '$' || c >= 0x80;
+    return (upper(c) >= 'A' && upper(c) <= 'Z') || is_digit(c) || c == '_' || c == '$' || c >= 0x80;
 }
 
 static bool
@@ -111,9 +109,8 @@ number_size(struct slice rest)
     size_t size = 1;
     for (; size < rest.size; size++) {
         uint8_t c = rest.data[size];
-        bool is_exponent_sign = (c == '+' || c == '-') &&
-                                upper(rest.data[size - 1]) == 'E' &&
-                                !is_hexadecimal(rest);
+        bool is_exponent_sign =
+            (c == '+' || c == '-') && upper(rest.data[size - 1]) == 'E' && !is_hexadecimal(rest);
         if (!is_word_byte(c) && c != '.' && !is_exponent_sign)
             break;
     }
@@ -126,8 +123,7 @@ static size_t
 quoted_size(struct slice rest)
 {
     for (size_t i = 1; i < rest.size; i++)
-        if (rest.data[i] == rest.data[0] &&
-            (++i == rest.size || rest.data[i] != rest.data[0]))
+        if (rest.data[i] == rest.data[0] && (++i == rest.size || rest.data[i] != rest.data[0]))
             return i;
     return 0;
 }
@@ -156,10 +152,8 @@ advance(struct parser *p)
         size = quoted_size(rest);
     } else {
         p->kind = TOKEN_SYMBOL;
-        size = ((*at == '<' || *at == '>') && second == '=') ||
-                       (*at == '<' && second == '>')
-                   ? 2
-                   : 1;
+        size =
+            ((*at == '<' || *at == '>') && second == '=') || (*at == '<' && second == '>') ? 2 : 1;
     }
     p->token = slice_of(at, size);
     if (size == 0 && rest.size > 0)
@@ -173,8 +167,7 @@ static bool
 is_at(const struct parser *p, const char *word)
 {
     size_t i = 0;
-    while (i < p->token.size && word[i] != '\0' &&
-           upper(p->token.data[i]) == (uint8_t)word[i])
+    while (i < p->token.size && word[i] != '\0' && upper(p->token.data[i]) == (uint8_t)word[i])
         i++;
     return i == p->token.size && word[i] == '\0';
 }
@@ -254,9 +247,7 @@ read_exact(struct slice text, bool is_after_minus, int64_t *ret_number)
     uint64_t base = is_hexadecimal(text) ? 16 : text.data[0] == '0' ? 8 : 10;
     for (size_t i = base == 16 ? 2 : 0; i < text.size; i++) {
         uint8_t c = upper(text.data[i]);
-        uint64_t digit = is_digit(c) ? c - (uint64_t)'0'
-                         : c >= 'A'  ? c - (uint64_t)'A' + 10
-                                     : base;
+        uint64_t digit = is_digit(c) ? c - (uint64_t)'0' : c >= 'A' ? c - (uint64_t)'A' + 10 : base;
         if (digit >= base || number > (UINT64_MAX - digit) / base)
             return false;
         number = number * base + digit;
@@ -294,8 +285,7 @@ parse_number(struct parser *p, bool is_after_minus)
     bool is_valid =
         is_approximate(p->token)
             ? read_approximate(p->token, &add_literal(p, OPERAND_APPROXIMATE)->number)
-            : read_exact(p->token, is_after_minus,
-                         &add_literal(p, OPERAND_EXACT)->exact);
+            : read_exact(p->token, is_after_minus, &add_literal(p, OPERAND_EXACT)->exact);
     if (!is_valid)
         fail(p, "the number is malformed or does not fit in 64 bits");
     advance(p);
@@ -429,8 +419,7 @@ parse_signed(struct parser *p)
 static bool
 is_at_one_of(const struct parser *p, const char *symbols)
 {
-    return p->kind == TOKEN_SYMBOL &&
-           memchr(symbols, p->token.data[0], strlen(symbols)) != NULL;
+    return p->kind == TOKEN_SYMBOL && memchr(symbols, p->token.data[0], strlen(symbols)) != NULL;
 }
 
 /* Parses operands that are joined by any of the one-character operators in `symbols`. */
@@ -502,9 +491,8 @@ parse_pattern(struct parser *p)
         if (characters != 1)
             fail_at(p, escape_at, "ESCAPE needs exactly one character");
     }
-    if (!p->has_failed &&
-        !compile_pattern(slice_of(pattern.data, pattern.size),
-                         slice_of(escape.data, escape.size), &compiled))
+    if (!p->has_failed && !compile_pattern(slice_of(pattern.data, pattern.size),
+                                           slice_of(escape.data, escape.size), &compiled))
         fail_at(p, at, "the pattern ends with its escape character");
     add_string(p, &compiled);
     bytes_fini(&pattern);
@@ -577,9 +565,7 @@ parse_equality(struct parser *p)
         expect(p, "NULL", "expected NULL or NOT NULL after IS");
         return TYPE_BOOLEAN;
     }
-    uint8_t relations = take(p, "=")    ? RELATION_EQUAL
-                        : take(p, "<>") ? RELATIONS_UNEQUAL
-                                        : 0;
+    uint8_t relations = take(p, "=") ? RELATION_EQUAL : take(p, "<>") ? RELATIONS_UNEQUAL : 0;
     if (relations == 0)
         return type;
     (void)parse_comparison(p);
@@ -635,9 +621,8 @@ selector_compile(struct builder *b, struct slice text)
     if (text.size == 0)
         return true;
     if (text.size > FILTER_SELECTOR_BYTES)
-        return builder_fail(b,
-                            "The selector has %zu bytes, but at most %u are allowed.",
-                            text.size, FILTER_SELECTOR_BYTES);
+        return builder_fail(b, "The selector has %zu bytes, but at most %u are allowed.", text.size,
+                            FILTER_SELECTOR_BYTES);
     if (!utf8_is_valid(text))
         return builder_fail(b, "The selector is not valid UTF-8.");
     advance(&p);

@@ -49,7 +49,7 @@ struct compiler {
     struct builder *b;
     enum source source;
     struct json_walk walk;
-    struct bytes path; /* The keys that lead to the current value, joined by periods. */
+    struct bytes path;    /* The keys that lead to the current value, joined by periods. */
     struct bytes scratch; /* The string that was last unescaped. */
     struct bytes part;    /* The current part of a wildcard pattern. */
     struct wildcard_cost key_cost;
@@ -105,8 +105,7 @@ is_container(const struct json_item *item)
 static struct slice
 token_of(const struct json_item *item)
 {
-    return !is_container(item) ? item->raw
-                               : slice_from_text(item->type == JSON_OBJECT ? "{" : "[");
+    return !is_container(item) ? item->raw : slice_from_text(item->type == JSON_OBJECT ? "{" : "[");
 }
 
 /* Leaves the current object or array. Returns false if it has another value. */
@@ -170,9 +169,8 @@ compile_wildcard(struct compiler *c, struct slice pattern)
         uint8_t next = i + 1 < pattern.size ? pattern.data[i + 1] : 0;
         if (pattern.data[i] == '*') {
             if (next == '*')
-                return FAIL(
-                    c, "The wildcard pattern has a second * in a row at position %zu",
-                    i + 1);
+                return FAIL(c, "The wildcard pattern has a second * in a row at position %zu",
+                            i + 1);
             if (++count > WILDCARDS_MAX)
                 return FAIL(c, "A wildcard pattern may contain at most %d wildcards",
                             WILDCARDS_MAX);
@@ -225,8 +223,7 @@ compile_excluded_list(struct compiler *c)
     enum json_type type = JSON_NULL;
     while (json_walk_next(&c->walk, &item)) {
         if (item.type != JSON_STRING && item.type != JSON_NUMBER)
-            return FAIL(c,
-                        "The list of anything-but may contain only strings or numbers");
+            return FAIL(c, "The list of anything-but may contain only strings or numbers");
         if (type != JSON_NULL && item.type != type)
             return FAIL(c, "The list of anything-but must not mix strings and numbers");
         type = item.type;
@@ -247,8 +244,7 @@ compile_excluded_pattern(struct compiler *c)
         return FAIL(c, "The object after anything-but must name an operator");
     int index = find_text_operator(c, item.key);
     if (index < 0)
-        return FAIL(c, "The operator %.*s cannot be used inside anything-but",
-                    QUOTE(item.key));
+        return FAIL(c, "The operator %.*s cannot be used inside anything-but", QUOTE(item.key));
     enum op op = text_operators[index].op;
     bool is_list = item.type == JSON_ARRAY;
     if (is_list && !json_walk_next(&c->walk, &item))
@@ -322,8 +318,7 @@ compile_upper_bound(struct compiler *c, const struct json_item *item, double bot
         return false;
     if (!expect_end(c))
         return FAIL(c, "The list of numeric must end after the upper bound");
-    return bottom < top ||
-           FAIL(c, "The lower bound of numeric must be below its upper bound");
+    return bottom < top || FAIL(c, "The lower bound of numeric must be below its upper bound");
 }
 
 static bool
@@ -336,21 +331,17 @@ compile_numeric(struct compiler *c, const struct json_item *operand)
     if (!json_walk_next(&c->walk, &item))
         return FAIL(c, "The list of numeric must not be empty");
     if (item.type != JSON_STRING)
-        return FAIL(c,
-                    "The list of numeric must begin with a comparison, not with %.*s",
+        return FAIL(c, "The list of numeric must begin with a comparison, not with %.*s",
                     QUOTE(token_of(&item)));
     enum op op = find_comparison(c, item.raw);
     if (op == OP_AND)
-        return FAIL(
-            c, "The comparison %.*s is not one of =, <, <=, > and >=", QUOTE(item.raw));
+        return FAIL(c, "The comparison %.*s is not one of =, <, <=, > and >=", QUOTE(item.raw));
     size_t node = builder_add(c->b, OP_AND);
     if (!compile_bound(c, op, item.raw, &bound))
         return false;
     if (json_walk_next(&c->walk, &item)) {
         if (op != OP_GREATER && op != OP_GREATER_OR_EQUAL)
-            return FAIL(
-                c,
-                "Only a lower bound of numeric may be followed by a second comparison");
+            return FAIL(c, "Only a lower bound of numeric may be followed by a second comparison");
         if (!compile_upper_bound(c, &item, bound))
             return false;
     }
@@ -366,12 +357,10 @@ compile_cidr(struct compiler *c, const struct json_item *operand)
     struct slice text = unescape(c, operand->raw);
     const uint8_t *slash = memchr(text.data, '/', text.size);
     if (slash == NULL || memrchr(text.data, '/', text.size) != slash)
-        return FAIL(c,
-                    "The operator cidr takes ADDRESS/LENGTH, with exactly one slash");
+        return FAIL(c, "The operator cidr takes ADDRESS/LENGTH, with exactly one slash");
     struct slice host = slice_of(text.data, (size_t)(slash - text.data));
     int64_t bits;
-    if (json_plain_integer(slice_of(slash + 1, text.size - host.size - 1), &bits) !=
-        ST_OK)
+    if (json_plain_integer(slice_of(slash + 1, text.size - host.size - 1), &bits) != ST_OK)
         return FAIL(c, "The prefix length of cidr is not an integer");
     if (bits < 0)
         return FAIL(c, "The prefix length of cidr is negative");
@@ -386,8 +375,7 @@ compile_cidr(struct compiler *c, const struct json_item *operand)
     if (bits > 8 * address.size)
         return FAIL(c, "The prefix length of an IPv%d address cannot exceed %d",
                     address.size == 4 ? 4 : 6, 8 * address.size);
-    size_t node =
-        builder_add_text(c->b, OP_NETWORK, slice_of(address.bytes, address.size));
+    size_t node = builder_add_text(c->b, OP_NETWORK, slice_of(address.bytes, address.size));
     builder_node(c->b, node)->prefix_bits = (uint8_t)bits;
     return true;
 }
@@ -431,8 +419,7 @@ compile_operator(struct compiler *c, size_t field)
         is_valid = compile_cidr(c, &item);
     else
         return FAIL(c, "The operator %.*s is unknown", QUOTE(item.key));
-    return is_valid &&
-           (expect_end(c) || FAIL(c, "A condition may have only one operator"));
+    return is_valid && (expect_end(c) || FAIL(c, "A condition may have only one operator"));
 }
 
 /* --- Keys --- */
@@ -446,8 +433,7 @@ compile_conditions(struct compiler *c, unsigned depth, struct cost *ret_cost)
     uint64_t count = 0;
     if (depth > 1 && c->source == SOURCE_ATTRIBUTES)
         return builder_fail(c->b, "Nested keys require the scope MessageBody");
-    size_t field =
-        builder_add_field(c->b, c->source, slice_of(c->path.data, c->path.size));
+    size_t field = builder_add_field(c->b, c->source, slice_of(c->path.data, c->path.size));
     c->key_cost = (struct wildcard_cost){0};
     for (; json_walk_next(&c->walk, &item); count++) {
         uint64_t points = c->key_cost.points;
@@ -474,8 +460,7 @@ static bool
 is_operator(struct compiler *c, struct slice name)
 {
     return find_text_operator(c, name) >= 0 || is_word(c, name, "anything-but") ||
-           is_word(c, name, "numeric") || is_word(c, name, "exists") ||
-           is_word(c, name, "cidr");
+           is_word(c, name, "numeric") || is_word(c, name, "exists") || is_word(c, name, "cidr");
 }
 
 /* Returns true if the value of a "$or" key is a list of alternatives. c->walk must have just
@@ -507,8 +492,7 @@ static bool
 compile_object(struct compiler *c, unsigned depth, struct cost *ret_cost)
 {
     return compile_members(c, depth, ret_cost) &&
-           (ret_cost->keys > 0 ||
-            FAIL(c, "A nested object must have at least one key"));
+           (ret_cost->keys > 0 || FAIL(c, "A nested object must have at least one key"));
 }
 
 static bool
@@ -537,23 +521,19 @@ compile_member(struct compiler *c,
                struct cost *ret_cost)
 {
     if (!is_container(member))
-        return FAIL(
-            c,
-            "The key \"%.*s\" needs a list of conditions or nested keys as its value",
-            QUOTE(member->key));
-    if (member->type == JSON_ARRAY && is_word(c, member->key, "$or") &&
-        has_alternatives(c))
+        return FAIL(c, "The key \"%.*s\" needs a list of conditions or nested keys as its value",
+                    QUOTE(member->key));
+    if (member->type == JSON_ARRAY && is_word(c, member->key, "$or") && has_alternatives(c))
         return compile_alternatives(c, depth, ret_cost);
     size_t outer_size = c->path.size;
     if (depth > 1)
         bytes_put_u8(&c->path, '.');
     json_unescape_loosely(member->key, &c->path);
     if (c->path.size > PATH_BYTES)
-        return FAIL(c, "The path of the key \"%.*s\" is longer than %d bytes",
-                    QUOTE(member->key), PATH_BYTES);
-    bool is_valid = member->type == JSON_OBJECT
-                        ? compile_object(c, depth + 1, ret_cost)
-                        : compile_conditions(c, depth, ret_cost);
+        return FAIL(c, "The path of the key \"%.*s\" is longer than %d bytes", QUOTE(member->key),
+                    PATH_BYTES);
+    bool is_valid = member->type == JSON_OBJECT ? compile_object(c, depth + 1, ret_cost)
+                                                : compile_conditions(c, depth, ret_cost);
     c->path.size = outer_size;
     return is_valid;
 }

@@ -57,8 +57,7 @@ void
 body_refs_end(struct body_refs *l, const struct blob *entry)
 {
     LIST_FOREACH_SAFE (node, &l->entries) {
-        struct body_ref_entry *e =
-            CONTAINER_OF(node, struct body_ref_entry, in_entries);
+        struct body_ref_entry *e = CONTAINER_OF(node, struct body_ref_entry, in_entries);
         if (entry != NULL && e->blob != entry)
             return;
         list_remove(node);
@@ -74,8 +73,7 @@ body_refs_end(struct body_refs *l, const struct blob *entry)
 static struct body_ref_entry *
 find_entry(struct body_refs *l, const struct rlog_entry *entry)
 {
-    for (struct list_node *n = l->entries.head.prev; n != &l->entries.head;
-         n = n->prev) {
+    for (struct list_node *n = l->entries.head.prev; n != &l->entries.head; n = n->prev) {
         struct body_ref_entry *e = CONTAINER_OF(n, struct body_ref_entry, in_entries);
         if (e->blob == entry->blob && entry->offset == 0)
             return e;
@@ -102,9 +100,8 @@ cut_entry(struct cutting *c, const struct rlog_entry *entry)
         if (body_ref->origin != c->origin)
             continue;
         add_chunk(c, entry, at, body_ref->offset);
-        const uint64_t fields[] = {c->between_bytes, body_ref->size_bytes,
-                                   body_ref->conn, body_ref->number,
-                                   body_ref->message_index};
+        const uint64_t fields[] = {c->between_bytes, body_ref->size_bytes, body_ref->conn,
+                                   body_ref->number, body_ref->message_index};
         for (size_t k = 0; k < sizeof fields / sizeof *fields; k++)
             bytes_put_varint(&c->l->holes, fields[k]);
         at = body_ref->offset + body_ref->size_bytes;
@@ -127,8 +124,7 @@ body_refs_send(struct body_refs *l,
     uint64_t gateway = 0;
     bytes_clear(&l->holes);
     bytes_clear(&l->chunks);
-    if (!list_is_empty(&l->entries) &&
-        gateway_leader_origin(h, peer, &c.origin, &gateway)) {
+    if (!list_is_empty(&l->entries) && gateway_leader_origin(h, peer, &c.origin, &gateway)) {
         for (uint32_t i = 0; i < frame->count; i++) {
             cut_entry(&c, &frame->entries[i]);
             size_bytes += frame->entries[i].size;
@@ -170,15 +166,12 @@ fill(struct gateway *g, struct reader holes, uint64_t count, struct blob *frame)
         uint64_t size_bytes = read_varint(&holes);
         uint64_t conn = read_varint(&holes);
         uint32_t number = (uint32_t)read_varint(&holes);
-        struct slice body =
-            gateway_body(g, conn, number, (uint16_t)read_varint(&holes));
+        struct slice body = gateway_body(g, conn, number, (uint16_t)read_varint(&holes));
         if (size_bytes > body.size)
             return ST_NOTFOUND;
-        if (between.size == 0 || size_bytes == 0 ||
-            between.size + size_bytes > frame->size - at)
+        if (between.size == 0 || size_bytes == 0 || between.size + size_bytes > frame->size - at)
             return ST_INVALID;
-        memcpy(mempcpy(frame->data + at, between.data, between.size), body.data,
-               size_bytes);
+        memcpy(mempcpy(frame->data + at, between.data, between.size), body.data, size_bytes);
         at += between.size + size_bytes;
     }
     read_copy(&rest, frame->data + at, frame->size - at);
@@ -186,18 +179,14 @@ fill(struct gateway *g, struct reader holes, uint64_t count, struct blob *frame)
 }
 
 enum status
-body_refs_fill(struct gateway *g,
-               struct slice frame,
-               uint8_t *ret_kind,
-               struct blob **ret_frame)
+body_refs_fill(struct gateway *g, struct slice frame, uint8_t *ret_kind, struct blob **ret_frame)
 {
     struct reader r = reader_of(frame);
     uint64_t gateway = read_varint(&r);
     uint64_t kind = read_varint(&r);
     uint64_t size_bytes = read_varint(&r);
     uint64_t count = read_varint(&r);
-    if (r.bad || kind > UINT8_MAX || size_bytes > LIMIT_FRAME_BYTES ||
-        count > frame.size)
+    if (r.bad || kind > UINT8_MAX || size_bytes > LIMIT_FRAME_BYTES || count > frame.size)
         return ST_INVALID;
     if (gateway != gateway_id(g))
         return ST_NOTFOUND;

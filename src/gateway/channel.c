@@ -8,15 +8,16 @@
 #include <string.h>
 
 /* A larger frame is sent in fragments. */
-#define PART_BYTES (4 * LIMIT_CHANNEL_FRAME_BYTES)
-#define BODIES_HEARTBEATS                                                              \
-    5 /* After a follower has asked for full message bodies, it gets them for this many heartbeats, because its log will probably keep lagging. */
+#define PART_BYTES        (4 * LIMIT_CHANNEL_FRAME_BYTES)
+/* After a follower has asked for full message bodies, it gets them for this many heartbeats,
+ * because its log will probably keep lagging. */
+#define BODIES_HEARTBEATS 5
 /* A channel with SMALL_FRAMES unacknowledged frames is on a slow link, where another
  * small frame would only queue behind them. The sender then waits until it has
  * SMALL_ITEMS messages to send, because each frame costs the leader an event loop
  * iteration and a log entry. */
-#define SMALL_FRAMES 8
-#define SMALL_ITEMS  64
+#define SMALL_FRAMES      8
+#define SMALL_ITEMS       64
 
 void
 channel_init(struct channel *ch,
@@ -155,8 +156,7 @@ static void
 write_items(struct channel *ch, bool is_up)
 {
     uint64_t last_conn = ENCODED_NO_CLIENT;
-    for (; ch->sent < ch->put && ch->frame.size < LIMIT_CHANNEL_FRAME_BYTES;
-         ch->sent++) {
+    for (; ch->sent < ch->put && ch->frame.size < LIMIT_CHANNEL_FRAME_BYTES; ch->sent++) {
         struct rpc_msg *rpc = CONTAINER_OF(ch->unsent, struct rpc_msg, in_queue);
         encode_client(&ch->frame, &last_conn, rpc->conn);
         (is_up ? encode_request : encode_response)(&ch->writer, rpc);
@@ -174,8 +174,7 @@ send_fragments(struct channel *ch, struct gateway_header *header)
     for (; header->offset < header->total_bytes; header->offset += PART_BYTES) {
         size_t left = header->total_bytes - header->offset;
         bytes_clear(&part);
-        bytes_put(&part, ch->frame.data + header->offset,
-                  left < PART_BYTES ? left : PART_BYTES);
+        bytes_put(&part, ch->frame.data + header->offset, left < PART_BYTES ? left : PART_BYTES);
         gateway_frame_send(ch->sender, ch->peer, header, &part);
     }
     bytes_fini(&part);
@@ -259,9 +258,7 @@ channel_first_unsent(struct channel *ch)
 /* --- Receiving --- */
 
 void
-channel_record_heartbeat(struct channel *ch,
-                         const struct gateway_header *header,
-                         uint64_t now_ms)
+channel_record_heartbeat(struct channel *ch, const struct gateway_header *header, uint64_t now_ms)
 {
     uint64_t echo_ms = header->echo_ms < now_ms ? header->echo_ms : now_ms;
     if (header->clock_ms > ch->peer_clock_ms)
@@ -296,9 +293,7 @@ accept_frame(struct channel *ch,
 }
 
 static void
-receive_fragment(struct channel *ch,
-                 const struct gateway_header *header,
-                 struct slice part)
+receive_fragment(struct channel *ch, const struct gateway_header *header, struct slice part)
 {
     if (header->offset == 0) {
         release(&ch->parts);
@@ -319,10 +314,9 @@ receive_fragment(struct channel *ch,
 static void
 receive_heartbeat(struct channel *ch, const struct gateway_header *header)
 {
-    uint64_t *delivered_index =
-        list_is_empty(&ch->arrivals)
-            ? &ch->delivered_index
-            : &arrival_of(ch->arrivals.head.prev)->header.delivered_index;
+    uint64_t *delivered_index = list_is_empty(&ch->arrivals)
+                                    ? &ch->delivered_index
+                                    : &arrival_of(ch->arrivals.head.prev)->header.delivered_index;
     if (header->delivered_index > *delivered_index)
         *delivered_index = header->delivered_index;
 }

@@ -124,8 +124,7 @@ struct rpc_msg *channel_pop(struct channel *ch);
 /* Sends as many queued messages as the limit on unacknowledged data allows, or a
  * heartbeat if one is due. `header` is a template of type UP or DOWN, in which the
  * channel fills its own fields. */
-void
-channel_flush(struct channel *ch, const struct gateway_header *header, uint64_t now_ms);
+void channel_flush(struct channel *ch, const struct gateway_header *header, uint64_t now_ms);
 
 /* Returns the monotonic time at which channel_flush() next has work, or 0 for
  * immediately. */
@@ -136,9 +135,8 @@ uint64_t channel_deadline(const struct channel *ch);
 struct list_node *channel_first_unsent(struct channel *ch);
 
 /* Records the heartbeat of a frame from the other end. channel_receive() calls this itself. */
-void channel_record_heartbeat(struct channel *ch,
-                              const struct gateway_header *header,
-                              uint64_t now_ms);
+void
+channel_record_heartbeat(struct channel *ch, const struct gateway_header *header, uint64_t now_ms);
 /* Processes a frame from the other end. frame is borrowed. Returns ST_INVALID if the
  * header is inconsistent with the channel. */
 enum status channel_receive(struct channel *ch,

@@ -23,8 +23,7 @@ hash_conn(uint64_t conn)
 static bool
 has_conn(const void *key, const struct map_node *node)
 {
-    return CONTAINER_OF(node, struct gateway_client, in_map)->conn ==
-           *(const uint64_t *)key;
+    return CONTAINER_OF(node, struct gateway_client, in_map)->conn == *(const uint64_t *)key;
 }
 
 struct gateway_client *
@@ -100,9 +99,7 @@ gateway_client_disconnect(struct gateway *g, struct gateway_client *client)
 /* --- Requests --- */
 
 void
-gateway_client_forward(struct gateway *g,
-                       struct gateway_client *client,
-                       struct rpc_msg *pending)
+gateway_client_forward(struct gateway *g, struct gateway_client *client, struct rpc_msg *pending)
 {
     if (pending->kind != RPC_API_REQUEST)
         CONTAINER_OF(pending, struct request, rpc)->oldest_pending_delta =
@@ -114,16 +111,13 @@ static const struct blob *
 body_of(const struct rpc_msg *pending, uint16_t part)
 {
     const struct request *r = (const struct request *)(const void *)pending;
-    const struct api_request *api_request =
-        (const struct api_request *)(const void *)pending;
+    const struct api_request *api_request = (const struct api_request *)(const void *)pending;
     if (pending->kind == RPC_API_REQUEST)
         return api_request->send != NULL && part < api_request->entries
                    ? api_request->send[part].publish.body
                    : NULL;
     if (pending->kind == RPC_TRANSACTION)
-        return part < r->transaction->send_count
-                   ? r->transaction->sends[part].publish.body
-                   : NULL;
+        return part < r->transaction->send_count ? r->transaction->sends[part].publish.body : NULL;
     if (pending->kind == RPC_BATCH)
         return r->batch->publishes != NULL && part < r->batch->count
                    ? r->batch->publishes[part].body
@@ -154,15 +148,13 @@ memory_of(const struct rpc_msg *pending)
         return memory_of_batch(CONTAINER_OF(pending, const struct request, rpc)->batch);
     if (pending->kind == RPC_TRANSACTION)
         return 2 * (sizeof(struct request) +
-                    CONTAINER_OF(pending, const struct request, rpc)
-                        ->transaction->size_bytes);
-    size_t size_bytes = 2 * (pending->kind == RPC_PUBLISH ? sizeof(struct request)
-                                                          : sizeof(struct api_request));
+                    CONTAINER_OF(pending, const struct request, rpc)->transaction->size_bytes);
+    size_t size_bytes =
+        2 * (pending->kind == RPC_PUBLISH ? sizeof(struct request) : sizeof(struct api_request));
     if (pending->kind != RPC_API_REQUEST)
         size_bytes += CONTAINER_OF(pending, const struct request, rpc)->expected_bytes;
     else
-        size_bytes +=
-            2 * CONTAINER_OF(pending, const struct api_request, rpc)->changes.size;
+        size_bytes += 2 * CONTAINER_OF(pending, const struct api_request, rpc)->changes.size;
     uint8_t parts = pending->kind == RPC_API_REQUEST ? API_ENTRIES : 1;
     for (uint8_t part = 0; part < parts && body_of(pending, part) != NULL; part++)
         size_bytes += body_of(pending, part)->size;
@@ -202,9 +194,8 @@ gateway_handle(struct gateway *g, struct rpc_msg *rpc)
         return;
     }
     struct gateway_client *client = gateway_client_find(g, rpc->conn);
-    bool is_first =
-        client == NULL && (rpc->kind == RPC_LOGIN || rpc->kind == RPC_API_REQUEST ||
-                           transaction_needs_no_login(rpc));
+    bool is_first = client == NULL && (rpc->kind == RPC_LOGIN || rpc->kind == RPC_API_REQUEST ||
+                                       transaction_needs_no_login(rpc));
     /* The id of an AMQP link was reused before the leader confirmed the earlier link's
      * end. */
     bool is_reused = client != NULL && client->is_closed && rpc->kind == RPC_LOGIN;
@@ -311,19 +302,15 @@ add_sent(struct gateway_client *client, const struct uuid *id)
         client->sent_from++;
         count--;
     }
-    if (client->sent_end == client->sent_capacity &&
-        count >= client->sent_capacity / 2) {
+    if (client->sent_end == client->sent_capacity && count >= client->sent_capacity / 2) {
         client->sent_capacity = 2 * client->sent_capacity + 2;
-        client->sent =
-            mem_realloc(client->sent, client->sent_capacity * sizeof *client->sent);
+        client->sent = mem_realloc(client->sent, client->sent_capacity * sizeof *client->sent);
     } else if (client->sent_end == client->sent_capacity) {
-        memmove(client->sent, client->sent + client->sent_from,
-                count * sizeof *client->sent);
+        memmove(client->sent, client->sent + client->sent_from, count * sizeof *client->sent);
         client->sent_from = 0;
         client->sent_end = count;
     }
-    client->sent[client->sent_end++] =
-        (struct sent_message){*id, client->reattach_state.delivered};
+    client->sent[client->sent_end++] = (struct sent_message){*id, client->reattach_state.delivered};
 }
 
 static void
@@ -360,8 +347,8 @@ compare_settlements(const void *a, const void *b)
     return uuid_compare(&x->settle.id, &y->settle.id);
 }
 
-/* Works like remove_sent() for `count` sorted settlements of this client. It makes only one pass over
- * the unacked deliveries, because a transaction can settle thousands of them in any order. */
+/* Works like remove_sent() for `count` sorted settlements of this client. It makes only one pass
+ * over the unacked deliveries, because a transaction can settle thousands of them in any order. */
 static void
 remove_sent_sorted(struct gateway_client *client,
                    const struct transaction_settlement *sorted,
@@ -405,14 +392,13 @@ remove_settled(struct gateway *g, uint64_t conn, const struct transaction *t)
     uint32_t count = t->settlement_count;
     if (count == 0)
         return;
-    struct transaction_settlement *sorted =
-        mem_copy(t->settlements, count * sizeof *sorted);
+    struct transaction_settlement *sorted = mem_copy(t->settlements, count * sizeof *sorted);
     qsort(sorted, count, sizeof *sorted, compare_settlements);
     for (uint32_t from = 0, to = 0; from < count; from = to) {
         while (to < count && sorted[to].client == sorted[from].client)
             to++;
-        struct gateway_client *consumer = gateway_client_find(
-            g, rpc_client_id(rpc_connection(conn), sorted[from].client));
+        struct gateway_client *consumer =
+            gateway_client_find(g, rpc_client_id(rpc_connection(conn), sorted[from].client));
         if (consumer != NULL && consumer->sent != NULL)
             remove_sent_sorted(consumer, sorted + from, to - from);
         for (uint32_t i = from; consumer != NULL && i < to; i++)
@@ -429,8 +415,7 @@ record_login(struct gateway_client *client,
              const struct request *replied)
 {
     struct reattach_state *s = &client->reattach_state;
-    client->phase =
-        replied->reply.code == 0 ? GATEWAY_CLIENT_OPEN : GATEWAY_CLIENT_ENDED;
+    client->phase = replied->reply.code == 0 ? GATEWAY_CLIENT_OPEN : GATEWAY_CLIENT_ENDED;
     s->login_token = replied->login->login_token;
     s->role = login->role;
     s->type = login->type;
@@ -446,9 +431,7 @@ record_login(struct gateway_client *client,
 }
 
 static void
-record_admin(struct reattach_state *s,
-             const struct admin_fields *admin,
-             const struct reply *reply)
+record_admin(struct reattach_state *s, const struct admin_fields *admin, const struct reply *reply)
 {
     if (!admin->has_subscribe)
         return;
@@ -474,8 +457,7 @@ record_reply(struct gateway *g,
         record_exclusion(client, &pending->settle);
     } else if (kind == RPC_BATCH && client->sent != NULL && reply->code == 0) {
         remove_acked(client, replied->batch);
-    } else if (kind == RPC_CAPACITY && client->reattach_state.is_link &&
-               reply->code == 0) {
+    } else if (kind == RPC_CAPACITY && client->reattach_state.is_link && reply->code == 0) {
         client->reattach_state.credit = pending->credit;
     } else if (kind == RPC_TRANSACTION && reply->code == 0) {
         remove_settled(g, client->conn, pending->transaction);
@@ -527,8 +509,7 @@ record_push(struct gateway_client *client, const struct rpc_msg *rpc)
         remove_sent(client, &((const struct revocation *)complete)->id);
     } else if (rpc->kind == RPC_DRAINED) {
         s->credit = (struct credit_fields){0, 0};
-    } else if (rpc->kind == RPC_PUSH &&
-               ((const struct push *)complete)->event.size > 0) {
+    } else if (rpc->kind == RPC_PUSH && ((const struct push *)complete)->event.size > 0) {
         s->last_event = ((const struct push *)complete)->event_number;
     } else if (rpc->kind == RPC_CLOSE) {
         client->phase = GATEWAY_CLIENT_ENDED;
@@ -588,8 +569,7 @@ gateway_client_decode_push(struct gateway *g,
                            const struct encoded_msg *item,
                            struct rpc_msg **ret_rpc)
 {
-    g->queue =
-        client != NULL && item->kind == RPC_DELIVERY ? queue_of(g, client) : NULL;
+    g->queue = client != NULL && item->kind == RPC_DELIVERY ? queue_of(g, client) : NULL;
     return decode_push(&g->reader, item, ret_rpc);
 }
 
@@ -605,8 +585,8 @@ drop_ended_leases(const struct queue *q, struct api_request *api_request)
     for (uint32_t i = 0; i < api_request->message_count; i++) {
         const struct api_receipt_handle *handle = &api_request->messages[i].handle;
         const struct message *m = q == NULL ? NULL : queue_message(q, &handle->id);
-        bool is_leased = m != NULL && m->state == MESSAGE_LEASED &&
-                         m->delivery.lease == handle->lease;
+        bool is_leased =
+            m != NULL && m->state == MESSAGE_LEASED && m->delivery.lease == handle->lease;
         if (is_leased || handle->lease == 0) /* A browsed message has no lease. */
             api_request->messages[count++] = api_request->messages[i];
         else
@@ -634,8 +614,8 @@ gateway_client_deliver(struct gateway *g,
         return ST_OK;
     struct api_request *api_request = (struct api_request *)(void *)pending;
     if (pending->kind == RPC_API_REQUEST)
-        g->queue = state_queue_by_name(
-            g->state, slice_of(api_request->queue, api_request->queue_size));
+        g->queue =
+            state_queue_by_name(g->state, slice_of(api_request->queue, api_request->queue_size));
     else
         g->queue = NULL;
     enum status st = decode_reply(&g->reader, item, pending);

@@ -25,12 +25,9 @@ struct logged_reply {
 };
 
 static void
-store_record(struct gateway *g,
-             uint64_t index,
-             const struct record_logged_replies *record)
+store_record(struct gateway *g, uint64_t index, const struct record_logged_replies *record)
 {
-    if (record->gateway != g->options.id || index <= g->delivered_index ||
-        g->status.clients == 0)
+    if (record->gateway != g->options.id || index <= g->delivered_index || g->status.clients == 0)
         return;
     struct logged_reply *r = mem_alloc(sizeof *r + record->items.size);
     *r = (struct logged_reply){.index = index, .size_bytes = record->items.size};
@@ -41,8 +38,8 @@ store_record(struct gateway *g,
     if (!encoded_next(&reader, &item) || item.kind != RPC_DELIVERY)
         return;
     g->reader.is_for_log = true;
-    if (gateway_client_decode_push(g, gateway_client_find(g, item.conn), &item,
-                                   &r->presettled) != ST_OK)
+    if (gateway_client_decode_push(g, gateway_client_find(g, item.conn), &item, &r->presettled) !=
+        ST_OK)
         r->presettled = NULL;
     g->reader.is_for_log = false;
 }
@@ -73,15 +70,13 @@ void
 gateway_save_unsent(struct gateway *g, struct delivery *d)
 {
     LIST_FOREACH (node, &g->logged_replies) {
-        struct logged_reply *r =
-            CONTAINER_OF(node, struct logged_reply, in_logged_replies);
-        struct encoded_reader reader =
-            encoded_reader_of(slice_of(r->items, r->size_bytes));
+        struct logged_reply *r = CONTAINER_OF(node, struct logged_reply, in_logged_replies);
+        struct encoded_reader reader = encoded_reader_of(slice_of(r->items, r->size_bytes));
         struct encoded_msg item;
         if (!d->is_presettled || d->fields.durability == 0)
             break; /* This delivery was not logged. */
-        if (r->presettled == NULL && encoded_next(&reader, &item) &&
-            item.kind == RPC_DELIVERY && item.conn == d->rpc.conn) {
+        if (r->presettled == NULL && encoded_next(&reader, &item) && item.kind == RPC_DELIVERY &&
+            item.conn == d->rpc.conn) {
             r->presettled = &d->rpc;
             return;
         }
@@ -93,8 +88,7 @@ void
 gateway_forget_replies(struct gateway *g, uint64_t index)
 {
     LIST_FOREACH_SAFE (node, &g->logged_replies) {
-        struct logged_reply *r =
-            CONTAINER_OF(node, struct logged_reply, in_logged_replies);
+        struct logged_reply *r = CONTAINER_OF(node, struct logged_reply, in_logged_replies);
         if (r->index > index)
             return;
         list_remove(node);
@@ -117,14 +111,11 @@ gateway_set_delivered_index(struct gateway *g, uint64_t index)
 /* Sends a logged presettled delivery unless the client already has it. Returns false if
  * the message is unavailable, so the client may have lost it. */
 static bool
-deliver_presettled(struct gateway *g,
-                   const struct gateway_client *client,
-                   struct logged_reply *r)
+deliver_presettled(struct gateway *g, const struct gateway_client *client, struct logged_reply *r)
 {
     if (r->presettled == NULL)
         return false;
-    if ((int32_t)(r->presettled->seq - (uint32_t)client->reattach_state.delivered) >
-        0) {
+    if ((int32_t)(r->presettled->seq - (uint32_t)client->reattach_state.delivered) > 0) {
         gateway_deliver(g, r->presettled);
         r->presettled = NULL;
     }
@@ -136,9 +127,7 @@ deliver_presettled(struct gateway *g,
  * The caller then disconnects the client, because retrying that earlier request would
  * reorder the two. */
 static bool
-deliver_reply(struct gateway *g,
-              struct gateway_client *client,
-              const struct encoded_msg *item)
+deliver_reply(struct gateway *g, struct gateway_client *client, const struct encoded_msg *item)
 {
     struct rpc_msg *pending = gateway_client_find_request(client, encoded_seq(item));
     if (pending == NULL)
@@ -152,16 +141,13 @@ static void
 deliver_logged_replies(struct gateway *g)
 {
     LIST_FOREACH (node, &g->logged_replies) {
-        struct logged_reply *r =
-            CONTAINER_OF(node, struct logged_reply, in_logged_replies);
-        struct encoded_reader reader =
-            encoded_reader_of(slice_of(r->items, r->size_bytes));
+        struct logged_reply *r = CONTAINER_OF(node, struct logged_reply, in_logged_replies);
+        struct encoded_reader reader = encoded_reader_of(slice_of(r->items, r->size_bytes));
         struct encoded_msg item;
         while (encoded_next(&reader, &item)) {
             struct gateway_client *client = gateway_client_find(g, item.conn);
-            if (client != NULL &&
-                !(item.kind == RPC_DELIVERY ? deliver_presettled(g, client, r)
-                                            : deliver_reply(g, client, &item)))
+            if (client != NULL && !(item.kind == RPC_DELIVERY ? deliver_presettled(g, client, r)
+                                                              : deliver_reply(g, client, &item)))
                 gateway_client_disconnect(g, client);
         }
     }
@@ -190,8 +176,7 @@ disconnect_unresolved(struct gateway *g)
     bool is_blind = g->missed_replies_index > g->delivered_index;
     LIST_FOREACH_SAFE (node, &g->clients) {
         struct gateway_client *client = gateway_client_of(node);
-        bool may_miss =
-            !list_is_empty(&client->pending) || client->reattach_state.is_presettled;
+        bool may_miss = !list_is_empty(&client->pending) || client->reattach_state.is_presettled;
         if ((is_blind && may_miss) || waits_for_command(client))
             gateway_client_disconnect(g, client);
     }
@@ -221,14 +206,12 @@ attach_all(struct gateway *g)
 static void
 shorten_wait(const struct gateway *g, struct api_request *api_request)
 {
-    const struct queue *q = state_queue_by_name(
-        g->state, slice_of(api_request->queue, api_request->queue_size));
+    const struct queue *q =
+        state_queue_by_name(g->state, slice_of(api_request->queue, api_request->queue_size));
     uint64_t waited_secs = (g->now_ms - api_request->poll_started_ms) / 1000;
-    if (q == NULL ||
-        (api_request->operation != API_RECEIVE && api_request->operation != API_PEEK))
+    if (q == NULL || (api_request->operation != API_RECEIVE && api_request->operation != API_PEEK))
         return;
-    uint64_t secs =
-        api_request->has_wait ? api_request->wait_secs : q->settings[SETTING_WAIT_SECS];
+    uint64_t secs = api_request->has_wait ? api_request->wait_secs : q->settings[SETTING_WAIT_SECS];
     api_request->has_wait = true;
     api_request->wait_secs = (uint32_t)(secs > waited_secs ? secs - waited_secs : 0);
     api_request->poll_started_ms += 1000 * waited_secs;
@@ -241,8 +224,7 @@ retry_all(struct gateway *g)
         struct gateway_client *client = gateway_client_of(in_clients);
         LIST_FOREACH (node, &client->pending) {
             if (pending_of(node)->kind == RPC_API_REQUEST)
-                shorten_wait(g,
-                             CONTAINER_OF(pending_of(node), struct api_request, rpc));
+                shorten_wait(g, CONTAINER_OF(pending_of(node), struct api_request, rpc));
             gateway_client_forward(g, client, pending_of(node));
         }
         if (client->is_closed && !list_is_empty(&client->pending))
@@ -263,13 +245,12 @@ gateway_failover(struct gateway *g)
     retry_all(g);
     if (before.clients == 0)
         return;
-    (void)snprintf(
-        fields, sizeof fields,
-        "leader=%llu attached=%llu from_log=%llu retried=%llu closed=%llu",
-        (unsigned long long)g->leader,
-        (unsigned long long)(g->status.reattached_total - before.reattached_total),
-        (unsigned long long)(g->status.recovered_total - before.recovered_total),
-        (unsigned long long)g->status.pending_requests,
-        (unsigned long long)(g->status.closed_total - before.closed_total));
+    (void)snprintf(fields, sizeof fields,
+                   "leader=%llu attached=%llu from_log=%llu retried=%llu closed=%llu",
+                   (unsigned long long)g->leader,
+                   (unsigned long long)(g->status.reattached_total - before.reattached_total),
+                   (unsigned long long)(g->status.recovered_total - before.recovered_total),
+                   (unsigned long long)g->status.pending_requests,
+                   (unsigned long long)(g->status.closed_total - before.closed_total));
     g->options.sender.event_cb(g->options.sender.ctx, "clients.reattached", fields);
 }

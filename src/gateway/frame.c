@@ -12,11 +12,9 @@ static void
 code_header(struct codec *c, struct gateway_header *h)
 {
     uint64_t *const numbers[] = {
-        &h->epoch,       &h->serial,          &h->round,   &h->first,
-        &h->count,       &h->offset,          &h->taken,   &h->resend_round,
-        &h->resend_from, &h->reattaches,      &h->applied, &h->term,
-        &h->commit,      &h->delivered_index, &h->awaited, &h->clock_ms,
-        &h->echo_ms,
+        &h->epoch,  &h->serial,          &h->round,       &h->first,      &h->count,   &h->offset,
+        &h->taken,  &h->resend_round,    &h->resend_from, &h->reattaches, &h->applied, &h->term,
+        &h->commit, &h->delivered_index, &h->awaited,     &h->clock_ms,   &h->echo_ms,
     };
     CODE_UP_TO(c, h->type, GATEWAY_TRANSFER);
     CODE(c, h->nonce);
@@ -38,8 +36,7 @@ gateway_frame_send(const struct gateway_sender *sender,
     size_t before = c.out->size;
     code_header(&c, &fields);
     bytes_put_u8(c.out, (uint8_t)(c.out->size - before));
-    const struct rlog_frame frame = {.kind = GATEWAY_FRAME,
-                                     .header = {c.out->data, c.out->size}};
+    const struct rlog_frame frame = {.kind = GATEWAY_FRAME, .header = {c.out->data, c.out->size}};
     sender->send_cb(sender->ctx, peer, &frame);
     bytes_fini(&bare);
 }
@@ -51,8 +48,7 @@ gateway_frame_read(struct slice frame, struct gateway_header *ret_header)
         return ST_INVALID;
     size_t header_bytes = frame.data[frame.size - 1];
     struct slice payload = slice_of(frame.data, frame.size - 1 - header_bytes);
-    struct codec c = {.in =
-                          reader_of(slice_of(frame.data + payload.size, header_bytes))};
+    struct codec c = {.in = reader_of(slice_of(frame.data + payload.size, header_bytes))};
     struct gateway_header header = {.payload = payload};
     code_header(&c, &header);
     if (!reader_done(&c.in))

@@ -89,9 +89,7 @@ struct gateway_header {
 
 struct gateway_sender {
     void (*send_cb)(void *ctx, uint64_t peer, const struct rlog_frame *frame);
-    void (*event_cb)(void *ctx,
-                     const char *event,
-                     const char *fields); /* Writes a log event. */
+    void (*event_cb)(void *ctx, const char *event, const char *fields); /* Writes a log event. */
     void *ctx;
 };
 
@@ -102,7 +100,6 @@ void gateway_frame_send(const struct gateway_sender *sender,
                         const struct gateway_header *header,
                         struct bytes *payload);
 /* Decodes the header of a frame. Returns ST_INVALID if it is malformed. */
-enum status gateway_frame_read(struct slice frame,
-                               struct gateway_header *ret_header) MUST_USE;
+enum status gateway_frame_read(struct slice frame, struct gateway_header *ret_header) MUST_USE;
 
 #endif

@@ -53,8 +53,7 @@ gateway_new(const struct gateway_options *options, struct state *state)
     g->options = *options;
     g->nonce = options->id;
     g->is_unavailable = true;
-    g->reader = (struct codec){
-        .words = &g->words, .find_cb = gateway_find_message_cb, .ctx = g};
+    g->reader = (struct codec){.words = &g->words, .find_cb = gateway_find_message_cb, .ctx = g};
     map_init(&g->by_conn);
     list_init(&g->clients);
     list_init(&g->logged_replies);
@@ -197,12 +196,10 @@ watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
     g->status.is_pending = !view.is_leading && !is_responsive;
     if (is_responsive && g->state->applied >= g->awaited)
         g->current_ms = now_ms;
-    bool is_current =
-        g->current_ms != 0 && now_ms < g->current_ms + election_ms / BEHIND_PART;
+    bool is_current = g->current_ms != 0 && now_ms < g->current_ms + election_ms / BEHIND_PART;
     bool is_behind = is_stale(g, now_ms);
-    g->status.accepts_clients =
-        view.is_leading ||
-        (is_responsive && is_current && g->orphaned_bytes < LIMIT_ORPHANED_BYTES);
+    g->status.accepts_clients = view.is_leading || (is_responsive && is_current &&
+                                                    g->orphaned_bytes < LIMIT_ORPHANED_BYTES);
     /* A node that has been unavailable must apply the latest configuration change
      * before it serves clients again, because it cannot know how long it has been
      * missing that change. */
@@ -213,9 +210,8 @@ watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
     } else if (!g->is_unavailable &&
                (is_behind || now_ms >= g->served_ms + LIMIT_FAILOVER_WAIT_MS)) {
         g->is_unavailable = true;
-        disconnect_all(
-            g, is_behind ? "this node has not applied a change to queues or access keys"
-                         : "no leader is responding");
+        disconnect_all(g, is_behind ? "this node has not applied a change to queues or access keys"
+                                    : "no leader is responding");
     }
 }
 
@@ -255,8 +251,7 @@ hello_due_ms(const struct gateway *g)
 static void
 send_up(struct gateway *g, uint64_t now_ms)
 {
-    struct gateway_header header = {
-        .type = GATEWAY_USAGE, .epoch = g->epoch, .serial = g->serial};
+    struct gateway_header header = {.type = GATEWAY_USAGE, .epoch = g->epoch, .serial = g->serial};
     if (g->usage.size > 0)
         gateway_frame_send(&g->options.sender, g->leader, &header, &g->usage);
     header.type = GATEWAY_UP;
@@ -276,10 +271,8 @@ gateway_flush(struct gateway *g, uint64_t now_ms, struct mail_list *out)
     if (g->serial != 0) {
         send_up(g, now_ms);
     } else if (wants_welcome(g) && now_ms >= hello_due_ms(g)) {
-        const struct gateway_header hello = {.type = GATEWAY_HELLO,
-                                             .epoch = g->epoch,
-                                             .nonce = g->nonce,
-                                             .clock_ms = now_ms};
+        const struct gateway_header hello = {
+            .type = GATEWAY_HELLO, .epoch = g->epoch, .nonce = g->nonce, .clock_ms = now_ms};
         gateway_frame_send(&g->options.sender, g->leader, &hello, NULL);
         g->hello_ms = now_ms;
     }
@@ -314,8 +307,7 @@ gateway_receive(struct gateway *g,
         return ST_OK;
     if (header->type == GATEWAY_TRANSFER)
         g->transfer_ms = now_ms;
-    if (header->type == GATEWAY_WELCOME && g->serial == 0 &&
-        header->nonce == g->nonce) {
+    if (header->type == GATEWAY_WELCOME && g->serial == 0 && header->nonce == g->nonce) {
         g->serial = header->serial;
         g->awaited = header->awaited;
         channel_record_heartbeat(&g->channel, header, now_ms);
@@ -328,9 +320,8 @@ gateway_receive(struct gateway *g,
     }
     if (header->awaited > g->awaited)
         g->awaited = header->awaited;
-    return header->type == GATEWAY_DOWN
-               ? channel_receive(&g->channel, header, frame, now_ms)
-               : ST_OK;
+    return header->type == GATEWAY_DOWN ? channel_receive(&g->channel, header, frame, now_ms)
+                                        : ST_OK;
 }
 
 void

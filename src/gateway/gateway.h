@@ -79,8 +79,7 @@ void gateway_handle(struct gateway *g, struct rpc_msg *rpc);
 /* Records network traffic of a queue's clients, to be sent to the leader on another
  * node for its usage statistics. The byte counts are dropped if the gateway has no
  * channel to such a leader. */
-void
-gateway_add_usage(struct gateway *g, uint64_t queue, uint64_t sent, uint64_t received);
+void gateway_add_usage(struct gateway *g, uint64_t queue, uint64_t sent, uint64_t received);
 /* Sends frames to the leader and appends the output for the network threads to out.
  * Call it at the end of each iteration. */
 void gateway_flush(struct gateway *g, uint64_t now_ms, struct mail_list *out);
@@ -102,12 +101,12 @@ void gateway_peer_up(struct gateway *g, uint64_t peer);
 /* Returns the body of a message in a pending request, or an empty slice if there is
  * none (gateway/body_ref.h). `number` is the request's sequence number, and `part` is
  * the message's index within the request. The body is borrowed. */
-struct slice
-gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint16_t part);
+struct slice gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint16_t part);
 
 /* --- For the leader side on the same node --- */
 
-/* Records that the leader has begun a planned transfer, so that the end of its epoch is no failure. */
+/* Records that the leader has begun a planned transfer, so that the end of its epoch is no
+ * failure. */
 void gateway_expect_transfer(struct gateway *g);
 
 /* Returns the next message for the broker, which the caller owns, or NULL. If

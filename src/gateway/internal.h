@@ -99,9 +99,8 @@ struct gateway {
     /* The state for decoding messages. */
     struct codec reader;
     struct codec_words words;
-    const struct queue *queue; /* The queue in which bodies are looked up, or NULL. */
-    struct list_node
-        *last_body_request; /* The request that gateway_body() found last, or NULL. */
+    const struct queue *queue;           /* The queue in which bodies are looked up, or NULL. */
+    struct list_node *last_body_request; /* The request that gateway_body() found last, or NULL. */
     /* Used by failover.c. */
     struct list logged_replies;
     uint64_t delivered_index;
@@ -126,18 +125,15 @@ pending_of(struct list_node *node)
 struct gateway_client *gateway_client_find(struct gateway *g, uint64_t conn);
 
 /* Returns the client's pending request with this sequence number, or NULL. */
-struct rpc_msg *gateway_client_find_request(struct gateway_client *client,
-                                            uint32_t number);
+struct rpc_msg *gateway_client_find_request(struct gateway_client *client, uint32_t number);
 /* Queues a copy of a pending request in the channel to the leader. The original is
  * retained for a retry. */
-void gateway_client_forward(struct gateway *g,
-                            struct gateway_client *client,
-                            struct rpc_msg *pending);
+void
+gateway_client_forward(struct gateway *g, struct gateway_client *client, struct rpc_msg *pending);
 
 /* Queues an RPC_REATTACH message for a new leader. It contains the client's login state
  * and unacked deliveries, from which the leader restores the client. */
-void gateway_client_put_reattach(struct gateway *g,
-                                 const struct gateway_client *client);
+void gateway_client_put_reattach(struct gateway *g, const struct gateway_client *client);
 
 /* Queues an RPC_CLOSED for the leader, which reports that the client's connection has
  * ended. */
@@ -175,8 +171,7 @@ struct codec_message gateway_find_message_cb(void *ctx, const struct uuid *id);
 /* Saves the replies in a LOGGED_REPLIES record if they are for this gateway, which
  * needs them after a failover. The state calls this function when it applies the
  * record. ctx is the gateway. */
-void gateway_save_replies_cb(void *ctx,
-                             const struct record_logged_replies *logged_replies);
+void gateway_save_replies_cb(void *ctx, const struct record_logged_replies *logged_replies);
 
 /* Discards the replies that the gateway has saved from the log entries up to
  * `index`. */
@@ -185,7 +180,8 @@ void gateway_forget_replies(struct gateway *g, uint64_t index);
 /* Raises the failure_score of the requests that the leader had, unless it has transferred its
  * leadership. Call it when a leader epoch has ended, before closing that epoch's channel. */
 void gateway_score_requests(struct gateway *g);
-/* Disconnects the clients that have a request which must not be retried (invariant W5 in gateway.h). */
+/* Disconnects the clients that have a request which must not be retried (invariant W5 in
+ * gateway.h). */
 void gateway_abandon_requests(struct gateway *g);
 
 /* Moves the clients to a new leader. Passes them the replies that the previous leader

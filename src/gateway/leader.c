@@ -79,8 +79,7 @@ expect(struct gateway_leader *h, const struct rlog_peer_status *peer, uint64_t n
     if (s == NULL)
         return;
     s->is_near = s->is_up && peer->last_heard_ms != 0;
-    s->is_awaited =
-        s->is_up || (s->lost_ms != 0 && now_ms < s->lost_ms + LIMIT_FAILOVER_WAIT_MS);
+    s->is_awaited = s->is_up || (s->lost_ms != 0 && now_ms < s->lost_ms + LIMIT_FAILOVER_WAIT_MS);
     send_bare(h, s->peer, (struct gateway_header){.type = GATEWAY_CLAIM});
 }
 
@@ -97,8 +96,7 @@ gateway_leader_begin(struct gateway_leader *h,
     h->began_ms = h->tick_ms = now_ms;
     h->config_version = broker_config_version(b);
     h->committed = h->awaited = log->applied_index;
-    h->delivered_index =
-        (struct output_position){log->applied_index, broker_committed_batch(b)};
+    h->delivered_index = (struct output_position){log->applied_index, broker_committed_batch(b)};
     h->is_gathering = h->is_awaiting = true;
     broker_await_gateways(b, true);
     for (uint32_t i = 0; i < log->peer_count; i++)
@@ -134,8 +132,7 @@ gateway_leader_end(struct gateway_leader *h)
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         next = mail->next;
         if (rpc->kind == RPC_DELIVERY && rpc->origin == h->own_origin)
-            gateway_save_unsent(h->options.own,
-                                CONTAINER_OF(rpc, struct delivery, rpc));
+            gateway_save_unsent(h->options.own, CONTAINER_OF(rpc, struct delivery, rpc));
         else
             rpc_free(rpc);
     }
@@ -164,10 +161,7 @@ gateway_leader_peer_up(struct gateway_leader *h, uint64_t peer)
 }
 
 void
-gateway_leader_peer_down(struct gateway_leader *h,
-                         uint64_t peer,
-                         bool was_refused,
-                         uint64_t now_ms)
+gateway_leader_peer_down(struct gateway_leader *h, uint64_t peer, bool was_refused, uint64_t now_ms)
 {
     struct gateway_peer *s = find_peer(h, peer);
     if (s == NULL)
@@ -202,14 +196,13 @@ log_peer(const struct gateway_leader *h,
 static void
 revoke_unsent(struct gateway_leader *h, struct gateway_peer *s, bool is_closing)
 {
-    for (struct list_node *node = channel_first_unsent(&s->channel);
-         node != &s->channel.rpcs.head; node = node->next) {
+    for (struct list_node *node = channel_first_unsent(&s->channel); node != &s->channel.rpcs.head;
+         node = node->next) {
         struct rpc_msg *rpc = CONTAINER_OF(node, struct rpc_msg, in_queue);
         if (rpc->kind != RPC_DELIVERY)
             gateway_leader_revoke_reply(h, rpc);
         else if (is_closing)
-            broker_mark_undelivered(h->options.broker,
-                                    CONTAINER_OF(rpc, struct delivery, rpc));
+            broker_mark_undelivered(h->options.broker, CONTAINER_OF(rpc, struct delivery, rpc));
     }
 }
 
@@ -223,9 +216,7 @@ drop_peer(struct gateway_leader *h, struct gateway_peer *s)
 }
 
 static void
-open_channel(struct gateway_leader *h,
-             struct gateway_peer *s,
-             const struct gateway_header *header)
+open_channel(struct gateway_leader *h, struct gateway_peer *s, const struct gateway_header *header)
 {
     s->serial = header->serial;
     s->gateway = header->nonce;
@@ -282,9 +273,7 @@ gateway_leader_receive(struct gateway_leader *h,
     if (header->serial > s->serial)
         open_channel(h, s, header);
     if (header->serial < s->serial || s->origin == 0) {
-        send_bare(
-            h, peer,
-            (struct gateway_header){.type = GATEWAY_GONE, .serial = header->serial});
+        send_bare(h, peer, (struct gateway_header){.type = GATEWAY_GONE, .serial = header->serial});
         return ST_OK;
     }
     s->heard_ms = now_ms;
@@ -314,9 +303,7 @@ is_silent(const struct gateway_peer *s, uint64_t now_ms)
 }
 
 static bool
-is_responsive(const struct gateway_leader *h,
-              const struct gateway_peer *s,
-              uint64_t now_ms)
+is_responsive(const struct gateway_leader *h, const struct gateway_peer *s, uint64_t now_ms)
 {
     uint64_t since_ms =
         s->channel.confirmed_ms > s->grace_ms ? s->channel.confirmed_ms : s->grace_ms;
@@ -346,8 +333,7 @@ static void
 end_probed(struct gateway_leader *h, struct gateway_peer *s)
 {
     for (size_t at = 0; at < s->probed.size; at += sizeof(uint64_t)) {
-        struct signal closed = {
-            .rpc = {.conn = get_u64(s->probed.data + at), .kind = RPC_CLOSE}};
+        struct signal closed = {.rpc = {.conn = get_u64(s->probed.data + at), .kind = RPC_CLOSE}};
         channel_put(&s->channel, mem_copy(&closed, sizeof closed));
         closed.rpc.kind = RPC_CLOSED;
         closed.rpc.origin = s->origin;
@@ -372,8 +358,7 @@ end_waits(struct gateway_leader *h, uint64_t now_ms)
     }
     if (!has_near || now_ms >= h->began_ms + h->options.election_ms / GATHER_PART)
         h->is_gathering = false;
-    if (h->is_awaiting &&
-        (!has_awaited || now_ms >= h->began_ms + LIMIT_FAILOVER_WAIT_MS)) {
+    if (h->is_awaiting && (!has_awaited || now_ms >= h->began_ms + LIMIT_FAILOVER_WAIT_MS)) {
         h->is_awaiting = false;
         broker_await_gateways(h->options.broker, false);
     }
@@ -434,8 +419,7 @@ gateway_leader_forward_remote(struct gateway_leader *h)
 {
     struct list_node *release = list_pop_front(&h->releases);
     if (release != NULL) {
-        broker_handle(h->options.broker,
-                      CONTAINER_OF(release, struct rpc_msg, in_queue));
+        broker_handle(h->options.broker, CONTAINER_OF(release, struct rpc_msg, in_queue));
         return true;
     }
     for (size_t i = 0; !has_request(h, &h->peers[h->next_peer]); i++) {
@@ -446,9 +430,8 @@ gateway_leader_forward_remote(struct gateway_leader *h)
     struct gateway_peer *s = &h->peers[h->next_peer];
     const struct gateway_header *header = NULL;
     struct encoded_msg item;
-    struct rpc_msg *rpc = channel_peek(&s->channel, &item, &header) == ST_OK
-                              ? decode_request(&item)
-                              : NULL;
+    struct rpc_msg *rpc =
+        channel_peek(&s->channel, &item, &header) == ST_OK ? decode_request(&item) : NULL;
     if (rpc == NULL) {
         drop_peer(h, s);
         return true;
@@ -466,8 +449,7 @@ gateway_leader_has_requests(const struct gateway_leader *h)
     EACH_PEER (s, h)
         if (has_request(h, s) || s->is_over)
             return true;
-    return !list_is_empty(&h->releases) ||
-           gateway_has_next(h->options.own, h->is_gathering);
+    return !list_is_empty(&h->releases) || gateway_has_next(h->options.own, h->is_gathering);
 }
 
 /* --- Output to the gateways --- */
@@ -622,8 +604,7 @@ gateway_leader_is_holding(const struct gateway_leader *h, uint64_t batch)
     bool has_channel = false;
     EACH_PEER (s, h)
         has_channel = has_channel || s->origin != 0;
-    return has_channel && batch > h->delivered_index.batch &&
-           (is_changed || h->held_until_ms != 0);
+    return has_channel && batch > h->delivered_index.batch && (is_changed || h->held_until_ms != 0);
 }
 
 bool

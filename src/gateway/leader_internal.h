@@ -91,7 +91,7 @@ struct gateway_leader {
  * have been sent. */
 void gateway_leader_revoke_reply(struct gateway_leader *h, struct rpc_msg *rpc);
 
-#define EACH_PEER(s, h)                                                                \
+#define EACH_PEER(s, h)                                                                            \
     for (__typeof__(&(h)->peers[0]) s = (h)->peers; s < (h)->peers + LIMIT_PEERS; s++)
 
 #endif

@@ -6,8 +6,8 @@
  * - A request that was never sent to that leader gets none.
  * - A request that was sent but not acknowledged gets SCORE_UNACKNOWLEDGED, because the leader may
  *   have failed while it handled the request.
- * - An acknowledged request gets SCORE_ACKNOWLEDGED. The leader survived its first step, but may have
- *   failed in a later one. A long poll only waits after its first step, so it gets no score.
+ * - An acknowledged request gets SCORE_ACKNOWLEDGED. The leader survived its first step, but may
+ *   have failed in a later one. A long poll only waits after its first step, so it gets no score.
  *
  * If a request has reached SCORE_LIMIT and the log has no reply to it, its client is disconnected.
  * An error reply could be false, because a request of durability 0 takes effect without the log. It
@@ -30,8 +30,7 @@
 static bool
 was_transferred(const struct gateway *g)
 {
-    uint64_t last_ms =
-        g->leader == g->options.node ? g->served_ms : g->channel.confirmed_ms;
+    uint64_t last_ms = g->leader == g->options.node ? g->served_ms : g->channel.confirmed_ms;
     return g->transfer_ms != 0 && last_ms < g->transfer_ms + 2 * g->options.election_ms;
 }
 
@@ -54,9 +53,7 @@ count_in_channel(struct gateway *g)
 static const struct api_request *
 api_request_of(const struct rpc_msg *rpc)
 {
-    return rpc->kind == RPC_API_REQUEST
-               ? CONTAINER_OF(rpc, const struct api_request, rpc)
-               : NULL;
+    return rpc->kind == RPC_API_REQUEST ? CONTAINER_OF(rpc, const struct api_request, rpc) : NULL;
 }
 
 static bool
@@ -71,8 +68,7 @@ score_client(struct gateway_client *client)
 {
     const struct list_node *head = &client->pending.head;
     uint32_t newer = 0;
-    for (struct list_node *node = head->prev; node != head;
-         node = node->prev, newer++) {
+    for (struct list_node *node = head->prev; node != head; node = node->prev, newer++) {
         struct rpc_msg *rpc = pending_of(node);
         if (newer < client->unsent)
             continue;
@@ -110,19 +106,18 @@ log_abandoned(const struct gateway *g,
               const struct rpc_msg *rpc)
 {
     const struct api_request *r = api_request_of(rpc);
-    const struct queue *q =
-        r != NULL ? state_queue_or_topic(g->state, slice_of(r->queue, r->queue_size))
-                  : state_queue(g->state, client->reattach_state.login_token.queue);
-    const struct stored_access *key = access_find_number(
-        g->state, r != NULL ? r->key : client->reattach_state.login_token.key);
+    const struct queue *q = r != NULL
+                                ? state_queue_or_topic(g->state, slice_of(r->queue, r->queue_size))
+                                : state_queue(g->state, client->reattach_state.login_token.queue);
+    const struct stored_access *key =
+        access_find_number(g->state, r != NULL ? r->key : client->reattach_state.login_token.key);
     struct slice key_id = key == NULL ? slice_from_text("") : key->fields.id;
     char fields[STORED_NAME_BYTES + LIMIT_ACCESS_ID_BYTES + 160];
     (void)snprintf(fields, sizeof fields,
                    "conn=%" PRIu64 " kind=%u queue=\"%s\" key=\"%.*s\" "
                    "cause=\"several leaders failed while they had this request\"",
-                   rpc_connection(client->conn), (unsigned)rpc->kind,
-                   q == NULL ? "" : q->name, (int)key_id.size,
-                   (const char *)key_id.data);
+                   rpc_connection(client->conn), (unsigned)rpc->kind, q == NULL ? "" : q->name,
+                   (int)key_id.size, (const char *)key_id.data);
     g->options.sender.event_cb(g->options.sender.ctx, "client.retry_limit", fields);
 }
 

@@ -96,10 +96,9 @@ refuse(struct http_exchange *x)
     unsigned *status = &x->response.status;
     *status = *status == 501 ? 405 : *status;
     put_headers(x, TEXT_TYPE);
-    bytes_put_text(&x->response.body, *status == 404 ? "no such page\n"
-                                      : *status == 405
-                                          ? "only GET and HEAD are allowed\n"
-                                          : "invalid request\n");
+    bytes_put_text(&x->response.body, *status == 404   ? "no such page\n"
+                                      : *status == 405 ? "only GET and HEAD are allowed\n"
+                                                       : "invalid request\n");
 }
 
 static const struct metrics_http_page *
@@ -131,8 +130,7 @@ step(struct http_exchange *x, struct admin_request *resumed)
         x->response.status = is_allowed ? 404 : 405;
         refuse(x);
     } else if (!page->needs_core) {
-        x->response.status =
-            (unsigned)page->render_cb(o->options.ctx, NULL, &x->response.body);
+        x->response.status = (unsigned)page->render_cb(o->options.ctx, NULL, &x->response.body);
         put_headers(x, page->type);
     } else {
         c->page = page;
@@ -183,8 +181,8 @@ resume(struct metrics_http *o, const void *snapshot, uint64_t seq, uint64_t unti
             if (c->page != page || c->snapshot_seq > seq || c->active_ms > until_ms)
                 continue;
             if (o->rendered.status == 0)
-                o->rendered.status = (unsigned)page->render_cb(o->options.ctx, snapshot,
-                                                               &o->rendered.body);
+                o->rendered.status =
+                    (unsigned)page->render_cb(o->options.ctx, snapshot, &o->rendered.body);
             struct http_io io = io_of(o, c);
             http_conn_deliver(c->http, &o->suspend.rpc, &io);
         }
@@ -280,8 +278,8 @@ transfer(struct metrics_http *o, struct connection *c)
 {
     c->active_ms = o->now_ms;
     if (http_conn_has_ended(c->http)) {
-        ssize_t sent = send(c->fd, c->out.data + c->sent_bytes,
-                            c->out.size - c->sent_bytes, MSG_NOSIGNAL);
+        ssize_t sent =
+            send(c->fd, c->out.data + c->sent_bytes, c->out.size - c->sent_bytes, MSG_NOSIGNAL);
         c->sent_bytes += sent > 0 ? (size_t)sent : 0;
         return sent < 0 ? errno == EAGAIN : c->sent_bytes < c->out.size;
     }
@@ -294,8 +292,7 @@ transfer(struct metrics_http *o, struct connection *c)
     c->in.size += (size_t)got;
     struct http_io io = io_of(o, c);
     c->parsed_bytes += http_conn_parse(
-        c->http, slice_of(c->in.data + c->parsed_bytes, c->in.size - c->parsed_bytes),
-        &io);
+        c->http, slice_of(c->in.data + c->parsed_bytes, c->in.size - c->parsed_bytes), &io);
     return true;
 }
 
@@ -331,10 +328,9 @@ run(void *ctx)
         wait_for_events(o, fds);
         for (size_t i = 0; i < SLOTS; i++) {
             struct connection *c = &o->connections[i];
-            if (c->http != NULL &&
-                ((fds[i].revents != 0 && !transfer(o, c)) ||
-                 o->now_ms - c->active_ms > 1000 * LIMIT_METRICS_IDLE_SECS ||
-                 o->now_ms - c->accepted_ms > LIMIT_METRICS_LIFE_MS))
+            if (c->http != NULL && ((fds[i].revents != 0 && !transfer(o, c)) ||
+                                    o->now_ms - c->active_ms > 1000 * LIMIT_METRICS_IDLE_SECS ||
+                                    o->now_ms - c->accepted_ms > LIMIT_METRICS_LIFE_MS))
                 close_connection(o, c);
         }
         serve_waiting(o);
@@ -356,8 +352,7 @@ open_listener(struct metrics_http *o)
         return status;
     /* Accepted connections inherit these options. They limit how much output the kernel
      * buffers for a client that does not read, and for how long. */
-    (void)setsockopt(o->listener, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
-                     sizeof timeout_ms);
+    (void)setsockopt(o->listener, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof timeout_ms);
     (void)setsockopt(o->listener, SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
     return listen(o->listener, BACKLOG) == 0 ? ST_OK : ST_IO;
 }
@@ -392,8 +387,8 @@ metrics_http_open(const struct metrics_http_options *options,
     if (status == ST_OK)
         status = start_thread(o);
     if (status != ST_OK) {
-        log_event(LOG_ERROR, "metrics.failed", "address=%s error=%s",
-                  log_quote(options->address), log_quote(status_name(status)));
+        log_event(LOG_ERROR, "metrics.failed", "address=%s error=%s", log_quote(options->address),
+                  log_quote(status_name(status)));
         metrics_http_close(o);
         return status;
     }

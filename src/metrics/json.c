@@ -6,9 +6,7 @@
 #include "base/version.h"
 
 static void
-put_peer(struct json_writer *w,
-         const struct metrics *m,
-         const struct rlog_peer_status *p)
+put_peer(struct json_writer *w, const struct metrics *m, const struct rlog_peer_status *p)
 {
     const struct rlog_status *log = &m->replica.log;
     bool is_leader = log->role == RLOG_LEADER;

@@ -42,9 +42,7 @@ struct commit_watch {
 
 /* Updates the commit latencies and the count of leader changes. Call it on the core
  * thread at the end of each iteration, after submitting the entries. */
-void commit_watch_tick(struct commit_watch *w,
-                       const struct rlog_status *log,
-                       uint64_t now_ns);
+void commit_watch_tick(struct commit_watch *w, const struct rlog_status *log, uint64_t now_ns);
 
 /* --- the snapshot --- */
 
@@ -123,8 +121,7 @@ struct metrics {
     uint64_t stats_discarded;
     struct {
         struct store_status store;
-        uint64_t
-            segments; /* The number and total size of the segments in the manifest. */
+        uint64_t segments; /* The number and total size of the segments in the manifest. */
         uint64_t segment_bytes;
         uint64_t budget_bytes;
         uint64_t read_wait_ms;
@@ -151,8 +148,7 @@ struct metrics {
     struct transaction_totals transactions;
     struct event_totals events;
     uint32_t problems[PROBLEM_KIND_COUNT][SEVERITY_COUNT];
-    struct metrics_quota
-        *quotas; /* An owned array of quota_count elements. May be NULL. */
+    struct metrics_quota *quotas; /* An owned array of quota_count elements. May be NULL. */
     struct metrics_subscription *subscriptions; /* The snapshot owns the array. */
     size_t subscription_count;
     size_t quota_count;
@@ -175,9 +171,7 @@ const char *metrics_not_ready(const struct metrics *m);
 /* Appends the snapshot to out in the Prometheus text format. Only the leader reports
  * queue gauges, so that sums across nodes count nothing twice. All other metrics
  * describe this process. */
-void metrics_text(const struct metrics *m,
-                  const struct process_status *process,
-                  struct bytes *out);
+void metrics_text(const struct metrics *m, const struct process_status *process, struct bytes *out);
 /* Writes the metric families of the quotas. Private to src/metrics. */
 void metrics_put_tenants(struct prom *p, const struct metrics *m);
 /* Appends the snapshot to out as the JSON document of /status. */

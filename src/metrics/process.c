@@ -118,8 +118,7 @@ process_client_descriptors(uint64_t network_threads)
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return LIMIT_RESERVED_DESCRIPTORS;
     uint64_t reserved = LIMIT_RESERVED_DESCRIPTORS + FDS_PER_THREAD * network_threads;
-    return limit.rlim_cur > 2 * reserved ? limit.rlim_cur - reserved
-                                         : limit.rlim_cur / 2;
+    return limit.rlim_cur > 2 * reserved ? limit.rlim_cur - reserved : limit.rlim_cur / 2;
 }
 
 void
@@ -133,8 +132,7 @@ process_read(struct process_status *ret_status)
     ret_status->resident_bytes = memory.resident_bytes;
     ret_status->virtual_bytes = memory.address_bytes;
     if (read_fields(fields) == FIELDS && ticks > 0) {
-        ret_status->cpu_us =
-            (fields[FIELD_UTIME] + fields[FIELD_STIME]) * US_PER_SECOND / ticks;
+        ret_status->cpu_us = (fields[FIELD_UTIME] + fields[FIELD_STIME]) * US_PER_SECOND / ticks;
         ret_status->threads = fields[FIELD_THREADS];
         ret_status->start_ms = boot_ms() + fields[FIELD_START] * MS_PER_SECOND / ticks;
     }

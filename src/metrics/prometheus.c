@@ -32,8 +32,7 @@ void
 prom_family(struct prom *p, const char *name, enum prom_type type, const char *help)
 {
     p->name = name;
-    bytes_printf(p->out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name,
-                 type_name(type));
+    bytes_printf(p->out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type_name(type));
 }
 
 void
@@ -120,11 +119,7 @@ prom_seconds_of_us(struct prom *p, uint64_t us)
 }
 
 void
-prom_single(struct prom *p,
-            const char *name,
-            enum prom_type type,
-            const char *help,
-            uint64_t value)
+prom_single(struct prom *p, const char *name, enum prom_type type, const char *help, uint64_t value)
 {
     prom_family(p, name, type, help);
     prom_begin(p);

@@ -31,8 +31,7 @@ void prom_init(struct prom *p, struct bytes *out);
 /* Starts a family by writing its HELP and TYPE lines. name must match [a-z_]+, must end
  * in _total for a counter, and must remain valid until the next family. help must be a
  * single line. */
-void
-prom_family(struct prom *p, const char *name, enum prom_type type, const char *help);
+void prom_family(struct prom *p, const char *name, enum prom_type type, const char *help);
 
 /* Starts a sample of the current family. */
 void prom_begin(struct prom *p);
@@ -58,11 +57,8 @@ void prom_signed_seconds_of_ms(struct prom *p, int64_t ms);
 void prom_seconds_of_us(struct prom *p, uint64_t us);
 
 /* Writes a complete family that has one sample and no labels. */
-void prom_single(struct prom *p,
-                 const char *name,
-                 enum prom_type type,
-                 const char *help,
-                 uint64_t value);
+void prom_single(
+    struct prom *p, const char *name, enum prom_type type, const char *help, uint64_t value);
 /* Writes the buckets, sum and count of the current histogram family, without additional
  * labels. */
 void prom_histogram(struct prom *p, const struct histogram *h);

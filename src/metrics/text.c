@@ -19,8 +19,7 @@
 struct family {
     const char *name;
     enum prom_type type;
-    size_t
-        offset; /* The offset of a uint64_t in struct metrics_queue or metrics_subscription. */
+    size_t offset; /* The offset of a uint64_t in struct metrics_queue or metrics_subscription. */
     const char *help;
 };
 
@@ -33,8 +32,7 @@ static const struct family OF_TOPICS[] = {
      "Number of subscriptions to the topic."},
     {"holdfast_topic_archive_bytes", PROM_GAUGE, FIELD(topic.archive_bytes),
      "Size of the topic's archive on each node."},
-    {"holdfast_topic_archive_oldest_timestamp_seconds", PROM_GAUGE,
-     FIELD(topic.oldest_secs),
+    {"holdfast_topic_archive_oldest_timestamp_seconds", PROM_GAUGE, FIELD(topic.oldest_secs),
      "UNIX time at which the oldest archived message was accepted, or 0 if the archive "
      "is empty."},
     {.name = NULL},
@@ -52,8 +50,7 @@ static const struct family OF_SUBSCRIPTIONS[] = {
      "Topic messages that were deleted from the archive before the subscription "
      "reached them, counted before filtering, and matching messages for which there "
      "was no queue."},
-    {"holdfast_subscription_queue_missing", PROM_GAUGE,
-     SUBSCRIPTION_FIELD(queue_missing),
+    {"holdfast_subscription_queue_missing", PROM_GAUGE, SUBSCRIPTION_FIELD(queue_missing),
      "1 while the queue of the subscription does not exist."},
     {"holdfast_subscription_dead_letters", PROM_GAUGE, SUBSCRIPTION_FIELD(dead),
      "Current number of dead letters of the subscription's queue."},
@@ -92,9 +89,7 @@ put_topic_family(struct prom *p, const struct metrics *m, const struct family *f
 }
 
 static void
-put_subscription_family(struct prom *p,
-                        const struct metrics *m,
-                        const struct family *family)
+put_subscription_family(struct prom *p, const struct metrics *m, const struct family *family)
 {
     if (!begin_family(p, m, family))
         return;
@@ -163,15 +158,13 @@ put_process(struct prom *p, const struct process_status *s)
                 "Start time of the process since the UNIX epoch in seconds.");
     prom_begin(p);
     prom_seconds_of_ms(p, s->start_ms);
-    prom_single(p, "process_resident_memory_bytes", PROM_GAUGE,
-                "Resident memory size in bytes.", s->resident_bytes);
-    prom_single(p, "process_virtual_memory_bytes", PROM_GAUGE,
-                "Virtual memory size in bytes.", s->virtual_bytes);
-    prom_single(p, "process_open_fds", PROM_GAUGE, "Number of open file descriptors.",
-                s->open_fds);
+    prom_single(p, "process_resident_memory_bytes", PROM_GAUGE, "Resident memory size in bytes.",
+                s->resident_bytes);
+    prom_single(p, "process_virtual_memory_bytes", PROM_GAUGE, "Virtual memory size in bytes.",
+                s->virtual_bytes);
+    prom_single(p, "process_open_fds", PROM_GAUGE, "Number of open file descriptors.", s->open_fds);
     prom_single(p, "process_max_fds", PROM_GAUGE,
-                "Maximum number of open file descriptors, or 0 if unlimited.",
-                s->max_fds);
+                "Maximum number of open file descriptors, or 0 if unlimited.", s->max_fds);
     prom_single(p, "process_threads", PROM_GAUGE, "Number of threads.", s->threads);
 }
 
@@ -264,28 +257,25 @@ put_gateway(struct prom *p, const struct metrics *m)
                 "Replies recovered from the log after a failover.", g->recovered_total);
     prom_single(p, "holdfast_gateway_retried_total", PROM_COUNTER,
                 "Requests retried on a new leader.", g->retried_total);
-    prom_single(
-        p, "holdfast_gateway_closed_total", PROM_COUNTER,
-        "Clients disconnected because they could not be reattached to a leader.",
-        g->closed_total);
+    prom_single(p, "holdfast_gateway_closed_total", PROM_COUNTER,
+                "Clients disconnected because they could not be reattached to a leader.",
+                g->closed_total);
 }
 
 static void
 put_archives(struct prom *p, const struct metrics *m)
 {
     const struct store_status *a = &m->archive;
-    prom_single(p, "holdfast_archive_file_bytes", PROM_GAUGE,
-                "Size of this node's archive files.", a->report.file_bytes);
-    prom_single(
-        p, "holdfast_archive_capacity_bytes", PROM_GAUGE,
-        "Disk space that this node can use for archives, or 0 if there are no topics.",
-        a->report.capacity_bytes);
+    prom_single(p, "holdfast_archive_file_bytes", PROM_GAUGE, "Size of this node's archive files.",
+                a->report.file_bytes);
+    prom_single(p, "holdfast_archive_capacity_bytes", PROM_GAUGE,
+                "Disk space that this node can use for archives, or 0 if there are no topics.",
+                a->report.capacity_bytes);
     prom_single(p, "holdfast_archive_missing_segments", PROM_GAUGE,
                 "Archive segments that this node has yet to fetch from its peers.",
                 a->report.missing);
     prom_single(p, "holdfast_archive_lost_segments", PROM_GAUGE,
-                "Archive segments of which no member has an intact copy.",
-                a->report.lost);
+                "Archive segments of which no member has an intact copy.", a->report.lost);
     prom_single(p, "holdfast_archive_written_bytes_total", PROM_COUNTER,
                 "Bytes written from the log to archive files.", a->written_bytes_total);
     prom_single(p, "holdfast_archive_fetched_bytes_total", PROM_COUNTER,
@@ -295,10 +285,9 @@ put_archives(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_archive_evicted_total", PROM_COUNTER,
                 "Archive files removed because this node's disk was nearly full.",
                 a->evicted_total);
-    prom_single(
-        p, "holdfast_archive_trimmed_bytes_total", PROM_COUNTER,
-        "Archive bytes trimmed for lack of disk space while this node was the leader.",
-        m->archive_trimmed_bytes);
+    prom_single(p, "holdfast_archive_trimmed_bytes_total", PROM_COUNTER,
+                "Archive bytes trimmed for lack of disk space while this node was the leader.",
+                m->archive_trimmed_bytes);
 }
 
 static void
@@ -309,11 +298,10 @@ put_backlog(struct prom *p, const struct metrics *m)
                 "Resident bytes of all queues above which messages are paged out, or 0 "
                 "if paging is off.",
                 m->backlog.budget_bytes);
-    prom_single(p, "holdfast_backlog_segments", PROM_GAUGE,
-                "Backlog segments of all queues.", m->backlog.segments);
+    prom_single(p, "holdfast_backlog_segments", PROM_GAUGE, "Backlog segments of all queues.",
+                m->backlog.segments);
     prom_single(p, "holdfast_backlog_bytes", PROM_GAUGE,
-                "Size of the backlog segments of all queues.",
-                m->backlog.segment_bytes);
+                "Size of the backlog segments of all queues.", m->backlog.segment_bytes);
     prom_single(p, "holdfast_statistics_discarded_rows_total", PROM_COUNTER,
                 "Statistics and usage rows that this leader had no space to store.",
                 m->stats_discarded);
@@ -327,13 +315,11 @@ put_backlog(struct prom *p, const struct metrics *m)
                 "Backlog segments that this node has yet to fetch from its peers.",
                 s->report.missing);
     prom_single(p, "holdfast_backlog_lost_segments", PROM_GAUGE,
-                "Backlog segments of which no member has an intact copy.",
-                s->report.lost);
+                "Backlog segments of which no member has an intact copy.", s->report.lost);
     prom_single(p, "holdfast_backlog_failing", PROM_GAUGE,
                 "1 while this node cannot write its backlog files.", s->is_failing);
     prom_single(p, "holdfast_backlog_written_bytes_total", PROM_COUNTER,
-                "Bytes of paged-out messages written to backlog files.",
-                s->written_bytes_total);
+                "Bytes of paged-out messages written to backlog files.", s->written_bytes_total);
     prom_single(p, "holdfast_backlog_fetched_bytes_total", PROM_COUNTER,
                 "Backlog bytes fetched from other nodes.", s->fetched_bytes_total);
     prom_single(p, "holdfast_backlog_damaged_total", PROM_COUNTER,
@@ -360,8 +346,7 @@ put_net(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_network_transmit_bytes_total", PROM_COUNTER,
                 "Bytes written to client sockets.", net->sent_bytes_total);
     prom_single(p, "holdfast_slow_clients_dropped_total", PROM_COUNTER,
-                "Connections closed because the client read too slowly.",
-                net->dropped_slow_total);
+                "Connections closed because the client read too slowly.", net->dropped_slow_total);
     put_gateway(p, m);
     put_closes(p, net);
     put_auth_failures(p, net);
@@ -372,42 +357,37 @@ put_net(struct prom *p, const struct metrics *m)
 static void
 put_iterations(struct prom *p, const struct metrics *m)
 {
-    prom_family(
-        p, "holdfast_iteration_seconds_max", PROM_GAUGE,
-        "The longest iteration of the core thread in the last one to two minutes.");
+    prom_family(p, "holdfast_iteration_seconds_max", PROM_GAUGE,
+                "The longest iteration of the core thread in the last one to two minutes.");
     prom_begin(p);
     prom_seconds_of_us(p, m->iteration.longest_us);
     prom_single(p, "holdfast_iteration_steps_max", PROM_GAUGE,
                 "The most steps of work in one iteration since the node started.",
                 m->iteration.max_steps);
     prom_single(p, "holdfast_iteration_steps_limit", PROM_GAUGE,
-                "The steps of work that no iteration should exceed.",
-                m->iteration.limit_steps);
+                "The steps of work that no iteration should exceed.", m->iteration.limit_steps);
 }
 
 static void
 put_memory(struct prom *p, const struct metrics *m)
 {
-    prom_single(p, "holdfast_memory_limit_bytes", PROM_GAUGE,
-                "Memory that this process may use.", m->memory.limit_bytes);
+    prom_single(p, "holdfast_memory_limit_bytes", PROM_GAUGE, "Memory that this process may use.",
+                m->memory.limit_bytes);
     prom_single(p, "holdfast_memory_messages_bytes", PROM_GAUGE,
                 "Memory that is admitted for all queues, their resident messages and "
                 "their other contents.",
                 m->admitted_bytes);
     prom_single(p, "holdfast_memory_messages_limit_bytes", PROM_GAUGE,
-                "The memory budget for all queues and their contents.",
-                m->memory.messages_bytes);
-    prom_single(
-        p, "holdfast_memory_pressure", PROM_GAUGE,
-        "1 while the process is near its memory limit and rejects new messages.",
-        m->has_memory_pressure);
+                "The memory budget for all queues and their contents.", m->memory.messages_bytes);
+    prom_single(p, "holdfast_memory_pressure", PROM_GAUGE,
+                "1 while the process is near its memory limit and rejects new messages.",
+                m->has_memory_pressure);
     prom_single(p, "holdfast_pending_output_bytes", PROM_GAUGE,
                 "Memory used by output that clients have not read, or reserved for "
                 "large replies.",
                 m->net.pending_output_bytes);
     prom_single(p, "holdfast_pending_request_bytes", PROM_GAUGE,
-                "Memory used by client requests that await a reply.",
-                m->net.pending_request_bytes);
+                "Memory used by client requests that await a reply.", m->net.pending_request_bytes);
 }
 
 /* --- queues --- */
@@ -427,47 +407,38 @@ static const struct queue_family GAUGES[] = {
      FIELD(counts.memory_bytes)},
     {"holdfast_queue_resident_bytes", "Memory used by the queue's resident messages.",
      FIELD(resident_bytes)},
-    {"holdfast_queue_resident_limit_bytes",
-     "Memory that the queue's resident messages may use.", FIELD(max_resident_bytes)},
-    {"holdfast_queue_disk_bytes",
-     "Size of the queue's backlog segments on each node's disk.",
+    {"holdfast_queue_resident_limit_bytes", "Memory that the queue's resident messages may use.",
+     FIELD(max_resident_bytes)},
+    {"holdfast_queue_disk_bytes", "Size of the queue's backlog segments on each node's disk.",
      FIELD(counts.segment_bytes)},
-    {"holdfast_queue_paged_messages",
-     "Messages of the queue that are paged out to disk.", FIELD(counts.paged)},
-    {"holdfast_queue_segments", "Number of the queue's backlog segments.",
-     FIELD(segments)},
+    {"holdfast_queue_paged_messages", "Messages of the queue that are paged out to disk.",
+     FIELD(counts.paged)},
+    {"holdfast_queue_segments", "Number of the queue's backlog segments.", FIELD(segments)},
     {"holdfast_queue_unreadable_messages",
-     "Messages in backlog segments that the leader cannot read.",
-     FIELD(unreadable_messages)},
+     "Messages in backlog segments that the leader cannot read.", FIELD(unreadable_messages)},
     {"holdfast_queue_durable_messages", "Messages in the queue with durability 1 or 2.",
      FIELD(counts.durable)},
     {"holdfast_queue_leased_messages",
-     "In-flight messages that are leased to SQS or SMQ consumers.",
-     FIELD(counts.leased)},
-    {"holdfast_queue_long_polls",
-     "SQS and SMQ receive requests that are waiting for a message.", FIELD(polls)},
-    {"holdfast_queue_paused",
-     "1 while an operator has paused the delivery of messages.", FIELD(paused)},
+     "In-flight messages that are leased to SQS or SMQ consumers.", FIELD(counts.leased)},
+    {"holdfast_queue_long_polls", "SQS and SMQ receive requests that are waiting for a message.",
+     FIELD(polls)},
+    {"holdfast_queue_paused", "1 while an operator has paused the delivery of messages.",
+     FIELD(paused)},
     {"holdfast_queue_saved_sessions", "Sessions saved for disconnected consumers.",
      FIELD(counts.saved_sessions)},
     {"holdfast_queue_messages_limit",
-     "Value of the queue's max-messages setting. 2^40 means unlimited.",
-     FIELD(max_messages)},
+     "Value of the queue's max-messages setting. 2^40 means unlimited.", FIELD(max_messages)},
     {"holdfast_queue_bytes_limit",
-     "Value of the queue's max-messages-memory setting. 2^46 means unlimited.",
-     FIELD(max_bytes)},
-    {"holdfast_queue_tasks", "Running tasks (redrives, moves and replays).",
-     FIELD(tasks)},
+     "Value of the queue's max-messages-memory setting. 2^46 means unlimited.", FIELD(max_bytes)},
+    {"holdfast_queue_tasks", "Running tasks (redrives, moves and replays).", FIELD(tasks)},
     {"holdfast_queue_tasks_remaining_messages",
-     "Upper bound on the messages that running tasks have yet to move.",
-     FIELD(tasks_left)},
+     "Upper bound on the messages that running tasks have yet to move.", FIELD(tasks_left)},
 };
 
 static const struct queue_family COUNTERS[] = {
     {"holdfast_queue_received_bytes_total", "Bytes of message bodies published.",
      FIELD(totals.received_bytes)},
-    {"holdfast_queue_redelivered_total",
-     "Deliveries of messages that had been delivered before.",
+    {"holdfast_queue_redelivered_total", "Deliveries of messages that had been delivered before.",
      FIELD(totals.redelivered)},
     {"holdfast_queue_acked_total", "Messages acknowledged.", FIELD(totals.acked)},
     {"holdfast_queue_nacked_total", "Messages negatively acknowledged by a consumer.",
@@ -476,11 +447,10 @@ static const struct queue_family COUNTERS[] = {
      "Deliveries that ended with a nack, an expired lease, an ack timeout or the loss "
      "of the consumer.",
      FIELD(totals.failed)},
-    {"holdfast_queue_requeued_total",
-     "Messages requeued because a session or a lease ended.", FIELD(totals.requeued)},
+    {"holdfast_queue_requeued_total", "Messages requeued because a session or a lease ended.",
+     FIELD(totals.requeued)},
     {"holdfast_queue_redriven_total",
-     "Dead letters redriven, plus messages moved to another queue.",
-     FIELD(totals.redriven)},
+     "Dead letters redriven, plus messages moved to another queue.", FIELD(totals.redriven)},
     {"holdfast_queue_tasks_failed_total", "Failed tasks (redrives, moves and replays).",
      FIELD(totals.tasks_failed)},
     {"holdfast_queue_paged_out_total", "Messages moved from memory to disk.",
@@ -509,17 +479,13 @@ put_families(struct prom *p,
         for (uint32_t k = 0; k < m->queue_count; k++) {
             const struct metrics_queue *q = &m->queues[k];
             begin_queue(p, q);
-            prom_u64(p, *(const uint64_t *)(const void *)((const char *)q +
-                                                          families[i].offset));
+            prom_u64(p, *(const uint64_t *)(const void *)((const char *)q + families[i].offset));
         }
     }
 }
 
 static void
-put_state(struct prom *p,
-          const struct metrics_queue *q,
-          const char *state,
-          uint64_t value)
+put_state(struct prom *p, const struct metrics_queue *q, const char *state, uint64_t value)
 {
     begin_queue(p, q);
     prom_label(p, "state", state);
@@ -546,9 +512,8 @@ put_messages(struct prom *p, const struct metrics *m, uint32_t count)
         begin_queue(p, &m->queues[i]);
         prom_seconds_of_ms(p, m->queues[i].oldest_age_ms);
     }
-    prom_family(
-        p, "holdfast_queue_backlog_age_seconds", PROM_GAUGE,
-        "Time for which the longest-waiting message has been ready for delivery.");
+    prom_family(p, "holdfast_queue_backlog_age_seconds", PROM_GAUGE,
+                "Time for which the longest-waiting message has been ready for delivery.");
     for (uint32_t i = 0; i < count; i++) {
         begin_queue(p, &m->queues[i]);
         prom_seconds_of_ms(p, m->queues[i].backlog_age_ms);
@@ -558,10 +523,9 @@ put_messages(struct prom *p, const struct metrics *m, uint32_t count)
 static void
 put_failing(struct prom *p, const struct metrics *m, uint32_t count)
 {
-    prom_family(
-        p, "holdfast_queue_failing", PROM_GAUGE,
-        "1 if the queue's deliveries fail and nothing is acknowledged, otherwise 0. "
-        "The label cause describes the latest failure.");
+    prom_family(p, "holdfast_queue_failing", PROM_GAUGE,
+                "1 if the queue's deliveries fail and nothing is acknowledged, otherwise 0. "
+                "The label cause describes the latest failure.");
     for (uint32_t i = 0; i < count; i++) {
         begin_queue(p, &m->queues[i]);
         prom_label(p, "cause", delivery_failure_name(m->queues[i].failing));
@@ -599,10 +563,7 @@ put_reasons(struct prom *p, const struct metrics_queue *q, bool is_total)
 }
 
 static void
-put_by_type(struct prom *p,
-            const struct metrics_queue *q,
-            uint64_t distribute,
-            uint64_t copy)
+put_by_type(struct prom *p, const struct metrics_queue *q, uint64_t distribute, uint64_t copy)
 {
     begin_queue(p, q);
     prom_label(p, "type", TYPE_NAMES[0]);
@@ -633,8 +594,7 @@ put_removed(struct prom *p, const struct metrics *m, uint32_t count)
     prom_family(p, "holdfast_queue_removed_total", PROM_COUNTER,
                 "Messages that left the queue without an ack or a move, by reason.");
     for (uint32_t i = 0; i < count; i++) {
-        for (enum removal_reason reason = 0; reason < REMOVAL_UNPROCESSED_REASONS;
-             reason++) {
+        for (enum removal_reason reason = 0; reason < REMOVAL_UNPROCESSED_REASONS; reason++) {
             begin_queue(p, &m->queues[i]);
             prom_label(p, "reason", removal_reason_name(reason));
             prom_u64(p, m->queues[i].removed[reason]);
@@ -645,8 +605,7 @@ put_removed(struct prom *p, const struct metrics *m, uint32_t count)
 static void
 put_queue_totals(struct prom *p, const struct metrics *m)
 {
-    prom_family(p, "holdfast_queue_received_total", PROM_COUNTER,
-                "Messages published, by type.");
+    prom_family(p, "holdfast_queue_received_total", PROM_COUNTER, "Messages published, by type.");
     for (uint32_t i = 0; i < m->queue_count; i++)
         put_by_type(p, &m->queues[i], m->queues[i].totals.received,
                     m->queues[i].totals.copy_received);
@@ -702,8 +661,7 @@ put_role(struct prom *p, const struct metrics *m)
                 "1 if this node is ready for clients, as reported by /readyz.",
                 metrics_not_ready(m) == NULL);
     prom_single(p, "holdfast_serving", PROM_GAUGE,
-                "1 if this node is the leader and is serving requests.",
-                m->replica.is_serving);
+                "1 if this node is the leader and is serving requests.", m->replica.is_serving);
 }
 
 static void
@@ -714,29 +672,25 @@ put_indexes(struct prom *p, const struct rlog_status *log)
                 "Index of the last entry in this node's log.", log->last_index);
     prom_single(p, "holdfast_raft_commit_index", PROM_GAUGE,
                 "Index of the last entry known to be committed.", log->commit_index);
-    prom_single(p, "holdfast_raft_applied_index", PROM_GAUGE,
-                "Index of the last applied entry.", log->applied_index);
+    prom_single(p, "holdfast_raft_applied_index", PROM_GAUGE, "Index of the last applied entry.",
+                log->applied_index);
     prom_single(p, "holdfast_raft_snapshot_index", PROM_GAUGE,
-                "Index of the newest snapshot, or 0 if there is none.",
-                log->snapshot_index);
+                "Index of the newest snapshot, or 0 if there is none.", log->snapshot_index);
     prom_single(p, "holdfast_raft_recovering", PROM_GAUGE,
-                "1 while this node is recovering and does not vote.",
-                log->is_recovering);
+                "1 while this node is recovering and does not vote.", log->is_recovering);
 }
 
 static void
 put_peers(struct prom *p, const struct rlog_status *log)
 {
-    prom_family(p, "holdfast_raft_peer_up", PROM_GAUGE,
-                "1 if this node is connected to the peer.");
+    prom_family(p, "holdfast_raft_peer_up", PROM_GAUGE, "1 if this node is connected to the peer.");
     for (uint32_t i = 0; i < log->peer_count; i++) {
         prom_begin(p);
         prom_label_u64(p, "peer", log->peers[i].id);
         prom_u64(p, log->peers[i].is_connected);
     }
-    prom_family(
-        p, "holdfast_raft_peer_lag_entries", PROM_GAUGE,
-        "Log entries that the peer has not yet stored. Reported only by the leader.");
+    prom_family(p, "holdfast_raft_peer_lag_entries", PROM_GAUGE,
+                "Log entries that the peer has not yet stored. Reported only by the leader.");
     for (uint32_t i = 0; log->role == RLOG_LEADER && i < log->peer_count; i++) {
         prom_begin(p);
         prom_label_u64(p, "peer", log->peers[i].id);
@@ -751,16 +705,14 @@ put_raft(struct prom *p, const struct metrics *m)
     put_indexes(p, &m->replica.log);
     put_peers(p, &m->replica.log);
     prom_single(p, "holdfast_raft_leader_changes_total", PROM_COUNTER,
-                "Leader changes that this node has observed.",
-                m->watch.leader_changes_total);
+                "Leader changes that this node has observed.", m->watch.leader_changes_total);
     prom_single(p, "holdfast_raft_verified_index", PROM_GAUGE,
                 "Highest index at which a quorum is known to have the same applied "
                 "hash as this node, or 0 if there is none.",
                 m->verified_index);
-    prom_single(
-        p, "holdfast_raft_hash_mismatches_total", PROM_COUNTER,
-        "Consistency checks in which a peer's applied hash differed from this node's.",
-        m->replica.mismatches_total);
+    prom_single(p, "holdfast_raft_hash_mismatches_total", PROM_COUNTER,
+                "Consistency checks in which a peer's applied hash differed from this node's.",
+                m->replica.mismatches_total);
     prom_single(p, "holdfast_raft_snapshots_taken_total", PROM_COUNTER,
                 "Snapshots that this node has taken.", m->replica.snapshots_total);
     prom_single(p, "holdfast_raft_snapshots_installed_total", PROM_COUNTER,
@@ -779,15 +731,14 @@ put_disk(struct prom *p, const struct metrics *m)
     prom_family(p, "holdfast_disk_sync_latency_seconds", PROM_HISTOGRAM,
                 "Duration of each fsync of the log.");
     prom_histogram(p, &d->syncs);
-    prom_single(p, "holdfast_disk_log_bytes", PROM_GAUGE,
-                "Total size of the log segment files.", d->log_bytes);
-    prom_single(p, "holdfast_disk_log_segments", PROM_GAUGE,
-                "Number of log segment files.", d->segment_count);
+    prom_single(p, "holdfast_disk_log_bytes", PROM_GAUGE, "Total size of the log segment files.",
+                d->log_bytes);
+    prom_single(p, "holdfast_disk_log_segments", PROM_GAUGE, "Number of log segment files.",
+                d->segment_count);
     prom_single(p, "holdfast_disk_waiting_bytes", PROM_GAUGE,
                 "Bytes appended to the log and not yet written.", d->waiting_bytes);
     prom_single(p, "holdfast_disk_free_bytes", PROM_GAUGE,
-                "Free space on the data directory's file system at the last check.",
-                d->free_bytes);
+                "Free space on the data directory's file system at the last check.", d->free_bytes);
     prom_single(p, "holdfast_disk_time_to_full_seconds", PROM_GAUGE,
                 "Estimated time until the disk is full, from the last ten minutes. The "
                 "value is "
@@ -799,8 +750,7 @@ put_disk(struct prom *p, const struct metrics *m)
                 "1 while this node's disk has no free space for the log.",
                 d->is_full || m->replica.log.is_full);
     prom_single(p, "holdfast_disk_slow", PROM_GAUGE,
-                "1 while writes or fsyncs on this node's disk are slow.",
-                m->replica.log.is_slow);
+                "1 while writes or fsyncs on this node's disk are slow.", m->replica.log.is_slow);
 }
 
 static void
@@ -833,9 +783,7 @@ put_problems(struct prom *p, const struct metrics *m)
 }
 
 void
-metrics_text(const struct metrics *m,
-             const struct process_status *process,
-             struct bytes *out)
+metrics_text(const struct metrics *m, const struct process_status *process, struct bytes *out)
 {
     struct prom p;
     prom_init(&p, out);

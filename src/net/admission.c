@@ -35,7 +35,7 @@ struct admission_source {
 };
 
 struct admission_entry {
-    struct list_node node; /* In the source's entries or in an eviction list. */
+    struct list_node node;           /* In the source's entries or in an eviction list. */
     struct admission_source *source; /* NULL after eviction. */
     unsigned thread;
     uint64_t since_ms;
@@ -96,8 +96,7 @@ make_key(const struct sockaddr_storage *from, uint8_t out[KEY_BYTES])
 static bool
 matches(const void *key, const struct map_node *node)
 {
-    const struct admission_source *h =
-        CONTAINER_OF(node, const struct admission_source, in_map);
+    const struct admission_source *h = CONTAINER_OF(node, const struct admission_source, in_map);
     return memcmp(key, h->key, KEY_BYTES) == 0;
 }
 
@@ -124,8 +123,7 @@ get_source(struct admission *a, const uint8_t key[KEY_BYTES])
 static uint64_t
 rank(const struct admission_source *h)
 {
-    return UINT64_MAX -
-           (h->count * ADMISSION_PHASES + ADMISSION_PHASES - 1 - h->key[PHASE_AT]);
+    return UINT64_MAX - (h->count * ADMISSION_PHASES + ADMISSION_PHASES - 1 - h->key[PHASE_AT]);
 }
 
 static void
@@ -153,8 +151,7 @@ unlink_entry(struct admission *a, struct admission_entry *e)
 static void
 evict_oldest(struct admission *a, struct admission_source *h)
 {
-    struct admission_entry *e =
-        CONTAINER_OF(list_first(&h->entries), struct admission_entry, node);
+    struct admission_entry *e = CONTAINER_OF(list_first(&h->entries), struct admission_entry, node);
     bool is_first = list_is_empty(&a->evictions[e->thread]);
     unlink_entry(a, e);
     list_push_back(&a->evictions[e->thread], &e->node);
@@ -168,8 +165,7 @@ evict_oldest(struct admission *a, struct admission_source *h)
 static bool
 evict_if_full(struct admission *a)
 {
-    if (atomic_load(&a->sockets) <= a->max_sockets &&
-        atomic_load(&a->count) <= a->max_count)
+    if (atomic_load(&a->sockets) <= a->max_sockets && atomic_load(&a->count) <= a->max_count)
         return true;
     struct heap_node *max = heap_first(&a->by_count);
     if (max != NULL)
@@ -230,9 +226,7 @@ admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, void 
 }
 
 bool
-admission_advance(struct admission *a,
-                  struct admission_entry *entry,
-                  enum admission_phase phase)
+admission_advance(struct admission *a, struct admission_entry *entry, enum admission_phase phase)
 {
     uint8_t key[KEY_BYTES];
     /* Only the connection's own thread changes entry->key, so that thread can read it
@@ -241,8 +235,8 @@ admission_advance(struct admission *a,
     key[PHASE_AT] = (uint8_t)phase;
     (void)pthread_mutex_lock(&a->lock);
     /* An entry without a source is being evicted, and its phase no longer changes. */
-    bool is_done = entry->source == NULL || memcmp(key, entry->key, KEY_BYTES) == 0 ||
-                   put_in(a, entry, key);
+    bool is_done =
+        entry->source == NULL || memcmp(key, entry->key, KEY_BYTES) == 0 || put_in(a, entry, key);
     (void)pthread_mutex_unlock(&a->lock);
     return is_done;
 }
@@ -300,8 +294,7 @@ admission_move_socket(struct admission *from, struct admission *to)
 bool
 admission_has_capacity(const struct admission *a)
 {
-    return atomic_load(&a->sockets) < a->max_sockets &&
-           atomic_load(&a->count) < a->max_count;
+    return atomic_load(&a->sockets) < a->max_sockets && atomic_load(&a->count) < a->max_count;
 }
 
 void
@@ -319,8 +312,7 @@ grace_left_ms(const struct admission *a, uint64_t now_ms)
     struct heap_node *max = heap_first(&a->by_count);
     if (max == NULL)
         return 0;
-    const struct admission_source *h =
-        CONTAINER_OF(max, struct admission_source, in_heap);
+    const struct admission_source *h = CONTAINER_OF(max, struct admission_source, in_heap);
     const struct admission_entry *e =
         CONTAINER_OF(list_first(&h->entries), struct admission_entry, node);
     uint64_t end_ms = e->since_ms + ADMISSION_GRACE_MS;

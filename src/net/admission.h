@@ -93,17 +93,14 @@ struct admission_entry *admission_enter(struct admission *a,
  * Returns false if the connection has already been evicted. The caller must then close
  * it, because evict_cb is not called. Only the connection's network thread may call
  * this function. */
-bool
-admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, void *ctx);
+bool admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, void *ctx);
 /* Moves a connection to a later handshake phase. Returns false without a change if
  * memory runs out. Only the connection's network thread may call this function. */
-bool admission_advance(struct admission *a,
-                       struct admission_entry *entry,
-                       enum admission_phase phase);
+bool
+admission_advance(struct admission *a, struct admission_entry *entry, enum admission_phase phase);
 /* Copies the source address key of entry, for other per-address limits. entry must not
  * be NULL. */
-void admission_copy_key(const struct admission_entry *entry,
-                        uint8_t out[LOGIN_SOURCE_BYTES]);
+void admission_copy_key(const struct admission_entry *entry, uint8_t out[LOGIN_SOURCE_BYTES]);
 /* Stops tracking a connection that has logged in or closed, and frees its entry.
  * Accepts a NULL entry. Only the connection's network thread may call this function. */
 void admission_leave(struct admission *a, struct admission_entry *entry);

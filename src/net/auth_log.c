@@ -32,6 +32,6 @@ auth_log_failure(const struct auth_failure *failure, const char *peer_address)
     IDENTITY_SET(id, failure->id);
     hide_secret(id);
     log_limited(LOG_WARN, "auth.failed", "protocol=%s address=%s key=%s reason=%s",
-                auth_protocol_name(failure->protocol), log_quote(address),
-                log_quote(id), log_quote(failure->reason));
+                auth_protocol_name(failure->protocol), log_quote(address), log_quote(id),
+                log_quote(failure->reason));
 }

@@ -14,9 +14,7 @@ add_tenant(struct thread_budget *s, struct budget_tenant *t)
 }
 
 void
-budget_init(struct thread_budget *s,
-            uint64_t pending_output_max,
-            uint64_t pending_request_max)
+budget_init(struct thread_budget *s, uint64_t pending_output_max, uint64_t pending_request_max)
 {
     *s = (struct thread_budget){.pending_output_max = pending_output_max,
                                 .pending_request_max = pending_request_max};
@@ -37,18 +35,15 @@ budget_fini(struct thread_budget *s)
 static bool
 matches(const void *key, const struct map_node *node)
 {
-    return CONTAINER_OF(node, const struct budget_tenant, in_map)->number ==
-           *(const uint64_t *)key;
+    return CONTAINER_OF(node, const struct budget_tenant, in_map)->number == *(const uint64_t *)key;
 }
 
 struct budget_tenant *
 budget_get_tenant(struct thread_budget *s, uint64_t number)
 {
-    struct map_node *node =
-        map_find(&s->by_number, map_hash_u64(number), &number, matches);
-    struct budget_tenant *t = node != NULL
-                                  ? CONTAINER_OF(node, struct budget_tenant, in_map)
-                                  : mem_calloc(1, sizeof(*t));
+    struct map_node *node = map_find(&s->by_number, map_hash_u64(number), &number, matches);
+    struct budget_tenant *t =
+        node != NULL ? CONTAINER_OF(node, struct budget_tenant, in_map) : mem_calloc(1, sizeof(*t));
     if (t->refs++ > 0)
         return t;
     t->number = number;
@@ -62,10 +57,8 @@ budget_put_tenant(struct thread_budget *s, struct budget_tenant *t)
 {
     if (t == &s->unauthenticated || --t->refs > 0)
         return;
-    assert(t->pending_bytes == 0 && t->output_bytes == 0 &&
-           t->reserved_reply_bytes == 0);
-    assert(list_is_empty(&t->input_waiters.conns) &&
-           list_is_empty(&t->reply_waiters.conns));
+    assert(t->pending_bytes == 0 && t->output_bytes == 0 && t->reserved_reply_bytes == 0);
+    assert(list_is_empty(&t->input_waiters.conns) && list_is_empty(&t->reply_waiters.conns));
     map_remove(&s->by_number, &t->in_map);
     list_remove(&t->in_tenants);
     mem_free(t);

@@ -3,8 +3,8 @@
  * Each thread has a fixed share of the node's budget. No field is atomic, and no thread
  * closes another thread's connections.
  *
- * Within a thread, usage is also counted for each tenant (queue/tenant/tenant.h). When a tenant needs
- * memory for a request or a large reply, its own usage counts in full, and that of the other
+ * Within a thread, usage is also counted for each tenant (queue/tenant/tenant.h). When a tenant
+ * needs memory for a request or a large reply, its own usage counts in full, and that of the other
  * tenants counts by half. A single tenant can therefore use a whole budget, and half a budget is
  * then still available to the next tenant. All tenants together can use twice the budget. */
 #ifndef HF_NET_BUDGET_H
@@ -50,8 +50,8 @@ struct budget_tenant {
 };
 
 struct thread_budget {
-    struct map by_number; /* The tenants that have connections on this thread. */
-    struct list tenants;  /* The same tenants, and `unauthenticated`. */
+    struct map by_number;                 /* The tenants that have connections on this thread. */
+    struct list tenants;                  /* The same tenants, and `unauthenticated`. */
     struct budget_tenant unauthenticated; /* The connections that have no tenant yet. */
     /* The earliest time to admit another client under memory pressure. */
     uint64_t next_ms;
@@ -93,9 +93,8 @@ struct thread_budget {
 };
 
 /* Initializes an empty budget with the two limits in bytes. */
-void budget_init(struct thread_budget *s,
-                 uint64_t pending_output_max,
-                 uint64_t pending_request_max);
+void
+budget_init(struct thread_budget *s, uint64_t pending_output_max, uint64_t pending_request_max);
 
 /* Frees the budget's resources. All references to its tenants must have been released. */
 void budget_fini(struct thread_budget *s);
@@ -146,13 +145,10 @@ budget_request_load(const struct thread_budget *s, const struct budget_tenant *t
  * requests. The check caps `more` at half of the budget. Without the cap, a very long
  * message would have to wait until no other request is pending. */
 static inline bool
-budget_has_capacity(const struct thread_budget *s,
-                    const struct budget_tenant *t,
-                    size_t more)
+budget_has_capacity(const struct thread_budget *s, const struct budget_tenant *t, size_t more)
 {
     size_t half = s->pending_request_max / 2;
-    return budget_request_load(s, t) + (more < half ? more : half) <=
-           s->pending_request_max;
+    return budget_request_load(s, t) + (more < half ? more : half) <= s->pending_request_max;
 }
 
 /* Returns true if the tenant's clients may leave only a few replies unread.
@@ -162,8 +158,7 @@ static inline bool
 budget_has_much_output(const struct thread_budget *s, const struct budget_tenant *t)
 {
     return t->output_bytes > s->pending_output_max / 64 &&
-           budget_load(s->pending_output_bytes, t->output_bytes) >
-               s->pending_output_max / 8;
+           budget_load(s->pending_output_bytes, t->output_bytes) > s->pending_output_max / 8;
 }
 
 /* Returns true if one of the tenant's connections waits for request memory. */
@@ -177,8 +172,7 @@ budget_is_waiting(const struct budget_tenant *t)
 static inline bool
 budget_has_smaller_waiter(const struct thread_budget *s, const struct budget_tenant *t)
 {
-    return s->smallest_waiter != NULL &&
-           s->smallest_waiter->pending_bytes < t->pending_bytes;
+    return s->smallest_waiter != NULL && s->smallest_waiter->pending_bytes < t->pending_bytes;
 }
 
 /* Returns true if a connection is waiting for request memory that this tenant should

@@ -34,8 +34,7 @@ static struct conn *
 find(struct worker *w, uint64_t client)
 {
     uint64_t number = rpc_connection(client);
-    struct map_node *node =
-        map_find(&w->by_number, map_hash_u64(number), &number, matches);
+    struct map_node *node = map_find(&w->by_number, map_hash_u64(number), &number, matches);
     if (node == NULL)
         return NULL;
     struct conn *c = CONTAINER_OF(node, struct conn, in_map);
@@ -57,8 +56,7 @@ static size_t
 bytes_to_convert(const struct conn *c, const struct rpc_msg *rpc)
 {
     if (rpc->kind == RPC_API_REQUEST)
-        return api_request_received_bytes(
-            CONTAINER_OF(rpc, const struct api_request, rpc));
+        return api_request_received_bytes(CONTAINER_OF(rpc, const struct api_request, rpc));
     if (rpc->kind != RPC_DELIVERY || c->listener->protocol->keeps_deliveries)
         return 0;
     return delivery_foreign_bytes(CONTAINER_OF(rpc, const struct delivery, rpc),
@@ -84,8 +82,7 @@ deliver(struct conn *c, struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_DELIVERY && c->state != CONN_OPEN) {
         /* The core never sends a delivery before the login reply. */
         log_limited(LOG_ERROR, "client.order", "conn=%llu reason=%s",
-                    (unsigned long long)c->stream.number,
-                    "\"delivery before login, closing\"");
+                    (unsigned long long)c->stream.number, "\"delivery before login, closing\"");
         conn_drop(c, "delivery before login");
         rpc_free(rpc);
     } else if (rpc->kind == RPC_PROBE) {
@@ -99,8 +96,7 @@ deliver(struct conn *c, struct rpc_msg *rpc)
         /* Count the conversion work even if it produces little output or the socket is
          * blocked. */
         if (is_reply || converted > 0)
-            c->worker->budget.converted_bytes +=
-                converted + output_end(&c->stream.out) - start;
+            c->worker->budget.converted_bytes += converted + output_end(&c->stream.out) - start;
         if (is_reply && c->is_stalled && conn_is_drained(c))
             conn_mark_ready(c);
     }
@@ -125,11 +121,10 @@ static bool
 is_long(const struct rpc_msg *rpc)
 {
     if (rpc->kind == RPC_API_REQUEST)
-        return api_request_received_bytes(CONTAINER_OF(rpc, const struct api_request,
-                                                       rpc)) >= STREAM_LONG_BYTES;
-    return rpc->kind == RPC_DELIVERY &&
-           CONTAINER_OF(rpc, const struct delivery, rpc)->fields.body_size >=
+        return api_request_received_bytes(CONTAINER_OF(rpc, const struct api_request, rpc)) >=
                STREAM_LONG_BYTES;
+    return rpc->kind == RPC_DELIVERY &&
+           CONTAINER_OF(rpc, const struct delivery, rpc)->fields.body_size >= STREAM_LONG_BYTES;
 }
 
 static bool
@@ -142,8 +137,7 @@ must_wait(struct conn *c, const struct rpc_msg *rpc)
     if (c->listener->protocol->keeps_deliveries)
         return false;
     return c->backlog.rpcs.first != NULL || (conn_is_congested(c) && has_body(rpc)) ||
-           (is_long(rpc) &&
-            (deliver_is_over_budget(c->worker) || waits_for_copy(c, rpc)));
+           (is_long(rpc) && (deliver_is_over_budget(c->worker) || waits_for_copy(c, rpc)));
 }
 
 static size_t
@@ -169,9 +163,8 @@ memory_of(const struct rpc_msg *rpc)
 static size_t
 output_bytes_of(const struct rpc_msg *rpc)
 {
-    return rpc->kind == RPC_DELIVERY
-               ? CONTAINER_OF(rpc, const struct delivery, rpc)->charge_bytes
-               : 0;
+    return rpc->kind == RPC_DELIVERY ? CONTAINER_OF(rpc, const struct delivery, rpc)->charge_bytes
+                                     : 0;
 }
 
 static struct rpc_msg *
@@ -192,8 +185,7 @@ pop_backlog(struct conn *c)
 static bool
 is_too_much(const struct conn *c)
 {
-    return c->backlog.rpcs.first != NULL &&
-           conn_pending_output_bytes(c) > conn_max_unsent_bytes(c);
+    return c->backlog.rpcs.first != NULL && conn_pending_output_bytes(c) > conn_max_unsent_bytes(c);
 }
 
 /* Delivers the backlog until the socket is congested. */
@@ -201,8 +193,8 @@ static void
 deliver_backlog(struct conn *c)
 {
     while (c->backlog.rpcs.first != NULL && !conn_is_congested(c)) {
-        if (!is_too_much(c) && waits_for_copy(c, CONTAINER_OF(c->backlog.rpcs.first,
-                                                              struct rpc_msg, mail)))
+        if (!is_too_much(c) &&
+            waits_for_copy(c, CONTAINER_OF(c->backlog.rpcs.first, struct rpc_msg, mail)))
             break;
         /* If this closes the connection, the backlog is freed. */
         deliver(c, pop_backlog(c));
@@ -325,7 +317,6 @@ worker_next_conn_id(struct worker *w)
     const uint64_t mask = (UINT64_C(1) << WORKER_SHIFT) - 1;
     do /* bound: the thread's open connections */
         w->next_conn = (w->next_conn & ~mask) + (w->next_conn & mask) % mask + 1;
-    while (map_find(&w->by_number, map_hash_u64(w->next_conn), &w->next_conn,
-                    matches) != NULL);
+    while (map_find(&w->by_number, map_hash_u64(w->next_conn), &w->next_conn, matches) != NULL);
     return w->next_conn;
 }

@@ -66,9 +66,7 @@ add_listener(struct acceptor *a, unsigned listener, const char *address)
 }
 
 enum status
-acceptor_new(const struct net_listener *listeners,
-             size_t count,
-             struct acceptor **ret_acceptor)
+acceptor_new(const struct net_listener *listeners, size_t count, struct acceptor **ret_acceptor)
 {
     struct acceptor *a = mem_calloc(1, sizeof(*a));
     a->reserve = open_reserve();
@@ -134,8 +132,8 @@ static void
 log_evictions(struct acceptor *a)
 {
     const struct net_shared *s = a->worker->shared;
-    uint64_t evicted_total = atomic_load(&s->admission.evicted_total) +
-                             atomic_load(&s->admin_reserve.evicted_total);
+    uint64_t evicted_total =
+        atomic_load(&s->admission.evicted_total) + atomic_load(&s->admin_reserve.evicted_total);
     if (evicted_total != a->evicted_total)
         log_refusal("too many unauthenticated connections: evicting the oldest");
     a->evicted_total = evicted_total;
@@ -148,9 +146,9 @@ static struct admission *
 choose_pool(const struct listener *l)
 {
     struct net_shared *s = l->acceptor->worker->shared;
-    bool uses_reserve = s->listeners[l->listener].is_admin &&
-                        (admission_has_capacity(&s->admin_reserve) ||
-                         !admission_has_capacity(&s->admission));
+    bool uses_reserve =
+        s->listeners[l->listener].is_admin &&
+        (admission_has_capacity(&s->admin_reserve) || !admission_has_capacity(&s->admission));
     return uses_reserve ? &s->admin_reserve : &s->admission;
 }
 
@@ -164,13 +162,10 @@ hand_out(const struct listener *l,
     struct worker *w = a->worker;
     w->counts.accepted_total++;
     unsigned index = a->next_worker++ % w->shared->worker_count;
-    struct admission_entry *admission =
-        admission_enter(pool, from, index, worker_now_ms(w));
-    struct arrival *arrival =
-        admission == NULL ? NULL : mem_try_calloc(1, sizeof(*arrival));
+    struct admission_entry *admission = admission_enter(pool, from, index, worker_now_ms(w));
+    struct arrival *arrival = admission == NULL ? NULL : mem_try_calloc(1, sizeof(*arrival));
     if (arrival == NULL) {
-        log_refusal(
-            "authenticated clients use all available descriptors, or memory ran out");
+        log_refusal("authenticated clients use all available descriptors, or memory ran out");
         admission_leave(pool, admission);
         admission_close(pool, fd);
         return;
@@ -202,8 +197,7 @@ on_acceptable(evutil_socket_t fd, short what, void *ctx)
         }
         struct sockaddr_storage from = {0};
         socklen_t size = sizeof(from);
-        int client =
-            accept4(fd, (struct sockaddr *)&from, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        int client = accept4(fd, (struct sockaddr *)&from, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (client >= 0) {
             hand_out(l, pool, client, &from);
             continue;
@@ -225,8 +219,8 @@ acceptor_start(struct acceptor *a, struct worker *w)
     a->worker = w;
     for (size_t i = 0; i < a->count; i++) {
         struct listener *l = &a->listeners[i];
-        int result = event_assign(&l->event, w->base, l->fd, EV_READ | EV_PERSIST,
-                                  on_acceptable, l);
+        int result =
+            event_assign(&l->event, w->base, l->fd, EV_READ | EV_PERSIST, on_acceptable, l);
         assert(result == 0);
         if (event_add(&l->event, NULL) != 0)
             return ST_IO;

@@ -47,8 +47,8 @@ init_admission(struct net *n, const struct net_options *options)
         .threads = options->threads, .notify_cb = on_evictions, .ctx = n};
     for (size_t i = 0; i < options->listener_count; i++)
         if (options->listeners[i].is_admin)
-            admission.max_sockets = min_u64(LIMIT_ADMIN_DESCRIPTORS,
-                                            options->max_sockets / RESERVE_DIVISOR);
+            admission.max_sockets =
+                min_u64(LIMIT_ADMIN_DESCRIPTORS, options->max_sockets / RESERVE_DIVISOR);
     admission_init(&n->shared.admin_reserve, &admission);
     admission.max_sockets = options->max_sockets - admission.max_sockets;
     admission_init(&n->shared.admission, &admission);
@@ -87,8 +87,7 @@ start_threads(struct net *n)
     /* Start the acceptor's thread last, because it sends connections to all other
      * threads. */
     for (unsigned i = n->shared.worker_count; i > 0; i--) {
-        enum status status =
-            thread_start(&n->workers[i - 1], i == 1 ? n->acceptor : NULL);
+        enum status status = thread_start(&n->workers[i - 1], i == 1 ? n->acceptor : NULL);
         if (status != ST_OK)
             return status;
         n->start_count++;
@@ -287,18 +286,15 @@ net_get_counts(const struct net *n, struct net_counts *ret_counts)
     uint64_t sums[sizeof(struct net_counts) / sizeof(uint64_t)] = {0};
     for (unsigned i = 0; i < n->shared.worker_count; i++)
         for (size_t k = 0; k < sizeof(sums) / sizeof(sums[0]); k++)
-            sums[k] += atomic_load_explicit(&n->workers[i].published.values[k],
-                                            memory_order_relaxed);
+            sums[k] +=
+                atomic_load_explicit(&n->workers[i].published.values[k], memory_order_relaxed);
     memcpy(ret_counts, sums, sizeof(sums));
-    ret_counts->pending_logins = atomic_load(&n->shared.admission.count) +
-                                 atomic_load(&n->shared.admin_reserve.count);
+    ret_counts->pending_logins =
+        atomic_load(&n->shared.admission.count) + atomic_load(&n->shared.admin_reserve.count);
 }
 
 enum status
-net_get_traffic(struct net *n,
-                uint64_t queue,
-                uint64_t *ret_sent,
-                uint64_t *ret_received)
+net_get_traffic(struct net *n, uint64_t queue, uint64_t *ret_sent, uint64_t *ret_received)
 {
     struct cached_queue *q = queue_cache_find_number(&n->shared.queue_cache, queue);
     if (q == NULL)

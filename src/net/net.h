@@ -8,8 +8,8 @@
 #ifndef HF_NET_NET_H
 #define HF_NET_NET_H
 
-#include "base/limits.h"
 #include "base/container/mailbox.h"
+#include "base/limits.h"
 #include "base/topic_name.h"
 #include "protocol/protocol.h"
 #include "rpc/rpc.h"
@@ -125,8 +125,7 @@ void net_drain(struct net *n, uint64_t drain_ms);
 
 /* Receives a tenant's number (login_token.tenant), its open connections, and its rejections for
  * max-connections since the previous report. It must not call any net_*() function. */
-typedef void
-net_tenant_cb(void *ctx, uint64_t tenant, uint64_t connections, uint64_t rejected);
+typedef void net_tenant_cb(void *ctx, uint64_t tenant, uint64_t connections, uint64_t rejected);
 
 /* Calls report_cb for each tenant that has connections or new rejections on this node. */
 void net_report_tenants(struct net *n, net_tenant_cb *report_cb, void *ctx);
@@ -156,9 +155,7 @@ void net_get_counts(const struct net *n, struct net_counts *ret_counts);
 /* Returns the socket bytes of a queue's clients, including TLS overhead, since the
  * queue was added to the cache. Used for usage statistics. Returns ST_NOTFOUND if the
  * queue is unknown. */
-enum status net_get_traffic(struct net *n,
-                            uint64_t queue,
-                            uint64_t *ret_sent,
-                            uint64_t *ret_received) MUST_USE;
+enum status
+net_get_traffic(struct net *n, uint64_t queue, uint64_t *ret_sent, uint64_t *ret_received) MUST_USE;
 
 #endif

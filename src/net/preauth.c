@@ -35,8 +35,7 @@ preauth_fini(struct preauth *s)
 static bool
 matches(const void *key, const struct map_node *node)
 {
-    const struct preauth_address *x =
-        CONTAINER_OF(node, const struct preauth_address, node);
+    const struct preauth_address *x = CONTAINER_OF(node, const struct preauth_address, node);
     return memcmp(key, x->source, LOGIN_SOURCE_BYTES) == 0;
 }
 
@@ -81,8 +80,7 @@ preauth_charge(struct preauth *s,
     struct preauth_address *x = get(s, source);
     size_t more = size > *held ? size - *held : 0;
     bool has_capacity =
-        more == 0 ||
-        (x != NULL && x->held_bytes + s->held_bytes + 2 * more <= s->max_bytes);
+        more == 0 || (x != NULL && x->held_bytes + s->held_bytes + 2 * more <= s->max_bytes);
     if (x != NULL)
         change(s, x, has_capacity ? *held : 0, has_capacity ? size : 0);
     (void)pthread_mutex_unlock(&s->lock);

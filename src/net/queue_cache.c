@@ -43,8 +43,7 @@ static bool
 name_matches(const void *key, const struct map_node *node)
 {
     const struct slice *name = key;
-    const struct cached_queue *q =
-        CONTAINER_OF(node, const struct cached_queue, in_by_name);
+    const struct cached_queue *q = CONTAINER_OF(node, const struct cached_queue, in_by_name);
     return slice_equal(*name, slice_of(q->name, strlen(q->name)));
 }
 
@@ -52,15 +51,13 @@ static bool
 number_matches(const void *key, const struct map_node *node)
 {
     const uint64_t *number = key;
-    return CONTAINER_OF(node, const struct cached_queue, in_by_number)->number ==
-           *number;
+    return CONTAINER_OF(node, const struct cached_queue, in_by_number)->number == *number;
 }
 
 static struct cached_queue *
 by_number(const struct queue_cache *d, uint64_t number)
 {
-    struct map_node *node =
-        map_find(&d->by_number, map_hash_u64(number), &number, number_matches);
+    struct map_node *node = map_find(&d->by_number, map_hash_u64(number), &number, number_matches);
     return node == NULL ? NULL : CONTAINER_OF(node, struct cached_queue, in_by_number);
 }
 
@@ -102,10 +99,8 @@ queue_cache_set(struct queue_cache *d, const struct net_queue *queue)
     atomic_store(&q->max_message_bytes, queue->max_message_bytes);
     atomic_store(&q->max_write_queue_bytes, queue->max_write_queue_bytes);
     atomic_store(&q->max_connections, queue->max_connections);
-    uint32_t old_login =
-        atomic_exchange(&q->login_timeout_secs, queue->login_timeout_secs);
-    uint32_t old_message =
-        atomic_exchange(&q->message_timeout_secs, queue->message_timeout_secs);
+    uint32_t old_login = atomic_exchange(&q->login_timeout_secs, queue->login_timeout_secs);
+    uint32_t old_message = atomic_exchange(&q->message_timeout_secs, queue->message_timeout_secs);
     if (!is_new)
         count_login(d, old_login, false);
     count_login(d, queue->login_timeout_secs, true);

@@ -25,7 +25,7 @@ struct cached_queue {
     _Atomic uint32_t max_write_queue_bytes;
     _Atomic uint32_t message_timeout_secs;
     _Atomic uint32_t max_connections; /* 0 means no limit. */
-    _Atomic uint32_t connections; /* The authenticated connections on all threads. */
+    _Atomic uint32_t connections;     /* The authenticated connections on all threads. */
     /* The total socket bytes of the queue's connections. */
     _Atomic uint64_t received_bytes;
     _Atomic uint64_t sent_bytes;
@@ -57,7 +57,8 @@ bool queue_cache_set(struct queue_cache *d, const struct net_queue *queue);
 /* Removes a queue if it is cached. Outstanding references remain valid. Core thread
  * only. */
 void queue_cache_remove(struct queue_cache *d, uint64_t number);
-/* Returns a new reference to the queue or topic with this stored name. If there is none, returns the topic with this plain name, or NULL. Any thread. */
+/* Returns a new reference to the queue or topic with this stored name. If there is none, returns
+ * the topic with this plain name, or NULL. Any thread. */
 struct cached_queue *queue_cache_find(struct queue_cache *d, struct slice name);
 
 /* Returns a new reference to the queue with this id, or NULL. Any thread. */

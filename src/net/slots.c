@@ -31,15 +31,13 @@ slots_init(struct slots *s, uint64_t capacity)
 static bool
 matches(const void *key, const struct map_node *node)
 {
-    return CONTAINER_OF(node, const struct tenant_slots, in_map)->tenant ==
-           *(const uint64_t *)key;
+    return CONTAINER_OF(node, const struct tenant_slots, in_map)->tenant == *(const uint64_t *)key;
 }
 
 static struct tenant_slots *
 find(const struct slots *s, uint64_t tenant)
 {
-    struct map_node *node =
-        map_find(&s->by_tenant, map_hash_u64(tenant), &tenant, matches);
+    struct map_node *node = map_find(&s->by_tenant, map_hash_u64(tenant), &tenant, matches);
     return node == NULL ? NULL : CONTAINER_OF(node, struct tenant_slots, in_map);
 }
 
@@ -98,8 +96,7 @@ bool
 slots_take(struct slots *s, uint64_t tenant, uint64_t limit, const uint64_t *previous)
 {
     (void)pthread_mutex_lock(&s->lock);
-    bool is_allowed =
-        allows(s, tenant, limit, s->capacity - s->used + (previous != NULL));
+    bool is_allowed = allows(s, tenant, limit, s->capacity - s->used + (previous != NULL));
     if (is_allowed) {
         if (previous != NULL)
             release(s, *previous);

@@ -33,10 +33,8 @@ bool slots_has_capacity(struct slots *s, uint64_t tenant, uint64_t limit);
  * quota_limit(). If `previous` is not NULL, it names another tenant whose slot the
  * connection occupies, and that slot is released on success. Returns false without a
  * change if the limit is reached or no slot is free. */
-bool slots_take(struct slots *s,
-                uint64_t tenant,
-                uint64_t limit,
-                const uint64_t *previous) MUST_USE;
+bool
+slots_take(struct slots *s, uint64_t tenant, uint64_t limit, const uint64_t *previous) MUST_USE;
 
 /* Releases one of the tenant's slots. */
 void slots_release(struct slots *s, uint64_t tenant);

@@ -111,8 +111,7 @@ socket_resolve(const char *host,
 static int
 try_listen(const struct socket_address *address)
 {
-    int fd = socket(address->storage.ss_family,
-                    SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int fd = socket(address->storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return -1;
     /* SO_REUSEPORT is not set, because a second node on the same port must fail. */
@@ -172,8 +171,8 @@ socket_peer_text(int fd, char ret_text[SOCKET_PEER_TEXT_BYTES])
     char host[INET6_ADDRSTRLEN];
     char port[8];
     if (getpeername(fd, (struct sockaddr *)&address, &size) != 0 ||
-        getnameinfo((struct sockaddr *)&address, size, host, sizeof host, port,
-                    sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) != 0)
+        getnameinfo((struct sockaddr *)&address, size, host, sizeof host, port, sizeof port,
+                    NI_NUMERICHOST | NI_NUMERICSERV) != 0)
         (void)snprintf(ret_text, SOCKET_PEER_TEXT_BYTES, "unknown");
     else if (address.ss_family == AF_INET6)
         (void)snprintf(ret_text, SOCKET_PEER_TEXT_BYTES, "[%s]:%s", host, port);

@@ -16,8 +16,7 @@ struct socket_address {
 
 /* Splits "127.0.0.1:9443", "[::1]:9443" or "name:9443" into a host without brackets and
  * a port. Returns ST_INVALID if either part is missing or too long. */
-enum status
-socket_split(const char *text, char ret_host[128], char ret_port[8]) MUST_USE;
+enum status socket_split(const char *text, char ret_host[128], char ret_port[8]) MUST_USE;
 /* Resolves a host and port to at most max addresses. If is_numeric is true, host must
  * be an IP address. Otherwise the call may block on a name lookup. Returns ST_NOTFOUND
  * on failure. */

@@ -50,8 +50,7 @@ on_control(struct worker *w, struct worker_control *control)
         admission_run_evictions(&w->shared->admin_reserve, w->index);
         break;
     case CONTROL_SERVING:
-        route_set_serving(
-            w, CONTAINER_OF(control, struct control_serving, control)->is_serving);
+        route_set_serving(w, CONTAINER_OF(control, struct control_serving, control)->is_serving);
         break;
     case CONTROL_LIMITS:
         conn_set_all_deadlines(w);
@@ -81,8 +80,7 @@ on_wakeup(evutil_socket_t fd, short what, void *ctx)
     (void)got;
     struct mail *mail = mailbox_take(&w->controls);
     while (mail != NULL) {
-        struct worker_control *control =
-            CONTAINER_OF(mail, struct worker_control, mail);
+        struct worker_control *control = CONTAINER_OF(mail, struct worker_control, mail);
         mail = mail->next;
         on_control(w, control);
     }
@@ -174,8 +172,8 @@ run(void *ctx)
         bool has_work = !list_is_empty(&w->ready) || !list_is_empty(&w->drained);
         int flags = EVLOOP_ONCE | (has_work ? EVLOOP_NONBLOCK : 0);
         if (event_base_loop(w->base, flags) < 0) {
-            log_event(LOG_ERROR, "net.failed", "thread=%u errno=%d reason=%s", w->index,
-                      errno, "\"the event loop failed, aborting\"");
+            log_event(LOG_ERROR, "net.failed", "thread=%u errno=%d reason=%s", w->index, errno,
+                      "\"the event loop failed, aborting\"");
             abort();
         }
         end_tick(w);
@@ -204,8 +202,8 @@ thread_start(struct worker *w, struct acceptor *acceptor)
     conn_wait_list_init(w);
     deliver_init(w);
     drain_init(w);
-    int result = event_assign(&w->wakeup_event, w->base, w->wakeup,
-                              EV_READ | EV_PERSIST, on_wakeup, w);
+    int result =
+        event_assign(&w->wakeup_event, w->base, w->wakeup, EV_READ | EV_PERSIST, on_wakeup, w);
     assert(result == 0);
     if (event_add(&w->wakeup_event, NULL) != 0)
         return ST_IO;

@@ -48,13 +48,12 @@ tickets_derive_key(struct tickets *t,
 
     uint8_t secret[TICKET_SECRET_BYTES];
     (void)pthread_mutex_lock(&t->lock);
-    memcpy(secret, scope->is_tls_1_3 ? t->cluster_secret : t->process_secret,
-           sizeof(secret));
+    memcpy(secret, scope->is_tls_1_3 ? t->cluster_secret : t->process_secret, sizeof(secret));
     bool is_valid = now_secs < t->expires_secs;
     (void)pthread_mutex_unlock(&t->lock);
     static_assert(sizeof(*ret_key) == SHA512_DIGEST_LENGTH, "one HMAC fills the key");
-    is_valid = is_valid && HMAC(EVP_sha512(), secret, sizeof(secret), input,
-                                sizeof(input), (uint8_t *)ret_key, NULL) != NULL;
+    is_valid = is_valid && HMAC(EVP_sha512(), secret, sizeof(secret), input, sizeof(input),
+                                (uint8_t *)ret_key, NULL) != NULL;
     explicit_bzero(secret, sizeof(secret));
     return is_valid;
 }
@@ -114,9 +113,9 @@ ticket_key_cb(SSL *ssl,
         OSSL_PARAM_construct_utf8_string(OSSL_MAC_PARAM_DIGEST, digest, 0),
         OSSL_PARAM_construct_end(),
     };
-    bool is_ready = EVP_CipherInit_ex(cipher, EVP_aes_256_cbc(), NULL, key.cipher, iv,
-                                      is_new) == 1 &&
-                    EVP_MAC_init(mac, key.mac, sizeof(key.mac), params) == 1;
+    bool is_ready =
+        EVP_CipherInit_ex(cipher, EVP_aes_256_cbc(), NULL, key.cipher, iv, is_new) == 1 &&
+        EVP_MAC_init(mac, key.mac, sizeof(key.mac), params) == 1;
     explicit_bzero(&key, sizeof(key));
     return is_ready ? 1 : -1;
 }
@@ -135,13 +134,11 @@ accept_ticket_cb(SSL *ssl,
     (void)name;
     (void)name_size;
     (void)ctx;
-    bool is_decrypted =
-        status == SSL_TICKET_SUCCESS || status == SSL_TICKET_SUCCESS_RENEW;
+    bool is_decrypted = status == SSL_TICKET_SUCCESS || status == SSL_TICKET_SUCCESS_RENEW;
     if (!is_decrypted || SSL_SESSION_get0_peer(session) != NULL)
         return SSL_TICKET_RETURN_IGNORE_RENEW;
     /* A TLS 1.3 client might use each ticket only once, so it needs a new one. */
-    return SSL_version(ssl) >= TLS1_3_VERSION ? SSL_TICKET_RETURN_USE_RENEW
-                                              : SSL_TICKET_RETURN_USE;
+    return SSL_version(ssl) >= TLS1_3_VERSION ? SSL_TICKET_RETURN_USE_RENEW : SSL_TICKET_RETURN_USE;
 }
 
 static bool
@@ -172,15 +169,14 @@ compute_secret(const SSL_CTX *context,
     int key_size = i2d_PrivateKey(SSL_CTX_get0_privatekey(context), &key);
     int cert_size = i2d_X509(SSL_CTX_get0_certificate(context), &cert);
     EVP_MD_CTX *hash = EVP_MD_CTX_new();
-    bool is_computed =
-        key_size > 0 && cert_size > 0 && hash != NULL &&
-        EVP_DigestInit_ex(hash, EVP_sha256(), NULL) == 1 &&
-        EVP_DigestUpdate(hash, purpose, sizeof(purpose)) == 1 &&
-        EVP_DigestUpdate(hash, cluster_token, strlen(cluster_token) + 1) == 1 &&
-        EVP_DigestUpdate(hash, key, (size_t)key_size) == 1 &&
-        EVP_DigestUpdate(hash, cert, (size_t)cert_size) == 1 &&
-        (ca_file == NULL || hash_file(hash, ca_file)) &&
-        EVP_DigestFinal_ex(hash, ret_secret, NULL) == 1;
+    bool is_computed = key_size > 0 && cert_size > 0 && hash != NULL &&
+                       EVP_DigestInit_ex(hash, EVP_sha256(), NULL) == 1 &&
+                       EVP_DigestUpdate(hash, purpose, sizeof(purpose)) == 1 &&
+                       EVP_DigestUpdate(hash, cluster_token, strlen(cluster_token) + 1) == 1 &&
+                       EVP_DigestUpdate(hash, key, (size_t)key_size) == 1 &&
+                       EVP_DigestUpdate(hash, cert, (size_t)cert_size) == 1 &&
+                       (ca_file == NULL || hash_file(hash, ca_file)) &&
+                       EVP_DigestFinal_ex(hash, ret_secret, NULL) == 1;
     EVP_MD_CTX_free(hash);
     OPENSSL_free(cert);
     OPENSSL_clear_free(key, key_size > 0 ? (size_t)key_size : 0);
@@ -197,12 +193,11 @@ tickets_attach(struct tickets *t,
     uint8_t cluster_secret[TICKET_SECRET_BYTES];
     uint8_t process_secret[TICKET_SECRET_BYTES];
     (void)SSL_CTX_set_timeout(context, (long)TICKET_DAYS * TICKET_DAY_SECS);
-    bool is_attached =
-        compute_secret(context, cluster_token, ca_file, cluster_secret) &&
-        RAND_priv_bytes(process_secret, sizeof(process_secret)) == 1 &&
-        SSL_CTX_set_app_data(context, t) == 1 &&
-        SSL_CTX_set_tlsext_ticket_key_evp_cb(context, ticket_key_cb) == 1 &&
-        SSL_CTX_set_session_ticket_cb(context, NULL, accept_ticket_cb, NULL) == 1;
+    bool is_attached = compute_secret(context, cluster_token, ca_file, cluster_secret) &&
+                       RAND_priv_bytes(process_secret, sizeof(process_secret)) == 1 &&
+                       SSL_CTX_set_app_data(context, t) == 1 &&
+                       SSL_CTX_set_tlsext_ticket_key_evp_cb(context, ticket_key_cb) == 1 &&
+                       SSL_CTX_set_session_ticket_cb(context, NULL, accept_ticket_cb, NULL) == 1;
     if (is_attached) {
         (void)pthread_mutex_lock(&t->lock);
         memcpy(t->cluster_secret, cluster_secret, sizeof(cluster_secret));

@@ -46,8 +46,7 @@ set_rules(SSL_CTX *context)
 {
     (void)SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
                                            SSL_OP_CIPHER_SERVER_PREFERENCE |
-                                           SSL_OP_PRIORITIZE_CHACHA |
-                                           SSL_OP_CLEANSE_PLAINTEXT);
+                                           SSL_OP_PRIORITIZE_CHACHA | SSL_OP_CLEANSE_PLAINTEXT);
     (void)SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE |
                                         SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
                                         SSL_MODE_RELEASE_BUFFERS);
@@ -141,8 +140,7 @@ tls_check(const char *cert_file,
 {
     SSL_CTX *context = make_context();
     *ret_fault = (struct tls_fault){.step = "certificate", .reason = "out of memory"};
-    bool is_valid =
-        context != NULL && load_files(context, cert_file, key_file, ca_file, ret_fault);
+    bool is_valid = context != NULL && load_files(context, cert_file, key_file, ca_file, ret_fault);
     SSL_CTX_free(context);
     return is_valid ? ST_OK : ST_INVALID;
 }
@@ -176,14 +174,13 @@ load(struct tls *t, bool need_dates, uint64_t *ret_expires)
     if (!is_valid) {
         log_refusal(fault.file, fault.step, fault.reason);
     } else {
-        const char *reason =
-            check_dates(SSL_CTX_get0_certificate(context), ret_expires);
+        const char *reason = check_dates(SSL_CTX_get0_certificate(context), ret_expires);
         is_valid = reason == NULL || !need_dates;
         if (!is_valid)
             log_refusal(t->cert_file, "dates", reason);
     }
-    if (is_valid && tickets_attach(&t->tickets, context, t->cluster_token, t->ca_file,
-                                   *ret_expires) != ST_OK) {
+    if (is_valid &&
+        tickets_attach(&t->tickets, context, t->cluster_token, t->ca_file, *ret_expires) != ST_OK) {
         is_valid = blame(&fault, t->key_file, "tickets");
         log_refusal(fault.file, fault.step, fault.reason);
     }
@@ -243,16 +240,12 @@ tls_reload(struct tls *t)
     /* Open connections hold their own references to the old context, so they can
      * continue to use it. */
     SSL_CTX_free(old);
-    log_event(LOG_INFO, "certificate.loaded", "use=client file=%s",
-              log_quote(t->cert_file));
+    log_event(LOG_INFO, "certificate.loaded", "use=client file=%s", log_quote(t->cert_file));
     return ST_OK;
 }
 
 SSL *
-tls_accept(struct tls *t,
-           int fd,
-           struct tls_pace *pace,
-           const struct net_listener *listener)
+tls_accept(struct tls *t, int fd, struct tls_pace *pace, const struct net_listener *listener)
 {
     ERR_clear_error();
     (void)pthread_mutex_lock(&t->lock);
@@ -260,8 +253,7 @@ tls_accept(struct tls *t,
     (void)pthread_mutex_unlock(&t->lock);
     if (ssl == NULL)
         return NULL;
-    if (SSL_set_fd(ssl, fd) != 1 ||
-        tickets_set_listener(ssl, listener->name) != ST_OK) {
+    if (SSL_set_fd(ssl, fd) != 1 || tickets_set_listener(ssl, listener->name) != ST_OK) {
         SSL_free(ssl);
         return NULL;
     }
@@ -303,7 +295,6 @@ tls_client_name(const SSL *ssl)
     int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
     if (at < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0)
         return slice_of(NULL, 0);
-    const ASN1_STRING *name =
-        X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at));
+    const ASN1_STRING *name = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at));
     return slice_of(ASN1_STRING_get0_data(name), (size_t)ASN1_STRING_length(name));
 }

@@ -60,10 +60,7 @@ enum status tls_check(const char *cert_file,
  * `pace` is the rate limiter for the client's TLS records that carry no application
  * data (base/tls_pace.h). The listener must live as long as the connection. Returns NULL
  * if memory runs out. May be called on any thread. */
-SSL *tls_accept(struct tls *t,
-                int fd,
-                struct tls_pace *pace,
-                const struct net_listener *listener);
+SSL *tls_accept(struct tls *t, int fd, struct tls_pace *pace, const struct net_listener *listener);
 /* Erases and frees the ephemeral keys of a completed handshake, which OpenSSL would retain
  * until the connection closes. They occupy about 3 KiB for a curve such as P-384. */
 void tls_erase_handshake_keys(SSL *ssl);

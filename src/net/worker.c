@@ -86,8 +86,7 @@ worker_init(struct worker *w, struct net_shared *shared, unsigned index)
     if (!make_context(w) || w->buffer == NULL || w->hand_out == NULL)
         status = ST_NOMEM;
     if (status != ST_OK)
-        log_event(LOG_ERROR, "net.failed",
-                  "reason=\"cannot initialize a network thread\" error=%s",
+        log_event(LOG_ERROR, "net.failed", "reason=\"cannot initialize a network thread\" error=%s",
                   log_quote(status_name(status)));
     return status;
 }
@@ -96,8 +95,7 @@ static void
 free_controls(struct mail *mail)
 {
     while (mail != NULL) {
-        struct worker_control *control =
-            CONTAINER_OF(mail, struct worker_control, mail);
+        struct worker_control *control = CONTAINER_OF(mail, struct worker_control, mail);
         mail = mail->next;
         if (control->kind == CONTROL_ARRIVAL)
             arrival_free(CONTAINER_OF(control, struct arrival, control));

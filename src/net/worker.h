@@ -98,7 +98,7 @@ struct worker {
     uint64_t next_conn;
     struct acceptor *acceptor; /* NULL unless this thread accepts connections. */
     unsigned handshakes;       /* The TLS handshake steps in this iteration. */
-    bool is_serving; /* True if the node can reach a leader (net_set_serving()). */
+    bool is_serving;           /* True if the node can reach a leader (net_set_serving()). */
     bool is_stopping;
     bool is_draining;
     uint64_t drain_end_ms;
@@ -121,8 +121,7 @@ struct worker {
 /* Initializes a worker and its event base without starting the thread. Returns
  * ST_NOMEM, or ST_IO if no descriptor is available. Call worker_fini() even after a
  * failure. */
-enum status
-worker_init(struct worker *w, struct net_shared *shared, unsigned index) MUST_USE;
+enum status worker_init(struct worker *w, struct net_shared *shared, unsigned index) MUST_USE;
 /* Frees the worker's resources and undelivered messages. All connections must be
  * closed. */
 void worker_fini(struct worker *w);

@@ -42,8 +42,7 @@ node_bootstrap_wait(const struct node *n, uint64_t *ret_peer)
         [RLOG_BOOTSTRAP_LISTENING] = NODE_WAIT_FOUNDING,
         [RLOG_BOOTSTRAP_FOUND] = NODE_WAIT_FOUNDING,
     };
-    const struct rlog_bootstrap_status *s =
-        rlog_bootstrap_status(replica_rlog(n->replica));
+    const struct rlog_bootstrap_status *s = rlog_bootstrap_status(replica_rlog(n->replica));
     *ret_peer = s == NULL ? 0 : s->peer;
     if (!n->bootstrap.is_incomplete)
         return NODE_WAIT_NONE;
@@ -122,6 +121,5 @@ node_watch_bootstrap(struct node *n, uint64_t now_ms)
         return;
     }
     b->is_incomplete = false;
-    log_event(LOG_INFO, "bootstrap.complete", "index=%llu",
-              (unsigned long long)b->caught_up_index);
+    log_event(LOG_INFO, "bootstrap.complete", "index=%llu", (unsigned long long)b->caught_up_index);
 }

@@ -24,8 +24,8 @@ log_expiry(const char *use, const char *file, int64_t ends_s)
         log_event(LOG_ERROR, "certificate.expired", "use=%s file=%s days=%lld", use,
                   log_quote(file), (long long)days);
     else if (days < CERTIFICATE_WARN_DAYS)
-        log_event(LOG_WARN, "certificate.expires", "use=%s file=%s days=%lld", use,
-                  log_quote(file), (long long)days);
+        log_event(LOG_WARN, "certificate.expires", "use=%s file=%s days=%lld", use, log_quote(file),
+                  (long long)days);
 }
 
 void
@@ -34,10 +34,8 @@ certificates_tick(struct node *n, uint64_t now_ms)
     if (now_ms < n->certificates_at_ms)
         return;
     n->certificates_at_ms = now_ms + DAY_MS;
-    log_expiry("client", n->config->tls_cert,
-               (int64_t)net_certificate_expires_secs(n->net));
-    log_expiry("cluster", n->config->cluster_cert,
-               cluster_certificate_expires_s(n->cluster));
+    log_expiry("client", n->config->tls_cert, (int64_t)net_certificate_expires_secs(n->net));
+    log_expiry("cluster", n->config->cluster_cert, cluster_certificate_expires_s(n->cluster));
 }
 
 void

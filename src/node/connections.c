@@ -10,10 +10,9 @@ static void
 report_cb(void *ctx, uint64_t number, uint64_t connections, uint64_t rejected)
 {
     const struct state *s = ctx;
-    struct tenant *t =
-        number >= TENANT_OF_QUEUE
-            ? tenant_of_key(s, KEY_NONE, state_queue(s, number - TENANT_OF_QUEUE))
-            : tenant_of_key(s, (uint32_t)number, NULL);
+    struct tenant *t = number >= TENANT_OF_QUEUE
+                           ? tenant_of_key(s, KEY_NONE, state_queue(s, number - TENANT_OF_QUEUE))
+                           : tenant_of_key(s, (uint32_t)number, NULL);
     if (t == NULL)
         return; /* The access key or queue was deleted. */
     t->usage[QUOTA_CONNECTIONS] += connections;

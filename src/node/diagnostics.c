@@ -22,9 +22,8 @@
 
 _Static_assert(RLOG_MEMBERS_MAX <= LIMIT_PEERS,
                "the health monitor must have a slot for every member");
-_Static_assert(
-    CERTIFICATE_WARN_DAYS == PROBLEM_CERTIFICATE_DAYS,
-    "the log and the problems use the same threshold for certificate expiry");
+_Static_assert(CERTIFICATE_WARN_DAYS == PROBLEM_CERTIFICATE_DAYS,
+               "the log and the problems use the same threshold for certificate expiry");
 _Static_assert(CLUSTER_CLOCK_SKEW_MS == PROBLEM_SKEW_MS,
                "the log and the problems use the same threshold for clock skew");
 
@@ -70,8 +69,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
 {
     const struct state *s = replica_state(n->replica);
     const struct rlog *rlog = replica_rlog(n->replica);
-    const struct store_report *archive =
-        &storage_status(n->replica, STORE_ARCHIVE)->report;
+    const struct store_report *archive = &storage_status(n->replica, STORE_ARCHIVE)->report;
     uint64_t admitted_bytes = account_admitted_bytes(&s->accounts.sum);
     int64_t cluster_end_s = cluster_certificate_expires_s(n->cluster);
     struct disk_status disk;
@@ -86,15 +84,12 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_MEMORY_BYTES] = n->memory.limit_bytes;
     health[HEALTH_MEMORY_PRESSURE] = n->has_memory_pressure;
     health[HEALTH_MEMORY_PERCENT] =
-        n->memory.messages_bytes == 0 ? 0
-                                      : 100 * admitted_bytes / n->memory.messages_bytes;
+        n->memory.messages_bytes == 0 ? 0 : 100 * admitted_bytes / n->memory.messages_bytes;
     health[HEALTH_CLIENT_CERTIFICATE_MS] = 1000 * net_certificate_expires_secs(n->net);
-    health[HEALTH_CLUSTER_CERTIFICATE_MS] =
-        cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;
+    health[HEALTH_CLUSTER_CERTIFICATE_MS] = cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;
     health[HEALTH_SEGMENTS_MISSING] = archive->missing;
     health[HEALTH_SEGMENTS_LOST] = archive->lost;
-    health[HEALTH_BACKLOG_MISSING] =
-        storage_status(n->replica, STORE_BACKLOG)->report.missing;
+    health[HEALTH_BACKLOG_MISSING] = storage_status(n->replica, STORE_BACKLOG)->report.missing;
     /* Measure this node's clock against the majority of the clocks and not against
      * cluster time, which can itself be skewed. */
     struct replica_status status;
@@ -103,8 +98,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_CLOCK_AHEAD_MS] = skew_ms > 0 ? (uint64_t)skew_ms : 0;
     health[HEALTH_CLOCK_BEHIND_MS] = skew_ms < 0 ? (uint64_t)-skew_ms : 0;
     const struct quota_report *report = &n->quota_report;
-    bool is_recent =
-        report->at_ms != 0 && node_now_ms() < report->at_ms + QUOTA_RECENT_MS;
+    bool is_recent = report->at_ms != 0 && node_now_ms() < report->at_ms + QUOTA_RECENT_MS;
     health[HEALTH_QUOTA_CODE] = is_recent ? failure_of_quota(report->quota) : 0;
     health[HEALTH_QUOTA_TENANT] = report->tenant;
     health[HEALTH_QUOTA_OTHERS] = report->others;
@@ -130,8 +124,8 @@ static struct reported_health *
 find_reported(struct diagnostics *r, uint64_t node)
 {
     struct reported_health *oldest = r->reported;
-    for (struct reported_health *reported = r->reported;
-         reported < r->reported + LIMIT_PEERS; reported++) {
+    for (struct reported_health *reported = r->reported; reported < r->reported + LIMIT_PEERS;
+         reported++) {
         if (reported->node == node)
             return reported;
         if (reported->at_ms < oldest->at_ms)
@@ -193,8 +187,7 @@ sample_peer(struct node *n,
     if (log->last_index == 0 && cluster_peer(n->cluster, f->id, &link) == ST_OK)
         f->is_connected = link.is_connected;
     f->role = f->is_connected ? "unknown" : "unreachable";
-    if (f->is_connected && reported->node == f->id &&
-        now_ms < reported->at_ms + HEALTH_VALID_MS)
+    if (f->is_connected && reported->node == f->id && now_ms < reported->at_ms + HEALTH_VALID_MS)
         memcpy(f->health, reported->health, sizeof f->health);
     if (!f->is_connected || !status->is_serving)
         return;
@@ -265,8 +258,7 @@ scan_queues(struct node *n)
 {
     struct broker *b = replica_broker(n->replica);
     work_start(b, WORK_MONITOR, "health-monitor");
-    monitor_queues(&n->diagnostics.monitor, replica_state(n->replica), b,
-                   diagnostics_time_ms(n));
+    monitor_queues(&n->diagnostics.monitor, replica_state(n->replica), b, diagnostics_time_ms(n));
     work_stop(b);
 }
 
@@ -274,9 +266,8 @@ static void
 follow_leadership(struct node *n)
 {
     struct diagnostics *r = &n->diagnostics;
-    uint64_t leadership = broker_is_leading(replica_broker(n->replica))
-                              ? replica_lead_count(n->replica)
-                              : 0;
+    uint64_t leadership =
+        broker_is_leading(replica_broker(n->replica)) ? replica_lead_count(n->replica) : 0;
     if (leadership == r->leadership)
         return;
     monitor_clear(&r->monitor);
@@ -289,8 +280,7 @@ measure_disk(struct node *n, uint64_t now_ms)
 {
     struct disk_status disk;
     disk_get_status(n->disk, &disk);
-    if (disk.free_bytes <=
-        disk.capacity_bytes) /* Otherwise the free space is unknown. */
+    if (disk.free_bytes <= disk.capacity_bytes) /* Otherwise the free space is unknown. */
         forecast_add(&n->diagnostics.forecast, now_ms, disk.free_bytes, disk.log_bytes);
 }
 
@@ -301,8 +291,7 @@ static void
 measure_depths(struct node *n, const struct replica_status *status)
 {
     const struct rlog_status *log = &status->log;
-    if (!replica_accepts_clients(n->replica) || log->is_recovering ||
-        log->is_rejoining) {
+    if (!replica_accepts_clients(n->replica) || log->is_recovering || log->is_rejoining) {
         n->diagnostics.depths.next_queue = 0;
         return;
     }
@@ -366,8 +355,7 @@ diagnostics_monitor(struct node *n)
     replica_get_status(n->replica, &status);
     scan_cluster(n, &status, node_now_ms());
     if (r->monitor.at_ms == 0 ||
-        (r->leadership == 0 &&
-         diagnostics_time_ms(n) - r->monitor.at_ms >= MONITOR_SCAN_MS)) {
+        (r->leadership == 0 && diagnostics_time_ms(n) - r->monitor.at_ms >= MONITOR_SCAN_MS)) {
         /* The command needs a complete scan. Its report visits every queue anyway. */
         do
             scan_queues(n);

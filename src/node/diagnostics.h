@@ -46,8 +46,8 @@ void diagnostics_init(struct diagnostics *r);
 
 /* Frees the monitor's data and the depth history. */
 void diagnostics_fini(struct diagnostics *r);
-/* Starts a scan if one is due, or continues it. Call it in every event loop iteration. Returns true if the
- * caller should now request the health values of the monitored nodes. */
+/* Starts a scan if one is due, or continues it. Call it in every event loop iteration. Returns true
+ * if the caller should now request the health values of the monitored nodes. */
 bool node_diagnostics_tick(struct node *n, uint64_t now_ms);
 /* Returns true if a scan is unfinished, so the next iteration should follow at once. */
 bool diagnostics_is_scanning(const struct diagnostics *r);

@@ -15,14 +15,11 @@ log_space_change(struct node *n, bool is_full)
     disk_get_status(n->disk, &s);
     log_event(
         is_full ? LOG_WARN : LOG_INFO, is_full ? "disk.full" : "disk.space_recovered",
-        "free_bytes=%" PRIu64 " reserve_bytes=%" PRIu64 " log_bytes=%" PRIu64
-        " consequence=%s",
+        "free_bytes=%" PRIu64 " reserve_bytes=%" PRIu64 " log_bytes=%" PRIu64 " consequence=%s",
         s.free_bytes, s.reserve_bytes, s.log_bytes,
-        log_quote(
-            is_full
-                ? "the log is using its reserved space, or the backlog cannot grow; "
-                  "publishing stops while no quorum has free disk space"
-                : "the disk has space for the log and the backlog again"));
+        log_quote(is_full ? "the log is using its reserved space, or the backlog cannot grow; "
+                            "publishing stops while no quorum has free disk space"
+                          : "the disk has space for the log and the backlog again"));
 }
 
 static void

@@ -87,8 +87,7 @@ readyz_cb(void *ctx, const void *snapshot, struct bytes *out)
     if (m == NULL)
         return respond_no_snapshot(ctx, out);
     const char *reason = metrics_not_ready(m);
-    return reason == NULL ? respond(out, CODE_OK, "ok")
-                          : respond(out, CODE_UNAVAILABLE, reason);
+    return reason == NULL ? respond(out, CODE_OK, "ok") : respond(out, CODE_UNAVAILABLE, reason);
 }
 
 static int
@@ -101,8 +100,7 @@ status_cb(void *ctx, const void *snapshot, struct bytes *out)
     }
     const struct endpoints *p = ctx;
     bytes_printf(out, "{\"ready\":false,\"not_ready\":\"%s\"}\n",
-                 atomic_load(&p->has_started) ? "the core thread is not responding"
-                                              : "loading");
+                 atomic_load(&p->has_started) ? "the core thread is not responding" : "loading");
     return CODE_UNAVAILABLE;
 }
 
@@ -119,10 +117,8 @@ metrics_cb(void *ctx, const void *snapshot, struct bytes *out)
 }
 
 static const struct metrics_http_page ENDPOINTS[] = {
-    {"/metrics", PROM_CONTENT_TYPE, true, metrics_cb},
-    {"/livez", TEXT_TYPE, false, livez_cb},
-    {"/readyz", TEXT_TYPE, true, readyz_cb},
-    {"/startupz", TEXT_TYPE, false, startupz_cb},
+    {"/metrics", PROM_CONTENT_TYPE, true, metrics_cb}, {"/livez", TEXT_TYPE, false, livez_cb},
+    {"/readyz", TEXT_TYPE, true, readyz_cb},           {"/startupz", TEXT_TYPE, false, startupz_cb},
     {"/status", "application/json", true, status_cb},
 };
 
@@ -150,10 +146,8 @@ warn_if_exposed(const char *address)
     for (size_t i = 0; i < sizeof loopback / sizeof loopback[0]; i++)
         if (strncmp(address, loopback[i], strlen(loopback[i])) == 0)
             return;
-    log_event(
-        LOG_WARN, "metrics.exposed", "address=%s consequence=%s", log_quote(address),
-        log_quote(
-            "anyone who can reach this address can read metrics and queue names"));
+    log_event(LOG_WARN, "metrics.exposed", "address=%s consequence=%s", log_quote(address),
+              log_quote("anyone who can reach this address can read metrics and queue names"));
 }
 
 enum status
@@ -191,10 +185,7 @@ endpoints_close(struct endpoints *p)
 }
 
 void
-endpoints_progress(struct endpoints *p,
-                   const char *stage,
-                   uint64_t done,
-                   uint64_t total)
+endpoints_progress(struct endpoints *p, const char *stage, uint64_t done, uint64_t total)
 {
     if (p == NULL)
         return;

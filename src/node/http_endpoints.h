@@ -33,10 +33,7 @@ enum status endpoints_open(struct node *n, struct endpoints **ret_endpoints) MUS
 void endpoints_close(struct endpoints *p);
 /* Records the progress of a startup stage (node/progress.h) for the health pages. stage
  * must be a static string. */
-void endpoints_progress(struct endpoints *p,
-                        const char *stage,
-                        uint64_t done,
-                        uint64_t total);
+void endpoints_progress(struct endpoints *p, const char *stage, uint64_t done, uint64_t total);
 /* Marks startup as complete. */
 void endpoints_started(struct endpoints *p);
 /* Records that the event loop is alive, and collects a metrics snapshot if one was

@@ -28,8 +28,7 @@ static void
 end_phase(struct iteration_watch *w, const char *name, uint64_t idle_ns)
 {
     uint64_t now_ns = uv_hrtime();
-    uint64_t busy_ns =
-        w->phase_began_ns == 0 ? 0 : excess_u64(now_ns - w->phase_began_ns, idle_ns);
+    uint64_t busy_ns = w->phase_began_ns == 0 ? 0 : excess_u64(now_ns - w->phase_began_ns, idle_ns);
     w->phase_began_ns = now_ns;
     w->busy_ns += busy_ns;
     if (busy_ns >= w->slowest_ns) {
@@ -63,15 +62,13 @@ log_slow(struct node *n, const struct work_report *work, uint64_t now_ns)
         return;
     w->logged_at_ns = now_ns;
     w->logged_ns = w->busy_ns;
-    struct tenant_name tenant =
-        name_of_account(replica_state(n->replica), work->largest.account);
-    log_event(
-        LOG_WARN, "loop.slow",
-        "ms=%llu cpu_ms=%llu phase=%s steps=%llu work=%s work_steps=%llu tenant=%s",
-        (unsigned long long)(w->busy_ns / MS_NS),
-        (unsigned long long)((thread_cpu_ns() - w->cpu_ns) / MS_NS), w->slowest_phase,
-        (unsigned long long)work->steps, work->largest.name,
-        (unsigned long long)work->largest_steps, log_quote(tenant.text));
+    struct tenant_name tenant = name_of_account(replica_state(n->replica), work->largest.account);
+    log_event(LOG_WARN, "loop.slow",
+              "ms=%llu cpu_ms=%llu phase=%s steps=%llu work=%s work_steps=%llu tenant=%s",
+              (unsigned long long)(w->busy_ns / MS_NS),
+              (unsigned long long)((thread_cpu_ns() - w->cpu_ns) / MS_NS), w->slowest_phase,
+              (unsigned long long)work->steps, work->largest.name,
+              (unsigned long long)work->largest_steps, log_quote(tenant.text));
 }
 
 void

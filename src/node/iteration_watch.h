@@ -12,20 +12,17 @@ struct node;
 
 /* A zeroed struct has measured nothing. All times are in nanoseconds. */
 struct iteration_watch {
-    uint64_t
-        phase_began_ns; /* The monotonic time at which the current phase began, or 0. */
-    uint64_t busy_ns;   /* The finished phases of the current iteration. */
+    uint64_t phase_began_ns; /* The monotonic time at which the current phase began, or 0. */
+    uint64_t busy_ns;        /* The finished phases of the current iteration. */
     uint64_t slowest_ns;
     const char *slowest_phase;
     uint64_t idle_ns; /* The loop's total idle time at the start of the iteration. */
     uint64_t cpu_ns;  /* The thread's CPU time at the monotonic time cpu_read_ns. */
     uint64_t cpu_read_ns;
     uint64_t minute;
-    uint64_t longest_ns
-        [2]; /* The longest iteration of `minute`, and of the minute before. */
-    uint64_t max_steps; /* The most steps of any iteration. */
-    uint64_t
-        logged_ns; /* The duration of the last logged iteration, and when it ended. */
+    uint64_t longest_ns[2]; /* The longest iteration of `minute`, and of the minute before. */
+    uint64_t max_steps;     /* The most steps of any iteration. */
+    uint64_t logged_ns;     /* The duration of the last logged iteration, and when it ended. */
     uint64_t logged_at_ns;
 };
 

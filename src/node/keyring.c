@@ -28,10 +28,9 @@ static void
 log_suspension(struct keyring *k, bool is_suspended)
 {
     if (is_suspended)
-        log_event(
-            LOG_WARN, "keys.suspended", "reason=%s",
-            "\"this node is out of contact with the leader, so it accepts only the "
-            "control socket\"");
+        log_event(LOG_WARN, "keys.suspended", "reason=%s",
+                  "\"this node is out of contact with the leader, so it accepts only the "
+                  "control socket\"");
     else if (k->has_logged_suspension)
         log_event(LOG_INFO, "keys.resumed", "reason=%s",
                   "\"this node has the leader's access keys again\"");
@@ -39,11 +38,8 @@ log_suspension(struct keyring *k, bool is_suspended)
 }
 
 bool
-keyring_sync(struct keyring *k,
-             const struct state *s,
-             uint64_t wall_ms,
-             bool may_be_old,
-             bool is_suspended)
+keyring_sync(
+    struct keyring *k, const struct state *s, uint64_t wall_ms, bool may_be_old, bool is_suspended)
 {
     may_be_old = may_be_old || is_suspended;
     if (k->keys->is_suspended != is_suspended)
@@ -52,8 +48,7 @@ keyring_sync(struct keyring *k,
              wall_ms < k->keys->expires_ms)
         return false;
     k->version = s->access_version;
-    struct access_keys *fresh =
-        is_suspended ? access_keys_new(0) : access_keys_of(s, wall_ms);
+    struct access_keys *fresh = is_suspended ? access_keys_new(0) : access_keys_of(s, wall_ms);
     fresh->may_be_old = may_be_old;
     fresh->is_suspended = is_suspended;
     (void)pthread_mutex_lock(&k->lock);

@@ -30,11 +30,8 @@ void keyring_fini(struct keyring *k);
  *
  * Call it on the core thread in every iteration, before sending RPC messages. A change
  * to an access key then takes effect before the reply that confirms it. */
-bool keyring_sync(struct keyring *k,
-                  const struct state *s,
-                  uint64_t wall_ms,
-                  bool may_be_old,
-                  bool is_suspended);
+bool keyring_sync(
+    struct keyring *k, const struct state *s, uint64_t wall_ms, bool may_be_old, bool is_suspended);
 /* Returns a reference to the current set, which the caller releases with
  * access_keys_put(). Any thread can call it. keyring points to a struct keyring and is
  * untyped because protocols use this function as a callback. */

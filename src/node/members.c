@@ -19,16 +19,14 @@ node_members(const struct node *n, struct rlog_members *ret_members)
     const struct rlog *r = replica_rlog(n->replica);
     const struct rlog_bootstrap_status *reported = rlog_bootstrap_status(r);
     if (rlog_newest_members(r, ret_members) == 0)
-        *ret_members =
-            reported != NULL ? reported->members : n->config->initial_cluster;
+        *ret_members = reported != NULL ? reported->members : n->config->initial_cluster;
 }
 
 bool
 node_is_joining(const struct node *n)
 {
     struct rlog_members members;
-    return disk_is_joining(n->disk) &&
-           rlog_newest_members(replica_rlog(n->replica), &members) == 0;
+    return disk_is_joining(n->disk) && rlog_newest_members(replica_rlog(n->replica), &members) == 0;
 }
 
 uint64_t
@@ -47,9 +45,8 @@ log_members(const struct rlog_members *m)
     char text[RLOG_MEMBERS_MAX * 160] = "";
     size_t size = 0;
     for (uint32_t i = 0; i < m->count && size < sizeof text; i++)
-        size += (size_t)snprintf(text + size, sizeof text - size, "%s%llu=%s%s",
-                                 i > 0 ? "," : "", (unsigned long long)m->members[i].id,
-                                 m->members[i].address,
+        size += (size_t)snprintf(text + size, sizeof text - size, "%s%llu=%s%s", i > 0 ? "," : "",
+                                 (unsigned long long)m->members[i].id, m->members[i].address,
                                  m->members[i].is_voter ? "" : " (standby)");
     log_event(LOG_INFO, "cluster.members", "count=%u members=%s", (unsigned)m->count,
               log_quote(text));
@@ -113,8 +110,8 @@ is_rejected_by_peers(const struct node *n)
 static void
 watch_removal(struct node *n)
 {
-    bool is_removed = !node_is_joining(n) && !rlog_is_blank(replica_rlog(n->replica)) &&
-                      is_rejected_by_peers(n);
+    bool is_removed =
+        !node_is_joining(n) && !rlog_is_blank(replica_rlog(n->replica)) && is_rejected_by_peers(n);
     if (is_removed == n->is_removed)
         return;
     n->is_removed = is_removed;

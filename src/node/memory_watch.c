@@ -43,9 +43,8 @@ node_init_memory(struct node *n)
               "limit_bytes=%" PRIu64 " limited_by=%s messages_bytes=%" PRIu64
               " pending_output_bytes=%" PRIu64 " pending_request_bytes=%" PRIu64
               " preauth_bytes=%" PRIu64,
-              m->limit_bytes, m->limited_by, m->messages_bytes,
-              m->net.pending_output_bytes, m->net.pending_request_bytes,
-              m->net.preauth_bytes);
+              m->limit_bytes, m->limited_by, m->messages_bytes, m->net.pending_output_bytes,
+              m->net.pending_request_bytes, m->net.preauth_bytes);
 }
 
 static void
@@ -56,13 +55,12 @@ set_pressure(struct node *n, bool has_pressure, const struct memory_use *use)
     net_set_memory(n->net, !has_pressure);
     log_event(has_pressure ? LOG_WARN : LOG_INFO,
               has_pressure ? "memory.pressure" : "memory.recovered",
-              "resident_bytes=%" PRIu64 " address_bytes=%" PRIu64
-              " limit_bytes=%" PRIu64 " consequence=%s",
+              "resident_bytes=%" PRIu64 " address_bytes=%" PRIu64 " limit_bytes=%" PRIu64
+              " consequence=%s",
               use->resident_bytes, use->address_bytes, n->memory.limit_bytes,
-              log_quote(has_pressure
-                            ? "publishing stops, slow consumers are disconnected, and "
-                              "new clients are admitted one at a time"
-                            : "normal operation resumes"));
+              log_quote(has_pressure ? "publishing stops, slow consumers are disconnected, and "
+                                       "new clients are admitted one at a time"
+                                     : "normal operation resumes"));
 }
 
 void
@@ -86,26 +84,22 @@ node_watch_memory(struct node *n, uint64_t now_ms)
 }
 
 static void __attribute__((noreturn))
-exit_without_memory(const struct node *n,
-                    const struct replica_load *load,
-                    uint64_t resident_bytes)
+exit_without_memory(const struct node *n, const struct replica_load *load, uint64_t resident_bytes)
 {
     char consequence[400];
-    uint64_t needed_bytes =
-        memory_needed_bytes(&n->memory, n->load_base_bytes, resident_bytes,
-                            load->done_bytes, load->left_bytes);
-    (void)snprintf(
-        consequence, sizeof consequence,
-        "exiting; raise %s to about %" PRIu64 " MiB and start the node again%s",
-        memory_limit_name(&n->memory), needed_bytes >> 20,
-        strcmp(load->stage, "install") == 0
-            ? " (a restart alone may suffice, because it frees the old state)"
-            : "");
+    uint64_t needed_bytes = memory_needed_bytes(&n->memory, n->load_base_bytes, resident_bytes,
+                                                load->done_bytes, load->left_bytes);
+    (void)snprintf(consequence, sizeof consequence,
+                   "exiting; raise %s to about %" PRIu64 " MiB and start the node again%s",
+                   memory_limit_name(&n->memory), needed_bytes >> 20,
+                   strcmp(load->stage, "install") == 0
+                       ? " (a restart alone may suffice, because it frees the old state)"
+                       : "");
     log_event(LOG_ERROR, "memory.insufficient",
               "stage=%s needed_bytes=%" PRIu64 " limit_bytes=%" PRIu64
               " limited_by=%s consequence=%s",
-              load->stage, needed_bytes, n->memory.configured_bytes,
-              n->memory.limited_by, log_quote(consequence));
+              load->stage, needed_bytes, n->memory.configured_bytes, n->memory.limited_by,
+              log_quote(consequence));
     /* Exit at once, because the node cannot shut down cleanly while it replays its log.
      * The effect on the files is the same as that of SIGKILL, so no data is lost. */
     _exit(1);

@@ -3,9 +3,9 @@
 #include "metrics/metrics.h"
 
 #include "base/mem.h"
-#include "broker/memory.h"
-#include "broker/backlog/pager_status.h"
 #include "broker/admin/stats.h"
+#include "broker/backlog/pager_status.h"
+#include "broker/memory.h"
 #include "broker/work.h"
 #include "node/bootstrap.h"
 #include "node/members.h"
@@ -13,8 +13,8 @@
 #include "queue/backlog/backlog.h"
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "replica/archiving.h"
 
@@ -61,9 +61,7 @@ watch_submitted(struct commit_watch *w, const struct rlog_status *log, uint64_t 
 }
 
 void
-commit_watch_tick(struct commit_watch *w,
-                  const struct rlog_status *log,
-                  uint64_t now_ns)
+commit_watch_tick(struct commit_watch *w, const struct rlog_status *log, uint64_t now_ns)
 {
     watch_leader(w, log);
     if (log->role != RLOG_LEADER) {
@@ -108,8 +106,7 @@ collect_queue(const struct broker *b,
     to->delayed = live.columns[STATS_DELAYED] - live.retrying;
     to->polls = live.polls;
     to->paused = q->is_paused;
-    uint64_t elsewhere =
-        q->counts.in_flight + q->counts.dead + live.columns[STATS_DELAYED];
+    uint64_t elsewhere = q->counts.in_flight + q->counts.dead + live.columns[STATS_DELAYED];
     to->waiting = q->counts.messages > elsewhere ? q->counts.messages - elsewhere : 0;
     to->oldest_age_ms = oldest_age_ms(q, now_ms);
     to->backlog_age_ms = backlog_age_ms(q, now_ms);
@@ -117,10 +114,9 @@ collect_queue(const struct broker *b,
     to->max_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
     to->resident_bytes = queue_resident_bytes(q);
     /* The memory that is set aside for the messages' histories lowers the limit. */
-    to->max_resident_bytes =
-        max_u64(excess_u64(memory_queue_max_bytes(b, q) + to->resident_bytes,
-                           memory_queue_used_bytes(q)),
-                1);
+    to->max_resident_bytes = max_u64(
+        excess_u64(memory_queue_max_bytes(b, q) + to->resident_bytes, memory_queue_used_bytes(q)),
+        1);
     to->segments = q->segments.count;
     to->unreadable_messages = broker_queue_paging(q).unreadable_messages;
     to->connections[0][ROLE_PUBLISHER] = live.columns[STATS_PUBLISHERS];
@@ -210,13 +206,10 @@ collect_subscriptions(const struct state *s,
     for (int pass = 0; pass < 2; pass++) {
         for (const struct tree_node *node = tree_first(&s->subscriptions);
              node != NULL && count < LIMIT_QUEUES; node = tree_next(node)) {
-            const struct subscription *sub =
-                CONTAINER_OF(node, struct subscription, in_state);
-            bool needs_attention = sub->queue == NULL ||
-                                   sub->fields.position.is_behind ||
+            const struct subscription *sub = CONTAINER_OF(node, struct subscription, in_state);
+            bool needs_attention = sub->queue == NULL || sub->fields.position.is_behind ||
                                    sub->fields.position.missed > 0;
-            if (pass == 0 ? !needs_attention
-                          : needs_attention || !is_reported(s, b, sub->queue))
+            if (pass == 0 ? !needs_attention : needs_attention || !is_reported(s, b, sub->queue))
                 continue;
             if (rows != NULL)
                 collect_subscription(s, sub, &rows[count]);
@@ -242,8 +235,8 @@ collect_quotas(const struct state *s, bool is_leader, struct metrics_quota *rows
             if (usage == 0 && limit > QUOTA_MAX && t->rejected[id] == 0)
                 continue;
             if (rows != NULL)
-                rows[count] = (struct metrics_quota){quota_tenant_name(s, t), id, usage,
-                                                     limit, t->rejected[id]};
+                rows[count] = (struct metrics_quota){quota_tenant_name(s, t), id, usage, limit,
+                                                     t->rejected[id]};
             count++;
         }
     }
@@ -256,8 +249,7 @@ metrics_collect(struct node *n)
     const struct state *s = replica_state(n->replica);
     const struct broker *b = replica_broker(n->replica);
     assert(s->queue_count <= LIMIT_QUEUES);
-    struct metrics *m =
-        mem_calloc(1, sizeof *m + s->queue_count * sizeof(struct metrics_queue));
+    struct metrics *m = mem_calloc(1, sizeof *m + s->queue_count * sizeof(struct metrics_queue));
     m->node_id = n->config->node_id;
     m->started_ms = n->started_ms;
     replica_get_status(n->replica, &m->replica);

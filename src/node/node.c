@@ -29,8 +29,7 @@ node_queue_settings(const struct node *n, enum queue_tier tier, uint64_t *ret_se
         if (n->config->has_setting[i])
             ret_settings[i] = n->config->settings[i];
     /* A default delivery limit follows an explicit max-retries (broker/delivery/retry.h). */
-    if (n->config->has_setting[SETTING_MAX_RETRIES] &&
-        ret_settings[SETTING_MAX_DELIVERIES] == 0 &&
+    if (n->config->has_setting[SETTING_MAX_RETRIES] && ret_settings[SETTING_MAX_DELIVERIES] == 0 &&
         ret_settings[SETTING_EXHAUST_ON] == EXHAUST_ON_FAILURE)
         ret_settings[SETTING_EXHAUST_ON] = EXHAUST_ON_AUTO;
     ret_settings[SETTING_LOG_LEVEL] = n->config->log_level;

@@ -36,9 +36,8 @@ struct startup {
     struct progress progress;
     uint64_t replay_from; /* The applied index when the log was opened. */
     uint64_t replay_done; /* The current applied index. */
-    uint64_t
-        replay_poll;    /* The pending storage_poll() that follows the replay, or 0. */
-    uint64_t replay_to; /* The last index when the log was opened. */
+    uint64_t replay_poll; /* The pending storage_poll() that follows the replay, or 0. */
+    uint64_t replay_to;   /* The last index when the log was opened. */
     bool is_replaying;
 };
 
@@ -77,8 +76,7 @@ struct node {
     struct archive_scan *archive_tasks;
     struct command *backlog_drop; /* The "backlog drop" in progress, or NULL. */
     struct backup *backup;        /* The backup in progress, or NULL. */
-    uint32_t
-        backup_id; /* Identifies the backup that the node was restored from, or is 0. */
+    uint32_t backup_id; /* Identifies the backup that the node was restored from, or is 0. */
     struct endpoints *endpoints; /* NULL if metrics-listen is not set. */
     struct commit_watch watch;
     struct diagnostics diagnostics;
@@ -109,8 +107,8 @@ struct node {
     uint64_t load_check_bytes;
     uint64_t memory_trim_ms;     /* The earliest time for the next mem_trim(). */
     uint64_t certificates_at_ms; /* When to check certificate expiry next. */
-    uint64_t rejections_at_ms; /* The earliest time to log rejected publishes again. */
-    uint64_t quotas_at_ms;     /* When to look for exceeded quotas next. */
+    uint64_t rejections_at_ms;   /* The earliest time to log rejected publishes again. */
+    uint64_t quotas_at_ms;       /* When to look for exceeded quotas next. */
     /* The quota with the most rejections when the node last logged any. */
     struct quota_report {
         uint64_t at_ms;  /* The time of that report, or 0 if there was none. */
@@ -131,7 +129,7 @@ struct node {
     struct notify notify;
     struct startup startup;
     struct bootstrap bootstrap;
-    bool is_failed; /* True after a fatal error. The process must exit with status 1. */
+    bool is_failed;     /* True after a fatal error. The process must exit with status 1. */
     bool was_disk_full; /* The disk state that was last logged. */
     bool was_disk_slow;
     bool has_memory_pressure;

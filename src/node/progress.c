@@ -27,10 +27,10 @@ progress_update(struct progress *p,
     if (now_ms - p->reported_ms < REPORT_INTERVAL_MS)
         return;
     p->reported_ms = now_ms;
-    log_event(LOG_INFO, "start.progress", "stage=%s done=%" PRIu64 " total=%" PRIu64,
-              stage, done, total);
-    (void)snprintf(status, sizeof status, "Starting: %s, %" PRIu64 " of %" PRIu64,
-                   stage, done, total);
+    log_event(LOG_INFO, "start.progress", "stage=%s done=%" PRIu64 " total=%" PRIu64, stage, done,
+              total);
+    (void)snprintf(status, sizeof status, "Starting: %s, %" PRIu64 " of %" PRIu64, stage, done,
+                   total);
     notify_extend(notify, EXTEND_MS, status);
 }
 
@@ -39,7 +39,7 @@ progress_end(struct progress *p, uint64_t total, uint64_t now_ms)
 {
     if (p->stage == NULL)
         return;
-    log_event(LOG_INFO, "start.stage", "stage=%s total=%" PRIu64 " ms=%" PRIu64,
-              p->stage, total, now_ms - p->begin_ms);
+    log_event(LOG_INFO, "start.stage", "stage=%s total=%" PRIu64 " ms=%" PRIu64, p->stage, total,
+              now_ms - p->begin_ms);
     p->stage = NULL;
 }

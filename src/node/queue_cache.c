@@ -85,8 +85,7 @@ node_count_traffic(struct node *n, uint64_t now_ms)
         uint64_t received = 0;
         if (net_get_traffic(n->net, row->number, &sent, &received) != ST_OK)
             continue;
-        replica_add_usage(n->replica, row->number, sent - row->sent,
-                          received - row->received);
+        replica_add_usage(n->replica, row->number, sent - row->sent, received - row->received);
         row->sent = sent;
         row->received = received;
     }

@@ -5,8 +5,8 @@
  * LOG_EVERY_MS, so clients can cause at most REJECTION_ROWS + 1 lines of each kind in that time. */
 #include "node/parts.h"
 
-#include "broker/tenant/quota.h"
 #include "broker/publish/rejections.h"
+#include "broker/tenant/quota.h"
 
 #include <inttypes.h>
 
@@ -14,16 +14,12 @@
 #define QUOTA_SCAN_MS 1000
 
 static void
-log_quota(const struct state *s,
-          const struct tenant *t,
-          enum quota_id id,
-          uint64_t count)
+log_quota(const struct state *s, const struct tenant *t, enum quota_id id, uint64_t count)
 {
     log_event(LOG_WARN, "quota.exceeded",
               "tenant=%s quota=%s limit=%s usage=%" PRIu64 " rejected=%" PRIu64,
               log_quote(quota_tenant_name(s, t).text), quota_info(id)->name,
-              quota_format(quota_limit(&t->quotas, id)).text, tenant_usage(t, id),
-              count);
+              quota_format(quota_limit(&t->quotas, id)).text, tenant_usage(t, id), count);
 }
 
 static void
@@ -64,8 +60,7 @@ node_log_rejections(struct node *n, uint64_t now_ms)
     struct rejections r;
     if (now_ms >= n->quotas_at_ms)
         log_quotas(n, now_ms);
-    if (now_ms < n->rejections_at_ms ||
-        !broker_take_rejections(replica_broker(n->replica), &r))
+    if (now_ms < n->rejections_at_ms || !broker_take_rejections(replica_broker(n->replica), &r))
         return;
     n->rejections_at_ms = now_ms + LOG_EVERY_MS;
     for (const struct rejection_row *row = r.rows; row < r.rows + r.row_count; row++) {
@@ -76,8 +71,8 @@ node_log_rejections(struct node *n, uint64_t now_ms)
         }
         log_event(LOG_WARN, "publish.rejected",
                   "queue=%s reason=%s messages=%" PRIu64 " code=%u error=%s", q->name,
-                  rejection_reason_name(rejection_reason_of(row->code)), row->messages,
-                  row->code, log_quote(failure_text(row->code)));
+                  rejection_reason_name(rejection_reason_of(row->code)), row->messages, row->code,
+                  log_quote(failure_text(row->code)));
     }
     if (r.unlisted > 0)
         log_event(LOG_WARN, "publish.rejected", "suppressed=%" PRIu64, r.unlisted);

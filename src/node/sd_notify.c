@@ -86,9 +86,8 @@ notify_reloading(struct notify *n)
     char text[TEXT_MAX];
     struct timespec t;
     (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    (void)snprintf(
-        text, sizeof text, "RELOADING=1\nMONOTONIC_USEC=%llu\nSTATUS=Reloading\n",
-        (unsigned long long)t.tv_sec * 1000000 + (unsigned long long)t.tv_nsec / 1000);
+    (void)snprintf(text, sizeof text, "RELOADING=1\nMONOTONIC_USEC=%llu\nSTATUS=Reloading\n",
+                   (unsigned long long)t.tv_sec * 1000000 + (unsigned long long)t.tv_nsec / 1000);
     send_text(n, text);
 }
 

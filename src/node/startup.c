@@ -13,8 +13,7 @@ void
 node_scan_progress_cb(void *ctx, uint64_t done, uint64_t total)
 {
     struct node *n = ctx;
-    progress_update(&n->startup.progress, &n->notify, "log", done, total,
-                    node_now_ms());
+    progress_update(&n->startup.progress, &n->notify, "log", done, total, node_now_ms());
     endpoints_progress(n->endpoints, "log", done, total);
     if (done == total)
         progress_end(&n->startup.progress, total, node_now_ms());
@@ -24,8 +23,7 @@ void
 node_load_progress_cb(void *ctx, uint64_t done, uint64_t total)
 {
     struct node *n = ctx;
-    progress_update(&n->startup.progress, &n->notify, "snapshot", done, total,
-                    node_now_ms());
+    progress_update(&n->startup.progress, &n->notify, "snapshot", done, total, node_now_ms());
     endpoints_progress(n->endpoints, "snapshot", done, total);
     if (done == total)
         progress_end(&n->startup.progress, total, node_now_ms());
@@ -55,9 +53,8 @@ watch_replay(struct node *n, uint64_t now_ms)
     mem_load_step();
     if (s.last_index < start->replay_to)
         start->replay_to = s.last_index;
-    uint64_t total = start->replay_to > start->replay_from
-                         ? start->replay_to - start->replay_from
-                         : 0;
+    uint64_t total =
+        start->replay_to > start->replay_from ? start->replay_to - start->replay_from : 0;
     if (s.applied_index < start->replay_to) {
         /* Report only real progress. A node without a leader makes none. */
         if (s.applied_index > start->replay_done)
@@ -105,17 +102,14 @@ void
 node_create_initial_key(struct node *n)
 {
     struct broker *b = replica_broker(n->replica);
-    struct record_access key = {
-        .rules = slice_from_text("*:publish,consume,inspect,manage,admin")};
+    struct record_access key = {.rules = slice_from_text("*:publish,consume,inspect,manage,admin")};
     uint64_t batch = 0;
     /* Access key numbers are never reused, so next_key equals KEY_FIRST only if the cluster
      * has never had a key. If a failover loses the record that creates the key, next_key
      * reverts and the next leader retries. Backups preserve next_key. */
-    if (n->config->initial_admin_key == NULL ||
-        replica_state(n->replica)->next_key != KEY_FIRST || !broker_is_leading(b) ||
-        !replica_accepts_requests(n->replica) ||
-        !config_parse_access_key(n->config->initial_admin_key, &key.id,
-                                 &key.secrets[0]))
+    if (n->config->initial_admin_key == NULL || replica_state(n->replica)->next_key != KEY_FIRST ||
+        !broker_is_leading(b) || !replica_accepts_requests(n->replica) ||
+        !config_parse_access_key(n->config->initial_admin_key, &key.id, &key.secrets[0]))
         return;
     broker_set_actor(b, NULL);
     if (broker_set_access(b, &key, &batch) == ST_OK)

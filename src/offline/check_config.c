@@ -18,10 +18,7 @@
 #include <unistd.h>
 
 static bool
-report_error(const struct config *c,
-             const char *key,
-             const char *file,
-             const char *what)
+report_error(const struct config *c, const char *key, const char *file, const char *what)
 {
     (void)fprintf(stderr, "holdfastd: %s: %s: %s: %s\n", c->file, key, file, what);
     return false;
@@ -53,10 +50,9 @@ check_client_files(const struct config *c)
     if (fault.file != NULL && fault.file == c->amqp_client_ca)
         return report_error(c, "amqp-client-ca", fault.file, fault.reason);
     bool is_key = fault.file == c->tls_key;
-    return report_error(
-        c, is_key ? "tls-key" : "tls-cert", is_key ? c->tls_key : c->tls_cert,
-        fault.is_mismatch ? "the key does not match the certificate in tls-cert"
-                          : fault.reason);
+    return report_error(c, is_key ? "tls-key" : "tls-cert", is_key ? c->tls_key : c->tls_cert,
+                        fault.is_mismatch ? "the key does not match the certificate in tls-cert"
+                                          : fault.reason);
 }
 
 static bool
@@ -106,8 +102,7 @@ check_data_dir(const struct config *c)
         return true;
     if (access(c->data_dir, R_OK | W_OK | X_OK) != 0)
         return report_error(c, "data-dir", c->data_dir, strerror(errno));
-    return S_ISDIR(s.st_mode) ||
-           report_error(c, "data-dir", c->data_dir, strerror(ENOTDIR));
+    return S_ISDIR(s.st_mode) || report_error(c, "data-dir", c->data_dir, strerror(ENOTDIR));
 }
 
 static bool
@@ -125,8 +120,8 @@ static bool
 check_control_socket(const struct config *c)
 {
     const char *socket = c->control_socket;
-    bool is_created_later = strncmp(socket, "/run/", 5) == 0 ||
-                            strncmp(socket, c->data_dir, strlen(c->data_dir)) == 0;
+    bool is_created_later =
+        strncmp(socket, "/run/", 5) == 0 || strncmp(socket, c->data_dir, strlen(c->data_dir)) == 0;
     if (strlen(socket) >= sizeof((struct sockaddr_un *)NULL)->sun_path)
         return report_error(c, "control-socket", socket, strerror(ENAMETOOLONG));
     int error = try_dir(socket);
@@ -138,15 +133,11 @@ static bool
 check_read(const struct config *c)
 {
     char boot_id[256];
-    bool is_valid =
-        strcmp(c->file, CONFIG_ENVIRONMENT) == 0 || is_readable(c, "--config", c->file);
+    bool is_valid = strcmp(c->file, CONFIG_ENVIRONMENT) == 0 || is_readable(c, "--config", c->file);
     if (c->cluster_token_file != NULL)
-        is_valid =
-            is_readable(c, "cluster-token-file", c->cluster_token_file) && is_valid;
+        is_valid = is_readable(c, "cluster-token-file", c->cluster_token_file) && is_valid;
     if (c->initial_admin_key_file != NULL)
-        is_valid =
-            is_readable(c, "initial-admin-key-file", c->initial_admin_key_file) &&
-            is_valid;
+        is_valid = is_readable(c, "initial-admin-key-file", c->initial_admin_key_file) && is_valid;
     if (config_boot_id(c->boot_id_file, boot_id, sizeof boot_id) != ST_OK)
         is_valid = report_error(c, "boot-id-file", c->boot_id_file, strerror(errno));
     return is_valid;
@@ -170,7 +161,7 @@ config_check(const struct config *c, const char *user)
     is_valid = check_log_file(c) && is_valid;
     is_valid = check_control_socket(c) && is_valid;
     (void)fprintf(is_valid ? stdout : stderr, "%s%s: %s, checked as user %s (%s)\n",
-                  is_valid ? "" : "holdfastd: ", c->file, is_valid ? "OK" : "FAILED",
-                  as.name, as.reason);
+                  is_valid ? "" : "holdfastd: ", c->file, is_valid ? "OK" : "FAILED", as.name,
+                  as.reason);
     return is_valid ? EXIT_DONE : EXIT_FAILED;
 }

@@ -32,27 +32,21 @@ struct bindings {
 static void
 report_error(struct bindings *p, const char *key, const char *text, const char *what)
 {
-    (void)fprintf(stderr, "holdfastd: %s: %s: %s: %s\n", p->config->file, key, text,
-                  what);
+    (void)fprintf(stderr, "holdfastd: %s: %s: %s: %s\n", p->config->file, key, text, what);
     p->is_valid = false;
 }
 
 /* Resolves host and adds a binding for each of its addresses. If is_numeric is true,
  * host must be an IP address. */
 static void
-add(struct bindings *p,
-    struct binding binding,
-    const char *host,
-    const char *port,
-    bool is_numeric)
+add(struct bindings *p, struct binding binding, const char *host, const char *port, bool is_numeric)
 {
     struct socket_address found[RESOLVED_MAX];
     size_t count = 0;
     if (socket_resolve(host, port, is_numeric, found, RESOLVED_MAX, &count) != ST_OK) {
         report_error(p, binding.key, binding.text,
-                     is_numeric
-                         ? "expected an IP address and a port, such as 0.0.0.0:9443"
-                         : "the host name does not resolve");
+                     is_numeric ? "expected an IP address and a port, such as 0.0.0.0:9443"
+                                : "the host name does not resolve");
         return;
     }
     for (size_t i = 0; i < count && p->count < BINDINGS_MAX; i++) {
@@ -130,8 +124,8 @@ check_ports(struct bindings *p)
             const struct binding *b = &p->items[k];
             if (a->text == b->text || !conflicts_with(a, b))
                 continue;
-            (void)snprintf(what, sizeof what, "the port is already used by %s = %s",
-                           b->key, b->text);
+            (void)snprintf(what, sizeof what, "the port is already used by %s = %s", b->key,
+                           b->text);
             report_error(p, a->key, a->text, what);
             break;
         }

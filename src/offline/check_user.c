@@ -68,16 +68,12 @@ read_unit(const char *path, const char *config, struct config_user *u, bool *is_
 
 /* Reads the unit's drop-in files, such as those that `systemctl edit` creates. */
 static void
-read_drop_ins(const char *root,
-              const char *config,
-              struct config_user *u,
-              bool *is_ours)
+read_drop_ins(const char *root, const char *config, struct config_user *u, bool *is_ours)
 {
     char pattern[PATH_BYTES];
     for (size_t i = DIR_COUNT; i-- > 0;) {
         glob_t found;
-        (void)snprintf(pattern, sizeof pattern, "%s%s/" UNIT ".d/*.conf", root,
-                       DIRS[i]);
+        (void)snprintf(pattern, sizeof pattern, "%s%s/" UNIT ".d/*.conf", root, DIRS[i]);
         if (glob(pattern, 0, NULL, &found) != 0)
             continue;
         for (size_t k = 0; k < found.gl_pathc; k++)
@@ -157,25 +153,22 @@ choose(const struct config *c, const char *named, struct config_user *u)
 }
 
 enum status
-config_user_become(const struct config *c,
-                   const char *named,
-                   struct config_user *ret_user)
+config_user_become(const struct config *c, const char *named, struct config_user *ret_user)
 {
     memset(ret_user, 0, sizeof *ret_user);
     choose(c, named, ret_user);
     uid_t uid;
     gid_t gid;
     if (!find(ret_user->name, &uid, &gid)) {
-        (void)fprintf(stderr, "holdfastd: user '%s' does not exist (%s)\n",
-                      ret_user->name, ret_user->reason);
+        (void)fprintf(stderr, "holdfastd: user '%s' does not exist (%s)\n", ret_user->name,
+                      ret_user->reason);
         return ST_DENIED;
     }
     if (uid == geteuid())
         return ST_OK;
     if (initgroups(ret_user->name, gid) != 0 || setresgid(gid, gid, gid) != 0 ||
         setresuid(uid, uid, uid) != 0) {
-        (void)fprintf(stderr,
-                      "holdfastd: only root can run the check as user '%s' (%s): %s\n",
+        (void)fprintf(stderr, "holdfastd: only root can run the check as user '%s' (%s): %s\n",
                       ret_user->name, ret_user->reason, strerror(errno));
         return ST_DENIED;
     }

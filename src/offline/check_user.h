@@ -33,8 +33,7 @@ enum status config_user_become(const struct config *c,
 /* Reads the user and the working directory from the systemd unit. root is a path
  * prefix, which is "" except in tests. Returns ST_NOTFOUND if there is no unit or the
  * unit uses another configuration file. */
-enum status config_user_of_unit(const char *root,
-                                const char *config,
-                                struct config_user *ret_user) MUST_USE;
+enum status
+config_user_of_unit(const char *root, const char *config, struct config_user *ret_user) MUST_USE;
 
 #endif

@@ -48,13 +48,11 @@ data_become_owner(const char *dir)
     struct stat owner;
     if (geteuid() != 0 || !find_owner(dir, &owner) || owner.st_uid == 0)
         return EXIT_DONE;
-    if (setgroups(0, NULL) == 0 && setgid(owner.st_gid) == 0 &&
-        setuid(owner.st_uid) == 0)
+    if (setgroups(0, NULL) == 0 && setgid(owner.st_gid) == 0 && setuid(owner.st_uid) == 0)
         return EXIT_DONE;
-    (void)fprintf(
-        stderr,
-        "holdfastd: %s belongs to user %u, but switching to that user failed: %s\n",
-        dir, (unsigned)owner.st_uid, strerror(errno));
+    (void)fprintf(stderr,
+                  "holdfastd: %s belongs to user %u, but switching to that user failed: %s\n", dir,
+                  (unsigned)owner.st_uid, strerror(errno));
     return EXIT_FAILED;
 }
 
@@ -74,8 +72,7 @@ data_disk_options(const struct data_options *o, char *boot_id)
 {
     struct disk_options d = {
         .dir = o->dir, .boot_id = boot_id, .salvage_cb = entry_has_damaged_bodies};
-    const char *file =
-        o->config != NULL ? o->config->boot_id_file : CONFIG_BOOT_ID_FILE;
+    const char *file = o->config != NULL ? o->config->boot_id_file : CONFIG_BOOT_ID_FILE;
     if (config_boot_id(file, boot_id, DISK_BOOT_ID_MAX + 1) != ST_OK)
         boot_id[0] = '\0';
     if (o->config != NULL) {
@@ -105,8 +102,7 @@ found_cb(void *ctx, const struct disk_finding *f)
 {
     struct listing *l = ctx;
     if (!l->is_json) {
-        (void)printf("%-40s %-8s %s\n", f->file, f->is_damaged ? "DAMAGED" : "ok",
-                     f->detail);
+        (void)printf("%-40s %-8s %s\n", f->file, f->is_damaged ? "DAMAGED" : "ok", f->detail);
         return;
     }
     json_object_begin(&l->w, NULL);
@@ -160,9 +156,8 @@ print_verdict(const struct disk_verdict *v, const struct log_trial *trial)
     struct bytes failures = {0};
     (void)printf("node %llu, term %llu, %u member%s, snapshot up to %llu, log %llu to "
                  "%llu, last entry in term %llu%s%s\n",
-                 (unsigned long long)v->node_id, (unsigned long long)v->term,
-                 v->members.count, v->members.count == 1 ? "" : "s",
-                 (unsigned long long)v->snapshot_index,
+                 (unsigned long long)v->node_id, (unsigned long long)v->term, v->members.count,
+                 v->members.count == 1 ? "" : "s", (unsigned long long)v->snapshot_index,
                  (unsigned long long)v->first_index, (unsigned long long)v->last_index,
                  (unsigned long long)v->last_term,
                  v->is_torn ? ", followed by a torn tail that will be truncated" : "",
@@ -202,12 +197,11 @@ check_log(const struct disk_options *disk,
     if (st == ST_OK && trial->failure_count > 0) {
         unsigned long long index = trial->failures[0].index;
         st = ST_CORRUPT;
-        (void)snprintf(
-            v->error.text, sizeof v->error.text,
-            "log entry %llu cannot be applied; to skip it, stop all nodes and "
-            "run 'holdfastctl data skip-record --config FILE --index %llu' on "
-            "each; see SKIPPING A LOG RECORD in holdfast-cluster(7)",
-            index, index);
+        (void)snprintf(v->error.text, sizeof v->error.text,
+                       "log entry %llu cannot be applied; to skip it, stop all nodes and "
+                       "run 'holdfastctl data skip-record --config FILE --index %llu' on "
+                       "each; see SKIPPING A LOG RECORD in holdfast-cluster(7)",
+                       index, index);
     }
     if (st != ST_CORRUPT && st != ST_VERSION)
         return st;
@@ -237,15 +231,14 @@ data_check(const struct data_options *options)
         bytes_fini(&l.out);
         return data_fail(st, &v.error);
     }
+    v.damaged_files += data_check_archives(options->dir, v.snapshot_index, found_cb, &l);
     v.damaged_files +=
-        data_check_archives(options->dir, v.snapshot_index, found_cb, &l);
-    v.damaged_files += data_check_backlog(
-        &(struct backlog_check){.dir = options->dir,
-                                .snapshot_index = v.snapshot_index,
-                                .entries = v.status == ST_OK ? entries : NULL,
-                                .reads_files = true,
-                                .found_cb = found_cb,
-                                .ctx = &l});
+        data_check_backlog(&(struct backlog_check){.dir = options->dir,
+                                                   .snapshot_index = v.snapshot_index,
+                                                   .entries = v.status == ST_OK ? entries : NULL,
+                                                   .reads_files = true,
+                                                   .found_cb = found_cb,
+                                                   .ctx = &l});
     disk_entries_close(entries);
     if (options->is_json) {
         end_json(&l, &v, &trial);
@@ -281,8 +274,7 @@ print_lost(const struct disk_repair *m)
                       "Entries %llu to %llu will be LOST, including confirmed "
                       "messages, acknowledgements and settings. If a second member has "
                       "these entries, they will be recovered from it.\n",
-                      (unsigned long long)m->lost_first,
-                      (unsigned long long)m->lost_last);
+                      (unsigned long long)m->lost_first, (unsigned long long)m->lost_last);
 }
 
 static void
@@ -306,15 +298,12 @@ print_plan(const struct disk_repair *m, const char *dir)
         (void)fprintf(stderr, "The damaged part of the log is older than the snapshot "
                               "and will be discarded.\n");
     if (m->truncate_segment != 0)
-        (void)fprintf(stderr,
-                      "The log will be truncated at log/%016llx.seg, offset %llu.\n",
+        (void)fprintf(stderr, "The log will be truncated at log/%016llx.seg, offset %llu.\n",
                       (unsigned long long)m->truncate_segment,
                       (unsigned long long)m->truncate_offset);
     print_lost(m);
-    (void)fprintf(
-        stderr,
-        "The current log and snapshots will be preserved in %s/quarantine-DATE.\n",
-        dir);
+    (void)fprintf(stderr,
+                  "The current log and snapshots will be preserved in %s/quarantine-DATE.\n", dir);
 }
 
 bool
@@ -324,13 +313,11 @@ data_is_confirmed(bool is_confirmed)
     if (is_confirmed)
         return true;
     if (!isatty(STDIN_FILENO)) {
-        (void)fprintf(
-            stderr, "Nothing was changed. Use --yes to confirm without a terminal.\n");
+        (void)fprintf(stderr, "Nothing was changed. Use --yes to confirm without a terminal.\n");
         return false;
     }
     (void)fprintf(stderr, "Continue? [y/N] ");
-    if (fgets(reply, sizeof reply, stdin) == NULL ||
-        (reply[0] != 'y' && reply[0] != 'Y')) {
+    if (fgets(reply, sizeof reply, stdin) == NULL || (reply[0] != 'y' && reply[0] != 'Y')) {
         (void)fprintf(stderr, "Nothing was changed.\n");
         return false;
     }
@@ -370,11 +357,10 @@ check_plan(const struct data_options *o, const struct disk_repair *m)
         return EXIT_DONE;
     }
     if (m->by_others)
-        (void)fprintf(
-            stderr,
-            "%s: %s\nNot repaired, because the other members have all the data. Start "
-            "the node. It will quarantine its data and fetch a new copy from them.\n",
-            o->dir, m->reason);
+        (void)fprintf(stderr,
+                      "%s: %s\nNot repaired, because the other members have all the data. Start "
+                      "the node. It will quarantine its data and fetch a new copy from them.\n",
+                      o->dir, m->reason);
     else if (!m->is_possible)
         (void)fprintf(stderr,
                       "%s: %s\nThe data cannot be repaired. Only the files that 'data "
@@ -400,12 +386,11 @@ data_repair(const struct data_options *options)
     if (code < 0) {
         print_plan(&m, options->dir);
         code = data_is_confirmed(options->is_confirmed) ? EXIT_DONE : EXIT_USAGE;
-        if (code == EXIT_DONE &&
-            disk_repair_apply(&disk, &m, quarantine, &error) != ST_OK)
+        if (code == EXIT_DONE && disk_repair_apply(&disk, &m, quarantine, &error) != ST_OK)
             code = data_fail(ST_IO, &error);
         else if (code == EXIT_DONE)
-            (void)fprintf(stderr, "Repaired. The original files are in %s/%s.\n",
-                          options->dir, quarantine);
+            (void)fprintf(stderr, "Repaired. The original files are in %s/%s.\n", options->dir,
+                          quarantine);
     }
     bool is_done = quarantine[0] != '\0' && code == EXIT_DONE;
     if (is_done && m.lost_first != 0) {
@@ -414,8 +399,7 @@ data_repair(const struct data_options *options)
          * quarantine directory. The node may also have deleted backlog files when it
          * applied the discarded entries. The repaired state needs those files again, so
          * report any that are missing. */
-        code =
-            data_preserve_backlog(options->dir, quarantine) ? EXIT_DONE : EXIT_FAILED;
+        code = data_preserve_backlog(options->dir, quarantine) ? EXIT_DONE : EXIT_FAILED;
         (void)data_report_missing_backlog(&disk);
     }
     report_json(options, &m, quarantine, is_done);

@@ -42,8 +42,7 @@ data_segment_is_absent(const struct store_files *files, const struct listed_segm
     if (st != ST_OK || first != 0)
         return st == ST_NOTFOUND;
     struct blob *bytes = blob_new(s->size_bytes);
-    bool is_hole =
-        files->read(files->ctx, s->name, 0, s->size_bytes, bytes->data) == ST_OK;
+    bool is_hole = files->read(files->ctx, s->name, 0, s->size_bytes, bytes->data) == ST_OK;
     for (size_t i = 0; is_hole && i < s->size_bytes; i++)
         is_hole = bytes->data[i] == 0;
     blob_put(bytes);
@@ -58,8 +57,7 @@ finding_of(struct segment_name name, const char *fault)
     segment_name_format(name, file);
     (void)snprintf(f.file, sizeof f.file, "archive/%s", file);
     (void)snprintf(f.detail, sizeof f.detail,
-                   "%s; once started, the node fetches it from a peer that has a copy",
-                   fault);
+                   "%s; once started, the node fetches it from a peer that has a copy", fault);
     return f;
 }
 

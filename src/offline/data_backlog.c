@@ -21,8 +21,7 @@ static enum status
 apply_log(struct state *state, struct disk_entries *entries)
 {
     const struct disk_entries_info *info = disk_entries_info(entries);
-    for (uint64_t index = info->snapshot_index + 1; index <= info->last_index;
-         index++) {
+    for (uint64_t index = info->snapshot_index + 1; index <= info->last_index; index++) {
         struct rlog_entry entry;
         enum status st = disk_entries_read(entries, index, &entry);
         if (st != ST_OK)
@@ -47,11 +46,10 @@ report_file(const struct backlog_check *check,
     segment_name_format(backlog_listed(g).name, file);
     (void)snprintf(f.file, sizeof f.file, "backlog/%s", file);
     if (backlog_is_stats(g))
-        (void)snprintf(f.detail, sizeof f.detail,
-                       "%s; it holds statistics of queue '%s'", fault, q->name);
+        (void)snprintf(f.detail, sizeof f.detail, "%s; it holds statistics of queue '%s'", fault,
+                       q->name);
     else
-        (void)snprintf(f.detail, sizeof f.detail,
-                       "%s; it holds %u messages of queue '%s'", fault,
+        (void)snprintf(f.detail, sizeof f.detail, "%s; it holds %u messages of queue '%s'", fault,
                        backlog_message_count(g), q->name);
     check->found_cb(check->ctx, &f);
 }
@@ -69,8 +67,7 @@ check_files(const struct backlog_check *check,
     for (size_t i = 0; i < listing->segment_count; i++) {
         const struct listed_segment *s = &listing->segments[i];
         const struct queue *q = state_queue(state, s->name.queue);
-        const struct backlog_segment *g =
-            q == NULL ? NULL : backlog_find(q, s->name.id);
+        const struct backlog_segment *g = q == NULL ? NULL : backlog_find(q, s->name.id);
         if (g == NULL || (check->entries == NULL && data_segment_is_absent(&files, s)))
             continue;
         const char *fault = NULL;
@@ -85,18 +82,15 @@ check_files(const struct backlog_check *check,
         damaged++;
         messages += backlog_message_count(g);
     }
-    int size =
-        snprintf(summary.detail, sizeof summary.detail,
-                 "%u segments of the snapshot are intact, and %zu %s", intact,
-                 listing->segment_count - intact - damaged,
-                 check->entries != NULL ? "are no longer needed"
-                                        : "are absent and may no longer be needed");
+    int size = snprintf(
+        summary.detail, sizeof summary.detail, "%u segments of the snapshot are intact, and %zu %s",
+        intact, listing->segment_count - intact - damaged,
+        check->entries != NULL ? "are no longer needed" : "are absent and may no longer be needed");
     if (damaged > 0)
-        (void)snprintf(
-            summary.detail + size, sizeof summary.detail - (size_t)size,
-            "; once started, the node fetches the other %u (%llu messages) from a peer "
-            "that has a copy",
-            damaged, messages);
+        (void)snprintf(summary.detail + size, sizeof summary.detail - (size_t)size,
+                       "; once started, the node fetches the other %u (%llu messages) from a peer "
+                       "that has a copy",
+                       damaged, messages);
     check->found_cb(check->ctx, &summary);
     return damaged;
 }
@@ -143,23 +137,21 @@ data_report_missing_backlog(const struct disk_options *disk)
      * directory. */
     if (disk_entries_open(disk, false, &entries, &error) != ST_OK)
         return 0;
-    bool is_applicable =
-        log_trial_run(&trial, disk->dir, entries, false, &error) == ST_OK &&
-        trial.failure_count == 0;
+    bool is_applicable = log_trial_run(&trial, disk->dir, entries, false, &error) == ST_OK &&
+                         trial.failure_count == 0;
     log_trial_fini(&trial);
-    uint32_t missing = data_check_backlog(&(struct backlog_check){
-        .dir = disk->dir,
-        .snapshot_index = disk_entries_info(entries)->snapshot_index,
-        .entries = is_applicable ? entries : NULL,
-        .found_cb = print_cb});
+    uint32_t missing = data_check_backlog(
+        &(struct backlog_check){.dir = disk->dir,
+                                .snapshot_index = disk_entries_info(entries)->snapshot_index,
+                                .entries = is_applicable ? entries : NULL,
+                                .found_cb = print_cb});
     disk_entries_close(entries);
     if (missing > 0)
-        (void)fprintf(
-            stderr,
-            "This node lacks the %u backlog files above. Their queues stop at those "
-            "messages\nuntil you copy the files from another node's disk into "
-            "%s/backlog,\nor give the messages up with 'holdfastctl backlog drop'.\n\n",
-            missing, disk->dir);
+        (void)fprintf(stderr,
+                      "This node lacks the %u backlog files above. Their queues stop at those "
+                      "messages\nuntil you copy the files from another node's disk into "
+                      "%s/backlog,\nor give the messages up with 'holdfastctl backlog drop'.\n\n",
+                      missing, disk->dir);
     return missing;
 }
 
@@ -189,13 +181,12 @@ data_preserve_backlog(const char *dir, const char *quarantine)
                     : open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     bool is_done = to_fd >= 0 && link_files(from, to_fd);
     if (!is_done)
-        (void)fprintf(
-            stderr,
-            "holdfastd: cannot link the backlog files into %s: %s. Copy them before "
-            "you "
-            "start the node, because it deletes those that only the lost entries "
-            "listed\n",
-            path, strerror(errno));
+        (void)fprintf(stderr,
+                      "holdfastd: cannot link the backlog files into %s: %s. Copy them before "
+                      "you "
+                      "start the node, because it deletes those that only the lost entries "
+                      "listed\n",
+                      path, strerror(errno));
     if (to_fd >= 0)
         (void)close(to_fd);
     if (from != NULL)

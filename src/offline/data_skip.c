@@ -36,8 +36,7 @@ is_already_skipped(struct skip *s)
     if (index < info->first_index || index > info->last_index ||
         disk_entries_read(s->entries, index, &entry) != ST_OK)
         return false;
-    bool is_skipped =
-        entry.type == RLOG_COMMAND && entry_has_skipped(rlog_payload(&entry));
+    bool is_skipped = entry.type == RLOG_COMMAND && entry_has_skipped(rlog_payload(&entry));
     blob_put(entry.blob);
     return is_skipped;
 }
@@ -46,8 +45,7 @@ static int
 report_already_skipped(struct skip *s)
 {
     (void)fprintf(stderr,
-                  "The failing records of entry %" PRIu64
-                  " are already skipped on this "
+                  "The failing records of entry %" PRIu64 " are already skipped on this "
                   "node. Nothing was changed.\n",
                   s->options->index);
     s->outcome = "already_skipped";
@@ -65,12 +63,11 @@ explain_rejoin(const struct skip *s)
                               "record fails on this node. "
                               "Check the index: 'holdfastctl data check' prints it on "
                               "a node that fails.\n");
-    (void)fprintf(
-        stderr,
-        "Only if this command has already skipped records of entry %" PRIu64
-        " on another node, "
-        "run it here again with --rejoin, which quarantines all data of this node.\n",
-        s->options->index);
+    (void)fprintf(stderr,
+                  "Only if this command has already skipped records of entry %" PRIu64
+                  " on another node, "
+                  "run it here again with --rejoin, which quarantines all data of this node.\n",
+                  s->options->index);
 }
 
 /* Handles a node whose snapshot includes the entry and whose log has no failing record. A
@@ -93,30 +90,27 @@ rejoin(struct skip *s)
     }
     if (!s->options->is_rejoin)
         explain_rejoin(s);
-    (void)fprintf(stderr,
-                  "Never use --rejoin on a majority of the nodes. The cluster could "
-                  "not elect a leader afterwards.\n");
+    (void)fprintf(stderr, "Never use --rejoin on a majority of the nodes. The cluster could "
+                          "not elect a leader afterwards.\n");
     if (!s->options->is_rejoin) {
         (void)fprintf(stderr, "Nothing was changed.\n");
         return EXIT_REFUSED;
     }
-    (void)fprintf(stderr,
-                  "This node's log and snapshots will be quarantined, and it will "
-                  "get all data from the other nodes.\n");
+    (void)fprintf(stderr, "This node's log and snapshots will be quarantined, and it will "
+                          "get all data from the other nodes.\n");
     if (!data_is_confirmed(s->options->is_confirmed))
         return EXIT_USAGE;
     /* Close the log first, because disk_quarantine() locks the data directory
      * itself. */
     disk_entries_close(s->entries);
     s->entries = NULL;
-    (void)snprintf(reason, sizeof reason,
-                   "data skip-record: the snapshot includes entry %" PRIu64,
+    (void)snprintf(reason, sizeof reason, "data skip-record: the snapshot includes entry %" PRIu64,
                    s->options->index);
     enum status st = disk_quarantine(&s->disk, reason, s->quarantine, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
-    (void)fprintf(stderr, "The log and the snapshots were moved to %s/%s.\n",
-                  s->disk.dir, s->quarantine);
+    (void)fprintf(stderr, "The log and the snapshots were moved to %s/%s.\n", s->disk.dir,
+                  s->quarantine);
     s->outcome = "rejoining";
     return EXIT_DONE;
 }
@@ -133,11 +127,10 @@ report_no_failure(struct skip *s)
     if (index <= disk_entries_info(s->entries)->snapshot_index)
         return rejoin(s);
     if (index <= last_index) {
-        (void)fprintf(
-            stderr,
-            "Entry %" PRIu64 " and all other entries apply without an error on "
-            "this node, so there is no record to skip. Nothing was changed.\n",
-            index);
+        (void)fprintf(stderr,
+                      "Entry %" PRIu64 " and all other entries apply without an error on "
+                      "this node, so there is no record to skip. Nothing was changed.\n",
+                      index);
         return EXIT_REFUSED;
     }
     (void)fprintf(stderr,
@@ -169,13 +162,11 @@ replace_entries(struct skip *s)
                    "data skip-record: the original segments, before records were "
                    "skipped from entry %" PRIu64 " on",
                    s->options->index);
-    enum status st =
-        disk_entries_replace(s->entries, t->replacements, t->replacement_count, reason,
-                             s->quarantine, &error);
+    enum status st = disk_entries_replace(s->entries, t->replacements, t->replacement_count, reason,
+                                          s->quarantine, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
-    (void)fprintf(stderr,
-                  "Records skipped: %zu. The original log segments are in %s/%s.\n",
+    (void)fprintf(stderr, "Records skipped: %zu. The original log segments are in %s/%s.\n",
                   t->failure_count, s->disk.dir, s->quarantine);
     s->outcome = "skipped";
     return EXIT_DONE;
@@ -190,8 +181,7 @@ skip_or_explain(struct skip *s)
      * to --rejoin on a node that has a record to skip. */
     enum status st =
         log_trial_run(&s->trial, s->disk.dir, s->entries, !s->options->is_json, &error);
-    if (s->trial.is_snapshot_corrupt &&
-        index <= disk_entries_info(s->entries)->snapshot_index)
+    if (s->trial.is_snapshot_corrupt && index <= disk_entries_info(s->entries)->snapshot_index)
         return rejoin(s);
     if (st != ST_OK)
         return data_fail(st, &error);
@@ -199,11 +189,10 @@ skip_or_explain(struct skip *s)
         return report_no_failure(s);
     if (s->trial.failures[0].index == index)
         return replace_entries(s);
-    (void)fprintf(
-        stderr,
-        "The first entry that fails on this node is %" PRIu64 ", not %" PRIu64
-        ". Run 'holdfastctl data check %s' for details. Nothing was changed.\n",
-        s->trial.failures[0].index, index, s->disk.dir);
+    (void)fprintf(stderr,
+                  "The first entry that fails on this node is %" PRIu64 ", not %" PRIu64
+                  ". Run 'holdfastctl data check %s' for details. Nothing was changed.\n",
+                  s->trial.failures[0].index, index, s->disk.dir);
     return EXIT_REFUSED;
 }
 

@@ -23,8 +23,8 @@ init_print_result(const struct config *c, bool is_json, const char *what)
         json_put_string(&w, "created", what);
         json_object_end(&w);
     } else {
-        bytes_printf(&out, "node %llu: created %s for %s",
-                     (unsigned long long)c->node_id, c->data_dir, what);
+        bytes_printf(&out, "node %llu: created %s for %s", (unsigned long long)c->node_id,
+                     c->data_dir, what);
     }
     (void)printf("%.*s\n", (int)out.size, (const char *)out.data);
     bytes_fini(&out);
@@ -36,8 +36,8 @@ init_data(const struct config *c, bool is_json)
     uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
     struct disk_error error;
     if (rlog_members_find(&c->initial_cluster, c->node_id) == NULL) {
-        (void)fprintf(stderr, "holdfastd: %s: node-id %llu is not in initial-cluster\n",
-                      c->file, (unsigned long long)c->node_id);
+        (void)fprintf(stderr, "holdfastd: %s: node-id %llu is not in initial-cluster\n", c->file,
+                      (unsigned long long)c->node_id);
         return EXIT_FAILED;
     }
     if (data_become_owner(c->data_dir) != EXIT_DONE)
@@ -47,10 +47,9 @@ init_data(const struct config *c, bool is_json)
      * after its peers have confirmed that no cluster exists. If the entry were written
      * here, a node that had lost its disk would assume that it had lost nothing (see
      * node_on_peer_hello()). */
-    enum status st = c->is_auto_init
-                         ? disk_init_blank(c->data_dir, c->node_id, cluster_id, &error)
-                         : disk_init(c->data_dir, c->node_id, cluster_id,
-                                     &c->initial_cluster, &error);
+    enum status st = c->is_auto_init ? disk_init_blank(c->data_dir, c->node_id, cluster_id, &error)
+                                     : disk_init(c->data_dir, c->node_id, cluster_id,
+                                                 &c->initial_cluster, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
     init_print_result(c, is_json, c->is_auto_init ? "auto-init" : "a new cluster");

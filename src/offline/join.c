@@ -42,8 +42,7 @@ static bool
 find_text(const struct json_object *o, const char *key, struct bytes *ret_text)
 {
     const struct json_member *m = json_find(o, key);
-    if (m == NULL || m->type != JSON_STRING ||
-        json_unescape(m->value, ret_text) != ST_OK)
+    if (m == NULL || m->type != JSON_STRING || json_unescape(m->value, ret_text) != ST_OK)
         return false;
     bytes_put_u8(ret_text, 0);
     return strlen((const char *)ret_text->data) + 1 == ret_text->size;
@@ -52,10 +51,7 @@ find_text(const struct json_object *o, const char *key, struct bytes *ret_text)
 /* Writes a certificate or key from the invitation to path. An existing file is left
  * unchanged, and the node validates it at startup. */
 static int
-put_file(const struct json_object *o,
-         const char *key,
-         const char *path,
-         const struct config *c)
+put_file(const struct json_object *o, const char *key, const char *path, const struct config *c)
 {
     struct bytes text = {0};
     int code = EXIT_DONE;
@@ -87,9 +83,8 @@ check_names(const struct json_object *o, const struct config *c)
         code = fail("%s: node-id is %llu, but the invitation is for node %lld", c->file,
                     (unsigned long long)c->node_id, (long long)id);
     else if (strcmp((const char *)token.data, c->cluster_token) != 0)
-        code = fail(
-            "%s: cluster-token does not match the invitation; set:\ncluster-token = %s",
-            c->file, (const char *)token.data);
+        code = fail("%s: cluster-token does not match the invitation; set:\ncluster-token = %s",
+                    c->file, (const char *)token.data);
     bytes_fini(&token);
     return code;
 }
@@ -130,8 +125,7 @@ check_peers(const struct config *c, char *peers)
         if (id == c->node_id || is_named(c, id, address))
             continue;
         if (code == EXIT_DONE)
-            code = fail("%s: initial-cluster does not list all current members; add:",
-                        c->file);
+            code = fail("%s: initial-cluster does not list all current members; add:", c->file);
         (void)fprintf(stderr, "initial-cluster = %s=%s\n", item, address);
     }
     return code;
@@ -190,8 +184,7 @@ join_cluster(const struct config *c, const char *invite, bool is_json)
             code = use_invite(c, slice_of(text.data, text.size));
         bytes_fini(&text);
     } else if (!has_peers(c)) {
-        code = fail("%s: initial-cluster must list the current members of the cluster",
-                    c->file);
+        code = fail("%s: initial-cluster must list the current members of the cluster", c->file);
     }
     if (code != EXIT_DONE)
         return code;

@@ -79,8 +79,7 @@ read_next(struct applier *a, struct rlog_entry *ret_entry)
     if (st == ST_OK)
         return ST_OK;
     (void)snprintf(a->error->text, sizeof a->error->text,
-                   "log entry %" PRIu64 " cannot be read: %s", a->next_index,
-                   status_name(st));
+                   "log entry %" PRIu64 " cannot be read: %s", a->next_index, status_name(st));
     return ST_IO;
 }
 
@@ -111,8 +110,7 @@ next_failure(struct log_trial *t,
 {
     t->failures = grow(t->failures, t->failure_count, sizeof *t->failures);
     struct failed_record *f = &t->failures[t->failure_count];
-    *f = (struct failed_record){
-        .index = entry->index, .term = entry->term, .position = position};
+    *f = (struct failed_record){.index = entry->index, .term = entry->term, .position = position};
     (void)snprintf(f->reason, sizeof f->reason, "%s", reason);
     return f;
 }
@@ -170,8 +168,7 @@ before_record_cb(void *ctx, const struct entry_reader *next)
     struct record record;
     if (entry_next(&reader, &record) != ST_OK)
         return;
-    struct slice bytes =
-        slice_of(next->reader.at, (size_t)(reader.reader.at - next->reader.at));
+    struct slice bytes = slice_of(next->reader.at, (size_t)(reader.reader.at - next->reader.at));
     if (next_replacement(a) != NULL)
         entry_put_placeholder(a->entry.blob, bytes, a->state, next->timestamp_ms);
     const char *reason = state_missing_dependency(a->state, &record);
@@ -203,8 +200,7 @@ apply_through(struct applier *a, uint64_t last_index)
             return ST_IO;
         }
         if (entry->type == RLOG_COMMAND)
-            state_apply_with(a->state, entry->index, rlog_payload(entry),
-                             before_record_cb, a);
+            state_apply_with(a->state, entry->index, rlog_payload(entry), before_record_cb, a);
         else
             state_skip(a->state, entry->index);
         blob_put(entry->blob);
@@ -276,12 +272,11 @@ try_remaining(struct applier *a)
         continue;
     if (a->report->is_finished || a->report->failed.index != 0)
         return ST_OK;
-    (void)snprintf(
-        a->error->text, sizeof a->error->text,
-        "the process that applies the log ended early (%s %d), and no record "
-        "was the cause; check the disk and the free memory, then retry",
-        WIFSIGNALED(status) ? "signal" : "exit status",
-        WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
+    (void)snprintf(a->error->text, sizeof a->error->text,
+                   "the process that applies the log ended early (%s %d), and no record "
+                   "was the cause; check the disk and the free memory, then retry",
+                   WIFSIGNALED(status) ? "signal" : "exit status",
+                   WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
     return ST_IO;
 }
 
@@ -318,17 +313,15 @@ skip_in_entry(struct applier *a, struct rlog_entry *entry, struct failed_record 
         if (entry_skip_record(entry->blob, f->position))
             return ST_OK;
     }
-    bool is_repeated =
-        f > a->trial->failures && f[-1].index == f->index && f[-1].position == 0;
+    bool is_repeated = f > a->trial->failures && f[-1].index == f->index && f[-1].position == 0;
     f->position = 0;
     f->type = "entry";
     f->size_bytes = entry->size;
-    if (!is_repeated && entry->blob != NULL &&
-        entry_skip_all(entry->blob, a->state->timestamp_ms))
+    if (!is_repeated && entry->blob != NULL && entry_skip_all(entry->blob, a->state->timestamp_ms))
         return ST_OK;
     (void)snprintf(a->error->text, sizeof a->error->text,
-                   "log entry %" PRIu64 " cannot be applied or skipped: %s",
-                   entry->index, f->reason);
+                   "log entry %" PRIu64 " cannot be applied or skipped: %s", entry->index,
+                   f->reason);
     return ST_CORRUPT;
 }
 
@@ -339,11 +332,9 @@ report_progress(struct applier *a)
     if (!a->shows_progress || now_ms < a->reported_ms + PROGRESS_MS)
         return;
     a->reported_ms = now_ms;
-    (void)fprintf(stderr,
-                  "Applying log entry %" PRIu64 " of %" PRIu64
-                  ". Failing records so far: %zu.\n",
-                  a->next_index, disk_entries_info(a->entries)->last_index,
-                  a->trial->failure_count);
+    (void)fprintf(
+        stderr, "Applying log entry %" PRIu64 " of %" PRIu64 ". Failing records so far: %zu.\n",
+        a->next_index, disk_entries_info(a->entries)->last_index, a->trial->failure_count);
 }
 
 static enum status
@@ -360,8 +351,8 @@ skip_failed(struct applier *a)
     if (st != ST_OK)
         return st;
     struct rlog_entry *entry = next_replacement(a);
-    st = skip_in_entry(
-        a, entry, next_failure(t, entry, a->report->failed.record, a->report->reason));
+    st = skip_in_entry(a, entry,
+                       next_failure(t, entry, a->report->failed.record, a->report->reason));
     t->failure_count += st == ST_OK;
     report_progress(a);
     return st;
@@ -388,12 +379,11 @@ load_state(struct applier *a, const char *dir, uint64_t snapshot_index)
     if (st == ST_OK)
         return ST_OK;
     a->trial->is_snapshot_corrupt = st == ST_CORRUPT;
-    (void)snprintf(
-        a->error->text, sizeof a->error->text,
-        "the snapshot up to entry %" PRIu64 " cannot be loaded: %s", snapshot_index,
-        st == ST_VERSION
-            ? "it was written by a newer version of Holdfast; upgrade this node"
-            : status_name(st));
+    (void)snprintf(a->error->text, sizeof a->error->text,
+                   "the snapshot up to entry %" PRIu64 " cannot be loaded: %s", snapshot_index,
+                   st == ST_VERSION
+                       ? "it was written by a newer version of Holdfast; upgrade this node"
+                       : status_name(st));
     return st == ST_CORRUPT || st == ST_VERSION ? st : ST_IO;
 }
 
@@ -412,11 +402,11 @@ log_trial_run(struct log_trial *trial,
                         .reported_ms = now_monotonic_ms(),
                         .error = ret_error};
     *trial = (struct log_trial){0};
-    a.report = mmap(NULL, sizeof *a.report, PROT_READ | PROT_WRITE,
-                    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    a.report =
+        mmap(NULL, sizeof *a.report, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (a.report == MAP_FAILED) {
-        (void)snprintf(ret_error->text, sizeof ret_error->text,
-                       "cannot allocate shared memory: %s", strerror(errno));
+        (void)snprintf(ret_error->text, sizeof ret_error->text, "cannot allocate shared memory: %s",
+                       strerror(errno));
         return ST_IO;
     }
     enum status st = load_state(&a, dir, snapshot_index);
@@ -429,8 +419,7 @@ log_trial_run(struct log_trial *trial,
     if (st == ST_OK && a.report->has_failures)
         st = apply_through(&a, disk_entries_info(entries)->last_index);
     if (trial->failure_count > 0)
-        qsort(trial->failures, trial->failure_count, sizeof *trial->failures,
-              compare_failures);
+        qsort(trial->failures, trial->failure_count, sizeof *trial->failures, compare_failures);
     state_free(a.state);
     (void)munmap(a.report, sizeof *a.report);
     return st;
@@ -451,8 +440,7 @@ log_trial_format(const struct log_trial *trial, struct bytes *out)
 {
     for (size_t i = 0; i < trial->failure_count; i++) {
         const struct failed_record *f = &trial->failures[i];
-        bytes_printf(out, "  entry %" PRIu64 " (term %" PRIu64 "), ", f->index,
-                     f->term);
+        bytes_printf(out, "  entry %" PRIu64 " (term %" PRIu64 "), ", f->index, f->term);
         if (f->position == 0)
             bytes_put_text(out, "all records");
         else
@@ -466,9 +454,7 @@ log_trial_format(const struct log_trial *trial, struct bytes *out)
 }
 
 void
-log_trial_put_json(const struct log_trial *trial,
-                   struct json_writer *w,
-                   const char *key)
+log_trial_put_json(const struct log_trial *trial, struct json_writer *w, const char *key)
 {
     json_array_begin(w, key);
     for (size_t i = 0; i < trial->failure_count; i++) {

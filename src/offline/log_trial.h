@@ -46,9 +46,8 @@ struct log_trial {
 
 /* Loads the snapshot at index from the data directory. The caller frees ret_state.
  * Returns ST_NOTFOUND, ST_CORRUPT, ST_VERSION or ST_IO on failure. */
-enum status log_trial_load_snapshot(const char *dir,
-                                    uint64_t index,
-                                    struct state **ret_state) MUST_USE;
+enum status
+log_trial_load_snapshot(const char *dir, uint64_t index, struct state **ret_state) MUST_USE;
 
 /* Applies the log and fills in trial, which the caller releases with log_trial_fini(), also
  * on failure. Forks, so the process must have only one thread. If shows_progress is
@@ -70,8 +69,6 @@ void log_trial_fini(struct log_trial *trial);
 /* Appends one line of text for each failed record. */
 void log_trial_format(const struct log_trial *trial, struct bytes *out);
 /* Writes the failed records as a JSON array with the given key. */
-void log_trial_put_json(const struct log_trial *trial,
-                        struct json_writer *w,
-                        const char *key);
+void log_trial_put_json(const struct log_trial *trial, struct json_writer *w, const char *key);
 
 #endif

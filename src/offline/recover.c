@@ -37,26 +37,24 @@ print_plan(const struct recovery *r, uint64_t id)
     for (uint32_t i = 0; i < r->members.count; i++)
         (void)fprintf(stderr, " %llu%s", (unsigned long long)r->members.members[i].id,
                       r->members.members[i].is_voter ? "" : " (standby)");
-    (void)fprintf(
-        stderr,
-        ".\n\nThis node will become the only member. Entries that only other nodes "
-        "have will\nbe lost permanently: confirmed messages can disappear, and "
-        "acknowledged\nmessages can be delivered again. Continue only if a majority of "
-        "the nodes is\npermanently lost, and only on the node with the most recent log "
-        "(compare the\nterm and the last entry that 'holdfastctl data check' "
-        "shows).\n\nNever start another node with its existing data again, because "
-        "that would\ncreate two clusters.\n\n");
+    (void)fprintf(stderr,
+                  ".\n\nThis node will become the only member. Entries that only other nodes "
+                  "have will\nbe lost permanently: confirmed messages can disappear, and "
+                  "acknowledged\nmessages can be delivered again. Continue only if a majority of "
+                  "the nodes is\npermanently lost, and only on the node with the most recent log "
+                  "(compare the\nterm and the last entry that 'holdfastctl data check' "
+                  "shows).\n\nNever start another node with its existing data again, because "
+                  "that would\ncreate two clusters.\n\n");
 }
 
 static void
 print_done(uint64_t id)
 {
-    (void)printf(
-        "Recovered: node %llu is the only member. Start it.\nAdd each other node as a "
-        "new member, with its old id or a new id. Move its\ndata directory away, run "
-        "'cluster invite' and 'cluster join', start the node,\nand run 'cluster add'. "
-        "See ADDING A NODE in holdfast-cluster(7).\n",
-        (unsigned long long)id);
+    (void)printf("Recovered: node %llu is the only member. Start it.\nAdd each other node as a "
+                 "new member, with its old id or a new id. Move its\ndata directory away, run "
+                 "'cluster invite' and 'cluster join', start the node,\nand run 'cluster add'. "
+                 "See ADDING A NODE in holdfast-cluster(7).\n",
+                 (unsigned long long)id);
 }
 
 /* Starts a new term and appends the single-member configuration. */
@@ -93,8 +91,7 @@ advance(const struct recover_options *o, struct recovery *r)
     const struct rlog_found *found = &r->log->found;
     uint64_t id = o->config->node_id;
     r->last_index = found->first_index + found->count - 1;
-    r->last_term =
-        found->count > 0 ? found->entries[found->count - 1].term : found->snapshot.term;
+    r->last_term = found->count > 0 ? found->entries[found->count - 1].term : found->snapshot.term;
     if (rlog_found_members(r->log, &r->members) != ST_OK ||
         rlog_members_find(&r->members, id) == NULL) {
         (void)fprintf(stderr, "holdfastd: cannot recover from this node, because its "
@@ -103,9 +100,8 @@ advance(const struct recover_options *o, struct recovery *r)
     }
     if (rlog_members_is_sole_voter(&r->members, id)) {
         if (!o->is_json)
-            (void)printf(
-                "Nothing to do: node %llu is already the only voter. Start it.\n",
-                (unsigned long long)id);
+            (void)printf("Nothing to do: node %llu is already the only voter. Start it.\n",
+                         (unsigned long long)id);
         return EXIT_DONE;
     }
     print_plan(r, id);
@@ -173,8 +169,7 @@ recover(const struct recover_options *o)
         r.log->ops->found_done(r.log->ctx);
         st = disk_close(d, true);
         if (code == EXIT_DONE && st != ST_OK) {
-            (void)fprintf(stderr, "holdfastd: could not finish writing to %s\n",
-                          c->data_dir);
+            (void)fprintf(stderr, "holdfastd: could not finish writing to %s\n", c->data_dir);
             code = EXIT_FAILED;
         }
         if (code == EXIT_DONE && r.is_written && !o->is_json)

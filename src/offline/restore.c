@@ -59,8 +59,7 @@ finish_restore(struct restorer *p, uint8_t ret_backup_id[DISK_BACKUP_ID_BYTES])
 {
     uint8_t digest[EVP_MAX_MD_SIZE];
     unsigned size = 0;
-    if (EVP_DigestFinal_ex(p->digest, digest, &size) != 1 ||
-        size < DISK_BACKUP_ID_BYTES)
+    if (EVP_DigestFinal_ex(p->digest, digest, &size) != 1 || size < DISK_BACKUP_ID_BYTES)
         abort();
     memcpy(ret_backup_id, digest, DISK_BACKUP_ID_BYTES);
     enum status st = disk_restore_finish(p->restore, ret_backup_id, &p->error);
@@ -69,9 +68,7 @@ finish_restore(struct restorer *p, uint8_t ret_backup_id[DISK_BACKUP_ID_BYTES])
 }
 
 static int
-create_directory(const struct backup_options *o,
-                 struct loaded_backup *l,
-                 uint8_t *ret_backup_id)
+create_directory(const struct backup_options *o, struct loaded_backup *l, uint8_t *ret_backup_id)
 {
     struct restorer p = {.options = o};
     struct disk_restore_options target = {
@@ -87,8 +84,7 @@ create_directory(const struct backup_options *o,
     config_cluster_id(o->config, target.cluster_id);
     enum status st = disk_restore_begin(&target, &p.restore, &p.error);
     if (st != ST_OK)
-        return backup_fail(o, st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED, "%s",
-                           p.error.text);
+        return backup_fail(o, st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED, "%s", p.error.text);
     begin_backup_id(&p, &target);
     int code = backup_restore_segments(o, l);
     if (code == 0)
@@ -108,14 +104,13 @@ check_node(const struct backup_options *o)
     struct disk_error error = {0};
     const struct rlog_member *self = rlog_members_find(&c->initial_cluster, c->node_id);
     if (self == NULL)
-        return backup_fail(o, EXIT_FAILED, "%s: node-id %llu is not in initial-cluster",
-                           c->file, (unsigned long long)c->node_id);
+        return backup_fail(o, EXIT_FAILED, "%s: node-id %llu is not in initial-cluster", c->file,
+                           (unsigned long long)c->node_id);
     enum status st = disk_check_unused(c->data_dir, &error);
     if (st == ST_OK)
         return EXIT_DONE;
     return backup_fail(o, st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED,
-                       "%s; a restore requires a new or empty data directory",
-                       error.text);
+                       "%s; a restore requires a new or empty data directory", error.text);
 }
 
 static int
@@ -156,9 +151,8 @@ backup_restore(const struct backup_options *options)
         else
             (void)printf("node %llu: restored %s at entry %llu\norigin %s: this value "
                          "must be the same on every node\n",
-                         (unsigned long long)options->config->node_id,
-                         options->config->data_dir, (unsigned long long)l.info.index,
-                         text);
+                         (unsigned long long)options->config->node_id, options->config->data_dir,
+                         (unsigned long long)l.info.index, text);
     }
     backup_unload(&l);
     return code;

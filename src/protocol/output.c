@@ -76,16 +76,14 @@ output_end_delivery(struct output *o, struct login *login, uint32_t charge_bytes
 static struct output_mark *
 last_mark(const struct output *o)
 {
-    return &o->marks
-                .items[(o->marks.first + o->marks.count - 1) & (o->marks.capacity - 1)];
+    return &o->marks.items[(o->marks.first + o->marks.count - 1) & (o->marks.capacity - 1)];
 }
 
 size_t
 output_bytes_after_deliveries(const struct output *o)
 {
     bool has_delivery = o->marks.count > 0 && !output_is_sent(o, last_mark(o)->end);
-    return has_delivery ? (size_t)(output_end(o) - last_mark(o)->end)
-                        : o->data.size - o->at;
+    return has_delivery ? (size_t)(output_end(o) - last_mark(o)->end) : o->data.size - o->at;
 }
 
 bool
@@ -180,8 +178,7 @@ void
 output_forget_login(struct output *o, struct login *login)
 {
     for (uint32_t i = 0; i < o->marks.count; i++) {
-        struct output_mark *m =
-            &o->marks.items[(o->marks.first + i) & (o->marks.capacity - 1)];
+        struct output_mark *m = &o->marks.items[(o->marks.first + i) & (o->marks.capacity - 1)];
         if (m->login != login)
             continue;
         count_mark(m);
@@ -217,8 +214,7 @@ move_down(struct output *o)
     o->base += o->at;
     o->at = 0;
     size_t enough = o->data.size < SPARE_MAX_BYTES ? SPARE_MAX_BYTES : o->data.size;
-    uint8_t *less =
-        o->data.capacity > 2 * enough ? mem_try_realloc(o->data.data, enough) : NULL;
+    uint8_t *less = o->data.capacity > 2 * enough ? mem_try_realloc(o->data.data, enough) : NULL;
     if (less == NULL)
         return;
     o->data.data = less;

@@ -135,8 +135,7 @@ void output_end_record(struct output *o);
  * to the blob. The range starts at offset `at` and has `size` bytes. It is inserted
  * before the last `tail` bytes that were appended. o->borrowed.blob must be NULL, and
  * `size` and `tail` must not be 0. */
-void
-output_borrow(struct output *o, struct blob *blob, size_t at, size_t size, size_t tail);
+void output_borrow(struct output *o, struct blob *blob, size_t at, size_t size, size_t tail);
 
 /* --- For src/net --- */
 

@@ -48,9 +48,7 @@ struct stream_ops {
     /* Looks up the id of the named queue. Returns ST_NOTFOUND if the queue does not
      * exist, and ST_AGAIN if it is at its connection limit. The first queue that is
      * found determines the connection's limits and is charged for its traffic. */
-    enum status (*find_queue)(struct stream *s,
-                              struct slice name,
-                              uint64_t *ret_number);
+    enum status (*find_queue)(struct stream *s, struct slice name, uint64_t *ret_number);
     /* Sends a login request to the broker and takes ownership of the request. Returns
      * the struct that represents the new client of the broker and counts the deliveries
      * sent to it. Returns NULL if out of memory. */
@@ -149,7 +147,7 @@ struct stream {
     char peer_address[IDENTITY_ADDRESS_BYTES + 1];
     /* The id of the connection and of its first client. See rpc_client_id(). */
     uint64_t number;
-    uint64_t active_ms; /* The time of the last byte sent or received. */
+    uint64_t active_ms;                        /* The time of the last byte sent or received. */
     const _Atomic uint32_t *max_message_bytes; /* See stream_max_message_bytes(). */
 
     /* --- Shared, through the functions here and in output.h --- */
@@ -237,8 +235,7 @@ static inline void
 stream_send_transaction(struct stream *s, struct request *r, uint32_t expected)
 {
     assert(r->rpc.conn == s->number);
-    s->has_sent_transaction =
-        s->has_sent_transaction || transaction_needs_no_login(&r->rpc);
+    s->has_sent_transaction = s->has_sent_transaction || transaction_needs_no_login(&r->rpc);
     stream_send_request(s, r, r->transaction->size_bytes, expected);
 }
 

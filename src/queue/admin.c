@@ -13,8 +13,8 @@
 #include "queue/backlog/backlog_internal.h"
 #include "queue/index.h"
 #include "queue/stats_history.h"
-#include "queue/topic/subscription.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/subscription.h"
 #include "queue/undo_records.h"
 #include "queue/work_steps.h"
 
@@ -30,8 +30,7 @@ queue_create(struct state *s,
     assert(number >= s->next_queue && "queue numbers must increase");
     assert(create->name.size > 0 && create->name.size <= STORED_NAME_BYTES);
     assert(s->queue_count < LIMIT_QUEUES && "a snapshot cannot hold more queues");
-    assert(state_queue_by_name(s, create->name) == NULL &&
-           "a queue with this name already exists");
+    assert(state_queue_by_name(s, create->name) == NULL && "a queue with this name already exists");
     struct queue *q = queue_new(number);
     tenant_adopt(s, q, create->owner);
     q->tier = create->tier;
@@ -120,9 +119,7 @@ queue_set_paused(struct state *s, struct queue *q, bool is_paused)
 }
 
 static void
-add_row(struct state *s,
-        struct stats_history *history,
-        const struct stats_history_row *row)
+add_row(struct state *s, struct stats_history *history, const struct stats_history_row *row)
 {
     struct undo_record *undo = undo_log_add(s, UNDO_ROW);
     if (undo != NULL)
@@ -167,8 +164,7 @@ void
 queue_seal_stats(struct state *s, struct queue *q, uint64_t segment, uint64_t now_ms)
 {
     if (segment != 0)
-        backlog_append_stats(s, q, segment, stats_block_new(q->stats, q->usage),
-                             now_ms);
+        backlog_append_stats(s, q, segment, stats_block_new(q->stats, q->usage), now_ms);
     keep_rows(s, &q->stats, segment != 0 ? 1 : (q->stats->row_count + 1) / 2);
     keep_rows(s, &q->usage, segment != 0 ? 1 : (q->usage->row_count + 1) / 2);
 }

@@ -18,8 +18,7 @@ void queue_delete(struct state *s, struct queue *q);
 
 /* Replaces the queue's credentials for the role set->role. The old credentials remain
  * valid until set->keep_until_ms, or are revoked immediately if that is 0. */
-void
-queue_set_login(struct state *s, struct queue *q, const struct record_login_set *set);
+void queue_set_login(struct state *s, struct queue *q, const struct record_login_set *set);
 
 /* Changes the listed settings and records now_ms as the time of the change. */
 void queue_set_settings(struct state *s,
@@ -31,17 +30,14 @@ void queue_set_settings(struct state *s,
 void queue_set_paused(struct state *s, struct queue *q, bool is_paused);
 
 /* Appends a row to the queue's statistics. */
-void
-queue_add_stats(struct state *s, struct queue *q, const struct record_stats_row *row);
+void queue_add_stats(struct state *s, struct queue *q, const struct record_stats_row *row);
 
 /* Appends a row to the queue's usage history. */
-void
-queue_add_usage(struct state *s, struct queue *q, const struct record_usage_row *row);
+void queue_add_usage(struct state *s, struct queue *q, const struct record_usage_row *row);
 
 /* Appends the statistics and usage rows to the segment with this id, and removes all but the last
  * row of each kind from memory. If segment is 0, discards the older half of the rows instead. */
-void
-queue_seal_stats(struct state *s, struct queue *q, uint64_t segment, uint64_t now_ms);
+void queue_seal_stats(struct state *s, struct queue *q, uint64_t segment, uint64_t now_ms);
 
 /* Marks the usage or statistics rows before before_day (days since 1970) as expired. */
 void queue_trim(struct state *s, struct queue *q, bool is_usage, uint64_t before_day);

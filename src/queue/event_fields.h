@@ -16,15 +16,7 @@ enum actor_kind {
     ACTOR_KINDS
 };
 
-enum actor_via {
-    VIA_NONE,
-    VIA_CONTROL,
-    VIA_WSS,
-    VIA_SQS,
-    VIA_SMQ,
-    VIA_AMQP,
-    VIA_COUNT
-};
+enum actor_via { VIA_NONE, VIA_CONTROL, VIA_WSS, VIA_SQS, VIA_SMQ, VIA_AMQP, VIA_COUNT };
 
 /* Identifies the originator of an action and the interface that it used. A zeroed
  * struct means the cluster itself. */
@@ -38,10 +30,7 @@ struct actor {
 /* Fills in an actor. Truncates a name that is too long, and replaces spaces and all
  * bytes that are not printable ASCII with '?'. */
 static inline void
-actor_set(struct actor *actor,
-          enum actor_kind kind,
-          enum actor_via via,
-          struct slice name)
+actor_set(struct actor *actor, enum actor_kind kind, enum actor_via via, struct slice name)
 {
     size_t size = name.size < sizeof actor->name ? name.size : sizeof actor->name;
     actor->kind = (uint8_t)kind;
@@ -121,9 +110,8 @@ struct record_event {
     struct slice actor;
     /* The queue id, or 0 for an event about an access key or the cluster. */
     uint64_t queue;
-    uint64_t topic; /* The topic id if the queue is a subscription, otherwise 0. */
-    struct slice
-        name; /* The stored name of the queue or topic, or the id of the access key. */
+    uint64_t topic;    /* The topic id if the queue is a subscription, otherwise 0. */
+    struct slice name; /* The stored name of the queue or topic, or the id of the access key. */
     struct slice topic_name;
     /* The action's details, as the members of a JSON object without the braces. */
     struct slice details;
@@ -145,8 +133,8 @@ struct event_query {
     uint64_t to_ms;   /* The end of the time range, exclusive. 0 means no limit. */
     /* The size of `name`. If it is 0, events are not filtered by name. */
     uint16_t name_size;
-    /* Selects the events about the queue, topic or access key with this name. The stored name of a topic
-     * selects no queue or access key. A topic's name also selects its subscriptions. */
+    /* Selects the events about the queue, topic or access key with this name. The stored name of a
+     * topic selects no queue or access key. A topic's name also selects its subscriptions. */
     char name[STORED_NAME_BYTES];
 };
 

@@ -4,8 +4,8 @@
 #include "queue/events.h"
 
 #include "base/mem.h"
-#include "queue/snapshot/digest.h"
 #include "queue/record/record_check.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
 
@@ -100,8 +100,7 @@ compare_actor_key(const void *key, const struct tree_node *node)
     const struct record_event *b = key_of(node);
     if (a->actor_kind != b->actor_kind)
         return a->actor_kind - b->actor_kind;
-    return a->action != b->action ? a->action - b->action
-                                  : slice_compare(a->actor, b->actor);
+    return a->action != b->action ? a->action - b->action : slice_compare(a->actor, b->actor);
 }
 
 static int
@@ -140,8 +139,7 @@ cost_bytes(const struct stored_event *e)
 static bool
 has_capacity(const struct events *events, const struct stored_event *e)
 {
-    return events->size_bytes[e->fields.actor_kind] + cost_bytes(e) <=
-           EVENTS_CAPACITY_BYTES;
+    return events->size_bytes[e->fields.actor_kind] + cost_bytes(e) <= EVENTS_CAPACITY_BYTES;
 }
 
 static uint64_t
@@ -284,9 +282,7 @@ next_ordinal(const struct series *series)
 {
     if (series == NULL)
         return 0;
-    return CONTAINER_OF(series->events.head.prev, struct stored_event, in_series)
-               ->ordinal +
-           1;
+    return CONTAINER_OF(series->events.head.prev, struct stored_event, in_series)->ordinal + 1;
 }
 
 static void
@@ -316,8 +312,7 @@ evict_for(struct state *s, const struct stored_event *e)
     for (; !has_capacity(s->events, e);
          /* Each eviction frees at least OVERHEAD_BYTES, which bounds this loop. */
          dropped++)
-        drop(s,
-             oldest_of(CONTAINER_OF(tree_first(by_size), struct series, in_by_size)));
+        drop(s, oldest_of(CONTAINER_OF(tree_first(by_size), struct series, in_by_size)));
     return dropped;
 }
 
@@ -445,11 +440,10 @@ static bool
 continues_series(const struct state *s, const struct stored_event *e)
 {
     const struct series *series = find_series(s->events, &e->fields);
-    return e->number > 0 &&
-           tree_find(&s->events->all, &e->number, compare_number_key) == NULL &&
+    return e->number > 0 && tree_find(&s->events->all, &e->number, compare_number_key) == NULL &&
            (series == NULL ||
-            CONTAINER_OF(series->events.head.prev, struct stored_event, in_series)
-                    ->number < e->number);
+            CONTAINER_OF(series->events.head.prev, struct stored_event, in_series)->number <
+                e->number);
 }
 
 enum status
@@ -468,8 +462,8 @@ snapshot_event_get(struct state *s, struct reader *r)
 static bool
 is_zero(const struct notified *n)
 {
-    return (n->dead_ms | n->dead_since | n->missed_ms | n->missed_since |
-            n->expired_ms | n->expired_total) == 0;
+    return (n->dead_ms | n->dead_since | n->missed_ms | n->missed_since | n->expired_ms |
+            n->expired_total) == 0;
 }
 
 bool
@@ -497,8 +491,8 @@ snapshot_notified_get(struct queue *q, struct reader *r)
     q->notified.missed_since = read_u64(r);
     q->notified.expired_ms = read_u64(r);
     q->notified.expired_total = read_u64(r);
-    bool are_times = (q->notified.dead_ms | q->notified.missed_ms |
-                      q->notified.expired_ms) < RECORD_TIME_LIMIT;
+    bool are_times =
+        (q->notified.dead_ms | q->notified.missed_ms | q->notified.expired_ms) < RECORD_TIME_LIMIT;
     return reader_done(r) && are_times ? ST_OK : ST_CORRUPT;
 }
 

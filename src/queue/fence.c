@@ -18,9 +18,8 @@ const char *
 fence_phase_name(enum fence_phase phase)
 {
     static const char *const names[] = {
-        [FENCE_NONE] = "none",     [FENCE_DRAINING] = "draining",
-        [FENCE_CLOSED] = "closed", [FENCE_COMMITTED] = "committed",
-        [FENCE_MOVED] = "moved",
+        [FENCE_NONE] = "none",           [FENCE_DRAINING] = "draining", [FENCE_CLOSED] = "closed",
+        [FENCE_COMMITTED] = "committed", [FENCE_MOVED] = "moved",
     };
     return names[phase];
 }
@@ -54,8 +53,8 @@ snapshot_fence_get(struct queue *q, struct reader *r)
 {
     struct queue_fence fence;
     fence_decode(r, &fence);
-    if (q == NULL || q->fence.phase != FENCE_NONE || !reader_done(r) ||
-        fence.phase == FENCE_NONE || !fence_is_valid(&fence))
+    if (q == NULL || q->fence.phase != FENCE_NONE || !reader_done(r) || fence.phase == FENCE_NONE ||
+        !fence_is_valid(&fence))
         return ST_CORRUPT;
     q->fence = fence;
     return ST_OK;

@@ -5,14 +5,14 @@
 #include "base/topic_name.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/message/dedup.h"
-#include "queue/record/format_version.h"
 #include "queue/message/ledger.h"
-#include "queue/metadata.h"
 #include "queue/message/producer.h"
+#include "queue/metadata.h"
+#include "queue/record/format_version.h"
 #include "queue/record/record_check.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/subscription.h"
 
 #include <assert.h>
 
@@ -46,8 +46,8 @@ get_published(struct reader *r, struct record_published *published)
 static bool
 published_is_valid(const struct record_published *published)
 {
-    return published->received_ms < RECORD_TIME_LIMIT &&
-           published->seq <= LIMIT_PRODUCER_SEQ && published->dedup.size <= DEDUP_BYTES;
+    return published->received_ms < RECORD_TIME_LIMIT && published->seq <= LIMIT_PRODUCER_SEQ &&
+           published->dedup.size <= DEDUP_BYTES;
 }
 
 static void
@@ -70,8 +70,7 @@ static bool
 position_is_valid(const struct record_topic_position *position)
 {
     return position->sequence > 0 && position->sequence < COUNTER_LIMIT &&
-           position->last_ms < RECORD_TIME_LIMIT &&
-           position->since_ms <= position->last_ms + 1;
+           position->last_ms < RECORD_TIME_LIMIT && position->since_ms <= position->last_ms + 1;
 }
 
 /* --- The header --- */
@@ -88,8 +87,7 @@ begin_frame(struct bytes *out, enum import_frame_type type)
 static void
 end_frame(struct bytes *out, size_t start)
 {
-    put_u32(out->data + start + 1,
-            (uint32_t)(out->size - start - IMPORT_FRAME_HEADER_BYTES));
+    put_u32(out->data + start + 1, (uint32_t)(out->size - start - IMPORT_FRAME_HEADER_BYTES));
 }
 
 static void
@@ -164,10 +162,9 @@ get_queue(struct reader *r, struct import_queue *q)
             return ST_CORRUPT;
     }
     ledger_removed_get(r, q->removed);
-    bool is_valid =
-        !r->bad && q->messages < COUNTER_LIMIT &&
-        (q->create.owner.size == 0 || record_is_access_id(q->create.owner)) &&
-        metadata_is_valid(q->metadata) && settings_are_valid(q->create.settings);
+    bool is_valid = !r->bad && q->messages < COUNTER_LIMIT &&
+                    (q->create.owner.size == 0 || record_is_access_id(q->create.owner)) &&
+                    metadata_is_valid(q->metadata) && settings_are_valid(q->create.settings);
     return is_valid ? ST_OK : ST_CORRUPT;
 }
 
@@ -202,9 +199,8 @@ import_header_get(struct slice frame, struct import_header *ret_header)
         if (status != ST_OK)
             return status;
     }
-    bool has_valid_names =
-        ret_header->count == 1 || is_dlq_name(ret_header->queues[1].create.name,
-                                              ret_header->queues[0].create.name);
+    bool has_valid_names = ret_header->count == 1 || is_dlq_name(ret_header->queues[1].create.name,
+                                                                 ret_header->queues[0].create.name);
     return reader_done(&r) && has_valid_names ? ST_OK : ST_CORRUPT;
 }
 
@@ -239,8 +235,7 @@ get_topic(struct reader *r, struct import_frame *frame)
     frame->sequence = read_u64(r);
     frame->missed = read_u64(r);
     return frame->topic.end_sequence < COUNTER_LIMIT &&
-           frame->sequence <= frame->topic.end_sequence &&
-           frame->missed < COUNTER_LIMIT;
+           frame->sequence <= frame->topic.end_sequence && frame->missed < COUNTER_LIMIT;
 }
 
 void
@@ -282,11 +277,10 @@ get_message(struct reader *r, struct import_frame *frame)
     frame->message.queue = read_u8(r);
     frame->message.segment = read_u64(r);
     return !r->bad && frame->message.queue < 2 &&
-           stored_message_decode(read_slice(r, reader_left(r)), frame->message.segment,
-                                 stored) == ST_OK &&
+           stored_message_decode(read_slice(r, reader_left(r)), frame->message.segment, stored) ==
+               ST_OK &&
            stored->message.deliveries <= INT32_MAX &&
-           (stored->message.dead_reason == DEAD_DAMAGED ||
-            stored_message_is_intact(stored));
+           (stored->message.dead_reason == DEAD_DAMAGED || stored_message_is_intact(stored));
 }
 
 static bool
@@ -310,8 +304,7 @@ get_fields(struct reader *r, struct import_frame *frame)
     case IMPORT_REPLAY:
         task_decode(r, &frame->replay);
         return !r->bad && frame->replay.kind == TASK_REPLAY &&
-               frame->replay.state == TASK_RUNNING &&
-               frame->replay.from_ms < RECORD_TIME_LIMIT;
+               frame->replay.state == TASK_RUNNING && frame->replay.from_ms < RECORD_TIME_LIMIT;
     case IMPORT_MESSAGE:
         return get_message(r, frame);
     case IMPORT_PRODUCER:
@@ -417,16 +410,14 @@ import_record_is_valid(const struct record *record)
     if (record->type == RECORD_TOPIC_POSITION)
         return position_is_valid(&record->position);
     return record->import.order < RECORD_NUMBER_LIMIT &&
-           stored_message_decode(record->import.stored, record->import.segment,
-                                 &stored) == ST_OK;
+           stored_message_decode(record->import.stored, record->import.segment, &stored) == ST_OK;
 }
 
 struct message *
 import_message(struct state *s, struct queue *q, const struct record_import *fields)
 {
     struct stored_message stored;
-    enum status status =
-        stored_message_decode(fields->stored, fields->segment, &stored);
+    enum status status = stored_message_decode(fields->stored, fields->segment, &stored);
     assert(status == ST_OK && q->topic == NULL &&
            "the record imports an invalid message, or imports a message into a topic");
     (void)status;
@@ -438,9 +429,7 @@ import_message(struct state *s, struct queue *q, const struct record_import *fie
 }
 
 void
-import_published(struct state *s,
-                 struct queue *q,
-                 const struct record_published *fields)
+import_published(struct state *s, struct queue *q, const struct record_published *fields)
 {
     struct record_publish publish = {
         .id = fields->id,

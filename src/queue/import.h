@@ -56,7 +56,8 @@ struct import_queue {
     struct slice dead_letter_queue; /* The name of that queue, or empty. */
     struct slice metadata;
     bool is_paused;
-    /* The number of IMPORT_MESSAGE, IMPORT_UNREAD and IMPORT_ARCHIVED frames for this queue or topic. */
+    /* The number of IMPORT_MESSAGE, IMPORT_UNREAD and IMPORT_ARCHIVED frames for this queue or
+     * topic. */
     uint64_t messages;
     uint64_t removed[REMOVAL_REASONS]; /* The removals in the queue's ledger. */
 };
@@ -68,8 +69,8 @@ struct import_header {
      * be identical byte for byte. */
     struct slice source;
     uint64_t origin_ms; /* For a topic, see struct import_topic. */
-    /* 2 for a dedicated queue (queue/topic/subscription.h), whose NAME.dlq is then the second element
-     * of `queues`. Otherwise 1. */
+    /* 2 for a dedicated queue (queue/topic/subscription.h), whose NAME.dlq is then the second
+     * element of `queues`. Otherwise 1. */
     uint8_t count;
     struct import_queue queues[2];
 };
@@ -84,13 +85,12 @@ struct import_frame {
     struct import_topic topic;
     /* The sequence number of the message, or of the next one for the subscription or replay. */
     uint64_t sequence;
-    /* The number of unread messages that the topic had already dropped. For IMPORT_UNREAD, only those
-     * before this message count. */
+    /* The number of unread messages that the topic had already dropped. For IMPORT_UNREAD, only
+     * those before this message count. */
     uint64_t missed;
     union {
         struct {
-            uint8_t
-                queue; /* The index of the message's queue in import_header.queues. */
+            uint8_t queue; /* The index of the message's queue in import_header.queues. */
             /* The backlog segment id that is needed to verify the checksum in
              * `stored`. */
             uint64_t segment;
@@ -111,8 +111,7 @@ void import_header_put(struct bytes *out, const struct import_header *header);
 
 /* Decodes exactly one header frame into ret_header, which borrows from `frame`. Returns ST_VERSION
  * if the stream needs a newer version of Holdfast, and ST_CORRUPT if the frame is invalid. */
-enum status import_header_get(struct slice frame,
-                              struct import_header *ret_header) MUST_USE;
+enum status import_header_get(struct slice frame, struct import_header *ret_header) MUST_USE;
 
 /* Appends a frame. */
 void import_frame_put(struct bytes *out, const struct import_frame *frame);
@@ -120,8 +119,7 @@ void import_frame_put(struct bytes *out, const struct import_frame *frame);
 /* Decodes the frame at the start of *bytes and advances *bytes past it. ret_frame borrows from the
  * input. Returns ST_AGAIN if the frame is incomplete, and ST_CORRUPT if it is invalid or a checksum
  * is wrong. On failure, *bytes is unchanged. */
-enum status import_frame_next(struct slice *bytes,
-                              struct import_frame *ret_frame) MUST_USE;
+enum status import_frame_next(struct slice *bytes, struct import_frame *ret_frame) MUST_USE;
 
 /* Returns the task of the import that created q, or NULL. */
 const struct queue_task *import_task_of(const struct queue *q);
@@ -141,9 +139,7 @@ import_message(struct state *s, struct queue *q, const struct record_import *fie
 /* Applies an IMPORT_PUBLISHED record, so that q recognizes a retry of that publish. If
  * fields->dedup is not empty, q must not already store a deduplication id for the
  * message with the id fields->id. */
-void import_published(struct state *s,
-                      struct queue *q,
-                      const struct record_published *fields);
+void import_published(struct state *s, struct queue *q, const struct record_published *fields);
 
 /* --- Internal to src/queue --- */
 

@@ -18,14 +18,14 @@
 #include "queue/message/dedup.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
-#include "queue/metadata.h"
 #include "queue/message/producer.h"
-#include "queue/topic/shared.h"
-#include "queue/stats_history.h"
-#include "queue/topic/subscription.h"
-#include "queue/tenant/tenant.h"
-#include "queue/topic/topic.h"
 #include "queue/message/waiting.h"
+#include "queue/metadata.h"
+#include "queue/stats_history.h"
+#include "queue/tenant/tenant.h"
+#include "queue/topic/shared.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
 
 #include <assert.h>
 #include <string.h>
@@ -77,8 +77,7 @@ add_counts(struct queue *q, const struct message *m, uint64_t sign)
     q->counts.shared_bytes += shared_bytes;
     *q->all_bytes += bytes - shared_bytes;
     account_add(q->accounts, m->fields.account, ACCOUNT_MESSAGES, bytes - shared_bytes);
-    account_add(q->accounts, m->fields.account, ACCOUNT_HEADROOM,
-                sign * message_headroom_bytes(m));
+    account_add(q->accounts, m->fields.account, ACCOUNT_HEADROOM, sign * message_headroom_bytes(m));
     if (shared_bytes != 0 && !q->is_dedicated)
         account_add(q->accounts, m->fields.account, ACCOUNT_COPIES, shared_bytes);
 }
@@ -142,8 +141,7 @@ unacked_last_until(const struct session *x, uint64_t unacked_order)
     const struct list_node *header = &x->unacked.head;
     struct list_node *node = header->prev;
     while (node != header &&
-           CONTAINER_OF(node, struct message, in_unacked)->unacked_order >
-               unacked_order)
+           CONTAINER_OF(node, struct message, in_unacked)->unacked_order > unacked_order)
         node = node->prev;
     return node;
 }
@@ -152,8 +150,7 @@ unacked_last_until(const struct session *x, uint64_t unacked_order)
 static void
 link_unacked(struct queue *q, struct message *m)
 {
-    list_insert_before(unacked_last_until(m->consumer, m->unacked_order)->next,
-                       &m->in_unacked);
+    list_insert_before(unacked_last_until(m->consumer, m->unacked_order)->next, &m->in_unacked);
     m->consumer->unacked_count++;
     q->counts.in_flight++;
 }
@@ -192,8 +189,8 @@ ids_of(struct queue *q, enum message_state state)
     return state == MESSAGE_DEAD ? &q->dead : &q->messages;
 }
 
-/* With at most this many queues, an index of ids does not shrink, so that a queue can fill and drain
- * without rehashing. */
+/* With at most this many queues, an index of ids does not shrink, so that a queue can fill and
+ * drain without rehashing. */
 #define FEW_QUEUES 8
 
 static void
@@ -292,8 +289,7 @@ link_ids(struct session *x)
 {
     map_insert(&x->queue->by_session, &x->in_by_session, map_hash(x->id.b, UUID_SIZE));
     if (x->has_prev)
-        map_insert(&x->queue->by_prev, &x->in_by_prev,
-                   map_hash(x->prev_id.b, UUID_SIZE));
+        map_insert(&x->queue->by_prev, &x->in_by_prev, map_hash(x->prev_id.b, UUID_SIZE));
 }
 
 static void
@@ -319,8 +315,7 @@ count_saved(const struct session *x, uint64_t sign)
     if (!x->is_saved)
         return;
     q->counts.saved_sessions += sign;
-    account_add(q->accounts, q->tenant->account, ACCOUNT_SESSIONS,
-                sign * SESSION_COST_BYTES);
+    account_add(q->accounts, q->tenant->account, ACCOUNT_SESSIONS, sign * SESSION_COST_BYTES);
 }
 
 void
@@ -507,8 +502,7 @@ index_remove_queue(struct state *s, struct queue *q)
 void
 index_set_setting(struct state *s, struct queue *q, enum setting_id id, uint64_t value)
 {
-    assert((id != SETTING_KEY_MODE || q->settings[id] == value ||
-            q->counts.messages == 0) &&
+    assert((id != SETTING_KEY_MODE || q->settings[id] == value || q->counts.messages == 0) &&
            "key-mode can change only while the queue is empty");
     q->settings[id] = value;
     if (id == SETTING_KEY_LIMIT)
@@ -538,8 +532,7 @@ free_messages(struct state *s, struct tree *ids)
                         -(uint64_t)message_shared_bytes(m));
         account_add(&s->accounts, m->fields.account, ACCOUNT_MESSAGES,
                     message_shared_bytes(m) - message_cost_bytes(m));
-        account_add(&s->accounts, m->fields.account, ACCOUNT_HEADROOM,
-                    -message_headroom_bytes(m));
+        account_add(&s->accounts, m->fields.account, ACCOUNT_HEADROOM, -message_headroom_bytes(m));
         m->state = MESSAGE_NONE;
         message_free(s, m);
     }
@@ -579,8 +572,7 @@ queue_unpin(struct state *s, struct queue *q)
     stats_history_free(q->stats);
     stats_history_free(q->usage);
     if (q->tenant != NULL) /* A queue from a corrupt snapshot may have none. */
-        account_add(&s->accounts, q->tenant->account, ACCOUNT_QUEUES,
-                    -(uint64_t)QUEUE_COST_BYTES);
+        account_add(&s->accounts, q->tenant->account, ACCOUNT_QUEUES, -(uint64_t)QUEUE_COST_BYTES);
     tenant_put(s, q->tenant);
     mem_free(q);
 }

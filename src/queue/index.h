@@ -87,13 +87,10 @@ position_invalidate_handle(struct message_position *position)
 }
 /* Restarts the message's retention period and time to live at now_ms. */
 static inline void
-position_renew(struct message_position *position,
-               const struct message_fields *f,
-               uint64_t now_ms)
+position_renew(struct message_position *position, const struct message_fields *f, uint64_t now_ms)
 {
     if (now_ms > f->received_ms)
-        position->delivery.renewed_secs =
-            (uint32_t)((now_ms - f->received_ms + 999) / 1000);
+        position->delivery.renewed_secs = (uint32_t)((now_ms - f->received_ms + 999) / 1000);
 }
 /* Sets *max to id if id is higher. */
 static inline void
@@ -141,8 +138,7 @@ void index_add_queue(struct state *s, struct queue *q);
  * A topic must have no subscriptions. */
 void index_remove_queue(struct state *s, struct queue *q);
 /* Changes a setting and updates the indexes that depend on it. */
-void
-index_set_setting(struct state *s, struct queue *q, enum setting_id id, uint64_t value);
+void index_set_setting(struct state *s, struct queue *q, enum setting_id id, uint64_t value);
 /* Releases a reference to a queue. Releasing the last one frees the queue and its
  * contents. */
 void queue_unpin(struct state *s, struct queue *q);

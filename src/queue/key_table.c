@@ -74,9 +74,8 @@ key_table_merge(const struct blob *table, struct bytes *rows)
     if (added_left > 0)
         qsort(added, added_left, sizeof *added, compare_rows);
     for (size_t i = count; i-- > 0;) {
-        bool is_old = old_left > 0 &&
-                      (added_left == 0 ||
-                       compare_rows(&old[old_left - 1], &added[added_left - 1]) > 0);
+        bool is_old = old_left > 0 && (added_left == 0 || compare_rows(&old[old_left - 1],
+                                                                       &added[added_left - 1]) > 0);
         all[i] = is_old ? old[--old_left] : added[--added_left];
         put_u32(all[i].lowest, lowest_from(all, count, i));
     }
@@ -105,8 +104,7 @@ key_table_has_earlier(const struct backlog_segment *g,
         if (get_u64(lowest->order) >= order)
             return false;
         if (backlog_has_message(g, get_u32(lowest->number)) ||
-            (get_u64(rows[i].order) < order &&
-             backlog_has_message(g, get_u32(rows[i].number))))
+            (get_u64(rows[i].order) < order && backlog_has_message(g, get_u32(rows[i].number))))
             return true;
     }
     return false;

@@ -1,5 +1,5 @@
-/* Lists the message keys of a delay segment (queue/backlog/backlog.h), so that the segment holds back only
- * later messages with those keys.
+/* Lists the message keys of a delay segment (queue/backlog/backlog.h), so that the segment holds
+ * back only later messages with those keys.
  *
  * A key table is an immutable blob with one row for each message of the file that has a key. The
  * manifest entries of a segment share it, and a snapshot stores it unchanged. man/holdfast-files.5

@@ -7,8 +7,7 @@
 static bool
 has_number(const void *key, const struct map_node *node)
 {
-    return CONTAINER_OF(node, struct queue, in_by_number)->number ==
-           *(const uint64_t *)key;
+    return CONTAINER_OF(node, struct queue, in_by_number)->number == *(const uint64_t *)key;
 }
 
 static bool
@@ -51,16 +50,14 @@ compare_number(const void *key, const struct tree_node *node)
 struct queue *
 state_queue(const struct state *s, uint64_t number)
 {
-    struct map_node *node =
-        map_find(&s->by_number, map_hash_serial(number), &number, has_number);
+    struct map_node *node = map_find(&s->by_number, map_hash_serial(number), &number, has_number);
     return node == NULL ? NULL : CONTAINER_OF(node, struct queue, in_by_number);
 }
 
 struct queue *
 state_queue_by_name(const struct state *s, struct slice name)
 {
-    struct map_node *node =
-        map_find(&s->by_name, map_hash(name.data, name.size), &name, has_name);
+    struct map_node *node = map_find(&s->by_name, map_hash(name.data, name.size), &name, has_name);
     return node == NULL ? NULL : CONTAINER_OF(node, struct queue, in_by_name);
 }
 
@@ -83,8 +80,7 @@ struct queue *
 queue_dead_target(const struct state *s, const struct queue *q)
 {
     uint64_t number = q->settings[SETTING_DEAD_LETTER_QUEUE];
-    struct queue *target =
-        number == 0 || number == q->number ? NULL : state_queue(s, number);
+    struct queue *target = number == 0 || number == q->number ? NULL : state_queue(s, number);
     return target == NULL || target->topic != NULL ? NULL : target;
 }
 
@@ -114,8 +110,8 @@ static int
 compare_dead_target(const void *key, const struct tree_node *node)
 {
     uint64_t a = *(const uint64_t *)key;
-    uint64_t b = CONTAINER_OF(node, struct queue, in_dead_sources)
-                     ->settings[SETTING_DEAD_LETTER_QUEUE];
+    uint64_t b =
+        CONTAINER_OF(node, struct queue, in_dead_sources)->settings[SETTING_DEAD_LETTER_QUEUE];
     return (a > b) - (a < b);
 }
 
@@ -147,9 +143,8 @@ state_queue_after(const struct state *s, const struct queue *q)
 static int
 compare_name(const void *key, const struct tree_node *node)
 {
-    return slice_compare(
-        *(const struct slice *)key,
-        slice_from_text(CONTAINER_OF(node, struct queue, in_names)->name));
+    return slice_compare(*(const struct slice *)key,
+                         slice_from_text(CONTAINER_OF(node, struct queue, in_names)->name));
 }
 
 struct queue *
@@ -169,26 +164,21 @@ state_queue_next(const struct queue *q)
 struct message *
 queue_message(const struct queue *q, const struct uuid *id)
 {
-    struct map_node *node =
-        map_find(&q->by_id, map_hash(id->b, UUID_SIZE), id, has_message_id);
+    struct map_node *node = map_find(&q->by_id, map_hash(id->b, UUID_SIZE), id, has_message_id);
     return node == NULL ? NULL : CONTAINER_OF(node, struct message, in_by_id);
 }
 
 bool
-queue_may_have_moved(const struct state *s,
-                     const struct queue *q,
-                     const struct uuid *id)
+queue_may_have_moved(const struct state *s, const struct queue *q, const struct uuid *id)
 {
-    return uuid_compare(id, &q->max_moved_id) <= 0 ||
-           uuid_compare(id, &s->max_untracked_id) <= 0;
+    return uuid_compare(id, &q->max_moved_id) <= 0 || uuid_compare(id, &s->max_untracked_id) <= 0;
 }
 
 static bool
 is_above_all(const struct tree *ids, const struct uuid *id)
 {
     const struct tree_node *last = tree_last(ids);
-    return last == NULL ||
-           uuid_compare(id, &CONTAINER_OF(last, struct message, in_ids)->id) > 0;
+    return last == NULL || uuid_compare(id, &CONTAINER_OF(last, struct message, in_ids)->id) > 0;
 }
 
 bool

@@ -23,7 +23,6 @@ struct blob *metadata_swap(struct state *s, struct queue *q, struct blob *map) M
 
 /* Loads a SNAPSHOT_METADATA frame into q, which is the most recently loaded queue or NULL.
  * Returns ST_CORRUPT if the frame is invalid or out of place. */
-enum status
-snapshot_metadata_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+enum status snapshot_metadata_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
 
 #endif

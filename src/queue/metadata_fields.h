@@ -42,9 +42,9 @@
 /* A topic that an AMQP link has created on first use has this attribute. Only such a topic is
  * deleted after delete-unused-secs. */
 #define METADATA_AUTO_CREATED     "autoCreated"
-/* A queue whose dead-letter-queue has a grantor (broker/tenant/grants.h) has one of these two attributes,
- * with the grantor as its value. Only the broker sets them, and it may exceed METADATA_BYTES by
- * METADATA_GRANT_BYTES to do so. */
+/* A queue whose dead-letter-queue has a grantor (broker/tenant/grants.h) has one of these two
+ * attributes, with the grantor as its value. Only the broker sets them, and it may exceed
+ * METADATA_BYTES by METADATA_GRANT_BYTES to do so. */
 #define METADATA_GRANTOR          "deadLetterGrantor"
 #define METADATA_DENIED_GRANTOR   "deadLetterDeniedGrantor"
 #define METADATA_GRANT_BYTES      256
@@ -138,10 +138,7 @@ metadata_next_change(struct reader *r,
 /* Looks up an entry of an encoded map, and stores its value, borrowed from the map, in
  * *ret_value. If there is no such entry, returns false and stores an empty slice. */
 static inline bool
-metadata_find(struct slice map,
-              enum metadata_kind kind,
-              struct slice name,
-              struct slice *ret_value)
+metadata_find(struct slice map, enum metadata_kind kind, struct slice name, struct slice *ret_value)
 {
     struct reader r = reader_of(map);
     struct metadata_entry entry;
@@ -206,8 +203,7 @@ metadata_is_tag(struct slice name, struct slice value)
 static inline int
 metadata_compare(const struct metadata_entry *a, const struct metadata_entry *b)
 {
-    return a->kind != b->kind ? (int)a->kind - (int)b->kind
-                              : slice_compare(a->name, b->name);
+    return a->kind != b->kind ? (int)a->kind - (int)b->kind : slice_compare(a->name, b->name);
 }
 
 #endif

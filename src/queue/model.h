@@ -7,10 +7,10 @@
 #define HF_QUEUE_MODEL_H
 
 #include "base/blob.h"
-#include "base/limits.h"
 #include "base/container/list.h"
 #include "base/container/map.h"
 #include "base/container/tree.h"
+#include "base/limits.h"
 #include "queue/record/record.h"
 
 struct dedup;
@@ -56,9 +56,9 @@ struct delivery_info {
      * count (queue/message/requeue.c). In a waiting message, true if its last lease was not counted
      * because it seemed to have reached no client. */
     bool is_blocked;
-    /* The number of deliveries that were lost with their consumer (broker/delivery/isolation.h), up to
-     * UINT8_MAX. A loss is shared if the consumer had other messages too. Both counts restart
-     * at 0 when a consumer returns the message, in a dead-letter queue and after a redrive. */
+    /* The number of deliveries that were lost with their consumer (broker/delivery/isolation.h), up
+     * to UINT8_MAX. A loss is shared if the consumer had other messages too. Both counts restart at
+     * 0 when a consumer returns the message, in a dead-letter queue and after a redrive. */
     uint8_t shared_losses;
     uint8_t solo_losses;
     /* The number of deliveries that ended because a node shut down or failed, or because the
@@ -149,7 +149,7 @@ struct session {
     /* The node in q->by_prev, keyed by prev_id. Linked only if has_prev is set. */
     struct map_node in_by_prev;
     struct tree_node in_session_order; /* The node in q->session_order. */
-    struct list unacked; /* The unacknowledged messages in delivery order. */
+    struct list unacked;               /* The unacknowledged messages in delivery order. */
     struct queue *queue;
     struct uuid id;
     /* The id that the session had before it was last resumed. Each resume assigns a new
@@ -279,8 +279,7 @@ struct queue {
     /* True while an operator has paused delivery. This is independent of a subscription's
      * own pause, which stops it from receiving the messages of its topic. */
     bool is_paused;
-    struct queue_fence
-        fence; /* The state of a move to another cluster (queue/fence.h). */
+    struct queue_fence fence; /* The state of a move to another cluster (queue/fence.h). */
     /* The tags and stored attributes (queue/metadata_fields.h), or NULL if there are none. */
     struct blob *metadata;
     struct login_secret logins[ROLE_COUNT];
@@ -303,10 +302,9 @@ struct queue {
      * by each segment's first remaining message. */
     struct tree segments;
     struct tree streams;
-    struct tree
-        stats_segments;   /* The statistics segments by id, which is oldest first. */
-    uint64_t stats_bytes; /* The total size of their files. */
-    struct tree session_order; /* Sessions by number. */
+    struct tree stats_segments; /* The statistics segments by id, which is oldest first. */
+    uint64_t stats_bytes;       /* The total size of their files. */
+    struct tree session_order;  /* Sessions by number. */
     struct map dedups; /* The deduplication ids of recent publishes (queue/message/dedup.h). */
     struct tree dedup_order;
     struct tree producers;    /* The producers by number (queue/message/producer.h). */
@@ -353,7 +351,8 @@ struct queue {
     void *leader;
 };
 
-/* Returns true if an import (broker/admin/import.h) has created the queue and has not yet finished. */
+/* Returns true if an import (broker/admin/import.h) has created the queue and has not yet
+ * finished. */
 bool queue_is_importing(const struct queue *q);
 
 /* Returns the body, borrowed from the message. */
@@ -395,8 +394,7 @@ message_headroom_bytes(const struct message *m)
 static inline uint64_t
 message_max_cost_bytes(uint64_t blob_bytes, bool is_durable)
 {
-    return blob_bytes + MESSAGE_COST_BYTES +
-           (is_durable ? MESSAGE_HISTORY_MAX_BYTES : 0);
+    return blob_bytes + MESSAGE_COST_BYTES + (is_durable ? MESSAGE_HISTORY_MAX_BYTES : 0);
 }
 
 /* Returns how many of the message's bytes are shared with its copies in other
@@ -412,8 +410,7 @@ message_shared_bytes(const struct message *m)
 static inline bool
 queue_is_fenced(const struct queue *q)
 {
-    return q->fence.phase >= FENCE_CLOSED ||
-           (q->tasks != NULL && queue_is_importing(q));
+    return q->fence.phase >= FENCE_CLOSED || (q->tasks != NULL && queue_is_importing(q));
 }
 
 /* Returns false if an operator has paused the queue, or if it is moving to another cluster. */

@@ -21,7 +21,8 @@ queue_number_extra_bytes(uint64_t number)
     return number < QUEUE_NUMBER_WIDE ? 0 : sizeof(uint32_t);
 }
 
-/* Stores the number in the 4 bytes at `last`, which must end `out`, and appends any further bytes. */
+/* Stores the number in the 4 bytes at `last`, which must end `out`, and appends any further
+ * bytes. */
 static inline void
 queue_number_put_at(struct bytes *out, uint8_t *last, uint64_t number)
 {

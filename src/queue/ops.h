@@ -35,8 +35,7 @@ struct message *queue_replay(struct state *s,
  * If the message is durable, also sets the session's has_received flag. The delivery of
  * a durability-0 message is not replicated, so the leader must set that flag with
  * session_received() and log a separate record for it. */
-void
-message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms);
+void message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms);
 /* Leases a waiting message. No other consumer receives it until the lease ends or the
  * message is returned. */
 void message_lease(struct state *s,
@@ -45,35 +44,26 @@ void message_lease(struct state *s,
                    uint64_t now_ms);
 /* Changes the end of a lease, and possibly its number. If the message is already
  * waiting again, reinstates the lease without counting a delivery. */
-void
-message_extend(struct state *s, struct message *m, const struct record_lease *lease);
+void message_extend(struct state *s, struct message *m, const struct record_lease *lease);
 /* Requeues an unacknowledged message or a dead letter. It is ready at now_ms, and
  * `order` is its new number in the delivery order. */
-void
-message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);
+void message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);
 /* Moves a dead letter or a waiting message to the queue `to`, where it waits like a new
  * message. Resets its delivery and retry counts and restarts its expiry. If `to` is another queue
  * that already has a message with this id (a topic copy or a replay), removes m
  * instead. A delayed message keeps its ready time, and its expiry restarts at that time,
  * unless it returns to the queue that dead-lettered it. */
-void message_redrive(struct state *s,
-                     struct message *m,
-                     struct queue *to,
-                     uint64_t order,
-                     uint64_t now_ms);
-/* Removes a message in any state, and counts it in its queue's ledger (queue/message/ledger.h). The caller
- * must not access m afterwards. */
+void message_redrive(
+    struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms);
+/* Removes a message in any state, and counts it in its queue's ledger (queue/message/ledger.h). The
+ * caller must not access m afterwards. */
 void message_remove(struct state *s, struct message *m, enum removal_reason reason);
 /* Replaces a durability-0 message with the waiting, durable message that `publish` describes, and
  * returns that message. It has the same blob. */
-struct message *message_make_durable(struct state *s,
-                                     struct message *m,
-                                     const struct record_publish *publish);
+struct message *
+message_make_durable(struct state *s, struct message *m, const struct record_publish *publish);
 /* Makes a durable message a dead letter in its own queue. */
-void message_to_dlq(struct state *s,
-                    struct message *m,
-                    enum dead_reason reason,
-                    uint64_t now_ms);
+void message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint64_t now_ms);
 
 /* --- Failed deliveries (queue/message/requeue.c) --- */
 
@@ -105,10 +95,9 @@ struct requeue {
     uint8_t kind;
     /* If set, the message was never sent, so the delivery does not count. */
     bool is_unseen;
-    bool is_retry;     /* If set, the failed delivery counts towards max-retries. */
-    bool is_node_loss; /* If set, the delivery does not count towards max-deliveries. */
-    bool
-        never_discards; /* If set, a message is dead-lettered even if on-reject is discard. */
+    bool is_retry;       /* If set, the failed delivery counts towards max-retries. */
+    bool is_node_loss;   /* If set, the delivery does not count towards max-deliveries. */
+    bool never_discards; /* If set, a message is dead-lettered even if on-reject is discard. */
     enum blame blame;
     /* Leader only, may be NULL. Called for each message that becomes waiting, possibly
      * in another queue. */
@@ -145,20 +134,16 @@ void message_dead_letter(struct state *s,
                          struct requeue *how);
 /* Requeues the count durable messages whose leases end first. All these leases must
  * have expired at how->now_ms. */
-void
-queue_end_leases(struct state *s, struct queue *q, uint32_t count, struct requeue *how);
+void queue_end_leases(struct state *s, struct queue *q, uint32_t count, struct requeue *how);
 
 /* --- Sessions --- */
 
 /* Creates a connected session and returns it. Its id must be unused, and its number
  * must be at least q->next_session. */
-struct session *session_open(struct state *s,
-                             struct queue *q,
-                             const struct record_session *fields,
-                             bool is_link);
+struct session *
+session_open(struct state *s, struct queue *q, const struct record_session *fields, bool is_link);
 /* Reconnects a saved session with a new id, capacity and credential. The old id becomes prev_id. */
-void
-session_resume(struct state *s, struct session *x, const struct record_session *resume);
+void session_resume(struct state *s, struct session *x, const struct record_session *resume);
 /* Reconnects a saved session without changing its id. */
 void session_connect(struct state *s, struct session *x);
 

@@ -340,20 +340,16 @@ setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
 {
     size_t size = 0;
     if (words[id][0] == NULL) {
-        (void)snprintf(ret_text, SETTING_RANGE_BYTES,
-                       "not an integer from %" PRIu64 " to %" PRIu64 "%s",
-                       table[id].min, table[id].max,
-                       setting_is_unlimited(id, table[id].max)
-                           ? " or '" SETTING_UNLIMITED "'"
-                           : "");
+        (void)snprintf(
+            ret_text, SETTING_RANGE_BYTES, "not an integer from %" PRIu64 " to %" PRIu64 "%s",
+            table[id].min, table[id].max,
+            setting_is_unlimited(id, table[id].max) ? " or '" SETTING_UNLIMITED "'" : "");
         return;
     }
     for (uint64_t i = 0; i <= table[id].max; i++) {
-        const char *before = i == 0               ? "not one of "
-                             : i == table[id].max ? " and "
-                                                  : ", ";
-        size += (size_t)snprintf(ret_text + size, SETTING_RANGE_BYTES - size, "%s%s",
-                                 before, words[id][i]);
+        const char *before = i == 0 ? "not one of " : i == table[id].max ? " and " : ", ";
+        size += (size_t)snprintf(ret_text + size, SETTING_RANGE_BYTES - size, "%s%s", before,
+                                 words[id][i]);
     }
 }
 

@@ -157,8 +157,8 @@ enum queue_kind {
 /* The protocols and protocol modes in which the effect of a setting can differ. */
 enum setting_protocol {
     SETTING_IN_WEBSOCKET, /* The base protocol. */
-    SETTING_IN_EXTENDED, /* WebSocket in extended mode, which the client libraries use. */
-    SETTING_IN_SQS,      /* SQS, and SNS for a topic. */
+    SETTING_IN_EXTENDED,  /* WebSocket in extended mode, which the client libraries use. */
+    SETTING_IN_SQS,       /* SQS, and SNS for a topic. */
     SETTING_IN_SMQ,
     SETTING_IN_AMQP,
     SETTING_IN_AMQP_RESTRICTED, /* The addresses queues/NAME and topics/NAME. */
@@ -167,11 +167,10 @@ enum setting_protocol {
 
 /* The name, permission, range, defaults and explanation of a setting. */
 struct setting_info {
-    const char *name; /* The name in getcfg and setcfg. */
-    bool is_writable; /* True if setcfg may change the setting. */
-    uint8_t kinds;    /* A bit for each enum queue_kind that has the setting. */
-    uint8_t
-        protocols; /* A bit for each enum setting_protocol in which it has an effect. */
+    const char *name;  /* The name in getcfg and setcfg. */
+    bool is_writable;  /* True if setcfg may change the setting. */
+    uint8_t kinds;     /* A bit for each enum queue_kind that has the setting. */
+    uint8_t protocols; /* A bit for each enum setting_protocol in which it has an effect. */
     enum setting_guard guard;
     /* min and max are the range for setcfg, or the range of initial values if the
      * setting is read-only. */
@@ -201,10 +200,9 @@ struct slice setting_value_name(enum setting_id id, uint64_t value);
 /* Returns true if the setting is max-messages or max-messages-memory and the value is its
  * maximum. Only the disk then limits the queue. */
 bool setting_is_unlimited(enum setting_id id, uint64_t value);
-/* Parses a value name, SETTING_UNLIMITED or a decimal number. Returns ST_INVALID for a malformed number,
- * and ST_RANGE for an unknown name or a number outside the setting's range. */
-enum status
-setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value) MUST_USE;
+/* Parses a value name, SETTING_UNLIMITED or a decimal number. Returns ST_INVALID for a malformed
+ * number, and ST_RANGE for an unknown name or a number outside the setting's range. */
+enum status setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value) MUST_USE;
 #define SETTING_RANGE_BYTES 96
 
 /* Writes to ret_text why setting_parse() rejects a value of this setting, as a phrase
@@ -219,8 +217,7 @@ enum setting_id setting_find(struct slice name);
 /* Stores in ret_values the SETTING_COUNT defaults for a new queue on a machine with
  * memory_bytes of memory. Only max-tasks depends on the memory. It is the memory divided by
  * 64 KiB, from 1,000 to 100,000. On the dev tier it is 100. */
-void
-settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_values);
+void settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_values);
 
 /* Appends all settings of a queue as records and snapshots store them: a count, then
  * pairs of id and value in ascending order of id. */
@@ -229,7 +226,6 @@ void settings_put(struct bytes *out, const uint64_t *values);
  * the default of a node with minimal memory, so data stays readable when a later release
  * adds a setting. Returns ST_VERSION for an unknown id, and ST_CORRUPT if the input is
  * truncated or out of order. */
-enum status
-settings_get(struct reader *r, enum queue_tier tier, uint64_t *ret_values) MUST_USE;
+enum status settings_get(struct reader *r, enum queue_tier tier, uint64_t *ret_values) MUST_USE;
 
 #endif

@@ -2,13 +2,13 @@
 #include "queue/state.h"
 
 #include "base/mem.h"
-#include "queue/tenant/access.h"
-#include "queue/message/dedup.h"
 #include "queue/events.h"
-#include "queue/record/format_version.h"
 #include "queue/index.h"
-#include "queue/topic/subscription.h"
+#include "queue/message/dedup.h"
+#include "queue/record/format_version.h"
+#include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/subscription.h"
 #include "queue/undo.h"
 
 #include <assert.h>

@@ -140,12 +140,11 @@ struct state {
      * charge every change. Not replicated. */
     uint64_t work_steps;
     struct snapshot *snapshot; /* The snapshot in progress, or NULL. */
-    struct events *events; /* The audit events and notifications (queue/events.h). */
+    struct events *events;     /* The audit events and notifications (queue/events.h). */
     /* Called for each RECORD_LOGGED_REPLIES record, which carries replies to client
      * requests (broker/reply_log.h). All earlier records have been applied by then. May
      * be NULL. */
-    void (*logged_replies_cb)(void *ctx,
-                              const struct record_logged_replies *logged_replies);
+    void (*logged_replies_cb)(void *ctx, const struct record_logged_replies *logged_replies);
     void *logged_replies_ctx;
     /* Called in log order for each committed change of a segment file (queue/backlog/backlog.h). A
      * follower calls it while it applies the record, and the leader calls it when the record
@@ -199,16 +198,14 @@ void state_apply_with(struct state *s,
  * its segment. If so, returns
  * the reason as a static string. Otherwise returns NULL, although applying the record
  * can still abort for another reason. */
-const char *state_missing_dependency(const struct state *s,
-                                     const struct record *record);
+const char *state_missing_dependency(const struct state *s, const struct record *record);
 /* Returns false if an entry raised the format version above FORMAT_VERSION_CURRENT. No
  * later record is applied, and the node must stop. */
 bool state_is_readable(const struct state *s);
 /* Applies one record without advancing s->applied or s->timestamp_ms. The leader uses
  * this for changes that have no public operation: queues, credentials, settings, stats
  * history and EPOCH. timestamp_ms is the timestamp of the record's entry. */
-void
-state_apply_record(struct state *s, const struct record *record, uint64_t timestamp_ms);
+void state_apply_record(struct state *s, const struct record *record, uint64_t timestamp_ms);
 /* Declares that this node wrote the next EPOCH record, so that it keeps the
  * durability-0 messages from a leadership transfer. */
 void state_accept_transfer(struct state *s);
@@ -223,11 +220,13 @@ struct queue *state_queue(const struct state *s, uint64_t number);
 struct queue *state_queue_by_name(const struct state *s, struct slice name);
 /* Returns the topic with this plain or stored name, or NULL. */
 struct queue *state_topic_by_name(const struct state *s, struct slice name);
-/* Works like state_queue_by_name(), but returns the topic with this plain name if no queue has the name. */
+/* Works like state_queue_by_name(), but returns the topic with this plain name if no queue has the
+ * name. */
 struct queue *state_queue_or_topic(const struct state *s, struct slice name);
 /* Returns the queue to which the dead letters of q move, or NULL if they stay in q. */
 struct queue *queue_dead_target(const struct state *s, const struct queue *q);
-/* Returns true if q must not move dead letters to its dead-letter queue (broker/tenant/grants.h). */
+/* Returns true if q must not move dead letters to its dead-letter queue
+ * (broker/tenant/grants.h). */
 bool queue_dead_target_is_suspended(const struct queue *q);
 /* Returns the number of dead letters in q plus the number of all messages in its
  * dead-letter queue. */
@@ -253,17 +252,14 @@ struct message *queue_message(const struct queue *q, const struct uuid *id);
  *
  * A result of true can be a false positive and can differ between nodes, so the
  * function may only be used to avoid searching other queues. */
-bool queue_may_have_moved(const struct state *s,
-                          const struct queue *q,
-                          const struct uuid *id);
+bool queue_may_have_moved(const struct state *s, const struct queue *q, const struct uuid *id);
 /* Returns true if none of q's messages in memory has this id. Paged-out messages are
  * not checked. A new id is normally above all others, and the function then needs no
  * hash lookup. */
 bool queue_id_is_free(const struct queue *q, const struct uuid *id);
 /* Returns the first node of the tree `ids` (q->messages or q->dead) whose message id is
  * at least *id, or NULL. If `strictly` is true, skips an exact match. */
-struct tree_node *
-message_ids_lower(const struct tree *ids, const struct uuid *id, bool strictly);
+struct tree_node *message_ids_lower(const struct tree *ids, const struct uuid *id, bool strictly);
 
 /* Returns the session with this current id or accepted previous id, or NULL. */
 struct session *queue_session(const struct queue *q, const struct uuid *id);
@@ -285,7 +281,6 @@ bool state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES]) MUST_
  * to use. Its settings must be within their hard limits, its times and counters must be
  * far from overflow, and no statistics row may be in the future. Returns false and
  * describes the first violation in ret_fault. */
-bool state_check_ranges(const struct state *s,
-                        char ret_fault[STATE_FAULT_BYTES]) MUST_USE;
+bool state_check_ranges(const struct state *s, char ret_fault[STATE_FAULT_BYTES]) MUST_USE;
 
 #endif

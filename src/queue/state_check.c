@@ -9,10 +9,10 @@
 #include "queue/message/leased.h"
 #include "queue/message/ledger.h"
 #include "queue/message/producer.h"
+#include "queue/message/waiting.h"
 #include "queue/stats_history.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
-#include "queue/message/waiting.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -38,8 +38,7 @@ fails(const struct walk *walk, const char *format, ...)
     int size = 0;
     if (walk->queue != NULL)
         size = snprintf(walk->fault, STATE_FAULT_BYTES,
-                        "queue %" PRIu64 " (%s): ", walk->queue->number,
-                        walk->queue->name);
+                        "queue %" PRIu64 " (%s): ", walk->queue->number, walk->queue->name);
     va_start(args, format);
     (void)vsnprintf(walk->fault + size, STATE_FAULT_BYTES - (size_t)size, format, args);
     va_end(args);
@@ -51,8 +50,7 @@ fails(const struct walk *walk, const char *format, ...)
 static bool
 fails_message(const struct walk *walk, const struct message *m, const char *text)
 {
-    static const char *const states[] = {"none", "waiting", "unacked", "dead",
-                                         "leased"};
+    static const char *const states[] = {"none", "waiting", "unacked", "dead", "leased"};
     char id[UUID_TEXT_SIZE];
     uuid_format(&m->id, id);
     return fails(walk,
@@ -65,13 +63,11 @@ fails_message(const struct walk *walk, const struct message *m, const char *text
 static const char *
 fault_of_consumer(const struct queue *q, const struct message *m)
 {
-    if (m->state != MESSAGE_LEASED &&
-        (m->state == MESSAGE_UNACKED) != (m->consumer != NULL))
+    if (m->state != MESSAGE_LEASED && (m->state == MESSAGE_UNACKED) != (m->consumer != NULL))
         return "has a consumer pointer that does not match its state";
     if (m->state != MESSAGE_UNACKED)
         return NULL;
-    if (m->consumer->queue != q ||
-        queue_session_by_number(q, m->consumer->number) != m->consumer)
+    if (m->consumer->queue != q || queue_session_by_number(q, m->consumer->number) != m->consumer)
         return "is delivered to a session that is not in its queue";
     return list_is_linked(&m->in_unacked) ? NULL : "is missing from its session's list";
 }
@@ -120,8 +116,7 @@ static bool
 check_messages(struct walk *walk, const struct tree *ids, bool is_dead)
 {
     if (!tree_check(ids))
-        return fails(walk, "the tree of %s messages is corrupt",
-                     is_dead ? "dead" : "live");
+        return fails(walk, "the tree of %s messages is corrupt", is_dead ? "dead" : "live");
     for (struct tree_node *n = tree_first(ids); n != NULL; n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
         const char *text = fault_of_message(walk->queue, m, is_dead);
@@ -144,25 +139,22 @@ check_unacked(const struct walk *walk, const struct session *x, uint64_t *unacke
         const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         bool is_durable = m->fields.durability > 0;
         if (m->state != MESSAGE_UNACKED || m->consumer != x)
-            return fails_message(
-                walk, m, "is in the list of a session that is not its consumer");
+            return fails_message(walk, m, "is in the list of a session that is not its consumer");
         if (m->unacked_order < last || m->unacked_order == 0 ||
             (is_durable && m->unacked_order <= last_durable) ||
             m->unacked_order >= x->next_unacked + !is_durable)
             return fails(walk,
                          "session %" PRIu64 " has a message at position %" PRIu64
-                         " after position %" PRIu64
-                         ", and its next position is %" PRIu64,
+                         " after position %" PRIu64 ", and its next position is %" PRIu64,
                          x->number, m->unacked_order, last, x->next_unacked);
         last = m->unacked_order;
         last_durable = is_durable ? m->unacked_order : last_durable;
         count++;
     }
     *unacked += count;
-    return count == x->unacked_count || fails(walk,
-                                              "session %" PRIu64 " has %" PRIu32
-                                              " messages, but its counter is %" PRIu32,
-                                              x->number, count, x->unacked_count);
+    return count == x->unacked_count ||
+           fails(walk, "session %" PRIu64 " has %" PRIu32 " messages, but its counter is %" PRIu32,
+                 x->number, count, x->unacked_count);
 }
 
 static const char *
@@ -176,9 +168,8 @@ fault_of_session(const struct queue *q, const struct session *x)
         return "cannot be found by its id";
     if (x->has_prev && queue_session(q, &x->prev_id) != x)
         return "cannot be found by its previous id";
-    return x->capacity <= session_capacity_limit(x->is_link)
-               ? NULL
-               : "has a capacity above the limit";
+    return x->capacity <= session_capacity_limit(x->is_link) ? NULL
+                                                             : "has a capacity above the limit";
 }
 
 /* Reports a fault unless a stored counter equals the actual count. */
@@ -186,9 +177,8 @@ static bool
 check_count(const struct walk *walk, const char *text, uint64_t stored, uint64_t is)
 {
     return stored == is ||
-           fails(walk,
-                 "%s: the counter is %" PRIu64 ", but the actual count is %" PRIu64,
-                 text, stored, is);
+           fails(walk, "%s: the counter is %" PRIu64 ", but the actual count is %" PRIu64, text,
+                 stored, is);
 }
 
 static bool
@@ -198,13 +188,12 @@ check_sessions(struct walk *walk)
     uint64_t unacked = 0;
     if (!tree_check(&q->session_order))
         return fails(walk, "the session tree is corrupt");
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         const char *text = fault_of_session(q, x);
         if (text != NULL)
-            return fails(walk, "session %" PRIu64 " of %" PRIu64 " %s", x->number,
-                         q->next_session, text);
+            return fails(walk, "session %" PRIu64 " of %" PRIu64 " %s", x->number, q->next_session,
+                         text);
         if (!check_unacked(walk, x, &unacked))
             return false;
         walk->prevs += x->has_prev;
@@ -212,8 +201,7 @@ check_sessions(struct walk *walk)
     }
     return check_count(walk, "unacknowledged messages in sessions", unacked,
                        walk->counts.in_flight - walk->counts.leased) &&
-           check_count(walk, "session ids", q->by_session.count,
-                       q->session_order.count) &&
+           check_count(walk, "session ids", q->by_session.count, q->session_order.count) &&
            check_count(walk, "previous session ids", q->by_prev.count, walk->prevs);
 }
 
@@ -255,12 +243,10 @@ check_segments(struct walk *walk)
     if (!tree_check(&q->segments) || !tree_check(&q->streams))
         return fails(walk, "a tree of backlog segments is corrupt");
     for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g =
-            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
         if (g->queue != q->number || g->refs == 0 || !backlog_segment_is_valid(g) ||
             !backlog_stream_fits(q, &g->stream) || g->last_order >= q->next_order)
-            return fails(walk, "the manifest entry of segment %" PRIu64 " is invalid",
-                         g->id);
+            return fails(walk, "the manifest entry of segment %" PRIu64 " is invalid", g->id);
         backlog_count(&walk->counts, g);
     }
     uint64_t stats_bytes = 0;
@@ -272,15 +258,11 @@ check_segments(struct walk *walk)
     }
     const struct queue_counts *is = &walk->counts;
     return check_count(walk, "statistics bytes", q->stats_bytes, stats_bytes) &&
-           check_count(walk, "segments in streams", q->streams.count,
-                       q->segments.count) &&
+           check_count(walk, "segments in streams", q->streams.count, q->segments.count) &&
            check_count(walk, "paged-out messages", q->counts.paged, is->paged) &&
-           check_count(walk, "paged-out dead letters", q->counts.paged_dead,
-                       is->paged_dead) &&
-           check_count(walk, "paged-out bytes", q->counts.paged_bytes,
-                       is->paged_bytes) &&
-           check_count(walk, "segment bytes", q->counts.segment_bytes,
-                       is->segment_bytes);
+           check_count(walk, "paged-out dead letters", q->counts.paged_dead, is->paged_dead) &&
+           check_count(walk, "paged-out bytes", q->counts.paged_bytes, is->paged_bytes) &&
+           check_count(walk, "segment bytes", q->counts.segment_bytes, is->segment_bytes);
 }
 
 static bool
@@ -290,8 +272,7 @@ check_counts(const struct walk *walk)
     const struct queue_counts *stored = &q->counts;
     const struct queue_counts *is = &walk->counts;
     for (int i = 0; i < DEAD_REASONS; i++)
-        if (!check_count(walk, "dead letters per reason", stored->dead_for[i],
-                         is->dead_for[i]))
+        if (!check_count(walk, "dead letters per reason", stored->dead_for[i], is->dead_for[i]))
             return false;
     return check_count(walk, "messages", stored->messages, is->messages) &&
            check_count(walk, "in-flight messages", stored->in_flight, is->in_flight) &&
@@ -300,11 +281,9 @@ check_counts(const struct walk *walk)
            check_count(walk, "durable messages", stored->durable, is->durable) &&
            check_count(walk, "messages with a ttl", stored->with_ttl, is->with_ttl) &&
            check_count(walk, "bytes", stored->memory_bytes, is->memory_bytes) &&
-           check_count(walk, "durability-0 bytes", stored->volatile_bytes,
-                       is->volatile_bytes) &&
+           check_count(walk, "durability-0 bytes", stored->volatile_bytes, is->volatile_bytes) &&
            check_count(walk, "shared bytes", stored->shared_bytes, is->shared_bytes) &&
-           check_count(walk, "saved sessions", stored->saved_sessions,
-                       is->saved_sessions) &&
+           check_count(walk, "saved sessions", stored->saved_sessions, is->saved_sessions) &&
            check_count(walk, "message ids", q->by_id.count, is->messages - is->paged);
 }
 
@@ -312,15 +291,11 @@ static bool
 check_dedups(struct walk *walk)
 {
     const struct queue *q = walk->queue;
-    for (const struct dedup *d = dedup_next(q, NULL); d != NULL;
-         d = dedup_next(q, &d->id))
+    for (const struct dedup *d = dedup_next(q, NULL); d != NULL; d = dedup_next(q, &d->id))
         if (dedup_lookup(q, slice_of(d->bytes, d->size)) != d)
-            return fails(
-                walk,
-                "the lookup of a %u-byte deduplication id returns a different entry",
-                d->size);
-    return check_count(walk, "deduplication ids", q->dedups.count,
-                       q->dedup_order.count);
+            return fails(walk, "the lookup of a %u-byte deduplication id returns a different entry",
+                         d->size);
+    return check_count(walk, "deduplication ids", q->dedups.count, q->dedup_order.count);
 }
 
 static bool
@@ -335,19 +310,15 @@ check_queue(const struct state *s, const struct queue *q, char *fault)
 {
     struct walk walk = {.fault = fault, .queue = q};
     if (q->number == 0 || q->number >= s->next_queue)
-        return fails(&walk, "the queue number must be above 0 and below %" PRIu64,
-                     s->next_queue);
+        return fails(&walk, "the queue number must be above 0 and below %" PRIu64, s->next_queue);
     if (q->is_deleted || q->pins == 0)
-        return fails(&walk, "the queue is deleted or has no pin (%" PRIu32 ")",
-                     q->pins);
-    if (state_queue(s, q->number) != q ||
-        state_queue_by_name(s, slice_from_text(q->name)) != q)
+        return fails(&walk, "the queue is deleted or has no pin (%" PRIu32 ")", q->pins);
+    if (state_queue(s, q->number) != q || state_queue_by_name(s, slice_from_text(q->name)) != q)
         return fails(&walk, "the queue cannot be found by its number or name");
-    return check_messages(&walk, &q->messages, false) &&
-           check_messages(&walk, &q->dead, true) && check_waiting(&walk) &&
-           check_leased(&walk) && check_keys(&walk) && check_sessions(&walk) &&
-           check_dedups(&walk) && check_producers(&walk) && check_segments(&walk) &&
-           check_counts(&walk) &&
+    return check_messages(&walk, &q->messages, false) && check_messages(&walk, &q->dead, true) &&
+           check_waiting(&walk) && check_leased(&walk) && check_keys(&walk) &&
+           check_sessions(&walk) && check_dedups(&walk) && check_producers(&walk) &&
+           check_segments(&walk) && check_counts(&walk) &&
            (ledger_is_balanced(q) || fails(&walk, "the ledger is not balanced"));
 }
 
@@ -367,8 +338,8 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->number <= last)
-            return fails(&walk, "queue %" PRIu64 " is listed after queue %" PRIu64,
-                         q->number, last);
+            return fails(&walk, "queue %" PRIu64 " is listed after queue %" PRIu64, q->number,
+                         last);
         last = q->number;
         count++;
         bytes += queue_resident_bytes(q) - q->counts.shared_bytes;
@@ -389,10 +360,8 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
            check_count(&walk, "bytes of all queues", s->messages_bytes, bytes) &&
            check_count(&walk, "deduplication ids of all queues", s->dedups, dedups) &&
            check_count(&walk, "producers of all queues", s->producers, producers) &&
-           check_count(&walk, "bytes of all producers", s->producers_bytes,
-                       producers_bytes) &&
-           check_count(&walk, "segments of all queues", backlog_file_count(s),
-                       segments) &&
+           check_count(&walk, "bytes of all producers", s->producers_bytes, producers_bytes) &&
+           check_count(&walk, "segments of all queues", backlog_file_count(s), segments) &&
            check_count(&walk, "segment bytes of all queues", backlog_file_bytes(s),
                        segment_bytes) &&
            check_count(&walk, "queue names", s->by_name.count, count) &&
@@ -404,14 +373,10 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
  * later. No real cluster reaches the halfway point, and the remaining half lasts for
  * thousands of years. */
 static bool
-check_headroom(const struct walk *walk,
-               const char *name,
-               uint64_t value,
-               uint64_t limit)
+check_headroom(const struct walk *walk, const char *name, uint64_t value, uint64_t limit)
 {
     return value < limit / 2 ||
-           fails(walk, "%s is %" PRIu64 ", but must be below %" PRIu64, name, value,
-                 limit / 2);
+           fails(walk, "%s is %" PRIu64 ", but must be below %" PRIu64, name, value, limit / 2);
 }
 
 static bool
@@ -426,17 +391,13 @@ check_queue_ranges(const struct state *s, const struct queue *q, char *fault)
     if (q->stats->last.at_secs > s->timestamp_ms / 1000 ||
         q->usage->last.at_secs > s->timestamp_ms / 1000)
         return fails(&walk, "a statistics or usage row is later than the cluster time");
-    if (t != NULL && !(check_headroom(&walk, "the last publish time", t->last_ms,
-                                      RECORD_TIME_LIMIT) &&
-                       check_headroom(&walk, "the next sequence number",
-                                      t->end.sequence, RECORD_NUMBER_LIMIT) &&
-                       check_headroom(&walk, "the archive position", t->end.position,
-                                      RECORD_NUMBER_LIMIT)))
+    if (t != NULL &&
+        !(check_headroom(&walk, "the last publish time", t->last_ms, RECORD_TIME_LIMIT) &&
+          check_headroom(&walk, "the next sequence number", t->end.sequence, RECORD_NUMBER_LIMIT) &&
+          check_headroom(&walk, "the archive position", t->end.position, RECORD_NUMBER_LIMIT)))
         return false;
-    return check_headroom(&walk, "the next message order", q->next_order,
-                          RECORD_NUMBER_LIMIT) &&
-           check_headroom(&walk, "the next session id", q->next_session,
-                          RECORD_NUMBER_LIMIT);
+    return check_headroom(&walk, "the next message order", q->next_order, RECORD_NUMBER_LIMIT) &&
+           check_headroom(&walk, "the next session id", q->next_session, RECORD_NUMBER_LIMIT);
 }
 
 bool
@@ -445,9 +406,7 @@ state_check_ranges(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
     const struct walk walk = {.fault = ret_fault};
     ret_fault[0] = '\0';
     LIST_FOREACH (node, &s->queues)
-        if (!check_queue_ranges(s, CONTAINER_OF(node, struct queue, in_state),
-                                ret_fault))
+        if (!check_queue_ranges(s, CONTAINER_OF(node, struct queue, in_state), ret_fault))
             return false;
-    return check_headroom(&walk, "the cluster time", s->timestamp_ms,
-                          RECORD_TIME_LIMIT);
+    return check_headroom(&walk, "the cluster time", s->timestamp_ms, RECORD_TIME_LIMIT);
 }

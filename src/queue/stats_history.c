@@ -1,5 +1,5 @@
-/* Encodes the first row relative to a zeroed row, and each further row relative to the previous one.
- * Times are LEB128, and columns are zigzag LEB128. Most differences are small, so a row takes
+/* Encodes the first row relative to a zeroed row, and each further row relative to the previous
+ * one. Times are LEB128, and columns are zigzag LEB128. Most differences are small, so a row takes
  * about one byte per column. */
 #include "queue/stats_history.h"
 

@@ -59,8 +59,7 @@ void stats_history_encode(const struct stats_history *h, struct bytes *out);
 enum status stats_history_decode(struct stats_history *h, struct reader *r) MUST_USE;
 
 /* Returns a block with the rows of both histories, which the caller owns. */
-struct blob *stats_block_new(const struct stats_history *stats,
-                             const struct stats_history *usage);
+struct blob *stats_block_new(const struct stats_history *stats, const struct stats_history *usage);
 
 /* Returns the encoded usage or statistics rows of a block, borrowed from it. They are empty if the
  * block is malformed. */

@@ -4,9 +4,9 @@
 
 #include "base/mem.h"
 #include "queue/message/bulk.h"
-#include "queue/snapshot/digest.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
 
@@ -66,9 +66,7 @@ task_message(const struct state *s,
              const struct uuid *id)
 {
     struct message *m = queue_message(q, id);
-    return m != NULL && m->state == MESSAGE_DEAD
-               ? m
-               : queue_message(task_source(s, q, kind), id);
+    return m != NULL && m->state == MESSAGE_DEAD ? m : queue_message(task_source(s, q, kind), id);
 }
 
 bool
@@ -82,8 +80,7 @@ task_selects(const struct queue_task *task, const struct message *m)
     const struct slice text = slice_of(task->text, task->text_size);
     uint64_t since_ms = task->kind == TASK_MOVE ? msg_history_arrival_ms(m) : 0;
     if (task->kind == TASK_REDRIVE &&
-        (task->reasons >> msg_history_dead_reason(m, &since_ms) & 1) == 0 &&
-        task->reasons != 0)
+        (task->reasons >> msg_history_dead_reason(m, &since_ms) & 1) == 0 && task->reasons != 0)
         return false;
     return since_ms < task->before_ms && bulk_matches(&rule, m) &&
            (!task->has_text || msg_history_has_text(m, &text));
@@ -92,17 +89,16 @@ task_selects(const struct queue_task *task, const struct message *m)
 bool
 task_matches(const struct queue_task *task, const struct message *m)
 {
-    return (m->state == MESSAGE_WAITING || m->state == MESSAGE_DEAD) &&
-           m->fields.durability > 0 && !m->is_damaged && task_selects(task, m);
+    return (m->state == MESSAGE_WAITING || m->state == MESSAGE_DEAD) && m->fields.durability > 0 &&
+           !m->is_damaged && task_selects(task, m);
 }
 
 const char *
 task_kind_name(enum task_kind kind)
 {
     static const char *const names[] = {
-        [TASK_REDRIVE] = "redrive", [TASK_MOVE] = "move",
-        [TASK_REPLAY] = "replay",   [TASK_DRY_REPLAY] = "dry-replay",
-        [TASK_IMPORT] = "import",
+        [TASK_REDRIVE] = "redrive",       [TASK_MOVE] = "move",     [TASK_REPLAY] = "replay",
+        [TASK_DRY_REPLAY] = "dry-replay", [TASK_IMPORT] = "import",
     };
     return names[kind];
 }
@@ -120,9 +116,7 @@ task_state_name(enum task_state state)
 }
 
 struct queue *
-task_destination(const struct state *s,
-                 const struct queue_task *task,
-                 const struct message *m)
+task_destination(const struct state *s, const struct queue_task *task, const struct message *m)
 {
     if (m->state == MESSAGE_DEAD)
         return m->queue;
@@ -182,10 +176,7 @@ task_count(struct state *s,
 }
 
 void
-task_step(struct state *s,
-          struct queue *q,
-          const struct record_task_step *step,
-          uint64_t now_ms)
+task_step(struct state *s, struct queue *q, const struct record_task_step *step, uint64_t now_ms)
 {
     const struct queue_task *task = task_by_id(q, &step->id);
     assert(task != NULL && task->state == TASK_RUNNING &&
@@ -325,8 +316,7 @@ task_decode(struct reader *r, struct queue_task *ret_task)
     task.reasons = read_u8(r);
     task.key_size = read_u8(r);
     uint8_t name_size = read_u8(r);
-    bool sizes_fit =
-        task.key_size <= sizeof task.key && name_size < sizeof task.target_name;
+    bool sizes_fit = task.key_size <= sizeof task.key && name_size < sizeof task.target_name;
     if (sizes_fit) {
         read_copy(r, task.key, task.key_size);
         read_copy(r, task.target_name, name_size);
@@ -352,8 +342,7 @@ task_decode(struct reader *r, struct queue_task *ret_task)
         if (sizes_fit)
             read_copy(r, task.text, task.text_size);
     }
-    if (!sizes_fit || strlen(task.target_name) != name_size ||
-        !record_task_is_valid(&task))
+    if (!sizes_fit || strlen(task.target_name) != name_size || !record_task_is_valid(&task))
         r->bad = true;
     *ret_task = task;
 }

@@ -56,8 +56,7 @@ task_has_cursor(enum task_kind kind)
 
 /* Returns the queue from which a task of q moves waiting messages. This is the dead-letter
  * queue for a redrive if q has one, and q otherwise. A redrive also takes q's own dead letters. */
-const struct queue *
-task_source(const struct state *s, const struct queue *q, enum task_kind kind);
+const struct queue *task_source(const struct state *s, const struct queue *q, enum task_kind kind);
 /* Returns the resident message that this id denotes in a step of a task of q, or NULL. */
 struct message *task_message(const struct state *s,
                              const struct queue *q,
@@ -69,9 +68,8 @@ bool task_selects(const struct queue_task *task, const struct message *m);
 bool task_matches(const struct queue_task *task, const struct message *m);
 /* Returns the queue to which the task moves m, or NULL if that queue is unknown or was
  * deleted. */
-struct queue *task_destination(const struct state *s,
-                               const struct queue_task *task,
-                               const struct message *m);
+struct queue *
+task_destination(const struct state *s, const struct queue_task *task, const struct message *m);
 /* Returns the static name of a task kind for replies and the audit log. */
 const char *task_kind_name(enum task_kind kind);
 
@@ -86,10 +84,8 @@ const char *task_state_name(enum task_state state);
 void task_set(struct state *s, struct queue *q, const struct queue_task *task);
 /* Applies a TASK_STEP record. The leader achieves the same result by calling
  * message_redrive() and task_count(). */
-void task_step(struct state *s,
-               struct queue *q,
-               const struct record_task_step *step,
-               uint64_t now_ms);
+void
+task_step(struct state *s, struct queue *q, const struct record_task_step *step, uint64_t now_ms);
 
 /* Stores a copy of the task with `moved` and `merged` added to its counts. Invalidates
  * pointers to the queue's tasks. */
@@ -121,8 +117,7 @@ void task_move_encode(struct bytes *moves, const struct uuid *id, uint64_t order
 
 /* Loads a task frame into q, the most recently loaded queue. Returns ST_CORRUPT if q is
  * NULL or the task is invalid or conflicts with the queue's other tasks. */
-enum status
-snapshot_task_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+enum status snapshot_task_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
 
 /* Mixes the queue's tasks into the hash h and returns the result. */
 uint64_t digest_tasks(uint64_t h, const struct queue *q);

@@ -12,8 +12,8 @@
 #include "queue/backlog/backlog_internal.h"
 #include "queue/events.h"
 #include "queue/index.h"
-#include "queue/metadata.h"
 #include "queue/message/move.h"
+#include "queue/metadata.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/stats_history.h"
 #include "queue/topic/subscription.h"
@@ -159,8 +159,7 @@ undo_log_mark(struct state *s, uint64_t index, uint64_t timestamp_ms)
     assert(s->undo_log != NULL);
     assert(index >= s->applied && timestamp_ms >= s->timestamp_ms);
     struct undo_record *newest = undo_log_newest(s->undo_log);
-    bool is_marked = newest != NULL && newest->kind == UNDO_MARK &&
-                     newest->mark.index == index &&
+    bool is_marked = newest != NULL && newest->kind == UNDO_MARK && newest->mark.index == index &&
                      newest->mark.timestamp_ms == timestamp_ms;
     if (is_marked)
         return;
@@ -424,8 +423,7 @@ undo_log_rollback(struct state *s)
 {
     struct undo_log *j = s->undo_log;
     assert(j != NULL);
-    assert(!has_volatile(s) &&
-           "durability-0 messages must be dropped before a rollback");
+    assert(!has_volatile(s) && "durability-0 messages must be dropped before a rollback");
     if (undo_log_is_empty(j))
         return;
     if (s->snapshot != NULL)

@@ -7,11 +7,11 @@
 #ifndef HF_QUEUE_UNDO_RECORDS_H
 #define HF_QUEUE_UNDO_RECORDS_H
 
-#include "queue/tenant/access.h"
-#include "queue/message/dedup.h"
 #include "queue/index.h"
+#include "queue/message/dedup.h"
 #include "queue/message/message_history.h"
 #include "queue/message/producer.h"
+#include "queue/tenant/access.h"
 #include "queue/undo.h"
 
 enum undo_kind {
@@ -45,7 +45,7 @@ enum undo_kind {
     UNDO_SUBSCRIPTION, /* A subscription was created, replaced or deleted. */
     UNDO_POSITION,     /* A subscription's position changed. */
     UNDO_DAILY_TASKS,  /* A queue's daily counts of tasks changed. */
-    UNDO_BACKLOG, /* A segment's manifest entry was created, replaced or removed. */
+    UNDO_BACKLOG,      /* A segment's manifest entry was created, replaced or removed. */
 };
 
 enum producer_change {
@@ -107,8 +107,7 @@ struct undo_record {
         } fence;
         struct {
             struct queue *queue;
-            struct blob
-                *old; /* The previous map, which the undo record owns, or NULL. */
+            struct blob *old; /* The previous map, which the undo record owns, or NULL. */
             uint64_t old_changed_ms;
         } metadata;
         struct {
@@ -227,9 +226,7 @@ void undo_log_drop_newest(struct undo_log *j);
  * up to and including the last mark at or below `index`. */
 size_t undo_log_committed(const struct undo_log *j, uint64_t index);
 /* Gets the applied index and timestamp that the state had before the oldest record. */
-void undo_log_base(const struct undo_log *j,
-                   uint64_t *ret_index,
-                   uint64_t *ret_timestamp_ms);
+void undo_log_base(const struct undo_log *j, uint64_t *ret_index, uint64_t *ret_timestamp_ms);
 
 /* Sets the applied index and timestamp that a rollback restores. */
 void undo_log_set_base(struct undo_log *j, uint64_t index, uint64_t timestamp_ms);

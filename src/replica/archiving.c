@@ -72,16 +72,14 @@ begin_listing(struct replica *r, bool is_from_install)
 {
     struct archiving *a = &r->archiving;
     a->listing = store_job_new(STORE_JOB_LIST);
-    bool has_changed = archive_listing_make(r->state, a->reported,
-                                            is_from_install ? 0 : a->reported_count,
-                                            &a->listing->listing);
+    bool has_changed = archive_listing_make(
+        r->state, a->reported, is_from_install ? 0 : a->reported_count, &a->listing->listing);
     a->listing->listing.is_from_install = is_from_install;
     a->listing->listing.is_from_startup = !r->restore.is_open;
     /* Pinned files must not use the space for which the leader would trim the archives. */
     const struct store_report *report = &r->stores[STORE_ARCHIVE].status.report;
-    archive_pins_list(
-        r, a->short_since_ms != 0 || report->free_bytes < 2 * report->margin_bytes,
-        &a->listing->listing);
+    archive_pins_list(r, a->short_since_ms != 0 || report->free_bytes < 2 * report->margin_bytes,
+                      &a->listing->listing);
     /* Send the store no new copy of the manifest if nothing has changed. next_queue is
      * compared too, because a topic may have been created and deleted again since the
      * last copy. */

@@ -38,8 +38,7 @@ struct archiving {
     struct listed_topic *reported;
     size_t reported_count;
     uint64_t reported_next_queue;
-    bool
-        has_reported_pins; /* True if that copy made the store keep dropped segments. */
+    bool has_reported_pins; /* True if that copy made the store keep dropped segments. */
 };
 
 /* Frees the module's memory. */

@@ -20,9 +20,7 @@ archive_pin_all(struct replica *r, struct backlog_pin *pin)
 }
 
 void
-backlog_pin_narrow(struct backlog_pin *pin,
-                   const struct listed_segment *segments,
-                   size_t count)
+backlog_pin_narrow(struct backlog_pin *pin, const struct listed_segment *segments, size_t count)
 {
     pin->covers_all = false;
     pin->segments = segments;
@@ -42,8 +40,7 @@ find_pin(const struct backlog_pins *p, struct segment_name name)
 {
     LIST_FOREACH (node, &p->pins) {
         struct backlog_pin *pin = CONTAINER_OF(node, struct backlog_pin, in_pins);
-        if (pin->covers_all ||
-            listed_segments_find(pin->segments, pin->count, name) != NULL)
+        if (pin->covers_all || listed_segments_find(pin->segments, pin->count, name) != NULL)
             return pin;
     }
     return NULL;

@@ -5,9 +5,9 @@
  * such files are revoked, and the files are deleted.
  *
  * A file is also retained, without a pin, while this node's newest snapshot lists it and another
- * member may need that snapshot. That member waits for the snapshot's segments (catch_up.h). If this
- * node restarted, it could not report the file as removed until it had committed an entry, and the
- * commit may depend on the waiting member.
+ * member may need that snapshot. That member waits for the snapshot's segments (catch_up.h). If
+ * this node restarted, it could not report the file as removed until it had committed an entry, and
+ * the commit may depend on the waiting member.
  *
  * The same pins keep archive files. The archive store learns of them with each listing.
  *
@@ -26,8 +26,7 @@ struct backlog_pin {
     bool covers_all;
     const struct listed_segment *segments;
     size_t count;
-    bool
-        is_revoked; /* True if the pin has lost its effect because the disk was full. */
+    bool is_revoked; /* True if the pin has lost its effect because the disk was full. */
 };
 
 /* Initializes a pin that covers all segments. The caller owns the pin and must release it. */
@@ -38,9 +37,8 @@ void archive_pin_all(struct replica *r, struct backlog_pin *pin);
 
 /* Makes the pin cover only the given segments, which are sorted by name. The array is borrowed
  * until the pin is narrowed again or released. */
-void backlog_pin_narrow(struct backlog_pin *pin,
-                        const struct listed_segment *segments,
-                        size_t count);
+void
+backlog_pin_narrow(struct backlog_pin *pin, const struct listed_segment *segments, size_t count);
 
 /* Ends the effect of a pin. The replica may already be closed. */
 void backlog_pin_release(struct backlog_pin *pin);
@@ -70,8 +68,8 @@ bool backlog_pins_postpone(struct backlog_pins *p,
 
 /* Returns the oldest postponed deletion of a segment that was removed after the log
  * index retain_after, or NULL. */
-const struct postponed_deletion *
-backlog_pins_first_retained(const struct backlog_pins *p, uint64_t retain_after);
+const struct postponed_deletion *backlog_pins_first_retained(const struct backlog_pins *p,
+                                                             uint64_t retain_after);
 
 /* Calls remove_cb for each postponed deletion that can now proceed, because no pin
  * covers the segment and it was removed at or before the log index retain_after. If the

@@ -59,9 +59,8 @@ acknowledged_ms(struct replica *r)
         return 0;
     if (!rlog_last_command(r->rlog, &entry))
         return r->state->timestamp_ms;
-    uint64_t time_ms = entry_open(&reader, rlog_payload(&entry)) == ST_OK
-                           ? reader.timestamp_ms
-                           : RECORD_TIME_LIMIT;
+    uint64_t time_ms = entry_open(&reader, rlog_payload(&entry)) == ST_OK ? reader.timestamp_ms
+                                                                          : RECORD_TIME_LIMIT;
     blob_put(entry.blob);
     return time_ms;
 }
@@ -73,10 +72,9 @@ static bool
 is_known(const struct replica *r, const struct listed_segment *listed)
 {
     const struct queue *q = state_queue(r->state, listed->name.queue);
-    const struct backlog_segment *g =
-        q == NULL ? NULL : backlog_find(q, listed->name.id);
-    return r->phase != PHASE_LEADING && g != NULL &&
-           g->size_bytes == listed->size_bytes && g->crc == listed->crc;
+    const struct backlog_segment *g = q == NULL ? NULL : backlog_find(q, listed->name.id);
+    return r->phase != PHASE_LEADING && g != NULL && g->size_bytes == listed->size_bytes &&
+           g->crc == listed->crc;
 }
 
 /* Returns a job that lists the snapshot's segments that this node needs before the
@@ -90,8 +88,7 @@ select_required(struct replica *r, uint64_t time_ms, uint64_t *ret_bytes)
     size_t count = 0;
     *ret_bytes = 0;
     for (size_t i = 0; i < c->offered.size / sizeof *segments; i++)
-        if (segments[i].last_ms <= time_ms + ID_AHEAD_MS &&
-            !is_known(r, &segments[i])) {
+        if (segments[i].last_ms <= time_ms + ID_AHEAD_MS && !is_known(r, &segments[i])) {
             *ret_bytes += segments[i].size_bytes;
             segments[count++] = segments[i];
         }
@@ -181,11 +178,10 @@ static void
 log_incomplete(struct replica *r, const char *reason)
 {
     char fields[200];
-    (void)snprintf(
-        fields, sizeof fields,
-        "index=%llu reason=%s consequence=\"this node gives up its copy of some "
-        "paged-out messages; run: holdfastctl backlog status\"",
-        (unsigned long long)r->catch_up.index, reason);
+    (void)snprintf(fields, sizeof fields,
+                   "index=%llu reason=%s consequence=\"this node gives up its copy of some "
+                   "paged-out messages; run: holdfastctl backlog status\"",
+                   (unsigned long long)r->catch_up.index, reason);
     r->callbacks.event_cb(r->callbacks.ctx, "snapshot.incomplete", fields);
 }
 
@@ -204,8 +200,7 @@ catch_up_watch(struct replica *r)
             post_required(r, store_job_new(STORE_JOB_REQUIRE), 0);
         return;
     }
-    bool is_ready =
-        c->step == CATCH_UP_SYNCING && storage_is_synced(&r->stores[STORE_BACKLOG]);
+    bool is_ready = c->step == CATCH_UP_SYNCING && storage_is_synced(&r->stores[STORE_BACKLOG]);
     if (!is_ready && !has_stalled(r))
         return;
     if (!is_ready || c->lacking > 0)

@@ -83,8 +83,7 @@ wall_ms_of(const struct cluster_clock *t, uint64_t id, uint64_t now_ms)
     if (id == t->id)
         return extrapolate(t->wall, now_ms);
     uint32_t i = find(t, id);
-    if (i == t->count ||
-        elapsed_ms(t->peers[i].wall.at_ms, now_ms) > CLUSTER_CLOCK_SAMPLE_MS)
+    if (i == t->count || elapsed_ms(t->peers[i].wall.at_ms, now_ms) > CLUSTER_CLOCK_SAMPLE_MS)
         return 0;
     return extrapolate(t->peers[i].wall, now_ms);
 }
@@ -127,11 +126,8 @@ cluster_clock_put(const struct cluster_clock *t,
 }
 
 static void
-adopt_time(struct cluster_clock *t,
-           uint64_t term,
-           uint64_t time_ms,
-           bool is_from_leader,
-           uint64_t now_ms)
+adopt_time(
+    struct cluster_clock *t, uint64_t term, uint64_t time_ms, bool is_from_leader, uint64_t now_ms)
 {
     if (t->time.ms == 0 || term > t->term) {
         cluster_clock_follow(t);
@@ -147,10 +143,7 @@ adopt_time(struct cluster_clock *t,
 }
 
 enum status
-cluster_clock_receive(struct cluster_clock *t,
-                      uint64_t peer,
-                      struct slice body,
-                      uint64_t now_ms)
+cluster_clock_receive(struct cluster_clock *t, uint64_t peer, struct slice body, uint64_t now_ms)
 {
     struct reader r = reader_of(body);
     uint8_t version = read_u8(&r);
@@ -160,9 +153,8 @@ cluster_clock_receive(struct cluster_clock *t,
     uint64_t wall_ms = read_u64(&r);
     uint64_t time_ms = read_u64(&r);
     uint64_t term = read_u64(&r);
-    if (!reader_done(&r) || version != TIME_VERSION || leads > 1 ||
-        (zero | zeros) != 0 || wall_ms >= RECORD_TIME_LIMIT ||
-        time_ms >= RECORD_TIME_LIMIT)
+    if (!reader_done(&r) || version != TIME_VERSION || leads > 1 || (zero | zeros) != 0 ||
+        wall_ms >= RECORD_TIME_LIMIT || time_ms >= RECORD_TIME_LIMIT)
         return ST_INVALID;
     uint32_t i = find(t, peer);
     if (i < t->count)
@@ -177,8 +169,7 @@ cluster_clock_receive(struct cluster_clock *t,
 uint64_t
 cluster_clock_time_ms(const struct cluster_clock *t, uint64_t now_ms)
 {
-    return t->is_slowed ? extrapolate_slowly(t->time, now_ms)
-                        : extrapolate(t->time, now_ms);
+    return t->is_slowed ? extrapolate_slowly(t->time, now_ms) : extrapolate(t->time, now_ms);
 }
 
 int64_t
@@ -209,10 +200,7 @@ cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms)
 }
 
 uint64_t
-cluster_clock_lead(struct cluster_clock *t,
-                   uint64_t term,
-                   uint64_t floor_ms,
-                   uint64_t now_ms)
+cluster_clock_lead(struct cluster_clock *t, uint64_t term, uint64_t floor_ms, uint64_t now_ms)
 {
     uint64_t time_ms = later(cluster_clock_time_ms(t, now_ms), floor_ms);
     time_ms = later(time_ms, majority_interval(t, now_ms).min_ms);

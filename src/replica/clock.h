@@ -119,8 +119,7 @@ struct clock_event {
 };
 
 /* Copies the ids of the voters. Only their clocks affect cluster time. */
-void cluster_clock_set_voters(struct cluster_clock *t,
-                              const struct rlog_members *members);
+void cluster_clock_set_voters(struct cluster_clock *t, const struct rlog_members *members);
 /* Adds a connected peer. Ignores it if RLOG_MEMBERS_MAX peers are connected. */
 void cluster_clock_up(struct cluster_clock *t, uint64_t peer);
 /* Removes a peer and forgets its clock. */
@@ -139,8 +138,7 @@ enum status cluster_clock_receive(struct cluster_clock *t,
 
 /* Records this node's wall clock (UNIX time). On the leader, also advances and corrects
  * cluster time. Returns at most one event per call. */
-struct clock_event
-cluster_clock_tick(struct cluster_clock *t, uint64_t now_ms, uint64_t wall_ms);
+struct clock_event cluster_clock_tick(struct cluster_clock *t, uint64_t now_ms, uint64_t wall_ms);
 
 /* Returns true if this node knows the wall clocks of a majority of the voters. A new
  * leader must wait for that before it sets cluster time. Its own clock may be wrong,
@@ -155,10 +153,8 @@ bool cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms);
  * - The cluster time that this node already knows.
  * - The latest time that the clocks of a majority of the voters have reached.
  * - floor_ms. */
-uint64_t cluster_clock_lead(struct cluster_clock *t,
-                            uint64_t term,
-                            uint64_t floor_ms,
-                            uint64_t now_ms);
+uint64_t
+cluster_clock_lead(struct cluster_clock *t, uint64_t term, uint64_t floor_ms, uint64_t now_ms);
 /* Ends this node's role as the source of cluster time. The node no longer corrects
  * cluster time, and its copy continues at normal speed. */
 void cluster_clock_follow(struct cluster_clock *t);

@@ -88,10 +88,7 @@ consistency_put(const struct consistency *a,
 }
 
 static void
-compare(struct consistency *a,
-        struct consistency_peer *p,
-        const struct rlog *log,
-        uint64_t now_ms)
+compare(struct consistency *a, struct consistency_peer *p, const struct rlog *log, uint64_t now_ms)
 {
     uint64_t applied_hash;
     uint64_t index = p->index;
@@ -138,10 +135,7 @@ consistency_take_mismatch(struct consistency *a, struct consistency_peer *ret_pe
 
 /* Returns the index up to which a voter is known to have the same hash as this node. */
 static uint64_t
-same_as(const struct consistency *a,
-        const struct rlog *log,
-        uint64_t voter,
-        uint64_t self)
+same_as(const struct consistency *a, const struct rlog *log, uint64_t voter, uint64_t self)
 {
     if (voter == self)
         return rlog_applied(log);
@@ -171,9 +165,7 @@ consistency_majority_index(const struct consistency *a, const struct rlog *log)
 }
 
 enum consistency_verdict
-consistency_verdict(const struct consistency *a,
-                    const struct rlog *log,
-                    uint64_t now_ms)
+consistency_verdict(const struct consistency *a, const struct rlog *log, uint64_t now_ms)
 {
     struct rlog_members members;
     struct rlog_status s;

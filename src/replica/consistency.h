@@ -48,8 +48,7 @@ enum consistency_verdict {
 
 struct consistency_peer {
     uint64_t id;
-    uint64_t
-        applied_index; /* The last applied index in the peer's latest report, or 0. */
+    uint64_t applied_index; /* The last applied index in the peer's latest report, or 0. */
     /* The log index at which the peer reported the hash in applied_hash, or 0 if no
      * report is waiting to be compared. */
     uint64_t index;
@@ -77,8 +76,7 @@ void consistency_up(struct consistency *a, uint64_t peer);
 /* Removes a peer and discards its results. */
 void consistency_down(struct consistency *a, uint64_t peer);
 /* Records the body of a peer's frame. Returns ST_INVALID if it is malformed. */
-enum status
-consistency_receive(struct consistency *a, uint64_t peer, struct slice body) MUST_USE;
+enum status consistency_receive(struct consistency *a, uint64_t peer, struct slice body) MUST_USE;
 
 /* Encodes the body of this node's frame. */
 void consistency_put(const struct consistency *a,
@@ -87,24 +85,20 @@ void consistency_put(const struct consistency *a,
 /* Compares the applied hash that each peer has reported with this node's hash at the
  * same log index. A report for an index that this node has not applied yet waits for a
  * later call. */
-void
-consistency_compare(struct consistency *a, const struct rlog *log, uint64_t now_ms);
+void consistency_compare(struct consistency *a, const struct rlog *log, uint64_t now_ms);
 /* Copies a peer with a new hash mismatch to ret_peer, or returns false if there is
  * none. Each mismatch is reported once. */
-bool consistency_take_mismatch(struct consistency *a,
-                               struct consistency_peer *ret_peer);
+bool consistency_take_mismatch(struct consistency *a, struct consistency_peer *ret_peer);
 
 /* Returns the last applied index that the peer has reported, or 0 if the peer is not connected
  * or has not reported one. */
 uint64_t consistency_applied_index(const struct consistency *a, uint64_t peer);
 
 /* Returns whether this node may continue, by the rules in the file comment. */
-enum consistency_verdict consistency_verdict(const struct consistency *a,
-                                             const struct rlog *log,
-                                             uint64_t now_ms);
+enum consistency_verdict
+consistency_verdict(const struct consistency *a, const struct rlog *log, uint64_t now_ms);
 /* Returns the index up to which a majority of the voters is known to have this node's
  * applied hash, or 0. */
-uint64_t consistency_majority_index(const struct consistency *a,
-                                    const struct rlog *log);
+uint64_t consistency_majority_index(const struct consistency *a, const struct rlog *log);
 
 #endif

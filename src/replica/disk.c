@@ -1,6 +1,6 @@
-/* Reacts to full and slow disks. Publishing stops while no majority has disk space, and
- * leadership moves to a node with a better disk or a complete backlog. A full disk triggers an early
- * snapshot, because only a snapshot allows log entries to be deleted. */
+/* Reacts to full and slow disks. Publishing stops while no majority has disk space, and leadership
+ * moves to a node with a better disk or a complete backlog. A full disk triggers an early snapshot,
+ * because only a snapshot allows log entries to be deleted. */
 #include "raft/rlog.h"
 #include "replica/internal.h"
 
@@ -62,8 +62,7 @@ replica_watch_disk(struct replica *r)
     uint64_t target = rlog_better_leader(r->rlog);
     if (target != 0)
         move(r, target, rlog_is_full(r->rlog) ? "disk_full" : "disk_slow");
-    else if (r->stores[STORE_BACKLOG].is_active &&
-             (target = storage_better_leader(r)) != 0)
+    else if (r->stores[STORE_BACKLOG].is_active && (target = storage_better_leader(r)) != 0)
         move(r, target, "segments_missing");
 }
 
@@ -98,14 +97,12 @@ replica_is_snapshot_due(const struct replica *r)
     uint64_t min = m->min_bytes / SNAPSHOT_PART;
     if (m->bytes > min)
         min = m->bytes;
-    if (m->snapshot != NULL || !rlog_is_full(r->rlog) ||
-        rlog_snapshot_is_running(r->rlog))
+    if (m->snapshot != NULL || !rlog_is_full(r->rlog) || rlog_snapshot_is_running(r->rlog))
         return false;
     /* The log normally retains some entries that a snapshot already covers. A snapshot
      * on a full disk retains fewer of them, so taking another one frees space even if
      * the log has hardly grown. */
-    bool keeps_much = rlog_log_bytes(r->rlog) > 0 &&
-                      r->now_ms >= r->snapshot_again_ms &&
+    bool keeps_much = rlog_log_bytes(r->rlog) > 0 && r->now_ms >= r->snapshot_again_ms &&
                       rlog_retained_bytes(r->rlog) >= min;
     return keeps_much || rlog_log_bytes(r->rlog) >= min;
 }

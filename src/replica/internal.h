@@ -106,7 +106,7 @@ struct replica {
     uint64_t snapshots_failed;
     uint64_t snapshot_again_ms;
     uint64_t snapshot_retry_ms; /* The earliest retry after a snapshot failed. */
-    bool has_own_term; /* True if a log entry of the current term has been applied. */
+    bool has_own_term;          /* True if a log entry of the current term has been applied. */
     bool is_fenced;
     /* True if the consistency check failed and fatal_cb was called. */
     bool is_inconsistent;
@@ -170,11 +170,8 @@ uint64_t serving_deadline(const struct replica *r);
 
 /* Processes a GATEWAY_FRAME or GATEWAY_BODY_REF_FRAME. body is borrowed. Returns
  * ST_INVALID if it is malformed. */
-enum status serving_receive(struct replica *r,
-                            uint64_t peer,
-                            uint8_t kind,
-                            struct blob *body,
-                            uint64_t now_ms) MUST_USE;
+enum status serving_receive(
+    struct replica *r, uint64_t peer, uint8_t kind, struct blob *body, uint64_t now_ms) MUST_USE;
 /* --- Disk conditions (disk.c) --- */
 /* A new leader waits this long before it transfers leadership because of a full or slow
  * disk. */

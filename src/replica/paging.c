@@ -47,8 +47,7 @@ static uint64_t
 retain_after(const struct replica *r)
 {
     struct rlog_status log;
-    if (r->rlog == NULL || rlog_is_full(r->rlog) ||
-        lacks_segments(&r->stores[STORE_BACKLOG]))
+    if (r->rlog == NULL || rlog_is_full(r->rlog) || lacks_segments(&r->stores[STORE_BACKLOG]))
         return UINT64_MAX;
     rlog_get_status(r->rlog, &log);
     for (uint32_t i = 0; i < log.peer_count; i++) {
@@ -65,8 +64,7 @@ change_cb(void *ctx, const struct backlog_change *change)
     struct replica *r = ctx;
     const struct postponed_deletion deletion = {
         {change->queue, change->segment}, r->last_applied, r->now_ms};
-    if (change->bytes != NULL ||
-        !backlog_pins_postpone(&r->pins, &deletion, retain_after(r)))
+    if (change->bytes != NULL || !backlog_pins_postpone(&r->pins, &deletion, retain_after(r)))
         post_change(r, change);
 }
 
@@ -77,8 +75,7 @@ connect_state(struct replica *r)
 {
     r->state->backlog_cb = change_cb;
     r->state->backlog_ctx = r;
-    return storage_activate(&r->stores[STORE_BACKLOG],
-                            backlog_file_count(r->state) > 0);
+    return storage_activate(&r->stores[STORE_BACKLOG], backlog_file_count(r->state) > 0);
 }
 
 void
@@ -109,8 +106,7 @@ delete_postponed(struct replica *r)
 {
     uint64_t index = retain_after(r);
     backlog_pins_collect(&r->pins, index, rlog_is_full(r->rlog), remove_cb, r);
-    const struct postponed_deletion *first =
-        backlog_pins_first_retained(&r->pins, index);
+    const struct postponed_deletion *first = backlog_pins_first_retained(&r->pins, index);
     if (first != NULL && r->now_ms >= first->since_ms + PAGING_RETAIN_MS)
         replica_request_snapshot(r, first->index);
 }

@@ -24,8 +24,9 @@ void paging_open(struct replica *r);
  * manifest. */
 void paging_restored(struct replica *r);
 
-/* Collects the store's finished jobs, polls its status, tells the log whether the disk is
- * full, and advances the wait for a snapshot (catch_up.h). Call it before broker_tick(), and only while the store is active. */
+/* Collects the store's finished jobs, polls its status, tells the log whether the disk is full, and
+ * advances the wait for a snapshot (catch_up.h). Call it before broker_tick(), and only while the
+ * store is active. */
 void paging_begin_iteration(struct replica *r);
 
 #endif

@@ -22,8 +22,7 @@ static void
 update_voters(struct replica *r)
 {
     struct rlog_members members;
-    if (r->time.voter_count != 0 &&
-        r->voters_version == rlog_members_generation(r->rlog))
+    if (r->time.voter_count != 0 && r->voters_version == rlog_members_generation(r->rlog))
         return;
     r->voters_version = rlog_members_generation(r->rlog);
     (void)rlog_newest_members(r->rlog, &members);
@@ -63,12 +62,11 @@ log_mismatch(struct replica *r, const struct consistency_peer *p)
     char fields[200];
     uint64_t own = 0;
     (void)rlog_applied_hash_at(r->rlog, p->differs_index, &own);
-    (void)snprintf(
-        fields, sizeof fields,
-        "peer=%llu index=%llu applied_hash=%016llx peer_applied_hash=%016llx "
-        "consequence=\"a node that differs from the majority stops\"",
-        (unsigned long long)p->id, (unsigned long long)p->differs_index,
-        (unsigned long long)own, (unsigned long long)p->applied_hash);
+    (void)snprintf(fields, sizeof fields,
+                   "peer=%llu index=%llu applied_hash=%016llx peer_applied_hash=%016llx "
+                   "consequence=\"a node that differs from the majority stops\"",
+                   (unsigned long long)p->id, (unsigned long long)p->differs_index,
+                   (unsigned long long)own, (unsigned long long)p->applied_hash);
     r->callbacks.event_cb(r->callbacks.ctx, "state.hash_mismatch", fields);
 }
 
@@ -94,8 +92,7 @@ replica_watch_consistency(struct replica *r)
     case CONSISTENCY_CONTINUES:
         break;
     case CONSISTENCY_OUTVOTED:
-        end_disowned(r, ST_CONFLICT,
-                     "a majority has applied different entries than this node");
+        end_disowned(r, ST_CONFLICT, "a majority has applied different entries than this node");
         return;
     case CONSISTENCY_UNCLEAR:
         end_disowned(r, ST_CORRUPT,
@@ -135,8 +132,7 @@ replica_peer_down(struct replica *r, uint64_t peer, bool was_refused, uint64_t n
 }
 
 enum status
-replica_receive(
-    struct replica *r, uint64_t peer, uint8_t kind, struct blob *body, uint64_t now_ms)
+replica_receive(struct replica *r, uint64_t peer, uint8_t kind, struct blob *body, uint64_t now_ms)
 {
     if (kind == CLUSTER_CLOCK_FRAME)
         return cluster_clock_receive(&r->time, peer, blob_slice(body), now_ms);

@@ -22,8 +22,8 @@ void
 replica_event(struct replica *r, const char *name, uint64_t index)
 {
     char fields[64];
-    (void)snprintf(fields, sizeof fields, "term=%llu index=%llu",
-                   (unsigned long long)r->term, (unsigned long long)index);
+    (void)snprintf(fields, sizeof fields, "term=%llu index=%llu", (unsigned long long)r->term,
+                   (unsigned long long)index);
     r->callbacks.event_cb(r->callbacks.ctx, name, fields);
 }
 
@@ -86,13 +86,12 @@ try_epoch(struct replica *r)
 {
     struct bytes entry = {0};
     struct record record = {.type = RECORD_EPOCH, .leader = r->id};
-    if (r->phase != PHASE_CLAIMING || r->last_applied < r->last_submitted ||
-        !r->has_own_term)
+    if (r->phase != PHASE_CLAIMING || r->last_applied < r->last_submitted || !r->has_own_term)
         return;
     if (!cluster_clock_can_lead(&r->time, r->now_ms))
         return;
-    entry_begin(&entry, cluster_clock_lead(&r->time, r->term,
-                                           r->state->timestamp_ms + 1, r->now_ms));
+    entry_begin(&entry,
+                cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms + 1, r->now_ms));
     entry_add(&entry, &record);
     struct blob *payload = blob_copy(slice_of(entry.data, entry.size));
     bytes_fini(&entry);
@@ -114,9 +113,8 @@ begin_leading(struct replica *r)
     r->lead_count++;
     r->move_at_ms = r->now_ms + REPLICA_FIRST_MOVE_MS;
     r->last_iteration_ms = r->now_ms;
-    broker_lead(
-        r->broker, r->now_ms,
-        cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms, r->now_ms));
+    broker_lead(r->broker, r->now_ms,
+                cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms, r->now_ms));
     /* Make the next iteration send the new cluster time to the peers. */
     r->time.sent_ms = 0;
     replica_event(r, "leader.serving", r->last_applied);
@@ -167,8 +165,7 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
     if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index &&
         r->transferred_index > r->opened_index)
         state_accept_transfer(r->state);
-    if (entry->index <= r->opened_index ||
-        r->state->timestamp_ms < r->restore.opened_ms)
+    if (entry->index <= r->opened_index || r->state->timestamp_ms < r->restore.opened_ms)
         replica_report_replay(r, rlog_payload(entry).size);
     state_apply(r->state, entry->index, rlog_payload(entry));
     if (!state_is_readable(r->state)) {
@@ -238,8 +235,7 @@ replica_open(const struct replica_options *options,
     r->time.wall = (struct clock_sample){own_wall_ms, now_ms};
     r->role = RLOG_FOLLOWER;
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        r->stores[kind] =
-            (struct storage){.kind = kind, .worker = options->stores[kind]};
+        r->stores[kind] = (struct storage){.kind = kind, .worker = options->stores[kind]};
     r->state = state_new();
     r->catch_up.grace_ms = options->rlog.grace_ms;
     paging_open(r);
@@ -304,8 +300,8 @@ check_fenced(struct replica *r, uint64_t now_ms)
         return;
     rlog_get_status(r->rlog, &status);
     bool is_late = now_ms - r->last_iteration_ms > r->election_ms / 2;
-    bool is_alone = now_ms > status.majority_heard_ms &&
-                    now_ms - status.majority_heard_ms > r->election_ms;
+    bool is_alone =
+        now_ms > status.majority_heard_ms && now_ms - status.majority_heard_ms > r->election_ms;
     if (!is_late && !is_alone)
         return;
     if (is_late || !r->is_fenced)
@@ -375,8 +371,7 @@ replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms)
         char fields[64];
         (void)snprintf(fields, sizeof fields, "term=%llu messages=%llu",
                        (unsigned long long)r->term, (unsigned long long)dropped);
-        r->callbacks.event_cb(r->callbacks.ctx, "leader.transfer_dropped_messages",
-                              fields);
+        r->callbacks.event_cb(r->callbacks.ctx, "leader.transfer_dropped_messages", fields);
     }
     return st;
 }
@@ -434,8 +429,8 @@ try_begin_snapshot(struct replica *r)
     r->snapshotter.is_wanted = r->phase == PHASE_LEADING;
     bool is_settled = r->phase == PHASE_FOLLOWING;
     if (r->phase == PHASE_LEADING)
-        is_settled = r->last_applied >= r->last_submitted && !r->has_waiting &&
-                     broker_is_settled(r->broker);
+        is_settled =
+            r->last_applied >= r->last_submitted && !r->has_waiting && broker_is_settled(r->broker);
     if (!is_settled || !snapshotter_begin(&r->snapshotter, r->rlog, r->state))
         return;
     r->is_snapshot_watched = true;

@@ -104,8 +104,7 @@ void replica_close(struct replica *r);
  * 0. Durability-0 messages, which exist only in the leader's memory, are passed to the
  * new leader through the log. The broker accepts no requests until the transfer
  * completes or fails. Returns the errors of rlog_transfer(). */
-enum status
-replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms) MUST_USE;
+enum status replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms) MUST_USE;
 /* Returns true during a leadership transfer. The broker must then receive no
  * requests or ticks, because the messages that it is passing to the next leader must
  * not change. */
@@ -117,17 +116,13 @@ void replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms);
 
 /* Reports that a peer link is down. was_refused means that the peer refused a
  * connection. */
-void
-replica_peer_down(struct replica *r, uint64_t peer, bool was_refused, uint64_t now_ms);
+void replica_peer_down(struct replica *r, uint64_t peer, bool was_refused, uint64_t now_ms);
 
 /* Processes a Raft, clock, gateway, consistency or store frame from a peer. body is
  * borrowed. Returns ST_INVALID if it is malformed. The transport must send
  * CONSISTENCY_FRAME and ARCHIVE_FRAME only to peers that support them. */
-enum status replica_receive(struct replica *r,
-                            uint64_t peer,
-                            uint8_t kind,
-                            struct blob *body,
-                            uint64_t now_ms) MUST_USE;
+enum status replica_receive(
+    struct replica *r, uint64_t peer, uint8_t kind, struct blob *body, uint64_t now_ms) MUST_USE;
 
 /* Advances time at the start of an event-loop iteration. The caller must read
  * own_wall_ms before now_ms. In the other order, a pause between the two readings looks
@@ -149,8 +144,7 @@ void replica_reply(struct replica *r, struct rpc_msg *rpc);
 /* Adds the bytes that a queue's clients have sent and received to the queue's usage
  * statistics. Unlike broker_add_usage(), it also works on a follower, which forwards
  * the numbers to the leader. */
-void
-replica_add_usage(struct replica *r, uint64_t queue, uint64_t sent, uint64_t received);
+void replica_add_usage(struct replica *r, uint64_t queue, uint64_t sent, uint64_t received);
 /* Submits the broker's batches, and advances snapshots and transfers. Call it at the
  * end of each iteration. */
 void replica_end_iteration(struct replica *r, uint64_t now_ms);
@@ -222,9 +216,8 @@ struct broker *replica_broker(struct replica *r);
  * Returns ST_OK if the batch is committed and its result can be reported, and ST_AGAIN
  * if the caller must wait. Returns ST_CLOSED if this node has stopped leading since the
  * call. */
-enum status replica_batch_status(const struct replica *r,
-                                 uint64_t lead_count,
-                                 uint64_t batch) MUST_USE;
+enum status
+replica_batch_status(const struct replica *r, uint64_t lead_count, uint64_t batch) MUST_USE;
 
 /* Returns how many times this replica has started leading. */
 uint64_t replica_lead_count(const struct replica *r);

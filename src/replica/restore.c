@@ -22,8 +22,7 @@ install_state(struct replica *r, struct state *fresh)
     state_skip(fresh, index);
     fresh->queue_cache_version = old->queue_cache_version + 1;
     LIST_FOREACH (node, &fresh->queues)
-        CONTAINER_OF(node, struct queue, in_state)->changed =
-            fresh->queue_cache_version;
+        CONTAINER_OF(node, struct queue, in_state)->changed = fresh->queue_cache_version;
     fresh->access_version += old->access_version + 1;
     broker_set_state(r->broker, fresh);
     gateway_set_state(r->gateway, fresh);
@@ -39,10 +38,7 @@ install_state(struct replica *r, struct state *fresh)
 }
 
 static void
-report_load(struct replica *r,
-            const char *stage,
-            uint64_t done_bytes,
-            uint64_t all_bytes)
+report_load(struct replica *r, const char *stage, uint64_t done_bytes, uint64_t all_bytes)
 {
     struct replica_load load = {stage, done_bytes,
                                 all_bytes > done_bytes ? all_bytes - done_bytes : 0};
@@ -61,8 +57,7 @@ static enum status
 load_some(struct replica *r)
 {
     struct state *fresh = NULL;
-    report_load(r, r->restore.is_open ? "install" : "snapshot",
-                r->snapshotter.load_offset,
+    report_load(r, r->restore.is_open ? "install" : "snapshot", r->snapshotter.load_offset,
                 rlog_snapshot_bytes(r->rlog) + rlog_log_bytes(r->rlog));
     enum status st = snapshotter_load_step(&r->snapshotter, r->rlog, &fresh);
     if (st == ST_OK)
@@ -103,8 +98,7 @@ replica_continue_restoring(struct replica *r)
         enum status st = load_some(r);
         if (st != ST_AGAIN)
             rlog_restored(r->rlog, st, r->now_ms);
-    } else if (r->restore.old != NULL &&
-               state_free_step(r->restore.old, FREE_OBJECTS)) {
+    } else if (r->restore.old != NULL && state_free_step(r->restore.old, FREE_OBJECTS)) {
         r->restore.old = NULL;
     }
     r->restore.next_ms = r->now_ms + PAUSE_MS;

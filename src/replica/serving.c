@@ -8,8 +8,8 @@
 void
 serving_open(struct replica *r, const struct replica_options *options)
 {
-    r->sender = (struct gateway_sender){r->callbacks.send_cb, r->callbacks.event_cb,
-                                        r->callbacks.ctx};
+    r->sender =
+        (struct gateway_sender){r->callbacks.send_cb, r->callbacks.event_cb, r->callbacks.ctx};
     const struct gateway_options own = {
         .id = options->broker.seed + r->id,
         .node = r->id,
@@ -17,8 +17,8 @@ serving_open(struct replica *r, const struct replica_options *options)
         .sender = r->sender,
     };
     r->gateway = gateway_new(&own, r->state);
-    const struct gateway_leader_options gateway_leader = {r->broker, r->gateway,
-                                                          r->election_ms, r->sender};
+    const struct gateway_leader_options gateway_leader = {r->broker, r->gateway, r->election_ms,
+                                                          r->sender};
     r->gateway_leader = gateway_leader_new(&gateway_leader);
     body_refs_init(&r->body_refs);
 }
@@ -34,8 +34,7 @@ serving_close(struct replica *r)
 static void
 tick_gateway(struct replica *r)
 {
-    gateway_tick(r->gateway,
-                 (struct gateway_view){r->leader, r->phase == PHASE_LEADING},
+    gateway_tick(r->gateway, (struct gateway_view){r->leader, r->phase == PHASE_LEADING},
                  r->now_ms);
 }
 
@@ -67,8 +66,7 @@ serving_committed(struct replica *r, const struct rlog_entry *entry)
 bool
 replica_accepts_requests(const struct replica *r)
 {
-    return !r->snapshotter.is_wanted && !r->has_waiting &&
-           !replica_is_transferring(r) &&
+    return !r->snapshotter.is_wanted && !r->has_waiting && !replica_is_transferring(r) &&
            (r->phase != PHASE_LEADING ||
             (r->stores[STORE_ARCHIVE].waiting_bytes < STORAGE_BUSY_BYTES &&
              r->stores[STORE_BACKLOG].waiting_bytes < STORAGE_BUSY_BYTES)) &&
@@ -94,9 +92,8 @@ static void
 forward_all(struct replica *r)
 {
     for (unsigned idle = 0; idle < 2 && may_forward(r);) {
-        bool has_forwarded = r->is_remote_next
-                                 ? gateway_leader_forward_remote(r->gateway_leader)
-                                 : gateway_leader_forward_local(r->gateway_leader);
+        bool has_forwarded = r->is_remote_next ? gateway_leader_forward_remote(r->gateway_leader)
+                                               : gateway_leader_forward_local(r->gateway_leader);
         idle = has_forwarded ? 0 : idle + 1;
         r->is_remote_next = !r->is_remote_next;
     }
@@ -145,8 +142,8 @@ serving_flush(struct replica *r, uint64_t now_ms, struct mail_list *out)
 {
     struct mail_list for_node = {NULL, NULL};
     if (r->phase == PHASE_LEADING)
-        gateway_leader_flush(r->gateway_leader, r->is_fenced ? 0 : r->last_applied,
-                             now_ms, &for_node);
+        gateway_leader_flush(r->gateway_leader, r->is_fenced ? 0 : r->last_applied, now_ms,
+                             &for_node);
     gateway_flush(r->gateway, now_ms, out);
     rpc_list_move(out, &for_node);
 }
@@ -163,10 +160,7 @@ serving_deadline(const struct replica *r)
 }
 
 static enum status
-receive_with_body_refs(struct replica *r,
-                       uint64_t peer,
-                       struct blob *body,
-                       uint64_t now_ms)
+receive_with_body_refs(struct replica *r, uint64_t peer, struct blob *body, uint64_t now_ms)
 {
     struct blob *frame = NULL;
     uint8_t kind = 0;
@@ -179,20 +173,17 @@ receive_with_body_refs(struct replica *r,
 }
 
 enum status
-serving_receive(
-    struct replica *r, uint64_t peer, uint8_t kind, struct blob *body, uint64_t now_ms)
+serving_receive(struct replica *r, uint64_t peer, uint8_t kind, struct blob *body, uint64_t now_ms)
 {
     struct gateway_header header;
     if (kind == GATEWAY_BODY_REF_FRAME)
         return receive_with_body_refs(r, peer, body, now_ms);
     if (gateway_frame_read(blob_slice(body), &header) != ST_OK)
         return ST_INVALID;
-    if (header.type == GATEWAY_HELLO || header.type == GATEWAY_UP ||
-        header.type == GATEWAY_USAGE)
+    if (header.type == GATEWAY_HELLO || header.type == GATEWAY_UP || header.type == GATEWAY_USAGE)
         return gateway_leader_receive(r->gateway_leader, peer, &header, body, now_ms);
     if (header.term > r->reported_commit.term ||
-        (header.term == r->reported_commit.term &&
-         header.commit > r->reported_commit.index))
+        (header.term == r->reported_commit.term && header.commit > r->reported_commit.index))
         r->reported_commit = (struct rlog_commit){peer, header.term, header.commit};
     return gateway_receive(r->gateway, peer, &header, body, now_ms);
 }

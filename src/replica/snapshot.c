@@ -42,8 +42,7 @@ bool
 snapshotter_step(struct snapshotter *m, struct rlog *rlog, bool may_finish)
 {
     struct blob *chunk = NULL;
-    if (m->snapshot == NULL ||
-        rlog_snapshot_backlog_bytes(rlog) > SNAPSHOT_BACKLOG_BYTES)
+    if (m->snapshot == NULL || rlog_snapshot_backlog_bytes(rlog) > SNAPSHOT_BACKLOG_BYTES)
         return false;
     snapshot_step(m->snapshot, SNAPSHOT_STEP_OBJECTS);
     /* One snapshot_step() produces a limited number of chunks, which bounds this
@@ -113,14 +112,11 @@ finish_load(struct snapshotter *m, struct state **ret_state)
 }
 
 enum status
-snapshotter_load_step(struct snapshotter *m,
-                      struct rlog *rlog,
-                      struct state **ret_state)
+snapshotter_load_step(struct snapshotter *m, struct rlog *rlog, struct state **ret_state)
 {
     struct blob *chunk = NULL;
     assert(m->loader != NULL);
-    enum status st =
-        rlog_snapshot_read(rlog, m->load_offset, LIMIT_SNAPSHOT_CHUNK, &chunk);
+    enum status st = rlog_snapshot_read(rlog, m->load_offset, LIMIT_SNAPSHOT_CHUNK, &chunk);
     if (st == ST_OK && chunk->size == 0) {
         blob_put(chunk);
         return finish_load(m, ret_state);
@@ -134,8 +130,7 @@ snapshotter_load_step(struct snapshotter *m,
     if (st == ST_OK)
         return ST_AGAIN;
     if (st == ST_VERSION)
-        (void)snprintf(m->needs, sizeof m->needs, "%s",
-                       snapshot_loader_version_error(m->loader));
+        (void)snprintf(m->needs, sizeof m->needs, "%s", snapshot_loader_version_error(m->loader));
     snapshotter_cancel_load(m);
     return st;
 }

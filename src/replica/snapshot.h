@@ -11,8 +11,8 @@ struct snapshotter {
     struct snapshot *snapshot; /* The snapshot being encoded, or NULL. */
     uint64_t min_bytes;        /* The minimum log growth between snapshots. */
     uint64_t index;            /* The log index of the snapshot. */
-    uint64_t bytes; /* The size of the current snapshot so far, or of the last one. */
-    uint64_t snapshots_total; /* Snapshots that were completely encoded. */
+    uint64_t bytes;            /* The size of the current snapshot so far, or of the last one. */
+    uint64_t snapshots_total;  /* Snapshots that were completely encoded. */
     /* True if a snapshot is due but must wait until the leader's changes are all
      * committed. */
     bool is_wanted;
@@ -49,9 +49,8 @@ void snapshotter_begin_load(struct snapshotter *m, struct rlog *rlog, uint64_t i
 /* Loads one chunk, and returns ST_AGAIN until the load has ended. Returns ST_OK with a
  * new state that the caller owns, ST_VERSION if the format is unsupported, ST_CORRUPT,
  * or a read error. */
-enum status snapshotter_load_step(struct snapshotter *m,
-                                  struct rlog *rlog,
-                                  struct state **ret_state) MUST_USE;
+enum status
+snapshotter_load_step(struct snapshotter *m, struct rlog *rlog, struct state **ret_state) MUST_USE;
 
 /* Cancels the load in progress, if there is one. */
 void snapshotter_cancel_load(struct snapshotter *m);

@@ -36,10 +36,7 @@ capped(uint64_t size_bytes)
  * For queues, the growth of the Raft log since the report counts as used. The log retains a minimum
  * number of entries, so during a flood of large messages it grows as fast as the backlog. */
 static struct disk_space
-space_of_node(const struct replica *r,
-              enum store_kind kind,
-              uint64_t node,
-              uint64_t manifest_bytes)
+space_of_node(const struct replica *r, enum store_kind kind, uint64_t node, uint64_t manifest_bytes)
 {
     const struct store_report *report = storage_report(r, kind, node);
     if (report == NULL || report->margin_bytes == 0 ||
@@ -63,9 +60,7 @@ above_margin(struct disk_space space)
 
 /* Returns the most space that a majority of the voters has. */
 static struct disk_space
-space_of_majority(const struct replica *r,
-                  enum store_kind kind,
-                  uint64_t manifest_bytes)
+space_of_majority(const struct replica *r, enum store_kind kind, uint64_t manifest_bytes)
 {
     struct rlog_members members;
     struct disk_space spaces[RLOG_MEMBERS_MAX] = {UNLIMITED}; /* In descending order. */
@@ -74,8 +69,7 @@ space_of_majority(const struct replica *r,
     for (uint32_t i = 0; i < members.count; i++) {
         if (!members.members[i].is_voter)
             continue;
-        struct disk_space space =
-            space_of_node(r, kind, members.members[i].id, manifest_bytes);
+        struct disk_space space = space_of_node(r, kind, members.members[i].id, manifest_bytes);
         uint32_t at = count++;
         for (; at > 0 && above_margin(spaces[at - 1]) < above_margin(space); at--)
             spaces[at] = spaces[at - 1];
@@ -105,8 +99,7 @@ update_backlog_space(struct replica *r)
      * it if there are archives. */
     if (!storage_activate(&r->stores[STORE_BACKLOG], has_archives))
         return;
-    struct disk_space space =
-        space_of_majority(r, STORE_BACKLOG, backlog_file_bytes(r->state));
+    struct disk_space space = space_of_majority(r, STORE_BACKLOG, backlog_file_bytes(r->state));
     if (!has_archives)
         space.margin_bytes = queues_only_margin_bytes(space.margin_bytes);
     broker_set_free_space(r->broker, STORE_BACKLOG, space);

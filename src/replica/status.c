@@ -14,8 +14,7 @@ replica_get_status(const struct replica *r, struct replica_status *ret_status)
     ret_status->digest_index = r->state->applied;
     ret_status->snapshots_total = r->snapshotter.snapshots_total;
     ret_status->snapshots_failed = r->snapshots_failed;
-    ret_status->snapshot_bytes =
-        r->snapshotter.snapshot != NULL ? r->snapshotter.bytes + 1 : 0;
+    ret_status->snapshot_bytes = r->snapshotter.snapshot != NULL ? r->snapshotter.bytes + 1 : 0;
     ret_status->restores_total = r->restore.total;
     ret_status->mismatches_total = r->consistency.mismatches_total;
     ret_status->cluster_skew_ms = cluster_clock_cluster_skew_ms(&r->time, r->now_ms);

@@ -21,8 +21,7 @@
  * and the peers retry them. */
 #define FRAMES      32
 
-_Static_assert(REPORT_MS < STORAGE_STALLED_MS,
-               "a stalled store's report must have expired");
+_Static_assert(REPORT_MS < STORAGE_STALLED_MS, "a stalled store's report must have expired");
 
 bool
 storage_activate(struct storage *s, bool is_needed)
@@ -37,11 +36,9 @@ static void
 resize_write(struct store_job *job, size_t count)
 {
     if (job->kind == STORE_JOB_WRITE)
-        job->write.entries =
-            mem_realloc(job->write.entries, count * sizeof *job->write.entries);
+        job->write.entries = mem_realloc(job->write.entries, count * sizeof *job->write.entries);
     else
-        job->write.changes =
-            mem_realloc(job->write.changes, count * sizeof *job->write.changes);
+        job->write.changes = mem_realloc(job->write.changes, count * sizeof *job->write.changes);
 }
 
 static void
@@ -72,13 +69,10 @@ storage_close(struct storage *s)
 /* --- Results --- */
 
 static void
-send_frame(struct replica *r,
-           const struct storage *s,
-           uint64_t peer,
-           const struct blob *body)
+send_frame(struct replica *r, const struct storage *s, uint64_t peer, const struct blob *body)
 {
-    const struct rlog_frame frame = {.kind = s->kind == STORE_ARCHIVE ? ARCHIVE_FRAME
-                                                                      : BACKLOG_FRAME,
+    const struct rlog_frame frame = {.kind =
+                                         s->kind == STORE_ARCHIVE ? ARCHIVE_FRAME : BACKLOG_FRAME,
                                      .header = blob_slice(body)};
     r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);
 }
@@ -162,8 +156,7 @@ storage_write_job(struct storage *s, uint64_t now_ms)
     if (s->write != NULL && s->write->write.count == WRITE_ITEMS)
         post_write(s);
     if (s->write == NULL) {
-        s->write = store_job_new(s->kind == STORE_ARCHIVE ? STORE_JOB_WRITE
-                                                          : STORE_JOB_CHANGE);
+        s->write = store_job_new(s->kind == STORE_ARCHIVE ? STORE_JOB_WRITE : STORE_JOB_CHANGE);
         resize_write(s->write, WRITE_ITEMS);
         s->write_at_ms = now_ms + WRITE_MS;
     }
@@ -228,10 +221,7 @@ storage_find_peer(const struct replica *r, enum store_kind kind, uint64_t node)
 }
 
 enum status
-storage_receive(struct replica *r,
-                enum store_kind kind,
-                uint64_t peer,
-                struct blob *body)
+storage_receive(struct replica *r, enum store_kind kind, uint64_t peer, struct blob *body)
 {
     struct storage *s = &r->stores[kind];
     struct store_frame frame;
@@ -239,8 +229,7 @@ storage_receive(struct replica *r,
         return ST_INVALID;
     if (frame.type == STORE_FRAME_REPORT) {
         record_report(r, s, peer, &frame.report);
-    } else if (storage_activate(s, kind == STORE_BACKLOG) &&
-               s->waiting_frames < FRAMES) {
+    } else if (storage_activate(s, kind == STORE_BACKLOG) && s->waiting_frames < FRAMES) {
         /* A node without any backlog replies too, because the peer may be waiting to learn that
          * no node has a segment. */
         struct store_job *job = store_job_new(STORE_JOB_RECEIVE);
@@ -302,8 +291,8 @@ storage_is_complete(const struct replica *r, uint64_t index)
 {
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
         const struct store_report *report = storage_report(r, kind, r->id);
-        if (has_segments(r, kind) && (report == NULL || report->index < index ||
-                                      report->missing > 0 || report->suspect > 0))
+        if (has_segments(r, kind) &&
+            (report == NULL || report->index < index || report->missing > 0 || report->suspect > 0))
             return false;
     }
     return true;
@@ -340,11 +329,9 @@ storage_better_leader(const struct replica *r)
     if (s->missing_since_ms == 0 || r->now_ms < s->missing_since_ms + MISSING_MS)
         return 0;
     rlog_get_status(r->rlog, &log);
-    for (const struct rlog_peer_status *p = log.peers; p < log.peers + log.peer_count;
-         p++)
-        if (p->is_voter && p->is_connected && !p->is_full && !p->is_slow &&
-            !p->is_recovering && p->match_index >= log.commit_index &&
-            !may_lack(r, STORE_BACKLOG, &log, p->id))
+    for (const struct rlog_peer_status *p = log.peers; p < log.peers + log.peer_count; p++)
+        if (p->is_voter && p->is_connected && !p->is_full && !p->is_slow && !p->is_recovering &&
+            p->match_index >= log.commit_index && !may_lack(r, STORE_BACKLOG, &log, p->id))
             return p->id;
     return 0;
 }
@@ -357,12 +344,10 @@ has_replayed(const struct replica *r, const struct rlog_status *log)
     /* The node must have applied an entry of the current term. Having loaded a snapshot
      * from that term also counts, because in an idle cluster no entry may follow the
      * snapshot for a long time. */
-    bool has_term =
-        r->has_own_term || (log->leader != 0 && r->restore.term == log->term &&
-                            log->applied_index == log->last_index);
+    bool has_term = r->has_own_term || (log->leader != 0 && r->restore.term == log->term &&
+                                        log->applied_index == log->last_index);
     return has_term && !log->is_recovering && r->snapshotter.loader == NULL &&
-           (log->applied_index >= r->opened_index ||
-            log->applied_index == log->last_index);
+           (log->applied_index >= r->opened_index || log->applied_index == log->last_index);
 }
 
 /* Returns the connected peer whose backlog store has reported the highest log index, or 0 if no
@@ -373,8 +358,7 @@ find_peer_ahead(const struct replica *r, const struct store_view *view)
     uint64_t index = r->last_applied;
     uint64_t peer = 0;
     for (uint32_t i = 0; i < view->peer_count; i++) {
-        const struct store_report *report =
-            storage_report(r, STORE_BACKLOG, view->peers[i]);
+        const struct store_report *report = storage_report(r, STORE_BACKLOG, view->peers[i]);
         if (report != NULL && report->index > index) {
             index = report->index;
             peer = view->peers[i];
@@ -397,8 +381,7 @@ storage_poll(struct replica *r, enum store_kind kind)
      * segments starting from the end of this list, so it asks the busy leader last. */
     for (int round = 0; round < 2; round++)
         for (uint32_t i = 0; i < log.peer_count; i++)
-            if (log.peers[i].is_connected &&
-                (log.peers[i].id == log.leader) == (round == 0))
+            if (log.peers[i].is_connected && (log.peers[i].id == log.leader) == (round == 0))
                 view->peers[view->peer_count++] = log.peers[i].id;
     view->has_all_peers = view->peer_count == log.peer_count;
     view->is_current = s->is_current = s->is_current || has_replayed(r, &log);
@@ -418,8 +401,7 @@ storage_begin_iteration(struct replica *r, struct storage *s)
     collect_jobs(r, s, false);
     if (s->awaited_ms == 0 && (s->polled < s->polls || is_failing(s)))
         s->awaited_ms = r->now_ms;
-    s->is_stalled =
-        s->awaited_ms != 0 && r->now_ms >= s->awaited_ms + STORAGE_STALLED_MS;
+    s->is_stalled = s->awaited_ms != 0 && r->now_ms >= s->awaited_ms + STORAGE_STALLED_MS;
     if (s->is_stalled)
         rlog_report_slow(r->rlog, r->now_ms - s->awaited_ms);
     if (s->write != NULL && r->now_ms >= s->write_at_ms)

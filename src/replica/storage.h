@@ -34,8 +34,7 @@ struct replica;
 
 /* Returns the store's latest status, which is refreshed twice a second. It is all zeros
  * while the store is inactive. The result is borrowed. */
-const struct store_status *storage_status(const struct replica *r,
-                                          enum store_kind kind);
+const struct store_status *storage_status(const struct replica *r, enum store_kind kind);
 
 /* Returns the given node's latest report on the condition of a store's files, or NULL if
  * there is no recent report. `node` can be a peer or this node. The result is borrowed. */
@@ -74,8 +73,7 @@ uint64_t storage_poll(struct replica *r, enum store_kind kind);
 bool storage_has_polled(const struct replica *r, enum store_kind kind, uint64_t number);
 
 /* Makes a store verify a segment file and repair it if it is corrupt. */
-void
-storage_mark_suspect(struct replica *r, enum store_kind kind, struct segment_name name);
+void storage_mark_suspect(struct replica *r, enum store_kind kind, struct segment_name name);
 
 /* --- Private to src/replica --- */
 
@@ -152,10 +150,8 @@ uint64_t storage_better_leader(const struct replica *r);
 
 /* Processes an ARCHIVE_FRAME or BACKLOG_FRAME from a peer. body is borrowed. Returns
  * ST_INVALID if it is malformed. */
-enum status storage_receive(struct replica *r,
-                            enum store_kind kind,
-                            uint64_t peer,
-                            struct blob *body) MUST_USE;
+enum status
+storage_receive(struct replica *r, enum store_kind kind, uint64_t peer, struct blob *body) MUST_USE;
 
 /* Collects an active store's finished jobs and detects whether it is stalled. Call it before
  * broker_tick(). */

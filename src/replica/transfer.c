@@ -4,11 +4,8 @@
 #include <assert.h>
 
 enum status
-transfer_begin(struct transfer *h,
-               struct rlog *rlog,
-               struct broker *b,
-               uint64_t target,
-               uint64_t *ret_dropped)
+transfer_begin(
+    struct transfer *h, struct rlog *rlog, struct broker *b, uint64_t target, uint64_t *ret_dropped)
 {
     if (h->step != TRANSFER_NONE)
         return ST_AGAIN;
@@ -29,11 +26,8 @@ abort_transfer(struct transfer *h, struct broker *b)
 }
 
 void
-transfer_advance(struct transfer *h,
-                 struct rlog *rlog,
-                 struct broker *b,
-                 bool is_submitted,
-                 uint64_t now_ms)
+transfer_advance(
+    struct transfer *h, struct rlog *rlog, struct broker *b, bool is_submitted, uint64_t now_ms)
 {
     struct rlog_status status;
     assert(broker_is_leading(b));

@@ -40,10 +40,7 @@ enum status transfer_begin(struct transfer *h,
                            uint64_t *ret_dropped) MUST_USE;
 /* Advances the transfer at the end of an iteration, and aborts it if Raft rejects or
  * abandons it. is_submitted is true if all of the broker's batches are submitted. */
-void transfer_advance(struct transfer *h,
-                      struct rlog *rlog,
-                      struct broker *b,
-                      bool is_submitted,
-                      uint64_t now_ms);
+void transfer_advance(
+    struct transfer *h, struct rlog *rlog, struct broker *b, bool is_submitted, uint64_t now_ms);
 
 #endif

@@ -13,9 +13,8 @@ static const struct {
     const char *name;
     uint8_t permission;
 } permissions[] = {
-    {"publish", ACCESS_PUBLISH}, {"consume", ACCESS_CONSUME},
-    {"inspect", ACCESS_INSPECT}, {"manage", ACCESS_MANAGE},
-    {"admin", ACCESS_ADMIN},
+    {"publish", ACCESS_PUBLISH}, {"consume", ACCESS_CONSUME}, {"inspect", ACCESS_INSPECT},
+    {"manage", ACCESS_MANAGE},   {"admin", ACCESS_ADMIN},
 };
 #define PERMISSION_COUNT (sizeof(permissions) / sizeof(permissions[0]))
 
@@ -29,8 +28,8 @@ static const char *const scope_prefixes[] = {
 struct access_keys *
 access_keys_new(uint32_t count)
 {
-    struct access_keys *set = mem_calloc(
-        1, sizeof *set + (size_t)count * (sizeof set->keys[0] + sizeof(void *)));
+    struct access_keys *set =
+        mem_calloc(1, sizeof *set + (size_t)count * (sizeof set->keys[0] + sizeof(void *)));
     set->by_number = (const struct access_key **)(void *)&set->keys[count];
     atomic_init(&set->refs, 1);
     set->count = count;
@@ -77,8 +76,7 @@ access_keys_get(struct access_keys *set)
 void
 access_keys_put(struct access_keys *set)
 {
-    if (set != NULL &&
-        atomic_fetch_sub_explicit(&set->refs, 1, memory_order_acq_rel) == 1)
+    if (set != NULL && atomic_fetch_sub_explicit(&set->refs, 1, memory_order_acq_rel) == 1)
         mem_free_secret(set);
 }
 
@@ -121,12 +119,9 @@ const struct access_key *
 access_key_of(const struct access_keys *set, struct credential credential)
 {
     const struct access_key *key = access_key_by_number(set, credential.key);
-    if (key == NULL || credential.generation == 0 ||
-        credential.generation == key->generation)
+    if (key == NULL || credential.generation == 0 || credential.generation == key->generation)
         return key;
-    return key->secret_size[1] > 0 && credential.generation == key->generation - 1
-               ? key
-               : NULL;
+    return key->secret_size[1] > 0 && credential.generation == key->generation - 1 ? key : NULL;
 }
 
 static bool
@@ -139,17 +134,14 @@ is_in_scope(enum access_scope scope, struct slice name)
 }
 
 static bool
-rule_fits(const struct access_key *key,
-          const struct access_rule *rule,
-          struct slice name)
+rule_fits(const struct access_key *key, const struct access_rule *rule, struct slice name)
 {
     struct slice plain = name_plain(name);
-    if (rule->is_prefix ? plain.size < rule->pattern_size
-                        : plain.size != rule->pattern_size)
+    if (rule->is_prefix ? plain.size < rule->pattern_size : plain.size != rule->pattern_size)
         return false;
     return is_in_scope(rule->scope, name) &&
-           (rule->pattern_size == 0 || memcmp(key->patterns + rule->pattern_offset,
-                                              plain.data, rule->pattern_size) == 0);
+           (rule->pattern_size == 0 ||
+            memcmp(key->patterns + rule->pattern_offset, plain.data, rule->pattern_size) == 0);
 }
 
 uint8_t
@@ -201,11 +193,10 @@ access_check(const struct access_key *key,
 {
     const struct slice suffix = slice_from_text(SUBSCRIPTION_DLQ_SUFFIX);
     unsigned granted = access_permissions(key, queue);
-    if ((needed == ACCESS_PUBLISH || needed == ACCESS_CONSUME) &&
-        name_is_reserved(queue))
+    if ((needed == ACCESS_PUBLISH || needed == ACCESS_CONSUME) && name_is_reserved(queue))
         granted = name_is_temporary(queue) && has_messaging_rule(key) ? needed : 0;
-    *ret_verdict = (struct access_verdict){.needed = needed,
-                                           .denies_queue = (granted & needed) == 0};
+    *ret_verdict =
+        (struct access_verdict){.needed = needed, .denies_queue = (granted & needed) == 0};
     if (queue.size <= suffix.size ||
         memcmp(slice_end(queue) - suffix.size, suffix.data, suffix.size) != 0 ||
         name_is_topic(queue))
@@ -216,10 +207,8 @@ access_check(const struct access_key *key,
     if ((granted & ACCESS_MANAGE) != 0)
         granted |= ACCESS_CONSUME;
     ret_verdict->denies_dlq = (granted & needed) == 0;
-    ret_verdict->may_browse =
-        needed == ACCESS_CONSUME && (granted & ACCESS_INSPECT) != 0;
-    return !ret_verdict->denies_queue || !ret_verdict->denies_dlq ||
-           ret_verdict->may_browse;
+    ret_verdict->may_browse = needed == ACCESS_CONSUME && (granted & ACCESS_INSPECT) != 0;
+    return !ret_verdict->denies_queue || !ret_verdict->denies_dlq || ret_verdict->may_browse;
 }
 
 /* A queue with a reserved name (base/reserved_name.h) is private to its owner. Browsing it
@@ -247,23 +236,22 @@ access_key_viewer(const struct access_key *key)
 static struct slice
 next_chunk(struct slice *text, uint8_t separator)
 {
-    const uint8_t *end =
-        text->size == 0 ? NULL : memchr(text->data, separator, text->size);
+    const uint8_t *end = text->size == 0 ? NULL : memchr(text->data, separator, text->size);
     size_t size = end == NULL ? text->size : (size_t)(end - text->data);
     struct slice chunk = slice_of(text->data, size);
-    *text = end == NULL ? slice_of(slice_end(*text), 0)
-                        : slice_of(end + 1, text->size - size - 1);
+    *text = end == NULL ? slice_of(slice_end(*text), 0) : slice_of(end + 1, text->size - size - 1);
     return chunk;
 }
 
 static bool
 is_name_char(uint8_t c)
 {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           c == '-' || c == '_' || c == '.';
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
+           c == '_' || c == '.';
 }
 
-/* Parses a rule's pattern and stores its name at rule->pattern_offset in `patterns`. Returns a static error text, or NULL on success. */
+/* Parses a rule's pattern and stores its name at rule->pattern_offset in `patterns`. Returns a
+ * static error text, or NULL on success. */
 static const char *
 parse_pattern(struct slice text, struct access_rule *rule, char *patterns)
 {
@@ -280,8 +268,7 @@ parse_pattern(struct slice text, struct access_rule *rule, char *patterns)
         return "a rule must start with a queue or topic name, a prefix followed by *, "
                "or * "
                "alone";
-    if (text.size >
-        (rule->scope == ACCESS_ONLY_QUEUES ? LIMIT_QUEUE_NAME_BYTES : TOPIC_NAME_BYTES))
+    if (text.size > (rule->scope == ACCESS_ONLY_QUEUES ? LIMIT_QUEUE_NAME_BYTES : TOPIC_NAME_BYTES))
         return "a queue name can have at most 120 characters, and a topic name 256";
     for (size_t i = 0; i < text.size; i++)
         if (!is_name_char(text.data[i]))
@@ -324,8 +311,7 @@ parse_rules(struct slice text, struct access_key *key)
 {
     if (text.size > ACCESS_RULES_BYTES)
         return "the rules can have at most 1024 characters in total";
-    uint16_t used =
-        0; /* The patterns are parts of `text`, so they fit in key->patterns. */
+    uint16_t used = 0; /* The patterns are parts of `text`, so they fit in key->patterns. */
     key->rule_count = 0;
     while (text.size > 0) {
         struct slice rule = next_chunk(&text, ' ');
@@ -334,8 +320,7 @@ parse_rules(struct slice text, struct access_key *key)
         if (key->rule_count == ACCESS_RULES)
             return "an access key can have at most 16 rules";
         key->rules[key->rule_count] = (struct access_rule){.pattern_offset = used};
-        const char *error =
-            parse_rule(rule, &key->rules[key->rule_count], key->patterns);
+        const char *error = parse_rule(rule, &key->rules[key->rule_count], key->patterns);
         if (error != NULL)
             return error;
         used += key->rules[key->rule_count++].pattern_size;
@@ -344,9 +329,7 @@ parse_rules(struct slice text, struct access_key *key)
 }
 
 enum status
-access_rules_parse(struct slice text,
-                   struct access_key *ret_key,
-                   const char **ret_error)
+access_rules_parse(struct slice text, struct access_key *ret_key, const char **ret_error)
 {
     struct access_key key = {0};
     const char *error = parse_rules(text, &key);
@@ -359,9 +342,7 @@ access_rules_parse(struct slice text,
 }
 
 static void
-format_rule(const struct access_key *key,
-            const struct access_rule *rule,
-            struct bytes *out)
+format_rule(const struct access_key *key, const struct access_rule *rule, struct bytes *out)
 {
     bytes_put_text(out, scope_prefixes[rule->scope]);
     bytes_put(out, key->patterns + rule->pattern_offset, rule->pattern_size);
@@ -424,8 +405,7 @@ access_has_secret(const struct access_key *key,
                   struct credential *ret_credential)
 {
     for (unsigned i = 0; i < (now_ms < key->until_ms ? 2u : 1u); i++) {
-        if (access_is_same_secret(slice_of(key->secret[i], key->secret_size[i]),
-                                  secret)) {
+        if (access_is_same_secret(slice_of(key->secret[i], key->secret_size[i]), secret)) {
             *ret_credential = access_credential(key, i);
             return true;
         }
@@ -434,14 +414,12 @@ access_has_secret(const struct access_key *key,
 }
 
 const struct access_key *
-access_log_in(const struct access_keys *set,
-              const struct access_login *login,
-              uint64_t now_ms)
+access_log_in(const struct access_keys *set, const struct access_login *login, uint64_t now_ms)
 {
     const struct access_key *key = access_key_find(set, slice_from_text(login->id));
     struct credential credential;
-    return key != NULL && access_has_secret(key, slice_from_text(login->secret), now_ms,
-                                            &credential)
+    return key != NULL &&
+                   access_has_secret(key, slice_from_text(login->secret), now_ms, &credential)
                ? key
                : NULL;
 }
@@ -449,7 +427,7 @@ access_log_in(const struct access_keys *set,
 struct credential
 access_login_credential(const struct access_key *key, const struct access_login *login)
 {
-    bool is_current = access_is_same_secret(
-        slice_of(key->secret[0], key->secret_size[0]), slice_from_text(login->secret));
+    bool is_current = access_is_same_secret(slice_of(key->secret[0], key->secret_size[0]),
+                                            slice_from_text(login->secret));
     return access_credential(key, is_current ? 0 : 1);
 }

@@ -55,8 +55,8 @@ struct access_rule {
     /* The location of the rule's plain name or name prefix in access_key.patterns. */
     uint16_t pattern_offset;
     uint16_t pattern_size;
-    uint8_t scope;  /* An enum access_scope. */
-    bool is_prefix; /* True if the pattern ended with * and so matches a name prefix. */
+    uint8_t scope;       /* An enum access_scope. */
+    bool is_prefix;      /* True if the pattern ended with * and so matches a name prefix. */
     uint8_t permissions; /* A mask of enum access_permission. */
 };
 
@@ -77,8 +77,7 @@ struct access_key {
     char id[ACCESS_ID_BYTES];
     char secret[2][ACCESS_SECRET_BYTES];
     struct access_rule rules[ACCESS_RULES];
-    char patterns
-        [ACCESS_RULES_BYTES]; /* The patterns of all rules, without separators. */
+    char patterns[ACCESS_RULES_BYTES]; /* The patterns of all rules, without separators. */
 };
 
 struct access_keys {
@@ -112,15 +111,12 @@ struct access_keys *access_keys_get(struct access_keys *set);
  * thread. */
 void access_keys_put(struct access_keys *set);
 /* Returns the key with this id, borrowed from the set, or NULL. */
-const struct access_key *access_key_find(const struct access_keys *set,
-                                         struct slice id);
+const struct access_key *access_key_find(const struct access_keys *set, struct slice id);
 /* Returns the key with this number, borrowed from the set, or NULL. Takes logarithmic time. */
-const struct access_key *access_key_by_number(const struct access_keys *set,
-                                              uint32_t number);
+const struct access_key *access_key_by_number(const struct access_keys *set, uint32_t number);
 /* Returns the access key of a credential, borrowed from the set. Returns NULL if the key was
  * deleted or no longer has the credential's secret. */
-const struct access_key *access_key_of(const struct access_keys *set,
-                                       struct credential credential);
+const struct access_key *access_key_of(const struct access_keys *set, struct credential credential);
 /* Returns the credential of a client that has authenticated with key->secret[which]. */
 static inline struct credential
 access_credential(const struct access_key *key, unsigned which)
@@ -143,8 +139,8 @@ struct access_login {
 };
 
 #define ACCESS_LOGIN_REFUSAL "there is no access key with this id and secret"
-#define ACCESS_SUSPENDED_REFUSAL                                                       \
-    "this node is out of contact with the leader, so it accepts no access key: "       \
+#define ACCESS_SUSPENDED_REFUSAL                                                                   \
+    "this node is out of contact with the leader, so it accepts no access key: "                   \
     "use another node or this node's control socket"
 
 /* Parses "ID:SECRET". Returns false if either half is empty, too long or contains an
@@ -158,9 +154,8 @@ bool access_has_secret(const struct access_key *key,
                        struct credential *ret_credential) MUST_USE;
 /* Returns the access key that `login` names, borrowed from the set, if the login's
  * secret is valid at now_ms (UNIX time). Otherwise returns NULL. */
-const struct access_key *access_log_in(const struct access_keys *set,
-                                       const struct access_login *login,
-                                       uint64_t now_ms);
+const struct access_key *
+access_log_in(const struct access_keys *set, const struct access_login *login, uint64_t now_ms);
 /* Returns the credential of a login that access_log_in() has accepted for `key`. */
 struct credential access_login_credential(const struct access_key *key,
                                           const struct access_login *login);
@@ -211,9 +206,8 @@ struct access_key *access_key_viewer(const struct access_key *key) MUST_USE;
 /* Parses space-separated rules, such as "orders*:publish,consume *:inspect", into the
  * rules of ret_key. On failure, returns ST_INVALID and stores a static error text in
  * ret_error. */
-enum status access_rules_parse(struct slice text,
-                               struct access_key *ret_key,
-                               const char **ret_error) MUST_USE;
+enum status
+access_rules_parse(struct slice text, struct access_key *ret_key, const char **ret_error) MUST_USE;
 
 /* Appends the key's rules in the syntax that access_rules_parse() accepts. */
 void access_rules_format(const struct access_key *key, struct bytes *out);

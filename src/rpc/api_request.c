@@ -39,17 +39,13 @@ point_to_lists(struct api_with_lists *all)
 }
 
 struct api_request *
-api_request_new(enum api_operation verb,
-                uint64_t conn,
-                struct slice queue,
-                uint8_t entries)
+api_request_new(enum api_operation verb, uint64_t conn, struct slice queue, uint8_t entries)
 {
     assert(queue.size <= STORED_NAME_BYTES);
     assert(entries <= API_ENTRIES);
     struct api_request *api_request =
-        verb == API_RECEIVE
-            ? mem_try_calloc(1, sizeof *api_request)
-            : point_to_lists(mem_try_calloc(1, sizeof(struct api_with_lists)));
+        verb == API_RECEIVE ? mem_try_calloc(1, sizeof *api_request)
+                            : point_to_lists(mem_try_calloc(1, sizeof(struct api_with_lists)));
     if (api_request == NULL)
         return NULL;
     api_request->rpc.kind = RPC_API_REQUEST;
@@ -82,15 +78,13 @@ api_new_release(const struct rpc_msg *reply)
 {
     if (reply->kind != RPC_API_REQUEST)
         return NULL;
-    const struct api_request *receive =
-        CONTAINER_OF(reply, const struct api_request, rpc);
-    if (receive->operation != API_RECEIVE || receive->message_count == 0 ||
-        receive->attempt != 0 ||
+    const struct api_request *receive = CONTAINER_OF(reply, const struct api_request, rpc);
+    if (receive->operation != API_RECEIVE || receive->message_count == 0 || receive->attempt != 0 ||
         receive->messages[0].handle.lease == 0) /* Browsed messages have no leases. */
         return NULL;
-    struct api_request *release = api_request_new(
-        API_EXTEND, reply->conn, slice_of(receive->queue, receive->queue_size),
-        (uint8_t)receive->message_count);
+    struct api_request *release =
+        api_request_new(API_EXTEND, reply->conn, slice_of(receive->queue, receive->queue_size),
+                        (uint8_t)receive->message_count);
     if (release == NULL)
         return NULL;
     release->flags = API_UNDELIVERED;
@@ -104,10 +98,8 @@ api_is_release(const struct rpc_msg *rpc)
 {
     if (rpc->kind != RPC_API_REQUEST)
         return false;
-    const struct api_request *api_request =
-        CONTAINER_OF(rpc, const struct api_request, rpc);
-    return api_request->operation == API_EXTEND &&
-           (api_request->flags & API_UNDELIVERED) != 0;
+    const struct api_request *api_request = CONTAINER_OF(rpc, const struct api_request, rpc);
+    return api_request->operation == API_EXTEND && (api_request->flags & API_UNDELIVERED) != 0;
 }
 
 void
@@ -131,14 +123,12 @@ struct api_request *
 api_request_copy(const struct api_request *from)
 {
     struct api_request *api_request =
-        from->results == NULL
-            ? mem_copy(from, sizeof *from)
-            : point_to_lists(mem_copy(from, sizeof(struct api_with_lists)));
+        from->results == NULL ? mem_copy(from, sizeof *from)
+                              : point_to_lists(mem_copy(from, sizeof(struct api_with_lists)));
     api_request->changes = (struct bytes){0};
     bytes_put(&api_request->changes, from->changes.data, from->changes.size);
     api_request->subscription = (struct bytes){0};
-    bytes_put(&api_request->subscription, from->subscription.data,
-              from->subscription.size);
+    bytes_put(&api_request->subscription, from->subscription.data, from->subscription.size);
     if (from->viewer != NULL)
         api_request->viewer = mem_copy(from->viewer, sizeof *from->viewer);
     if (from->send != NULL)
@@ -151,8 +141,7 @@ api_request_copy(const struct api_request *from)
 void
 api_request_clear_reply(struct api_request *api_request)
 {
-    for (uint32_t i = 0;
-         api_request->messages != NULL && i < api_request->message_count; i++)
+    for (uint32_t i = 0; api_request->messages != NULL && i < api_request->message_count; i++)
         blob_put(api_request->messages[i].body);
     mem_free(api_request->messages);
     mem_free(api_request->info);

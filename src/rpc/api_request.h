@@ -139,10 +139,9 @@ struct api_queue {
     uint64_t waiting;    /* The messages that are ready for delivery. */
     uint64_t delayed;
     uint64_t in_flight;
-    uint64_t dead; /* The dead letters stored in this queue itself. */
-    uint64_t
-        archive_since_ms; /* For a topic, the time from which its archive is complete. */
-    uint32_t subscriptions; /* For a topic, the number of its subscriptions. */
+    uint64_t dead;             /* The dead letters stored in this queue itself. */
+    uint64_t archive_since_ms; /* For a topic, the time from which its archive is complete. */
+    uint32_t subscriptions;    /* For a topic, the number of its subscriptions. */
 };
 
 struct api_result {
@@ -151,14 +150,13 @@ struct api_result {
     /* For SEND, a number that increases with each message that the queue accepts. 0 for
      * a topic. */
     uint64_t sequence;
-    uint64_t until_ms; /* The end of the delay for SEND, or of the lease for EXTEND. */
-    uint32_t lease;    /* The new lease number, for EXTEND with API_RENEWS. */
-    uint32_t
-        max_bytes; /* The queue's max-message-bytes, if `code` is FAILURE_BODY_SIZE. */
+    uint64_t until_ms;  /* The end of the delay for SEND, or of the lease for EXTEND. */
+    uint32_t lease;     /* The new lease number, for EXTEND with API_RENEWS. */
+    uint32_t max_bytes; /* The queue's max-message-bytes, if `code` is FAILURE_BODY_SIZE. */
 };
 
-/* An API request and its reply. In a RECEIVE request, the arrays `handles`,
- * `handle_secs`, `settings`, `target`, `prefix`, `after` and `results` are not allocated and are NULL. This saves
+/* An API request and its reply. In a RECEIVE request, the arrays `handles`, `handle_secs`,
+ * `settings`, `target`, `prefix`, `after` and `results` are not allocated and are NULL. This saves
  * memory, because thousands of long polls may be waiting. */
 struct api_request {
     /* The common RPC header. Its kind is RPC_API_REQUEST, and the reply goes to the
@@ -170,8 +168,7 @@ struct api_request {
     /* The size of the name in `queue`. Every operation except LIST names a queue or topic. */
     uint16_t queue_size;
     char queue[STORED_NAME_BYTES];
-    uint32_t
-        key; /* The number of the access key that signed the request, or KEY_NONE. */
+    uint32_t key;        /* The number of the access key that signed the request, or KEY_NONE. */
     struct actor actor;  /* For the audit log. Operations on messages need no actor. */
     uint32_t generation; /* The generation of the secret that signed the request. */
     struct access_verdict verdict;
@@ -288,8 +285,7 @@ bool api_is_release(const struct rpc_msg *rpc);
 static inline bool
 api_has_identity(const struct api_request *api_request)
 {
-    return api_request->operation == API_RECEIVE ||
-           api_request->operation == API_EXTEND;
+    return api_request->operation == API_RECEIVE || api_request->operation == API_EXTEND;
 }
 
 /* Returns the credential that signed the request. */

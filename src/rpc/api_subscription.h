@@ -38,10 +38,9 @@ struct api_subscription {
     struct slice fallback;
     /* The broker stores and returns the next three fields without interpreting them. They are empty
      * if the subscription was not created through SNS. */
-    struct slice endpoint; /* The ARN of `queue`, as the client wrote it. */
-    struct slice
-        redrive_policy;     /* The JSON text in which the client named `fallback`. */
-    struct slice principal; /* The id of the access key that subscribed. */
+    struct slice endpoint;       /* The ARN of `queue`, as the client wrote it. */
+    struct slice redrive_policy; /* The JSON text in which the client named `fallback`. */
+    struct slice principal;      /* The id of the access key that subscribed. */
     /* The JSON text in which the client asked for a rewind (broker/topic/rewind.h), or empty. The
      * remaining fields are valid only with such a text. */
     struct slice replay_policy;

@@ -11,16 +11,14 @@
 static size_t
 publishes_offset(uint32_t count)
 {
-    size_t end =
-        sizeof(struct client_batch) + count * sizeof(struct client_batch_entry);
+    size_t end = sizeof(struct client_batch) + count * sizeof(struct client_batch_entry);
     return roundup(end, alignof(struct publish_fields));
 }
 
 static size_t
 size_of(bool has_publishes, uint32_t count)
 {
-    return publishes_offset(count) +
-           (has_publishes ? count * sizeof(struct publish_fields) : 0);
+    return publishes_offset(count) + (has_publishes ? count * sizeof(struct publish_fields) : 0);
 }
 
 static void

@@ -32,9 +32,8 @@ struct client_batch_entry {
     };
     /* The error that the protocol's parser found in this publish, or 0. */
     uint16_t parser_code;
-    uint16_t code; /* The result: 0 or an error from rpc/error.h. */
-    bool
-        is_duplicate; /* True if a publish was dropped because of its deduplication id. */
+    uint16_t code;     /* The result: 0 or an error from rpc/error.h. */
+    bool is_duplicate; /* True if a publish was dropped because of its deduplication id. */
 };
 
 struct client_batch {

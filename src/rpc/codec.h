@@ -81,15 +81,14 @@ void *code_array(struct codec *c, void *array, size_t count, size_t element_byte
 /* Encodes or decodes all fields of f. */
 void code_message_fields(struct codec *c, struct message_fields *f);
 
-#define CODE_UP_TO(c, field, max)                                                      \
+#define CODE_UP_TO(c, field, max)                                                                  \
     ((field) = (__typeof__(field))code_number(c, (uint64_t)(field), max))
 /* Encodes or decodes an unsigned integer or a bool. */
 #define CODE(c, field) CODE_UP_TO(c, field, (__typeof__(field))UINT64_MAX)
 #define CODE_ID(c, id) code_bytes(c, (id).b, UUID_SIZE)
-#define CODE_ARRAY(c, array, count)                                                    \
+#define CODE_ARRAY(c, array, count)                                                                \
     (((array) = code_array(c, array, count, sizeof *(array))) != NULL)
 /* Encodes or decodes a byte array and its used size. */
-#define CODE_TEXT(c, array, size)                                                      \
-    code_bytes(c, array, CODE_UP_TO(c, size, sizeof(array)))
+#define CODE_TEXT(c, array, size) code_bytes(c, array, CODE_UP_TO(c, size, sizeof(array)))
 
 #endif

@@ -41,8 +41,7 @@ code_publish(struct codec *c, struct publish_fields *p)
     CODE(c, p->may_overdraw);
     CODE(c, p->counted_bytes);
     size_t extra = (size_t)p->dedup_size + p->kind_size + p->path_size;
-    size_t size =
-        code_number(c, p->body == NULL ? 0 : p->body->size, reader_left(&c->in));
+    size_t size = code_number(c, p->body == NULL ? 0 : p->body->size, reader_left(&c->in));
     if (codec_reads(c)) {
         p->body = blob_new(size + extra);
         p->body->size = (uint32_t)size;
@@ -199,11 +198,11 @@ code_admin(struct codec *c, struct admin_fields *a)
 
 /* Encodes or decodes the number of elements of an array. When decoding, also allocates the zeroed
  * array. Each element occupies at least one byte of the input. */
-#define CODE_COUNT(c, array, count, max)                                               \
-    do {                                                                               \
-        CODE_UP_TO(c, count, min_u64(max, reader_left(&(c)->in)));                     \
-        if (codec_reads(c) && (count) > 0)                                             \
-            (array) = mem_calloc(count, sizeof *(array));                              \
+#define CODE_COUNT(c, array, count, max)                                                           \
+    do {                                                                                           \
+        CODE_UP_TO(c, count, min_u64(max, reader_left(&(c)->in)));                                 \
+        if (codec_reads(c) && (count) > 0)                                                         \
+            (array) = mem_calloc(count, sizeof *(array));                                          \
     } while (0)
 
 static void
@@ -230,8 +229,7 @@ code_transaction(struct codec *c, struct transaction *t)
     for (uint32_t i = 0; i < t->send_count; i++) {
         CODE(c, t->sends[i].target);
         code_publish(c, &t->sends[i].publish);
-        c->in.bad |=
-            t->sends[i].target >= t->target_count || t->sends[i].publish.body == NULL;
+        c->in.bad |= t->sends[i].target >= t->target_count || t->sends[i].publish.body == NULL;
     }
     CODE_COUNT(c, t->settlements, t->settlement_count, LIMIT_TRANSACTION_SETTLEMENTS);
     for (uint32_t i = 0; i < t->settlement_count; i++) {
@@ -347,12 +345,9 @@ code_about_queues(struct codec *c, struct api_request *api_request)
     }
     code_buffer(c, &api_request->changes);
     CODE(c, api_request->wants_metadata);
-    code_bytes(c, api_request->target,
-               CODE_UP_TO(c, api_request->target_size, API_NAME_BYTES));
-    code_bytes(c, api_request->prefix,
-               CODE_UP_TO(c, api_request->prefix_size, STORED_NAME_BYTES));
-    code_bytes(c, api_request->after,
-               CODE_UP_TO(c, api_request->after_size, STORED_NAME_BYTES));
+    code_bytes(c, api_request->target, CODE_UP_TO(c, api_request->target_size, API_NAME_BYTES));
+    code_bytes(c, api_request->prefix, CODE_UP_TO(c, api_request->prefix_size, STORED_NAME_BYTES));
+    code_bytes(c, api_request->after, CODE_UP_TO(c, api_request->after_size, STORED_NAME_BYTES));
     CODE(c, api_request->count);
     if (CODE_ARRAY(c, api_request->viewer, 1))
         code_viewer(c, api_request->viewer);
@@ -376,8 +371,7 @@ code_api(struct codec *c, struct api_request *api_request)
         code_identity(c, &api_request->identity);
     if (api_request->operation >= API_QUEUE_CREATE) {
         code_about_queues(c, api_request);
-    } else if (api_request->operation == API_RECEIVE ||
-               api_request->operation == API_PEEK) {
+    } else if (api_request->operation == API_RECEIVE || api_request->operation == API_PEEK) {
         CODE(c, api_request->has_wait);
         CODE(c, api_request->has_lease);
         CODE(c, api_request->wait_secs);
@@ -446,13 +440,12 @@ code_signal(struct codec *c, struct signal *signal)
 static struct rpc_msg *
 code_new_api(struct codec *c, struct api_request *api_request)
 {
-    uint64_t verb = code_number(c, api_request == NULL ? 0 : api_request->operation,
-                                API_SUBSCRIPTION_LIST);
-    uint64_t entries =
-        code_number(c, api_request == NULL ? 0 : api_request->entries, API_ENTRIES);
+    uint64_t verb =
+        code_number(c, api_request == NULL ? 0 : api_request->operation, API_SUBSCRIPTION_LIST);
+    uint64_t entries = code_number(c, api_request == NULL ? 0 : api_request->entries, API_ENTRIES);
     if (api_request == NULL)
-        api_request = api_request_new((enum api_operation)verb, 0, slice_of(NULL, 0),
-                                      (uint8_t)entries);
+        api_request =
+            api_request_new((enum api_operation)verb, 0, slice_of(NULL, 0), (uint8_t)entries);
     if (api_request == NULL)
         return NULL;
     code_api(c, api_request);

@@ -183,9 +183,8 @@ code_batch_results(struct codec *c, struct client_batch *batch)
 {
     for (uint32_t i = 0; i < batch->count; i++) {
         struct client_batch_entry *entry = &batch->entries[i];
-        uint64_t code =
-            code_number(c, entry->is_duplicate ? CLIENT_BATCH_DUPLICATE : entry->code,
-                        FAILURE_END - 1);
+        uint64_t code = code_number(c, entry->is_duplicate ? CLIENT_BATCH_DUPLICATE : entry->code,
+                                    FAILURE_END - 1);
         entry->is_duplicate = code == CLIENT_BATCH_DUPLICATE;
         entry->code = entry->is_duplicate ? 0 : (uint16_t)code;
         if (entry->code == 0 && batch->publishes != NULL)
@@ -203,8 +202,7 @@ code_reply(struct codec *c, struct request *request)
     enum reply_form form = FORM_COMPLETE;
     if (r->code == 0 && r->shape == REPLY_ID && r->number == 0 && kind != RPC_LOGIN)
         form = kind == RPC_SETTLE ? FORM_SETTLED : FORM_ID;
-    if (CODE_UP_TO(c, form, kind == RPC_SETTLE ? FORM_SETTLED : FORM_ID) !=
-        FORM_COMPLETE) {
+    if (CODE_UP_TO(c, form, kind == RPC_SETTLE ? FORM_SETTLED : FORM_ID) != FORM_COMPLETE) {
         r->shape = REPLY_ID;
         if (form == FORM_ID)
             CODE_ID(c, r->id);
@@ -245,15 +243,14 @@ code_received(struct codec *c, struct api_message *m)
     code_string(c, m->source_queue, sizeof m->source_queue);
     code_dead_letter(c, &m->dead_letter);
     m->sequence = uuid7_sequence(&m->handle.id);
-    code_body(c, c->is_for_log ? BODY_NAMED : form_of(c, &m->fields), &m->handle.id,
-              &m->body, &m->fields);
+    code_body(c, c->is_for_log ? BODY_NAMED : form_of(c, &m->fields), &m->handle.id, &m->body,
+              &m->fields);
 }
 
 static void
 code_all_received(struct codec *c, struct api_request *api_request)
 {
-    uint32_t count =
-        (uint32_t)code_number(c, api_request->message_count, api_request->entries);
+    uint32_t count = (uint32_t)code_number(c, api_request->message_count, api_request->entries);
     if (count > 0 && codec_reads(c))
         api_request->messages = mem_calloc(count, sizeof *api_request->messages);
     api_request->message_count = 0;
@@ -313,9 +310,7 @@ code_task(struct codec *c, struct queue_task *task)
 }
 
 static void
-code_result(struct codec *c,
-            const struct api_request *api_request,
-            struct api_result *r)
+code_result(struct codec *c, const struct api_request *api_request, struct api_result *r)
 {
     CODE_UP_TO(c, r->code, FAILURE_END - 1);
     CODE(c, r->until_ms);
@@ -360,9 +355,8 @@ code_api_reply(struct codec *c, struct api_request *api_request)
 static void
 code_delivery(struct codec *c, struct delivery *d)
 {
-    enum body_form form = d->has_id && (c->is_for_log || !d->is_presettled)
-                              ? form_of(c, &d->fields)
-                              : BODY_INLINE;
+    enum body_form form =
+        d->has_id && (c->is_for_log || !d->is_presettled) ? form_of(c, &d->fields) : BODY_INLINE;
     if (form == BODY_INLINE && d->body == c->last_body)
         form = BODY_AS_BEFORE;
     if (CODE(c, d->has_id))

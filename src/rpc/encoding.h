@@ -71,14 +71,12 @@ uint32_t encoded_seq(const struct encoded_msg *item);
  *
  * Returns ST_AGAIN if the reply refers by id to a queue message that c->find_cb does
  * not find. That message is then omitted, and the reply may be decoded again later. */
-enum status decode_reply(struct codec *c,
-                         const struct encoded_msg *item,
-                         struct rpc_msg *asked) MUST_USE;
+enum status
+decode_reply(struct codec *c, const struct encoded_msg *item, struct rpc_msg *asked) MUST_USE;
 /* Decodes an unsolicited message, which the caller owns. Returns ST_AGAIN if c->find_cb
  * does not find the message of a delivery, and ST_INVALID if the input is malformed. */
-enum status decode_push(struct codec *c,
-                        const struct encoded_msg *item,
-                        struct rpc_msg **ret_rpc) MUST_USE;
+enum status
+decode_push(struct codec *c, const struct encoded_msg *item, struct rpc_msg **ret_rpc) MUST_USE;
 
 /* --- Internal to src/rpc --- */
 

@@ -39,16 +39,13 @@ failure_text(unsigned code)
 }
 
 const char *
-failure_describe(unsigned code,
-                 const struct late_delay *late,
-                 char buffer[FAILURE_TEXT_BYTES])
+failure_describe(unsigned code, const struct late_delay *late, char buffer[FAILURE_TEXT_BYTES])
 {
     if (!failure_is_late_delay(code))
         return failure_text(code);
-    (void)snprintf(
-        buffer, FAILURE_TEXT_BYTES,
-        "%s The delay is %.13g s, but the message would expire after %.13g s.",
-        failure_text(code), (double)late->delay_ms / 1000,
-        (double)late->lifetime_ms / 1000);
+    (void)snprintf(buffer, FAILURE_TEXT_BYTES,
+                   "%s The delay is %.13g s, but the message would expire after %.13g s.",
+                   failure_text(code), (double)late->delay_ms / 1000,
+                   (double)late->lifetime_ms / 1000);
     return buffer;
 }

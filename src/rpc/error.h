@@ -368,9 +368,8 @@ failure_is_quota(unsigned code)
 static inline bool
 failure_is_rate(unsigned code)
 {
-    return code == FAILURE_QUOTA_PUBLISH_RATE ||
-           code == FAILURE_QUOTA_PUBLISH_BYTES_RATE || code == FAILURE_FILTER_RATE ||
-           code == FAILURE_CHANGE_RATE;
+    return code == FAILURE_QUOTA_PUBLISH_RATE || code == FAILURE_QUOTA_PUBLISH_BYTES_RATE ||
+           code == FAILURE_FILTER_RATE || code == FAILURE_CHANGE_RATE;
 }
 
 /* A delay that does not end before its message expires. */
@@ -390,9 +389,8 @@ failure_is_late_delay(unsigned code)
 
 /* Returns the text of an error with its values. The result is static or is stored in `buffer`.
  * Reads *late only if failure_is_late_delay(code). */
-const char *failure_describe(unsigned code,
-                             const struct late_delay *late,
-                             char buffer[FAILURE_TEXT_BYTES]);
+const char *
+failure_describe(unsigned code, const struct late_delay *late, char buffer[FAILURE_TEXT_BYTES]);
 
 /* Returns the kind of an error. An unknown code, for example from a newer server, is
  * treated as FAILURE_UNKNOWN. */

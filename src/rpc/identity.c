@@ -11,10 +11,9 @@ identity_set_text(char *field, size_t capacity, struct slice text)
     size_t used = 0;
     memset(field, 0, capacity);
     for (size_t at = 0, size; at < text.size; at += size) {
-        struct slice shown =
-            printable_next(slice_of(text.data + at, text.size - at), &size)
-                ? slice_of(text.data + at, size)
-                : slice_of("?", 1);
+        struct slice shown = printable_next(slice_of(text.data + at, text.size - at), &size)
+                                 ? slice_of(text.data + at, size)
+                                 : slice_of("?", 1);
         if (used + shown.size >= capacity)
             return;
         memcpy(field + used, shown.data, shown.size);
@@ -35,12 +34,10 @@ identity_read_user_agent(struct client_identity *identity, struct slice header)
 {
     static const char marker[] = " app/";
     const uint8_t *found =
-        header.size == 0 ? NULL
-                         : memmem(header.data, header.size, marker, strlen(marker));
+        header.size == 0 ? NULL : memmem(header.data, header.size, marker, strlen(marker));
     IDENTITY_SET(identity->library, first_word(header));
     if (found == NULL)
         return;
     const uint8_t *name = found + strlen(marker);
-    IDENTITY_SET(identity->name,
-                 first_word(slice_of(name, (size_t)(slice_end(header) - name))));
+    IDENTITY_SET(identity->name, first_word(slice_of(name, (size_t)(slice_end(header) - name))));
 }

@@ -20,12 +20,12 @@ struct client_identity {
     /* The client's IP address. It includes the port unless the client uses SQS or SMQ. */
     char address[IDENTITY_ADDRESS_BYTES + 1];
     char name[IDENTITY_NAME_BYTES + 1];
-    char library[IDENTITY_LIBRARY_BYTES + 1]; /* For example "holdfast-python/0.1.0". */
+    char library[IDENTITY_LIBRARY_BYTES + 1];   /* For example "holdfast-python/0.1.0". */
     char access_key[LIMIT_ACCESS_ID_BYTES + 1]; /* The access key's id. */
 };
 
-/* Stores a client's text in `field`, which has capacity bytes including the NUL. Truncates
- * the text at a character boundary. Replaces each unsafe character (base/text/printable.h) with '?'. */
+/* Stores a client's text in `field`, which has capacity bytes including the NUL. Truncates the text
+ * at a character boundary. Replaces each unsafe character (base/text/printable.h) with '?'. */
 void identity_set_text(char *field, size_t capacity, struct slice text);
 
 /* Calls identity_set_text() for a string field of struct client_identity. */

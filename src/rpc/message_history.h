@@ -27,7 +27,7 @@ struct dead_letter_info {
 
 struct history_report {
     struct uuid id;
-    const char *state; /* "waiting", "delayed", "retrying", "in_flight" or "dead". */
+    const char *state;       /* "waiting", "delayed", "retrying", "in_flight" or "dead". */
     uint64_t lease_until_ms; /* 0 if the message is not leased. */
     uint32_t deliveries;
     uint32_t dropped; /* The number of events evicted from the middle of the history. */

@@ -12,8 +12,8 @@ enum node_request {
     NODE_NAMED, /* An ordinary login. The other fields of struct node_fields are unused. */
     /* Registers the connection itself, and attaches no link (broker/client/connection.h). */
     NODE_CONNECTION,
-    /* Creates a temporary queue or topic (broker/client/temporary.h). link_fields.name is the prefix of
-     * its stored name. */
+    /* Creates a temporary queue or topic (broker/client/temporary.h). link_fields.name is the
+     * prefix of its stored name. */
     NODE_TEMPORARY,
     /* Subscribes to a topic (broker/client/jms_subscriber.h). link_fields.name is the name of the
      * subscriber's queue. If it is exactly SUBSCRIBER_PREFIX, the broker generates a name. */

@@ -26,8 +26,7 @@ static inline enum consumer_kind
 consumer_kind_of(const struct login_fields *login)
 {
     if (login->link.name_size == 0)
-        return login->is_extended ? CONSUMER_WEBSOCKET_EXTENDED
-                                  : CONSUMER_WEBSOCKET_BASE;
+        return login->is_extended ? CONSUMER_WEBSOCKET_EXTENDED : CONSUMER_WEBSOCKET_BASE;
     return login->link.options & LINK_STANDARD_OUTCOMES ? CONSUMER_AMQP_PLAIN
                                                         : CONSUMER_AMQP_RESTRICTED;
 }
@@ -48,8 +47,7 @@ struct reattach_state {
     uint64_t last_event;
     struct uuid session; /* The session id of a consumer. */
     struct credit_fields credit;
-    struct uuid
-        browsed; /* For a browser, the `position` of its last delivery, or zero. */
+    struct uuid browsed; /* For a browser, the `position` of its last delivery, or zero. */
     /* The number of deliveries passed to the client's connection. charged_bytes is the
      * sum of their charge_bytes. */
     uint64_t delivered;

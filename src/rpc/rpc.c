@@ -32,8 +32,8 @@ request_new(enum rpc_kind kind, uint64_t conn, struct slice context)
         r->login = mem_try_calloc(1, sizeof *r->login);
     if (kind == RPC_ADMIN)
         r->admin = mem_try_calloc(1, sizeof *r->admin);
-    bool is_complete = (kind != RPC_LOGIN || r->login != NULL) &&
-                       (kind != RPC_ADMIN || r->admin != NULL);
+    bool is_complete =
+        (kind != RPC_LOGIN || r->login != NULL) && (kind != RPC_ADMIN || r->admin != NULL);
     if (is_complete)
         return r;
     mem_free(r);
@@ -52,8 +52,7 @@ publish_set_parts(struct publish_fields *publish, const struct publish_parts *pa
     assert(parts->key.size <= LIMIT_KEY_BYTES && parts->dedup.size <= DEDUP_BYTES);
     size_t size = parts->body.size + parts->key.size + parts->attributes.size;
     bool has_bad_labels = !labels_are_valid(&parts->labels);
-    struct labels labels =
-        has_bad_labels ? (struct labels){.kind.size = 0} : parts->labels;
+    struct labels labels = has_bad_labels ? (struct labels){.kind.size = 0} : parts->labels;
     struct blob *body =
         blob_try_new(size + parts->dedup.size + labels.kind.size + labels.subject.size);
     if (body == NULL)

@@ -18,11 +18,11 @@
 #define HF_RPC_RPC_H
 
 #include "base/blob.h"
-#include "base/limits.h"
 #include "base/container/list.h"
 #include "base/container/mailbox.h"
-#include "queue/topic/envelope.h"
+#include "base/limits.h"
 #include "queue/record/record_fields.h"
+#include "queue/topic/envelope.h"
 #include "rpc/access.h"
 #include "rpc/error.h"
 #include "rpc/identity.h"
@@ -155,8 +155,8 @@ struct publish_fields {
     bool uses_default_delay;
     /* If set, the broker accepts the message even if it expires before its delay ends. */
     bool allows_late_delay;
-    /* If set, the message may overdraw a rate quota, because its sender cannot be told to retry. The
-     * reply says how long the sender must wait (broker/tenant/publish_rate.h). */
+    /* If set, the message may overdraw a rate quota, because its sender cannot be told to retry.
+     * The reply says how long the sender must wait (broker/tenant/publish_rate.h). */
     bool may_overdraw;
     /* The size that the queue's max-message-bytes limits, as the client's protocol
      * defines it. 0 if the broker does not apply that limit to the client. */
@@ -184,8 +184,7 @@ struct publish_parts {
 /* Copies the message components in `parts` into a new blob, publish->body, and
  * records their sizes in *publish, except the body size. Returns false if memory is
  * exhausted. */
-bool publish_set_parts(struct publish_fields *publish,
-                       const struct publish_parts *parts) MUST_USE;
+bool publish_set_parts(struct publish_fields *publish, const struct publish_parts *parts) MUST_USE;
 
 /* Returns the deduplication id, which may be empty. It is in the same allocation as
  * publish->body, after the bytes that the blob's size covers, because it is not part of
@@ -414,8 +413,8 @@ struct login_fields {
      * only `node`, `identity` and `role`. */
     struct link_fields link;
     struct node_fields node;
-    struct client_identity identity; /* Only used for a consumer. */
-    uint64_t queue;                  /* The queue number, derived from the host name. */
+    struct client_identity identity;    /* Only used for a consumer. */
+    uint64_t queue;                     /* The queue number, derived from the host name. */
     uint8_t source[LOGIN_SOURCE_BYTES]; /* The client's address. */
     enum queue_type type;
     enum login_role role;
@@ -442,27 +441,28 @@ struct login_fields {
      * The broker then fills in `settings` when the login succeeds. */
     bool is_extended;
     struct login_settings settings;
-    /* True if the client enables batches. Only the protocol uses this field, and it is not encoded. */
+    /* True if the client enables batches. Only the protocol uses this field, and it is not
+     * encoded. */
     bool has_batches;
 };
 
 enum reply_shape {
-    REPLY_STATUS,      /* {"status":"Success."} */
-    REPLY_ID,          /* {"id":..,"status":"Success."} */
-    REPLY_SESSION,     /* {"status":"Success.","sessionid":..} */
-    REPLY_PRODUCER,    /* {"status":"Success.","producerid":..} */
-    REPLY_SUBSCRIBERS, /* {"status":"Success.","subscribers":N} */
-    REPLY_LOGOUT,      /* {"status":"Logout Success."} */
-    REPLY_LIVESTATS,   /* {"status":"Success.","csv":"9 numbers"} */
-    REPLY_LIST,        /* {"status":"Success.","csv":"rows"} of getmsgs, getdlqmsgs */
-    REPLY_MESSAGE,     /* {"status":"Success.","id":..,"msg":{..},"len":..,..} */
-    REPLY_CONFIG,      /* {"status":"Success.","name":["w",value],..} */
-    REPLY_STATS,       /* {"status":"Success.","csv":"rows"} of getstats */
-    REPLY_USAGE,       /* Like REPLY_STATS, for getusage. */
-    REPLY_BULK,        /* {"status":"Success.","count":N,"more":..,"last":..} */
-    REPLY_RESULT,      /* {"status":"Success.","result":{..}} */
+    REPLY_STATUS,          /* {"status":"Success."} */
+    REPLY_ID,              /* {"id":..,"status":"Success."} */
+    REPLY_SESSION,         /* {"status":"Success.","sessionid":..} */
+    REPLY_PRODUCER,        /* {"status":"Success.","producerid":..} */
+    REPLY_SUBSCRIBERS,     /* {"status":"Success.","subscribers":N} */
+    REPLY_LOGOUT,          /* {"status":"Logout Success."} */
+    REPLY_LIVESTATS,       /* {"status":"Success.","csv":"9 numbers"} */
+    REPLY_LIST,            /* {"status":"Success.","csv":"rows"} of getmsgs, getdlqmsgs */
+    REPLY_MESSAGE,         /* {"status":"Success.","id":..,"msg":{..},"len":..,..} */
+    REPLY_CONFIG,          /* {"status":"Success.","name":["w",value],..} */
+    REPLY_STATS,           /* {"status":"Success.","csv":"rows"} of getstats */
+    REPLY_USAGE,           /* Like REPLY_STATS, for getusage. */
+    REPLY_BULK,            /* {"status":"Success.","count":N,"more":..,"last":..} */
+    REPLY_RESULT,          /* {"status":"Success.","result":{..}} */
     REPLY_MESSAGE_HISTORY, /* {"status":"Success.","id":..,..,"csv":"rows"} */
-    REPLY_MEMBERS, /* {"status":"Success.",..} with JSON that the broker wrote */
+    REPLY_MEMBERS,         /* {"status":"Success.",..} with JSON that the broker wrote */
 };
 
 /* A message in an admin reply. */
@@ -573,8 +573,7 @@ struct request {
 /* Allocates a zeroed request with a copy of context, which has at most UINT16_MAX
  * bytes. For RPC_LOGIN and RPC_ADMIN, also allocates the zeroed login or admin fields.
  * Returns NULL if memory is exhausted. */
-struct request *
-request_new(enum rpc_kind kind, uint64_t conn, struct slice context) MUST_USE;
+struct request *request_new(enum rpc_kind kind, uint64_t conn, struct slice context) MUST_USE;
 
 static inline bool
 request_is_remote(const struct request *r)
@@ -613,9 +612,9 @@ struct delivery {
     /* True if the message has returned to the queue from an earlier delivery, even from one
      * that did not count. Set only for links with the option LINK_STANDARD_OUTCOMES. */
     bool was_acquired;
-    /* True if this delivery is a copy for an AMQP queue browser (broker/delivery/browser.h). is_presettled
-     * is then also set, although the message stays in its queue. `position` records how far the
-     * browser has read. */
+    /* True if this delivery is a copy for an AMQP queue browser (broker/delivery/browser.h).
+     * is_presettled is then also set, although the message stays in its queue. `position` records
+     * how far the browser has read. */
     bool is_browsed;
     struct uuid position;
     /* An owned reference to the body, message key, attributes and envelope, in that
@@ -632,7 +631,8 @@ struct delivery {
 };
 
 /* Returns the size of the message body if a WebSocket connection must convert it, and otherwise 0.
- * wants_raw is true if the connection sends bodies as raw bytes, and false if it sends them in JSON. */
+ * wants_raw is true if the connection sends bodies as raw bytes, and false if it sends them in
+ * JSON. */
 static inline size_t
 delivery_foreign_bytes(const struct delivery *d, bool wants_raw)
 {
@@ -706,9 +706,7 @@ static inline uint64_t
 request_rate_wait_ms(const struct request *r)
 {
     bool is_publish = r->rpc.kind == RPC_PUBLISH || r->rpc.kind == RPC_TRANSACTION;
-    return is_publish && r->reply.shape == REPLY_STATUS && r->reply.code == 0
-               ? r->reply.number
-               : 0;
+    return is_publish && r->reply.shape == REPLY_STATUS && r->reply.code == 0 ? r->reply.number : 0;
 }
 
 #endif

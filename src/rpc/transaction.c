@@ -46,8 +46,7 @@ transaction_copy(const struct transaction *t)
     struct transaction *copy = mem_copy(t, sizeof *t);
     copy->targets = copy_array(t->targets, t->target_count, sizeof *t->targets);
     copy->sends = copy_array(t->sends, t->send_count, sizeof *t->sends);
-    copy->settlements =
-        copy_array(t->settlements, t->settlement_count, sizeof *t->settlements);
+    copy->settlements = copy_array(t->settlements, t->settlement_count, sizeof *t->settlements);
     for (uint32_t i = 0; i < t->send_count; i++)
         (void)blob_get(t->sends[i].publish.body);
     for (uint32_t i = 0; i < t->settlement_count; i++)
@@ -59,8 +58,8 @@ transaction_copy(const struct transaction *t)
 size_t
 transaction_send_bytes(const struct publish_fields *publish)
 {
-    return (size_t)SEND_BYTES + publish->body->size + publish->dedup_size +
-           publish->kind_size + publish->path_size;
+    return (size_t)SEND_BYTES + publish->body->size + publish->dedup_size + publish->kind_size +
+           publish->path_size;
 }
 
 size_t
@@ -98,9 +97,7 @@ charge(struct transaction *t, size_t size_bytes)
 /* Stores the index of the target with this name in *ret_index, and adds the target if it is new.
  * Returns 0 or an error code. */
 static unsigned
-add_target(struct transaction *t,
-           const struct transaction_target *target,
-           uint32_t *ret_index)
+add_target(struct transaction *t, const struct transaction_target *target, uint32_t *ret_index)
 {
     struct slice name = slice_of(target->name, target->name_size);
     for (uint32_t i = t->target_count; i-- > 0;) {
@@ -108,11 +105,9 @@ add_target(struct transaction *t,
         if (slice_equal(name, slice_of(t->targets[i].name, t->targets[i].name_size)))
             return 0;
     }
-    if (t->target_count == LIMIT_TRANSACTION_TARGETS ||
-        !charge(t, sizeof *target + RECORD_BYTES))
+    if (t->target_count == LIMIT_TRANSACTION_TARGETS || !charge(t, sizeof *target + RECORD_BYTES))
         return FAILURE_TRANSACTION_SIZE;
-    struct transaction_target *targets =
-        extend(t->targets, t->target_count, sizeof *targets);
+    struct transaction_target *targets = extend(t->targets, t->target_count, sizeof *targets);
     if (targets == NULL)
         return FAILURE_NO_MEMORY;
     t->targets = targets;
@@ -127,8 +122,7 @@ add_send(struct transaction *t,
          const struct publish_fields *publish)
 {
     uint32_t index = 0;
-    if (t->send_count == LIMIT_TRANSACTION_SENDS ||
-        !charge(t, transaction_send_bytes(publish)))
+    if (t->send_count == LIMIT_TRANSACTION_SENDS || !charge(t, transaction_send_bytes(publish)))
         return FAILURE_TRANSACTION_SIZE;
     unsigned code = add_target(t, target, &index);
     if (code != 0)
@@ -137,8 +131,7 @@ add_send(struct transaction *t,
     if (sends == NULL)
         return FAILURE_NO_MEMORY;
     t->sends = sends;
-    sends[t->send_count++] =
-        (struct transaction_send){.publish = *publish, .target = index};
+    sends[t->send_count++] = (struct transaction_send){.publish = *publish, .target = index};
     return 0;
 }
 
@@ -167,8 +160,7 @@ transaction_add_settlement(struct transaction *t,
         return fits ? FAILURE_NO_MEMORY : FAILURE_TRANSACTION_SIZE;
     }
     t->settlements = settlements;
-    settlements[t->settlement_count++] =
-        (struct transaction_settlement){client, *settle};
+    settlements[t->settlement_count++] = (struct transaction_settlement){client, *settle};
     return 0;
 }
 

@@ -3,7 +3,8 @@
  *
  * A network thread collects the parts in a struct transaction, and sends the request when the
  * client commits. The leader learns nothing of a transaction before that, so freeing the struct
- * rolls the transaction back. broker/publish/transaction.h describes how the leader handles the request.
+ * rolls the transaction back. broker/publish/transaction.h describes how the leader handles the
+ * request.
  *
  * There are two kinds of senders. Both use the id of the connection's first client, which is
  * stream.number:
@@ -55,8 +56,7 @@ struct transaction {
     /* For a sender without a login, the access key with which it has authenticated, or
      * KEY_ANONYMOUS. */
     struct credential credential;
-    struct actor
-        actor; /* For the audit event if a sender without a login creates a queue. */
+    struct actor actor; /* For the audit event if a sender without a login creates a queue. */
     /* True if the request is an ordinary publish that names its queue or topic, as on AMQP's
      * anonymous relay. It must have one send and no settlement. Its message may have durability 0,
      * and the metrics do not count it as a transaction. */
@@ -98,9 +98,8 @@ unsigned transaction_add_settlement(struct transaction *t,
 
 /* Creates the request that commits t for the connection `conn`, with a copy of `context`. Takes
  * ownership of t, also on failure. Returns NULL if memory is exhausted. */
-struct request *transaction_request_new(struct transaction *t,
-                                        uint64_t conn,
-                                        struct slice context) MUST_USE;
+struct request *
+transaction_request_new(struct transaction *t, uint64_t conn, struct slice context) MUST_USE;
 
 /* Returns an upper bound in bytes on the log records and the logged reply that one send to a queue
  * causes. */
@@ -114,8 +113,7 @@ static inline bool
 transaction_needs_no_login(const struct rpc_msg *rpc)
 {
     return rpc->kind == RPC_TRANSACTION &&
-           CONTAINER_OF(rpc, const struct request, rpc)->transaction->credential.key !=
-               KEY_NONE;
+           CONTAINER_OF(rpc, const struct request, rpc)->transaction->credential.key != KEY_NONE;
 }
 
 #endif

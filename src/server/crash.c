@@ -13,15 +13,12 @@
 #include <stdlib.h>
 
 void
-__assert_fail(const char *assertion,
-              const char *file,
-              unsigned int line,
-              const char *function)
+__assert_fail(const char *assertion, const char *file, unsigned int line, const char *function)
 {
     assert_hook_call(assertion);
     log_event(LOG_ERROR, "node.assertion",
-              "file=%s line=%u function=%s assertion=%s consequence=aborting",
-              log_quote(file), line, log_quote(function), log_quote(assertion));
+              "file=%s line=%u function=%s assertion=%s consequence=aborting", log_quote(file),
+              line, log_quote(function), log_quote(assertion));
     abort();
 }
 
@@ -38,8 +35,7 @@ library_cb(int severity, const char *text)
 static void
 fatal_cb(int error)
 {
-    log_event(LOG_ERROR, "library.fatal",
-              "library=libevent error=%d consequence=aborting", error);
+    log_event(LOG_ERROR, "library.fatal", "library=libevent error=%d consequence=aborting", error);
     abort();
 }
 

@@ -90,10 +90,8 @@ parse_option(struct dev *d, struct parsing *p, int option, const char *word)
         d->key_option = optarg;
         return true;
     case 'b':
-        return (config_parse_number(optarg, &p->base_port) &&
-                p->base_port <= BASE_PORT_MAX) ||
-               dev_fail("--base-port %s: expected a number from 0 to %d", optarg,
-                        BASE_PORT_MAX);
+        return (config_parse_number(optarg, &p->base_port) && p->base_port <= BASE_PORT_MAX) ||
+               dev_fail("--base-port %s: expected a number from 0 to %d", optarg, BASE_PORT_MAX);
     case 'p':
         return parse_port(d, p, optarg);
     case 'l':
@@ -227,7 +225,8 @@ run_command(struct dev *d)
     }
 }
 
-/* Returns true if the node accepts d->key. The node creates that key only in a new data directory. */
+/* Returns true if the node accepts d->key. The node creates that key only in a new data
+ * directory. */
 static bool
 has_key(const struct dev *d)
 {
@@ -246,10 +245,9 @@ poll_ready_cb(uv_timer_t *timer)
         return;
     (void)uv_timer_stop(timer);
     if (!has_key(d)) {
-        (void)dev_fail(
-            "%s: the existing data has no access key '%.*s' with this secret: pass a "
-            "current key with --key, or delete the directory to start again",
-            d->dir, (int)strcspn(d->key, ":"), d->key);
+        (void)dev_fail("%s: the existing data has no access key '%.*s' with this secret: pass a "
+                       "current key with --key, or delete the directory to start again",
+                       d->dir, (int)strcspn(d->key, ":"), d->key);
         stop(d, EXIT_FAILED);
     } else if (d->command != NULL) {
         run_command(d);

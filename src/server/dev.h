@@ -18,10 +18,7 @@ struct dev;
  *
  * Returns EXIT_DONE, or prints an error and returns the exit code. After --help, returns
  * EXIT_DONE and sets *ret_dev to NULL. */
-int dev_open(int argc,
-             char **argv,
-             struct dev **ret_dev,
-             struct config **ret_config) MUST_USE;
+int dev_open(int argc, char **argv, struct dev **ret_dev, struct config **ret_config) MUST_USE;
 
 /* Replaces the stop signal handlers of the opened node n with those of --dev, and
  * starts to poll for the node's readiness. Call it before node_run(). */

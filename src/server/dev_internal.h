@@ -56,8 +56,7 @@ struct dev {
     uv_process_t process; /* The user's command. */
     bool is_command_running;
     bool was_command_signalled;
-    bool
-        ignores_hangup; /* True if the process inherited an ignored SIGHUP, as from nohup. */
+    bool ignores_hangup; /* True if the process inherited an ignored SIGHUP, as from nohup. */
     /* The umask with which holdfastd started. The user's command runs with it. */
     mode_t user_umask;
     int code; /* The exit code if the node itself stops cleanly. */

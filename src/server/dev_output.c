@@ -31,10 +31,8 @@ describe(const struct dev *d, struct endpoints_text *t)
     for (size_t id = 0; id < DEV_PORT_COUNT; id++) {
         if (DEV_PORTS[id].scheme == NULL)
             continue;
-        size_t size =
-            (size_t)snprintf(t->urls[id], URL_BYTES, "%s://", DEV_PORTS[id].scheme);
-        dev_format_address(dev_host(d), d->ports[id], t->urls[id] + size,
-                           URL_BYTES - size);
+        size_t size = (size_t)snprintf(t->urls[id], URL_BYTES, "%s://", DEV_PORTS[id].scheme);
+        dev_format_address(dev_host(d), d->ports[id], t->urls[id] + size, URL_BYTES - size);
     }
     size_t id_size = strcspn(d->key, ":");
     (void)snprintf(t->key_id, sizeof t->key_id, "%.*s", (int)id_size, d->key);
@@ -117,17 +115,14 @@ put_word(struct bytes *out, const char *text)
 static void
 write_shell(const struct dev *d, const struct endpoints_text *t, struct bytes *out)
 {
-    bytes_printf(
-        out,
-        "# Holdfast %s is ready for development on %s. Press Ctrl-C to stop it.\n#\n",
-        version_text(), dev_listen_address(d));
+    bytes_printf(out, "# Holdfast %s is ready for development on %s. Press Ctrl-C to stop it.\n#\n",
+                 version_text(), dev_listen_address(d));
     for (size_t id = 0; id < DEV_PORT_COUNT; id++)
         if (DEV_PORTS[id].scheme != NULL)
             bytes_printf(out, "#   %-26s %s\n", DEV_PORTS[id].title, t->urls[id]);
-    bytes_printf(out, "#   %-26s id %s, secret %s\n", "Access key", t->key_id,
-                 t->secret);
-    bytes_printf(out, "#   %-26s %.*s (%s)\n#\n", "Data", (int)strcspn(d->dir, "\n"),
-                 d->dir, d->dir_option != NULL ? "kept at exit" : "removed at exit");
+    bytes_printf(out, "#   %-26s id %s, secret %s\n", "Access key", t->key_id, t->secret);
+    bytes_printf(out, "#   %-26s %.*s (%s)\n#\n", "Data", (int)strcspn(d->dir, "\n"), d->dir,
+                 d->dir_option != NULL ? "kept at exit" : "removed at exit");
     bytes_put_text(out, "# These lines configure holdfastctl, the client libraries and "
                         "the AWS tools:\n");
     for (size_t i = 0; i < VARIABLE_COUNT; i++) {
@@ -147,9 +142,8 @@ dev_print(const struct dev *d)
         write_json(d, &t, &out);
     else
         write_shell(d, &t, &out);
-    bool is_written =
-        (fwrite(out.data, 1, out.size, stdout) == out.size && fflush(stdout) == 0) ||
-        dev_fail("cannot write to standard output: %s", strerror(errno));
+    bool is_written = (fwrite(out.data, 1, out.size, stdout) == out.size && fflush(stdout) == 0) ||
+                      dev_fail("cannot write to standard output: %s", strerror(errno));
     bytes_fini(&out);
     return is_written;
 }

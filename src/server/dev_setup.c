@@ -30,13 +30,11 @@
 const struct dev_port_info DEV_PORTS[DEV_PORT_COUNT] = {
     [DEV_WEBSOCKET] = {"websocket", "websocket-listen", 0, "wss", "WebSocket"},
     [DEV_SQS] = {"sqs", "sqs-listen", 60, "http", "SQS, SNS and SMQ"},
-    [DEV_SQS_TLS] = {"sqs-tls", "sqs-tls-listen", 70, "https",
-                     "SQS, SNS and SMQ over TLS"},
+    [DEV_SQS_TLS] = {"sqs-tls", "sqs-tls-listen", 70, "https", "SQS, SNS and SMQ over TLS"},
     [DEV_AMQP] = {"amqp", "amqp-listen", 40, "amqp", "AMQP 1.0"},
     [DEV_AMQP_TLS] = {"amqp-tls", "amqp-tls-listen", 50, "amqps", "AMQP 1.0 over TLS"},
     [DEV_ADMIN] = {"admin", "admin-listen", 80, "https", "Console and admin API"},
-    [DEV_METRICS] = {"metrics", "metrics-listen", 20, "http",
-                     "Metrics and health checks"},
+    [DEV_METRICS] = {"metrics", "metrics-listen", 20, "http", "Metrics and health checks"},
     [DEV_CLUSTER] = {"cluster", "cluster-listen", 10, NULL, NULL},
 };
 
@@ -62,8 +60,7 @@ dev_host(const struct dev *d)
 void
 dev_format_address(const char *host, unsigned port, char *out, size_t size)
 {
-    (void)snprintf(out, size, strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host,
-                   port);
+    (void)snprintf(out, size, strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host, port);
 }
 
 /* The node has no peers, so --listen does not apply to the peer listener. */
@@ -88,14 +85,12 @@ reserve_port(struct dev *d, size_t id)
     int on = 1;
     for (size_t other = 0; other < id; other++)
         if (d->ports[id] != 0 && d->ports[id] == d->ports[other])
-            return dev_fail(
-                "the listeners %s and %s both have port %u: change one with --port",
-                DEV_PORTS[other].name, name, d->ports[id]);
+            return dev_fail("the listeners %s and %s both have port %u: change one with --port",
+                            DEV_PORTS[other].name, name, d->ports[id]);
     (void)snprintf(port, sizeof port, "%u", d->ports[id]);
     if (socket_resolve(host, port, true, &at, 1, &count) != ST_OK)
         return dev_fail("--listen %s: this machine cannot use the address", host);
-    int fd = d->reservations[id] =
-        socket(at.storage.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int fd = d->reservations[id] = socket(at.storage.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd >= 0 && at.storage.ss_family == AF_INET6)
         (void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
     if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
@@ -106,10 +101,9 @@ reserve_port(struct dev *d, size_t id)
     if (errno != EADDRINUSE)
         return dev_fail("cannot listen on port %s of %s for %s: %s", port, host, name,
                         strerror(errno));
-    return dev_fail(
-        "port %s on %s is in use: stop the program that uses it, or choose other "
-        "ports with --port %s=PORT or --base-port PORT (0 selects free ports)",
-        port, host, name);
+    return dev_fail("port %s on %s is in use: stop the program that uses it, or choose other "
+                    "ports with --port %s=PORT or --base-port PORT (0 selects free ports)",
+                    port, host, name);
 }
 
 /* Reserves the fixed ports first, so that the kernel cannot select one of them as a free port. */
@@ -146,8 +140,8 @@ write_file(const struct dev *d, const char *name, const char *text, mode_t mode)
 {
     char path[DEV_PATH_BYTES];
     (void)unlink(path_of(d, "new", path));
-    return (file_create(path, slice_from_text(text)) == ST_OK &&
-            chmod(path, mode) == 0 && renameat(AT_FDCWD, path, d->dir_fd, name) == 0) ||
+    return (file_create(path, slice_from_text(text)) == ST_OK && chmod(path, mode) == 0 &&
+            renameat(AT_FDCWD, path, d->dir_fd, name) == 0) ||
            dev_fail("cannot write %s/%s: %s", d->dir, name, strerror(errno));
 }
 
@@ -164,8 +158,8 @@ create_dir(struct dev *d)
         tmp = "/tmp";
     (void)snprintf(path, sizeof path, "%s/holdfast-dev-XXXXXX", tmp);
     if (mkdtemp(path) == NULL)
-        return dev_fail("cannot create a directory in %s: %s: set TMPDIR or use --dir",
-                        tmp, strerror(errno));
+        return dev_fail("cannot create a directory in %s: %s: set TMPDIR or use --dir", tmp,
+                        strerror(errno));
     memcpy(d->dir, path, sizeof d->dir);
     return true;
 }
@@ -184,8 +178,7 @@ open_dir(struct dev *d)
     if (d->dir_fd < 0 || fstat(d->dir_fd, &info) != 0)
         return dev_fail("%s: %s", d->dir, strerror(errno));
     if (info.st_uid != geteuid())
-        return dev_fail("%s: another user owns this directory: choose a new --dir",
-                        d->dir);
+        return dev_fail("%s: another user owns this directory: choose a new --dir", d->dir);
     if ((info.st_mode & (S_IWGRP | S_IWOTH)) != 0)
         return dev_fail("%s: other users can write to this directory: choose a new "
                         "--dir, or check its files and run chmod go-w on it",
@@ -215,8 +208,8 @@ write_certificate(const struct dev *d,
     char key_file[32];
     char cert_file[32];
     struct cert_pair pair = {0};
-    if (cert_make(request, ca != NULL ? ca->cert_pem : NULL,
-                  ca != NULL ? ca->key_pem : NULL, reason, &pair) != ST_OK)
+    if (cert_make(request, ca != NULL ? ca->cert_pem : NULL, ca != NULL ? ca->key_pem : NULL,
+                  reason, &pair) != ST_OK)
         return dev_fail("cannot create %s/%s.pem: %s", d->dir, name, reason);
     (void)snprintf(key_file, sizeof key_file, "%s.key", name);
     (void)snprintf(cert_file, sizeof cert_file, "%s.pem", name);
@@ -231,8 +224,7 @@ write_certificate(const struct dev *d,
 static bool
 write_certificates(const struct dev *d)
 {
-    const struct cert_request authority = {.kind = CERT_CA,
-                                           .common = "Holdfast development CA"};
+    const struct cert_request authority = {.kind = CERT_CA, .common = "Holdfast development CA"};
     const struct cert_request node = {.kind = CERT_NODE, .node_id = 1};
     const struct cert_request server = {
         .kind = CERT_SERVER,
@@ -244,10 +236,9 @@ write_certificates(const struct dev *d)
     struct cert_pair ca = {0};
     if (!has_file(d, "ca.pem") && !write_certificate(d, "ca", &authority, NULL))
         return false;
-    bool is_done =
-        (cert_read_file(path_of(d, "ca.pem", path), reason, &ca.cert_pem) == ST_OK &&
-         cert_read_file(path_of(d, "ca.key", path), reason, &ca.key_pem) == ST_OK) ||
-        dev_fail("%s: delete ca.pem to create a new CA", reason);
+    bool is_done = (cert_read_file(path_of(d, "ca.pem", path), reason, &ca.cert_pem) == ST_OK &&
+                    cert_read_file(path_of(d, "ca.key", path), reason, &ca.key_pem) == ST_OK) ||
+                   dev_fail("%s: delete ca.pem to create a new CA", reason);
     is_done = is_done && write_certificate(d, "server", &server, &ca) &&
               write_certificate(d, "cluster", &node, &ca);
     cert_pair_fini(&ca);
@@ -330,22 +321,17 @@ add(struct values *v, const char *key, const char *value)
 static bool
 build_config(struct dev *d)
 {
-    static const struct config_value files[] = {{"data-dir", "data"},
-                                                {"tls-cert", "server.pem"},
-                                                {"tls-key", "server.key"},
-                                                {"cluster-ca", "ca.pem"},
-                                                {"cluster-cert", "cluster.pem"},
-                                                {"cluster-key", "cluster.key"}};
+    static const struct config_value files[] = {
+        {"data-dir", "data"},     {"tls-cert", "server.pem"},      {"tls-key", "server.key"},
+        {"cluster-ca", "ca.pem"}, {"cluster-cert", "cluster.pem"}, {"cluster-key", "cluster.key"}};
     struct values v = {.count = 0};
     char text[DEV_PATH_BYTES];
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
         add(&v, files[i].key, path_of(d, files[i].value, text));
     /* The path of a Unix socket is limited to about 100 bytes. If the path is too long,
      * refer to the directory through its file descriptor in /proc. */
-    if (strlen(path_of(d, "control.sock", text)) >=
-        sizeof((struct sockaddr_un *)NULL)->sun_path)
-        (void)snprintf(text, sizeof text, "/proc/%d/fd/%d/control.sock", (int)getpid(),
-                       d->dir_fd);
+    if (strlen(path_of(d, "control.sock", text)) >= sizeof((struct sockaddr_un *)NULL)->sun_path)
+        (void)snprintf(text, sizeof text, "/proc/%d/fd/%d/control.sock", (int)getpid(), d->dir_fd);
     add(&v, "control-socket", text);
     for (size_t id = 0; id < DEV_PORT_COUNT; id++) {
         dev_format_address(address_of(d, id), d->ports[id], text, sizeof text);
@@ -362,9 +348,9 @@ build_config(struct dev *d)
     const char *level = getenv("HOLDFAST_LOG_LEVEL");
     if (level == NULL || level[0] == '\0')
         add(&v, "log-level", "warn");
-    bool is_built = config_build("--dev", v.items, v.count, text, sizeof text,
-                                 &d->config) == ST_OK ||
-                    dev_fail("%s", text);
+    bool is_built =
+        config_build("--dev", v.items, v.count, text, sizeof text, &d->config) == ST_OK ||
+        dev_fail("%s", text);
     for (size_t i = 0; i < v.count; i++)
         mem_free_secret(v.copies[i]);
     return is_built;
@@ -388,8 +374,7 @@ dev_setup(struct dev *d)
         d->config->initial_admin_key = config_copy_text(d->key);
     config_cluster_id(d->config, cluster_id);
     return !is_new ||
-           disk_init(path, 1, cluster_id, &d->config->initial_cluster, &error) ==
-               ST_OK ||
+           disk_init(path, 1, cluster_id, &d->config->initial_cluster, &error) == ST_OK ||
            dev_fail("%s", error.text);
 }
 

@@ -81,8 +81,8 @@ configure_http(struct node *n,
 static void
 configure_sqs(struct node *n, struct listener *l)
 {
-    static const struct http_handler *const handlers[] = {
-        &http_handler_smq, &http_handler_sns, &http_handler_sqs};
+    static const struct http_handler *const handlers[] = {&http_handler_smq, &http_handler_sns,
+                                                          &http_handler_sqs};
     const char *origin = n->config->sqs_cors_origin;
     configure_http(n, l, handlers, sizeof handlers / sizeof handlers[0]);
     l->options.http.cors_origin = origin[0] == '\0' ? NULL : origin;
@@ -119,8 +119,7 @@ configure_amqp(struct node *n, struct listener *l)
 enum status
 listeners_open(struct node *n, struct net_options options)
 {
-    static void (*const configure[])(struct node *,
-                                     struct listener *) = {LISTENERS(CONFIGURE)};
+    static void (*const configure[])(struct node *, struct listener *) = {LISTENERS(CONFIGURE)};
     struct listener listeners[LISTENER_COUNT];
     struct net_listener enabled[LISTENER_COUNT];
     options.listeners = enabled;

@@ -55,9 +55,9 @@ handle_passwords(struct node *n, uint64_t now_ms)
         if (st == ST_OK)
             broker_verified(b, v.conn, true);
         else if (st == ST_DENIED)
-            auth_log_failure(&(struct auth_failure){AUTH_WEBSOCKET, v.username,
-                                                    AUTH_WRONG_CREDENTIALS},
-                             v.address);
+            auth_log_failure(
+                &(struct auth_failure){AUTH_WEBSOCKET, v.username, AUTH_WRONG_CREDENTIALS},
+                v.address);
         else
             broker_not_verified(b, v.conn);
     }
@@ -127,8 +127,7 @@ arm_timer(struct node *n, uint64_t wall_ms, bool has_work)
     if (n->keyring.keys->expires_ms - wall_ms < delay)
         delay = n->keyring.keys->expires_ms - wall_ms;
     if (notify_deadline(&n->notify) < now + delay)
-        delay =
-            notify_deadline(&n->notify) > now ? notify_deadline(&n->notify) - now : 0;
+        delay = notify_deadline(&n->notify) > now ? notify_deadline(&n->notify) - now : 0;
     uv_update_time(&n->loop);
     (void)uv_timer_start(&n->timer, n->timer.timer_cb, delay, 0);
 }

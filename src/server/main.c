@@ -22,8 +22,8 @@
 #include "backup/export.h"
 #include "backup/verify.h"
 #include "base/assert_hook.h"
-#include "base/log.h"
 #include "base/container/map.h"
+#include "base/log.h"
 #include "base/version.h"
 #include "metrics/process.h"
 #include "offline/check_config.h"
@@ -99,8 +99,7 @@ parse_backup(int left, char **argv, struct arguments *a, int *ret_used)
         *ret_used = 1;
     } else if (strcmp(argv[0], "--name") == 0 && left > 1) {
         a->backup.name = argv[1];
-    } else if ((strcmp(argv[0], "--backup-check") == 0 ||
-                strcmp(argv[0], "--restore") == 0) &&
+    } else if ((strcmp(argv[0], "--backup-check") == 0 || strcmp(argv[0], "--restore") == 0) &&
                left > 1) {
         a->backup.file = argv[1];
         a->is_restore = strcmp(argv[0], "--restore") == 0;
@@ -114,8 +113,8 @@ static bool
 has_valid_backup_arguments(const struct arguments *a)
 {
     if (a->is_export || a->backup.new_name != NULL)
-        return a->is_export && a->backup.queue != NULL && a->backup.to == NULL &&
-               !a->is_restore && !a->backup.has_no_secrets && !a->data.is_json;
+        return a->is_export && a->backup.queue != NULL && a->backup.to == NULL && !a->is_restore &&
+               !a->backup.has_no_secrets && !a->data.is_json;
     if (a->backup.to != NULL)
         return (a->backup.queue != NULL || a->backup.has_no_secrets) && !a->is_restore;
     if (a->backup.has_no_secrets)
@@ -206,14 +205,12 @@ assertion_failed_cb(void *ctx, const char *assertion)
     char consequence[400];
     if (at.index == 0)
         return;
-    (void)snprintf(
-        consequence, sizeof consequence,
-        "exiting; run 'holdfastctl data check %.200s', then 'holdfastctl data "
-        "skip-record' as described under SKIPPING A LOG RECORD in "
-        "holdfast-cluster(7)",
-        n->config->data_dir);
-    log_event(LOG_ERROR, "raft.apply_failed",
-              "index=%llu record=%u assertion=%s consequence=%s",
+    (void)snprintf(consequence, sizeof consequence,
+                   "exiting; run 'holdfastctl data check %.200s', then 'holdfastctl data "
+                   "skip-record' as described under SKIPPING A LOG RECORD in "
+                   "holdfast-cluster(7)",
+                   n->config->data_dir);
+    log_event(LOG_ERROR, "raft.apply_failed", "index=%llu record=%u assertion=%s consequence=%s",
               (unsigned long long)at.index, at.record, log_quote(assertion),
               log_quote(consequence));
     _exit(1);
@@ -228,15 +225,15 @@ found_cluster(const struct config *c)
     uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
     struct disk_error error;
     config_cluster_id(c, cluster_id);
-    enum status st = disk_init_from_blank(c->data_dir, c->node_id, cluster_id,
-                                          &c->initial_cluster, &error);
+    enum status st =
+        disk_init_from_blank(c->data_dir, c->node_id, cluster_id, &c->initial_cluster, &error);
     if (st == ST_OK)
         log_event(LOG_INFO, "bootstrap.founded", "members=%u detail=%s",
                   (unsigned)c->initial_cluster.count,
                   log_quote("no member has data, so this node starts a new cluster"));
     else
-        log_event(LOG_ERROR, "disk.refused", "status=%s detail=%s",
-                  log_quote(status_name(st)), log_quote(error.text));
+        log_event(LOG_ERROR, "disk.refused", "status=%s detail=%s", log_quote(status_name(st)),
+                  log_quote(error.text));
     return st == ST_OK;
 }
 
@@ -308,12 +305,11 @@ run_dev(int argc, char **argv)
 static void
 report_config_error(const struct arguments *a, const char *error)
 {
-    if (a->is_check || a->is_init || a->is_join || a->is_recovery ||
-        a->data.dir != NULL || a->data.index != 0 || a->backup.file != NULL)
+    if (a->is_check || a->is_init || a->is_join || a->is_recovery || a->data.dir != NULL ||
+        a->data.index != 0 || a->backup.file != NULL)
         (void)fprintf(stderr, "holdfastd: %s\n", error);
     else
-        log_event(LOG_ERROR, "config.refused", "detail=%s consequence=exiting",
-                  log_quote(error));
+        log_event(LOG_ERROR, "config.refused", "detail=%s consequence=exiting", log_quote(error));
 }
 
 static int
@@ -360,17 +356,15 @@ main(int argc, char **argv)
     else if (arguments.data.index != 0)
         code = data_skip_record(&arguments.data);
     else if (arguments.data.dir != NULL)
-        code = arguments.is_repair ? data_repair(&arguments.data)
-                                   : data_check(&arguments.data);
+        code = arguments.is_repair ? data_repair(&arguments.data) : data_check(&arguments.data);
     else if (arguments.is_init)
         code = init_data(c, arguments.data.is_json);
     else if (arguments.is_join)
         code = join_cluster(c, arguments.invite, arguments.data.is_json);
     else if (arguments.is_recovery)
-        code = recover(
-            &(struct recover_options){.config = c,
-                                      .is_json = arguments.data.is_json,
-                                      .is_confirmed = arguments.data.is_confirmed});
+        code = recover(&(struct recover_options){.config = c,
+                                                 .is_json = arguments.data.is_json,
+                                                 .is_confirmed = arguments.data.is_confirmed});
     else
         code = arguments.is_check ? config_check(c, arguments.user) : run_node(c, NULL);
     config_free(c);

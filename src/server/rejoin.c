@@ -9,9 +9,7 @@
 #include <string.h>
 
 static void
-log_outcome(const struct log_failure *t,
-            const char *quarantine,
-            const char *consequence)
+log_outcome(const struct log_failure *t, const char *quarantine, const char *consequence)
 {
     const struct disk_error *e = &t->error;
     bool is_conflict = t->status == ST_CONFLICT;
@@ -36,11 +34,10 @@ log_cannot_rejoin(const struct config *c, const struct log_failure *t, bool has_
         (void)snprintf(consequence, sizeof consequence,
                        "exiting; the other members do not form a quorum");
     else if (t->error.is_final && has_quorum)
-        (void)snprintf(
-            consequence, sizeof consequence,
-            "exiting; the term and vote are lost and cannot be reconstructed; restore "
-            "one of the two meta files, or run: holdfastctl data check %s",
-            c->data_dir);
+        (void)snprintf(consequence, sizeof consequence,
+                       "exiting; the term and vote are lost and cannot be reconstructed; restore "
+                       "one of the two meta files, or run: holdfastctl data check %s",
+                       c->data_dir);
     else
         (void)snprintf(consequence, sizeof consequence,
                        "exiting; run: holdfastctl data check %s, then: holdfastctl "
@@ -71,8 +68,7 @@ rejoin_try(const struct config *c, const struct log_failure *failure)
         return ST_OK;
     }
     log_outcome(failure, "none", "exiting");
-    log_event(LOG_ERROR, "disk.quarantine_failed",
-              "status=%s detail=%s consequence=exiting", log_quote(status_name(st)),
-              log_quote(error.text));
+    log_event(LOG_ERROR, "disk.quarantine_failed", "status=%s detail=%s consequence=exiting",
+              log_quote(status_name(st)), log_quote(error.text));
     return st;
 }

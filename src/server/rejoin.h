@@ -22,7 +22,6 @@ struct log_failure {
  * Returns ST_OK if the data was quarantined, and the caller should then open the node
  * again. Returns ST_DENIED if rejoining is unsafe, or the error of disk_quarantine().
  * In those cases the process must exit. */
-enum status rejoin_try(const struct config *c,
-                       const struct log_failure *failure) MUST_USE;
+enum status rejoin_try(const struct config *c, const struct log_failure *failure) MUST_USE;
 
 #endif

@@ -103,12 +103,11 @@ event_cb(void *ctx, const char *event, const char *fields)
     if (strcmp(event, "archive.trimmed") == 0)
         log_limited(LOG_WARN, event, "%s", fields);
     else if (strcmp(event, "clock.skewed") == 0 || strcmp(event, "clock.slowed") == 0 ||
-             strcmp(event, "clock.stepped") == 0 ||
-             strcmp(event, "snapshot.incomplete") == 0)
+             strcmp(event, "clock.stepped") == 0 || strcmp(event, "snapshot.incomplete") == 0)
         log_event(LOG_WARN, event, "%s", fields);
     else
-        log_event(strcmp(event, "state.hash_mismatch") == 0 ? LOG_ERROR : LOG_INFO,
-                  event, "%s", fields);
+        log_event(strcmp(event, "state.hash_mismatch") == 0 ? LOG_ERROR : LOG_INFO, event, "%s",
+                  fields);
 }
 
 static void
@@ -197,8 +196,8 @@ open_disk(struct node *n)
         .progress_ctx = n,
     };
     if (config_boot_id(c->boot_id_file, boot_id, sizeof boot_id) != ST_OK) {
-        log_event(LOG_ERROR, "boot_id.unreadable", "file=%s detail=%s",
-                  log_quote(c->boot_id_file), log_quote(strerror(errno)));
+        log_event(LOG_ERROR, "boot_id.unreadable", "file=%s detail=%s", log_quote(c->boot_id_file),
+                  log_quote(strerror(errno)));
         return ST_IO;
     }
     config_cluster_id(c, options.cluster_id);
@@ -213,8 +212,8 @@ open_disk(struct node *n)
     if (st == ST_CORRUPT)
         *n->log_failure = (struct log_failure){.status = st, .error = error};
     else if (st != ST_OK)
-        log_event(LOG_ERROR, "disk.refused", "status=%s detail=%s",
-                  log_quote(status_name(st)), log_quote(error.text));
+        log_event(LOG_ERROR, "disk.refused", "status=%s detail=%s", log_quote(status_name(st)),
+                  log_quote(error.text));
     return st;
 }
 
@@ -269,8 +268,8 @@ open_replica(struct node *n)
         .load_cb = node_check_load_cb,
         .ctx = n,
     };
-    enum status st = replica_open(&options, disk_rlog(n->disk), &callbacks,
-                                  node_now_ms(), node_wall_ms(), &n->replica);
+    enum status st = replica_open(&options, disk_rlog(n->disk), &callbacks, node_now_ms(),
+                                  node_wall_ms(), &n->replica);
     if (st != ST_OK && !record_log_failure(n, st, ""))
         log_event(LOG_ERROR, "raft.refused", "status=%s", log_quote(status_name(st)));
     if (st != ST_OK)
@@ -420,9 +419,8 @@ node_close(struct node *n)
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
         store_thread_close(n->stores[kind]);
     if (disk_close(n->disk, !n->is_failed) != ST_OK)
-        log_event(
-            LOG_ERROR, "disk.close_failed", "consequence=%s",
-            log_quote("the next start will be treated as a restart after a crash"));
+        log_event(LOG_ERROR, "disk.close_failed", "consequence=%s",
+                  log_quote("the next start will be treated as a restart after a crash"));
     auth_free(n->auth);
     uv_walk(&n->loop, close_handle_cb, NULL);
     (void)uv_run(&n->loop, UV_RUN_DEFAULT);

@@ -13,9 +13,8 @@
  * status. If the Raft log is corrupt or conflicts with the cluster's log, the details
  * are stored in *failure instead of being logged. That also applies later, while the
  * node runs. */
-enum status node_open(struct config *config,
-                      struct log_failure *failure,
-                      struct node **ret_node) MUST_USE;
+enum status
+node_open(struct config *config, struct log_failure *failure, struct node **ret_node) MUST_USE;
 /* Runs the event loop until a signal or a fatal error stops the node. Returns the exit
  * code, which is 0 after a clean stop and 1 otherwise. Also returns 0 if the node must
  * create a new cluster, and then sets n->bootstrap.must_found. */

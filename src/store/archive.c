@@ -26,8 +26,7 @@ would_corrupt(const struct stored_segment *s, const struct archived_record *reco
     struct slice bytes = record->encoded;
     struct record_publish publish;
     return record->location.offset + bytes.size <= s->file_bytes &&
-           topic_read_message(&bytes, &publish) == ST_OK &&
-           !record_publish_is_intact(&publish);
+           topic_read_message(&bytes, &publish) == ST_OK && !record_publish_is_intact(&publish);
 }
 
 static void
@@ -43,8 +42,8 @@ gather_entry(struct segment_store *k, struct slice entry)
     for (size_t at = 0; at < entry.size; at += CACHE_LINE_BYTES)
         __builtin_prefetch(entry.data + at);
     while (entry_next_archived(&reader, &record)) {
-        struct stored_segment *s = write_target(
-            k, (struct segment_name){record.topic, record.location.segment});
+        struct stored_segment *s =
+            write_target(k, (struct segment_name){record.topic, record.location.segment});
         if (!would_corrupt(s, &record))
             write_gather(k, s, record.location.offset, record.encoded);
     }
@@ -87,8 +86,7 @@ static struct stored_segment *
 next_of_topic(const struct stored_segment *s)
 {
     struct stored_segment *next = segment_of(tree_next(&s->in_segments));
-    return next != NULL && next->listed.name.queue == s->listed.name.queue ? next
-                                                                           : NULL;
+    return next != NULL && next->listed.name.queue == s->listed.name.queue ? next : NULL;
 }
 
 /* Updates `best` if the topic has a file that should be evicted before the current
@@ -117,8 +115,7 @@ find_victim(const struct segment_store *k,
     for (struct stored_segment *s = first; s != NULL; s = next_of_topic(s)) {
         v.segment = s;
         v.wanted_until_ms = k->now_ms < s->wanted_until_ms ? s->wanted_until_ms : 0;
-        v.is_needed =
-            s->listed.name.id + max_u64(s->end, s->file_bytes) > t->needed_from;
+        v.is_needed = s->listed.name.id + max_u64(s->end, s->file_bytes) > t->needed_from;
         if (s->file_bytes > 0 && s != failed &&
             (k->view.eviction == EVICT_ANY || (!v.is_needed && !is_small)) &&
             (best->segment == NULL || is_evicted_before(&v, best)))
@@ -173,8 +170,7 @@ drop_between(struct segment_store *k,
     while (!listing->is_all_pinned && (s = segment_from(k, from)) != NULL &&
            segment_name_compare(s->listed.name, before) < 0) {
         from = (struct segment_name){s->listed.name.queue, s->listed.name.id + 1};
-        if (listed_segments_find(listing->pinned, listing->pinned_count,
-                                 s->listed.name) == NULL)
+        if (listed_segments_find(listing->pinned, listing->pinned_count, s->listed.name) == NULL)
             segment_remove(k, s);
     }
 }
@@ -198,8 +194,7 @@ list(struct segment_store *k, const struct store_listing *listing)
         const struct listed_segment *s = &listing->segments[i];
         /* A topic's newest segment is always verified, because its file may have a gap
          * if the node exited while it was fetching the segment. */
-        bool is_open =
-            i + 1 == listing->segment_count || s[1].name.queue != s->name.queue;
+        bool is_open = i + 1 == listing->segment_count || s[1].name.queue != s->name.queue;
         (void)segment_list(k, s, listing->is_from_startup && !is_open);
     }
 }
@@ -207,12 +202,9 @@ list(struct segment_store *k, const struct store_listing *listing)
 /* Returns true if the requested byte range may be returned to the broker. Verifies the
  * segment first if necessary (invariant K1 in store.h). */
 static bool
-may_read(struct segment_store *k,
-         struct stored_segment *s,
-         const struct segment_read *read)
+may_read(struct segment_store *k, struct stored_segment *s, const struct segment_read *read)
 {
-    if (read->is_suspect && s->state < SEGMENT_MISSING &&
-        s->verified_from <= read->offset)
+    if (read->is_suspect && s->state < SEGMENT_MISSING && s->verified_from <= read->offset)
         segment_mark_suspect(k, s, read->offset + read->size_bytes);
     if (read->offset >= s->verified_from && !read->is_suspect)
         return true;
@@ -224,16 +216,12 @@ may_read(struct segment_store *k,
 /* A topic message is valid only if its body is intact, because a replay cannot use it
  * otherwise. */
 static uint32_t
-message_size(struct segment_name name,
-             uint32_t offset,
-             struct slice bytes,
-             bool needs_body)
+message_size(struct segment_name name, uint32_t offset, struct slice bytes, bool needs_body)
 {
     struct record_publish publish;
     struct slice rest = bytes;
     (void)needs_body;
-    if (bytes.data[0] != RECORD_PUBLISH ||
-        topic_read_message(&rest, &publish) != ST_OK ||
+    if (bytes.data[0] != RECORD_PUBLISH || topic_read_message(&rest, &publish) != ST_OK ||
         publish.location.segment != name.id || publish.location.offset != offset ||
         !record_publish_is_intact(&publish))
         return 0;

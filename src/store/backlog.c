@@ -17,9 +17,7 @@
 /* --- Writing --- */
 
 static void
-append(struct segment_store *k,
-       struct stored_segment *s,
-       const struct backlog_change *c)
+append(struct segment_store *k, struct stored_segment *s, const struct backlog_change *c)
 {
     uint32_t crc_before = s->listed.crc;
     s->listed.size_bytes = c->offset + c->bytes->size;
@@ -31,8 +29,7 @@ append(struct segment_store *k,
     /* A damaged Raft log (queue/record/salvage.h) can produce a corrupt body when it is replayed.
      * That body must not overwrite an intact copy in the file. */
     if (s->listed.size_bytes <= s->file_bytes &&
-        crc32c(crc_before, c->bytes->data, c->bytes->size) != c->crc &&
-        check_file(k, &s->listed)) {
+        crc32c(crc_before, c->bytes->data, c->bytes->size) != c->crc && check_file(k, &s->listed)) {
         s->end = s->listed.size_bytes;
         write_sync_soon(k, s);
         return;
@@ -41,9 +38,7 @@ append(struct segment_store *k,
 }
 
 void
-backlog_write(struct segment_store *k,
-              const struct backlog_change *changes,
-              size_t count)
+backlog_write(struct segment_store *k, const struct backlog_change *changes, size_t count)
 {
     for (const struct backlog_change *c = changes; c < changes + count; c++) {
         const struct segment_name name = {c->queue, c->segment};
@@ -78,8 +73,7 @@ list(struct segment_store *k, const struct store_listing *listing)
     size_t count = 0;
     for (size_t i = 0; i < listing->segment_count; i++) {
         const struct listed_segment *l = &listing->segments[i];
-        bool is_trusted =
-            listing->is_from_startup && !k->files.has_gap(k->files.ctx, l->name);
+        bool is_trusted = listing->is_from_startup && !k->files.has_gap(k->files.ctx, l->name);
         struct stored_segment *s = segment_list(k, l, is_trusted);
         if (s->state != SEGMENT_INTACT)
             queued[count++] = s;
@@ -94,23 +88,17 @@ list(struct segment_store *k, const struct store_listing *listing)
  * If the broker has found corrupt data, it gets no more until the file is intact or no node
  * can repair it. */
 static bool
-may_read(struct segment_store *k,
-         struct stored_segment *s,
-         const struct segment_read *read)
+may_read(struct segment_store *k, struct stored_segment *s, const struct segment_read *read)
 {
     if (s->state == SEGMENT_LOST)
         return true;
     if (!read->is_suspect)
-        return read->offset + read->size_bytes <= s->file_bytes ||
-               s->state != SEGMENT_MISSING;
+        return read->offset + read->size_bytes <= s->file_bytes || s->state != SEGMENT_MISSING;
     return s->state != SEGMENT_MISSING && check_segment(k, s, &s->listed);
 }
 
 static uint32_t
-message_size(struct segment_name name,
-             uint32_t offset,
-             struct slice bytes,
-             bool needs_body)
+message_size(struct segment_name name, uint32_t offset, struct slice bytes, bool needs_body)
 {
     struct stored_message stored;
     /* Compare the offset field first, because that rejects almost every wrong position
@@ -133,7 +121,6 @@ const struct store_rules BACKLOG_RULES = {
     .damaged_event = "backlog.damaged",
     .fetched_event = "backlog.fetched",
     .lost_event = "backlog.lost",
-    .lost_consequence =
-        "no node has an intact copy, so messages in this segment may be lost; "
-        "run: holdfastctl backlog status",
+    .lost_consequence = "no node has an intact copy, so messages in this segment may be lost; "
+                        "run: holdfastctl backlog status",
 };

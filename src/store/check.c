@@ -22,8 +22,8 @@ read_next(struct segment_store *k, struct verification *v)
     uint32_t size = v->listed.size_bytes - v->offset;
     if (size > sizeof k->buffer)
         size = sizeof k->buffer;
-    if (size > 0 && k->files.read(k->files.ctx, v->listed.name, v->offset, size,
-                                  k->buffer) != ST_OK)
+    if (size > 0 &&
+        k->files.read(k->files.ctx, v->listed.name, v->offset, size, k->buffer) != ST_OK)
         return false;
     v->crc = crc32c(v->crc, k->buffer, size);
     v->offset += size;
@@ -94,23 +94,20 @@ check_and_read(struct segment_store *k, const struct segment_read *read)
 {
     struct segment_name name = {read->queue, read->segment};
     struct stored_segment *s = segment_find(k, name);
-    if (s == NULL || read->size_bytes == 0 ||
-        (uint64_t)read->offset + read->size_bytes > s->end)
+    if (s == NULL || read->size_bytes == 0 || (uint64_t)read->offset + read->size_bytes > s->end)
         return NULL;
     s->wanted_until_ms = k->now_ms + WANTED_MS;
     /* A reader is waiting for the segment, so move it to the front of the fetch queue. */
     if (s->state == SEGMENT_MISSING)
         segment_enter(k, s, SEGMENT_MISSING);
-    struct blob *bytes =
-        k->rules->may_read(k, s, read) ? blob_try_new(read->size_bytes) : NULL;
+    struct blob *bytes = k->rules->may_read(k, s, read) ? blob_try_new(read->size_bytes) : NULL;
     if (bytes == NULL)
         return NULL;
     if (s->state == SEGMENT_LOST && k->rules->pads_lost) {
         merge_read(k, s, read->offset, read->size_bytes, bytes->data);
         return bytes;
     }
-    if (k->files.read(k->files.ctx, name, read->offset, read->size_bytes,
-                      bytes->data) == ST_OK)
+    if (k->files.read(k->files.ctx, name, read->offset, read->size_bytes, bytes->data) == ST_OK)
         return bytes;
     blob_put(bytes);
     segment_mark_suspect(k, s, read->offset + read->size_bytes);
@@ -138,8 +135,8 @@ static struct stored_segment *
 next_to_scrub(struct segment_store *k)
 {
     struct stored_segment *last = k->is_scrubbing ? segment_from(k, k->scrubbed) : NULL;
-    struct stored_segment *s = segment_of(last != NULL ? tree_prev(&last->in_segments)
-                                                       : tree_last(&k->segments));
+    struct stored_segment *s =
+        segment_of(last != NULL ? tree_prev(&last->in_segments) : tree_last(&k->segments));
     k->is_scrubbing = s != NULL;
     if (s != NULL)
         k->scrubbed = s->listed.name;
@@ -160,8 +157,7 @@ scrub(struct segment_store *k)
         k->scrub_at_ms = k->now_ms + SCRUB_PAUSE_MS;
         return;
     }
-    k->scrub_at_ms =
-        k->now_ms + SCRUB_FILE_MS + s->listed.size_bytes / SCRUB_BYTES_PER_MS;
+    k->scrub_at_ms = k->now_ms + SCRUB_FILE_MS + s->listed.size_bytes / SCRUB_BYTES_PER_MS;
     if (s->state == SEGMENT_INTACT && can_verify(s))
         verify_some(k, s);
 }

@@ -30,8 +30,7 @@
  * up to this limit. */
 #define MERGE_MAX_MS  3600000
 
-_Static_assert(STORE_CHUNK_BYTES <= STORE_BUFFER_BYTES,
-               "a chunk must fit in the read buffer");
+_Static_assert(STORE_CHUNK_BYTES <= STORE_BUFFER_BYTES, "a chunk must fit in the read buffer");
 
 void
 fetch_send(struct segment_store *k, uint64_t peer, const struct store_frame *frame)
@@ -62,9 +61,8 @@ static bool
 read_chunk(struct segment_store *k, const struct store_frame *want, uint32_t size)
 {
     if (want->type == STORE_FRAME_WANT)
-        return can_serve(k, want) &&
-               k->files.read(k->files.ctx, want->segment.name, want->offset, size,
-                             k->buffer) == ST_OK;
+        return can_serve(k, want) && k->files.read(k->files.ctx, want->segment.name, want->offset,
+                                                   size, k->buffer) == ST_OK;
     const struct stored_segment *s = segment_find(k, want->segment.name);
     if (s == NULL || s->file_bytes == 0)
         return false;
@@ -83,8 +81,7 @@ reply(struct segment_store *k, uint64_t peer, const struct store_frame *want)
     if (read_chunk(k, want, size)) {
         reply.type = STORE_FRAME_CHUNK;
         reply.chunk = slice_of(k->buffer, size);
-    } else if (k->files.ctx.kind == STORE_BACKLOG &&
-               segment_find(k, want->segment.name) == NULL) {
+    } else if (k->files.ctx.kind == STORE_BACKLOG && segment_find(k, want->segment.name) == NULL) {
         reply.type = STORE_FRAME_GONE;
         reply.index = k->view.index;
     }
@@ -140,10 +137,8 @@ begin_merging(struct segment_store *k)
 {
     struct fetch *f = &k->fetch;
     struct stored_segment *s = f->segment;
-    bool is_last_chance =
-        !f->may_exist && !s->has_failed_write && s->state != SEGMENT_LOST;
-    if (f->is_merging ||
-        (k->now_ms < s->merged_ms + s->merge_pause_ms && !is_last_chance))
+    bool is_last_chance = !f->may_exist && !s->has_failed_write && s->state != SEGMENT_LOST;
+    if (f->is_merging || (k->now_ms < s->merged_ms + s->merge_pause_ms && !is_last_chance))
         return false;
     s->merged_ms = k->now_ms;
     if (s->merge_pause_ms < MERGE_MAX_MS / 2)
@@ -233,8 +228,7 @@ store_chunk(struct segment_store *k, struct slice chunk)
         /* The peer's copy is corrupt and is not written. The caller's verification of
          * the local file then fails, and it tries the next peer. */
         return ST_OK;
-    return write_bytes(k, f->segment, 0, slice_of(f->copy.data, f->copy.size),
-                       total_bytes);
+    return write_bytes(k, f->segment, 0, slice_of(f->copy.data, f->copy.size), total_bytes);
 }
 
 static void
@@ -349,8 +343,8 @@ request_chunk(struct segment_store *k)
         next_peer(k, true);
         return k->now_ms;
     }
-    const struct store_frame want = {.type = f->is_merging ? STORE_FRAME_WANT_ANY
-                                                           : STORE_FRAME_WANT,
+    const struct store_frame want = {.type =
+                                         f->is_merging ? STORE_FRAME_WANT_ANY : STORE_FRAME_WANT,
                                      .segment = f->listed,
                                      .offset = f->offset};
     fetch_send(k, f->view.peers[f->peers_left - 1], &want);
@@ -375,8 +369,7 @@ fetch_step(struct segment_store *k)
         return STORE_NEVER;
     if (list_is_empty(&k->to_fetch)) {
         struct list_node *node;
-        uint64_t at_ms =
-            k->tried_ms + (k->counts[SEGMENT_MISSING] > 0 ? ROUND_MS : LOST_ROUND_MS);
+        uint64_t at_ms = k->tried_ms + (k->counts[SEGMENT_MISSING] > 0 ? ROUND_MS : LOST_ROUND_MS);
         if (k->now_ms < at_ms)
             return at_ms;
         while ((node = list_pop_front(&k->tried)) != NULL)

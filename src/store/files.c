@@ -9,8 +9,8 @@
 void
 segment_name_format(struct segment_name name, char ret_text[SEGMENT_FILE_BYTES])
 {
-    (void)snprintf(ret_text, SEGMENT_FILE_BYTES, "%010" PRIu64 "-%020" PRIu64 ".seg",
-                   name.queue, name.id);
+    (void)snprintf(ret_text, SEGMENT_FILE_BYTES, "%010" PRIu64 "-%020" PRIu64 ".seg", name.queue,
+                   name.id);
 }
 
 bool

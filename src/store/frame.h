@@ -49,7 +49,6 @@ struct store_frame {
 struct blob *store_frame_encode(const struct store_frame *frame);
 /* Decodes a frame. ret_frame->chunk points into `body`. Returns ST_INVALID
  * unless `body` is exactly one valid frame. */
-enum status store_frame_decode(struct slice body,
-                               struct store_frame *ret_frame) MUST_USE;
+enum status store_frame_decode(struct slice body, struct store_frame *ret_frame) MUST_USE;
 
 #endif

@@ -99,7 +99,7 @@ struct fetch {
 /* The state of a STORE_JOB_REQUIRE (require.c). */
 struct requirement {
     struct store_job *job; /* The job, or NULL if none is in progress. */
-    size_t at; /* The position of the current segment in the job's listing. */
+    size_t at;             /* The position of the current segment in the job's listing. */
     /* The number of segments that the current pass over the job's listing could not
      * obtain. They are moved to the start of the listing for the next pass. */
     size_t postponed;
@@ -114,7 +114,7 @@ struct requirement {
 /* The state of the background verification, which reads one buffer in each step. */
 struct verification {
     struct stored_segment *segment; /* The segment, or NULL if none is in progress. */
-    struct listed_segment listed; /* The manifest entry when the verification began. */
+    struct listed_segment listed;   /* The manifest entry when the verification began. */
     uint32_t offset;
     uint32_t crc; /* The checksum of the bytes before `offset`. */
 };
@@ -221,7 +221,7 @@ struct segment_store {
      * directory. Some file systems free the space only at that fsync. */
     bool has_removed;
     uint64_t stats_count; /* The number of segments that have listed.is_stats set. */
-    bool is_low; /* True if a store that cannot evict has too little free space. */
+    bool is_low;          /* True if a store that cannot evict has too little free space. */
 };
 
 /* Returns the segment of a tree node, or NULL if node is NULL. */
@@ -235,12 +235,10 @@ segment_of(const struct tree_node *node)
 void segments_init(struct segment_store *k);
 
 /* Returns the first segment whose name sorts at or after the given name, or NULL. */
-struct stored_segment *segment_from(const struct segment_store *k,
-                                    struct segment_name name);
+struct stored_segment *segment_from(const struct segment_store *k, struct segment_name name);
 
 /* Returns the segment with this name, or NULL. */
-struct stored_segment *segment_find(const struct segment_store *k,
-                                    struct segment_name name);
+struct stored_segment *segment_find(const struct segment_store *k, struct segment_name name);
 
 /* Returns the segment with this name, and creates it if necessary. */
 struct stored_segment *segment_get(struct segment_store *k, struct segment_name name);
@@ -253,21 +251,15 @@ void segment_remove(struct segment_store *k, struct stored_segment *s);
 
 /* Sets the state of a segment. A suspect segment becomes the next to be verified, and a
  * missing or lost segment becomes the next to be fetched. */
-void segment_enter(struct segment_store *k,
-                   struct stored_segment *s,
-                   enum segment_state state);
+void segment_enter(struct segment_store *k, struct stored_segment *s, enum segment_state state);
 /* Marks the first size_bytes of a segment as unverified. */
-void segment_mark_suspect(struct segment_store *k,
-                          struct stored_segment *s,
-                          uint32_t size_bytes);
+void segment_mark_suspect(struct segment_store *k, struct stored_segment *s, uint32_t size_bytes);
 
 /* Updates s->file_bytes and the space accounting from the file's size. */
 void segment_measure(struct segment_store *k, struct stored_segment *s);
 
 /* Truncates the file of a segment, or deletes it if size_bytes is 0. */
-void segment_truncate(struct segment_store *k,
-                      struct stored_segment *s,
-                      uint32_t size_bytes);
+void segment_truncate(struct segment_store *k, struct stored_segment *s, uint32_t size_bytes);
 
 /* Reports a log event about a segment. */
 void segment_event(struct segment_store *k,
@@ -276,15 +268,13 @@ void segment_event(struct segment_store *k,
                    const char *consequence);
 
 /* Records whether s is a statistics segment. */
-void
-segment_set_stats(struct segment_store *k, struct stored_segment *s, bool is_stats);
+void segment_set_stats(struct segment_store *k, struct stored_segment *s, bool is_stats);
 
 /* Records the size and checksum that the manifest lists for one segment, and returns
  * the segment. If is_trusted is set, a file of at least that size counts as intact
  * until a read or the periodic verification finds it corrupt. */
-struct stored_segment *segment_list(struct segment_store *k,
-                                    const struct listed_segment *listed,
-                                    bool is_trusted);
+struct stored_segment *
+segment_list(struct segment_store *k, const struct listed_segment *listed, bool is_trusted);
 
 /* Updates the store from a listing, which is a copy of the manifest.
  *
@@ -297,14 +287,11 @@ void segments_list(struct segment_store *k, const struct store_listing *listing)
 void segments_prune(struct segment_store *k);
 
 /* Writes the topic messages in committed entries to their segments. */
-void
-archive_write(struct segment_store *k, const struct store_entry *entries, size_t count);
+void archive_write(struct segment_store *k, const struct store_entry *entries, size_t count);
 
 /* Applies committed changes to the backlog files. Each change either appends bytes to a
  * segment or deletes the segment. */
-void backlog_write(struct segment_store *k,
-                   const struct backlog_change *changes,
-                   size_t count);
+void backlog_write(struct segment_store *k, const struct backlog_change *changes, size_t count);
 
 /* Returns the segment with this name, and creates it if necessary. Pass the result to
  * write_gather(). */
@@ -382,8 +369,7 @@ struct blob *check_and_read(struct segment_store *k, const struct segment_read *
 uint64_t check_step(struct segment_store *k);
 
 /* Asks the core thread to send a frame to a peer. */
-void
-fetch_send(struct segment_store *k, uint64_t peer, const struct store_frame *frame);
+void fetch_send(struct segment_store *k, uint64_t peer, const struct store_frame *frame);
 
 /* Handles a request or reply from a peer, and ignores a malformed frame. */
 void fetch_receive(struct segment_store *k, uint64_t peer, struct slice body);
@@ -439,9 +425,8 @@ void merge_read(struct segment_store *k,
                 uint8_t *out);
 /* Finds the valid messages in `copy`, a peer's copy of the segment, and writes those
  * that the local file lacks. Returns ST_FULL or ST_IO on failure. */
-enum status merge_copy(struct segment_store *k,
-                       struct stored_segment *s,
-                       struct slice copy) MUST_USE;
+enum status
+merge_copy(struct segment_store *k, struct stored_segment *s, struct slice copy) MUST_USE;
 
 /* Measures the free disk space if the last measurement has expired. */
 void space_refresh(struct segment_store *k);

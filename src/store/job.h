@@ -5,8 +5,8 @@
 #define HF_STORE_JOB_H
 
 #include "base/blob.h"
-#include "base/limits.h"
 #include "base/container/mailbox.h"
+#include "base/limits.h"
 #include "store/files.h"
 
 struct backlog_change;
@@ -25,9 +25,9 @@ struct listed_segment {
     uint32_t size_bytes;
     uint32_t crc;
     uint64_t last_ms; /* Archives only. The time of the newest message. */
-    /* Backlogs only. The time at which the segment's first remaining message becomes
-     * deliverable, or UINT64_MAX for dead letters and statistics. If several segments are missing, the
-     * store fetches the one with the earliest time first. */
+    /* Backlogs only. The time at which the segment's first remaining message becomes deliverable,
+     * or UINT64_MAX for dead letters and statistics. If several segments are missing, the store
+     * fetches the one with the earliest time first. */
     uint64_t needed_ms;
     bool is_stats; /* True for a statistics segment. */
 };
@@ -109,7 +109,7 @@ struct store_report {
     uint64_t suspect;
     uint64_t missing;
     uint64_t lost;
-    uint64_t index; /* The log index of the manifest to which those numbers refer. */
+    uint64_t index;      /* The log index of the manifest to which those numbers refer. */
     uint64_t free_bytes; /* The free space of the store's file system. */
     /* The space that should remain free (store/space.c), or 0 if the disk is unknown. */
     uint64_t margin_bytes;
@@ -176,8 +176,8 @@ enum store_job_kind {
 struct store_job {
     struct mail mail;
     enum store_job_kind kind;
-    /* For STORE_JOB_SYNC, STORE_JOB_STATUS and STORE_JOB_REQUIRE: a number that the core thread assigns, so
-     * that it can tell which of its jobs has completed. */
+    /* For STORE_JOB_SYNC, STORE_JOB_STATUS and STORE_JOB_REQUIRE: a number that the core thread
+     * assigns, so that it can tell which of its jobs has completed. */
     uint64_t seq;
     /* The data that was read, or the frame from or for a peer. An owned reference, or
      * NULL. */

@@ -52,12 +52,10 @@ archive_listing_make(const struct state *s,
         while (at < previous_count && previous[at].number < t.number)
             at++;
         bool is_previous = at < previous_count && previous[at].number == t.number;
-        same_count += is_previous && previous[at].start == t.start &&
-                      previous[at].end == t.end &&
+        same_count += is_previous && previous[at].start == t.start && previous[at].end == t.end &&
                       previous[at].needed_from == t.needed_from;
         put_segments(&segments, q,
-                     is_previous && previous[at].end > t.start ? previous[at].end
-                                                               : t.start);
+                     is_previous && previous[at].end > t.start ? previous[at].end : t.start);
         l.topics[l.topic_count++] = t;
     }
     l.segments = (void *)segments.data;
@@ -84,9 +82,8 @@ backlog_listed(const struct backlog_segment *g)
         .name = {g->queue, g->id},
         .size_bytes = g->size_bytes,
         .crc = g->crc,
-        .needed_ms = g->stream.kind == BACKLOG_DEAD || backlog_is_stats(g)
-                         ? UINT64_MAX
-                         : g->front.ready_ms,
+        .needed_ms =
+            g->stream.kind == BACKLOG_DEAD || backlog_is_stats(g) ? UINT64_MAX : g->front.ready_ms,
         .is_stats = backlog_is_stats(g),
     };
 }
@@ -120,9 +117,7 @@ listed_segments_sort(struct listed_segment *segments, size_t count)
 }
 
 const struct listed_segment *
-listed_segments_find(const struct listed_segment *segments,
-                     size_t count,
-                     struct segment_name name)
+listed_segments_find(const struct listed_segment *segments, size_t count, struct segment_name name)
 {
     const struct listed_segment key = {.name = name};
     return count == 0 ? NULL : bsearch(&key, segments, count, sizeof key, compare_cb);

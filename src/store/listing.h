@@ -18,8 +18,7 @@ bool archive_listing_make(const struct state *s,
 
 /* Returns the name, size and checksum of a segment of the topic q, in the form that the
  * archive store uses. */
-struct listed_segment archive_listed(const struct queue *q,
-                                     const struct archive_segment *segment);
+struct listed_segment archive_listed(const struct queue *q, const struct archive_segment *segment);
 
 /* Returns the total size of the archives of all topics. */
 uint64_t archive_manifest_bytes(const struct state *s);
@@ -37,8 +36,7 @@ struct listed_segment backlog_listed(const struct backlog_segment *g);
 void listed_segments_sort(struct listed_segment *segments, size_t count);
 
 /* Returns the segment with this name in a sorted array, or NULL. */
-const struct listed_segment *listed_segments_find(const struct listed_segment *segments,
-                                                  size_t count,
-                                                  struct segment_name name);
+const struct listed_segment *
+listed_segments_find(const struct listed_segment *segments, size_t count, struct segment_name name);
 
 #endif

@@ -38,10 +38,9 @@ find_valid(const struct segment_store *k,
     for (; *offset < copy.size; ++*offset) {
         uint32_t end = *offset;
         uint32_t size;
-        while (end < copy.size &&
-               (size = k->rules->message_size(
-                    s->listed.name, end, slice_of(copy.data + end, copy.size - end),
-                    needs_body)) > 0)
+        while (end < copy.size && (size = k->rules->message_size(
+                                       s->listed.name, end,
+                                       slice_of(copy.data + end, copy.size - end), needs_body)) > 0)
             end += size;
         if (end > *offset)
             return end - *offset;
@@ -58,8 +57,7 @@ overlay(const struct segment_store *k,
         bool needs_body,
         uint8_t *to)
 {
-    for (uint32_t at = 0, size; (size = find_valid(k, s, from, needs_body, &at)) > 0;
-         at += size)
+    for (uint32_t at = 0, size; (size = find_valid(k, s, from, needs_body, &at)) > 0; at += size)
         memcpy(to + at, from.data + at, size);
 }
 
@@ -78,11 +76,9 @@ merge_copy(struct segment_store *k, struct stored_segment *s, struct slice copy)
     overlay(k, s, copy, true, best);
     overlay(k, s, slice_of(own, copy.size), true, best);
     for (uint32_t at = 0, size;
-         st == ST_OK &&
-         (size = find_valid(k, s, slice_of(best, copy.size), false, &at)) > 0;
+         st == ST_OK && (size = find_valid(k, s, slice_of(best, copy.size), false, &at)) > 0;
          at += size)
-        st = write_bytes(k, s, at, slice_of(best + at, size),
-                         &k->status.fetched_bytes_total);
+        st = write_bytes(k, s, at, slice_of(best + at, size), &k->status.fetched_bytes_total);
     mem_free(best);
     mem_free(own);
     return st;

@@ -36,8 +36,8 @@ reclaim_gone(struct segment_store *k, const struct store_frame *gone)
      * peer has applied the record that created the segment. That is certain if the
      * peer's index is above this node's applied index (k->view.index), and the store
      * has learned of no segment changes since that index was reported. */
-    if (s == NULL || s->listed.size_bytes == 0 || k->view.peer_ahead == 0 ||
-        k->is_view_outdated || gone->index <= k->view.index)
+    if (s == NULL || s->listed.size_bytes == 0 || k->view.peer_ahead == 0 || k->is_view_outdated ||
+        gone->index <= k->view.index)
         return;
     segment_remove(k, s);
 }

@@ -64,8 +64,7 @@ end_pass(struct segment_store *k)
         q->refused_ms = 0;
     else if (q->refused_ms == 0)
         q->refused_ms = k->now_ms;
-    if (q->postponed == 0 ||
-        (q->refused_ms != 0 && k->now_ms >= q->refused_ms + STORE_LOST_MS)) {
+    if (q->postponed == 0 || (q->refused_ms != 0 && k->now_ms >= q->refused_ms + STORE_LOST_MS)) {
         k->callbacks.return_cb(k->callbacks.ctx, q->job);
         q->job = NULL;
     }

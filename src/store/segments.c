@@ -8,8 +8,7 @@
 static int
 key_cb(const void *key, const struct tree_node *node)
 {
-    return segment_name_compare(*(const struct segment_name *)key,
-                                segment_of(node)->listed.name);
+    return segment_name_compare(*(const struct segment_name *)key, segment_of(node)->listed.name);
 }
 
 static int
@@ -86,9 +85,7 @@ segment_remove(struct segment_store *k, struct stored_segment *s)
 }
 
 void
-segment_enter(struct segment_store *k,
-              struct stored_segment *s,
-              enum segment_state state)
+segment_enter(struct segment_store *k, struct stored_segment *s, enum segment_state state)
 {
     check_stop(k, s);
     k->counts[s->state]--;
@@ -97,8 +94,7 @@ segment_enter(struct segment_store *k,
     if (list_is_linked(&s->in_work))
         list_remove(&s->in_work);
     if (state != SEGMENT_INTACT) {
-        list_push_front(state == SEGMENT_SUSPECT ? &k->suspects : &k->to_fetch,
-                        &s->in_work);
+        list_push_front(state == SEGMENT_SUSPECT ? &k->suspects : &k->to_fetch, &s->in_work);
         return;
     }
     s->refused_ms = s->merge_pause_ms = 0;
@@ -107,16 +103,13 @@ segment_enter(struct segment_store *k,
 }
 
 void
-segment_mark_suspect(struct segment_store *k,
-                     struct stored_segment *s,
-                     uint32_t size_bytes)
+segment_mark_suspect(struct segment_store *k, struct stored_segment *s, uint32_t size_bytes)
 {
     check_stop(k, s);
     if (s->verified_from < size_bytes)
         s->verified_from = size_bytes;
     if (s->state == SEGMENT_INTACT)
-        segment_enter(k, s,
-                      s->file_bytes < size_bytes ? SEGMENT_MISSING : SEGMENT_SUSPECT);
+        segment_enter(k, s, s->file_bytes < size_bytes ? SEGMENT_MISSING : SEGMENT_SUSPECT);
 }
 
 void
@@ -146,15 +139,13 @@ segment_event(struct segment_store *k,
     char file[SEGMENT_FILE_BYTES];
     char fields[256];
     segment_name_format(s->listed.name, file);
-    (void)snprintf(fields, sizeof fields, "file=%s bytes=%u consequence=\"%s\"", file,
-                   s->end, consequence);
+    (void)snprintf(fields, sizeof fields, "file=%s bytes=%u consequence=\"%s\"", file, s->end,
+                   consequence);
     k->callbacks.event_cb(k->callbacks.ctx, event, fields);
 }
 
 struct stored_segment *
-segment_list(struct segment_store *k,
-             const struct listed_segment *listed,
-             bool is_trusted)
+segment_list(struct segment_store *k, const struct listed_segment *listed, bool is_trusted)
 {
     struct stored_segment *s = segment_get(k, listed->name);
     segment_set_stats(k, s, listed->is_stats);

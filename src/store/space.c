@@ -1,9 +1,9 @@
 /* Limits the disk usage of a store, so that space remains for the Raft log.
  *
- * The limits are fractions of a margin, which is 1 GiB on all but small disks. The leader
- * trims archives and rejects publishes to keep the margin free on a majority of the nodes
- * (broker/tenant/disk_space.h). The limits matter if a node has a smaller disk than the others, or if
- * other data fills the disk:
+ * The limits are fractions of a margin, which is 1 GiB on all but small disks. The leader trims
+ * archives and rejects publishes to keep the margin free on a majority of the nodes
+ * (broker/tenant/disk_space.h). The limits matter if a node has a smaller disk than the others, or
+ * if other data fills the disk:
  *
  *   Free space   Effect
  *   below 14/16  The archive store fetches only the segments that the broker reads.
@@ -93,8 +93,8 @@ space_is_full(struct segment_store *k)
     space_refresh(k);
     /* A store without messages is never low on space. Otherwise a disk that other data
      * has filled would keep rejecting publishes after all queues had drained. */
-    k->is_low = k->segments.count > k->stats_count &&
-                !leaves_free(k, FULL_SIXTEENTHS + k->is_low, 0);
+    k->is_low =
+        k->segments.count > k->stats_count && !leaves_free(k, FULL_SIXTEENTHS + k->is_low, 0);
     return k->is_low || k->failed_write_count > 0;
 }
 
@@ -114,8 +114,7 @@ uint64_t
 space_step(struct segment_store *k)
 {
     space_refresh(k);
-    if (!space_needs_eviction(k) || k->status.report.file_bytes == 0 ||
-        archive_evict(k, NULL) == 0)
+    if (!space_needs_eviction(k) || k->status.report.file_bytes == 0 || archive_evict(k, NULL) == 0)
         return STORE_NEVER;
     return k->now_ms;
 }

@@ -5,8 +5,7 @@
 #include "store/internal.h"
 
 struct segment_store *
-segment_store_new(const struct store_files *files,
-                  const struct segment_store_callbacks *callbacks)
+segment_store_new(const struct store_files *files, const struct segment_store_callbacks *callbacks)
 {
     struct segment_store *k = mem_calloc(1, sizeof *k);
     k->rules = files->ctx.kind == STORE_ARCHIVE ? &ARCHIVE_RULES : &BACKLOG_RULES;
@@ -43,16 +42,13 @@ name_segments(const struct segment_store *k,
               struct segment_name ret_names[STORE_LOST_NAMES])
 {
     const struct tree_node *node = tree_first(&k->segments);
-    for (size_t n = 0; n < k->counts[state] && n < STORE_LOST_NAMES;
-         node = tree_next(node))
+    for (size_t n = 0; n < k->counts[state] && n < STORE_LOST_NAMES; node = tree_next(node))
         if (segment_of(node)->state == state)
             ret_names[n++] = segment_of(node)->listed.name;
 }
 
 static void
-update_status(struct segment_store *k,
-              const struct store_view *view,
-              struct store_status *status)
+update_status(struct segment_store *k, const struct store_view *view, struct store_status *status)
 {
     if (view->is_current && !k->view.is_current)
         segments_prune(k);

@@ -49,19 +49,17 @@ struct segment_store_callbacks {
     void *ctx;
 };
 
-/* Creates a store of the kind that files->ctx names, and lists the existing files without reading them. The caller frees
- * it with segment_store_free(). */
-struct segment_store *
-segment_store_new(const struct store_files *files,
-                  const struct segment_store_callbacks *callbacks);
+/* Creates a store of the kind that files->ctx names, and lists the existing files without reading
+ * them. The caller frees it with segment_store_free(). */
+struct segment_store *segment_store_new(const struct store_files *files,
+                                        const struct segment_store_callbacks *callbacks);
 
 /* Frees k, which may be NULL, and any pending STORE_JOB_SYNC or STORE_JOB_REQUIRE. */
 void segment_store_free(struct segment_store *k);
 
 /* Handles a job and passes it to return_cb when it is done. Takes ownership of job.
  * now_ms is monotonic and not 0. */
-void
-segment_store_handle(struct segment_store *k, struct store_job *job, uint64_t now_ms);
+void segment_store_handle(struct segment_store *k, struct store_job *job, uint64_t now_ms);
 /* Performs one step of background work, on at most a few files. Returns the time of the
  * next step, or UINT64_MAX if there is no work. Call it again after handling a job. */
 uint64_t segment_store_step(struct segment_store *k, uint64_t now_ms);

@@ -44,8 +44,8 @@ void
 write_abandon_failed(struct segment_store *k)
 {
     write_drop_retries(k);
-    for (struct tree_node *n = tree_first(&k->segments);
-         n != NULL && k->failed_write_count > 0; n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&k->segments); n != NULL && k->failed_write_count > 0;
+         n = tree_next(n)) {
         segment_of(n)->retries = 0;
         write_set_failed(k, segment_of(n), false);
     }
@@ -90,10 +90,8 @@ count_present(struct segment_store *k,
     if (max > bytes.size)
         max = bytes.size;
     while (done < max) {
-        uint32_t size =
-            (uint32_t)(max - done < sizeof k->buffer ? max - done : sizeof k->buffer);
-        if (k->files.read(k->files.ctx, s->listed.name, offset + done, size,
-                          k->buffer) != ST_OK ||
+        uint32_t size = (uint32_t)(max - done < sizeof k->buffer ? max - done : sizeof k->buffer);
+        if (k->files.read(k->files.ctx, s->listed.name, offset + done, size, k->buffer) != ST_OK ||
             memcmp(k->buffer, bytes.data + done, size) != 0)
             break;
         done += size;
@@ -120,8 +118,7 @@ write_bytes(struct segment_store *k,
         /* This write changes bytes that the background verification has already read,
          * so cancel the verification. */
         check_stop(k, s);
-    enum status st =
-        k->files.write(k->files.ctx, s->listed.name, offset + present, rest);
+    enum status st = k->files.write(k->files.ctx, s->listed.name, offset + present, rest);
     segment_measure(k, s);
     if (st == ST_OK)
         *total_bytes += rest.size;
@@ -145,10 +142,7 @@ record_failure(struct segment_store *k, struct stored_segment *s, enum status re
 }
 
 static void
-retry_later(struct segment_store *k,
-            struct stored_segment *s,
-            uint32_t offset,
-            struct slice bytes)
+retry_later(struct segment_store *k, struct stored_segment *s, uint32_t offset, struct slice bytes)
 {
     size_t size = sizeof(struct retry) + bytes.size;
     if (k->retry_bytes + size > k->rules->retry_max_bytes) {
@@ -156,8 +150,7 @@ retry_later(struct segment_store *k,
         return;
     }
     struct retry *retry = mem_alloc(size);
-    *retry = (struct retry){
-        .name = s->listed.name, .offset = offset, .size_bytes = bytes.size};
+    *retry = (struct retry){.name = s->listed.name, .offset = offset, .size_bytes = bytes.size};
     memcpy(retry->data, bytes.data, bytes.size);
     list_push_back(&k->retries, &retry->in_retries);
     k->retry_bytes += size;
@@ -195,10 +188,7 @@ write_retry_step(struct segment_store *k)
 }
 
 static void
-append(struct segment_store *k,
-       struct stored_segment *s,
-       uint32_t offset,
-       struct slice bytes)
+append(struct segment_store *k, struct stored_segment *s, uint32_t offset, struct slice bytes)
 {
     segment_measure(k, s);
     if (offset > s->end || offset > s->file_bytes)
@@ -206,8 +196,7 @@ append(struct segment_store *k,
     if (s->end < offset + bytes.size)
         s->end = offset + (uint32_t)bytes.size;
     enum status st = write_bytes(k, s, offset, bytes, &k->status.written_bytes_total);
-    for (uint64_t freed = 0;
-         st == ST_FULL && k->rules->may_evict && freed < 2 * bytes.size;) {
+    for (uint64_t freed = 0; st == ST_FULL && k->rules->may_evict && freed < 2 * bytes.size;) {
         uint64_t size = archive_evict(k, s);
         if (size == 0)
             break;
@@ -234,10 +223,7 @@ flush(struct segment_store *k, struct gather *g)
 }
 
 void
-write_gather(struct segment_store *k,
-             struct stored_segment *s,
-             uint32_t offset,
-             struct slice bytes)
+write_gather(struct segment_store *k, struct stored_segment *s, uint32_t offset, struct slice bytes)
 {
     struct gather *g = s->gather;
     if (g->count > 0 && offset != g->offset + g->size_bytes)
@@ -329,8 +315,7 @@ write_sync_step(struct segment_store *k)
     struct list_node *node = list_pop_front(&k->syncing);
     if (node != NULL) {
         struct stored_segment *s = CONTAINER_OF(node, struct stored_segment, in_sync);
-        enum status st =
-            s->file_bytes == 0 ? ST_OK : k->files.sync(k->files.ctx, s->listed.name);
+        enum status st = s->file_bytes == 0 ? ST_OK : k->files.sync(k->files.ctx, s->listed.name);
         if (st == ST_NOTFOUND) {
             /* A deleted file is damage, whichever operation notices it first. As a
              * failed write, it would block every snapshot if no peer has a copy. */
@@ -344,15 +329,13 @@ write_sync_step(struct segment_store *k)
          * files survive a crash. A membership change relies on that once this store
          * reports no missing segments. If the fsync fails, the next sync job repeats
          * it. */
-        if (k->sync == NULL && list_is_empty(&k->syncing) &&
-            k->counts[SEGMENT_MISSING] == 0)
+        if (k->sync == NULL && list_is_empty(&k->syncing) && k->counts[SEGMENT_MISSING] == 0)
             (void)k->files.sync_names(k->files.ctx);
         return k->now_ms;
     }
     if (k->sync == NULL)
         return STORE_NEVER;
-    bool is_durable =
-        k->failed_write_count == 0 && k->files.sync_names(k->files.ctx) == ST_OK;
+    bool is_durable = k->failed_write_count == 0 && k->files.sync_names(k->files.ctx) == ST_OK;
     if (!is_durable && !(k->view.eviction == EVICT_ANY && space_needs_eviction(k)))
         return k->now_ms + RETRY_MS;
     k->callbacks.return_cb(k->callbacks.ctx, k->sync);

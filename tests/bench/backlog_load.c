@@ -40,8 +40,7 @@
 #define TENTHS       10
 
 struct load {
-    uint64_t size, first, publish, consume, window, ahead, rate, keys, reject, lead,
-        spread;
+    uint64_t size, first, publish, consume, window, ahead, rate, keys, reject, lead, spread;
     struct wsclient *publisher;
     struct wsclient *subscriber;
     uint8_t *seen;
@@ -154,8 +153,7 @@ handle_delivery(struct load *l, struct slice frame)
 {
     const uint8_t *body = load_after(frame, "\"body\":\"");
     if (body == NULL) {
-        require(load_after(frame, "\"Success.\"") != NULL, "an ack was rejected",
-                frame);
+        require(load_after(frame, "\"Success.\"") != NULL, "an ack was rejected", frame);
         l->acked++;
         return;
     }
@@ -164,8 +162,7 @@ handle_delivery(struct load *l, struct slice frame)
         return;
     l->received++;
     check_body(l, frame, body);
-    bytes_put_text(&l->text,
-                   l->reject ? "{\"ack\":0,\"id\":\"" : "{\"ack\":1,\"id\":\"");
+    bytes_put_text(&l->text, l->reject ? "{\"ack\":0,\"id\":\"" : "{\"ack\":1,\"id\":\"");
     bytes_put(&l->text, load_after(frame, "\"id\":\""), 36);
     bytes_put_text(&l->text, "\"}");
     send_text(l, l->subscriber);
@@ -174,9 +171,7 @@ handle_delivery(struct load *l, struct slice frame)
 /* --- Connections --- */
 
 static void
-receive(struct load *l,
-        struct wsclient *client,
-        void (*handle)(struct load *l, struct slice frame))
+receive(struct load *l, struct wsclient *client, void (*handle)(struct load *l, struct slice frame))
 {
     struct slice frame;
     enum status status = ST_AGAIN;
@@ -237,8 +232,8 @@ print_results(struct load *l)
     printf("{\"us\":%" PRIu64 ",\"confirmed\":%" PRIu64 ",\"acked\":%" PRIu64
            ",\"descents\":%" PRIu64 ",\"earlyMs\":%" PRIu64 ",\"lateMs\":%" PRIu64
            ",\"p99Us\":%u,\"tenthUs\":[",
-           l->now_us - l->begin_us, l->confirmed, l->acked, l->descents, l->early_ms,
-           l->late_ms, l->samples[(uint64_t)l->sample_count * 99 / 100]);
+           l->now_us - l->begin_us, l->confirmed, l->acked, l->descents, l->early_ms, l->late_ms,
+           l->samples[(uint64_t)l->sample_count * 99 / 100]);
     for (int i = 0; i < TENTHS; i++)
         printf("%" PRIu64 "%s", l->tenth_us[i], i + 1 < TENTHS ? "," : "]}\n");
 }
@@ -247,8 +242,7 @@ int
 main(int argc, char **argv)
 {
     static struct load l;
-    require(argc > 3, "usage",
-            slice_from_text("see the first lines of backlog_load.c"));
+    require(argc > 3, "usage", slice_from_text("see the first lines of backlog_load.c"));
     l.size = MAX(load_number_option(argv, "size", 0), HEADER_BYTES);
     l.first = load_number_option(argv, "first", 0);
     l.publish = load_number_option(argv, "publish", 0);

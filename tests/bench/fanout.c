@@ -50,8 +50,7 @@ make_topic(struct world *w, unsigned subscriptions)
 static size_t
 publish_batch(struct world *w, unsigned first, struct slice body)
 {
-    struct api_request *api_request =
-        api_request_new(API_SEND, 1, slice_from_text("news"), BATCH);
+    struct api_request *api_request = api_request_new(API_SEND, 1, slice_from_text("news"), BATCH);
     assert(api_request != NULL);
     for (unsigned i = 0; i < BATCH; i++) {
         char key[16];
@@ -78,8 +77,7 @@ snapshot_bytes(struct state *s)
     struct snapshot *snapshot = snapshot_begin(s);
     while (!snapshot_is_done(snapshot)) {
         snapshot_step(snapshot, 1000);
-        for (struct blob *chunk; (chunk = snapshot_next(snapshot)) != NULL;
-             blob_put(chunk))
+        for (struct blob *chunk; (chunk = snapshot_next(snapshot)) != NULL; blob_put(chunk))
             size += chunk->size;
     }
     snapshot_end(snapshot);
@@ -113,8 +111,7 @@ measure(unsigned subscriptions, struct slice body, double ret[COLUMNS])
     ret[PROCESSOR_US] = (double)(clock() - begin) * 1e6 / CLOCKS_PER_SEC;
     ret[HEAP_BYTES] += heap_bytes(&w);
     ret[SNAPSHOT_BYTES] += snapshot_bytes(w.other);
-    assert(state_queue_by_name(w.other, slice_from_text("s0"))->counts.messages ==
-           count);
+    assert(state_queue_by_name(w.other, slice_from_text("s0"))->counts.messages == count);
     for (unsigned i = 0; i < COLUMNS; i++)
         ret[i] /= count;
     world_fini(&w);
@@ -131,8 +128,8 @@ main(int argc, char **argv)
         return 2;
     }
     memset(text, 'x', size);
-    printf("%13s%20s%20s%20s%20s\n", "subscriptions", "us, ratio", "log, ratio",
-           "heap, ratio", "snapshot, ratio");
+    printf("%13s%20s%20s%20s%20s\n", "subscriptions", "us, ratio", "log, ratio", "heap, ratio",
+           "snapshot, ratio");
     for (unsigned count = 1; count <= 1000; count *= 10) {
         double best[COLUMNS];
         for (unsigned round = 0; round < ROUNDS; round++) {

@@ -37,9 +37,8 @@ struct scenario {
     const char *head, *piece, *tail;
 };
 
-#define ORDER                                                                          \
-    "{'order':{'shop':'north','total':12.5,'items':['a','b']},", "'key#':'value #',",  \
-        "'z':0}"
+#define ORDER                                                                                      \
+    "{'order':{'shop':'north','total':12.5,'items':['a','b']},", "'key#':'value #',", "'z':0}"
 
 static const struct scenario ordinary[] = {
     {"kind and prefix", FILTER_LABELS, "kind# news/", ORDER},
@@ -47,11 +46,11 @@ static const struct scenario ordinary[] = {
     {"attribute: three values", FILTER_SNS_ATTRIBUTES,
      "{'tenant':['a-#','b-#',{'prefix':'tenant-#/'}]}", ORDER},
     {"attribute: missing", FILTER_SNS_ATTRIBUTES, "{'key#':[{'exists':true}]}", ORDER},
-    {"attribute: second key", FILTER_SNS_ATTRIBUTES,
-     "{'event':['created'],'tenant':['tenant-#']}", ORDER},
+    {"attribute: second key", FILTER_SNS_ATTRIBUTES, "{'event':['created'],'tenant':['tenant-#']}",
+     ORDER},
     {"body: nested key", FILTER_SNS_BODY, "{'order':{'shop':['shop-#']}}", ORDER},
-    {"body: numeric range", FILTER_SNS_BODY,
-     "{'order':{'total':[{'numeric':['>',1#0,'<',1e9]}]}}", ORDER},
+    {"body: numeric range", FILTER_SNS_BODY, "{'order':{'total':[{'numeric':['>',1#0,'<',1e9]}]}}",
+     ORDER},
     {"body: array", FILTER_SNS_BODY, "{'order':{'items':['item-#']}}", ORDER},
 };
 
@@ -160,8 +159,7 @@ static double
 publish(struct world *w, const struct bytes *body)
 {
     struct bytes attributes = make_attributes();
-    struct api_request *request =
-        api_request_new(API_SEND, 1, slice_from_text("topics/news"), 1);
+    struct api_request *request = api_request_new(API_SEND, 1, slice_from_text("topics/news"), 1);
     assert(request != NULL);
     struct publish_parts parts = {
         .body = slice_of(body->data, body->size),
@@ -180,8 +178,7 @@ publish(struct world *w, const struct bytes *body)
 static uint64_t
 accepted(const struct world *w)
 {
-    return state_topic_by_name(w->other, slice_from_text("news"))->topic->end.sequence -
-           1;
+    return state_topic_by_name(w->other, slice_from_text("news"))->topic->end.sequence - 1;
 }
 
 static uint64_t
@@ -193,8 +190,7 @@ copies(const struct world *w, const char *queue)
 static bool
 measure_log(struct world *w)
 {
-    static const struct scenario all = {"", FILTER_SNS_ATTRIBUTES,
-                                        "{'event':['created']}", ORDER};
+    static const struct scenario all = {"", FILTER_SNS_ATTRIBUTES, "{'event':['created']}", ORDER};
     struct bytes body = make_body(&all, 10000);
     size_t log_bytes = 0;
     bool is_sync;
@@ -205,8 +201,8 @@ measure_log(struct world *w)
     world_commit(w);
     (void)world_drain(w);
     assert(copies(w, "q0") == 1 && copies(w, "q9") == 1);
-    printf("A publish of %zu bytes to 10 queues adds %zu bytes to the log.\n",
-           body.size, log_bytes);
+    printf("A publish of %zu bytes to 10 queues adds %zu bytes to the log.\n", body.size,
+           log_bytes);
     bool is_once = log_bytes < body.size + 1000;
     world_fini(w);
     bytes_fini(&body);
@@ -230,8 +226,7 @@ measure_ordinary(struct world *w, const struct scenario *s, unsigned subscriptio
         if (round == 0 || sum_us < best_us)
             best_us = sum_us;
     }
-    assert(accepted(w) == ROUNDS * PUBLISHES &&
-           (subscriptions == 0 || copies(w, "q0") == 0));
+    assert(accepted(w) == ROUNDS * PUBLISHES && (subscriptions == 0 || copies(w, "q0") == 0));
     world_fini(w);
     bytes_fini(&body);
     return best_us / PUBLISHES;
@@ -245,8 +240,7 @@ measure_hostile(struct world *w, const struct scenario *s)
     double us = publish(w, &body);
     world_commit(w);
     (void)world_drain(w);
-    printf("%-26s%10.1f  %s\n", s->name, us / 1000,
-           accepted(w) > 0 ? "accepted" : "rejected");
+    printf("%-26s%10.1f  %s\n", s->name, us / 1000, accepted(w) > 0 ? "accepted" : "rejected");
     world_fini(w);
     bytes_fini(&body);
 }

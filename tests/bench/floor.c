@@ -114,8 +114,7 @@ send_peer(struct node *n, unsigned peer, struct header h, const void *payload)
 /* Starts a batch for a client, which on the leader may be a follower's client. Returns
  * the space for its entries, which have entry_bytes each. */
 static uint8_t *
-begin_batch(
-    struct node *n, uint16_t client, uint8_t kind, uint16_t count, size_t entry_bytes)
+begin_batch(struct node *n, uint16_t client, uint8_t kind, uint16_t count, size_t entry_bytes)
 {
     size_t size = 3 + count * entry_bytes;
     size_t width = size < 126 ? 0 : size < 65536 ? 2 : 8;
@@ -147,8 +146,8 @@ flush(struct connection *c)
     size_t count;
     if (is_corked)
         set_tcp_option(SSL_get_fd(c->ssl), TCP_CORK, 1);
-    while (c->out_done < c->out.size && SSL_write_ex(c->ssl, c->out.data + c->out_done,
-                                                     c->out.size - c->out_done, &count))
+    while (c->out_done < c->out.size &&
+           SSL_write_ex(c->ssl, c->out.data + c->out_done, c->out.size - c->out_done, &count))
         c->out_done += count;
     if (is_corked)
         set_tcp_option(SSL_get_fd(c->ssl), TCP_CORK, 0);
@@ -176,8 +175,7 @@ write_log(struct node *n, struct slice batch)
 {
     if (n->log_at + batch.size > LOG_BYTES)
         n->log_at = 0;
-    check(pwrite(n->log_fd, batch.data, batch.size, (off_t)n->log_at) ==
-              (ssize_t)batch.size,
+    check(pwrite(n->log_fd, batch.data, batch.size, (off_t)n->log_at) == (ssize_t)batch.size,
           "cannot write the log");
     n->log_at += batch.size;
     n->written++;
@@ -214,8 +212,7 @@ store_entry(struct node *n, struct header h, struct slice batch)
     check(crc32c(0, batch.data, batch.size) == h.value, "a checksum is wrong");
     write_log(n, batch);
     if (h.client / SLOTS == n->id)
-        push(&n->undelivered,
-             (struct pending){own != NULL ? own : blob_copy(batch), 0, h.client});
+        push(&n->undelivered, (struct pending){own != NULL ? own : blob_copy(batch), 0, h.client});
     else
         blob_put(own);
 }
@@ -227,8 +224,7 @@ deliver(struct node *n, struct pending p)
     uint16_t count = get_u16(p.batch->data + 1);
     const uint8_t *publish = p.batch->data + 3 + 8;
     uint32_t size = get_u32(publish + 2); /* All bodies have the same size. */
-    uint8_t *out =
-        begin_batch(n, p.consumer, LOAD_DELIVERIES, count, LOAD_DELIVERY_BYTES + size);
+    uint8_t *out = begin_batch(n, p.consumer, LOAD_DELIVERIES, count, LOAD_DELIVERY_BYTES + size);
     for (uint16_t i = 0; i < count; i++) {
         memset(out, 0, LOAD_DELIVERY_BYTES);
         put_u32(out + LOAD_DELIVERY_BYTES - 4, size);
@@ -248,8 +244,7 @@ commit_next(struct node *n)
     uint16_t count = get_u16(p.batch->data + 1);
     size_t result_bytes = is_publish ? 2 + LOAD_ID_BYTES : 2;
     uint8_t kind = is_publish ? LOAD_CONFIRMS : LOAD_ACK_RESULTS;
-    memset(begin_batch(n, p.client, kind, count, result_bytes), 0,
-           count * result_bytes);
+    memset(begin_batch(n, p.client, kind, count, result_bytes), 0, count * result_bytes);
     if (is_publish && p.consumer < SLOTS) {
         deliver(n, p);
         return;
@@ -368,8 +363,7 @@ start_tls(struct node *n, unsigned slot, int fd, int (*handshake)(SSL *ssl))
 {
     SSL *ssl = n->slots[slot].ssl = SSL_new(n->tls);
     set_tcp_option(fd, TCP_NODELAY, 1);
-    check(ssl != NULL && SSL_set_fd(ssl, fd) == 1 && handshake(ssl) == 1,
-          "a TLS handshake failed");
+    check(ssl != NULL && SSL_set_fd(ssl, fd) == 1 && handshake(ssl) == 1, "a TLS handshake failed");
 }
 
 /* Accepts a client and answers its WebSocket upgrade, which must be one TLS record. */
@@ -389,8 +383,8 @@ accept_client(struct node *n, int listener)
     uint8_t digest[SHA_DIGEST_LENGTH];
     int size = snprintf(salted, sizeof salted, "%.24s%s", key + strlen("-Key: "),
                         "258EAFA5-E914-47DA-95CA-C5AB0DC85B11");
-    (void)EVP_EncodeBlock((uint8_t *)text,
-                          SHA1((uint8_t *)salted, (size_t)size, digest), sizeof digest);
+    (void)EVP_EncodeBlock((uint8_t *)text, SHA1((uint8_t *)salted, (size_t)size, digest),
+                          sizeof digest);
     bytes_printf(&n->slots[slot].out,
                  "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n"
                  "Connection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n\r\n",
@@ -436,8 +430,8 @@ new_tls(const char *cert_file, const char *key_file)
               SSL_CTX_use_PrivateKey_file(tls, key_file, SSL_FILETYPE_PEM) == 1 &&
               SSL_CTX_set_ciphersuites(tls, "TLS_AES_128_GCM_SHA256") == 1,
           "cannot load the certificate");
-    (void)SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE |
-                                    SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+    (void)SSL_CTX_set_mode(tls,
+                           SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_read_ahead(tls, 1);
     return tls;
 }
@@ -462,8 +456,7 @@ listen_on_loopback(struct sockaddr_in *ret_address)
     *ret_address = (struct sockaddr_in){AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {0}};
     int fd = socket(AF_INET, SOCK_STREAM, 0);
     check(fd >= 0 && bind(fd, (struct sockaddr *)ret_address, size) == 0 &&
-              listen(fd, SLOTS) == 0 &&
-              getsockname(fd, (struct sockaddr *)ret_address, &size) == 0,
+              listen(fd, SLOTS) == 0 && getsockname(fd, (struct sockaddr *)ret_address, &size) == 0,
           "cannot listen");
     return fd;
 }
@@ -504,8 +497,8 @@ main(int argc, char **argv)
     }
     create_log(&n, argv[3]);
     for (unsigned id = 0; id < NODES; id++)
-        printf("%s{\"port\":%u,\"pid\":%d}", id == 0 ? "[" : ",",
-               ntohs(addresses[id].sin_port), pids[id]);
+        printf("%s{\"port\":%u,\"pid\":%d}", id == 0 ? "[" : ",", ntohs(addresses[id].sin_port),
+               pids[id]);
     printf("]\n");
     (void)fflush(stdout);
     serve(&n, listeners[0]);

@@ -69,8 +69,7 @@ send_requests(struct world *w,
     uint64_t begin_ms = w->now_ms;
     for (uint64_t i = 0; i < count; i += BATCH) {
         char name[NAME_BYTES];
-        struct slice queue =
-            slice_from_text(name_of(i / BATCH % scenario->queues, name));
+        struct slice queue = slice_from_text(name_of(i / BATCH % scenario->queues, name));
         struct api_request *api_request = api_request_new(verb, 1, queue, BATCH);
         assert(api_request != NULL);
         for (unsigned k = 0; verb == API_SEND && k < BATCH; k++) {
@@ -122,8 +121,8 @@ end_leases(struct world *w, const struct scenario *scenario)
         follower_max_ms = follower_ms > follower_max_ms ? follower_ms : follower_max_ms;
         step_ms = 1 + (uint64_t)leader_ms;
     }
-    printf("%-36s %9.2f %9.2f %5d %12llu\n", scenario->title, leader_max_ms,
-           follower_max_ms, GOAL_MS, (unsigned long long)(w->now_ms - first_ms));
+    printf("%-36s %9.2f %9.2f %5d %12llu\n", scenario->title, leader_max_ms, follower_max_ms,
+           GOAL_MS, (unsigned long long)(w->now_ms - first_ms));
 }
 
 int
@@ -143,8 +142,8 @@ main(int argc, char **argv)
         return 2;
     }
     struct world *w = mem_alloc(sizeof *w);
-    printf("%-36s %9s %9s %5s %12s\n", "lease expiry: longest iteration, ms", "leader",
-           "follower", "goal", "total ms");
+    printf("%-36s %9s %9s %5s %12s\n", "lease expiry: longest iteration, ms", "leader", "follower",
+           "goal", "total ms");
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++) {
         world_init(w, 1);
         world_lead(w);

@@ -80,8 +80,8 @@ load_log_in(const char *url, const char *ca, const char *login)
     bytes_fini(&reason);
     wsclient_send(client, slice_from_text(login), true);
     status = wsclient_wait(client, LOAD_STALL_MS, &reply);
-    require(status == ST_OK && load_after(reply, "\"Success.\"") != NULL,
-            "the login failed", reply);
+    require(status == ST_OK && load_after(reply, "\"Success.\"") != NULL, "the login failed",
+            reply);
     return client;
 }
 
@@ -100,6 +100,5 @@ load_flush(struct wsclient *client)
     if (client == NULL)
         return (struct pollfd){.fd = -1};
     bool has_output = wsclient_flush(client) == ST_AGAIN;
-    return (struct pollfd){wsclient_fd(client), has_output ? POLLIN | POLLOUT : POLLIN,
-                           0};
+    return (struct pollfd){wsclient_fd(client), has_output ? POLLIN | POLLOUT : POLLIN, 0};
 }

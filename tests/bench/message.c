@@ -54,11 +54,10 @@ enum stage {
 };
 
 static const char *const stage_names[STAGE_COUNT] = {
-    "publish: frame",  "publish: parse", "publish: decide", "publish: entry",
-    "publish: sum",    "publish: apply", "publish: commit", "confirm: write",
-    "delivery: write", "ack: frame",     "ack: parse",      "ack: decide",
-    "ack: entry",      "ack: sum",       "ack: apply",      "ack: commit",
-    "ack: write",
+    "publish: frame", "publish: parse",  "publish: decide", "publish: entry",  "publish: sum",
+    "publish: apply", "publish: commit", "confirm: write",  "delivery: write", "ack: frame",
+    "ack: parse",     "ack: decide",     "ack: entry",      "ack: sum",        "ack: apply",
+    "ack: commit",    "ack: write",
 };
 
 struct bench {
@@ -264,8 +263,7 @@ static inline void
 write_entries(struct bench *b, const struct rpc_msg *rpc)
 {
     if (rpc->kind == RPC_DELIVERY)
-        ws_batch_put_delivery(CONTAINER_OF(rpc, const struct delivery, rpc), 0,
-                              &b->written);
+        ws_batch_put_delivery(CONTAINER_OF(rpc, const struct delivery, rpc), 0, &b->written);
     else
         ws_batch_add_results(CONTAINER_OF(rpc, const struct request, rpc), &b->written);
 }
@@ -297,10 +295,10 @@ write_out(struct bench *b, bool is_delivery)
     b->sum += b->written.size;
 }
 
-#define STAGE_OF(name, call)                                                           \
-    STAGE stage_##name(struct bench *b)                                                \
-    {                                                                                  \
-        call;                                                                          \
+#define STAGE_OF(name, call)                                                                       \
+    STAGE stage_##name(struct bench *b)                                                            \
+    {                                                                                              \
+        call;                                                                                      \
     }
 STAGE_OF(publish_frame, unframe(b, PUBLISHER))
 STAGE_OF(publish_parse, parse(b, PUBLISHER, ROLE_PUBLISHER))

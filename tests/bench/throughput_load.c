@@ -72,8 +72,8 @@ put_body(struct load *l)
 static void
 check_body(struct load *l, struct slice body)
 {
-    require(body.size == l->size && memcmp(body.data + LOAD_NUMBER_BYTES,
-                                           l->filler.data, l->filler.size) == 0,
+    require(body.size == l->size &&
+                memcmp(body.data + LOAD_NUMBER_BYTES, l->filler.data, l->filler.size) == 0,
             "a body is wrong", body);
     l->delivered_sum += load_get_number(body.data);
 }
@@ -100,8 +100,7 @@ handle_json(struct load *l, struct client *c, struct slice frame)
     bool is_publisher = c < l->clients + PUBLISHERS;
     const uint8_t *body = is_publisher ? NULL : load_after(frame, "\"body\":\"");
     if (body == NULL) {
-        require(load_after(frame, "\"Success.\"") != NULL, "a request was rejected",
-                frame);
+        require(load_after(frame, "\"Success.\"") != NULL, "a request was rejected", frame);
         c->unconfirmed -= is_publisher;
         l->confirmed += is_publisher;
         l->acked += !is_publisher;
@@ -125,8 +124,7 @@ publish_batch(struct load *l, struct client *c)
     bytes_put_u8(&l->frame, LOAD_PUBLISHES);
     bytes_put_u16(&l->frame, 0);
     bytes_put_u64(&l->frame, 0);
-    uint64_t fitting =
-        (BATCH_MAX_BYTES - l->frame.size) / (LOAD_PUBLISH_BYTES + l->size);
+    uint64_t fitting = (BATCH_MAX_BYTES - l->frame.size) / (LOAD_PUBLISH_BYTES + l->size);
     uint64_t count = MIN(WINDOW - c->unconfirmed, fitting);
     put_u16(l->frame.data + 1, (uint16_t)count);
     for (uint64_t i = 0; i < count; i++) {
@@ -162,8 +160,7 @@ handle_batch(struct load *l, struct client *c, struct slice frame)
     struct reader r = reader_of(frame);
     uint8_t kind = read_u8(&r);
     uint16_t count = read_u16(&r);
-    require(kind == LOAD_DELIVERIES || kind == LOAD_CONFIRMS ||
-                kind == LOAD_ACK_RESULTS,
+    require(kind == LOAD_DELIVERIES || kind == LOAD_CONFIRMS || kind == LOAD_ACK_RESULTS,
             "a batch was rejected", frame);
     if (kind == LOAD_DELIVERIES) {
         ack_deliveries(l, c, &r, count);
@@ -198,8 +195,7 @@ iterate(struct load *l, bool is_publishing)
         struct client *c = &l->clients[i];
         struct slice frame;
         enum status status = ST_AGAIN;
-        while (fds[i].revents != 0 &&
-               (status = wsclient_receive(c->ws, &frame)) == ST_OK)
+        while (fds[i].revents != 0 && (status = wsclient_receive(c->ws, &frame)) == ST_OK)
             (l->is_batched ? handle_batch : handle_json)(l, c, frame);
         require(status != ST_CLOSED, "the server closed a connection",
                 slice_from_text(wsclient_close_text(wsclient_close_code(c->ws))));
@@ -220,8 +216,7 @@ cpu_us(pid_t pid)
 static struct sample
 take_sample(const struct load *l)
 {
-    struct sample s = {
-        .wall_us = load_wall_us(), .acked = l->acked, .own_us = cpu_us(0)};
+    struct sample s = {.wall_us = load_wall_us(), .acked = l->acked, .own_us = cpu_us(0)};
     char *end;
     for (const char *at = l->pids; *at != '\0'; at = end + (*end != '\0'))
         s.server_us += cpu_us((pid_t)strtol(at, &end, 10));
@@ -255,21 +250,20 @@ int
 main(int argc, char **argv)
 {
     static struct load l;
-    const char *logins[] = {load_option(argv, "publisher"),
-                            load_option(argv, "subscriber")};
+    const char *logins[] = {load_option(argv, "publisher"), load_option(argv, "subscriber")};
     l.size = load_number_option(argv, "size", 1024);
     l.durability = load_number_option(argv, "durability", 1);
     l.is_batched = load_number_option(argv, "batch", 0) == 1;
     l.pids = load_option(argv, "pids");
-    require(argc > 2 + NODES && logins[0] != NULL && logins[1] != NULL &&
-                l.pids != NULL && l.size >= LOAD_NUMBER_BYTES && l.size <= 65536,
+    require(argc > 2 + NODES && logins[0] != NULL && logins[1] != NULL && l.pids != NULL &&
+                l.size >= LOAD_NUMBER_BYTES && l.size <= 65536,
             "usage", slice_from_text("see the first lines of throughput_load.c"));
     for (uint64_t i = LOAD_NUMBER_BYTES; i < l.size; i++)
         bytes_put_u8(&l.filler, (uint8_t)('a' + i % 26));
     (void)signal(SIGPIPE, SIG_IGN);
     for (int i = 0; i < CLIENTS; i++)
-        l.clients[i].ws = load_log_in(argv[2 + i % PUBLISHERS % NODES], argv[1],
-                                      logins[i / PUBLISHERS]);
+        l.clients[i].ws =
+            load_log_in(argv[2 + i % PUBLISHERS % NODES], argv[1], logins[i / PUBLISHERS]);
 
     struct sample from = run_for(&l, load_number_option(argv, "warm-ms", 1000));
     struct sample to = run_for(&l, load_number_option(argv, "ms", 5000));
@@ -279,11 +273,9 @@ main(int argc, char **argv)
             "the deliveries differ from the publishes",
             slice_from_text("a message was lost or duplicated"));
     printf("{\"us\":%" PRIu64 ",\"messages\":%" PRIu64 ",\"serverUs\":%" PRIu64
-           ",\"ownUs\":%" PRIu64 ",\"idleTicks\":%" PRIu64 ",\"allTicks\":%" PRIu64
-           "}\n",
-           to.wall_us - from.wall_us, to.acked - from.acked,
-           to.server_us - from.server_us, to.own_us - from.own_us,
-           to.idle_ticks - from.idle_ticks, to.all_ticks - from.all_ticks);
+           ",\"ownUs\":%" PRIu64 ",\"idleTicks\":%" PRIu64 ",\"allTicks\":%" PRIu64 "}\n",
+           to.wall_us - from.wall_us, to.acked - from.acked, to.server_us - from.server_us,
+           to.own_us - from.own_us, to.idle_ticks - from.idle_ticks, to.all_ticks - from.all_ticks);
     for (int i = 0; i < CLIENTS; i++) {
         if (i >= PUBLISHERS)
             load_log_out(l.clients[i].ws);

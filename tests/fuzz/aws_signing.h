@@ -22,9 +22,8 @@ make_keys(void)
     struct access_key *k = &keys->keys[0];
     k->id_size = k->secret_size[0] = 1;
     k->id[0] = k->secret[0][0] = 'k';
-    require(
-        access_rules_parse(slice_from_text("*:publish,consume,inspect,manage,admin"), k,
-                           &error) == ST_OK);
+    require(access_rules_parse(slice_from_text("*:publish,consume,inspect,manage,admin"), k,
+                               &error) == ST_OK);
     return keys;
 }
 
@@ -62,9 +61,8 @@ sign(struct http_request *r,
     hash_hmac(h, key, slice_of(text.data, text.size), digest);
     hash_put_hex(&hex, key);
     snprintf(auth, auth_size,
-             "AWS4-HMAC-SHA256 Credential=k/" SCOPE
-             ", SignedHeaders=%s, Signature=%.*s",
-             service, names, (int)hex.size, (const char *)hex.data);
+             "AWS4-HMAC-SHA256 Credential=k/" SCOPE ", SignedHeaders=%s, Signature=%.*s", service,
+             names, (int)hex.size, (const char *)hex.data);
     add_header(r, "authorization", auth);
     bytes_fini(&text);
     bytes_fini(&hex);

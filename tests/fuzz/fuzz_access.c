@@ -20,8 +20,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     access_rules_format(&key, &text);
     require(text.size <= 2 * ACCESS_RULES_BYTES);
     if (text.size <= ACCESS_RULES_BYTES) {
-        require(access_rules_parse(slice_of(text.data, text.size), &again, &error) ==
-                ST_OK);
+        require(access_rules_parse(slice_of(text.data, text.size), &again, &error) == ST_OK);
         require(memcmp(&key, &again, sizeof key) == 0);
     }
     bytes_fini(&text);

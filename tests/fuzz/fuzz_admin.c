@@ -34,8 +34,7 @@ play_core(struct admin_request *q)
     command_set_login(command, &q->login);
     if (q->form == ADMIN_REQUEST_LINE && command_read(command, text) != ST_OK)
         command_fail(command, EXIT_USAGE, "no line");
-    else if (q->form == ADMIN_REQUEST_LINE ||
-             json_request_read_fields(command, q->name, text))
+    else if (q->form == ADMIN_REQUEST_LINE || json_request_read_fields(command, q->name, text))
         command_done(command);
 }
 
@@ -47,10 +46,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct http_context site;
     struct bytes out = {0};
     struct mail_list to_core = {NULL, NULL};
-    struct http_io io = {
-        .now_ms = 1, .wall_ms = 1, .keys = keys, .out = &out, .to_core = &to_core};
-    keys->keys[0] = (struct access_key){
-        .id = "anna", .id_size = 4, .secret = {"secret"}, .secret_size = {6}};
+    struct http_io io = {.now_ms = 1, .wall_ms = 1, .keys = keys, .out = &out, .to_core = &to_core};
+    keys->keys[0] =
+        (struct access_key){.id = "anna", .id_size = 4, .secret = {"secret"}, .secret_size = {6}};
     http_context_init(&site, &protocol, 1, NULL, 1);
     struct http_conn *c = http_conn_new(&site, 1, true, 1);
     require(c != NULL);

@@ -73,8 +73,7 @@ check_annotated(struct slice message)
     size_t body_size = sections.body.encoded.size;
     d.body = blob_try_new(message.size + d.fields.envelope_size);
     require(d.body != NULL);
-    memcpy(mempcpy(d.body->data, message.data, message.size), envelope,
-           d.fields.envelope_size);
+    memcpy(mempcpy(d.body->data, message.data, message.size), envelope, d.fields.envelope_size);
     require(amqp_message_convert(&d));
     require(amqp_sections_read(blob_slice(d.body), &sections));
     require(sections.annotations.number > 0 && sections.body.encoded.size == body_size);
@@ -92,8 +91,7 @@ publish(struct rig *r, bool is_amqp, struct slice data)
     fields.type = is_amqp ? BODY_AMQP : BODY_TEXT;
     fields.ttl_ms = data.size % 3 == 0 ? 1000 : 0;
     if (!is_amqp)
-        parts = (struct publish_parts){.body = slice_of(body, sizeof body),
-                                       .attributes = data};
+        parts = (struct publish_parts){.body = slice_of(body, sizeof body), .attributes = data};
     if (parts.attributes.size > 0)
         fields.attributes_kind = data.data[0] == '{' ? ATTRIBUTES_JSON : ATTRIBUTES_SQS;
     check_annotated(data);

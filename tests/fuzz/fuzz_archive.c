@@ -60,16 +60,14 @@ take_step(struct stores *t, struct reader *r, bool *is_touched)
     if (step == PUBLISH)
         stores_publish(t, 1 + x % 2u, y);
     if (step == TRIM && count > 1)
-        stores_commit(
-            t, &(struct record){.type = RECORD_TOPIC_TRIM, .queue = 1, .count = 1});
+        stores_commit(t, &(struct record){.type = RECORD_TOPIC_TRIM, .queue = 1, .count = 1});
     if (step == RUN) {
         t->now_ms += 16u * y;
         stores_run(t, x % 8u);
     }
     if (step == READ && store_node_read(n, s, 0, x % 2) != NULL && !*is_touched) {
         stores_run(t, 0);
-        require(crc32c(0, n->read->data, n->read->size) == s.crc ||
-                n->status.report.lost > 0);
+        require(crc32c(0, n->read->data, n->read->size) == s.crc || n->status.report.lost > 0);
     }
     if (step == FLIP && x < file->size)
         file->data[x] ^= y;

@@ -10,8 +10,8 @@
  * the fuzzer reaches the code behind them. */
 #include "queue/backlog/backlog_internal.h"
 #include "queue/index.h"
-#include "queue/record/record_check.h"
 #include "queue/message/waiting.h"
+#include "queue/record/record_check.h"
 #include "tests/fuzz/valid_state.h"
 
 uint32_t __wrap_crc32c(uint32_t crc, const void *data, size_t size);
@@ -62,15 +62,13 @@ page_in(struct state *s, struct queue *q, struct slice file, uint8_t selection)
     struct page_in_builder builder;
     struct stored_message stored;
     page_in_begin(&builder, g, UINT64_MAX);
-    for (uint64_t min_order = 0; stored_message_next(&file, g->id, &stored) == ST_OK &&
-                                 stored.message.order >= min_order;
+    for (uint64_t min_order = 0;
+         stored_message_next(&file, g->id, &stored) == ST_OK && stored.message.order >= min_order;
          min_order = stored.message.order + 1) {
         check_round_trip(s, q, &stored);
-        (void)page_in_add(&builder, g, &stored,
-                          (selection >> stored.number % 8 & 1) != 0);
+        (void)page_in_add(&builder, g, &stored, (selection >> stored.number % 8 & 1) != 0);
     }
-    require(backlog_count_delayed(q, g->front.ready_ms + selection) <=
-            g->left.messages);
+    require(backlog_count_delayed(q, g->front.ready_ms + selection) <= g->left.messages);
     record.page_in = builder.page;
     if (record_is_valid(&record) && state_missing_dependency(s, &record) == NULL)
         state_apply_record(s, &record, 1);

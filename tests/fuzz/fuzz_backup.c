@@ -45,8 +45,7 @@ fix(struct bytes *file)
         left -= size;
     }
     put_u32(file->data + 80, snapshot_crc);
-    put_u32(file->data + BACKUP_HEADER_BYTES - 4,
-            crc32c(0, file->data, BACKUP_HEADER_BYTES - 4));
+    put_u32(file->data + BACKUP_HEADER_BYTES - 4, crc32c(0, file->data, BACKUP_HEADER_BYTES - 4));
     if (file->size - at < BACKUP_END_BYTES)
         return;
     put_u32(file->data + at + 56, crc32c(0, file->data, at));
@@ -54,21 +53,16 @@ fix(struct bytes *file)
 }
 
 static enum status
-read_file(struct slice file,
-          size_t chunk,
-          struct bytes *snapshot,
-          struct backup_info *info)
+read_file(struct slice file, size_t chunk, struct bytes *snapshot, struct backup_info *info)
 {
     size_t before = allocated_bytes();
     struct backup_reader *r = backup_reader_new(take_cb, snapshot);
     enum status fed = ST_OK;
     for (size_t at = 0; at < file.size && fed == ST_OK; at += chunk) {
         size_t left = file.size - at;
-        fed = backup_reader_feed(r,
-                                 slice_of(file.data + at, left < chunk ? left : chunk));
+        fed = backup_reader_feed(r, slice_of(file.data + at, left < chunk ? left : chunk));
     }
-    require(allocated_bytes() <=
-            before + 4 * file.size + 2 * LIMIT_SNAPSHOT_CHUNK + MEMORY_PLUS);
+    require(allocated_bytes() <= before + 4 * file.size + 2 * LIMIT_SNAPSHOT_CHUNK + MEMORY_PLUS);
     enum status st = backup_reader_finish(r);
     require(fed == ST_OK || st == fed);
     require(st == ST_OK || st == ST_CORRUPT || st == ST_VERSION);
@@ -83,9 +77,7 @@ read_file(struct slice file,
 /* Checks that the writer reproduces the file, except for the trailer with its
  * counts. */
 static void
-check_again(struct slice file,
-            const struct bytes *snapshot,
-            const struct backup_info *info)
+check_again(struct slice file, const struct bytes *snapshot, const struct backup_info *info)
 {
     struct backup_writer w;
     struct bytes again = {0};
@@ -94,13 +86,11 @@ check_again(struct slice file,
     for (size_t at = 0; at < snapshot->size; at += LIMIT_SNAPSHOT_CHUNK) {
         size_t left = snapshot->size - at;
         backup_put_chunk(&w,
-                         slice_of(snapshot->data + at, left < LIMIT_SNAPSHOT_CHUNK
-                                                           ? left
-                                                           : LIMIT_SNAPSHOT_CHUNK),
+                         slice_of(snapshot->data + at,
+                                  left < LIMIT_SNAPSHOT_CHUNK ? left : LIMIT_SNAPSHOT_CHUNK),
                          &again);
     }
-    require(
-        slice_equal(slice_of(again.data, again.size), slice_of(file.data, again.size)));
+    require(slice_equal(slice_of(again.data, again.size), slice_of(file.data, again.size)));
     backup_put_end(&w, &again);
     require(again.size == file.size && again.size == backup_file_bytes(snapshot->size));
     bytes_fini(&again);
@@ -121,8 +111,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice file = slice_of(copy.data, copy.size);
     enum status st = read_file(file, copy.size + 1, &complete, &info);
     require(read_file(file, (size_t)(data[0] >> 1) + 1, &cut, &info) == st);
-    require(slice_equal(slice_of(complete.data, complete.size),
-                        slice_of(cut.data, cut.size)));
+    require(slice_equal(slice_of(complete.data, complete.size), slice_of(cut.data, cut.size)));
     if (st == ST_OK)
         check_again(file, &complete, &info);
     bytes_fini(&copy);

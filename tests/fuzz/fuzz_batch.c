@@ -1,8 +1,9 @@
 /* Fuzzes the parser of WebSocket batches. The input is one binary message, which is parsed for a
  * publisher and for a subscriber.
  *
- * Every accepted publish must have valid fields and survive the encoding between nodes. Its delivery
- * must have the same bytes in a batch, and must be a JSON object in valid UTF-8 for other consumers. */
+ * Every accepted publish must have valid fields and survive the encoding between nodes. Its
+ * delivery must have the same bytes in a batch, and must be a JSON object in valid UTF-8 for other
+ * consumers. */
 #include "base/text/text.h"
 #include "fuzz.h"
 #include "protocol/websocket/batch.h"
@@ -13,8 +14,7 @@ static void
 check_delivery(const struct publish_fields *publish)
 {
     static struct json_object object;
-    struct delivery d = {
-        .has_id = true, .body = publish->body, .fields = publish->fields};
+    struct delivery d = {.has_id = true, .body = publish->body, .fields = publish->fields};
     struct bytes out = {0};
     d.fields.body_size = d.body->size - d.fields.key_size - d.fields.attributes_size;
     require(message_fields_are_valid(&d.fields));
@@ -23,9 +23,8 @@ check_delivery(const struct publish_fields *publish)
     require(json_parse(&object, slice_of(out.data, out.size)) == JSON_IS_OBJECT);
     bytes_clear(&out);
     ws_batch_put_delivery(&d, 0, &out);
-    require(slice_equal(
-        slice_of(out.data + out.size - d.fields.body_size, d.fields.body_size),
-        slice_of(d.body->data, d.fields.body_size)));
+    require(slice_equal(slice_of(out.data + out.size - d.fields.body_size, d.fields.body_size),
+                        slice_of(d.body->data, d.fields.body_size)));
     bytes_fini(&out);
 }
 
@@ -47,8 +46,7 @@ forward(struct request *r)
 static void
 check_request(struct request *r, struct bytes *results)
 {
-    require(r->rpc.kind == RPC_BATCH &&
-            r->batch->has_more == (r->rpc.mail.next != NULL));
+    require(r->rpc.kind == RPC_BATCH && r->batch->has_more == (r->rpc.mail.next != NULL));
     struct request *forwarded = forward(r);
     struct client_batch *batch = forwarded->batch;
     for (uint32_t i = 0; batch->publishes != NULL && i < batch->count; i++) {
@@ -68,11 +66,9 @@ check_role(enum login_role role, struct slice payload)
     struct mail_list requests;
     struct bytes results = {0};
     require(ws_batch_parse(&source, payload, &requests));
-    const struct request *first =
-        CONTAINER_OF(requests.first, struct request, rpc.mail);
+    const struct request *first = CONTAINER_OF(requests.first, struct request, rpc.mail);
     if (first->rpc.kind == RPC_REFUSED) {
-        require(first->code == FAILURE_JSON && first->ends &&
-                requests.last == requests.first);
+        require(first->code == FAILURE_JSON && first->ends && requests.last == requests.first);
     } else {
         for (struct mail *mail = requests.first; mail != NULL; mail = mail->next)
             check_request(CONTAINER_OF(mail, struct request, rpc.mail), &results);

@@ -86,8 +86,8 @@ check_entry(const struct rlog_entry *e, const struct blob *frame)
 {
     struct rlog_members members;
     struct bytes again = {0};
-    require(e->size == 0 || (e->blob == frame && e->offset <= frame->size &&
-                             e->size <= frame->size - e->offset));
+    require(e->size == 0 ||
+            (e->blob == frame && e->offset <= frame->size && e->size <= frame->size - e->offset));
     if (e->type == RLOG_CHANGE) {
         require(rlog_members_decode(rlog_payload(e), &members) == ST_OK);
         rlog_members_encode(&members, &again);
@@ -297,18 +297,14 @@ take_chunk(struct frame_reader *in, struct slice *rest, bool in_place)
 }
 
 static enum status
-take_frames(struct frame_reader *in,
-            struct slice rest,
-            bool in_place,
-            struct outcome *o)
+take_frames(struct frame_reader *in, struct slice rest, bool in_place, struct outcome *o)
 {
     enum status status = ST_OK;
     while (status == ST_OK && rest.size > 0) {
         status = take_chunk(in, &rest, in_place);
         uint8_t kind = 0;
         struct blob *body = NULL;
-        while (status == ST_OK &&
-               (status = frame_reader_next(in, &kind, &body)) == ST_OK) {
+        while (status == ST_OK && (status = frame_reader_next(in, &kind, &body)) == ST_OK) {
             require(kind != 0 && body->size <= in->max_bytes);
             add_frame(o, kind, blob_slice(body));
             check_body(kind, body);

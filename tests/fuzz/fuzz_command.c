@@ -36,8 +36,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (size_t i = 0; i < command->argc; i++) {
         uint64_t ms = 0;
         require(utf8_is_valid(slice_from_text(command->argv[i])));
-        require(calendar_parse(command->argv[i], NOW_MS, &ms) != ST_OK ||
-                ms < UINT64_C(1) << 48);
+        require(calendar_parse(command->argv[i], NOW_MS, &ms) != ST_OK || ms < UINT64_C(1) << 48);
     }
     if (command_parse(command, command_definition(command)))
         command_done(command);

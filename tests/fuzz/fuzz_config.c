@@ -58,8 +58,7 @@ static void
 put_members(struct bytes *out, const struct rlog_members *members)
 {
     for (uint32_t i = 0; i < members->count; i++)
-        bytes_printf(out, "initial-cluster=%llu=%s\n",
-                     (unsigned long long)members->members[i].id,
+        bytes_printf(out, "initial-cluster=%llu=%s\n", (unsigned long long)members->members[i].id,
                      members->members[i].address);
 }
 
@@ -107,8 +106,7 @@ put_config(struct bytes *out, const struct config *c)
 static void
 check_range(const struct config *c)
 {
-    require(c->initial_cluster.count >= 1 &&
-            c->initial_cluster.count <= RLOG_MEMBERS_MAX);
+    require(c->initial_cluster.count >= 1 && c->initial_cluster.count <= RLOG_MEMBERS_MAX);
     for (uint32_t i = 0; i < c->initial_cluster.count; i++) {
         const struct rlog_member *m = &c->initial_cluster.members[i];
         require(m->id > 0 && strchr(m->address, ':') != NULL);
@@ -194,8 +192,7 @@ check_line_number(const char *error, struct slice text)
     size_t size = end == NULL ? strlen(name) : (size_t)(end - name);
     require(n >= 1);
     struct slice line = find_line(text, n);
-    bool is_there =
-        size == 0 || (line.size > 0 && (line.data[0] == ' ' || line.data[0] == '\t'));
+    bool is_there = size == 0 || (line.size > 0 && (line.data[0] == ' ' || line.data[0] == '\t'));
     is_there = is_there || memmem(line.data, line.size, name, size) != NULL;
     require(is_there);
 }

@@ -4,8 +4,8 @@
  * step is an action byte and an argument byte, which select a frame that is well-formed but may be
  * out of place. One action sends arbitrary bytes to the coordinator.
  *
- * The body of each send is the id of its transaction. At the end, the queue may contain such a
- * body only if the client has tried to commit that transaction, and all transaction memory must have
+ * The body of each send is the id of its transaction. At the end, the queue may contain such a body
+ * only if the client has tried to commit that transaction, and all transaction memory must have
  * been released. rig_fini() checks that every request got a reply and that no consumer remains. */
 #include "protocol/amqp/transaction.h"
 #include "tests/fuzz/fuzz.h"
@@ -97,8 +97,7 @@ send_disposition(struct client_model *c, unsigned argument, unsigned range)
     const char *outcome = outcomes[argument >> 3 & 3];
     unsigned first = range % 16, last = first + range / 16;
     if (argument >> 6 & 1)
-        SEND(c, "DISPOSITION(yes %u %u %s %s)", first, last, flag(argument, 5),
-             outcome);
+        SEND(c, "DISPOSITION(yes %u %u %s %s)", first, last, flag(argument, 5), outcome);
     else
         SEND(c, "DISPOSITION(yes %u %u %s TRANSACTIONAL_STATE(<%u> %s))", first, last,
              flag(argument, 5), argument % IDS, outcome);
@@ -131,21 +130,20 @@ take_step(struct client_model *c, struct reader *in)
         break;
     case ACTION_DISCHARGE:
         c->may_be_committed[id] = c->may_be_committed[id] || !(argument >> 3 & 1);
-        SEND(c, "TRANSFER(%u 0) VALUE DISCHARGE(<%u> %s)", COORDINATOR, id,
-             flag(argument, 3));
+        SEND(c, "TRANSFER(%u 0) VALUE DISCHARGE(<%u> %s)", COORDINATOR, id, flag(argument, 3));
         break;
     case ACTION_CONTROL_BYTES:
         for (id = 1; id < IDS; id++)
             c->may_be_committed[id] = true;
-        send_frame(c, read_slice(in, argument / 4), "TRANSFER(%u 0 _ _ %s %s)",
-                   COORDINATOR, flag(argument, 0), flag(argument, 1));
+        send_frame(c, read_slice(in, argument / 4), "TRANSFER(%u 0 _ _ %s %s)", COORDINATOR,
+                   flag(argument, 0), flag(argument, 1));
         break;
     case ACTION_SEND:
         SEND(c,
              "TRANSFER(%u 0 _ _ %s %s _ TRANSACTIONAL_STATE(<%u>) _ %s) PROPERTIES(_ _ "
              "'%s') VALUE<%u>",
-             argument >> 3 & 1 ? RELAY : SENDER, flag(argument, 4), flag(argument, 5),
-             id, flag(argument, 6), argument >> 7 ? "topics/missing" : "demo", id);
+             argument >> 3 & 1 ? RELAY : SENDER, flag(argument, 4), flag(argument, 5), id,
+             flag(argument, 6), argument >> 7 ? "topics/missing" : "demo", id);
         break;
     case ACTION_PUBLISH:
         SEND(c, "TRANSFER(%u 0 _ _ %s) PROPERTIES(_ _ 'demo') VALUE<p>",
@@ -155,12 +153,10 @@ take_step(struct client_model *c, struct reader *in)
         send_disposition(c, argument, read_u8(in));
         break;
     case ACTION_CREDIT:
-        SEND(c, "FLOW(0 100000 0 0 %u 0 %u _ %s)", RECEIVER, argument / 8,
-             flag(argument, 0));
+        SEND(c, "FLOW(0 100000 0 0 %u 0 %u _ %s)", RECEIVER, argument / 8, flag(argument, 0));
         break;
     case ACTION_REATTACH:
-        SEND(c, "DETACH(%u yes %s)", argument % HANDLE_COUNT,
-             argument >> 7 ? "ERROR(#a#)" : "_");
+        SEND(c, "DETACH(%u yes %s)", argument % HANDLE_COUNT, argument >> 7 ? "ERROR(#a#)" : "_");
         attach(c, argument % HANDLE_COUNT);
         break;
     case ACTION_RESTART_SESSION:
@@ -193,8 +189,7 @@ check_end(struct client_model *c)
     }
     if (c->rig.sockets.stream.ending != ENDING_NONE)
         return;
-    require(a->transactions.count == 0 && a->links.count == 0 &&
-            list_is_empty(&a->expiring));
+    require(a->transactions.count == 0 && a->links.count == 0 && list_is_empty(&a->expiring));
     require(a->transaction_bytes == 0 && a->accounted_bytes == 0 && a->logins == 0);
 }
 
@@ -205,8 +200,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct reader in = reader_of(slice_of(data, size));
     c = (struct client_model){0};
     rig_init(&c.rig, false);
-    (void)sockets_feed(&c.rig.sockets,
-                       slice_of("AMQP\0\1\0\0", AMQP_FRAME_HEADER_BYTES));
+    (void)sockets_feed(&c.rig.sockets, slice_of("AMQP\0\1\0\0", AMQP_FRAME_HEADER_BYTES));
     SEND(&c, "OPEN('client')");
     for (c.channel = 0; c.channel < 2; c.channel++)
         begin(&c);

@@ -81,8 +81,7 @@ check_entries(const struct disk_scan *s, const struct bytes *segments)
         const struct bytes *b = &segments[e->location.segment - 1];
         struct record_header h;
         require(e->location.segment >= 1 && e->location.segment <= files);
-        require(e->location.offset + DISK_RECORD_HEADER_BYTES + e->location.size <=
-                b->size);
+        require(e->location.offset + DISK_RECORD_HEADER_BYTES + e->location.size <= b->size);
         uint64_t salt = get_u64(b->data + 24);
         const uint8_t *at = b->data + e->location.offset;
         require(record_header_get(at, salt, &h));
@@ -172,12 +171,10 @@ check_found(const struct disk_scan *found, const struct logmaker *m, uint32_t co
         const struct made_record *made = &m->records[i];
         bool is_replaced = false;
         for (uint32_t j = i + 1; j < count; j++)
-            is_replaced =
-                is_replaced || m->records[j].header.index <= made->header.index;
+            is_replaced = is_replaced || m->records[j].header.index <= made->header.index;
         if (is_replaced)
             continue;
-        const struct disk_scan_entry *e =
-            &found->entries[made->header.index - found->first];
+        const struct disk_scan_entry *e = &found->entries[made->header.index - found->first];
         require(e->location.segment == made->segment + 1);
         require(e->location.offset == made->offset && e->term == made->header.term);
     }

@@ -123,8 +123,7 @@ run(struct slice data, size_t chunk, struct bytes *ret_out)
         data = slice_of(data.data + size, data.size - size);
         require(http_conn_memory(c).held_bytes <= 4 * LIMIT_HTTP_BODY_BYTES);
         if (out.size >= strlen(CONTINUE) &&
-            memcmp(out.data + out.size - strlen(CONTINUE), CONTINUE,
-                   strlen(CONTINUE)) == 0)
+            memcmp(out.data + out.size - strlen(CONTINUE), CONTINUE, strlen(CONTINUE)) == 0)
             out.size -= strlen(CONTINUE);
         bytes_put(ret_out, out.data, out.size);
         bytes_clear(&out);
@@ -146,8 +145,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice bytes = slice_of(data + 1, size - 1);
     run(bytes, size, &complete);
     run(bytes, data[0] == 0 ? size : data[0], &chunks);
-    require(slice_equal(slice_of(complete.data, complete.size),
-                        slice_of(chunks.data, chunks.size)));
+    require(
+        slice_equal(slice_of(complete.data, complete.size), slice_of(chunks.data, chunks.size)));
     bytes_fini(&complete);
     bytes_fini(&chunks);
     return 0;

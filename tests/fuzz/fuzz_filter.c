@@ -14,9 +14,7 @@
 enum encoding { JSON_TEXT, SQS_TEXT, BINARY, AMQP };
 
 static bool
-match_once(const struct predicate *p,
-           struct message_source source,
-           bool *ret_is_exhausted)
+match_once(const struct predicate *p, struct message_source source, bool *ret_is_exhausted)
 {
     struct filter_view view;
     filter_view_init(&view, source);
@@ -41,8 +39,7 @@ check_negation(const struct predicate *p, struct message_source source)
     /* The negation does not compile if the selector is empty or close to a limit. */
     struct predicate *negation =
         predicate_compile(FILTER_JMS_SELECTOR, slice_of(text.data, text.size), NULL);
-    if (negation != NULL && match_once(negation, source, &is_exhausted) &&
-        !is_exhausted)
+    if (negation != NULL && match_once(negation, source, &is_exhausted) && !is_exhausted)
         require(!match_once(p, source, &is_exhausted) || is_exhausted);
     predicate_free(negation);
     bytes_fini(&text);
@@ -56,8 +53,7 @@ match(const struct predicate *p, enum encoding encoding, struct slice message)
     bool is_exhausted;
     struct message_source source = {.body = message, .body_type = BODY_AMQP};
     if (encoding != AMQP) {
-        base64_encode(message,
-                      bytes_extend(&base64, base64_encoded_size(message.size)));
+        base64_encode(message, bytes_extend(&base64, base64_encoded_size(message.size)));
         source = (struct message_source){
             .body = slice_of(base64.data, base64.size),
             .body_type = BODY_BINARY,
@@ -95,9 +91,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
      * predicate that still refers to its input. */
     uint8_t *text = mem_copy(data + 1, text_size);
     struct filter_error error = {""};
-    struct predicate *p =
-        predicate_compile(data[0] & 16 ? FILTER_JMS_SELECTOR : data[0] & 3,
-                          slice_of(text, text_size), &error);
+    struct predicate *p = predicate_compile(data[0] & 16 ? FILTER_JMS_SELECTOR : data[0] & 3,
+                                            slice_of(text, text_size), &error);
     mem_free(text);
     if (p == NULL) {
         require(error.text[0] != '\0' && utf8_is_valid(slice_from_text(error.text)));

@@ -34,8 +34,7 @@ check_echo(const struct ws_event *event)
     bytes_put_slice(&message, event->payload);
     size_t at = ws_encode_begin(&out);
     bytes_put(&out, message.data, message.size);
-    ws_encode_end_deflate(&out, at, event->opcode, codec,
-                          (uint8_t)(9 + message.size % 7));
+    ws_encode_end_deflate(&out, at, event->opcode, codec, (uint8_t)(9 + message.size % 7));
     uint8_t length = out.data[1];
     size_t header = length < 126 ? 2 : length == 126 ? 4 : 10;
     bytes_put(&in, out.data, header);
@@ -56,8 +55,7 @@ check_echo(const struct ws_event *event)
 static void
 add_event(struct outcome *o, const struct ws_event *event, size_t max_bytes)
 {
-    uint32_t header[3] = {(uint32_t)event->kind, (uint32_t)event->opcode,
-                          event->close_code};
+    uint32_t header[3] = {(uint32_t)event->kind, (uint32_t)event->opcode, event->close_code};
     o->events++;
     o->crc = crc32c(o->crc, header, sizeof(header));
     if (event->payload.size > 0)
@@ -113,10 +111,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     bool may_compress = (data[0] & 1) != 0;
     size_t max_bytes = (data[0] & 2) != 0 ? 1024 : 65536;
     size_t chunk = (size_t)(data[0] >> 2) + 1;
-    struct outcome complete =
-        decode(data + 1, size - 1, may_compress, max_bytes, size, true);
-    struct outcome cut =
-        decode(data + 1, size - 1, may_compress, max_bytes, chunk, false);
+    struct outcome complete = decode(data + 1, size - 1, may_compress, max_bytes, size, true);
+    struct outcome cut = decode(data + 1, size - 1, may_compress, max_bytes, chunk, false);
     require(complete.crc == cut.crc && complete.events == cut.events);
     require(complete.is_within == cut.is_within);
     return 0;

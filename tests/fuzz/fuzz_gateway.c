@@ -53,8 +53,7 @@ pending_transaction_new(uint64_t conn)
         struct publish_fields publish = {.body = blob_copy(slice_from_text("a body"))};
         require(transaction_add_send(t, &target, &publish) == 0);
     }
-    require(transaction_add_settlement(t, 0, &(struct settle_fields){.has_id = true}) ==
-            0);
+    require(transaction_add_settlement(t, 0, &(struct settle_fields){.has_id = true}) == 0);
     return transaction_request_new(t, conn, slice_of(NULL, 0));
 }
 
@@ -120,8 +119,7 @@ static struct gateway *
 gateway_with_clients(struct state *state)
 {
     const struct gateway_options options = {1, 1, 1000, {send_cb, event_cb, NULL}};
-    const struct gateway_header welcome = {GATEWAY_WELCOME, 1, 1,
-                                           .nonce = options.id + 2};
+    const struct gateway_header welcome = {GATEWAY_WELCOME, 1, 1, .nonce = options.id + 2};
     const struct gateway_view view = {.leader = LEADER};
     state->epoch_floor_ms = 1;
     state->epoch_leader = LEADER;
@@ -130,9 +128,7 @@ gateway_with_clients(struct state *state)
     require(gateway_receive(g, LEADER, &welcome, NULL, 1) == ST_OK);
     gateway_tick(g, view, 1);
     for (uint64_t conn = 1; conn <= CLIENTS; conn++) {
-        enum rpc_kind kind = conn <= 3   ? RPC_LOGIN
-                             : conn == 4 ? RPC_API_REQUEST
-                                         : RPC_TRANSACTION;
+        enum rpc_kind kind = conn <= 3 ? RPC_LOGIN : conn == 4 ? RPC_API_REQUEST : RPC_TRANSACTION;
         struct rpc_msg *rpc = pending_request_new(kind, conn, API_RECEIVE);
         if (conn == 1)
             CONTAINER_OF(rpc, struct request, rpc)->login->publish.body =
@@ -195,8 +191,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (data[0] % 4 == 0) {
         check_up(rest);
     } else if (data[0] % 4 == 1) {
-        check_down(rest,
-                   (enum api_operation)(data[0] / 4 % (API_SUBSCRIPTION_LIST + 1)));
+        check_down(rest, (enum api_operation)(data[0] / 4 % (API_SUBSCRIPTION_LIST + 1)));
     } else {
         struct state *state = state_new();
         struct gateway *g = gateway_with_clients(state);

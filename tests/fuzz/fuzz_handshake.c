@@ -21,8 +21,7 @@ check_upgrade(const struct http_upgrade *upgrade)
         if (http_queue_name(upgrade->host, domains[i], name, &name_size) == ST_OK)
             require(name_size <= LIMIT_HOST_LABEL_BYTES);
     }
-    require(upgrade->server_max_window_bits >= 9 &&
-            upgrade->server_max_window_bits <= 15);
+    require(upgrade->server_max_window_bits >= 9 && upgrade->server_max_window_bits <= 15);
 }
 
 int

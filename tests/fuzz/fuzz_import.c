@@ -34,18 +34,13 @@ create_queues(struct world *w)
 
 /* Sends the frames until the leader rejects one. The second write is lost in a failover. */
 static void
-send_frames(struct world *w,
-            struct import_progress *p,
-            struct slice frames,
-            size_t chunk)
+send_frames(struct world *w, struct import_progress *p, struct slice frames, size_t chunk)
 {
     struct uuid task = p->task;
     unsigned code = 0;
-    for (int i = 0;
-         i < WRITES_MAX && code == 0 && (p->next_offset < frames.size || i < 3); i++) {
+    for (int i = 0; i < WRITES_MAX && code == 0 && (p->next_offset < frames.size || i < 3); i++) {
         size_t offset = (size_t)p->next_offset;
-        struct slice data =
-            slice_of(frames.data + offset, min_u64(chunk, frames.size - offset));
+        struct slice data = slice_of(frames.data + offset, min_u64(chunk, frames.size - offset));
         code = broker_import_write(w->b, &task, offset, data, p);
         require(p->next_offset <= frames.size && p->messages <= p->total);
         if (i == 1)
@@ -63,16 +58,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct import_progress progress = {0};
     if (size < 1 + IMPORT_FRAME_HEADER_BYTES)
         return 0;
-    size_t header_size =
-        min_u64((uint64_t)get_u32(data + 2) + IMPORT_FRAME_HEADER_BYTES, size - 1);
+    size_t header_size = min_u64((uint64_t)get_u32(data + 2) + IMPORT_FRAME_HEADER_BYTES, size - 1);
     world_init(&w, 1);
     world_lead(&w);
     create_queues(&w);
-    if (broker_import_begin(w.b, slice_of(data + 1, header_size), NULL, &progress) ==
-        0) {
+    if (broker_import_begin(w.b, slice_of(data + 1, header_size), NULL, &progress) == 0) {
         world_commit(&w);
-        send_frames(&w, &progress,
-                    slice_of(data + 1 + header_size, size - 1 - header_size),
+        send_frames(&w, &progress, slice_of(data + 1 + header_size, size - 1 - header_size),
                     16 + (size_t)data[0] * 16);
     }
     world_tick(&w, 30000); /* Runs the expiry step on the imported data. */

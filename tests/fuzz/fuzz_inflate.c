@@ -67,8 +67,7 @@ inflate_slowly(struct slice packed, size_t max_bytes, struct bytes *out)
         else if (result != Z_OK && result != Z_BUF_ERROR)
             status = ST_CORRUPT;
     }
-    if (status == ST_OK && packed.size > 0 && !ended &&
-        (z.data_type & AT_BLOCK_END) == 0)
+    if (status == ST_OK && packed.size > 0 && !ended && (z.data_type & AT_BLOCK_END) == 0)
         status = ST_CORRUPT;
     inflateEnd(&z);
     return status;

@@ -49,8 +49,8 @@ fix_publish(uint8_t *fields, size_t size, bool with_body)
     if (with_body)
         put_u32(fields + 48, crc32c(0, fields + size - body_size, body_size));
     uint32_t crc = crc32c(0, fields, 52);
-    put_u32(fields + 52, crc32c(crc, fields + PUBLISH_HEADER_BYTES,
-                                size - PUBLISH_HEADER_BYTES - body_size));
+    put_u32(fields + 52,
+            crc32c(crc, fields + PUBLISH_HEADER_BYTES, size - PUBLISH_HEADER_BYTES - body_size));
 }
 
 static void
@@ -72,8 +72,8 @@ fix_entry(uint8_t *entry, size_t size, bool with_bodies)
 static bool
 lies_within(struct slice inner, struct slice complete)
 {
-    return inner.size == 0 || (inner.data >= complete.data &&
-                               inner.data + inner.size <= slice_end(complete));
+    return inner.size == 0 ||
+           (inner.data >= complete.data && inner.data + inner.size <= slice_end(complete));
 }
 
 /* Decodes the entry and checks that it encodes to the same bytes. Returns true if the
@@ -85,8 +85,7 @@ check_decoding(struct slice entry)
     struct record record;
     struct bytes again = {0};
     bool has_create = false;
-    bool can_encode =
-        !entry_has_skipped(entry); /* A skipped record decodes as a NOOP. */
+    bool can_encode = !entry_has_skipped(entry); /* A skipped record decodes as a NOOP. */
     enum status status = entry_open(&reader, entry);
     if (status == ST_OK)
         entry_begin(&again, reader.timestamp_ms);

@@ -64,8 +64,7 @@ static bool
 is_same_login(const struct login_fields *a, const struct login_fields *b)
 {
     return a->queue == b->queue && a->type == b->type && a->role == b->role &&
-           a->username_size == b->username_size &&
-           a->password_size == b->password_size &&
+           a->username_size == b->username_size && a->password_size == b->password_size &&
            is_same(a->username, b->username, a->username_size) &&
            is_same(a->password, b->password, a->password_size) &&
            a->has_capacity == b->has_capacity && a->capacity == b->capacity &&
@@ -87,10 +86,10 @@ is_same_admin(const struct admin_fields *a, const struct admin_fields *b)
             return false;
     return a->command == b->command && a->has_subscribe == b->has_subscribe &&
            a->subscribe_secs == b->subscribe_secs && a->flag == b->flag &&
-           a->has_date == b->has_date && a->day == b->day &&
-           a->is_before == b->is_before && a->is_open == b->is_open &&
-           a->has_id == b->has_id && uuid_compare(&a->id, &b->id) == 0 &&
-           a->count == b->count && is_same_publish(&a->publish, &b->publish);
+           a->has_date == b->has_date && a->day == b->day && a->is_before == b->is_before &&
+           a->is_open == b->is_open && a->has_id == b->has_id &&
+           uuid_compare(&a->id, &b->id) == 0 && a->count == b->count &&
+           is_same_publish(&a->publish, &b->publish);
 }
 
 static bool
@@ -110,8 +109,7 @@ static bool
 is_same_request(const struct request *a, const struct request *b)
 {
     if (a->rpc.kind != b->rpc.kind || a->code != b->code || a->ends != b->ends ||
-        a->context_size != b->context_size ||
-        !is_same(a->context, b->context, a->context_size) ||
+        a->context_size != b->context_size || !is_same(a->context, b->context, a->context_size) ||
         a->reply.number != b->reply.number || a->reply.setting != b->reply.setting)
         return false;
     if (a->rpc.kind == RPC_PUBLISH)
@@ -123,8 +121,7 @@ is_same_request(const struct request *a, const struct request *b)
     if (a->rpc.kind == RPC_TRANSACTION)
         return is_same_transaction(a->transaction, b->transaction);
     if (a->rpc.kind == RPC_SETTLE)
-        return a->settle.has_id == b->settle.has_id &&
-               a->settle.outcome == b->settle.outcome &&
+        return a->settle.has_id == b->settle.has_id && a->settle.outcome == b->settle.outcome &&
                uuid_compare(&a->settle.id, &b->settle.id) == 0;
     return a->rpc.kind != RPC_CAPACITY || a->capacity == b->capacity;
 }
@@ -135,12 +132,10 @@ check_delivery(const struct publish_fields *f)
     struct bytes out = {0};
     struct message_view view = {.fields = f->fields};
     view.fields.received_ms = 1794233033000;
-    view.fields.body_size =
-        f->body->size - f->fields.key_size - f->fields.attributes_size;
+    view.fields.body_size = f->body->size - f->fields.key_size - f->fields.attributes_size;
     struct delivery d = {.has_id = true, .body = f->body, .fields = view.fields};
     delivery_format(&d, &out);
-    struct slice key =
-        slice_of(f->body->data + view.fields.body_size, f->fields.key_size);
+    struct slice key = slice_of(f->body->data + view.fields.body_size, f->fields.key_size);
     require(utf8_is_valid(key));
     /* The computed size does not include the escapes in the message key. */
     require(out.size == message_frame_size(&view) + json_escaped_size(key) - key.size);
@@ -170,8 +165,8 @@ check_publish(const struct input *m, const struct publish_fields *f)
     require(message_fields_are_valid(&f->fields));
     require(f->body->size >= f->fields.key_size);
     require(f->counted_bytes <= f->body->size - f->fields.key_size);
-    struct slice body = slice_of(f->body->data, f->body->size - f->fields.key_size -
-                                                    f->fields.attributes_size);
+    struct slice body =
+        slice_of(f->body->data, f->body->size - f->fields.key_size - f->fields.attributes_size);
     if (f->fields.type == 2)
         require(base64_is_valid(body));
     if (m->is_text && json_parse(&table, m->payload) == JSON_IS_OBJECT) {
@@ -223,15 +218,13 @@ check_admin(const struct input *m, const struct request *r)
 {
     const struct admin_fields *f = r->admin;
     require(f->command <= ADMIN_REMOTE);
-    require(f->command != ADMIN_REMOTE ||
-            slice_equal(blob_slice(f->remote.request), m->payload));
+    require(f->command != ADMIN_REMOTE || slice_equal(blob_slice(f->remote.request), m->payload));
     check_settings(&f->settings);
     require((f->publish.body != NULL) == (f->command == ADMIN_ADDMSG && r->code == 0));
     check_publish(m, &f->publish);
     if (r->code != 0)
         return;
-    require(f->subscribe_secs == 0 ||
-            (f->subscribe_secs >= 30 && f->subscribe_secs <= 900));
+    require(f->subscribe_secs == 0 || (f->subscribe_secs >= 30 && f->subscribe_secs <= 900));
     if (f->command == ADMIN_GETMSGS || f->command == ADMIN_GETDLQMSGS) {
         require(f->count >= 1 && f->count <= LIMIT_LIST_COUNT);
         require(f->is_open != f->has_id);
@@ -296,8 +289,7 @@ check_request(const struct input *m, const struct request *r)
     } else if (r->rpc.kind == RPC_TRANSACTION) {
         check_transaction(r);
     } else if (r->rpc.kind == RPC_CAPACITY && r->code == 0) {
-        require((r->capacity >= 1 || m->source.is_extended) &&
-                r->capacity <= LIMIT_CAPACITY);
+        require((r->capacity >= 1 || m->source.is_extended) && r->capacity <= LIMIT_CAPACITY);
     } else if (r->rpc.kind == RPC_REFUSED) {
         require(r->code != 0);
     }
@@ -306,9 +298,8 @@ check_request(const struct input *m, const struct request *r)
 static struct request *
 parse(struct request_parser *p, const struct input *m)
 {
-    struct request *r = m->is_login
-                            ? request_parse_login(p, 1, 1, m->is_text, m->payload)
-                            : request_parse(p, &m->source, m->is_text, m->payload);
+    struct request *r = m->is_login ? request_parse_login(p, 1, 1, m->is_text, m->payload)
+                                    : request_parse(p, &m->source, m->is_text, m->payload);
     require(r != NULL);
     return r;
 }

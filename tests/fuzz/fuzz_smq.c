@@ -14,8 +14,8 @@
  * The body also serves as the stored attributes of the message in a reply, and the length of the
  * first line selects their encoding.
  *
- * The properties of a sent message must convert back to XML. An API request to the core must respect its limits, and a response must be XML or
- * empty. */
+ * The properties of a sent message must convert back to XML. An API request to the core must
+ * respect its limits, and a response must be XML or empty. */
 #include "base/mem.h"
 #include "base/text/text.h"
 #include "encoding/smq_block.h"
@@ -48,9 +48,8 @@ make_keys(void)
     key->id[0] = 'k';
     key->secret_size[0] = 1;
     key->secret[0][0] = 's';
-    require(
-        access_rules_parse(slice_from_text("*:publish,consume,inspect,manage,admin"),
-                           key, &error) == ST_OK);
+    require(access_rules_parse(slice_from_text("*:publish,consume,inspect,manage,admin"), key,
+                               &error) == ST_OK);
     return keys;
 }
 
@@ -74,8 +73,7 @@ put_request(struct slice first, struct slice body, struct bytes *out)
     base64_encode(slice_of(hash, sizeof hash), signature);
     bytes_put_slice(out, first);
     bytes_printf(out,
-                 " HTTP/1.1\r\nHost: h\r\nDate: " DATE
-                 "\r\nAuthorization: MNS k:%.28s\r\n"
+                 " HTTP/1.1\r\nHost: h\r\nDate: " DATE "\r\nAuthorization: MNS k:%.28s\r\n"
                  "Content-Length: %zu\r\n\r\n",
                  (const char *)signature, body.size);
     bytes_put_slice(out, body);
@@ -86,10 +84,9 @@ static void
 check_sent(const struct api_send *send)
 {
     struct slice all = blob_slice(send->publish.body);
-    struct slice text =
-        slice_of(all.data, all.size - send->publish.fields.attributes_size);
-    struct content content = {
-        .own = slice_of(slice_end(text), send->publish.fields.attributes_size)};
+    struct slice text = slice_of(all.data, all.size - send->publish.fields.attributes_size);
+    struct content content = {.own =
+                                  slice_of(slice_end(text), send->publish.fields.attributes_size)};
     struct slice rest = content.own;
     struct smq_property property;
     struct xml_document d;
@@ -116,11 +113,9 @@ fill_reply(struct api_request *api_request,
            struct slice attributes,
            uint8_t attributes_kind)
 {
-    require(api_request->entries <= API_ENTRIES &&
-            api_request->queue_size <= API_NAME_BYTES);
+    require(api_request->entries <= API_ENTRIES && api_request->queue_size <= API_NAME_BYTES);
     require(api_request->setting_count <= SETTING_COUNT);
-    for (unsigned i = 0; api_request->operation == API_SEND && i < api_request->entries;
-         i++)
+    for (unsigned i = 0; api_request->operation == API_SEND && i < api_request->entries; i++)
         check_sent(&api_request->send[i]);
     api_request->code = codes[how & 7];
     if (api_request->results != NULL)
@@ -177,8 +172,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     else
         put_request(first, rest, &request);
     struct access_keys *keys = make_keys();
-    struct http_io io = {
-        .now_ms = 1, .wall_ms = 1, .keys = keys, .out = &out, .to_core = &to_core};
+    struct http_io io = {.now_ms = 1, .wall_ms = 1, .keys = keys, .out = &out, .to_core = &to_core};
     http_context_init(&site, protocols, 1, NULL, 1);
     struct http_conn *c = http_conn_new(&site, 1, false, 1);
     require(c != NULL);

@@ -13,8 +13,8 @@
  * and must also be independent of how the input is split. */
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "queue/snapshot/digest.h"
 #include "queue/message/ledger.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
 #include "queue/snapshot/snapshot_scan.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -46,9 +46,8 @@ fix_message(uint8_t *fields, size_t size)
     size_t key_size = get_u32(fields + KEY_SIZE_AT);
     if (key_size > size - SNAPSHOT_MESSAGE_HEADER_BYTES)
         return;
-    put_u32(fields + BODY_CRC_AT,
-            crc32c(0, fields + SNAPSHOT_MESSAGE_HEADER_BYTES,
-                   size - SNAPSHOT_MESSAGE_HEADER_BYTES - key_size));
+    put_u32(fields + BODY_CRC_AT, crc32c(0, fields + SNAPSHOT_MESSAGE_HEADER_BYTES,
+                                         size - SNAPSHOT_MESSAGE_HEADER_BYTES - key_size));
 }
 
 static void
@@ -81,8 +80,7 @@ fix_snapshot(struct bytes *snapshot, bool with_bodies, bool with_trailer)
         counts.sessions += type == SNAPSHOT_SESSION;
         counts.blocks += type == SNAPSHOT_HISTORY;
         counts.messages += type == SNAPSHOT_MESSAGE || type == SNAPSHOT_COPY;
-        if (with_bodies && type == SNAPSHOT_MESSAGE &&
-            size >= SNAPSHOT_MESSAGE_HEADER_BYTES)
+        if (with_bodies && type == SNAPSHOT_MESSAGE && size >= SNAPSHOT_MESSAGE_HEADER_BYTES)
             fix_message(snapshot->data + fields, size);
         at = fields + size;
     }
@@ -200,8 +198,7 @@ check_life(struct state *s)
     require_valid(s);
     record.type = RECORD_QUEUE_DELETE;
     while (!list_is_empty(&s->queues)) {
-        record.queue =
-            CONTAINER_OF(s->queues.head.prev, struct queue, in_state)->number;
+        record.queue = CONTAINER_OF(s->queues.head.prev, struct queue, in_state)->number;
         state_apply_record(s, &record, s->timestamp_ms);
     }
     require_valid(s);

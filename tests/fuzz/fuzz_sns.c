@@ -48,8 +48,7 @@ check_notification(struct slice stored, struct message_fields fields)
     struct blob *blob = blob_copy(sns_contents(&message));
     content_init(&content, &(struct uuid){{0}}, blob, &fields, ATTRIBUTES_SQS);
     require(json_unescape(content.body, &json) == ST_OK);
-    require(utf8_is_valid(sns_contents(&json)) &&
-            sns_is_json_object(sns_contents(&json)));
+    require(utf8_is_valid(sns_contents(&json)) && sns_is_json_object(sns_contents(&json)));
     content_fini(&content);
     blob_put(blob);
     bytes_fini(&message);
@@ -72,16 +71,14 @@ check_changes(const struct api_request *request)
 static void
 check_api_request(const struct api_request *request)
 {
-    require(request->entries <= API_ENTRIES &&
-            request->queue_size <= STORED_NAME_BYTES);
+    require(request->entries <= API_ENTRIES && request->queue_size <= STORED_NAME_BYTES);
     require(request->setting_count < SETTING_COUNT);
     require(request->verdict.needed != 0 || request->viewer != NULL);
     check_changes(request);
     for (unsigned i = 0; i < request->entries; i++) {
         const struct api_send *send = &request->send[i];
         struct message_fields fields = send->publish.fields;
-        require(!send->publish.has_bad_labels &&
-                send->publish.dedup_size <= DEDUP_BYTES);
+        require(!send->publish.has_bad_labels && send->publish.dedup_size <= DEDUP_BYTES);
         require(send->publish.counted_bytes <= SNS_MESSAGE_BYTES);
         check_notification(blob_slice(send->publish.body), fields);
     }
@@ -138,12 +135,11 @@ render_attributes(struct slice attributes, bool is_sqs)
             return;
     if (!utf8_is_valid(attributes))
         return;
-    check_notification(attributes,
-                       (struct message_fields){
-                           .type = BODY_TEXT,
-                           .attributes_size = (uint32_t)attributes.size,
-                           .attributes_kind = is_sqs ? ATTRIBUTES_SQS : ATTRIBUTES_JSON,
-                       });
+    check_notification(attributes, (struct message_fields){
+                                       .type = BODY_TEXT,
+                                       .attributes_size = (uint32_t)attributes.size,
+                                       .attributes_kind = is_sqs ? ATTRIBUTES_SQS : ATTRIBUTES_JSON,
+                                   });
 }
 
 int
@@ -161,16 +157,14 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice rest = slice_of(data + 1, size - 1);
     enum mode mode = (enum mode)(data[0] & 3);
     bool is_variant = (data[0] & 4) != 0;
-    r = (struct http_request){.method = slice_from_text("POST"),
-                              .path = slice_from_text("/")};
+    r = (struct http_request){.method = slice_from_text("POST"), .path = slice_from_text("/")};
     add_header(&r, "host", "h");
     add_header(&r, "x-amz-date", TIMESTAMP);
     if (mode == MODE_STORED) {
         render_attributes(rest, is_variant);
     } else if (mode != MODE_FORGED) {
         r.body = rest;
-        sign(&r, &context->hasher, mode == MODE_SNS ? "sns" : "sts", SIGNED, auth,
-             sizeof auth);
+        sign(&r, &context->hasher, mode == MODE_SNS ? "sns" : "sts", SIGNED, auth, sizeof auth);
         require(http_handler_sns.is_for(&r));
         (void)exchange(&r, data[0] >> 2);
     } else {

@@ -40,8 +40,7 @@ static struct access_keys *keys;
 static void
 check_api_request(const struct api_request *api_request)
 {
-    require(api_request->entries <= API_ENTRIES &&
-            api_request->queue_size <= API_NAME_BYTES);
+    require(api_request->entries <= API_ENTRIES && api_request->queue_size <= API_NAME_BYTES);
     require(api_request->setting_count <= SETTING_COUNT &&
             api_request->target_size <= API_NAME_BYTES);
     require(api_request->wait_secs <= LIMIT_WAIT_SECS &&
@@ -53,18 +52,14 @@ check_api_request(const struct api_request *api_request)
     while (metadata_next_change(&changes, &change, &entry))
         require(utf8_is_valid(entry.name) && utf8_is_valid(entry.value));
     require(reader_done(&changes));
-    for (unsigned i = 0; api_request->operation == API_SEND && i < api_request->entries;
-         i++) {
+    for (unsigned i = 0; api_request->operation == API_SEND && i < api_request->entries; i++) {
         const struct api_send *s = &api_request->send[i];
-        size_t beside =
-            s->publish.fields.key_size + (size_t)s->publish.fields.attributes_size;
+        size_t beside = s->publish.fields.key_size + (size_t)s->publish.fields.attributes_size;
         size_t size = 0;
         require(s->publish.body->size > beside && s->publish.dedup_size <= DEDUP_BYTES);
-        struct slice wire =
-            slice_of(s->publish.body->data, s->publish.body->size - beside);
+        struct slice wire = slice_of(s->publish.body->data, s->publish.body->size - beside);
         require(utf8_is_valid(wire) && json_unescaped_size(wire, &size) == ST_OK);
-        require(size <= s->publish.counted_bytes &&
-                s->publish.counted_bytes <= SQS_MESSAGE_BYTES);
+        require(size <= s->publish.counted_bytes && s->publish.counted_bytes <= SQS_MESSAGE_BYTES);
     }
 }
 
@@ -93,11 +88,8 @@ check_response(const struct http_response *r)
 static unsigned
 exchange(struct core *core, const struct http_request *request)
 {
-    struct http_exchange x = {.request = request,
-                              .keys = keys,
-                              .now_ms = NOW_MS,
-                              .conn = 1,
-                              .state = context};
+    struct http_exchange x = {
+        .request = request, .keys = keys, .now_ms = NOW_MS, .conn = 1, .state = context};
     struct api_request *api_request = http_handler_sqs.build_request(&x);
     if (api_request != NULL) {
         check_api_request(api_request);
@@ -128,8 +120,8 @@ call_action(struct core *core, const char *action, struct slice body)
         snprintf(target, sizeof(target), "AmazonSQS.%s", action);
         add_header(&r, "x-amz-target", target);
     }
-    sign(&r, &context->hasher, "sqs", action == NULL ? SIGNED : SIGNED ";x-amz-target",
-         auth, sizeof(auth));
+    sign(&r, &context->hasher, "sqs", action == NULL ? SIGNED : SIGNED ";x-amz-target", auth,
+         sizeof(auth));
     return exchange(core, &r);
 }
 
@@ -154,9 +146,8 @@ static void
 receive_with(struct core *core, struct slice attributes, uint8_t how)
 {
     struct core_message m = {.sequence = 1, .received_ms = NOW_MS};
-    struct slice all =
-        slice_from_text("{\"QueueUrl\":\"q\",\"AttributeNames\":[\"All\"],"
-                        "\"MessageAttributeNames\":[\"All\"]}");
+    struct slice all = slice_from_text("{\"QueueUrl\":\"q\",\"AttributeNames\":[\"All\"],"
+                                       "\"MessageAttributeNames\":[\"All\"]}");
     if (!utf8_is_valid(attributes))
         return;
     for (size_t i = 0; (how & 16) == 0 && i < attributes.size; i++)
@@ -167,14 +158,12 @@ receive_with(struct core *core, struct slice attributes, uint8_t how)
     m.send.publish.body = blob_copy(attributes);
     m.send.publish.fields.type = 1;
     m.send.publish.fields.attributes_size = (uint32_t)attributes.size;
-    m.send.publish.fields.attributes_kind =
-        (how & 16) != 0 ? ATTRIBUTES_JSON : ATTRIBUTES_SQS;
+    m.send.publish.fields.attributes_kind = (how & 16) != 0 ? ATTRIBUTES_JSON : ATTRIBUTES_SQS;
     core_add_message(&core->queues[0], &m);
     if ((how & 4) != 0)
-        call_action(
-            core, NULL,
-            slice_from_text("Action=ReceiveMessage&QueueUrl=q&AttributeName.1=All"
-                            "&MessageAttributeName.1=All"));
+        call_action(core, NULL,
+                    slice_from_text("Action=ReceiveMessage&QueueUrl=q&AttributeName.1=All"
+                                    "&MessageAttributeName.1=All"));
     else
         call_action(core, "ReceiveMessage", all);
 }
@@ -198,8 +187,7 @@ use_policy(struct slice text)
         require(code == 0 || code == FAILURE_STATEMENT_EXISTS);
         require(policy_edit(code == 0 ? result : text, sid, none, &removed) == 0);
         require(removed.size == 0 ||
-                access_policy_check(slice_of(removed.data, removed.size)).fault ==
-                    FAULT_NONE);
+                access_policy_check(slice_of(removed.data, removed.size)).fault == FAULT_NONE);
     }
     bytes_fini(&added);
     bytes_fini(&removed);
@@ -213,9 +201,8 @@ read_metadata(struct core *core)
         return;
     call_action(core, "ListQueueTags", slice_from_text("{\"QueueUrl\":\"q\"}"));
     call_action(core, NULL, slice_from_text("Action=ListQueueTags&QueueUrl=q"));
-    call_action(
-        core, NULL,
-        slice_from_text("Action=GetQueueAttributes&QueueUrl=q&AttributeName.1=All"));
+    call_action(core, NULL,
+                slice_from_text("Action=GetQueueAttributes&QueueUrl=q&AttributeName.1=All"));
 }
 
 int
@@ -231,8 +218,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct core core;
     core = (struct core){.now_ms = NOW_MS};
     struct slice rest = slice_of(data + 1, size - 1);
-    require(call_action(&core, "CreateQueue",
-                        slice_from_text("{\"QueueName\":\"q\"}")) == 200);
+    require(call_action(&core, "CreateQueue", slice_from_text("{\"QueueName\":\"q\"}")) == 200);
     switch ((enum mode)(data[0] & 3)) {
     case MODE_JSON:
         call_action(&core, sqs_action_name((data[0] >> 2) % SQS_ACTION_COUNT), rest);

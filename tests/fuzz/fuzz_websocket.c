@@ -48,8 +48,8 @@ keys_cb(void *context)
 {
     struct access_keys *keys = access_keys_new(1);
     (void)context;
-    keys->keys[0] = (struct access_key){
-        .id_size = 3, .id = "key", .secret_size = {6}, .secret = {"secret"}};
+    keys->keys[0] =
+        (struct access_key){.id_size = 3, .id = "key", .secret_size = {6}, .secret = {"secret"}};
     return keys;
 }
 
@@ -150,14 +150,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     struct sockets s;
     struct dispatcher d = {.sockets = &s};
-    const struct websocket_options options = {"demo",
-                                              "",
-                                              "",
-                                              {"", ""},
-                                              {.wall_ms_cb = wall_ms_cb,
-                                               .keys_cb = keys_cb,
-                                               .put_cb = put_cb,
-                                               .put_context = &d}};
+    const struct websocket_options options = {
+        "demo",
+        "",
+        "",
+        {"", ""},
+        {.wall_ms_cb = wall_ms_cb, .keys_cb = keys_cb, .put_cb = put_cb, .put_context = &d}};
     size_t prefix = data[0] % (sizeof PREFIXES / sizeof PREFIXES[0]);
     size_t step = data[1] + 1u;
     bool continues = true;

@@ -29,8 +29,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     require(d.count >= 1 && d.count <= XML_ELEMENTS && d.elements[0].depth == 0);
     require(d.text.size <= size);
     for (size_t i = 0; i < d.count; i++) {
-        require(i == 0 || (d.elements[i].depth >= 1 &&
-                           d.elements[i].depth <= d.elements[i - 1].depth + 1));
+        require(i == 0 ||
+                (d.elements[i].depth >= 1 && d.elements[i].depth <= d.elements[i - 1].depth + 1));
         if (i < 16)
             check_element(&d.elements[i]);
     }

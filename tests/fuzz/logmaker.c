@@ -195,8 +195,7 @@ is_preallocated(const struct logmaker *m, uint32_t segment)
     size_t at = SEGMENT_HEADER_BYTES;
     while (at < b->size && b->data[at] == 0)
         at++;
-    return segment + 1 == m->segment_count && b->size >= SEGMENT_HEADER_BYTES &&
-           at >= b->size;
+    return segment + 1 == m->segment_count && b->size >= SEGMENT_HEADER_BYTES && at >= b->size;
 }
 
 uint32_t

@@ -55,7 +55,6 @@ void logmaker_fini(struct logmaker *m);
 void logmaker_damage(struct logmaker *m, const struct damage_at *at);
 /* Returns the number of records that a scan must find, or UINT32_MAX if it must fail.
  * clean_number is the record count at a clean stop, or 0. */
-uint32_t
-logmaker_expected(const struct logmaker *m, bool is_crashed, uint64_t clean_number);
+uint32_t logmaker_expected(const struct logmaker *m, bool is_crashed, uint64_t clean_number);
 
 #endif

@@ -2,12 +2,12 @@
 #include "tests/fuzz/records_fit.h"
 
 #include "base/limits.h"
-#include "queue/tenant/access.h"
 #include "queue/message/bulk.h"
-#include "queue/record/format_version.h"
 #include "queue/message/leased.h"
-#include "queue/topic/subscription.h"
+#include "queue/record/format_version.h"
 #include "queue/task.h"
+#include "queue/tenant/access.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
 #include <string.h>
@@ -79,9 +79,9 @@ static struct slice
 last_published(const struct fit *fit)
 {
     size_t size = fit->published.size;
-    return size == 0 ? slice_of(NULL, 0)
-                     : slice_of(fit->published.data + ENTRY_HEADER_BYTES,
-                                size - ENTRY_HEADER_BYTES);
+    return size == 0
+               ? slice_of(NULL, 0)
+               : slice_of(fit->published.data + ENTRY_HEADER_BYTES, size - ENTRY_HEADER_BYTES);
 }
 
 /* Returns true if some queue contains a message with this id. */
@@ -134,8 +134,8 @@ fit_topic_publish(struct fit *fit, const struct queue *q, struct record *record)
 static bool
 is_just_made(const struct state *s, const struct queue *q)
 {
-    return q->created_ms > s->timestamp_ms && q->counts.messages == 0 &&
-           q->topic == NULL && !q->is_dedicated;
+    return q->created_ms > s->timestamp_ms && q->counts.messages == 0 && q->topic == NULL &&
+           !q->is_dedicated;
 }
 
 /* Adjusts a record that sets, moves or deletes a subscription to the topic q. The subscription's
@@ -157,8 +157,7 @@ fit_subscription(const struct state *s,
     if (type != RECORD_SUBSCRIPTION_SET)
         return old != NULL;
     for (uint32_t i = 0; i < t->subscription_count; i++)
-        if (t->subscriptions[i] != old &&
-            t->subscriptions[i]->fields.slot == fields->slot)
+        if (t->subscriptions[i] != old && t->subscriptions[i]->fields.slot == fields->slot)
             return false;
     return true;
 }
@@ -169,8 +168,7 @@ static bool
 fit_feed(const struct fit *fit, const struct queue *q, struct record_feed *feed)
 {
     const struct queue_task *task = task_running(q, TASK_REPLAY);
-    const struct subscription *sub =
-        subscription_first_of(fit->state, slice_from_text(q->name));
+    const struct subscription *sub = subscription_first_of(fit->state, slice_from_text(q->name));
     struct record_publish publish;
     struct slice rest = feed->messages = last_published(fit);
     if (q->subscription_count == 0 || topic_read_message(&rest, &publish) != ST_OK)
@@ -182,8 +180,7 @@ fit_feed(const struct fit *fit, const struct queue *q, struct record_feed *feed)
     feed->cursor = sub->topic->topic->end;
     feed->order = q->next_order;
     feed->count = 1;
-    return (m == NULL || m->state == MESSAGE_DEAD) &&
-           feed->order < RECORD_NUMBER_LIMIT / 2 &&
+    return (m == NULL || m->state == MESSAGE_DEAD) && feed->order < RECORD_NUMBER_LIMIT / 2 &&
            (!uuid_is_zero(&feed->task) || sub->fields.position.is_behind);
 }
 
@@ -267,9 +264,7 @@ fit_return(const struct state *s, const struct queue *q, struct record_return *f
 /* Sets the record's `count` to the number of durable messages in q whose leases have
  * expired. */
 static bool
-fit_leases_over(const struct fit *fit,
-                const struct queue *q,
-                struct record_leases_over *fields)
+fit_leases_over(const struct fit *fit, const struct queue *q, struct record_leases_over *fields)
 {
     fields->count = 0;
     const struct message *m = leased_first(q);
@@ -322,8 +317,7 @@ fit_task(const struct queue *q, struct queue_task *task)
     fit_id(&task->id);
     /* Later records add to the number of moved messages, which must not overflow. */
     task->moved %= UINT32_MAX;
-    return task->state != TASK_RUNNING ||
-           task_running(q, task->kind) == task_by_id(q, &task->id);
+    return task->state != TASK_RUNNING || task_running(q, task->kind) == task_by_id(q, &task->id);
 }
 
 /* Adjusts a record of a task step, and keeps only the first of the message moves that
@@ -337,10 +331,8 @@ fit_step(struct fit *fit, const struct queue *q, struct record_task_step *step)
     fit_id(&id);
     fit_id(&step->id);
     const struct queue_task *task = task_by_id(q, &step->id);
-    const struct message *m =
-        task == NULL ? NULL : task_message(fit->state, q, task->kind, &id);
-    if (task == NULL || task->state != TASK_RUNNING || m == NULL ||
-        !task_matches(task, m))
+    const struct message *m = task == NULL ? NULL : task_message(fit->state, q, task->kind, &id);
+    if (task == NULL || task->state != TASK_RUNNING || m == NULL || !task_matches(task, m))
         return false;
     const struct queue *to = task_destination(fit->state, task, m);
     if (to == NULL || to->topic != NULL || !fit_order(to, &order))

@@ -7,9 +7,9 @@
 #ifndef HF_TESTS_RECORDS_FIT_H
 #define HF_TESTS_RECORDS_FIT_H
 
-#include "queue/topic/envelope.h"
 #include "queue/state.h"
 #include "queue/task.h"
+#include "queue/topic/envelope.h"
 
 struct fit {
     struct state *state;

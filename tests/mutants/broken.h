@@ -73,13 +73,13 @@ enum broken {
     /* Queue: messages are delivered by arrival instead of in the queue's delivery
      * order. */
     BROKEN_ORDER,
-    BROKEN_NACK,    /* Queue: a rejected message is not dead-lettered. */
-    BROKEN_END,     /* Queue: a session that ends loses in-flight messages. */
-    BROKEN_LEASE,   /* Queue: a lease is dropped at failover. */
-    BROKEN_HANDLE,  /* Queue: lease numbers restart when a message is requeued. */
-    BROKEN_COUNT,   /* Queue: the delivery count is reset when a lease ends. */
-    BROKEN_RETRY,   /* Queue: a requeued message skips its retry delay. */
-    BROKEN_BLOCKED, /* Queue: a message is not marked as blocked behind a failed one. */
+    BROKEN_NACK,        /* Queue: a rejected message is not dead-lettered. */
+    BROKEN_END,         /* Queue: a session that ends loses in-flight messages. */
+    BROKEN_LEASE,       /* Queue: a lease is dropped at failover. */
+    BROKEN_HANDLE,      /* Queue: lease numbers restart when a message is requeued. */
+    BROKEN_COUNT,       /* Queue: the delivery count is reset when a lease ends. */
+    BROKEN_RETRY,       /* Queue: a requeued message skips its retry delay. */
+    BROKEN_BLOCKED,     /* Queue: a message is not marked as blocked behind a failed one. */
     BROKEN_RETRY_COUNT, /* Queue: a delivery resets the retry count. */
     BROKEN_KEYS,        /* Queue: an ordered message key blocks no messages. */
     BROKEN_LIMIT,       /* Queue: a message key has no in-flight limit. */
@@ -95,16 +95,16 @@ enum broken {
     BROKEN_BOTH,       /* A task leaves a copy of each message that it moves. */
     BROKEN_NEITHER,    /* Messages that a task has moved are lost at failover. */
     BROKEN_TASK_RESET, /* Messages that a task moves retain their delivery counts. */
-    BROKEN_SCOPE, /* A task moves messages that were dead-lettered after its start. */
+    BROKEN_SCOPE,      /* A task moves messages that were dead-lettered after its start. */
     /* A task skips messages that were dead-lettered just before its start. */
     BROKEN_BEHIND,
-    BROKEN_RATE,           /* The steps of a task run 50 ms early. */
-    BROKEN_CANCEL,         /* A cancelled task loses its count of moved messages. */
-    BROKEN_RESUME,         /* A new leader does not resume tasks. */
-    BROKEN_CREDIT,         /* An AMQP link has one credit too many. */
-    BROKEN_UNSEEN,         /* The last delivery of an AMQP link is not counted. */
-    BROKEN_TAKE,           /* A presettled delivery is sent before the commit. */
-    BROKEN_TEMPORARY_LEAK, /* A new leader never deletes an inherited temporary queue. */
+    BROKEN_RATE,            /* The steps of a task run 50 ms early. */
+    BROKEN_CANCEL,          /* A cancelled task loses its count of moved messages. */
+    BROKEN_RESUME,          /* A new leader does not resume tasks. */
+    BROKEN_CREDIT,          /* An AMQP link has one credit too many. */
+    BROKEN_UNSEEN,          /* The last delivery of an AMQP link is not counted. */
+    BROKEN_TAKE,            /* A presettled delivery is sent before the commit. */
+    BROKEN_TEMPORARY_LEAK,  /* A new leader never deletes an inherited temporary queue. */
     BROKEN_TEMPORARY_EARLY, /* A new leader does not wait for the queue's owner. */
     BROKEN_TTL,             /* A time to live is doubled. */
     /* Only the leader stores the text with which a consumer explains why it failed to
@@ -112,7 +112,7 @@ enum broken {
     BROKEN_REASON,
     BROKEN_ATTEMPT, /* A LEASE record omits the receive attempt. */
     BROKEN_EXHAUST, /* A receive request gets a message that is exhausted. */
-    BROKEN_DELETE, /* A delete is confirmed although its receipt handle was rejected. */
+    BROKEN_DELETE,  /* A delete is confirmed although its receipt handle was rejected. */
 
     BROKEN_CLOCK, /* The cluster clock mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_CLOCK_START,

@@ -6,10 +6,10 @@
 #include "tests/sim/archive.h"
 
 #include "base/mem.h"
-#include "tests/sim/disk.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "store/store.h"
+#include "tests/sim/disk.h"
 #include "tests/unit/store/memfiles.h"
 
 #include <stdio.h>
@@ -57,14 +57,13 @@ check_eviction(const struct sim_node *n, const char *fields)
         return;
     for (uint32_t i = 1; i <= s->node_count; i++) {
         const struct sim_archive *other = s->nodes[i].archive;
-        for (const struct memfile *f =
-                 other == NULL ? NULL : other->stores[STORE_ARCHIVE].files.first;
+        for (const struct memfile *f = other == NULL ? NULL
+                                                     : other->stores[STORE_ARCHIVE].files.first;
              f != NULL; f = f->next)
             if (segment_name_compare(f->name, name) == 0 && f->bytes.size > 0)
                 return;
     }
-    sim_violation(s, "topic-retention: node %u evicts the last copy of %s", n->id,
-                  file);
+    sim_violation(s, "topic-retention: node %u evicts the last copy of %s", n->id, file);
 }
 
 static void
@@ -84,22 +83,19 @@ post(void *ctx, struct store_job *job)
     struct sim *s = n->sim;
     const struct store_files files = memfiles_table(&a->files);
     if (a->store == NULL)
-        a->store = segment_store_new(
-            &files, &(struct segment_store_callbacks){give_cb, event_cb, a});
+        a->store =
+            segment_store_new(&files, &(struct segment_store_callbacks){give_cb, event_cb, a});
     mail_list_add(&a->jobs, &job->mail);
     if (a->busy_until_us > s->now_us)
         return;
     if (job->kind == STORE_JOB_SYNC)
         a->busy_until_us =
             s->now_us +
-            sim_range(s, 0,
-                      sim_disk_is_disturbed(n->disk) ? DISTURBED_SYNC_US : SYNC_US);
-    else if (job->kind == STORE_JOB_READ && a->files.kind == STORE_BACKLOG &&
-             sim_chance(s, 300))
+            sim_range(s, 0, sim_disk_is_disturbed(n->disk) ? DISTURBED_SYNC_US : SYNC_US);
+    else if (job->kind == STORE_JOB_READ && a->files.kind == STORE_BACKLOG && sim_chance(s, 300))
         a->busy_until_us =
             s->now_us +
-            sim_range(s, 0,
-                      s->now_us < n->disk->slow_until_us ? DISTURBED_READ_US : READ_US);
+            sim_range(s, 0, s->now_us < n->disk->slow_until_us ? DISTURBED_READ_US : READ_US);
 }
 
 static struct mail *
@@ -115,8 +111,8 @@ take(void *ctx, bool is_waiting)
 {
     struct sim_store *a = ctx;
     if (is_waiting)
-        sim_violation(a->node->sim, "node %u blocks while it waits for its %s",
-                      a->node->id, store_kind_name(a->files.kind));
+        sim_violation(a->node->sim, "node %u blocks while it waits for its %s", a->node->id,
+                      store_kind_name(a->files.kind));
     return take_all(&a->done);
 }
 
@@ -171,8 +167,7 @@ work(struct sim *s, struct sim_store *a)
         return now_ms + (a->busy_until_us - s->now_us) / 1000;
     for (struct mail *mail = take_all(&a->jobs), *next; mail != NULL; mail = next) {
         next = mail->next;
-        segment_store_handle(a->store, CONTAINER_OF(mail, struct store_job, mail),
-                             now_ms);
+        segment_store_handle(a->store, CONTAINER_OF(mail, struct store_job, mail), now_ms);
     }
     uint64_t at_ms = segment_store_step(a->store, now_ms);
     if (at_ms <= now_ms)
@@ -231,8 +226,7 @@ sim_archive_difference(struct sim_node *n)
 {
     const char *what = NULL;
     for (enum store_kind kind = 0; kind < STORE_KINDS && what == NULL; kind++)
-        what = memfiles_difference(&n->archive->stores[kind].files,
-                                   replica_state(n->replica));
+        what = memfiles_difference(&n->archive->stores[kind].files, replica_state(n->replica));
     return what;
 }
 
@@ -242,11 +236,10 @@ sim_archives_finish(struct sim *s)
     for (uint32_t i = 1; i <= s->node_count; i++) {
         struct sim_node *n = &s->nodes[i];
         for (enum store_kind kind = 0; n->is_member && kind < STORE_KINDS; kind++) {
-            const char *what = memfiles_difference(&n->archive->stores[kind].files,
-                                                   replica_state(n->replica));
+            const char *what =
+                memfiles_difference(&n->archive->stores[kind].files, replica_state(n->replica));
             if (what != NULL)
-                sim_violation(s,
-                              "%s: the files of node %u differ from the manifest: %s",
+                sim_violation(s, "%s: the files of node %u differ from the manifest: %s",
                               store_kind_name(kind), i, what);
         }
     }

@@ -95,9 +95,7 @@ struct blob *deep_body(uint32_t number, struct message_fields *fields);
 struct deep_message *deep_by_id(struct sim *s, const struct uuid *id);
 
 /* Checks a reply that a broker sends to a connected client. */
-void deep_reported(struct sim *s,
-                   const struct sim_conn *conn,
-                   const struct api_request *reply);
+void deep_reported(struct sim *s, const struct sim_conn *conn, const struct api_request *reply);
 
 /* Records that the operator starts to purge the messages with this key. */
 void deep_try_purge(struct sim *s, struct slice key);
@@ -107,8 +105,7 @@ void deep_purged(struct sim *s, const struct queue *q, const struct bulk *bulk);
 
 /* Checks a message of any queue that the leader is about to page out to a shared
  * segment. */
-void
-deep_check_shared(struct sim *s, const struct state *state, const struct message *m);
+void deep_check_shared(struct sim *s, const struct state *state, const struct message *m);
 
 /* Checks that the dead-letter queue is within its limit. */
 void deep_check_state(struct sim *s, const struct state *state);

@@ -1,8 +1,8 @@
 /* Lets simulated publishers and subscribers send batches (rpc/client_batch.h).
  *
- * A client creates one operation and one request for each publish or ack, as usual, and the requests
- * are then merged into a batch. The checks see each entry of a batch as the single request or reply
- * that it replaces, so every check of publishes and acks also applies to batches. */
+ * A client creates one operation and one request for each publish or ack, as usual, and the
+ * requests are then merged into a batch. The checks see each entry of a batch as the single request
+ * or reply that it replaces, so every check of publishes and acks also applies to batches. */
 #ifndef HF_SIM_BATCHES_H
 #define HF_SIM_BATCHES_H
 
@@ -26,8 +26,9 @@ union sim_single {
 /* Returns true if the client sends its publishes or acks in batches. */
 bool batches_are_used(const struct sim *s, const struct sim_client *c);
 
-/* Adds a publish or an ack to the client's next batch, or sends it at once if the client does not use
- * batches. Takes ownership of r. The client must call batches_flush() before it sends anything else. */
+/* Adds a publish or an ack to the client's next batch, or sends it at once if the client does not
+ * use batches. Takes ownership of r. The client must call batches_flush() before it sends anything
+ * else. */
 void batches_add(struct sim *s, struct sim_client *c, struct request *r);
 
 /* Sends the requests that batches_add() has collected, if any. */

@@ -40,8 +40,8 @@ enum bound_topic {
     BOUND_TOPICS,
 };
 
-/* The maximum number of copies that one publish owes to one queue. BOUND_FALLBACK can get the copies
- * of two subscriptions. */
+/* The maximum number of copies that one publish owes to one queue. BOUND_FALLBACK can get the
+ * copies of two subscriptions. */
 #define BOUND_COPIES 2
 
 /* The copies of one publish in one queue. */
@@ -119,15 +119,12 @@ void bound_confirmed(struct sim *s, uint32_t number, const struct uuid *id);
 
 /* Checks a message that a consumer has received for a request that it sent at asked_us. Returns the
  * record of that copy, or NULL if the copy is not tracked. */
-struct bound_copy *bound_seen(struct sim *s,
-                              enum bound_queue queue,
-                              const struct api_message *m,
-                              uint64_t asked_us);
+struct bound_copy *
+bound_seen(struct sim *s, enum bound_queue queue, const struct api_message *m, uint64_t asked_us);
 
 /* Stops requiring or forbidding copies, through this subscription, of its topic's messages from
  * the given sequence number on. */
-void
-bound_excuse_from(struct sim *s, const struct subscription *sub, uint64_t sequence);
+void bound_excuse_from(struct sim *s, const struct subscription *sub, uint64_t sequence);
 
 /* Stops requiring or forbidding copies of all earlier messages in the queue. */
 void bound_excuse_queue(struct sim *s, enum bound_queue queue);

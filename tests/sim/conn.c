@@ -4,9 +4,9 @@
 #include "tests/sim/conn.h"
 
 #include "base/mem.h"
+#include "rpc/api_request.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/outputs.h"
-#include "rpc/api_request.h"
 
 #include <assert.h>
 
@@ -16,8 +16,7 @@ sim_conn_find(const struct sim *s, uint64_t number)
     uint64_t connection = rpc_connection(number);
     if (connection == 0 || connection > s->conn_count || number >> RPC_CLIENT_SHIFT > 1)
         return NULL;
-    return number == connection ? s->conns[connection - 1]
-                                : s->conns[connection - 1]->link;
+    return number == connection ? s->conns[connection - 1] : s->conns[connection - 1]->link;
 }
 
 static struct sim_conn *
@@ -117,8 +116,7 @@ static void
 push_hangup(struct sim *s, struct sim_conn *c, uint64_t at_us)
 {
     sim_push(s, at_us,
-             &(struct sim_event){
-                 .type = EVENT_HANGUP, .target = c->client, .number = c->number});
+             &(struct sim_event){.type = EVENT_HANGUP, .target = c->client, .number = c->number});
 }
 
 static void
@@ -138,8 +136,7 @@ push_signal(struct sim *s, struct sim_conn *c, enum rpc_kind kind, uint64_t at_u
 static void
 push_closed(struct sim *s, struct sim_conn *c)
 {
-    uint64_t wait =
-        sim_chance(s, 700) ? sim_range(s, 50, 5000) : sim_range(s, 0, 3000000);
+    uint64_t wait = sim_chance(s, 700) ? sim_range(s, 50, 5000) : sim_range(s, 0, 3000000);
     if (c->reported < c->received) {
         c->reported = c->received;
         c->reported_bytes = c->received_bytes;
@@ -169,8 +166,7 @@ void
 sim_conn_send(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc)
 {
     assert(rpc->conn == c->number && c->is_client_open);
-    if (rpc->kind == RPC_LOGIN || rpc->kind == RPC_API_REQUEST ||
-        rpc->kind == RPC_TRANSACTION)
+    if (rpc->kind == RPC_LOGIN || rpc->kind == RPC_API_REQUEST || rpc->kind == RPC_TRANSACTION)
         c->has_login = true;
     if (rpc->kind == RPC_LOGIN)
         c->role = CONTAINER_OF(rpc, struct request, rpc)->login->role;
@@ -296,10 +292,9 @@ deliver(struct sim *s, struct sim_node *n, struct rpc_msg *rpc)
 {
     struct sim_conn *c = sim_conn_find(s, rpc->conn);
     if (c == NULL || c->node != n->id)
-        sim_violation(s, "node %u sends on connection %llu, which it does not serve",
-                      n->id, (unsigned long long)rpc->conn);
-    if (rpc->kind == RPC_CLOSE && c->link != NULL && c->link->is_server_open &&
-        !c->link->is_ending)
+        sim_violation(s, "node %u sends on connection %llu, which it does not serve", n->id,
+                      (unsigned long long)rpc->conn);
+    if (rpc->kind == RPC_CLOSE && c->link != NULL && c->link->is_server_open && !c->link->is_ending)
         close_at_node(s, c->link);
     if (!c->is_server_open || c->is_ending) {
         /* Releases the leases of a reply that cannot be delivered, as the server's

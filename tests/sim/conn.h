@@ -17,12 +17,11 @@ struct sim_conn {
     uint32_t leader;
     /* The number of the last leader epoch in which a broker handled the connection. */
     uint64_t epoch;
-    bool is_client_open; /* True if the client considers the connection open. */
-    bool is_server_open; /* True if the node considers the connection open. */
-    bool is_stuck;       /* If set, no more data passes in either direction. */
-    bool
-        may_be_abandoned; /* True if a request was pending at the last two failovers. */
-    bool is_timed_out;    /* If set, the RPC_CLOSED reports a consumer timeout. */
+    bool is_client_open;   /* True if the client considers the connection open. */
+    bool is_server_open;   /* True if the node considers the connection open. */
+    bool is_stuck;         /* If set, no more data passes in either direction. */
+    bool may_be_abandoned; /* True if a request was pending at the last two failovers. */
+    bool is_timed_out;     /* If set, the RPC_CLOSED reports a consumer timeout. */
     /* True if a login was sent. The broker must then get an RPC_CLOSED at the end. */
     bool has_login;
     uint64_t up_free_us;
@@ -69,8 +68,9 @@ struct sim_conn {
 /* Connects the client to a random node. Returns NULL if the node refuses. */
 struct sim_conn *sim_conn_open(struct sim *s, uint32_t client);
 
-/* Adds a second broker client with the index 1 to the connection c, as an AMQP link is. It is simulated
- * as a connection of its own to the same node, which also ends if the gateway closes c. */
+/* Adds a second broker client with the index 1 to the connection c, as an AMQP link is. It is
+ * simulated as a connection of its own to the same node, which also ends if the gateway closes
+ * c. */
 struct sim_conn *sim_conn_open_link(struct sim *s, struct sim_conn *c, uint32_t client);
 
 /* Returns NULL if no connection has this number. */

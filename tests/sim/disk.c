@@ -46,8 +46,7 @@ sim_disk_record(const struct sim_disk *d, uint64_t index)
 const struct rlog_entry *
 sim_disk_entry(const struct sim_disk *d, uint64_t index)
 {
-    if (d->view_count == 0 || index < d->view_first ||
-        index >= d->view_first + d->view_count)
+    if (d->view_count == 0 || index < d->view_first || index >= d->view_first + d->view_count)
         return NULL;
     return &d->records[sim_disk_record(d, index)].entry;
 }
@@ -77,11 +76,8 @@ sim_disk_done_at(struct sim_disk *d, uint64_t min, uint64_t max)
 }
 
 void
-sim_disk_push(struct sim_disk *d,
-              enum sim_event_type type,
-              uint64_t at,
-              uint64_t number,
-              void *object)
+sim_disk_push(
+    struct sim_disk *d, enum sim_event_type type, uint64_t at, uint64_t number, void *object)
 {
     sim_push(d->sim, at,
              &(struct sim_event){.type = type,
@@ -110,8 +106,7 @@ static uint64_t
 append(void *ctx, const struct rlog_entry *entries, uint32_t count)
 {
     struct sim_disk *d = ctx;
-    bool is_new =
-        d->view_count == 0 || entries[0].index >= d->view_first + d->view_count;
+    bool is_new = d->view_count == 0 || entries[0].index >= d->view_first + d->view_count;
     for (uint32_t i = 0; i < count; i++)
         push_record(d, &entries[i]);
     uint64_t at = sim_disk_done_at(d, 20, 400);
@@ -196,8 +191,7 @@ health(void *ctx, struct rlog_disk_health *ret_health)
 {
     const struct sim_disk *d = ctx;
     ret_health->is_full = d->sim->now_us < d->full_until_us;
-    ret_health->busy_ms =
-        d->is_syncing ? (d->sim->now_us - d->sync_began_us) / 1000 : 0;
+    ret_health->busy_ms = d->is_syncing ? (d->sim->now_us - d->sync_began_us) / 1000 : 0;
 }
 
 static void
@@ -361,8 +355,8 @@ rebuild_view(struct sim_disk *d)
      * docs/internals/raft.md). */
     const struct rlog_snapshot_meta *meta = &d->snapshots[0].meta;
     const struct rlog_entry *at = sim_disk_entry(d, meta->index);
-    bool is_joined = at != NULL ? at->term == meta->term
-                                : d->view_count > 0 && d->view_first == meta->index + 1;
+    bool is_joined =
+        at != NULL ? at->term == meta->term : d->view_count > 0 && d->view_first == meta->index + 1;
     if (!is_joined)
         sim_disk_discard(d, meta->index + 1);
 }

@@ -71,11 +71,8 @@ struct sim_disk {
 };
 
 /* disk.c */
-void sim_disk_push(struct sim_disk *d,
-                   enum sim_event_type type,
-                   uint64_t at_us,
-                   uint64_t number,
-                   void *object);
+void sim_disk_push(
+    struct sim_disk *d, enum sim_event_type type, uint64_t at_us, uint64_t number, void *object);
 /* Returns the completion time of an operation that takes min_us to max_us and starts
  * after all earlier ones. */
 uint64_t sim_disk_done_at(struct sim_disk *d, uint64_t min_us, uint64_t max_us);
@@ -96,8 +93,8 @@ void sim_incoming_write(void *ctx, struct blob *blob, uint32_t offset, uint32_t 
 void sim_incoming_finish(void *ctx);
 void sim_incoming_cancel(void *ctx);
 void sim_incoming_install(void *ctx);
-enum status sim_snapshot_read(
-    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk);
+enum status
+sim_snapshot_read(void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk);
 void sim_snapshot_hold(void *ctx, uint64_t index);
 void sim_snapshot_release(void *ctx, uint64_t index);
 void sim_snapshot_event(struct sim_disk *d,

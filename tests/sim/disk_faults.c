@@ -35,17 +35,15 @@ sim_disk_fill(struct sim_disk *d, uint64_t until_us)
 bool
 sim_disk_was_full(const struct sim_disk *d)
 {
-    return d->full_until_us != 0 &&
-           d->sim->now_us < d->full_until_us + FULL_BELIEVED_US;
+    return d->full_until_us != 0 && d->sim->now_us < d->full_until_us + FULL_BELIEVED_US;
 }
 
 bool
 sim_disk_is_disturbed(const struct sim_disk *d)
 {
     uint64_t now = d->sim->now_us;
-    return now < d->stall_until_us || now < d->slow_until_us ||
-           now < d->full_until_us || now < d->busy_until_us ||
-           now < d->slow_sync_ends_us;
+    return now < d->stall_until_us || now < d->slow_until_us || now < d->full_until_us ||
+           now < d->busy_until_us || now < d->slow_sync_ends_us;
 }
 
 /* --- Queries --- */
@@ -95,8 +93,7 @@ bool
 sim_disk_has_synced(const struct sim_disk *d, struct log_position position)
 {
     const struct rlog_entry *e = sim_disk_entry(d, position.index);
-    return e != NULL && e->term == position.term &&
-           sim_disk_record(d, position.index) < d->synced;
+    return e != NULL && e->term == position.term && sim_disk_record(d, position.index) < d->synced;
 }
 
 uint64_t
@@ -110,8 +107,7 @@ sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_members)
 {
     for (uint64_t i = sim_disk_last(d); i > sim_disk_snapshot(d); i--) {
         const struct rlog_entry *e = sim_disk_entry(d, i);
-        if (e->type == RLOG_CHANGE &&
-            rlog_members_decode(rlog_payload(e), ret_members) == ST_OK)
+        if (e->type == RLOG_CHANGE && rlog_members_decode(rlog_payload(e), ret_members) == ST_OK)
             return i;
     }
     *ret_members = d->snapshots[0].meta.members; /* All zero if there is no snapshot. */

@@ -71,8 +71,7 @@ sim_snapshot_finish(void *ctx)
 {
     struct sim_disk *d = ctx;
     bool has_capacity = has_space_for_snapshot(d);
-    uint64_t at =
-        d->sim->now_us > d->stall_until_us ? d->sim->now_us : d->stall_until_us;
+    uint64_t at = d->sim->now_us > d->stall_until_us ? d->sim->now_us : d->stall_until_us;
     if (at < d->slow_until_us)
         at += d->slow_ms * 1000; /* A snapshot is fsynced too. */
     seal(&d->local);
@@ -125,8 +124,7 @@ sim_incoming_finish(void *ctx)
     bool is_valid = wanted.size_bytes == d->incoming.meta.size_bytes &&
                     wanted.crc == d->incoming.meta.crc && has_space_for_snapshot(d);
     push_snapshot(d, is_valid ? RLOG_SNAPSHOT_COMPLETE : RLOG_SNAPSHOT_REFUSED,
-                  d->incoming_generation, 0,
-                  d->sim->now_us + sim_range(d->sim, 1000, 20000));
+                  d->incoming_generation, 0, d->sim->now_us + sim_range(d->sim, 1000, 20000));
 }
 
 void
@@ -181,8 +179,7 @@ make_current(struct sim_disk *d, struct sim_snapshot *snapshot)
 {
     drop_old(d);
     assert(d->snapshot_count < SIM_SNAPSHOTS);
-    memmove(&d->snapshots[1], &d->snapshots[0],
-            d->snapshot_count * sizeof d->snapshots[0]);
+    memmove(&d->snapshots[1], &d->snapshots[0], d->snapshot_count * sizeof d->snapshots[0]);
     d->snapshots[0] = *snapshot;
     d->snapshot_count++;
     memset(snapshot, 0, sizeof *snapshot);
@@ -190,15 +187,13 @@ make_current(struct sim_disk *d, struct sim_snapshot *snapshot)
 }
 
 enum status
-sim_snapshot_read(
-    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk)
+sim_snapshot_read(void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk)
 {
     const struct sim_snapshot *snapshot = find_snapshot(ctx, index);
     if (snapshot == NULL)
         return ST_NOTFOUND;
     size_t left = offset < snapshot->data.size ? snapshot->data.size - offset : 0;
-    *ret_chunk =
-        blob_copy(slice_of(snapshot->data.data + offset, left < max ? left : max));
+    *ret_chunk = blob_copy(slice_of(snapshot->data.data + offset, left < max ? left : max));
     return ST_OK;
 }
 
@@ -226,8 +221,7 @@ sim_snapshot_event(struct sim_disk *d,
                    uint64_t now_ms)
 {
     struct sim *s = d->sim;
-    bool is_local =
-        e->event == RLOG_SNAPSHOT_STORED || e->event == RLOG_SNAPSHOT_FAILED;
+    bool is_local = e->event == RLOG_SNAPSHOT_STORED || e->event == RLOG_SNAPSHOT_FAILED;
     if (e->generation != (is_local ? d->local_generation : d->incoming_generation))
         return; /* The snapshot was cancelled. */
     struct rlog_snapshot_meta meta = is_local ? d->local.meta : d->incoming.meta;
@@ -257,9 +251,8 @@ sim_snapshot_event(struct sim_disk *d,
 static void
 end_pending(struct sim_disk *d)
 {
-    bool is_newer =
-        d->is_local_finished &&
-        (d->snapshot_count == 0 || d->local.meta.index > d->snapshots[0].meta.index);
+    bool is_newer = d->is_local_finished &&
+                    (d->snapshot_count == 0 || d->local.meta.index > d->snapshots[0].meta.index);
     if (is_newer && sim_chance(d->sim, 500))
         make_current(d, &d->local);
     if (!d->is_installing || sim_chance(d->sim, 400))

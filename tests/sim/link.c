@@ -4,8 +4,8 @@
 #include "tests/sim/sim.h"
 
 #include "base/mem.h"
-#include "tests/sim/checker/checker.h"
 #include "raft/wire.h"
+#include "tests/sim/checker/checker.h"
 
 #include <string.h>
 
@@ -100,8 +100,7 @@ sim_link_send(struct sim *s, uint32_t from, uint64_t to, const struct rlog_frame
 /* Schedules an EVENT_LINK. Its number is the peer, with bit 32 for is_up and bit 33 for
  * is_refused. */
 static void
-push_change(
-    struct sim *s, struct sim_node *a, uint32_t peer, bool is_up, bool is_refused)
+push_change(struct sim *s, struct sim_node *a, uint32_t peer, bool is_up, bool is_refused)
 {
     uint64_t number = peer | (uint64_t)is_up << 32 | (uint64_t)is_refused << 33;
     uint64_t at_us = s->now_us + sim_range(s, 100, 5000);
@@ -109,11 +108,10 @@ push_change(
         /* The node must learn of a link's changes in order. */
         at_us = a->link_reported_us[peer] + 1;
     a->link_reported_us[peer] = at_us;
-    sim_push(s, at_us,
-             &(struct sim_event){.type = EVENT_LINK,
-                                 .target = a->id,
-                                 .incarnation = a->incarnation,
-                                 .number = number});
+    sim_push(
+        s, at_us,
+        &(struct sim_event){
+            .type = EVENT_LINK, .target = a->id, .incarnation = a->incarnation, .number = number});
 }
 
 void

@@ -24,7 +24,7 @@ struct link_client {
     bool is_producer;
     bool is_presettled;
     bool has_selector;
-    uint32_t exclusions; /* The messages that the link has declared undeliverable. */
+    uint32_t exclusions;      /* The messages that the link has declared undeliverable. */
     bool has_temporary_queue; /* True for the client of client_temporary.c. */
     uint64_t unsure;          /* The message whose publish has no reply yet, or 0. */
     /* The total number of deliveries that the client has allowed so far. It never
@@ -45,8 +45,7 @@ struct linked {
     /* True if the consumer's node has passed the delivery to the client. */
     bool has_passed;
     uint64_t counts_seen; /* One bit for each delivery count that a client has seen. */
-    uint64_t
-        excluded; /* The last connection that has declared it undeliverable, or 0. */
+    uint64_t excluded;    /* The last connection that has declared it undeliverable, or 0. */
     bool is_confirmed;
     /* True if the message may be missing, because a client tried to remove it or it has
      * a time to live. */
@@ -81,8 +80,7 @@ uint64_t links_new(struct sim *s);
 /* Returns the message with this number. An unknown number is a violation. */
 struct linked *links_message(struct sim *s, uint64_t number);
 /* Checks an RPC message that a broker sends to a connected client. */
-void
-links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg *rpc);
+void links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg *rpc);
 /* Records that the delivery of this message has timed out. Its client may never learn that. */
 void links_timed_out(struct sim *s, const struct uuid *id);
 /* Checks a delivery when it leaves the client's node. */
@@ -115,9 +113,8 @@ void dispatch_check_return(struct sim *s,
                            uint64_t now_ms);
 
 /* Checks that the epoch's leader has no overdue message in flight. */
-void dispatch_check_overdue(struct sim *s,
-                            const struct state *state,
-                            const struct sim_epoch *epoch);
+void
+dispatch_check_overdue(struct sim *s, const struct state *state, const struct sim_epoch *epoch);
 
 /* checker_selective.c */
 
@@ -135,17 +132,13 @@ const char *selective_group_of(const struct sim *s, uint64_t number);
 bool selective_may_exclude(const struct sim *s, uint64_t number);
 
 /* Returns true if m may be delivered before the earlier waiting message `other`. */
-bool selective_may_overtake(const struct sim *s,
-                            const struct message *m,
-                            const struct message *other);
+bool
+selective_may_overtake(const struct sim *s, const struct message *m, const struct message *other);
 
 /* Checks a waiting message that the leader is about to assign to the session `to`. */
-void selective_check_assignment(struct sim *s,
-                                const struct message *m,
-                                const struct session *to);
+void selective_check_assignment(struct sim *s, const struct message *m, const struct session *to);
 
 /* Checks a delivery of the message with this number that a broker sends to a client. */
-void
-selective_check_delivery(struct sim *s, const struct sim_conn *conn, uint64_t number);
+void selective_check_delivery(struct sim *s, const struct sim_conn *conn, uint64_t number);
 
 #endif

@@ -15,16 +15,15 @@
 static void
 usage(void)
 {
-    (void)fputs(
-        "usage: holdfast-sim [--seeds N] [--from S] [--minutes M] [--jobs N]\n"
-        "                    [--mode kills|chaos|both] [--nodes 1|3|5|mixed]\n"
-        "                    [--members on|off|mixed] [--duration-ms D]\n"
-        "                    [--mutant NAME] [--no-paging] [--no-shrink]\n"
-        "       holdfast-sim --seed S [--world W] [--plan PLAN] [--mode ..] [..]\n"
-        "                    [--brief|--verbose|--frames] [--shrink] [--digest]\n"
-        "       holdfast-sim --mutants [--seeds N] [--jobs N]\n"
-        "       holdfast-sim --print-plan --seed S [..]\n",
-        stderr);
+    (void)fputs("usage: holdfast-sim [--seeds N] [--from S] [--minutes M] [--jobs N]\n"
+                "                    [--mode kills|chaos|both] [--nodes 1|3|5|mixed]\n"
+                "                    [--members on|off|mixed] [--duration-ms D]\n"
+                "                    [--mutant NAME] [--no-paging] [--no-shrink]\n"
+                "       holdfast-sim --seed S [--world W] [--plan PLAN] [--mode ..] [..]\n"
+                "                    [--brief|--verbose|--frames] [--shrink] [--digest]\n"
+                "       holdfast-sim --mutants [--seeds N] [--jobs N]\n"
+                "       holdfast-sim --print-plan --seed S [..]\n",
+                stderr);
     exit(2);
 }
 
@@ -195,8 +194,7 @@ print_paging(const struct sim_counts *c)
                  "corrupted %llu); backlog deliveries %llu; runs without paging %llu\n",
                  (unsigned long long)c->paged_out, (unsigned long long)c->paged_in,
                  (unsigned long long)c->segments, (unsigned long long)c->key_segments,
-                 (unsigned long long)c->segments_dropped,
-                 (unsigned long long)c->segments_corrupted,
+                 (unsigned long long)c->segments_dropped, (unsigned long long)c->segments_corrupted,
                  (unsigned long long)c->drained, (unsigned long long)c->unpaged_runs);
 }
 
@@ -210,15 +208,14 @@ print_counts(const struct sim_counts *c)
                  (unsigned long long)c->fencings, (unsigned long long)c->recoveries,
                  (unsigned long long)c->torn, (unsigned long long)c->rejoins,
                  (unsigned long long)c->members, (unsigned long long)c->snapshots,
-                 (unsigned long long)c->snapshots_refused,
-                 (unsigned long long)c->installs, (unsigned long long)c->fatals);
+                 (unsigned long long)c->snapshots_refused, (unsigned long long)c->installs,
+                 (unsigned long long)c->fatals);
     (void)printf("clients: confirmed with durability 0 %llu, 1 %llu, 2 %llu; disk full "
                  "%llu; settled %llu; deliveries %llu; resumed %llu (refused %llu); "
                  "commands %llu (reads %llu); redriven %llu; copies %llu (delivered "
                  "%llu); API requests %llu (leases %llu, repeated sends %llu); moved "
                  "by tasks %llu; link deliveries %llu\n",
-                 (unsigned long long)c->published[0],
-                 (unsigned long long)c->published[1],
+                 (unsigned long long)c->published[0], (unsigned long long)c->published[1],
                  (unsigned long long)c->published[2], (unsigned long long)c->disk_full,
                  (unsigned long long)c->settled, (unsigned long long)c->delivered,
                  (unsigned long long)c->resumed, (unsigned long long)c->resumes_refused,
@@ -231,16 +228,13 @@ print_counts(const struct sim_counts *c)
                  (unsigned long long)c->of_topics, (unsigned long long)c->replayed);
     (void)printf("bound queues: %llu messages received, %llu of them checked against "
                  "their subscription\n",
-                 (unsigned long long)c->of_bindings,
-                 (unsigned long long)c->bindings_checked);
+                 (unsigned long long)c->of_bindings, (unsigned long long)c->bindings_checked);
     (void)printf("client batches: %llu with %llu entries, %llu recovered from the log, "
                  "%llu retried\n",
                  (unsigned long long)c->batches, (unsigned long long)c->batch_entries,
-                 (unsigned long long)c->batches_recovered,
-                 (unsigned long long)c->batches_retried);
+                 (unsigned long long)c->batches_recovered, (unsigned long long)c->batches_retried);
     (void)printf("transactions: %llu committed, %llu rejected\n",
-                 (unsigned long long)c->transactions,
-                 (unsigned long long)c->transactions_rejected);
+                 (unsigned long long)c->transactions, (unsigned long long)c->transactions_rejected);
     (void)printf("failover: reattached %llu, replies from the log %llu, retried %llu "
                  "(duplicates %llu), closed by their node %llu; frames with body "
                  "references %llu, continuation frames %llu\n",
@@ -273,17 +267,15 @@ do_many(const struct run_settings *t)
     struct run_total total;
     run_many(t, &total);
     print_counts(&total.counts);
-    (void)printf(
-        "seeds %llu to %llu: %.1f simulated hours, %llu entries committed, %llu "
-        "events; %llu seeds run twice, with the same trace\n",
-        (unsigned long long)t->from,
-        (unsigned long long)(t->from + total.passed + total.failed - 1),
-        (double)total.counts.virtual_ms / 3600000.0,
-        (unsigned long long)total.counts.entries,
-        (unsigned long long)total.counts.events, (unsigned long long)total.repeated);
+    (void)printf("seeds %llu to %llu: %.1f simulated hours, %llu entries committed, %llu "
+                 "events; %llu seeds run twice, with the same trace\n",
+                 (unsigned long long)t->from,
+                 (unsigned long long)(t->from + total.passed + total.failed - 1),
+                 (double)total.counts.virtual_ms / 3600000.0,
+                 (unsigned long long)total.counts.entries, (unsigned long long)total.counts.events,
+                 (unsigned long long)total.repeated);
     /* A long outage can keep a single run from paging, but that must be rare. */
-    if (!t->options.is_paging_off &&
-        total.counts.unpaged_runs > 1 + total.passed / 20) {
+    if (!t->options.is_paging_off && total.counts.unpaged_runs > 1 + total.passed / 20) {
         (void)printf("FAIL: too many runs did not page messages out and in\n");
         total.failed++;
     }
@@ -329,8 +321,7 @@ find_mutant(const struct command *c, const struct mutant *m)
     if (is_found)
         (void)printf("mutant %-24s found by %s %4llu: %s; %s\n", m->name,
                      m->plan == NULL ? "seed" : "its plan in world",
-                     (unsigned long long)total.first_failed, m->what,
-                     total.first_reason);
+                     (unsigned long long)total.first_failed, m->what, total.first_reason);
     else if (total.failed > 0)
         (void)printf("mutant %-24s NOT confirmed: the real code fails too\n", m->name);
     else

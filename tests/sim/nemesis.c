@@ -86,15 +86,13 @@ resolve(struct sim *s, struct who who, uint32_t it, uint32_t peer)
     struct sim_node *leader = sim_leader(s);
     switch (who.kind) {
     case WHO_NODE:
-        return who.number >= 1 && who.number <= s->node_count ? &s->nodes[who.number]
-                                                              : NULL;
+        return who.number >= 1 && who.number <= s->node_count ? &s->nodes[who.number] : NULL;
     case WHO_LEADER:
         return leader;
     case WHO_FOLLOWER:
         return leader == NULL ? NULL : after(s, leader->id, who.number);
     case WHO_MARKED:
-        return s->nemesis->marked == 0 ? NULL
-                                       : after(s, s->nemesis->marked, who.number);
+        return s->nemesis->marked == 0 ? NULL : after(s, s->nemesis->marked, who.number);
     case WHO_IT:
         return it == 0 ? NULL : &s->nodes[it];
     case WHO_PEER:
@@ -111,10 +109,9 @@ resolve(struct sim *s, struct who who, uint32_t it, uint32_t peer)
 static void
 restart_in(struct sim *s, const struct sim_node *n, uint64_t us)
 {
-    sim_push(s, s->now_us + us,
-             &(struct sim_event){.type = EVENT_RESTART,
-                                 .target = n->id,
-                                 .incarnation = n->incarnation});
+    sim_push(
+        s, s->now_us + us,
+        &(struct sim_event){.type = EVENT_RESTART, .target = n->id, .incarnation = n->incarnation});
 }
 
 static bool
@@ -147,8 +144,8 @@ flip(struct sim *s, const struct injection *d)
     bool is_first_start = is_volume && s->now_us == 0;
     if (d->who == NULL || !d->who->is_member)
         return false;
-    if (!is_first_start && (one_is_lossy(s) || member_count(s) < 3 ||
-                            !sim_operator_is_idle(s) || !segments_may_lose(s, d->who)))
+    if (!is_first_start && (one_is_lossy(s) || member_count(s) < 3 || !sim_operator_is_idle(s) ||
+                            !segments_may_lose(s, d->who)))
         return false;
     if (d->who->is_alive)
         sim_node_kill(s, d->who, false);
@@ -186,8 +183,7 @@ pause_node(struct sim *s, const struct injection *d)
 {
     struct sim_node *n = d->who;
     uint64_t length_us = d->fault->length_ms * 1000;
-    if (n == NULL || !n->is_alive || s->now_us < n->backlog_us ||
-        s->now_us < n->paused_until_us)
+    if (n == NULL || !n->is_alive || s->now_us < n->backlog_us || s->now_us < n->paused_until_us)
         return false;
     n->paused_until_us = s->now_us + length_us;
     return true;
@@ -268,8 +264,7 @@ uint32_t
 sim_fault_rate(const struct sim *s, enum fault_kind kind)
 {
     uint32_t i = kind - FAULT_LOSS;
-    uint32_t permille =
-        s->now_us < s->nemesis->rate_until_us[i] ? s->nemesis->rate[i] : 0;
+    uint32_t permille = s->now_us < s->nemesis->rate_until_us[i] ? s->nemesis->rate[i] : 0;
     return kind == FAULT_SLOW && permille < 5 ? 5 : permille;
 }
 
@@ -442,10 +437,9 @@ sim_fault(struct sim *s, const struct sim_event *event)
 static void
 push_fault(struct sim *s, uint64_t at_us, uint32_t i, uint32_t it, uint32_t peer)
 {
-    sim_push(
-        s, at_us,
-        &(struct sim_event){.type = EVENT_FAULT,
-                            .number = i | (uint64_t)it << 24 | (uint64_t)peer << 28});
+    sim_push(s, at_us,
+             &(struct sim_event){.type = EVENT_FAULT,
+                                 .number = i | (uint64_t)it << 24 | (uint64_t)peer << 28});
 }
 
 void

@@ -2,9 +2,9 @@
 #include "tests/sim/sim.h"
 
 #include "base/mem.h"
+#include "raft/bootstrap.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/outputs.h"
-#include "raft/bootstrap.h"
 #include "tests/sim/segments.h"
 
 #include <stdio.h>
@@ -42,10 +42,10 @@ begin_epoch(struct sim *s, struct sim_node *n)
     rlog_get_status(replica_rlog(n->replica), &log);
     /* Epoch 0 is for connections that have not reached a leader. */
     s->epochs[0] = (struct sim_epoch){.term = 0};
-    s->epochs[n->epoch] = (struct sim_epoch){
-        .began_us = s->now_us,
-        .term = log.term,
-        .began_ms = broker_cluster_time_ms(replica_broker(n->replica))};
+    s->epochs[n->epoch] =
+        (struct sim_epoch){.began_us = s->now_us,
+                           .term = log.term,
+                           .began_ms = broker_cluster_time_ms(replica_broker(n->replica))};
     s->counts.epochs++;
     sim_log(s, "n%u cluster time is %lld ms behind", n->id,
             (long long)sim_true_ms(s) -
@@ -94,9 +94,9 @@ fatal_cb(void *ctx, enum status reason, const char *what)
     s->counts.fatals++;
     n->fatal_count++;
     n->is_dying = true;
-    sim_push(s, s->now_us,
-             &(struct sim_event){
-                 .type = EVENT_DIE, .target = n->id, .incarnation = n->incarnation});
+    sim_push(
+        s, s->now_us,
+        &(struct sim_event){.type = EVENT_DIE, .target = n->id, .incarnation = n->incarnation});
 }
 
 static void
@@ -118,8 +118,7 @@ event_cb(void *ctx, const char *event, const char *fields)
         elected(s, n);
     if (strcmp(event, "snapshot.encoded") == 0)
         s->counts.snapshots++;
-    if (strcmp(event, "snapshot.held") == 0 ||
-        strcmp(event, "snapshot.incomplete") == 0)
+    if (strcmp(event, "snapshot.held") == 0 || strcmp(event, "snapshot.incomplete") == 0)
         n->is_giving_up = strstr(fields, "reason=no_progress") != NULL;
     if (strcmp(event, "leader.fenced") == 0)
         s->counts.fencings++;
@@ -131,8 +130,8 @@ event_cb(void *ctx, const char *event, const char *fields)
     }
     /* When a snapshot begins or has been restored, even a leader's state contains only
      * committed changes, so it can be compared with the states of other nodes. */
-    if (n->replica != NULL && (strcmp(event, "snapshot.begun") == 0 ||
-                               strcmp(event, "snapshot.restored") == 0))
+    if (n->replica != NULL &&
+        (strcmp(event, "snapshot.begun") == 0 || strcmp(event, "snapshot.restored") == 0))
         checker_digest(s->checker, s, n);
 }
 
@@ -165,10 +164,8 @@ open_replica(struct sim *s, struct sim_node *n)
                 .sync_ms = 50,
                 .grace_ms = grace_ms(s),
                 .seed = sim_random(s),
-                .is_crashed =
-                    n->is_crashed && !(n->is_empty && mutant_breaks(BROKEN_REJOIN)),
-                .is_rejoining =
-                    (n->is_empty || n->is_joining) && !mutant_breaks(BROKEN_REJOIN),
+                .is_crashed = n->is_crashed && !(n->is_empty && mutant_breaks(BROKEN_REJOIN)),
+                .is_rejoining = (n->is_empty || n->is_joining) && !mutant_breaks(BROKEN_REJOIN),
                 .initial_members = &s->initial_members,
             },
         .broker =
@@ -179,8 +176,7 @@ open_replica(struct sim *s, struct sim_node *n)
                 .resident_bytes = s->resident_bytes,
                 .segment_bytes = s->segment_bytes,
             },
-        .stores = {sim_archive_open(n, STORE_ARCHIVE),
-                   sim_archive_open(n, STORE_BACKLOG)},
+        .stores = {sim_archive_open(n, STORE_ARCHIVE), sim_archive_open(n, STORE_BACKLOG)},
         /* With paging, snapshots stay small, so a run would otherwise take very many. */
         .snapshot_bytes = s->resident_bytes == 0 ? 30000
                           : s->is_busy           ? 200000
@@ -194,8 +190,8 @@ open_replica(struct sim *s, struct sim_node *n)
         .ctx = n,
     };
     struct rlog_disk *disk = sim_disk_open(n->disk);
-    enum status st = replica_open(&options, disk, &callbacks, sim_node_now_ms(s),
-                                  wall_ms(s, n), &n->replica);
+    enum status st =
+        replica_open(&options, disk, &callbacks, sim_node_now_ms(s), wall_ms(s, n), &n->replica);
     if (st != ST_OK)
         sim_violation(s, "node %u does not start: %s", n->id, status_name(st));
 }
@@ -272,10 +268,9 @@ found_cluster(struct sim *s, struct sim_node *n)
     sim_node_kill(s, n, false);
     sim_disk_format(n->disk, &s->initial_members);
     n->is_crashed = n->is_empty = false;
-    sim_push(s, s->now_us + sim_range(s, 1000, 50000),
-             &(struct sim_event){.type = EVENT_RESTART,
-                                 .target = n->id,
-                                 .incarnation = n->incarnation});
+    sim_push(
+        s, s->now_us + sim_range(s, 1000, 50000),
+        &(struct sim_event){.type = EVENT_RESTART, .target = n->id, .incarnation = n->incarnation});
 }
 
 /* Handles a node's fatal error as an operator would.
@@ -293,18 +288,17 @@ sim_node_die(struct sim *s, struct sim_node *n)
         return;
     }
     bool is_failing = n->is_failing;
-    bool is_worthless = !is_failing && n->fatal_count > 2 && !another_is_empty(s, n) &&
-                        sim_operator_is_idle(s);
+    bool is_worthless =
+        !is_failing && n->fatal_count > 2 && !another_is_empty(s, n) && sim_operator_is_idle(s);
     uint64_t down_us = n->restart_us != 0 ? n->restart_us : sim_range(s, 20000, 500000);
     n->restart_us = 0;
     sim_node_kill(s, n, is_failing);
     s->machine_crashes += is_failing;
     if (is_worthless)
         sim_node_quarantine(s, n);
-    sim_push(s, s->now_us + down_us,
-             &(struct sim_event){.type = EVENT_RESTART,
-                                 .target = n->id,
-                                 .incarnation = n->incarnation});
+    sim_push(
+        s, s->now_us + down_us,
+        &(struct sim_event){.type = EVENT_RESTART, .target = n->id, .incarnation = n->incarnation});
 }
 
 static void
@@ -461,14 +455,12 @@ iterate(struct sim *s, struct sim_node *n)
     send_outputs(s, n);
     n->last_iteration_us = s->now_us;
     after_iteration(s, n);
-    const struct rlog_bootstrap_status *b =
-        rlog_bootstrap_status(replica_rlog(n->replica));
+    const struct rlog_bootstrap_status *b = rlog_bootstrap_status(replica_rlog(n->replica));
     if (b != NULL && b->state == RLOG_BOOTSTRAP_FOUND) {
         n->is_dying = n->is_founding = true;
-        sim_push(s, s->now_us,
-                 &(struct sim_event){.type = EVENT_DIE,
-                                     .target = n->id,
-                                     .incarnation = n->incarnation});
+        sim_push(
+            s, s->now_us,
+            &(struct sim_event){.type = EVENT_DIE, .target = n->id, .incarnation = n->incarnation});
     }
 }
 
@@ -482,10 +474,8 @@ take_frame(struct sim *s, struct sim_node *n, const struct sim_frame *f)
         return;
     if (f->kind == GATEWAY_FRAME)
         unresponsive_record_frame(s, f->from, n->id);
-    if (replica_receive(n->replica, f->from, f->kind, f->body, sim_node_now_ms(s)) !=
-        ST_OK)
-        sim_violation(s, "node %u refuses a frame of kind %u of node %u", n->id,
-                      f->kind, f->from);
+    if (replica_receive(n->replica, f->from, f->kind, f->body, sim_node_now_ms(s)) != ST_OK)
+        sim_violation(s, "node %u refuses a frame of kind %u of node %u", n->id, f->kind, f->from);
 }
 
 static void
@@ -496,8 +486,7 @@ take_link(struct sim *s, struct sim_node *n, uint64_t number)
     if (n->sees[peer])
         replica_peer_up(n->replica, peer, sim_node_now_ms(s));
     else
-        replica_peer_down(n->replica, peer, (number >> 33 & 1) != 0,
-                          sim_node_now_ms(s));
+        replica_peer_down(n->replica, peer, (number >> 33 & 1) != 0, sim_node_now_ms(s));
 }
 
 static void

@@ -13,8 +13,7 @@
 /* checker_outputs.c */
 
 /* Records that an RPC message from a client's node is about to reach the broker `b`. */
-void
-outputs_on_request(struct sim *s, const struct broker *b, const struct rpc_msg *rpc);
+void outputs_on_request(struct sim *s, const struct broker *b, const struct rpc_msg *rpc);
 /* Records that a broker has produced a reply or a presettled delivery, which it may not
  * have sent yet. */
 void outputs_decided(struct sim *s, const struct broker *b, struct rpc_msg *rpc);
@@ -46,8 +45,7 @@ void outputs_revoked(struct sim *s, const struct rpc_msg *reply);
 void unresponsive_record_frame(const struct sim *s, uint32_t from, uint32_t to);
 /* Checks that the leader does not send a new delivery to an unresponsive node. `state`
  * is the leader's state, and `origin` is the number of the receiving node's gateway. */
-void
-unresponsive_check_delivery(struct sim *s, const struct state *state, uint16_t origin);
+void unresponsive_check_delivery(struct sim *s, const struct state *state, uint16_t origin);
 /* Checks the node's readiness at the end of an iteration of its loop. */
 void unresponsive_check_ready(struct sim *s, const struct sim_node *n);
 
@@ -58,10 +56,7 @@ void unresponsive_check_ready(struct sim *s, const struct sim_node *n);
 bool commits_may_be_undone(const struct sim *s);
 /* Inspects an event that a node has logged, and records the events that allow the node
  * to close client connections, such as the loss of its gateway. */
-void failover_on_event(struct sim *s,
-                       struct sim_node *n,
-                       const char *event,
-                       const char *fields);
+void failover_on_event(struct sim *s, struct sim_node *n, const char *event, const char *fields);
 /* Checks that a broker had a documented reason to close a connection. */
 void failover_closed_by_leader(struct sim *s, const struct sim_conn *c);
 

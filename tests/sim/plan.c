@@ -87,11 +87,8 @@ put(struct generator *k,
     if (plan->count == PLAN_FAULTS_MAX)
         return &spare;
     struct fault *f = &plan->faults[plan->count++];
-    *f = (struct fault){.at_ms = k->now_ms + after_ms,
-                        .nth = 1,
-                        .kind = kind,
-                        .who = who,
-                        .length_ms = length_ms};
+    *f = (struct fault){
+        .at_ms = k->now_ms + after_ms, .nth = 1, .kind = kind, .who = who, .length_ms = length_ms};
     return f;
 }
 
@@ -289,8 +286,8 @@ lag(struct generator *k)
     put(k, 0, FAULT_ISOLATE, marked((uint32_t)range(k, 1, 2)), away);
     for (uint64_t i = range(k, 1, 3); i > 0; i--) {
         struct who who = chance(k, 500) ? it : peer;
-        struct fault *f = chance(k, 300) ? put(k, away, FAULT_CRASH, who, down_ms(k))
-                                         : put_stop(k, away, who);
+        struct fault *f =
+            chance(k, 300) ? put(k, away, FAULT_CRASH, who, down_ms(k)) : put_stop(k, away, who);
         if (chance(k, 400)) {
             f->kind = chance(k, 500) ? FAULT_CRASH : FAULT_KILL;
             f->who = it;
@@ -315,8 +312,8 @@ script_installs(struct generator *k)
     put(k, 0, FAULT_MARK, leader, 0);
     put(k, 0, FAULT_ISOLATE, marked(1), away);
     put(k, away + gap, FAULT_ISOLATE, marked(2), away);
-    on(put(k, 2 * away + gap, FAULT_WIPE, marked(0), range(k, 20, 1500)),
-       TRIGGER_INSTALLED, 1, range(k, 0, 50));
+    on(put(k, 2 * away + gap, FAULT_WIPE, marked(0), range(k, 20, 1500)), TRIGGER_INSTALLED, 1,
+       range(k, 0, 50));
     k->now_ms += 2 * away + gap;
 }
 
@@ -325,18 +322,15 @@ script_installs(struct generator *k)
 static void
 script_elections(struct generator *k)
 {
-    static const enum trigger triggers[] = {TRIGGER_VOTE, TRIGGER_ELECTED,
-                                            TRIGGER_SERVING, TRIGGER_START,
-                                            TRIGGER_TRUNCATE};
+    static const enum trigger triggers[] = {TRIGGER_VOTE, TRIGGER_ELECTED, TRIGGER_SERVING,
+                                            TRIGGER_START, TRIGGER_TRUNCATE};
     put_stop(k, 0, leader);
     for (uint64_t i = range(k, 1, 4); i > 0; i--) {
-        enum trigger trigger =
-            triggers[range(k, 0, sizeof triggers / sizeof triggers[0] - 1)];
+        enum trigger trigger = triggers[range(k, 0, sizeof triggers / sizeof triggers[0] - 1)];
         struct who who = trigger == TRIGGER_VOTE && chance(k, 300) ? peer : it;
-        struct fault *f = chance(k, 400) ? put(k, 0, FAULT_CRASH, who, range(k, 5, 200))
-                                         : put_stop(k, 0, who);
-        on(f, trigger, range(k, 1, 2),
-           chance(k, 600) ? range(k, 0, 3) : range(k, 0, 60));
+        struct fault *f =
+            chance(k, 400) ? put(k, 0, FAULT_CRASH, who, range(k, 5, 200)) : put_stop(k, 0, who);
+        on(f, trigger, range(k, 1, 2), chance(k, 600) ? range(k, 0, 3) : range(k, 0, 60));
     }
     k->now_ms += range(k, 300, 1500);
 }
@@ -363,8 +357,8 @@ change(struct generator *k)
     static const enum fault_kind kinds[] = {FAULT_GROW, FAULT_SHRINK, FAULT_REPLACE};
     put(k, 0, kinds[range(k, 0, 2)], anybody(k), 0)->value = chance(k, 500);
     for (uint64_t i = range(k, 1, 3); i > 0; i--) {
-        struct fault *f = chance(k, 250) ? put(k, 0, FAULT_CRASH, it, range(k, 5, 300))
-                                         : put_stop(k, 0, it);
+        struct fault *f =
+            chance(k, 250) ? put(k, 0, FAULT_CRASH, it, range(k, 5, 300)) : put_stop(k, 0, it);
         on(f, chance(k, 600) ? TRIGGER_CHANGE : TRIGGER_CHANGED, range(k, 1, 3),
            chance(k, 700) ? range(k, 0, 3) : range(k, 0, 100));
         if (chance(k, 200))
@@ -443,14 +437,12 @@ weight(const struct plan_options *o, uint32_t kind)
     uint64_t z = (o->seed * KINDS + kind) * UINT64_C(0x9E3779B97F4A7C15);
     z = (z ^ (z >> 30)) * UINT64_C(0xBF58476D1CE4E5B9);
     uint64_t x = (z ^ (z >> 27)) % 8;
-    bool is_change = kind == FAULT_GROW || kind == FAULT_SHRINK ||
-                     kind == FAULT_REPLACE || kind == FAULT_KIND_COUNT + SCRIPT_CHANGE;
-    bool is_for_three = kind == FAULT_FLIP || kind == FAULT_WIPE ||
-                        kind == FAULT_CORRUPT ||
+    bool is_change = kind == FAULT_GROW || kind == FAULT_SHRINK || kind == FAULT_REPLACE ||
+                     kind == FAULT_KIND_COUNT + SCRIPT_CHANGE;
+    bool is_for_three = kind == FAULT_FLIP || kind == FAULT_WIPE || kind == FAULT_CORRUPT ||
                         kind == FAULT_KIND_COUNT + SCRIPT_LAST_COPY ||
                         kind == FAULT_KIND_COUNT + SCRIPT_INSTALLS;
-    if (kind == FAULT_MARK || (is_change && !o->has_members) ||
-        (is_for_three && o->nodes < 3))
+    if (kind == FAULT_MARK || (is_change && !o->has_members) || (is_for_three && o->nodes < 3))
         return 0;
     if (kind == FAULT_KIND_COUNT + SCRIPT_LOST_WRITES && !o->is_chaos)
         return 0;
@@ -478,8 +470,8 @@ script_first_start(struct generator *k)
     for (uint64_t i = 1; i <= k->options->nodes; i++)
         put(k, 0, FAULT_WIPE, node(i), range(k, 1, 300))->value = WIPE_VOLUME;
     for (uint64_t i = range(k, 0, 3); i > 0; i--) {
-        struct fault *f = chance(k, 500) ? put(k, 1, FAULT_KILL, it, range(k, 5, 500))
-                                         : put_stop(k, 1, it);
+        struct fault *f =
+            chance(k, 500) ? put(k, 1, FAULT_KILL, it, range(k, 5, 500)) : put_stop(k, 1, it);
         on(f, TRIGGER_START, range(k, 1, 2 * k->options->nodes), range(k, 0, 100));
     }
 }

@@ -37,7 +37,7 @@ enum fault_kind {
     FAULT_WIPE,
     /* Corrupts some backlog files of the target. `value` is an enum corruption. */
     FAULT_CORRUPT,
-    FAULT_EIO, /* Fails the target's next fsync. The node is then down for length_ms. */
+    FAULT_EIO,      /* Fails the target's next fsync. The node is then down for length_ms. */
     FAULT_PAUSE,    /* Pauses the target's process for length_ms. */
     FAULT_ISOLATE,  /* Drops all frames to and from the target. */
     FAULT_MUTE,     /* Drops all frames from the target. */

@@ -9,21 +9,16 @@
 #include <string.h>
 
 static const char *const kind_names[FAULT_KIND_COUNT] = {
-    [FAULT_KILL] = "kill",         [FAULT_CRASH] = "crash",
-    [FAULT_FLIP] = "flip",         [FAULT_EIO] = "eio",
-    [FAULT_PAUSE] = "pause",       [FAULT_ISOLATE] = "isolate",
-    [FAULT_MUTE] = "mute",         [FAULT_DEAF] = "deaf",
-    [FAULT_CUT] = "cut",           [FAULT_FLAP] = "flap",
-    [FAULT_POISON] = "poison",     [FAULT_UNCUT] = "uncut",
-    [FAULT_LOSS] = "loss",         [FAULT_SLOW] = "slow",
-    [FAULT_TWICE] = "twice",       [FAULT_SHUFFLE] = "shuffle",
-    [FAULT_STALL] = "stall",       [FAULT_SLUGGISH] = "sluggish",
-    [FAULT_FULL] = "full",         [FAULT_JUMP] = "jump",
-    [FAULT_TRANSFER] = "transfer", [FAULT_CLIENTS] = "clients",
-    [FAULT_MARK] = "mark",         [FAULT_GROW] = "grow",
-    [FAULT_SHRINK] = "shrink",     [FAULT_REPLACE] = "replace",
-    [FAULT_DURABLE] = "durable",   [FAULT_WIPE] = "wipe",
-    [FAULT_CORRUPT] = "corrupt",
+    [FAULT_KILL] = "kill",       [FAULT_CRASH] = "crash",     [FAULT_FLIP] = "flip",
+    [FAULT_EIO] = "eio",         [FAULT_PAUSE] = "pause",     [FAULT_ISOLATE] = "isolate",
+    [FAULT_MUTE] = "mute",       [FAULT_DEAF] = "deaf",       [FAULT_CUT] = "cut",
+    [FAULT_FLAP] = "flap",       [FAULT_POISON] = "poison",   [FAULT_UNCUT] = "uncut",
+    [FAULT_LOSS] = "loss",       [FAULT_SLOW] = "slow",       [FAULT_TWICE] = "twice",
+    [FAULT_SHUFFLE] = "shuffle", [FAULT_STALL] = "stall",     [FAULT_SLUGGISH] = "sluggish",
+    [FAULT_FULL] = "full",       [FAULT_JUMP] = "jump",       [FAULT_TRANSFER] = "transfer",
+    [FAULT_CLIENTS] = "clients", [FAULT_MARK] = "mark",       [FAULT_GROW] = "grow",
+    [FAULT_SHRINK] = "shrink",   [FAULT_REPLACE] = "replace", [FAULT_DURABLE] = "durable",
+    [FAULT_WIPE] = "wipe",       [FAULT_CORRUPT] = "corrupt",
 };
 
 static const char *const trigger_names[TRIGGER_COUNT] = {
@@ -110,8 +105,7 @@ read_who(const char **at, struct who *ret_who)
 {
     size_t size = word_size(*at);
     for (size_t i = 0; i < WHO_NAMES; i++) {
-        if (strlen(who_names[i].name) != size ||
-            memcmp(who_names[i].name, *at, size) != 0)
+        if (strlen(who_names[i].name) != size || memcmp(who_names[i].name, *at, size) != 0)
             continue;
         uint64_t number = 0;
         *at += size;
@@ -211,8 +205,7 @@ static void
 add_number(char *out, size_t size, const char *before, uint64_t number)
 {
     size_t used = strlen(out);
-    (void)snprintf(out + used, size - used, "%s%llu", before,
-                   (unsigned long long)number);
+    (void)snprintf(out + used, size - used, "%s%llu", before, (unsigned long long)number);
 }
 
 static void

@@ -26,10 +26,8 @@ struct producer_client {
 void producer_number(struct sim_client *c, struct op *op, struct request *r);
 /* Handles a reply that has reached the client. After a login, it retries the publishes
  * that have no reply. */
-void producer_reply(struct sim *s,
-                    struct sim_client *c,
-                    const struct op *op,
-                    const struct request *r);
+void
+producer_reply(struct sim *s, struct sim_client *c, const struct op *op, const struct request *r);
 /* Checks the rejection of a publish with a sequence number. Returns true if its code is
  * specific to producers, so that the caller need not check it further. */
 bool producer_check_rejection(struct sim *s, const struct op *op, unsigned code);

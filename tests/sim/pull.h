@@ -41,7 +41,7 @@ struct pull_client {
      * request. */
     uint64_t attempt;
     uint8_t attempt_entries; /* The number of messages that the attempt asks for. */
-    bool is_unsure; /* True if the client's last send request has no reply yet. */
+    bool is_unsure;          /* True if the client's last send request has no reply yet. */
     /* The redrive or move task, as a reply last described it. */
     struct queue_task task;
 };
@@ -50,8 +50,7 @@ struct pull_client {
 void pull_wake(struct sim *s, struct sim_client *c);
 
 /* Handles a reply that has reached the client. */
-void
-pull_got(struct sim *s, struct sim_client *c, const struct api_request *api_request);
+void pull_got(struct sim *s, struct sim_client *c, const struct api_request *api_request);
 
 /* checker_pull.c */
 
@@ -72,15 +71,12 @@ bool pull_is_short(const struct sim *s);
 /* Checks a message whose lease ends without a delete and counts as an attempt. */
 void pull_attempt_counts(struct sim *s, const struct message *leased);
 /* Records that a delete or a lease change is about to be sent. */
-void pull_try(struct sim *s,
-              const struct sim_client *c,
-              const struct api_request *api_request);
+void pull_try(struct sim *s, const struct sim_client *c, const struct api_request *api_request);
 /* Returns the number of deliveries of the message so far. */
 uint32_t pull_given(const struct sim *s, const struct api_message *m);
 /* Checks a reply that a broker sends to a connected client. */
-void pull_reported(struct sim *s,
-                   const struct sim_conn *conn,
-                   const struct api_request *api_request);
+void
+pull_reported(struct sim *s, const struct sim_conn *conn, const struct api_request *api_request);
 /* Records that a reply is written to a connected client. */
 void pull_passed(struct sim *s, const struct api_request *reply);
 /* Records that a node is about to release the messages of this reply, which voids their
@@ -94,9 +90,7 @@ void pull_finish(struct sim *s, const struct state *state);
 void pull_free(struct sim *s);
 
 /* checker_tasks.c */
-void tasks_reported(struct sim *s,
-                    const struct sim_client *c,
-                    const struct queue_task *task);
+void tasks_reported(struct sim *s, const struct sim_client *c, const struct queue_task *task);
 
 /* Checks that no message is in both queues and that a finished task has skipped none.
  * It can be called with any node's state at any time. */

@@ -55,9 +55,7 @@ run_plan(const struct sim_options *o, struct plan *ret_plan)
 }
 
 void
-run_options(const struct run_settings *t,
-            uint64_t number,
-            struct sim_options *ret_options)
+run_options(const struct run_settings *t, uint64_t number, struct sim_options *ret_options)
 {
     struct sim_options o = t->options;
     uint64_t x = number / 2 % 20;
@@ -80,9 +78,8 @@ run_command(const struct run_settings *t, const struct sim_options *o)
     (void)printf("%s --seed %llu --world %llu --mode %s --nodes %llu --members %s "
                  "--duration-ms %llu",
                  t->program, (unsigned long long)o->seed, (unsigned long long)o->world,
-                 o->mode == MODE_KILLS ? "kills" : "chaos",
-                 (unsigned long long)o->nodes, o->has_members ? "on" : "off",
-                 (unsigned long long)o->duration_ms);
+                 o->mode == MODE_KILLS ? "kills" : "chaos", (unsigned long long)o->nodes,
+                 o->has_members ? "on" : "off", (unsigned long long)o->duration_ms);
     if (o->is_paging_off)
         (void)printf(" --no-paging");
     if (o->mutant != NULL)
@@ -315,8 +312,8 @@ read_outputs(struct pool *pool, const struct pollfd *fds, nfds_t count)
 {
     for (uint64_t i = 0; i < pool->settings->jobs; i++)
         for (nfds_t j = 0; j < count; j++)
-            if (pool->jobs[i].pid != 0 && pool->jobs[i].fd == fds[j].fd &&
-                fds[j].revents != 0 && take_output(&pool->jobs[i])) {
+            if (pool->jobs[i].pid != 0 && pool->jobs[i].fd == fds[j].fd && fds[j].revents != 0 &&
+                take_output(&pool->jobs[i])) {
                 account(pool, &pool->jobs[i]);
                 break;
             }

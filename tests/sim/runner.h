@@ -36,9 +36,7 @@ struct run_outcome {
 /* Derives the options of one run. `number` becomes both its seed, which generates the
  * fault plan, and its world seed, which determines all other random choices. A seed
  * that the options fix is not replaced. */
-void run_options(const struct run_settings *t,
-                 uint64_t number,
-                 struct sim_options *ret_options);
+void run_options(const struct run_settings *t, uint64_t number, struct sim_options *ret_options);
 /* Returns the plan that a simulation with these options follows. */
 void run_plan(const struct sim_options *options, struct plan *ret_plan);
 /* Runs one simulation in a child process and waits for it. */

@@ -6,10 +6,10 @@
  *   sorted       The waiting messages of a segment are in their order of delivery. */
 #include "tests/sim/segments.h"
 
-#include "tests/sim/backlog.h"
 #include "base/mem.h"
-#include "tests/sim/checker/checker.h"
 #include "queue/message/message_history.h"
+#include "tests/sim/backlog.h"
+#include "tests/sim/checker/checker.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -43,8 +43,7 @@ segment_model_close(struct sim *s)
 static bool
 has_id(const void *key, const struct map_node *node)
 {
-    return *(const uint64_t *)key ==
-           CONTAINER_OF(node, struct model_segment, in_ids)->id;
+    return *(const uint64_t *)key == CONTAINER_OF(node, struct model_segment, in_ids)->id;
 }
 
 struct model_segment *
@@ -75,8 +74,7 @@ copy_message(const struct message *m)
     copy.body = blob_copy(blob_slice(m->body));
     copy.key = NULL;
     if (m->history != NULL) {
-        size_t size =
-            sizeof *m->history + m->history->count * sizeof m->history->events[0];
+        size_t size = sizeof *m->history + m->history->count * sizeof m->history->events[0];
         copy.history = memcpy(mem_alloc(size), m->history, size);
         copy.history->text = NULL;
     }
@@ -94,13 +92,9 @@ is_sorted(uint8_t kind, const struct message *last, const struct message *m)
 }
 
 static void
-add_message(struct sim *s,
-            struct model_segment *g,
-            uint8_t kind,
-            const struct message *m)
+add_message(struct sim *s, struct model_segment *g, uint8_t kind, const struct message *m)
 {
-    const struct message *last =
-        g->count == 0 ? NULL : &g->messages[g->count - 1].message;
+    const struct message *last = g->count == 0 ? NULL : &g->messages[g->count - 1].message;
     if (last != NULL && m->state != MESSAGE_DEAD && !is_sorted(kind, last, m))
         sim_violation(s, "sorted: segment %" PRIu64 " is not in delivery order", g->id);
     uint32_t offset = (uint32_t)g->bytes.size;
@@ -115,22 +109,19 @@ add_message(struct sim *s,
 WRAPPED(backlog_page_out);
 
 struct backlog_segment *
-__wrap_backlog_page_out(struct state *state,
-                        struct queue *q,
-                        struct record_page_out *page)
+__wrap_backlog_page_out(struct state *state, struct queue *q, struct record_page_out *page)
 {
     struct sim *s = checker_world();
     struct model_segment *g = segment_model_find(s, page->segment);
     if (g == NULL)
         g = add_segment(s, state, q->number, page->segment);
     if (g->epoch_floor_ms != state->epoch_floor_ms || page->offset != g->bytes.size)
-        sim_violation(s,
-                      "own-segment: a leader appends to segment %" PRIu64
-                      " of an earlier leader epoch",
-                      g->id);
-    sim_log_client(s, "%s pages %zu messages out to %" PRIu64 " at %u, kind %u%s",
-                   q->name, page->ids.size / UUID_SIZE, g->id, page->offset,
-                   page->stream.kind, page->stream.key_size > 0 ? ", keyed" : "");
+        sim_violation(
+            s, "own-segment: a leader appends to segment %" PRIu64 " of an earlier leader epoch",
+            g->id);
+    sim_log_client(s, "%s pages %zu messages out to %" PRIu64 " at %u, kind %u%s", q->name,
+                   page->ids.size / UUID_SIZE, g->id, page->offset, page->stream.kind,
+                   page->stream.key_size > 0 ? ", keyed" : "");
     for (size_t at = 0; at < page->ids.size; at += UUID_SIZE) {
         struct uuid id;
         memcpy(id.b, page->ids.data + at, UUID_SIZE);
@@ -167,8 +158,7 @@ next_in_segment(struct message_walk *walk)
     }
     if (walk->model == NULL || walk->model->count < g->count)
         sim_violation(checker_world(),
-                      "no-phantom: no leader has paged out all of segment %" PRIu64,
-                      g->id);
+                      "no-phantom: no leader has paged out all of segment %" PRIu64, g->id);
     while (walk->number < g->count && !backlog_has_message(g, walk->number))
         walk->number++;
     if (walk->number == g->count)

@@ -7,8 +7,8 @@
 #ifndef HF_SIM_SEGMENTS_H
 #define HF_SIM_SEGMENTS_H
 
-#include "tests/sim/archive.h"
 #include "queue/backlog/backlog.h"
+#include "tests/sim/archive.h"
 
 /* One message in a segment. */
 struct model_message {

@@ -18,12 +18,12 @@
 #define HF_SIM_H
 
 #include "base/blob.h"
-#include "tests/sim/mutant/mutant.h"
-#include "tests/sim/plan.h"
 #include "queue/state.h"
 #include "raft/rlog_disk.h"
 #include "replica/replica.h"
 #include "rpc/rpc.h"
+#include "tests/sim/mutant/mutant.h"
+#include "tests/sim/plan.h"
 
 #define SIM_NODES_MAX   5
 #define SIM_CLIENTS_MAX 41
@@ -119,8 +119,8 @@ struct sim_snapshot_event {
  * as an array. */
 struct sim_counts {
     uint64_t faults[FAULT_KIND_COUNT]; /* The faults that were injected. */
-    uint64_t triggered; /* The injected faults that waited for a trigger. */
-    uint64_t skipped;   /* Faults that were impossible or not allowed. */
+    uint64_t triggered;                /* The injected faults that waited for a trigger. */
+    uint64_t skipped;                  /* Faults that were impossible or not allowed. */
     uint64_t virtual_ms, entries, events;
     uint64_t elections, epochs, fencings, snapshots, snapshots_refused, installs;
     uint64_t recoveries, torn, fatals, rejoins, members;
@@ -164,9 +164,9 @@ struct sim_epoch {
     uint64_t began_us;
     uint64_t ended_us; /* When the epoch ended, or 0 while it continues. */
     uint64_t term;
-    uint64_t began_ms; /* The start of the epoch in cluster time. */
-    uint64_t last_ms;  /* The cluster time at the leader's last tick. */
-    uint64_t last_us;  /* The true time of that tick. */
+    uint64_t began_ms;                            /* The start of the epoch in cluster time. */
+    uint64_t last_ms;                             /* The cluster time at the leader's last tick. */
+    uint64_t last_us;                             /* The true time of that tick. */
     struct sim_clock_step steps[SIM_CLOCK_STEPS]; /* A ring of the latest steps. */
     uint32_t step_count;
     /* True if the leader received a publish to the copy queue in this epoch. */
@@ -270,8 +270,7 @@ struct sim_node {
     bool is_reported_gone;
     bool
         is_poisoned; /* True if the node has received the poison request, and sends nothing more. */
-    uint32_t
-        retried_seq; /* The gateway's last request number at its previous failover. */
+    uint32_t retried_seq; /* The gateway's last request number at its previous failover. */
 };
 
 /* The state of checker_clock.c. An offset is a clock's time minus the true time. */
@@ -339,7 +338,7 @@ struct sim {
     /* When each role's password was last revoked, or 0. */
     uint64_t revoked_us[ROLE_COUNT];
     struct checker *checker;
-    struct pulls *pulls; /* The messages of the SQS and SMQ clients (checker_pull.c). */
+    struct pulls *pulls;   /* The messages of the SQS and SMQ clients (checker_pull.c). */
     struct linked *linked; /* The messages of the AMQP clients (links.h). */
     uint64_t linked_count;
     /* The state of the topic checks (topics.h), or NULL. */
@@ -348,7 +347,7 @@ struct sim {
     struct bound *bound;
     struct move_world *move; /* NULL unless a queue moves (client_move.c). */
     struct transaction_ledger
-        *ledger; /* The transactions (transactions.h), or NULL if the run has none. */
+        *ledger;       /* The transactions (transactions.h), or NULL if the run has none. */
     struct deep *deep; /* The messages of the backlog clients (backlog.h). */
     /* The nodes' resident budget and segment size (struct broker_options). */
     uint64_t resident_bytes;
@@ -400,8 +399,7 @@ void sim_check_clock(struct sim *s, const struct sim_node *n);
 /* Returns the cluster time from from_ms to to_ms without the intervals that the epoch's leader
  * has skipped, or 0 if to_ms is earlier. A check for lateness must use this, because the leader
  * could do no work in those intervals. */
-uint64_t
-sim_elapsed_ms(const struct sim_epoch *epoch, uint64_t from_ms, uint64_t to_ms);
+uint64_t sim_elapsed_ms(const struct sim_epoch *epoch, uint64_t from_ms, uint64_t to_ms);
 /* Checks that cluster time converges after the faults have ended. Call it periodically. */
 void sim_check_convergence(struct sim *s);
 
@@ -464,8 +462,7 @@ const struct rlog_entry *sim_disk_entry(const struct sim_disk *d, uint64_t index
 bool sim_disk_claim(struct sim_disk *d, uint64_t index);
 
 /* Returns the durable term and vote. */
-void
-sim_disk_get_term(const struct sim_disk *d, uint64_t *ret_term, uint64_t *ret_vote);
+void sim_disk_get_term(const struct sim_disk *d, uint64_t *ret_term, uint64_t *ret_vote);
 
 /* Returns the newest snapshot's index, or 0. */
 uint64_t sim_disk_snapshot(const struct sim_disk *d);
@@ -479,10 +476,7 @@ uint64_t sim_disk_last(const struct sim_disk *d); /* Returns the last entry's in
 uint64_t sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_members);
 
 /* link.c */
-void sim_link_send(struct sim *s,
-                   uint32_t from,
-                   uint64_t to,
-                   const struct rlog_frame *frame);
+void sim_link_send(struct sim *s, uint32_t from, uint64_t to, const struct rlog_frame *frame);
 /* Updates each node's is_linked array, which records the peer links that are up, after
  * a node has started or stopped. */
 void sim_links_update(struct sim *s);
@@ -568,8 +562,7 @@ void sim_importer_finish(struct sim *s, const struct sim_node *leader);
 void sim_operator_open(struct sim *s);
 void sim_operator_close(struct sim *s);
 /* Requests a membership change. Returns false if it is not possible now. */
-bool
-sim_operator_request(struct sim *s, enum fault_kind kind, const struct sim_node *n);
+bool sim_operator_request(struct sim *s, enum fault_kind kind, const struct sim_node *n);
 
 /* Performs the next step of the current membership change. */
 void sim_operator_event(struct sim *s);

@@ -70,14 +70,12 @@ const struct queue *news_queue(const struct state *state, enum news_role role);
 void topics_wake(struct sim *s, struct sim_client *c);
 
 /* Handles a reply that has reached a topic client. */
-void
-topics_got(struct sim *s, struct sim_client *c, const struct api_request *api_request);
+void topics_got(struct sim *s, struct sim_client *c, const struct api_request *api_request);
 
 /* checker_topics.c */
 /* Checks a message that a consumer has received. Returns the struct news_stream that
  * tracks the consumer's progress for the message's key. */
-struct news_stream *
-topics_seen(struct sim *s, enum news_role role, const struct api_message *m);
+struct news_stream *topics_seen(struct sim *s, enum news_role role, const struct api_message *m);
 /* Checks a message that the leader is about to deliver. */
 void topics_check_delivery(struct sim *s, const struct message *m);
 

@@ -50,9 +50,8 @@ struct transaction_ledger {
 /* The state of a coordinator. The next element of sim.clients is its link. */
 struct ledger_client {
     uint64_t heard_us;
-    uint64_t limit; /* The total number of deliveries that the link has allowed. */
-    uint32_t
-        next_reply; /* The lowest transaction index that the next reply may have. */
+    uint64_t limit;      /* The total number of deliveries that the link has allowed. */
+    uint32_t next_reply; /* The lowest transaction index that the next reply may have. */
     uint32_t held_count;
     struct ledger_delivery {
         struct uuid id;

@@ -143,8 +143,8 @@ sim_violation(struct sim *s, const char *format, ...)
 static void
 trace(struct sim *s, const struct sim_event *e)
 {
-    uint64_t z = s->trace ^ (e->at_us * 31 + e->type) ^ ((uint64_t)e->target << 48) ^
-                 (e->number << 20);
+    uint64_t z =
+        s->trace ^ (e->at_us * 31 + e->type) ^ ((uint64_t)e->target << 48) ^ (e->number << 20);
     z *= UINT64_C(0x9E3779B97F4A7C15);
     s->trace = z ^ (z >> 29);
     s->event_count++;
@@ -167,8 +167,7 @@ free_object(struct sim_event *e)
 static bool
 wait_for_node(struct sim *s, struct sim_node *n, struct sim_event *e)
 {
-    bool is_behind =
-        e->type != EVENT_ITERATION && !e->is_late && s->now_us < n->backlog_us;
+    bool is_behind = e->type != EVENT_ITERATION && !e->is_late && s->now_us < n->backlog_us;
     if (s->now_us >= n->paused_until_us && !is_behind)
         return false;
     if (n->backlog_us < n->paused_until_us)
@@ -338,8 +337,7 @@ make_world(const struct sim_options *options)
     s->random = options->world * 2654435761u + 88172645463325252u;
     s->node_count = (uint32_t)options->nodes;
     if (options->has_members)
-        s->node_count =
-            s->node_count + 2 < SIM_NODES_MAX ? s->node_count + 2 : SIM_NODES_MAX;
+        s->node_count = s->node_count + 2 < SIM_NODES_MAX ? s->node_count + 2 : SIM_NODES_MAX;
     s->is_paced = sim_chance(s, 150);
     s->is_busy = sim_chance(s, 250);
     s->is_lazy = sim_chance(s, 400);

@@ -121,8 +121,7 @@ on_login(struct stage *stage, const struct words *words)
     const char *session = option(words, "session");
     r->login->has_session = session != NULL;
     if (session != NULL)
-        r->login->has_session_id =
-            name_find(&stage->show.sessions, session, &r->login->session);
+        r->login->has_session_id = name_find(&stage->show.sessions, session, &r->login->session);
     r->login->replay = option(words, "replay") != NULL;
     fill_publish(words, &r->login->publish);
     if (option(words, "slow") != NULL)
@@ -163,8 +162,7 @@ on_settle(struct stage *stage, const struct words *words)
 {
     struct request *r = world_request(RPC_SETTLE, conn_of(words));
     r->code = (uint16_t)number(words, "code", 0);
-    r->settle.outcome =
-        strcmp(word(words, 0), "ack") == 0 ? OUTCOME_ACK : OUTCOME_REJECT;
+    r->settle.outcome = strcmp(word(words, 0), "ack") == 0 ? OUTCOME_ACK : OUTCOME_REJECT;
     r->settle.has_id = name_find(&stage->show.messages, word(words, 2), &r->settle.id);
     world_send(&stage->world, r);
 }
@@ -301,8 +299,8 @@ on_operator(struct stage *stage, const struct words *words)
     enum status status;
     struct uuid id = {{0}};
     if (strcmp(word(words, 0), "end-session") == 0) {
-        status = broker_end_session(stage->world.b, name,
-                                    strtoull(word(words, 2), NULL, 10), &batch);
+        status =
+            broker_end_session(stage->world.b, name, strtoull(word(words, 2), NULL, 10), &batch);
     } else if (strcmp(word(words, 0), "delete") == 0) {
         status = broker_delete_queue(stage->world.b, name, &batch);
     } else {

@@ -92,8 +92,8 @@ show_session(struct show *show, const struct record *record)
     bytes_printf(show->out, "%s", record_type_name(record->type));
     bytes_printf(show->out, " number=%" PRIu64, fields->session);
     if (record->type == RECORD_SESSION_OPEN || record->type == RECORD_SESSION_RESUME)
-        bytes_printf(show->out, " id=%s capacity=%" PRIu32,
-                     name_of(&show->sessions, &fields->id), fields->capacity);
+        bytes_printf(show->out, " id=%s capacity=%" PRIu32, name_of(&show->sessions, &fields->id),
+                     fields->capacity);
     if (record->type == RECORD_SESSION_CAPACITY)
         bytes_printf(show->out, " capacity=%" PRIu32, fields->capacity);
 }
@@ -102,8 +102,7 @@ static void
 show_bulk(struct show *show, const struct record *record)
 {
     const struct record_bulk *bulk = &record->bulk;
-    bytes_printf(show->out, "%s count=%" PRIu32, record_type_name(record->type),
-                 bulk->count);
+    bytes_printf(show->out, "%s count=%" PRIu32, record_type_name(record->type), bulk->count);
     bytes_printf(show->out, " from=%s", name_of(&show->messages, &bulk->first));
     bytes_printf(show->out, " to=%s", name_of(&show->messages, &bulk->last));
 }
@@ -185,8 +184,7 @@ show_history(struct bytes *out, const struct reply *reply, uint32_t columns)
 static void
 show_history_report(struct bytes *out, const struct history_report *history_report)
 {
-    bytes_printf(out, "%s deliveries=%" PRIu32, history_report->state,
-                 history_report->deliveries);
+    bytes_printf(out, "%s deliveries=%" PRIu32, history_report->state, history_report->deliveries);
     for (uint32_t i = 0; i < history_report->count; i++) {
         const struct history_report_event *e = &history_report->events[i];
         bytes_printf(out, " %s", e->name);
@@ -230,8 +228,7 @@ show_success(struct show *show, const struct reply *reply)
         show_message(show, reply);
         break;
     case REPLY_CONFIG:
-        bytes_printf(out, "config memory-used=%" PRIu64,
-                     reply->config[SETTING_BASE_COUNT]);
+        bytes_printf(out, "config memory-used=%" PRIu64, reply->config[SETTING_BASE_COUNT]);
         break;
     case REPLY_STATS:
         show_history(out, reply, STATS_COLUMNS);
@@ -240,8 +237,7 @@ show_success(struct show *show, const struct reply *reply)
         show_history(out, reply, USAGE_COLUMNS);
         break;
     case REPLY_BULK:
-        bytes_printf(out, "count=%" PRIu64 " %s", reply->number,
-                     reply->has_more ? "more" : "all");
+        bytes_printf(out, "count=%" PRIu64 " %s", reply->number, reply->has_more ? "more" : "all");
         break;
     case REPLY_MEMBERS:
         break;
@@ -276,8 +272,7 @@ show_delivery(struct show *show, const struct delivery *d)
     put_text(out, slice_of(d->body->data, d->fields.body_size));
     if (d->fields.key_size > 0) {
         bytes_put_text(out, " key=");
-        put_text(out,
-                 slice_of(d->body->data + d->fields.body_size, d->fields.key_size));
+        put_text(out, slice_of(d->body->data + d->fields.body_size, d->fields.key_size));
     }
     bytes_put_text(out, "\n");
 }
@@ -291,8 +286,7 @@ show_rpc(struct show *show, const struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_DELIVERY) {
         show_delivery(show, (const struct delivery *)(const void *)rpc);
     } else if (rpc->kind == RPC_REVOCATION) {
-        const struct revocation *revocation =
-            (const struct revocation *)(const void *)rpc;
+        const struct revocation *revocation = (const struct revocation *)(const void *)rpc;
         bytes_printf(out, "> revocation %" PRIu64 " %s %s\n", rpc->conn,
                      revocation->cause == REVOKED_MOVED     ? "moved"
                      : revocation->cause == REVOKED_DELETED ? "deleted"

@@ -7,8 +7,7 @@
 
 /* Writes formatted text to the file root/name and creates any missing parent
  * directories. */
-void dir_put(const char *root, const char *name, const char *format, ...)
-    PRINTF_LIKE(3, 4);
+void dir_put(const char *root, const char *name, const char *format, ...) PRINTF_LIKE(3, 4);
 
 /* Removes root and all its contents. */
 void dir_remove(const char *root);

@@ -36,20 +36,17 @@ put_topic(struct bytes *text, struct json_writer *w, const struct queue *q)
     json_put_u64(w, "since_ms", t->since_ms);
     json_object_end(w);
     bytes_printf(text,
-                 "topic %s (number %" PRIu64 "): %" PRIu64
-                 " message%s since %s, %" PRIu64 " bytes in %u segment%s\n",
+                 "topic %s (number %" PRIu64 "): %" PRIu64 " message%s since %s, %" PRIu64
+                 " bytes in %u segment%s\n",
                  name_plain_text(q->name), q->number, messages, plural(messages), since,
-                 topic_archive_bytes(t), t->count - t->first,
-                 plural(t->count - t->first));
+                 topic_archive_bytes(t), t->count - t->first, plural(t->count - t->first));
 }
 
 static void
 put_lost(struct command *command, struct json_writer *w, struct segment_name name)
 {
-    const struct queue *q =
-        state_queue(replica_state(command->node->replica), name.queue);
-    const struct archive_segment *s =
-        q == NULL ? NULL : topic_segment_at(q->topic, name.id);
+    const struct queue *q = state_queue(replica_state(command->node->replica), name.queue);
+    const struct archive_segment *s = q == NULL ? NULL : topic_segment_at(q->topic, name.id);
     char file[SEGMENT_FILE_BYTES];
     char first[COMMAND_TIME_BYTES];
     char last[COMMAND_TIME_BYTES];
@@ -65,9 +62,8 @@ put_lost(struct command *command, struct json_writer *w, struct segment_name nam
     json_put_u64(w, "first_ms", s->first_ms);
     json_put_u64(w, "last_ms", s->last_ms);
     json_object_end(w);
-    bytes_printf(&command->text, "lost: %s, %u message%s of topic %s from %s to %s\n",
-                 file, s->count, plural(s->count), name_plain_text(q->name), first,
-                 last);
+    bytes_printf(&command->text, "lost: %s, %u message%s of topic %s from %s to %s\n", file,
+                 s->count, plural(s->count), name_plain_text(q->name), first, last);
 }
 
 static void
@@ -82,8 +78,7 @@ status_cb(void *ctx, struct command *command, const struct store_listing *listin
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_array_begin(&w, "topics");
-    for (const struct queue *q =
-             state_queue_from(replica_state(r), slice_from_text(""), false);
+    for (const struct queue *q = state_queue_from(replica_state(r), slice_from_text(""), false);
          q != NULL; q = state_queue_next(q))
         if (q->topic != NULL)
             put_topic(text, &w, q);
@@ -99,16 +94,14 @@ status_cb(void *ctx, struct command *command, const struct store_listing *listin
     json_put_bool(&w, "failing", status->is_failing);
     json_object_end(&w);
     if (status->is_failing)
-        bytes_put_text(
-            text,
-            "This node failed to write its archives. See archive.failed in its log, "
-            "fix the cause, and restart the node if this message persists.\n");
+        bytes_put_text(text,
+                       "This node failed to write its archives. See archive.failed in its log, "
+                       "fix the cause, and restart the node if this message persists.\n");
     if (status->report.lost > 0)
-        bytes_printf(
-            text,
-            "Copy an intact version of each lost file into %s/archive, or drop it and "
-            "all older segments of its topic with: holdfastctl archive drop FILE\n",
-            command->node->config->data_dir);
+        bytes_printf(text,
+                     "Copy an intact version of each lost file into %s/archive, or drop it and "
+                     "all older segments of its topic with: holdfastctl archive drop FILE\n",
+                     command->node->config->data_dir);
     text->size--; /* Remove the final newline. */
     command_done(command);
 }
@@ -131,8 +124,7 @@ drop(struct command *command,
     struct json_writer w;
     uint32_t count = 0;
     uint64_t messages = 0;
-    for (const struct archive_segment *s = &t->segments[t->first]; s <= last;
-         s++, count++)
+    for (const struct archive_segment *s = &t->segments[t->first]; s <= last; s++, count++)
         messages += s->count;
     command_time(last->last_ms, until);
     json_write_begin(&w, &command->json);
@@ -144,10 +136,9 @@ drop(struct command *command,
     json_put_bool(&w, "dry_run", is_dry);
     json_object_end(&w);
     bytes_printf(&command->text,
-                 "%s %u segment%s of topic %s: %" PRIu64
-                 " message%s, accepted until %s",
-                 is_dry ? "would drop" : "dropped", count, plural(count),
-                 name_plain_text(q->name), messages, plural(messages), until);
+                 "%s %u segment%s of topic %s: %" PRIu64 " message%s, accepted until %s",
+                 is_dry ? "would drop" : "dropped", count, plural(count), name_plain_text(q->name),
+                 messages, plural(messages), until);
     if (!is_dry)
         broker_drop_segments(replica_broker(command->node->replica), q->number, count);
     command_reply(command);
@@ -162,13 +153,11 @@ handle_archive_drop(struct command *command)
                      "a segment file name is required, as shown by 'archive status'");
         return;
     }
-    const struct queue *q =
-        state_queue(replica_state(command->node->replica), name.queue);
+    const struct queue *q = state_queue(replica_state(command->node->replica), name.queue);
     const struct archive_segment *s =
         q == NULL || q->topic == NULL ? NULL : topic_segment_at(q->topic, name.id);
     if (s == NULL || s->start.position != name.id)
-        command_fail(command, EXIT_NOT_FOUND, "no topic has a segment %s",
-                     command->args[0]);
+        command_fail(command, EXIT_NOT_FOUND, "no topic has a segment %s", command->args[0]);
     else
         drop(command, q, s, command->options.is_dry_run);
 }
@@ -202,9 +191,7 @@ draft_begin(struct draft *d, const struct command *command, const char *array)
 /* If the segment was found missing or corrupt, records that fault in the reply and
  * returns true. Returns false if the segment is intact or was dropped. */
 static bool
-draft_fault(struct draft *d,
-            const struct listed_segment *s,
-            enum segment_finding finding)
+draft_fault(struct draft *d, const struct listed_segment *s, enum segment_finding finding)
 {
     char file[SEGMENT_FILE_BYTES];
     if (finding == FOUND_INTACT || finding == FOUND_DROPPED)
@@ -296,10 +283,7 @@ put_hash(struct verification *v, const struct queue *q, uint64_t end)
 }
 
 static bool
-verified_cb(void *ctx,
-            const struct listed_segment *s,
-            enum segment_finding finding,
-            bool is_last)
+verified_cb(void *ctx, const struct listed_segment *s, enum segment_finding finding, bool is_last)
 {
     struct verification *v = ctx;
     const struct queue *q = state_queue(replica_state(v->node->replica), s->name.queue);
@@ -320,8 +304,7 @@ reply_verify_cb(void *ctx, struct command *command, const struct store_listing *
     json_put_u64(&v->draft.w, "segments", v->segment_count);
     bytes_printf(&v->draft.text, "node %" PRIu64 ": %" PRIu64 " %s the manifest",
                  v->node->config->node_id, v->segment_count,
-                 v->segment_count == 1 ? "segment, which matches"
-                                       : "segments, all match");
+                 v->segment_count == 1 ? "segment, which matches" : "segments, all match");
     draft_reply(&v->draft, command);
 }
 
@@ -365,9 +348,9 @@ handle_archive_verify(struct command *command)
     v->digest = EVP_MD_CTX_new();
     begin_hash(v);
     draft_begin(&v->draft, command, "topics");
-    archive_scan_begin(command, &scope,
-                       &(struct archive_scan_callbacks){
-                           hash_cb, verified_cb, reply_verify_cb, free_verify_cb, v});
+    archive_scan_begin(
+        command, &scope,
+        &(struct archive_scan_callbacks){hash_cb, verified_cb, reply_verify_cb, free_verify_cb, v});
 }
 
 /* --- find --- */
@@ -414,8 +397,8 @@ put_message(struct draft *d, const struct record_publish *p)
     json_put_u64(&d->w, "sequence_number", envelope.sequence);
     json_put_u64(&d->w, "accepted_ms", p->fields.received_ms);
     json_put_u64(&d->w, "body_bytes", p->body.size);
-    bytes_printf(&d->text, "%s %s sequence=%" PRIu64 " bytes=%zu", time, id,
-                 envelope.sequence, p->body.size);
+    bytes_printf(&d->text, "%s %s sequence=%" PRIu64 " bytes=%zu", time, id, envelope.sequence,
+                 p->body.size);
     put_field(d, "key", p->key);
     put_field(d, "kind", envelope.labels.kind);
     put_field(d, "topic", envelope.labels.subject);
@@ -427,8 +410,7 @@ static bool
 is_match(const struct search *s, const struct record_publish *p)
 {
     uint64_t at_ms = p->fields.received_ms;
-    return at_ms >= s->scope.from_ms &&
-           (s->scope.before_ms == 0 || at_ms < s->scope.before_ms) &&
+    return at_ms >= s->scope.from_ms && (s->scope.before_ms == 0 || at_ms < s->scope.before_ms) &&
            (!s->has_key || slice_equal(p->key, slice_of(s->key.data, s->key.size)));
 }
 
@@ -476,8 +458,7 @@ reply_find_cb(void *ctx, struct command *command, const struct store_listing *li
         command_time(s->next_ms, next);
         json_put_u64(&s->draft.w, "next_ms", s->next_ms);
         json_put_u64(&s->draft.w, "next_after", s->after);
-        bytes_printf(&s->draft.text,
-                     "; for the next page, use --from %s --after %" PRIu64, next,
+        bytes_printf(&s->draft.text, "; for the next page, use --from %s --after %" PRIu64, next,
                      s->after);
     }
     draft_reply(&s->draft, command);
@@ -507,7 +488,7 @@ handle_archive_find(struct command *command)
     if (s->has_key)
         bytes_put_text(&s->key, o->key);
     draft_begin(&s->draft, command, "messages");
-    archive_scan_begin(command, &scope,
-                       &(struct archive_scan_callbacks){
-                           search_cb, searched_cb, reply_find_cb, free_find_cb, s});
+    archive_scan_begin(
+        command, &scope,
+        &(struct archive_scan_callbacks){search_cb, searched_cb, reply_find_cb, free_find_cb, s});
 }

@@ -102,8 +102,7 @@ static void
 work_cb(uv_work_t *work)
 {
     struct archive_scan *t = work->data;
-    const struct store_files files =
-        store_dir(t->node->config->data_dir, STORE_ARCHIVE);
+    const struct store_files files = store_dir(t->node->config->data_dir, STORE_ARCHIVE);
     const struct listed_segment *s = &t->listing.segments[t->at];
     uint8_t *data = t->buffer.data;
     enum status st = files.read(files.ctx, s->name, 0, s->size_bytes, data);
@@ -135,8 +134,7 @@ worked_cb(uv_work_t *work, int cancelled)
     /* Move to the end of the list, so that the scans take turns. */
     unlink_scan(t);
     append_scan(t);
-    bool is_last =
-        t->at == t->listing.segment_count || s[1].name.queue != s->name.queue;
+    bool is_last = t->at == t->listing.segment_count || s[1].name.queue != s->name.queue;
     if (t->callbacks.found_cb(t->callbacks.ctx, s, t->finding, is_last) &&
         !command_is_abandoned(t->command))
         read_next(t);
@@ -187,8 +185,7 @@ report_progress(struct archive_scan *t, uint64_t now_ms)
         return;
     t->reported_ms = now_ms;
     (void)snprintf(json, sizeof json, "{\"bytes\":%llu,\"total_bytes\":%llu}",
-                   (unsigned long long)t->done_bytes,
-                   (unsigned long long)t->total_bytes);
+                   (unsigned long long)t->done_bytes, (unsigned long long)t->total_bytes);
     (void)t->command->progress_cb(t->command->done_ctx, slice_from_text(json));
 }
 
@@ -198,10 +195,8 @@ static bool
 is_in_scope(const struct archive_scan *t, const struct listed_segment *s)
 {
     const struct archive_scope *scope = &t->scope;
-    return (scope->topic == 0 || scope->topic == s->name.queue) &&
-           s->last_ms >= scope->from_ms &&
-           (scope->before_ms == 0 ||
-            in_manifest(t, s->name)->first_ms < scope->before_ms);
+    return (scope->topic == 0 || scope->topic == s->name.queue) && s->last_ms >= scope->from_ms &&
+           (scope->before_ms == 0 || in_manifest(t, s->name)->first_ms < scope->before_ms);
 }
 
 static void
@@ -229,8 +224,7 @@ static void
 await_commit(struct archive_scan *t)
 {
     struct replica *r = t->node->replica;
-    enum status st =
-        t->awaited == 0 ? ST_OK : replica_batch_status(r, t->lead_count, t->awaited);
+    enum status st = t->awaited == 0 ? ST_OK : replica_batch_status(r, t->lead_count, t->awaited);
     if (st == ST_OK) {
         t->awaited = storage_poll(r, STORE_ARCHIVE);
         t->stage = TASK_WRITING;
@@ -249,12 +243,10 @@ advance(struct archive_scan *t, uint64_t now_ms)
         await_commit(t);
     if (t->stage >= TASK_QUEUED)
         report_progress(t, now_ms);
-    else if (t->stage == TASK_WRITING &&
-             storage_has_polled(r, STORE_ARCHIVE, t->awaited))
+    else if (t->stage == TASK_WRITING && storage_has_polled(r, STORE_ARCHIVE, t->awaited))
         read_next(t);
     else if (t->stage == TASK_WRITING && now_ms >= t->command->deadline_ms)
-        command_fail(end(t), EXIT_FAILED,
-                     "this node's archive disk has not responded for %d s",
+        command_fail(end(t), EXIT_FAILED, "this node's archive disk has not responded for %d s",
                      CONTROL_DEADLINE_MS / 1000);
     else if (now_ms >= t->command->deadline_ms)
         command_fail(end(t), EXIT_NO_LEADER,

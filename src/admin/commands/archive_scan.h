@@ -42,9 +42,7 @@ struct archive_scan_callbacks {
                      bool is_last);
     /* Replies to the command when the scan is complete. It is not called if the scan
      * has failed. `listing` contains the segments that the scan's scope selected. */
-    void (*reply_cb)(void *ctx,
-                     struct command *command,
-                     const struct store_listing *listing);
+    void (*reply_cb)(void *ctx, struct command *command, const struct store_listing *listing);
     void (*free_cb)(void *ctx); /* Called once at the end. May be NULL. */
     void *ctx;
 };

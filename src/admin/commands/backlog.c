@@ -1,8 +1,8 @@
 /* Implements the backlog commands.
  *
- * "backlog status" reads no files. "backlog drop" asks the broker to recover the
- * readable messages of a corrupt segment (broker/backlog/segment_recovery.h), and backlog_drop_tick()
- * waits until that recovery ends. A node runs only one "backlog drop" at a time. */
+ * "backlog status" reads no files. "backlog drop" asks the broker to recover the readable messages
+ * of a corrupt segment (broker/backlog/segment_recovery.h), and backlog_drop_tick() waits until
+ * that recovery ends. A node runs only one "backlog drop" at a time. */
 #include "queue/backlog/backlog.h"
 #include "admin/args.h"
 #include "admin/commands/store_status.h"
@@ -49,12 +49,11 @@ put_queue(struct bytes *text, struct json_writer *w, const struct queue *q)
     report_storage(w, q);
     json_object_end(w);
     bytes_printf(text,
-                 "queue %s (number %" PRIu64 "): %" PRIu64
-                 " message%s on disk, %" PRIu64 " bytes in %" PRIu64
-                 " segment%s, %" PRIu64 " bytes resident\n",
+                 "queue %s (number %" PRIu64 "): %" PRIu64 " message%s on disk, %" PRIu64
+                 " bytes in %" PRIu64 " segment%s, %" PRIu64 " bytes resident\n",
                  q->name, q->number, q->counts.paged, plural(q->counts.paged),
-                 q->counts.segment_bytes, (uint64_t)q->segments.count,
-                 plural(q->segments.count), queue_resident_bytes(q));
+                 q->counts.segment_bytes, (uint64_t)q->segments.count, plural(q->segments.count),
+                 queue_resident_bytes(q));
 }
 
 /* Writes the queues with the largest backlogs on disk, and the totals of all queues. */
@@ -62,14 +61,12 @@ static void
 put_queues(struct command *command, struct json_writer *w, const struct state *s)
 {
     struct ranking ranking = {.max = RANKING_MAX};
-    uint64_t budget_bytes =
-        broker_resident_budget(replica_broker(command->node->replica));
+    uint64_t budget_bytes = broker_resident_budget(replica_broker(command->node->replica));
     uint64_t resident_bytes = s->messages_bytes + s->shared_bytes;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->segments.count > 0)
-            ranking_offer(&ranking,
-                          (struct ranked){.score = q->counts.segment_bytes, .item = q});
+            ranking_offer(&ranking, (struct ranked){.score = q->counts.segment_bytes, .item = q});
     }
     json_array_begin(w, "queues");
     for (uint32_t i = 0; i < ranking.count; i++)
@@ -82,14 +79,12 @@ put_queues(struct command *command, struct json_writer *w, const struct state *s
     json_put_u64(w, "budget_bytes", budget_bytes);
     json_put_u64(w, "statistics_bytes", s->stats_bytes);
     if (s->stats_segments > 0)
-        bytes_printf(&command->text,
-                     "statistics: %" PRIu64 " bytes in %" PRIu64 " segment%s\n",
+        bytes_printf(&command->text, "statistics: %" PRIu64 " bytes in %" PRIu64 " segment%s\n",
                      s->stats_bytes, s->stats_segments, plural(s->stats_segments));
     bytes_printf(&command->text,
                  "total: %" PRIu64 " bytes on disk in %" PRIu64 " queue%s, %" PRIu64
                  " bytes resident, ",
-                 s->backlog_bytes, ranking.offered, plural(ranking.offered),
-                 resident_bytes);
+                 s->backlog_bytes, ranking.offered, plural(ranking.offered), resident_bytes);
     if (budget_bytes == 0)
         bytes_put_text(&command->text, "paging is off (resident-bytes = 0)\n");
     else
@@ -117,8 +112,7 @@ put_unreadable(struct command *command,
     json_put_bool(w, "lost", is_lost);
     json_object_end(w);
     if (backlog_is_stats(g))
-        bytes_printf(&command->text, "lost: %s, with statistics of queue %s\n", file,
-                     queue);
+        bytes_printf(&command->text, "lost: %s, with statistics of queue %s\n", file, queue);
     else
         bytes_printf(&command->text, "%s: %s, with %u message%s of queue %s\n",
                      is_lost ? "lost" : "unreadable", file, backlog_message_count(g),
@@ -141,8 +135,7 @@ put_all_unreadable(struct command *command,
         count += put_unreadable(command, w, status->lost[i], true);
     LIST_FOREACH (node, &replica_state(r)->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        const struct segment_name name = {q->number,
-                                          broker_queue_paging(q).first_unreadable};
+        const struct segment_name name = {q->number, broker_queue_paging(q).first_unreadable};
         if (count < UNREADABLE_MAX && name.id != 0 && !is_listed_as_lost(status, name))
             count += put_unreadable(command, w, name, false);
     }
@@ -161,17 +154,15 @@ handle_backlog_status(struct command *command)
     json_object_begin(&w, NULL);
     json_put_u64(&w, "node", command->node->config->node_id);
     put_queues(command, &w, replica_state(r));
-    store_status_put_nodes(command, &w, STORE_BACKLOG,
-                           backlog_file_count(replica_state(r)) > 0);
+    store_status_put_nodes(command, &w, STORE_BACKLOG, backlog_file_count(replica_state(r)) > 0);
     unsigned unreadable = put_all_unreadable(command, &w, status);
     json_put_bool(&w, "failing", status->is_failing);
     json_object_end(&w);
     if (status->is_failing)
-        bytes_printf(
-            text,
-            "Node %" PRIu64
-            " failed to write its backlog files. See backlog.failed in its log.\n",
-            command->node->config->node_id);
+        bytes_printf(text,
+                     "Node %" PRIu64
+                     " failed to write its backlog files. See backlog.failed in its log.\n",
+                     command->node->config->node_id);
     if (unreadable > 0)
         bytes_put_text(text, "Start any node that is down, or copy an intact version "
                              "of each file into the "
@@ -185,10 +176,7 @@ handle_backlog_status(struct command *command)
 /* --- drop --- */
 
 static void
-describe_drop(struct command *command,
-              const struct queue *q,
-              uint64_t recovered,
-              uint64_t dropped)
+describe_drop(struct command *command, const struct queue *q, uint64_t recovered, uint64_t dropped)
 {
     struct json_writer w;
     json_write_begin(&w, &command->json);
@@ -197,17 +185,16 @@ describe_drop(struct command *command,
     json_put_u64(&w, "messages", recovered + dropped);
     json_put_bool(&w, "dry_run", command->options.is_dry_run);
     if (command->options.is_dry_run) {
-        bytes_printf(
-            &command->text,
-            "the segment has %" PRIu64
-            " message%s of queue %s, and any that cannot be read would be deleted",
-            dropped, plural(dropped), q->name);
+        bytes_printf(&command->text,
+                     "the segment has %" PRIu64
+                     " message%s of queue %s, and any that cannot be read would be deleted",
+                     dropped, plural(dropped), q->name);
     } else {
         json_put_u64(&w, "recovered", recovered);
         json_put_u64(&w, "dropped", dropped);
         bytes_printf(&command->text,
-                     "recovered %" PRIu64 " message%s of queue %s and deleted %" PRIu64,
-                     recovered, plural(recovered), q->name, dropped);
+                     "recovered %" PRIu64 " message%s of queue %s and deleted %" PRIu64, recovered,
+                     plural(recovered), q->name, dropped);
     }
     json_object_end(&w);
 }
@@ -224,8 +211,7 @@ handle_backlog_drop(struct command *command)
     }
     const struct backlog_segment *g = find_segment(replica_state(n->replica), name);
     if (g == NULL) {
-        command_fail(command, EXIT_NOT_FOUND, "no queue has a segment %s",
-                     command->args[0]);
+        command_fail(command, EXIT_NOT_FOUND, "no queue has a segment %s", command->args[0]);
     } else if (command->options.is_dry_run) {
         describe_drop(command, state_queue(replica_state(n->replica), name.queue), 0,
                       backlog_message_count(g));
@@ -234,9 +220,8 @@ handle_backlog_drop(struct command *command)
                                            "deleted, even if they can be read");
         command_reply(command);
     } else if (n->backlog_drop != NULL) {
-        command_refuse(
-            command, FAILURE_NOT_NOW,
-            "another 'backlog drop' is running: try again when it has ended");
+        command_refuse(command, FAILURE_NOT_NOW,
+                       "another 'backlog drop' is running: try again when it has ended");
     } else {
         n->backlog_drop = command;
         broker_recovery_start(replica_broker(n->replica), name.queue, name.id);
@@ -279,8 +264,7 @@ backlog_drop_tick(struct node *n, uint64_t now_ms)
     bool is_unavailable = p->stage == RECOVERY_UNAVAILABLE;
     if (q == NULL) {
         cancel(n, EXIT_NOT_FOUND, "the queue no longer exists");
-    } else if (is_unavailable &&
-               !is_lost(n, (struct segment_name){p->queue, p->segment})) {
+    } else if (is_unavailable && !is_lost(n, (struct segment_name){p->queue, p->segment})) {
         cancel(n, EXIT_REFUSED,
                "another node may have an intact copy: start or remove the members that "
                "are down, "

@@ -84,8 +84,9 @@ struct backup {
     uint64_t bytes; /* The snapshot's size at the last check. */
     /* The remaining fields belong to the pool thread during BACKUP_LISTING. */
     uv_work_t work;
-    /* True for a backup of a single queue. `queues` then has the sorted numbers of that queue
-     * and its related queues and topics (backup_includes()), and the backup omits all other segments. */
+    /* True for a backup of a single queue. `queues` then has the sorted numbers of that queue and
+     * its related queues and topics (backup_includes()), and the backup omits all other
+     * segments. */
     bool is_filtered;
     struct bytes queues;
     bool has_archives; /* True for --with-archive. */
@@ -103,8 +104,8 @@ struct backup {
 static uint64_t
 section_bytes(const struct backup_source *s, enum store_kind kind)
 {
-    bool is_present = s->sections[kind].segments.size > 0 ||
-                      (kind == STORE_ARCHIVE && s->info.has_archives);
+    bool is_present =
+        s->sections[kind].segments.size > 0 || (kind == STORE_ARCHIVE && s->info.has_archives);
     return is_present ? backup_section_bytes(&s->sections[kind]) : 0;
 }
 
@@ -151,8 +152,7 @@ amend_cb(void *ctx, struct bytes *chunk)
     const struct listed_segment *segments = backup_section_segments(section, &count);
     (void)chunk;
     if (section->at > 0)
-        backlog_pin_narrow(&s->pins[s->kind], segments + section->at,
-                           count - section->at);
+        backlog_pin_narrow(&s->pins[s->kind], segments + section->at, count - section->at);
     if (!section->is_damaged)
         return NULL;
     struct segment_name name = segments[section->at - 1].name;
@@ -160,11 +160,10 @@ amend_cb(void *ctx, struct bytes *chunk)
     if (s->pins[s->kind].is_revoked) {
         (void)snprintf(s->error, sizeof s->error, "%s", REVOKED);
     } else {
-        (void)snprintf(
-            s->error, sizeof s->error,
-            "the backup was aborted, because %s/%s is missing or corrupt on this "
-            "node: try again when the node has repaired it, or use another node",
-            store_kind_name(s->kind), file);
+        (void)snprintf(s->error, sizeof s->error,
+                       "the backup was aborted, because %s/%s is missing or corrupt on this "
+                       "node: try again when the node has repaired it, or use another node",
+                       store_kind_name(s->kind), file);
         if (s->node->replica != NULL)
             storage_mark_suspect(s->node->replica, s->kind, name);
     }
@@ -191,8 +190,7 @@ static struct control_stream *
 stream_of(struct backup *b)
 {
     struct backup_source *s = b->source;
-    const struct rlog_snapshot_meta *meta =
-        disk_snapshot_reader_meta(s->snapshot_reader);
+    const struct rlog_snapshot_meta *meta = disk_snapshot_reader_meta(s->snapshot_reader);
     b->source = NULL;
     s->info = (struct backup_info){
         .node_id = b->node->config->node_id,
@@ -207,8 +205,7 @@ stream_of(struct backup *b)
     config_cluster_id(b->node->config, s->info.cluster_id);
     (void)snprintf(s->info.version, sizeof s->info.version, "%s", version_text());
     const struct control_stream_source source = {
-        .total_bytes = backup_file_bytes(meta->size_bytes) +
-                       section_bytes(s, STORE_BACKLOG) +
+        .total_bytes = backup_file_bytes(meta->size_bytes) + section_bytes(s, STORE_BACKLOG) +
                        section_bytes(s, STORE_ARCHIVE),
         .fill_cb = fill_cb,
         .free_cb = free_cb,
@@ -237,8 +234,7 @@ static void
 begin_stream(struct backup *b)
 {
     struct json_writer w;
-    const struct rlog_snapshot_meta *meta =
-        disk_snapshot_reader_meta(b->source->snapshot_reader);
+    const struct rlog_snapshot_meta *meta = disk_snapshot_reader_meta(b->source->snapshot_reader);
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
         size_t count;
         const struct listed_segment *segments =
@@ -246,8 +242,7 @@ begin_stream(struct backup *b)
         backlog_pin_narrow(&b->source->pins[kind], segments, count);
     }
     b->command->stream = stream_of(b);
-    log_event(LOG_INFO, "backup.begun", "index=%llu bytes=%llu",
-              (unsigned long long)meta->index,
+    log_event(LOG_INFO, "backup.begun", "index=%llu bytes=%llu", (unsigned long long)meta->index,
               (unsigned long long)control_stream_bytes(b->command->stream));
     json_write_begin(&w, &b->command->json);
     json_object_begin(&w, NULL);
@@ -272,9 +267,8 @@ add_segment(struct backup *b, enum store_kind kind, struct listed_segment listed
 {
     uint64_t queue = listed.name.queue;
     size_t count = b->queues.size / sizeof queue;
-    if (!b->is_filtered ||
-        (count > 0 &&
-         bsearch(&queue, b->queues.data, count, sizeof queue, compare_numbers) != NULL))
+    if (!b->is_filtered || (count > 0 && bsearch(&queue, b->queues.data, count, sizeof queue,
+                                                 compare_numbers) != NULL))
         bytes_put(&b->source->sections[kind].segments, &listed, sizeof listed);
 }
 
@@ -331,8 +325,7 @@ prepare_section(struct backup *b, struct backup_section *section)
         count = keep_unread(b, segments, count);
     section->segments.size = count * sizeof *segments;
     for (size_t i = 0; i < count; i++)
-        if (section->files.size(section->files.ctx, segments[i].name) <
-            segments[i].size_bytes) {
+        if (section->files.size(section->files.ctx, segments[i].name) < segments[i].size_bytes) {
             b->lacking[section->kind]++;
             b->lacking_name[section->kind] = segments[i].name;
         }
@@ -346,8 +339,7 @@ list_cb(uv_work_t *work)
     struct backup *b = work->data;
     struct snapshot_scanner scanner = {.archive = &archive};
     struct slice chunk;
-    while ((b->listed = disk_snapshot_reader_next(b->source->snapshot_reader,
-                                                  &chunk)) == ST_OK &&
+    while ((b->listed = disk_snapshot_reader_next(b->source->snapshot_reader, &chunk)) == ST_OK &&
            chunk.size > 0)
         snapshot_scanner_feed(&scanner, chunk, found_cb, b);
     snapshot_scanner_fini(&scanner);
@@ -360,8 +352,7 @@ static void
 listed_cb(uv_work_t *work, int cancelled)
 {
     struct backup *b = work->data;
-    enum store_kind kind =
-        b->lacking[STORE_BACKLOG] > 0 ? STORE_BACKLOG : STORE_ARCHIVE;
+    enum store_kind kind = b->lacking[STORE_BACKLOG] > 0 ? STORE_BACKLOG : STORE_ARCHIVE;
     unsigned long long lacking = b->lacking[kind];
     enum status st = b->listed;
     (void)cancelled; /* The work is never cancelled. */
@@ -370,8 +361,7 @@ listed_cb(uv_work_t *work, int cancelled)
     if (b->command == NULL)
         (void)end(b);
     else if (st != ST_OK)
-        command_fail(end(b), EXIT_FAILED, "cannot read the snapshot: %s",
-                     status_name(st));
+        command_fail(end(b), EXIT_FAILED, "cannot read the snapshot: %s", status_name(st));
     else if (lacking > 0 && b->source->pins[kind].is_revoked)
         command_fail(end(b), EXIT_FAILED, "%s", REVOKED);
     else if (lacking > 0)
@@ -402,8 +392,8 @@ select_queues(struct backup *b, const char *name)
 static void
 begin_listing(struct backup *b, uint64_t index)
 {
-    enum status st = disk_snapshot_reader_open(b->node->config->data_dir, index,
-                                               &b->source->snapshot_reader);
+    enum status st =
+        disk_snapshot_reader_open(b->node->config->data_dir, index, &b->source->snapshot_reader);
     if (st != ST_OK) {
         command_fail(end(b), EXIT_FAILED, "cannot open the snapshot at entry %llu: %s",
                      (unsigned long long)index, status_name(st));
@@ -427,8 +417,7 @@ report_progress(struct backup *b, uint64_t now_ms)
     b->reported_ms = now_ms;
     json_write_begin(&w, &json);
     json_object_begin(&w, NULL);
-    json_put_string(&w, "stage",
-                    b->stage >= BACKUP_SNAPSHOTTING ? "snapshot" : "waiting");
+    json_put_string(&w, "stage", b->stage >= BACKUP_SNAPSHOTTING ? "snapshot" : "waiting");
     json_put_u64(&w, "bytes", b->bytes);
     json_object_end(&w);
     (void)command->progress_cb(command->done_ctx, slice_of(json.data, json.size));
@@ -447,8 +436,7 @@ continue_applying(struct backup *b, const struct replica_status *s, uint64_t now
         command_fail(end(b), EXIT_NO_LEADER,
                      "this node has not caught up: the backup needs entry %llu, but "
                      "the node has applied only %llu",
-                     (unsigned long long)b->index,
-                     (unsigned long long)s->log.applied_index);
+                     (unsigned long long)b->index, (unsigned long long)s->log.applied_index);
     }
 }
 
@@ -461,12 +449,10 @@ continue_snapshotting(struct backup *b, const struct replica_status *s, uint64_t
     if (s->log.snapshot_index >= b->index)
         begin_listing(b, s->log.snapshot_index);
     else if (s->snapshots_failed != b->failed)
-        command_fail(
-            end(b), EXIT_FAILED,
-            "cannot take a snapshot: this node does not have enough disk space");
-    else if (now_ms >= b->deadline_ms)
         command_fail(end(b), EXIT_FAILED,
-                     "cannot take a snapshot: no progress for %d s",
+                     "cannot take a snapshot: this node does not have enough disk space");
+    else if (now_ms >= b->deadline_ms)
+        command_fail(end(b), EXIT_FAILED, "cannot take a snapshot: no progress for %d s",
                      SNAPSHOT_MS / 1000);
 }
 
@@ -545,11 +531,9 @@ announce(struct backup *b)
     char node[24];
     const char *queue = b->command->options.queue;
     const char *part = b->has_archives ? "archive" : "state";
-    (void)snprintf(node, sizeof node, "%llu",
-                   (unsigned long long)b->node->config->node_id);
-    const char *const argv[] = {
-        "backup", "position", part, node, queue != NULL ? "--queue" : NULL,
-        queue,    NULL};
+    (void)snprintf(node, sizeof node, "%llu", (unsigned long long)b->node->config->node_id);
+    const char *const argv[] = {"backup", "position", part, node, queue != NULL ? "--queue" : NULL,
+                                queue,    NULL};
     command_request_leader(b->command, argv, position_reply_cb, b);
 }
 
@@ -571,8 +555,8 @@ handle_backup_stream(struct command *command)
     b->source->node = n;
     b->has_archives = command->options.has_archive;
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        b->source->sections[kind] = (struct backup_section){
-            .kind = kind, .files = store_dir(n->config->data_dir, kind)};
+        b->source->sections[kind] =
+            (struct backup_section){.kind = kind, .files = store_dir(n->config->data_dir, kind)};
     backlog_pin_all(n->replica, &b->source->pins[STORE_BACKLOG]);
     archive_pin_all(n->replica, &b->source->pins[STORE_ARCHIVE]);
     n->backup = b;

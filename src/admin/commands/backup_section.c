@@ -30,8 +30,8 @@ backup_section_fill(struct backup_section *section, struct bytes *out)
     size_t count;
     const struct listed_segment *segments = backup_section_segments(section, &count);
     if (!section->has_header)
-        backup_section_header_put(bytes_extend(out, BACKUP_SECTION_HEADER_BYTES),
-                                  section->kind, (uint32_t)count);
+        backup_section_header_put(bytes_extend(out, BACKUP_SECTION_HEADER_BYTES), section->kind,
+                                  (uint32_t)count);
     section->has_header = true;
     section->is_damaged = false;
     if (section->at == count)
@@ -42,8 +42,8 @@ backup_section_fill(struct backup_section *section, struct bytes *out)
     uint32_t left = s->size_bytes - section->offset;
     uint32_t size = left < CHUNK_BYTES ? left : CHUNK_BYTES;
     uint8_t *data = bytes_extend(out, size);
-    bool is_read = section->files.read(section->files.ctx, s->name, section->offset,
-                                       size, data) == ST_OK;
+    bool is_read =
+        section->files.read(section->files.ctx, s->name, section->offset, size, data) == ST_OK;
     if (is_read)
         section->crc = crc32c(section->crc, data, size);
     section->offset += size;

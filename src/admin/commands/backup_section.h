@@ -1,5 +1,5 @@
-/* Streams a segment section of a backup (backup/segment_format.h) from this node's files.
- * Each chunk contains at most 512 KiB of one segment, which bounds the memory that a backup uses. */
+/* Streams a segment section of a backup (backup/segment_format.h) from this node's files. Each
+ * chunk contains at most 512 KiB of one segment, which bounds the memory that a backup uses. */
 #ifndef HF_ADMIN_COMMANDS_BACKUP_SECTION_H
 #define HF_ADMIN_COMMANDS_BACKUP_SECTION_H
 
@@ -10,8 +10,7 @@ struct backup_section {
     struct store_files files;
     /* An array of struct listed_segment, sorted by name. The section's owner frees it. */
     struct bytes segments;
-    size_t
-        at; /* The number of segments that were appended completely or are damaged. */
+    size_t at;       /* The number of segments that were appended completely or are damaged. */
     uint32_t offset; /* The bytes of the next segment that were appended. */
     uint32_t crc;    /* The checksum of those bytes. */
     bool has_header;

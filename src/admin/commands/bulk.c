@@ -76,10 +76,7 @@ read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
 }
 
 static bool
-read_filters(struct bulk *bulk,
-             struct filter_storage *storage,
-             const char *filter,
-             uint64_t now_ms)
+read_filters(struct bulk *bulk, struct filter_storage *storage, const char *filter, uint64_t now_ms)
 {
     if (strlen(filter) >= sizeof storage->terms)
         return false;
@@ -100,9 +97,7 @@ read_filters(struct bulk *bulk,
 }
 
 bool
-command_read_bulk_filter(struct command *command,
-                         struct bulk *bulk,
-                         struct filter_storage *storage)
+command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filter_storage *storage)
 {
     const char *filter = command->options.filter;
     uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
@@ -128,9 +123,8 @@ reply(struct command *command, const struct bulk_job *job)
     json_put_u64(&w, verb, job->done);
     json_put_u64(&w, "records", job->records);
     json_put_bool(&w, "dry_run", job->is_dry);
-    bytes_printf(&command->text, "%s%s: %llu message%s in queue %s",
-                 job->is_dry ? "would be " : "", verb, (unsigned long long)job->done,
-                 job->done == 1 ? "" : "s", job->queue);
+    bytes_printf(&command->text, "%s%s: %llu message%s in queue %s", job->is_dry ? "would be " : "",
+                 verb, (unsigned long long)job->done, job->done == 1 ? "" : "s", job->queue);
     if (job->skipped > 0) {
         json_put_u64(&w, "skipped", job->skipped);
         bytes_printf(&command->text, ", and %llu not yet read from a topic's archive",
@@ -138,8 +132,7 @@ reply(struct command *command, const struct bulk_job *job)
     }
     if (job->lag > 0) {
         json_put_u64(&w, "remaining_archived", job->lag);
-        bytes_printf(&command->text,
-                     "; remaining: %llu not yet read from a topic's archive",
+        bytes_printf(&command->text, "; remaining: %llu not yet read from a topic's archive",
                      (unsigned long long)job->lag);
     }
     json_object_end(&w);
@@ -175,16 +168,16 @@ static void
 step(struct command *command)
 {
     struct bulk_job *job = command->job;
-    const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
-                                                slice_from_text(job->queue));
+    const struct queue *q =
+        state_queue_by_name(replica_state(command->node->replica), slice_from_text(job->queue));
     /* The queue can get another dead-letter queue between two steps. */
     if (q != NULL && job->bulk.states == BULK_STATE_DEAD &&
         !caller_require_shared(command, ACCESS_MANAGE, q))
         return;
     job->bulk.max = job->is_all ? 0 : job->left;
     enum status st =
-        broker_bulk(replica_broker(command->node->replica), slice_from_text(job->queue),
-                    &job->bulk, job->is_dry, &job->result);
+        broker_bulk(replica_broker(command->node->replica), slice_from_text(job->queue), &job->bulk,
+                    job->is_dry, &job->result);
     if (!command_has_scanned(command, st, step))
         return;
     if (st != ST_OK) {

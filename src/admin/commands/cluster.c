@@ -64,15 +64,13 @@ handle_cluster_status(struct command *command)
     json_put_u64(&w, "applied_index", s.log.applied_index);
     json_put_u64(&w, "snapshot_index", s.log.snapshot_index);
     char hash[17];
-    (void)snprintf(hash, sizeof hash, "%016llx",
-                   (unsigned long long)s.log.applied_hash);
+    (void)snprintf(hash, sizeof hash, "%016llx", (unsigned long long)s.log.applied_hash);
     json_put_string(&w, "applied_hash", hash);
     json_put_bool(&w, "serving", s.is_serving);
     json_put_bool(&w, "ready", is_ready);
     json_put_bool(&w, "recovering", s.log.is_recovering);
     json_put_bool(&w, "rejoining", s.log.is_rejoining);
-    json_put_u64(&w, "format_version",
-                 broker_format_version(replica_broker(n->replica)));
+    json_put_u64(&w, "format_version", broker_format_version(replica_broker(n->replica)));
     put_disk(&w, n, &s.log);
     json_put_string(&w, "version", version_text());
     json_put_u64(&w, "started_ms", n->started_ms);
@@ -86,11 +84,9 @@ handle_cluster_status(struct command *command)
     else
         bytes_put_text(&command->text, "none");
     bytes_printf(&command->text, ", commit %llu, applied %llu%s%s%s%s",
-                 (unsigned long long)s.log.commit_index,
-                 (unsigned long long)s.log.applied_index,
-                 n->is_removed ? ", REMOVED: the other nodes reject this node"
-                 : s.log.is_rejoining
-                     ? ", rejoining: does not vote until it has recovered all data"
+                 (unsigned long long)s.log.commit_index, (unsigned long long)s.log.applied_index,
+                 n->is_removed        ? ", REMOVED: the other nodes reject this node"
+                 : s.log.is_rejoining ? ", rejoining: does not vote until it has recovered all data"
                  : s.log.is_recovering ? ", recovering"
                                        : "",
                  s.is_fenced ? ", fenced" : "", s.log.is_full ? ", disk full" : "",
@@ -126,16 +122,14 @@ handle_cluster_digest(struct command *command)
     const struct state *s = replica_state(command->node->replica);
     struct json_writer w;
     char digest[17];
-    (void)snprintf(digest, sizeof digest, "%016llx",
-                   (unsigned long long)state_digest(s));
+    (void)snprintf(digest, sizeof digest, "%016llx", (unsigned long long)state_digest(s));
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_u64(&w, "node", command->node->config->node_id);
     json_put_u64(&w, "applied_index", s->applied);
     json_put_string(&w, "digest", digest);
     json_object_end(&w);
-    bytes_printf(&command->text, "%s at entry %llu", digest,
-                 (unsigned long long)s->applied);
+    bytes_printf(&command->text, "%s at entry %llu", digest, (unsigned long long)s->applied);
     command_done(command);
 }
 
@@ -147,24 +141,20 @@ handle_cluster_step_down(struct command *command)
     struct rlog_members members;
     node_members(n, &members);
     if (to != 0 && rlog_members_find(&members, to) == NULL) {
-        command_fail(command, EXIT_NOT_FOUND, "node %llu is not a member",
-                     (unsigned long long)to);
+        command_fail(command, EXIT_NOT_FOUND, "node %llu is not a member", (unsigned long long)to);
         return;
     }
     enum status st = replica_transfer(n->replica, to, node_now_ms());
     if (st != ST_OK) {
-        command_fail(
-            command, st == ST_NOTLEADER ? EXIT_NO_LEADER : EXIT_REFUSED,
-            "cannot transfer leadership: %s",
-            st == ST_AGAIN      ? "a transfer is already in progress"
-            : st != ST_NOTFOUND ? status_name(st)
-            : to != 0
-                ? "the target is not a voter, is not connected, or is too far behind"
-                : "no other voter is connected and caught up");
+        command_fail(command, st == ST_NOTLEADER ? EXIT_NO_LEADER : EXIT_REFUSED,
+                     "cannot transfer leadership: %s",
+                     st == ST_AGAIN      ? "a transfer is already in progress"
+                     : st != ST_NOTFOUND ? status_name(st)
+                     : to != 0 ? "the target is not a voter, is not connected, or is too far behind"
+                               : "no other voter is connected and caught up");
         return;
     }
-    log_event(LOG_INFO, "leader.step_down", "to=%llu cause=operator",
-              (unsigned long long)to);
+    log_event(LOG_INFO, "leader.step_down", "to=%llu cause=operator", (unsigned long long)to);
     bytes_put_text(&command->text, "leadership transfer started");
     command_done(command);
 }

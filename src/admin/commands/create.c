@@ -11,9 +11,9 @@
 #include "admin/commands/topic.h"
 #include "auth/auth.h"
 #include "base/mem.h"
-#include "broker/tenant/grants.h"
 #include "broker/admin/operate.h"
 #include "broker/delivery/retry.h"
+#include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
 #include "node/members.h"
 #include "node/parts.h"
@@ -25,9 +25,8 @@
 struct creation {
     struct command *command;
     enum queue_kind kind;
-    const char *name; /* The name as the command has it. */
-    const char *
-        stored_name; /* The result of command_stored_name(), which can point to `buffer`. */
+    const char *name;        /* The name as the command has it. */
+    const char *stored_name; /* The result of command_stored_name(), which can point to `buffer`. */
     char buffer[STORED_NAME_BYTES + 1];
     bool is_declared;              /* True for a declare command. */
     struct subscription_spec spec; /* Queues and topics use only spec.queue. */
@@ -49,18 +48,16 @@ describe_creation(const struct creation *c)
     json_object_begin(&w, NULL);
     json_put_string(&w, "queue", c->name);
     json_put_string(&w, "kind", command_kind_name(c->kind));
-    bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind),
-                 c->name);
+    bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind), c->name);
     /* Clients can address a topic by host name only if no queue has the topic's
      * name. */
     const struct state *s = replica_state(command->node->replica);
-    bool is_hidden = c->kind == KIND_TOPIC &&
-                     state_queue_by_name(s, slice_from_text(c->name)) != NULL;
+    bool is_hidden =
+        c->kind == KIND_TOPIC && state_queue_by_name(s, slice_from_text(c->name)) != NULL;
     if (broker_is_host_label(slice_from_text(c->name)) && !is_hidden) {
         char host[320];
         (void)snprintf(host, sizeof host, "%s%s%s", c->name,
-                       config->queue_domain[0] != '\0' ? "." : "",
-                       config->queue_domain);
+                       config->queue_domain[0] != '\0' ? "." : "", config->queue_domain);
         json_put_string(&w, "host", host);
         bytes_printf(&command->text, "; its host name is %s", host);
     } else {
@@ -70,17 +67,15 @@ describe_creation(const struct creation *c)
         bytes_printf(&command->text, "; its address is wss://HOST:PORT%s", path);
     }
     json_object_begin(&w, "logins");
-    bytes_put_text(&command->text,
-                   "\nThese logins are shown once, and cannot be shown again:");
+    bytes_put_text(&command->text, "\nThese logins are shown once, and cannot be shown again:");
     for (int i = 0; i < ROLE_COUNT; i++) {
         json_object_begin(&w, command_role_name((enum login_role)i));
         json_put_string(&w, "username", c->names[i]);
         json_put_string(&w, "password", c->passwords[i]);
         json_object_end(&w);
         bytes_printf(&command->text, "\n  %-10s  username %-*s  password %s",
-                     command_role_name((enum login_role)i),
-                     (int)strlen(c->names[ROLE_SUBSCRIBER]), c->names[i],
-                     c->passwords[i]);
+                     command_role_name((enum login_role)i), (int)strlen(c->names[ROLE_SUBSCRIBER]),
+                     c->names[i], c->passwords[i]);
     }
     json_object_end(&w);
     json_object_end(&w);
@@ -118,8 +113,7 @@ create(struct creation *c)
     if (c->is_declared && c->kind != KIND_TOPIC)
         spec->settings[SETTING_DISPATCH] = DISPATCH_ROUND_ROBIN;
     if (c->kind == KIND_QUEUE)
-        command_protect_limits(&c->settings,
-                               spec->settings[SETTING_DELETE_UNUSED_SECS]);
+        command_protect_limits(&c->settings, spec->settings[SETTING_DELETE_UNUSED_SECS]);
     retry_complete_settings(&c->settings, spec->settings, true);
     for (uint32_t i = 0; i < c->settings.count; i++)
         spec->settings[c->settings.items[i].id] = c->settings.items[i].value;
@@ -138,43 +132,37 @@ reply(const struct creation *c, unsigned code)
     size_t suffix = c->kind == KIND_SUBSCRIPTION ? strlen(SUBSCRIPTION_DLQ_SUFFIX) : 0;
     if (code == 0 && c->is_declared) {
         bytes_put_text(&command->json, "{\"created\":true,\"differences\":{}}");
-        bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind),
-                     name);
+        bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind), name);
         command_reply(command);
     } else if (code == 0) {
         describe_creation(c);
         command_reply(command);
-    } else if (code == FAILURE_NAME_TAKEN && c->kind == KIND_SUBSCRIPTION &&
-               q != NULL && command_kind_of(command, q) == KIND_QUEUE) {
+    } else if (code == FAILURE_NAME_TAKEN && c->kind == KIND_SUBSCRIPTION && q != NULL &&
+               command_kind_of(command, q) == KIND_QUEUE) {
         command_refuse(command, code,
                        "a queue named '%s' already exists: use 'subscription bind' to "
                        "subscribe it",
                        name);
     } else if (code == FAILURE_NAME_TAKEN) {
-        command_refuse(
-            command, code, "a %s named '%s%s' already exists",
-            command_kind_name(q != NULL ? command_kind_of(command, q) : KIND_QUEUE),
-            name, q != NULL ? "" : SUBSCRIPTION_DLQ_SUFFIX);
+        command_refuse(command, code, "a %s named '%s%s' already exists",
+                       command_kind_name(q != NULL ? command_kind_of(command, q) : KIND_QUEUE),
+                       name, q != NULL ? "" : SUBSCRIPTION_DLQ_SUFFIX);
     } else if (code == FAILURE_NAME && name_is_reserved(slice_from_text(name))) {
-        command_refuse(
-            command, code,
-            "cannot create '%.200s': names that begin with '" RESERVED_PREFIX
-            "' are reserved for the temporary queues and subscribers of AMQP",
-            name);
+        command_refuse(command, code,
+                       "cannot create '%.200s': names that begin with '" RESERVED_PREFIX
+                       "' are reserved for the temporary queues and subscribers of AMQP",
+                       name);
     } else if (code == FAILURE_NAME) {
         command_refuse(command, code,
                        "'%.200s' is not a valid %s name: use 1 to %zu characters from "
                        "A-Z, a-z, 0-9, '-', '_' and '.'",
                        name, command_kind_name(c->kind),
-                       c->kind == KIND_TOPIC ? TOPIC_NAME_BYTES
-                                             : LIMIT_QUEUE_NAME_BYTES - suffix);
+                       c->kind == KIND_TOPIC ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES - suffix);
     } else if (code == FAILURE_QUEUES) {
-        command_refuse(
-            command, code,
-            "the cluster has the maximum number of queues: delete one first");
+        command_refuse(command, code,
+                       "the cluster has the maximum number of queues: delete one first");
     } else if (code == FAILURE_RANGE) {
-        command_refuse_range(command, state_topic_by_name(s, c->spec.topic),
-                             c->spec.from_ms, 0);
+        command_refuse_range(command, state_topic_by_name(s, c->spec.topic), c->spec.from_ms, 0);
     } else {
         command_fail_code(command, code);
     }
@@ -197,8 +185,7 @@ read_creation(struct command *command, struct creation *c)
 {
     c->command = command;
     c->kind = command_noun_kind(command);
-    c->name =
-        c->kind == KIND_TOPIC ? name_plain_text(command->args[0]) : command->args[0];
+    c->name = c->kind == KIND_TOPIC ? name_plain_text(command->args[0]) : command->args[0];
     c->stored_name = command_stored_name(c->kind, command->args[0], c->buffer);
     return caller_require(command, ACCESS_ADMIN, c->stored_name) &&
            command_read_settings(command, c->kind, SETTINGS_TO_APPLY, &c->settings) &&
@@ -211,8 +198,7 @@ make_logins(struct creation *c)
 {
     for (int i = 0; i < ROLE_COUNT; i++) {
         command_login_name(c->name, (enum login_role)i, c->names[i]);
-        if (auth_make_login(slice_from_text(c->names[i]), c->passwords[i],
-                            &c->logins[i]) != ST_OK)
+        if (auth_make_login(slice_from_text(c->names[i]), c->passwords[i], &c->logins[i]) != ST_OK)
             return false;
     }
     return true;
@@ -236,13 +222,10 @@ handle_create(struct command *command)
  * topic, or an empty name if q has no subscription. The caller takes over a suspended
  * subscription if it has the permissions. */
 static void
-compare_subscription(struct command *command,
-                     struct json_writer *w,
-                     const struct queue *q)
+compare_subscription(struct command *command, struct json_writer *w, const struct queue *q)
 {
     const struct state *s = replica_state(command->node->replica);
-    const struct queue *topic =
-        state_topic_by_name(s, slice_from_text(command->options.topic));
+    const struct queue *topic = state_topic_by_name(s, slice_from_text(command->options.topic));
     const struct subscription *sub =
         topic != NULL ? subscription_find(topic, slice_from_text(q->name)) : NULL;
     if (sub == NULL) {
@@ -267,8 +250,8 @@ compare(struct command *command, const struct queue *q, enum queue_kind kind)
     struct json_writer w;
     if (!command_read_settings(command, kind, SETTINGS_TO_COMPARE, &set))
         return;
-    bytes_printf(&command->text, "%s %s already exists and is unchanged",
-                 command_kind_name(kind), name_plain_text(q->name));
+    bytes_printf(&command->text, "%s %s already exists and is unchanged", command_kind_name(kind),
+                 name_plain_text(q->name));
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_bool(&w, "created", false);
@@ -284,8 +267,7 @@ compare(struct command *command, const struct queue *q, enum queue_kind kind)
             continue;
         command_put_setting(&w, s, id, q->settings[id]);
         command_format_setting(s, id, q->settings[id], actual);
-        bytes_printf(&command->text, "\n%-28s remains %s", setting_info(id)->name,
-                     actual);
+        bytes_printf(&command->text, "\n%-28s remains %s", setting_info(id)->name, actual);
     }
     json_object_end(&w);
     json_object_end(&w);
@@ -300,12 +282,12 @@ handle_declare(struct command *command)
     enum queue_kind kind = command_noun_kind(command);
     char buffer[STORED_NAME_BYTES + 1];
     const char *stored = command_stored_name(kind, name, buffer);
-    const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
-                                                slice_from_text(stored));
+    const struct queue *q =
+        state_queue_by_name(replica_state(command->node->replica), slice_from_text(stored));
     struct creation c = {.is_declared = true};
     if (!caller_has(command, ACCESS_ANY, stored))
-        command_refuse(command, FAILURE_DENIED,
-                       "the access key has no permission on '%.200s'", name);
+        command_refuse(command, FAILURE_DENIED, "the access key has no permission on '%.200s'",
+                       name);
     else if (q == NULL && !caller_has(command, ACCESS_ADMIN, stored))
         command_refuse(command, FAILURE_DENIED,
                        "there is no %s '%.200s', and creating it requires the admin "
@@ -314,10 +296,9 @@ handle_declare(struct command *command)
     else if (q != NULL && queue_is_fenced(q))
         (void)!command_refuse_fenced(command, q);
     else if (q != NULL && command_kind_of(command, q) != kind)
-        command_refuse(command, FAILURE_NAME_TAKEN,
-                       "cannot declare the %s '%s': that name belongs to a %s",
-                       command_kind_name(kind), name,
-                       command_kind_name(command_kind_of(command, q)));
+        command_refuse(
+            command, FAILURE_NAME_TAKEN, "cannot declare the %s '%s': that name belongs to a %s",
+            command_kind_name(kind), name, command_kind_name(command_kind_of(command, q)));
     else if (q != NULL)
         compare(command, q, kind);
     else if (read_creation(command, &c))

@@ -93,8 +93,7 @@ rank_tasks(struct ranking *ranking, const struct queue *q, uint64_t ended_after_
     for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++) {
         bool is_running = task->state == TASK_RUNNING;
         uint64_t score = (uint64_t)is_running << 63 | task->started_ms;
-        if (task->kind != TASK_DRY_REPLAY &&
-            (is_running || task->ended_ms > ended_after_ms))
+        if (task->kind != TASK_DRY_REPLAY && (is_running || task->ended_ms > ended_after_ms))
             ranking_offer(ranking, (struct ranked){score, q, age});
     }
 }
@@ -120,8 +119,7 @@ put_recent_tasks(struct command *command, struct report *r)
     const struct monitored_queue *sq = NULL;
     uint64_t after_ms = r->now_ms - TASK_LISTED_MS;
     while ((sq = monitor_next(r->monitor, sq)) != NULL) {
-        const struct queue *q =
-            sq->sample.task_ms > after_ms ? report_visible_queue(r, sq) : NULL;
+        const struct queue *q = sq->sample.task_ms > after_ms ? report_visible_queue(r, sq) : NULL;
         if (q != NULL)
             rank_tasks(&ranking, q, after_ms);
     }
@@ -160,13 +158,11 @@ put_monitored(struct command *command, struct report *r, const char *match)
 void
 handle_overview_show(struct command *command)
 {
-    const struct viewer viewer = {.is_operator = command->caller == NULL,
-                                  .key = command->caller};
+    const struct viewer viewer = {.is_operator = command->caller == NULL, .key = command->caller};
     struct report r = begin(command);
     put_source(&r);
     report_nodes(&r);
-    put_monitored(command, &r,
-                  command->options.match != NULL ? command->options.match : "");
+    put_monitored(command, &r, command->options.match != NULL ? command->options.match : "");
     json_array_begin(&r.w, "recent");
     if (r.monitor->cluster.is_serving)
         broker_read_latest_audit(r.broker, EVENTS_LISTED, &viewer, &r.w);
@@ -203,8 +199,7 @@ handle_node_ports(struct command *command)
     json_array_begin(&w, "listeners");
     for (enum listener_id id = 0; id < LISTENER_COUNT; id++) {
         const struct config_listen *listen = &command->node->config->listen[id];
-        const char *colon =
-            listen->count > 0 ? strrchr(listen->addresses[0], ':') : NULL;
+        const char *colon = listen->count > 0 ? strrchr(listen->addresses[0], ':') : NULL;
         if (colon == NULL)
             continue;
         json_object_begin(&w, NULL);
@@ -312,8 +307,7 @@ print_setting(struct command *command, const struct queue *q, enum setting_id id
 {
     const char *help = setting_info(id)->help;
     char value[COMMAND_SETTING_BYTES];
-    command_format_setting(replica_state(command->node->replica), id, q->settings[id],
-                           value);
+    command_format_setting(replica_state(command->node->replica), id, q->settings[id], value);
     bytes_printf(&command->text, "%s%s=%s", command->text.size > 0 ? "\n" : "",
                  setting_info(id)->name, value);
     while (*help != '\0') {
@@ -384,8 +378,7 @@ static const char *
 read_search(const struct options *o, struct search *search, struct uuid *after)
 {
     *search = (struct search){
-        .state = o->message_state != NULL ? browse_find_state(o->message_state)
-                                          : BROWSE_WAITING,
+        .state = o->message_state != NULL ? browse_find_state(o->message_state) : BROWSE_WAITING,
         .match = slice_from_text(o->match != NULL ? o->match : ""),
         .after = o->after != NULL ? after : NULL,
         .count = o->count != 0 ? (uint32_t)o->count : SEARCH_COUNT,
@@ -407,8 +400,8 @@ handle_msg_search(struct command *command)
         command_fail(command, EXIT_USAGE, "%s", wrong);
         return;
     }
-    struct bulk filter = {.states = search.state == BROWSE_DEAD ? BULK_STATE_DEAD
-                                                                : BULK_STATE_WAITING};
+    struct bulk filter = {.states =
+                              search.state == BROWSE_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING};
     struct filter_storage storage;
     if (!command_read_bulk_filter(command, &filter, &storage))
         return;
@@ -429,17 +422,14 @@ handle_msg_search(struct command *command)
  * caller may read, or NULL. Starts at the first queue if after is NULL. A message in NAME.dlq
  * is reported under its subscription. */
 static const struct queue *
-next_with(const struct command *command,
-          const struct queue *after,
-          const struct uuid *id)
+next_with(const struct command *command, const struct queue *after, const struct uuid *id)
 {
     const struct state *s = replica_state(command->node->replica);
-    const struct queue *q = after != NULL
-                                ? state_queue_next(after)
-                                : state_queue_from(s, slice_from_text(""), false);
+    const struct queue *q =
+        after != NULL ? state_queue_next(after) : state_queue_from(s, slice_from_text(""), false);
     for (; q != NULL; q = state_queue_next(q))
-        if (message_history_find(s, q, id) != NULL &&
-            command_kind_of(command, q) != KIND_DLQ && reads_cb(command, q))
+        if (message_history_find(s, q, id) != NULL && command_kind_of(command, q) != KIND_DLQ &&
+            reads_cb(command, q))
             return q;
     return NULL;
 }

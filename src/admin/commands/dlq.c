@@ -6,8 +6,8 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "base/text/printable.h"
-#include "broker/delivery/dead_letters.h"
 #include "broker/backlog/scan.h"
+#include "broker/delivery/dead_letters.h"
 #include "diagnostics/reasons.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
@@ -42,10 +42,8 @@ static void
 redrive_one_as_task(struct command *command, const struct queue *q, struct message *m)
 {
     struct broker *b = replica_broker(command->node->replica);
-    const struct task_spec spec = {.kind = TASK_REDRIVE,
-                                   .credential = command->grant.credential,
-                                   .max = 1,
-                                   .only = m};
+    const struct task_spec spec = {
+        .kind = TASK_REDRIVE, .credential = command->grant.credential, .max = 1, .only = m};
     /* A command that had to read from the disk counts against max-admin-jobs. A new
      * task counts too, so release the command's charge first. */
     admin_job_end(b, &command->charge);
@@ -66,14 +64,13 @@ redrive_one(struct command *command, const struct queue *q)
     uint64_t batch = 0;
     struct json_writer w;
     if (!command_read_id(command->args[0], &id)) {
-        command_fail(command, EXIT_USAGE, "'%s' is not a valid message id",
-                     command->args[0]);
+        command_fail(command, EXIT_USAGE, "'%s' is not a valid message id", command->args[0]);
         return;
     }
     struct broker *b = replica_broker(command->node->replica);
     struct message *m = NULL;
-    enum status st = scan_find(
-        b, q, &id, FIND_DEAD | FIND_SHARED | (o->is_dry_run ? 0 : FIND_PAGE_IN), &m);
+    enum status st =
+        scan_find(b, q, &id, FIND_DEAD | FIND_SHARED | (o->is_dry_run ? 0 : FIND_PAGE_IN), &m);
     if (!command_has_scanned(command, st, command_run))
         return;
     bool is_there = st == ST_OK;
@@ -87,8 +84,7 @@ redrive_one(struct command *command, const struct queue *q)
     else if (is_there)
         st = broker_redrive(b, slice_from_text(q->name), &id, &batch);
     if (st == ST_CORRUPT) {
-        command_fail(command, EXIT_REFUSED,
-                     "cannot redrive the message: its body is corrupt");
+        command_fail(command, EXIT_REFUSED, "cannot redrive the message: its body is corrupt");
         return;
     }
     if (st != ST_OK) {
@@ -103,8 +99,7 @@ redrive_one(struct command *command, const struct queue *q)
     json_put_bool(&w, "dry_run", o->is_dry_run);
     json_object_end(&w);
     bytes_printf(&command->text, "%s %s in queue %s",
-                 o->is_dry_run ? "would be redriven:" : "redriven:", command->args[0],
-                 q->name);
+                 o->is_dry_run ? "would be redriven:" : "redriven:", command->args[0], q->name);
     command_wait_batch(command, batch);
 }
 
@@ -190,8 +185,7 @@ print_groups(struct bytes *out, const struct queue *q, const struct reasons *rea
     bytes_put_text(out, "  count  reason    text\n");
     for (uint32_t i = 0; i < reasons->count && i < GROUPS_LISTED; i++) {
         const struct reason_group *g = &reasons->groups[i];
-        bytes_printf(out, "%7u  %-8s  ", g->count,
-                     msg_history_dead_reason_name(g->reason));
+        bytes_printf(out, "%7u  %-8s  ", g->count, msg_history_dead_reason_name(g->reason));
         printable_put_inline(out, slice_of(g->text, g->text_size));
         bytes_put_u8(out, '\n');
         listed += g->count;
@@ -203,9 +197,8 @@ print_groups(struct bytes *out, const struct queue *q, const struct reasons *rea
                      "the counts are partial: they cover the newest %u of up to %llu "
                      "dead letters\n",
                      reasons->scanned, (unsigned long long)reasons->total);
-    bytes_printf(
-        out, "list a group with: holdfastctl dlq list --queue %s --filter 'text=TEXT'",
-        q->name);
+    bytes_printf(out, "list a group with: holdfastctl dlq list --queue %s --filter 'text=TEXT'",
+                 q->name);
 }
 
 /* Replies with the groups. is_complete is true if the scan has reached the oldest dead letter. */
@@ -255,8 +248,8 @@ groups_step(struct command *command)
     struct scan_range range = scan_range_of_all_dead(s, q);
     range.is_backward = true;
     range.after = job->has_seen ? &job->seen : NULL;
-    job->step_end = (uint32_t)min_u64(job->reasons.scanned + GROUPS_STEP_MESSAGES,
-                                      GROUPS_SCANNED_MAX);
+    job->step_end =
+        (uint32_t)min_u64(job->reasons.scanned + GROUPS_STEP_MESSAGES, GROUPS_SCANNED_MAX);
     enum status st = scan_range(b, &range, add_to_group_cb, job, &progress);
     if (st == ST_TIMEOUT || (st == ST_OK && progress.is_end)) {
         reply_groups(command, q, st == ST_OK);

@@ -9,8 +9,8 @@
 #include "admin/commands/table.h"
 #include "base/mem.h"
 #include "broker/tenant/access.h"
-#include "queue/tenant/access.h"
 #include "queue/fence.h"
+#include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
@@ -24,7 +24,8 @@ put_id(struct json_writer *w, const char *name, const struct uuid *id)
     json_put_string(w, name, text);
 }
 
-/* Returns true if a subscription to q would become suspended without the access key (broker/tenant/grants.h). */
+/* Returns true if a subscription to q would become suspended without the access key
+ * (broker/tenant/grants.h). */
 static bool
 depends_on_key(const struct queue *q, struct slice id)
 {
@@ -45,16 +46,14 @@ put_keys(struct json_writer *w, const struct state *s, const struct fence_group 
 {
     json_array_begin(w, "keys");
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
-        const struct stored_access *stored =
-            CONTAINER_OF(n, struct stored_access, in_access);
+        const struct stored_access *stored = CONTAINER_OF(n, struct stored_access, in_access);
         struct access_key key = {.number = stored->fields.number};
         const char *error = NULL;
         if (access_rules_parse(stored->fields.rules, &key, &error) != ST_OK ||
             access_allows(s, &key, ALL_NAMES, ACCESS_ADMIN))
             continue;
         for (uint32_t i = 0; i < group->count; i++) {
-            if (access_allows(s, &key, group->members[i]->name,
-                              ACCESS_PUBLISH | ACCESS_CONSUME) ||
+            if (access_allows(s, &key, group->members[i]->name, ACCESS_PUBLISH | ACCESS_CONSUME) ||
                 depends_on_key(group->members[i], stored->fields.id)) {
                 json_put_text(w, NULL, stored->fields.id);
                 break;
@@ -69,17 +68,13 @@ put_keys(struct json_writer *w, const struct state *s, const struct fence_group 
 static void
 put_links(struct json_writer *w, const struct command *command, const struct queue *q)
 {
-    const struct queue *to =
-        queue_dead_target(replica_state(command->node->replica), q);
-    json_put_u64(w, "subscriptions",
-                 q->topic != NULL ? q->topic->subscription_count : 0);
+    const struct queue *to = queue_dead_target(replica_state(command->node->replica), q);
+    json_put_u64(w, "subscriptions", q->topic != NULL ? q->topic->subscription_count : 0);
     json_put_string(w, "dead_letter_queue", to != NULL ? to->name : "");
 }
 
 static void
-put_members(struct json_writer *w,
-            const struct command *command,
-            const struct fence_group *group)
+put_members(struct json_writer *w, const struct command *command, const struct fence_group *group)
 {
     uint64_t in_flight = 0;
     bool is_settled = true;
@@ -134,8 +129,7 @@ static void
 describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
 {
     const char *member = obstacle.member->name;
-    const char *other =
-        obstacle.other == NULL ? "" : name_plain_text(obstacle.other->name);
+    const char *other = obstacle.other == NULL ? "" : name_plain_text(obstacle.other->name);
     if (obstacle.kind == OBSTACLE_SIZE)
         bytes_printf(out,
                      "more than %d queues would have to move with it. Delete some "
@@ -148,10 +142,8 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
                      "unsubscribe first",
                      member);
     else if (obstacle.kind == OBSTACLE_FENCED)
-        bytes_printf(
-            out,
-            "%s is part of another move or of a restore. Finish or cancel that first",
-            member);
+        bytes_printf(out, "%s is part of another move or of a restore. Finish or cancel that first",
+                     member);
     else if (obstacle.kind == OBSTACLE_ADDED)
         bytes_printf(out,
                      "%s was attached as a dead-letter, subscribed or fallback queue "
@@ -170,9 +162,8 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
                      "or remove the subscription",
                      other, member, other);
     else if (obstacle.kind == OBSTACLE_MISSING_QUEUE)
-        bytes_put_text(
-            out, "one of its subscriptions names a queue that does not exist. Create "
-                 "that queue, or remove the subscription (see 'subscription list')");
+        bytes_put_text(out, "one of its subscriptions names a queue that does not exist. Create "
+                            "that queue, or remove the subscription (see 'subscription list')");
     else if (obstacle.kind == OBSTACLE_BEHIND)
         bytes_printf(out,
                      "the subscription %s is behind the topic %s. Resume it if it is "
@@ -180,9 +171,8 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
                      "wait until it has caught up",
                      member, other);
     else
-        bytes_printf(
-            out, "a task of %s is running. Wait for it, or end it with 'task cancel'",
-            other);
+        bytes_printf(out, "a task of %s is running. Wait for it, or end it with 'task cancel'",
+                     other);
 }
 
 /* Fills ret_group with q and the queues that must move together with q. If they cannot move,
@@ -196,8 +186,8 @@ plan(struct command *command, const struct queue *q, struct fence_group *ret_gro
         return true;
     struct bytes text = {0};
     describe_obstacle(&text, obstacle);
-    command_refuse(command, FAILURE_NOT_NOW, "cannot move %s: %.*s", q->name,
-                   (int)text.size, (const char *)text.data);
+    command_refuse(command, FAILURE_NOT_NOW, "cannot move %s: %.*s", q->name, (int)text.size,
+                   (const char *)text.data);
     bytes_fini(&text);
     return false;
 }
@@ -217,9 +207,7 @@ may_advance(enum fence_phase from, enum fence_phase to, bool is_forced)
  * the move has begun, because settings and subscriptions can still be changed in the
  * phase FENCE_DRAINING. */
 static bool
-is_unchanged(const struct state *s,
-             const struct queue *q,
-             const struct fence_group *planned)
+is_unchanged(const struct state *s, const struct queue *q, const struct fence_group *planned)
 {
     struct fence_group *members = mem_alloc(sizeof *members);
     fence_members(s, &q->fence.move, members);
@@ -263,16 +251,14 @@ advance(struct command *command,
         fence_members(s, &fence.move, group);
     if (error == NULL && fence.phase == FENCE_COMMITTED && !is_settled(group))
         error = "some of its messages are not yet in the log";
-    enum status status = error == NULL && fence.phase == FENCE_MOVED
-                             ? broker_finish_move(b, group)
-                             : ST_OK;
+    enum status status =
+        error == NULL && fence.phase == FENCE_MOVED ? broker_finish_move(b, group) : ST_OK;
     if (status != ST_OK)
         error = status == ST_NOMEM ? "the leader's memory is full"
                                    : "the cluster has run out of queue numbers";
     if (error != NULL) {
-        command_refuse(command, FAILURE_NOT_NOW,
-                       "cannot change the fence of %s from %s to %s: %s", q->name,
-                       fence_phase_name(q->fence.phase), fence_phase_name(fence.phase),
+        command_refuse(command, FAILURE_NOT_NOW, "cannot change the fence of %s from %s to %s: %s",
+                       q->name, fence_phase_name(q->fence.phase), fence_phase_name(fence.phase),
                        error);
         return false;
     }
@@ -283,8 +269,8 @@ advance(struct command *command,
     return true;
 }
 
-/* Parses the arguments of a step that changes the phase. On failure, sends an error reply, frees the
- * command and returns false. */
+/* Parses the arguments of a step that changes the phase. On failure, sends an error reply, frees
+ * the command and returns false. */
 static bool
 read_fence(struct command *command, struct queue_fence *ret_fence)
 {
@@ -292,10 +278,8 @@ read_fence(struct command *command, struct queue_fence *ret_fence)
     while (ret_fence->phase > FENCE_NONE &&
            strcmp(fence_phase_name(ret_fence->phase), command->args[1]) != 0)
         ret_fence->phase--;
-    if (command->arg_count == 4 &&
-        command_read_id(command->args[2], &ret_fence->move) &&
-        command_read_id(command->args[3], &ret_fence->target) &&
-        !uuid_is_zero(&ret_fence->move))
+    if (command->arg_count == 4 && command_read_id(command->args[2], &ret_fence->move) &&
+        command_read_id(command->args[3], &ret_fence->target) && !uuid_is_zero(&ret_fence->move))
         return true;
     command_fail(command, EXIT_USAGE,
                  "the ids of the move and of the target cluster must be UUIDs");

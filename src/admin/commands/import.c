@@ -17,8 +17,7 @@ reply(struct command *command, unsigned code, struct import_progress *p)
     if (code != 0) {
         bytes_fini(&p->notes);
         if (code == FAILURE_NO_TASK)
-            command_refuse(command, code,
-                           "the import was cancelled, or its queue was deleted");
+            command_refuse(command, code, "the import was cancelled, or its queue was deleted");
         else
             command_refuse(command, code, "%s", failure_text(code));
         return;
@@ -34,15 +33,13 @@ reply(struct command *command, unsigned code, struct import_progress *p)
     json_put_u64(&w, "offset", p->offset);
     json_put_u64(&w, "next_offset", p->next_offset);
     if (p->waits_for == FAILURE_NOT_NOW)
-        json_put_string(
-            &w, "waits_for",
-            "A topic to which the queue subscribes is still being restored. "
-            "Finish or cancel that restore (see 'task list').");
+        json_put_string(&w, "waits_for",
+                        "A topic to which the queue subscribes is still being restored. "
+                        "Finish or cancel that restore (see 'task list').");
     else if (p->needs_topic)
-        json_put_string(
-            &w, "waits_for",
-            "There is no memory for the messages that the queue has yet to read from a "
-            "missing topic. Restore the topic first (see 'topic restore').");
+        json_put_string(&w, "waits_for",
+                        "There is no memory for the messages that the queue has yet to read from a "
+                        "missing topic. Restore the topic first (see 'topic restore').");
     else if (p->waits_for != 0)
         json_put_string(&w, "waits_for", failure_text(p->waits_for));
     json_object_end(&w);
@@ -63,8 +60,8 @@ handle_import_begin(struct command *command)
     if ((!has_move || command_read_id(command->args[1], &move)) &&
         base64_decode(slice_from_text(command->args[0]), &header) == ST_OK)
         code = broker_import_begin(replica_broker(command->node->replica),
-                                   slice_of(header.data, header.size),
-                                   has_move ? &move : NULL, &progress);
+                                   slice_of(header.data, header.size), has_move ? &move : NULL,
+                                   &progress);
     bytes_fini(&header);
     reply(command, code, &progress);
 }

@@ -11,8 +11,8 @@
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/text/text.h"
-#include "broker/tenant/access.h"
 #include "broker/admin/audit.h"
+#include "broker/tenant/access.h"
 #include "node/members.h"
 #include "queue/tenant/access.h"
 
@@ -28,8 +28,7 @@ handle_key_list(struct command *command)
     json_object_begin(&w, NULL);
     json_array_begin(&w, "keys");
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
-        const struct stored_access *stored =
-            CONTAINER_OF(n, struct stored_access, in_access);
+        const struct stored_access *stored = CONTAINER_OF(n, struct stored_access, in_access);
         const struct record_access *key = &stored->fields;
         json_object_begin(&w, NULL);
         json_put_text(&w, "id", key->id);
@@ -38,9 +37,8 @@ handle_key_list(struct command *command)
             json_put_u64(&w, "old_secret_until_ms", key->until_ms);
         key_quotas_summarize(&w, stored->tenant);
         json_object_end(&w);
-        bytes_printf(&command->text, "%s%-24.*s %.*s",
-                     command->text.size > 0 ? "\n" : "", (int)key->id.size,
-                     (const char *)key->id.data, (int)key->rules.size,
+        bytes_printf(&command->text, "%s%-24.*s %.*s", command->text.size > 0 ? "\n" : "",
+                     (int)key->id.size, (const char *)key->id.data, (int)key->rules.size,
                      (const char *)key->rules.data);
     }
     json_array_end(&w);
@@ -59,8 +57,7 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
     uint64_t batch = 0;
     auth_make_password(secret);
     key->secrets[0] = slice_from_text(secret);
-    enum status st =
-        broker_set_access(replica_broker(command->node->replica), key, &batch);
+    enum status st = broker_set_access(replica_broker(command->node->replica), key, &batch);
     if (st == ST_OK) {
         json_write_begin(&w, &command->json);
         json_object_begin(&w, NULL);
@@ -69,24 +66,21 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
         json_put_text(&w, "allow", key->rules);
         if (key->until_ms != 0)
             json_put_u64(&w, "old_secret_until_ms", key->until_ms);
-        key_quotas_summarize(
-            &w, tenant_find(replica_state(command->node->replica), key->id));
+        key_quotas_summarize(&w, tenant_find(replica_state(command->node->replica), key->id));
         json_object_end(&w);
-        bytes_printf(
-            &command->text,
-            "%sThis secret is shown once, and cannot be shown again:\n"
-            "  id %.*s  secret %s\n"
-            "The client libraries and holdfastctl read the key from this variable:\n"
-            "HOLDFAST_ACCESS_KEY=%.*s:%s",
-            old_secret, (int)key->id.size, (const char *)key->id.data, secret,
-            (int)key->id.size, (const char *)key->id.data, secret);
+        bytes_printf(&command->text,
+                     "%sThis secret is shown once, and cannot be shown again:\n"
+                     "  id %.*s  secret %s\n"
+                     "The client libraries and holdfastctl read the key from this variable:\n"
+                     "HOLDFAST_ACCESS_KEY=%.*s:%s",
+                     old_secret, (int)key->id.size, (const char *)key->id.data, secret,
+                     (int)key->id.size, (const char *)key->id.data, secret);
         command_wait_batch(command, batch);
     } else if (st == ST_INVALID) {
         command_fail(command, EXIT_USAGE,
                      "'%.*s' is not a valid access key name: use 1 to %d characters "
                      "from A-Z, a-z, 0-9, '-' and '_'",
-                     (int)key->id.size, (const char *)key->id.data,
-                     LIMIT_ACCESS_ID_BYTES);
+                     (int)key->id.size, (const char *)key->id.data, LIMIT_ACCESS_ID_BYTES);
     } else if (st == ST_RANGE) {
         command_fail(command, EXIT_REFUSED,
                      "the cluster has the maximum of %d access keys: delete one first",
@@ -144,10 +138,8 @@ describe_key(struct command *command, const struct record_access *key)
     if (key->until_ms > broker_cluster_time_ms(replica_broker(command->node->replica)))
         json_put_u64(&w, "old_secret_until_ms", key->until_ms);
     bytes_printf(&command->text, "key %.*s allows %.*s", (int)key->id.size,
-                 (const char *)key->id.data, (int)key->rules.size,
-                 (const char *)key->rules.data);
-    key_quotas_show(command, &w,
-                    tenant_find(replica_state(command->node->replica), key->id));
+                 (const char *)key->id.data, (int)key->rules.size, (const char *)key->rules.data);
+    key_quotas_show(command, &w, tenant_find(replica_state(command->node->replica), key->id));
     json_object_end(&w);
 }
 
@@ -156,8 +148,8 @@ handle_key_show(struct command *command)
 {
     const struct access_key *caller = command->caller;
     const char *id = command->args[0];
-    bool is_own = caller != NULL && slice_equal(slice_of(caller->id, caller->id_size),
-                                                slice_from_text(id));
+    bool is_own =
+        caller != NULL && slice_equal(slice_of(caller->id, caller->id_size), slice_from_text(id));
     if (!is_own && !caller_require(command, ACCESS_ADMIN, ALL_NAMES))
         return;
     const struct record_access *key = find_key(command, id);
@@ -187,8 +179,7 @@ handle_key_set(struct command *command)
     }
     if (!key_quotas_read(command, &key.quotas))
         return;
-    enum status st =
-        broker_set_access(replica_broker(command->node->replica), &key, &batch);
+    enum status st = broker_set_access(replica_broker(command->node->replica), &key, &batch);
     if (st != ST_OK) {
         command_fail_status(command, st, "");
         return;
@@ -204,18 +195,16 @@ handle_key_rotate(struct command *command)
     const struct record_access *old = find_key(command, command->args[0]);
     if (old == NULL)
         return;
-    struct record_access key = {
-        .id = old->id, .rules = old->rules, .quotas = old->quotas};
+    struct record_access key = {.id = old->id, .rules = old->rules, .quotas = old->quotas};
     struct bytes text = {0};
     /* The key has no secret because it was restored from a backup without secrets. */
     if (old->secrets[0].size == 0) {
         bytes_put_text(&text, "The key had no secret, so no old secret stays valid.\n");
     } else if (o->keep_secs > 0) {
         key.secrets[1] = old->secrets[0];
-        key.until_ms = broker_cluster_time_ms(replica_broker(command->node->replica)) +
-                       o->keep_secs * 1000ull;
-        bytes_printf(&text, "The old secret remains valid for %u s.\n",
-                     (unsigned)o->keep_secs);
+        key.until_ms =
+            broker_cluster_time_ms(replica_broker(command->node->replica)) + o->keep_secs * 1000ull;
+        bytes_printf(&text, "The old secret remains valid for %u s.\n", (unsigned)o->keep_secs);
     } else {
         bytes_put_text(&text, "The old secret is no longer valid.\n");
     }
@@ -231,8 +220,8 @@ handle_key_delete(struct command *command)
     const char *id = command->args[0];
     if (find_key(command, id) == NULL)
         return;
-    enum status st = broker_delete_access(replica_broker(command->node->replica),
-                                          slice_from_text(id), &batch);
+    enum status st =
+        broker_delete_access(replica_broker(command->node->replica), slice_from_text(id), &batch);
     if (st != ST_OK) {
         command_fail_status(command, st, "there is no such key");
         return;
@@ -292,22 +281,19 @@ handle_key_import(struct command *command)
     uint64_t batch = 0;
     enum status st = base64_decode(slice_from_text(command->args[0]), &encoded);
     if (st == ST_OK)
-        st = import_key(command->node->replica, slice_of(encoded.data, encoded.size),
-                        &batch);
+        st = import_key(command->node->replica, slice_of(encoded.data, encoded.size), &batch);
     bytes_fini(&encoded);
     if (st == ST_OK)
         command_wait_batch(command, batch);
     else if (st == ST_EXISTS)
-        command_fail(command, EXIT_EXISTS,
-                     "an access key with this name already exists");
+        command_fail(command, EXIT_EXISTS, "an access key with this name already exists");
     else if (st == ST_RANGE)
         command_fail(command, EXIT_REFUSED,
                      "the cluster has the maximum of %d access keys: delete one first",
                      LIMIT_ACCESS_KEYS);
     else if (st == ST_INVALID || st == ST_CORRUPT)
-        command_fail(
-            command, EXIT_USAGE,
-            "the argument is not the result of 'key export' for a key with a secret");
+        command_fail(command, EXIT_USAGE,
+                     "the argument is not the result of 'key export' for a key with a secret");
     else
         command_fail_status(command, st, "");
 }
@@ -320,8 +306,8 @@ handle_key_self(struct command *command)
                      "no access key is in use: the control socket does not need one");
         return;
     }
-    const struct stored_access *stored = access_find_number(
-        replica_state(command->node->replica), command->caller->number);
+    const struct stored_access *stored =
+        access_find_number(replica_state(command->node->replica), command->caller->number);
     if (stored == NULL) {
         command_refuse(command, FAILURE_LOGIN, ACCESS_LOGIN_REFUSAL);
         return;

@@ -11,8 +11,7 @@ static enum quota_id
 find_quota(struct slice name)
 {
     enum quota_id id = 0;
-    while (id < QUOTA_COUNT &&
-           !slice_equal(name, slice_from_text(quota_info(id)->name)))
+    while (id < QUOTA_COUNT && !slice_equal(name, slice_from_text(quota_info(id)->name)))
         id++;
     return id;
 }
@@ -71,13 +70,10 @@ key_quotas_read(struct command *command, struct quotas *quotas)
 }
 
 static void
-show_quota(struct command *command,
-           struct json_writer *w,
-           const struct tenant *t,
-           enum quota_id id)
+show_quota(struct command *command, struct json_writer *w, const struct tenant *t, enum quota_id id)
 {
-    bool is_known = quota_usage_is_known(
-        id, broker_is_leading(replica_broker(command->node->replica)));
+    bool is_known =
+        quota_usage_is_known(id, broker_is_leading(replica_broker(command->node->replica)));
     uint64_t limit = quota_limit(&t->quotas, id);
     json_object_begin(w, quota_info(id)->name);
     quota_put_json(w, "limit", limit);
@@ -87,9 +83,8 @@ show_quota(struct command *command,
     json_put_u64(w, "rejected", t->rejected[id]);
     json_put_string(w, "help", quota_info(id)->help);
     json_object_end(w);
-    bytes_printf(&command->text, "\n%-22s  %14s  %14s  %10" PRIu64,
-                 quota_info(id)->name, quota_format(limit).text,
-                 is_known ? quota_format(tenant_usage(t, id)).text : "-",
+    bytes_printf(&command->text, "\n%-22s  %14s  %14s  %10" PRIu64, quota_info(id)->name,
+                 quota_format(limit).text, is_known ? quota_format(tenant_usage(t, id)).text : "-",
                  t->rejected[id]);
 }
 
@@ -99,19 +94,17 @@ key_quotas_show(struct command *command, struct json_writer *w, const struct ten
     uint64_t node = command->node->config->node_id;
     json_put_u64(w, "node", node);
     json_object_begin(w, "quotas");
-    bytes_printf(&command->text, "\n\n%-22s  %14s  %14s  %10s", "quota", "limit",
-                 "usage", "rejected");
+    bytes_printf(&command->text, "\n\n%-22s  %14s  %14s  %10s", "quota", "limit", "usage",
+                 "rejected");
     for (enum quota_id id = 0; id < QUOTA_COUNT; id++)
         show_quota(command, w, t, id);
     json_object_end(w);
-    bytes_printf(
-        &command->text,
-        "\n\nThe connections and rejections are those of node %" PRIu64 " only.", node);
+    bytes_printf(&command->text,
+                 "\n\nThe connections and rejections are those of node %" PRIu64 " only.", node);
     if (!broker_is_leading(replica_broker(command->node->replica)))
-        bytes_printf(
-            &command->text,
-            "\nOnly the leader knows the other usage: run 'holdfastctl key show %s'.",
-            t->id);
+        bytes_printf(&command->text,
+                     "\nOnly the leader knows the other usage: run 'holdfastctl key show %s'.",
+                     t->id);
 }
 
 void
@@ -122,11 +115,10 @@ key_quotas_summarize(struct json_writer *w, const struct tenant *t)
     for (enum quota_id id = 0; id < QUOTA_COUNT; id++) {
         uint64_t value = quota_get(&t->quotas, id);
         if (value != QUOTA_AUTO)
-            bytes_printf(&limits, "%s%s=%s", limits.size > 0 ? " " : "",
-                         quota_info(id)->name, quota_format(value).text);
+            bytes_printf(&limits, "%s%s=%s", limits.size > 0 ? " " : "", quota_info(id)->name,
+                         quota_format(value).text);
         if (t->rejected[id] != t->logged[id] ||
-            (t->logged_ms[id] != 0 &&
-             node_now_ms() < t->logged_ms[id] + QUOTA_RECENT_MS))
+            (t->logged_ms[id] != 0 && node_now_ms() < t->logged_ms[id] + QUOTA_RECENT_MS))
             exceeded = id;
     }
     json_put_u64(w, "queues", t->usage[QUOTA_QUEUES]);

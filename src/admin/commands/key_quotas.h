@@ -13,8 +13,7 @@ bool key_quotas_read(struct command *command, struct quotas *quotas) MUST_USE;
 /* Writes the tenant's limits, usage and rejections as the JSON member "quotas", and
  * this node as the member "node". Appends the same data as a table to the command's
  * text. Omits the usage that this node does not know. */
-void
-key_quotas_show(struct command *command, struct json_writer *w, const struct tenant *t);
+void key_quotas_show(struct command *command, struct json_writer *w, const struct tenant *t);
 
 /* Adds the JSON members that summarize the tenant's quotas in a list of keys. */
 void key_quotas_summarize(struct json_writer *w, const struct tenant *t);

@@ -41,8 +41,8 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
         json_object_end(w);
         bytes_printf(&command->text, "%s%-24s %-10s  %.*s  connections %llu",
                      command->text.size > 0 ? "\n" : "", q->name,
-                     command_role_name((enum login_role)i), (int)name.size,
-                     (const char *)name.data, (unsigned long long)connected);
+                     command_role_name((enum login_role)i), (int)name.size, (const char *)name.data,
+                     (unsigned long long)connected);
     }
 }
 
@@ -73,8 +73,8 @@ describe(const struct rotation *r, uint32_t closed)
                  "queue %s, %s: the old password %s, connections closed: %u\n"
                  "This login is shown once, and cannot be shown again:\n"
                  "  %s  username %s  password %s",
-                 r->queue, command_role_name(r->role), old, closed,
-                 command_role_name(r->role), r->username, r->password);
+                 r->queue, command_role_name(r->role), old, closed, command_role_name(r->role),
+                 r->username, r->password);
 }
 
 static void
@@ -83,18 +83,17 @@ rotate(struct rotation *r)
     struct command *command = r->command;
     struct node *n = command->node;
     uint64_t batch = 0;
-    enum status st =
-        auth_make_login(slice_from_text(r->username), r->password, &r->set.login);
+    enum status st = auth_make_login(slice_from_text(r->username), r->password, &r->set.login);
     if (st == ST_OK && r->keep_secs > 0)
         r->set.keep_until_ms =
             broker_cluster_time_ms(replica_broker(n->replica)) + r->keep_secs * 1000ull;
     uint32_t closed = 0;
     if (st == ST_OK && r->is_close)
-        st = broker_revoke_login(replica_broker(n->replica), slice_from_text(r->queue),
-                                 &r->set, &batch, &closed);
+        st = broker_revoke_login(replica_broker(n->replica), slice_from_text(r->queue), &r->set,
+                                 &batch, &closed);
     else if (st == ST_OK)
-        st = broker_set_login(replica_broker(n->replica), slice_from_text(r->queue),
-                              &r->set, &batch);
+        st = broker_set_login(replica_broker(n->replica), slice_from_text(r->queue), &r->set,
+                              &batch);
     if (st == ST_OK) {
         describe(r, closed);
         command_wait_batch(command, batch);

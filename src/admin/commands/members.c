@@ -94,15 +94,13 @@ handle_cluster_members(struct command *command)
         put_member(&w, n, &s.log, &members.members[i]);
     json_array_end(&w);
     if (node_is_joining(n))
-        (void)snprintf(note, sizeof note,
-                       "node %llu is not a member yet: add it with 'cluster add %llu'",
-                       (unsigned long long)n->config->node_id,
-                       (unsigned long long)n->config->node_id);
-    if (n->is_removed)
         (void)snprintf(
-            note, sizeof note,
-            "node %llu is no longer a member: this is the last membership known to it",
-            (unsigned long long)n->config->node_id);
+            note, sizeof note, "node %llu is not a member yet: add it with 'cluster add %llu'",
+            (unsigned long long)n->config->node_id, (unsigned long long)n->config->node_id);
+    if (n->is_removed)
+        (void)snprintf(note, sizeof note,
+                       "node %llu is no longer a member: this is the last membership known to it",
+                       (unsigned long long)n->config->node_id);
     if (note[0] != '\0')
         json_put_string(&w, "note", note);
     json_object_end(&w);
@@ -140,8 +138,8 @@ print_lack(struct bytes *text, const struct storage_lack *lack)
                      " (%llu remain, among them on node %llu; see '%s status', and use "
                      "'%s drop' "
                      "for a segment that no node can supply)",
-                     (unsigned long long)lack->segments, (unsigned long long)lack->node,
-                     store, store);
+                     (unsigned long long)lack->segments, (unsigned long long)lack->node, store,
+                     store);
 }
 
 static void
@@ -189,16 +187,14 @@ refuse_change(struct command *command,
     unsigned long long id = (unsigned long long)change->id;
     bool is_member = rlog_members_find(now, change->id) != NULL;
     if (change->target == RLOG_TARGET_REMOVED)
-        command_fail(command, EXIT_REFUSED,
-                     "cannot remove node %llu: it is the last voter", id);
+        command_fail(command, EXIT_REFUSED, "cannot remove node %llu: it is the last voter", id);
     else if (!is_member && change->address == NULL)
-        command_fail(command, EXIT_USAGE,
-                     "node %llu is not a member yet: specify its HOST:PORT", id);
+        command_fail(command, EXIT_USAGE, "node %llu is not a member yet: specify its HOST:PORT",
+                     id);
     else if (!is_member && now->count == RLOG_MEMBERS_MAX)
-        command_fail(
-            command, EXIT_REFUSED,
-            "node %llu cannot be added: the cluster has the maximum of %d members", id,
-            RLOG_MEMBERS_MAX);
+        command_fail(command, EXIT_REFUSED,
+                     "node %llu cannot be added: the cluster has the maximum of %d members", id,
+                     RLOG_MEMBERS_MAX);
     else
         command_fail(command, EXIT_REFUSED,
                      "node %llu cannot be added: another member has that address", id);
@@ -207,14 +203,11 @@ refuse_change(struct command *command,
 /* Records one step of a membership change in the audit log. `next` is the member list
  * after that step. */
 static void
-audit_step(struct node *n,
-           const struct rlog_change *change,
-           const struct rlog_members *next)
+audit_step(struct node *n, const struct rlog_change *change, const struct rlog_members *next)
 {
     const struct rlog_member *m = rlog_members_find(next, change->id);
     const struct node_event event = {
-        .action = change->target == RLOG_TARGET_REMOVED ? EVENT_MEMBER_REMOVE
-                                                        : EVENT_MEMBER_ADD,
+        .action = change->target == RLOG_TARGET_REMOVED ? EVENT_MEMBER_REMOVE : EVENT_MEMBER_ADD,
         .node = change->id,
         .address = m != NULL ? m->address : NULL,
         .role = m == NULL     ? "none"
@@ -230,8 +223,7 @@ take_step(struct command *command, struct rlog_change *change)
 {
     const struct replica *r = command->node->replica;
     bool is_removal = change->target == RLOG_TARGET_REMOVED;
-    struct storage_lack lack =
-        storage_find_lack(r, STORE_BACKLOG, is_removal ? change->id : 0);
+    struct storage_lack lack = storage_find_lack(r, STORE_BACKLOG, is_removal ? change->id : 0);
     /* Adding a member does not wait until it has all archive segments, because its disk
      * may be too small for them. */
     if (is_removal && lack.node == 0)
@@ -254,9 +246,8 @@ take_step(struct command *command, struct rlog_change *change)
     if (state == RLOG_CHANGE_STEP) {
         /* Each step needs an audit event, which the broker cannot log during a
          * leadership transfer. The step therefore waits until the transfer has ended. */
-        enum status st = replica_is_transferring(r)
-                             ? ST_AGAIN
-                             : rlog_change_members(log, &next, &index);
+        enum status st =
+            replica_is_transferring(r) ? ST_AGAIN : rlog_change_members(log, &next, &index);
         if (st == ST_AGAIN)
             state = RLOG_CHANGE_BUSY;
         else if (st != ST_OK) {
@@ -294,8 +285,7 @@ check_address(struct command *command, const char *text)
 {
     bool is_valid = is_address(text);
     if (!is_valid)
-        command_fail(command, EXIT_USAGE,
-                     "'%.200s' is not a valid address: use HOST:PORT", text);
+        command_fail(command, EXIT_USAGE, "'%.200s' is not a valid address: use HOST:PORT", text);
     return is_valid;
 }
 
@@ -370,8 +360,8 @@ handle_cluster_format_version(struct command *command)
 {
     struct node *n = command->node;
     struct broker *b = replica_broker(n->replica);
-    uint64_t version = command->arg_count > 0 ? command_integer(command->args[0])
-                                              : broker_format_version(b);
+    uint64_t version =
+        command->arg_count > 0 ? command_integer(command->args[0]) : broker_format_version(b);
     uint64_t batch = 0;
     if (version == broker_format_version(b)) {
         show_format_version(command, broker_format_version(b));
@@ -400,8 +390,7 @@ handle_cluster_format_version(struct command *command)
         return;
     }
     show_format_version(command, broker_format_version(b));
-    log_event(LOG_INFO, "cluster.format_version", "format_version=%u",
-              (unsigned)version);
+    log_event(LOG_INFO, "cluster.format_version", "format_version=%u", (unsigned)version);
     command_wait_batch(command, batch);
 }
 

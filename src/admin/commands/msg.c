@@ -6,9 +6,9 @@
 #include "base/json/json.h"
 #include "base/text/plural.h"
 #include "base/text/printable.h"
-#include "broker/delivery/dead_letters.h"
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
+#include "broker/delivery/dead_letters.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 
@@ -37,14 +37,11 @@ static uint32_t
 last_before_gap(const struct history_report *history_report)
 {
     const char *delivered = msg_history_name(MSG_HISTORY_DELIVERED);
-    return MSG_HISTORY_FIRST +
-           (strcmp(history_report->events[1].name, delivered) == 0 ? 1u : 0u);
+    return MSG_HISTORY_FIRST + (strcmp(history_report->events[1].name, delivered) == 0 ? 1u : 0u);
 }
 
 static void
-put_event(struct command *command,
-          struct json_writer *w,
-          const struct history_report_event *e)
+put_event(struct command *command, struct json_writer *w, const struct history_report_event *e)
 {
     char time[COMMAND_TIME_BYTES] = "-";
     if (e->at_ms != 0)
@@ -73,8 +70,8 @@ put_history_report(struct command *command,
     json_put_u64(&w, "deliveries", history_report->deliveries);
     json_put_u64(&w, "dropped", history_report->dropped);
     json_array_begin(&w, "events");
-    bytes_printf(&command->text, "message %s in queue %s: %s, deliveries %u", id,
-                 q->name, readable(history_report->state), history_report->deliveries);
+    bytes_printf(&command->text, "message %s in queue %s: %s, deliveries %u", id, q->name,
+                 readable(history_report->state), history_report->deliveries);
     for (uint32_t i = 0; i < history_report->count; i++) {
         put_event(command, &w, &history_report->events[i]);
         if (history_report->dropped > 0 && i == last_before_gap(history_report))
@@ -89,8 +86,7 @@ put_history_report(struct command *command,
         bytes_printf(&command->text, "\n%-24s  the lease will end", time);
     }
     if (history_report->text_size > 0) {
-        json_put_text(&w, "text",
-                      slice_of(history_report->text, history_report->text_size));
+        json_put_text(&w, "text", slice_of(history_report->text, history_report->text_size));
         bytes_put_text(&command->text, "\nlast reason given: ");
         printable_put_inline(&command->text,
                              slice_of(history_report->text, history_report->text_size));
@@ -112,8 +108,7 @@ handle_msg_history(struct command *command)
     if (q == NULL)
         return;
     struct message *m = NULL;
-    const struct queue *dlq =
-        dead_letters_shared_queue(replica_state(command->node->replica), q);
+    const struct queue *dlq = dead_letters_shared_queue(replica_state(command->node->replica), q);
     unsigned flags = FIND_LIVE | FIND_DEAD;
     if (dlq != NULL && caller_has(command, ACCESS_TO_READ, dlq->name))
         flags |= FIND_SHARED;
@@ -135,7 +130,6 @@ handle_msg_history(struct command *command)
 void
 handle_msg_move(struct command *command)
 {
-    if (command->options.to == NULL ||
-        caller_require(command, ACCESS_PUBLISH, command->options.to))
+    if (command->options.to == NULL || caller_require(command, ACCESS_PUBLISH, command->options.to))
         command_bulk_task(command, TASK_MOVE);
 }

@@ -24,9 +24,8 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
 {
     struct queue_live live;
     static const char *const columns[STATS_COLUMNS] = {
-        "messages",       "publishers",     "subscribers",
-        "saved_sessions", "administrators", "unacknowledged",
-        "dead_letter",    "delayed",        "durable"};
+        "messages",       "publishers",  "subscribers", "saved_sessions", "administrators",
+        "unacknowledged", "dead_letter", "delayed",     "durable"};
     broker_queue_live(replica_broker(command->node->replica), q, &live);
     live.columns[STATS_DELAYED] -= live.retrying;
     json_put_string(w, "queue", q->name);
@@ -54,16 +53,13 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
 }
 
 static void
-put_settings(struct json_writer *w,
-             const struct command *command,
-             const struct queue *q)
+put_settings(struct json_writer *w, const struct command *command, const struct queue *q)
 {
     enum queue_kind kind = command_kind_of(command, q);
     json_object_begin(w, "settings");
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
         if (setting_exists_for(kind, id))
-            command_put_setting(w, replica_state(command->node->replica), id,
-                                q->settings[id]);
+            command_put_setting(w, replica_state(command->node->replica), id, q->settings[id]);
     json_object_end(w);
 }
 
@@ -87,16 +83,13 @@ handle_queue_list(struct command *command)
             put_settings(&w, command, q);
         }
         json_object_end(&w);
-        bytes_printf(&command->text,
-                     "%s%-24s %10llu messages %8llu in flight %8llu dead%s",
+        bytes_printf(&command->text, "%s%-24s %10llu messages %8llu in flight %8llu dead%s",
                      command->text.size > 0 ? "\n" : "", q->name,
                      (unsigned long long)q->counts.messages,
                      (unsigned long long)q->counts.in_flight,
-                     (unsigned long long)dead_letters_count(s, q),
-                     q->is_paused ? ", paused" : "");
+                     (unsigned long long)dead_letters_count(s, q), q->is_paused ? ", paused" : "");
         if (q->fence.phase != FENCE_NONE)
-            bytes_put_text(&command->text,
-                           q->fence.phase == FENCE_MOVED ? ", moved" : ", moving");
+            bytes_put_text(&command->text, q->fence.phase == FENCE_MOVED ? ", moved" : ", moving");
         const char *purpose = reserved_name_purpose(slice_from_text(q->name));
         if (purpose != NULL)
             bytes_printf(&command->text, ", %s (AMQP)", purpose);
@@ -113,28 +106,24 @@ describe_counts(struct command *command, const struct queue *q)
 {
     struct queue_live live;
     broker_queue_live(replica_broker(command->node->replica), q, &live);
-    bytes_printf(
-        &command->text,
-        "\nmessages %llu, in flight %llu, dead letters %llu, size %llu "
-        "bytes\nretrying %llu, delayed %llu, leased %llu, waiting polls %llu"
-        "\nresident %llu bytes, on disk %llu bytes, paged-out messages %llu, segments "
-        "%llu",
-        (unsigned long long)q->counts.messages, (unsigned long long)q->counts.in_flight,
-        (unsigned long long)dead_letters_count(replica_state(command->node->replica),
-                                               q),
-        (unsigned long long)q->counts.memory_bytes, (unsigned long long)live.retrying,
-        (unsigned long long)(live.columns[STATS_DELAYED] - live.retrying),
-        (unsigned long long)q->counts.leased, (unsigned long long)live.polls,
-        (unsigned long long)queue_resident_bytes(q),
-        (unsigned long long)q->counts.segment_bytes,
-        (unsigned long long)q->counts.paged, (unsigned long long)q->segments.count);
+    bytes_printf(&command->text,
+                 "\nmessages %llu, in flight %llu, dead letters %llu, size %llu "
+                 "bytes\nretrying %llu, delayed %llu, leased %llu, waiting polls %llu"
+                 "\nresident %llu bytes, on disk %llu bytes, paged-out messages %llu, segments "
+                 "%llu",
+                 (unsigned long long)q->counts.messages, (unsigned long long)q->counts.in_flight,
+                 (unsigned long long)dead_letters_count(replica_state(command->node->replica), q),
+                 (unsigned long long)q->counts.memory_bytes, (unsigned long long)live.retrying,
+                 (unsigned long long)(live.columns[STATS_DELAYED] - live.retrying),
+                 (unsigned long long)q->counts.leased, (unsigned long long)live.polls,
+                 (unsigned long long)queue_resident_bytes(q),
+                 (unsigned long long)q->counts.segment_bytes, (unsigned long long)q->counts.paged,
+                 (unsigned long long)q->segments.count);
     const char *separator = "\nremoved without an ack: ";
-    for (enum removal_reason reason = 0; reason < REMOVAL_UNPROCESSED_REASONS;
-         reason++) {
+    for (enum removal_reason reason = 0; reason < REMOVAL_UNPROCESSED_REASONS; reason++) {
         if (ledger_removed(q, reason) == 0)
             continue;
-        bytes_printf(&command->text, "%s%s %llu", separator,
-                     removal_reason_name(reason),
+        bytes_printf(&command->text, "%s%s %llu", separator, removal_reason_name(reason),
                      (unsigned long long)ledger_removed(q, reason));
         separator = ", ";
     }
@@ -153,21 +142,18 @@ describe_purpose(struct command *command, struct slice name)
 }
 
 void
-command_reply_show(struct command *command,
-                   const struct queue *q,
-                   const struct subscription *only)
+command_reply_show(struct command *command, const struct queue *q, const struct subscription *only)
 {
     struct json_writer w;
     enum queue_kind kind = command_kind_of(command, q);
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     put_queue(&w, command, q);
-    bytes_printf(&command->text, "%s %s (%s)", command_kind_name(kind),
-                 name_plain_text(q->name), q->tier == TIER_DEV ? "dev" : "standard");
+    bytes_printf(&command->text, "%s %s (%s)", command_kind_name(kind), name_plain_text(q->name),
+                 q->tier == TIER_DEV ? "dev" : "standard");
     describe_purpose(command, slice_from_text(q->name));
     if (q->is_paused)
-        bytes_printf(&command->text,
-                     "\ndelivery is paused: 'queue resume %s' resumes it", q->name);
+        bytes_printf(&command->text, "\ndelivery is paused: 'queue resume %s' resumes it", q->name);
     if (queue_dead_target_is_suspended(q))
         bytes_put_text(&command->text, "\ndead-letter-queue is suspended, because the "
                                        "key that set it may no longer publish there");
@@ -185,8 +171,7 @@ command_reply_show(struct command *command,
     json_object_end(&w);
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
         char value[COMMAND_SETTING_BYTES];
-        command_format_setting(replica_state(command->node->replica), id,
-                               q->settings[id], value);
+        command_format_setting(replica_state(command->node->replica), id, q->settings[id], value);
         if (setting_exists_for(kind, id))
             bytes_printf(&command->text, "\n%-28s %s", setting_info(id)->name, value);
     }
@@ -197,8 +182,7 @@ command_reply_show(struct command *command,
 void
 handle_show(struct command *command)
 {
-    const struct queue *q =
-        command_find(command, command_noun_kind(command), command->args[0]);
+    const struct queue *q = command_find(command, command_noun_kind(command), command->args[0]);
     if (q != NULL)
         command_reply_show(command, q, NULL);
 }
@@ -223,10 +207,8 @@ handle_queue_pause_or_resume(struct command *command)
     json_object_begin(&w, NULL);
     put_queue(&w, command, q);
     json_object_end(&w);
-    bytes_printf(&command->text,
-                 "delivery from %s is %s; messages %llu, in flight %llu", q->name,
-                 is_pause ? "paused" : "resumed",
-                 (unsigned long long)q->counts.messages,
+    bytes_printf(&command->text, "delivery from %s is %s; messages %llu, in flight %llu", q->name,
+                 is_pause ? "paused" : "resumed", (unsigned long long)q->counts.messages,
                  (unsigned long long)q->counts.in_flight);
     command_reply(command);
 }
@@ -234,14 +216,12 @@ handle_queue_pause_or_resume(struct command *command)
 void
 handle_delete(struct command *command)
 {
-    const struct queue *q =
-        command_find(command, command_noun_kind(command), command->args[0]);
+    const struct queue *q = command_find(command, command_noun_kind(command), command->args[0]);
     uint64_t batch = 0;
     if (q == NULL)
         return;
     if ((q->fence.phase == FENCE_DRAINING || q->fence.phase == FENCE_CLOSED)) {
-        command_refuse(command, FAILURE_MOVING, "%s %s", q->name,
-                       command_fence_text(q));
+        command_refuse(command, FAILURE_MOVING, "%s %s", q->name, command_fence_text(q));
         return;
     }
     char stored[STORED_NAME_BYTES + 1]; /* The deletion can free q. */
@@ -249,8 +229,8 @@ handle_delete(struct command *command)
     /* A queue and a topic can have the same name, so a repeated `queue delete` can reach
      * the topic. That mistake must not destroy subscriptions or archived messages. */
     if (q->topic != NULL && command_noun_kind(command) != KIND_TOPIC &&
-        (command_noun_kind(command) == KIND_SUBSCRIPTION ||
-         q->topic->subscription_count > 0 || topic_archive_bytes(q->topic) > 0)) {
+        (command_noun_kind(command) == KIND_SUBSCRIPTION || q->topic->subscription_count > 0 ||
+         topic_archive_bytes(q->topic) > 0)) {
         command_refuse(command, FAILURE_NO_QUEUE,
                        "there is no queue '%s': use 'topic delete' to delete the topic "
                        "with that name",
@@ -260,11 +240,10 @@ handle_delete(struct command *command)
     enum queue_kind kind = command_kind_of(command, q);
     const char *topic = caller_controlling_topic(command, q, ACCESS_ADMIN);
     if (command_noun_kind(command) == KIND_SUBSCRIPTION && kind != KIND_SUBSCRIPTION) {
-        command_fail(
-            command, EXIT_USAGE,
-            "the queue %s was not created by 'subscription create': use 'subscription "
-            "unbind' to keep the queue, or 'queue delete' to delete it",
-            name);
+        command_fail(command, EXIT_USAGE,
+                     "the queue %s was not created by 'subscription create': use 'subscription "
+                     "unbind' to keep the queue, or 'queue delete' to delete it",
+                     name);
         return;
     }
     if ((topic == NULL || !caller_has(command, ACCESS_ADMIN, topic)) &&
@@ -286,7 +265,6 @@ handle_delete(struct command *command)
                        "subscription instead",
                        name);
     } else {
-        command_fail(command, EXIT_NO_LEADER, "the deletion failed: %s",
-                     status_name(st));
+        command_fail(command, EXIT_NO_LEADER, "the deletion failed: %s", status_name(st));
     }
 }

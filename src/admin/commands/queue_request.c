@@ -5,10 +5,10 @@
 #include "admin/args.h"
 #include "admin/authz.h"
 #include "admin/commands/table.h"
-#include "broker/tenant/authz.h"
-#include "broker/delivery/dead_letters.h"
 #include "broker/admin/events.h"
 #include "broker/admin/operate.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/tenant/authz.h"
 #include "protocol/websocket/request.h"
 
 #include <string.h>
@@ -29,8 +29,7 @@ parse(struct slice text)
 static uint8_t
 permissions_for(const struct request *r)
 {
-    return r->rpc.kind == RPC_ADMIN ? authz_needed_for(r->admin->command)
-                                    : ACCESS_TO_SEE;
+    return r->rpc.kind == RPC_ADMIN ? authz_needed_for(r->admin->command) : ACCESS_TO_SEE;
 }
 
 /* Finds the queue and checks the request's size against its limit. On failure, sends an
@@ -41,26 +40,23 @@ find_queue(struct command *command, size_t size)
     const struct queue *q = command_find_queue(command);
     if (q == NULL || size <= q->settings[SETTING_MAX_WS_MSG_LEN])
         return q;
-    command_fail(command, EXIT_USAGE,
-                 "the request exceeds %llu bytes (max-ws-msg-len of queue %s)",
+    command_fail(command, EXIT_USAGE, "the request exceeds %llu bytes (max-ws-msg-len of queue %s)",
                  (unsigned long long)q->settings[SETTING_MAX_WS_MSG_LEN], q->name);
     return NULL;
 }
 
 /* Checks the caller's permission on the shared dead-letter queue of q. Without it, a history
- * request is limited to q. On failure, sends an error reply, frees the command and returns false. */
+ * request is limited to q. On failure, sends an error reply, frees the command and returns
+ * false. */
 static bool
 admit_shared(struct command *command, const struct queue *q, struct request *r)
 {
-    const struct queue *dlq =
-        dead_letters_shared_queue(replica_state(command->node->replica), q);
+    const struct queue *dlq = dead_letters_shared_queue(replica_state(command->node->replica), q);
     if (dlq == NULL || r->rpc.kind != RPC_ADMIN)
         return true;
-    if (r->admin->command == ADMIN_HISTORY &&
-        !caller_has(command, permissions_for(r), dlq->name))
+    if (r->admin->command == ADMIN_HISTORY && !caller_has(command, permissions_for(r), dlq->name))
         r->admin->is_detailed = false;
-    return !authz_covers_shared(r->admin) ||
-           caller_require(command, permissions_for(r), dlq->name);
+    return !authz_covers_shared(r->admin) || caller_require(command, permissions_for(r), dlq->name);
 }
 
 void
@@ -79,8 +75,8 @@ handle_admin_request(struct command *command)
         return;
     }
     r->rpc.conn = command_wait_reply(command);
-    enum status st = broker_admin_request(replica_broker(command->node->replica),
-                                          slice_from_text(q->name), r);
+    enum status st =
+        broker_admin_request(replica_broker(command->node->replica), slice_from_text(q->name), r);
     if (st != ST_OK)
         command_fail_status(command, st, "there is no such queue");
 }
@@ -102,10 +98,9 @@ handle_admin_events(struct command *command)
     } else {
         json_write_begin(&w, &command->json);
         json_object_begin(&w, NULL);
-        broker_read_events(b, &r->admin->events,
-                           &(struct viewer){.is_operator = command->caller == NULL,
-                                            .key = command->caller},
-                           &w);
+        broker_read_events(
+            b, &r->admin->events,
+            &(struct viewer){.is_operator = command->caller == NULL, .key = command->caller}, &w);
         json_object_end(&w);
         command_wait_batch(command, broker_barrier(b));
     }

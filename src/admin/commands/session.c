@@ -29,8 +29,7 @@ put_row(struct command *command,
     if (command->json.size >= LIST_MAX_BYTES)
         return false;
     consumer_put(w, row, now_ms(command));
-    bytes_printf(text, "%s%s: %s", text->size > 0 ? "\n" : "", q->name,
-                 consumer_protocol(row));
+    bytes_printf(text, "%s%s: %s", text->size > 0 ? "\n" : "", q->name, consumer_protocol(row));
     if (row->session != NULL)
         bytes_printf(text, " session %llu", (unsigned long long)row->session->number);
     consumer_put_label(text, row->identity);
@@ -44,8 +43,7 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
 {
     struct poller_rows pollers = {.count = 0};
     bool fits = command->json.size < LIST_MAX_BYTES;
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL && fits;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL && fits; n = tree_next(n)) {
         struct consumer_row row =
             consumer_row_of(CONTAINER_OF(n, struct session, in_session_order));
         fits = put_row(command, w, q, &row);
@@ -88,8 +86,7 @@ handle_session_end(struct command *command)
     json_put_u64(&w, "session", number);
     json_put_u64(&w, "returned", unacked);
     json_object_end(&w);
-    bytes_printf(&command->text,
-                 "ended session %llu of queue %s; messages requeued: %u",
+    bytes_printf(&command->text, "ended session %llu of queue %s; messages requeued: %u",
                  (unsigned long long)number, q->name, unacked);
     command_wait_batch(command, batch);
 }

@@ -32,8 +32,7 @@ command_format_setting(const struct state *s,
         (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%.*s", (int)word.size,
                        (const char *)word.data);
     } else {
-        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%llu",
-                       (unsigned long long)value);
+        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%llu", (unsigned long long)value);
     }
 }
 
@@ -75,18 +74,15 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
         return false;
     if (q != NULL && q->topic != NULL) {
         command_refuse(command, FAILURE_IS_TOPIC,
-                       "dead-letter-queue: '%s' is a topic, but a queue is required",
-                       name);
+                       "dead-letter-queue: '%s' is a topic, but a queue is required", name);
         return false;
     }
-    if (q != NULL &&
-        !broker_allows_dead_letters(q, slice_from_text(command->args[0]))) {
-        command_refuse(
-            command, FAILURE_REDRIVE_DENIED,
-            "dead-letter-queue: the RedriveAllowPolicy of '%s' does not allow "
-            "the source queue '%s'; change that attribute with the SQS action "
-            "SetQueueAttributes",
-            name, command->args[0]);
+    if (q != NULL && !broker_allows_dead_letters(q, slice_from_text(command->args[0]))) {
+        command_refuse(command, FAILURE_REDRIVE_DENIED,
+                       "dead-letter-queue: the RedriveAllowPolicy of '%s' does not allow "
+                       "the source queue '%s'; change that attribute with the SQS action "
+                       "SetQueueAttributes",
+                       name, command->args[0]);
         return false;
     }
     *ret_number = q == NULL ? 0 : q->number;
@@ -99,8 +95,8 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
 static uint64_t
 compared_target(const struct command *command, const char *name)
 {
-    const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
-                                                slice_from_text(name));
+    const struct queue *q =
+        state_queue_by_name(replica_state(command->node->replica), slice_from_text(name));
     return name[0] == '\0' ? 0 : q != NULL ? q->number : UINT64_MAX;
 }
 
@@ -123,8 +119,7 @@ read_value(struct command *command,
     if (setting_parse(id, slice_from_text(text), ret_value) == ST_OK)
         return true;
     setting_describe(id, range);
-    command_fail(command, EXIT_USAGE, "%s: '%s' is %s", setting_info(id)->name, text,
-                 range);
+    command_fail(command, EXIT_USAGE, "%s: '%s' is %s", setting_info(id)->name, text, range);
     return false;
 }
 
@@ -151,18 +146,16 @@ command_read_settings(struct command *command,
         enum setting_id id = setting_find(slice_of(word, size));
         uint64_t value = 0;
         if (equals == NULL)
-            command_fail(command, EXIT_USAGE, "'%s' is not of the form SETTING=VALUE",
-                         word);
+            command_fail(command, EXIT_USAGE, "'%s' is not of the form SETTING=VALUE", word);
         else if (id == SETTING_COUNT)
             command_fail(command, EXIT_USAGE,
-                         "there is no setting '%.*s': '%s show' lists the settings",
-                         (int)size, word, command->argv[0]);
+                         "there is no setting '%.*s': '%s show' lists the settings", (int)size,
+                         word, command->argv[0]);
         else if (!setting_exists_for(kind, id))
             command_fail(command, EXIT_USAGE, "the setting %s does not apply to a %s",
                          setting_info(id)->name, command_kind_name(kind));
         else if (has_setting(&set, id))
-            command_fail(command, EXIT_USAGE, "%s is given twice",
-                         setting_info(id)->name);
+            command_fail(command, EXIT_USAGE, "%s is given twice", setting_info(id)->name);
         else if (read_value(command, use, id, equals + 1, &value)) {
             set.items[set.count].id = id;
             set.items[set.count++].value = value;
@@ -180,8 +173,7 @@ command_protect_limits(struct record_settings_set *set, uint64_t delete_unused_s
     bool has_limit = false;
     for (uint32_t i = 0; i < set->count; i++)
         has_limit = has_limit || setting_info(set->items[i].id)->guard == GUARD_LIMIT;
-    if (!has_limit || delete_unused_secs == 0 ||
-        has_setting(set, SETTING_DELETE_UNUSED_SECS))
+    if (!has_limit || delete_unused_secs == 0 || has_setting(set, SETTING_DELETE_UNUSED_SECS))
         return;
     set->items[set->count].id = SETTING_DELETE_UNUSED_SECS;
     set->items[set->count++].value = 0;
@@ -192,30 +184,25 @@ command_protect_limits(struct record_settings_set *set, uint64_t delete_unused_s
 /* Appends a note if the queue already exceeds the new limit, or if the setting has no
  * effect. */
 static void
-put_note(struct bytes *out,
-         const struct queue *q,
-         uint64_t tasks,
-         enum setting_id id,
-         uint64_t value)
+put_note(
+    struct bytes *out, const struct queue *q, uint64_t tasks, enum setting_id id, uint64_t value)
 {
     if (id == SETTING_MAX_MESSAGES && q->counts.messages >= value)
-        bytes_printf(
-            out,
-            "\nthe queue has %llu message%s: nothing is removed, but publishes "
-            "are rejected (%d) until it has fewer than %llu",
-            (unsigned long long)q->counts.messages, plural(q->counts.messages),
-            FAILURE_QUEUE_FULL, (unsigned long long)value);
+        bytes_printf(out,
+                     "\nthe queue has %llu message%s: nothing is removed, but publishes "
+                     "are rejected (%d) until it has fewer than %llu",
+                     (unsigned long long)q->counts.messages, plural(q->counts.messages),
+                     FAILURE_QUEUE_FULL, (unsigned long long)value);
     else if (id == SETTING_MAX_MESSAGES_MEMORY && q->counts.memory_bytes >= value)
         bytes_printf(out,
                      "\nthe queue's messages use %llu bytes: nothing is removed, but "
                      "publishes are rejected (%d) until usage is below the limit",
                      (unsigned long long)q->counts.memory_bytes, FAILURE_QUEUE_MEMORY);
     else if (id == SETTING_MAX_TASKS && tasks >= value)
-        bytes_printf(
-            out,
-            "\nthe queue has %llu connection%s: none is closed, but new logins "
-            "are rejected until there are fewer than %llu",
-            (unsigned long long)tasks, plural(tasks), (unsigned long long)value);
+        bytes_printf(out,
+                     "\nthe queue has %llu connection%s: none is closed, but new logins "
+                     "are rejected until there are fewer than %llu",
+                     (unsigned long long)tasks, plural(tasks), (unsigned long long)value);
     else if (id == SETTING_LOG_LEVEL)
         bytes_put_text(out, "\nthis log-level is only reported to clients; each node's "
                             "logging is configured in its holdfast.conf");
@@ -264,9 +251,8 @@ describe(struct command *command,
         describe_options(command, &w, change);
     } else {
         json_put_string(&w, command->argv[0],
-                        command_noun_kind(command) == KIND_TOPIC
-                            ? name_plain_text(q->name)
-                            : q->name);
+                        command_noun_kind(command) == KIND_TOPIC ? name_plain_text(q->name)
+                                                                 : q->name);
     }
     json_object_begin(&w, "settings");
     for (uint32_t i = 0; i < set->count; i++)
@@ -278,17 +264,14 @@ describe(struct command *command,
         command_format_setting(s, id, q->settings[id], old);
         command_format_setting(s, id, set->items[i].value, now);
         command_put_setting(&w, s, id, q->settings[id]);
-        bytes_printf(&command->text, "%s%-28s %s, was %s",
-                     command->text.size > 0 ? "\n" : "", setting_info(id)->name, now,
-                     old);
+        bytes_printf(&command->text, "%s%-28s %s, was %s", command->text.size > 0 ? "\n" : "",
+                     setting_info(id)->name, now, old);
         put_note(&notes, q, live.tasks, id, set->items[i].value);
     }
     json_object_end(&w);
-    if (has_setting(set, SETTING_MAX_RETRIES) &&
-        !has_setting(set, SETTING_MAX_DELIVERIES) &&
+    if (has_setting(set, SETTING_MAX_RETRIES) && !has_setting(set, SETTING_MAX_DELIVERIES) &&
         q->settings[SETTING_MAX_DELIVERIES] > 0)
-        bytes_put_text(&notes,
-                       "\nmax-retries has no effect until you set max-deliveries=0");
+        bytes_put_text(&notes, "\nmax-retries has no effect until you set max-deliveries=0");
     if (notes.size > 0)
         json_put_text(&w, "note", slice_of(notes.data + 1, notes.size - 1));
     json_object_end(&w);
@@ -299,9 +282,7 @@ describe(struct command *command,
 /* A GUARD_TARGET setting also requires the publish permission on the queue that its
  * value names. command_read_settings() checks that permission. */
 struct setting_permission
-command_setting_permission(const struct command *command,
-                           const struct queue *q,
-                           enum setting_id id)
+command_setting_permission(const struct command *command, const struct queue *q, enum setting_id id)
 {
     const char *topic;
     switch (setting_info(id)->guard) {
@@ -332,18 +313,16 @@ apply(struct command *command,
     uint64_t batch = 0;
     describe(command, q, set, change);
     enum status st =
-        set->count == 0 ? ST_OK
-                        : broker_set_settings(b, slice_from_text(q->name), set, &batch);
+        set->count == 0 ? ST_OK : broker_set_settings(b, slice_from_text(q->name), set, &batch);
     unsigned code = st == ST_OK && change->sub != NULL
                         ? broker_set_subscription(b, change->sub, &change->options)
                         : 0;
     if (st != ST_OK)
         command_fail_status(command, st, "there is no such queue");
     else if (code != 0 && set->count > 0)
-        command_refuse(
-            command, code,
-            "the settings were accepted, but the filter and form were not changed. %s",
-            failure_text(code));
+        command_refuse(command, code,
+                       "the settings were accepted, but the filter and form were not changed. %s",
+                       failure_text(code));
     else if (code != 0)
         command_fail_code(command, code);
     else
@@ -355,10 +334,9 @@ apply(struct command *command,
 static const struct queue *
 read_settings(struct command *command, struct record_settings_set *ret_set)
 {
-    const struct queue *q =
-        command_find(command, command_noun_kind(command), command->args[0]);
-    if (q == NULL || !command_read_settings(command, command_kind_of(command, q),
-                                            SETTINGS_TO_APPLY, ret_set))
+    const struct queue *q = command_find(command, command_noun_kind(command), command->args[0]);
+    if (q == NULL ||
+        !command_read_settings(command, command_kind_of(command, q), SETTINGS_TO_APPLY, ret_set))
         return NULL;
     for (uint32_t i = 0; i < ret_set->count; i++) {
         struct setting_permission needed =
@@ -368,8 +346,7 @@ read_settings(struct command *command, struct record_settings_set *ret_set)
     }
     if (command_kind_of(command, q) == KIND_QUEUE)
         command_protect_limits(ret_set, q->settings[SETTING_DELETE_UNUSED_SECS]);
-    retry_complete_settings(ret_set, q->settings,
-                            false); /* The reply lists these changes too. */
+    retry_complete_settings(ret_set, q->settings, false); /* The reply lists these changes too. */
     return q;
 }
 
@@ -379,12 +356,9 @@ read_settings(struct command *command, struct record_settings_set *ret_set)
  * have to parse the messages. On failure, sends an error reply, frees the command and
  * returns false. */
 static bool
-read_change(struct command *command,
-            struct subscription_change *change,
-            struct bytes *storage)
+read_change(struct command *command, struct subscription_change *change, struct bytes *storage)
 {
-    const struct subscription *sub =
-        command_find_subscription(command, command->args[0]);
+    const struct subscription *sub = command_find_subscription(command, command->args[0]);
     if (sub == NULL ||
         (command_has_filter(command) &&
          !caller_require(command, ACCESS_TO_SET, sub->topic->name)) ||

@@ -39,8 +39,7 @@ bool command_read_settings(struct command *command,
  * Otherwise a client could wait until the queue is deleted, and have AMQP create it
  * again without the limit. delete_unused_secs is the value that would apply without
  * this call. */
-void command_protect_limits(struct record_settings_set *set,
-                            uint64_t delete_unused_secs);
+void command_protect_limits(struct record_settings_set *set, uint64_t delete_unused_secs);
 #define COMMAND_SETTING_BYTES (STORED_NAME_BYTES + 1)
 
 /* Formats a setting's value as a keyword, a number or a queue name. For

@@ -6,10 +6,7 @@
 #include <inttypes.h>
 
 static void
-put_node(struct bytes *text,
-         struct json_writer *w,
-         uint64_t id,
-         const struct store_report *report)
+put_node(struct bytes *text, struct json_writer *w, uint64_t id, const struct store_report *report)
 {
     json_object_begin(w, NULL);
     json_put_u64(w, "node", id);
@@ -24,11 +21,10 @@ put_node(struct bytes *text,
         json_put_u64(w, "missing", report->missing);
         json_put_u64(w, "lost", report->lost);
         bytes_printf(text,
-                     "%" PRIu64 " bytes, capacity %" PRIu64
-                     "; segments suspect: %" PRIu64 ", missing: %" PRIu64
-                     ", lost: %" PRIu64 "\n",
-                     report->file_bytes, report->capacity_bytes, report->suspect,
-                     report->missing, report->lost);
+                     "%" PRIu64 " bytes, capacity %" PRIu64 "; segments suspect: %" PRIu64
+                     ", missing: %" PRIu64 ", lost: %" PRIu64 "\n",
+                     report->file_bytes, report->capacity_bytes, report->suspect, report->missing,
+                     report->lost);
     }
     json_object_end(w);
 }

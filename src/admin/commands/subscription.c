@@ -59,8 +59,7 @@ skip_hidden(const struct command *command, const struct subscription *sub)
 static const struct subscription *
 first_visible(const struct command *command, const char *queue)
 {
-    return skip_hidden(
-        command, subscription_first_of(state_of(command), slice_from_text(queue)));
+    return skip_hidden(command, subscription_first_of(state_of(command), slice_from_text(queue)));
 }
 
 static const struct subscription *
@@ -73,8 +72,7 @@ next_visible(const struct command *command, const struct subscription *sub)
 static const struct subscription *
 find_pair(const struct command *command, const char *queue, const char *topic_name)
 {
-    const struct queue *topic =
-        state_topic_by_name(state_of(command), slice_from_text(topic_name));
+    const struct queue *topic = state_topic_by_name(state_of(command), slice_from_text(topic_name));
     return topic != NULL ? subscription_find(topic, slice_from_text(queue)) : NULL;
 }
 
@@ -82,15 +80,14 @@ static const struct subscription *
 find_with_topic(struct command *command, const char *queue, const char *topic)
 {
     char buffer[STORED_NAME_BYTES + 1];
-    if (!caller_has(command, ACCESS_TO_SEE,
-                    command_stored_name(KIND_TOPIC, topic, buffer)) &&
+    if (!caller_has(command, ACCESS_TO_SEE, command_stored_name(KIND_TOPIC, topic, buffer)) &&
         !caller_require(command, ACCESS_TO_SEE, queue))
         return NULL;
     const struct subscription *sub = find_pair(command, queue, topic);
     if (sub == NULL)
         command_refuse(command, FAILURE_NO_SUBSCRIPTION,
-                       "there is no subscription of the queue '%s' to the topic '%s'",
-                       queue, topic);
+                       "there is no subscription of the queue '%s' to the topic '%s'", queue,
+                       topic);
     return sub;
 }
 
@@ -109,10 +106,9 @@ command_find_subscription(struct command *command, const char *queue)
         return NULL;
     }
     if (sub == NULL && caller_require(command, ACCESS_TO_SEE, queue))
-        command_refuse(
-            command, FAILURE_NO_SUBSCRIPTION,
-            "there is no subscription '%s': no queue of that name is bound to a topic",
-            queue);
+        command_refuse(command, FAILURE_NO_SUBSCRIPTION,
+                       "there is no subscription '%s': no queue of that name is bound to a topic",
+                       queue);
     return sub;
 }
 
@@ -122,8 +118,8 @@ bool
 command_has_filter(const struct command *command)
 {
     const struct options *o = &command->options;
-    return o->kinds != NULL || o->prefix != NULL || o->policy != NULL ||
-           o->policy_scope != NULL || o->selector != NULL;
+    return o->kinds != NULL || o->prefix != NULL || o->policy != NULL || o->policy_scope != NULL ||
+           o->selector != NULL;
 }
 
 static struct slice
@@ -136,14 +132,11 @@ given_or(const char *given, struct slice otherwise)
  * keeps its value, unless the command changes the filter's language. Returns a static error
  * text if the options contradict each other, and otherwise NULL. */
 static const char *
-merge_filter(const struct options *o,
-             struct subscription_options *options,
-             struct bytes *storage)
+merge_filter(const struct options *o, struct subscription_options *options, struct bytes *storage)
 {
     const struct filter_parts old = filter_parts_of(options);
     if (o->selector != NULL) {
-        if (o->kinds != NULL || o->prefix != NULL || o->policy != NULL ||
-            o->policy_scope != NULL)
+        if (o->kinds != NULL || o->prefix != NULL || o->policy != NULL || o->policy_scope != NULL)
             return "a selector cannot be combined with --kinds, --prefix or a filter "
                    "policy";
         options->language = FILTER_JMS_SELECTOR;
@@ -158,12 +151,10 @@ merge_filter(const struct options *o,
         options->language = FILTER_LABELS;
         options->filter = slice_of(storage->data, storage->size);
     } else {
-        const char *scope =
-            o->policy_scope != NULL ? o->policy_scope : old.policy_scope;
+        const char *scope = o->policy_scope != NULL ? o->policy_scope : old.policy_scope;
         if (o->policy == NULL && old.policy.size == 0)
             return "--policy-scope requires a filter policy: specify it with --policy";
-        options->language =
-            strcmp(scope, "body") == 0 ? FILTER_SNS_BODY : FILTER_SNS_ATTRIBUTES;
+        options->language = strcmp(scope, "body") == 0 ? FILTER_SNS_BODY : FILTER_SNS_ATTRIBUTES;
         options->filter = given_or(o->policy, old.policy);
     }
     if (options->filter.size == 0)
@@ -179,22 +170,19 @@ check_filter(struct command *command, const struct subscription_options *options
     struct filter_error error;
     if (options->language == FILTER_NONE)
         return true;
-    struct predicate *predicate =
-        predicate_compile(options->language, options->filter, &error);
+    struct predicate *predicate = predicate_compile(options->language, options->filter, &error);
     bool is_valid = predicate != NULL;
     predicate_free(predicate);
     if (!is_valid && options->language == FILTER_LABELS)
-        command_refuse(
-            command, FAILURE_TOPIC_FILTER,
-            "invalid filter: each kind must have 1 to %d characters, the list "
-            "of kinds at most %d, and the prefix at most %d; use printable "
-            "ASCII except space, comma, quote and backslash",
-            LIMIT_KIND_BYTES, LIMIT_KINDS_BYTES, LIMIT_PATH_BYTES);
+        command_refuse(command, FAILURE_TOPIC_FILTER,
+                       "invalid filter: each kind must have 1 to %d characters, the list "
+                       "of kinds at most %d, and the prefix at most %d; use printable "
+                       "ASCII except space, comma, quote and backslash",
+                       LIMIT_KIND_BYTES, LIMIT_KINDS_BYTES, LIMIT_PATH_BYTES);
     else if (!is_valid && options->language == FILTER_JMS_SELECTOR)
         command_refuse(command, FAILURE_TOPIC_FILTER, "invalid filter: %s", error.text);
     else if (!is_valid)
-        command_refuse(command, FAILURE_TOPIC_FILTER, "invalid filter policy: %s",
-                       error.text);
+        command_refuse(command, FAILURE_TOPIC_FILTER, "invalid filter policy: %s", error.text);
     return is_valid;
 }
 
@@ -204,8 +192,7 @@ command_read_subscription_options(struct command *command,
                                   struct bytes *storage)
 {
     const struct options *o = &command->options;
-    for (enum delivery_form form = FORM_NATIVE; o->form != NULL && form <= FORM_SNS;
-         form++)
+    for (enum delivery_form form = FORM_NATIVE; o->form != NULL && form <= FORM_SNS; form++)
         if (strcmp(o->form, delivery_form_name(form)) == 0)
             options->form = (uint8_t)form;
     if (!command_has_filter(command))
@@ -256,22 +243,20 @@ command_compare_subscription(struct command *command,
     command_compare_option(command, w, "selector", o->selector, parts.selector);
     command_compare_option(command, w, "policy-scope", o->policy_scope,
                            slice_from_text(parts.policy_scope));
-    command_compare_option(
-        command, w, "form", o->form,
-        slice_from_text(delivery_form_name(sub->fields.options.form)));
+    command_compare_option(command, w, "form", o->form,
+                           slice_from_text(delivery_form_name(sub->fields.options.form)));
 }
 
 /* --- Descriptions --- */
 
-/* Appends a filter policy or selector as one line. Control characters become spaces, because a client wrote
- * the policy and the text is printed on a terminal. */
+/* Appends a filter policy or selector as one line. Control characters become spaces, because a
+ * client wrote the policy and the text is printed on a terminal. */
 static void
 put_policy_line(struct bytes *text, struct slice policy, size_t max_bytes)
 {
     struct slice shown = utf8_prefix(policy, max_bytes);
     for (size_t i = 0; i < shown.size; i++)
-        bytes_put_u8(
-            text, shown.data[i] < ' ' || shown.data[i] == 0x7f ? ' ' : shown.data[i]);
+        bytes_put_u8(text, shown.data[i] < ' ' || shown.data[i] == 0x7f ? ' ' : shown.data[i]);
     if (shown.size < policy.size)
         bytes_put_text(text, "...");
 }
@@ -283,8 +268,7 @@ describe_options(struct bytes *text,
 {
     const struct filter_parts parts = filter_parts_of(options);
     struct slice kinds = parts.kinds.size > 0 ? parts.kinds : slice_from_text("(all)");
-    struct slice prefix =
-        parts.prefix.size > 0 ? parts.prefix : slice_from_text("(none)");
+    struct slice prefix = parts.prefix.size > 0 ? parts.prefix : slice_from_text("(none)");
     bytes_printf(text, "form %s, ", delivery_form_name(options->form));
     if (parts.selector.size > 0) {
         bytes_put_text(text, "selector ");
@@ -292,9 +276,8 @@ describe_options(struct bytes *text,
         return;
     }
     if (parts.policy.size == 0) {
-        bytes_printf(text, "kinds %.*s, prefix %.*s", (int)kinds.size,
-                     (const char *)kinds.data, (int)prefix.size,
-                     (const char *)prefix.data);
+        bytes_printf(text, "kinds %.*s, prefix %.*s", (int)kinds.size, (const char *)kinds.data,
+                     (int)prefix.size, (const char *)prefix.data);
         return;
     }
     bytes_printf(text, "policy on the %s ", parts.policy_scope);
@@ -302,8 +285,7 @@ describe_options(struct bytes *text,
 }
 
 void
-command_describe_options(struct command *command,
-                         const struct subscription_options *options)
+command_describe_options(struct command *command, const struct subscription_options *options)
 {
     describe_options(&command->text, options, POLICY_TEXT_BYTES);
 }
@@ -311,10 +293,7 @@ command_describe_options(struct command *command,
 /* Appends two lines about a subscription. The first line names its queue if is_of_topic is set,
  * and otherwise its topic. */
 static void
-describe(struct bytes *text,
-         const struct subscription *sub,
-         bool is_of_topic,
-         size_t policy_bytes)
+describe(struct bytes *text, const struct subscription *sub, bool is_of_topic, size_t policy_bytes)
 {
     struct slice fallback = sub->fields.options.fallback;
     bytes_printf(text, "\n%s %s, ", is_of_topic ? "queue" : "topic",
@@ -336,16 +315,13 @@ describe(struct bytes *text,
 /* Writes a subscription as a JSON object. The object includes the counters of the queue if the
  * caller may see that queue. */
 static void
-put_row(const struct command *command,
-        struct json_writer *w,
-        const struct subscription *sub)
+put_row(const struct command *command, struct json_writer *w, const struct subscription *sub)
 {
     json_object_begin(w, NULL);
     subscription_put(w, sub, POLICY_LISTED_BYTES);
     if (sub->queue != NULL && caller_may_see(command, sub->queue)) {
         json_put_u64(w, "messages", sub->queue->counts.messages);
-        json_put_u64(w, "dead_letter",
-                     dead_letters_count(state_of(command), sub->queue));
+        json_put_u64(w, "dead_letter", dead_letters_count(state_of(command), sub->queue));
     }
     json_object_end(w);
 }
@@ -363,9 +339,7 @@ end_bindings(struct command *command, struct json_writer *w, uint32_t count)
 }
 
 void
-command_show_subscribers(struct command *command,
-                         struct json_writer *w,
-                         const struct queue *q)
+command_show_subscribers(struct command *command, struct json_writer *w, const struct queue *q)
 {
     const struct topic *t = q->topic;
     json_array_begin(w, "bindings");
@@ -401,14 +375,12 @@ show_tasks(struct command *command,
            const struct queue *q,
            const struct subscription *only)
 {
-    bool is_today =
-        q->daily_tasks.day == broker_cluster_time_ms(broker_of(command)) / DAY_MS;
+    bool is_today = q->daily_tasks.day == broker_cluster_time_ms(broker_of(command)) / DAY_MS;
     uint32_t replays = is_today ? q->daily_tasks.replays : 0;
     uint32_t redrives = is_today ? q->daily_tasks.redrives : 0;
     json_put_u64(w, "replays_today", replays);
     json_put_u64(w, "redrives_today", redrives);
-    bytes_printf(&command->text, "\ntoday (UTC): replays %u, redrives %u", replays,
-                 redrives);
+    bytes_printf(&command->text, "\ntoday (UTC): replays %u, redrives %u", replays, redrives);
     show_latest(command, w, q, only, TASK_REPLAY);
     show_latest(command, w, q, only, TASK_REDRIVE);
 }
@@ -442,8 +414,7 @@ command_show_subscriptions(struct command *command,
 void
 handle_subscription_show(struct command *command)
 {
-    const struct subscription *sub =
-        command_find_subscription(command, command->args[0]);
+    const struct subscription *sub = command_find_subscription(command, command->args[0]);
     struct json_writer w;
     if (sub == NULL)
         return;
@@ -499,8 +470,7 @@ handle_subscription_list(struct command *command)
     const struct options *o = &command->options;
     struct subscription_list list = {.command = command};
     const struct queue *topic = NULL;
-    if (o->topic != NULL &&
-        (topic = command_find(command, KIND_TOPIC, o->topic)) == NULL)
+    if (o->topic != NULL && (topic = command_find(command, KIND_TOPIC, o->topic)) == NULL)
         return;
     /* A subscription can exist without its queue, so a missing queue is an error only
      * if the caller sees no subscription for that queue name. */
@@ -521,8 +491,7 @@ handle_subscription_list(struct command *command)
                      "%llu more subscriptions are not listed: narrow the list with "
                      "--topic or --queue",
                      (unsigned long long)list.omitted);
-        json_put_text(&list.w, "note",
-                      slice_of(command->text.data, command->text.size));
+        json_put_text(&list.w, "note", slice_of(command->text.data, command->text.size));
     } else if (list.listed == 0) {
         bytes_put_text(&command->text, "there are no subscriptions");
     }
@@ -536,10 +505,9 @@ static void
 reply_already_bound(struct command *command, const struct subscription *sub)
 {
     struct json_writer w;
-    bytes_printf(
-        &command->text,
-        "queue %s is already bound to topic %s, and the subscription is unchanged",
-        subscription_queue_name(sub), topic_name_of(sub));
+    bytes_printf(&command->text,
+                 "queue %s is already bound to topic %s, and the subscription is unchanged",
+                 subscription_queue_name(sub), topic_name_of(sub));
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_bool(&w, "created", false);
@@ -556,15 +524,13 @@ static const struct queue *
 find_bindable(struct command *command)
 {
     const char *name = command->args[0];
-    const struct queue *q =
-        state_queue_by_name(state_of(command), slice_from_text(name));
+    const struct queue *q = state_queue_by_name(state_of(command), slice_from_text(name));
     if (!caller_require(command, ACCESS_TO_SET, name))
         return NULL;
     if (q == NULL || q->topic != NULL)
-        command_refuse(
-            command, FAILURE_NO_QUEUE,
-            "there is no queue '%s': create it first, or use 'subscription create'",
-            name);
+        command_refuse(command, FAILURE_NO_QUEUE,
+                       "there is no queue '%s': create it first, or use 'subscription create'",
+                       name);
     else if (command_kind_of(command, q) == KIND_DLQ)
         command_fail(command, EXIT_USAGE,
                      "%s is the dead-letter queue of a subscription, and cannot be "
@@ -584,12 +550,11 @@ bind_queue(struct command *command, struct bytes *storage)
     struct subscription_options options = {.form = FORM_NATIVE};
     uint64_t from_ms = 0;
     const struct queue *q = find_bindable(command);
-    const struct queue *topic =
-        q != NULL ? command_read_topic(command, &from_ms) : NULL;
+    const struct queue *topic = q != NULL ? command_read_topic(command, &from_ms) : NULL;
     if (topic == NULL || !command_read_subscription_options(command, &options, storage))
         return;
-    unsigned code = broker_bind(broker_of(command), topic, slice_from_text(q->name),
-                                &options, from_ms);
+    unsigned code =
+        broker_bind(broker_of(command), topic, slice_from_text(q->name), &options, from_ms);
     if (code == FAILURE_RANGE) {
         command_refuse_range(command, topic, from_ms, 0);
     } else if (code != 0) {
@@ -622,16 +587,15 @@ handle_subscription_bind(struct command *command)
 void
 handle_subscription_unbind(struct command *command)
 {
-    const struct subscription *sub =
-        command_find_subscription(command, command->args[0]);
+    const struct subscription *sub = command_find_subscription(command, command->args[0]);
     if (sub == NULL)
         return;
     if (!(caller_has(command, ACCESS_TO_SET, sub->topic->name)
               ? caller_require(command, ACCESS_TO_SET, sub->topic->name)
               : caller_require(command, ACCESS_ADMIN, subscription_queue_name(sub))))
         return;
-    bytes_printf(&command->text, "queue %s is unbound from topic %s",
-                 subscription_queue_name(sub), topic_name_of(sub));
+    bytes_printf(&command->text, "queue %s is unbound from topic %s", subscription_queue_name(sub),
+                 topic_name_of(sub));
     command_put_deleted(command, 0, subscription_lag(sub));
     broker_unbind(broker_of(command), sub);
     command_reply(command);
@@ -647,13 +611,12 @@ command_put_deleted(struct command *command, uint64_t messages, uint64_t lag)
     json_put_u64(&w, "lag", lag);
     json_object_end(&w);
     if (messages > 0)
-        bytes_printf(&command->text, " with %llu message%s",
-                     (unsigned long long)messages, plural(messages));
+        bytes_printf(&command->text, " with %llu message%s", (unsigned long long)messages,
+                     plural(messages));
     if (lag > 0)
-        bytes_printf(
-            &command->text,
-            "; not delivered: %llu message%s not yet read from a topic's archive",
-            (unsigned long long)lag, plural(lag));
+        bytes_printf(&command->text,
+                     "; not delivered: %llu message%s not yet read from a topic's archive",
+                     (unsigned long long)lag, plural(lag));
 }
 
 /* Pauses or resumes a subscription. Both require a permission on the topic, because the
@@ -661,8 +624,7 @@ command_put_deleted(struct command *command, uint64_t messages, uint64_t lag)
 void
 handle_pause_or_resume(struct command *command)
 {
-    const struct subscription *sub =
-        command_find_subscription(command, command->args[0]);
+    const struct subscription *sub = command_find_subscription(command, command->args[0]);
     struct json_writer w;
     if (sub == NULL || !caller_require(command, ACCESS_TO_SET, sub->topic->name))
         return;
@@ -678,9 +640,8 @@ handle_pause_or_resume(struct command *command)
     broker_set_paused(broker_of(command), sub, is_pause);
     json_write_begin(&w, &command->json);
     put_row(command, &w, sub);
-    bytes_printf(&command->text,
-                 "subscription %s is %s; its lag behind topic %s is %llu",
-                 subscription_queue_name(sub), is_pause ? "paused" : "resumed",
-                 topic_name_of(sub), (unsigned long long)subscription_lag(sub));
+    bytes_printf(&command->text, "subscription %s is %s; its lag behind topic %s is %llu",
+                 subscription_queue_name(sub), is_pause ? "paused" : "resumed", topic_name_of(sub),
+                 (unsigned long long)subscription_lag(sub));
     command_reply(command);
 }

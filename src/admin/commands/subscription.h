@@ -22,8 +22,7 @@ bool command_read_subscription_options(struct command *command,
                                        struct bytes *storage) MUST_USE;
 /* Returns the topic that --topic names if the caller may subscribe a queue to it, and reads
  * --from into ret_from_ms. On failure, sends an error reply, frees the command and returns NULL. */
-const struct queue *command_read_topic(struct command *command,
-                                       uint64_t *ret_from_ms) MUST_USE;
+const struct queue *command_read_topic(struct command *command, uint64_t *ret_from_ms) MUST_USE;
 
 /* Compares one option of a declare command with the existing object. If `requested`
  * differs from `actual`, adds the option's name and actual value to the reply.
@@ -39,8 +38,7 @@ void command_compare_subscription(struct command *command,
                                   const struct subscription *sub);
 
 /* Appends the text lines that describe a subscription's filter and delivery form to the reply. */
-void command_describe_options(struct command *command,
-                              const struct subscription_options *options);
+void command_describe_options(struct command *command, const struct subscription_options *options);
 /* Appends the JSON members and text lines that `queue show` adds for a queue with subscriptions.
  * If `only` is not NULL, the reply describes that subscription of q and no other. */
 void command_show_subscriptions(struct command *command,
@@ -51,9 +49,8 @@ void command_show_subscriptions(struct command *command,
 command_put_cb command_show_subscribers;
 /* Replies to a show command with the description of the queue or topic q, and frees the command.
  * `only` is passed to command_show_subscriptions(). */
-void command_reply_show(struct command *command,
-                        const struct queue *q,
-                        const struct subscription *only);
+void
+command_reply_show(struct command *command, const struct queue *q, const struct subscription *only);
 
 /* Completes the reply of a deletion with the number of deleted messages, and with the lag that
  * the deleted subscriptions had. */

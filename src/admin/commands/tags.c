@@ -12,9 +12,8 @@
 #define VALUE_SHOWN_BYTES 200
 
 /* The attributes that promise access control or encryption on AWS. Holdfast only stores them. */
-static const char *const without_effect[] = {METADATA_POLICY, "KmsMasterKeyId",
-                                             "KmsDataKeyReusePeriodSeconds",
-                                             "SqsManagedSseEnabled"};
+static const char *const without_effect[] = {
+    METADATA_POLICY, "KmsMasterKeyId", "KmsDataKeyReusePeriodSeconds", "SqsManagedSseEnabled"};
 #define WITHOUT_EFFECT_COUNT (sizeof without_effect / sizeof without_effect[0])
 
 /* Returns true if replies show this tag or attribute. Attributes with an empty value or
@@ -74,8 +73,7 @@ static void
 put_abbreviated(struct bytes *out, struct slice value)
 {
     size_t i = 0;
-    for (; i < value.size && (i < VALUE_SHOWN_BYTES || (value.data[i] & 0xc0) == 0x80);
-         i++)
+    for (; i < value.size && (i < VALUE_SHOWN_BYTES || (value.data[i] & 0xc0) == 0x80); i++)
         bytes_put_u8(out, value.data[i] < ' ' ? ' ' : value.data[i]);
     if (i < value.size)
         bytes_put_text(out, "...");
@@ -124,8 +122,8 @@ read_changes(const struct command *command, struct bytes *changes)
         struct slice value = slice_from_text(is_removal ? "" : end + 1);
         if (!metadata_is_tag(name, value))
             return argument;
-        metadata_put_change(changes, is_removal ? METADATA_REMOVE : METADATA_SET,
-                            METADATA_TAG, name, value);
+        metadata_put_change(changes, is_removal ? METADATA_REMOVE : METADATA_SET, METADATA_TAG,
+                            name, value);
     }
     return NULL;
 }
@@ -146,8 +144,7 @@ void
 handle_tag_or_untag(struct command *command)
 {
     struct broker *b = replica_broker(command->node->replica);
-    const struct queue *q =
-        command_find(command, command_noun_kind(command), command->args[0]);
+    const struct queue *q = command_find(command, command_noun_kind(command), command->args[0]);
     struct bytes changes = {0};
     struct bytes map = {0};
     unsigned code = 0;
@@ -158,8 +155,8 @@ handle_tag_or_untag(struct command *command)
         command_refuse(command, FAILURE_TAG, "'%.64s' is not a valid %s. %s", invalid,
                        command->argv[1][0] == 'u' ? "tag name" : "TAG=VALUE pair",
                        failure_text(FAILURE_TAG));
-    } else if ((code = broker_metadata_prepare(
-                    b, q, slice_of(changes.data, changes.size), &map)) != 0) {
+    } else if ((code = broker_metadata_prepare(b, q, slice_of(changes.data, changes.size), &map)) !=
+               0) {
         command_fail_code(command, code);
     } else {
         (void)broker_metadata_store(b, q, slice_of(map.data, map.size));

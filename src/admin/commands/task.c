@@ -17,8 +17,7 @@
 static uint64_t
 estimate_ms(const struct queue_task *task)
 {
-    uint64_t read_ms =
-        task->ended_ms > task->started_ms ? task->ended_ms - task->started_ms : 0;
+    uint64_t read_ms = task->ended_ms > task->started_ms ? task->ended_ms - task->started_ms : 0;
     uint64_t rate_ms = task->rate == 0 ? 0 : 1000 * task->moved / task->rate;
     return rate_ms > read_ms ? rate_ms : read_ms;
 }
@@ -30,8 +29,7 @@ put_replay(struct command *command,
            const struct queue_task *task)
 {
     char from[COMMAND_TIME_BYTES], to[COMMAND_TIME_BYTES];
-    const struct queue *topic =
-        state_queue(replica_state(command->node->replica), task->topic);
+    const struct queue *topic = state_queue(replica_state(command->node->replica), task->topic);
     struct bytes *text = &command->text;
     bool is_dry = task->kind == TASK_DRY_REPLAY;
     if (topic != NULL)
@@ -44,13 +42,12 @@ put_replay(struct command *command,
         json_put_text(w, "key", slice_of(task->key, task->key_size));
     if (task->state != TASK_FINISHED)
         bytes_printf(text, " of at most %llu", (unsigned long long)task->total);
-    bytes_printf(text, " messages %sreplayed to %s, from %s to %s",
-                 is_dry ? "would be " : "", q->name, from, to);
+    bytes_printf(text, " messages %sreplayed to %s, from %s to %s", is_dry ? "would be " : "",
+                 q->name, from, to);
     if (!is_dry || task->state != TASK_FINISHED)
         return;
     json_put_u64(w, "estimate_ms", estimate_ms(task));
-    bytes_printf(text, "; estimated time: at least %.1f s",
-                 (double)estimate_ms(task) / 1000);
+    bytes_printf(text, "; estimated time: at least %.1f s", (double)estimate_ms(task) / 1000);
 }
 
 /* Reports the messages that a redrive or move has merged or left behind. */
@@ -65,8 +62,7 @@ put_outcome(struct bytes *text, struct json_writer *w, const struct queue_task *
                                "waiting (newer, not selected or of durability 0)"},
         [REMAINING_IN_FLIGHT] = {"remaining_in_flight", "in flight"},
         [REMAINING_DEAD] = {"remaining_dead", "dead"},
-        [REMAINING_ARCHIVED] = {"remaining_archived",
-                                "not yet read from a topic's archive"},
+        [REMAINING_ARCHIVED] = {"remaining_archived", "not yet read from a topic's archive"},
     };
     uint64_t sum = 0;
     json_put_u64(w, "merged", task->merged);
@@ -74,8 +70,7 @@ put_outcome(struct bytes *text, struct json_writer *w, const struct queue_task *
         bytes_printf(text, ", of which %llu merged with a copy that was already there",
                      (unsigned long long)task->merged);
     /* A redrive that has ended early has not seen all of its dead letters. */
-    if (task->kind == TASK_MOVE ? task->state == TASK_RUNNING
-                                : task->state != TASK_FINISHED)
+    if (task->kind == TASK_MOVE ? task->state == TASK_RUNNING : task->state != TASK_FINISHED)
         return;
     for (unsigned i = 0; i < REMAINING_KINDS; i++) {
         if (task->remaining[i] == 0)
@@ -123,17 +118,16 @@ command_put_task(struct command *command,
     if (task_is_replay(task->kind))
         put_replay(command, w, q, task);
     else if (task->kind == TASK_IMPORT)
-        bytes_printf(text, " of %llu message%s imported into %s",
-                     (unsigned long long)task->total, plural(task->total), q->name);
+        bytes_printf(text, " of %llu message%s imported into %s", (unsigned long long)task->total,
+                     plural(task->total), q->name);
     else
-        bytes_printf(text, " of %llu message%s of queue %s %s%s%s",
-                     (unsigned long long)task->total, plural(task->total), q->name,
+        bytes_printf(text, " of %llu message%s of queue %s %s%s%s", (unsigned long long)task->total,
+                     plural(task->total), q->name,
                      task->kind == TASK_REDRIVE ? "redriven" : "moved",
                      task->target != 0 ? " to " : "", task->target_name);
     if (!task_has_cursor(task->kind))
         put_outcome(text, w, task);
-    const char *waits_for =
-        broker_task_waits_for(replica_broker(command->node->replica), q, task);
+    const char *waits_for = broker_task_waits_for(replica_broker(command->node->replica), q, task);
     if (waits_for != NULL) {
         json_put_string(w, "waits_for", waits_for);
         bytes_printf(text, ". It is waiting for %s", waits_for);
@@ -145,9 +139,7 @@ command_put_task(struct command *command,
 
 /* Explains how to move the dead letters of a deleted queue if the task may have skipped some. */
 static void
-put_orphan_hint(struct command *command,
-                const struct queue *q,
-                const struct queue_task *task)
+put_orphan_hint(struct command *command, const struct queue *q, const struct queue_task *task)
 {
     const struct state *s = replica_state(command->node->replica);
     const struct queue *dlq = dead_letters_shared_queue(s, q);
@@ -156,9 +148,9 @@ put_orphan_hint(struct command *command,
                      " A restored queue counts as a new one. Move them with 'msg move "
                      "--queue %s --to QUEUE'.",
                      q->name);
-    else if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED &&
-             task->moved == 0 && task->remaining[REMAINING_IN_FLIGHT] == 0 &&
-             dlq != NULL && caller_has(command, ACCESS_TO_READ, dlq->name))
+    else if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED && task->moved == 0 &&
+             task->remaining[REMAINING_IN_FLIGHT] == 0 && dlq != NULL &&
+             caller_has(command, ACCESS_TO_READ, dlq->name))
         dead_letters_put_orphan_hint(s, q, "; ", &command->text);
 }
 
@@ -181,18 +173,15 @@ command_reply_start(struct command *command,
     if (code == 0)
         reply(command, q, task_by_age(q, 0));
     else if (code == FAILURE_TASK_RUNNING)
-        command_refuse(command, code,
-                       "a %s of queue %s is already running: see 'task list'",
+        command_refuse(command, code, "a %s of queue %s is already running: see 'task list'",
                        task_kind_name(spec->kind), q->name);
     else if (code == FAILURE_NO_TARGET)
         command_refuse(command, code, "--to: there is no other queue '%.*s'",
                        (int)spec->target.size, (const char *)spec->target.data);
     else if (code == FAILURE_DAY_LIMIT)
         command_refuse(
-            command, code,
-            "%s has reached its max-%ss-per-day limit, which resets at 00:00 UTC",
-            q->name,
-            task_kind_name(spec->kind == TASK_REPLAY ? TASK_REPLAY : TASK_REDRIVE));
+            command, code, "%s has reached its max-%ss-per-day limit, which resets at 00:00 UTC",
+            q->name, task_kind_name(spec->kind == TASK_REPLAY ? TASK_REPLAY : TASK_REDRIVE));
     else
         command_fail_code(command, code);
 }
@@ -210,20 +199,19 @@ find_task(struct command *command, struct uuid *ret_id)
 {
     const struct state *s = replica_state(command->node->replica);
     if (!command_read_id(command->args[0], ret_id)) {
-        command_fail(command, EXIT_USAGE,
-                     "'%s' is not a valid task id: see 'task list'", command->args[0]);
+        command_fail(command, EXIT_USAGE, "'%s' is not a valid task id: see 'task list'",
+                     command->args[0]);
         return NULL;
     }
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         const struct queue_task *task = task_by_id(q, ret_id);
-        if (task != NULL && is_of_noun(command, task) &&
-            caller_may_see_task(command, q, task))
+        if (task != NULL && is_of_noun(command, task) && caller_may_see_task(command, q, task))
             return q;
     }
     command_refuse(command, FAILURE_NO_TASK,
-                   "there is no such %s: a queue retains only its last %d tasks",
-                   command->argv[0], TASKS_RETAINED);
+                   "there is no such %s: a queue retains only its last %d tasks", command->argv[0],
+                   TASKS_RETAINED);
     return NULL;
 }
 
@@ -294,8 +282,8 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
 static bool
 sees_subscription_of(const struct command *command, const char *name)
 {
-    const struct subscription *sub = subscription_first_of(
-        replica_state(command->node->replica), slice_from_text(name));
+    const struct subscription *sub =
+        subscription_first_of(replica_state(command->node->replica), slice_from_text(name));
     while (sub != NULL && !caller_may_see_subscription(command, sub))
         sub = subscription_next_of(sub);
     return sub != NULL;
@@ -314,9 +302,8 @@ handle_task_list(struct command *command)
     if (name != NULL && sees_subscription_of(command, name))
         only = state_queue_by_name(s, slice_from_text(name));
     else if (name != NULL &&
-             (only = command_find(
-                  command, o->subscription != NULL ? KIND_SUBSCRIPTION : KIND_QUEUE,
-                  name)) == NULL)
+             (only = command_find(command, o->subscription != NULL ? KIND_SUBSCRIPTION : KIND_QUEUE,
+                                  name)) == NULL)
         return;
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);

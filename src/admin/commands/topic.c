@@ -37,9 +37,7 @@ put_topic(const struct command *command, struct json_writer *w, const struct que
 }
 
 void
-command_show_topic(struct command *command,
-                   struct json_writer *w,
-                   const struct queue *q)
+command_show_topic(struct command *command, struct json_writer *w, const struct queue *q)
 {
     const struct topic *t = q->topic;
     char since[COMMAND_TIME_BYTES];
@@ -79,12 +77,11 @@ command_refuse_range(struct command *command,
                      uint64_t to_ms)
 {
     char from[COMMAND_TIME_BYTES], since[COMMAND_TIME_BYTES], now[COMMAND_TIME_BYTES];
-    const char *wrong = from_ms > now_ms(command)       ? "in the future"
-                        : to_ms != 0 && to_ms < from_ms ? "after its end"
-                        : to_ms == from_ms              ? "the same as its end"
-                        : from_ms >= topic->topic->since_ms
-                            ? "more than archive-days ago"
-                            : "before the start of the archive";
+    const char *wrong = from_ms > now_ms(command)           ? "in the future"
+                        : to_ms != 0 && to_ms < from_ms     ? "after its end"
+                        : to_ms == from_ms                  ? "the same as its end"
+                        : from_ms >= topic->topic->since_ms ? "more than archive-days ago"
+                                                            : "before the start of the archive";
     command_time(from_ms, from);
     command_time(topic->topic->since_ms, since);
     command_time(now_ms(command), now);
@@ -92,8 +89,8 @@ command_refuse_range(struct command *command,
                    "the range begins at %s, which is %s: topic %s has %llu message%s "
                    "from %s up to now, %s",
                    from, wrong, name_plain_text(topic->name),
-                   (unsigned long long)archived(topic->topic),
-                   plural(archived(topic->topic)), since, now);
+                   (unsigned long long)archived(topic->topic), plural(archived(topic->topic)),
+                   since, now);
 }
 
 void
@@ -120,8 +117,7 @@ handle_replay_start(struct command *command)
     const struct queue *q = sub->queue;
     if (q == NULL) {
         command_refuse(command, FAILURE_NO_QUEUE,
-                       "the queue %s does not exist: create it before the replay",
-                       name);
+                       "the queue %s does not exist: create it before the replay", name);
         return;
     }
     spec.topic = sub->topic;

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define CONTAINER_OF(pointer, type, member)                                            \
+#define CONTAINER_OF(pointer, type, member)                                                        \
     ((type *)(void *)((char *)(pointer)-offsetof(type, member)))
 
 struct list_node {
@@ -20,12 +20,11 @@ struct list {
     struct list_node head; /* The sentinel. */
 };
 
-#define LIST_FOREACH(node, list)                                                       \
-    for (struct list_node *node = (list)->head.next; node != &(list)->head;            \
-         node = node->next)
+#define LIST_FOREACH(node, list)                                                                   \
+    for (struct list_node *node = (list)->head.next; node != &(list)->head; node = node->next)
 /* Iterates like LIST_FOREACH, but allows the body to remove the current node. */
-#define LIST_FOREACH_SAFE(node, list)                                                  \
-    for (struct list_node *node = (list)->head.next, *node##_next = node->next;        \
+#define LIST_FOREACH_SAFE(node, list)                                                              \
+    for (struct list_node *node = (list)->head.next, *node##_next = node->next;                    \
          node != &(list)->head; node = node##_next, node##_next = node->next)
 
 /* Initializes an empty list. */

@@ -53,8 +53,8 @@ mailbox_put(struct mailbox *box, struct mail_list *list)
     struct mail *top = atomic_load_explicit(&box->top, memory_order_relaxed);
     do {
         oldest->next = top;
-    } while (!atomic_compare_exchange_weak_explicit(
-        &box->top, &top, newest, memory_order_release, memory_order_relaxed));
+    } while (!atomic_compare_exchange_weak_explicit(&box->top, &top, newest, memory_order_release,
+                                                    memory_order_relaxed));
     return top == NULL;
 }
 

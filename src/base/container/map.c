@@ -20,14 +20,13 @@
 #include <assert.h>
 #include <string.h>
 
-#define BUCKETS_FIRST  16
-#define MOVE_STEP      4
+#define BUCKETS_FIRST      16
+#define MOVE_STEP          4
 /* A map with fewer nodes than 1/SPARSE_DIVISOR of its buckets keeps 1/SHRINK_DIVISOR of them. */
-#define SPARSE_DIVISOR 16
-#define SHRINK_DIVISOR 4
-#define SHRINK_STEP                                                                    \
-    (2 * SPARSE_DIVISOR)       /* The move ends before the map is sparse again. */
-#define SHRINK_MIN_BUCKETS 256 /* A smaller map keeps its buckets. */
+#define SPARSE_DIVISOR     16
+#define SHRINK_DIVISOR     4
+#define SHRINK_STEP        (2 * SPARSE_DIVISOR) /* The move ends before the map is sparse again. */
+#define SHRINK_MIN_BUCKETS 256                  /* A smaller map keeps its buckets. */
 
 /* The hash key. It is set before threads start and is read-only afterwards. Tests use
  * the initial value. */

@@ -58,8 +58,7 @@ void map_remove(struct map *m, struct map_node *node);
 void map_unlink(struct map *m, struct map_node *node);
 
 /* Returns a node with this hash for which cb returns true, or NULL. */
-struct map_node *
-map_find(const struct map *m, uint64_t hash, const void *key, map_match_cb *cb);
+struct map_node *map_find(const struct map *m, uint64_t hash, const void *key, map_match_cb *cb);
 /* Returns an arbitrary node, or NULL if the map is empty. Emptying a map with map_any()
  * and map_remove() costs O(nodes + buckets) in total. */
 struct map_node *map_any(struct map *m);

@@ -190,9 +190,7 @@ tree_is_linked(const struct tree_node *node)
 
 /* Finds the parent for a new node. Returns true if the node becomes its left child. */
 static bool
-find_parent(const struct tree *t,
-            const struct tree_node *node,
-            struct tree_node **ret_parent)
+find_parent(const struct tree *t, const struct tree_node *node, struct tree_node **ret_parent)
 {
     if (t->last == NULL || t->compare(node, t->last) > 0) {
         *ret_parent = t->last;

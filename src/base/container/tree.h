@@ -59,8 +59,7 @@ struct tree_node *tree_prev(const struct tree_node *node);
 struct tree_node *tree_find(const struct tree *t, const void *key, tree_key_cb *cb);
 /* Returns the smallest node that is >= key, or > key if strictly is true. Returns NULL
  * if there is none. */
-struct tree_node *
-tree_lower(const struct tree *t, const void *key, bool strictly, tree_key_cb *cb);
+struct tree_node *tree_lower(const struct tree *t, const void *key, bool strictly, tree_key_cb *cb);
 /* Returns true if the order, balances, links and count are consistent. For tests. */
 bool tree_check(const struct tree *t);
 

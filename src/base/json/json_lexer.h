@@ -25,8 +25,7 @@ struct json_value {
 static inline void
 json_skip_space(struct json_lexer *l)
 {
-    while (l->at < l->end &&
-           (*l->at == ' ' || *l->at == '\t' || *l->at == '\n' || *l->at == '\r'))
+    while (l->at < l->end && (*l->at == ' ' || *l->at == '\t' || *l->at == '\n' || *l->at == '\r'))
         l->at++;
 }
 
@@ -55,8 +54,7 @@ json_parse_hex4(struct json_lexer *l)
         return false;
     const uint8_t *p = l->at;
     l->at += 4;
-    return json_is_hex(p[0]) && json_is_hex(p[1]) && json_is_hex(p[2]) &&
-           json_is_hex(p[3]);
+    return json_is_hex(p[0]) && json_is_hex(p[1]) && json_is_hex(p[2]) && json_is_hex(p[3]);
 }
 
 /* Parses an escape whose backslash has been consumed. */

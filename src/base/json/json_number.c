@@ -120,8 +120,7 @@ enum status
 json_integer(struct slice number_text, int64_t *ret_value)
 {
     size_t size = number_text.size;
-    if (size == 1 &&
-        is_digit(number_text.data[0])) { /* Such as "ack" and "durability". */
+    if (size == 1 && is_digit(number_text.data[0])) { /* Such as "ack" and "durability". */
         *ret_value = number_text.data[0] - '0';
         return ST_OK;
     }

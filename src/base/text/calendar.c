@@ -152,10 +152,8 @@ calendar_time_of(uint64_t secs)
 {
     uint64_t days = secs / DAY_SECS + DAYS_TO_1970;
     uint64_t of_era = days % ERA_DAYS;
-    uint64_t year_of_era =
-        (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
-    uint64_t of_year =
-        of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    uint64_t year_of_era = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
+    uint64_t of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     uint64_t month = (5 * of_year + 2) / 153; /* Month 0 is March. */
     bool is_next_year = month >= 10;
     return (struct calendar_time){
@@ -172,6 +170,6 @@ void
 calendar_put(struct bytes *out, uint64_t unix_ms)
 {
     struct calendar_time t = calendar_time_of(unix_ms / 1000);
-    bytes_printf(out, "%04u-%02u-%02uT%02u:%02u:%02u.%03uZ", t.year, t.month, t.day,
-                 t.hour, t.minute, t.second, (unsigned)(unix_ms % 1000));
+    bytes_printf(out, "%04u-%02u-%02uT%02u:%02u:%02u.%03uZ", t.year, t.month, t.day, t.hour,
+                 t.minute, t.second, (unsigned)(unix_ms % 1000));
 }

@@ -33,7 +33,6 @@ void calendar_put(struct bytes *out, uint64_t unix_ms);
  *   now
  *
  * Returns ST_INVALID for any other text or a time before 1970. */
-enum status
-calendar_parse(const char *text, uint64_t now_ms, uint64_t *ret_ms) MUST_USE;
+enum status calendar_parse(const char *text, uint64_t now_ms, uint64_t *ret_ms) MUST_USE;
 
 #endif

@@ -59,16 +59,14 @@ is_id(struct slice word)
         has_digit = has_digit || is_digit(word.data[i]);
         is_hex = is_hex && is_one_of(word.data[i], "abcdefABCDEF");
     }
-    return is_hex ||
-           (has_digit && !ends_with(word, "Error") && !ends_with(word, "Exception"));
+    return is_hex || (has_digit && !ends_with(word, "Error") && !ends_with(word, "Exception"));
 }
 
 /* Returns the size of the email address with which text begins, or 0. */
 static size_t
 email_size(struct slice text)
 {
-    size_t at =
-        span(slice_of(text.data, min_u64(text.size, EMAIL_USER_MAX_BYTES)), ".+-");
+    size_t at = span(slice_of(text.data, min_u64(text.size, EMAIL_USER_MAX_BYTES)), ".+-");
     if (at == text.size || text.data[at] != '@')
         return 0;
     size_t size = at + 1 + span(skip(text, at + 1), ".-");
@@ -133,6 +131,5 @@ mask_matches(struct slice pattern, struct slice text)
 {
     uint8_t buffer[LIMIT_REASON_BYTES];
     return slice_equal(pattern, text) ||
-           (text.size <= sizeof buffer &&
-            slice_equal(pattern, mask_text(text, buffer)));
+           (text.size <= sizeof buffer && slice_equal(pattern, mask_text(text, buffer)));
 }

@@ -22,8 +22,7 @@ distance(struct slice a, struct slice b)
     for (size_t i = 1; i <= a.size; i++)
         for (size_t j = 1; j <= b.size; j++) {
             size_t other = a.data[i - 1] != b.data[j - 1];
-            rows[i][j] =
-                min(rows[i - 1][j] + 1, rows[i][j - 1] + 1, rows[i - 1][j - 1] + other);
+            rows[i][j] = min(rows[i - 1][j] + 1, rows[i][j - 1] + 1, rows[i - 1][j - 1] + other);
             if (i > 1 && j > 1 && a.data[i - 1] == b.data[j - 2] &&
                 a.data[i - 2] == b.data[j - 1] && rows[i - 2][j - 2] < rows[i][j])
                 rows[i][j] = rows[i - 2][j - 2] + 1;
@@ -42,8 +41,7 @@ nearest_begin(struct nearest *n, struct slice typed)
 void
 nearest_consider(struct nearest *n, struct slice word)
 {
-    if (word.size > NEAREST_WORD_MAX || n->typed.size > NEAREST_WORD_MAX ||
-        n->typed.size == 0)
+    if (word.size > NEAREST_WORD_MAX || n->typed.size > NEAREST_WORD_MAX || n->typed.size == 0)
         return;
     bool is_begin = n->typed.size >= 3 && word.size >= n->typed.size &&
                     memcmp(word.data, n->typed.data, n->typed.size) == 0;

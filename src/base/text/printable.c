@@ -30,8 +30,7 @@ is_safe(uint32_t c)
     bool is_control = c < 0x20 || (c >= 0x7f && c <= 0x9f);
     bool is_separator = c == 0x2028 || c == 0x2029;
     bool is_bidirectional = c == 0x061c || c == 0x200e || c == 0x200f ||
-                            (c >= 0x202a && c <= 0x202e) ||
-                            (c >= 0x2066 && c <= 0x2069);
+                            (c >= 0x202a && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069);
     return c != NOT_UTF8 && !is_control && !is_separator && !is_bidirectional;
 }
 
@@ -46,8 +45,7 @@ printable_next(struct slice text, size_t *ret_size_bytes)
 static bool
 starts_with_layout(struct slice text)
 {
-    return text.data[0] == '\n' || text.data[0] == '\t' ||
-           slice_begins_with(text, "\r\n");
+    return text.data[0] == '\n' || text.data[0] == '\t' || slice_begins_with(text, "\r\n");
 }
 
 static void

@@ -266,7 +266,8 @@ is_special(uint8_t c)
 }
 
 /* Returns a mask with all bits set in each byte that needs escaping. Inverting bit 1 turns the
- * quote (0x22) into 0x20 and keeps the control characters below 0x20, so one comparison finds both. */
+ * quote (0x22) into 0x20 and keeps the control characters below 0x20, so one comparison finds
+ * both. */
 static inline vec16_words
 special_of(vec16 v)
 {

@@ -5,22 +5,22 @@
 #include "broker/admin/admin.h"
 
 #include "base/mem.h"
-#include "broker/delivery/ack_timeout.h"
 #include "broker/admin/admin_read.h"
 #include "broker/admin/audit.h"
-#include "broker/tenant/authz.h"
+#include "broker/admin/events.h"
+#include "broker/admin/operate.h"
+#include "broker/admin/stats.h"
 #include "broker/broker.h"
+#include "broker/delivery/ack_timeout.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/admin/events.h"
-#include "broker/internal.h"
 #include "broker/delivery/requeue.h"
-#include "broker/admin/operate.h"
+#include "broker/delivery/session.h"
+#include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/publish/publish.h"
-#include "broker/delivery/session.h"
-#include "broker/admin/stats.h"
+#include "broker/tenant/authz.h"
 #include "broker/timer.h"
 #include "queue/message/bulk.h"
 #include "queue/record/record_check.h"
@@ -119,11 +119,9 @@ admin_dead_letter_damaged(struct broker *b, struct leader_queue *lq)
 struct client *
 admin_find_receiver(const struct message *m)
 {
-    const struct consumer *consumer =
-        m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
+    const struct consumer *consumer = m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
     bool is_known = consumer != NULL && consumer->client != NULL &&
-                    consumer->client->phase == CLIENT_OPEN &&
-                    (m->sent_seq != 0 || m->was_sent);
+                    consumer->client->phase == CLIENT_OPEN && (m->sent_seq != 0 || m->was_sent);
     return is_known ? consumer->client : NULL;
 }
 
@@ -133,8 +131,7 @@ admin_revoke(struct broker *b,
              struct message *m,
              enum removal_reason removal)
 {
-    struct consumer *consumer =
-        m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
+    struct consumer *consumer = m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
     struct client *knows = admin_find_receiver(m);
     struct uuid id = m->id;
     delay_message_leaves(lq, m);
@@ -142,8 +139,7 @@ admin_revoke(struct broker *b,
         consumer_message_leaves(consumer, m);
     uint64_t required_batch = remove_message(b, lq, m, removal);
     if (knows != NULL)
-        admin_notify(b, knows, &id,
-                     removal == REMOVED_MOVED ? REVOKED_MOVED : REVOKED_DELETED,
+        admin_notify(b, knows, &id, removal == REMOVED_MOVED ? REVOKED_MOVED : REVOKED_DELETED,
                      required_batch);
     if (consumer != NULL)
         consumer_update(b, consumer);
@@ -306,8 +302,7 @@ read_command(struct broker *b, struct client *c, struct request *r)
         unsigned code = lowest(r, admin_check_day(lq, r));
         return code != 0 ? code : admin_read_stats_history(b, lq, r);
     }
-    if (command == ADMIN_GETMSG || command == ADMIN_GETDLQMSG ||
-        command == ADMIN_HISTORY) {
+    if (command == ADMIN_GETMSG || command == ADMIN_GETDLQMSG || command == ADMIN_HISTORY) {
         struct message *m = NULL;
         unsigned code = lowest(r, admin_find_message(b, lq, r, &m));
         if (code == 0)
@@ -320,8 +315,7 @@ read_command(struct broker *b, struct client *c, struct request *r)
         return r->code;
     if (command == ADMIN_AUDIT || command == ADMIN_NOTIFICATIONS)
         return events_reply(b, c, r);
-    return command == ADMIN_GETCFG ? admin_read_config(lq, r)
-                                   : admin_read_list(b, lq, r);
+    return command == ADMIN_GETCFG ? admin_read_config(lq, r) : admin_read_list(b, lq, r);
 }
 
 /* Passes a holdfastctl command from an admin client to the server, which runs it
@@ -347,25 +341,22 @@ pass_to_node(struct broker *b, struct client *c, struct request *r)
 static bool
 changes_queue(enum admin_command command)
 {
-    return command == ADMIN_ADDMSG || command == ADMIN_SETCFG ||
-           command == ADMIN_DELMSG || command == ADMIN_MOVETODLQ ||
-           command == ADMIN_DELDLQMSG || command == ADMIN_REDRIVE ||
+    return command == ADMIN_ADDMSG || command == ADMIN_SETCFG || command == ADMIN_DELMSG ||
+           command == ADMIN_MOVETODLQ || command == ADMIN_DELDLQMSG || command == ADMIN_REDRIVE ||
            command == ADMIN_PURGE;
 }
 
 /* Returns 0, or the reason why the request cannot cover all dead letters of the client's queue.
  * A history request is limited to that queue instead, because it also applies to live messages. */
 static unsigned
-check_dead_letters(struct broker *b,
-                   const struct client *c,
-                   struct admin_fields *fields)
+check_dead_letters(struct broker *b, const struct client *c, struct admin_fields *fields)
 {
     const struct queue *q = c->lq->queue;
     const struct queue *dlq = dead_letters_shared_queue(b->state, q);
     if (!authz_covers_shared(fields))
         return 0;
-    bool is_allowed = authz_allow_shared(b, client_credential(c), q,
-                                         authz_needed_for(fields->command));
+    bool is_allowed =
+        authz_allow_shared(b, client_credential(c), q, authz_needed_for(fields->command));
     if (fields->command == ADMIN_HISTORY) {
         fields->is_detailed = is_allowed;
         return 0;
@@ -494,10 +485,7 @@ bulk_of(const struct broker *b, const struct admin_fields *fields)
 }
 
 static enum status
-run_bulk(struct broker *b,
-         struct client *c,
-         struct request *r,
-         uint64_t *ret_required_batch)
+run_bulk(struct broker *b, struct client *c, struct request *r, uint64_t *ret_required_batch)
 {
     struct leader_queue *lq = c->lq;
     struct bulk_result result;

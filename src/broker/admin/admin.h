@@ -30,7 +30,8 @@ uint64_t admin_revoke(struct broker *b,
 /* Returns the connected client that has been sent the unacked message m, on its current
  * connection or before it resumed its session. Returns NULL if there is none. */
 struct client *admin_find_receiver(const struct message *m);
-/* Sends a revocation, which informs the client that its unacked message is no longer in flight to it. */
+/* Sends a revocation, which informs the client that its unacked message is no longer in flight to
+ * it. */
 void admin_notify(struct broker *b,
                   struct client *c,
                   const struct uuid *id,

@@ -2,10 +2,10 @@
 #include "broker/admin/admin_read.h"
 
 #include "base/mem.h"
-#include "broker/internal.h"
 #include "broker/admin/message_history.h"
 #include "broker/admin/stats.h"
 #include "broker/admin/stats_query.h"
+#include "broker/internal.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 
@@ -17,8 +17,7 @@
 static bool
 is_of_dlq(enum admin_command command)
 {
-    return command == ADMIN_GETDLQMSGS || command == ADMIN_GETDLQMSG ||
-           command == ADMIN_DELDLQMSG;
+    return command == ADMIN_GETDLQMSGS || command == ADMIN_GETDLQMSG || command == ADMIN_DELDLQMSG;
 }
 
 _Static_assert(ADMIN_WAITS < FAILURE_FIRST, "ADMIN_WAITS must not be an error code");
@@ -47,8 +46,7 @@ admin_find_message(struct broker *b,
         flags |= FIND_PAGE_IN | FIND_TO_DELETE;
     else if (command == ADMIN_MOVETODLQ)
         flags |= FIND_PAGE_IN;
-    return admin_code_of_scan(
-        scan_find(b, lq->queue, &r->admin->id, flags, ret_message));
+    return admin_code_of_scan(scan_find(b, lq->queue, &r->admin->id, flags, ret_message));
 }
 
 static struct message_view
@@ -122,8 +120,7 @@ struct page {
 static bool
 is_full(const struct page *page)
 {
-    return page->reply->row_count == page->max_rows ||
-           page->fields->examined == page->max_examined;
+    return page->reply->row_count == page->max_rows || page->fields->examined == page->max_examined;
 }
 
 static enum scan_action
@@ -141,8 +138,7 @@ add_row_cb(void *ctx, struct message *m)
     struct message_view *row = &reply->rows[reply->row_count++];
     *row = view_of(m);
     if (reply->is_detailed) {
-        row->dead_reason =
-            msg_history_dead_reason_name(msg_history_dead_reason(m, &row->dead_ms));
+        row->dead_reason = msg_history_dead_reason_name(msg_history_dead_reason(m, &row->dead_ms));
         row->dead_text = msg_history_get_text(m);
     }
     return SCAN_CONTINUE;
@@ -189,32 +185,29 @@ admin_read_list(struct broker *b, const struct leader_queue *lq, struct request 
     const struct queue *q = lq->queue;
     struct reply *reply = &r->reply;
     bool is_dead = is_of_dlq(fields->command);
-    struct scan_range range = is_dead && fields->is_detailed
-                                  ? scan_range_of_all_dead(b->state, q)
-                                  : scan_range_of(b->state, q, is_dead);
+    struct scan_range range = is_dead && fields->is_detailed ? scan_range_of_all_dead(b->state, q)
+                                                             : scan_range_of(b->state, q, is_dead);
     uint32_t max = fields->count < LIMIT_LIST_COUNT ? fields->count : LIMIT_LIST_COUNT;
     struct page page = {fields, reply, filter_of(&fields->bulk, b->clock.time_ms), max,
                         fields->is_before ? max : LIMIT_BULK_MESSAGES};
     range.is_backward = fields->is_before;
     if (reply->rows == NULL) {
-        uint64_t all = is_dead ? queue_dead_letters(b->state, q)
-                               : q->counts.messages - q->counts.dead;
+        uint64_t all =
+            is_dead ? queue_dead_letters(b->state, q) : q->counts.messages - q->counts.dead;
         reply->shape = REPLY_LIST;
         reply->is_detailed = fields->is_detailed;
         if (max == 0 || all == 0)
             return 0;
         /* If the queue has paged-out messages, allocate a full page of rows, because
          * more messages can arrive while the request waits for the disk. */
-        size_t capacity =
-            all < max && range.queue->counts.paged + q->counts.paged == 0 ? all : max;
+        size_t capacity = all < max && range.queue->counts.paged + q->counts.paged == 0 ? all : max;
         reply->rows = mem_try_calloc(capacity, sizeof *reply->rows);
         if (reply->rows == NULL)
             return FAILURE_NO_MEMORY;
         fields->examined = 0;
         fields->cursor = fields->id;
         if (fields->is_open)
-            memset(&fields->cursor, fields->is_before ? 0xff : 0,
-                   sizeof fields->cursor);
+            memset(&fields->cursor, fields->is_before ? 0xff : 0, sizeof fields->cursor);
     }
     return admin_code_of_scan(fill_page(b, &range, &page));
 }
@@ -245,15 +238,12 @@ admin_check_day(const struct leader_queue *lq, struct request *r)
 }
 
 unsigned
-admin_read_stats_history(struct broker *b,
-                         const struct leader_queue *lq,
-                         struct request *r)
+admin_read_stats_history(struct broker *b, const struct leader_queue *lq, struct request *r)
 {
     bool is_usage = r->admin->command == ADMIN_GETUSAGE;
     struct stats_row_view *rows = NULL;
     uint32_t count = 0;
-    enum status status =
-        stats_read(b, lq->queue, is_usage, r->admin->day, &rows, &count);
+    enum status status = stats_read(b, lq->queue, is_usage, r->admin->day, &rows, &count);
     if (status != ST_OK)
         return admin_code_of_scan(status);
     if (r->admin->flag && count > 0) {

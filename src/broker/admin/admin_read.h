@@ -41,8 +41,7 @@ unsigned admin_read_message_history(const struct broker *b,
 /* Fills the reply with one page of the queue's messages or dead letters, in id order.
  * After ADMIN_WAITS, the reply holds the partial page, and the next call continues
  * it. */
-unsigned
-admin_read_list(struct broker *b, const struct leader_queue *lq, struct request *r);
+unsigned admin_read_list(struct broker *b, const struct leader_queue *lq, struct request *r);
 
 /* Fills the reply to the admin request r with the queue's memory use and with those of
  * its settings that the base protocol (holdfast-protocol(7)) defines. */
@@ -53,8 +52,7 @@ unsigned admin_check_day(const struct leader_queue *lq, struct request *r);
 
 /* Fills the reply with the statistics or usage rows of one day, or with their
  * summary. */
-unsigned admin_read_stats_history(struct broker *b,
-                                  const struct leader_queue *lq,
-                                  struct request *r);
+unsigned
+admin_read_stats_history(struct broker *b, const struct leader_queue *lq, struct request *r);
 
 #endif

@@ -4,17 +4,17 @@
 
 #include "base/json/json.h"
 #include "base/text/text.h"
-#include "broker/tenant/access.h"
 #include "broker/admin/events.h"
 #include "broker/internal.h"
-#include "queue/tenant/access.h"
-#include "queue/message/bulk.h"
+#include "broker/tenant/access.h"
 #include "queue/events.h"
 #include "queue/fence.h"
+#include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/metadata_fields.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/tenant/access.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
 #include <assert.h>
@@ -55,10 +55,7 @@ set_topic(struct draft *d, const struct subscription *sub)
  * If the event's queue has exactly one subscription, the event also names that
  * subscription's topic. */
 static void
-begin(const struct broker *b,
-      struct draft *d,
-      enum event_action action,
-      const struct queue *q)
+begin(const struct broker *b, struct draft *d, enum event_action action, const struct queue *q)
 {
     *d = (struct draft){.fields.at_ms = b->clock.time_ms};
     d->fields.action = (uint8_t)action;
@@ -144,7 +141,8 @@ put_setting(const struct broker *b, struct draft *d, enum setting_id id, uint64_
     }
 }
 
-/* A filter policy or selector can be too large for an event, so the event has only its beginning. */
+/* A filter policy or selector can be too large for an event, so the event has only its
+ * beginning. */
 static void
 put_options(struct draft *d, const struct subscription_options *options)
 {
@@ -155,8 +153,7 @@ put_options(struct draft *d, const struct subscription_options *options)
     json_put_text(&d->w, "kinds", kinds);
     json_put_text(&d->w, "prefix", prefix);
     if (options->language == FILTER_JMS_SELECTOR && utf8_is_valid(options->filter)) {
-        json_put_text(&d->w, "selector",
-                      utf8_prefix(options->filter, DETAIL_TEXT_BYTES));
+        json_put_text(&d->w, "selector", utf8_prefix(options->filter, DETAIL_TEXT_BYTES));
     } else if (options->language > FILTER_LABELS && utf8_is_valid(options->filter)) {
         json_put_text(&d->w, "policy", utf8_prefix(options->filter, DETAIL_TEXT_BYTES));
         json_put_string(&d->w, "policy_scope",
@@ -212,9 +209,7 @@ audit_subscribe(struct broker *b, const struct subscription *sub, bool has_new_q
 }
 
 void
-audit_subscription(struct broker *b,
-                   const struct subscription *sub,
-                   enum event_action action)
+audit_subscription(struct broker *b, const struct subscription *sub, enum event_action action)
 {
     struct draft d;
     begin_subscription(b, &d, action, sub);
@@ -235,8 +230,7 @@ audit_deletion(struct broker *b, const struct queue *q)
         begin(b, &d, EVENT_TOPIC_DELETE, q);
         put_unless_zero(&d, "subscriptions", q->topic->subscription_count);
     } else {
-        begin(b, &d, q->is_dedicated ? EVENT_SUBSCRIPTION_DELETE : EVENT_QUEUE_DELETE,
-              q);
+        begin(b, &d, q->is_dedicated ? EVENT_SUBSCRIPTION_DELETE : EVENT_QUEUE_DELETE, q);
         json_put_u64(&d.w, "messages", q->counts.messages);
     }
     put_unless_zero(&d, "lag", queue_lag(b->state, q));
@@ -246,9 +240,7 @@ audit_deletion(struct broker *b, const struct queue *q)
 /* If a setting appears twice, the last value takes effect and only that value is
  * recorded. */
 static void
-audit_settings(struct broker *b,
-               const struct queue *q,
-               const struct record_settings_set *set)
+audit_settings(struct broker *b, const struct queue *q, const struct record_settings_set *set)
 {
     struct draft d;
     begin(b, &d, EVENT_SETTINGS, q);
@@ -329,9 +321,8 @@ put_entry_names(struct draft *d,
     struct slice value;
     unsigned count = 0;
     while (metadata_next(&r, &entry)) {
-        if (entry.kind != kind ||
-            (metadata_find(other, kind, entry.name, &value) &&
-             (!compares_values || slice_equal(value, entry.value))))
+        if (entry.kind != kind || (metadata_find(other, kind, entry.name, &value) &&
+                                   (!compares_values || slice_equal(value, entry.value))))
             continue;
         if (count++ == 0)
             json_array_begin(&d->w, member);
@@ -389,8 +380,7 @@ static void
 put_unless_null(struct draft *d, const char *name, const char *text)
 {
     if (text != NULL)
-        json_put_text(&d->w, name,
-                      utf8_prefix(slice_from_text(text), DETAIL_TEXT_BYTES));
+        json_put_text(&d->w, name, utf8_prefix(slice_from_text(text), DETAIL_TEXT_BYTES));
 }
 
 uint64_t
@@ -433,8 +423,7 @@ put_choice(struct draft *d, struct slice key, uint8_t reasons, bool is_by_text)
     json_array_begin(&d->w, "reasons");
     for (unsigned reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
         if ((reasons & 1u << reason) != 0)
-            json_put_string(&d->w, NULL,
-                            msg_history_reason(msg_history_kind_of_reason(reason)));
+            json_put_string(&d->w, NULL, msg_history_reason(msg_history_kind_of_reason(reason)));
     json_array_end(&d->w);
 }
 
@@ -446,8 +435,7 @@ audit_bulk(struct broker *b,
            uint64_t count)
 {
     struct draft d;
-    enum event_action purge =
-        bulk->states == BULK_STATE_DEAD ? EVENT_DLQ_PURGE : EVENT_PURGE;
+    enum event_action purge = bulk->states == BULK_STATE_DEAD ? EVENT_DLQ_PURGE : EVENT_PURGE;
     begin(b, &d, bulk->is_redrive ? EVENT_REDRIVE : purge, q);
     json_put_u64(&d.w, "count", count);
     put_choice(&d, bulk->key, bulk->reasons, is_by_text);
@@ -484,8 +472,7 @@ use_start_actor(const struct state *s, struct draft *d, uint64_t started_ms)
 {
     const struct stored_event *e = events_newest(s);
     for (; e != NULL && e->fields.at_ms >= started_ms; e = events_prev(e)) {
-        if (e->fields.action == EVENT_TASK_START &&
-            e->fields.details.size > d->details.size &&
+        if (e->fields.action == EVENT_TASK_START && e->fields.details.size > d->details.size &&
             memcmp(e->fields.details.data, d->details.data, d->details.size) == 0) {
             d->fields.actor_kind = e->fields.actor_kind;
             d->fields.via = e->fields.via;
@@ -496,10 +483,7 @@ use_start_actor(const struct state *s, struct draft *d, uint64_t started_ms)
 }
 
 void
-audit_task(struct broker *b,
-           const struct queue *q,
-           const struct queue_task *task,
-           bool is_by_text)
+audit_task(struct broker *b, const struct queue *q, const struct queue_task *task, bool is_by_text)
 {
     bool has_ended = task->state != TASK_RUNNING;
     char id[UUID_TEXT_SIZE + 1] = "";
@@ -532,10 +516,7 @@ audit_task(struct broker *b,
 /* --- Archive trims and notifications --- */
 
 void
-audit_trim(struct broker *b,
-           const struct queue *q,
-           enum event_action action,
-           uint64_t size_bytes)
+audit_trim(struct broker *b, const struct queue *q, enum event_action action, uint64_t size_bytes)
 {
     struct draft d;
     begin(b, &d, action, q);
@@ -545,10 +526,7 @@ audit_trim(struct broker *b,
 }
 
 void
-audit_backlog_drop(struct broker *b,
-                   const struct queue *q,
-                   uint64_t recovered,
-                   uint64_t dropped)
+audit_backlog_drop(struct broker *b, const struct queue *q, uint64_t recovered, uint64_t dropped)
 {
     struct draft d;
     begin(b, &d, EVENT_BACKLOG_DROP, q);
@@ -563,9 +541,8 @@ audit_backlog_drop(struct broker *b,
 static uint64_t
 due_ms(const struct queue *q, uint64_t unreported, uint64_t notified_ms)
 {
-    return unreported == 0
-               ? UINT64_MAX
-               : notified_ms + 1000 * q->settings[SETTING_NOTIFICATION_INTERVAL_SECS];
+    return unreported == 0 ? UINT64_MAX
+                           : notified_ms + 1000 * q->settings[SETTING_NOTIFICATION_INTERVAL_SECS];
 }
 
 /* Returns the number of messages that the subscriptions of q have missed. */
@@ -620,8 +597,7 @@ notifications_send(struct broker *b, struct leader_queue *lq)
         add_notification(b, q, EVENT_DEAD_LETTERS, q->notified.dead_since,
                          queue_dead_letters(b->state, q));
     if (due_ms(q, q->notified.missed_since, q->notified.missed_ms) <= b->clock.time_ms)
-        add_notification(b, q, EVENT_MISSED, q->notified.missed_since,
-                         count_missed(b->state, q));
+        add_notification(b, q, EVENT_MISSED, q->notified.missed_since, count_missed(b->state, q));
     if (due_ms(q, unreported_expired(q), q->notified.expired_ms) <= b->clock.time_ms)
         add_notification(b, q, EVENT_EXPIRED, unreported_expired(q),
                          q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED]);

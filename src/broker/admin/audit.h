@@ -55,13 +55,10 @@ void audit_format_version(struct broker *b);
 void audit_creation(struct broker *b, const struct queue *q);
 /* Adds the event for a new subscription. If has_new_queue is true, the event also stands for the
  * creation of the subscription's queue, and includes its settings. */
-void
-audit_subscribe(struct broker *b, const struct subscription *sub, bool has_new_queue);
+void audit_subscribe(struct broker *b, const struct subscription *sub, bool has_new_queue);
 /* Adds EVENT_FILTER, EVENT_PAUSE or EVENT_RESUME after the change is applied, or
  * EVENT_SUBSCRIPTION_DELETE before it is applied. */
-void audit_subscription(struct broker *b,
-                        const struct subscription *sub,
-                        enum event_action action);
+void audit_subscription(struct broker *b, const struct subscription *sub, enum event_action action);
 /* Adds the audit event for a purge or redrive of count messages. is_by_text is true if
  * they were selected by the failure reason that a consumer gave. The event omits that
  * text, because not every reader of the audit log may see it. */
@@ -76,22 +73,16 @@ void audit_delete(struct broker *b, const struct message *m);
 void audit_skip(struct broker *b, const struct queue *q, uint64_t count);
 /* Adds the event for the start or end of a task. If a task ends by itself, the event is
  * attributed to the actor that started it. */
-void audit_task(struct broker *b,
-                const struct queue *q,
-                const struct queue_task *task,
-                bool is_by_text);
+void
+audit_task(struct broker *b, const struct queue *q, const struct queue_task *task, bool is_by_text);
 /* Adds EVENT_TRIMMED or EVENT_DROP for one topic, after the change is applied. */
-void audit_trim(struct broker *b,
-                const struct queue *q,
-                enum event_action action,
-                uint64_t size_bytes);
+void
+audit_trim(struct broker *b, const struct queue *q, enum event_action action, uint64_t size_bytes);
 
 /* Adds the event for a backlog segment that an operator dropped. `recovered` of its messages
  * were paged in, and `dropped` were deleted. */
-void audit_backlog_drop(struct broker *b,
-                        const struct queue *q,
-                        uint64_t recovered,
-                        uint64_t dropped);
+void
+audit_backlog_drop(struct broker *b, const struct queue *q, uint64_t recovered, uint64_t dropped);
 
 /* Sets the queue's notification timer if there is something to report to operators: new
  * dead letters, messages that expired undelivered, or topic messages that a subscription

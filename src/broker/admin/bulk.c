@@ -16,13 +16,13 @@
 
 #include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
+#include "broker/backlog/page_records.h"
 #include "broker/broker.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
-#include "broker/backlog/page_records.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
@@ -36,8 +36,7 @@ enum { IN_QUEUE, IN_DLQ, PLACES };
 
 /* The messages to redrive or purge that find_matches() has found in one queue. */
 struct found {
-    struct leader_queue
-        *lq; /* The queue that contains the messages, or NULL if unused. */
+    struct leader_queue *lq; /* The queue that contains the messages, or NULL if unused. */
     /* If lq is a shared dead-letter queue, the queue whose dead letters are selected. */
     const struct queue *source;
     uint64_t count; /* The matches, including those of durability 0. */
@@ -75,8 +74,7 @@ add_match_cb(void *ctx, struct message *m)
 {
     struct search *search = ctx;
     struct found *found =
-        &search
-             ->found[m->queue == search->found[IN_QUEUE].lq->queue ? IN_QUEUE : IN_DLQ];
+        &search->found[m->queue == search->found[IN_QUEUE].lq->queue ? IN_QUEUE : IN_DLQ];
     if (search->examined == LIMIT_BULK_MESSAGES || search->result->count == search->max)
         return SCAN_STOP;
     search->examined++;
@@ -102,8 +100,7 @@ find_matches(struct broker *b,
              struct found found[PLACES],
              struct bulk_result *result)
 {
-    struct search search = {found, result, bulk->max == 0 ? UINT64_MAX : bulk->max, 0,
-                            is_dry};
+    struct search search = {found, result, bulk->max == 0 ? UINT64_MAX : bulk->max, 0, is_dry};
     struct uuid after = bulk->only != NULL ? *bulk->only : bulk->after;
     bool has_after = bulk->only != NULL ? scan_step_id(&after, true) : bulk->has_after;
     range.is_resident_only = bulk->is_expiry || bulk->only != NULL;
@@ -120,8 +117,8 @@ find_matches(struct broker *b,
         result->seen = progress.seen;
     if (status != ST_OK || q->counts.paged + range.queue->counts.paged == paged)
         return status;
-    /* A page-in can discard a duplicate, change the id of a copy or dead-letter a corrupt message, so find the
-     * matches again. */
+    /* A page-in can discard a duplicate, change the id of a copy or dead-letter a corrupt message,
+     * so find the matches again. */
     range.is_resident_only = true;
     struct uuid last = scan_copy_bound(&result->seen, true);
     range.last = &last;
@@ -136,9 +133,8 @@ find_matches(struct broker *b,
 static bool
 purges_all(const struct bulk *bulk)
 {
-    return !bulk->is_redrive && !bulk->is_expiry && bulk->only == NULL &&
-           bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 &&
-           bulk->key.size == 0 && bulk->text == NULL;
+    return !bulk->is_redrive && !bulk->is_expiry && bulk->only == NULL && bulk->max == 0 &&
+           bulk->reasons == 0 && bulk->before_ms == 0 && bulk->key.size == 0 && bulk->text == NULL;
 }
 
 /* Returns the number of messages that are in the given BULK_STATE states. */
@@ -164,10 +160,8 @@ drop_segments(struct broker *b,
     uint32_t count = 0;
     for (struct tree_node *n = tree_first(&lq->queue->segments);
          n != NULL && count < BACKLOG_PAGE_MESSAGES; n = tree_next(n)) {
-        const struct backlog_segment *g =
-            CONTAINER_OF(n, struct backlog_segment, in_segments);
-        unsigned state =
-            g->stream.kind == BACKLOG_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING;
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+        unsigned state = g->stream.kind == BACKLOG_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING;
         work_charge(b, WORK_VISIT_STEPS);
         if ((found->fields.states & state) == 0 || uuid_compare(&g->max_id, last) > 0 ||
             (bulk->has_after && uuid_compare(&g->min_id, &bulk->after) <= 0))
@@ -175,22 +169,17 @@ drop_segments(struct broker *b,
         bytes_put(&ids, &g->id, sizeof g->id);
         count++;
     }
-    uint64_t messages = count == 0 ? 0
-                                   : pager_drop_segments(b, lq, (const void *)ids.data,
-                                                         count, REMOVED_DELETED);
+    uint64_t messages =
+        count == 0 ? 0 : pager_drop_segments(b, lq, (const void *)ids.data, count, REMOVED_DELETED);
     bytes_fini(&ids);
     return messages;
 }
 
 /* Removes one message. If it is in flight, notifies the consumer that received it. */
 static void
-purge_one(struct broker *b,
-          struct leader_queue *lq,
-          struct message *m,
-          enum removal_reason reason)
+purge_one(struct broker *b, struct leader_queue *lq, struct message *m, enum removal_reason reason)
 {
-    struct consumer *consumer =
-        m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
+    struct consumer *consumer = m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
     bool is_durable = m->fields.durability > 0;
     struct client *c = admin_find_receiver(m);
     struct uuid id = m->id;
@@ -199,8 +188,7 @@ purge_one(struct broker *b,
         consumer_message_leaves(consumer, m);
     message_remove(b->state, m, reason);
     if (c != NULL)
-        admin_notify(b, c, &id, REVOKED_DELETED,
-                     is_durable ? batch_open_number(b) : BATCH_NONE);
+        admin_notify(b, c, &id, REVOKED_DELETED, is_durable ? batch_open_number(b) : BATCH_NONE);
 }
 
 static void
@@ -237,9 +225,7 @@ move_all(struct broker *b,
 }
 
 static void
-init_bulk_record(const struct queue *q,
-                 const struct record_bulk *fields,
-                 struct record *record)
+init_bulk_record(const struct queue *q, const struct record_bulk *fields, struct record *record)
 {
     record->type = fields->is_redrive ? RECORD_REDRIVE : RECORD_PURGE;
     record->queue = q->number;
@@ -299,10 +285,7 @@ decide_stretches(struct broker *b,
 }
 
 static void
-decide(struct broker *b,
-       struct leader_queue *lq,
-       const struct found *found,
-       bool is_audited)
+decide(struct broker *b, struct leader_queue *lq, const struct found *found, bool is_audited)
 {
     uint64_t timestamp_ms = b->clock.time_ms;
     if (found->fields.count > 0 || is_audited)
@@ -315,10 +298,7 @@ decide(struct broker *b,
 
 /* Changes the matches in one queue, and accounts for them and for the `dropped` messages. */
 static void
-apply_found(struct broker *b,
-            const struct bulk *bulk,
-            const struct found *found,
-            uint64_t dropped)
+apply_found(struct broker *b, const struct bulk *bulk, const struct found *found, uint64_t dropped)
 {
     struct queue *q = found->lq->queue;
     uint64_t count = found->count + dropped;
@@ -364,8 +344,7 @@ run_step(struct broker *b,
     if (is_dry && purges_all(bulk) && !bulk->has_after && !bulk->has_last &&
         range->queue->counts.paged > 0 && found[IN_DLQ].source == NULL) {
         for (unsigned i = 0; i < places; i++)
-            result->count +=
-                count_in_states(&found[i].lq->queue->counts, found[i].fields.states);
+            result->count += count_in_states(&found[i].lq->queue->counts, found[i].fields.states);
         result->seen = result->last;
         return ST_OK;
     }
@@ -391,10 +370,9 @@ run_step(struct broker *b,
 static bool
 begins_complete_purge(const struct bulk *bulk)
 {
-    return (bulk->states & BULK_STATE_WAITING) != 0 && !bulk->is_redrive &&
-           !bulk->is_expiry && !bulk->has_after && bulk->only == NULL &&
-           bulk->max == 0 && bulk->key.size == 0 && bulk->text == NULL &&
-           bulk->reasons == 0 && bulk->before_ms == 0;
+    return (bulk->states & BULK_STATE_WAITING) != 0 && !bulk->is_redrive && !bulk->is_expiry &&
+           !bulk->has_after && bulk->only == NULL && bulk->max == 0 && bulk->key.size == 0 &&
+           bulk->text == NULL && bulk->reasons == 0 && bulk->before_ms == 0;
 }
 
 static void
@@ -405,8 +383,7 @@ count_lag(const struct broker *b,
 {
     if ((bulk->states & BULK_STATE_WAITING) == 0)
         return;
-    const struct subscription *sub =
-        subscription_first_of(b->state, slice_from_text(q->name));
+    const struct subscription *sub = subscription_first_of(b->state, slice_from_text(q->name));
     for (; sub != NULL; sub = subscription_next_of(sub)) {
         if (begins_complete_purge(bulk) && !sub->fields.position.is_paused)
             result->skipped += subscription_lag(sub);
@@ -423,8 +400,7 @@ bulk_execute(struct broker *b,
              struct bulk_result *ret_result)
 {
     assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
-    struct scan_range range = {.queue = lq->queue,
-                               .is_dead = bulk->states == BULK_STATE_DEAD};
+    struct scan_range range = {.queue = lq->queue, .is_dead = bulk->states == BULK_STATE_DEAD};
     /* Automatic expiry ignores the dead-letter queue, which has its own retention. */
     if (range.is_dead && !bulk->is_expiry && (is_dry || !bulk->is_redrive))
         range = scan_range_of_all_dead(b->state, lq->queue);
@@ -458,15 +434,11 @@ broker_bulk(struct broker *b,
 {
     struct queue *q = NULL;
     enum status st = leader_queue_find(b, name, &q);
-    return st == ST_OK ? bulk_execute(b, leader_queue_of(q), bulk, is_dry, ret_result)
-                       : st;
+    return st == ST_OK ? bulk_execute(b, leader_queue_of(q), bulk, is_dry, ret_result) : st;
 }
 
 enum status
-broker_redrive(struct broker *b,
-               struct slice name,
-               const struct uuid *id,
-               uint64_t *ret_batch)
+broker_redrive(struct broker *b, struct slice name, const struct uuid *id, uint64_t *ret_batch)
 {
     struct queue *q = NULL;
     enum status st = leader_queue_find(b, name, &q);

@@ -5,9 +5,9 @@
 #include "broker/admin/events.h"
 
 #include "base/mem.h"
-#include "broker/tenant/authz.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
+#include "broker/tenant/authz.h"
 #include "queue/events.h"
 
 #include <assert.h>
@@ -53,10 +53,8 @@ put_unless_empty(struct json_writer *w, const char *key, struct slice text)
 static void
 put_event(struct json_writer *w, const struct stored_event *e, enum sight sight)
 {
-    static const char *const kinds[ACTOR_KINDS] = {"cluster", "user", "login", "key",
-                                                   "anonymous"};
-    static const char *const vias[VIA_COUNT] = {"",    "control", "wss",
-                                                "sqs", "smq",     "amqp"};
+    static const char *const kinds[ACTOR_KINDS] = {"cluster", "user", "login", "key", "anonymous"};
+    static const char *const vias[VIA_COUNT] = {"", "control", "wss", "sqs", "smq", "amqp"};
     const struct record_event *f = &e->fields;
     /* Commands from the local control socket and from the HTTPS admin port are both
      * recorded as VIA_CONTROL. Only the latter use an access key. */
@@ -90,9 +88,8 @@ static bool
 fits(const struct event_query *query, const struct record_event *f, uint64_t now_ms)
 {
     struct slice name = slice_of(query->name, query->name_size);
-    return events_action_is_in(f->action, query->list) &&
-           f->at_ms + EVENTS_KEEP_MS > now_ms && f->at_ms >= query->from_ms &&
-           (query->to_ms == 0 || f->at_ms < query->to_ms) &&
+    return events_action_is_in(f->action, query->list) && f->at_ms + EVENTS_KEEP_MS > now_ms &&
+           f->at_ms >= query->from_ms && (query->to_ms == 0 || f->at_ms < query->to_ms) &&
            (name.size == 0 || is_named(f->name, name) || is_named(f->topic_name, name));
 }
 
@@ -110,9 +107,8 @@ broker_read_events(const struct broker *b,
     json_array_begin(w, "events");
     for (int scanned = 0; e != NULL && scanned < PAGE_SCANNED; scanned++) {
         work_charge(b, WORK_VISIT_STEPS);
-        enum sight sight = fits(query, &e->fields, b->clock.time_ms)
-                               ? sight_of(viewer, &e->fields)
-                               : SEES_NOTHING;
+        enum sight sight =
+            fits(query, &e->fields, b->clock.time_ms) ? sight_of(viewer, &e->fields) : SEES_NOTHING;
         if (sight != SEES_NOTHING) {
             if (count++ == query->count || w->out->size >= full_size)
                 break;
@@ -158,9 +154,7 @@ broker_event_totals(const struct broker *b)
  * queue credentials sees the events with its queue's id, not its name, because an
  * earlier queue with the same name may have had another owner. */
 static struct viewer
-viewer_of(const struct broker *b,
-          const struct client *c,
-          struct access_key *key_storage)
+viewer_of(const struct broker *b, const struct client *c, struct access_key *key_storage)
 {
     if (c->key == KEY_NONE)
         return (struct viewer){.queue = c->lq->queue->number};

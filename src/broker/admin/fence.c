@@ -4,19 +4,19 @@
 #include "broker/admin/fence.h"
 
 #include "base/mem.h"
-#include "broker/api/api.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/operate.h"
+#include "broker/api/api.h"
 #include "broker/backlog/backlog_expiry.h"
 #include "broker/client/client.h"
 #include "broker/delivery/delay.h"
+#include "broker/delivery/lease.h"
+#include "broker/delivery/session.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
-#include "broker/delivery/lease.h"
-#include "broker/admin/operate.h"
 #include "broker/outbox.h"
-#include "broker/delivery/session.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/topic/subscription.h"
 
 #include <assert.h>
 #include <string.h>
@@ -102,9 +102,7 @@ check_member(const struct queue *root, const struct queue *q)
 /* Checks that q, which is outside the group of moving queues and topics, cannot send
  * messages to any of them. */
 static struct fence_obstacle
-check_outsider(const struct state *s,
-               const struct fence_group *group,
-               const struct queue *q)
+check_outsider(const struct state *s, const struct fence_group *group, const struct queue *q)
 {
     const struct queue *to = queue_dead_target(s, q);
     if (is_member(group, to))
@@ -123,9 +121,7 @@ check_outsider(const struct state *s,
 }
 
 struct fence_obstacle
-fence_plan(const struct state *s,
-           const struct queue *root,
-           struct fence_group *ret_group)
+fence_plan(const struct state *s, const struct queue *root, struct fence_group *ret_group)
 {
     struct fence_obstacle obstacle = {OBSTACLE_NONE, NULL, NULL};
     ret_group->count = 1;
@@ -135,8 +131,8 @@ fence_plan(const struct state *s,
             return (struct fence_obstacle){OBSTACLE_SIZE, root, NULL};
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        obstacle = is_member(ret_group, q) ? check_member(root, q)
-                                           : check_outsider(s, ret_group, q);
+        obstacle =
+            is_member(ret_group, q) ? check_member(root, q) : check_outsider(s, ret_group, q);
         if (obstacle.kind != OBSTACLE_NONE)
             break;
     }
@@ -158,17 +154,14 @@ rank_of(const struct state *s, const struct queue *q)
 }
 
 void
-fence_members(const struct state *s,
-              const struct uuid *move,
-              struct fence_group *ret_group)
+fence_members(const struct state *s, const struct uuid *move, struct fence_group *ret_group)
 {
     ret_group->count = 0;
     for (int rank = RANK_MAX; rank >= 0; rank--) {
         LIST_FOREACH (node, &s->queues) {
             struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-            if (q->fence.phase != FENCE_NONE &&
-                uuid_compare(&q->fence.move, move) == 0 && rank_of(s, q) == rank &&
-                ret_group->count < FENCE_GROUP_MAX)
+            if (q->fence.phase != FENCE_NONE && uuid_compare(&q->fence.move, move) == 0 &&
+                rank_of(s, q) == rank && ret_group->count < FENCE_GROUP_MAX)
                 ret_group->members[ret_group->count++] = q;
         }
     }
@@ -179,8 +172,7 @@ fence_members(const struct state *s,
 static void
 apply_fence(struct broker *b, const struct queue *q, const struct queue_fence *fence)
 {
-    struct record record = {
-        .type = RECORD_QUEUE_FENCE, .queue = q->number, .fence = *fence};
+    struct record record = {.type = RECORD_QUEUE_FENCE, .queue = q->number, .fence = *fence};
     operate_apply(b, &record);
 }
 
@@ -213,9 +205,7 @@ reopen(struct broker *b, struct leader_queue *lq)
 }
 
 void
-broker_set_fence(struct broker *b,
-                 const struct fence_group *group,
-                 const struct queue_fence *fence)
+broker_set_fence(struct broker *b, const struct fence_group *group, const struct queue_fence *fence)
 {
     assert(b->is_leading && fence->phase != FENCE_MOVED);
     batch_pin(b);
@@ -244,8 +234,7 @@ create_placeholder(struct broker *b, const char *name, const struct queue_fence 
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     const struct queue *q = operate_create_queue(b, &spec);
     if (name_is_topic(spec.name))
-        operate_apply(
-            b, &(struct record){.type = RECORD_TOPIC_CREATE, .queue = q->number});
+        operate_apply(b, &(struct record){.type = RECORD_TOPIC_CREATE, .queue = q->number});
     apply_fence(b, q, fence);
 }
 
@@ -256,8 +245,7 @@ broker_finish_move(struct broker *b, const struct fence_group *group)
     if (!operate_has_queue_ids(b, group->count))
         return ST_RANGE;
     /* The deleted queues keep their memory until the deletion has committed. */
-    if (memory_available(b, MEMORY_DELETE, 0, NULL) <
-        (uint64_t)group->count * QUEUE_COST_BYTES)
+    if (memory_available(b, MEMORY_DELETE, 0, NULL) < (uint64_t)group->count * QUEUE_COST_BYTES)
         return ST_NOMEM;
     struct queue_fence fence = group->members[0]->fence;
     char(*names)[STORED_NAME_BYTES + 1] = mem_calloc(group->count, sizeof *names);
@@ -326,8 +314,7 @@ fence_step(struct broker *b, struct leader_queue *lq)
         !b->is_quiet && lq->fence_batch < b->batches.first) {
         struct tree_node *next = message_ids_lower(&q->messages, &lq->fence_seen, true);
         uint64_t bytes = 0;
-        for (int i = 0; next != NULL && i < LIMIT_BULK_MESSAGES && bytes < STEP_BYTES;
-             i++) {
+        for (int i = 0; next != NULL && i < LIMIT_BULK_MESSAGES && bytes < STEP_BYTES; i++) {
             struct message *m = CONTAINER_OF(next, struct message, in_ids);
             next = tree_next(next);
             lq->fence_seen = m->id;

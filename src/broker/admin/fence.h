@@ -57,15 +57,12 @@ struct fence_obstacle {
 
 /* Stores the group of `root` in ret_group, with `root` first, and checks whether it can move.
  * ret_group is incomplete if the result is OBSTACLE_SIZE. */
-struct fence_obstacle fence_plan(const struct state *s,
-                                 const struct queue *root,
-                                 struct fence_group *ret_group);
+struct fence_obstacle
+fence_plan(const struct state *s, const struct queue *root, struct fence_group *ret_group);
 /* Stores the queues and topics of the move with this id in ret_group. A topic comes
  * first. A queue precedes its dead-letter queue, unless the chain of dead-letter queues
  * is very long or forms a cycle. */
-void fence_members(const struct state *s,
-                   const struct uuid *move,
-                   struct fence_group *ret_group);
+void fence_members(const struct state *s, const struct uuid *move, struct fence_group *ret_group);
 /* Sets the fence of every queue and topic in the group. fence->phase must not be
  * FENCE_MOVED. If the new phase closes the queues to clients, disconnects their
  * clients. The caller's reply must wait for broker_barrier(). */
@@ -80,8 +77,7 @@ bool fence_is_settled(const struct queue *q);
  * new queue. The group's pointers are invalid afterwards. A reply must wait for broker_barrier().
  * Returns ST_RANGE, and changes nothing, if the cluster has run out of queue numbers. Returns
  * ST_NOMEM, and changes nothing, if there is no memory for the placeholders. */
-enum status broker_finish_move(struct broker *b,
-                               const struct fence_group *group) MUST_USE;
+enum status broker_finish_move(struct broker *b, const struct fence_group *group) MUST_USE;
 
 /* --- Private to src/broker --- */
 

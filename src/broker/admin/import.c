@@ -8,20 +8,20 @@
 
 #include "base/text/text.h"
 #include "broker/admin/audit.h"
-#include "broker/delivery/dead_letters.h"
-#include "broker/delivery/delay.h"
-#include "broker/tenant/grants.h"
 #include "broker/admin/import_position.h"
-#include "broker/internal.h"
-#include "broker/leader_queue.h"
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
-#include "broker/publish/producer.h"
-#include "broker/tenant/storage_quota.h"
 #include "broker/admin/task.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/delivery/delay.h"
+#include "broker/internal.h"
+#include "broker/leader_queue.h"
+#include "broker/publish/producer.h"
+#include "broker/tenant/grants.h"
+#include "broker/tenant/storage_quota.h"
 #include "broker/topic/topics.h"
-#include "queue/snapshot/digest.h"
 #include "queue/message/producer.h"
+#include "queue/snapshot/digest.h"
 #include "queue/task.h"
 
 #include <assert.h>
@@ -104,15 +104,11 @@ propose(struct broker *b, const struct record *record)
 static void
 store_task(struct broker *b, const struct queue *q, const struct queue_task *task)
 {
-    propose(b, &(struct record){
-                   .type = RECORD_TASK_SET, .queue = q->number, .task = *task});
+    propose(b, &(struct record){.type = RECORD_TASK_SET, .queue = q->number, .task = *task});
 }
 
 static void
-end_task(struct broker *b,
-         const struct queue *q,
-         struct queue_task *task,
-         enum task_state state)
+end_task(struct broker *b, const struct queue *q, struct queue_task *task, enum task_state state)
 {
     task->state = state;
     task->ended_ms = b->clock.time_ms;
@@ -173,11 +169,11 @@ check_header(const struct broker *b, const struct import_header *header)
             return code;
         metadata_bytes += header->queues[i].metadata.size;
     }
-    return memory_admit(b, operate_creator(b),
-                        (struct memory_charge){
-                            .resident_bytes = metadata_bytes + (uint64_t)header->count *
-                                                                   QUEUE_COST_BYTES,
-                            .stored_bytes = metadata_bytes});
+    return memory_admit(
+        b, operate_creator(b),
+        (struct memory_charge){.resident_bytes =
+                                   metadata_bytes + (uint64_t)header->count * QUEUE_COST_BYTES,
+                               .stored_bytes = metadata_bytes});
 }
 
 /* Tells the operator why the existing queue `dlq` cannot be the dead-letter queue of the
@@ -216,11 +212,10 @@ resolve_dead_letter_queue(const struct import *x, const struct import_queue *fro
     if (q != NULL && q->topic == NULL)
         note_unusable_dlq(x, from->create.name, q);
     else if (operate_is_queue_name(name))
-        bytes_printf(
-            &x->progress->notes,
-            "the dead-letter queue '%.*s' does not exist, so dead letters stay "
-            "in their queue until you restore it too\n",
-            (int)name.size, (const char *)name.data);
+        bytes_printf(&x->progress->notes,
+                     "the dead-letter queue '%.*s' does not exist, so dead letters stay "
+                     "in their queue until you restore it too\n",
+                     (int)name.size, (const char *)name.data);
     return IMPORT_MISSING_QUEUE;
 }
 
@@ -229,14 +224,11 @@ resolve_dead_letter_queue(const struct import *x, const struct import_queue *fro
  * this function creates the queue with the old credentials, and then sets the current
  * ones with a LOGIN_SET record. */
 static struct queue *
-create_queue(struct import *x,
-             const struct import_queue *from,
-             uint64_t dead_letter_queue)
+create_queue(struct import *x, const struct import_queue *from, uint64_t dead_letter_queue)
 {
     struct broker *b = x->b;
-    struct record record = {.type = RECORD_QUEUE_CREATE,
-                            .queue = b->state->next_queue,
-                            .create = from->create};
+    struct record record = {
+        .type = RECORD_QUEUE_CREATE, .queue = b->state->next_queue, .create = from->create};
     record.create.settings[SETTING_DEAD_LETTER_QUEUE] = dead_letter_queue;
     for (int i = 0; i < ROLE_COUNT; i++)
         if (from->previous_logins[i].until_ms > b->clock.time_ms)
@@ -260,10 +252,7 @@ create_queue(struct import *x,
 
 /* Creates header->queues[index] with a running import task. */
 static void
-begin_queue(struct import *x,
-            const struct import_header *header,
-            int index,
-            uint64_t fingerprint)
+begin_queue(struct import *x, const struct import_header *header, int index, uint64_t fingerprint)
 {
     struct broker *b = x->b;
     const struct import_queue *from = &header->queues[index];
@@ -275,16 +264,15 @@ begin_queue(struct import *x,
                      : is_topic || index == 1 ? 0
                                               : resolve_dead_letter_queue(x, from));
     if (is_topic || is_dedicated)
-        propose(b, &(struct record){.type = is_topic ? RECORD_TOPIC_CREATE
-                                                     : RECORD_QUEUE_DEDICATE,
+        propose(b, &(struct record){.type = is_topic ? RECORD_TOPIC_CREATE : RECORD_QUEUE_DEDICATE,
                                     .queue = q->number});
     audit_creation(b, q);
     (void)broker_metadata_store(b, q, from->metadata);
     broker_metadata_set_grant(b, q, metadata_dead_grant(from->metadata));
     grants_enforce_dead_target(b, q);
     if (from->is_paused)
-        propose(b, &(struct record){
-                       .type = RECORD_QUEUE_PAUSE, .queue = q->number, .is_paused = 1});
+        propose(b,
+                &(struct record){.type = RECORD_QUEUE_PAUSE, .queue = q->number, .is_paused = 1});
     x->tasks[index] = (struct queue_task){.id = clock_session_id(&b->clock),
                                           .kind = TASK_IMPORT,
                                           .started_ms = b->clock.time_ms,
@@ -312,8 +300,7 @@ broker_import_begin(struct broker *b,
         return status == ST_VERSION ? FAILURE_IMPORT_VERSION : FAILURE_IMPORT_DATA;
     if (header.format_version > b->state->format_version)
         return FAILURE_IMPORT_VERSION;
-    uint64_t fingerprint =
-        digest_mix_bytes(DIGEST_SEED, header_frame) % RECORD_NUMBER_LIMIT;
+    uint64_t fingerprint = digest_mix_bytes(DIGEST_SEED, header_frame) % RECORD_NUMBER_LIMIT;
     struct queue *q = state_queue_by_name(b->state, header.queues[0].create.name);
     if (q != NULL) {
         if (!load_import(&x, q) || x.tasks[0].cursor.sequence != fingerprint)
@@ -343,23 +330,20 @@ broker_import_begin(struct broker *b,
 
 /* --- Frames. Each function returns 0, or an error code without changing anything. --- */
 
-/* Checks that the node and the queue's tenant have space for cost_bytes more, and for the history of a message. */
+/* Checks that the node and the queue's tenant have space for cost_bytes more, and for the history
+ * of a message. */
 static unsigned
-admit(const struct broker *b,
-      const struct queue *q,
-      uint64_t cost_bytes,
-      bool has_dedup)
+admit(const struct broker *b, const struct queue *q, uint64_t cost_bytes, bool has_dedup)
 {
     uint64_t dedup_bytes = has_dedup ? DEDUP_COST_BYTES : 0;
-    unsigned code = memory_admit(
-        b, q->tenant,
-        (struct memory_charge){cost_bytes + dedup_bytes + MESSAGE_HISTORY_MAX_BYTES,
-                               cost_bytes + dedup_bytes, dedup_bytes});
+    unsigned code =
+        memory_admit(b, q->tenant,
+                     (struct memory_charge){cost_bytes + dedup_bytes + MESSAGE_HISTORY_MAX_BYTES,
+                                            cost_bytes + dedup_bytes, dedup_bytes});
     if (code != 0 || !disk_space_has_shares(b, q))
         return code;
     code = storage_quota_check_disk(b, q->tenant, q, cost_bytes);
-    return code == 0 && !disk_space_allows(b, q, cost_bytes) ? FAILURE_NO_DISK_SPACE
-                                                             : code;
+    return code == 0 && !disk_space_allows(b, q, cost_bytes) ? FAILURE_NO_DISK_SPACE : code;
 }
 
 static bool
@@ -385,15 +369,13 @@ add_message(struct import *x, const struct import_frame *frame)
     struct record record;
     record.type = RECORD_IMPORT_MESSAGE;
     record.queue = q->number;
-    record.import = (struct record_import){.order = ++task->moved,
-                                           .segment = frame->message.segment,
-                                           .stored = stored->encoded};
+    record.import = (struct record_import){
+        .order = ++task->moved, .segment = frame->message.segment, .stored = stored->encoded};
     if (stored->message.delivery.source_queue != 0) {
         const struct queue *source = state_queue_by_name(b->state, frame->name);
-        record.import.source_queue =
-            source != NULL && source != q && source->topic == NULL
-                ? source->number
-                : IMPORT_MISSING_QUEUE;
+        record.import.source_queue = source != NULL && source != q && source->topic == NULL
+                                         ? source->number
+                                         : IMPORT_MISSING_QUEUE;
     }
     batch_begin(b, true);
     struct message *m = import_message(b->state, q, &record.import);
@@ -407,12 +389,10 @@ static unsigned
 add_producer(struct import *x, const struct record_producer *producer)
 {
     const struct queue *q = x->queues[0];
-    struct record record = {
-        .type = RECORD_PRODUCER_SET, .queue = q->number, .producer = *producer};
+    struct record record = {.type = RECORD_PRODUCER_SET, .queue = q->number, .producer = *producer};
     if (producer_find(q, uuid7_sequence(&producer->id)) != NULL)
         return FAILURE_IMPORT_DATA;
-    if (!memory_pool_allows(x->b, ACCOUNT_PRODUCERS, q->tenant->account,
-                            PRODUCER_COST_BYTES))
+    if (!memory_pool_allows(x->b, ACCOUNT_PRODUCERS, q->tenant->account, PRODUCER_COST_BYTES))
         return FAILURE_NO_MEMORY;
     unsigned code = admit(x->b, q, PRODUCER_COST_BYTES, false);
     if (code != 0)
@@ -454,9 +434,8 @@ set_position(struct import *x, const struct record_topic_position *position)
         return FAILURE_IMPORT_DATA;
     if (is_in_future(x->b, position->last_ms))
         return FAILURE_IMPORT_TIME;
-    propose(x->b, &(struct record){.type = RECORD_TOPIC_POSITION,
-                                   .queue = q->number,
-                                   .position = *position});
+    propose(x->b, &(struct record){
+                      .type = RECORD_TOPIC_POSITION, .queue = q->number, .position = *position});
     /* add_binding() reads this time from the state. */
     x->tasks[0].import.last_ms = position->last_ms;
     store_task(x->b, q, &x->tasks[0]);
@@ -468,8 +447,7 @@ has_too_many_segments(const struct topic *t)
 {
     if (t->first == t->count)
         return false;
-    uint64_t hours =
-        excess_u64(t->last_ms, t->segments[t->first].first_ms) / (DAY_MS / 24);
+    uint64_t hours = excess_u64(t->last_ms, t->segments[t->first].first_ms) / (DAY_MS / 24);
     return t->count - t->first > SEGMENTS_BASE_MAX + min_u64(hours, CREDIT_HOURS_MAX) +
                                      topic_archive_bytes(t) / SEGMENT_CREDIT_BYTES;
 }
@@ -482,8 +460,7 @@ add_archived(struct import *x, const struct record_publish *archived)
     struct broker *b = x->b;
     struct queue *q = x->queues[0];
     const struct topic *t = q->topic;
-    if (t == NULL || t->subscription_count > 0 ||
-        x->tasks[0].moved == x->tasks[0].total ||
+    if (t == NULL || t->subscription_count > 0 || x->tasks[0].moved == x->tasks[0].total ||
         envelope_read(archived->envelope).sequence != t->end.sequence ||
         archived->fields.received_ms < t->last_ms || has_too_many_segments(t))
         return FAILURE_IMPORT_DATA;
@@ -492,16 +469,15 @@ add_archived(struct import *x, const struct record_publish *archived)
     unsigned code = admit(b, q, archived->encoded.size, false);
     if (code != 0)
         return code;
-    struct record record = {
-        .type = RECORD_PUBLISH, .queue = q->number, .publish = *archived};
+    struct record record = {.type = RECORD_PUBLISH, .queue = q->number, .publish = *archived};
     struct record_publish *publish = &record.publish;
     publish->fields.account = q->tenant->account;
     publish->dedup = slice_of(NULL, 0);
     publish->producer = (struct producer_sequence){0};
     /* Without an archive, the messages are the topic's overflow (broker/topic/overflow.h). */
     uint64_t max_bytes = q->settings[SETTING_ARCHIVE_MAX_BYTES];
-    publish->location = topic_next_location_within(
-        t, max_bytes > 0 ? max_bytes : UINT64_MAX, publish->fields.received_ms);
+    publish->location = topic_next_location_within(t, max_bytes > 0 ? max_bytes : UINT64_MAX,
+                                                   publish->fields.received_ms);
     batch_begin(b, true);
     publish->encoded = batch_add(b, leader_queue_of(q), &record);
     topic_publish(b->state, q, publish, NULL, NULL);
@@ -560,9 +536,7 @@ resume_in_queue(struct import *x, const struct import_frame *frame)
     struct task_import *import = &x->tasks[0].import;
     struct resumption at = {import->skipped_from, import->missed};
     import->skipped_from = import->missed = 0;
-    return at.sequence != 0
-               ? at
-               : (struct resumption){frame->topic.end_sequence, frame->missed};
+    return at.sequence != 0 ? at : (struct resumption){frame->topic.end_sequence, frame->missed};
 }
 
 /* Tells the operator about `count` messages of the frame's subscription, unless there are none. */
@@ -577,17 +551,14 @@ note_messages(struct import *x,
     struct slice topic = name_plain(frame->name);
     if (count > 0)
         bytes_printf(&x->progress->notes,
-                     "the queue '%.*s' %s %llu messages of the topic '%.*s'%s\n",
-                     (int)queue.size, (const char *)queue.data, verb,
-                     (unsigned long long)count, (int)topic.size,
+                     "the queue '%.*s' %s %llu messages of the topic '%.*s'%s\n", (int)queue.size,
+                     (const char *)queue.data, verb, (unsigned long long)count, (int)topic.size,
                      (const char *)topic.data, reason);
 }
 
 /* Returns where a subscription to the imported topic continues. q is its queue, or NULL. */
 static struct resumption
-resume_in_topic(struct import *x,
-                const struct import_frame *frame,
-                const struct queue *q)
+resume_in_topic(struct import *x, const struct import_frame *frame, const struct queue *q)
 {
     struct resumption at = {frame->sequence, 0};
     if (q == NULL)
@@ -596,8 +567,7 @@ resume_in_topic(struct import *x,
         import_task_of(q) != NULL ? *import_task_of(q) : (struct queue_task){0};
     uint64_t sequence = import_bookmark_take(&task.import, frame);
     if (sequence == 0) {
-        note_messages(x, frame, "will again receive up to",
-                      frame->topic.end_sequence - at.sequence,
+        note_messages(x, frame, "will again receive up to", frame->topic.end_sequence - at.sequence,
                       " if it has received them since the backup");
         return at;
     }
@@ -620,32 +590,28 @@ place_binding(struct import *x,
     struct resumption at =
         is_of_topic ? resume_in_topic(x, frame, sub->queue) : resume_in_queue(x, frame);
     if (sub == NULL) {
-        note_messages(x, frame, "lacks up to",
-                      excess_u64(frame->topic.end_sequence, at.sequence),
+        note_messages(x, frame, "lacks up to", excess_u64(frame->topic.end_sequence, at.sequence),
                       ": delete the queue and restore it again when it can be bound");
         /* A bookmark also keeps subscriber_prepare() from binding the queue. */
         if ((at.sequence > frame->sequence || name_is_durable(frame->binding.queue)) &&
             !import_bookmark_set(&x->tasks[0].import, frame, at.sequence))
-            note_messages(x, frame, "will again receive up to",
-                          at.sequence - frame->sequence, " if you restore that topic");
+            note_messages(x, frame, "will again receive up to", at.sequence - frame->sequence,
+                          " if you restore that topic");
     } else {
         struct subscription_position old = sub->fields.position;
-        struct subscription_position position =
-            import_position(topic, frame, at.sequence);
+        struct subscription_position position = import_position(topic, frame, at.sequence);
         bool continues = import_topic_continues(topic, &frame->topic);
         uint64_t next = (old.is_behind ? old.cursor : topic->topic->end).sequence;
         if (!is_new && (!continues || next >= at.sequence)) {
-            note_messages(
-                x, frame, "does not get up to", continues ? next - at.sequence : 0,
-                ", which its existing subscription has passed since the backup");
+            note_messages(x, frame, "does not get up to", continues ? next - at.sequence : 0,
+                          ", which its existing subscription has passed since the backup");
             if (!continues && import_origin_ms(topic) == frame->topic.origin_ms)
-                note_messages(x, frame, "will again receive up to",
-                              subscription_lag(sub),
+                note_messages(x, frame, "will again receive up to", subscription_lag(sub),
                               ", because that topic is from another backup");
             position = old;
         } else {
-            at.missed += continues ? position.missed
-                                   : excess_u64(frame->topic.end_sequence, at.sequence);
+            at.missed +=
+                continues ? position.missed : excess_u64(frame->topic.end_sequence, at.sequence);
         }
         position.missed = min_u64(old.missed + at.missed, RECORD_NUMBER_LIMIT / 2);
         subscription_move(x->b, sub, &position, true);
@@ -666,8 +632,7 @@ add_binding(struct import *x, const struct import_frame *frame)
     const struct queue *q = x->queues[0];
     struct slice queue = frame->binding.queue;
     struct slice topic = name_plain(frame->name);
-    if (!slice_equal(slice_from_text(q->name),
-                     q->topic != NULL ? frame->name : queue) ||
+    if (!slice_equal(slice_from_text(q->name), q->topic != NULL ? frame->name : queue) ||
         !operate_is_queue_name(queue) || !utf8_is_valid(topic))
         return FAILURE_IMPORT_DATA;
     const struct queue *to = state_queue_by_name(x->b->state, frame->name);
@@ -676,20 +641,18 @@ add_binding(struct import *x, const struct import_frame *frame)
     struct subscription_fields fields = frame->binding;
     fields.position = (struct subscription_position){.missed = fields.position.missed};
     unsigned code = topics_import_binding(x->b, to, &fields);
-    if (code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE ||
-        code == FAILURE_NO_DISK_SPACE)
+    if (code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE || code == FAILURE_NO_DISK_SPACE)
         return code;
     if (code != 0 && code != FAILURE_BOUND)
-        bytes_printf(&x->progress->notes,
-                     "the queue '%.*s' is not bound to the topic '%.*s': %s\n",
+        bytes_printf(&x->progress->notes, "the queue '%.*s' is not bound to the topic '%.*s': %s\n",
                      (int)queue.size, (const char *)queue.data, (int)topic.size,
                      (const char *)topic.data, failure_text(code));
     place_binding(x, frame, to, code == 0);
     return 0;
 }
 
-/* Handles an IMPORT_REPLAY frame. The replay continues with the messages that the import has skipped.
- * It then belongs to the operator, because credentials differ between clusters. */
+/* Handles an IMPORT_REPLAY frame. The replay continues with the messages that the import has
+ * skipped. It then belongs to the operator, because credentials differ between clusters. */
 static unsigned
 add_replay(struct import *x, const struct import_frame *frame)
 {
@@ -715,8 +678,8 @@ add_replay(struct import *x, const struct import_frame *frame)
     }
     if (at.missed + left > 0)
         bytes_printf(&x->progress->notes,
-                     "the replay into the queue '%s' has missed up to %llu messages\n",
-                     q->name, (unsigned long long)(at.missed + left));
+                     "the replay into the queue '%s' has missed up to %llu messages\n", q->name,
+                     (unsigned long long)(at.missed + left));
     return 0;
 }
 
@@ -731,16 +694,14 @@ add_dead_source(struct import *x, struct slice name)
     const struct queue *q = x->queues[0];
     if (q->topic != NULL)
         return FAILURE_IMPORT_DATA;
-    if (source == NULL || source == q || source->is_dedicated ||
-        source->fence.phase != FENCE_NONE)
+    if (source == NULL || source == q || source->is_dedicated || source->fence.phase != FENCE_NONE)
         return 0;
     uint64_t number = source->settings[SETTING_DEAD_LETTER_QUEUE];
     if (number != 0 && state_queue(s, number) == NULL)
         operate_apply(x->b,
-                      &(struct record){
-                          .type = RECORD_SETTINGS_SET,
-                          .queue = source->number,
-                          .settings = {1, {{SETTING_DEAD_LETTER_QUEUE, q->number}}}});
+                      &(struct record){.type = RECORD_SETTINGS_SET,
+                                       .queue = source->number,
+                                       .settings = {1, {{SETTING_DEAD_LETTER_QUEUE, q->number}}}});
     grants_enforce_dead_target(x->b, source);
     return 0;
 }
@@ -823,8 +784,8 @@ limit_pending(struct broker *b, const struct queue *writing)
 {
     uint64_t total_bytes = 0;
     LIST_FOREACH (node, &b->state->queues)
-        total_bytes += leader_queue_of(CONTAINER_OF(node, struct queue, in_state))
-                           ->import_pending.size;
+        total_bytes +=
+            leader_queue_of(CONTAINER_OF(node, struct queue, in_state))->import_pending.size;
     if (total_bytes <= PENDING_MAX_BYTES)
         return;
     LIST_FOREACH (node, &b->state->queues) {
@@ -886,8 +847,7 @@ broker_import_finish(struct broker *b,
     if (!find_import(&x, task))
         return FAILURE_NO_TASK;
     report(&x);
-    if (ret_progress->offset != size_bytes ||
-        ret_progress->messages != ret_progress->total)
+    if (ret_progress->offset != size_bytes || ret_progress->messages != ret_progress->total)
         return FAILURE_IMPORT_DATA;
     if (ret_progress->is_finished)
         return 0;

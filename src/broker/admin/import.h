@@ -43,7 +43,8 @@ struct import_progress {
      * must wait until its topic has been imported. The client should retry after a
      * pause. */
     unsigned waits_for;
-    /* True if the import waits for memory for the unread messages of a topic that does not exist. */
+    /* True if the import waits for memory for the unread messages of a topic that does not
+     * exist. */
     bool needs_topic;
     /* Lines of text about references that the import could not restore. */
     struct bytes notes;

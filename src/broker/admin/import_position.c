@@ -9,8 +9,7 @@
 bool
 import_topic_continues(const struct queue *topic, const struct import_topic *exported)
 {
-    if (topic == NULL || topic->topic == NULL ||
-        import_origin_ms(topic) != exported->origin_ms ||
+    if (topic == NULL || topic->topic == NULL || import_origin_ms(topic) != exported->origin_ms ||
         topic->topic->end.sequence < exported->end_sequence)
         return false;
     /* A topic from an older backup reuses the sequence numbers that followed that backup. They
@@ -20,12 +19,10 @@ import_topic_continues(const struct queue *topic, const struct import_topic *exp
         (task == NULL || exported->last_ms > task->import.last_ms))
         return false;
     struct cursor last = topic_seek_sequence(topic->topic, exported->end_sequence - 1);
-    const struct archive_segment *segment =
-        topic_segment_at(topic->topic, last.position);
+    const struct archive_segment *segment = topic_segment_at(topic->topic, last.position);
     /* A restore adds up to 1 ms to the time of a topic's last message. */
     return segment == NULL || last.sequence >= exported->end_sequence ||
-           (segment->first_ms <= exported->last_ms &&
-            exported->last_ms <= segment->last_ms + 1);
+           (segment->first_ms <= exported->last_ms && exported->last_ms <= segment->last_ms + 1);
 }
 
 bool
@@ -36,8 +33,8 @@ import_can_read_later(const struct queue *q,
 {
     const struct message_fields *fields = &frame->message.stored.message.fields;
     uint64_t sequence = frame->sequence;
-    if (!import_topic_continues(topic, &frame->topic) ||
-        sequence >= frame->topic.end_sequence || topic->fence.phase != FENCE_NONE ||
+    if (!import_topic_continues(topic, &frame->topic) || sequence >= frame->topic.end_sequence ||
+        topic->fence.phase != FENCE_NONE ||
         topic_seek_sequence(topic->topic, sequence).sequence != sequence)
         return false;
     const struct subscription *sub = subscription_find(topic, slice_from_text(q->name));
@@ -46,19 +43,17 @@ import_can_read_later(const struct queue *q,
     if (fields->is_replayed)
         return has_archive && sub != NULL && !sub->fields.position.is_paused;
     /* A JMS subscriber loses its subscription if its access key is missing here. Until the
-     * subscription exists, nothing keeps its messages beyond archive-days, so allow a day for the import. */
+     * subscription exists, nothing keeps its messages beyond archive-days, so allow a day for the
+     * import. */
     if (sub == NULL)
         return has_archive && !name_is_subscriber(slice_from_text(q->name)) &&
                topic->topic->subscription_count < LIMIT_SUBSCRIPTIONS &&
                fields->received_ms >= topic_replayable_since_ms(topic, now_ms + DAY_MS);
-    return sub->fields.position.is_behind &&
-           sub->fields.position.cursor.sequence <= sequence;
+    return sub->fields.position.is_behind && sub->fields.position.cursor.sequence <= sequence;
 }
 
 struct subscription_position
-import_position(const struct queue *topic,
-                const struct import_frame *frame,
-                uint64_t sequence)
+import_position(const struct queue *topic, const struct import_frame *frame, uint64_t sequence)
 {
     const struct topic *t = topic->topic;
     const struct subscription_position *exported = &frame->binding.position;
@@ -71,15 +66,14 @@ import_position(const struct queue *topic,
         position.cursor = topic_seek_sequence(t, sequence);
         position.from_ms = exported->from_ms;
         if (exported->rewind.origin.sequence != 0)
-            position.rewind.origin = topic_seek_sequence(
-                t, min_u64(exported->rewind.origin.sequence, t->end.sequence));
+            position.rewind.origin =
+                topic_seek_sequence(t, min_u64(exported->rewind.origin.sequence, t->end.sequence));
         position.missed = excess_u64(position.cursor.sequence, sequence);
     } else if (frame->topic.backup_ms != 0 && frame->topic.backup_ms <= t->last_ms) {
         position.from_ms = frame->topic.backup_ms;
         position.cursor = topic_seek(t, position.from_ms);
     }
-    position.is_behind =
-        position.is_paused || position.cursor.sequence < t->end.sequence;
+    position.is_behind = position.is_paused || position.cursor.sequence < t->end.sequence;
     return position;
 }
 
@@ -90,9 +84,7 @@ bookmark_key(const struct import_frame *frame)
 }
 
 bool
-import_bookmark_set(struct task_import *import,
-                    const struct import_frame *frame,
-                    uint64_t sequence)
+import_bookmark_set(struct task_import *import, const struct import_frame *frame, uint64_t sequence)
 {
     (void)import_bookmark_take(import, frame);
     if (import->bookmark_count == IMPORT_BOOKMARKS)

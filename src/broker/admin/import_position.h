@@ -1,12 +1,13 @@
-/* Decides where an imported subscription continues, so that it receives each message once, whichever
- * of its queue and its topic is imported first. Private to broker/admin/import.c. Leader only.
+/* Decides where an imported subscription continues, so that it receives each message once,
+ * whichever of its queue and its topic is imported first. Private to broker/admin/import.c. Leader
+ * only.
  *
- * A queue's stream has the messages that its subscriptions and its replay have yet to read. The import
- * adds them to the queue until it reaches one that the topic in this cluster has in its archive. It
- * skips the rest, and the subscription or replay continues at that sequence number.
+ * A queue's stream has the messages that its subscriptions and its replay have yet to read. The
+ * import adds them to the queue until it reaches one that the topic in this cluster has in its
+ * archive. It skips the rest, and the subscription or replay continues at that sequence number.
  *
- * If the topic is missing, the queue gets all of them. Its import task then keeps a bookmark, at which
- * the subscription continues when the topic is imported. */
+ * If the topic is missing, the queue gets all of them. Its import task then keeps a bookmark, at
+ * which the subscription continues when the topic is imported. */
 #ifndef HF_BROKER_IMPORT_POSITION_H
 #define HF_BROKER_IMPORT_POSITION_H
 
@@ -14,28 +15,28 @@
 
 /* Returns true if `topic`, which may be NULL, gives the messages of the exported topic the same
  * sequence numbers. A topic that merely has the same name does not. */
-bool import_topic_continues(const struct queue *topic,
-                            const struct import_topic *exported);
+bool import_topic_continues(const struct queue *topic, const struct import_topic *exported);
 
-/* Returns true if q can read the message of an IMPORT_UNREAD frame from `topic`, which may be NULL. */
+/* Returns true if q can read the message of an IMPORT_UNREAD frame from `topic`, which may be
+ * NULL. */
 bool import_can_read_later(const struct queue *q,
                            const struct queue *topic,
                            const struct import_frame *frame,
                            uint64_t now_ms);
 
-/* Returns the position in `topic` for the subscription of an IMPORT_BINDING frame whose next message
- * has this sequence number. Its `missed` counts only the messages from there on that the topic lacks. */
-struct subscription_position import_position(const struct queue *topic,
-                                             const struct import_frame *frame,
-                                             uint64_t sequence);
+/* Returns the position in `topic` for the subscription of an IMPORT_BINDING frame whose next
+ * message has this sequence number. Its `missed` counts only the messages from there on that the
+ * topic lacks. */
+struct subscription_position
+import_position(const struct queue *topic, const struct import_frame *frame, uint64_t sequence);
 
 /* Sets the bookmark for the frame's topic. Returns false if all bookmarks are in use. */
 bool import_bookmark_set(struct task_import *import,
                          const struct import_frame *frame,
                          uint64_t sequence);
 
-/* Removes the bookmark for the frame's topic. Returns its sequence number, or 0 if there is none. */
-uint64_t import_bookmark_take(struct task_import *import,
-                              const struct import_frame *frame);
+/* Removes the bookmark for the frame's topic. Returns its sequence number, or 0 if there is
+ * none. */
+uint64_t import_bookmark_take(struct task_import *import, const struct import_frame *frame);
 
 #endif

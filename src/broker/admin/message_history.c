@@ -33,9 +33,8 @@ static const char *
 state_name(const struct message *m, uint64_t now_ms)
 {
     static const char *const names[] = {
-        [MESSAGE_NONE] = "gone",         [MESSAGE_WAITING] = "waiting",
-        [MESSAGE_UNACKED] = "in_flight", [MESSAGE_DEAD] = "dead",
-        [MESSAGE_LEASED] = "in_flight",
+        [MESSAGE_NONE] = "gone", [MESSAGE_WAITING] = "waiting",  [MESSAGE_UNACKED] = "in_flight",
+        [MESSAGE_DEAD] = "dead", [MESSAGE_LEASED] = "in_flight",
     };
     if (m->state == MESSAGE_WAITING && m->ready_ms > now_ms)
         return message_own_deliveries(m) > 0 ? "retrying" : "delayed";
@@ -43,9 +42,7 @@ state_name(const struct message *m, uint64_t now_ms)
 }
 
 const struct message *
-message_history_find(const struct state *s,
-                     const struct queue *q,
-                     const struct uuid *id)
+message_history_find(const struct state *s, const struct queue *q, const struct uuid *id)
 {
     const struct message *m = queue_message(q, id);
     return m != NULL ? m : dead_letters_find(s, q, id);
@@ -65,9 +62,8 @@ message_dead_letter_info(const struct message *m)
     uint8_t reason = is_dead ? msg_history_dead_reason(m, &at_ms) : 0;
     if (reason == 0)
         return (struct dead_letter_info){.reason = NULL};
-    return (struct dead_letter_info){
-        msg_history_reason(msg_history_kind_of_reason(reason)), at_ms,
-        m->delivery.deliveries_before};
+    return (struct dead_letter_info){msg_history_reason(msg_history_kind_of_reason(reason)), at_ms,
+                                     m->delivery.deliveries_before};
 }
 
 /* Adds the delivery that preceded the oldest stored event, if there was one. That delivery is not
@@ -79,15 +75,13 @@ add_first_delivery(struct history_report *history_report, const struct message *
     if (oldest->kind == MSG_HISTORY_ATTEMPT)
         return; /* This event is the first delivery. */
     /* A move to another queue resets first_ms, which may then belong to a later delivery. */
-    bool is_earlier =
-        m->delivery.first_ms <= max_u64(oldest->at_ms, m->fields.received_ms);
+    bool is_earlier = m->delivery.first_ms <= max_u64(oldest->at_ms, m->fields.received_ms);
     uint64_t at_ms = is_earlier ? m->delivery.first_ms : 0;
     bool ends_delivery = oldest->session != 0 || msg_history_is_return(oldest->kind) ||
                          oldest->kind == MSG_HISTORY_NACKED ||
                          oldest->kind == MSG_HISTORY_EXHAUSTED;
     if (ends_delivery || (at_ms != 0 && at_ms < oldest->at_ms))
-        add(history_report, at_ms, oldest->session,
-            msg_history_name(MSG_HISTORY_DELIVERED),
+        add(history_report, at_ms, oldest->session, msg_history_name(MSG_HISTORY_DELIVERED),
             oldest->session == 0 ? BY_LEASE : "");
 }
 
@@ -98,17 +92,14 @@ static void
 add_present(struct history_report *history_report, const struct message *m)
 {
     const struct msg_history *msg_history = m->history;
-    uint8_t newest =
-        msg_history == NULL ? 0 : msg_history->events[msg_history->count - 1].kind;
+    uint8_t newest = msg_history == NULL ? 0 : msg_history->events[msg_history->count - 1].kind;
     if (m->state == MESSAGE_UNACKED && !msg_history_is_delivery(newest))
-        add(history_report, 0, m->consumer->number,
-            msg_history_name(MSG_HISTORY_DELIVERED), "");
+        add(history_report, 0, m->consumer->number, msg_history_name(MSG_HISTORY_DELIVERED), "");
     if (m->state == MESSAGE_LEASED && !msg_history_is_delivery(newest))
         add(history_report, m->deliveries == 1 ? m->delivery.first_ms : 0, 0,
             msg_history_name(MSG_HISTORY_DELIVERED), BY_LEASE);
     if (m->state == MESSAGE_DEAD && msg_history == NULL)
-        add(history_report, m->dead_ms, 0, msg_history_name(MSG_HISTORY_NACKED),
-            dead_reason(m));
+        add(history_report, m->dead_ms, 0, msg_history_name(MSG_HISTORY_NACKED), dead_reason(m));
 }
 
 void
@@ -127,8 +118,7 @@ message_history_report(const struct queue *q,
     };
     if (msg_history != NULL && msg_history->text != NULL) {
         ret_history_report->text_size = msg_history->text->size;
-        memcpy(ret_history_report->text, msg_history->text->data,
-               msg_history->text->size);
+        memcpy(ret_history_report->text, msg_history->text->data, msg_history->text->size);
     }
     add(ret_history_report, m->fields.received_ms, 0, "received", "");
     if (msg_history != NULL)

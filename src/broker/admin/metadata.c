@@ -2,10 +2,10 @@
 #include "broker/admin/metadata.h"
 
 #include "base/text/text.h"
-#include "broker/tenant/change_rate.h"
-#include "broker/internal.h"
 #include "broker/admin/operate.h"
 #include "broker/api/access_policy.h"
+#include "broker/internal.h"
+#include "broker/tenant/change_rate.h"
 
 static struct slice
 contents(const struct bytes *buffer)
@@ -41,8 +41,8 @@ static unsigned
 edit_policy(struct bytes *map, struct slice sid, struct slice statement)
 {
     struct bytes policy = {0};
-    unsigned code = policy_edit(metadata_attribute(contents(map), METADATA_POLICY), sid,
-                                statement, &policy);
+    unsigned code =
+        policy_edit(metadata_attribute(contents(map), METADATA_POLICY), sid, statement, &policy);
     struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(METADATA_POLICY),
                                    contents(&policy)};
     if (code == 0)
@@ -52,9 +52,7 @@ edit_policy(struct bytes *map, struct slice sid, struct slice statement)
 }
 
 static unsigned
-apply_change(struct bytes *map,
-             enum metadata_change change,
-             const struct metadata_entry *entry)
+apply_change(struct bytes *map, enum metadata_change change, const struct metadata_entry *entry)
 {
     struct slice value;
     if (!utf8_is_valid(entry->name) || !utf8_is_valid(entry->value))
@@ -103,8 +101,8 @@ broker_metadata_prepare(const struct broker *b,
     enum metadata_change change;
     bytes_put_slice(ret_map, old);
     for (unsigned count = 0; metadata_next_change(&r, &change, &entry); count++) {
-        unsigned code = count < METADATA_CHANGES ? apply_change(ret_map, change, &entry)
-                                                 : FAILURE_TAGS;
+        unsigned code =
+            count < METADATA_CHANGES ? apply_change(ret_map, change, &entry) : FAILURE_TAGS;
         if (code != 0)
             return code;
         if (ret_map->size > METADATA_BYTES)
@@ -116,8 +114,7 @@ broker_metadata_prepare(const struct broker *b,
         return FAILURE_TAGS;
     if (slice_equal(contents(ret_map), old))
         return 0;
-    unsigned code =
-        ret_map->size > old.size ? admit(b, q, ret_map->size - old.size) : 0;
+    unsigned code = ret_map->size > old.size ? admit(b, q, ret_map->size - old.size) : 0;
     return code != 0 ? code : change_rate_admit(b, q, ret_map->size);
 }
 
@@ -126,22 +123,18 @@ store(struct broker *b, const struct queue *q, struct slice map)
 {
     if (slice_equal(map, metadata_slice(q->metadata)))
         return batch_required_for_read(b);
-    struct record record = {
-        .type = RECORD_METADATA_SET, .queue = q->number, .metadata = map};
+    struct record record = {.type = RECORD_METADATA_SET, .queue = q->number, .metadata = map};
     /* The batch's timestamp becomes the queue's changed_ms, so it must be current. */
     batch_begin_now(b, true);
     return operate_apply(b, &record);
 }
 
 static uint64_t
-store_with_grant(struct broker *b,
-                 const struct queue *q,
-                 struct slice map,
-                 struct dead_grant grant)
+store_with_grant(struct broker *b, const struct queue *q, struct slice map, struct dead_grant grant)
 {
     struct bytes result = {0};
-    struct metadata_entry entry = {METADATA_ATTRIBUTE,
-                                   slice_from_text(METADATA_GRANTOR), grant.grantor};
+    struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(METADATA_GRANTOR),
+                                   grant.grantor};
     bytes_put_slice(&result, map);
     edit(&result, &entry, grant.is_suspended || grant.grantor.size == 0);
     entry.name = slice_from_text(METADATA_DENIED_GRANTOR);
@@ -154,14 +147,11 @@ store_with_grant(struct broker *b,
 uint64_t
 broker_metadata_store(struct broker *b, const struct queue *q, struct slice map)
 {
-    return store_with_grant(b, q, map,
-                            metadata_dead_grant(metadata_slice(q->metadata)));
+    return store_with_grant(b, q, map, metadata_dead_grant(metadata_slice(q->metadata)));
 }
 
 void
-broker_metadata_set_grant(struct broker *b,
-                          const struct queue *q,
-                          struct dead_grant grant)
+broker_metadata_set_grant(struct broker *b, const struct queue *q, struct dead_grant grant)
 {
     if (q->metadata != NULL || grant.grantor.size > 0)
         (void)store_with_grant(b, q, metadata_slice(q->metadata), grant);
@@ -209,6 +199,5 @@ bool
 broker_allows_dead_letters(const struct queue *target, struct slice source)
 {
     return policy_allows_source(
-        metadata_attribute(metadata_slice(target->metadata), METADATA_REDRIVE_ALLOW),
-        source);
+        metadata_attribute(metadata_slice(target->metadata), METADATA_REDRIVE_ALLOW), source);
 }

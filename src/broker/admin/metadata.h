@@ -32,19 +32,17 @@ unsigned broker_metadata_prepare(const struct broker *b,
 /* Replaces the metadata of q with a map from broker_metadata_prepare(), unless the two are equal.
  * The queue keeps its current struct dead_grant.
  * Returns the number of the batch whose commit the reply must wait for. */
-uint64_t
-broker_metadata_store(struct broker *b, const struct queue *q, struct slice map);
+uint64_t broker_metadata_store(struct broker *b, const struct queue *q, struct slice map);
 
 /* Replaces the grant in the metadata of q, unless it is equal. This needs no admission, because a
  * revocation must not fail. `grant` may borrow from that metadata. */
-void broker_metadata_set_grant(struct broker *b,
-                               const struct queue *q,
-                               struct dead_grant grant);
+void broker_metadata_set_grant(struct broker *b, const struct queue *q, struct dead_grant grant);
 
 /* Compares the metadata of an existing queue with the changes of a request to create that queue.
- * Returns true if they differ, and stores the first differing entry, which borrows from
- * `changes` or from q, in *ret_entry. Only the attributes that the changes name are compared. If
- * the changes contain any tag, they must contain exactly the queue's tags, as in SQS. A topic may have further tags, as in SNS. */
+ * Returns true if they differ, and stores the first differing entry, which borrows from `changes`
+ * or from q, in *ret_entry. Only the attributes that the changes name are compared. If the changes
+ * contain any tag, they must contain exactly the queue's tags, as in SQS. A topic may have further
+ * tags, as in SNS. */
 bool broker_metadata_differs(const struct queue *q,
                              struct slice changes,
                              struct metadata_entry *ret_entry);

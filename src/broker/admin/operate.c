@@ -8,22 +8,22 @@
 
 #include "base/mem.h"
 #include "broker/admin/admin.h"
-#include "broker/api/api.h"
 #include "broker/admin/audit.h"
-#include "broker/tenant/authz.h"
+#include "broker/admin/import.h"
+#include "broker/admin/task.h"
+#include "broker/api/api.h"
 #include "broker/broker.h"
 #include "broker/client/client.h"
+#include "broker/client/jms_subscriber.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/tenant/grants.h"
-#include "broker/admin/import.h"
+#include "broker/delivery/retry.h"
+#include "broker/delivery/session.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/outbox.h"
-#include "broker/delivery/retry.h"
-#include "broker/delivery/session.h"
-#include "broker/client/jms_subscriber.h"
-#include "broker/admin/task.h"
+#include "broker/tenant/authz.h"
+#include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
 #include "queue/record/format_version.h"
 #include "queue/record/record_check.h"
@@ -39,8 +39,7 @@ broker_is_host_label(struct slice name)
     for (size_t i = 0; i < name.size; i++) {
         uint8_t c = name.data[i];
         bool is_end = i == 0 || i == name.size - 1;
-        if (!((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') ||
-              (c == '-' && !is_end)))
+        if (!((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || (c == '-' && !is_end)))
             return false;
     }
     return name.size <= LIMIT_HOST_LABEL_BYTES;
@@ -52,8 +51,8 @@ check_name(struct slice stored)
     struct slice name = name_plain(stored);
     for (size_t i = 0; i < name.size; i++) {
         uint8_t c = name.data[i];
-        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-              (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.'))
+        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+              c == '-' || c == '_' || c == '.'))
             return ST_INVALID;
     }
     if (name.size == 0 ||
@@ -132,10 +131,9 @@ operate_creator(const struct broker *b)
 {
     if (b->actor.kind == ACTOR_ANONYMOUS)
         return b->state->anonymous;
-    struct tenant *t =
-        b->actor.kind == ACTOR_KEY
-            ? tenant_find(b->state, slice_of(b->actor.name, b->actor.name_size))
-            : NULL;
+    struct tenant *t = b->actor.kind == ACTOR_KEY
+                           ? tenant_find(b->state, slice_of(b->actor.name, b->actor.name_size))
+                           : NULL;
     return t != NULL && t->quotas.is_exempt && t->quotas.explicit_mask == 0 ? NULL : t;
 }
 
@@ -143,17 +141,14 @@ unsigned
 operate_admit_queues(const struct broker *b, uint32_t count)
 {
     struct tenant *t = operate_creator(b);
-    unsigned code =
-        quota_admit(t, QUOTA_QUEUES, count, LIMIT_QUEUES - b->state->queue_count);
-    return code != 0 ? code
-                     : memory_admit_objects(b, t, ACCOUNT_QUEUES,
-                                            (uint64_t)count * QUEUE_COST_BYTES);
+    unsigned code = quota_admit(t, QUOTA_QUEUES, count, LIMIT_QUEUES - b->state->queue_count);
+    return code != 0
+               ? code
+               : memory_admit_objects(b, t, ACCOUNT_QUEUES, (uint64_t)count * QUEUE_COST_BYTES);
 }
 
 static void
-init_create_record(const struct broker *b,
-                   const struct queue_spec *spec,
-                   struct record *record)
+init_create_record(const struct broker *b, const struct queue_spec *spec, struct record *record)
 {
     const struct tenant *owner = operate_creator(b);
     record->type = RECORD_QUEUE_CREATE;
@@ -198,12 +193,9 @@ operate_create_queue(struct broker *b, const struct queue_spec *spec)
 }
 
 enum status
-broker_create_queue(struct broker *b,
-                    const struct queue_spec *spec,
-                    uint64_t *ret_batch)
+broker_create_queue(struct broker *b, const struct queue_spec *spec, uint64_t *ret_batch)
 {
-    enum status status =
-        name_is_topic(spec->name) ? ST_INVALID : operate_check_queue(b, spec);
+    enum status status = name_is_topic(spec->name) ? ST_INVALID : operate_check_queue(b, spec);
     if (status != ST_OK)
         return status;
     unsigned code = operate_admit_queues(b, 1);
@@ -239,8 +231,7 @@ delete_queue(struct broker *b, struct queue *q)
         client_free(b, c);
     }
     /* The messages are freed when the deletion commits. */
-    work_charge(b, DELETION_STEPS +
-                       WORK_VISIT_STEPS * (q->counts.messages - q->counts.paged));
+    work_charge(b, DELETION_STEPS + WORK_VISIT_STEPS * (q->counts.messages - q->counts.paged));
     leader_queue_free(b, lq);
     operate_apply(b, &record);
     assert(batch_open_number(b) == number);
@@ -262,8 +253,7 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
     }
     struct queue *dlq = dead_letters_queue(b->state, q);
     batch_pin(b);
-    task_runners_cancel(
-        b, leader_queue_of(q)); /* Records the end of each task in the audit log. */
+    task_runners_cancel(b, leader_queue_of(q)); /* Records the end of each task in the audit log. */
     if (dlq != NULL)
         task_runners_cancel(b, leader_queue_of(dlq));
     import_cancel(b, q);
@@ -343,9 +333,7 @@ copy_retention_to_dlq(struct broker *b, const struct queue *q)
     struct record record = {
         .type = RECORD_SETTINGS_SET,
         .queue = dlq->number,
-        .settings = {2,
-                     {{SETTING_RETENTION_SECS, secs},
-                      {SETTING_DLQ_RETENTION_SECS, secs}}},
+        .settings = {2, {{SETTING_RETENTION_SECS, secs}, {SETTING_DLQ_RETENTION_SECS, secs}}},
     };
     operate_apply(b, &record);
 }
@@ -360,8 +348,7 @@ broker_set_settings(struct broker *b,
     enum status st = leader_queue_find(b, name, &q);
     if (st != ST_OK)
         return st;
-    struct record record = {
-        .type = RECORD_SETTINGS_SET, .queue = q->number, .settings = *set};
+    struct record record = {.type = RECORD_SETTINGS_SET, .queue = q->number, .settings = *set};
     if (!record_decodes(&record))
         return ST_CORRUPT;
     for (uint32_t i = 0; i < set->count; i++) {
@@ -393,8 +380,7 @@ broker_set_settings(struct broker *b,
 void
 broker_pause_queue(struct broker *b, const struct queue *q, bool is_paused)
 {
-    struct record record = {
-        .type = RECORD_QUEUE_PAUSE, .queue = q->number, .is_paused = is_paused};
+    struct record record = {.type = RECORD_QUEUE_PAUSE, .queue = q->number, .is_paused = is_paused};
     assert(b->is_leading);
     if (q->is_paused == is_paused)
         return;
@@ -443,10 +429,7 @@ broker_admin_request(struct broker *b, struct slice name, struct request *r)
 }
 
 enum status
-broker_end_session(struct broker *b,
-                   struct slice name,
-                   uint64_t number,
-                   uint64_t *ret_batch)
+broker_end_session(struct broker *b, struct slice name, uint64_t number, uint64_t *ret_batch)
 {
     struct queue *q = NULL;
     enum status st = leader_queue_find(b, name, &q);
@@ -474,7 +457,5 @@ uint64_t
 broker_logged_in(const struct queue *q, enum login_role role)
 {
     const struct leader_queue *lq = leader_queue_of(q);
-    return lq == NULL ? 0
-                      : lq->logged_in[QUEUE_DISTRIBUTE][role] +
-                            lq->logged_in[QUEUE_COPY][role];
+    return lq == NULL ? 0 : lq->logged_in[QUEUE_DISTRIBUTE][role] + lq->logged_in[QUEUE_COPY][role];
 }

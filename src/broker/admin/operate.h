@@ -37,8 +37,8 @@ struct bulk {
 
 struct bulk_result {
     uint64_t count; /* The messages affected, or matched in a dry run. */
-    /* For a purge of waiting messages, the parts of the queue's lag (queue/topic/subscription.h) that
-     * the step has skipped and that remain. */
+    /* For a purge of waiting messages, the parts of the queue's lag (queue/topic/subscription.h)
+     * that the step has skipped and that remain. */
     uint64_t skipped;
     uint64_t lag;
     /* True if the step stopped before the end of the id range. To continue, run another
@@ -82,15 +82,14 @@ enum status bulk_execute(struct broker *b,
  *
  * broker_take_rpcs() returns r with its reply, unless this node stops leading first.
  * Returns ST_NOTLEADER or ST_NOTFOUND after freeing r. */
-enum status
-broker_admin_request(struct broker *b, struct slice name, struct request *r) MUST_USE;
+enum status broker_admin_request(struct broker *b, struct slice name, struct request *r) MUST_USE;
 
 /* Executes a record that changes queues, credentials, settings or access keys: adds its
  * audit event, applies it to the state and adds it to the open batch. Returns the
  * number of that batch. Private to src/broker. */
 uint64_t operate_apply(struct broker *b, const struct record *record);
-/* Returns the tenant that owns the queues which the current actor (broker/admin/audit.h) creates, or
- * NULL if they get no owner. */
+/* Returns the tenant that owns the queues which the current actor (broker/admin/audit.h) creates,
+ * or NULL if they get no owner. */
 struct tenant *operate_creator(const struct broker *b);
 /* Returns 0 if the current actor's max-queues and its memory allow `count` more queues. Otherwise
  * returns FAILURE_QUOTA_QUEUES or an error of memory_admit(). Private to src/broker. */
@@ -99,8 +98,7 @@ unsigned operate_admit_queues(const struct broker *b, uint32_t count) MUST_USE;
 bool operate_has_queue_ids(const struct broker *b, uint32_t count);
 /* Checks whether a queue can be created, with the errors of broker_create_queue().
  * Private to src/broker. */
-enum status operate_check_queue(const struct broker *b,
-                                const struct queue_spec *spec) MUST_USE;
+enum status operate_check_queue(const struct broker *b, const struct queue_spec *spec) MUST_USE;
 
 /* Creates a queue that has passed operate_check_queue(), without an audit event.
  * Private to src/broker. */

@@ -1,10 +1,10 @@
 /* Writes a statistics or usage row at the end of each period, seals the rows and expires them. */
 #include "broker/admin/stats.h"
 
+#include "broker/backlog/page_records.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/internal.h"
-#include "broker/backlog/page_records.h"
 #include "broker/timer.h"
 #include "queue/stats_history.h"
 
@@ -45,10 +45,7 @@ period_secs(const struct leader_queue *lq, enum setting_id id)
 }
 
 static void
-schedule(struct broker *b,
-         struct leader_queue *lq,
-         enum timer_kind kind,
-         enum setting_id id)
+schedule(struct broker *b, struct leader_queue *lq, enum timer_kind kind, enum setting_id id)
 {
     uint64_t period_ms = 1000 * period_secs(lq, id);
     uint64_t next = b->clock.time_ms / period_ms + 1;
@@ -112,22 +109,18 @@ static uint64_t
 choose_segment(struct broker *b, const struct queue *q)
 {
     const struct backlog_segment *g = backlog_stats_last(q);
-    uint64_t years = max_u64(q->settings[SETTING_STATS_RETENTION_YRS],
-                             q->settings[SETTING_USAGE_RETENTION_YRS]);
+    uint64_t years =
+        max_u64(q->settings[SETTING_STATS_RETENTION_YRS], q->settings[SETTING_USAGE_RETENTION_YRS]);
     uint64_t span_days = years * DAYS_OF_YEAR / RETENTION_SEGMENTS;
-    uint64_t open_id =
-        g != NULL && g->size_bytes < b->pager.limits.segment_bytes ? g->id : 0;
+    uint64_t open_id = g != NULL && g->size_bytes < b->pager.limits.segment_bytes ? g->id : 0;
     if (!disk_space_allows_stats(b))
         return 0;
-    if ((open_id != 0 &&
-         (b->clock.time_ms - g->min_retained_ms) / STATS_DAY_MS <= span_days) ||
-        memory_available(b, MEMORY_STORE, q->tenant->account, NULL) <
-            SEGMENT_COST_BYTES)
+    if ((open_id != 0 && (b->clock.time_ms - g->min_retained_ms) / STATS_DAY_MS <= span_days) ||
+        memory_available(b, MEMORY_STORE, q->tenant->account, NULL) < SEGMENT_COST_BYTES)
         return open_id;
     struct uuid random = clock_session_id(&b->clock);
-    uint64_t id =
-        max_u64(b->clock.time_ms / 1000 << ID_RANDOM_BITS, g == NULL ? 1 : g->id + 1) +
-        (get_u32(random.b) >> (32 - ID_RANDOM_BITS));
+    uint64_t id = max_u64(b->clock.time_ms / 1000 << ID_RANDOM_BITS, g == NULL ? 1 : g->id + 1) +
+                  (get_u32(random.b) >> (32 - ID_RANDOM_BITS));
     return backlog_find(q, id) == NULL ? id : open_id;
 }
 
@@ -139,8 +132,7 @@ seal(struct broker *b, struct queue *q)
     uint64_t size_bytes = q->stats->rows.size + q->usage->rows.size;
     uint32_t row_count = q->stats->row_count + q->usage->row_count;
     /* The threshold differs between queues, so that similar queues do not all write at once. */
-    if (size_bytes <
-        QUEUE_STATS_BYTES / 8 * 3 + q->number * 37 % (QUEUE_STATS_BYTES / 4))
+    if (size_bytes < QUEUE_STATS_BYTES / 8 * 3 + q->number * 37 % (QUEUE_STATS_BYTES / 4))
         return;
     struct record record;
     record.type = RECORD_STATS_SEAL;
@@ -168,8 +160,8 @@ drop_expired(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     const struct backlog_segment *g = backlog_stats_after(q, 0);
-    if (g != NULL && g->max_retained_ms / STATS_DAY_MS <
-                         min_u64(q->stats->first_day, q->usage->first_day))
+    if (g != NULL &&
+        g->max_retained_ms / STATS_DAY_MS < min_u64(q->stats->first_day, q->usage->first_day))
         (void)pager_drop_segments(b, lq, &g->id, 1, REMOVED_EXPIRED);
 }
 
@@ -179,11 +171,11 @@ trim(struct broker *b, struct leader_queue *lq, bool is_usage)
 {
     const struct queue *q = lq->queue;
     uint64_t today = b->clock.time_ms / STATS_DAY_MS;
-    uint64_t years = q->settings[is_usage ? SETTING_USAGE_RETENTION_YRS
-                                          : SETTING_STATS_RETENTION_YRS];
+    uint64_t years =
+        q->settings[is_usage ? SETTING_USAGE_RETENTION_YRS : SETTING_STATS_RETENTION_YRS];
     uint64_t kept_days = years * DAYS_OF_YEAR;
-    uint64_t first_day = max_u64(q->created_ms / STATS_DAY_MS,
-                                 (is_usage ? q->usage : q->stats)->first_day);
+    uint64_t first_day =
+        max_u64(q->created_ms / STATS_DAY_MS, (is_usage ? q->usage : q->stats)->first_day);
     if (today <= first_day + kept_days)
         return;
     struct record record;
@@ -236,8 +228,7 @@ usage_row(struct broker *b, struct leader_queue *lq)
     record.queue = lq->queue->number;
     record.usage = (struct record_usage_row){
         .at_secs = row_time(b, lq, SETTING_USAGE_FREQUENCY_SECS),
-        .columns = {lq->net_sent, lq->net_received, lq->written, 0,
-                    lq->queue->counts.memory_bytes},
+        .columns = {lq->net_sent, lq->net_received, lq->written, 0, lq->queue->counts.memory_bytes},
         .has_ipv4 = b->has_ipv4,
     };
     lq->net_sent = lq->net_received = lq->written = 0;
@@ -258,9 +249,7 @@ broker_add_usage(struct broker *b, uint64_t queue, uint64_t sent, uint64_t recei
 }
 
 void
-broker_queue_live(const struct broker *b,
-                  const struct queue *q,
-                  struct queue_live *ret_live)
+broker_queue_live(const struct broker *b, const struct queue *q, struct queue_live *ret_live)
 {
     struct leader_queue empty = {.queue = (struct queue *)(uintptr_t)q};
     const struct leader_queue *lq = b->is_leading ? leader_queue_of(q) : &empty;

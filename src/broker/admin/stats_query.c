@@ -1,12 +1,12 @@
-/* Scans the blocks in time order. A query refers to its segment by id, and reads the rows in memory in
- * the same step in which it reaches the end of the last segment. Rows that are sealed during the
+/* Scans the blocks in time order. A query refers to its segment by id, and reads the rows in memory
+ * in the same step in which it reaches the end of the last segment. Rows that are sealed during the
  * query are therefore seen exactly once. */
 #include "broker/admin/stats_query.h"
 
 #include "base/mem.h"
+#include "broker/admin/stats.h"
 #include "broker/backlog/backlog_reader.h"
 #include "broker/internal.h"
-#include "broker/admin/stats.h"
 #include "queue/stats_history.h"
 
 #include <assert.h>
@@ -43,8 +43,7 @@ column_count(const struct stats_query *query)
 static void
 collect(struct stats_query *query, const struct stats_history_row *row)
 {
-    if (query->lacks_memory || row->at_secs < query->first_secs ||
-        row->at_secs >= query->end_secs)
+    if (query->lacks_memory || row->at_secs < query->first_secs || row->at_secs >= query->end_secs)
         return;
     if (query->count == query->capacity) {
         uint32_t capacity = query->capacity == 0 ? ROWS_FIRST : query->capacity * 2;
@@ -74,8 +73,7 @@ collect_idle(struct stats_query *query, uint64_t before_secs)
     if (row.at_secs == 0 || row.at_secs >= query->end_secs ||
         !stats_are_zero(row.columns, column_count(query)))
         return;
-    row.at_secs =
-        (max_u64(row.at_secs + 1, query->first_secs) + period - 1) / period * period;
+    row.at_secs = (max_u64(row.at_secs + 1, query->first_secs) + period - 1) / period * period;
     for (; row.at_secs < min_u64(before_secs, query->end_secs); row.at_secs += period)
         collect(query, &row);
 }
@@ -83,14 +81,11 @@ collect_idle(struct stats_query *query, uint64_t before_secs)
 /* Collects the encoded rows of a block or of the history h. The first of them normally repeats the
  * previous row. If it does not, the rows in between are lost, and must not be reported as idle. */
 static void
-collect_rows(struct stats_query *query,
-             const struct stats_history *h,
-             struct slice rows)
+collect_rows(struct stats_query *query, const struct stats_history *h, struct slice rows)
 {
     struct reader r = reader_of(rows);
     struct stats_history_row row = {0};
-    for (bool is_first = true; stats_rows_next(&r, h->columns, &row);
-         is_first = false) {
+    for (bool is_first = true; stats_rows_next(&r, h->columns, &row); is_first = false) {
         if (!is_first)
             collect_idle(query, row.at_secs);
         if (!is_first || row.at_secs != query->last.at_secs)
@@ -110,8 +105,8 @@ collect_block(struct stats_query *query,
         return;
     collect_rows(query, h, stats_block_rows(block->body, query->is_usage));
     /* A row is written within a day of its time, even if its timer is late. */
-    query->is_complete = query->last.at_secs >= query->end_secs ||
-                         sealed_secs >= query->end_secs + DAY_SECS;
+    query->is_complete =
+        query->last.at_secs >= query->end_secs || sealed_secs >= query->end_secs + DAY_SECS;
 }
 
 /* Returns the next segment that the query must read, or NULL. */
@@ -158,9 +153,8 @@ query_new(struct broker *b, const struct queue *q, bool is_usage, uint64_t day)
     query->is_complete = day < (is_usage ? q->usage : q->stats)->first_day;
     query->first_secs = day * DAY_SECS;
     query->end_secs = query->first_secs + DAY_SECS;
-    query->period_secs =
-        max_u64(1, q->settings[is_usage ? SETTING_USAGE_FREQUENCY_SECS
-                                        : SETTING_STATS_FREQUENCY_SECS]);
+    query->period_secs = max_u64(
+        1, q->settings[is_usage ? SETTING_USAGE_FREQUENCY_SECS : SETTING_STATS_FREQUENCY_SECS]);
     backlog_reader_init(&query->reader, READ_SCAN, &b->parking.timer);
     query->reader.skips_corrupt = true;
     return query;

@@ -13,9 +13,9 @@ struct stats_query;
  * array that the caller must free in *ret_rows, and its length in *ret_count. These are
  * NULL and 0 if there are no rows. Rows that are corrupt on all nodes are omitted.
  *
- * Returns ST_AGAIN if the current request must be parked (broker/backlog/parked.h). Each retry of the
- * request parses at most one chunk of a file. Returns ST_IO if a file is unavailable, and ST_NOMEM
- * if an allocation fails. */
+ * Returns ST_AGAIN if the current request must be parked (broker/backlog/parked.h). Each retry of
+ * the request parses at most one chunk of a file. Returns ST_IO if a file is unavailable, and
+ * ST_NOMEM if an allocation fails. */
 enum status stats_read(struct broker *b,
                        const struct queue *q,
                        bool is_usage,

@@ -8,14 +8,14 @@
 #include "broker/admin/task.h"
 
 #include "base/mem.h"
-#include "broker/tenant/admin_jobs.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/fence.h"
+#include "broker/backlog/page_records.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/admin/fence.h"
 #include "broker/internal.h"
-#include "broker/backlog/page_records.h"
+#include "broker/tenant/admin_jobs.h"
 #include "broker/topic/subscription_budget.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
@@ -95,9 +95,7 @@ share_ms(const struct queue_task *task, uint64_t messages)
 }
 
 static void
-task_runner_new(struct broker *b,
-                struct leader_queue *lq,
-                const struct queue_task *task)
+task_runner_new(struct broker *b, struct leader_queue *lq, const struct queue_task *task)
 {
     struct task_runner *task_runner = mem_calloc(1, sizeof *task_runner);
     assert(lq->task_runners[task->kind] == NULL);
@@ -108,15 +106,13 @@ task_runner_new(struct broker *b,
     task_runner->lq = lq;
     task_runner->kind = task->kind;
     task_runner->source = task_source(b->state, lq->queue, task->kind)->number;
-    admin_job_begin(b, &task_runner->job,
-                    admin_job_task_tenant(b, lq->queue, task->credential));
+    admin_job_begin(b, &task_runner->job, admin_job_task_tenant(b, lq->queue, task->credential));
     task_runner->backfill = (struct backfill){.lq = lq,
                                               .topic = task->topic,
                                               .timer = &task_runner->timer,
                                               .progress_ms = b->clock.time_ms};
     task_runner->progress_ms = b->clock.time_ms;
-    timer_set(b, &task_runner->timer,
-              b->clock.time_ms + share_ms(task, step_messages(task)));
+    timer_set(b, &task_runner->timer, b->clock.time_ms + share_ms(task, step_messages(task)));
 }
 
 static void
@@ -166,25 +162,18 @@ decide(struct broker *b, struct leader_queue *lq, const struct queue_task *task)
 
 /* Counts the messages that a move leaves in q. */
 static void
-count_remaining(const struct broker *b,
-                const struct queue *q,
-                uint64_t remaining[REMAINING_KINDS])
+count_remaining(const struct broker *b, const struct queue *q, uint64_t remaining[REMAINING_KINDS])
 {
-    remaining[REMAINING_WAITING] =
-        q->counts.messages - q->counts.in_flight - q->counts.dead;
+    remaining[REMAINING_WAITING] = q->counts.messages - q->counts.in_flight - q->counts.dead;
     remaining[REMAINING_IN_FLIGHT] = q->counts.in_flight;
     remaining[REMAINING_DEAD] = dead_letters_count(b->state, q);
-    for (const struct subscription *sub =
-             subscription_first_of(b->state, slice_from_text(q->name));
+    for (const struct subscription *sub = subscription_first_of(b->state, slice_from_text(q->name));
          sub != NULL; sub = subscription_next_of(sub))
         remaining[REMAINING_ARCHIVED] += subscription_lag(sub);
 }
 
 static void
-end(struct broker *b,
-    struct task_runner *task_runner,
-    enum task_state state,
-    unsigned failure)
+end(struct broker *b, struct task_runner *task_runner, enum task_state state, unsigned failure)
 {
     struct queue *q = task_runner->lq->queue;
     struct queue_task task = *task_running(q, task_runner->kind);
@@ -242,8 +231,7 @@ static bool
 is_over_budget(const struct broker *b, const struct queue *q)
 {
     const struct subscription *sub =
-        q->is_dedicated ? subscription_first_of(b->state, slice_from_text(q->name))
-                        : NULL;
+        q->is_dedicated ? subscription_first_of(b->state, slice_from_text(q->name)) : NULL;
     return sub != NULL && subscription_budget_left(b, sub, 4) == 0;
 }
 
@@ -308,13 +296,10 @@ destination_of(const struct step *step, const struct message *m)
 /* Returns true if the paged-out message m fits into the queue `to`,
  * together with the messages that the step has already chosen. */
 static bool
-is_worth_paging_in(const struct step *step,
-                   const struct message *m,
-                   const struct queue *to)
+is_worth_paging_in(const struct step *step, const struct message *m, const struct queue *to)
 {
     return to == m->queue || step->chosen_count == 0 ||
-           (to->counts.messages + step->chosen_count <
-                to->settings[SETTING_MAX_MESSAGES] &&
+           (to->counts.messages + step->chosen_count < to->settings[SETTING_MAX_MESSAGES] &&
             queue_memory_bytes(to) + step->chosen_bytes <
                 to->settings[SETTING_MAX_MESSAGES_MEMORY]);
 }
@@ -392,8 +377,8 @@ move_between(struct step *step,
 }
 
 /* Moves the chosen messages, which are now resident. Returns false if one of them did not fit,
- * after setting the scan position to just before it. The messages are checked again, because a page-in can
- * discard a duplicate, change the id of a copy or dead-letter a corrupt message. */
+ * after setting the scan position to just before it. The messages are checked again, because a
+ * page-in can discard a duplicate, change the id of a copy or dead-letter a corrupt message. */
 static bool
 move_chosen(struct step *step, const struct scan_range *range)
 {
@@ -402,10 +387,8 @@ move_chosen(struct step *step, const struct scan_range *range)
     for (uint32_t i = 0; i < step->chosen_count; i++) {
         struct uuid low = step->has_paged_in ? scan_copy_bound(&ids[i], false) : ids[i];
         struct uuid high = step->has_paged_in ? scan_copy_bound(&ids[i], true) : ids[i];
-        if ((step->task->kind == TASK_REDRIVE &&
-             !move_between(step, &q->dead, &low, &high)) ||
-            (!range->is_dead &&
-             !move_between(step, &range->queue->messages, &low, &high))) {
+        if ((step->task->kind == TASK_REDRIVE && !move_between(step, &q->dead, &low, &high)) ||
+            (!range->is_dead && !move_between(step, &range->queue->messages, &low, &high))) {
             step->task_runner->seen = low;
             (void)scan_step_id(&step->task_runner->seen, true);
             return false;
@@ -447,8 +430,7 @@ walk(struct step *step)
 {
     struct broker *b = step->b;
     struct task_runner *task_runner = step->task_runner;
-    struct scan_range range =
-        source_range(b, task_runner->lq->queue, task_runner->kind);
+    struct scan_range range = source_range(b, task_runner->lq->queue, task_runner->kind);
     struct scan_progress progress;
     if (uuid_is_zero(&task_runner->last))
         task_runner->last = scan_last_id(&range);
@@ -496,20 +478,15 @@ add_step(struct broker *b,
 }
 
 const char *
-broker_task_waits_for(const struct broker *b,
-                      const struct queue *q,
-                      const struct queue_task *task)
+broker_task_waits_for(const struct broker *b, const struct queue *q, const struct queue_task *task)
 {
     if (!b->is_leading || task->state != TASK_RUNNING || !task_is_replay(task->kind))
         return NULL;
-    return backfill_waits_for(b,
-                              &leader_queue_of(q)->task_runners[task->kind]->backfill);
+    return backfill_waits_for(b, &leader_queue_of(q)->task_runners[task->kind]->backfill);
 }
 
 static void
-replay_step(struct broker *b,
-            struct task_runner *task_runner,
-            const struct queue_task *running)
+replay_step(struct broker *b, struct task_runner *task_runner, const struct queue_task *running)
 {
     /* Work on a copy, because the step reallocates the queue's task list. */
     struct queue_task task = *running;
@@ -517,12 +494,10 @@ replay_step(struct broker *b,
      * duration. */
     if (task.kind == TASK_DRY_REPLAY)
         task.rate = 0;
-    struct backfill_result result =
-        backfill_replay(b, &task_runner->backfill, &task,
-                        task.rate == 0 ? UINT32_MAX : step_messages(&task));
+    struct backfill_result result = backfill_replay(
+        b, &task_runner->backfill, &task, task.rate == 0 ? UINT32_MAX : step_messages(&task));
     if (result.is_done)
-        end(b, task_runner, result.failure == 0 ? TASK_FINISHED : TASK_FAILED,
-            result.failure);
+        end(b, task_runner, result.failure == 0 ? TASK_FINISHED : TASK_FAILED, result.failure);
     else
         timer_set(b, &task_runner->timer,
                   b->clock.time_ms + result.pause_ms + share_ms(&task, result.count));
@@ -534,8 +509,7 @@ static bool
 move_step(struct broker *b, struct task_runner *task_runner)
 {
     /* Work on a copy, because the step reallocates the queue's task list. */
-    const struct queue_task task =
-        *task_running(task_runner->lq->queue, task_runner->kind);
+    const struct queue_task task = *task_running(task_runner->lq->queue, task_runner->kind);
     uint64_t now_ms = b->clock.time_ms;
     struct step step = {b, task_runner, &task, .max = step_messages(&task)};
     uint64_t left = task.moved < task.max ? task.max - task.moved : 0;
@@ -560,16 +534,14 @@ move_step(struct broker *b, struct task_runner *task_runner)
         return false;
     }
     timer_set(b, &task_runner->timer,
-              now_ms + share_ms(&task, step.moved) +
-                  (step.error != 0 ? CAPACITY_RETRY_MS : 0));
+              now_ms + share_ms(&task, step.moved) + (step.error != 0 ? CAPACITY_RETRY_MS : 0));
     return !step.is_waiting;
 }
 
 void
 task_runner_step(struct broker *b, struct task_runner *task_runner)
 {
-    const struct queue_task *task =
-        task_running(task_runner->lq->queue, task_runner->kind);
+    const struct queue_task *task = task_running(task_runner->lq->queue, task_runner->kind);
     assert(task != NULL);
     if (task_is_replay(task->kind))
         replay_step(b, task_runner, task);
@@ -628,9 +600,8 @@ admit(const struct broker *b,
     uint32_t day = (uint32_t)(b->clock.time_ms / DAY_MS);
     if (kind == TASK_DRY_REPLAY || kind == TASK_MOVE)
         return 0;
-    if (kind == TASK_REDRIVE &&
-        (task_running(q, TASK_REDRIVE) != NULL ||
-         task_running(task_source(b->state, q, kind), TASK_MOVE) != NULL))
+    if (kind == TASK_REDRIVE && (task_running(q, TASK_REDRIVE) != NULL ||
+                                 task_running(task_source(b->state, q, kind), TASK_MOVE) != NULL))
         return FAILURE_TASK_RUNNING;
     if (counts->day < day)
         *counts = (struct daily_tasks){.day = day};
@@ -677,9 +648,9 @@ plan_replay(const struct broker *b,
             const struct task_spec *spec,
             struct queue_task *task)
 {
-    const struct subscription *sub =
-        spec->topic != NULL ? subscription_find(spec->topic, slice_from_text(q->name))
-                            : queue_only_subscription(b->state, q);
+    const struct subscription *sub = spec->topic != NULL
+                                         ? subscription_find(spec->topic, slice_from_text(q->name))
+                                         : queue_only_subscription(b->state, q);
     if (sub == NULL)
         return FAILURE_NO_SUBSCRIPTION;
     if (!topic_reaches_back(b, sub->topic, spec->from_ms))
@@ -696,8 +667,7 @@ plan_replay(const struct broker *b,
     task->from_ms = spec->from_ms;
     task->cursor = topic_seek(t, spec->from_ms);
     for (uint32_t i = t->first; i < t->count; i++)
-        if (t->segments[i].last_ms >= task->from_ms &&
-            t->segments[i].first_ms < task->before_ms)
+        if (t->segments[i].last_ms >= task->from_ms && t->segments[i].first_ms < task->before_ms)
             task->total += t->segments[i].count;
     return 0;
 }
@@ -712,8 +682,7 @@ plan_move(const struct broker *b,
     if (spec->kind == TASK_REDRIVE)
         task->total = q->counts.dead;
     if (spec->kind == TASK_MOVE || from != q)
-        task->total +=
-            from->counts.messages - from->counts.dead - from->counts.in_flight;
+        task->total += from->counts.messages - from->counts.dead - from->counts.in_flight;
     if (spec->max != 0 && spec->max < task->total)
         task->total = spec->max;
     if (spec->target.size == 0)
@@ -749,8 +718,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
 {
     assert(b->is_leading && spec->key.size <= LIMIT_KEY_BYTES);
     assert(spec->text == NULL || spec->kind == TASK_REDRIVE);
-    assert(spec->max == 0 ||
-           (spec->kind == TASK_REDRIVE && spec->max <= TASK_STEP_MESSAGES));
+    assert(spec->max == 0 || (spec->kind == TASK_REDRIVE && spec->max <= TASK_STEP_MESSAGES));
     struct queue_task task = {
         .kind = spec->kind,
         .state = TASK_RUNNING,
@@ -768,13 +736,12 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     if (task.credential.key == KEY_NONE && task.credential.generation != 0)
         task.credential.generation = login_generation(&q->logins[ROLE_ADMIN]);
     copy_filters(spec, &task);
-    unsigned code = task_is_replay(task.kind) ? plan_replay(b, q, spec, &task)
-                                              : plan_move(b, q, spec, &task);
+    unsigned code =
+        task_is_replay(task.kind) ? plan_replay(b, q, spec, &task) : plan_move(b, q, spec, &task);
     if (code != 0)
         return code;
     const struct queue *from = task_source(b->state, q, task.kind);
-    if (queue_is_fenced(q) || queue_is_fenced(from) ||
-        fence_blocks_name(b->state, spec->target))
+    if (queue_is_fenced(q) || queue_is_fenced(from) || fence_blocks_name(b->state, spec->target))
         return FAILURE_MOVING;
     if (task_running(q, spec->kind) != NULL)
         return FAILURE_TASK_RUNNING;
@@ -797,8 +764,8 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
             return code;
     }
 
-    if (!record_decodes(&(struct record){
-            .type = RECORD_TASK_SET, .queue = q->number, .task = task}))
+    if (!record_decodes(
+            &(struct record){.type = RECORD_TASK_SET, .queue = q->number, .task = task}))
         return FAILURE_INTERNAL;
     task.id = clock_session_id(&b->clock);
     batch_pin(b);
@@ -809,8 +776,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     task_runner_new(b, leader_queue_of(q), &task);
     /* Keep the batch pinned, which puts the whole task into one log entry, unless the
      * task may have to page messages in. */
-    bool is_atomic =
-        spec->only != NULL || from->counts.paged + q->counts.paged_dead == 0;
+    bool is_atomic = spec->only != NULL || from->counts.paged + q->counts.paged_dead == 0;
     if (!is_atomic)
         batch_unpin(b);
     if (spec->max != 0)
@@ -821,9 +787,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
 }
 
 void
-task_resume_replay(struct broker *b,
-                   const struct queue *q,
-                   const struct queue_task *task)
+task_resume_replay(struct broker *b, const struct queue *q, const struct queue_task *task)
 {
     decide(b, leader_queue_of(q), task);
     audit_task(b, q, task, false);

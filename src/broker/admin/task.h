@@ -56,9 +56,8 @@ struct task_spec {
  * - FAILURE_RANGE for a replay whose range is empty or starts before the topic's
  *   since_ms. A start before the topic's creation is allowed while the archive is
  *   complete. */
-unsigned broker_start_task(struct broker *b,
-                           const struct queue *q,
-                           const struct task_spec *spec) MUST_USE;
+unsigned
+broker_start_task(struct broker *b, const struct queue *q, const struct task_spec *spec) MUST_USE;
 /* Reads the first paged-out dead letters of q into the scan cache. A redrive that sets
  * task_spec.max can then move them within broker_start_task(), without waiting for the
  * disk. Returns ST_AGAIN until the read is complete, and has the other errors of
@@ -67,16 +66,14 @@ enum status broker_prepare_redrive(struct broker *b, const struct queue *q) MUST
 /* Cancels a running task. Messages that were already moved are not moved back. Returns
  * FAILURE_NO_TASK if no such task is running, or if the task is an import, which only deleting its
  * queue cancels. */
-unsigned broker_cancel_task(struct broker *b,
-                            const struct queue *q,
-                            const struct uuid *id) MUST_USE;
+unsigned
+broker_cancel_task(struct broker *b, const struct queue *q, const struct uuid *id) MUST_USE;
 
 /* If `task` is a running replay that has made no progress for at least a second,
  * returns a static text that names what it waits for. Returns NULL otherwise, or if the
  * cause is unknown. */
-const char *broker_task_waits_for(const struct broker *b,
-                                  const struct queue *q,
-                                  const struct queue_task *task);
+const char *
+broker_task_waits_for(const struct broker *b, const struct queue *q, const struct queue_task *task);
 
 /* --- Private to src/broker --- */
 
@@ -84,9 +81,7 @@ const char *broker_task_waits_for(const struct broker *b,
 void task_runners_begin(struct broker *b, struct leader_queue *lq);
 
 /* Stores and runs a replay that an import has brought. The queue must have no running replay. */
-void task_resume_replay(struct broker *b,
-                        const struct queue *q,
-                        const struct queue_task *task);
+void task_resume_replay(struct broker *b, const struct queue *q, const struct queue_task *task);
 
 /* Returns 0 if the limits of q allow another replay today, and otherwise an error code. */
 unsigned task_admit_replay(const struct broker *b, const struct queue *q) MUST_USE;

@@ -66,10 +66,7 @@ append(struct bytes *list, struct slice statement)
 /* Consumes the value of the member Statement, which is an array of statements or a single one.
  * Appends the statements with other Sids than `sid` to `list`. Returns true if `sid` occurs. */
 static bool
-collect(struct json_walk *walk,
-        struct json_item *item,
-        struct slice sid,
-        struct bytes *list)
+collect(struct json_walk *walk, struct json_item *item, struct slice sid, struct bytes *list)
 {
     bool is_array = item->type == JSON_ARRAY;
     bool is_found = false;
@@ -85,10 +82,7 @@ collect(struct json_walk *walk,
 }
 
 unsigned
-policy_edit(struct slice policy,
-            struct slice sid,
-            struct slice statement,
-            struct bytes *out)
+policy_edit(struct slice policy, struct slice sid, struct slice statement, struct bytes *out)
 {
     struct json_walk walk;
     struct json_item item;

@@ -1,14 +1,14 @@
 /* Authorizes API requests, routes them to their handlers and posts their replies. */
 #include "broker/api/api.h"
 
-#include "broker/tenant/access.h"
-#include "broker/tenant/authz.h"
+#include "broker/admin/fence.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/expiry.h"
-#include "broker/admin/fence.h"
-#include "broker/internal.h"
 #include "broker/delivery/lease.h"
+#include "broker/internal.h"
 #include "broker/outbox.h"
+#include "broker/tenant/access.h"
+#include "broker/tenant/authz.h"
 #include "queue/message/leased.h"
 #include "queue/topic/subscription.h"
 
@@ -41,12 +41,10 @@ api_catch_up(struct broker *b, struct leader_queue *lq)
 }
 
 static bool
-may_browse(const struct broker *b,
-           const struct queue *q,
-           const struct api_request *request)
+may_browse(const struct broker *b, const struct queue *q, const struct api_request *request)
 {
-    return request->operation == API_RECEIVE && request->verdict.may_browse &&
-           q != NULL && queue_of_dlq(b->state, q) != NULL;
+    return request->operation == API_RECEIVE && request->verdict.may_browse && q != NULL &&
+           queue_of_dlq(b->state, q) != NULL;
 }
 
 unsigned
@@ -86,18 +84,16 @@ api_target(const struct broker *b, const struct api_request *request)
  * queue that it names as a dead-letter queue or as the target of a move task. A request
  * that lists queues or topics is exempt. */
 static bool
-is_fenced(const struct broker *b,
-          const struct queue *q,
-          const struct api_request *request)
+is_fenced(const struct broker *b, const struct queue *q, const struct api_request *request)
 {
     enum api_operation operation = request->operation;
     if (operation == API_QUEUE_LIST || operation == API_TOPIC_LIST)
         return false;
-    bool has_target = operation == API_QUEUE_CREATE || operation == API_QUEUE_SET ||
-                      operation == API_MOVE_START;
+    bool has_target =
+        operation == API_QUEUE_CREATE || operation == API_QUEUE_SET || operation == API_MOVE_START;
     return (q != NULL && queue_is_fenced(q)) ||
-           (has_target && fence_blocks_name(b->state, slice_of(request->target,
-                                                               request->target_size)));
+           (has_target &&
+            fence_blocks_name(b->state, slice_of(request->target, request->target_size)));
 }
 
 void
@@ -111,8 +107,7 @@ api_handle(struct broker *b, struct api_request *request)
         api_refuse(b, request, code);
         return;
     }
-    if (request->operation >= API_QUEUE_CREATE &&
-        request->operation <= API_QUEUE_SOURCES) {
+    if (request->operation >= API_QUEUE_CREATE && request->operation <= API_QUEUE_SOURCES) {
         api_queue(b, q, request);
         return;
     }

@@ -25,9 +25,8 @@ void api_handle(struct broker *b, struct api_request *request);
 /* Checks that the request's credential permits the requested operation on q. q is NULL
  * if the queue does not exist. Returns 0 or an error code. Sets API_BROWSES in a
  * receive request that may inspect messages but not lease them. */
-unsigned api_authorize(struct broker *b,
-                       const struct queue *q,
-                       struct api_request *request) MUST_USE;
+unsigned
+api_authorize(struct broker *b, const struct queue *q, struct api_request *request) MUST_USE;
 /* Requeues leased messages whose RECEIVE reply never reached the client. `request` has
  * the flag API_UNDELIVERED and lists their receipt handles. The messages return to
  * their old positions, and the deliveries are not counted. Leases that have already
@@ -40,8 +39,7 @@ void api_release_leases(struct broker *b, struct api_request *request);
 void api_send(struct broker *b, struct leader_queue *lq, struct api_request *request);
 
 /* Leases or peeks at messages. If none is ready, the request may become a long poll. */
-void
-api_receive(struct broker *b, struct leader_queue *lq, struct api_request *request);
+void api_receive(struct broker *b, struct leader_queue *lq, struct api_request *request);
 
 /* Deletes messages or changes their leases by receipt handle. */
 void api_settle(struct broker *b, struct leader_queue *lq, struct api_request *request);
@@ -53,28 +51,23 @@ void api_purge(struct broker *b, struct leader_queue *lq, struct api_request *re
 /* Starts, lists or cancels the move tasks of a dead-letter queue. */
 void api_move(struct broker *b, struct leader_queue *lq, struct api_request *request);
 
-/* Creates, changes, describes, deletes or lists queues. q is the queue that the request names, or NULL if none exists. */
+/* Creates, changes, describes, deletes or lists queues. q is the queue that the request names, or
+ * NULL if none exists. */
 void api_queue(struct broker *b, const struct queue *q, struct api_request *request);
-/* Creates, changes, describes, deletes or lists topics. `topic` is the topic that the request names,
- * or NULL. */
-void
-api_topic(struct broker *b, const struct queue *topic, struct api_request *request);
-/* Creates, changes, describes, deletes or lists subscriptions. `topic` is the topic that the request
+/* Creates, changes, describes, deletes or lists topics. `topic` is the topic that the request
  * names, or NULL. */
-void api_subscription(struct broker *b,
-                      const struct queue *topic,
-                      struct api_request *request);
-/* Returns the first topic whose plain name sorts at or after `name`, or NULL. If `strictly` is true,
- * skips an exact match. state_queue_next() returns the following topics, and then queues. */
-const struct queue *
-api_topic_from(const struct broker *b, struct slice name, bool strictly);
+void api_topic(struct broker *b, const struct queue *topic, struct api_request *request);
+/* Creates, changes, describes, deletes or lists subscriptions. `topic` is the topic that the
+ * request names, or NULL. */
+void api_subscription(struct broker *b, const struct queue *topic, struct api_request *request);
+/* Returns the first topic whose plain name sorts at or after `name`, or NULL. If `strictly` is
+ * true, skips an exact match. state_queue_next() returns the following topics, and then queues. */
+const struct queue *api_topic_from(const struct broker *b, struct slice name, bool strictly);
 /* Converts a status from broker/admin/operate.c to an error code for clients. */
 unsigned api_code_of(enum status status);
 /* Calls api_reply() with required_batch if `code` is 0, and otherwise api_refuse(). */
-void api_finish(struct broker *b,
-                struct api_request *request,
-                unsigned code,
-                uint64_t required_batch);
+void
+api_finish(struct broker *b, struct api_request *request, unsigned code, uint64_t required_batch);
 /* Compares the settings and the metadata changes of a request to create a queue or topic with the
  * existing one, q. Returns 0 if they match. Otherwise describes the difference in the request's
  * reply fields and returns FAILURE_QUEUE_DIFFERS. */

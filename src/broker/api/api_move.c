@@ -3,8 +3,8 @@
 #include "broker/api/api.h"
 
 #include "base/mem.h"
-#include "broker/internal.h"
 #include "broker/admin/task.h"
+#include "broker/internal.h"
 
 static unsigned
 start(struct broker *b, const struct queue *q, struct api_request *request)

@@ -7,9 +7,9 @@
 
 #include "base/mem.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/operate.h"
 #include "broker/delivery/expiry.h"
 #include "broker/internal.h"
-#include "broker/admin/operate.h"
 #include "broker/timer.h"
 #include "queue/message/bulk.h"
 #include "queue/message/dedup.h"
@@ -103,8 +103,7 @@ purge_refuse(struct broker *b, struct leader_queue *lq, unsigned code)
 void
 purge_enforce(struct broker *b, struct leader_queue *lq)
 {
-    unsigned code =
-        lq->purge == NULL ? 0 : api_authorize(b, lq->queue, lq->purge->request);
+    unsigned code = lq->purge == NULL ? 0 : api_authorize(b, lq->queue, lq->purge->request);
     if (code == 0)
         return;
     timer_cancel(b, &lq->timers[TIMER_PURGE]);

@@ -5,12 +5,12 @@
 #include "broker/api/api.h"
 
 #include "base/mem.h"
-#include "broker/tenant/access.h"
+#include "broker/admin/metadata.h"
+#include "broker/admin/operate.h"
 #include "broker/backlog/backlog_expiry.h"
 #include "broker/delivery/delay.h"
 #include "broker/internal.h"
-#include "broker/admin/metadata.h"
-#include "broker/admin/operate.h"
+#include "broker/tenant/access.h"
 
 #include <string.h>
 
@@ -66,12 +66,11 @@ static bool
 add_target(const struct broker *b, struct api_request *request)
 {
     struct slice name = slice_of(request->target, request->target_size);
-    const struct queue *target =
-        name.size == 0 ? NULL : state_queue_by_name(b->state, name);
+    const struct queue *target = name.size == 0 ? NULL : state_queue_by_name(b->state, name);
     if (!request->has_dead_letter_queue)
         return true;
-    if (name.size > 0 && (target == NULL || target->topic != NULL ||
-                          slice_equal(name, queue_name(request))))
+    if (name.size > 0 &&
+        (target == NULL || target->topic != NULL || slice_equal(name, queue_name(request))))
         return false;
     for (unsigned i = 0; i < request->setting_count; i++)
         if (request->settings[i].id == SETTING_DEAD_LETTER_QUEUE)
@@ -89,8 +88,7 @@ is_in_range(const struct api_request *request)
 {
     for (unsigned i = 0; i < request->setting_count; i++) {
         const struct setting_info *info = setting_info(request->settings[i].id);
-        if (request->settings[i].value < info->min ||
-            request->settings[i].value > info->max)
+        if (request->settings[i].value < info->min || request->settings[i].value > info->max)
             return false;
     }
     return true;
@@ -99,9 +97,7 @@ is_in_range(const struct api_request *request)
 /* Returns true if the request would start to use a dead-letter queue whose RedriveAllowPolicy
  * does not allow that. q is the source queue, or NULL if it does not exist yet. */
 static bool
-is_target_denied(const struct broker *b,
-                 const struct queue *q,
-                 const struct api_request *request)
+is_target_denied(const struct broker *b, const struct queue *q, const struct api_request *request)
 {
     if (!request->has_dead_letter_queue || request->target_size == 0)
         return false;
@@ -132,8 +128,8 @@ prepare_metadata(const struct broker *b,
     unsigned code = broker_metadata_prepare(b, q, changes_of(request), ret_map);
     if (code != 0)
         return code;
-    struct slice limit = metadata_attribute(slice_of(ret_map->data, ret_map->size),
-                                            METADATA_THROUGHPUT_LIMIT);
+    struct slice limit =
+        metadata_attribute(slice_of(ret_map->data, ret_map->size), METADATA_THROUGHPUT_LIMIT);
     /* Enforce the rule only for a new queue, or if the request changes the throughput
      * limit or sets dedup-scope. An operator can break the rule by setting dedup-scope
      * with an admin command, and unrelated requests must still succeed afterwards. */
@@ -231,14 +227,13 @@ api_queue_change(struct broker *b,
         set.items[set.count].value = request->settings[set.count].value;
     }
     unsigned code = prepare_metadata(b, q, request, &map);
-    bool changes_map = code == 0 && !slice_equal(slice_of(map.data, map.size),
-                                                 metadata_slice(q->metadata));
+    bool changes_map =
+        code == 0 && !slice_equal(slice_of(map.data, map.size), metadata_slice(q->metadata));
     *ret_batch = batch_required_for_read(b);
     if (changes_map)
         batch_pin(b);
     if (code == 0 && set.count > 0)
-        code = api_code_of(
-            broker_set_settings(b, slice_from_text(q->name), &set, ret_batch));
+        code = api_code_of(broker_set_settings(b, slice_from_text(q->name), &set, ret_batch));
     if (code == 0 && changes_map)
         *ret_batch = broker_metadata_store(b, q, slice_of(map.data, map.size));
     if (changes_map)
@@ -251,10 +246,9 @@ static void
 set(struct broker *b, const struct queue *q, struct api_request *request)
 {
     uint64_t batch = 0;
-    unsigned code = !add_target(b, request) ? FAILURE_NO_TARGET
-                    : is_target_denied(b, q, request)
-                        ? FAILURE_REDRIVE_DENIED
-                        : api_queue_change(b, q, request, &batch);
+    unsigned code = !add_target(b, request)           ? FAILURE_NO_TARGET
+                    : is_target_denied(b, q, request) ? FAILURE_REDRIVE_DENIED
+                                                      : api_queue_change(b, q, request, &batch);
     api_finish(b, request, code, batch);
 }
 
@@ -267,8 +261,7 @@ describe(struct broker *b, const struct queue *q, struct api_queue *info)
     uint64_t elsewhere = q->counts.in_flight + q->counts.dead + delayed;
     memcpy(info->settings, q->settings, sizeof info->settings);
     if (target != NULL)
-        memcpy(info->dead_letter_queue, target->name,
-               strnlen(target->name, API_NAME_BYTES));
+        memcpy(info->dead_letter_queue, target->name, strnlen(target->name, API_NAME_BYTES));
     info->created_ms = q->created_ms;
     info->changed_ms = q->changed_ms;
     info->waiting = q->counts.messages - elsewhere;
@@ -314,9 +307,9 @@ begins_with(const char *name, struct slice prefix)
            (prefix.size == 0 || memcmp(name, prefix.data, prefix.size) == 0);
 }
 
-/* Returns true if q belongs in the listing, which omits topics and requires the client's access key to
- * have a permission on q. If source_of is not NULL, only queues that use source_of as
- * their dead-letter queue are listed. */
+/* Returns true if q belongs in the listing, which omits topics and requires the client's access key
+ * to have a permission on q. If source_of is not NULL, only queues that use source_of as their
+ * dead-letter queue are listed. */
 static bool
 is_listed(const struct state *s,
           const struct api_request *request,
@@ -324,15 +317,12 @@ is_listed(const struct state *s,
           const struct queue *source_of)
 {
     struct access_verdict verdict;
-    if (name_is_topic(slice_from_text(q->name)) ||
-        name_is_reserved(slice_from_text(q->name)))
+    if (name_is_topic(slice_from_text(q->name)) || name_is_reserved(slice_from_text(q->name)))
         return false;
-    if (source_of != NULL &&
-        q->settings[SETTING_DEAD_LETTER_QUEUE] != source_of->number)
+    if (source_of != NULL && q->settings[SETTING_DEAD_LETTER_QUEUE] != source_of->number)
         return false;
     return request->viewer == NULL ||
-           (access_check(request->viewer, slice_from_text(q->name), UINT8_MAX,
-                         &verdict) &&
+           (access_check(request->viewer, slice_from_text(q->name), UINT8_MAX, &verdict) &&
             !access_denies(s, q, &verdict));
 }
 
@@ -344,9 +334,8 @@ list(struct broker *b, const struct queue *source_of, struct api_request *reques
 {
     struct slice prefix = slice_of(request->prefix, request->prefix_size);
     struct slice after = slice_of(request->after, request->after_size);
-    uint32_t left = request->count == 0 || request->count > API_LIST_COUNT
-                        ? API_LIST_COUNT
-                        : request->count;
+    uint32_t left =
+        request->count == 0 || request->count > API_LIST_COUNT ? API_LIST_COUNT : request->count;
     if (request->operation == API_QUEUE_LIST && request->wants_metadata) {
         request->info = mem_try_calloc(left, sizeof *request->info);
         if (request->info == NULL) {
@@ -355,12 +344,10 @@ list(struct broker *b, const struct queue *source_of, struct api_request *reques
         }
     }
     const struct queue *q = state_queue_from(b->state, prefix, false);
-    const struct queue *next =
-        after.size == 0 ? q : state_queue_from(b->state, after, true);
+    const struct queue *next = after.size == 0 ? q : state_queue_from(b->state, after, true);
     if (q != NULL && next != NULL && strcmp(next->name, q->name) > 0)
         q = next;
-    for (; q != NULL && next != NULL && begins_with(q->name, prefix);
-         q = state_queue_next(q)) {
+    for (; q != NULL && next != NULL && begins_with(q->name, prefix); q = state_queue_next(q)) {
         work_charge(b, WORK_VISIT_STEPS);
         if (!is_listed(b->state, request, q, source_of))
             continue;

@@ -10,11 +10,11 @@
 #include "broker/api/api.h"
 
 #include "base/mem.h"
+#include "broker/admin/message_history.h"
 #include "broker/api/receive_attempts.h"
 #include "broker/delivery/expiry.h"
-#include "broker/internal.h"
 #include "broker/delivery/lease.h"
-#include "broker/admin/message_history.h"
+#include "broker/internal.h"
 #include "broker/tenant/quota.h"
 #include "broker/timer.h"
 #include "queue/message/waiting.h"
@@ -47,9 +47,8 @@ struct poll {
 static void
 describe(const struct broker *b, const struct message *m, struct api_message *out)
 {
-    const struct queue *origin = m->delivery.source_queue == 0
-                                     ? NULL
-                                     : state_queue(b->state, m->delivery.source_queue);
+    const struct queue *origin =
+        m->delivery.source_queue == 0 ? NULL : state_queue(b->state, m->delivery.source_queue);
     *out = (struct api_message){
         .handle = {m->id, m->delivery.lease},
         .body = blob_get(m->body),
@@ -95,9 +94,7 @@ find_repeated(const struct broker *b,
 }
 
 static bool
-is_repeated(const struct broker *b,
-            const struct queue *q,
-            const struct api_request *request)
+is_repeated(const struct broker *b, const struct queue *q, const struct api_request *request)
 {
     struct message *messages[API_ENTRIES];
     return request->attempt != 0 && find_repeated(b, q, request, messages) > 0;
@@ -115,8 +112,7 @@ repeat_messages(struct broker *b, const struct queue *q, struct api_request *req
     uint64_t poller = poller_note_request(b, lq, request->key, &request->identity);
     uint64_t required_batch = BATCH_NONE;
     for (unsigned i = 0; i < count; i++) {
-        uint64_t batch =
-            lease_extend(b, messages[i], secs, false, api_credential(request));
+        uint64_t batch = lease_extend(b, messages[i], secs, false, api_credential(request));
         messages[i]->poller = poller;
         required_batch = batch > required_batch ? batch : required_batch;
         if (has_reply_space(request))
@@ -130,16 +126,15 @@ static uint64_t
 lease_messages(struct broker *b, const struct queue *q, struct api_request *request)
 {
     uint64_t secs = lease_secs(q, request);
-    uint64_t poller =
-        poller_note_request(b, leader_queue_of(q), request->key, &request->identity);
+    uint64_t poller = poller_note_request(b, leader_queue_of(q), request->key, &request->identity);
     uint64_t required_batch = BATCH_NONE;
     struct message *m = NULL;
     while (has_reply_space(request)) {
         m = expiry_next_ready(b, leader_queue_of(q), m);
         if (m == NULL)
             break;
-        uint64_t batch = lease_begin(b, m, secs, api_credential(request),
-                                     attempts_lease_value(request));
+        uint64_t batch =
+            lease_begin(b, m, secs, api_credential(request), attempts_lease_value(request));
         m->poller = poller;
         required_batch = batch > required_batch ? batch : required_batch;
         describe(b, m, &request->messages[request->message_count++]);
@@ -269,8 +264,7 @@ poll_of(struct map_node *node)
 static bool
 is_of_conn(const void *key, const struct map_node *node)
 {
-    const struct rpc_msg *own =
-        &CONTAINER_OF(node, struct poll, in_polls)->request->rpc;
+    const struct rpc_msg *own = &CONTAINER_OF(node, struct poll, in_polls)->request->rpc;
     const struct rpc_msg *other = key;
     return own->conn == other->conn && own->origin == other->origin;
 }
@@ -364,8 +358,7 @@ void
 poll_forget(struct broker *b, const struct rpc_msg *closed)
 {
     struct map_node *node;
-    while ((node = map_find(&b->polls, map_hash_u64(closed->conn), closed,
-                            is_of_conn)) != NULL)
+    while ((node = map_find(&b->polls, map_hash_u64(closed->conn), closed, is_of_conn)) != NULL)
         rpc_free(&poll_take(b, poll_of(node))->rpc);
 }
 
@@ -375,8 +368,7 @@ static void
 move_polls(struct list *from, uint16_t origin, struct list_node *before)
 {
     LIST_FOREACH_SAFE (node, from) {
-        if (CONTAINER_OF(node, struct poll, in_leader_queue)->request->rpc.origin !=
-            origin)
+        if (CONTAINER_OF(node, struct poll, in_leader_queue)->request->rpc.origin != origin)
             continue;
         list_remove(node);
         list_insert_before(before, node);
@@ -465,15 +457,12 @@ has_any(struct broker *b, const struct queue *q, const struct api_request *reque
  * skipping a paged-out message. Messages whose message key is blocked are counted
  * too. */
 static bool
-can_fill_reply(const struct broker *b,
-               const struct queue *q,
-               const struct api_request *request)
+can_fill_reply(const struct broker *b, const struct queue *q, const struct api_request *request)
 {
     const struct message *m = NULL;
     unsigned left = LIMIT_BULK_MESSAGES;
     uint64_t bytes = 0;
-    for (unsigned count = 0; count < request->entries && bytes < LIMIT_RECEIVE_BYTES;
-         count++) {
+    for (unsigned count = 0; count < request->entries && bytes < LIMIT_RECEIVE_BYTES; count++) {
         m = next_visible(b, q, m, &left);
         if (m == NULL)
             /* If the search reached its limit, it only saw messages that wait behind
@@ -491,9 +480,8 @@ needs_page_in(const struct broker *b,
               const struct api_request *request,
               bool has_messages)
 {
-    return (request->flags & API_BROWSES) == 0 &&
-           !must_wait_for_resume(lq->queue, request) && page_in_is_expected(b, lq) &&
-           !(has_messages && can_fill_reply(b, lq->queue, request));
+    return (request->flags & API_BROWSES) == 0 && !must_wait_for_resume(lq->queue, request) &&
+           page_in_is_expected(b, lq) && !(has_messages && can_fill_reply(b, lq->queue, request));
 }
 
 void
@@ -504,11 +492,9 @@ polls_after_page_in(struct broker *b, struct leader_queue *lq)
     struct list_node *node;
     while ((node = list_first(&lq->pager.polls)) != NULL) {
         struct poll *poll = CONTAINER_OF(node, struct poll, in_leader_queue);
-        bool has_messages =
-            !expiry_is_due(b, lq) && has_any(b, lq->queue, poll->request);
+        bool has_messages = !expiry_is_due(b, lq) && has_any(b, lq->queue, poll->request);
         bool is_overdue = b->clock.time_ms >= poll->begun_ms + FULL_REPLY_WAIT_MS;
-        if (needs_page_in(b, lq, poll->request, has_messages) &&
-            !(has_messages && is_overdue))
+        if (needs_page_in(b, lq, poll->request, has_messages) && !(has_messages && is_overdue))
             return;
         if (has_messages) {
             poll_serve(b, poll);
@@ -531,16 +517,15 @@ polls_after_page_in(struct broker *b, struct leader_queue *lq)
 static bool
 may_long_poll(const struct tenant *t)
 {
-    return quota_allows(quota_limit(&t->quotas, QUOTA_LONG_POLLS),
-                        t->usage[QUOTA_LONG_POLLS], 1, UINT64_MAX);
+    return quota_allows(quota_limit(&t->quotas, QUOTA_LONG_POLLS), t->usage[QUOTA_LONG_POLLS], 1,
+                        UINT64_MAX);
 }
 
 void
 api_receive(struct broker *b, struct leader_queue *lq, struct api_request *request)
 {
     const struct queue *q = lq->queue;
-    uint64_t wait_secs =
-        request->has_wait ? request->wait_secs : q->settings[SETTING_WAIT_SECS];
+    uint64_t wait_secs = request->has_wait ? request->wait_secs : q->settings[SETTING_WAIT_SECS];
     if (wait_secs > LIMIT_WAIT_SECS)
         wait_secs = LIMIT_WAIT_SECS;
     lq->polled_ms = b->clock.time_ms;

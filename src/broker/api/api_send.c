@@ -36,8 +36,7 @@ admit_rate(struct broker *b, struct queue *q, struct api_request *request)
         size_bytes += request->send[i].publish.body->size;
     }
     struct tenant *tenant = tenant_of_key(b->state, request->key, q);
-    unsigned code =
-        messages == 0 ? 0 : publish_rate_admit(b, tenant, messages, size_bytes, false);
+    unsigned code = messages == 0 ? 0 : publish_rate_admit(b, tenant, messages, size_bytes, false);
     if (code == 0)
         return true;
     rejections_add(b, q, code, messages);
@@ -51,10 +50,7 @@ admit_rate(struct broker *b, struct queue *q, struct api_request *request)
 /* Publishes message i and returns the batch that the reply must wait for. A duplicate
  * gets the result of the original message, even if the queue is now full. */
 static uint64_t
-send_one(struct broker *b,
-         struct leader_queue *lq,
-         struct api_request *request,
-         unsigned i)
+send_one(struct broker *b, struct leader_queue *lq, struct api_request *request, unsigned i)
 {
     struct api_send *send = &request->send[i];
     uint64_t delay_ms = (uint64_t)1000 * send->publish.fields.delay_secs;
@@ -70,8 +66,7 @@ send_one(struct broker *b,
         request->results[i].code = (uint16_t)code;
         if (code != 0)
             return BATCH_NONE;
-        request->results[i].id =
-            publish_message(b, lq, tenant, &send->publish, &required_batch);
+        request->results[i].id = publish_message(b, lq, tenant, &send->publish, &required_batch);
         request->results[i].until_ms = b->clock.time_ms + delay_ms;
     }
     if (lq->queue->topic == NULL)
@@ -95,8 +90,7 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
         size_bytes += code == 0 ? request->send[i].publish.body->size : 0;
         request->results[i].code = (uint16_t)code;
         if (code == FAILURE_BODY_SIZE)
-            request->results[i].max_bytes =
-                (uint32_t)q->settings[SETTING_MAX_MESSAGE_BYTES];
+            request->results[i].max_bytes = (uint32_t)q->settings[SETTING_MAX_MESSAGE_BYTES];
         if (code != 0 && is_atomic) {
             rejections_add(b, lq->queue, code, request->entries);
             api_refuse(b, request, code);
@@ -120,7 +114,6 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
             rejections_add(b, lq->queue, request->results[i].code, 1);
     }
     api_reply(b, request,
-              required_batch == BATCH_NONE ? batch_required_for_read(b)
-                                           : required_batch);
+              required_batch == BATCH_NONE ? batch_required_for_read(b) : required_batch);
     publish_dispatch(b, lq);
 }

@@ -22,10 +22,10 @@
 #include "broker/admin/admin.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/internal.h"
 #include "broker/delivery/lease.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/settle.h"
+#include "broker/internal.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
 
@@ -63,9 +63,8 @@ is_in_other_queue(const struct broker *b,
         return false;
     work_charge(b, WORK_VISIT_STEPS * s->queue_count);
     LIST_FOREACH (node, &s->queues) /* bound: LIMIT_QUEUES */
-        if (is_moved_message(
-                queue_message(CONTAINER_OF(node, struct queue, in_state), &handle->id),
-                q, handle))
+        if (is_moved_message(queue_message(CONTAINER_OF(node, struct queue, in_state), &handle->id),
+                             q, handle))
             return true;
     return false;
 }
@@ -85,8 +84,7 @@ is_earlier_handle(const struct message *m, const struct api_receipt_handle *hand
     bool has_stayed = m->delivery.source_queue == 0 && m->delivery.renewed_secs == 0 &&
                       m->fields.envelope_size == 0 && !msg_history_may_be_redriven(m);
     return handle->lease > 0 && handle->lease < m->delivery.lease &&
-           (has_stayed ||
-            m->delivery.lease - handle->lease < message_own_deliveries(m));
+           (has_stayed || m->delivery.lease - handle->lease < message_own_deliveries(m));
 }
 
 /* Returns true if m is in flight and prevents the delivery of other messages with the
@@ -95,8 +93,8 @@ static bool
 blocks_its_key(const struct message *m, uint64_t now_ms)
 {
     uint64_t mode = m->queue->settings[SETTING_KEY_MODE];
-    bool is_in_flight = m->state == MESSAGE_UNACKED ||
-                        (m->state == MESSAGE_LEASED && m->until_ms > now_ms);
+    bool is_in_flight =
+        m->state == MESSAGE_UNACKED || (m->state == MESSAGE_LEASED && m->until_ms > now_ms);
     return is_in_flight && m->fields.key_size > 0 &&
            (mode == KEY_MODE_ORDERED || mode == KEY_MODE_LIMIT);
 }
@@ -109,19 +107,18 @@ accepts_handle(const struct message *m,
                const struct api_receipt_handle *handle,
                uint64_t now_ms)
 {
-    bool is_latest = m->state != MESSAGE_UNACKED && handle->lease > 0 &&
-                     handle->lease == m->delivery.lease;
-    if (request->operation == API_DELETE &&
-        (request->flags & API_ACCEPTS_OLD_HANDLE) != 0)
-        return is_latest ||
-               (is_earlier_handle(m, handle) && !blocks_its_key(m, now_ms));
+    bool is_latest =
+        m->state != MESSAGE_UNACKED && handle->lease > 0 && handle->lease == m->delivery.lease;
+    if (request->operation == API_DELETE && (request->flags & API_ACCEPTS_OLD_HANDLE) != 0)
+        return is_latest || (is_earlier_handle(m, handle) && !blocks_its_key(m, now_ms));
     if (!is_latest)
         return false;
     if (m->state == MESSAGE_LEASED && m->until_ms > now_ms)
         return true;
-    /* The position of a paged-out message among those with its key is known only after a page-in. */
-    if (request->operation == API_EXTEND && m->state == MESSAGE_WAITING &&
-        scan_is_resident(m) && !waiting_may_be_unacked(m))
+    /* The position of a paged-out message among those with its key is known only after a
+     * page-in. */
+    if (request->operation == API_EXTEND && m->state == MESSAGE_WAITING && scan_is_resident(m) &&
+        !waiting_may_be_unacked(m))
         return false;
     return (request->flags & API_ACCEPTS_OVERDUE) != 0 &&
            m->queue->settings[SETTING_KEY_MODE] != KEY_MODE_ORDERED;
@@ -133,9 +130,7 @@ accepts_handle(const struct message *m,
  * message, which would otherwise be delivered again if the retention were raised before
  * the expiry scan removes it. */
 static bool
-counts_as_gone(const struct broker *b,
-               const struct message *m,
-               const struct api_request *request)
+counts_as_gone(const struct broker *b, const struct message *m, const struct api_request *request)
 {
     bool is_late_delete =
         request->operation == API_DELETE && (request->flags & API_ACCEPTS_OVERDUE) != 0;
@@ -165,8 +160,7 @@ locate_cb(void *ctx, struct message *m)
             continue;
         if (m->queue != located->queue)
             located->is_on_disk[i] |= is_moved_message(m, located->queue, handle);
-        else if (m->state == MESSAGE_WAITING &&
-                 !counts_as_gone(located->b, m, request) &&
+        else if (m->state == MESSAGE_WAITING && !counts_as_gone(located->b, m, request) &&
                  accepts_handle(m, request, handle, located->b->clock.time_ms))
             action = SCAN_PAGE_IN;
         else
@@ -188,9 +182,8 @@ locate(struct broker *b, struct located *located)
     struct scan_ids ids = {.class = SCAN_FOR_HANDLES,
                            .queue = q,
                            .requester = q,
-                           .need = located->request->operation == API_DELETE
-                                       ? MEMORY_DELETE
-                                       : MEMORY_STORE};
+                           .need = located->request->operation == API_DELETE ? MEMORY_DELETE
+                                                                             : MEMORY_STORE};
     for (unsigned i = 0; i < located->request->entries; i++) {
         const struct uuid *id = &located->request->handles[i].id;
         if (queue_message(q, id) != NULL)
@@ -213,13 +206,11 @@ find(const struct located *located, unsigned i, struct message **ret_message)
     const struct api_receipt_handle *handle = &request->handles[i];
     struct message *m = queue_message(q, &handle->id);
     if (m == NULL)
-        return located->is_on_disk[i] || is_in_other_queue(b, q, handle)
-                   ? FAILURE_NO_LEASE
-                   : FAILURE_GONE;
+        return located->is_on_disk[i] || is_in_other_queue(b, q, handle) ? FAILURE_NO_LEASE
+                                                                         : FAILURE_GONE;
     if (counts_as_gone(b, m, request))
         return FAILURE_GONE;
-    if (m->state == MESSAGE_DEAD ||
-        !accepts_handle(m, request, handle, b->clock.time_ms))
+    if (m->state == MESSAGE_DEAD || !accepts_handle(m, request, handle, b->clock.time_ms))
         return FAILURE_NO_LEASE;
     *ret_message = m;
     return 0;
@@ -236,14 +227,13 @@ extend(struct broker *b, struct message *m, struct api_request *request, unsigne
         uint64_t batch = lease_extend(b, m, secs, is_renewed, api_credential(request));
         /* Record which consumer has the lease. That is still unknown if an earlier
          * leader granted the lease. */
-        m->poller = poller_note_request(b, leader_queue_of(m->queue), request->key,
-                                        &request->identity);
+        m->poller =
+            poller_note_request(b, leader_queue_of(m->queue), request->key, &request->identity);
         request->results[i].lease = m->delivery.lease;
         return batch;
     }
-    return m->state == MESSAGE_LEASED
-               ? requeue_released(b, m, RETURN_RELEASED, b->clock.time_ms)
-               : batch_required_for_read(b);
+    return m->state == MESSAGE_LEASED ? requeue_released(b, m, RETURN_RELEASED, b->clock.time_ms)
+                                      : batch_required_for_read(b);
 }
 
 /* Deletes m and returns the batch that the reply waits for. If a connected consumer has

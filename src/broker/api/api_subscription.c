@@ -17,9 +17,9 @@
 #include "broker/api/api.h"
 
 #include "base/topic_name.h"
+#include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/grants.h"
-#include "broker/internal.h"
 #include "broker/topic/rewind.h"
 #include "broker/topic/topics.h"
 #include "rpc/api_subscription.h"
@@ -27,10 +27,7 @@
 /* Returns true if the client has any of the permissions in `needed` on the named queue or
  * topic, which need not exist. */
 static bool
-allows(const struct broker *b,
-       const struct api_request *request,
-       struct slice name,
-       uint8_t needed)
+allows(const struct broker *b, const struct api_request *request, struct slice name, uint8_t needed)
 {
     struct access_verdict verdict;
     return request->viewer == NULL ||
@@ -50,8 +47,7 @@ allows_topic(const struct broker *b,
 static bool
 is_policy(const struct subscription_options *options)
 {
-    return options->language == FILTER_SNS_ATTRIBUTES ||
-           options->language == FILTER_SNS_BODY;
+    return options->language == FILTER_SNS_ATTRIBUTES || options->language == FILTER_SNS_BODY;
 }
 
 static enum api_replay_status
@@ -62,8 +58,7 @@ replay_status_of(const struct subscription *sub)
         return API_REPLAY_FAILED;
     if (position->rewind.has_ended || !position_is_replaying(position))
         return API_REPLAY_COMPLETED;
-    return position->is_paused || sub->queue == NULL ? API_REPLAY_PENDING
-                                                     : API_REPLAY_RUNNING;
+    return position->is_paused || sub->queue == NULL ? API_REPLAY_PENDING : API_REPLAY_RUNNING;
 }
 
 /* Returns the description of a subscription, which borrows from the subscription. */
@@ -154,15 +149,14 @@ store_with_replay(struct broker *b,
     bool is_new = sub == NULL;
     if (starts && !api_topic_has_archive_policy(topic))
         return FAILURE_SETTING;
-    unsigned code =
-        starts ? rewind_check(b, topic, wanted->queue, wanted->replay_from_ms) : 0;
+    unsigned code = starts ? rewind_check(b, topic, wanted->queue, wanted->replay_from_ms) : 0;
     if (code != 0)
         return code;
     batch_pin(b);
     code = store(b, topic, sub, wanted, request);
     /* A change invalidates `sub` and the texts that `wanted` borrows from it. */
-    sub = is_new ? subscription_find(topic, wanted->queue)
-                 : subscription_find_id(topic, &wanted->id);
+    sub =
+        is_new ? subscription_find(topic, wanted->queue) : subscription_find_id(topic, &wanted->id);
     if (code == 0 && starts)
         rewind_start(b, sub, wanted->replay_from_ms, wanted->replay_until_ms);
     else if (code == 0)
@@ -176,10 +170,8 @@ static bool
 differs(const struct api_subscription *current, const struct api_subscription *given)
 {
     return ((given->sets & API_SETS_RAW) != 0 && given->is_raw != current->is_raw) ||
-           ((given->sets & API_SETS_SCOPE) != 0 &&
-            given->filters_body != current->filters_body) ||
-           ((given->sets & API_SETS_POLICY) != 0 &&
-            !slice_equal(given->policy, current->policy)) ||
+           ((given->sets & API_SETS_SCOPE) != 0 && given->filters_body != current->filters_body) ||
+           ((given->sets & API_SETS_POLICY) != 0 && !slice_equal(given->policy, current->policy)) ||
            ((given->sets & API_SETS_REPLAY) != 0 &&
             !slice_equal(given->replay_policy, current->replay_policy)) ||
            ((given->sets & API_SETS_FALLBACK) != 0 &&
@@ -199,12 +191,10 @@ create(struct broker *b,
     if (topic == NULL)
         return FAILURE_NO_TOPIC;
     request->is_new = subscription_find(topic, given->queue) == NULL;
-    unsigned code =
-        request->is_new ? store_with_replay(b, topic, NULL, given, request) : 0;
+    unsigned code = request->is_new ? store_with_replay(b, topic, NULL, given, request) : 0;
     if (code != 0)
         return code;
-    struct api_subscription current =
-        description_of(subscription_find(topic, given->queue));
+    struct api_subscription current = description_of(subscription_find(topic, given->queue));
     if (differs(&current, given))
         return FAILURE_BOUND;
     api_subscription_put(&request->names, &(struct api_subscription){.id = current.id});
@@ -220,8 +210,7 @@ change(struct broker *b,
        struct api_request *request)
 {
     struct api_subscription wanted = description_of(sub);
-    if ((given->sets != API_SETS_RAW &&
-         !allows_topic(b, request, sub->topic, ACCESS_TO_SET)) ||
+    if ((given->sets != API_SETS_RAW && !allows_topic(b, request, sub->topic, ACCESS_TO_SET)) ||
         ((given->sets & (API_SETS_RAW | API_SETS_FALLBACK | API_SETS_REPLAY)) != 0 &&
          !allows(b, request, wanted.queue, ACCESS_TO_SET)))
         return FAILURE_DENIED;
@@ -252,16 +241,13 @@ change(struct broker *b,
 }
 
 static unsigned
-unsubscribe(struct broker *b,
-            const struct subscription *sub,
-            struct api_request *request)
+unsubscribe(struct broker *b, const struct subscription *sub, struct api_request *request)
 {
     /* If an admin command created the subscription, deleting it requires the same
      * permission as `subscription unbind`. Otherwise a client that may only manage a
      * dedicated queue could remove that queue from the control of the topic's
      * administrators. */
-    uint8_t on_queue =
-        sub->fields.options.outlives_queue ? ACCESS_TO_SET : ACCESS_ADMIN;
+    uint8_t on_queue = sub->fields.options.outlives_queue ? ACCESS_TO_SET : ACCESS_ADMIN;
     if (!allows_topic(b, request, sub->topic, ACCESS_TO_SET) &&
         !allows(b, request, sub->fields.queue, on_queue))
         return FAILURE_DENIED;
@@ -270,9 +256,7 @@ unsubscribe(struct broker *b,
 }
 
 static unsigned
-describe(const struct broker *b,
-         const struct subscription *sub,
-         struct api_request *request)
+describe(const struct broker *b, const struct subscription *sub, struct api_request *request)
 {
     if (!allows_topic(b, request, sub->topic, ACCESS_TO_SEE) &&
         !allows(b, request, sub->fields.queue, ACCESS_ANY))
@@ -293,8 +277,7 @@ list_topic(const struct broker *b,
 {
     const struct topic *t = topic->topic;
     bool sees_all = allows_topic(b, request, topic, ACCESS_TO_SEE);
-    for (uint32_t i = topic_subscription_from(t, after, true);
-         i < t->subscription_count; i++) {
+    for (uint32_t i = topic_subscription_from(t, after, true); i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         work_charge(b, WORK_VISIT_STEPS);
         if (!sees_all && !allows(b, request, sub->fields.queue, ACCESS_ANY))
@@ -321,8 +304,7 @@ list(const struct broker *b,
     uint32_t left = API_TOPIC_PAGE;
     if (request->queue_size > 0) {
         /* Without this check, the reply would tell any client whether the topic exists. */
-        if (!allows(b, request, slice_of(request->queue, request->queue_size),
-                    ACCESS_ANY))
+        if (!allows(b, request, slice_of(request->queue, request->queue_size), ACCESS_ANY))
             return FAILURE_DENIED;
         if (topic == NULL)
             return FAILURE_NO_TOPIC;
@@ -342,16 +324,14 @@ static unsigned
 execute(struct broker *b, const struct queue *topic, struct api_request *request)
 {
     struct api_subscription given;
-    struct reader r =
-        reader_of(slice_of(request->subscription.data, request->subscription.size));
+    struct reader r = reader_of(slice_of(request->subscription.data, request->subscription.size));
     if (!api_subscription_next(&r, &given))
         return FAILURE_ARGUMENT;
     if (request->operation == API_SUBSCRIPTION_CREATE)
         return create(b, topic, &given, request);
     if (request->operation == API_SUBSCRIPTION_LIST)
         return list(b, topic, &given, request);
-    const struct subscription *sub =
-        topic == NULL ? NULL : subscription_find_id(topic, &given.id);
+    const struct subscription *sub = topic == NULL ? NULL : subscription_find_id(topic, &given.id);
     if (sub == NULL)
         return FAILURE_NO_SUBSCRIPTION;
     if (request->operation == API_SUBSCRIPTION_SET)
@@ -362,9 +342,7 @@ execute(struct broker *b, const struct queue *topic, struct api_request *request
 }
 
 void
-api_subscription(struct broker *b,
-                 const struct queue *topic,
-                 struct api_request *request)
+api_subscription(struct broker *b, const struct queue *topic, struct api_request *request)
 {
     unsigned code = execute(b, topic, request);
     api_finish(b, request, code, batch_required_for_read(b));

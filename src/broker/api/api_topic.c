@@ -4,9 +4,9 @@
 
 #include "base/mem.h"
 #include "base/topic_name.h"
-#include "broker/tenant/access.h"
-#include "broker/internal.h"
 #include "broker/admin/metadata.h"
+#include "broker/internal.h"
+#include "broker/tenant/access.h"
 #include "broker/topic/topics.h"
 
 #include <string.h>
@@ -60,8 +60,7 @@ describe(const struct broker *b, const struct queue *topic, struct api_request *
 bool
 api_topic_has_archive_policy(const struct queue *topic)
 {
-    return metadata_attribute(metadata_slice(topic->metadata), METADATA_ARCHIVE_POLICY)
-               .size > 0;
+    return metadata_attribute(metadata_slice(topic->metadata), METADATA_ARCHIVE_POLICY).size > 0;
 }
 
 const struct queue *
@@ -69,8 +68,7 @@ api_topic_from(const struct broker *b, struct slice name, bool strictly)
 {
     char stored[STORED_NAME_BYTES + 1];
     struct slice from = name_of_topic(name, stored);
-    const struct queue *q =
-        from.size == 0 ? NULL : state_queue_from(b->state, from, strictly);
+    const struct queue *q = from.size == 0 ? NULL : state_queue_from(b->state, from, strictly);
     return q != NULL && q->topic != NULL ? q : NULL;
 }
 
@@ -80,8 +78,7 @@ static void
 list(const struct broker *b, struct api_request *request)
 {
     uint32_t left = API_TOPIC_PAGE;
-    const struct queue *q =
-        api_topic_from(b, slice_of(request->after, request->after_size), true);
+    const struct queue *q = api_topic_from(b, slice_of(request->after, request->after_size), true);
     for (; q != NULL && q->topic != NULL; q = state_queue_next(q)) {
         work_charge(b, WORK_VISIT_STEPS);
         if (name_is_reserved(slice_from_text(q->name)) ||
@@ -103,8 +100,7 @@ api_topic(struct broker *b, const struct queue *topic, struct api_request *reque
     if (request->operation == API_TOPIC_LIST) {
         list(b, request);
     } else if (request->operation == API_TOPIC_CREATE) {
-        code =
-            topic != NULL ? api_queue_compare(topic, request) : create_new(b, request);
+        code = topic != NULL ? api_queue_compare(topic, request) : create_new(b, request);
         batch = batch_required_for_read(b);
     } else if (topic == NULL) {
         code = FAILURE_NO_TOPIC;

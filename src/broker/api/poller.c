@@ -54,8 +54,7 @@ evict(struct pollers *all)
         if (group->count > largest->count)
             largest = group;
     }
-    poller_free(all,
-                CONTAINER_OF(list_first(&largest->recent), struct poller, in_group));
+    poller_free(all, CONTAINER_OF(list_first(&largest->recent), struct poller, in_group));
 }
 
 /* Returns the group that contains the pollers of an access key, and creates the group
@@ -64,8 +63,7 @@ static struct poller_group *
 group_of(struct pollers *all, uint32_t access_key)
 {
     LIST_FOREACH (node, &all->groups)
-        if (CONTAINER_OF(node, struct poller_group, in_groups)->access_key ==
-            access_key)
+        if (CONTAINER_OF(node, struct poller_group, in_groups)->access_key == access_key)
             return CONTAINER_OF(node, struct poller_group, in_groups);
     struct poller_group *group = mem_calloc(1, sizeof *group);
     group->access_key = access_key;
@@ -84,8 +82,8 @@ poller_note_request(struct broker *b,
     const struct poller_key key = {lq->queue, identity};
     uint64_t hash = map_hash(identity, sizeof *identity) + lq->queue->number;
     struct map_node *node = map_find(&all->table, hash, &key, has_key);
-    struct poller *p = node != NULL ? CONTAINER_OF(node, struct poller, in_table)
-                                    : mem_try_alloc(sizeof *p);
+    struct poller *p =
+        node != NULL ? CONTAINER_OF(node, struct poller, in_table) : mem_try_alloc(sizeof *p);
     if (p == NULL)
         return 0;
     if (node != NULL) {
@@ -122,7 +120,6 @@ poller_next(const struct queue *q, const struct poller *after)
         return NULL;
     const struct list_node *next =
         after != NULL ? after->in_leader_queue.next : lq->pollers.head.next;
-    return next == &lq->pollers.head
-               ? NULL
-               : CONTAINER_OF(next, const struct poller, in_leader_queue);
+    return next == &lq->pollers.head ? NULL
+                                     : CONTAINER_OF(next, const struct poller, in_leader_queue);
 }

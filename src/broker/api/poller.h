@@ -32,14 +32,14 @@ struct poller {
 };
 
 struct pollers {
-    struct map table; /* All pollers, by queue and identity. */
-    struct list
-        groups; /* One struct poller_group for each access key that has pollers. */
+    struct map table;   /* All pollers, by queue and identity. */
+    struct list groups; /* One struct poller_group for each access key that has pollers. */
     uint64_t last_number;
 };
 
-/* Records a request of the client with this identity, and returns the number of its poller.
- * Creates the poller for the access key with the number access_key if necessary. Returns 0 if memory is exhausted. */
+/* Records a request of the client with this identity, and returns the number of its poller. Creates
+ * the poller for the access key with the number access_key if necessary. Returns 0 if memory is
+ * exhausted. */
 uint64_t poller_note_request(struct broker *b,
                              struct leader_queue *lq,
                              uint32_t access_key,

@@ -33,8 +33,7 @@ struct attempts {
 static bool
 has_hash(const void *hash, const struct map_node *node)
 {
-    return CONTAINER_OF(node, struct attempt, in_by_hash)->hash ==
-           *(const uint64_t *)hash;
+    return CONTAINER_OF(node, struct attempt, in_by_hash)->hash == *(const uint64_t *)hash;
 }
 
 /* Returns the attempt whose id has the hash in `value`, or NULL. `value` is an
@@ -43,8 +42,7 @@ static struct attempt *
 lookup(const struct attempts *attempts, uint64_t value)
 {
     uint64_t hash = value & ~POSITION_MASK;
-    struct map_node *node =
-        map_find(&attempts->by_hash, map_hash_u64(hash), &hash, has_hash);
+    struct map_node *node = map_find(&attempts->by_hash, map_hash_u64(hash), &hash, has_hash);
     return node == NULL ? NULL : CONTAINER_OF(node, struct attempt, in_by_hash);
 }
 
@@ -62,8 +60,7 @@ attempt_free(struct attempts *attempts, struct attempt *attempt)
 static struct attempt *
 attempt_new(struct attempts *attempts, uint64_t value, unsigned count)
 {
-    struct attempt *attempt =
-        mem_calloc(1, sizeof *attempt + count * sizeof attempt->handles[0]);
+    struct attempt *attempt = mem_calloc(1, sizeof *attempt + count * sizeof attempt->handles[0]);
     attempt->hash = value & ~POSITION_MASK;
     attempt->count = (uint8_t)count;
     map_insert(&attempts->by_hash, &attempt->in_by_hash, map_hash_u64(attempt->hash));
@@ -95,8 +92,7 @@ load_message(struct attempts *attempts, const struct message *m)
             memcpy(attempt->handles, old->handles, old->count * sizeof old->handles[0]);
         attempt_free(attempts, old);
     }
-    attempt->handles[position - 1] =
-        (struct api_receipt_handle){m->id, m->delivery.lease};
+    attempt->handles[position - 1] = (struct api_receipt_handle){m->id, m->delivery.lease};
 }
 
 static struct attempts *
@@ -109,8 +105,7 @@ attempts_of(struct leader_queue *lq)
     list_init(&lq->attempts->all);
     /* bound: the queue's leased messages. The loop runs only when the index is
      * built. */
-    for (const struct message *m = leased_first(lq->queue); m != NULL;
-         m = leased_next(m))
+    for (const struct message *m = leased_first(lq->queue); m != NULL; m = leased_next(m))
         load_message(lq->attempts, m);
     return lq->attempts;
 }
@@ -128,8 +123,8 @@ get_messages(const struct broker *b,
     for (unsigned i = 0; i < attempt->count; i++) {
         struct message *m = queue_message(q, &attempt->handles[i].id);
         if (m == NULL || m->state != MESSAGE_LEASED ||
-            m->delivery.lease != attempt->handles[i].lease ||
-            m->until_ms != attempt->until_ms || message_is_expired(m, now_ms))
+            m->delivery.lease != attempt->handles[i].lease || m->until_ms != attempt->until_ms ||
+            message_is_expired(m, now_ms))
             return false;
         ret_messages[i] = m;
     }
@@ -145,15 +140,12 @@ attempts_lease_value(const struct api_request *request)
 }
 
 void
-attempts_add(struct broker *b,
-             struct leader_queue *lq,
-             const struct api_request *request)
+attempts_add(struct broker *b, struct leader_queue *lq, const struct api_request *request)
 {
     struct attempts *attempts = attempts_of(lq);
     attempt_free(attempts, lookup(attempts, request->attempt));
     (void)attempts_prune(b, lq, 2);
-    struct attempt *attempt =
-        attempt_new(attempts, request->attempt, request->message_count);
+    struct attempt *attempt = attempt_new(attempts, request->attempt, request->message_count);
     attempt->begun_ms = b->clock.time_ms;
     attempt->until_ms = request->messages[0].until_ms;
     for (unsigned i = 0; i < attempt->count; i++)
@@ -167,15 +159,12 @@ attempts_find(const struct broker *b,
               struct message *ret_messages[API_ENTRIES])
 {
     const struct attempt *attempt = lookup(attempts_of(lq), request->attempt);
-    return attempt != NULL && get_messages(b, lq->queue, attempt, ret_messages)
-               ? attempt->count
-               : 0;
+    return attempt != NULL && get_messages(b, lq->queue, attempt, ret_messages) ? attempt->count
+                                                                                : 0;
 }
 
 void
-attempts_extend(struct leader_queue *lq,
-                const struct api_request *request,
-                uint64_t until_ms)
+attempts_extend(struct leader_queue *lq, const struct api_request *request, uint64_t until_ms)
 {
     lookup(lq->attempts, request->attempt)->until_ms = until_ms;
 }
@@ -186,10 +175,9 @@ attempts_prune(const struct broker *b, struct leader_queue *lq, unsigned max)
     struct attempts *attempts = lq->attempts;
     struct message *messages[API_ENTRIES];
     unsigned freed = 0;
-    for (uint64_t left = attempts == NULL ? 0 : min_u64(max, attempts->by_hash.count);
-         left > 0; left--) {
-        struct attempt *attempt =
-            CONTAINER_OF(list_first(&attempts->all), struct attempt, in_all);
+    for (uint64_t left = attempts == NULL ? 0 : min_u64(max, attempts->by_hash.count); left > 0;
+         left--) {
+        struct attempt *attempt = CONTAINER_OF(list_first(&attempts->all), struct attempt, in_all);
         work_charge(b, WORK_VISIT_STEPS * attempt->count);
         if (get_messages(b, lq->queue, attempt, messages)) {
             list_remove(&attempt->in_all);

@@ -27,22 +27,19 @@ struct message;
 /* Returns the value of record_lease.attempt for the next message that is added to the reply of
  * this request. Returns 0 if the request has no attempt id. */
 uint64_t attempts_lease_value(const struct api_request *request);
-/* Adds the messages of the request's reply to the index, in place of an earlier attempt with the same
- * id. The request must have an attempt id, and its reply must have a message. */
-void attempts_add(struct broker *b,
-                  struct leader_queue *lq,
-                  const struct api_request *request);
+/* Adds the messages of the request's reply to the index, in place of an earlier attempt with the
+ * same id. The request must have an attempt id, and its reply must have a message. */
+void attempts_add(struct broker *b, struct leader_queue *lq, const struct api_request *request);
 /* Stores the messages of the attempt that the request repeats in ret_messages, in the order of the
- * first reply, and returns their number. Returns 0 if there is no such attempt that can be repeated. */
+ * first reply, and returns their number. Returns 0 if there is no such attempt that can be
+ * repeated. */
 unsigned attempts_find(const struct broker *b,
                        struct leader_queue *lq,
                        const struct api_request *request,
                        struct message *ret_messages[API_ENTRIES]);
 /* Records that a repeated request has extended the leases of its attempt to until_ms.
  * Call it only directly after attempts_find() has found the request's attempt. */
-void attempts_extend(struct leader_queue *lq,
-                     const struct api_request *request,
-                     uint64_t until_ms);
+void attempts_extend(struct leader_queue *lq, const struct api_request *request, uint64_t until_ms);
 /* Checks up to `max` attempts and frees those that can no longer be repeated. Returns false if it
  * has freed `max` attempts, in which case the caller should call it again soon. */
 bool attempts_prune(const struct broker *b, struct leader_queue *lq, unsigned max);

@@ -10,9 +10,9 @@
 #include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
 #include "broker/backlog/backlog_reader.h"
+#include "broker/backlog/page_records.h"
 #include "broker/delivery/expiry.h"
 #include "broker/internal.h"
-#include "broker/backlog/page_records.h"
 
 #define CHUNK_BYTES    (256u << 10)
 #define QUIET_RETRY_MS 2
@@ -45,8 +45,7 @@ is_expired(const struct queue *q,
     uint64_t keep_ms =
         1000 * q->settings[g->stream.kind == BACKLOG_DEAD ? SETTING_DLQ_RETENTION_SECS
                                                           : SETTING_RETENTION_SECS];
-    return (keep_ms != 0 && times.retained_ms + keep_ms < now_ms) ||
-           times.ttl_end_ms <= now_ms;
+    return (keep_ms != 0 && times.retained_ms + keep_ms < now_ms) || times.ttl_end_ms <= now_ms;
 }
 
 static struct expiry_times
@@ -64,8 +63,8 @@ times_of(const struct message *m)
     uint64_t since_ms = message_retained_since_ms(m);
     if (m->state == MESSAGE_DEAD)
         return (struct expiry_times){m->dead_ms, UINT64_MAX};
-    return (struct expiry_times){
-        since_ms, message_has_ttl(m) ? since_ms + m->fields.ttl_ms : UINT64_MAX};
+    return (struct expiry_times){since_ms,
+                                 message_has_ttl(m) ? since_ms + m->fields.ttl_ms : UINT64_MAX};
 }
 
 /* Returns the first segment with an id above `after` that may contain an expired
@@ -85,10 +84,9 @@ drop_expired(struct broker *b, struct leader_queue *lq)
     struct queue *q = lq->queue;
     struct bytes ids = {0};
     uint32_t count = 0;
-    for (struct tree_node *n = tree_first(&q->segments);
-         n != NULL && count < BACKLOG_PAGE_MESSAGES; n = tree_next(n)) {
-        const struct backlog_segment *g =
-            CONTAINER_OF(n, struct backlog_segment, in_segments);
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL && count < BACKLOG_PAGE_MESSAGES;
+         n = tree_next(n)) {
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
         struct expiry_times latest = {g->max_retained_ms, g->max_ttl_end_ms};
         if (!is_expired(q, g, latest, b->clock.time_ms))
             continue;
@@ -96,8 +94,7 @@ drop_expired(struct broker *b, struct leader_queue *lq)
         count++;
     }
     if (count > 0) {
-        (void)pager_drop_segments(b, lq, (const void *)ids.data, count,
-                                  REMOVED_EXPIRED);
+        (void)pager_drop_segments(b, lq, (const void *)ids.data, count, REMOVED_EXPIRED);
         notifications_schedule(b, lq);
     }
     bytes_fini(&ids);
@@ -235,8 +232,7 @@ backlog_expiry_step(struct broker *b, struct leader_queue *lq)
         timer_set(b, timer, now_ms + QUIET_RETRY_MS);
         return;
     }
-    struct backlog_segment *g =
-        pass->is_reading ? backlog_find(q, pass->reader.segment) : NULL;
+    struct backlog_segment *g = pass->is_reading ? backlog_find(q, pass->reader.segment) : NULL;
     if (g == NULL) {
         g = next_due(q, pass->reader.segment, now_ms);
         if (g == NULL) {

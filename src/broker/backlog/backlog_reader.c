@@ -14,9 +14,7 @@
 #define RETRY_LOST_MS   10000
 
 void
-backlog_reader_init(struct backlog_reader *reader,
-                    enum read_class class,
-                    struct timer *timer)
+backlog_reader_init(struct backlog_reader *reader, enum read_class class, struct timer *timer)
 {
     *reader = (struct backlog_reader){.unavailable_ms = READER_UNAVAILABLE_MS,
                                       .read = {.class = class, .timer = timer}};
@@ -50,9 +48,7 @@ backlog_reader_seek(struct broker *b,
 }
 
 static void
-request_chunk(struct broker *b,
-              struct backlog_reader *reader,
-              const struct backlog_segment *g)
+request_chunk(struct broker *b, struct backlog_reader *reader, const struct backlog_segment *g)
 {
     /* Read a little beyond a large message, to learn the size of the next message. */
     uint32_t size_bytes = reader->need_bytes + CHUNK_MIN_BYTES;
@@ -75,9 +71,7 @@ request_chunk(struct broker *b,
 /* Starts to read the next chunk unless a read is pending. If a failed read may not be
  * retried yet, sets the owner's timer to the time of the retry instead. */
 static enum reader_result
-await_chunk(struct broker *b,
-            struct backlog_reader *reader,
-            const struct backlog_segment *g)
+await_chunk(struct broker *b, struct backlog_reader *reader, const struct backlog_segment *g)
 {
     uint64_t now_ms = b->clock.time_ms;
     if (reader->read.state == READ_DONE)
@@ -88,8 +82,8 @@ await_chunk(struct broker *b,
         timer_advance(b, reader->read.timer, reader->retry_ms);
     else if (reader->read.state == READ_IDLE)
         request_chunk(b, reader, g);
-    bool is_unavailable = reader->failing_ms != 0 &&
-                          now_ms >= reader->failing_ms + reader->unavailable_ms;
+    bool is_unavailable =
+        reader->failing_ms != 0 && now_ms >= reader->failing_ms + reader->unavailable_ms;
     return reader->is_lost || is_unavailable ? READER_UNREADABLE : READER_WAIT;
 }
 
@@ -121,8 +115,7 @@ decode(struct backlog_reader *reader,
     enum status status = stored_message_next(&rest, g->id, ret_stored);
     if (status == ST_AGAIN)
         reader->need_bytes = size_bytes;
-    if (status == ST_OK &&
-        (ret_stored->queue != g->queue || ret_stored->number >= g->count))
+    if (status == ST_OK && (ret_stored->queue != g->queue || ret_stored->number >= g->count))
         return ST_CORRUPT;
     return status;
 }
@@ -134,8 +127,7 @@ static void
 skip_corrupt(struct backlog_reader *reader, struct slice rest)
 {
     uint32_t at = 1;
-    while (at + PREFIX_BYTES <= rest.size &&
-           get_u32(rest.data + at + 4) != reader->offset + at)
+    while (at + PREFIX_BYTES <= rest.size && get_u32(rest.data + at + 4) != reader->offset + at)
         at++;
     reader->offset += at;
 }
@@ -153,23 +145,20 @@ backlog_reader_next(struct broker *b,
     /* The loop ends because each iteration skips at least one byte of the chunk. */
     while (read->bytes != NULL && reader->offset < g->size_bytes) {
         uint32_t used = reader->offset - read->request.offset;
-        struct slice rest =
-            slice_of(read->bytes->data + used, read->bytes->size - used);
+        struct slice rest = slice_of(read->bytes->data + used, read->bytes->size - used);
         enum status status = decode(reader, g, rest, ret_stored);
         reader->failing_ms = 0;
         if (status == ST_AGAIN)
             break;
-        bool is_intact =
-            status == ST_OK && (!backlog_has_message(g, ret_stored->number) ||
-                                stored_message_is_intact(ret_stored));
+        bool is_intact = status == ST_OK && (!backlog_has_message(g, ret_stored->number) ||
+                                             stored_message_is_intact(ret_stored));
         reader->is_suspect = !is_intact && !read->request.is_suspect;
         if (reader->is_suspect)
             break;
         if (status == ST_OK) {
             reader->is_lost = false;
             /* The checksum is the only pass over the body. */
-            work_charge(b, 2 * WORK_VISIT_STEPS +
-                               ret_stored->encoded.size / (8 * WORK_STEP_BYTES));
+            work_charge(b, 2 * WORK_VISIT_STEPS + ret_stored->encoded.size / (8 * WORK_STEP_BYTES));
             reader->offset += (uint32_t)ret_stored->encoded.size;
             return is_intact ? READER_MESSAGE : READER_CORRUPT_BODY;
         }

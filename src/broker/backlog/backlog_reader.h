@@ -53,9 +53,7 @@ struct backlog_reader {
 
 /* Initializes a reader whose reads belong to `class`. `timer` is the owner's timer. The
  * reader only ever moves it to an earlier time. */
-void backlog_reader_init(struct backlog_reader *reader,
-                         enum read_class class,
-                         struct timer *timer);
+void backlog_reader_init(struct backlog_reader *reader, enum read_class class, struct timer *timer);
 
 /* Positions the reader at `offset` in the segment, which must be the offset of a stored
  * message or the segment's size. Keeps a pending or finished read that includes that

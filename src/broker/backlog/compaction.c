@@ -91,8 +91,7 @@ is_unused(const struct broker *b, const struct backlog_segment *g)
 static bool
 is_small(const struct broker *b, const struct backlog_segment *g)
 {
-    return g != NULL && g->left.stored_bytes < b->pager.limits.segment_bytes / 8 &&
-           is_unused(b, g);
+    return g != NULL && g->left.stored_bytes < b->pager.limits.segment_bytes / 8 && is_unused(b, g);
 }
 
 /* Examines the next segments, and begins to compact the first one that needs it. */
@@ -139,8 +138,7 @@ page_in_chunk(struct broker *b, struct leader_queue *lq, struct backlog_segment 
     if (c->reader.offset < g->front.offset)
         backlog_reader_seek(b, &c->reader, g, g->front.offset, CHUNK_BYTES);
     page_in_begin(&builder, g, pager_available(b, g, MEMORY_SPARE));
-    while ((result = backlog_reader_next(b, &c->reader, g, &stored)) <=
-           READER_CORRUPT_BODY)
+    while ((result = backlog_reader_next(b, &c->reader, g, &stored)) <= READER_CORRUPT_BODY)
         if (!page_in_add(&builder, g, &stored, true))
             break;
     if (builder.count > 0)

@@ -19,9 +19,9 @@
 #include "base/mem.h"
 #include "broker/api/api.h"
 #include "broker/backlog/backlog_reader.h"
+#include "broker/backlog/resident_walk.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
-#include "broker/backlog/resident_walk.h"
 
 #define FETCHES_MAX     16
 #define CHUNK_BYTES     (1u << 20)
@@ -144,10 +144,7 @@ free_fetch(struct step *s)
 
 /* Requests that quota_bytes are paged in from g, in reads of about chunk_bytes. */
 static void
-request(struct step *s,
-        const struct backlog_segment *g,
-        uint64_t quota_bytes,
-        uint64_t chunk_bytes)
+request(struct step *s, const struct backlog_segment *g, uint64_t quota_bytes, uint64_t chunk_bytes)
 {
     struct fetch *fetch = find_fetch(s->in, g->id);
     if (fetch == NULL && (fetch = free_fetch(s)) == NULL)
@@ -209,8 +206,7 @@ measure_before(struct step *s,
         bool is_behind = backlog_precedes(g, m);
         /* A walk in id order must not stop at a redriven message, which can have a low
          * id although it is delivered after the segment's first message. */
-        if (is_behind &&
-            (walk->index != WALK_IDS || uuid_compare(&m->id, &g->front.id) > 0))
+        if (is_behind && (walk->index != WALK_IDS || uuid_compare(&m->id, &g->front.id) > 0))
             break;
         if (!is_behind && m->state == MESSAGE_WAITING)
             bytes += message_cost_bytes(m);
@@ -244,8 +240,7 @@ plan_stream(struct step *s,
             break;
         uint64_t share_bytes = merge_share_bytes(s, g);
         uint64_t quota_bytes = min_u64(window.high_bytes - bytes, share_bytes);
-        bool reads_ahead =
-            share_bytes == UINT64_MAX && window.low_bytes >= LINGER_BYTES;
+        bool reads_ahead = share_bytes == UINT64_MAX && window.low_bytes >= LINGER_BYTES;
         request(s, g, quota_bytes, reads_ahead ? window.high_bytes : quota_bytes);
         if (g->leader.is_unreadable)
             break;
@@ -302,8 +297,8 @@ static void
 plan_look_ahead(struct step *s)
 {
     struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
-    bool has_share = s->q->settings[SETTING_KEY_MODE] == KEY_MODE_FAIR &&
-                     keys_are_active(s->q) && s->in->share_bytes > 0 &&
+    bool has_share = s->q->settings[SETTING_KEY_MODE] == KEY_MODE_FAIR && keys_are_active(s->q) &&
+                     s->in->share_bytes > 0 &&
                      s->in->share_bytes >= (int64_t)s->window.low_bytes / 4;
     if (g == NULL || is_fetching(s->in, g) || !(s->is_starved || has_share))
         return;
@@ -331,8 +326,7 @@ static void
 plan_due_delays(struct step *s)
 {
     struct backlog_segment *g = backlog_first_due_delay(s->q, s->now_ms);
-    if (g == NULL || is_fetching(s->in, g) ||
-        (!s->is_starved && s->in->share_bytes <= 0))
+    if (g == NULL || is_fetching(s->in, g) || (!s->is_starved && s->in->share_bytes <= 0))
         return;
     struct window window = adapt_window(s, g);
     window.high_bytes = max_u64(window.high_bytes, reply_bytes(s));
@@ -353,8 +347,7 @@ plan_shared(struct step *s)
     uint64_t bytes = 0;
     for (; g != NULL && g->stream.kind != BACKLOG_DEAD && g->stream.key_size == 0;
          g = backlog_from_stream(s->q, &g->stream, true)) {
-        for (; m != NULL && m->fields.priority < g->stream.priority &&
-               bytes < s->window.low_bytes;
+        for (; m != NULL && m->fields.priority < g->stream.priority && bytes < s->window.low_bytes;
              m = waiting_due(s->q, m, s->now_ms), s->visits++)
             bytes += message_cost_bytes(m);
         struct resident_walk walk =
@@ -391,8 +384,8 @@ share_window(const struct step *s, struct window window)
 static bool
 plan_key_search(struct step *s, struct backlog_segment *g)
 {
-    if (s->q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR ||
-        !selective_is_starved(s->lq) || !is_due(g, s->now_ms))
+    if (s->q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR || !selective_is_starved(s->lq) ||
+        !is_due(g, s->now_ms))
         return false;
     if (!pager_may_look_ahead(s->b, s->q)) {
         s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
@@ -408,12 +401,10 @@ static void
 plan_key(struct step *s, struct backlog_segment *g)
 {
     struct slice key = backlog_stream_key(&g->stream);
-    if (!is_due(g, s->now_ms + LEAD_MS) || is_fetching(s->in, g) ||
-        plan_key_search(s, g))
+    if (!is_due(g, s->now_ms + LEAD_MS) || is_fetching(s->in, g) || plan_key_search(s, g))
         return;
     const struct tree *members = keys_members(s->q, key, g->stream.priority);
-    struct resident_walk walk = {WALK_KEY,
-                                 members == NULL ? NULL : tree_first(members)};
+    struct resident_walk walk = {WALK_KEY, members == NULL ? NULL : tree_first(members)};
     struct window window = pager_window_of(s->b, s->q, g->leader.window_bytes);
     uint64_t min_bytes = is_next_key(s, key) ? reply_bytes(s) : 0;
     uint64_t low_bytes = max_u64(window.low_bytes, min_bytes);
@@ -426,8 +417,7 @@ plan_key(struct step *s, struct backlog_segment *g)
         (uses_share && s->in->share_bytes <= 0))
         return;
     bool is_ample = pager_is_below(s->b, s->q, LOOK_AHEAD_AMPLE);
-    if (!is_ample &&
-        (bytes > min_bytes || keys_is_blocked(s->q, key, g->front.order, s->now_ms)))
+    if (!is_ample && (bytes > min_bytes || keys_is_blocked(s->q, key, g->front.order, s->now_ms)))
         return;
     window = adapt_window(s, g);
     if (!is_ample)
@@ -448,13 +438,11 @@ plan_keys(struct step *s)
     /* No shared stream sorts after this value, so a search from it finds the key
      * streams. */
     const struct backlog_stream shared = {
-        .kind = keys_keep_order(s->q) ? BACKLOG_ORDERED : BACKLOG_WAITING,
-        .priority = UINT8_MAX};
+        .kind = keys_keep_order(s->q) ? BACKLOG_ORDERED : BACKLOG_WAITING, .priority = UINT8_MAX};
     struct backlog_segment *g =
         backlog_from_stream(s->q, in->is_in_keys ? &in->next_key : &shared, false);
     for (unsigned i = 0; g != NULL && g->stream.kind != BACKLOG_DEAD; i++) {
-        if (i == STEP_KEYS_MAX || free_fetch(s) == NULL ||
-            (i > 0 && !work_may_continue(s->b))) {
+        if (i == STEP_KEYS_MAX || free_fetch(s) == NULL || (i > 0 && !work_may_continue(s->b))) {
             in->next_key = g->stream;
             in->is_in_keys = true;
             return;
@@ -478,9 +466,8 @@ plan(struct step *s)
 {
     struct page_in *in = s->in;
     uint64_t delivered = s->q->totals.delivered;
-    in->share_bytes +=
-        (int64_t)min_u64((delivered - in->delivered) * pager_average_bytes(s->q) / 2,
-                         s->window.low_bytes);
+    in->share_bytes += (int64_t)min_u64((delivered - in->delivered) * pager_average_bytes(s->q) / 2,
+                                        s->window.low_bytes);
     if (in->share_bytes > (int64_t)s->window.low_bytes)
         in->share_bytes = (int64_t)s->window.low_bytes;
     in->delivered = delivered;
@@ -497,7 +484,8 @@ plan(struct step *s)
 
 /* --- Fetching --- */
 
-/* The limits of one PAGE_IN record. Its last message may exceed wanted_bytes, but not allowed_bytes. */
+/* The limits of one PAGE_IN record. Its last message may exceed wanted_bytes, but not
+ * allowed_bytes. */
 struct page_in_limits {
     uint64_t wanted_bytes;
     uint64_t allowed_bytes;
@@ -505,16 +493,12 @@ struct page_in_limits {
 
 /* Returns the limits for the fetch's next record. Both are 0 if it must wait for memory. */
 static struct page_in_limits
-limits_of(const struct step *s,
-          const struct fetch *fetch,
-          const struct backlog_segment *g)
+limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_segment *g)
 {
-    uint64_t min_bytes =
-        max_u64(g->leader.refused_bytes, message_max_cost_bytes(0, true));
+    uint64_t min_bytes = max_u64(g->leader.refused_bytes, message_max_cost_bytes(0, true));
     uint64_t allowed_bytes =
         pager_available(s->b, g, s->is_starved ? MEMORY_DELIVER : MEMORY_SPARE);
-    uint64_t max_bytes =
-        s->b->memory.has_pressure ? s->b->pager.limits.min_bytes : UINT64_MAX;
+    uint64_t max_bytes = s->b->memory.has_pressure ? s->b->pager.limits.min_bytes : UINT64_MAX;
     /* The reserve is only for the next message. A later one might have to wait for another segment,
      * and its memory could then be missing for that segment's message. */
     if (allowed_bytes < min_bytes && s->is_starved && s->q->counts.in_flight == 0 &&
@@ -525,8 +509,7 @@ limits_of(const struct step *s,
     }
     if (allowed_bytes < min_bytes || fetch->quota_bytes == 0)
         return (struct page_in_limits){0, 0};
-    return (struct page_in_limits){min_u64(fetch->quota_bytes, max_bytes),
-                                   allowed_bytes};
+    return (struct page_in_limits){min_u64(fetch->quota_bytes, max_bytes), allowed_bytes};
 }
 
 /* Pages in the data that the fetch has, within the limits, and starts its next read if it
@@ -544,10 +527,9 @@ run_fetch(struct step *s,
     bool is_done = false;
     backlog_reader_seek(s->b, reader, g, g->front.offset, reader->chunk_bytes);
     page_in_begin(&builder, g, limits.allowed_bytes);
-    while ((result = backlog_reader_next(s->b, reader, g, &stored)) <=
-           READER_CORRUPT_BODY) {
-        is_done = g->stream.kind == BACKLOG_WAITING &&
-                  stored.message.ready_ms > s->now_ms + TAKE_MS;
+    while ((result = backlog_reader_next(s->b, reader, g, &stored)) <= READER_CORRUPT_BODY) {
+        is_done =
+            g->stream.kind == BACKLOG_WAITING && stored.message.ready_ms > s->now_ms + TAKE_MS;
         bool is_wanted = !is_done && builder.memory_bytes < limits.wanted_bytes;
         g->leader.is_unreadable = false;
         if (!page_in_add(&builder, g, &stored, is_wanted) ||
@@ -558,9 +540,8 @@ run_fetch(struct step *s,
         g->leader.refused_bytes = (uint32_t)builder.refused_bytes;
     if (result == READER_UNREADABLE)
         g->leader.is_unreadable = s->lq->pager.has_had_unreadable = true;
-    fetch->quota_bytes = is_done || result == READER_END
-                             ? 0
-                             : excess_u64(fetch->quota_bytes, builder.memory_bytes);
+    fetch->quota_bytes =
+        is_done || result == READER_END ? 0 : excess_u64(fetch->quota_bytes, builder.memory_bytes);
     if (page_in_has_effect(&builder, g)) {
         s->has_progress = true;
         fetch->used_ms = s->now_ms;
@@ -581,8 +562,7 @@ run_fetch(struct step *s,
 static bool
 may_linger(const struct step *s, const struct fetch *fetch)
 {
-    return fetch->reader.chunk_bytes >= LINGER_BYTES &&
-           s->now_ms < fetch->used_ms + LINGER_MS &&
+    return fetch->reader.chunk_bytes >= LINGER_BYTES && s->now_ms < fetch->used_ms + LINGER_MS &&
            reads_free_slots(s->b, READ_PAGE_IN) > FETCHES_MAX * 2;
 }
 
@@ -593,8 +573,7 @@ run_fetches(struct step *s)
 {
     struct timer *timer = &s->lq->timers[TIMER_PAGE_IN];
     bool is_reading = false;
-    for (struct fetch *fetch = s->in->fetches; fetch < s->in->fetches + FETCHES_MAX;
-         fetch++) {
+    for (struct fetch *fetch = s->in->fetches; fetch < s->in->fetches + FETCHES_MAX; fetch++) {
         if (fetch->reader.segment == 0)
             continue;
         struct backlog_segment *g = backlog_find(s->q, fetch->reader.segment);
@@ -616,8 +595,7 @@ run_fetches(struct step *s)
         else if (fetch->quota_bytes == 0)
             timer_advance(s->b, timer, fetch->used_ms + LINGER_MS);
         else
-            is_reading =
-                is_reading || (!g->leader.is_unreadable && is_due(g, s->now_ms));
+            is_reading = is_reading || (!g->leader.is_unreadable && is_due(g, s->now_ms));
     }
     return is_reading;
 }
@@ -638,8 +616,7 @@ page_in_on_demand(struct broker *b, struct leader_queue *lq)
         return;
     if (list_is_empty(&pq->polls) &&
         (!has_waiting_segments(lq->queue) ||
-         (!leader_queue_has_demand(lq) &&
-          lq->queue->totals.delivered < pq->check_at_delivered)))
+         (!leader_queue_has_demand(lq) && lq->queue->totals.delivered < pq->check_at_delivered)))
         return;
     if (pq->page_in != NULL)
         restart_keys(pq->page_in);
@@ -650,8 +627,7 @@ static bool
 may_have_due_segment(const struct queue *q, uint64_t now_ms)
 {
     return has_waiting_segments(q) &&
-           (keys_are_active(q) ||
-            backlog_first_due(q, slice_of(NULL, 0), now_ms) != NULL);
+           (keys_are_active(q) || backlog_first_due(q, slice_of(NULL, 0), now_ms) != NULL);
 }
 
 bool
@@ -703,8 +679,7 @@ deliver(struct step *s, bool is_reading)
     if (s->has_progress || !is_reading || !s->is_starved)
         in->progress_ms = s->now_ms;
     /* A read that hangs must not hold an AMQP drain forever. */
-    in->is_finished =
-        !is_reading || s->now_ms >= in->progress_ms + READER_UNAVAILABLE_MS;
+    in->is_finished = !is_reading || s->now_ms >= in->progress_ms + READER_UNAVAILABLE_MS;
     polls_after_page_in(s->b, s->lq);
     dispatch(s->b, s->lq);
     in->is_finished = false;
@@ -747,8 +722,7 @@ page_in_step(struct broker *b, struct leader_queue *lq)
     deliver(&s, is_reading || continues);
     s.in->is_stepping = false;
     work_charge(b, WORK_VISIT_STEPS * s.visits);
-    uint64_t margin =
-        (s.window.high_bytes - s.window.low_bytes) / pager_average_bytes(s.q);
+    uint64_t margin = (s.window.high_bytes - s.window.low_bytes) / pager_average_bytes(s.q);
     lq->pager.check_at_delivered = delivered + max_u64(margin / 2, 1);
     uint64_t pause_ms = list_is_empty(&lq->pager.polls) ? CHECK_EVERY_MS : BLOCKED_MS;
     continues = continues || s.q->totals.delivered != delivered;

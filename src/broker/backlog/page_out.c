@@ -12,9 +12,9 @@
  * small. */
 #include "broker/backlog/pager.h"
 
+#include "broker/backlog/pager_status.h"
 #include "broker/delivery/delay.h"
 #include "broker/internal.h"
-#include "broker/backlog/pager_status.h"
 
 #include <assert.h>
 
@@ -37,8 +37,8 @@ pageable_bytes(const struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     uint64_t resident = queue_resident_bytes(q);
-    uint64_t count = excess_u64(q->waiting.count + q->dead.count,
-                                q->counts.messages - q->counts.durable);
+    uint64_t count =
+        excess_u64(q->waiting.count + q->dead.count, q->counts.messages - q->counts.durable);
     if (count == 0 || q->is_dedicated)
         return 0;
     uint64_t average = resident / (q->counts.messages - q->counts.paged);
@@ -93,8 +93,7 @@ scan_queues(struct broker *b)
     for (unsigned i = 0; i < SCAN_QUEUES_MAX && p->scan_left > 0; i++, p->scan_left--) {
         struct list_node *node = list_pop_front(&p->queues);
         list_push_back(&p->queues, node);
-        p->scan_bytes +=
-            rank_queue(b, CONTAINER_OF(node, struct leader_queue, pager.in_queues));
+        p->scan_bytes += rank_queue(b, CONTAINER_OF(node, struct leader_queue, pager.in_queues));
     }
     if (p->scan_left > 0)
         return;
@@ -126,8 +125,7 @@ static uint64_t
 excess_bytes(const struct broker *b)
 {
     uint64_t max_bytes = current_budget_bytes(b) + b->pager.fixed_bytes;
-    return max_u64(excess_u64(broker_stored_bytes(b), max_bytes),
-                   admitted_excess_bytes(b));
+    return max_u64(excess_u64(broker_stored_bytes(b), max_bytes), admitted_excess_bytes(b));
 }
 
 static struct leader_queue *
@@ -145,8 +143,7 @@ pop_largest(struct pager *p)
 static void
 set_floor(const struct broker *b, struct leader_queue *lq)
 {
-    lq->pager.floor_bytes = lq->pager.deep_floor_bytes =
-        queue_resident_bytes(lq->queue);
+    lq->pager.floor_bytes = lq->pager.deep_floor_bytes = queue_resident_bytes(lq->queue);
     lq->pager.floor_until_ms = b->clock.time_ms + 1000 + b->state->queue_count;
 }
 
@@ -186,9 +183,8 @@ try_next_queue(struct broker *b)
         return false;
     lq = CONTAINER_OF(list_pop_front(&p->deep), struct leader_queue, pager.in_deep);
     if (lq->pager.needs_room)
-        lq->pager.needs_room =
-            is_crowded(b, lq->queue) &&
-            selection_make(b, lq, wanted_bytes, SELECT_BLOCKED, &p->selection);
+        lq->pager.needs_room = is_crowded(b, lq->queue) &&
+                               selection_make(b, lq, wanted_bytes, SELECT_BLOCKED, &p->selection);
     if (!lq->pager.needs_room && is_deep(p, lq) &&
         !selection_make(b, lq, wanted_bytes, SELECT_DEEP, &p->selection))
         lq->pager.deep_floor_bytes = queue_resident_bytes(lq->queue);
@@ -201,17 +197,14 @@ try_next_queue(struct broker *b)
  * `first`, to the segment g. Delayed messages are not appended to ready ones. A segment
  * is sorted by ready time, so no ready message could be appended after them. */
 static bool
-accepts(const struct broker *b,
-        const struct backlog_segment *g,
-        const struct message *first)
+accepts(const struct broker *b, const struct backlog_segment *g, const struct message *first)
 {
     uint64_t now_ms = b->clock.time_ms;
     if (g == NULL || !g->leader.is_open || g->leader.is_unreadable ||
         g->size_bytes >= b->pager.limits.segment_bytes ||
         backlog_key_table_bytes(g) >= KEY_TABLE_BYTES)
         return false;
-    if (g->stream.kind == BACKLOG_WAITING && first->ready_ms > now_ms &&
-        g->last_ready_ms <= now_ms)
+    if (g->stream.kind == BACKLOG_WAITING && first->ready_ms > now_ms && g->last_ready_ms <= now_ms)
         return false;
     return backlog_can_append(g, first);
 }
@@ -247,8 +240,8 @@ find_open_segment(const struct broker *b,
 {
     const struct queue *q = first->queue;
     bool is_dead = selection->stream.kind == BACKLOG_DEAD;
-    const struct backlog_segment *g = backlog_find(
-        q, is_dead ? selection->lq->pager.dead_segment : selection->segment);
+    const struct backlog_segment *g =
+        backlog_find(q, is_dead ? selection->lq->pager.dead_segment : selection->segment);
     if (accepts(b, g, first))
         return g;
     g = is_dead ? NULL : find_predecessor(&selection->stream, first);
@@ -291,10 +284,7 @@ selected_count(const struct selection *selection)
  * the capacity of one PAGE_OUT record. Returns the memory that those messages use. Sets
  * ret_needs_sync if any of them has durability 2. */
 static uint64_t
-take_ids(struct broker *b,
-         struct selection *selection,
-         struct bytes *ids,
-         bool *ret_needs_sync)
+take_ids(struct broker *b, struct selection *selection, struct bytes *ids, bool *ret_needs_sync)
 {
     uint64_t max_bytes = min_u64(RECORD_BYTES, b->pager.limits.segment_bytes);
     uint64_t file_bytes = 0;
@@ -319,9 +309,7 @@ take_ids(struct broker *b,
 /* Pages out the selection's next messages to g, or to a new segment if g is NULL. Returns
  * their size. */
 static uint64_t
-add_record(struct broker *b,
-           struct selection *selection,
-           const struct backlog_segment *g)
+add_record(struct broker *b, struct selection *selection, const struct backlog_segment *g)
 {
     struct leader_queue *lq = selection->lq;
     struct bytes ids = {0};
@@ -338,8 +326,7 @@ add_record(struct broker *b,
     };
     batch_begin(b, needs_sync); /* Invariant P5. */
     scan_windows_before_page_out(b, lq->queue, &record.page_out);
-    struct backlog_segment *now =
-        backlog_page_out(b->state, lq->queue, &record.page_out);
+    struct backlog_segment *now = backlog_page_out(b->state, lq->queue, &record.page_out);
     batch_add(b, lq, &record);
     now->leader.is_open = true;
     now->leader.append_batch = batch_open_number(b);
@@ -416,15 +403,14 @@ broker_set_store_busy(struct broker *b, bool is_busy)
 }
 
 /* Returns how much may be paged out now. That includes the growth since the last page-out, so that
- * page-out keeps up with the publishers of queues. Anything more must wait for the log and the disk.
- * Each copy of a topic message is written separately, so a few publishes could otherwise keep the
- * disk so busy that the leader accepts nobody's requests. */
+ * page-out keeps up with the publishers of queues. Anything more must wait for the log and the
+ * disk. Each copy of a topic message is written separately, so a few publishes could otherwise keep
+ * the disk so busy that the leader accepts nobody's requests. */
 static uint64_t
 current_quota_bytes(struct broker *b, uint64_t growth_bytes)
 {
     struct pager *p = &b->pager;
-    if (!p->is_store_busy &&
-        !commit_window_is_full(b, &p->out_window, 4 * RECORD_BYTES))
+    if (!p->is_store_busy && !commit_window_is_full(b, &p->out_window, 4 * RECORD_BYTES))
         return RECORD_BYTES + growth_bytes;
     return growth_bytes < RECORD_BYTES ? 0 : growth_bytes;
 }
@@ -440,8 +426,7 @@ page_out_tick(struct broker *b)
         !list_is_empty(&p->deep) ||
         (b->state->backlog_bytes > budget / 2 && stored_bytes > p->limits.append_bytes);
     p->has_work = false;
-    if ((!is_needed && p->selection.lq == NULL) || budget == 0 ||
-        !disk_space_allows_page_out(b)) {
+    if ((!is_needed && p->selection.lq == NULL) || budget == 0 || !disk_space_allows_page_out(b)) {
         p->stored_bytes = stored_bytes;
         return;
     }
@@ -452,7 +437,6 @@ page_out_tick(struct broker *b)
         return;
     }
     scan_queues(b);
-    p->has_work =
-        page_out(b, min_u64(quota_bytes, BACKLOG_SEGMENT_BYTES)) || p->scan_left > 0;
+    p->has_work = page_out(b, min_u64(quota_bytes, BACKLOG_SEGMENT_BYTES)) || p->scan_left > 0;
     p->stored_bytes = broker_stored_bytes(b);
 }

@@ -16,18 +16,13 @@ struct arrival {
 };
 
 uint64_t
-pager_available(const struct broker *b,
-                const struct backlog_segment *g,
-                enum memory_need need)
+pager_available(const struct broker *b, const struct backlog_segment *g, enum memory_need need)
 {
-    return memory_available(b, need, charges_largest(g->charges),
-                            state_queue(b->state, g->queue));
+    return memory_available(b, need, charges_largest(g->charges), state_queue(b->state, g->queue));
 }
 
 bool
-commit_window_is_full(const struct broker *b,
-                      struct commit_window *w,
-                      uint64_t max_bytes)
+commit_window_is_full(const struct broker *b, struct commit_window *w, uint64_t max_bytes)
 {
     if (w->later_bytes < max_bytes)
         return false;
@@ -44,8 +39,7 @@ bool
 pager_is_throttled(struct broker *b)
 {
     struct pager *p = &b->pager;
-    return commit_window_is_full(b, &p->in_window,
-                                 4 * (uint64_t)p->limits.append_bytes) ||
+    return commit_window_is_full(b, &p->in_window, 4 * (uint64_t)p->limits.append_bytes) ||
            !work_may_continue(b);
 }
 
@@ -90,17 +84,13 @@ add_page_in(struct broker *b,
 }
 
 void
-pager_page_in(struct broker *b,
-              struct leader_queue *lq,
-              struct page_in_builder *builder)
+pager_page_in(struct broker *b, struct leader_queue *lq, struct page_in_builder *builder)
 {
     add_page_in(b, lq, builder, false);
 }
 
 void
-pager_read_ahead(struct broker *b,
-                 struct leader_queue *lq,
-                 struct page_in_builder *builder)
+pager_read_ahead(struct broker *b, struct leader_queue *lq, struct page_in_builder *builder)
 {
     add_page_in(b, lq, builder, true);
 }

@@ -11,8 +11,8 @@
  * are never selected together. */
 #include "broker/backlog/pager.h"
 
-#include "broker/internal.h"
 #include "broker/backlog/resident_walk.h"
+#include "broker/internal.h"
 
 #include <stdlib.h>
 
@@ -24,7 +24,8 @@
  * has at least this many. A deep stream is paged out even while the node is below the
  * budget. */
 #define DEEP_MAX        64
-/* A blocked key is paged out at this fraction of key_bytes, which still exceeds a manifest entry. */
+/* A blocked key is paged out at this fraction of key_bytes, which still exceeds a manifest
+ * entry. */
 #define BLOCKED_DIVISOR 32
 
 struct selector {
@@ -119,8 +120,7 @@ sorts_after(const struct message *m, const struct message *other)
 {
     if (m->fields.priority != other->fields.priority)
         return m->fields.priority > other->fields.priority;
-    return m->ready_ms != other->ready_ms ? m->ready_ms > other->ready_ms
-                                          : m->order > other->order;
+    return m->ready_ms != other->ready_ms ? m->ready_ms > other->ready_ms : m->order > other->order;
 }
 
 static bool
@@ -138,9 +138,7 @@ is_in_front(const struct candidates *c, const struct message *m)
  * message key, and not to a segment that all keys share. Not even that is allowed while a
  * selective consumer searches a `fair` queue, because the message would be read back at once. */
 static bool
-is_candidate(const struct selector *s,
-             const struct candidates *c,
-             const struct message *m)
+is_candidate(const struct selector *s, const struct candidates *c, const struct message *m)
 {
     if (m->state != MESSAGE_WAITING || !is_pageable(m) || is_in_front(c, m) ||
         is_delayed(s, m) != c->is_delayed)
@@ -148,18 +146,16 @@ is_candidate(const struct selector *s,
     if (c->stream.key_size > 0)
         return !m->is_read_ahead || s->lq->ready_selective == 0 ||
                s->q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR;
-    /* A requeued message keeps its place in an `ordered` queue, so it would be read back at once. */
-    if (c->stream.kind == BACKLOG_ORDERED &&
-        m->deliveries != m->delivery.deliveries_before)
+    /* A requeued message keeps its place in an `ordered` queue, so it would be read back at
+     * once. */
+    if (c->stream.kind == BACKLOG_ORDERED && m->deliveries != m->delivery.deliveries_before)
         return false;
     return !m->is_read_ahead || !pager_has_consumers(s->b, s->lq);
 }
 
 /* Returns true if the backward walk must stop at m, because no candidate remains. */
 static bool
-is_before_candidates(const struct selector *s,
-                     const struct candidates *c,
-                     const struct message *m)
+is_before_candidates(const struct selector *s, const struct candidates *c, const struct message *m)
 {
     if (m == NULL || c->stream.kind == BACKLOG_ORDERED)
         return m == NULL;
@@ -235,8 +231,7 @@ select_candidates(struct selector *s, struct candidates *c)
     /* If too few messages can be appended to g, try earlier messages for a new segment.
      * For delayed messages, wait with this until the node is above its memory budget.
      * More delayed messages have accumulated by then, so fewer segments overlap. */
-    if (bytes < s->b->pager.limits.append_bytes &&
-        !(c->is_delayed && s->scope == SELECT_DEEP)) {
+    if (bytes < s->b->pager.limits.append_bytes && !(c->is_delayed && s->scope == SELECT_DEEP)) {
         struct bytes tail = *messages;
         *messages = (struct bytes){0};
         uint64_t older_bytes = collect(s, c, NULL, s->wanted_bytes);
@@ -278,8 +273,7 @@ front_takes(const struct selector *s,
 static const struct message *
 queue_front_end(const struct selector *s)
 {
-    const struct backlog_segment *g =
-        backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
+    const struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
     const struct message *end = NULL;
     const struct message *m;
     uint64_t bytes = 0;
@@ -298,8 +292,7 @@ key_front_end(const struct selector *s,
               const struct tree *members)
 {
     const struct backlog_segment *g = first_segment(s->q, stream);
-    struct window window =
-        pager_window_of(s->b, s->q, g == NULL ? 0 : g->leader.window_bytes);
+    struct window window = pager_window_of(s->b, s->q, g == NULL ? 0 : g->leader.window_bytes);
     const struct message *end = NULL;
     uint64_t bytes = 0;
     for (const struct tree_node *n = tree_first(members); n != NULL; n = tree_next(n)) {
@@ -322,8 +315,7 @@ select_dead_letters(struct selector *s)
         return false;
     uint64_t bytes = 0;
     const struct tree_node *n = tree_first(&s->q->dead);
-    for (unsigned visits = 0;
-         n != NULL && bytes < s->wanted_bytes && visits < VISITS_MAX;
+    for (unsigned visits = 0; n != NULL && bytes < s->wanted_bytes && visits < VISITS_MAX;
          visits++, n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
         if (!is_pageable(m))
@@ -343,8 +335,7 @@ static const struct message *
 sample_at(const struct selector *s, unsigned index)
 {
     /* The lower levels of the path vary, so that repeated samples see different keys. */
-    uint64_t path =
-        (s->q->totals.paged_out + s->now_ms + index) * UINT64_C(0x9e3779b97f4a7c15);
+    uint64_t path = (s->q->totals.paged_out + s->now_ms + index) * UINT64_C(0x9e3779b97f4a7c15);
     path = path >> 32 << 6 | index;
     const struct tree_node *node = s->q->waiting.root;
     for (const struct tree_node *child = node; child != NULL; path >>= 1) {
@@ -381,8 +372,7 @@ static uint64_t
 min_key_bytes(const struct selector *s, const struct backlog_stream *stream)
 {
     const struct pager_limits *limits = &s->b->pager.limits;
-    if (s->scope == SELECT_BLOCKED &&
-        s->b->state->backlog_segments < PAGER_SEGMENTS_MAX / 2)
+    if (s->scope == SELECT_BLOCKED && s->b->state->backlog_segments < PAGER_SEGMENTS_MAX / 2)
         return 0;
     if (s->b->state->backlog_segments >= PAGER_SEGMENTS_MAX / 8)
         return limits->segment_bytes / 4;
@@ -419,8 +409,8 @@ select_key_of(struct selector *s, const struct message *m)
     else if (!shrink_front(s, members, &c))
         return false;
     /* The key's delayed messages follow its ready ones. */
-    for (unsigned visits = 0; visits < VISITS_MAX && !c.is_delayed &&
-                              is_delayed(s, resident_walk_message(&c.walk));
+    for (unsigned visits = 0;
+         visits < VISITS_MAX && !c.is_delayed && is_delayed(s, resident_walk_message(&c.walk));
          visits++)
         c.walk.node = tree_prev(c.walk.node);
     return select_candidates(s, &c);
@@ -433,8 +423,7 @@ select_large_key(struct selector *s, const struct message *const *samples)
     for (unsigned i = 0; i < SAMPLES; i++) {
         const struct message *m = samples[i];
         /* The delayed messages of an `ordered` queue go only to delay segments. */
-        bool is_new =
-            m->fields.key_size > 0 && !(keys_keep_order(s->q) && is_delayed(s, m));
+        bool is_new = m->fields.key_size > 0 && !(keys_keep_order(s->q) && is_delayed(s, m));
         for (unsigned k = 0; k < i && is_new; k++)
             is_new = samples[k]->key != m->key ||
                      samples[k]->fields.priority != m->fields.priority ||
@@ -473,8 +462,8 @@ select_shared(struct selector *s, const struct message *last)
         .walk = resident_walk_waiting(last),
     };
     if (c.is_delayed)
-        c.stream = (struct backlog_stream){.kind = BACKLOG_WAITING,
-                                           .priority = last->fields.priority};
+        c.stream =
+            (struct backlog_stream){.kind = BACKLOG_WAITING, .priority = last->fields.priority};
     else if (s->scope == SELECT_BLOCKED || would_read_back(s))
         return false;
     if (!is_allowed(s, &c.stream))
@@ -508,9 +497,8 @@ select_largest_shared(struct selector *s, const struct message *const *samples)
         unsigned group = group_of(s, m);
         lasts[group] = m;
         sizes[group] = 1;
-        m = is_delayed(s, m)
-                ? waiting_last_until(s->q, priority, s->ready_until_ms)
-                : waiting_last_until(s->q, (uint8_t)(priority - 1), UINT64_MAX);
+        m = is_delayed(s, m) ? waiting_last_until(s->q, priority, s->ready_until_ms)
+                             : waiting_last_until(s->q, (uint8_t)(priority - 1), UINT64_MAX);
     }
     for (unsigned i = 0; i < SAMPLES; i++)
         sizes[group_of(s, samples[i])] += message_cost_bytes(samples[i]);
@@ -531,8 +519,7 @@ select_arriving_key(const struct selector *s)
         return false;
     struct selector any_depth = *s;
     any_depth.scope = SELECT_ANY;
-    const struct backlog_segment *shared =
-        backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
+    const struct backlog_segment *shared = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
     const struct tree_node *n = tree_last(&s->q->waiting);
     for (unsigned i = 0; n != NULL && i < KEY_ATTEMPTS; i++, n = tree_prev(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_waiting);
@@ -541,8 +528,7 @@ select_arriving_key(const struct selector *s)
         const struct tree *members = members_of(m);
         struct candidates c = {.stream = backlog_stream_of(m, true),
                                .walk = {WALK_KEY, tree_last(members)}};
-        uint64_t min_bytes =
-            max_u64(min_key_bytes(s, &c.stream), s->b->pager.limits.key_bytes);
+        uint64_t min_bytes = max_u64(min_key_bytes(s, &c.stream), s->b->pager.limits.key_bytes);
         if (members->count * message_cost_bytes(m) >= min_bytes &&
             backlog_precedes(shared, keys_member_message(tree_first(members))) &&
             select_candidates(&any_depth, &c))
@@ -559,8 +545,8 @@ select_waiting(struct selector *s)
         return false;
     for (unsigned i = 0; i < SAMPLES; i++)
         samples[i] = sample_at(s, i);
-    return (keys_are_active(s->q) && select_large_key(s, samples)) ||
-           select_arriving_key(s) || select_largest_shared(s, samples);
+    return (keys_are_active(s->q) && select_large_key(s, samples)) || select_arriving_key(s) ||
+           select_largest_shared(s, samples);
 }
 
 bool

@@ -54,8 +54,7 @@ static uint64_t
 consumed_count(const struct queue *q)
 {
     return q->totals.delivered + ledger_removed(q, REMOVED_DELETED) +
-           ledger_removed(q, REMOVED_EXPIRED) +
-           ledger_removed(q, REMOVED_EXPIRED_UNDELIVERED);
+           ledger_removed(q, REMOVED_EXPIRED) + ledger_removed(q, REMOVED_EXPIRED_UNDELIVERED);
 }
 
 void
@@ -95,8 +94,7 @@ uint64_t
 pager_min_bytes(const struct broker *b, const struct queue *q)
 {
     uint64_t bytes = b->pager.limits.min_bytes;
-    return memory_is_short(b) ? min_u64(bytes, q->segments.count * SEGMENT_COST_BYTES)
-                              : bytes;
+    return memory_is_short(b) ? min_u64(bytes, q->segments.count * SEGMENT_COST_BYTES) : bytes;
 }
 
 /* --- Consumers --- */
@@ -113,12 +111,10 @@ pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes)
 {
     const struct pager_limits *limits = &b->pager.limits;
     uint64_t max_bytes = min_u64(PAGER_WINDOW_MAX_BYTES, b->memory.budget_bytes / 32);
-    uint64_t min_bytes =
-        max_u64(limits->min_bytes,
-                min_u64(limits->min_messages * pager_average_bytes(q), max_bytes / 4));
+    uint64_t min_bytes = max_u64(
+        limits->min_bytes, min_u64(limits->min_messages * pager_average_bytes(q), max_bytes / 4));
     uint64_t low_bytes = max_u64(min_u64(bytes, max_bytes), min_bytes);
-    return (struct window){low_bytes,
-                           low_bytes + max_u64(low_bytes / 8, (min_bytes + 1) / 2)};
+    return (struct window){low_bytes, low_bytes + max_u64(low_bytes / 8, (min_bytes + 1) / 2)};
 }
 
 struct window
@@ -158,23 +154,18 @@ bool
 pager_is_starved(const struct broker *b, const struct leader_queue *lq)
 {
     return !list_is_empty(&lq->pager.polls) || selective_is_starved(lq) ||
-           (leader_queue_has_demand(lq) &&
-            waiting_ready(lq->queue, b->clock.time_ms) == NULL);
+           (leader_queue_has_demand(lq) && waiting_ready(lq->queue, b->clock.time_ms) == NULL);
 }
 
 bool
-pager_is_below(const struct broker *b,
-               const struct queue *q,
-               enum look_ahead_level level)
+pager_is_below(const struct broker *b, const struct queue *q, enum look_ahead_level level)
 {
     const struct backlog_segment *g = backlog_after(q, 0);
     uint64_t account = g == NULL ? q->tenant->account : charges_largest(g->charges);
     uint64_t used_bytes = memory_queue_used_bytes(q);
-    uint64_t max_bytes =
-        min_u64(b->memory.budget_bytes / 4,
-                used_bytes + memory_available(b, MEMORY_SPARE, account, q));
-    return queue_resident_bytes(q) * LOOK_AHEAD_LIMIT <
-               b->pager.limits.look_ahead_bytes * level &&
+    uint64_t max_bytes = min_u64(b->memory.budget_bytes / 4,
+                                 used_bytes + memory_available(b, MEMORY_SPARE, account, q));
+    return queue_resident_bytes(q) * LOOK_AHEAD_LIMIT < b->pager.limits.look_ahead_bytes * level &&
            used_bytes * LOOK_AHEAD_LIMIT < max_bytes * level;
 }
 
@@ -187,8 +178,7 @@ pager_may_look_ahead(const struct broker *b, const struct queue *q)
 uint64_t
 pager_ready_until_ms(const struct broker *b, const struct queue *q)
 {
-    return b->clock.time_ms +
-           (keys_keep_order(q) ? 1000 * q->settings[SETTING_DELAY_SECS] : 0);
+    return b->clock.time_ms + (keys_keep_order(q) ? 1000 * q->settings[SETTING_DELAY_SECS] : 0);
 }
 
 /* --- The operator's view --- */
@@ -202,12 +192,11 @@ broker_queue_paging(const struct queue *q)
         return paging;
     /* period_ms serves as the current time here. It is recent, because pager_measure()
      * runs at least twice a second for a queue that has consumers. */
-    paging.is_at_look_ahead_limit = lq->pager.page_in != NULL &&
-                                    lq->pager.period_ms < lq->pager.look_ahead_until_ms;
-    for (struct tree_node *n = tree_first(&q->segments);
-         n != NULL && lq->pager.has_had_unreadable; n = tree_next(n)) {
-        const struct backlog_segment *g =
-            CONTAINER_OF(n, struct backlog_segment, in_segments);
+    paging.is_at_look_ahead_limit =
+        lq->pager.page_in != NULL && lq->pager.period_ms < lq->pager.look_ahead_until_ms;
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL && lq->pager.has_had_unreadable;
+         n = tree_next(n)) {
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
         if (!g->leader.is_unreadable)
             continue;
         if (paging.unreadable_segments++ == 0)
@@ -221,12 +210,10 @@ void
 broker_segments_repaired(struct broker *b)
 {
     LIST_FOREACH (node, &b->pager.queues) {
-        struct leader_queue *lq =
-            CONTAINER_OF(node, struct leader_queue, pager.in_queues);
+        struct leader_queue *lq = CONTAINER_OF(node, struct leader_queue, pager.in_queues);
         for (struct tree_node *n = tree_first(&lq->queue->segments);
              n != NULL && lq->pager.has_had_unreadable; n = tree_next(n))
-            CONTAINER_OF(n, struct backlog_segment, in_segments)->leader.is_unreadable =
-                false;
+            CONTAINER_OF(n, struct backlog_segment, in_segments)->leader.is_unreadable = false;
         lq->pager.has_had_unreadable = false;
     }
 }

@@ -142,10 +142,8 @@ struct window {
 
 /* Levels of a queue's memory, in quarters of its limit for look-ahead. */
 enum look_ahead_level {
-    LOOK_AHEAD_AMPLE =
-        2, /* Below this level, blocked message keys have a read-ahead window. */
-    LOOK_AHEAD_CROWDED =
-        3, /* Above this level, they are paged out if a consumer is starved. */
+    LOOK_AHEAD_AMPLE = 2,   /* Below this level, blocked message keys have a read-ahead window. */
+    LOOK_AHEAD_CROWDED = 3, /* Above this level, they are paged out if a consumer is starved. */
     LOOK_AHEAD_LIMIT = 4,
 };
 
@@ -162,8 +160,9 @@ void pager_queue_init(struct broker *b, struct leader_queue *lq);
 void pager_queue_fini(struct broker *b, struct leader_queue *lq);
 
 /* Returns the size of the smallest page-out, which is also the size of the messages that a queue
- * without consumers keeps resident. While memory is short, this is at most the memory of the queue's
- * manifest. That bounds the sum over all queues, and still does not give each message a segment. */
+ * without consumers keeps resident. While memory is short, this is at most the memory of the
+ * queue's manifest. That bounds the sum over all queues, and still does not give each message a
+ * segment. */
 uint64_t pager_min_bytes(const struct broker *b, const struct queue *q);
 
 /* Returns the average size of the queue's messages, which is above 0. */
@@ -171,8 +170,7 @@ uint64_t pager_average_bytes(const struct queue *q);
 
 /* Returns the read-ahead window whose low_bytes is `bytes`, limited to the allowed
  * range. */
-struct window
-pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes);
+struct window pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes);
 
 /* Measures the queue's consumers, and returns the read-ahead window that their rate
  * requires. */
@@ -186,9 +184,7 @@ bool pager_has_consumers(const struct broker *b, const struct leader_queue *lq);
 bool pager_is_starved(const struct broker *b, const struct leader_queue *lq);
 
 /* Returns true if the queue's resident messages are below this level. */
-bool pager_is_below(const struct broker *b,
-                    const struct queue *q,
-                    enum look_ahead_level level);
+bool pager_is_below(const struct broker *b, const struct queue *q, enum look_ahead_level level);
 
 /* Returns the latest ready time of the messages that are paged out as ready ones. In an `ordered`
  * queue, delay-secs does not change the order, so it needs no delay segments. */
@@ -199,18 +195,14 @@ uint64_t pager_ready_until_ms(const struct broker *b, const struct queue *q);
 bool pager_may_look_ahead(const struct broker *b, const struct queue *q);
 
 /* Returns true if paging must wait for a commit. About twice max_bytes are then uncommitted. */
-bool commit_window_is_full(const struct broker *b,
-                           struct commit_window *w,
-                           uint64_t max_bytes);
+bool commit_window_is_full(const struct broker *b, struct commit_window *w, uint64_t max_bytes);
 
 /* Returns true if page-in must wait, because the current turn (broker/work.h) has
  * ended or too much of the earlier page-in is uncommitted. */
 bool pager_is_throttled(struct broker *b);
 
 /* Works like pager_page_in(), and marks the messages with is_read_ahead. */
-void pager_read_ahead(struct broker *b,
-                      struct leader_queue *lq,
-                      struct page_in_builder *builder);
+void pager_read_ahead(struct broker *b, struct leader_queue *lq, struct page_in_builder *builder);
 
 /* --- Page-out (page_out.c, page_selection.c) --- */
 
@@ -223,7 +215,7 @@ void page_out_make_room(struct broker *b, struct leader_queue *lq);
 
 enum selection_scope {
     SELECT_ANY,
-    SELECT_DEEP, /* A large append to a stream that has more than the budget on disk. */
+    SELECT_DEEP,    /* A large append to a stream that has more than the budget on disk. */
     SELECT_BLOCKED, /* Delayed messages, or all messages that wait in a blocked message key. */
 };
 

@@ -3,13 +3,13 @@
 #include "broker/backlog/parked.h"
 
 #include "base/mem.h"
-#include "broker/tenant/admin_jobs.h"
-#include "broker/api/api.h"
 #include "broker/admin/audit.h"
-#include "broker/internal.h"
 #include "broker/admin/operate.h"
-#include "broker/outbox.h"
 #include "broker/admin/stats_query.h"
+#include "broker/api/api.h"
+#include "broker/internal.h"
+#include "broker/outbox.h"
+#include "broker/tenant/admin_jobs.h"
 
 #include <assert.h>
 
@@ -239,12 +239,10 @@ queue_of_handles(const struct broker *b, const struct parked *p)
 {
     if (p->rpc->kind != RPC_API_REQUEST)
         return NULL;
-    enum api_operation operation =
-        CONTAINER_OF(p->rpc, struct api_request, rpc)->operation;
+    enum api_operation operation = CONTAINER_OF(p->rpc, struct api_request, rpc)->operation;
     const struct queue *q = state_queue(b->state, p->queue);
-    return q != NULL && (operation == API_DELETE || operation == API_EXTEND)
-               ? leader_queue_of(q)
-               : NULL;
+    return q != NULL && (operation == API_DELETE || operation == API_EXTEND) ? leader_queue_of(q)
+                                                                             : NULL;
 }
 
 /* A queue runs only one disk search for receipt handles at a time. If a request with

@@ -69,8 +69,8 @@ void park_behind(struct client *c, struct rpc_msg *rpc);
  * request. */
 uint64_t parked_arrival_ms(const struct broker *b);
 
-/* Returns where the request that is being retried keeps its query (broker/admin/stats_query.h), or NULL
- * outside a retry. The query is freed when the request ends. */
+/* Returns where the request that is being retried keeps its query (broker/admin/stats_query.h), or
+ * NULL outside a retry. The query is freed when the request ends. */
 struct stats_query **parked_stats_query(struct broker *b);
 
 /* Handles the parked requests again when TIMER_PARKED fires. */

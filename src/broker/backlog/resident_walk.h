@@ -23,9 +23,8 @@ resident_walk_message(const struct resident_walk *walk)
         return NULL;
     if (walk->index == WALK_KEY)
         return keys_member_message(walk->node);
-    return walk->index == WALK_IDS
-               ? CONTAINER_OF(walk->node, struct message, in_ids)
-               : CONTAINER_OF(walk->node, struct message, in_waiting);
+    return walk->index == WALK_IDS ? CONTAINER_OF(walk->node, struct message, in_ids)
+                                   : CONTAINER_OF(walk->node, struct message, in_waiting);
 }
 
 /* Returns a walk through q->waiting that starts at m, which may be NULL. */

@@ -2,17 +2,16 @@
  * (broker/backlog/scan_window.h), and pages in the messages that the caller selects. */
 #include "broker/backlog/scan.h"
 
+#include "broker/backlog/page_records.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/internal.h"
-#include "broker/backlog/page_records.h"
 #include "queue/topic/envelope.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define READY_MS_MAX                                                                   \
-    (UINT64_MAX >> 8) /* The highest ready time that a position can hold. */
+#define READY_MS_MAX (UINT64_MAX >> 8) /* The highest ready time that a position can hold. */
 
 /* The sources that a scan merges. The resident ones come first. */
 enum source { SOURCE_QUEUE, SOURCE_ALSO, SOURCE_WINDOW, SOURCES };
@@ -48,20 +47,17 @@ decode(const struct window_entry *entry)
 static enum scan_action
 visit_entry(struct visit *visit, const struct tree_node *node)
 {
-    const struct window_entry *entry =
-        CONTAINER_OF(node, struct window_entry, in_window);
+    const struct window_entry *entry = CONTAINER_OF(node, struct window_entry, in_window);
     struct state *s = visit->b->state;
     struct queue *q = state_queue(s, entry->queue);
-    const struct backlog_segment *g =
-        q == NULL ? NULL : backlog_find(q, entry->segment);
+    const struct backlog_segment *g = q == NULL ? NULL : backlog_find(q, entry->segment);
     if (g == NULL || !backlog_has_message(g, entry->number))
         return SCAN_CONTINUE;
     struct stored_message stored = decode(entry);
     uint64_t bytes =
         message_max_cost_bytes(message_fields_blob_bytes(&stored.message.fields), true);
-    bool fits =
-        visit->wanted_bytes + bytes <=
-        memory_available(visit->b, visit->need, stored.message.fields.account, q);
+    bool fits = visit->wanted_bytes + bytes <=
+                memory_available(visit->b, visit->need, stored.message.fields.account, q);
     if (visit->checks_first && !fits) {
         visit->lacks_memory = true;
         return SCAN_STOP;
@@ -102,10 +98,8 @@ page_in_some(struct broker *b, const struct window_entry *const *entries, size_t
     const struct backlog_segment *g = backlog_find(q, entries[0]->segment);
     struct page_in_builder builder;
     size_t taken = 0;
-    page_in_begin(&builder, g,
-                  UINT64_MAX); /* visit_entry() has admitted the messages. */
-    for (; taken < count && entries[taken]->queue == q->number &&
-           entries[taken]->segment == g->id;
+    page_in_begin(&builder, g, UINT64_MAX); /* visit_entry() has admitted the messages. */
+    for (; taken < count && entries[taken]->queue == q->number && entries[taken]->segment == g->id;
          taken++) {
         struct stored_message stored = decode(entries[taken]);
         if (!page_in_add(&builder, g, &stored, true))
@@ -143,8 +137,8 @@ struct uuid
 scan_position(uint8_t priority, uint64_t ready_ms, uint64_t order)
 {
     struct uuid position;
-    put_u64(position.b, __builtin_bswap64((uint64_t)priority << 56 |
-                                          min_u64(ready_ms, READY_MS_MAX)));
+    put_u64(position.b,
+            __builtin_bswap64((uint64_t)priority << 56 | min_u64(ready_ms, READY_MS_MAX)));
     put_u64(position.b + 8, __builtin_bswap64(order));
     return position;
 }
@@ -162,8 +156,7 @@ struct uuid
 scan_copy_bound(const struct uuid *id, bool is_upper)
 {
     struct uuid bound = *id;
-    memset(bound.b + SUBSCRIPTION_MASK_AT, is_upper ? 0xff : 0,
-           UUID_SIZE - SUBSCRIPTION_MASK_AT);
+    memset(bound.b + SUBSCRIPTION_MASK_AT, is_upper ? 0xff : 0, UUID_SIZE - SUBSCRIPTION_MASK_AT);
     return bound;
 }
 
@@ -178,9 +171,8 @@ scan_range_of_all_dead(const struct state *s, const struct queue *q)
 struct scan_range
 scan_range_of(const struct state *s, const struct queue *q, bool is_dead)
 {
-    return is_dead && q->is_dedicated
-               ? scan_range_of_all_dead(s, q)
-               : (struct scan_range){.queue = q, .is_dead = is_dead};
+    return is_dead && q->is_dedicated ? scan_range_of_all_dead(s, q)
+                                      : (struct scan_range){.queue = q, .is_dead = is_dead};
 }
 
 /* Converts a range into a selection. Returns false if the range is empty. */
@@ -189,8 +181,7 @@ select_range(const struct scan_range *range, struct scan_selection *s)
 {
     *s = (struct scan_selection){.class = range->class,
                                  .queue = range->queue->number,
-                                 .source =
-                                     range->source != NULL ? range->source->number : 0,
+                                 .source = range->source != NULL ? range->source->number : 0,
                                  .has_live = !range->is_dead,
                                  .has_dead = range->is_dead,
                                  .is_backward = range->is_backward,
@@ -252,12 +243,10 @@ nearest_source(struct tree_node *const next[SOURCES],
     for (enum source source = 0; source < SOURCES; source++) {
         if (next[source] == NULL)
             continue;
-        struct uuid id =
-            source == SOURCE_WINDOW
-                ? CONTAINER_OF(next[source], struct window_entry, in_window)->id
-                : scan_id_of(s, resident_at(next[source], s));
-        int order =
-            s->is_backward ? uuid_compare(ret_id, &id) : uuid_compare(&id, ret_id);
+        struct uuid id = source == SOURCE_WINDOW
+                             ? CONTAINER_OF(next[source], struct window_entry, in_window)->id
+                             : scan_id_of(s, resident_at(next[source], s));
+        int order = s->is_backward ? uuid_compare(ret_id, &id) : uuid_compare(&id, ret_id);
         if (order < 0 || (order == 0 && nearest == SOURCES)) {
             nearest = source;
             *ret_id = id;
@@ -274,10 +263,8 @@ is_foreign(const struct visit *visit, enum source source, const struct tree_node
     if (visit->source == NULL || visit->source->is_dedicated)
         return false;
     if (source != SOURCE_WINDOW)
-        return !dead_letters_include(visit->source,
-                                     CONTAINER_OF(node, struct message, in_ids));
-    const struct window_entry *entry =
-        CONTAINER_OF(node, struct window_entry, in_window);
+        return !dead_letters_include(visit->source, CONTAINER_OF(node, struct message, in_ids));
+    const struct window_entry *entry = CONTAINER_OF(node, struct window_entry, in_window);
     struct stored_message stored = decode(entry);
     stored.message.queue = state_queue(visit->b->state, entry->queue);
     return !dead_letters_include(visit->source, &stored.message);
@@ -296,8 +283,7 @@ merge(struct visit *visit,
     enum source source;
     struct uuid id;
     struct uuid previous = {{0}};
-    for (uint32_t count = 0; (source = nearest_source(next, s, &id)) != SOURCES;
-         count++) {
+    for (uint32_t count = 0; (source = nearest_source(next, s, &id)) != SOURCES; count++) {
         struct tree_node *node = next[source];
         if (visit->skipped > 0 && count >= LIMIT_BULK_MESSAGES &&
             uuid_compare(&id, &previous) != 0) {
@@ -311,9 +297,9 @@ merge(struct visit *visit,
             work_charge(visit->b, WORK_VISIT_STEPS);
             continue;
         }
-        enum scan_action action =
-            source == SOURCE_WINDOW ? visit_entry(visit, node)
-                                    : visit->visit_cb(visit->ctx, resident_at(node, s));
+        enum scan_action action = source == SOURCE_WINDOW
+                                      ? visit_entry(visit, node)
+                                      : visit->visit_cb(visit->ctx, resident_at(node, s));
         if (action == SCAN_STOP || action == SCAN_KEEP)
             return false;
         *seen = id;
@@ -344,22 +330,20 @@ scan_range(struct broker *b,
     if (!select_range(range, &s))
         return ST_OK;
     if (!range->is_resident_only &&
-        (q->segments.count > 0 ||
-         (range->source != NULL && range->source->segments.count > 0))) {
+        (q->segments.count > 0 || (range->source != NULL && range->source->segments.count > 0))) {
         enum status status = scan_window_request(b, &s, &view);
         if (status != ST_OK)
             return status;
     }
     struct tree_node *next[SOURCES] = {
-        [SOURCE_QUEUE] =
-            s.is_by_position
-                ? seek_waiting(q, &s)
-                : seek_resident(range->is_dead ? &q->dead : &q->messages, &s)};
+        [SOURCE_QUEUE] = s.is_by_position
+                             ? seek_waiting(q, &s)
+                             : seek_resident(range->is_dead ? &q->dead : &q->messages, &s)};
     if (range->source != NULL)
         next[SOURCE_ALSO] = seek_resident(&range->source->dead, &s);
     if (view.entries != NULL)
-        next[SOURCE_WINDOW] = scan_window_seek(
-            view.entries, s.is_backward ? &s.high : &s.low, s.is_backward);
+        next[SOURCE_WINDOW] =
+            scan_window_seek(view.entries, s.is_backward ? &s.high : &s.low, s.is_backward);
     if (view.is_partial)
         *(s.is_backward ? &s.low : &s.high) = view.horizon;
     struct uuid start = ret_progress->seen;
@@ -383,10 +367,8 @@ scan_max_id(const struct queue *q, bool is_dead)
     if (last != NULL)
         max = CONTAINER_OF(last, struct message, in_ids)->id;
     for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g =
-            CONTAINER_OF(n, struct backlog_segment, in_segments);
-        if ((g->stream.kind == BACKLOG_DEAD) == is_dead &&
-            uuid_compare(&g->max_id, &max) > 0)
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if ((g->stream.kind == BACKLOG_DEAD) == is_dead && uuid_compare(&g->max_id, &max) > 0)
             max = g->max_id;
     }
     return max;
@@ -429,10 +411,7 @@ visit_ids(struct visit *visit, struct scan_selection *s)
 }
 
 enum status
-scan_ids(struct broker *b,
-         const struct scan_ids *ids,
-         scan_visit_cb *visit_cb,
-         void *ctx)
+scan_ids(struct broker *b, const struct scan_ids *ids, scan_visit_cb *visit_cb, void *ctx)
 {
     struct visit visit = {b, visit_cb, ctx, .need = ids->need};
     struct scan_selection s = {
@@ -449,10 +428,7 @@ scan_ids(struct broker *b,
 }
 
 static struct message *
-find_resident(const struct state *s,
-              const struct queue *q,
-              const struct uuid *id,
-              unsigned flags)
+find_resident(const struct state *s, const struct queue *q, const struct uuid *id, unsigned flags)
 {
     struct message *m = queue_message(q, id);
     if (m != NULL && m->state != MESSAGE_DEAD && (flags & FIND_LIVE) != 0)
@@ -483,10 +459,9 @@ find_paged(struct broker *b,
            unsigned flags,
            struct message **ret_copy)
 {
-    struct visit visit = {
-        b, (flags & FIND_PAGE_IN) != 0 ? page_in_cb : keep_cb, ret_copy,
-        .need = (flags & FIND_TO_DELETE) != 0 ? MEMORY_DELETE : MEMORY_STORE,
-        .source = source};
+    struct visit visit = {b, (flags & FIND_PAGE_IN) != 0 ? page_in_cb : keep_cb, ret_copy,
+                          .need = (flags & FIND_TO_DELETE) != 0 ? MEMORY_DELETE : MEMORY_STORE,
+                          .source = source};
     return visit_ids(&visit, s);
 }
 
@@ -503,8 +478,7 @@ find_owned(struct broker *b,
         bool is_change = (flags & FIND_PAGE_IN) != 0;
         struct scan_range range = scan_range_of(b->state, q, (flags & FIND_DEAD) != 0);
         struct scan_selection s = {.queue = range.queue->number,
-                                   .has_live =
-                                       (flags & FIND_LIVE) != 0 || !range.is_dead,
+                                   .has_live = (flags & FIND_LIVE) != 0 || !range.is_dead,
                                    .has_dead = range.is_dead,
                                    .id_count = 1,
                                    .ids = {*id}};
@@ -521,9 +495,7 @@ find_owned(struct broker *b,
 /* Returns the resident dead letter of q in its shared dead-letter queue that has this id, or had it
  * before a page-in. Returns NULL if there is none. */
 static struct message *
-find_resident_copy(const struct queue *q,
-                   const struct queue *dlq,
-                   const struct uuid *id)
+find_resident_copy(const struct queue *q, const struct queue *dlq, const struct uuid *id)
 {
     struct message *m = queue_message(dlq, id);
     if (m != NULL && dead_letters_include(q, m))
@@ -531,8 +503,8 @@ find_resident_copy(const struct queue *q,
     const struct uuid low = scan_copy_bound(id, false);
     const size_t kept_at = SUBSCRIPTION_MASK_AT + sizeof(uint32_t);
     /* bound: the copies of one topic message */
-    for (struct tree_node *n = message_ids_lower(&dlq->messages, &low, false);
-         n != NULL; n = tree_next(n)) {
+    for (struct tree_node *n = message_ids_lower(&dlq->messages, &low, false); n != NULL;
+         n = tree_next(n)) {
         m = CONTAINER_OF(n, struct message, in_ids);
         if (memcmp(m->id.b, id->b, SUBSCRIPTION_MASK_AT) != 0)
             break;
@@ -557,8 +529,7 @@ scan_find(struct broker *b,
     *ret_message = find_resident_copy(q, dlq, id);
     if (*ret_message != NULL)
         return ST_OK;
-    struct scan_selection s = {
-        .queue = dlq->number, .has_live = true, .id_count = 1, .ids = {*id}};
+    struct scan_selection s = {.queue = dlq->number, .has_live = true, .id_count = 1, .ids = {*id}};
     status = find_paged(b, &s, q, flags, ret_message);
     if (status != ST_OK)
         return status;

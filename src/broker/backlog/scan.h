@@ -1,5 +1,5 @@
-/* Finds messages by id or lists them in id order or delivery order, whether they are resident or paged
- * out (queue/backlog/backlog.h).
+/* Finds messages by id or lists them in id order or delivery order, whether they are resident or
+ * paged out (queue/backlog/backlog.h).
  *
  * A scan calls a function for each message. If it needs data from the disk, it starts
  * to read that data and returns ST_AGAIN without having called the function. The caller
@@ -88,8 +88,7 @@ struct uuid scan_position(uint8_t priority, uint64_t ready_ms, uint64_t order);
 
 /* Returns the range of q's waiting and in-flight messages, or of its dead letters if
  * is_dead is true. The latter includes a subscription's NAME.dlq. */
-struct scan_range
-scan_range_of(const struct state *s, const struct queue *q, bool is_dead);
+struct scan_range scan_range_of(const struct state *s, const struct queue *q, bool is_dead);
 
 /* Returns the range of all dead letters of q, including those in a shared dead-letter queue. */
 struct scan_range scan_range_of_all_dead(const struct state *s, const struct queue *q);
@@ -120,19 +119,16 @@ struct scan_ids {
 /* Visits the paged-out messages and dead letters that have one of the ids. Does not
  * visit resident messages. Has the errors of scan_range(). After ST_NOMEM the callback may have
  * been called, but no message was paged in. */
-enum status scan_ids(struct broker *b,
-                     const struct scan_ids *ids,
-                     scan_visit_cb *visit_cb,
-                     void *ctx) MUST_USE;
+enum status
+scan_ids(struct broker *b, const struct scan_ids *ids, scan_visit_cb *visit_cb, void *ctx) MUST_USE;
 
 /* The flags of scan_find(). At least one of the first two is required. */
-#define FIND_LIVE    1u /* Finds waiting and in-flight messages. */
-#define FIND_DEAD    2u /* Finds dead letters, also in a subscription's NAME.dlq. */
-#define FIND_PAGE_IN 4u /* Makes the message resident, so that it can be changed. */
-#define FIND_TO_DELETE                                                                 \
-    8u /* With FIND_PAGE_IN: the caller deletes the message at once. */
+#define FIND_LIVE      1u /* Finds waiting and in-flight messages. */
+#define FIND_DEAD      2u /* Finds dead letters, also in a subscription's NAME.dlq. */
+#define FIND_PAGE_IN   4u /* Makes the message resident, so that it can be changed. */
+#define FIND_TO_DELETE 8u /* With FIND_PAGE_IN: the caller deletes the message at once. */
 /* With FIND_DEAD: also searches a shared dead-letter queue. */
-#define FIND_SHARED 16u
+#define FIND_SHARED    16u
 
 /* Stores q's message with this id in *ret_message. Unless FIND_PAGE_IN is set, it may
  * be a copy, and the caller must pass it to scan_release(). Returns ST_NOTFOUND if there

@@ -11,9 +11,9 @@
 #include "broker/backlog/scan_window.h"
 
 #include "base/mem.h"
-#include "broker/tenant/admin_jobs.h"
 #include "broker/backlog/backlog_reader.h"
 #include "broker/internal.h"
+#include "broker/tenant/admin_jobs.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -110,21 +110,16 @@ is_between(const struct uuid *id, const struct uuid *min, const struct uuid *max
 
 /* Returns true if the selection includes an id between *min and *max. */
 static bool
-selects_ids(const struct scan_selection *s,
-            const struct uuid *min,
-            const struct uuid *max)
+selects_ids(const struct scan_selection *s, const struct uuid *min, const struct uuid *max)
 {
     for (uint32_t i = 0; i < s->id_count; i++)
         if (is_between(&s->ids[i], min, max))
             return true;
-    return s->id_count == 0 && uuid_compare(min, &s->high) <= 0 &&
-           uuid_compare(max, &s->low) >= 0;
+    return s->id_count == 0 && uuid_compare(min, &s->high) <= 0 && uuid_compare(max, &s->low) >= 0;
 }
 
 static bool
-selects_stream(const struct scan_selection *s,
-               uint64_t queue,
-               const struct backlog_stream *stream)
+selects_stream(const struct scan_selection *s, uint64_t queue, const struct backlog_stream *stream)
 {
     if (queue == s->source)
         return stream->kind == BACKLOG_DEAD;
@@ -140,8 +135,7 @@ may_have_handle(const struct state *state, const struct backlog_segment *g)
 {
     /* The time in an id exceeds the timestamp of its log entry by less than this. */
     const uint64_t ahead_ms = 2 * LIMIT_ID_AHEAD_MS;
-    return g->left.with_handle > 0 ||
-           uuid7_ms(&g->min_id) < state->epoch_floor_ms + ahead_ms;
+    return g->left.with_handle > 0 || uuid7_ms(&g->min_id) < state->epoch_floor_ms + ahead_ms;
 }
 
 /* Returns one zone (a byte range with bounds on its ids) that covers all messages that
@@ -151,10 +145,8 @@ zone_of(const struct scan_selection *s, const struct backlog_segment *g)
 {
     struct zone zone = {g->front.offset, g->size_bytes, g->min_id, g->max_id};
     if (s->is_by_position && g->stream.kind == BACKLOG_WAITING) {
-        zone.min_id =
-            scan_position(g->stream.priority, g->front.ready_ms, g->front.order);
-        zone.max_id =
-            scan_position(g->stream.priority, g->last_ready_ms, g->last_order);
+        zone.min_id = scan_position(g->stream.priority, g->front.ready_ms, g->front.order);
+        zone.max_id = scan_position(g->stream.priority, g->last_ready_ms, g->last_order);
     } else if (s->is_by_position) {
         zone.min_id = scan_position(0, 0, 0);
         zone.max_id = scan_position(UINT8_MAX, 0, 0);
@@ -193,8 +185,7 @@ next_segment(const struct state *state,
     else
         q = state_queue_from(state, slice_from_text(""), false);
     while (q != NULL) { /* bound: LIMIT_QUEUES */
-        struct tree_node *n =
-            g != NULL ? tree_next(&g->in_segments) : tree_first(&q->segments);
+        struct tree_node *n = g != NULL ? tree_next(&g->in_segments) : tree_first(&q->segments);
         for (; n != NULL; n = tree_next(n)) {
             g = CONTAINER_OF(n, struct backlog_segment, in_segments);
             if (selects_segment(state, s, g))
@@ -204,8 +195,7 @@ next_segment(const struct state *state,
         if (s->queue == 0)
             q = state_queue_next(q);
         else
-            q = s->source != 0 && q->number == s->queue ? state_queue(state, s->source)
-                                                        : NULL;
+            q = s->source != 0 && q->number == s->queue ? state_queue(state, s->source) : NULL;
     }
     return NULL;
 }
@@ -215,9 +205,8 @@ static bool
 serves(const struct scan_window *w, const struct scan_selection *s)
 {
     const struct scan_selection *own = &w->selection;
-    if (own->queue != s->queue || own->source != s->source ||
-        own->has_live != s->has_live || own->has_dead != s->has_dead ||
-        own->is_backward != s->is_backward ||
+    if (own->queue != s->queue || own->source != s->source || own->has_live != s->has_live ||
+        own->has_dead != s->has_dead || own->is_backward != s->is_backward ||
         own->is_by_position != s->is_by_position || own->id_count != s->id_count)
         return false;
     if (s->id_count > 0)
@@ -273,8 +262,7 @@ map_message(struct broker *b,
         map->count = 0;
     }
     struct zone *zone = map->count == 0 ? NULL : &map->zones[map->count - 1];
-    if (zone == NULL ||
-        (zone->end - zone->offset >= ZONE_BYTES && map->count < ZONES_MAX)) {
+    if (zone == NULL || (zone->end - zone->offset >= ZONE_BYTES && map->count < ZONES_MAX)) {
         zone = &map->zones[map->count++];
         *zone = (struct zone){stored->offset, stored->offset, id, id};
     }
@@ -381,9 +369,7 @@ add_extent(struct scan_window *w, const struct backlog_segment *g, struct zone z
 }
 
 static void
-add_extents(const struct broker *b,
-            struct scan_window *w,
-            const struct backlog_segment *g)
+add_extents(const struct broker *b, struct scan_window *w, const struct backlog_segment *g)
 {
     const struct zone_map *map = find_zone_map(b, &w->selection, g);
     struct zone rest = zone_of(&w->selection, g);
@@ -432,14 +418,13 @@ window_new(struct broker *b, const struct scan_selection *s, unsigned slot)
     w->waiting_ms = UINT64_MAX;
     w->timer = (struct timer){.kind = TIMER_SCAN, .owner = w};
     tree_init(&w->entries, compare_entries_cb);
-    backlog_reader_init(
-        &w->reader, s->class == SCAN_FOR_TASK ? READ_BACKGROUND : READ_SCAN, &w->timer);
+    backlog_reader_init(&w->reader, s->class == SCAN_FOR_TASK ? READ_BACKGROUND : READ_SCAN,
+                        &w->timer);
     const struct backlog_segment *g = NULL;
     while ((g = next_segment(b->state, s, g)) != NULL)
         add_extents(b, w, g);
     if (w->extents.size > 0)
-        qsort(w->extents.data, w->extents.size / sizeof(struct extent),
-              sizeof(struct extent),
+        qsort(w->extents.data, w->extents.size / sizeof(struct extent), sizeof(struct extent),
               s->is_backward ? compare_backward_cb : compare_forward_cb);
     b->scans.windows[s->class][slot] = w;
     b->scans.window_count++;
@@ -496,14 +481,12 @@ read_extent(struct broker *b, struct scan_window *w, const struct extent *extent
 {
     const struct zone *zone = &extent->zone;
     const struct queue *q = state_queue(b->state, extent->queue);
-    const struct backlog_segment *g =
-        q == NULL ? NULL : backlog_find(q, extent->segment);
+    const struct backlog_segment *g = q == NULL ? NULL : backlog_find(q, extent->segment);
     if (g == NULL || g->front.offset >= zone->end ||
         !selects_ids(&w->selection, &zone->min_id, &zone->max_id))
         return true;
     if (!w->is_in_extent) {
-        uint32_t offset =
-            zone->offset > g->front.offset ? zone->offset : g->front.offset;
+        uint32_t offset = zone->offset > g->front.offset ? zone->offset : g->front.offset;
         uint32_t max_bytes = w->selection.id_count > 0 ? ZONE_BYTES : CHUNK_BYTES;
         uint32_t bytes = zone->end - offset;
         /* A zone is a little larger than ZONE_BYTES, but should need only one read. */
@@ -568,8 +551,7 @@ is_first_in_line(const struct broker *b, const struct scan_window *w)
 {
     for (unsigned slot = 0; slot < WINDOW_SLOTS; slot++) {
         const struct scan_window *other = b->scans.windows[w->selection.class][slot];
-        if (other != NULL && other->status == ST_AGAIN &&
-            other->waiting_ms < w->waiting_ms)
+        if (other != NULL && other->status == ST_AGAIN && other->waiting_ms < w->waiting_ms)
             return false;
     }
     return true;
@@ -584,8 +566,7 @@ fill_in_turn(struct broker *b, struct scan_window *w)
     uint64_t before = w->read_bytes;
     if (is_used_up(b, *until_us) || !is_first_in_line(b, w)) {
         w->waiting_ms = min_u64(w->waiting_ms, b->clock.mono_ms);
-        timer_set(b, &w->timer,
-                  b->clock.time_ms + excess_u64(*until_us / 1000, b->clock.mono_ms));
+        timer_set(b, &w->timer, b->clock.time_ms + excess_u64(*until_us / 1000, b->clock.mono_ms));
         return;
     }
     w->waiting_ms = UINT64_MAX;
@@ -607,8 +588,7 @@ static bool
 must_wait_for_memory(const struct broker *b, const struct scan_window *w)
 {
     for (unsigned i = 0; is_oversized(w) && i < SCAN_CLASSES * WINDOW_SLOTS; i++) {
-        const struct scan_window *other =
-            b->scans.windows[i / WINDOW_SLOTS][i % WINDOW_SLOTS];
+        const struct scan_window *other = b->scans.windows[i / WINDOW_SLOTS][i % WINDOW_SLOTS];
         if (other != NULL && is_oversized(other) && other->entry_bytes > w->entry_bytes)
             return true;
     }
@@ -673,8 +653,7 @@ take_slot(struct broker *b, const struct scan_selection *s)
     for (unsigned slot = 0; slot < SLOTS[s->class]; slot++) {
         const struct scan_window *w = windows[slot];
         if (w != NULL && s->requester != 0 && w->selection.requester == s->requester) {
-            bool is_needed =
-                !w->is_used && b->clock.mono_ms - w->requested_ms < REPLACEABLE_MS;
+            bool is_needed = !w->is_used && b->clock.mono_ms - w->requested_ms < REPLACEABLE_MS;
             best = is_needed ? WINDOW_SLOTS : slot;
             break;
         }
@@ -719,9 +698,7 @@ admit_walk(struct broker *b, const struct scan_selection *s)
 }
 
 enum status
-scan_window_request(struct broker *b,
-                    const struct scan_selection *s,
-                    struct window_view *ret_view)
+scan_window_request(struct broker *b, const struct scan_selection *s, struct window_view *ret_view)
 {
     struct scan_window *w = find_window(b, s);
     *ret_view = (struct window_view){.entries = NULL};
@@ -730,10 +707,8 @@ scan_window_request(struct broker *b,
             return ST_AGAIN;
         if (b->state->backlog_segments == 0 || next_segment(b->state, s, NULL) == NULL)
             return ST_OK;
-        uint64_t owner =
-            admin_job_owner(admin_job_tenant(b, state_queue(b->state, s->queue)));
-        unsigned slot =
-            may_take_slot(b, s->class, owner) ? take_slot(b, s) : WINDOW_SLOTS;
+        uint64_t owner = admin_job_owner(admin_job_tenant(b, state_queue(b->state, s->queue)));
+        unsigned slot = may_take_slot(b, s->class, owner) ? take_slot(b, s) : WINDOW_SLOTS;
         if (slot == WINDOW_SLOTS)
             return ST_AGAIN;
         w = window_new(b, s, slot);
@@ -752,8 +727,7 @@ scan_window_request(struct broker *b,
     w->is_used = true;
     ret_view->entries = &w->entries;
     ret_view->horizon = s->is_backward ? own->low : own->high;
-    ret_view->is_partial =
-        !is_between(s->is_backward ? &s->low : &s->high, &own->low, &own->high);
+    ret_view->is_partial = !is_between(s->is_backward ? &s->low : &s->high, &own->low, &own->high);
     return ST_OK;
 }
 
@@ -773,9 +747,8 @@ selects_page(const struct scan_selection *s,
     if (!selects_stream(s, q->number, &page->stream))
         return false;
     for (size_t i = 0; i < page->ids.size / UUID_SIZE; i++) {
-        struct uuid id = s->is_by_position
-                             ? scan_id_of(s, queue_message(q, listed_id(page, i)))
-                             : *listed_id(page, i);
+        struct uuid id = s->is_by_position ? scan_id_of(s, queue_message(q, listed_id(page, i)))
+                                           : *listed_id(page, i);
         if (selects_ids(s, &id, &id))
             return true;
     }
@@ -786,9 +759,7 @@ selects_page(const struct scan_selection *s,
  * ones to the scan window. Reading them from the file instead would have to wait for
  * their commit, and the scan window might never catch up with further page-outs. */
 static void
-add_page(struct scan_window *w,
-         const struct queue *q,
-         const struct record_page_out *page)
+add_page(struct scan_window *w, const struct queue *q, const struct record_page_out *page)
 {
     const struct backlog_segment *g = backlog_find(q, page->segment);
     uint32_t number = g == NULL ? 0 : g->count;
@@ -817,8 +788,7 @@ scan_windows_before_page_out(struct broker *b,
                              const struct queue *q,
                              const struct record_page_out *page)
 {
-    for (unsigned i = 0; b->scans.window_count > 0 && i < SCAN_CLASSES * WINDOW_SLOTS;
-         i++) {
+    for (unsigned i = 0; b->scans.window_count > 0 && i < SCAN_CLASSES * WINDOW_SLOTS; i++) {
         struct scan_window *w = b->scans.windows[i / WINDOW_SLOTS][i % WINDOW_SLOTS];
         if (w == NULL || (w->status != ST_OK && w->status != ST_AGAIN) ||
             !selects_page(&w->selection, q, page))

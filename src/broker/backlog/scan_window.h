@@ -68,8 +68,7 @@ struct scan_selection {
 static inline struct uuid
 scan_id_of(const struct scan_selection *s, const struct message *m)
 {
-    return s->is_by_position ? scan_position(m->fields.priority, m->ready_ms, m->order)
-                             : m->id;
+    return s->is_by_position ? scan_position(m->fields.priority, m->ready_ms, m->order) : m->id;
 }
 
 /* A stored message in a scan window. */

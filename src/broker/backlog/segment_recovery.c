@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "broker/admin/audit.h"
 #include "broker/backlog/backlog_reader.h"
-#include "broker/internal.h"
 #include "broker/backlog/page_records.h"
+#include "broker/internal.h"
 
 #include <assert.h>
 
@@ -86,8 +86,7 @@ recovery_step(struct broker *b)
         return;
     }
     uint64_t recovered = r->progress.recovered;
-    enum reader_result result =
-        g == NULL ? READER_END : page_in_chunk(b, r, g, capacity);
+    enum reader_result result = g == NULL ? READER_END : page_in_chunk(b, r, g, capacity);
     if (result == READER_END || result == READER_UNREADABLE) {
         r->progress.stage = result == READER_END ? RECOVERY_DONE : RECOVERY_UNAVAILABLE;
         backlog_reader_release(b, &r->reader);
@@ -108,8 +107,7 @@ broker_recovery_finish(struct broker *b)
     batch_pin(b);
     batch_begin(b, true);
     if (find_segment(b, p) != NULL)
-        dropped =
-            pager_drop_segments(b, leader_queue_of(q), &p->segment, 1, REMOVED_LOST);
+        dropped = pager_drop_segments(b, leader_queue_of(q), &p->segment, 1, REMOVED_LOST);
     audit_backlog_drop(b, q, p->recovered, dropped);
     batch_unpin(b);
     broker_recovery_cancel(b);

@@ -4,15 +4,15 @@
 #include "broker/client/client.h"
 
 #include "base/mem.h"
-#include "broker/delivery/browser.h"
-#include "broker/tenant/client_share.h"
-#include "broker/delivery/dispatch.h"
-#include "broker/internal.h"
 #include "broker/client/link.h"
+#include "broker/client/temporary.h"
+#include "broker/delivery/browser.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/delivery/session.h"
+#include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/publish/producer.h"
-#include "broker/delivery/session.h"
-#include "broker/client/temporary.h"
+#include "broker/tenant/client_share.h"
 #include "broker/timer.h"
 
 #include <assert.h>
@@ -25,8 +25,7 @@ struct client_name {
 static uint64_t
 hash_name(struct client_name name)
 {
-    uint64_t x =
-        (name.id + ((uint64_t)name.origin << 24)) * UINT64_C(0x9e3779b97f4a7c15);
+    uint64_t x = (name.id + ((uint64_t)name.origin << 24)) * UINT64_C(0x9e3779b97f4a7c15);
     return x ^ (x >> 32);
 }
 
@@ -60,9 +59,8 @@ client_verify_number(const struct client *c)
 struct client *
 client_find_verifying(struct broker *b, uint64_t number)
 {
-    struct client *c = b->is_leading ? client_find(b, (uint16_t)rpc_client(number),
-                                                   rpc_connection(number))
-                                     : NULL;
+    struct client *c =
+        b->is_leading ? client_find(b, (uint16_t)rpc_client(number), rpc_connection(number)) : NULL;
     return c != NULL && c->phase == CLIENT_VERIFYING ? c : NULL;
 }
 
@@ -110,8 +108,7 @@ client_new(struct broker *b,
     client_set_credential(b, c,
                           (struct credential){reattach_state->login_token.key,
                                               reattach_state->login_token.generation});
-    map_insert(&b->clients, &c->in_clients,
-               hash_name((struct client_name){c->origin, c->id}));
+    map_insert(&b->clients, &c->in_clients, hash_name((struct client_name){c->origin, c->id}));
     list_push_back(&lq->clients, &c->in_leader_queue);
     b->links += c->is_link;
     c->tenant->usage[QUOTA_LINKS] += c->is_link;
@@ -238,8 +235,7 @@ broker_take_verify(struct broker *b, struct verify *ret_verify)
         .conn = client_verify_number(c),
         .queue = c->lq->queue->number,
         .secret = &c->lq->queue->logins[c->role],
-        .previous =
-            previous->until_ms > broker_cluster_time_ms(b) ? &previous->login : NULL,
+        .previous = previous->until_ms > broker_cluster_time_ms(b) ? &previous->login : NULL,
         .source = login->source,
         .address = login->identity.address,
         .username = slice_of(login->username, login->username_size),

@@ -29,13 +29,11 @@ struct client *client_new(struct broker *b,
 /* Creates a client for a login request, takes ownership of the request and queues the
  * password check. For an AMQP link, the client is open immediately and the caller keeps
  * the request. */
-struct client *
-client_log_in(struct broker *b, struct leader_queue *lq, struct request *login);
+struct client *client_log_in(struct broker *b, struct leader_queue *lq, struct request *login);
 /* Sets the client's credential, and the tenant that follows from it. If a login request
  * is pending, also stores both in its login token. The client must be in phase
  * CLIENT_VERIFYING. */
-void
-client_set_credential(struct broker *b, struct client *c, struct credential credential);
+void client_set_credential(struct broker *b, struct client *c, struct credential credential);
 /* Marks the client as logged in and adds it to the queue's counts. */
 void client_open(struct client *c);
 /* Sets the number of bytes in the client's presettled (at-most-once) deliveries that

@@ -1,10 +1,11 @@
-/* Applies the entries of a client batch. The reply waits for the latest commit that any entry needs. */
+/* Applies the entries of a client batch. The reply waits for the latest commit that any entry
+ * needs. */
 #include "broker/client/client_batch.h"
 
+#include "broker/delivery/settle.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/publish/publish.h"
-#include "broker/delivery/settle.h"
 
 BATCH_ASSERT_BOUNDED(CLIENT_BATCH_ENTRIES, 0);
 
@@ -36,8 +37,7 @@ handle_publishes(struct broker *b, struct client *c, struct request *r)
     uint64_t required_batch = BATCH_NONE;
     for (uint32_t i = 0; i < batch->count; i++) {
         struct client_batch_entry *entry = &batch->entries[i];
-        struct publish_result result = {.code = fits ? entry->parser_code
-                                                     : FAILURE_REQUEST_SIZE};
+        struct publish_result result = {.code = fits ? entry->parser_code : FAILURE_REQUEST_SIZE};
         if (result.code == 0)
             result = publish_one(b, c, &batch->publishes[i]);
         else
@@ -60,13 +60,11 @@ handle_acks(struct broker *b, struct client *c, struct request *r)
     settle_record_response(b, c);
     for (uint32_t i = 0; i < r->batch->count; i++) {
         struct client_batch_entry *entry = &r->batch->entries[i];
-        const struct settle_fields ack = {
-            .id = entry->id, .has_id = true, .outcome = OUTCOME_ACK};
+        const struct settle_fields ack = {.id = entry->id, .has_id = true, .outcome = OUTCOME_ACK};
         struct message *m = settle_find_delivery(c, &ack);
         set_result(b, entry, m == NULL ? FAILURE_NO_MESSAGE : 0);
-        required_batch =
-            max_u64(required_batch, m == NULL ? batch_required_for_read(b)
-                                              : settle_apply(b, c, m, &ack));
+        required_batch = max_u64(required_batch, m == NULL ? batch_required_for_read(b)
+                                                           : settle_apply(b, c, m, &ack));
     }
     reply_ok(b, c, r, REPLY_STATUS, required_batch);
     consumer_update(b, c->consumer);

@@ -39,15 +39,13 @@ order_by_id(const struct tree_node *a, const struct tree_node *b)
 static int
 compare_container(const void *key, const struct tree_node *node)
 {
-    return uuid_compare(
-        key, &CONTAINER_OF(node, struct connection, in_by_container)->container);
+    return uuid_compare(key, &CONTAINER_OF(node, struct connection, in_by_container)->container);
 }
 
 static int
 order_by_container(const struct tree_node *a, const struct tree_node *b)
 {
-    return compare_container(
-        &CONTAINER_OF(a, struct connection, in_by_container)->container, b);
+    return compare_container(&CONTAINER_OF(a, struct connection, in_by_container)->container, b);
 }
 
 void
@@ -63,8 +61,7 @@ connections_init(struct connections *set)
 uint64_t
 connection_id(const struct broker *b, uint16_t origin, uint64_t conn)
 {
-    return origin_gateway(b, origin) +
-           rpc_connection(conn) * UINT64_C(0x9e3779b97f4a7c15);
+    return origin_gateway(b, origin) + rpc_connection(conn) * UINT64_C(0x9e3779b97f4a7c15);
 }
 
 static struct connection *
@@ -77,8 +74,7 @@ find(const struct broker *b, uint64_t id)
 static struct connection *
 find_holder(const struct broker *b, const struct uuid *container)
 {
-    struct tree_node *node =
-        tree_find(&b->connections.by_container, container, compare_container);
+    struct tree_node *node = tree_find(&b->connections.by_container, container, compare_container);
     return node == NULL ? NULL : CONTAINER_OF(node, struct connection, in_by_container);
 }
 
@@ -102,9 +98,7 @@ connection_free(struct broker *b, struct connection *c)
 }
 
 static struct connection *
-connection_new(struct broker *b,
-               const struct rpc_msg *from,
-               const struct uuid *container)
+connection_new(struct broker *b, const struct rpc_msg *from, const struct uuid *container)
 {
     uint64_t id = connection_id(b, from->origin, from->conn);
     struct connection *c = find(b, id);
@@ -130,8 +124,7 @@ claim(struct broker *b, struct connection *c)
 {
     struct connection *holder = find_holder(b, &c->container);
     if (holder != NULL) {
-        if (!c->login->login->node.replaces_connection &&
-            !origin_is_paused(b, holder->from.origin))
+        if (!c->login->login->node.replaces_connection && !origin_is_paused(b, holder->from.origin))
             return false;
         outbox_close_unknown(b, &holder->from, batch_required_for_read(b));
         connection_free(b, holder);
@@ -164,8 +157,7 @@ connection_retry(struct broker *b, struct connection *c)
 void
 connection_log_in(struct broker *b, struct request *login)
 {
-    struct connection *c =
-        connection_new(b, &login->rpc, &login->login->node.container);
+    struct connection *c = connection_new(b, &login->rpc, &login->login->node.container);
     c->login = login;
     c->deadline_ms = b->clock.mono_ms + LIMIT_CLIENT_ID_WAIT_MS;
     connection_retry(b, c);
@@ -194,8 +186,7 @@ connection_closed(struct broker *b, const struct rpc_msg *closed)
 void
 connections_drop(struct broker *b, const uint16_t *origin)
 {
-    for (struct tree_node *n = tree_first(&b->connections.by_id), *next; n != NULL;
-         n = next) {
+    for (struct tree_node *n = tree_first(&b->connections.by_id), *next; n != NULL; n = next) {
         struct connection *c = CONTAINER_OF(n, struct connection, in_by_id);
         next = tree_next(n);
         if (origin == NULL || c->from.origin == *origin)

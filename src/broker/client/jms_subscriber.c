@@ -1,18 +1,18 @@
 /* Creates, reuses and replaces the queues of topic subscribers. */
 #include "broker/client/jms_subscriber.h"
 
-#include "broker/tenant/authz.h"
-#include "broker/client/client.h"
 #include "broker/admin/fence.h"
-#include "broker/internal.h"
-#include "broker/client/link.h"
 #include "broker/admin/operate.h"
-#include "broker/outbox.h"
-#include "broker/tenant/quota.h"
+#include "broker/client/client.h"
+#include "broker/client/link.h"
 #include "broker/client/temporary.h"
+#include "broker/internal.h"
+#include "broker/outbox.h"
+#include "broker/tenant/authz.h"
+#include "broker/tenant/quota.h"
 #include "broker/topic/topics.h"
-#include "queue/tenant/access.h"
 #include "queue/import.h"
+#include "queue/tenant/access.h"
 #include "queue/topic/topic.h"
 
 #include <stdlib.h>
@@ -23,9 +23,8 @@ static const struct uuid *
 current_container(const struct broker *b)
 {
     const struct rpc_msg *from = b->batches.current_request.rpc;
-    return from == NULL
-               ? NULL
-               : connection_container(b, connection_id(b, from->origin, from->conn));
+    return from == NULL ? NULL
+                        : connection_container(b, connection_id(b, from->origin, from->conn));
 }
 
 bool
@@ -54,8 +53,8 @@ options_of(const struct node_fields *node, char notes[NO_LOCAL_BYTES])
     struct subscription_options options = {.form = FORM_NATIVE};
     if (node->selector != NULL || node->is_no_local) {
         options.language = FILTER_JMS_SELECTOR;
-        options.filter = node->selector != NULL ? blob_slice(node->selector)
-                                                : slice_from_text("TRUE");
+        options.filter =
+            node->selector != NULL ? blob_slice(node->selector) : slice_from_text("TRUE");
     }
     if (node->is_no_local)
         options.notes = subscription_no_local_notes(&node->container, notes);
@@ -91,8 +90,8 @@ take_over(struct broker *b, struct leader_queue *lq, const struct rpc_msg *from)
 {
     LIST_FOREACH_SAFE (node, &lq->clients) {
         struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
-        if (!c->is_link || (c->origin == from->origin &&
-                            rpc_connection(c->id) == rpc_connection(from->conn)))
+        if (!c->is_link ||
+            (c->origin == from->origin && rpc_connection(c->id) == rpc_connection(from->conn)))
             continue;
         outbox_close(b, c, batch_required_for_read(b));
         client_gone(b, c, c->delivered);
@@ -103,9 +102,7 @@ take_over(struct broker *b, struct leader_queue *lq, const struct rpc_msg *from)
 /* Checks the request without changing anything, so that a bad request cannot destroy an existing
  * subscriber. Returns 0 or an error code. */
 static unsigned
-check(struct broker *b,
-      const struct request *login,
-      const struct subscription_options *options)
+check(struct broker *b, const struct request *login, const struct subscription_options *options)
 {
     const struct link_fields *link = &login->login->link;
     const struct node_fields *node = &login->login->node;
@@ -141,8 +138,7 @@ admit_share(const struct broker *b, const struct topic *t)
         return 0;
     for (uint32_t i = 0; i < t->subscription_count; i++)
         own += t->subscriptions[i]->tenant == creator;
-    return own == 0 || quota_allows(QUOTA_AUTO, own, 1,
-                                    LIMIT_SUBSCRIPTIONS - t->subscription_count)
+    return own == 0 || quota_allows(QUOTA_AUTO, own, 1, LIMIT_SUBSCRIPTIONS - t->subscription_count)
                ? 0
                : quota_reject(creator, QUOTA_QUEUES, 1);
 }
@@ -193,8 +189,7 @@ check_restored(const struct queue *q)
     const struct queue_task *import = import_task_of(q);
     if (import != NULL && import->state == TASK_RUNNING)
         return FAILURE_MOVING;
-    if (import != NULL && import->import.bookmark_count > 0 &&
-        q->subscription_count == 0)
+    if (import != NULL && import->import.bookmark_count > 0 && q->subscription_count == 0)
         return FAILURE_NO_TOPIC;
     return 0;
 }
@@ -247,8 +242,7 @@ subscriber_look_up(const struct broker *b, struct login_fields *login)
     const struct subscription *sub = subscription_first_of(b->state, name);
     /* If the topic was deleted, reply with the queue's name instead of an error, so
      * that the client can still unsubscribe. */
-    struct slice topic =
-        sub == NULL ? name : name_plain(slice_from_text(sub->topic->name));
+    struct slice topic = sub == NULL ? name : name_plain(slice_from_text(sub->topic->name));
     login->node.address_size = (uint16_t)topic.size;
     memcpy(login->node.address, topic.data, topic.size);
     return 0;
@@ -271,8 +265,7 @@ subscriber_pause_if_denied(struct broker *b, const struct subscription *sub)
     uint32_t number = sub->queue == NULL ? KEY_NONE : key_of(sub->queue);
     const struct stored_access *key =
         number < KEY_FIRST ? NULL : access_find_number(b->state, number);
-    if (key != NULL &&
-        !authz_key_allows(b, key->fields.id, sub->topic->name, ACCESS_CONSUME))
+    if (key != NULL && !authz_key_allows(b, key->fields.id, sub->topic->name, ACCESS_CONSUME))
         broker_pause_queue(b, sub->queue, true);
 }
 
@@ -280,8 +273,7 @@ bool
 subscriber_unbind_orphan(struct broker *b, const struct queue *q)
 {
     uint32_t key = key_of(q);
-    if (q->subscription_count == 0 || key < KEY_FIRST ||
-        access_find_number(b->state, key) != NULL)
+    if (q->subscription_count == 0 || key < KEY_FIRST || access_find_number(b->state, key) != NULL)
         return false;
     broker_unbind(b, subscription_first_of(b->state, slice_from_text(q->name)));
     return true;

@@ -1,7 +1,7 @@
 /* Implements the topic subscribers of JMS. Each subscriber is a queue with a reserved name
  * (base/reserved_name.h) and one subscription, whose filter is the subscriber's selector. The
- * consumers of a shared subscriber are links to the same queue. broker/client/temporary.h deletes the
- * queues.
+ * consumers of a shared subscriber are links to the same queue. broker/client/temporary.h deletes
+ * the queues.
  *
  * The AMQP protocol derives the name of a durable or shared subscriber's queue from the access key,
  * the client id and the subscription name. A client may use the queue while it has the consume
@@ -27,13 +27,12 @@ struct subscription;
  * has to the queue. A durable queue that has lost its subscription keeps its messages and is
  * subscribed again, unless it was restored and waits for its topic.
  *
- * Returns 0 or an error code. FAILURE_SUBSCRIBER_ACTIVE means that the queue's consumers prevent the
- * attach. */
+ * Returns 0 or an error code. FAILURE_SUBSCRIBER_ACTIVE means that the queue's consumers prevent
+ * the attach. */
 unsigned subscriber_prepare(struct broker *b, struct request *login) MUST_USE;
 /* Stores the topic of the durable subscriber that a NODE_LOOK_UP login names in node.address.
  * Returns 0 or an error code, which is FAILURE_NO_SUBSCRIPTION if there is no such subscriber. */
-unsigned subscriber_look_up(const struct broker *b,
-                            struct login_fields *login) MUST_USE;
+unsigned subscriber_look_up(const struct broker *b, struct login_fields *login) MUST_USE;
 /* Pauses the queue of a durable subscriber whose access key may not consume from the topic. Call it
  * before any subscription ends, because that permission cannot be checked afterwards. */
 void subscriber_pause_if_denied(struct broker *b, const struct subscription *sub);
@@ -43,12 +42,10 @@ void subscriber_pause_if_denied(struct broker *b, const struct subscription *sub
 bool subscriber_unbind_orphan(struct broker *b, const struct queue *q);
 /* Returns true if the queue has a consumer on a responsive node, other than `except`, which may be
  * NULL. */
-bool subscriber_has_consumers(const struct leader_queue *lq,
-                              const struct client *except);
+bool subscriber_has_consumers(const struct leader_queue *lq, const struct client *except);
 /* Returns true if the subscription has the no-local filter, and the request that the broker is
  * handling comes from the subscriber's own container. */
-bool subscriber_rejects_publisher(const struct broker *b,
-                                  const struct subscription *sub);
+bool subscriber_rejects_publisher(const struct broker *b, const struct subscription *sub);
 /* Returns the container of the current request if a no-local subscriber of the topic is behind, and
  * will need it to filter the archived message. Otherwise returns NULL. */
 const struct uuid *subscriber_container_to_archive(const struct broker *b,

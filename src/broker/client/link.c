@@ -3,22 +3,22 @@
 #include "broker/client/link.h"
 
 #include "base/minmax.h"
-#include "broker/tenant/access.h"
 #include "broker/admin/audit.h"
-#include "broker/tenant/authz.h"
-#include "broker/delivery/browser.h"
-#include "broker/client/client.h"
-#include "broker/tenant/client_share.h"
-#include "broker/delivery/dispatch.h"
-#include "broker/internal.h"
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
-#include "broker/outbox.h"
-#include "broker/tenant/quota.h"
-#include "broker/delivery/retry.h"
-#include "broker/delivery/session.h"
+#include "broker/client/client.h"
 #include "broker/client/jms_subscriber.h"
 #include "broker/client/temporary.h"
+#include "broker/delivery/browser.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/delivery/retry.h"
+#include "broker/delivery/session.h"
+#include "broker/internal.h"
+#include "broker/outbox.h"
+#include "broker/tenant/access.h"
+#include "broker/tenant/authz.h"
+#include "broker/tenant/client_share.h"
+#include "broker/tenant/quota.h"
 #include "broker/topic/topics.h"
 
 #include <string.h>
@@ -55,19 +55,18 @@ adjust_settings(struct slice name, uint16_t options, uint64_t *settings)
     set_unless_configured(settings, SETTING_DELETE_UNUSED_SECS, AUTO_UNUSED_SECS);
     if (name_is_topic(name)) {
         settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
-        /* The overflow (broker/topic/overflow.h) keeps messages as long as a durable subscriber does. */
+        /* The overflow (broker/topic/overflow.h) keeps messages as long as a durable subscriber
+         * does. */
         settings[SETTING_ARCHIVE_DAYS] =
             max_u64(settings[SETTING_ARCHIVE_DAYS], DURABLE_RETENTION_SECS / 86400);
     } else {
         retry_set_default_limit(settings);
     }
     if (name_is_reserved(name))
-        settings[SETTING_DELETE_UNUSED_SECS] =
-            name_is_durable(name) ? DURABLE_UNUSED_SECS : 0;
+        settings[SETTING_DELETE_UNUSED_SECS] = name_is_durable(name) ? DURABLE_UNUSED_SECS : 0;
     if (name_is_durable(name)) {
         set_unless_configured(settings, SETTING_RETENTION_SECS, DURABLE_RETENTION_SECS);
-        set_unless_configured(settings, SETTING_DLQ_RETENTION_SECS,
-                              DURABLE_RETENTION_SECS);
+        set_unless_configured(settings, SETTING_DLQ_RETENTION_SECS, DURABLE_RETENTION_SECS);
     }
     if (name_is_temporary(name))
         settings[SETTING_MAX_MESSAGES_MEMORY] =
@@ -91,13 +90,9 @@ create_topic(struct broker *b, const struct queue_spec *spec)
 }
 
 unsigned
-link_create(struct broker *b,
-            struct slice name,
-            uint16_t options,
-            const struct queue *topic)
+link_create(struct broker *b, struct slice name, uint16_t options, const struct queue *topic)
 {
-    struct queue_spec spec = {
-        .name = name, .tier = TIER_STANDARD, .may_be_reserved = true};
+    struct queue_spec spec = {.name = name, .tier = TIER_STANDARD, .may_be_reserved = true};
     uint64_t batch;
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     adjust_settings(name, options, spec.settings);
@@ -129,8 +124,8 @@ is_still_permitted(struct broker *b,
     char name[STORED_NAME_BYTES + 1] = "";
     memcpy(name, link->name, link->name_size);
     return link->key < KEY_FIRST ||
-           authz_allow_link(b, (struct credential){link->key, link->generation}, name,
-                            role, options);
+           authz_allow_link(b, (struct credential){link->key, link->generation}, name, role,
+                            options);
 }
 
 /* Checks the tenant's quota and the limit on all links. The per-queue limit is not enough, because
@@ -138,10 +133,8 @@ is_still_permitted(struct broker *b,
 static unsigned
 admit(const struct broker *b, struct tenant *t)
 {
-    uint64_t max =
-        min_u64(LIMIT_LINKS, b->memory.budget_bytes / LIMIT_LINK_SHARE_BYTES);
-    return b->links >= max ? FAILURE_NO_MEMORY
-                           : quota_admit(t, QUOTA_LINKS, 1, max - b->links);
+    uint64_t max = min_u64(LIMIT_LINKS, b->memory.budget_bytes / LIMIT_LINK_SHARE_BYTES);
+    return b->links >= max ? FAILURE_NO_MEMORY : quota_admit(t, QUOTA_LINKS, 1, max - b->links);
 }
 
 unsigned
@@ -165,14 +158,12 @@ link_check_target(struct broker *b,
     if (found == NULL && name_is_reserved(name))
         return name_is_topic(name) ? FAILURE_NO_TOPIC : FAILURE_NO_QUEUE;
     if (found == NULL && name_is_topic(name))
-        return link->may_create && (link->options & LINK_JMS_TOPICS) ? 0
-                                                                     : FAILURE_NO_TOPIC;
+        return link->may_create && (link->options & LINK_JMS_TOPICS) ? 0 : FAILURE_NO_TOPIC;
     /* Unless may_share_topic_name is set, a link must not create a queue with the name
      * of a topic. The address is probably a mistake, and the new queue would receive
      * the messages of clients that publish to the topic without the prefix
      * "topics/". */
-    if (found == NULL && !link->may_share_topic_name &&
-        state_topic_by_name(b->state, name) != NULL)
+    if (found == NULL && !link->may_share_topic_name && state_topic_by_name(b->state, name) != NULL)
         return FAILURE_TOPIC_ADDRESS;
     return 0;
 }
@@ -183,8 +174,7 @@ link_create_target(struct broker *b, const struct link_fields *link)
     if (!link->may_create)
         return FAILURE_NO_QUEUE;
     broker_set_actor(b, &link->actor);
-    unsigned code =
-        link_create(b, slice_of(link->name, link->name_size), link->options, NULL);
+    unsigned code = link_create(b, slice_of(link->name, link->name_size), link->options, NULL);
     broker_set_actor(b, NULL);
     return code;
 }
@@ -211,8 +201,7 @@ find_lq(struct broker *b,
     if (leader_queue_of(q)->tasks >= q->settings[SETTING_MAX_TASKS])
         return FAILURE_MAX_TASKS;
     *ret_lq = leader_queue_of(q);
-    return client_share_admit(*ret_lq, tenant_of_key(b->state, link->key, q),
-                              QUOTA_LINKS);
+    return client_share_admit(*ret_lq, tenant_of_key(b->state, link->key, q), QUOTA_LINKS);
 }
 
 /* Returns the maximum number of unacked messages for a consuming link. If an operator has
@@ -221,9 +210,8 @@ static uint32_t
 capacity_of(const struct client *c)
 {
     uint32_t max = (uint32_t)session_max_capacity(c->lq->queue);
-    return max == LIMIT_CAPACITY && (c->link_options & LINK_MANY_UNSETTLED)
-               ? LIMIT_LINK_CAPACITY
-               : max;
+    return max == LIMIT_CAPACITY && (c->link_options & LINK_MANY_UNSETTLED) ? LIMIT_LINK_CAPACITY
+                                                                            : max;
 }
 
 /* Creates or finds the queue for a link that asks for a temporary queue or a topic
@@ -258,8 +246,7 @@ link_attach(struct broker *b, struct request *login)
 {
     struct leader_queue *lq = NULL;
     const struct link_fields *link = &login->login->link;
-    unsigned code =
-        selective_admit(b, tenant_of_key(b->state, link->key, NULL), link->selector);
+    unsigned code = selective_admit(b, tenant_of_key(b->state, link->key, NULL), link->selector);
     if (code == 0)
         code = prepare_node(b, login);
     if (code == 0)

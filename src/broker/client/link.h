@@ -22,15 +22,15 @@ struct client;
 struct queue;
 
 /* Checks that the link may use the queue or topic that it names in this role. `found` is that queue
- * or topic, or NULL if it does not exist. Returns 0 or an error code. The sends of a transaction are
- * checked in the same way. */
+ * or topic, or NULL if it does not exist. Returns 0 or an error code. The sends of a transaction
+ * are checked in the same way. */
 unsigned link_check_target(struct broker *b,
                            const struct link_fields *link,
                            enum login_role role,
                            const struct queue *found);
 
-/* Creates the missing queue or topic of a link that has passed link_check_target(), if the link may create
- * it. Returns 0 or an error code. */
+/* Creates the missing queue or topic of a link that has passed link_check_target(), if the link may
+ * create it. Returns 0 or an error code. */
 unsigned link_create_target(struct broker *b, const struct link_fields *link);
 
 /* Creates the queue or topic with this stored name, with the settings that suit a link with the

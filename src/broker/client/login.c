@@ -9,16 +9,16 @@
  * resume the same session, the one whose password is verified first succeeds. */
 #include "broker/client/login.h"
 
-#include "broker/tenant/authz.h"
 #include "broker/client/client.h"
-#include "broker/tenant/client_share.h"
-#include "broker/delivery/dispatch.h"
-#include "broker/internal.h"
 #include "broker/client/link.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/delivery/session.h"
+#include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/publish/producer.h"
 #include "broker/publish/publish.h"
-#include "broker/delivery/session.h"
+#include "broker/tenant/authz.h"
+#include "broker/tenant/client_share.h"
 
 #include <assert.h>
 #include <string.h>
@@ -91,8 +91,7 @@ refuse(struct broker *b, struct client *c, struct request *r, unsigned code)
 static unsigned
 check_session(struct broker *b, struct client *c, const struct login_fields *login)
 {
-    if (c->role != ROLE_SUBSCRIBER || c->type != QUEUE_DISTRIBUTE ||
-        !login->has_session)
+    if (c->role != ROLE_SUBSCRIBER || c->type != QUEUE_DISTRIBUTE || !login->has_session)
         return 0;
     if (!login->has_session_id)
         return FAILURE_SESSION;
@@ -111,8 +110,7 @@ check(struct broker *b, struct client *c, struct request *r)
         return FAILURE_ADMIN_COPY;
     if (!authz_allow_role(b, client_credential(c), c->lq->queue->name, c->role))
         return FAILURE_DENIED;
-    if (c->role == ROLE_SUBSCRIBER &&
-        name_is_reserved(slice_from_text(c->lq->queue->name)))
+    if (c->role == ROLE_SUBSCRIBER && name_is_reserved(slice_from_text(c->lq->queue->name)))
         return FAILURE_NOT_OWNER;
     unsigned code = check_session(b, c, login);
     if (code != 0)
@@ -148,8 +146,7 @@ open_subscriber(struct broker *b, struct client *c, struct request *r)
     if (login->has_session) {
         struct consumer *saved = session_find_saved(b, c->lq, &login->session);
         session_continue(b, c, saved,
-                         login->has_capacity ? login->capacity
-                                             : saved->session->capacity,
+                         login->has_capacity ? login->capacity : saved->session->capacity,
                          login->replay);
     } else {
         session_begin(b, c, login->capacity);
@@ -229,9 +226,8 @@ broker_verified(struct broker *b, uint64_t conn, bool is_valid)
     if (r == NULL)
         return;
     /* The password may have been revoked while it was being checked. */
-    if (!is_valid ||
-        (c->key == KEY_NONE &&
-         !login_accepts(&c->lq->queue->logins[c->role], client_credential(c)))) {
+    if (!is_valid || (c->key == KEY_NONE &&
+                      !login_accepts(&c->lq->queue->logins[c->role], client_credential(c)))) {
         refuse(b, c, r, FAILURE_LOGIN);
         return;
     }

@@ -13,16 +13,16 @@
 #include "base/mem.h"
 #include "broker/admin/admin.h"
 #include "broker/api/api.h"
-#include "broker/tenant/authz.h"
-#include "broker/delivery/browser.h"
 #include "broker/client/client.h"
+#include "broker/delivery/browser.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/internal.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
+#include "broker/delivery/session.h"
+#include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/publish/producer.h"
-#include "broker/delivery/session.h"
+#include "broker/tenant/authz.h"
 
 static bool
 is_browser(const struct reattach_state *s)
@@ -52,8 +52,7 @@ static bool
 may_have_message(const struct queue *q, const struct uuid *id)
 {
     for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n))
-        if (backlog_may_have_id(CONTAINER_OF(n, struct backlog_segment, in_segments),
-                                id))
+        if (backlog_may_have_id(CONTAINER_OF(n, struct backlog_segment, in_segments), id))
             return true;
     return queue_message(q, id) != NULL;
 }
@@ -68,8 +67,7 @@ send_revocation(struct broker *b, struct client *c, const struct uuid *id)
 {
     const struct queue *q = c->lq->queue;
     const struct queue *target = queue_dead_target(b->state, q);
-    bool is_moved =
-        may_have_message(q, id) || (target != NULL && may_have_message(target, id));
+    bool is_moved = may_have_message(q, id) || (target != NULL && may_have_message(target, id));
     enum revocation_cause cause = is_moved ? REVOKED_MOVED : REVOKED_DELETED;
     const struct message *m = queue_message(q, id);
     if (q->settings[SETTING_ACK_TIMEOUT_SECS] > 0 && may_have_message(q, id) &&
@@ -83,8 +81,7 @@ mark_sent(struct broker *b, struct client *c, const struct reattach *a)
 {
     for (uint32_t i = 0; i < a->sent_count; i++) {
         struct message *m = queue_message(c->lq->queue, &a->sent[i].id);
-        if (m == NULL || m->state != MESSAGE_UNACKED ||
-            m->consumer != c->consumer->session) {
+        if (m == NULL || m->state != MESSAGE_UNACKED || m->consumer != c->consumer->session) {
             send_revocation(b, c, &a->sent[i].id);
             continue;
         }
@@ -154,19 +151,16 @@ restore_client(struct broker *b, struct leader_queue *lq, const struct reattach 
     /* A copy-mode subscriber has missed any message that this leader broadcast before
      * the subscriber was reattached. The only way to report that is to close its
      * connection. */
-    bool has_missed =
-        s->role == ROLE_SUBSCRIBER && s->type == QUEUE_COPY && lq->has_copied;
+    bool has_missed = s->role == ROLE_SUBSCRIBER && s->type == QUEUE_COPY && lq->has_copied;
     if (has_missed || (has_session(s) && consumer == NULL))
         return false;
     struct client *c = client_new(b, lq, &a->rpc, s);
     bool is_listening = c->role == ROLE_ADMIN && s->is_listening;
     /* Check the credential again. The previous leader may have revoked it and failed
      * before the client was closed. */
-    if (!authz_allow_link(b, client_credential(c), lq->queue->name, c->role,
-                          c->link_options) ||
+    if (!authz_allow_link(b, client_credential(c), lq->queue->name, c->role, c->link_options) ||
         (is_listening && !events_may_listen(b, c)) ||
-        (s->login_token.producer_generation != 0 &&
-         !producer_reattach(c, &s->login_token))) {
+        (s->login_token.producer_generation != 0 && !producer_reattach(c, &s->login_token))) {
         client_free(b, c);
         return false;
     }
@@ -197,8 +191,7 @@ reattach(struct broker *b, struct reattach *attach)
     /* Only the registration of an AMQP connection has no queue. */
     bool is_restored = attach->state.login_token.queue == 0
                            ? connection_reattach(b, attach)
-                           : q != NULL &&
-                                 client_find(b, rpc->origin, rpc->conn) == NULL &&
+                           : q != NULL && client_find(b, rpc->origin, rpc->conn) == NULL &&
                                  restore_client(b, leader_queue_of(q), attach);
     if (!is_restored)
         outbox_close_unknown(b, rpc, batch_required_for_read(b));
@@ -219,8 +212,7 @@ broker_await_gateways(struct broker *b, bool is_awaiting)
 {
     b->is_awaiting_gateways = is_awaiting;
     LIST_FOREACH (node, &b->state->queues)
-        sessions_await(b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)),
-                       is_awaiting);
+        sessions_await(b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)), is_awaiting);
 }
 
 /* Removes all clients of the gateway before it dispatches their requeued messages, so
@@ -233,8 +225,7 @@ broker_close_origin(struct broker *b, uint16_t origin)
     parked_forget(b, origin, NULL);
     connections_drop(b, &origin);
     LIST_FOREACH (in_state, &b->state->queues) {
-        struct leader_queue *lq =
-            leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+        struct leader_queue *lq = leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
         polls_forget_origin(b, lq, origin);
         LIST_FOREACH_SAFE (node, &lq->clients) {
             struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
@@ -251,8 +242,7 @@ broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused)
 {
     origin_set_paused(b, origin, is_paused);
     LIST_FOREACH (in_state, &b->state->queues) {
-        struct leader_queue *lq =
-            leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+        struct leader_queue *lq = leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
         polls_pause_origin(lq, origin, is_paused);
         LIST_FOREACH (node, &lq->clients) {
             struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);

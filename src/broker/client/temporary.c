@@ -2,11 +2,11 @@
 #include "broker/client/temporary.h"
 
 #include "broker/admin/audit.h"
-#include "broker/tenant/authz.h"
-#include "broker/internal.h"
-#include "broker/client/link.h"
-#include "broker/outbox.h"
 #include "broker/client/jms_subscriber.h"
+#include "broker/client/link.h"
+#include "broker/internal.h"
+#include "broker/outbox.h"
+#include "broker/tenant/authz.h"
 #include "queue/topic/topic.h"
 #include "rpc/link_options.h"
 
@@ -45,9 +45,7 @@ temporary_append_random(struct broker *b, struct link_fields *link)
 /* Reads the connection id and the lifetime policy from the name of a temporary queue or topic.
  * Returns false for any other name. */
 static bool
-parse_name(struct slice name,
-           uint64_t *ret_connection,
-           enum node_lifetime *ret_lifetime)
+parse_name(struct slice name, uint64_t *ret_connection, enum node_lifetime *ret_lifetime)
 {
     char digits[ID_DIGITS + 1] = "";
     if (!name_is_temporary(name) || name.size < SUFFIX_BYTES)
@@ -144,8 +142,7 @@ temporary_has_ended(struct broker *b, const struct leader_queue *lq)
         return true;
     /* A subscriber's link is attached to the subscriber's queue and not to the topic,
      * so each subscription counts as a link to the topic. */
-    bool has_links =
-        links.has_any || (q->topic != NULL && q->topic->subscription_count > 0);
+    bool has_links = links.has_any || (q->topic != NULL && q->topic->subscription_count > 0);
     return (lifetime == LIFETIME_ON_NO_MESSAGES || !has_links) &&
            (lifetime == LIFETIME_ON_NO_LINKS || is_empty);
 }
@@ -163,8 +160,7 @@ temporary_check(struct broker *b, struct leader_queue *lq)
     uint64_t batch;
     (void)subscriber_unbind_orphan(b, lq->queue);
     bool has_ended = temporary_has_ended(b, lq);
-    timer_set(b, &lq->timers[TIMER_LIFETIME],
-              b->clock.time_ms + (has_ended ? 1 : CHECK_MS));
+    timer_set(b, &lq->timers[TIMER_LIFETIME], b->clock.time_ms + (has_ended ? 1 : CHECK_MS));
     if (has_ended)
         (void)!broker_delete_queue(b, slice_from_text(lq->queue->name), &batch);
 }
@@ -182,8 +178,8 @@ temporary_close_link(struct broker *b, struct client *c, struct request *r)
         return;
     }
     if (!is_unsubscribe &&
-        !((c->link_options & LINK_CREATES_NODE) &&
-          parse_name(name, &owner, &lifetime) && lifetime == LIFETIME_ON_CLOSE)) {
+        !((c->link_options & LINK_CREATES_NODE) && parse_name(name, &owner, &lifetime) &&
+          lifetime == LIFETIME_ON_CLOSE)) {
         reply_ok(b, c, r, REPLY_STATUS, batch_required_for_read(b));
         return;
     }

@@ -29,8 +29,7 @@ unsigned temporary_create(struct broker *b, struct request *login) MUST_USE;
 void temporary_append_random(struct broker *b, struct link_fields *link);
 /* Returns true if `name` is the stored name of a temporary queue or topic that belongs to the
  * connection that has sent `from`. */
-bool
-temporary_is_owner(struct broker *b, struct slice name, const struct rpc_msg *from);
+bool temporary_is_owner(struct broker *b, struct slice name, const struct rpc_msg *from);
 
 /* Returns true if the queue has a reserved name and its lifetime has ended. */
 bool temporary_has_ended(struct broker *b, const struct leader_queue *lq);

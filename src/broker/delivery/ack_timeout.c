@@ -4,9 +4,9 @@
 
 #include "broker/admin/admin.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/internal.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
+#include "broker/internal.h"
 #include "queue/message/message_history.h"
 
 /* The minimum time between two scans of a queue's sessions. */
@@ -25,10 +25,8 @@ void
 ack_timeouts_begin(struct broker *b, struct leader_queue *lq)
 {
     uint64_t now_ms = b->clock.time_ms;
-    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
-         n = tree_next(n)) {
-        LIST_FOREACH (node,
-                      &CONTAINER_OF(n, struct session, in_session_order)->unacked) {
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n)) {
+        LIST_FOREACH (node, &CONTAINER_OF(n, struct session, in_session_order)->unacked) {
             struct message *m = CONTAINER_OF(node, struct message, in_unacked);
             /* A message that is suspected of crashing consumers (broker/delivery/isolation.h)
              * may have been sent long after its recorded delivery time, so its timeout
@@ -61,8 +59,7 @@ ack_timeout_start(struct broker *b, struct leader_queue *lq)
 static bool
 has_working_consumer(const struct leader_queue *lq)
 {
-    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n)) {
         const struct consumer *consumer =
             consumer_of(CONTAINER_OF(n, struct session, in_session_order));
         if (consumer->client != NULL && consumer->stalls == 0)
@@ -76,12 +73,11 @@ stall(struct broker *b, struct consumer *consumer)
 {
     isolation_cancel(b, consumer);
     consumer_unrestrict(b, consumer);
-    consumer_set_stalls(consumer, (uint8_t)min_u64(consumer->stalls + 1u,
-                                                   SUSPENSION_DOUBLINGS_MAX + 1));
+    consumer_set_stalls(consumer,
+                        (uint8_t)min_u64(consumer->stalls + 1u, SUSPENSION_DOUBLINGS_MAX + 1));
     if (consumer->client != NULL && has_working_consumer(consumer->lq))
         consumer_restrict(b, consumer, RESTRICTION_SUSPENDED,
-                          b->clock.time_ms +
-                              (timeout_ms(consumer->lq) << (consumer->stalls - 1)));
+                          b->clock.time_ms + (timeout_ms(consumer->lq) << (consumer->stalls - 1)));
 }
 
 void
@@ -110,11 +106,9 @@ requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m)
         return requeue_in_place(b, m);
     if (!is_working && isolation_applies_to(consumer))
         return isolation_requeue_lost(
-            b, m, consumer->session->unacked_count == 1 && !follows_timeout,
-            MSG_HISTORY_TIMED_OUT);
-    return requeue_failed(
-        b, m, consumer->policy->counts_timeouts ? RETURN_RETRY : RETURN_RELEASED,
-        MSG_HISTORY_TIMED_OUT);
+            b, m, consumer->session->unacked_count == 1 && !follows_timeout, MSG_HISTORY_TIMED_OUT);
+    return requeue_failed(b, m, consumer->policy->counts_timeouts ? RETURN_RETRY : RETURN_RELEASED,
+                          MSG_HISTORY_TIMED_OUT);
 }
 
 static void
@@ -157,11 +151,9 @@ ack_timeouts_expire(struct broker *b, struct leader_queue *lq)
 {
     uint64_t now_ms = b->clock.time_ms;
     uint64_t next_ms = UINT64_MAX;
-    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
-         n = tree_next(n))
-        next_ms = min_u64(
-            next_ms, expire_consumer(b, consumer_of(CONTAINER_OF(n, struct session,
-                                                                 in_session_order))));
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n))
+        next_ms = min_u64(next_ms, expire_consumer(b, consumer_of(CONTAINER_OF(n, struct session,
+                                                                               in_session_order))));
     work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
     if (next_ms > now_ms && next_ms < now_ms + SCAN_INTERVAL_MS)
         next_ms = now_ms + SCAN_INTERVAL_MS;

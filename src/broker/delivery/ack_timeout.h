@@ -5,11 +5,11 @@
  * be the next to time out. One timer per queue scans these messages.
  *
  * The meaning of a timeout depends on the consumer. If it has recently settled a message, it is
- * working, and the timeout is an ordinary failure of the overdue message. Otherwise it has
- * stalled, and the delivery counts as lost (broker/delivery/isolation.h). A stalled consumer would let
- * every further message time out too. Until it responds again, it is therefore served last and
- * gets one message at a time. If the queue has a working consumer, the stalled one is also
- * suspended for a time that doubles with each stall. */
+ * working, and the timeout is an ordinary failure of the overdue message. Otherwise it has stalled,
+ * and the delivery counts as lost (broker/delivery/isolation.h). A stalled consumer would let every
+ * further message time out too. Until it responds again, it is therefore served last and gets one
+ * message at a time. If the queue has a working consumer, the stalled one is also suspended for a
+ * time that doubles with each stall. */
 #ifndef HF_BROKER_ACK_TIMEOUT_H
 #define HF_BROKER_ACK_TIMEOUT_H
 

@@ -5,9 +5,9 @@
 
 #include "base/mem.h"
 #include "broker/delivery/expiry.h"
+#include "broker/delivery/selective.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
-#include "broker/delivery/selective.h"
 #include "filter/predicate.h"
 #include "queue/message/keys.h"
 #include "queue/message/message_source.h"
@@ -77,8 +77,7 @@ may_deliver(const struct broker *b, const struct client *c)
 {
     return has_credit(c) && !c->is_paused && !b->memory.has_pressure &&
            c->browser->unsent_bytes < LIMIT_LINK_UNSENT_BYTES &&
-           memory_pool_allows(b, ACCOUNT_BROWSED, c->tenant->account,
-                              LIMIT_LINK_UNSENT_BYTES);
+           memory_pool_allows(b, ACCOUNT_BROWSED, c->tenant->account, LIMIT_LINK_UNSENT_BYTES);
 }
 
 /* A message whose evaluation reaches the work limit does not match, as for a consumer. */
@@ -121,11 +120,9 @@ examine_cb(void *ctx, struct message *m)
         !may_deliver(call->b, call->c))
         return SCAN_STOP;
     call->has_progress = true;
-    charge(call,
-           MESSAGE_STEPS + (scan_is_resident(m) ? 0 : m->body->size / COPY_BYTES));
-    browser->position = browser->is_by_id
-                            ? m->id
-                            : scan_position(m->fields.priority, m->ready_ms, m->order);
+    charge(call, MESSAGE_STEPS + (scan_is_resident(m) ? 0 : m->body->size / COPY_BYTES));
+    browser->position =
+        browser->is_by_id ? m->id : scan_position(m->fields.priority, m->ready_ms, m->order);
     if (m->state == MESSAGE_WAITING && m->ready_ms <= now_ms && !m->is_damaged &&
         !expiry_is_undeliverable(m, now_ms) && is_selected(call, m))
         deliver_copy(call, m);
@@ -158,10 +155,8 @@ continue_round(struct call *call)
 {
     struct browser *browser = call->c->browser;
     const struct queue *q = call->c->lq->queue;
-    const struct uuid before_first =
-        scan_position(browser->priority - 1, UINT64_MAX, UINT64_MAX);
-    const struct uuid last =
-        scan_position(browser->priority, browser->round_ms, UINT64_MAX);
+    const struct uuid before_first = scan_position(browser->priority - 1, UINT64_MAX, UINT64_MAX);
+    const struct uuid last = scan_position(browser->priority, browser->round_ms, UINT64_MAX);
     struct scan_range range = {.queue = q, .after = &browser->scanned};
     struct scan_progress progress;
     if (!browser->is_by_id) {
@@ -176,8 +171,7 @@ continue_round(struct call *call)
         return status;
     browser->scanned = progress.seen;
     if (progress.is_end)
-        browser->priority =
-            browser->priority < MESSAGE_PRIORITIES ? browser->priority + 1 : 0;
+        browser->priority = browser->priority < MESSAGE_PRIORITIES ? browser->priority + 1 : 0;
     return ST_OK;
 }
 
@@ -248,9 +242,7 @@ browser_begin(struct broker *b,
     *c->browser = (struct browser){
         .timer = {.kind = TIMER_BROWSER, .owner = c, .tenant = c->tenant},
         .has_selector = selector != NULL,
-        .selector = selector == NULL
-                        ? NULL
-                        : selective_compile(b, c->tenant->account, selector),
+        .selector = selector == NULL ? NULL : selective_compile(b, c->tenant->account, selector),
         .position = *position,
         .is_by_id = keys_keep_order(c->lq->queue),
     };

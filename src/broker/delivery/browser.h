@@ -1,12 +1,12 @@
 /* Serves browsers. A browser is an AMQP link with the distribution mode "copy", which receives
  * copies of a queue's ready messages. Leader only, core thread only.
  *
- * A browser is a subscriber without a session. It changes no replicated state and pages nothing
- * in. Its progress is one position in the queue (scan_position() in broker/backlog/scan.h), and it examines
- * the messages after that position in rounds. A round scans one priority after another, up to the
- * messages that were ready when the round began. A drain is complete when a round that began after
- * the drain request has ended. A browser that still has credit starts a new round periodically, so
- * publishing a message costs nothing extra.
+ * A browser is a subscriber without a session. It changes no replicated state and pages nothing in.
+ * Its progress is one position in the queue (scan_position() in broker/backlog/scan.h), and it
+ * examines the messages after that position in rounds. A round scans one priority after another, up
+ * to the messages that were ready when the round began. A drain is complete when a round that began
+ * after the drain request has ended. A browser that still has credit starts a new round
+ * periodically, so publishing a message costs nothing extra.
  *
  * Each delivery carries the position of its message. The client's gateway reports the latest
  * position to a new leader, so a browser continues after a failover without gaps or repeats. */
@@ -26,8 +26,7 @@ void browser_begin(struct broker *b,
                    const struct uuid *position);
 
 /* Sets the browser's credit and drain request, and calls browser_step(). */
-void
-browser_set_credit(struct broker *b, struct client *c, struct credit_fields credit);
+void browser_set_credit(struct broker *b, struct client *c, struct credit_fields credit);
 
 /* Does a bounded amount of the browser's work, and sets its timer if work remains. Call it when
  * that timer fires, and when the client has sent deliveries to its connection. */

@@ -45,7 +45,8 @@ struct consumer_policy {
     /* The consumer may reject a message of durability 0, which deletes it. */
     bool may_reject_volatile;
     enum close_effect on_close;
-    /* Lost deliveries count even if the queue has no max-deliveries (broker/delivery/isolation.h). */
+    /* Lost deliveries count even if the queue has no max-deliveries
+     * (broker/delivery/isolation.h). */
     bool always_counts_losses;
     /* A suspect is isolated only after it has used up max-deliveries. */
     bool isolates_late;

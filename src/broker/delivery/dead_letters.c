@@ -18,15 +18,13 @@ dead_letters_include(const struct queue *q, const struct message *m)
 {
     if (m->queue == q)
         return m->state == MESSAGE_DEAD;
-    return m->state != MESSAGE_DEAD &&
-           (q->is_dedicated || m->delivery.source_queue == q->number);
+    return m->state != MESSAGE_DEAD && (q->is_dedicated || m->delivery.source_queue == q->number);
 }
 
 bool
 dead_letters_are_foreign(const struct state *s, const struct queue *q)
 {
-    return q->counts.messages > 0 && queue_dead_letters(s, q) == 0 &&
-           queue_is_dead_target(s, q);
+    return q->counts.messages > 0 && queue_dead_letters(s, q) == 0 && queue_is_dead_target(s, q);
 }
 
 bool
@@ -38,12 +36,11 @@ dead_letters_put_orphan_hint(const struct state *s,
     const struct queue *dlq = dead_letters_shared_queue(s, q);
     if (dlq == NULL || dlq->counts.messages == dlq->counts.dead)
         return false;
-    bytes_printf(
-        out,
-        "%sthe dead-letter queue '%s' holds other messages. The dlq commands "
-        "skip dead letters of a deleted queue, even after its restore. To move "
-        "the messages of all sources here, use 'msg move --queue %s --to %s'",
-        prefix, dlq->name, dlq->name, q->name);
+    bytes_printf(out,
+                 "%sthe dead-letter queue '%s' holds other messages. The dlq commands "
+                 "skip dead letters of a deleted queue, even after its restore. To move "
+                 "the messages of all sources here, use 'msg move --queue %s --to %s'",
+                 prefix, dlq->name, dlq->name, q->name);
     return true;
 }
 

@@ -5,17 +5,17 @@
 #include "broker/delivery/dispatch.h"
 
 #include "base/mem.h"
-#include "broker/delivery/ack_timeout.h"
+#include "broker/admin/message_history.h"
 #include "broker/api/api.h"
-#include "broker/delivery/browser.h"
 #include "broker/client/client.h"
+#include "broker/delivery/ack_timeout.h"
+#include "broker/delivery/browser.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/expiry.h"
-#include "broker/internal.h"
 #include "broker/delivery/isolation.h"
-#include "broker/admin/message_history.h"
-#include "broker/outbox.h"
 #include "broker/delivery/settle.h"
+#include "broker/internal.h"
+#include "broker/outbox.h"
 #include "queue/message/keys.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
@@ -23,9 +23,7 @@
 #include <assert.h>
 
 struct delivery *
-delivery_new(const struct client *c,
-             struct blob *body,
-             const struct message_fields *fields)
+delivery_new(const struct client *c, struct blob *body, const struct message_fields *fields)
 {
     struct delivery *d = mem_alloc(sizeof *d);
     *d = (struct delivery){
@@ -40,10 +38,7 @@ delivery_new(const struct client *c,
 }
 
 void
-client_deliver(struct broker *b,
-               struct client *c,
-               struct delivery *d,
-               uint64_t required_batch)
+client_deliver(struct broker *b, struct client *c, struct delivery *d, uint64_t required_batch)
 {
     c->delivered++;
     c->charged += d->charge_bytes;
@@ -112,8 +107,7 @@ emit(struct broker *b, struct consumer *consumer, struct message *m)
 {
     struct client *c = consumer->client;
     client_deliver(b, c, delivery_of(c, m),
-                   m->fields.durability > 0 ? consumer->assign_batch
-                                            : b->volatile_batch);
+                   m->fields.durability > 0 ? consumer->assign_batch : b->volatile_batch);
     m->sent_seq = c->delivered;
     m->is_unseen = false;
 }
@@ -147,28 +141,24 @@ static bool
 wants_more(const struct consumer *consumer)
 {
     const struct session *x = consumer->session;
-    if (consumer->restriction != RESTRICTION_NONE ||
-        (consumer->stalls > 0 && x->unacked_count > 0))
+    if (consumer->restriction != RESTRICTION_NONE || (consumer->stalls > 0 && x->unacked_count > 0))
         return false;
     return x->unacked_count < x->capacity &&
-           (!consumer->policy->uses_credit ||
-            consumer->client->delivered < consumer->credit.limit);
+           (!consumer->policy->uses_credit || consumer->client->delivered < consumer->credit.limit);
 }
 
 bool
 consumer_is_ready(const struct consumer *consumer)
 {
     return consumer->client != NULL && !consumer->client->is_paused &&
-           consumer->next_emit == NULL && wants_more(consumer) &&
-           may_emit(consumer->client);
+           consumer->next_emit == NULL && wants_more(consumer) && may_emit(consumer->client);
 }
 
 void
 client_report_drained(struct broker *b, struct client *c, uint64_t drain, unsigned code)
 {
     struct drained *drained = mem_alloc(sizeof *drained);
-    *drained =
-        (struct drained){{.conn = c->id, .kind = RPC_DRAINED}, drain, (uint16_t)code};
+    *drained = (struct drained){{.conn = c->id, .kind = RPC_DRAINED}, drain, (uint16_t)code};
     outbox_post(b, c, &drained->rpc, batch_required_for_read(b));
 }
 
@@ -184,8 +174,7 @@ end_drain(struct broker *b, struct consumer *consumer)
 void
 consumer_update(struct broker *b, struct consumer *consumer)
 {
-    if (consumer->restriction == RESTRICTION_DRAINING ||
-        consumer->restriction == RESTRICTION_SOLO)
+    if (consumer->restriction == RESTRICTION_DRAINING || consumer->restriction == RESTRICTION_SOLO)
         isolation_update(b, consumer);
     if (consumer->client != NULL)
         emit_all(b, consumer);
@@ -270,10 +259,8 @@ void
 dispatch_pause(struct broker *b, struct leader_queue *lq)
 {
     work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
-    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
-         n = tree_next(n)) {
-        struct consumer *consumer =
-            consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n)) {
+        struct consumer *consumer = consumer_of(CONTAINER_OF(n, struct session, in_session_order));
         isolation_cancel(b, consumer);
         consumer_update(b, consumer);
     }
@@ -285,10 +272,8 @@ dispatch_settings_changed(struct broker *b, struct leader_queue *lq)
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN)
         return;
     work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
-    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
-         n = tree_next(n)) {
-        struct consumer *consumer =
-            consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n)) {
+        struct consumer *consumer = consumer_of(CONTAINER_OF(n, struct session, in_session_order));
         if (consumer->policy->takes_turns || consumer->round_robin_seq == 0)
             continue;
         unlink_ready(consumer);
@@ -306,10 +291,7 @@ consumer_message_leaves(struct consumer *consumer, struct message *m)
 }
 
 static void
-assign(struct broker *b,
-       struct leader_queue *lq,
-       struct message *m,
-       struct consumer *consumer)
+assign(struct broker *b, struct leader_queue *lq, struct message *m, struct consumer *consumer)
 {
     struct session *x = consumer->session;
     delay_message_leaves(lq, m);
@@ -372,8 +354,7 @@ deliver_to(struct broker *b, struct consumer *consumer, struct message *m)
     if (m->delivery.shared_losses > 0 || m->delivery.solo_losses > 0)
         consumer = isolation_select(b, consumer, m);
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN ||
-        (consumer->policy->takes_turns &&
-         lq->ready_consumers.count + lq->ready_selective > 1))
+        (consumer->policy->takes_turns && lq->ready_consumers.count + lq->ready_selective > 1))
         consumer_move_back(consumer);
     if (consumer->is_presettled)
         deliver_presettled(b, lq, m, consumer);
@@ -428,14 +409,11 @@ static bool
 deliver_all(struct broker *b, struct leader_queue *lq)
 {
     while (leader_queue_has_demand(lq)) {
-        struct message *m = leader_queue_accepts_any(lq)
-                                ? waiting_ready(lq->queue, b->clock.time_ms)
-                                : NULL;
-        struct consumer *searcher =
-            lq->ready_selective > 0 ? selective_next(b, lq) : NULL;
+        struct message *m =
+            leader_queue_accepts_any(lq) ? waiting_ready(lq->queue, b->clock.time_ms) : NULL;
+        struct consumer *searcher = lq->ready_selective > 0 ? selective_next(b, lq) : NULL;
         if (m == NULL && searcher == NULL)
-            return !keys_search_is_interrupted(lq->queue) ||
-                   !leader_queue_accepts_any(lq);
+            return !keys_search_is_interrupted(lq->queue) || !leader_queue_accepts_any(lq);
         if (!work_may_continue(b) || batch_is_overdue(b))
             return false;
         if (searcher != NULL && m != NULL && !goes_first(searcher))
@@ -457,8 +435,7 @@ static bool
 has_nothing_to_deliver(const struct broker *b, const struct leader_queue *lq)
 {
     return !queue_delivers(lq->queue) ||
-           (waiting_ready(lq->queue, b->clock.time_ms) == NULL &&
-            !page_in_is_expected(b, lq));
+           (waiting_ready(lq->queue, b->clock.time_ms) == NULL && !page_in_is_expected(b, lq));
 }
 
 /* Completes the drain request of each AMQP link for which the queue has no more
@@ -517,9 +494,8 @@ dispatch_schedule_dirty(struct broker *b)
 {
     struct list_node *node;
     while ((node = list_pop_front(&b->dirty)) != NULL)
-        timer_set_due(
-            b,
-            &CONTAINER_OF(node, struct leader_queue, in_dirty)->timers[TIMER_DISPATCH]);
+        timer_set_due(b,
+                      &CONTAINER_OF(node, struct leader_queue, in_dirty)->timers[TIMER_DISPATCH]);
 }
 
 bool

@@ -1,12 +1,11 @@
 /* Assigns messages to consumers and sends them to their connections.
  *
- * The first ready message goes to the first consumer with capacity. An AMQP link then moves
- * behind the other consumers, as does every consumer if dispatch is round-robin. A consumer that
- * cannot accept every message instead searches for one when it is its turn (broker/delivery/selective.h). The number of
- * assignments per iteration is limited, and the remainder waits for the next
- * iteration. An assigned message is sent (emitted) while the connection's unsent
- * bytes are below half of its write queue limit. An empty write queue accepts one
- * message of any size. */
+ * The first ready message goes to the first consumer with capacity. An AMQP link then moves behind
+ * the other consumers, as does every consumer if dispatch is round-robin. A consumer that cannot
+ * accept every message instead searches for one when it is its turn (broker/delivery/selective.h).
+ * The number of assignments per iteration is limited, and the remainder waits for the next
+ * iteration. An assigned message is sent (emitted) while the connection's unsent bytes are below
+ * half of its write queue limit. An empty write queue accepts one message of any size. */
 #ifndef HF_BROKER_DISPATCH_H
 #define HF_BROKER_DISPATCH_H
 
@@ -81,25 +80,19 @@ void consumer_message_leaves(struct consumer *consumer, struct message *m);
 void client_progress(struct broker *b, struct client *c, const struct signal *signal);
 /* Posts a delivery and adds its size to the connection's unsent bytes. Takes ownership
  * of d. */
-void client_deliver(struct broker *b,
-                    struct client *c,
-                    struct delivery *d,
-                    uint64_t required_batch);
+void
+client_deliver(struct broker *b, struct client *c, struct delivery *d, uint64_t required_batch);
 /* Creates a delivery for c, without a message id. The delivery gets its own reference
  * to `body`, which must also contain the message key and attributes that `fields`
  * describes. */
-struct delivery *delivery_new(const struct client *c,
-                              struct blob *body,
-                              const struct message_fields *fields);
+struct delivery *
+delivery_new(const struct client *c, struct blob *body, const struct message_fields *fields);
 
 /* Returns a new delivery of m to the client, which the caller must pass to client_deliver(). */
 struct delivery *delivery_of(const struct client *c, const struct message *m);
 
 /* Sends RPC_DRAINED to an AMQP link after its earlier deliveries. See struct drained for the
  * arguments. */
-void client_report_drained(struct broker *b,
-                           struct client *c,
-                           uint64_t drain,
-                           unsigned code);
+void client_report_drained(struct broker *b, struct client *c, uint64_t drain, unsigned code);
 
 #endif

@@ -3,16 +3,16 @@
 
 #include "base/limits.h"
 #include "broker/admin/admin.h"
-#include "broker/api/receive_attempts.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/operate.h"
+#include "broker/api/receive_attempts.h"
 #include "broker/backlog/backlog_expiry.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/topic/fanout.h"
+#include "broker/delivery/requeue.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
-#include "broker/delivery/requeue.h"
-#include "broker/admin/operate.h"
+#include "broker/topic/fanout.h"
 #include "queue/message/bulk.h"
 #include "queue/message/dedup.h"
 #include "queue/metadata_fields.h"
@@ -74,10 +74,8 @@ before_ms(const struct broker *b, const struct queue *q, enum setting_id retenti
 static bool
 is_for_bulk(const struct tree_node *n, uint64_t accepted_before_ms)
 {
-    const struct message *m =
-        n == NULL ? NULL : CONTAINER_OF(n, struct message, in_ids);
-    return m != NULL && m->fields.received_ms < accepted_before_ms &&
-           m->delivery.renewed_secs == 0;
+    const struct message *m = n == NULL ? NULL : CONTAINER_OF(n, struct message, in_ids);
+    return m != NULL && m->fields.received_ms < accepted_before_ms && m->delivery.renewed_secs == 0;
 }
 
 bool
@@ -85,8 +83,7 @@ expiry_is_due(const struct broker *b, const struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     return q->settings[SETTING_RETENTION_SECS] != 0 &&
-           is_for_bulk(tree_first(&q->messages),
-                       before_ms(b, q, SETTING_RETENTION_SECS));
+           is_for_bulk(tree_first(&q->messages), before_ms(b, q, SETTING_RETENTION_SECS));
 }
 
 void
@@ -136,8 +133,7 @@ next_dead(const struct broker *b,
     struct tree_node *n = message_ids_lower(&q->dead, &lq->dead_seen, true);
     *ret_is_done = false;
     for (int scanned = 0; scanned < LIMIT_BULK_MESSAGES; scanned++, n = tree_next(n)) {
-        const struct message *m =
-            n == NULL ? NULL : CONTAINER_OF(n, struct message, in_ids);
+        const struct message *m = n == NULL ? NULL : CONTAINER_OF(n, struct message, in_ids);
         /* The scan can stop at the first message that was accepted at or after the
          * cutoff, because it and all later messages were also dead-lettered after
          * it. */
@@ -204,9 +200,7 @@ exhaust(struct broker *b, struct leader_queue *lq, struct message *m)
 }
 
 void
-expiry_remove_undeliverable(struct broker *b,
-                            struct leader_queue *lq,
-                            struct message *m)
+expiry_remove_undeliverable(struct broker *b, struct leader_queue *lq, struct message *m)
 {
     if (message_is_expired(m, b->clock.time_ms))
         expiry_remove(b, lq, m);
@@ -238,8 +232,7 @@ expire_one_by_one(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     struct tree_node *next = message_ids_lower(&q->messages, &lq->ttl_seen, true);
-    uint64_t old_ms =
-        expiry_is_due(b, lq) ? 0 : before_ms(b, q, SETTING_RETENTION_SECS);
+    uint64_t old_ms = expiry_is_due(b, lq) ? 0 : before_ms(b, q, SETTING_RETENTION_SECS);
     for (bool is_first = true; next != NULL; is_first = false) {
         if (!is_first && !work_may_continue(b))
             return false;
@@ -264,8 +257,7 @@ static bool
 is_disposable_topic(const struct queue *q)
 {
     return q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 &&
-           metadata_attribute(metadata_slice(q->metadata), METADATA_AUTO_CREATED).size >
-               0;
+           metadata_attribute(metadata_slice(q->metadata), METADATA_AUTO_CREATED).size > 0;
 }
 
 bool
@@ -279,9 +271,8 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
         return false;
     if (q->topic != NULL && q->topic->subscription_count > 0)
         lq->used_ms = b->clock.time_ms;
-    if (q->counts.messages > 0 || q->session_order.count > 0 ||
-        !list_is_empty(&lq->clients) || lq->poll_count > 0 ||
-        queue_lag(b->state, q) > 0)
+    if (q->counts.messages > 0 || q->session_order.count > 0 || !list_is_empty(&lq->clients) ||
+        lq->poll_count > 0 || queue_lag(b->state, q) > 0)
         lq->used_ms = b->clock.time_ms;
     return lq->used_ms < before_ms(b, q, SETTING_DELETE_UNUSED_SECS) &&
            !queue_is_dead_target(b->state, q) &&
@@ -293,8 +284,7 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
 static bool
 expire_dedups(struct broker *b, struct leader_queue *lq)
 {
-    uint32_t count =
-        dedups_count_expired(lq->queue, b->clock.time_ms, LIMIT_BULK_MESSAGES);
+    uint32_t count = dedups_count_expired(lq->queue, b->clock.time_ms, LIMIT_BULK_MESSAGES);
     if (count > 0)
         forget(b, lq, count);
     return count < LIMIT_BULK_MESSAGES;
@@ -320,6 +310,5 @@ expiry_step(struct broker *b, struct leader_queue *lq)
     is_done = attempts_prune(b, lq, LIMIT_BULK_MESSAGES) && is_done;
     leader_queue_replicate_ledger(b, lq);
     notifications_schedule(b, lq);
-    timer_set(b, &lq->timers[TIMER_EXPIRY],
-              b->clock.time_ms + (is_done ? EXPIRY_EVERY_MS : 1));
+    timer_set(b, &lq->timers[TIMER_EXPIRY], b->clock.time_ms + (is_done ? EXPIRY_EVERY_MS : 1));
 }

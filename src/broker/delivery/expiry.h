@@ -31,18 +31,15 @@ expiry_is_undeliverable(const struct message *m, uint64_t now_ms)
            (message_is_exhausted(m) && !message_lacks_dead_space(m));
 }
 
-/* Deletes an undeliverable message if it has expired, and otherwise applies the queue's on-exhausted
- * to it. Schedules a dispatch. m may be freed. */
-void expiry_remove_undeliverable(struct broker *b,
-                                 struct leader_queue *lq,
-                                 struct message *m);
+/* Deletes an undeliverable message if it has expired, and otherwise applies the queue's
+ * on-exhausted to it. Schedules a dispatch. m may be freed. */
+void expiry_remove_undeliverable(struct broker *b, struct leader_queue *lq, struct message *m);
 /* Returns the next message to add to a RECEIVE reply, or NULL if none is ready. `last`
  * is the message that was added before, or NULL. Undeliverable messages that are found on the
  * way are removed. If that ends the current turn (broker/work.h), returns
  * NULL and leaves the rest to a scheduled dispatch. */
-struct message *expiry_next_ready(struct broker *b,
-                                  struct leader_queue *lq,
-                                  const struct message *last);
+struct message *
+expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct message *last);
 /* Deletes the queue if it has been unused for delete-unused-secs. Returns true if it
  * did, in which case lq is freed. */
 bool expiry_delete_unused(struct broker *b, struct leader_queue *lq);

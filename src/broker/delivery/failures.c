@@ -71,11 +71,9 @@ failures_add(const struct message *m, uint8_t kind, uint64_t now_ms)
     }
     m->queue->totals.failed++;
     f->deliveries++;
-    f->events +=
-        cause != DELIVERY_CONSUMER_LOST || cause != f->cause || session != f->session;
+    f->events += cause != DELIVERY_CONSUMER_LOST || cause != f->cause || session != f->session;
     add_message(f, &m->id);
-    if (f->outage_ms == 0 && f->events >= FAILURES_OUTAGE &&
-        f->messages == FAILURES_OUTAGE)
+    if (f->outage_ms == 0 && f->events >= FAILURES_OUTAGE && f->messages == FAILURES_OUTAGE)
         f->outage_ms = now_ms;
     f->due_ms = max_u64(f->due_ms, now_ms);
     f->cause = cause;

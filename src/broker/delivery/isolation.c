@@ -5,8 +5,8 @@
 
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/failures.h"
-#include "broker/internal.h"
 #include "broker/delivery/requeue.h"
+#include "broker/internal.h"
 #include "queue/message/message_history.h"
 
 /* A single loss is usually an ordinary restart, which must not slow the queue down. */
@@ -57,8 +57,9 @@ period_ms(const struct consumer *consumer, const struct message *m)
                    PERIOD_MAX_MS);
 }
 
-/* Returns true if a shared loss of the suspect m should raise its period. A consumer that collects a
- * batch waits for the whole period, so the expiry of a period does not prove that it was too short. */
+/* Returns true if a shared loss of the suspect m should raise its period. A consumer that collects
+ * a batch waits for the whole period, so the expiry of a period does not prove that it was too
+ * short. */
 static bool
 needs_longer_period(const struct broker *b, const struct message *m, uint8_t kind)
 {
@@ -108,8 +109,7 @@ least_busy(struct consumer *first, const struct message *m)
          n != NULL && count < CANDIDATES_MAX && best->session->unacked_count > 0;
          n = tree_next(n), count++) {
         struct consumer *other = CONTAINER_OF(n, struct consumer, in_ready);
-        if (can_isolate(other, m) && other->stalls == 0 &&
-            !selective_needs_group(other, m) &&
+        if (can_isolate(other, m) && other->stalls == 0 && !selective_needs_group(other, m) &&
             other->session->unacked_count < best->session->unacked_count)
             best = other;
     }
@@ -129,9 +129,7 @@ suspect_of(const struct consumer *consumer)
 
 /* Returns true if the consumer still has a suspect, and has had a message for at least limit_ms. */
 static bool
-has_outlasted(const struct broker *b,
-              const struct consumer *consumer,
-              uint64_t limit_ms)
+has_outlasted(const struct broker *b, const struct consumer *consumer, uint64_t limit_ms)
 {
     if (suspect_of(consumer) == NULL)
         return false;
@@ -149,8 +147,7 @@ isolation_select(struct broker *b, struct consumer *first, const struct message 
         return first;
     uint64_t limit_ms = period_ms(first, m);
     uint64_t window_ms = first->policy->isolation_periods * limit_ms;
-    if (lq->isolation_round_ms == 0 ||
-        now_ms >= lq->isolation_round_ms + ROUND_WINDOWS * window_ms)
+    if (lq->isolation_round_ms == 0 || now_ms >= lq->isolation_round_ms + ROUND_WINDOWS * window_ms)
         lq->isolation_round_ms = now_ms;
     uint64_t until_ms = min_u64(lq->isolation_round_ms + window_ms, now_ms + limit_ms);
     if (now_ms >= until_ms)
@@ -170,10 +167,8 @@ isolation_update(struct broker *b, struct consumer *consumer)
     const struct message *m = suspect_of(consumer);
     if (m == NULL)
         consumer_unrestrict(b, consumer);
-    else if (consumer->restriction == RESTRICTION_DRAINING &&
-             consumer->session->unacked_count == 1)
-        consumer_restrict(b, consumer, RESTRICTION_SOLO,
-                          b->clock.time_ms + period_ms(consumer, m));
+    else if (consumer->restriction == RESTRICTION_DRAINING && consumer->session->unacked_count == 1)
+        consumer_restrict(b, consumer, RESTRICTION_SOLO, b->clock.time_ms + period_ms(consumer, m));
 }
 
 void
@@ -181,8 +176,7 @@ isolation_restore(struct broker *b, struct consumer *consumer)
 {
     const struct message *m = suspect_of(consumer);
     if (m != NULL && can_isolate(consumer, m) && consumer->session->unacked_count == 1)
-        consumer_restrict(b, consumer, RESTRICTION_SOLO,
-                          b->clock.time_ms + period_ms(consumer, m));
+        consumer_restrict(b, consumer, RESTRICTION_SOLO, b->clock.time_ms + period_ms(consumer, m));
 }
 
 void

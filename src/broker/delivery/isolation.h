@@ -1,10 +1,10 @@
 /* Finds the message that crashes or hangs its consumers, so that the other messages that were
  * in flight beside it are not dead-lettered with it.
  *
- * A delivery is lost if its consumer disappears or stops responding. The loss is a solo loss
- * if the consumer had no other message, and otherwise a shared loss. Only a solo loss can
- * dead-letter a message (queue/message/requeue.c). After two losses, or after one if the next delivery
- * is its last, a message is a suspect. A suspect is isolated in two steps:
+ * A delivery is lost if its consumer disappears or stops responding. The loss is a solo loss if the
+ * consumer had no other message, and otherwise a shared loss. Only a solo loss can dead-letter a
+ * message (queue/message/requeue.c). After two losses, or after one if the next delivery is its
+ * last, a message is a suspect. A suspect is isolated in two steps:
  *
  * 1. It is assigned to the least busy consumer, but is not sent until that consumer has settled
  *    its other messages. It has then left the ready queue, so it delays no other consumer.
@@ -37,10 +37,7 @@ bool isolation_applies_to(const struct consumer *consumer);
 /* Requeues an unacked message whose delivery is lost, or dead-letters it. is_alone is true if
  * its consumer had no other message. `kind` is the enum msg_history_kind that explains the
  * loss. m may be freed. Returns the batch that output about the loss must wait for. */
-uint64_t isolation_requeue_lost(struct broker *b,
-                                struct message *m,
-                                bool is_alone,
-                                uint8_t kind);
+uint64_t isolation_requeue_lost(struct broker *b, struct message *m, bool is_alone, uint8_t kind);
 
 /* Returns the consumer that should receive m, a waiting message of which an earlier
  * delivery was lost. `first` is the consumer that would normally receive it. If m must

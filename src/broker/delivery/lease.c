@@ -129,8 +129,7 @@ leases_expire(struct broker *b, struct leader_queue *lq)
         volatile_ones += m->fields.durability == 0;
     }
     if (durable + volatile_ones > 0) {
-        uint64_t timestamp_ms =
-            durable > 0 ? batch_begin_now(b, false) : b->clock.time_ms;
+        uint64_t timestamp_ms = durable > 0 ? batch_begin_now(b, false) : b->clock.time_ms;
         struct requeue how = requeue_begin(b, q, timestamp_ms);
         if (durable > 0)
             expire_durable(b, q, durable, &how);

@@ -8,16 +8,16 @@
 struct broker;
 struct leader_queue;
 
-/* Leases a waiting message for secs seconds to the client with this credential. `attempt` is the value for record_lease.attempt. Returns the batch that the reply must wait
- * for. */
+/* Leases a waiting message for secs seconds to the client with this credential. `attempt` is the
+ * value for record_lease.attempt. Returns the batch that the reply must wait for. */
 uint64_t lease_begin(struct broker *b,
                      struct message *m,
                      uint64_t secs,
                      struct credential credential,
                      uint64_t attempt);
-/* Sets a lease to end secs seconds from now, and transfers it to this credential. The lease may already have expired, with m
- * waiting again. If is_renewed is true, the lease gets a new number. Returns the batch
- * that the reply must wait for. */
+/* Sets a lease to end secs seconds from now, and transfers it to this credential. The lease may
+ * already have expired, with m waiting again. If is_renewed is true, the lease gets a new number.
+ * Returns the batch that the reply must wait for. */
 uint64_t lease_extend(struct broker *b,
                       struct message *m,
                       uint64_t secs,

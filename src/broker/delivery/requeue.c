@@ -83,10 +83,8 @@ requeue_unseen(struct broker *b, struct message *m, uint64_t order)
 uint64_t
 requeue_in_place(struct broker *b, struct message *m)
 {
-    struct record_return back = {.id = m->id,
-                                 .ready_ms = m->ready_ms,
-                                 .order = m->order,
-                                 .cause = RETURN_UNSEEN};
+    struct record_return back = {
+        .id = m->id, .ready_ms = m->ready_ms, .order = m->order, .cause = RETURN_UNSEEN};
     return return_one(b, m, &back);
 }
 
@@ -114,10 +112,7 @@ requeue_after_node_loss(struct broker *b, struct message *m)
 }
 
 uint64_t
-requeue_released(struct broker *b,
-                 struct message *m,
-                 enum return_cause cause,
-                 uint64_t ready_ms)
+requeue_released(struct broker *b, struct message *m, enum return_cause cause, uint64_t ready_ms)
 {
     m->was_retried = true;
     struct record_return back = {
@@ -130,10 +125,7 @@ requeue_released(struct broker *b,
 }
 
 uint64_t
-requeue_failed(struct broker *b,
-               struct message *m,
-               enum return_cause cause,
-               uint8_t kind)
+requeue_failed(struct broker *b, struct message *m, enum return_cause cause, uint8_t kind)
 {
     struct record_return back = {
         .id = m->id,

@@ -9,8 +9,7 @@ struct broker;
 /* Returns the parameters for requeuing messages of q at timestamp_ms. Its callbacks
  * count delayed messages, failed deliveries and dead letters, and schedule dispatches and
  * dead-letter notifications. */
-struct requeue
-requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms);
+struct requeue requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms);
 /* Requeues an in-flight message that was never sent. `order` is its new place in the
  * delivery order. The delivery is not counted. */
 void requeue_unseen(struct broker *b, struct message *m, uint64_t order);
@@ -30,18 +29,13 @@ void requeue_after_node_loss(struct broker *b, struct message *m);
  * becomes ready at ready_ms, or after the queue's retry delay if ready_ms is 0. Returns
  * the batch that the reply must wait for. m may be freed. The caller must call
  * dispatch(). */
-uint64_t requeue_released(struct broker *b,
-                          struct message *m,
-                          enum return_cause cause,
-                          uint64_t ready_ms);
+uint64_t
+requeue_released(struct broker *b, struct message *m, enum return_cause cause, uint64_t ready_ms);
 /* Requeues or dead-letters an unacked message whose delivery has failed. The message keeps its
  * position if its consumer's policy says so and the queue has no retry
  * delay. Otherwise it goes to the back of the queue. `kind`
  * is the enum msg_history_kind that explains why. Returns the batch that output about the
  * message must wait for. m may be freed. The caller must call dispatch(). */
-uint64_t requeue_failed(struct broker *b,
-                        struct message *m,
-                        enum return_cause cause,
-                        uint8_t kind);
+uint64_t requeue_failed(struct broker *b, struct message *m, enum return_cause cause, uint8_t kind);
 
 #endif

@@ -3,8 +3,8 @@
 #include "broker/delivery/retry.h"
 
 #include "base/minmax.h"
-#include "broker/internal.h"
 #include "broker/delivery/requeue.h"
+#include "broker/internal.h"
 #include "queue/message/message_history.h"
 
 #define DEFAULT_DELIVERIES    5
@@ -45,17 +45,14 @@ add_unless_given(struct record_settings_set *set, enum setting_id id, uint64_t v
 }
 
 void
-retry_complete_settings(struct record_settings_set *set,
-                        const uint64_t *settings,
-                        bool is_new)
+retry_complete_settings(struct record_settings_set *set, const uint64_t *settings, bool is_new)
 {
     bool is_auto = settings[SETTING_EXHAUST_ON] == EXHAUST_ON_AUTO;
     const uint64_t *retries = find_value(set, SETTING_MAX_RETRIES);
     if (find_value(set, SETTING_MAX_DELIVERIES) != NULL) {
         if (is_auto)
             add_unless_given(set, SETTING_EXHAUST_ON, EXHAUST_ON_FAILURE);
-    } else if (retries != NULL && (is_auto || is_new) &&
-               settings[SETTING_MAX_DELIVERIES] > 0) {
+    } else if (retries != NULL && (is_auto || is_new) && settings[SETTING_MAX_DELIVERIES] > 0) {
         add_unless_given(set, SETTING_MAX_DELIVERIES, *retries);
         if (settings[SETTING_EXHAUST_ON] != EXHAUST_ON_DELIVERY)
             add_unless_given(set, SETTING_EXHAUST_ON, EXHAUST_ON_AUTO);
@@ -75,13 +72,13 @@ is_limit_suspended(const struct message *m, uint64_t now_ms)
            f->outage_ms != 0 && now_ms < f->outage_ms + OUTAGE_MAX_MS;
 }
 
-/* Returns the back-off that the consumer's policy selects, or 0 if only retry-delay-secs applies. */
+/* Returns the back-off that the consumer's policy selects, or 0 if only retry-delay-secs
+ * applies. */
 static uint64_t
 backoff_ms(const struct message *m, const struct consumer_policy *policy)
 {
-    uint32_t immediate = m->queue->settings[SETTING_RETRY_DELAY_SECS] == 0
-                             ? policy->immediate_retries
-                             : 0;
+    uint32_t immediate =
+        m->queue->settings[SETTING_RETRY_DELAY_SECS] == 0 ? policy->immediate_retries : 0;
     if (!policy->has_default_backoff || m->delivery.retries < immediate)
         return 0;
     return message_backoff_ms(m, m->delivery.retries + 1u - immediate);
@@ -99,8 +96,8 @@ retry_message(struct broker *b, struct message *m, const struct settle_fields *s
     uint64_t delay_ms = settle->is_undeliverable_here ? 0 : backoff_ms(m, policy);
     if (m->awaits_target) {
         cause = RETURN_NODE_LOSS;
-        delay_ms = min_u64(message_backoff_ms(m, m->delivery.node_losses + 1u),
-                           TARGET_BACKOFF_MAX_MS);
+        delay_ms =
+            min_u64(message_backoff_ms(m, m->delivery.node_losses + 1u), TARGET_BACKOFF_MAX_MS);
         failures_add(m, MSG_HISTORY_RELEASED, now_ms);
     } else if (delay_ms > 0 && is_limit_suspended(m, now_ms)) {
         cause = RETURN_OUTAGE;

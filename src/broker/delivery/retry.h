@@ -6,8 +6,8 @@
  *
  * - If max-retries is set explicitly, the limit takes the same value.
  * - If max-deliveries is set explicitly, the mark is removed.
- * - During the first minutes in which all deliveries fail (broker/delivery/failures.h), the limit does not
- *   apply to the retries that use the queue's back-off. */
+ * - During the first minutes in which all deliveries fail (broker/delivery/failures.h), the limit
+ *   does not apply to the retries that use the queue's back-off. */
 #ifndef HF_BROKER_RETRY_H
 #define HF_BROKER_RETRY_H
 
@@ -21,13 +21,11 @@ void retry_set_default_limit(uint64_t *settings);
 
 /* Adds to the explicit settings in `set` the changes that they cause in a default limit. `settings`
  * has the values before the change. If is_new is true, all of those values are defaults. */
-void retry_complete_settings(struct record_settings_set *set,
-                             const uint64_t *settings,
-                             bool is_new);
+void
+retry_complete_settings(struct record_settings_set *set, const uint64_t *settings, bool is_new);
 
 /* Requeues or dead-letters an unacked message whose outcome is OUTCOME_RELEASE or OUTCOME_FAILED.
  * Returns the batch that the reply must wait for. m may be freed. */
-uint64_t
-retry_message(struct broker *b, struct message *m, const struct settle_fields *settle);
+uint64_t retry_message(struct broker *b, struct message *m, const struct settle_fields *settle);
 
 #endif

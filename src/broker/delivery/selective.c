@@ -19,9 +19,9 @@
 /* Amounts of work, in the steps of filter/view.h. */
 #define TURN_STEPS     2048
 #define LOOKUP_STEPS   16 /* The cost of finding a position among the waiting messages. */
-#define MESSAGE_STEPS  8 /* The cost of visiting a message. */
-#define PAUSE_STEPS    8 /* The cost of pausing and resuming a consumer. */
-#define CONSUMER_STEPS 2 /* The cost of visiting a consumer. */
+#define MESSAGE_STEPS  8  /* The cost of visiting a message. */
+#define PAUSE_STEPS    8  /* The cost of pausing and resuming a consumer. */
+#define CONSUMER_STEPS 2  /* The cost of visiting a consumer. */
 
 /* The consumers of one queue and tenant that wait for the tenant's turn. The timer is always in its
  * run queue, which keeps the tenant alive. */
@@ -84,10 +84,8 @@ static void
 pause_consumer(struct broker *b, struct consumer *consumer)
 {
     struct tenant *t = consumer->client->tenant;
-    struct tree_node *node =
-        tree_find(&consumer->lq->searches->pauses, t, compare_tenant_cb);
-    struct search_pause *pause =
-        node != NULL ? pause_of(node) : pause_new(b, consumer->lq, t);
+    struct tree_node *node = tree_find(&consumer->lq->searches->pauses, t, compare_tenant_cb);
+    struct search_pause *pause = node != NULL ? pause_of(node) : pause_new(b, consumer->lq, t);
     list_remove(&consumer->selective->in_ready);
     list_push_back(&pause->consumers, &consumer->selective->in_ready);
 }
@@ -246,8 +244,7 @@ apply_changes(struct searches *all)
 static bool
 has_work(const struct searches *all)
 {
-    return !list_is_empty(&all->active) ||
-           (all->changes.has_any && !list_is_empty(&all->idle));
+    return !list_is_empty(&all->active) || (all->changes.has_any && !list_is_empty(&all->idle));
 }
 
 struct consumer *
@@ -282,7 +279,8 @@ first_unexamined(const struct queue *q, uint8_t priority, struct search_cursor *
     return waiting_from(q, priority, cursor->end);
 }
 
-/* Moves the cursor past m, and returns the next unexamined message of the same priority, or NULL. */
+/* Moves the cursor past m, and returns the next unexamined message of the same priority, or
+ * NULL. */
 static struct message *
 pass(struct searches *all, struct search_cursor *cursor, const struct message *m)
 {
@@ -298,8 +296,7 @@ pass(struct searches *all, struct search_cursor *cursor, const struct message *m
         return next;
     }
     cursor->again.from = after;
-    if (next != NULL &&
-        waiting_place_precedes(waiting_place_of(next), cursor->again.to))
+    if (next != NULL && waiting_place_precedes(waiting_place_of(next), cursor->again.to))
         return next;
     cursor->again = WAITING_RANGE_EMPTY;
     return waiting_from(m->queue, priority, cursor->end);
@@ -310,16 +307,13 @@ pass(struct searches *all, struct search_cursor *cursor, const struct message *m
 static const struct backlog_segment *
 first_segment(const struct queue *q, uint64_t now_ms)
 {
-    return q->counts.paged == 0 ? NULL
-                                : backlog_first_due(q, slice_of(NULL, 0), now_ms);
+    return q->counts.paged == 0 ? NULL : backlog_first_due(q, slice_of(NULL, 0), now_ms);
 }
 
 /* Returns true if the search of one priority must stop at m, because m is NULL, is
  * still delayed, or must wait for the paged-out messages in `segment`. */
 static bool
-ends_search(const struct message *m,
-            const struct backlog_segment *segment,
-            uint64_t now_ms)
+ends_search(const struct message *m, const struct backlog_segment *segment, uint64_t now_ms)
 {
     return m == NULL || m->ready_ms > now_ms || backlog_precedes(segment, m);
 }
@@ -329,8 +323,7 @@ static const struct message *
 next_priority(const struct message *m)
 {
     const struct queue *q = m->queue;
-    const struct message *last =
-        CONTAINER_OF(tree_last(&q->waiting), struct message, in_waiting);
+    const struct message *last = CONTAINER_OF(tree_last(&q->waiting), struct message, in_waiting);
     return last->fields.priority == m->fields.priority
                ? NULL
                : waiting_first_of(q, (uint8_t)(m->fields.priority + 1));
@@ -350,8 +343,7 @@ examine(struct broker *b, struct selective *s, uint64_t *steps, bool *ret_is_fin
     for (const struct message *first = waiting_first(lq->queue); first != NULL;
          first = next_priority(first)) {
         struct search_cursor *cursor = &s->cursors[first->fields.priority];
-        struct message *next =
-            first_unexamined(lq->queue, first->fields.priority, cursor);
+        struct message *next = first_unexamined(lq->queue, first->fields.priority, cursor);
         *steps += LOOKUP_STEPS;
         while (!ends_search(next, segment, now_ms)) {
             if (*steps + work_turn_steps(b) - begun_steps >= TURN_STEPS)
@@ -436,8 +428,7 @@ check_cursors(const struct broker *b, const struct selective *s)
         if (!has_passed(&s->cursors[m->fields.priority], m)) {
             if (s->is_idle && !timer_is_due(b, &s->consumer->lq->timers[TIMER_DELAY]))
                 return "an idle selective consumer has not examined a ready message";
-        } else if (!s->has_forgotten && waiting_key_allows(m, now_ms) &&
-                   rules_would_accept(s, m)) {
+        } else if (!s->has_forgotten && waiting_key_allows(m, now_ms) && rules_would_accept(s, m)) {
             return "a selective consumer has skipped a message that it accepts";
         }
     }

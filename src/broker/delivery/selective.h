@@ -43,28 +43,22 @@ struct selective_totals {
 
 /* Returns 0 if the tenant has memory for another consumer with this selector text, which may be
  * NULL. Otherwise returns FAILURE_SELECTORS. t is NULL if the consumer's access key was deleted. */
-unsigned selective_admit(const struct broker *b,
-                         const struct tenant *t,
-                         const struct blob *text);
+unsigned selective_admit(const struct broker *b, const struct tenant *t, const struct blob *text);
 
 /* Compiles a JMS selector, and charges its memory to the account. Returns NULL if the text is
  * invalid. */
-struct predicate *
-selective_compile(struct broker *b, uint64_t account, const struct blob *text);
+struct predicate *selective_compile(struct broker *b, uint64_t account, const struct blob *text);
 
 /* Frees a result of selective_compile() and reverses its charge. Accepts NULL. */
 void selective_release(struct broker *b, uint64_t account, struct predicate *selector);
 
 /* Gives a selector to a consumer that has none. `text` is borrowed. If it is NULL, the function
  * does nothing. An invalid selector matches no message. */
-void selective_set_selector(struct broker *b,
-                            struct consumer *consumer,
-                            const struct blob *text);
+void selective_set_selector(struct broker *b, struct consumer *consumer, const struct blob *text);
 
 /* Prevents further deliveries of the message with this id to the consumer. The number of exclusions
  * is limited, so the function may forget an older one. */
-void
-selective_exclude(struct broker *b, struct consumer *consumer, const struct uuid *id);
+void selective_exclude(struct broker *b, struct consumer *consumer, const struct uuid *id);
 
 /* Returns true if m belongs to a group, and the consumer must respect the owners of groups. */
 bool selective_needs_group(const struct consumer *consumer, const struct message *m);
@@ -79,9 +73,8 @@ void selective_restore_groups(struct broker *b, struct consumer *consumer);
 
 /* Describes a consumer to an operator. */
 struct selective_summary {
-    struct slice
-        selector;    /* Borrowed from the consumer. Empty if it has no selector. */
-    uint32_t groups; /* The number of message groups that the consumer owns. */
+    struct slice selector; /* Borrowed from the consumer. Empty if it has no selector. */
+    uint32_t groups;       /* The number of message groups that the consumer owns. */
 };
 
 /* Returns the summary of the session's consumer. It is empty on a follower. */

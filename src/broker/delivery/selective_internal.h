@@ -45,9 +45,8 @@ struct searches {
     struct list members; /* All selective consumers. */
     /* The ready consumers that may have messages to examine, in the order of their turns. */
     struct list active;
-    struct list idle; /* The ready consumers that have examined all messages. */
-    struct tree
-        pauses; /* The search_pause objects, ordered by the account of their tenant. */
+    struct list idle;   /* The ready consumers that have examined all messages. */
+    struct tree pauses; /* The search_pause objects, ordered by the account of their tenant. */
     struct map groups;
     struct map exclusions;
     struct waiting_changes changes; /* queue.waiting_changes points to this member. */
@@ -58,10 +57,8 @@ struct searches {
 /* Returns true if the selector, the exclusions and the groups allow the delivery of m to the
  * consumer. Adds the work to *steps. If the result is true, the caller must call rules_claim() and
  * deliver m. */
-bool rules_accept(struct broker *b,
-                  const struct selective *s,
-                  const struct message *m,
-                  uint64_t *steps);
+bool
+rules_accept(struct broker *b, const struct selective *s, const struct message *m, uint64_t *steps);
 
 /* Returns the result of rules_accept() without changing any state. For selective_check(). */
 bool rules_would_accept(const struct selective *s, const struct message *m);

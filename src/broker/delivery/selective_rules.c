@@ -83,8 +83,7 @@ static uint64_t
 charged_bytes(const struct predicate *selector)
 {
     size_t text_size = predicate_text(selector).size;
-    return text_size > SHORT_SELECTOR_BYTES ? text_size + predicate_size_bytes(selector)
-                                            : 0;
+    return text_size > SHORT_SELECTOR_BYTES ? text_size + predicate_size_bytes(selector) : 0;
 }
 
 unsigned
@@ -92,8 +91,7 @@ selective_admit(const struct broker *b, const struct tenant *t, const struct blo
 {
     if (text == NULL || text->size <= SHORT_SELECTOR_BYTES)
         return 0;
-    struct predicate *selector =
-        predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
+    struct predicate *selector = predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
     bool fits = memory_pool_allows(b, ACCOUNT_SELECTORS, t == NULL ? 0 : t->account,
                                    charged_bytes(selector));
     predicate_free(selector);
@@ -103,26 +101,21 @@ selective_admit(const struct broker *b, const struct tenant *t, const struct blo
 struct predicate *
 selective_compile(struct broker *b, uint64_t account, const struct blob *text)
 {
-    struct predicate *selector =
-        predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
+    struct predicate *selector = predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
     work_charge(b, COMPILE_STEPS * (uint64_t)text->size);
-    account_add(&b->state->accounts, account, ACCOUNT_SELECTORS,
-                charged_bytes(selector));
+    account_add(&b->state->accounts, account, ACCOUNT_SELECTORS, charged_bytes(selector));
     return selector;
 }
 
 void
 selective_release(struct broker *b, uint64_t account, struct predicate *selector)
 {
-    account_add(&b->state->accounts, account, ACCOUNT_SELECTORS,
-                -charged_bytes(selector));
+    account_add(&b->state->accounts, account, ACCOUNT_SELECTORS, -charged_bytes(selector));
     predicate_free(selector);
 }
 
 void
-selective_set_selector(struct broker *b,
-                       struct consumer *consumer,
-                       const struct blob *text)
+selective_set_selector(struct broker *b, struct consumer *consumer, const struct blob *text)
 {
     if (text == NULL)
         return;
@@ -169,8 +162,7 @@ view_init(struct filter_view *view, const struct message *m, const struct uuid *
 static bool
 view_matches(const struct selective *s, struct filter_view *view)
 {
-    return s->selector != NULL && predicate_matches(s->selector, view) &&
-           !view->is_exhausted;
+    return s->selector != NULL && predicate_matches(s->selector, view) && !view->is_exhausted;
 }
 
 /* Evaluates the consumer's selector. The cache lets hundreds of selectors examine a message that
@@ -224,8 +216,8 @@ is_excluded(const struct selective *s, const struct uuid *id)
     if (s->exclusion_count == 0)
         return false;
     const struct exclusion key = {.consumer = s, .id = *id};
-    return map_find(&searches_of(s)->exclusions, hash_exclusion(s, id), &key,
-                    is_same_exclusion) != NULL;
+    return map_find(&searches_of(s)->exclusions, hash_exclusion(s, id), &key, is_same_exclusion) !=
+           NULL;
 }
 
 static void
@@ -316,8 +308,7 @@ is_any_group(const void *key, const struct map_node *node)
 static struct group *
 find_group(const struct selective *s, const struct message *m)
 {
-    struct map_node *node =
-        map_find(&searches_of(s)->groups, hash_group(m), NULL, is_any_group);
+    struct map_node *node = map_find(&searches_of(s)->groups, hash_group(m), NULL, is_any_group);
     return node == NULL ? NULL : CONTAINER_OF(node, struct group, in_groups);
 }
 
@@ -435,14 +426,10 @@ selective_restore_groups(struct broker *b, struct consumer *consumer)
 /* --- All rules --- */
 
 bool
-rules_accept(struct broker *b,
-             const struct selective *s,
-             const struct message *m,
-             uint64_t *steps)
+rules_accept(struct broker *b, const struct selective *s, const struct message *m, uint64_t *steps)
 {
     *steps += s->exclusion_count > 0 ? HASH_STEPS : 0;
-    if (is_excluded(s, &m->id) ||
-        (s->has_selector && !selector_matches(b, s, m, steps)))
+    if (is_excluded(s, &m->id) || (s->has_selector && !selector_matches(b, s, m, steps)))
         return false;
     *steps += selective_needs_group(s->consumer, m) ? HASH_STEPS : 0;
     struct group *g = blocking_group(s, m);
@@ -466,8 +453,7 @@ rules_would_accept(const struct selective *s, const struct message *m)
 struct selective_summary
 selective_summary_of(const struct session *x)
 {
-    const struct selective *s =
-        consumer_of(x) == NULL ? NULL : consumer_of(x)->selective;
+    const struct selective *s = consumer_of(x) == NULL ? NULL : consumer_of(x)->selective;
     if (s == NULL)
         return (struct selective_summary){.groups = 0};
     return (struct selective_summary){predicate_text(s->selector), s->group_count};

@@ -7,11 +7,11 @@
 #include "broker/delivery/session.h"
 
 #include "base/mem.h"
-#include "broker/tenant/authz.h"
-#include "broker/internal.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
+#include "broker/internal.h"
 #include "broker/outbox.h"
+#include "broker/tenant/authz.h"
 #include "broker/timer.h"
 #include "queue/message/message_history.h"
 
@@ -24,8 +24,8 @@ consumer_new(struct leader_queue *lq, struct session *x)
     struct consumer *consumer = mem_calloc(1, sizeof *consumer);
     consumer->session = x;
     consumer->lq = lq;
-    consumer->restriction_end = (struct timer){
-        .kind = TIMER_RESTRICTION, .owner = consumer, .tenant = lq->queue->tenant};
+    consumer->restriction_end =
+        (struct timer){.kind = TIMER_RESTRICTION, .owner = consumer, .tenant = lq->queue->tenant};
     x->leader = consumer;
     return consumer;
 }
@@ -36,10 +36,9 @@ consumer_new_saved(struct leader_queue *lq, struct session *x)
     /* A new leader's EPOCH record marks every remaining session as saved. */
     assert(x->is_saved);
     struct consumer *consumer = consumer_new(lq, x);
-    consumer->policy = consumer_policy_of(x->is_link ? CONSUMER_AMQP_RESTRICTED
-                                                     : CONSUMER_WEBSOCKET_BASE);
-    consumer->expires_at_once =
-        x->is_link || (x->unacked_count == 0 && !x->has_received);
+    consumer->policy =
+        consumer_policy_of(x->is_link ? CONSUMER_AMQP_RESTRICTED : CONSUMER_WEBSOCKET_BASE);
+    consumer->expires_at_once = x->is_link || (x->unacked_count == 0 && !x->has_received);
     tree_insert(&lq->saved, &consumer->in_saved);
 }
 
@@ -70,8 +69,7 @@ session_begin(struct broker *b, struct client *c, uint32_t capacity)
         .credential = client_credential(c),
     };
     struct session *x = session_open(b->state, lq->queue, &fields, c->is_link);
-    batch_add_session(b, lq, c->is_link ? RECORD_LINK_OPEN : RECORD_SESSION_OPEN,
-                      &fields);
+    batch_add_session(b, lq, c->is_link ? RECORD_LINK_OPEN : RECORD_SESSION_OPEN, &fields);
     struct consumer *consumer = consumer_new(lq, x);
     consumer->client = c;
     consumer->policy = c->policy;
@@ -169,8 +167,7 @@ session_continue(struct broker *b,
     consumer->policy = c->policy;
     c->consumer = consumer;
     struct list_node *first = list_first(&x->unacked);
-    consumer->next_emit =
-        first == NULL ? NULL : CONTAINER_OF(first, struct message, in_unacked);
+    consumer->next_emit = first == NULL ? NULL : CONTAINER_OF(first, struct message, in_unacked);
     LIST_FOREACH (node, &x->unacked)
         CONTAINER_OF(node, struct message, in_unacked)->sent_seq = 0;
     isolation_restore(b, consumer);
@@ -197,10 +194,8 @@ session_reattach(struct broker *b, struct client *c, struct consumer *consumer)
 void
 sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting)
 {
-    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
-         n = tree_next(n)) {
-        struct consumer *consumer =
-            consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n)) {
+        struct consumer *consumer = consumer_of(CONTAINER_OF(n, struct session, in_session_order));
         if (!consumer->expires_at_once || consumer->is_awaited == is_awaiting)
             continue;
         consumer->is_awaited = is_awaiting;
@@ -277,8 +272,8 @@ return_all_lost(struct broker *b, const struct session *x, uint8_t kind)
 }
 
 /* Requeues the messages that a client had received when it ended a link whose policy is
- * CLOSE_FAILS_OLDEST. Most of them were only prefetched, so their deliveries count, but not as failures or as
- * losses (broker/delivery/isolation.h).
+ * CLOSE_FAILS_OLDEST. Most of them were only prefetched, so their deliveries count, but not as
+ * failures or as losses (broker/delivery/isolation.h).
  *
  * The oldest message is treated differently, because an application that fails on a
  * message often closes its link too. If the link has settled no message, the oldest
@@ -358,9 +353,7 @@ history_kind_of(const struct session *x, enum session_ending ending)
 /* Applies the rules for the messages that an ending consumer may have received. Any message
  * that stays in the session is requeued when the session ends. */
 static void
-return_all_sent(struct broker *b,
-                const struct consumer *consumer,
-                enum session_ending ending)
+return_all_sent(struct broker *b, const struct consumer *consumer, enum session_ending ending)
 {
     const struct session *x = consumer->session;
     enum close_effect on_close = consumer->policy->on_close;
@@ -373,8 +366,7 @@ return_all_sent(struct broker *b,
         mark_all_unseen(x);
     else if (has_detached && on_close == CLOSE_FAILS_OLDEST)
         return_all_detached(b, consumer);
-    else if (x->is_link && ending == ENDING_LOST &&
-             consumer->link_end == LINK_END_NODE_LOST)
+    else if (x->is_link && ending == ENDING_LOST && consumer->link_end == LINK_END_NODE_LOST)
         return_all_of_lost_node(b, x);
     else if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
         return_all_lost(b, x, history_kind_of(x, ending));
@@ -392,8 +384,7 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
 {
     struct session *x = consumer->session;
     struct leader_queue *lq = consumer->lq;
-    assert(!tree_is_linked(&consumer->in_ready) &&
-           !tree_is_linked(&consumer->in_saved));
+    assert(!tree_is_linked(&consumer->in_ready) && !tree_is_linked(&consumer->in_saved));
     bool has_volatile = holds_volatile(x);
     work_charge(b, WORK_DECISION_STEPS * (1 + x->unacked_count));
     return_all_sent(b, consumer, ending);
@@ -412,8 +403,7 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
     else
         session_end(b->state, x, &how);
     batch_add_session(
-        b, lq, ending == ENDING_BY_OPERATOR ? RECORD_SESSION_CLOSE : RECORD_SESSION_END,
-        &fields);
+        b, lq, ending == ENDING_BY_OPERATOR ? RECORD_SESSION_CLOSE : RECORD_SESSION_END, &fields);
 }
 
 void

@@ -4,15 +4,15 @@
  * b->volatile_batch. */
 #include "broker/delivery/settle.h"
 
-#include "broker/delivery/ack_timeout.h"
 #include "broker/client/client.h"
+#include "broker/delivery/ack_timeout.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/internal.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
-#include "broker/outbox.h"
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
+#include "broker/internal.h"
+#include "broker/outbox.h"
 #include "queue/message/message_history.h"
 
 #include <assert.h>
@@ -72,7 +72,8 @@ check(const struct client *c, const struct request *r, struct message **ret_mess
     if (r->code != 0 && r->code < FAILURE_NO_MESSAGE)
         return r->code;
     struct message *m = find_unacked(c, &r->settle);
-    /* Even the ack of an earlier delivery is accepted, because it shows that the message was processed. */
+    /* Even the ack of an earlier delivery is accepted, because it shows that the message was
+     * processed. */
     if (m == NULL || (r->settle.outcome != OUTCOME_ACK && is_stale(m, &r->settle)))
         return FAILURE_NO_MESSAGE;
     *ret_message = m;
@@ -96,16 +97,12 @@ type_of(const struct message *m, bool is_ack)
 static bool
 overrides_discard(const struct message *m)
 {
-    return m->queue->settings[SETTING_ON_REJECT] == POLICY_DISCARD &&
-           m->state == MESSAGE_UNACKED &&
+    return m->queue->settings[SETTING_ON_REJECT] == POLICY_DISCARD && m->state == MESSAGE_UNACKED &&
            consumer_of(m->consumer)->policy->reject_never_discards;
 }
 
 uint64_t
-settle_message(struct broker *b,
-               struct leader_queue *lq,
-               struct message *m,
-               bool is_ack)
+settle_message(struct broker *b, struct leader_queue *lq, struct message *m, bool is_ack)
 {
     struct queue_totals *totals = &lq->queue->totals;
     if (is_ack)
@@ -149,17 +146,14 @@ apply_outcome(struct broker *b, struct message *m, const struct settle_fields *s
         return requeue_interrupted(b, m, MSG_HISTORY_RELEASED);
     if (settle->outcome == OUTCOME_FAILED || settle->outcome == OUTCOME_RELEASE)
         return retry_message(b, m, settle);
-    return settle_message(b, leader_queue_of(m->queue), m,
-                          settle->outcome == OUTCOME_ACK);
+    return settle_message(b, leader_queue_of(m->queue), m, settle->outcome == OUTCOME_ACK);
 }
 
 /* Stores the consumer's reason with the message, which may now be in the dead-letter
  * queue. Returns false if the message is gone or has no history, or if the text is
  * invalid. */
 static bool
-store_reason(struct broker *b,
-             const struct queue *q,
-             const struct settle_fields *settle)
+store_reason(struct broker *b, const struct queue *q, const struct settle_fields *settle)
 {
     const struct queue *target = queue_dead_target(b->state, q);
     struct message *m = queue_message(q, &settle->id);
@@ -191,8 +185,7 @@ settle_apply(struct broker *b,
     if (settle->reason == NULL)
         return required_batch;
     failures_set_text(c->lq, settle->reason);
-    return store_reason(b, c->lq->queue, settle) ? batch_open_number(b)
-                                                 : required_batch;
+    return store_reason(b, c->lq->queue, settle) ? batch_open_number(b) : required_batch;
 }
 
 void

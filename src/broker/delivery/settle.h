@@ -11,30 +11,27 @@ struct leader_queue;
 
 /* Acks or rejects a message. Returns the batch that the reply must wait for. m may be
  * freed. */
-uint64_t settle_message(struct broker *b,
-                        struct leader_queue *lq,
-                        struct message *m,
-                        bool is_ack);
+uint64_t settle_message(struct broker *b, struct leader_queue *lq, struct message *m, bool is_ack);
 
 /* Returns the message of the delivery that `settle` names. Returns NULL if that delivery is no
  * longer in flight to the consumer c, even if c has received the message again. */
-struct message *settle_find_delivery(const struct client *c,
-                                     const struct settle_fields *settle);
+struct message *settle_find_delivery(const struct client *c, const struct settle_fields *settle);
 
 /* Returns 0 if the consumer c may settle its message m with this outcome, or else an error code. */
 unsigned settle_check_outcome(const struct client *c,
                               const struct message *m,
                               const struct settle_fields *settle);
 
-/* Applies an outcome that has passed settle_check_outcome(), and stores its reason. Returns the batch
- * that the reply must wait for. m may be freed. The caller must call consumer_update() and dispatch(). */
+/* Applies an outcome that has passed settle_check_outcome(), and stores its reason. Returns the
+ * batch that the reply must wait for. m may be freed. The caller must call consumer_update() and
+ * dispatch(). */
 uint64_t settle_apply(struct broker *b,
                       struct client *c,
                       struct message *m,
                       const struct settle_fields *settle);
 
-/* Records that the consumer c has responded to a delivery, which ends a stall (broker/delivery/ack_timeout.h).
- * The caller must call consumer_update(). */
+/* Records that the consumer c has responded to a delivery, which ends a stall
+ * (broker/delivery/ack_timeout.h). The caller must call consumer_update(). */
 void settle_record_response(struct broker *b, struct client *c);
 
 /* Applies an ack, reject or release request to an unacked message, and dispatches.

@@ -1,6 +1,7 @@
-/* The id is the hexadecimal SHA-256 of the decoded body, which is also the id that SQS defines for a
- * FIFO message. Equal bodies are therefore duplicates even if they arrive in different protocols.
- * The hash must resist collisions, because a publisher may forward bodies that others have chosen. */
+/* The id is the hexadecimal SHA-256 of the decoded body, which is also the id that SQS defines for
+ * a FIFO message. Equal bodies are therefore duplicates even if they arrive in different protocols.
+ * The hash must resist collisions, because a publisher may forward bodies that others have
+ * chosen. */
 #include "broker/publish/content_dedup.h"
 
 #include "base/text/text.h"
@@ -20,9 +21,8 @@ put_amqp_body(struct slice message, struct bytes *out)
     while (amqp_read(&message, &v))
         if (v.descriptor == AMQP_DATA || v.descriptor == AMQP_SEQUENCE ||
             v.descriptor == AMQP_VALUE)
-            bytes_put_slice(out, v.type == AMQP_BINARY || v.type == AMQP_STRING
-                                     ? v.data
-                                     : v.encoded);
+            bytes_put_slice(out,
+                            v.type == AMQP_BINARY || v.type == AMQP_STRING ? v.data : v.encoded);
 }
 
 /* Returns the body without its stored encoding. The result may be borrowed from `scratch`. */
@@ -62,8 +62,7 @@ content_dedup_set_id(struct broker *b, struct publish_fields *publish)
     const struct message_fields *f = &publish->fields;
     if (publish->dedup_size > 0 || f->durability == 0)
         return;
-    size_t size =
-        excess_u64(publish->body->size, (uint64_t)f->key_size + f->attributes_size);
+    size_t size = excess_u64(publish->body->size, (uint64_t)f->key_size + f->attributes_size);
     struct bytes scratch = {0};
     struct slice body = decode(f->type, slice_of(publish->body->data, size), &scratch);
     uint8_t hash[SHA256_DIGEST_LENGTH];

@@ -1,4 +1,5 @@
-/* Derives deduplication ids from message bodies, for the setting content-dedup. Core thread only. */
+/* Derives deduplication ids from message bodies, for the setting content-dedup. Core thread
+ * only. */
 #ifndef HF_BROKER_CONTENT_DEDUP_H
 #define HF_BROKER_CONTENT_DEDUP_H
 

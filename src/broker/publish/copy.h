@@ -10,7 +10,6 @@ struct leader_queue;
 
 /* Sends one delivery to each copy subscriber and returns their number. Borrows
  * publish->body. */
-uint64_t
-copy_publish(struct broker *b, struct leader_queue *lq, struct publish_fields *publish);
+uint64_t copy_publish(struct broker *b, struct leader_queue *lq, struct publish_fields *publish);
 
 #endif

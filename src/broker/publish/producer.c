@@ -30,8 +30,7 @@ first_idle(const struct leader_queue *lq)
 {
     return list_is_empty(&lq->idle_producers)
                ? NULL
-               : CONTAINER_OF(list_first(&lq->idle_producers), struct producer,
-                              in_idle);
+               : CONTAINER_OF(list_first(&lq->idle_producers), struct producer, in_idle);
 }
 
 static void
@@ -54,10 +53,7 @@ attach(struct client *c, struct producer *p)
 /* --- Records --- */
 
 static struct producer *
-set(struct broker *b,
-    struct leader_queue *lq,
-    const struct record_producer *fields,
-    bool is_sync)
+set(struct broker *b, struct leader_queue *lq, const struct record_producer *fields, bool is_sync)
 {
     struct record record;
     record.type = RECORD_PRODUCER_SET;
@@ -120,8 +116,7 @@ producers_begin(struct broker *b, struct leader_queue *lq)
     list_init(&lq->idle_producers);
     if (lq->queue->producers.count == 0)
         return;
-    struct producer **all =
-        mem_calloc(lq->queue->producers.count, sizeof(struct producer *));
+    struct producer **all = mem_calloc(lq->queue->producers.count, sizeof(struct producer *));
     for (struct producer *p = NULL; (p = producer_next(lq->queue, p)) != NULL;)
         all[count++] = p;
     qsort(all, count, sizeof(struct producer *), compare_use);
@@ -140,8 +135,7 @@ producers_expire(struct broker *b, struct leader_queue *lq)
     uint32_t left = EXPIRY_RECORDS_MAX;
     uint64_t now_ms = b->clock.time_ms;
     struct producer *p;
-    for (; left > 0 && (p = first_idle(lq)) != NULL &&
-           p->idle_ms + retention_ms(lq) <= now_ms;
+    for (; left > 0 && (p = first_idle(lq)) != NULL && p->idle_ms + retention_ms(lq) <= now_ms;
          left--)
         delete_first_idle(b, lq);
     for (p = NULL; left > 0 && (p = producer_next(lq->queue, p)) != NULL;) {
@@ -150,8 +144,8 @@ producers_expire(struct broker *b, struct leader_queue *lq)
             f->used_ms + retention_ms(lq) > now_ms)
             continue;
         set(b, lq,
-            &(struct record_producer){p->id, f->generation, f->used_ms,
-                                      producer_last_seq(p), p->account},
+            &(struct record_producer){p->id, f->generation, f->used_ms, producer_last_seq(p),
+                                      p->account},
             false);
         left--;
     }
@@ -197,8 +191,7 @@ find_largest(const struct broker *b,
         uint64_t bytes = account_find(&b->state->accounts, p->account)->bytes[counter];
         if (bytes > min_bytes ||
             (bytes == min_bytes &&
-             (largest == NULL ||
-              q->producers_bytes > largest->queue->producers_bytes))) {
+             (largest == NULL || q->producers_bytes > largest->queue->producers_bytes))) {
             largest = leader_queue_of(q);
             min_bytes = bytes;
         }
@@ -209,8 +202,7 @@ find_largest(const struct broker *b,
 static bool
 has_share(const struct broker *b, const struct client *c)
 {
-    return memory_pool_allows(b, ACCOUNT_PRODUCERS, c->tenant->account,
-                              PRODUCER_COST_BYTES);
+    return memory_pool_allows(b, ACCOUNT_PRODUCERS, c->tenant->account, PRODUCER_COST_BYTES);
 }
 
 /* Selects the queue from which to evict an idle producer when the client's tenant may
@@ -220,8 +212,7 @@ static struct leader_queue *
 find_at_least_as_large(const struct broker *b, const struct client *c)
 {
     const struct account *own = account_find(&b->state->accounts, c->tenant->account);
-    return find_largest(b, ACCOUNT_PRODUCERS, own->bytes[ACCOUNT_PRODUCERS],
-                        UINT64_MAX);
+    return find_largest(b, ACCOUNT_PRODUCERS, own->bytes[ACCOUNT_PRODUCERS], UINT64_MAX);
 }
 
 /* Returns the queue from which an idle producer must be evicted before the client gets
@@ -240,8 +231,7 @@ find_queue_to_evict_from(const struct broker *b, const struct client *c)
     if (!has_share(b, c))
         return find_at_least_as_large(b, c);
     if (windows_bytes(b->state) > windows_max_bytes(b) / 2)
-        return find_largest(b, ACCOUNT_WINDOWS,
-                            windows_max_bytes(b) / SMALL_WINDOWS_DIVISOR,
+        return find_largest(b, ACCOUNT_WINDOWS, windows_max_bytes(b) / SMALL_WINDOWS_DIVISOR,
                             now_ms - MIN(now_ms, EVICT_WINDOW_AFTER_MS));
     return NULL;
 }
@@ -254,8 +244,7 @@ producer_complete_sequence(const struct broker *b,
     const struct producer *p = c->producer;
     sequence->producer = p->number;
     if (producer_window_size(p) >= PRODUCER_WINDOW_MIN &&
-        !memory_pool_allows(b, ACCOUNT_WINDOWS, c->tenant->account,
-                            PRODUCER_PUBLISH_COST_BYTES))
+        !memory_pool_allows(b, ACCOUNT_WINDOWS, c->tenant->account, PRODUCER_PUBLISH_COST_BYTES))
         sequence->forgotten = MAX(sequence->forgotten, producer_window_at(p, 0)->seq);
 }
 
@@ -266,8 +255,7 @@ producer_complete_sequence(const struct broker *b,
 static struct producer *
 find_requested(const struct client *c, const struct login_fields *login)
 {
-    struct producer *p =
-        producer_find(c->lq->queue, uuid7_sequence(&login->producer_id));
+    struct producer *p = producer_find(c->lq->queue, uuid7_sequence(&login->producer_id));
     return p != NULL && uuid_compare(&p->id, &login->producer_id) == 0 ? p : NULL;
 }
 
@@ -287,8 +275,7 @@ static struct uuid
 prepare_new(struct broker *b, const struct client *c)
 {
     struct leader_queue *from;
-    for (int i = 0;
-         i < EVICTIONS_MAX && (from = find_queue_to_evict_from(b, c)) != NULL; i++)
+    for (int i = 0; i < EVICTIONS_MAX && (from = find_queue_to_evict_from(b, c)) != NULL; i++)
         delete_first_idle(b, from);
     struct uuid id;
     do /* Message ids increase, so only a restored backup can cause a repetition. */
@@ -331,8 +318,7 @@ bool
 producer_reattach(struct client *c, const struct login_token *token)
 {
     struct producer *p = producer_find(c->lq->queue, token->producer);
-    if (p == NULL || p->client != NULL ||
-        p->fields.generation != token->producer_generation)
+    if (p == NULL || p->client != NULL || p->fields.generation != token->producer_generation)
         return false;
     attach(c, p);
     return true;

@@ -8,27 +8,26 @@
  * early enough that no reply has to wait for the NOOP. */
 #include "broker/publish/publish.h"
 
-#include "broker/publish/content_dedup.h"
-#include "broker/publish/copy.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/topic/fanout.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
+#include "broker/publish/content_dedup.h"
+#include "broker/publish/copy.h"
 #include "broker/publish/producer.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/tenant/storage_quota.h"
+#include "broker/topic/fanout.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 
 #include <assert.h>
 
-#define ID_MARGIN_MS   200
-#define CLOCK_AFTER_MS (LIMIT_ID_AHEAD_MS / 2)
+#define ID_MARGIN_MS           200
+#define CLOCK_AFTER_MS         (LIMIT_ID_AHEAD_MS / 2)
 /* The maximum that one message adds to an entry besides its body, key and attributes: the other
  * fields of its PUBLISH record, and the TOPIC_TRIM record that may follow it. */
-#define MESSAGE_OVERHEAD_BYTES                                                         \
-    (3 * BATCH_RECORD_FIXED_BYTES + DEDUP_BYTES + ENVELOPE_BYTES)
+#define MESSAGE_OVERHEAD_BYTES (3 * BATCH_RECORD_FIXED_BYTES + DEDUP_BYTES + ENVELOPE_BYTES)
 
 _Static_assert(BATCH_GROUP_MAX_BYTES == 15u << 19,
                "the text of FAILURE_REQUEST_SIZE and the man pages specify 7.5 MiB");
@@ -41,10 +40,8 @@ static bool
 has_valid_fields(const struct publish_fields *publish)
 {
     const struct message_fields *f = &publish->fields;
-    return message_fields_are_valid(f) &&
-           (publish->dedup_size == 0 || f->durability > 0) &&
-           (publish->producer.seq == 0 ||
-            producer_sequence_is_valid(&publish->producer, f)) &&
+    return message_fields_are_valid(f) && (publish->dedup_size == 0 || f->durability > 0) &&
+           (publish->producer.seq == 0 || producer_sequence_is_valid(&publish->producer, f)) &&
            publish->body->size >= (uint64_t)f->key_size + f->attributes_size;
 }
 
@@ -52,21 +49,17 @@ static struct slice
 key_of(const struct publish_fields *publish)
 {
     const struct message_fields *f = &publish->fields;
-    return slice_of(publish->body->data + publish->body->size - f->attributes_size -
-                        f->key_size,
+    return slice_of(publish->body->data + publish->body->size - f->attributes_size - f->key_size,
                     f->key_size);
 }
 
 static const struct dedup *
-find_dedup(const struct broker *b,
-           const struct queue *q,
-           const struct publish_fields *publish)
+find_dedup(const struct broker *b, const struct queue *q, const struct publish_fields *publish)
 {
     uint8_t buffer[DEDUP_SCOPED_BYTES];
     uint64_t now_ms = b->clock.time_ms;
     return dedup_find(
-        q, dedup_scoped_id(q, publish_dedup(publish), key_of(publish), now_ms, buffer),
-        now_ms);
+        q, dedup_scoped_id(q, publish_dedup(publish), key_of(publish), now_ms, buffer), now_ms);
 }
 
 const struct dedup *
@@ -102,9 +95,7 @@ apply_default_durability(const struct queue *q, struct publish_fields *publish)
 }
 
 void
-publish_apply_defaults(struct broker *b,
-                       const struct queue *q,
-                       struct publish_fields *publish)
+publish_apply_defaults(struct broker *b, const struct queue *q, struct publish_fields *publish)
 {
     if (publish->uses_default_delay)
         publish->fields.delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
@@ -117,9 +108,7 @@ publish_apply_defaults(struct broker *b,
 unsigned
 publish_check_size(const struct queue *q, const struct publish_fields *publish)
 {
-    return publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES]
-               ? FAILURE_BODY_SIZE
-               : 0;
+    return publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES] ? FAILURE_BODY_SIZE : 0;
 }
 
 /* Returns 0 if the message's delay ends before the message expires. Otherwise returns an error code
@@ -132,9 +121,8 @@ check_delay(const struct broker *b,
 {
     const struct queue *q = lq->queue;
     ret_late->delay_ms = message_fields_ready_ms(f) - f->received_ms;
-    ret_late->lifetime_ms =
-        1000 * (q->topic != NULL ? fanout_retention_secs(b, lq)
-                                 : q->settings[SETTING_RETENTION_SECS]);
+    ret_late->lifetime_ms = 1000 * (q->topic != NULL ? fanout_retention_secs(b, lq)
+                                                     : q->settings[SETTING_RETENTION_SECS]);
     if (ret_late->lifetime_ms != 0 && ret_late->delay_ms >= ret_late->lifetime_ms)
         return FAILURE_DELAY_RETENTION;
     ret_late->lifetime_ms = f->ttl_ms;
@@ -174,8 +162,8 @@ check_disk(const struct broker *b,
 {
     const struct queue *q = lq->queue;
     if (disk_space_has_shares(b, q)) {
-        unsigned code = storage_quota_check_disk(
-            b, tenant, q, b->memory.pending.stored_bytes + cost_bytes);
+        unsigned code =
+            storage_quota_check_disk(b, tenant, q, b->memory.pending.stored_bytes + cost_bytes);
         if (code != 0)
             return code;
         if (!disk_space_allows(b, q, lq->admitted.disk_bytes + cost_bytes))
@@ -204,9 +192,8 @@ publish_check_capacity(const struct broker *b,
         return FAILURE_INTERNAL;
     if (q->topic != NULL && publish->has_bad_labels)
         return FAILURE_LABELS;
-    unsigned code = publish->fields.durability > 0 || q->topic != NULL
-                        ? check_disk(b, lq, tenant, cost)
-                        : 0;
+    unsigned code =
+        publish->fields.durability > 0 || q->topic != NULL ? check_disk(b, lq, tenant, cost) : 0;
     if (code != 0)
         return code;
     if (memory_queue_used_bytes(q) + added_bytes > memory_queue_max_bytes(b, q))
@@ -215,24 +202,20 @@ publish_check_capacity(const struct broker *b,
     code = q->topic != NULL ? fanout_check(b, lq, tenant, publish, charge)
                             : memory_admit(b, tenant, charge);
     const struct message_fields *f = &publish->fields;
-    if ((f->delay_secs == 0 && f->delay_rest_ms == 0) || code != 0 ||
-        publish->allows_late_delay)
+    if ((f->delay_secs == 0 && f->delay_rest_ms == 0) || code != 0 || publish->allows_late_delay)
         return code;
     struct late_delay late;
     return check_delay(b, lq, f, &late);
 }
 
 unsigned
-publish_check(const struct broker *b,
-              const struct client *c,
-              const struct publish_fields *publish)
+publish_check(const struct broker *b, const struct client *c, const struct publish_fields *publish)
 {
     assert(publish->body != NULL);
     const struct queue *q = c->lq->queue;
     if (c->type != QUEUE_COPY && publish_find_original(b, q, publish) != NULL)
         return 0; /* A duplicate needs no capacity. */
-    unsigned code =
-        publish_rate_admit(b, c->tenant, 1, publish->body->size, publish->may_overdraw);
+    unsigned code = publish_rate_admit(b, c->tenant, 1, publish->body->size, publish->may_overdraw);
     if (code == 0)
         code = publish_check_size(q, publish);
     if (code != 0)
@@ -243,9 +226,7 @@ publish_check(const struct broker *b,
 }
 
 static struct slice
-add_record(struct broker *b,
-           struct leader_queue *lq,
-           const struct record_publish *publish)
+add_record(struct broker *b, struct leader_queue *lq, const struct record_publish *publish)
 {
     struct record record;
     record.type = RECORD_PUBLISH;
@@ -292,8 +273,8 @@ publish_message(struct broker *b,
         slice_of(body->data + body_size + f->key_size, f->attributes_size));
     uint8_t scoped[DEDUP_SCOPED_BYTES];
     if (publish->dedup_size > 0)
-        record.dedup = dedup_scoped_id(q, publish_dedup(publish), record.key,
-                                       b->clock.time_ms, scoped);
+        record.dedup =
+            dedup_scoped_id(q, publish_dedup(publish), record.key, b->clock.time_ms, scoped);
     if (publish->producer.seq != 0)
         record.producer = publish->producer;
     q->totals.received++;
@@ -342,8 +323,7 @@ static struct publish_result
 reject(struct broker *b, const struct client *c, unsigned code)
 {
     rejections_add(b, c->lq->queue, code, 1);
-    return (struct publish_result){.code = code,
-                                   .required_batch = batch_required_for_read(b)};
+    return (struct publish_result){.code = code, .required_batch = batch_required_for_read(b)};
 }
 
 /* Stores a message that has passed publish_check(), unless it is a duplicate. */
@@ -405,14 +385,12 @@ admit_sequence(struct broker *b,
         *ret_result = reject(b, c, FAILURE_SEQUENCE);
         return false;
     }
-    enum producer_outcome outcome =
-        producer_outcome(c->producer, publish->producer.seq, &id);
+    enum producer_outcome outcome = producer_outcome(c->producer, publish->producer.seq, &id);
     if (outcome == PRODUCER_STORED) {
         *ret_result = duplicate_of(b, &id, true);
         return false;
     }
-    if (outcome == PRODUCER_NEW ||
-        publish_find_original(b, c->lq->queue, publish) != NULL) {
+    if (outcome == PRODUCER_NEW || publish_find_original(b, c->lq->queue, publish) != NULL) {
         producer_complete_sequence(b, c, &publish->producer);
         return true;
     }
@@ -447,7 +425,8 @@ publish_one(struct broker *b, struct client *c, struct publish_fields *publish)
     return admit(b, c, publish, &result) ? store(b, c, publish) : result;
 }
 
-/* Publishes an admitted message with may_overdraw, and replies with the time that its sender must wait. */
+/* Publishes an admitted message with may_overdraw, and replies with the time that its sender must
+ * wait. */
 static void
 accept_and_pace(struct broker *b, struct client *c, struct request *r)
 {

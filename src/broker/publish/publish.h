@@ -19,14 +19,12 @@ bool publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_by
 /* Applies the settings of q to a publish. Fills in the durability and the delay if the publish
  * leaves them open. If that gives durability 0, removes the sequence number and the deduplication
  * id. With content-dedup, derives a missing deduplication id, which replaces publish->body. */
-void publish_apply_defaults(struct broker *b,
-                            const struct queue *q,
-                            struct publish_fields *publish);
+void
+publish_apply_defaults(struct broker *b, const struct queue *q, struct publish_fields *publish);
 /* Returns FAILURE_BODY_SIZE if the message exceeds the max-message-bytes of q, or else 0. */
-unsigned publish_check_size(const struct queue *q,
-                            const struct publish_fields *publish);
-/* Stores the values for the error text in *ret_late if failure_is_late_delay(code). Call it directly
- * after the check that has returned `code` for this publish. */
+unsigned publish_check_size(const struct queue *q, const struct publish_fields *publish);
+/* Stores the values for the error text in *ret_late if failure_is_late_delay(code). Call it
+ * directly after the check that has returned `code` for this publish. */
 void publish_explain(const struct broker *b,
                      const struct leader_queue *lq,
                      const struct publish_fields *publish,
@@ -51,9 +49,8 @@ unsigned publish_check_capacity(const struct broker *b,
  *
  * The charge remains if a later check fails, so that the rate quotas also limit a client that
  * floods a full queue. */
-unsigned publish_check(const struct broker *b,
-                       const struct client *c,
-                       const struct publish_fields *publish);
+unsigned
+publish_check(const struct broker *b, const struct client *c, const struct publish_fields *publish);
 /* Publishes a message that has passed publish_check() to a queue or topic, and returns
  * its id. Takes ownership of publish->body. Stores the batch that the reply must
  * wait for in ret_required_batch. The message is charged to `tenant`. The caller must call
@@ -73,13 +70,12 @@ void publish_accept(struct broker *b,
                     struct publish_fields *publish);
 
 struct publish_result {
-    unsigned code; /* 0 or an error code. */
-    bool
-        is_stored; /* True if the message is new, so that it needs publish_dispatch(). */
-    /* True if the deduplication id was known. A producer's retry of a stored publish does not count. */
+    unsigned code;  /* 0 or an error code. */
+    bool is_stored; /* True if the message is new, so that it needs publish_dispatch(). */
+    /* True if the deduplication id was known. A producer's retry of a stored publish does not
+     * count. */
     bool is_duplicate;
-    struct uuid
-        id; /* The message id, or that of the original message for a duplicate. */
+    struct uuid id;          /* The message id, or that of the original message for a duplicate. */
     uint64_t required_batch; /* The batch that the reply must wait for. */
 };
 

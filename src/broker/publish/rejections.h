@@ -23,8 +23,7 @@ struct rejections {
 };
 
 /* Records that `messages` messages for q were rejected with an error code. */
-void
-rejections_add(struct broker *b, struct queue *q, unsigned code, unsigned messages);
+void rejections_add(struct broker *b, struct queue *q, unsigned code, unsigned messages);
 
 /* Moves the collected rejections to ret_rejections. Returns false, and leaves ret_rejections
  * unchanged, if there are none. */

@@ -6,15 +6,15 @@
 #include "broker/publish/transaction.h"
 
 #include "base/mem.h"
-#include "broker/tenant/authz.h"
 #include "broker/client/client.h"
-#include "broker/topic/fanout.h"
-#include "broker/internal.h"
 #include "broker/client/link.h"
+#include "broker/delivery/settle.h"
+#include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/publish/publish.h"
+#include "broker/tenant/authz.h"
 #include "broker/tenant/publish_rate.h"
-#include "broker/delivery/settle.h"
+#include "broker/topic/fanout.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "rpc/transaction.h"
@@ -74,8 +74,7 @@ consumer_client(const struct commit *x, uint32_t i)
 {
     const struct rpc_msg *rpc = &x->r->rpc;
     struct client *c = client_find(
-        x->b, rpc->origin,
-        rpc_client_id(rpc_connection(rpc->conn), x->t->settlements[i].client));
+        x->b, rpc->origin, rpc_client_id(rpc_connection(rpc->conn), x->t->settlements[i].client));
     return c != NULL && c->phase == CLIENT_OPEN && c->consumer != NULL ? c : NULL;
 }
 
@@ -122,14 +121,13 @@ check_settlements(struct commit *x)
     return code;
 }
 
-/* Marks the deliveries of a transaction that has failed with `code` if one of its targets is full or
- * unavailable. The retries that follow then use up no attempts (broker/delivery/retry.c). */
+/* Marks the deliveries of a transaction that has failed with `code` if one of its targets is full
+ * or unavailable. The retries that follow then use up no attempts (broker/delivery/retry.c). */
 static void
 mark_awaiting_target(const struct commit *x, unsigned code)
 {
     enum failure_kind kind = failure_kind(code);
-    if (x->r->reply.number == 0 ||
-        (kind != FAILURE_KIND_FULL && kind != FAILURE_KIND_SERVER))
+    if (x->r->reply.number == 0 || (kind != FAILURE_KIND_FULL && kind != FAILURE_KIND_SERVER))
         return;
     for (uint32_t i = 0; i < x->t->settlement_count; i++) {
         const struct client *c = consumer_client(x, i);
@@ -179,10 +177,9 @@ check_targets(struct commit *x)
         struct leader_queue *lq = find_target(x, i);
         /* x->tenant is NULL if the sender is a consumer that logged in with a queue
          * password. Such a password does not allow publishing. */
-        unsigned code = x->tenant == NULL
-                            ? FAILURE_DENIED
-                            : link_check_target(x->b, &link, ROLE_PUBLISHER,
-                                                lq == NULL ? NULL : lq->queue);
+        unsigned code = x->tenant == NULL ? FAILURE_DENIED
+                                          : link_check_target(x->b, &link, ROLE_PUBLISHER,
+                                                              lq == NULL ? NULL : lq->queue);
         if (code != 0)
             return fail_target(x, i, code);
         x->queues[i] = lq;
@@ -225,8 +222,7 @@ is_small_enough(const struct commit *x)
         if (lq != NULL && lq->queue->topic == NULL)
             continue;
         /* A topic message also has an envelope, and may cause a TOPIC_TRIM record. */
-        size_bytes +=
-            ENVELOPE_HEADER_BYTES + ENVELOPE_ORIGIN_BYTES + BATCH_RECORD_FIXED_BYTES;
+        size_bytes += ENVELOPE_HEADER_BYTES + ENVELOPE_ORIGIN_BYTES + BATCH_RECORD_FIXED_BYTES;
         if (lq == NULL)
             continue;
         size_bytes += fanout_max_bytes(lq->queue, 1) - fanout_max_bytes(lq->queue, 0);
@@ -240,9 +236,7 @@ is_small_enough(const struct commit *x)
 /* --- Sends --- */
 
 static void
-apply_defaults(const struct commit *x,
-               const struct queue *q,
-               struct publish_fields *publish)
+apply_defaults(const struct commit *x, const struct queue *q, struct publish_fields *publish)
 {
     struct message_fields *f = &publish->fields;
     publish->producer.seq = 0;
@@ -271,12 +265,12 @@ complete_sends(const struct commit *x)
     return has_grown && !is_small_enough(x) ? FAILURE_TRANSACTION_SIZE : 0;
 }
 
-/* A real transaction never overdraws a rate quota, because its client learns that the commit failed. */
+/* A real transaction never overdraws a rate quota, because its client learns that the commit
+ * failed. */
 static bool
 may_overdraw(const struct transaction *t)
 {
-    return t->is_plain_publish && t->send_count == 1 &&
-           t->sends[0].publish.may_overdraw;
+    return t->is_plain_publish && t->send_count == 1 && t->sends[0].publish.may_overdraw;
 }
 
 /* If send i repeats a message that its queue or topic has already stored, sets the send's id to
@@ -310,8 +304,8 @@ admit_rate(struct commit *x)
         size_bytes += publish->body->size;
     }
     unsigned code = messages == 0 ? 0
-                                  : publish_rate_admit(x->b, x->tenant, messages,
-                                                       size_bytes, may_overdraw(x->t));
+                                  : publish_rate_admit(x->b, x->tenant, messages, size_bytes,
+                                                       may_overdraw(x->t));
     return code == 0 ? 0 : fail_send(x, last, code);
 }
 
@@ -326,9 +320,7 @@ admit_message(struct leader_queue *lq, uint64_t cost_bytes)
 /* Counts a send that has just passed publish_check_capacity() as stored. For a topic, that check
  * has left the results of the filters in lq->matches. */
 static void
-admit_send(struct broker *b,
-           struct leader_queue *lq,
-           const struct publish_fields *publish)
+admit_send(struct broker *b, struct leader_queue *lq, const struct publish_fields *publish)
 {
     const struct topic *t = lq->queue->topic;
     uint64_t cost_bytes = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
@@ -361,8 +353,7 @@ clear_admitted(const struct commit *x)
         x->queues[i]->admitted = (struct admitted){0};
         for (uint32_t k = 0; t != NULL && k < t->subscription_count; k++)
             if (t->subscriptions[k]->queue != NULL)
-                leader_queue_of(t->subscriptions[k]->queue)->admitted =
-                    (struct admitted){0};
+                leader_queue_of(t->subscriptions[k]->queue)->admitted = (struct admitted){0};
     }
 }
 
@@ -420,8 +411,8 @@ apply(const struct commit *x)
     for (uint32_t i = 0; i < t->send_count; i++) {
         struct transaction_send *send = &t->sends[i];
         if (uuid_is_zero(&send->id) && !resolve_duplicate(x, i))
-            send->id = publish_message(x->b, queue_of(x, i), x->tenant, &send->publish,
-                                       &required_batch);
+            send->id =
+                publish_message(x->b, queue_of(x, i), x->tenant, &send->publish, &required_batch);
     }
     for (uint32_t i = 0; i < t->settlement_count; i++) {
         const struct settle_fields *settle = &t->settlements[i].settle;
@@ -442,8 +433,7 @@ dispatch_all(const struct commit *x, bool is_committed)
     const struct transaction *t = x->t;
     for (uint32_t i = 0; i < t->settlement_count; i++) {
         struct client *c = consumer_client(x, i);
-        if (c == NULL ||
-            (i > 0 && t->settlements[i].client == t->settlements[i - 1].client))
+        if (c == NULL || (i > 0 && t->settlements[i].client == t->settlements[i - 1].client))
             continue;
         settle_record_response(x->b, c);
         consumer_update(x->b, c->consumer);
@@ -471,8 +461,7 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
         authz_actor(b, c, &x.actor);
     x.tenant = tenant_of_key(b->state, x.credential.key, NULL);
     work_set_tenant(b, x.tenant);
-    work_charge(b, WORK_DECISION_STEPS *
-                       (t->target_count + t->send_count + t->settlement_count));
+    work_charge(b, WORK_DECISION_STEPS * (t->target_count + t->send_count + t->settlement_count));
     unsigned code = check(&x);
     batch_tie(b, code == 0 && x.is_sync);
     if (code == 0)

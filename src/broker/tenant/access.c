@@ -1,9 +1,9 @@
 /* Changes access keys and converts them for the network threads. */
 #include "broker/tenant/access.h"
 
-#include "broker/tenant/authz.h"
-#include "broker/internal.h"
 #include "broker/admin/operate.h"
+#include "broker/internal.h"
+#include "broker/tenant/authz.h"
 #include "queue/record/record_check.h"
 #include "queue/topic/subscription.h"
 
@@ -36,8 +36,7 @@ access_keys_of(const struct state *s, uint64_t now_ms)
     struct access_keys *set = access_keys_new((uint32_t)s->access.count);
     struct access_key *key = set->keys;
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
-        struct record_access fields =
-            CONTAINER_OF(n, struct stored_access, in_access)->fields;
+        struct record_access fields = CONTAINER_OF(n, struct stored_access, in_access)->fields;
         if (fields.until_ms <= now_ms)
             fields.secrets[1].size = 0;
         else if (fields.until_ms < set->expires_ms)
@@ -49,19 +48,14 @@ access_keys_of(const struct state *s, uint64_t now_ms)
 }
 
 bool
-access_denies(const struct state *s,
-              const struct queue *q,
-              const struct access_verdict *verdict)
+access_denies(const struct state *s, const struct queue *q, const struct access_verdict *verdict)
 {
     bool is_dlq = q != NULL && queue_of_dlq(s, q) != NULL;
     return is_dlq ? verdict->denies_dlq : verdict->denies_queue;
 }
 
 bool
-access_allows(const struct state *s,
-              const struct access_key *key,
-              const char *name,
-              uint8_t needed)
+access_allows(const struct state *s, const struct access_key *key, const char *name, uint8_t needed)
 {
     struct access_verdict verdict;
     if (!access_check(key, slice_from_text(name), needed, &verdict))
@@ -91,9 +85,7 @@ access_keeps_secret(const struct state *s, const struct record_access *access)
 }
 
 enum status
-broker_set_access(struct broker *b,
-                  const struct record_access *access,
-                  uint64_t *ret_batch)
+broker_set_access(struct broker *b, const struct record_access *access, uint64_t *ret_batch)
 {
     struct access_key key;
     const char *error = NULL;
@@ -104,8 +96,7 @@ broker_set_access(struct broker *b,
           access_keeps_secret(b->state, access)) ||
         access_rules_parse(access->rules, &key, &error) != ST_OK)
         return ST_INVALID;
-    if ((b->state->access.count >= LIMIT_ACCESS_KEYS ||
-         b->state->next_key == UINT32_MAX) &&
+    if ((b->state->access.count >= LIMIT_ACCESS_KEYS || b->state->next_key == UINT32_MAX) &&
         access_find(b->state, access->id) == NULL)
         return ST_RANGE;
     struct record record;
@@ -113,8 +104,8 @@ broker_set_access(struct broker *b,
     record.queue = 0;
     record.access = *access;
     const struct stored_access *old = access_find(b->state, access->id);
-    record.access.generation = (old != NULL ? old->fields.generation : 0) +
-                               !access_keeps_secret(b->state, access);
+    record.access.generation =
+        (old != NULL ? old->fields.generation : 0) + !access_keeps_secret(b->state, access);
     record.access.quotas.is_exempt =
         (access_permissions(&key, slice_from_text("*")) & ACCESS_ADMIN) != 0;
     if (!record_decodes(&record))

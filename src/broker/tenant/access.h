@@ -34,17 +34,16 @@ bool access_keeps_secret(const struct state *s, const struct record_access *acce
 enum status broker_set_access(struct broker *b,
                               const struct record_access *access,
                               uint64_t *ret_batch) MUST_USE;
-/* Deletes an access key and ends its activity. The change is committed when broker_committed_batch() reaches
- * *ret_batch. Returns ST_NOTLEADER, or ST_NOTFOUND if no key has that id. */
-enum status
-broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch) MUST_USE;
+/* Deletes an access key and ends its activity. The change is committed when
+ * broker_committed_batch() reaches *ret_batch. Returns ST_NOTLEADER, or ST_NOTFOUND if no key has
+ * that id. */
+enum status broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch) MUST_USE;
 
 /* Returns true if `verdict`, the result of a network thread's permission check, denies
  * access to q. The verdict has one result for a subscription's dead-letter queue and
  * one for other queues, and this function picks the one that applies. q may be NULL. */
-bool access_denies(const struct state *s,
-                   const struct queue *q,
-                   const struct access_verdict *verdict);
+bool
+access_denies(const struct state *s, const struct queue *q, const struct access_verdict *verdict);
 /* Returns true if the access key has at least one of the permissions in `needed` on the
  * queue or topic called `name`. */
 bool access_allows(const struct state *s,

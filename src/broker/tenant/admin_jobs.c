@@ -34,9 +34,7 @@ admin_job_tenant(const struct broker *b, const struct queue *q)
 }
 
 struct tenant *
-admin_job_task_tenant(const struct broker *b,
-                      const struct queue *q,
-                      struct credential credential)
+admin_job_task_tenant(const struct broker *b, const struct queue *q, struct credential credential)
 {
     if (credential_pack(credential) == 0)
         return NULL;
@@ -49,15 +47,13 @@ admin_job_owner(const struct tenant *t)
 {
     if (t == NULL)
         return 0;
-    return t->id[0] == '\0' ? t->queue
-                            : map_hash(t->id, strlen(t->id)) | UINT64_C(1) << 63;
+    return t->id[0] == '\0' ? t->queue : map_hash(t->id, strlen(t->id)) | UINT64_C(1) << 63;
 }
 
 unsigned
 admin_job_admit(const struct broker *b, struct tenant *t)
 {
-    return quota_admit(t, QUOTA_ADMIN_JOBS, 1,
-                       excess_u64(ADMIN_JOBS_SHARED, b->admin_jobs));
+    return quota_admit(t, QUOTA_ADMIN_JOBS, 1, excess_u64(ADMIN_JOBS_SHARED, b->admin_jobs));
 }
 
 void

@@ -37,9 +37,8 @@ struct tenant *admin_job_tenant(const struct broker *b, const struct queue *q);
 
 /* Returns the tenant to charge for a task of q that was started with this credential,
  * or NULL if the operator started the task. */
-struct tenant *admin_job_task_tenant(const struct broker *b,
-                                     const struct queue *q,
-                                     struct credential credential);
+struct tenant *
+admin_job_task_tenant(const struct broker *b, const struct queue *q, struct credential credential);
 
 /* Returns a number that identifies t for the fair scheduling of jobs, or 0 if t is NULL. */
 uint64_t admin_job_owner(const struct tenant *t);

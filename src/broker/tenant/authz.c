@@ -3,16 +3,16 @@
  * secret is throttled and rejected like a wrong password. */
 #include "broker/tenant/authz.h"
 
-#include "broker/tenant/access.h"
+#include "broker/admin/task.h"
 #include "broker/api/api.h"
 #include "broker/client/client.h"
+#include "broker/client/temporary.h"
 #include "broker/delivery/dead_letters.h"
-#include "broker/tenant/grants.h"
-#include "broker/internal.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/session.h"
-#include "broker/admin/task.h"
-#include "broker/client/temporary.h"
+#include "broker/internal.h"
+#include "broker/tenant/access.h"
+#include "broker/tenant/grants.h"
 #include "queue/message/leased.h"
 #include "queue/message/message_history.h"
 #include "queue/topic/subscription.h"
@@ -42,18 +42,15 @@ authz_check_key(struct broker *b, struct client *c, const struct login_fields *l
     const struct access_key *key =
         access_key_find(keys_of(b), slice_of(login->username, login->username_size));
     struct credential credential;
-    if (key == NULL ||
-        !access_has_secret(key, slice_of(login->password, login->password_size),
-                           b->clock.time_ms, &credential))
+    if (key == NULL || !access_has_secret(key, slice_of(login->password, login->password_size),
+                                          b->clock.time_ms, &credential))
         return false;
     client_set_credential(b, c, credential);
     return true;
 }
 
 void
-authz_permissions_of(const struct broker *b,
-                     const struct client *c,
-                     struct access_key *ret_key)
+authz_permissions_of(const struct broker *b, const struct client *c, struct access_key *ret_key)
 {
     *ret_key = (struct access_key){.rule_count = 0};
     if (c->key == KEY_NONE) {
@@ -83,8 +80,7 @@ authz_actor(const struct broker *b, const struct client *c, struct actor *ret_ac
     if (c->key != KEY_NONE)
         actor_set(ret_actor, ACTOR_KEY, VIA_WSS, authz_key_id(b, c));
     else
-        actor_set(ret_actor, ACTOR_LOGIN, VIA_WSS,
-                  slice_of(own->username, own->username_size));
+        actor_set(ret_actor, ACTOR_LOGIN, VIA_WSS, slice_of(own->username, own->username_size));
 }
 
 uint8_t
@@ -131,15 +127,13 @@ permits(struct broker *b,
     if (credential.key == KEY_ANONYMOUS || credential_pack(credential) == 0)
         return true;
     if (credential.key == KEY_NONE)
-        return login_accepts(
-            &state_queue_by_name(b->state, slice_from_text(name))->logins[role],
-            credential);
+        return login_accepts(&state_queue_by_name(b->state, slice_from_text(name))->logins[role],
+                             credential);
     const struct access_key *key = access_key_of(keys_of(b), credential);
     if (needed == ACCESS_CONSUME && name_is_subscriber(slice_from_text(name))) {
         /* To consume from the queue of a JMS topic subscriber (broker/client/jms_subscriber.h), a
          * client needs the consume permission on the topic instead of the queue. */
-        const struct subscription *sub =
-            subscription_first_of(b->state, slice_from_text(name));
+        const struct subscription *sub = subscription_first_of(b->state, slice_from_text(name));
         if (sub == NULL)
             return key != NULL;
         name = sub->topic->name;
@@ -169,8 +163,7 @@ authz_allow_shared(struct broker *b,
 {
     const struct queue *dlq = dead_letters_shared_queue(b->state, q);
     bool is_password = credential.key == KEY_NONE && credential_pack(credential) != 0;
-    return dlq == NULL ||
-           (!is_password && permits(b, credential, dlq->name, ROLE_ADMIN, needed));
+    return dlq == NULL || (!is_password && permits(b, credential, dlq->name, ROLE_ADMIN, needed));
 }
 
 bool
@@ -202,8 +195,7 @@ authz_allow_link(struct broker *b,
                  uint16_t link_options)
 {
     if (role == ROLE_SUBSCRIBER && (link_options & LINK_IS_BROWSER))
-        return permits(b, credential, queue, role,
-                       access_to_browse(slice_from_text(queue)));
+        return permits(b, credential, queue, role, access_to_browse(slice_from_text(queue)));
     return authz_allow_role(b, credential, queue, role);
 }
 
@@ -213,15 +205,13 @@ static bool
 may_move_to(const struct access_key *key, struct slice target)
 {
     return target.size == 0 ||
-           (!name_is_subscriber(target) &&
-            (access_permissions(key, target) & ACCESS_PUBLISH) != 0);
+           (!name_is_subscriber(target) && (access_permissions(key, target) & ACCESS_PUBLISH) != 0);
 }
 
 bool
 authz_allow_api(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    bool is_consumer = request->operation == API_RECEIVE ||
-                       request->operation == API_PEEK ||
+    bool is_consumer = request->operation == API_RECEIVE || request->operation == API_PEEK ||
                        request->verdict.needed == ACCESS_CONSUME;
     if (is_consumer && q != NULL && name_is_reserved(slice_from_text(q->name)) &&
         !temporary_is_owner(b, slice_from_text(q->name), &request->rpc))
@@ -229,15 +219,14 @@ authz_allow_api(struct broker *b, const struct queue *q, struct api_request *req
     if (request->key < KEY_FIRST)
         return true;
     const struct access_key *key = access_key_of(keys_of(b), api_credential(request));
-    if (key == NULL ||
-        !may_move_to(key, slice_of(request->target, request->target_size)))
+    if (key == NULL || !may_move_to(key, slice_of(request->target, request->target_size)))
         return false;
     if (request->viewer != NULL)
         access_copy_rules(request->viewer, key);
     /* The name in the request may have resolved to a topic. Check the stored name
      * ("topics/NAME") then, because an access key has separate rules for topics. */
-    struct slice name = q != NULL ? slice_from_text(q->name)
-                                  : slice_of(request->queue, request->queue_size);
+    struct slice name =
+        q != NULL ? slice_from_text(q->name) : slice_of(request->queue, request->queue_size);
     return request->verdict.needed == 0 ||
            access_check(key, name, request->verdict.needed, &request->verdict);
 }
@@ -254,8 +243,7 @@ enforce_clients(struct broker *b, struct leader_queue *lq)
     LIST_FOREACH_SAFE (node, &lq->clients) {
         struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
         if (c->phase == CLIENT_OPEN &&
-            !authz_allow_link(b, client_credential(c), lq->queue->name, c->role,
-                              c->link_options)) {
+            !authz_allow_link(b, client_credential(c), lq->queue->name, c->role, c->link_options)) {
             client_revoke(b, c);
             count++;
         }
@@ -287,8 +275,7 @@ enforce_tasks(struct broker *b, const struct queue *q)
 static void
 enforce_sessions(struct broker *b, const struct queue *q)
 {
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         if (!authz_allow_role(b, x->credential, q->name, ROLE_SUBSCRIBER))
             session_revoke(b, consumer_of(x));
@@ -355,6 +342,5 @@ authz_keys_changed(struct broker *b)
 {
     authz_drop_keys(b);
     LIST_FOREACH (node, &b->state->queues)
-        (void)authz_enforce(
-            b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
+        (void)authz_enforce(b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
 }

@@ -24,20 +24,17 @@ struct leader_queue;
 
 /* Returns true if the login has the id and a valid secret of an access key. In that case,
  * makes that key the client's credential. */
-bool
-authz_check_key(struct broker *b, struct client *c, const struct login_fields *login);
+bool authz_check_key(struct broker *b, struct client *c, const struct login_fields *login);
 /* Stores the client's current permissions in ret_key, in the form of an access key
  * without secrets. If the client logged in with queue credentials, that key has no
  * id. */
-void authz_permissions_of(const struct broker *b,
-                          const struct client *c,
-                          struct access_key *ret_key);
+void
+authz_permissions_of(const struct broker *b, const struct client *c, struct access_key *ret_key);
 /* Returns the id of the client's access key, which is borrowed until the key changes.
  * Returns an empty slice if the client uses no access key. */
 struct slice authz_key_id(const struct broker *b, const struct client *c);
 /* Stores the client's identity for the audit log in *ret_actor. */
-void
-authz_actor(const struct broker *b, const struct client *c, struct actor *ret_actor);
+void authz_actor(const struct broker *b, const struct client *c, struct actor *ret_actor);
 /* Returns a mask of permissions, any one of which allows the command. */
 uint8_t authz_needed_for(enum admin_command command);
 /* Returns true if the client may run the command on the queue that it logged in to. */
@@ -62,8 +59,7 @@ bool authz_allow_role(struct broker *b,
 
 /* Returns true if the access key with this id exists and has any of the permissions in `needed` on
  * the queue or topic with this stored name. */
-bool
-authz_key_allows(struct broker *b, struct slice id, const char *name, uint8_t needed);
+bool authz_key_allows(struct broker *b, struct slice id, const char *name, uint8_t needed);
 
 /* Works like authz_allow_role(), but also considers the options of an AMQP link. A link
  * that only browses the queue needs fewer permissions than one that consumes from
@@ -73,18 +69,17 @@ bool authz_allow_link(struct broker *b,
                       const char *queue,
                       enum login_role role,
                       uint16_t link_options);
-/* Repeats the protocol's permission check of an API request with the leader's access keys,
- * and updates request->verdict and request->viewer. q is the queue or topic that the request names, or NULL if none exists. Returns false if the request is no longer
- * permitted. */
-bool authz_allow_api(struct broker *b,
-                     const struct queue *q,
-                     struct api_request *request) MUST_USE;
+/* Repeats the protocol's permission check of an API request with the leader's access keys, and
+ * updates request->verdict and request->viewer. q is the queue or topic that the request names, or
+ * NULL if none exists. Returns false if the request is no longer permitted. */
+bool authz_allow_api(struct broker *b, const struct queue *q, struct api_request *request) MUST_USE;
 
 /* Ends the clients, long polls, purge, tasks, sessions and leases of the queue that their
  * credentials no longer permit, and requeues their messages. If there are many sessions or
  * leases, timers end the rest. Returns the number of clients that it has closed. */
 uint32_t authz_enforce(struct broker *b, struct leader_queue *lq);
-/* Continues to enforce the queue's grants (broker/tenant/grants.h) and to end its revoked leases when TIMER_REVOKE fires. */
+/* Continues to enforce the queue's grants (broker/tenant/grants.h) and to end its revoked leases
+ * when TIMER_REVOKE fires. */
 void authz_enforce_leases(struct broker *b, struct leader_queue *lq);
 /* Calls authz_enforce() for every queue. Call it when an access key has changed, when
  * TIMER_SECRET fires, and when this node starts leading. The time is linear in the number of

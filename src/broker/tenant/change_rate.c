@@ -1,15 +1,15 @@
-/* Stores a token bucket as the time at which it is full again, in units of the time for one byte. */
+/* Stores a token bucket as the time at which it is full again, in units of the time for one
+ * byte. */
 #include "broker/tenant/change_rate.h"
 
-#include "broker/internal.h"
 #include "broker/admin/operate.h"
+#include "broker/internal.h"
 #include "queue/tenant/tenant.h"
 
 unsigned
 change_rate_admit(const struct broker *b, const struct queue *q, uint64_t size_bytes)
 {
-    struct tenant *t =
-        b->actor.kind == ACTOR_LOGIN && q != NULL ? q->tenant : operate_creator(b);
+    struct tenant *t = b->actor.kind == ACTOR_LOGIN && q != NULL ? q->tenant : operate_creator(b);
     if (t == NULL)
         return 0;
     uint64_t now = b->clock.mono_ms * CHANGE_BYTES_PER_MS;

@@ -1,6 +1,6 @@
-/* Limits the rate at which a tenant changes tags, policies and filters. Each change logs the complete
- * value, so a small request can make every node write hundreds of kilobytes. Leader only, core thread
- * only.
+/* Limits the rate at which a tenant changes tags, policies and filters. Each change logs the
+ * complete value, so a small request can make every node write hundreds of kilobytes. Leader only,
+ * core thread only.
  *
  * Each tenant has a token bucket of bytes, which is not replicated. It is large enough for a
  * deployment tool to configure thousands of queues at once. */
@@ -18,9 +18,8 @@ struct broker;
 struct queue;
 
 /* Charges the current actor for logging a value of size_bytes, and returns 0. If the actor's bucket
- * has too few tokens, charges nothing and returns FAILURE_CHANGE_RATE. A client with a queue password
- * is charged to the tenant of q, which may be NULL. Operators are not limited. */
-unsigned
-change_rate_admit(const struct broker *b, const struct queue *q, uint64_t size_bytes);
+ * has too few tokens, charges nothing and returns FAILURE_CHANGE_RATE. A client with a queue
+ * password is charged to the tenant of q, which may be NULL. Operators are not limited. */
+unsigned change_rate_admit(const struct broker *b, const struct queue *q, uint64_t size_bytes);
 
 #endif

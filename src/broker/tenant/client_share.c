@@ -17,8 +17,7 @@ static struct client_share *
 find(const struct leader_queue *lq, const struct tenant *t)
 {
     LIST_FOREACH (node, &lq->client_shares) {
-        struct client_share *share =
-            CONTAINER_OF(node, struct client_share, in_leader_queue);
+        struct client_share *share = CONTAINER_OF(node, struct client_share, in_leader_queue);
         if (share->tenant == t)
             return share;
     }

@@ -7,8 +7,8 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "broker/admin/audit.h"
-#include "broker/topic/fanout.h"
 #include "broker/internal.h"
+#include "broker/topic/fanout.h"
 #include "broker/topic/overflow.h"
 #include "queue/backlog/backlog.h"
 #include "queue/topic/subscription.h"
@@ -74,27 +74,23 @@ uint64_t
 disk_space_free_bytes(const struct broker *b, const struct queue *q)
 {
     uint64_t margin = margin_of(b, q);
-    return margin == 0
-               ? UINT64_MAX
-               : free_above(b, store_of(q), margin + state_stored_bytes(b->state));
+    return margin == 0 ? UINT64_MAX
+                       : free_above(b, store_of(q), margin + state_stored_bytes(b->state));
 }
 
 uint64_t
 disk_space_total_bytes(const struct broker *b, enum store_kind kind)
 {
     uint64_t margin = b->disk.space[kind].margin_bytes;
-    uint64_t files_bytes =
-        b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE] + b->state->backlog_bytes;
-    return margin == 0 ? UINT64_MAX
-                       : max_u64(free_above(b, kind, 0) + files_bytes, margin);
+    uint64_t files_bytes = b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE] + b->state->backlog_bytes;
+    return margin == 0 ? UINT64_MAX : max_u64(free_above(b, kind, 0) + files_bytes, margin);
 }
 
 uint64_t
 disk_space_small_bytes(const struct broker *b, const struct queue *q)
 {
     uint64_t margin = margin_of(b, q);
-    return margin == 0 ? UINT64_MAX
-                       : free_above(b, store_of(q), margin / 4) / SMALL_DIVISOR;
+    return margin == 0 ? UINT64_MAX : free_above(b, store_of(q), margin / 4) / SMALL_DIVISOR;
 }
 
 bool
@@ -115,8 +111,8 @@ bool
 disk_space_allows_stats(const struct broker *b)
 {
     uint64_t margin = b->disk.space[STORE_BACKLOG].margin_bytes;
-    return !b->is_full && (margin == 0 || free_above(b, STORE_BACKLOG, margin) >
-                                              b->state->stats_bytes);
+    return !b->is_full &&
+           (margin == 0 || free_above(b, STORE_BACKLOG, margin) > b->state->stats_bytes);
 }
 
 /* Returns true if size_bytes exceed the share of q. */
@@ -135,14 +131,12 @@ disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_b
     if (t == NULL)
         /* Messages in memory use disk space too, because they are in the Raft log or a
          * snapshot. */
-        return !exceeds_share(
-            b, q, q->counts.segment_bytes + queue_resident_bytes(q) + size_bytes);
+        return !exceeds_share(b, q, q->counts.segment_bytes + queue_resident_bytes(q) + size_bytes);
     if ((q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 && t->first == t->count) ||
         !exceeds_share(b, q, topic_archive_bytes(t) + size_bytes))
         return true;
     uint64_t from = topic_needed_from(t);
-    return from == TOPIC_NOT_NEEDED ||
-           !exceeds_share(b, q, t->end.position - from + size_bytes);
+    return from == TOPIC_NOT_NEEDED || !exceeds_share(b, q, t->end.position - from + size_bytes);
 }
 
 /* The tenant's bytes in archives count only for a publish to a topic whose archive a
@@ -179,12 +173,11 @@ trim_size_bytes(const struct broker *b, const struct queue *topic)
     const struct topic *t = topic->topic;
     if (t->first == t->count)
         return 0;
-    const struct account *a = account_find(
-        &b->state->accounts, charges_largest(t->segments[t->first].charges));
+    const struct account *a =
+        account_find(&b->state->accounts, charges_largest(t->segments[t->first].charges));
     if (a->bytes[ACCOUNT_ARCHIVE] <= disk_space_small_bytes(b, topic))
         return topic_archive_bytes(t);
-    return max_u64(topic_archive_bytes(t),
-                   a->bytes[ACCOUNT_ARCHIVE] + a->bytes[ACCOUNT_BACKLOG]);
+    return max_u64(topic_archive_bytes(t), a->bytes[ACCOUNT_ARCHIVE] + a->bytes[ACCOUNT_BACKLOG]);
 }
 
 static bool
@@ -207,8 +200,7 @@ disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_b
     if (overflow_archived(b, topic, size_bytes))
         b->disk.is_trim_due = true;
     if (!b->disk.is_trim_due && is_over_threshold(b, topic))
-        b->disk.is_trim_due =
-            has_unneeded_segment(topic->topic, topic_needed_from(topic->topic));
+        b->disk.is_trim_due = has_unneeded_segment(topic->topic, topic_needed_from(topic->topic));
 }
 
 /* A topic whose archive was too large when disk_space_trim() began. */
@@ -223,9 +215,8 @@ is_larger(const struct broker *b, const struct queue *x, const struct queue *y)
 {
     uint64_t x_bytes = trim_size_bytes(b, x);
     uint64_t y_bytes = trim_size_bytes(b, y);
-    return x_bytes != y_bytes
-               ? x_bytes > y_bytes
-               : topic_archive_bytes(x->topic) > topic_archive_bytes(y->topic);
+    return x_bytes != y_bytes ? x_bytes > y_bytes
+                              : topic_archive_bytes(x->topic) > topic_archive_bytes(y->topic);
 }
 
 /* Returns the candidate with the largest archive that must and can be trimmed, or NULL. */
@@ -236,8 +227,7 @@ find_largest(const struct broker *b, const struct candidate *candidates, size_t 
     for (const struct candidate *c = candidates; c < candidates + count; c++) {
         const struct topic *t = c->queue->topic;
         if (has_unneeded_segment(t, c->needed_from) &&
-            (largest == NULL || is_larger(b, c->queue, largest)) &&
-            is_over_threshold(b, c->queue))
+            (largest == NULL || is_larger(b, c->queue, largest)) && is_over_threshold(b, c->queue))
             largest = c->queue;
     }
     return largest;
@@ -260,8 +250,7 @@ disk_space_trim_segment(struct broker *b, struct queue *topic, size_t candidate_
 static bool
 trim_largest(struct broker *b)
 {
-    struct candidate *candidates =
-        mem_alloc(b->state->queue_count * sizeof *candidates);
+    struct candidate *candidates = mem_alloc(b->state->queue_count * sizeof *candidates);
     size_t count = 0;
     LIST_FOREACH (node, &b->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
@@ -285,8 +274,7 @@ report_trims(struct broker *b)
     LIST_FOREACH (node, &b->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         struct leader_queue *lq = leader_queue_of(q);
-        if (lq->trim_bytes == 0 || b->clock.time_ms < lq->trim_event_at_ms ||
-            !work_may_continue(b))
+        if (lq->trim_bytes == 0 || b->clock.time_ms < lq->trim_event_at_ms || !work_may_continue(b))
             continue;
         batch_begin(b, true);
         audit_trim(b, q, EVENT_TRIMMED, lq->trim_bytes);

@@ -38,8 +38,7 @@ struct disk_space {
  * current replicated state. Until the next call, the broker adjusts that value by the
  * bytes that it stores and drops. Its next tick checks whether archives must be
  * trimmed. Call this function again whenever this node becomes the leader. */
-void
-broker_set_free_space(struct broker *b, enum store_kind kind, struct disk_space space);
+void broker_set_free_space(struct broker *b, enum store_kind kind, struct disk_space space);
 
 /* Returns the space that archives and backlogs use or could use on the disks of a store, or
  * UINT64_MAX if it is unknown. Storing messages does not change the result, which is never 0. */
@@ -81,8 +80,7 @@ bool disk_space_has_shares(const struct broker *b, const struct queue *q);
 
 /* Returns true if the queue or topic stays within its share after it has stored size_bytes
  * more. */
-bool
-disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_bytes);
+bool disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_bytes);
 
 /* Returns true if the disks have space for another PAGE_OUT record. Page-out continues on disks
  * that count as full, because the next snapshot shrinks by as much as the segments grow. */
@@ -102,16 +100,16 @@ bool disk_space_allows_account(const struct broker *b,
 
 /* Accounts for size_bytes that were appended to the topic's archive, and schedules a trim if
  * the archive is now too large. */
-void
-disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes);
+void disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes);
 
-/* Drops the topic's oldest segment to free space, and returns its size in bytes. The trim is reported
- * later. The work budget is also charged for having chosen among candidate_count topics. */
-uint64_t
-disk_space_trim_segment(struct broker *b, struct queue *topic, size_t candidate_count);
+/* Drops the topic's oldest segment to free space, and returns its size in bytes. The trim is
+ * reported later. The work budget is also charged for having chosen among candidate_count
+ * topics. */
+uint64_t disk_space_trim_segment(struct broker *b, struct queue *topic, size_t candidate_count);
 
-/* Trims the overflows (broker/topic/overflow.h), and then segments for the rest of the turn, each from the largest archive that is too large and has
- * a segment that no subscription needs. Call it from broker_tick() if is_trim_due is set. */
+/* Trims the overflows (broker/topic/overflow.h), and then segments for the rest of the turn, each
+ * from the largest archive that is too large and has a segment that no subscription needs. Call it
+ * from broker_tick() if is_trim_due is set. */
 void disk_space_trim(struct broker *b);
 
 #endif

@@ -27,8 +27,7 @@ filter_pace_wait_ms(uint64_t pace_ns, uint64_t now_ms)
 static inline void
 filter_pace_charge(uint64_t *pace_ns, uint64_t now_ms, uint64_t steps)
 {
-    *pace_ns =
-        max_u64(*pace_ns, now_ms * FILTER_PACE_MS_NS) + steps * FILTER_PACE_STEP_NS;
+    *pace_ns = max_u64(*pace_ns, now_ms * FILTER_PACE_MS_NS) + steps * FILTER_PACE_STEP_NS;
 }
 
 #endif

@@ -1,10 +1,10 @@
 /* Compares the grantors of bindings and dead-letter-queue settings with the current access keys. */
 #include "broker/tenant/grants.h"
 
-#include "broker/tenant/authz.h"
-#include "broker/internal.h"
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
+#include "broker/internal.h"
+#include "broker/tenant/authz.h"
 #include "broker/topic/topics.h"
 #include "queue/tenant/tenant.h"
 
@@ -12,10 +12,10 @@ struct slice
 grants_current_grantor(const struct broker *b)
 {
     struct slice id = slice_of(b->actor.name, b->actor.name_size);
-    /* A key that was deleted while its command waited may have no tenant, but it is not the operator. */
-    bool has_grantor =
-        b->actor.kind == ACTOR_KEY &&
-        (operate_creator(b) != NULL || tenant_find(b->state, id) == NULL);
+    /* A key that was deleted while its command waited may have no tenant, but it is not the
+     * operator. */
+    bool has_grantor = b->actor.kind == ACTOR_KEY &&
+                       (operate_creator(b) != NULL || tenant_find(b->state, id) == NULL);
     return has_grantor ? id : slice_from_text("");
 }
 
@@ -29,8 +29,7 @@ may_bind(struct broker *b, struct slice grantor, const struct subscription *sub)
            (authz_key_allows(b, grantor, sub->topic->name, ACCESS_TO_SET) &&
             authz_key_allows(b, grantor, subscription_queue_name(sub), ACCESS_TO_SET) &&
             (fallback.size == 0 ||
-             authz_key_allows(b, grantor, (const char *)fallback.data,
-                              ACCESS_PUBLISH)));
+             authz_key_allows(b, grantor, (const char *)fallback.data, ACCESS_PUBLISH)));
 }
 
 static bool

@@ -1,9 +1,9 @@
 /* Suspends the bindings and dead-letter-queue settings whose access key has lost its permission
  * (decision 169). Leader only, core thread only.
  *
- * Both move messages without a client, so each stores its grantor, which is the id of the access key
- * that set it up. The operator's have no grantor. A binding needs the permissions that created it,
- * and dead-letter-queue needs the publish permission on its target.
+ * Both move messages without a client, so each stores its grantor, which is the id of the access
+ * key that set it up. The operator's have no grantor. A binding needs the permissions that created
+ * it, and dead-letter-queue needs the publish permission on its target.
  *
  * A suspended binding is paused, and its messages wait in the topic's archive or overflow. While
  * dead-letter-queue is suspended, dead letters stay in their own queue. The leader logs each

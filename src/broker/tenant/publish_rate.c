@@ -21,8 +21,7 @@ has_token(struct tenant_rate *rate, uint64_t limit, uint64_t now_ms)
 {
     uint64_t refill;
     if (limit != rate->limit ||
-        __builtin_mul_overflow(now_ms - rate->refilled_ms, limit, &refill) ||
-        refill > rate->spent)
+        __builtin_mul_overflow(now_ms - rate->refilled_ms, limit, &refill) || refill > rate->spent)
         refill = rate->spent;
     rate->spent -= refill;
     rate->refilled_ms = now_ms;
@@ -36,8 +35,7 @@ static bool
 admits(struct tenant_rate *rate, uint64_t limit, uint64_t now_ms, uint64_t overdraft)
 {
     return has_token(rate, limit, now_ms) ||
-           (limit > 0 &&
-            rate->spent + MS_A_SECOND <= (limit + overdraft) * MS_A_SECOND);
+           (limit > 0 && rate->spent + MS_A_SECOND <= (limit + overdraft) * MS_A_SECOND);
 }
 
 static uint64_t
@@ -57,8 +55,7 @@ publish_rate_wait_ms(const struct broker *b, struct tenant *t)
         return 0;
     return max_u64(
         wait_ms(&t->message_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_RATE), now_ms),
-        wait_ms(&t->byte_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_BYTES_RATE),
-                now_ms));
+        wait_ms(&t->byte_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_BYTES_RATE), now_ms));
 }
 
 static void
@@ -80,8 +77,8 @@ publish_rate_charge(const struct broker *b,
     if (!admits(&t->message_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_RATE), now_ms,
                 may_overdraw ? OVERDRAFT_MESSAGES : 0))
         return quota_reject(t, QUOTA_PUBLISH_RATE, messages);
-    if (!admits(&t->byte_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_BYTES_RATE),
-                now_ms, may_overdraw ? OVERDRAFT_BYTES : 0))
+    if (!admits(&t->byte_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_BYTES_RATE), now_ms,
+                may_overdraw ? OVERDRAFT_BYTES : 0))
         return quota_reject(t, QUOTA_PUBLISH_BYTES_RATE, messages);
     spend(&t->message_rate, messages);
     spend(&t->byte_rate, size_bytes);

@@ -6,12 +6,13 @@
  * even if that overdraws a bucket. A message or batch of any size can therefore be published, and
  * the tenant's next request has to wait until the overdraft is repaid.
  *
- * A sender that takes no replies would lose a rejected message. Its publishes have may_overdraw, and
- * are also admitted from an empty bucket. Its node then makes it wait until the overdraft is repaid.
- * The overdraft has a limit, so that a client cannot evade the quota by reconnecting.
+ * A sender that takes no replies would lose a rejected message. Its publishes have may_overdraw,
+ * and are also admitted from an empty bucket. Its node then makes it wait until the overdraft is
+ * repaid. The overdraft has a limit, so that a client cannot evade the quota by reconnecting.
  *
  * The buckets are not replicated. They are full when a node becomes the leader, and when their
- * quota changes. The node of a rejected client slows that client down (net/conn/conn_throttle.c). */
+ * quota changes. The node of a rejected client slows that client down
+ * (net/conn/conn_throttle.c). */
 #ifndef HF_BROKER_PUBLISH_RATE_H
 #define HF_BROKER_PUBLISH_RATE_H
 
@@ -37,8 +38,8 @@ unsigned publish_rate_charge(const struct broker *b,
                              bool may_overdraw);
 
 /* Charges the tenant for a request that publishes `messages` messages with a total of size_bytes,
- * and returns 0. If a bucket does not admit the request, charges nothing, counts the rejected messages and returns
- * the error code of that quota. */
+ * and returns 0. If a bucket does not admit the request, charges nothing, counts the rejected
+ * messages and returns the error code of that quota. */
 static inline unsigned
 publish_rate_admit(const struct broker *b,
                    struct tenant *t,

@@ -30,8 +30,7 @@ quota_put_json(struct json_writer *w, const char *name, uint64_t value)
 bool
 quota_usage_is_known(enum quota_id id, bool is_leader)
 {
-    return is_leader || id == QUOTA_CONNECTIONS || id == QUOTA_QUEUES ||
-           id == QUOTA_STORED_BYTES;
+    return is_leader || id == QUOTA_CONNECTIONS || id == QUOTA_QUEUES || id == QUOTA_STORED_BYTES;
 }
 
 struct tenant_name
@@ -53,9 +52,7 @@ quota_tenant_number(const struct state *s, const struct tenant *t)
 {
     if (t->key != NULL)
         return t->key->fields.number;
-    return t == s->anonymous ? KEY_ANONYMOUS
-           : t->queue != 0   ? TENANT_OF_QUEUE | t->queue
-                             : 0;
+    return t == s->anonymous ? KEY_ANONYMOUS : t->queue != 0 ? TENANT_OF_QUEUE | t->queue : 0;
 }
 
 struct tenant *

@@ -26,8 +26,7 @@ quota_reject(struct tenant *t, enum quota_id id, uint64_t count)
 static inline unsigned
 quota_admit(struct tenant *t, enum quota_id id, uint64_t amount, uint64_t available)
 {
-    if (t == NULL ||
-        quota_allows(quota_limit(&t->quotas, id), t->usage[id], amount, available))
+    if (t == NULL || quota_allows(quota_limit(&t->quotas, id), t->usage[id], amount, available))
         return 0;
     return quota_reject(t, id, 1);
 }
@@ -47,7 +46,8 @@ struct quota_text quota_format(uint64_t value);
 /* Writes a quota as a JSON number, or as the string "auto" or "unlimited". */
 void quota_put_json(struct json_writer *w, const char *name, uint64_t value);
 
-/* Returns true if tenant.usage[id] is valid on this node. Most usage is counted only by the leader. */
+/* Returns true if tenant.usage[id] is valid on this node. Most usage is counted only by the
+ * leader. */
 bool quota_usage_is_known(enum quota_id id, bool is_leader);
 
 /* Returns the name of a tenant for the log and the metrics. It is the tenant's id, or "queue:NAME"

@@ -14,9 +14,8 @@ uint64_t
 storage_quota_left(const struct broker *b, const struct tenant *t)
 {
     uint64_t limit = quota_get(&t->quotas, QUOTA_STORED_BYTES);
-    return limit > QUOTA_MAX
-               ? UINT64_MAX
-               : excess_u64(limit, account_stored_bytes(account_of(b, t)));
+    return limit > QUOTA_MAX ? UINT64_MAX
+                             : excess_u64(limit, account_stored_bytes(account_of(b, t)));
 }
 
 uint64_t

@@ -14,19 +14,19 @@
 
 #include "base/mem.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/task.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/tenant/filter_pace.h"
 #include "broker/internal.h"
+#include "broker/tenant/filter_pace.h"
+#include "broker/tenant/storage_quota.h"
 #include "broker/topic/overflow.h"
 #include "broker/topic/rewind.h"
-#include "broker/tenant/storage_quota.h"
 #include "broker/topic/subscription_budget.h"
-#include "broker/admin/task.h"
 #include "queue/backlog/backlog.h"
-#include "queue/topic/subscription.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
 #include <assert.h>
@@ -91,8 +91,8 @@ has_full_dlq(const struct broker *b, const struct queue *q)
         lq->dlq_version = b->state->queue_cache_version;
         lq->dlq = queue_dead_target(b->state, q);
     }
-    return lq->dlq != NULL && (queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES) ||
-                               lacks_disk_space(b, lq->dlq));
+    return lq->dlq != NULL &&
+           (queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES) || lacks_disk_space(b, lq->dlq));
 }
 
 /* Returns how many more bytes of messages the subscription's queue may keep in memory,
@@ -101,9 +101,7 @@ has_full_dlq(const struct broker *b, const struct queue *q)
  * queue can page its messages out to disk, and has the same limit as when a client
  * publishes to it directly. */
 static uint64_t
-resident_bytes_left(const struct broker *b,
-                    const struct subscription *sub,
-                    unsigned quarters)
+resident_bytes_left(const struct broker *b, const struct subscription *sub, unsigned quarters)
 {
     const struct queue *q = sub->queue;
     if (q->is_dedicated)
@@ -123,8 +121,7 @@ capacity_of(const struct broker *b, const struct subscription *sub, unsigned qua
         (overflow_serves(sub) && overflow_replaces_backlog(b, sub)))
         return (struct capacity){0, 0};
     return (struct capacity){
-        left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4,
-                q->counts.messages),
+        left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4, q->counts.messages),
         min(left_of(q->settings[SETTING_MAX_MESSAGES_MEMORY] / 4 * quarters,
                     q->counts.memory_bytes + leader_queue_of(q)->presettled_bytes),
             resident_bytes_left(b, sub, quarters)),
@@ -142,8 +139,7 @@ subscription_has_capacity(const struct broker *b, const struct subscription *sub
 {
     const struct admitted *admitted = &leader_queue_of(sub->queue)->admitted;
     struct capacity capacity = capacity_of(b, sub, 4);
-    return capacity.messages > admitted->messages &&
-           capacity.bytes > admitted->memory_bytes;
+    return capacity.messages > admitted->messages && capacity.bytes > admitted->memory_bytes;
 }
 
 bool
@@ -171,8 +167,7 @@ subscription_is_short(const struct broker *b, const struct subscription *sub)
     const struct queue *q = sub->queue;
     const struct queue *dlq = dead_letters_queue(b->state, q);
     return q->counts.paged == q->counts.paged_dead &&
-           queue_resident_bytes(q) + (dlq == NULL ? 0 : queue_resident_bytes(dlq)) <=
-               SHORT_BYTES;
+           queue_resident_bytes(q) + (dlq == NULL ? 0 : queue_resident_bytes(dlq)) <= SHORT_BYTES;
 }
 
 /* Returns how much memory the messages that a backfill copies now may use. */
@@ -189,12 +184,11 @@ admitted_bytes(const struct broker *b, const struct subscription *sub)
     if (!subscription_is_short(b, sub))
         return q->counts.messages > q->counts.dead
                    ? bytes
-                   : max_u64(bytes,
-                             min(spare_bytes, storage_quota_left_to_deliver(b, t)));
+                   : max_u64(bytes, min(spare_bytes, storage_quota_left_to_deliver(b, t)));
     enum memory_need need =
         q->counts.in_flight + q->waiting.count == 0 ? MEMORY_PROGRESS : MEMORY_DELIVER;
-    return max_u64(bytes, min(memory_available(b, need, t->account, q),
-                              storage_quota_left_to_deliver(b, t)));
+    return max_u64(
+        bytes, min(memory_available(b, need, t->account, q), storage_quota_left_to_deliver(b, t)));
 }
 
 void
@@ -210,8 +204,7 @@ subscription_move(struct broker *b,
     record.subscription =
         (struct subscription_fields){.queue = sub->fields.queue, .position = *position};
     batch_begin(b, is_sync);
-    subscription_seek(b->state, subscription_find(sub->topic, sub->fields.queue),
-                      position);
+    subscription_seek(b->state, subscription_find(sub->topic, sub->fields.queue), position);
     batch_add(b, lq, &record);
     if (lq != NULL)
         notifications_schedule(b, lq);
@@ -228,8 +221,7 @@ void
 subscriptions_skip_lag(struct broker *b, const struct queue *q)
 {
     uint64_t skipped = 0;
-    const struct subscription *sub =
-        subscription_first_of(b->state, slice_from_text(q->name));
+    const struct subscription *sub = subscription_first_of(b->state, slice_from_text(q->name));
     for (; sub != NULL; sub = subscription_next_of(sub)) {
         struct subscription_position position = sub->fields.position;
         if (!position.is_behind || position.is_paused)
@@ -264,8 +256,7 @@ topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t f
     if (from_ms > now_ms + CALLER_SKEW_MS)
         return false;
     return from_ms >= since_ms ||
-           (has_all &&
-            from_ms + DAY_MS * topic->settings[SETTING_ARCHIVE_DAYS] >= now_ms);
+           (has_all && from_ms + DAY_MS * topic->settings[SETTING_ARCHIVE_DAYS] >= now_ms);
 }
 
 /* --- Reads --- */
@@ -284,8 +275,7 @@ backfill_fini(struct broker *b, struct backfill *f)
  * (broker/reads.h) is free. If is_ahead is true, the data is not needed yet. Such reads
  * follow each other without a pause, so they never take the last free slot. */
 static void
-request_read(
-    struct broker *b, struct backfill *f, uint64_t position, bool is_dry, bool is_ahead)
+request_read(struct broker *b, struct backfill *f, uint64_t position, bool is_dry, bool is_ahead)
 {
     enum read_class class = is_dry ? READ_DRY_REPLAY : READ_BACKFILL;
     if (reads_free_slots(b, class) <= (is_ahead ? 1 : 0))
@@ -293,13 +283,11 @@ request_read(
     const struct queue *topic = state_queue(b->state, f->topic);
     const struct archive_segment *segment = topic_segment_at(topic->topic, position);
     uint32_t offset = (uint32_t)(position - segment->start.position);
-    uint32_t wanted =
-        f->need_bytes > ARCHIVE_READ_BYTES ? f->need_bytes : ARCHIVE_READ_BYTES;
+    uint32_t wanted = f->need_bytes > ARCHIVE_READ_BYTES ? f->need_bytes : ARCHIVE_READ_BYTES;
     f->read.class = class;
     f->read.timer = f->timer;
-    f->read.batch = segment->last_ms < b->batches.committed_ms
-                        ? BATCH_NONE
-                        : batch_required_for_read(b);
+    f->read.batch =
+        segment->last_ms < b->batches.committed_ms ? BATCH_NONE : batch_required_for_read(b);
     f->read.request = (struct segment_read){
         .store = STORE_ARCHIVE,
         .queue = topic->number,
@@ -321,8 +309,7 @@ backfills_on_publish(struct broker *b,
         struct backfill *f = CONTAINER_OF(node, struct backfill, in_backfills);
         const struct segment_read *read = &f->read.request;
         size_t size = read->size_bytes + f->tail.size;
-        if (read->queue == topic->number &&
-            read->segment == publish->location.segment &&
+        if (read->queue == topic->number && read->segment == publish->location.segment &&
             read->offset + size == publish->location.offset &&
             size + publish->encoded.size <= READING_BYTES)
             bytes_put_slice(&f->tail, publish->encoded);
@@ -367,13 +354,13 @@ is_in_queue(const struct queue *q, const struct uuid *id)
 static bool
 must_wait_for(const struct backfill *f, const struct uuid *id)
 {
-    return is_in_queue(f->lq->queue, id) ||
-           ((f->timer->kind == TIMER_TASK || f->is_rewound) &&
-            backlog_may_contain(f->lq->queue, id));
+    return is_in_queue(f->lq->queue, id) || ((f->timer->kind == TIMER_TASK || f->is_rewound) &&
+                                             backlog_may_contain(f->lq->queue, id));
 }
 
 /* Returns true if a replay must wait at `cursor`, because the subscription has yet to receive that
- * message for the first time. A catch-up relies on being the first to add an id (must_wait_for()). */
+ * message for the first time. A catch-up relies on being the first to add an id
+ * (must_wait_for()). */
 static bool
 is_ahead_of_catch_up(const struct subscription *sub, struct cursor cursor)
 {
@@ -394,15 +381,13 @@ filter_wait_ms(const struct backfill *f, const struct step *step)
 }
 
 static bool
-is_wanted(struct backfill *f,
-          const struct step *step,
-          const struct record_publish *publish)
+is_wanted(struct backfill *f, const struct step *step, const struct record_publish *publish)
 {
     uint64_t steps = 0;
     bool wants = subscription_wants(step->sub, step->task, publish, &steps);
     if (steps > 0)
-        filter_pace_charge(&f->lq->queue->tenant->archive_filter_pace_ns,
-                           step->b->clock.mono_ms, steps);
+        filter_pace_charge(&f->lq->queue->tenant->archive_filter_pace_ns, step->b->clock.mono_ms,
+                           steps);
     work_charge(step->b, steps);
     return wants;
 }
@@ -436,9 +421,8 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
         }
         bytes_put_slice(&step->messages, publish->encoded);
         step->capacity.messages--;
-        step->capacity.bytes =
-            left_of(step->capacity.bytes,
-                    message_fields_blob_bytes(&publish->fields) + MESSAGE_COST_BYTES);
+        step->capacity.bytes = left_of(
+            step->capacity.bytes, message_fields_blob_bytes(&publish->fields) + MESSAGE_COST_BYTES);
     }
     step->count++;
     return true;
@@ -466,22 +450,18 @@ scan(struct backfill *f, struct step *step, struct slice bytes)
         /* The cursor's position may precede its message (topic_seek_sequence()). */
         uint64_t sequence = envelope_read(publish.envelope).sequence;
         bool is_next = sequence == step->cursor.sequence;
-        if (publish.location.segment + publish.location.offset !=
-                step->cursor.position ||
+        if (publish.location.segment + publish.location.offset != step->cursor.position ||
             sequence > step->cursor.sequence || !record_publish_is_intact(&publish))
             return ST_CORRUPT;
-        step->is_past = step->task != NULL
-                            ? publish.fields.received_ms >= step->task->before_ms
-                            : position_ends_before(&step->sub->fields.position,
-                                                   publish.fields.received_ms);
+        step->is_past = step->task != NULL ? publish.fields.received_ms >= step->task->before_ms
+                                           : position_ends_before(&step->sub->fields.position,
+                                                                  publish.fields.received_ms);
         if (step->is_past || filter_wait_ms(f, step) > 0 ||
-            (is_next && is_wanted(f, step, &publish) &&
-             !add_message(f, step, &publish)))
+            (is_next && is_wanted(f, step, &publish) && !add_message(f, step, &publish)))
             return ST_FULL;
         step->cursor.position += publish.encoded.size;
         step->cursor.sequence += is_next;
-        work_charge(step->b,
-                    WORK_DECISION_STEPS + publish.encoded.size / (8 * WORK_STEP_BYTES));
+        work_charge(step->b, WORK_DECISION_STEPS + publish.encoded.size / (8 * WORK_STEP_BYTES));
         f->need_bytes = 0;
     }
     return ST_OK;
@@ -504,8 +484,7 @@ decide(struct broker *b, struct backfill *f, const struct step *step)
         .count = step->count,
         .messages = slice_of(step->messages.data, step->messages.size),
     };
-    subscription_feed(b->state, &record, batch_begin_now(b, false),
-                      subscription_enqueued_cb, b);
+    subscription_feed(b->state, &record, batch_begin_now(b, false), subscription_enqueued_cb, b);
     batch_add(b, f->lq, &record);
     f->batch = batch_open_number(b);
     f->progress_ms = b->clock.time_ms;
@@ -518,10 +497,8 @@ use_reading(struct broker *b, struct backfill *f, struct step *step)
 {
     const struct read *r = &f->read;
     uint64_t position = step->cursor.position;
-    bool had_asked_complete =
-        f->need_bytes != 0 || r->request.size_bytes < ARCHIVE_READ_BYTES;
-    enum status status =
-        r->bytes == NULL ? ST_NOTFOUND : scan(f, step, blob_slice(r->bytes));
+    bool had_asked_complete = f->need_bytes != 0 || r->request.size_bytes < ARCHIVE_READ_BYTES;
+    enum status status = r->bytes == NULL ? ST_NOTFOUND : scan(f, step, blob_slice(r->bytes));
     if (status == ST_OK)
         status = scan(f, step, slice_of(f->tail.data, f->tail.size));
     if (step->cursor.position != position)
@@ -541,8 +518,7 @@ use_reading(struct broker *b, struct backfill *f, struct step *step)
 static bool
 waits_for_disk(const struct broker *b, const struct backfill *f)
 {
-    return b->is_full &&
-           (f->timer->kind == TIMER_TASK || f->lq->queue->waiting.count > 0);
+    return b->is_full && (f->timer->kind == TIMER_TASK || f->lq->queue->waiting.count > 0);
 }
 
 /* Runs one backfill step from step->cursor, which must point to a message in the
@@ -567,8 +543,7 @@ advance(struct broker *b, struct backfill *f, struct step *step)
     }
     if (f->read.state == READ_IDLE && filter_wait_ms(f, step) > 0)
         return filter_wait_ms(f, step);
-    if (f->read.state == READ_IDLE && step->may_read &&
-        !must_wait_for(f, &f->awaited)) {
+    if (f->read.state == READ_IDLE && step->may_read && !must_wait_for(f, &f->awaited)) {
         f->awaited = (struct uuid){{0}};
         request_read(b, f, step->cursor.position, step->is_dry, false);
     }
@@ -602,14 +577,12 @@ backfill_waits_for(const struct broker *b, const struct backfill *f)
     if (f->is_full)
         return "a consumer: the subscription is full";
     if (f->lacks_memory)
-        return storage_quota_left(b, f->lq->queue->tenant) <
-                       max_u64(f->refused_bytes, 1)
+        return storage_quota_left(b, f->lq->queue->tenant) < max_u64(f->refused_bytes, 1)
                    ? "a consumer: the queue's owner has reached max-stored-bytes"
                    : "memory";
     if (must_wait_for(f, &f->awaited))
         return "a consumer: the next message is still in the subscription";
-    return f->failing_ms != 0 ? "an unreadable archive file: see 'archive status'"
-                              : NULL;
+    return f->failing_ms != 0 ? "an unreadable archive file: see 'archive status'" : NULL;
 }
 
 /* Returns the cursor, or the start of the remaining archive if the messages at the
@@ -625,26 +598,20 @@ next_retained(const struct topic *t, struct cursor cursor)
 }
 
 struct backfill_result
-backfill_replay(struct broker *b,
-                struct backfill *f,
-                const struct queue_task *task,
-                uint32_t max)
+backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *task, uint32_t max)
 {
     const struct queue *q = f->lq->queue;
     struct subscription *sub = subscription_of_task(b->state, q, task);
     if (sub == NULL)
-        return (struct backfill_result){.is_done = true,
-                                        .failure = FAILURE_NO_SUBSCRIPTION};
+        return (struct backfill_result){.is_done = true, .failure = FAILURE_NO_SUBSCRIPTION};
     const struct topic *t = sub->topic->topic;
     if (next_retained(t, task->cursor).sequence != task->cursor.sequence)
-        return (struct backfill_result){.is_done = true,
-                                        .failure = FAILURE_ARCHIVE_GONE};
+        return (struct backfill_result){.is_done = true, .failure = FAILURE_ARCHIVE_GONE};
     const struct archive_segment *segment = topic_segment_at(t, task->cursor.position);
     if (segment == NULL || segment->first_ms >= task->before_ms)
         return (struct backfill_result){.is_done = true};
     if (f->failing_ms != 0 && b->clock.time_ms >= f->failing_ms + TASK_STALL_TIMEOUT_MS)
-        return (struct backfill_result){.is_done = true,
-                                        .failure = FAILURE_ARCHIVE_READ};
+        return (struct backfill_result){.is_done = true, .failure = FAILURE_ARCHIVE_READ};
 
     uint64_t ready = q->waiting.count - f->lq->delayed;
     struct step step = {
@@ -662,8 +629,8 @@ backfill_replay(struct broker *b,
      * Otherwise the memory of in-flight and delayed messages could stall the replay
      * forever. */
     if (ready > 0)
-        step.capacity.bytes = min(
-            step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
+        step.capacity.bytes =
+            min(step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
     f->is_ahead = !step.is_dry && is_ahead_of_catch_up(sub, step.cursor);
     step.may_read = step.is_dry || (has_capacity(step.capacity) && !f->is_ahead);
     uint64_t pause_ms = advance(b, f, &step);
@@ -721,8 +688,8 @@ catch_up_update(struct broker *b, const struct subscription *sub)
         catch_up->timer.kind = TIMER_CATCH_UP;
         catch_up->timer.owner = catch_up;
         catch_up->timer.tenant = lq->queue->tenant;
-        catch_up->backfill = (struct backfill){
-            .lq = lq, .topic = sub->topic->number, .timer = &catch_up->timer};
+        catch_up->backfill =
+            (struct backfill){.lq = lq, .topic = sub->topic->number, .timer = &catch_up->timer};
         list_push_back(&lq->catch_ups, &catch_up->in_catch_ups);
     }
     catch_up->backfill.progress_ms = b->clock.time_ms;
@@ -753,8 +720,8 @@ void
 catch_up_step(struct broker *b, struct catch_up *catch_up)
 {
     struct backfill *f = &catch_up->backfill;
-    struct subscription *sub = subscription_find(state_queue(b->state, f->topic),
-                                                 slice_from_text(f->lq->queue->name));
+    struct subscription *sub =
+        subscription_find(state_queue(b->state, f->topic), slice_from_text(f->lq->queue->name));
     assert(sub != NULL && "deleting a subscription must end its catch-up");
     /* An import compares its messages with the cursor, which therefore must not move. */
     if (queue_is_importing(f->lq->queue)) {

@@ -4,8 +4,8 @@
 #ifndef HF_BROKER_BACKFILL_H
 #define HF_BROKER_BACKFILL_H
 
-#include "broker/topic/archive.h"
 #include "broker/reads.h"
+#include "broker/topic/archive.h"
 #include "queue/state.h"
 
 /* A replay pauses while the subscription has this many ready messages, or
@@ -60,10 +60,8 @@ struct backfill_result {
 
 /* Runs one step of a replay, which copies at most max messages. The caller must set the
  * timer for the next step. */
-struct backfill_result backfill_replay(struct broker *b,
-                                       struct backfill *f,
-                                       const struct queue_task *task,
-                                       uint32_t max);
+struct backfill_result
+backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *task, uint32_t max);
 
 /* Releases the backfill's archive read and its data, if it has one. The backfill
  * remains usable. */
@@ -89,13 +87,12 @@ void backfills_on_publish(struct broker *b,
 
 /* Returns true if the topic's archive reaches back far enough for a replay or a new
  * subscription to start at from_ms, and from_ms is not in the future. */
-bool
-topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms);
+bool topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms);
 /* Returns true if the subscription's queue, which must exist, can accept one more message of any
  * size. */
 bool subscription_has_capacity(const struct broker *b, const struct subscription *sub);
-/* Returns true if the subscription's queue, which must exist, is less than three quarters full. If a
- * fuller one caught up, it would fall behind again immediately. */
+/* Returns true if the subscription's queue, which must exist, is less than three quarters full. If
+ * a fuller one caught up, it would fall behind again immediately. */
 bool subscription_may_catch_up(const struct broker *b, const struct subscription *sub);
 /* Returns the error code that names the limit for which subscription_has_capacity() is false. */
 unsigned subscription_full_code(const struct broker *b, const struct subscription *sub);

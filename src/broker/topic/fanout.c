@@ -8,17 +8,17 @@
  *   filter, so nodes with different versions of the matcher still have the same state. */
 #include "broker/topic/fanout.h"
 
-#include "broker/topic/archive.h"
 #include "broker/admin/audit.h"
-#include "broker/topic/backfill.h"
-#include "broker/tenant/filter_pace.h"
-#include "broker/internal.h"
-#include "broker/topic/overflow.h"
-#include "broker/tenant/storage_quota.h"
 #include "broker/client/jms_subscriber.h"
+#include "broker/internal.h"
+#include "broker/tenant/filter_pace.h"
+#include "broker/tenant/storage_quota.h"
+#include "broker/topic/archive.h"
+#include "broker/topic/backfill.h"
+#include "broker/topic/overflow.h"
 #include "queue/message/message_source.h"
-#include "queue/topic/subscription.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
 #include <assert.h>
@@ -39,8 +39,7 @@ prefetch_after(const struct topic *t, uint32_t index)
     if (index + 2 * PREFETCH_DISTANCE >= t->subscription_count)
         return;
     const struct subscription *far = t->subscriptions[index + 2 * PREFETCH_DISTANCE];
-    const char *predicate =
-        (const char *)t->subscriptions[index + PREFETCH_DISTANCE]->predicate;
+    const char *predicate = (const char *)t->subscriptions[index + PREFETCH_DISTANCE]->predicate;
     __builtin_prefetch(&far->predicate);
     __builtin_prefetch(&far->fields.position.is_behind);
     if (predicate != NULL) {
@@ -85,12 +84,9 @@ is_out_of_pace(const struct broker *b, const struct subscription *sub)
  * pays for it. Also returns true if is_out_of_pace() prevents the evaluation, so that
  * leave_full_ones_behind() then handles the subscription. */
 static bool
-matches_filter(const struct broker *b,
-               struct subscription *sub,
-               struct filter_view *view)
+matches_filter(const struct broker *b, struct subscription *sub, struct filter_view *view)
 {
-    const struct predicate *p =
-        sub->is_compiled ? sub->predicate : subscription_predicate(sub);
+    const struct predicate *p = sub->is_compiled ? sub->predicate : subscription_predicate(sub);
     uint64_t *pace_ns = subscriber_pace(sub);
     if (pace_ns == NULL || view->is_exhausted)
         return predicate_matches(p, view);
@@ -166,11 +162,10 @@ check_filters(const struct broker *b,
     const struct topic *t = lq->queue->topic;
     struct labels labels = publish_labels(publish);
     uint64_t now_ms = b->clock.mono_ms;
-    if (filter_pace_wait_ms(tenant->publish_filter_pace_ns, now_ms) > 0 &&
-        has_filters(t))
+    if (filter_pace_wait_ms(tenant->publish_filter_pace_ns, now_ms) > 0 && has_filters(t))
         return FAILURE_FILTER_RATE;
-    uint64_t steps = match_filters(b, leader_queue_of(lq->queue), publish->body,
-                                   &publish->fields, &labels);
+    uint64_t steps =
+        match_filters(b, leader_queue_of(lq->queue), publish->body, &publish->fields, &labels);
     bool is_exhausted = steps > FILTER_STEPS_MAX;
     uint64_t free_steps = (uint64_t)publish->body->size * FREE_STEPS_PER_BYTE +
                           (uint64_t)t->subscription_count * FREE_STEPS_PER_SUBSCRIPTION;
@@ -200,8 +195,8 @@ fanout_charge(const struct broker *b,
     }
     charge.resident_bytes += copies * message_max_cost_bytes(0, true) + ENVELOPE_BYTES +
                              STORED_NAME_BYTES + ARCHIVE_SEGMENT_COST_BYTES;
-    charge.stored_bytes += excess_u64(copies, 1) * MESSAGE_COST_BYTES +
-                           excess_u64(pageable, 1) * publish->body->size;
+    charge.stored_bytes +=
+        excess_u64(copies, 1) * MESSAGE_COST_BYTES + excess_u64(pageable, 1) * publish->body->size;
     return charge;
 }
 
@@ -222,10 +217,9 @@ check_copies(const struct broker *b,
     /* All backlogs are on the same disk, so any queue that can page out stands for them. */
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
-        if (q != NULL && !q->is_dedicated &&
-            subscription_is_selected(t, i, lq->matches))
-            return storage_quota_check_disk(
-                b, tenant, q, b->memory.pending.stored_bytes + all.stored_bytes);
+        if (q != NULL && !q->is_dedicated && subscription_is_selected(t, i, lq->matches))
+            return storage_quota_check_disk(b, tenant, q,
+                                            b->memory.pending.stored_bytes + all.stored_bytes);
     }
     return 0;
 }
@@ -256,11 +250,12 @@ fanout_check(const struct broker *b,
     return 0;
 }
 
-/* A subscription that is behind counts only if it has no filter, because its filter is evaluated later.
+/* A subscription that is behind counts only if it has no filter, because its filter is evaluated
+ * later.
  *
  * A JMS subscriber needs only the consume permission, so its retention must not keep a message from
- * other queues. The retention of a suspended subscription never counts, because its grantor has lost
- * the permission. */
+ * other queues. The retention of a suspended subscription never counts, because its grantor has
+ * lost the permission. */
 uint64_t
 fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
 {
@@ -269,8 +264,8 @@ fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
     uint64_t longest_secs = 0;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
-        bool is_receiver = t->filter_slots[i] == TOPIC_UNFILTERED ||
-                           subscription_is_selected(t, i, lq->matches);
+        bool is_receiver =
+            t->filter_slots[i] == TOPIC_UNFILTERED || subscription_is_selected(t, i, lq->matches);
         if (!is_receiver && !sub->fields.position.is_behind)
             continue;
         const struct queue *q = subscription_destination(b->state, sub);
@@ -311,8 +306,7 @@ leave_full_ones_behind(struct broker *b,
 {
     const struct topic *t = lq->queue->topic;
     /* Copies that nobody needs yet must not use up the publisher's memory. */
-    bool has_spare =
-        memory_available(b, MEMORY_SPARE, fields->account, NULL) > fields->body_size;
+    bool has_spare = memory_available(b, MEMORY_SPARE, fields->account, NULL) > fields->body_size;
     uint64_t order = 1;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
@@ -380,9 +374,8 @@ fanout_publish(struct broker *b,
         (void)match_filters(b, lq, body, &p->fields, labels);
     lq->matched_body = NULL;
     p->order = leave_full_ones_behind(b, lq, &p->fields);
-    p->envelope =
-        envelope_write(envelope, t->end.sequence, labels,
-                       subscriber_container_to_archive(b, q), slice_from_text(""));
+    p->envelope = envelope_write(envelope, t->end.sequence, labels,
+                                 subscriber_container_to_archive(b, q), slice_from_text(""));
     p->fields.envelope_size = (uint16_t)p->envelope.size;
     uint64_t max_bytes = overflow_archive_max_bytes(b, q);
     p->location = topic_next_location_within(t, max_bytes, p->fields.received_ms);
@@ -420,9 +413,9 @@ fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
     return dropped_bytes;
 }
 
-/* Returns the archive position of the first message that a subscription has yet to read and that its
- * queue would still retain, or TOPIC_NOT_NEEDED. A JMS subscriber cannot retain messages forever,
- * because any consumer can create one. */
+/* Returns the archive position of the first message that a subscription has yet to read and that
+ * its queue would still retain, or TOPIC_NOT_NEEDED. A JMS subscriber cannot retain messages
+ * forever, because any consumer can create one. */
 static uint64_t
 retained_from(const struct broker *b, const struct topic *t)
 {
@@ -437,8 +430,7 @@ retained_from(const struct broker *b, const struct topic *t)
             continue;
         struct cursor oldest =
             topic_seek(t, keep_ms == 0 ? 0 : excess_u64(b->clock.time_ms, keep_ms));
-        from = min_u64(from,
-                       max_u64(oldest.position, sub->fields.position.cursor.position));
+        from = min_u64(from, max_u64(oldest.position, sub->fields.position.cursor.position));
     }
     return from;
 }
@@ -448,8 +440,7 @@ static uint64_t
 expired_before(const struct broker *b, const struct queue *q)
 {
     const struct topic *t = q->topic;
-    uint64_t from_ms =
-        excess_u64(b->clock.time_ms, DAY_MS * q->settings[SETTING_ARCHIVE_DAYS]);
+    uint64_t from_ms = excess_u64(b->clock.time_ms, DAY_MS * q->settings[SETTING_ARCHIVE_DAYS]);
     if (t->first == t->count || t->segments[t->first].last_ms >= from_ms)
         return 0;
     return min_u64(topic_seek(t, from_ms).position, retained_from(b, t));
@@ -464,10 +455,8 @@ fanout_trim(struct broker *b, struct leader_queue *lq)
     if (is_overflow && queue_is_importing(q))
         return; /* The subscribers that need the overflow are imported after it. */
     /* overflow_trim() limits the size of an overflow. */
-    uint64_t max_bytes =
-        is_overflow ? UINT64_MAX : q->settings[SETTING_ARCHIVE_MAX_BYTES];
-    uint64_t needed_from =
-        max_u64(is_overflow ? overflow_needed_from(q) : 0, expired_before(b, q));
+    uint64_t max_bytes = is_overflow ? UINT64_MAX : q->settings[SETTING_ARCHIVE_MAX_BYTES];
+    uint64_t needed_from = max_u64(is_overflow ? overflow_needed_from(q) : 0, expired_before(b, q));
     uint32_t count = 0;
     for (; count < t->count - t->first && count < LIMIT_BULK_MESSAGES; count++) {
         const struct archive_segment *segment = &t->segments[t->first + count];

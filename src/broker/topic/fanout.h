@@ -17,23 +17,23 @@ uint64_t fanout_max_bytes(const struct queue *topic, unsigned count);
 /* Performs the topic-specific checks of publish_check(), and charges the work of the topic's
  * filters to the publishing tenant. `charge` is the result of publish_charge(). Returns 0,
  * FAILURE_FILTER_WORK, FAILURE_FILTER_RATE, or an error of memory_admit() or
- * storage_quota_check_disk() for all copies together. If a matching subscription is full and
- * cannot catch up later (broker/topic/overflow.h), returns the result of subscription_full_code(). */
+ * storage_quota_check_disk() for all copies together. If a matching subscription is full and cannot
+ * catch up later (broker/topic/overflow.h), returns the result of subscription_full_code(). */
 unsigned fanout_check(const struct broker *b,
                       const struct leader_queue *lq,
                       struct tenant *tenant,
                       const struct publish_fields *publish,
                       struct memory_charge charge);
-/* Returns what all copies of a topic message add to the publisher's usage. `charge` is the result of
- * publish_charge(). fanout_check() must just have evaluated the filters for the message. */
+/* Returns what all copies of a topic message add to the publisher's usage. `charge` is the result
+ * of publish_charge(). fanout_check() must just have evaluated the filters for the message. */
 struct memory_charge fanout_charge(const struct broker *b,
                                    const struct leader_queue *lq,
                                    const struct publish_fields *publish,
                                    struct memory_charge charge);
-/* Publishes a message to a topic, and assigns its delivery order, envelope
- * (queue/topic/envelope.h) and archive location. `body` is the blob that `publish` borrows from. Subscriptions with full queues are first marked as
- * behind, so that they catch up from the archive later. The caller must call
- * dispatch_dirty() to deliver the copies. */
+/* Publishes a message to a topic, and assigns its delivery order, envelope (queue/topic/envelope.h)
+ * and archive location. `body` is the blob that `publish` borrows from. Subscriptions with full
+ * queues are first marked as behind, so that they catch up from the archive later. The caller must
+ * call dispatch_dirty() to deliver the copies. */
 void fanout_publish(struct broker *b,
                     struct leader_queue *lq,
                     const struct publish_fields *asked,

@@ -2,9 +2,9 @@
 #include "broker/topic/overflow.h"
 
 #include "base/mem.h"
+#include "broker/internal.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/fanout.h"
-#include "broker/internal.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/topic.h"
 
@@ -85,9 +85,8 @@ is_reading(const struct broker *b, const struct subscription *sub)
 static bool
 is_abandoned(const struct broker *b, const struct subscription *sub)
 {
-    return sub->queue == NULL ||
-           (name_is_subscriber(sub->fields.queue) &&
-            (sub->fields.position.is_paused || !is_reading(b, sub)));
+    return sub->queue == NULL || (name_is_subscriber(sub->fields.queue) &&
+                                  (sub->fields.position.is_paused || !is_reading(b, sub)));
 }
 
 /* Returns the size of the topic's oldest segments that only abandoned subscriptions need. */
@@ -106,9 +105,7 @@ abandoned_bytes(const struct broker *b, const struct queue *topic)
     if (from == t->end.position)
         return topic_archive_bytes(t);
     const struct archive_segment *needed = topic_segment_at(t, from);
-    return needed == NULL
-               ? 0
-               : needed->start.position - t->segments[t->first].start.position;
+    return needed == NULL ? 0 : needed->start.position - t->segments[t->first].start.position;
 }
 
 struct candidate {
@@ -136,8 +133,7 @@ find_largest(struct candidate *candidates, size_t count)
     for (struct candidate *c = candidates; c < candidates + count;) {
         struct candidate *largest = c;
         uint64_t owner_bytes = 0;
-        for (; c < candidates + count && c->topic->tenant == largest->topic->tenant;
-             c++) {
+        for (; c < candidates + count && c->topic->tenant == largest->topic->tenant; c++) {
             owner_bytes += c->abandoned_bytes;
             if (c->abandoned_bytes > largest->abandoned_bytes)
                 largest = c;
@@ -151,7 +147,8 @@ find_largest(struct candidate *candidates, size_t count)
 }
 
 /* Drops the segments that no subscriber needs, which would otherwise remain until the topic's next
- * expiry step. It stops early only if the turn is over, so nothing unread is trimmed before them. */
+ * expiry step. It stops early only if the turn is over, so nothing unread is trimmed before
+ * them. */
 static void
 drop_unneeded(struct broker *b, struct queue *topic)
 {
@@ -171,8 +168,7 @@ overflow_trim(struct broker *b)
     b->disk.overflow_bytes = b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE];
     if (b->disk.overflow_bytes <= max_bytes)
         return false;
-    struct candidate *candidates =
-        mem_alloc(b->state->queue_count * sizeof *candidates);
+    struct candidate *candidates = mem_alloc(b->state->queue_count * sizeof *candidates);
     size_t count = 0;
     b->disk.overflow_bytes = 0;
     LIST_FOREACH (node, &b->state->queues) {

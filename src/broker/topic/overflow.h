@@ -1,16 +1,16 @@
 /* Keeps a JMS subscriber from blocking a topic that has no archive. Leader only, core thread only.
  *
- * A JMS subscriber needs only the consume permission, so the publishers must not depend on it. If it
- * is full, it falls behind as it would on a topic with an archive. The topic then archives its
+ * A JMS subscriber needs only the consume permission, so the publishers must not depend on it. If
+ * it is full, it falls behind as it would on a topic with an archive. The topic then archives its
  * messages until all subscribers have caught up. That temporary archive is the topic's overflow.
  *
  * A subscriber that still reads never loses a message for lack of space: publishes are rejected
- * instead (broker/tenant/disk_space.h). The segments that only other subscribers need are abandoned. Those
- * of all topics share a quarter of the disk. Beyond that, their subscribers miss the oldest messages,
- * which are counted and reported (broker/topic/backfill.h).
+ * instead (broker/tenant/disk_space.h). The segments that only other subscribers need are
+ * abandoned. Those of all topics share a quarter of the disk. Beyond that, their subscribers miss
+ * the oldest messages, which are counted and reported (broker/topic/backfill.h).
  *
- * Any other subscription uses the overflow from a pause or suspension (broker/tenant/grants.h) until it has
- * caught up, and is not abandoned while its queue exists. */
+ * Any other subscription uses the overflow from a pause or suspension (broker/tenant/grants.h)
+ * until it has caught up, and is not abandoned while its queue exists. */
 #ifndef HF_BROKER_OVERFLOW_H
 #define HF_BROKER_OVERFLOW_H
 
@@ -20,8 +20,8 @@
 
 struct broker;
 
-/* Returns true if the subscription uses the overflow when its queue is full. A temporary topic has no
- * overflow, because it belongs to the connection of its subscribers. */
+/* Returns true if the subscription uses the overflow when its queue is full. A temporary topic has
+ * no overflow, because it belongs to the connection of its subscribers. */
 static inline bool
 overflow_serves(const struct subscription *sub)
 {
@@ -30,9 +30,9 @@ overflow_serves(const struct subscription *sub)
            !name_is_reserved(slice_from_text(sub->topic->name));
 }
 
-/* Returns true if a subscriber that the overflow serves must use it because of the size of its queue.
- * The overflow stores a message once for all subscribers. A subscriber with a waiting consumer is
- * exempt, so that delayed messages and dead letters cannot stop it. */
+/* Returns true if a subscriber that the overflow serves must use it because of the size of its
+ * queue. The overflow stores a message once for all subscribers. A subscriber with a waiting
+ * consumer is exempt, so that delayed messages and dead letters cannot stop it. */
 bool overflow_replaces_backlog(const struct broker *b, const struct subscription *sub);
 
 /* Returns the first archive position that a subscription has yet to read from the overflow, or
@@ -45,8 +45,7 @@ uint64_t overflow_archive_max_bytes(const struct broker *b, const struct queue *
 
 /* Accounts for size_bytes that were appended to the topic's archive or overflow. Returns true if
  * the overflows may now exceed their limit, so that overflow_trim() is due. */
-bool
-overflow_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes);
+bool overflow_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes);
 
 /* Trims the overflows to their common limit for one turn, and returns true if more must be trimmed.
  * Topics are compared by owner first, so that a tenant gains nothing from having many topics. */

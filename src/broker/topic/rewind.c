@@ -2,10 +2,10 @@
  * continues them like any other catch-up. */
 #include "broker/topic/rewind.h"
 
-#include "broker/topic/backfill.h"
-#include "broker/tenant/grants.h"
-#include "broker/internal.h"
 #include "broker/admin/task.h"
+#include "broker/internal.h"
+#include "broker/tenant/grants.h"
+#include "broker/topic/backfill.h"
 #include "broker/topic/topics.h"
 
 unsigned
@@ -15,8 +15,7 @@ rewind_check(const struct broker *b,
              uint64_t from_ms)
 {
     const struct queue *q = state_queue_by_name(b->state, queue);
-    if (topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 ||
-        !topic_reaches_back(b, topic, from_ms))
+    if (topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 || !topic_reaches_back(b, topic, from_ms))
         return FAILURE_RANGE;
     return q == NULL ? 0 : task_admit_replay(b, q);
 }
@@ -37,9 +36,7 @@ without_rewind(const struct subscription *sub)
 }
 
 static void
-seek(struct broker *b,
-     const struct subscription *sub,
-     const struct subscription_position *position)
+seek(struct broker *b, const struct subscription *sub, const struct subscription_position *position)
 {
     catch_up_drop(b, sub); /* Its pending read is for the old cursor. */
     batch_pin(b);
@@ -49,10 +46,7 @@ seek(struct broker *b,
 }
 
 void
-rewind_start(struct broker *b,
-             const struct subscription *sub,
-             uint64_t from_ms,
-             uint64_t until_ms)
+rewind_start(struct broker *b, const struct subscription *sub, uint64_t from_ms, uint64_t until_ms)
 {
     const struct topic *t = sub->topic->topic;
     struct subscription_position position = without_rewind(sub);

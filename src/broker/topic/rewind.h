@@ -1,7 +1,7 @@
 /* Rewinds subscriptions. A rewind moves a subscription's cursor back to a time in the archive, and
- * the ordinary catch-up (broker/topic/backfill.h) then delivers the messages from there. Unlike during a
- * replay task, new messages therefore arrive after the replayed ones. If the rewind has an end
- * time, the subscription pauses there. Leader only. */
+ * the ordinary catch-up (broker/topic/backfill.h) then delivers the messages from there. Unlike
+ * during a replay task, new messages therefore arrive after the replayed ones. If the rewind has an
+ * end time, the subscription pauses there. Leader only. */
 #ifndef HF_BROKER_REWIND_H
 #define HF_BROKER_REWIND_H
 
@@ -19,10 +19,8 @@ unsigned rewind_check(const struct broker *b,
 
 /* Starts a rewind that rewind_check() has accepted, which replaces any earlier one. until_ms is the
  * end time, or 0. A subscription that an operator has paused stays paused. */
-void rewind_start(struct broker *b,
-                  const struct subscription *sub,
-                  uint64_t from_ms,
-                  uint64_t until_ms);
+void
+rewind_start(struct broker *b, const struct subscription *sub, uint64_t from_ms, uint64_t until_ms);
 
 /* Skips the messages that remain to be replayed, and removes the end time. */
 void rewind_cancel(struct broker *b, const struct subscription *sub);

@@ -47,8 +47,8 @@ subscription_has_consumers(const struct broker *b, const struct subscription *su
 {
     const struct queue *q = sub->queue;
     const struct leader_queue *lq = leader_queue_of(q);
-    return q->session_order.count > 0 || q->counts.in_flight > 0 ||
-           lq->poll_count > 0 || b->clock.time_ms < lq->polled_ms + POLLED_MS;
+    return q->session_order.count > 0 || q->counts.in_flight > 0 || lq->poll_count > 0 ||
+           b->clock.time_ms < lq->polled_ms + POLLED_MS;
 }
 
 /* Returns true if a consumer wants a message but none of the subscription's messages
@@ -56,15 +56,12 @@ subscription_has_consumers(const struct broker *b, const struct subscription *su
 static bool
 is_starved(const struct broker *b, const struct queue *q)
 {
-    bool has_demand =
-        leader_queue_has_demand(leader_queue_of(q)) || q->session_order.count == 0;
+    bool has_demand = leader_queue_has_demand(leader_queue_of(q)) || q->session_order.count == 0;
     return has_demand && waiting_ready(q, b->clock.time_ms) == NULL;
 }
 
 uint64_t
-subscription_budget_left(const struct broker *b,
-                         const struct subscription *sub,
-                         unsigned quarters)
+subscription_budget_left(const struct broker *b, const struct subscription *sub, unsigned quarters)
 {
     const struct queue *q = sub->queue;
     uint64_t budget = b->subscription_budget_bytes;
@@ -79,9 +76,8 @@ subscription_budget_left(const struct broker *b,
     if (!subscription_has_consumers(b, sub))
         return excess_u64(share / 4 * quarters, own);
 
-    uint64_t reserve =
-        excess_u64(min_u64(RESERVE_BUDGETS * budget, b->memory.budget_bytes / 4),
-                   excess_u64(used, budget));
+    uint64_t reserve = excess_u64(min_u64(RESERVE_BUDGETS * budget, b->memory.budget_bytes / 4),
+                                  excess_u64(used, budget));
     share = max_u64(share, reserve / BURST_DIVISOR);
     if (q->waiting.count == 0)
         return max_u64(excess_u64(share / 4 * quarters, own), budget / BURST_DIVISOR);

@@ -1,5 +1,5 @@
-/* Divides a memory budget among all dedicated queues (queue/topic/subscription.h), whose messages are
- * never paged out. When such a queue has used its share, its subscriptions fall behind their
+/* Divides a memory budget among all dedicated queues (queue/topic/subscription.h), whose messages
+ * are never paged out. When such a queue has used its share, its subscriptions fall behind their
  * topics instead and later catch up from the archives (broker/topic/backfill.h). Leader only. */
 #ifndef HF_BROKER_SUBSCRIPTION_BUDGET_H
 #define HF_BROKER_SUBSCRIPTION_BUDGET_H
@@ -22,8 +22,7 @@ bool subscription_has_consumers(const struct broker *b, const struct subscriptio
  * before it has used the fraction quarters/4 of its share of the budget. Returns
  * UINT64_MAX if there is no budget or the topic has no archive. A queue that has consumers and no
  * waiting messages always gets a result above 0. */
-uint64_t subscription_budget_left(const struct broker *b,
-                                  const struct subscription *sub,
-                                  unsigned quarters);
+uint64_t
+subscription_budget_left(const struct broker *b, const struct subscription *sub, unsigned quarters);
 
 #endif

@@ -6,15 +6,15 @@
 
 #include "base/minmax.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/operate.h"
+#include "broker/admin/task.h"
+#include "broker/client/jms_subscriber.h"
+#include "broker/delivery/retry.h"
+#include "broker/internal.h"
 #include "broker/tenant/change_rate.h"
 #include "broker/tenant/grants.h"
-#include "broker/internal.h"
-#include "broker/admin/operate.h"
 #include "broker/tenant/quota.h"
-#include "broker/delivery/retry.h"
 #include "broker/topic/rewind.h"
-#include "broker/client/jms_subscriber.h"
-#include "broker/admin/task.h"
 #include "queue/record/record_check.h"
 
 #include <assert.h>
@@ -23,13 +23,10 @@
 #define SUFFIX_BYTES (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
 
 unsigned
-topics_check_queue(const struct broker *b,
-                   const struct queue_spec *spec,
-                   uint32_t count)
+topics_check_queue(const struct broker *b, const struct queue_spec *spec, uint32_t count)
 {
     assert(b->is_leading);
-    if (b->state->queue_count + count > LIMIT_QUEUES ||
-        !operate_has_queue_ids(b, count))
+    if (b->state->queue_count + count > LIMIT_QUEUES || !operate_has_queue_ids(b, count))
         return FAILURE_QUEUES;
     enum status status = operate_check_queue(b, spec);
     if (status == ST_OK || status == ST_FULL)
@@ -63,14 +60,12 @@ broker_create_topic(struct broker *b, const struct queue_spec *spec)
 static unsigned
 check_options(const struct subscription_options *options)
 {
-    if (options->form >= FORM_COUNT ||
-        options->notes.size > LIMIT_SUBSCRIPTION_NOTES_BYTES)
+    if (options->form >= FORM_COUNT || options->notes.size > LIMIT_SUBSCRIPTION_NOTES_BYTES)
         return FAILURE_ARGUMENT;
     if (options->language >= FILTER_LANGUAGE_COUNT)
         return FAILURE_TOPIC_FILTER;
-    return options->fallback.size == 0 || operate_is_queue_name(options->fallback)
-               ? 0
-               : FAILURE_NAME;
+    return options->fallback.size == 0 || operate_is_queue_name(options->fallback) ? 0
+                                                                                   : FAILURE_NAME;
 }
 
 /* Checks that the current actor may store growth_bytes more for subscriptions. Returns 0 or an
@@ -82,11 +77,9 @@ admit_bytes(const struct broker *b, uint64_t growth_bytes)
         return 0;
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
-    if (b->state->subscriptions_bytes + growth_bytes >
-        memory_pool_bytes(b, ACCOUNT_SUBSCRIPTIONS))
+    if (b->state->subscriptions_bytes + growth_bytes > memory_pool_bytes(b, ACCOUNT_SUBSCRIPTIONS))
         return FAILURE_SUBSCRIPTIONS;
-    return memory_admit_objects(b, operate_creator(b), ACCOUNT_SUBSCRIPTIONS,
-                                growth_bytes);
+    return memory_admit_objects(b, operate_creator(b), ACCOUNT_SUBSCRIPTIONS, growth_bytes);
 }
 
 /* Returns true if a new subscription must not involve q, because q is being moved
@@ -121,17 +114,15 @@ set_options(const struct broker *b,
                                  options->filter.size + options->notes.size);
     if (code != 0)
         return code;
-    struct predicate *predicate =
-        predicate_compile(options->language, options->filter, NULL);
+    struct predicate *predicate = predicate_compile(options->language, options->filter, NULL);
     if (predicate == NULL)
         return FAILURE_TOPIC_FILTER;
-    uint64_t cost_bytes =
-        SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size +
-        (options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate));
+    uint64_t cost_bytes = SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size +
+                          (options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate));
     predicate_free(predicate);
     uint64_t account = creator != NULL ? creator->account : fields->account;
-    code = admit_bytes(
-        b, excess_u64(cost_bytes, account == fields->account ? fields->cost_bytes : 0));
+    code =
+        admit_bytes(b, excess_u64(cost_bytes, account == fields->account ? fields->cost_bytes : 0));
     if (code != 0)
         return code;
     fields->options = *options;
@@ -208,8 +199,8 @@ store(struct broker *b, const struct record *record)
 {
     batch_begin(b, true);
     batch_add(b, NULL, record);
-    const struct subscription *sub = subscription_set(
-        b->state, state_queue(b->state, record->queue), &record->subscription);
+    const struct subscription *sub =
+        subscription_set(b->state, state_queue(b->state, record->queue), &record->subscription);
     catch_up_update(b, sub);
     return sub;
 }
@@ -235,8 +226,7 @@ broker_bind(struct broker *b,
     const struct queue *q = state_queue_by_name(b->state, queue);
     if (!operate_is_queue_name(queue))
         return FAILURE_NAME;
-    unsigned code =
-        plan_subscription(b, topic, queue, options, from_ms, false, &record);
+    unsigned code = plan_subscription(b, topic, queue, options, from_ms, false, &record);
     if (code != 0)
         return code;
     if (q == NULL && !options->outlives_queue)
@@ -263,12 +253,10 @@ topics_import_binding(struct broker *b,
 {
     struct record record;
     struct subscription_fields *fields = &record.subscription;
-    unsigned code =
-        plan_subscription(b, topic, from->queue, &from->options, 0, true, &record);
+    unsigned code = plan_subscription(b, topic, from->queue, &from->options, 0, true, &record);
     if (code != 0)
         return code;
-    if (state_queue_by_name(b->state, from->queue) == NULL &&
-        !from->options.outlives_queue)
+    if (state_queue_by_name(b->state, from->queue) == NULL && !from->options.outlives_queue)
         return FAILURE_NO_QUEUE;
     const struct topic *t = topic->topic;
     fields->position = from->position;
@@ -304,8 +292,7 @@ broker_set_subscription(struct broker *b,
     unsigned code = set_options(b, options, false, &record);
     if (code != 0)
         return code;
-    if (options->fallback.size > 0 &&
-        !slice_equal(options->fallback, sub->fields.options.fallback))
+    if (options->fallback.size > 0 && !slice_equal(options->fallback, sub->fields.options.fallback))
         record.subscription.grantor = grants_current_grantor(b);
     batch_pin(b);
     sub = store(b, &record);
@@ -316,13 +303,10 @@ broker_set_subscription(struct broker *b,
 }
 
 const struct subscription *
-topics_set_grantor(struct broker *b,
-                   const struct subscription *sub,
-                   struct slice grantor)
+topics_set_grantor(struct broker *b, const struct subscription *sub, struct slice grantor)
 {
-    struct record record = {.type = RECORD_SUBSCRIPTION_SET,
-                            .queue = sub->topic->number,
-                            .subscription = sub->fields};
+    struct record record = {
+        .type = RECORD_SUBSCRIPTION_SET, .queue = sub->topic->number, .subscription = sub->fields};
     record.subscription.grantor = grantor;
     return store(b, &record);
 }
@@ -346,10 +330,7 @@ broker_unbind(struct broker *b, const struct subscription *sub)
 }
 
 static void
-set_paused(struct broker *b,
-           const struct subscription *sub,
-           bool is_paused,
-           bool is_suspended)
+set_paused(struct broker *b, const struct subscription *sub, bool is_paused, bool is_suspended)
 {
     const struct queue *q = sub->queue;
     struct subscription_position position = sub->fields.position;
@@ -383,9 +364,7 @@ broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paus
 }
 
 void
-topics_set_suspended(struct broker *b,
-                     const struct subscription *sub,
-                     bool is_suspended)
+topics_set_suspended(struct broker *b, const struct subscription *sub, bool is_suspended)
 {
     set_paused(b, sub, is_suspended, is_suspended);
 }
@@ -393,10 +372,9 @@ topics_set_suspended(struct broker *b,
 /* Each subscription can have a replay and a dry run of a replay to cancel. Each
  * cancellation adds a TASK_SET record, and that of the real replay also adds an event.
  * None of these three records has more than 1 KiB of text. */
-_Static_assert(
-    LIMIT_SUBSCRIPTIONS * 3 * (2 * BATCH_RECORD_FIXED_BYTES + 1024) <=
-        BATCH_GROUP_MAX_BYTES - LIMIT_ENTRY_CLOSE_BYTES,
-    "cancelling the replays of a topic could exceed the size limit of a log entry");
+_Static_assert(LIMIT_SUBSCRIPTIONS * 3 * (2 * BATCH_RECORD_FIXED_BYTES + 1024) <=
+                   BATCH_GROUP_MAX_BYTES - LIMIT_ENTRY_CLOSE_BYTES,
+               "cancelling the replays of a topic could exceed the size limit of a log entry");
 
 void
 topic_stop_backfills(struct broker *b, const struct queue *topic)
@@ -427,8 +405,7 @@ spec_of_dlq(const struct queue_spec *of, char name[LIMIT_QUEUE_NAME_BYTES])
 {
     struct queue_spec dlq = {.name = slice_of(name, of->name.size + SUFFIX_BYTES),
                              .tier = of->tier};
-    memcpy(mempcpy(name, of->name.data, of->name.size), SUBSCRIPTION_DLQ_SUFFIX,
-           SUFFIX_BYTES);
+    memcpy(mempcpy(name, of->name.data, of->name.size), SUBSCRIPTION_DLQ_SUFFIX, SUFFIX_BYTES);
     dlq.logins[ROLE_ADMIN] = of->logins[ROLE_ADMIN];
     settings_defaults(of->tier, 0, dlq.settings);
     memcpy(dlq.settings, of->settings, SETTING_BASE_COUNT * sizeof *dlq.settings);
@@ -446,8 +423,7 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
     struct queue_spec queue = spec->queue;
     struct record subscribe;
     struct record dedicate;
-    unsigned code =
-        name_is_topic(queue.name) ? FAILURE_NAME : topics_check_queue(b, &queue, 1);
+    unsigned code = name_is_topic(queue.name) ? FAILURE_NAME : topics_check_queue(b, &queue, 1);
     if (code != 0)
         return code;
     if (queue.name.size + SUFFIX_BYTES > LIMIT_QUEUE_NAME_BYTES)

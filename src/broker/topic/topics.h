@@ -12,9 +12,8 @@
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
-/* Creates a topic. spec->name is its plain or stored name. Fails with FAILURE_NAME, FAILURE_NAME_TAKEN, FAILURE_QUEUES,
- * FAILURE_QUOTA_QUEUES or
- * FAILURE_NO_DISK_SPACE. */
+/* Creates a topic. spec->name is its plain or stored name. Fails with FAILURE_NAME,
+ * FAILURE_NAME_TAKEN, FAILURE_QUEUES, FAILURE_QUOTA_QUEUES or FAILURE_NO_DISK_SPACE. */
 unsigned broker_create_topic(struct broker *b, const struct queue_spec *spec) MUST_USE;
 
 /* Subscribes the named queue to `topic`, which may be NULL. The subscription starts with the
@@ -45,8 +44,7 @@ void broker_unbind(struct broker *b, const struct subscription *sub);
  * replays, but the queue's messages can still be consumed. If all subscriptions of a dedicated
  * queue are then paused, its other tasks are cancelled too. A resumed subscription catches up
  * from the archive. */
-void
-broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paused);
+void broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paused);
 
 struct subscription_spec {
     struct queue_spec queue; /* Its dead-letter-queue setting is ignored. */
@@ -67,9 +65,8 @@ unsigned broker_create_subscription(struct broker *b,
 
 /* Checks that the limits allow `count` more queues, and that spec is valid. Returns 0
  * or one of the errors of broker_create_topic(). */
-unsigned topics_check_queue(const struct broker *b,
-                            const struct queue_spec *spec,
-                            uint32_t count) MUST_USE;
+unsigned
+topics_check_queue(const struct broker *b, const struct queue_spec *spec, uint32_t count) MUST_USE;
 
 /* Creates a subscription to `topic`, which may be NULL, from the validated fields of an
  * IMPORT_BINDING frame (queue/import.h), whose position must fit the topic.
@@ -80,13 +77,10 @@ unsigned topics_import_binding(struct broker *b,
                                const struct subscription_fields *from) MUST_USE;
 
 /* Works like broker_set_paused() for a suspension (broker/tenant/grants.h). */
-void topics_set_suspended(struct broker *b,
-                          const struct subscription *sub,
-                          bool is_suspended);
+void topics_set_suspended(struct broker *b, const struct subscription *sub, bool is_suspended);
 /* Changes the grantor of a subscription. Invalidates `sub` and returns its replacement. */
-const struct subscription *topics_set_grantor(struct broker *b,
-                                              const struct subscription *sub,
-                                              struct slice grantor);
+const struct subscription *
+topics_set_grantor(struct broker *b, const struct subscription *sub, struct slice grantor);
 
 /* Ends the replays and catch-ups of all subscriptions to a topic that is about to be deleted. */
 void topic_stop_backfills(struct broker *b, const struct queue *topic);

@@ -73,15 +73,12 @@ relay_batch(struct holdfast *client)
     size_t count = 0;
     sqlite3_stmt *rows = prepare("SELECT id, body FROM outbox ORDER BY rowid");
     while (count < BATCH && sqlite3_step(rows) == SQLITE_ROW)
-        messages[count++] =
-            (struct holdfast_publication){.dedupid = copy_column(rows, 0),
-                                          .json = copy_column(rows, 1),
-                                          .durability = 2};
+        messages[count++] = (struct holdfast_publication){
+            .dedupid = copy_column(rows, 0), .json = copy_column(rows, 1), .durability = 2};
     if (sqlite3_finalize(rows) != SQLITE_OK)
         errx(1, "%s", sqlite3_errmsg(db));
 
-    int code =
-        holdfast_publish_many(client, "emails", messages, count, outcomes, &error);
+    int code = holdfast_publish_many(client, "emails", messages, count, outcomes, &error);
     execute("BEGIN", NULL);
     for (size_t i = 0; i < count; i++) {
         if (outcomes[i].error.code == 0)
@@ -117,8 +114,7 @@ main(int argc, char **argv)
     if (sqlite3_open(argv[1], &db) != SQLITE_OK)
         errx(1, "%s: %s", argv[1], sqlite3_errmsg(db));
     sqlite3_busy_timeout(db, 10000);
-    execute("CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, address TEXT)",
-            NULL);
+    execute("CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, address TEXT)", NULL);
     execute("CREATE TABLE IF NOT EXISTS outbox (id TEXT UNIQUE, body TEXT)", NULL);
     if (is_order)
         place_order(argv[3]);

@@ -54,8 +54,7 @@ confirm(const struct holdfast_publish_result *result,
 {
     struct exchange *x = context;
     x->status = error == NULL ? 202 : error->code == HOLDFAST_INVALID ? 400 : 503;
-    snprintf(x->text, sizeof x->text, "%.127s",
-             error == NULL ? result->id : error->reason);
+    snprintf(x->text, sizeof x->text, "%.127s", error == NULL ? result->id : error->reason);
     event_active(x->confirmed, 0, 0);
 }
 
@@ -100,8 +99,7 @@ main(int argc, char **argv)
     evthread_use_pthreads();
     loop = event_base_new();
     struct evhttp *server = loop != NULL ? evhttp_new(loop) : NULL;
-    if (server == NULL ||
-        evhttp_bind_socket(server, "127.0.0.1", (uint16_t)port) != 0) {
+    if (server == NULL || evhttp_bind_socket(server, "127.0.0.1", (uint16_t)port) != 0) {
         fprintf(stderr, "web: cannot listen on port %lu\n", port);
         return 1;
     }

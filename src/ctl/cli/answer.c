@@ -19,8 +19,7 @@ reply_copy_text(const struct json_object *o, const char *key, char *out, size_t 
     bool is_valid = false;
     if (m == NULL)
         return true;
-    if (m->type == JSON_STRING && json_unescape(m->value, &text) == ST_OK &&
-        text.size < size &&
+    if (m->type == JSON_STRING && json_unescape(m->value, &text) == ST_OK && text.size < size &&
         (text.size == 0 || memchr(text.data, 0, text.size) == NULL)) {
         if (text.size > 0)
             memcpy(out, text.data, text.size);

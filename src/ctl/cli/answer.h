@@ -25,8 +25,7 @@ struct slice reply_text(const struct json_object *o, const char *key);
 /* Unescapes a string member into out. If the member is missing, leaves out unchanged
  * and returns true. Returns false if it is not a string, contains NUL or does not
  * fit. */
-bool
-reply_copy_text(const struct json_object *o, const char *key, char *out, size_t size);
+bool reply_copy_text(const struct json_object *o, const char *key, char *out, size_t size);
 
 /* Returns the raw text of an array member, or an empty slice if there is none. */
 struct slice reply_array(const struct json_object *o, const char *key);

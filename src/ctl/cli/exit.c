@@ -32,8 +32,7 @@ exit_of_reply(uint16_t code)
 {
     if (code == 0)
         return CTL_DONE;
-    if (code == FAILURE_ARGUMENT || code == FAILURE_NAME ||
-        code == FAILURE_TOPIC_FILTER)
+    if (code == FAILURE_ARGUMENT || code == FAILURE_NAME || code == FAILURE_TOPIC_FILTER)
         return CTL_USAGE;
     if (code == FAILURE_NAME_TAKEN)
         return CTL_EXISTS;
@@ -104,8 +103,8 @@ enum ctl_exit
 ctl_fail_code(const struct options *o, uint16_t code, struct slice reason)
 {
     return ctl_fail(o, code == 0 ? CTL_FAILED : exit_of_reply(code),
-                    "the queue rejected the request with code %u: %.*s", code,
-                    (int)reason.size, (const char *)reason.data);
+                    "the queue rejected the request with code %u: %.*s", code, (int)reason.size,
+                    (const char *)reason.data);
 }
 
 enum ctl_exit
@@ -122,17 +121,14 @@ ctl_fail_refused(const struct options *o, const struct json_object *reply)
 }
 
 enum ctl_exit
-ctl_fail_reply(const struct options *o,
-               enum status status,
-               uint16_t close_code,
-               const char *unsure)
+ctl_fail_reply(const struct options *o, enum status status, uint16_t close_code, const char *unsure)
 {
     enum ctl_exit exit = exit_of_close(close_code);
     if (status == ST_TIMEOUT)
         return ctl_fail(o, CTL_TIMEOUT, "timed out waiting for a reply: %s", unsure);
-    return ctl_fail(o, exit, "the server closed the connection (code %u): %s%s%s",
-                    close_code, wsclient_close_text(close_code),
-                    exit == CTL_REFUSED ? "" : "; ", exit == CTL_REFUSED ? "" : unsure);
+    return ctl_fail(o, exit, "the server closed the connection (code %u): %s%s%s", close_code,
+                    wsclient_close_text(close_code), exit == CTL_REFUSED ? "" : "; ",
+                    exit == CTL_REFUSED ? "" : unsure);
 }
 
 void

@@ -23,12 +23,10 @@ enum ctl_exit ctl_fail_file(const struct options *o, const char *path);
  * returns the exit code. */
 enum ctl_exit ctl_check_file(const struct options *o, const char *path) MUST_USE;
 /* Prints the code and reason from a queue's error reply, and returns the exit code. */
-enum ctl_exit ctl_fail_refused(const struct options *o,
-                               const struct json_object *reply);
+enum ctl_exit ctl_fail_refused(const struct options *o, const struct json_object *reply);
 
 /* Prints a queue's error code with the given reason, and returns the exit code. */
-enum ctl_exit
-ctl_fail_code(const struct options *o, uint16_t code, struct slice reason);
+enum ctl_exit ctl_fail_code(const struct options *o, uint16_t code, struct slice reason);
 /* Reports that no reply arrived, and returns the exit code. status is ST_TIMEOUT, or
  * else the connection ended with close_code. unsure describes the unknown outcome, such
  * as "the request may have taken effect". */
@@ -42,7 +40,6 @@ void ctl_note_outage(const struct options *o, const char *reason);
 
 /* Reports that the connection could not be restored within --reconnect seconds, and
  * returns code. */
-enum ctl_exit
-ctl_fail_outage(const struct options *o, enum ctl_exit code, const char *reason);
+enum ctl_exit ctl_fail_outage(const struct options *o, enum ctl_exit code, const char *reason);
 
 #endif

@@ -4,11 +4,8 @@
 #include <string.h>
 
 enum ctl_exit
-options_parse(int argc,
-              char **argv,
-              struct ctl_state *state,
-              struct options *ret_options,
-              int *ret_count)
+options_parse(
+    int argc, char **argv, struct ctl_state *state, struct options *ret_options, int *ret_count)
 {
     struct options *o = ret_options;
     char error[OPTIONS_ERROR_BYTES];
@@ -30,8 +27,7 @@ options_parse(int argc,
         /* Detect --json even if an earlier option is invalid. */
         if (strcmp(argv[i], "--json") == 0)
             o->is_json = true;
-    if (argc > 1 &&
-        !options_read(o, SCOPE_CLI, (size_t)argc - 1, argv + 1, argv, &count, error))
+    if (argc > 1 && !options_read(o, SCOPE_CLI, (size_t)argc - 1, argv + 1, argv, &count, error))
         return ctl_fail(o, CTL_USAGE, "%s", error);
     *ret_count = (int)count;
     return CTL_DONE;

@@ -113,8 +113,7 @@ ctl_confirm(const struct options *o, const char *question)
     if (o->is_sure)
         return true;
     if (isatty(STDIN_FILENO) == 0) {
-        (void)ctl_fail(o, CTL_USAGE,
-                       "%s Cannot ask for confirmation without a terminal: use --yes",
+        (void)ctl_fail(o, CTL_USAGE, "%s Cannot ask for confirmation without a terminal: use --yes",
                        question);
         return false;
     }

@@ -36,10 +36,10 @@ struct ctl_state {
     const struct command_def *command; /* The command that is running. */
     bool has_document;                 /* True once the --json document is written. */
     bool is_client;                    /* True if the command uses WebSocket. */
-    bool is_silenced;    /* True while ctl_silence() suppresses errors and notes. */
-    char error[1024];    /* The first error message. */
-    char silenced[1024]; /* The last suppressed error message. */
-    char username[129];  /* Credentials from the prompt, wiped at exit. */
+    bool is_silenced;                  /* True while ctl_silence() suppresses errors and notes. */
+    char error[1024];                  /* The first error message. */
+    char silenced[1024];               /* The last suppressed error message. */
+    char username[129];                /* Credentials from the prompt, wiped at exit. */
     char password[129];
     /* The admin port that replaces the control socket, or NULL. */
     struct https_target *https;
@@ -66,8 +66,7 @@ void ctl_write_body(struct slice body);
 
 /* Prints "holdfastctl: MESSAGE" to standard error and returns code. The first message
  * becomes the "error" field of the --json document. */
-enum ctl_exit
-ctl_fail(const struct options *o, enum ctl_exit code, const char *format, ...)
+enum ctl_exit ctl_fail(const struct options *o, enum ctl_exit code, const char *format, ...)
     PRINTF_LIKE(3, 4);
 
 /* Turns suppression of errors and notes on or off, for attempts that will be retried.

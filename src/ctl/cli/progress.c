@@ -21,8 +21,7 @@ put_amount(enum progress_unit unit, uint64_t n, struct bytes *out)
     double value = (double)n / 1024;
     size_t i = 0;
     if (unit == PROGRESS_COUNT || n < 1024) {
-        bytes_printf(out, "%llu%s", (unsigned long long)n,
-                     unit == PROGRESS_BYTES ? " bytes" : "");
+        bytes_printf(out, "%llu%s", (unsigned long long)n, unit == PROGRESS_BYTES ? " bytes" : "");
         return;
     }
     while (value >= 1024 && i < 3) {
@@ -111,8 +110,7 @@ ctl_progress_update(struct progress *p, uint64_t done, uint64_t total)
     if (p->is_terminal)
         (void)fprintf(stderr, "\r%.*s\033[K", (int)line.size, (const char *)line.data);
     else
-        (void)fprintf(stderr, "holdfastctl: %.*s\n", (int)line.size,
-                      (const char *)line.data);
+        (void)fprintf(stderr, "holdfastctl: %.*s\n", (int)line.size, (const char *)line.data);
     (void)fflush(stderr);
     p->is_shown = p->is_terminal;
     p->next_ms = now + (p->is_terminal ? TERMINAL_MS : LINE_MS);

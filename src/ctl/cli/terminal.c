@@ -55,8 +55,8 @@ terminal_duration(uint64_t secs, char ret_text[TERMINAL_TIME_BYTES])
     else if (second == 0)
         (void)snprintf(ret_text, TERMINAL_TIME_BYTES, "%llu%s", first, units[i].name);
     else
-        (void)snprintf(ret_text, TERMINAL_TIME_BYTES, "%llu%s%llu%s", first,
-                       units[i].name, second, units[i + 1].name);
+        (void)snprintf(ret_text, TERMINAL_TIME_BYTES, "%llu%s%llu%s", first, units[i].name, second,
+                       units[i + 1].name);
 }
 
 void
@@ -172,11 +172,7 @@ put_spaces(struct bytes *out, size_t count)
 }
 
 static void
-put_cell(const struct grid *g,
-         size_t column,
-         size_t width,
-         struct slice cell,
-         struct bytes *line)
+put_cell(const struct grid *g, size_t column, size_t width, struct slice cell, struct bytes *line)
 {
     size_t used = columns_of(cell) < width ? columns_of(cell) : width;
     bool is_right = (g->right_mask & 1u << column) != 0;
@@ -204,8 +200,7 @@ grid_write(const struct grid *g, size_t width, struct bytes *out)
         uint32_t size = get_u32(g->sizes.data + i * 4);
         size_t column = i % g->columns;
         put_cell(g, column, widths[column],
-                 slice_of(g->text.data == NULL ? NULL : g->text.data + at, size),
-                 &line);
+                 slice_of(g->text.data == NULL ? NULL : g->text.data + at, size), &line);
         at += size;
         if (column + 1 < g->columns)
             continue;

@@ -76,8 +76,7 @@ enum ctl_exit
 admin_exchange(struct admin *a, struct slice request)
 {
     const struct options *o = a->options;
-    enum ctl_exit code =
-        a->client != NULL ? send_to_queue(a, request) : send_to_node(a, request);
+    enum ctl_exit code = a->client != NULL ? send_to_queue(a, request) : send_to_node(a, request);
     if (code != CTL_DONE)
         return code;
     if (!reply_parse(a->reply, &a->fields))
@@ -138,14 +137,7 @@ admin_type_name(struct slice number)
     return is_known ? slice_from_text(names[number.data[0] - '1']) : number;
 }
 
-enum field_form {
-    FORM_PLAIN,
-    FORM_TYPE,
-    FORM_BYTES,
-    FORM_DURATION,
-    FORM_TIME_SECS,
-    FORM_TIME_MS
-};
+enum field_form { FORM_PLAIN, FORM_TYPE, FORM_BYTES, FORM_DURATION, FORM_TIME_SECS, FORM_TIME_MS };
 
 /* The fields of a message that are not printed as the protocol names and encodes them. */
 static const struct {
@@ -279,10 +271,7 @@ run_request(const struct options *o, struct slice request, const char *text)
 }
 
 enum ctl_exit
-admin_command(const struct options *o,
-              const char *cmd,
-              const char *id,
-              const char *text)
+admin_command(const struct options *o, const char *cmd, const char *id, const char *text)
 {
     struct bytes request = {0};
     enum ctl_exit code = admin_check_id(o, id);
@@ -321,11 +310,10 @@ fetch_history(struct admin *a, const char *id)
 static enum ctl_exit
 fail_not_found(struct admin *a, const char *id, bool wants_dead)
 {
-    if (!fetch_history(a, id) || slice_equal(reply_text(&a->fields, "state"),
-                                             slice_from_text("dead")) == wants_dead)
+    if (!fetch_history(a, id) ||
+        slice_equal(reply_text(&a->fields, "state"), slice_from_text("dead")) == wants_dead)
         return ctl_fail(a->options, CTL_NOT_FOUND, "there is no such message");
-    return ctl_fail(a->options, CTL_NOT_FOUND,
-                    "the message is %s dead letter: use '%s get %s'",
+    return ctl_fail(a->options, CTL_NOT_FOUND, "the message is %s dead letter: use '%s get %s'",
                     wants_dead ? "not a" : "a", wants_dead ? "msg" : "dlq", id);
 }
 
@@ -343,8 +331,7 @@ print_message(struct admin *a, const char *id, bool is_dead)
             put_dead_event(&a->fields, &out);
         json_unescape_loosely(reply_text(&a->fields, "text"), &text);
         if (text.size > 0)
-            put_message_field(slice_from_text("failure"),
-                              slice_of(text.data, text.size), &out);
+            put_message_field(slice_from_text("failure"), slice_of(text.data, text.size), &out);
         bytes_fini(&text);
     }
     bytes_put_u8(&out, '\n');
@@ -415,8 +402,7 @@ enum ctl_exit
 ctl_dlq_move(const struct options *o, int argc, char **argv)
 {
     (void)argc;
-    return admin_command(o, "movetodlq", argv[0],
-                         "the message is in the dead letter queue");
+    return admin_command(o, "movetodlq", argv[0], "the message is in the dead letter queue");
 }
 
 enum ctl_exit

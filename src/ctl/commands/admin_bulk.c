@@ -33,10 +33,8 @@ static enum ctl_exit
 request_step(struct bulk *b, struct admin *a, const char *last)
 {
     struct bytes request = {0};
-    uint64_t max =
-        b->left != 0 && b->left < LIMIT_BULK_MESSAGES ? b->left : LIMIT_BULK_MESSAGES;
-    bytes_printf(&request, "{\"cmd\":\"%s\",\"count\":%llu", b->cmd,
-                 (unsigned long long)max);
+    uint64_t max = b->left != 0 && b->left < LIMIT_BULK_MESSAGES ? b->left : LIMIT_BULK_MESSAGES;
+    bytes_printf(&request, "{\"cmd\":\"%s\",\"count\":%llu", b->cmd, (unsigned long long)max);
     if (b->target != NULL)
         bytes_printf(&request, ",\"state\":\"%s\"", b->target);
     if (last[0] != '\0')
@@ -59,8 +57,8 @@ reply(const struct bulk *b)
     json_put_u64(&w, b->done, b->count);
     json_put_u64(&w, "records", b->records);
     json_put_bool(&w, "dry_run", b->o->is_dry_run);
-    bytes_printf(&text, "%s%s: %llu message%s", b->o->is_dry_run ? "would be " : "",
-                 b->done, (unsigned long long)b->count, plural(b->count));
+    bytes_printf(&text, "%s%s: %llu message%s", b->o->is_dry_run ? "would be " : "", b->done,
+                 (unsigned long long)b->count, plural(b->count));
     if (b->lag > 0) {
         json_put_u64(&w, "remaining_archived", b->lag);
         bytes_printf(&text, "; remaining: %llu not yet read from a topic's archive",
@@ -201,10 +199,7 @@ ctl_msg_purge(const struct options *o, int argc, char **argv)
 /* Gets the number of affected messages and the queue's name from a dry run on the
  * node. */
 static enum ctl_exit
-count_via_node(const struct options *o,
-               const char *noun,
-               uint64_t *ret_count,
-               struct bytes *name)
+count_via_node(const struct options *o, const char *noun, uint64_t *ret_count, struct bytes *name)
 {
     const char *words[] = {noun, "purge"};
     struct control_reply a;
@@ -215,8 +210,7 @@ count_via_node(const struct options *o,
     json_object_init(&parsed);
     if (a.exit != CTL_DONE) {
         code = control_print(o, &a);
-    } else if (json_parse(&parsed, slice_of(a.json.data, a.json.size)) ==
-               JSON_IS_OBJECT) {
+    } else if (json_parse(&parsed, slice_of(a.json.data, a.json.size)) == JSON_IS_OBJECT) {
         *ret_count = reply_u64(&parsed, "purged") + reply_u64(&parsed, "skipped");
         bytes_put_text(name, "the queue ");
         bytes_put_slice(name, reply_text(&parsed, "queue"));
@@ -278,9 +272,9 @@ build_purge_prompt(const struct options *o,
 enum ctl_exit
 ctl_msg_purge_question(const struct options *o, bool is_wss, struct bytes *ret_question)
 {
-    return build_purge_prompt(
-        o, is_wss, "msg", o->is_all ? "all" : "waiting",
-        o->is_all ? "waiting or in-flight message" : "waiting message", ret_question);
+    return build_purge_prompt(o, is_wss, "msg", o->is_all ? "all" : "waiting",
+                              o->is_all ? "waiting or in-flight message" : "waiting message",
+                              ret_question);
 }
 
 enum ctl_exit

@@ -31,22 +31,20 @@ struct columns {
     const char *headers[CELLS_MAX]; /* NULL if a column appears only in JSON. */
 };
 
-static const struct columns MESSAGES = {
-    "messages",
-    6,
-    1u << 0,
-    1u << 5,
-    1u << 2,
-    {"id", "len", "delay", "durability", "type", "recdat"},
-    {"id", "bytes", "delay", "dur", "type", "received (UTC)"}};
+static const struct columns MESSAGES = {"messages",
+                                        6,
+                                        1u << 0,
+                                        1u << 5,
+                                        1u << 2,
+                                        {"id", "len", "delay", "durability", "type", "recdat"},
+                                        {"id", "bytes", "delay", "dur", "type", "received (UTC)"}};
 static const struct columns DEAD_LETTERS = {
     "messages",
     9,
     1u << 0 | 1u << 6 | 1u << 8,
     1u << 5 | 1u << 7,
     1u << 2,
-    {"id", "len", "delay", "durability", "type", "recdat", "reason", "dead_since",
-     "text"},
+    {"id", "len", "delay", "durability", "type", "recdat", "reason", "dead_since", "text"},
     {"id", "bytes", NULL, NULL, "type", NULL, "reason", "dead since (UTC)", NULL}};
 static const struct columns COUNTERS = {
     "records",
@@ -54,27 +52,24 @@ static const struct columns COUNTERS = {
     0,
     1u << 0,
     0,
-    {"time", "messages", "publishers", "subscribers", "saved_sessions",
-     "administrators", "unacknowledged", "dead_letter", "delayed", "durable"},
+    {"time", "messages", "publishers", "subscribers", "saved_sessions", "administrators",
+     "unacknowledged", "dead_letter", "delayed", "durable"},
     /* Two columns are omitted so that a row fits in 80 columns. */
-    {"time (UTC)", "messages", "pubs", "consumers", NULL, NULL, "in flight", "dead",
-     "delayed", "durable"}};
+    {"time (UTC)", "messages", "pubs", "consumers", NULL, NULL, "in flight", "dead", "delayed",
+     "durable"}};
 /* The labels that stats live prints for the columns of COUNTERS. */
 static const char *const LIVE_LABELS[CELLS_MAX] = {
-    NULL,        "messages",       "publishers",
-    "consumers", "saved sessions", "administrators",
-    "in flight", "dead letters",   "delayed",
-    "durable"};
-static const struct columns USAGE = {"records",
-                                     9,
-                                     1u << 6 | 1u << 7,
-                                     1u << 0,
-                                     0,
-                                     {"time", "sent_bytes", "received_bytes",
-                                      "written_bytes", "read_bytes", "held_bytes",
-                                      "instance_type", "region", "ipv4"},
-                                     {"time (UTC)", "sent", "received", "written",
-                                      "read", "stored", "type", "region", "ipv4"}};
+    NULL,        "messages",     "publishers", "consumers", "saved sessions", "administrators",
+    "in flight", "dead letters", "delayed",    "durable"};
+static const struct columns USAGE = {
+    "records",
+    9,
+    1u << 6 | 1u << 7,
+    1u << 0,
+    0,
+    {"time", "sent_bytes", "received_bytes", "written_bytes", "read_bytes", "held_bytes",
+     "instance_type", "region", "ipv4"},
+    {"time (UTC)", "sent", "received", "written", "read", "stored", "type", "region", "ipv4"}};
 
 /* A list under construction, as both JSON and a table. */
 struct listing {
@@ -114,8 +109,7 @@ listing_end(struct listing *l, const struct options *o, enum ctl_exit code)
     json_object_end(&l->w);
     if (code == CTL_DONE) {
         grid_write(&l->grid, terminal_width(STDOUT_FILENO), &text);
-        ctl_reply(o, slice_of(l->json.data, l->json.size),
-                  slice_of(text.data, text.size));
+        ctl_reply(o, slice_of(l->json.data, l->json.size), slice_of(text.data, text.size));
     }
     grid_fini(&l->grid);
     bytes_fini(&l->json);
@@ -140,8 +134,7 @@ put_cell(struct listing *l, size_t column, struct slice cell)
         return;
     }
     bool is_message = l->columns == &MESSAGES || l->columns == &DEAD_LETTERS;
-    grid_put(&l->grid,
-             is_message && column == TYPE_COLUMN ? admin_type_name(cell) : cell);
+    grid_put(&l->grid, is_message && column == TYPE_COLUMN ? admin_type_name(cell) : cell);
 }
 
 /* Adds one CSV line. Missing cells are empty, and the last cell may contain commas. */
@@ -182,17 +175,13 @@ is_selected(const struct listing *l, struct slice line)
         return true;
     for (size_t commas = 0; at < line.size && commas + 1 < l->columns->count; at++)
         commas += line.data[at] == ',';
-    return mask_matches(slice_from_text(l->text),
-                        slice_of(line.data + at, line.size - at));
+    return mask_matches(slice_from_text(l->text), slice_of(line.data + at, line.size - at));
 }
 
 /* Adds up to `max` of the CSV lines of a reply and returns their number. Copies the last line's
  * message id to ret_last unless that is NULL. */
 static size_t
-add_csv_rows(struct listing *l,
-             const struct json_object *fields,
-             uint64_t max,
-             char *ret_last)
+add_csv_rows(struct listing *l, const struct json_object *fields, uint64_t max, char *ret_last)
 {
     const struct json_member *csv = json_find(fields, "csv");
     struct bytes text = {0};
@@ -303,11 +292,9 @@ list_messages(const struct options *o, struct page_cursor *p)
     if (o->before != NULL && o->after != NULL)
         return ctl_fail(o, CTL_USAGE, "--after and --before cannot be combined");
     if (p->is_before && o->filter != NULL)
-        return ctl_fail(o, CTL_USAGE,
-                        "--filter and --before cannot be combined: use --after");
+        return ctl_fail(o, CTL_USAGE, "--filter and --before cannot be combined: use --after");
     if (p->is_before && count > PAGE_MAX)
-        return ctl_fail(o, CTL_USAGE, "with --before, --count must be at most %d",
-                        PAGE_MAX);
+        return ctl_fail(o, CTL_USAGE, "with --before, --count must be at most %d", PAGE_MAX);
     enum ctl_exit code = admin_check_id(o, edge);
     if (code != CTL_DONE)
         return code;
@@ -440,13 +427,13 @@ run_day(const struct options *o,
 enum ctl_exit
 ctl_stats_day(const struct options *o, int argc, char **argv)
 {
-    return run_day(o, argc > 0 ? argv[0] : NULL, "\"cmd\":\"getstats\",\"average\"",
-                   o->is_average, &COUNTERS);
+    return run_day(o, argc > 0 ? argv[0] : NULL, "\"cmd\":\"getstats\",\"average\"", o->is_average,
+                   &COUNTERS);
 }
 
 enum ctl_exit
 ctl_usage_day(const struct options *o, int argc, char **argv)
 {
-    return run_day(o, argc > 0 ? argv[0] : NULL, "\"cmd\":\"getusage\",\"totals\"",
-                   o->is_totals, &USAGE);
+    return run_day(o, argc > 0 ? argv[0] : NULL, "\"cmd\":\"getusage\",\"totals\"", o->is_totals,
+                   &USAGE);
 }

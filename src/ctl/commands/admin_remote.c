@@ -25,10 +25,7 @@ put_options(const struct options *o, struct json_writer *w)
 }
 
 static enum ctl_exit
-put_request(const struct options *o,
-            int argc,
-            const char *const *argv,
-            struct bytes *out)
+put_request(const struct options *o, int argc, const char *const *argv, struct bytes *out)
 {
     struct json_writer w = {.out = out, .need_comma = true};
     bytes_printf(out, "{\"cmd\":\"%s %s\",\"text\":true", argv[0], argv[1]);
@@ -40,8 +37,7 @@ put_request(const struct options *o,
         char name[64] = "";
         size_t size = strspn(argv[i], "abcdefghijklmnopqrstuvwxyz-");
         if (argv[i][size] != '=' || size >= sizeof name)
-            return ctl_fail(o, CTL_USAGE, "'%s' is not of the form SETTING=VALUE",
-                            argv[i]);
+            return ctl_fail(o, CTL_USAGE, "'%s' is not of the form SETTING=VALUE", argv[i]);
         memcpy(name, argv[i], size);
         json_put_string(&w, name, argv[i] + size + 1);
     }
@@ -63,8 +59,8 @@ reply_of(const struct json_object *reply)
     if (result != NULL)
         bytes_put_slice(&a.json, result->value);
     else
-        bytes_printf(&a.json, "{\"error\":\"%.*s\",\"exit\":%d,\"code\":%u}",
-                     (int)text.size, (const char *)text.data, (int)a.exit, code);
+        bytes_printf(&a.json, "{\"error\":\"%.*s\",\"exit\":%d,\"code\":%u}", (int)text.size,
+                     (const char *)text.data, (int)a.exit, code);
     return a;
 }
 

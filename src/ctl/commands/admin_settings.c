@@ -8,8 +8,7 @@
 
 #include <string.h>
 
-#define NAME_CHARACTERS                                                                \
-    "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
+#define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
 
 /* The length of the prefix ["w", of a setting in a getcfg reply. */
 #define PREFIX_BYTES 5
@@ -99,8 +98,7 @@ print_settings(const struct admin *a, const char *queue)
             json_put_text(&w, NULL, m->key);
     json_array_end(&w);
     json_object_end(&w);
-    ctl_reply(a->options, slice_of(json.data, json.size),
-              slice_of(text.data, text.size));
+    ctl_reply(a->options, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
 }
@@ -124,8 +122,7 @@ split_arguments(const struct options *o, int count, char **names)
     for (int i = 0; i < count; i++) {
         char *equals = strchr(names[i], '=');
         if (equals == NULL)
-            return ctl_fail(o, CTL_USAGE, "'%s' is not of the form SETTING=VALUE",
-                            names[i]);
+            return ctl_fail(o, CTL_USAGE, "'%s' is not of the form SETTING=VALUE", names[i]);
         *equals = '\0';
         for (int j = 0; j < i; j++)
             if (strcmp(names[j], names[i]) == 0)
@@ -153,8 +150,7 @@ refuse_unknown(const struct admin *a, const char *name)
     return ctl_fail(a->options, CTL_USAGE,
                     "there is no setting '%s'%s%s%s over wss: 'queue show' lists the "
                     "settings, and all others require --socket or an https URL",
-                    name, n.best[0] != '\0' ? " (" : "", n.best,
-                    n.best[0] != '\0' ? "?)" : "");
+                    name, n.best[0] != '\0' ? " (" : "", n.best, n.best[0] != '\0' ? "?)" : "");
 }
 
 /* Checks one argument against the getcfg reply in `a`. This check is necessary because
@@ -170,8 +166,7 @@ check_change(const struct admin *a, const char *name)
         return ctl_fail(a->options, CTL_REFUSED,
                         "%s is read-only over wss: use --socket or an https URL", name);
     if (json_plain_integer(slice_from_text(new_value(name)), &number) != ST_OK)
-        return ctl_fail(a->options, CTL_USAGE, "%s: '%s' is not an integer", name,
-                        new_value(name));
+        return ctl_fail(a->options, CTL_USAGE, "%s: '%s' is not an integer", name, new_value(name));
     return CTL_DONE;
 }
 
@@ -201,8 +196,8 @@ change_settings(struct admin *a, int argc, char **argv)
     for (int i = 1; i < argc; i++) {
         struct slice old = value_of(json_find(&a->fields, argv[i]));
         json_put_raw(&w, argv[i], old);
-        bytes_printf(&text, "%s%-28s %s, was %.*s", i > 1 ? "\n" : "", argv[i],
-                     new_value(argv[i]), (int)old.size, (const char *)old.data);
+        bytes_printf(&text, "%s%-28s %s, was %.*s", i > 1 ? "\n" : "", argv[i], new_value(argv[i]),
+                     (int)old.size, (const char *)old.data);
     }
     json_object_end(&w);
     json_object_end(&w);
@@ -214,8 +209,7 @@ change_settings(struct admin *a, int argc, char **argv)
     json_object_end(&w);
     enum ctl_exit code = admin_send_request(a, slice_of(request.data, request.size));
     if (code == CTL_DONE)
-        ctl_reply(a->options, slice_of(json.data, json.size),
-                  slice_of(text.data, text.size));
+        ctl_reply(a->options, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&request);
     bytes_fini(&json);
     bytes_fini(&text);

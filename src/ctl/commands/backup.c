@@ -35,9 +35,9 @@ struct download {
      * removed. */
     char filtered[PATH_MAX];
     struct control_call call;
-    int fd;            /* The open partial file, or standard output. */
-    bool is_quiet;     /* If true, the summary of the verified backup is not printed. */
-    struct bytes tail; /* The last bytes written to fd, at most ERROR_MAX_BYTES. */
+    int fd;              /* The open partial file, or standard output. */
+    bool is_quiet;       /* If true, the summary of the verified backup is not printed. */
+    struct bytes tail;   /* The last bytes written to fd, at most ERROR_MAX_BYTES. */
     struct bytes buffer; /* Received bytes that are not yet processed. */
     struct control_reply reply;
     struct progress progress;
@@ -57,15 +57,13 @@ fail_closed(struct download *d)
     control_reply_fini(&d->reply);
     d->reply = (struct control_reply){.exit = CTL_DONE};
     if (line != NULL &&
-        control_read_reply(slice_of(line, (size_t)(tail + size - line)), &d->reply) ==
-            ST_OK &&
+        control_read_reply(slice_of(line, (size_t)(tail + size - line)), &d->reply) == ST_OK &&
         d->reply.exit == CTL_FAILED)
         return control_print(d->o, &d->reply);
-    return ctl_fail(
-        d->o, CTL_UNREACHABLE,
-        "the node closed the connection: the backup is incomplete. A node does that "
-        "when it stops, or when this command reads nothing for %d s",
-        LIMIT_STREAM_STUCK_MS / 1000);
+    return ctl_fail(d->o, CTL_UNREACHABLE,
+                    "the node closed the connection: the backup is incomplete. A node does that "
+                    "when it stops, or when this command reads nothing for %d s",
+                    LIMIT_STREAM_STUCK_MS / 1000);
 }
 
 static enum ctl_exit
@@ -114,8 +112,7 @@ read_reply(struct download *d)
         bool is_reply = !control_is_progress(&d->buffer);
         control_reply_fini(&d->reply);
         d->reply = (struct control_reply){.exit = CTL_FAILED};
-        if (is_reply &&
-            control_read_reply(slice_of(d->buffer.data, size), &d->reply) != ST_OK)
+        if (is_reply && control_read_reply(slice_of(d->buffer.data, size), &d->reply) != ST_OK)
             return ctl_fail(d->o, CTL_FAILED, "cannot parse the node's reply");
         drop(&d->buffer, size + 1);
         if (is_reply)
@@ -140,8 +137,7 @@ open_partial(struct download *d)
     if (d->fd < 0)
         return fail_file(d, d->partial);
     if (flock(d->fd, LOCK_EX | LOCK_NB) != 0)
-        return ctl_fail(d->o, CTL_EXISTS, "%s: another backup is writing to this file",
-                        d->partial);
+        return ctl_fail(d->o, CTL_EXISTS, "%s: another backup is writing to this file", d->partial);
     if (ftruncate(d->fd, 0) != 0)
         return fail_file(d, d->partial);
     return CTL_DONE;
@@ -195,10 +191,8 @@ receive_end(struct download *d)
         return code;
     if (d->reply.exit != CTL_DONE)
         return control_print(d->o, &d->reply);
-    if (!slice_equal(slice_of(d->reply.json.data, d->reply.json.size),
-                     slice_from_text(complete)))
-        return ctl_fail(d->o, CTL_FAILED,
-                        "the node did not confirm that the backup is complete");
+    if (!slice_equal(slice_of(d->reply.json.data, d->reply.json.size), slice_from_text(complete)))
+        return ctl_fail(d->o, CTL_FAILED, "the node did not confirm that the backup is complete");
     if (fsync(d->fd) != 0 && errno != EINVAL) /* A pipe cannot be synced. */
         return fail_file(d, d->partial);
     return CTL_DONE;
@@ -227,8 +221,7 @@ static enum ctl_exit
 filter_backup(struct download *d)
 {
     struct bytes out = {0};
-    const char *arguments[8] = {"holdfastd", "--backup-extract", d->partial,
-                                d->filtered};
+    const char *arguments[8] = {"holdfastd", "--backup-extract", d->partial, d->filtered};
     int count = 4;
     if (d->o->has_no_secrets)
         arguments[count++] = "--no-secrets";
@@ -280,9 +273,8 @@ static enum ctl_exit
 finish(struct download *d)
 {
     struct bytes out = {0};
-    const char *arguments[] = {"holdfastd", "--backup-check",
-                               d->partial,  "--name",
-                               d->file,     d->o->is_json ? "--json" : NULL,
+    const char *arguments[] = {"holdfastd", "--backup-check", d->partial,
+                               "--name",    d->file,          d->o->is_json ? "--json" : NULL,
                                NULL};
     bool is_part = d->o->queue != NULL || d->o->has_no_secrets;
     enum ctl_exit code = is_part ? filter_backup(d) : CTL_DONE;
@@ -294,8 +286,7 @@ finish(struct download *d)
     if (code == CTL_DONE && !d->is_quiet)
         print(d->o, &out);
     else if (code != CTL_DONE && d->o->state->error[0] == '\0')
-        code = ctl_fail(d->o, code,
-                        "%s was not created: the received backup failed verification",
+        code = ctl_fail(d->o, code, "%s was not created: the received backup failed verification",
                         d->file);
     bytes_fini(&out);
     return code;
@@ -325,10 +316,8 @@ static enum ctl_exit
 backup_to_file(const struct options *o, const char *file, bool is_quiet)
 {
     struct download d = {.o = o, .file = file, .fd = -1, .is_quiet = is_quiet};
-    if (snprintf(d.partial, sizeof d.partial, "%s.partial", d.file) >=
-            (int)sizeof d.partial ||
-        snprintf(d.filtered, sizeof d.filtered, "%s.part", d.file) >=
-            (int)sizeof d.filtered)
+    if (snprintf(d.partial, sizeof d.partial, "%s.partial", d.file) >= (int)sizeof d.partial ||
+        snprintf(d.filtered, sizeof d.filtered, "%s.part", d.file) >= (int)sizeof d.filtered)
         return ctl_fail(o, CTL_USAGE, "the file name is too long");
     if (!o->is_sure && access(d.file, F_OK) == 0)
         return ctl_fail(o, CTL_EXISTS, "%s exists: --yes replaces it", d.file);
@@ -405,15 +394,14 @@ enum ctl_exit
 ctl_backup(const struct options *o, int argc, char **argv)
 {
     (void)argc;
-    return strcmp(argv[0], "-") == 0 ? backup_to_stdout(o)
-                                     : backup_to_file(o, argv[0], false);
+    return strcmp(argv[0], "-") == 0 ? backup_to_stdout(o) : backup_to_file(o, argv[0], false);
 }
 
 enum ctl_exit
 ctl_backup_verify(const struct options *o, int argc, char **argv)
 {
-    const char *arguments[] = {"holdfastd", "--backup-check", argv[0],
-                               o->is_json ? "--json" : NULL, NULL};
+    const char *arguments[] = {"holdfastd", "--backup-check", argv[0], o->is_json ? "--json" : NULL,
+                               NULL};
     (void)argc;
     enum ctl_exit code = ctl_check_file(o, argv[0]);
     return code == CTL_DONE ? daemon_command(o, arguments) : code;
@@ -422,8 +410,8 @@ ctl_backup_verify(const struct options *o, int argc, char **argv)
 enum ctl_exit
 ctl_restore(const struct options *o, int argc, char **argv)
 {
-    const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--restore", argv[0],
-                                                   "--config", o->config};
+    const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--restore", argv[0], "--config",
+                                                   o->config};
     int count = 5;
     (void)argc;
     if (o->config == NULL)

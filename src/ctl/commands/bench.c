@@ -139,10 +139,9 @@ handle_delivery(struct bench *b, struct worker *w, struct slice frame, uint64_t 
 {
     char ack[64];
     if (frame.size > 60 && memcmp(frame.data, "{\"id\":\"", 7) == 0 &&
-        memmem(frame.data, 220 < frame.size ? 220 : frame.size, "\"body\":", 7) !=
-            NULL) {
-        int size = snprintf(ack, sizeof ack, "{\"id\":\"%.36s\",\"ack\":1}",
-                            (const char *)frame.data + 7);
+        memmem(frame.data, 220 < frame.size ? 220 : frame.size, "\"body\":", 7) != NULL) {
+        int size =
+            snprintf(ack, sizeof ack, "{\"id\":\"%.36s\",\"ack\":1}", (const char *)frame.data + 7);
         wsclient_send(w->client, slice_of(ack, (size_t)size), true);
         b->received++;
         return;
@@ -214,10 +213,9 @@ report(const struct bench *b)
     double confirm_s = (double)(b->last_confirm_us - b->begin_us) / 1e6;
     double ack_s = (double)(b->last_ack_us - b->begin_us) / 1e6;
     double confirm_rate = confirm_s > 0 ? (double)b->confirmed / confirm_s : 0;
-    double ack_rate =
-        b->last_ack_us > b->begin_us && ack_s > 0 ? (double)b->acked / ack_s : 0;
-    unsigned long long p[4] = {percentile(b, 0.5), percentile(b, 0.9),
-                               percentile(b, 0.99), b->max_us};
+    double ack_rate = b->last_ack_us > b->begin_us && ack_s > 0 ? (double)b->acked / ack_s : 0;
+    unsigned long long p[4] = {percentile(b, 0.5), percentile(b, 0.9), percentile(b, 0.99),
+                               b->max_us};
     struct bytes json = {0};
     struct bytes text = {0};
     bytes_printf(&json,
@@ -226,16 +224,14 @@ report(const struct bench *b)
                  "\"confirm_us\":{\"p50\":%llu,\"p90\":%llu,\"p99\":%llu,"
                  "\"max\":%llu}}",
                  (unsigned long long)b->confirmed, (unsigned long long)b->refused,
-                 (unsigned long long)b->received, (unsigned long long)b->acked,
-                 confirm_rate, ack_rate, p[0], p[1], p[2], p[3]);
-    bytes_printf(
-        &text,
-        "confirmed %llu (%.0f/s), refused %llu, acknowledged %llu (%.0f/s)\n"
-        "publish to confirm: p50 %llu us, p90 %llu us, p99 %llu us, max %llu us",
-        (unsigned long long)b->confirmed, confirm_rate, (unsigned long long)b->refused,
-        (unsigned long long)b->acked, ack_rate, p[0], p[1], p[2], p[3]);
-    ctl_reply(b->options, slice_of(json.data, json.size),
-              slice_of(text.data, text.size));
+                 (unsigned long long)b->received, (unsigned long long)b->acked, confirm_rate,
+                 ack_rate, p[0], p[1], p[2], p[3]);
+    bytes_printf(&text,
+                 "confirmed %llu (%.0f/s), refused %llu, acknowledged %llu (%.0f/s)\n"
+                 "publish to confirm: p50 %llu us, p90 %llu us, p99 %llu us, max %llu us",
+                 (unsigned long long)b->confirmed, confirm_rate, (unsigned long long)b->refused,
+                 (unsigned long long)b->acked, ack_rate, p[0], p[1], p[2], p[3]);
+    ctl_reply(b->options, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
 }
@@ -262,17 +258,15 @@ connect_all(struct bench *b)
     const struct options *o = b->options;
     char extra[48] = "";
     if (!o->is_copy)
-        (void)snprintf(extra, sizeof extra, ",\"capacity\":%llu",
-                       (unsigned long long)o->capacity);
+        (void)snprintf(extra, sizeof extra, ",\"capacity\":%llu", (unsigned long long)o->capacity);
     uint64_t total = o->publishers + o->subscribers;
     b->workers = mem_calloc(total + 1, sizeof *b->workers);
     b->fds = mem_calloc(total + 1, sizeof *b->fds);
     for (uint64_t i = 0; i < total; i++) {
         struct worker *w = &b->workers[i];
         w->is_publisher = i >= o->subscribers;
-        enum ctl_exit code =
-            login_connect(o, w->is_publisher ? "publisher" : "subscriber",
-                          w->is_publisher ? "" : extra, &w->client);
+        enum ctl_exit code = login_connect(o, w->is_publisher ? "publisher" : "subscriber",
+                                           w->is_publisher ? "" : extra, &w->client);
         if (code != CTL_DONE)
             return code;
         w->sent_us = mem_calloc(o->window, sizeof *w->sent_us);
@@ -287,8 +281,7 @@ read_counters(struct admin *a, uint64_t counters[LIVE_COUNTERS])
     enum ctl_exit code = admin_begin(a, a->options);
     if (code == CTL_DONE)
         code = admin_send_request(a, slice_from_text("{\"cmd\":\"getlivestats\"}"));
-    struct slice csv =
-        code == CTL_DONE ? reply_text(&a->fields, "csv") : slice_of(NULL, 0);
+    struct slice csv = code == CTL_DONE ? reply_text(&a->fields, "csv") : slice_of(NULL, 0);
     for (size_t i = 0, at = 0; i < LIVE_COUNTERS; i++, at++) {
         counters[i] = 0;
         for (; at < csv.size && csv.data[at] >= '0' && csv.data[at] <= '9'; at++)
@@ -333,8 +326,7 @@ ctl_bench(const struct options *o, int argc, char **argv)
     struct bench *b = mem_calloc(1, sizeof *b);
     bool is_broken = false;
     uint16_t close_code = CLOSE_NONE;
-    bool is_left =
-        false; /* True if a logout got no reply. That session ends when it times out. */
+    bool is_left = false; /* True if a logout got no reply. That session ends when it times out. */
     (void)argc;
     (void)argv;
     b->options = o;

@@ -85,8 +85,8 @@ write_file(const struct options *o, const char *path, const char *text, mode_t m
     (void)close(fd);
     errno = error;
     if (is_valid)
-        is_valid = renameat2(AT_FDCWD, temporary, AT_FDCWD, path,
-                             o->is_sure ? 0 : RENAME_NOREPLACE) == 0;
+        is_valid =
+            renameat2(AT_FDCWD, temporary, AT_FDCWD, path, o->is_sure ? 0 : RENAME_NOREPLACE) == 0;
     if (is_valid)
         return CTL_DONE;
     enum ctl_exit code = fail_file(o, path);
@@ -149,8 +149,7 @@ split_names(const struct options *o, char *copy, struct cert_request *r)
         if (name[0] == '\0')
             continue;
         if (r->name_count == CERT_NAMES_MAX)
-            return ctl_fail(o, CTL_USAGE, "--dns accepts at most %d names",
-                            CERT_NAMES_MAX);
+            return ctl_fail(o, CTL_USAGE, "--dns accepts at most %d names", CERT_NAMES_MAX);
         r->names[r->name_count++] = name;
     }
     return CTL_DONE;
@@ -219,8 +218,8 @@ ctl_cert_node(const struct options *o, int argc, char **argv)
     request.node_id = strtoull(argv[0], &end, 10);
     if (argv[0][0] < '1' || argv[0][0] > '9' || *end != '\0' || errno != 0 ||
         request.node_id > CERT_NODE_ID_MAX)
-        return ctl_fail(o, CTL_USAGE,
-                        "'%s' is not a valid node id: use a positive integer", argv[0]);
+        return ctl_fail(o, CTL_USAGE, "'%s' is not a valid node id: use a positive integer",
+                        argv[0]);
     (void)snprintf(name, sizeof name, "node-%llu", (unsigned long long)request.node_id);
     return make_signed(o, &request, name);
 }

@@ -54,8 +54,8 @@ put_name(const GENERAL_NAME *name, struct json_writer *w, struct bytes *text)
                        (const char *)ASN1_STRING_get0_data(name->d.dNSName));
     } else if (name->type == GEN_IPADD) {
         int size = ASN1_STRING_length(name->d.iPAddress);
-        (void)inet_ntop(size == 4 ? AF_INET : AF_INET6,
-                        ASN1_STRING_get0_data(name->d.iPAddress), shown, sizeof shown);
+        (void)inet_ntop(size == 4 ? AF_INET : AF_INET6, ASN1_STRING_get0_data(name->d.iPAddress),
+                        shown, sizeof shown);
     }
     if (shown[0] == '\0')
         return;
@@ -111,8 +111,7 @@ put_times(const X509 *cert, struct json_writer *w, struct bytes *text)
         bytes_printf(text, "\n             EXPIRED %lld day%s ago", (long long)-days,
                      days == -1 ? "" : "s");
     else
-        bytes_printf(text, "\n             %lld day%s left", (long long)days,
-                     days == 1 ? "" : "s");
+        bytes_printf(text, "\n             %lld day%s left", (long long)days, days == 1 ? "" : "s");
 }
 
 static void
@@ -139,8 +138,7 @@ describe(X509 *cert, struct json_writer *w, struct bytes *text)
     json_object_begin(w, NULL);
     json_put_string(w, "subject", subject);
     json_put_string(w, "issuer", issuer);
-    bytes_printf(text, "%s%s\n  issued by  %s", text->size > 0 ? "\n" : "", subject,
-                 issuer);
+    bytes_printf(text, "%s%s\n  issued by  %s", text->size > 0 ? "\n" : "", subject, issuer);
     put_names(cert, w, text);
     put_uses(cert, w, text);
     put_times(cert, w, text);
@@ -149,17 +147,13 @@ describe(X509 *cert, struct json_writer *w, struct bytes *text)
 }
 
 size_t
-cert_describe(const char *pem,
-              const char *key,
-              struct json_writer *w,
-              struct bytes *text)
+cert_describe(const char *pem, const char *key, struct json_writer *w, struct bytes *text)
 {
     BIO *bio = BIO_new_mem_buf(pem, -1);
     X509 *cert;
     size_t count = 0;
     json_array_begin(w, key);
-    while (count < CHAIN_MAX &&
-           (cert = PEM_read_bio_X509(bio, NULL, no_password, NULL)) != NULL) {
+    while (count < CHAIN_MAX && (cert = PEM_read_bio_X509(bio, NULL, no_password, NULL)) != NULL) {
         describe(cert, w, text);
         X509_free(cert);
         count++;

@@ -6,9 +6,6 @@
 
 /* Describes up to 32 certificates in a PEM string. Writes a JSON array called key to w,
  * and appends readable lines to text. Returns the number of certificates described. */
-size_t cert_describe(const char *pem,
-                     const char *key,
-                     struct json_writer *w,
-                     struct bytes *text);
+size_t cert_describe(const char *pem, const char *key, struct json_writer *w, struct bytes *text);
 
 #endif

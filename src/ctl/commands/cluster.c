@@ -36,8 +36,7 @@ struct change {
     uint64_t leader; /* The id of the leader that replied. */
     /* True if the change waits for members to fetch segment files. */
     bool is_fetching;
-    uint64_t
-        lag; /* The remaining log entries or, if is_fetching is set, segment files. */
+    uint64_t lag; /* The remaining log entries or, if is_fetching is set, segment files. */
     uint64_t max_lag;
     uint64_t min_lag;
     bool is_done;
@@ -66,8 +65,7 @@ read_reply(struct change *c)
     c->is_fetching = slice_equal(state, slice_from_text("needed"));
     c->lag = reply_u64(&o, c->is_fetching ? "missing_segments" : "lag");
     c->leader = reply_u64(&o, "leader");
-    (void)snprintf(c->state, sizeof c->state, "%.*s", (int)state.size,
-                   (const char *)state.data);
+    (void)snprintf(c->state, sizeof c->state, "%.*s", (int)state.size, (const char *)state.data);
     json_object_fini(&o);
 }
 
@@ -96,8 +94,8 @@ request_step(struct change *c, enum ctl_exit *ret_code)
         c->max_lag = 0;
     /* A rising count of missing segments also counts as progress, because the count is
      * 0 until the members have sent their reports. */
-    if (is_new_state || (is_catching && (c->lag < c->min_lag ||
-                                         (c->is_fetching && c->lag > c->max_lag)))) {
+    if (is_new_state ||
+        (is_catching && (c->lag < c->min_lag || (c->is_fetching && c->lag > c->max_lag)))) {
         c->moved_ms = now_monotonic_ms();
         c->min_lag = c->lag;
     }
@@ -118,18 +116,16 @@ fail_stalled(struct change *c)
     if (c->reply.exit == CTL_NO_LEADER)
         return control_print(o, &c->reply);
     if (strcmp(c->state, "apart") == 0 || (c->must_catch_up && !c->is_up))
-        return ctl_fail(
-            o, CTL_TIMEOUT,
-            "node %s has not connected%s%s for %llu s. Check that holdfastd is running "
-            "there (see its log), that the address matches its cluster-listen, that "
-            "the leader, node %llu, can connect to it, and that its certificate is for "
-            "node %s. Then run this command again to resume",
-            c->words[2], c->count > 3 ? " at " : "", c->count > 3 ? c->words[3] : "",
-            secs, (unsigned long long)c->leader, c->words[2]);
-    return ctl_fail(
-        o, CTL_TIMEOUT,
-        "%.*s; no progress for %llu s: fix the cause, then run this command again",
-        (int)c->reply.text.size, (const char *)c->reply.text.data, secs);
+        return ctl_fail(o, CTL_TIMEOUT,
+                        "node %s has not connected%s%s for %llu s. Check that holdfastd is running "
+                        "there (see its log), that the address matches its cluster-listen, that "
+                        "the leader, node %llu, can connect to it, and that its certificate is for "
+                        "node %s. Then run this command again to resume",
+                        c->words[2], c->count > 3 ? " at " : "", c->count > 3 ? c->words[3] : "",
+                        secs, (unsigned long long)c->leader, c->words[2]);
+    return ctl_fail(o, CTL_TIMEOUT,
+                    "%.*s; no progress for %llu s: fix the cause, then run this command again",
+                    (int)c->reply.text.size, (const char *)c->reply.text.data, secs);
 }
 
 /* Repeats the request until the membership change is done. Prints the final reply if it
@@ -185,12 +181,10 @@ ctl_cluster_replace(const struct options *o, int argc, char **argv)
                         .count = 4,
                         .must_catch_up = true};
     struct change out = {.o = o, .words = {"cluster", "remove", argv[0]}, .count = 3};
-    struct change vote = {
-        .o = o, .words = {"cluster", "add", argv[1], argv[2]}, .count = 4};
+    struct change vote = {.o = o, .words = {"cluster", "add", argv[1], argv[2]}, .count = 4};
     (void)argc;
     if (strcmp(argv[0], argv[1]) == 0)
-        return ctl_fail(o, CTL_USAGE,
-                        "the new node needs a different id from the old node (%s)",
+        return ctl_fail(o, CTL_USAGE, "the new node needs a different id from the old node (%s)",
                         argv[0]);
     enum ctl_exit code = drive(&in, false);
     if (code == CTL_DONE)
@@ -242,8 +236,7 @@ add_certificate(const struct options *o, const char *id, struct bytes *json)
         code = check_authority(o, json);
     if (code != CTL_DONE)
         return code;
-    if (cert_make_node(strtoull(id, NULL, 10), o->ca_cert, o->ca_key, reason, &pair) !=
-        ST_OK)
+    if (cert_make_node(strtoull(id, NULL, 10), o->ca_cert, o->ca_key, reason, &pair) != ST_OK)
         return ctl_fail(o, CTL_FAILED, "%s", reason);
     json->size--; /* Remove the closing brace. */
     json_put_string(&w, "cert", pair.cert_pem);
@@ -270,9 +263,7 @@ write_invite(const struct options *o, const struct bytes *json)
                  "wrote %s%s. On the new machine, run:\n  holdfastctl cluster join "
                  "--config FILE --invite %s",
                  o->out,
-                 o->ca_key != NULL
-                     ? ", which contains a private key and must be kept secret"
-                     : "",
+                 o->ca_key != NULL ? ", which contains a private key and must be kept secret" : "",
                  o->out);
     ctl_reply(o, slice_of(reply.data, reply.size), slice_of(text.data, text.size));
     bytes_fini(&text);

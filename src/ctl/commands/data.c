@@ -57,8 +57,8 @@ enum ctl_exit
 ctl_data_skip_record(const struct options *o, int argc, char **argv)
 {
     char index[24];
-    const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--skip-record", index,
-                                                   "--config", o->config};
+    const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--skip-record", index, "--config",
+                                                   o->config};
     int count = 5;
     (void)argc;
     (void)argv;
@@ -80,14 +80,12 @@ ctl_data_skip_record(const struct options *o, int argc, char **argv)
 enum ctl_exit
 ctl_cluster_join(const struct options *o, int argc, char **argv)
 {
-    const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--join", "--config",
-                                                   o->config};
+    const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--join", "--config", o->config};
     (void)argc;
     (void)argv;
     if (o->config == NULL)
-        return ctl_fail(
-            o, CTL_USAGE,
-            "usage: holdfastctl cluster join --config FILE [--invite FILE]");
+        return ctl_fail(o, CTL_USAGE,
+                        "usage: holdfastctl cluster join --config FILE [--invite FILE]");
     int count = 4;
     if (o->invite != NULL) {
         arguments[count++] = "--invite";
@@ -104,14 +102,12 @@ ctl_cluster_join(const struct options *o, int argc, char **argv)
 enum ctl_exit
 ctl_cluster_recover(const struct options *o, int argc, char **argv)
 {
-    const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--recover", "--config",
-                                                   o->config};
+    const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--recover", "--config", o->config};
     int count = 4;
     (void)argc;
     (void)argv;
     if (o->config == NULL)
-        return ctl_fail(o, CTL_USAGE,
-                        "usage: holdfastctl cluster recover --config FILE [--yes]");
+        return ctl_fail(o, CTL_USAGE, "usage: holdfastctl cluster recover --config FILE [--yes]");
     if (o->is_sure)
         arguments[count++] = "--yes";
     if (o->is_json)

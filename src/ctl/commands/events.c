@@ -4,8 +4,8 @@
  * nodes, so a leader change or a lost request causes no gaps or duplicates. */
 #include "ctl/commands/admin.h"
 
-#include "base/text/calendar.h"
 #include "base/now.h"
+#include "base/text/calendar.h"
 #include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
@@ -35,22 +35,19 @@ struct reading {
 static bool
 read_time(const char *text, uint64_t *ret_ms)
 {
-    return text == NULL ||
-           calendar_parse(text, 1000 * (uint64_t)time(NULL), ret_ms) == ST_OK;
+    return text == NULL || calendar_parse(text, 1000 * (uint64_t)time(NULL), ret_ms) == ST_OK;
 }
 
 static enum ctl_exit
 read_options(const struct options *o, struct reading *r)
 {
     if (!read_time(o->from, &r->from_ms) || !read_time(o->to, &r->to_ms))
-        return ctl_fail(
-            o, CTL_USAGE,
-            "--from and --to take a time like 2026-11-09T10:00Z or '2h ago'");
+        return ctl_fail(o, CTL_USAGE,
+                        "--from and --to take a time like 2026-11-09T10:00Z or '2h ago'");
     if (o->to != NULL && r->to_ms <= r->from_ms)
         return ctl_fail(o, CTL_USAGE, "--to must be later than --from");
     if (o->after != NULL &&
-        (json_plain_integer(slice_from_text(o->after), &r->after) != ST_OK ||
-         r->after < 0))
+        (json_plain_integer(slice_from_text(o->after), &r->after) != ST_OK || r->after < 0))
         return ctl_fail(o, CTL_USAGE, "--after takes an event number");
     if (r->name != NULL && !utf8_is_valid(slice_from_text(r->name)))
         return ctl_fail(o, CTL_USAGE, "the name is not UTF-8 text");
@@ -83,21 +80,19 @@ put_member(struct bytes *out, const struct json_member *m)
     bool is_time = size > 3 && memcmp(m->key.data + size - 3, "_ms", 3) == 0 &&
                    json_plain_integer(m->value, &ms) == ST_OK && ms >= 1000;
     const char *quote = memchr(m->value.data, ' ', m->value.size) != NULL ? "\"" : "";
-    bytes_printf(out, " %.*s=", (int)(is_time ? size - 3 : size),
-                 (const char *)m->key.data);
+    bytes_printf(out, " %.*s=", (int)(is_time ? size - 3 : size), (const char *)m->key.data);
     if (is_time)
         put_time(out, (uint64_t)ms);
     else
-        bytes_printf(out, "%s%.*s%s", quote, (int)m->value.size,
-                     (const char *)m->value.data, quote);
+        bytes_printf(out, "%s%.*s%s", quote, (int)m->value.size, (const char *)m->value.data,
+                     quote);
 }
 
 /* Formats an event as one line. Overwrites event while parsing its details. */
 static void
 put_line(struct bytes *out, struct json_object *event)
 {
-    static const char *const names[] = {"name", "topic", "by",
-                                        "who",  "via",   "dropped_before"};
+    static const char *const names[] = {"name", "topic", "by", "who", "via", "dropped_before"};
     bytes_printf(out, "%llu ", (unsigned long long)reply_u64(event, "number"));
     put_time(out, reply_u64(event, "at_ms"));
     bytes_put_u8(out, ' ');
@@ -129,8 +124,7 @@ print_page(const struct options *o, struct reading *r)
     json_object_fini(&event);
     uint64_t last = reply_u64(&r->admin.fields, "last");
     if (r->after == AFTER_NEWEST)
-        ctl_note(o, "waiting for notifications after number %llu",
-                 (unsigned long long)last);
+        ctl_note(o, "waiting for notifications after number %llu", (unsigned long long)last);
     r->after = (int64_t)last;
 }
 
@@ -151,8 +145,7 @@ request_page(struct reading *r)
         json_put_string(&w, "name", r->name);
     json_object_end(&w);
     r->admin.is_for_events = true;
-    enum ctl_exit code =
-        admin_send_request(&r->admin, slice_of(request.data, request.size));
+    enum ctl_exit code = admin_send_request(&r->admin, slice_of(request.data, request.size));
     bytes_fini(&request);
     return code;
 }

@@ -18,8 +18,7 @@ seconds_of(struct slice text)
     } units[] = {{'s', 1}, {'m', 60}, {'h', 3600}, {'d', 86400}, {'w', 604800}};
     int64_t number = 0;
     if (text.size < 2 || text.size > 9 ||
-        json_plain_integer(slice_of(text.data, text.size - 1), &number) != ST_OK ||
-        number < 0)
+        json_plain_integer(slice_of(text.data, text.size - 1), &number) != ST_OK || number < 0)
         return 0;
     for (size_t i = 0; i < sizeof units / sizeof units[0]; i++)
         if (text.data[text.size - 1] == units[i].letter)
@@ -38,10 +37,8 @@ put_older(const struct options *o, struct slice value, struct bytes *out)
         return CTL_DONE;
     }
     if (meant > 0)
-        (void)snprintf(hint, sizeof hint, "in this case older=%llu",
-                       (unsigned long long)meant);
-    return ctl_fail(o, CTL_USAGE,
-                    "--filter older=%.*s: use a positive number of seconds, %s",
+        (void)snprintf(hint, sizeof hint, "in this case older=%llu", (unsigned long long)meant);
+    return ctl_fail(o, CTL_USAGE, "--filter older=%.*s: use a positive number of seconds, %s",
                     (int)value.size, (const char *)value.data, hint);
 }
 
@@ -55,10 +52,9 @@ put_reason(const struct options *o, struct slice value, struct bytes *out)
         bytes_printf(out, ",\"reason\":\"%s\"", reasons[i]);
         return CTL_DONE;
     }
-    return ctl_fail(
-        o, CTL_USAGE,
-        "--filter reason=%.*s: the reason must be nack, moved, damaged or attempts",
-        (int)value.size, (const char *)value.data);
+    return ctl_fail(o, CTL_USAGE,
+                    "--filter reason=%.*s: the reason must be nack, moved, damaged or attempts",
+                    (int)value.size, (const char *)value.data);
 }
 
 static enum ctl_exit
@@ -74,9 +70,7 @@ put_key(const struct options *o, struct slice value, struct bytes *out)
 static const struct {
     const char *name;
     bool is_of_dead; /* True if the term applies only to dead letters. */
-    enum ctl_exit (*put)(const struct options *o,
-                         struct slice value,
-                         struct bytes *out);
+    enum ctl_exit (*put)(const struct options *o, struct slice value, struct bytes *out);
 } NAMES[] = {
     {"older", true, put_older},
     {"reason", true, put_reason},
@@ -85,11 +79,8 @@ static const struct {
 
 /* Converts one NAME=VALUE term. seen has a bit for each name, to detect duplicates. */
 static enum ctl_exit
-put_pair(const struct options *o,
-         bool is_dead,
-         struct slice pair,
-         unsigned *seen,
-         struct bytes *out)
+put_pair(
+    const struct options *o, bool is_dead, struct slice pair, unsigned *seen, struct bytes *out)
 {
     const uint8_t *equals = pair.size > 0 ? memchr(pair.data, '=', pair.size) : NULL;
     size_t size = equals != NULL ? (size_t)(equals - pair.data) : 0;
@@ -102,14 +93,13 @@ put_pair(const struct options *o,
         *seen |= 1u << i;
         return NAMES[i].put(o, slice_of(equals + 1, pair.size - size - 1), out);
     }
-    return ctl_fail(
-        o, CTL_USAGE,
-        is_dead
-            ? "--filter %.*s: filter dead letters with a comma-separated list of "
-              "reason=nack|moved|damaged|attempts, older=SECS, key=PUBLISHERKEY and "
-              "text=TEXT"
-            : "--filter %.*s: these messages can be filtered only by key=PUBLISHERKEY",
-        (int)pair.size, (const char *)pair.data);
+    return ctl_fail(o, CTL_USAGE,
+                    is_dead
+                        ? "--filter %.*s: filter dead letters with a comma-separated list of "
+                          "reason=nack|moved|damaged|attempts, older=SECS, key=PUBLISHERKEY and "
+                          "text=TEXT"
+                        : "--filter %.*s: these messages can be filtered only by key=PUBLISHERKEY",
+                    (int)pair.size, (const char *)pair.data);
 }
 
 enum ctl_exit

@@ -9,7 +9,6 @@
  * allowed, but reason= and older= require is_dead. The WebSocket requests have no field
  * for text=, so that term is skipped if is_dead is true. Prints an error and returns
  * CTL_USAGE if the filter is invalid. */
-enum ctl_exit
-filter_put(const struct options *o, bool is_dead, struct bytes *out) MUST_USE;
+enum ctl_exit filter_put(const struct options *o, bool is_dead, struct bytes *out) MUST_USE;
 
 #endif

@@ -26,10 +26,10 @@
 /* A frame of the stream starts with a u8 type and the u32 size of its contents. */
 #define FRAME_HEADER_BYTES 5
 #define RETRY_PAUSE_MS     200
-#define SILENCE_MS         60000 /* The import stops after this time without a reply. */
+#define SILENCE_MS         60000  /* The import stops after this time without a reply. */
 #define STALL_MS           300000 /* The import stops after this time without progress. */
-#define CONTINUE_HINT                                                                  \
-    "Run the same command again to continue, or remove the incomplete import with: "   \
+#define CONTINUE_HINT                                                                              \
+    "Run the same command again to continue, or remove the incomplete import with: "               \
     "holdfastctl task cancel"
 
 struct sender {
@@ -53,30 +53,24 @@ struct sender {
 /* Sends a request, and repeats it for up to SILENCE_MS while no leader replies. Returns CTL_DONE
  * if a leader has replied, even with an error. The caller must free *reply in any case. */
 static enum ctl_exit
-request(const struct sender *s,
-        int argc,
-        const char *const *argv,
-        struct control_reply *reply)
+request(const struct sender *s, int argc, const char *const *argv, struct control_reply *reply)
 {
     const struct options *o = s->o;
     bool has_begun = s->result->task[0] != '\0';
     uint64_t until_ms = now_monotonic_ms() + SILENCE_MS;
     struct options plain = *o;
-    memset(plain.given, 0,
-           sizeof plain.given); /* The node needs none of the options. */
-    for (;;) {                  /* Bounded by until_ms. */
+    memset(plain.given, 0, sizeof plain.given); /* The node needs none of the options. */
+    for (;;) {                                  /* Bounded by until_ms. */
         ctl_silence(o, true);
         enum ctl_exit code = control_request(&plain, argc, argv, reply);
         ctl_silence(o, false);
-        if (code == CTL_DONE && reply->exit != CTL_NO_LEADER &&
-            reply->exit != CTL_TIMEOUT)
+        if (code == CTL_DONE && reply->exit != CTL_NO_LEADER && reply->exit != CTL_TIMEOUT)
             return CTL_DONE;
         if (code != CTL_DONE && !has_begun)
             return ctl_fail(o, code, "%s", o->state->silenced);
         if (now_monotonic_ms() >= until_ms)
             return ctl_fail(o, code == CTL_DONE ? reply->exit : code, "%s%s%s",
-                            code == CTL_DONE ? "there is no leader"
-                                             : o->state->silenced,
+                            code == CTL_DONE ? "there is no leader" : o->state->silenced,
                             has_begun ? ". " CONTINUE_HINT " " : "", s->result->task);
         control_reply_fini(reply);
         (void)poll(NULL, 0, RETRY_PAUSE_MS);
@@ -218,8 +212,7 @@ send_chunk(struct sender *s)
     size_t size = s->window.size - at < CHUNK_BYTES ? s->window.size - at : CHUNK_BYTES;
     (void)snprintf(offset, sizeof offset, "%llu", (unsigned long long)s->next_offset);
     return call(s, 5,
-                (const char *[]){"import", "write", s->result->task, offset,
-                                 encode(s, at, size)});
+                (const char *[]){"import", "write", s->result->task, offset, encode(s, at, size)});
 }
 
 static enum ctl_exit
@@ -238,11 +231,10 @@ send_frames(struct sender *s)
         }
         uint64_t stalled_ms = now_monotonic_ms() - progress_ms;
         if (stalled_ms >= STALL_MS)
-            return ctl_fail(
-                s->o, CTL_REFUSED,
-                "the import has made no progress for five minutes. %s " CONTINUE_HINT
-                " %s",
-                s->waits_for, s->result->task);
+            return ctl_fail(s->o, CTL_REFUSED,
+                            "the import has made no progress for five minutes. %s " CONTINUE_HINT
+                            " %s",
+                            s->waits_for, s->result->task);
         if (s->waits_for[0] == '\0')
             continue;
         if (stalled_ms >= 1000 && !has_noted_wait) {
@@ -312,10 +304,9 @@ print_result(const struct options *o, const struct import_result *result)
     json_put_string(&w, "task", result->task);
     json_put_u64(&w, "messages", result->messages);
     json_object_end(&w);
-    bytes_printf(&text, "%s %s is restored with %llu %smessage%s",
-                 is_topic ? "topic" : "queue", name_plain_text(result->name),
-                 (unsigned long long)result->messages, is_topic ? "archived " : "",
-                 plural(result->messages));
+    bytes_printf(&text, "%s %s is restored with %llu %smessage%s", is_topic ? "topic" : "queue",
+                 name_plain_text(result->name), (unsigned long long)result->messages,
+                 is_topic ? "archived " : "", plural(result->messages));
     ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
@@ -329,23 +320,20 @@ ctl_restore_queue(const struct options *o, int argc, char **argv)
     struct import_result result;
     (void)argc;
     if (strcmp(o->state->command->noun, "topic") == 0) {
-        (void)snprintf(topic, sizeof topic, TOPIC_NAME_PREFIX "%s",
-                       name_plain_text(name));
+        (void)snprintf(topic, sizeof topic, TOPIC_NAME_PREFIX "%s", name_plain_text(name));
         name = topic;
     }
     enum ctl_exit code = import_send(o, argv[1], name, o->new_name, NULL, &result);
     if (code == CTL_EXISTS)
-        return ctl_fail(
-            o, code,
-            "'%s' already exists and was not created from this backup: delete "
-            "it first, or choose another name with --as",
-            name_plain_text(o->new_name != NULL ? o->new_name : name));
+        return ctl_fail(o, code,
+                        "'%s' already exists and was not created from this backup: delete "
+                        "it first, or choose another name with --as",
+                        name_plain_text(o->new_name != NULL ? o->new_name : name));
     if (code == CTL_DONE && result.is_finished)
-        return ctl_fail(
-            o, CTL_EXISTS,
-            "'%s' has already been restored from this backup: to restore it "
-            "again, delete it first or choose another name with --as",
-            name_plain_text(result.name));
+        return ctl_fail(o, CTL_EXISTS,
+                        "'%s' has already been restored from this backup: to restore it "
+                        "again, delete it first or choose another name with --as",
+                        name_plain_text(result.name));
     if (code == CTL_DONE)
         code = import_finish(o, &result);
     if (code == CTL_DONE)

@@ -11,7 +11,7 @@
 struct import_result {
     char task[UUID_TEXT_SIZE + 1];
     char name[STORED_NAME_BYTES + 1]; /* The stored name in the target cluster. */
-    uint64_t messages; /* The imported messages, including dead letters and archives. */
+    uint64_t messages;   /* The imported messages, including dead letters and archives. */
     uint64_t size_bytes; /* The imported bytes of the stream. */
     bool is_finished;    /* True if clients can use the queue. */
 };
@@ -30,7 +30,6 @@ enum ctl_exit import_send(const struct options *o,
 
 /* Opens the queue of a successful import_send() to clients, and updates *result. Fails unless the
  * cluster has accepted exactly the number of messages that the backup contains. */
-enum ctl_exit import_finish(const struct options *o,
-                            struct import_result *result) MUST_USE;
+enum ctl_exit import_finish(const struct options *o, struct import_result *result) MUST_USE;
 
 #endif

@@ -78,17 +78,16 @@ static const struct list LOGINS = {{"login", "list"},
                                     {"connections", "connections", CELL_NUMBER}},
                                    4};
 
-static const struct list KEYS = {
-    {"key", "list"},
-    "keys",
-    {{"key", "id", CELL_TEXT},
-     {"queues", "queues", CELL_NUMBER},
-     {"stored", "stored_bytes", CELL_NUMBER},
-     {"exceeded", "exceeded", CELL_OPTIONAL},
-     {"old secret until (UTC)", "old_secret_until_ms", CELL_TIME},
-     {"quotas", "limits", CELL_OPTIONAL},
-     {"allows", "allow", CELL_TEXT}},
-    7};
+static const struct list KEYS = {{"key", "list"},
+                                 "keys",
+                                 {{"key", "id", CELL_TEXT},
+                                  {"queues", "queues", CELL_NUMBER},
+                                  {"stored", "stored_bytes", CELL_NUMBER},
+                                  {"exceeded", "exceeded", CELL_OPTIONAL},
+                                  {"old secret until (UTC)", "old_secret_until_ms", CELL_TIME},
+                                  {"quotas", "limits", CELL_OPTIONAL},
+                                  {"allows", "allow", CELL_TEXT}},
+                                 7};
 
 static const struct list TASKS = {{"task", "list"},
                                   "tasks",
@@ -211,12 +210,10 @@ make_table(const struct list *l, struct control_reply *a)
 static const struct list *
 find_list(const struct command_def *c)
 {
-    static const struct list *const lists[] = {&QUEUES, &MEMBERS,       &SESSIONS,
-                                               &LOGINS, &KEYS,          &TASKS,
-                                               &TOPICS, &SUBSCRIPTIONS, &REPLAYS};
+    static const struct list *const lists[] = {&QUEUES, &MEMBERS, &SESSIONS,      &LOGINS, &KEYS,
+                                               &TASKS,  &TOPICS,  &SUBSCRIPTIONS, &REPLAYS};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
-        if (strcmp(lists[i]->words[0], c->noun) == 0 &&
-            strcmp(lists[i]->words[1], c->verb) == 0)
+        if (strcmp(lists[i]->words[0], c->noun) == 0 && strcmp(lists[i]->words[1], c->verb) == 0)
             return lists[i];
     /* Reached only if commands.def uses ctl_print_table() for a command that has no
      * columns in this file. */

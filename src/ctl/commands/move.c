@@ -109,13 +109,11 @@ retry(struct move_cluster *c,
         ctl_silence(o, true);
         enum ctl_exit code = attempt_cb(o, ctx);
         ctl_silence(o, false);
-        bool is_outage =
-            code == CTL_NO_LEADER || code == CTL_UNREACHABLE || code == CTL_TIMEOUT;
+        bool is_outage = code == CTL_NO_LEADER || code == CTL_UNREACHABLE || code == CTL_TIMEOUT;
         if (code == CTL_DONE)
             return code;
         /* A cluster that has never replied probably has a wrong address. */
-        if (!is_outage || !c->has_replied ||
-            (until_ms != 0 && now_monotonic_ms() >= until_ms))
+        if (!is_outage || !c->has_replied || (until_ms != 0 && now_monotonic_ms() >= until_ms))
             return ctl_fail(o, code, "%s cluster: %s", c->role,
                             o->state->silenced[0] != '\0' ? o->state->silenced
                                                           : "the request failed");
@@ -218,9 +216,8 @@ fence(struct move *m,
       const char *step,
       struct fence_status *s)
 {
-    const char *argv[] = {
-        "queue",      "fence", name, step, m->id[0] != '\0' ? m->id : NULL,
-        m->target_id, NULL};
+    const char *argv[] = {"queue",      "fence", name, step, m->id[0] != '\0' ? m->id : NULL,
+                          m->target_id, NULL};
     struct control_reply reply = {.exit = CTL_DONE};
     struct json_object o;
     enum ctl_exit code = move_request(c, argv, CTL_DONE, &reply);
@@ -258,10 +255,8 @@ poll_status(struct move *m)
     memcpy(phase, m->status.phase, sizeof phase);
     (void)poll(NULL, 0, POLL_MS);
     enum ctl_exit code = step(m, "status");
-    if (code == CTL_DONE &&
-        (!is_phase(&m->status, phase) || strcmp(m->status.move, m->id) != 0))
-        return ctl_fail(m->o, CTL_REFUSED,
-                        "another command has aborted or continued this move");
+    if (code == CTL_DONE && (!is_phase(&m->status, phase) || strcmp(m->status.move, m->id) != 0))
+        return ctl_fail(m->o, CTL_REFUSED, "another command has aborted or continued this move");
     return code;
 }
 
@@ -273,17 +268,15 @@ drain_and_close(struct move *m)
     uint64_t until_ms = now_monotonic_ms() + 1000 * secs;
     enum ctl_exit code = CTL_DONE;
     if (m->status.in_flight > 0)
-        ctl_note(m->o, "waiting up to %llu s for %llu messages in flight",
-                 (unsigned long long)secs, (unsigned long long)m->status.in_flight);
+        ctl_note(m->o, "waiting up to %llu s for %llu messages in flight", (unsigned long long)secs,
+                 (unsigned long long)m->status.in_flight);
     while (code == CTL_DONE && m->status.in_flight > 0 && now_monotonic_ms() < until_ms)
         code = poll_status(m);
     if (code != CTL_DONE)
         return code;
     if (m->status.in_flight > 0)
-        ctl_note(
-            m->o,
-            "%llu messages are still in flight, and the target will deliver them again",
-            (unsigned long long)m->status.in_flight);
+        ctl_note(m->o, "%llu messages are still in flight, and the target will deliver them again",
+                 (unsigned long long)m->status.in_flight);
     code = step(m, "closed");
     if (code == CTL_REFUSED && step(m, "none") == CTL_DONE)
         ctl_note(m->o, "the move is aborted, and delivery continues");
@@ -331,8 +324,8 @@ find_import(struct move *m, const char *name, struct import_task *ret_task)
     *ret_task = (struct import_task){.id = ""};
     m->target.options.queue = name;
     m->target.options.given[OPTION_QUEUE] = true;
-    enum ctl_exit code = move_request(
-        &m->target, (const char *[]){"task", "list", NULL}, CTL_NOT_FOUND, &reply);
+    enum ctl_exit code =
+        move_request(&m->target, (const char *[]){"task", "list", NULL}, CTL_NOT_FOUND, &reply);
     m->target.options.queue = NULL;
     m->target.options.given[OPTION_QUEUE] = false;
     json_object_init(&list);
@@ -372,8 +365,7 @@ check_imports(struct move *m, bool should_cancel)
         member->import.is_finished =
             is_phase(&m->status, "committed") && strcmp(task.state, "finished") == 0;
         if (code == CTL_DONE && should_cancel && strcmp(task.state, "running") == 0)
-            code = move_request(&m->target,
-                                (const char *[]){"task", "cancel", task.id, NULL},
+            code = move_request(&m->target, (const char *[]){"task", "cancel", task.id, NULL},
                                 CTL_NOT_FOUND, &reply);
         control_reply_fini(&reply);
     }
@@ -428,8 +420,9 @@ expected_messages(const struct fence_status *s, const struct member *member)
 }
 
 /* Checks that the member's copy in the target cluster has the same links as the original. An import
- * skips a link that it cannot create, and a resumed import does not try again. If a link is missing,
- * this function therefore deletes the backup file, so that the next attempt starts a new copy. */
+ * skips a link that it cannot create, and a resumed import does not try again. If a link is
+ * missing, this function therefore deletes the backup file, so that the next attempt starts a new
+ * copy. */
 static enum ctl_exit
 check_links(struct move *m, const struct member *member)
 {
@@ -539,8 +532,7 @@ check_target(struct move *m)
     struct fence_status there = {.members = NULL};
     bool is_new = is_phase(&m->status, "none");
     enum ctl_exit code = CTL_DONE;
-    for (size_t i = 0; i < (is_new ? m->status.member_count : 1) && code == CTL_DONE;
-         i++) {
+    for (size_t i = 0; i < (is_new ? m->status.member_count : 1) && code == CTL_DONE; i++) {
         const char *name = m->status.members[i].name;
         code = fence(m, &m->target, name, "status", &there);
         if (code != CTL_DONE)
@@ -556,12 +548,9 @@ check_target(struct move *m)
                             "that cluster in --to",
                             m->name, m->o->to);
         else if (is_new && !is_phase(&there, "absent"))
-            code =
-                ctl_fail(m->o, CTL_EXISTS,
-                         "the target cluster already has %s %s: delete it there first",
-                         is_phase(&there, "moved") ? "a placeholder for"
-                                                   : "a queue or topic named",
-                         name);
+            code = ctl_fail(
+                m->o, CTL_EXISTS, "the target cluster already has %s %s: delete it there first",
+                is_phase(&there, "moved") ? "a placeholder for" : "a queue or topic named", name);
     }
     memcpy(m->target_id, there.cluster, sizeof m->target_id);
     status_fini(&there);
@@ -605,12 +594,11 @@ describe(const struct move *m, uint64_t messages, struct bytes *out)
         bytes_printf(out, "%s%s", i > 0 ? ", " : "", m->status.members[i].name);
     if (m->status.member_count > named_max)
         bytes_printf(out, " and %zu more", m->status.member_count - named_max);
-    bytes_printf(out, " with %llu messages to '%s'", (unsigned long long)messages,
-                 m->o->to);
+    bytes_printf(out, " with %llu messages to '%s'", (unsigned long long)messages, m->o->to);
 }
 
-/* Checks a new move, asks for confirmation, copies the access keys and stops delivery. With --dry-run, only
- * checks the move and prints the result. */
+/* Checks a new move, asks for confirmation, copies the access keys and stops delivery. With
+ * --dry-run, only checks the move and prints the result. */
 static enum ctl_exit
 begin(struct move *m)
 {
@@ -622,19 +610,16 @@ begin(struct move *m)
     describe(m, total_messages(&m->status), &text);
     if (code == CTL_DONE && m->o->is_dry_run)
         report(m, total_messages(&m->status), &text);
-    bytes_put_text(
-        &text,
-        "? Clients must wait until the copy is complete and they reach that cluster.");
+    bytes_put_text(&text,
+                   "? Clients must wait until the copy is complete and they reach that cluster.");
     bytes_put_u8(&text, 0);
-    if (code == CTL_DONE && !m->o->is_dry_run &&
-        !ctl_confirm(m->o, (const char *)text.data))
+    if (code == CTL_DONE && !m->o->is_dry_run && !ctl_confirm(m->o, (const char *)text.data))
         code = CTL_USAGE;
     bytes_fini(&text);
     if (code != CTL_DONE || m->o->is_dry_run)
         return code;
     if (getrandom(id.b, UUID_SIZE, 0) != UUID_SIZE)
-        return ctl_fail(m->o, CTL_FAILED,
-                        "cannot get random bytes for the id of the move");
+        return ctl_fail(m->o, CTL_FAILED, "cannot get random bytes for the id of the move");
     code = move_keys(m->o, &m->source, &m->target, keys, false);
     uuid_format(&id, m->id);
     return code == CTL_DONE ? step(m, "draining") : code;
@@ -659,13 +644,13 @@ remove_files(const struct move *m)
     }
 }
 
-/* Runs the steps that follow the phase "draining". Stores the number of moved messages in ret_messages. */
+/* Runs the steps that follow the phase "draining". Stores the number of moved messages in
+ * ret_messages. */
 static enum ctl_exit
 complete(struct move *m, uint64_t *ret_messages)
 {
     struct fence_status committed = {.members = NULL};
-    enum ctl_exit code =
-        is_phase(&m->status, "draining") ? drain_and_close(m) : CTL_DONE;
+    enum ctl_exit code = is_phase(&m->status, "draining") ? drain_and_close(m) : CTL_DONE;
     if (code == CTL_DONE)
         code = wait_until_settled(m);
     if (code == CTL_DONE) {
@@ -734,10 +719,9 @@ run_abort(struct move *m)
 {
     bool is_committed = is_phase(&m->status, "committed");
     if (is_phase(&m->status, "moved"))
-        return ctl_fail(
-            m->o, CTL_REFUSED,
-            "%s has already moved: delete its placeholder, and then move it back",
-            m->name);
+        return ctl_fail(m->o, CTL_REFUSED,
+                        "%s has already moved: delete its placeholder, and then move it back",
+                        m->name);
     if (is_committed && !m->o->is_forced)
         return ctl_fail(m->o, CTL_REFUSED,
                         "cannot abort: clients may already use %s in the target "
@@ -751,8 +735,7 @@ run_abort(struct move *m)
                            "cluster: see 'task list' there");
         else if ((code = check_target(m)) == CTL_DONE)
             code = check_imports(m, true);
-        m->source.options.given[OPTION_FORCE] = m->source.options.is_forced =
-            is_committed;
+        m->source.options.given[OPTION_FORCE] = m->source.options.is_forced = is_committed;
         if (code == CTL_DONE)
             code = step(m, "none");
         name_file(m);
@@ -787,10 +770,9 @@ find_target(struct move *m, struct target *target, struct https_target *https)
     o->url = o->ca = o->host = o->key_file = o->login_file = o->socket = NULL;
     enum ctl_exit code = target_find(o, target);
     if (code == CTL_DONE && !dial_is_https(target->context.url))
-        return ctl_fail(
-            o, CTL_USAGE,
-            "the context '%s' must have the https URLs of the target's admin ports",
-            o->context);
+        return ctl_fail(o, CTL_USAGE,
+                        "the context '%s' must have the https URLs of the target's admin ports",
+                        o->context);
     m->target.https = https;
     return code == CTL_DONE ? target_get_https(o, target, https) : code;
 }
@@ -814,15 +796,14 @@ ctl_move(const struct options *o, int argc, char **argv)
         code = find_target(m, &target, &https);
     else if (!o->is_abort)
         code =
-            ctl_fail(o, CTL_USAGE,
-                     "name the target cluster with --to CONTEXT (see 'context set')");
+            ctl_fail(o, CTL_USAGE, "name the target cluster with --to CONTEXT (see 'context set')");
     if (code == CTL_DONE && o->is_abort && o->is_dry_run)
         code = ctl_fail(o, CTL_USAGE, "--abort cannot be combined with --dry-run");
     if (code == CTL_DONE)
         code = step(m, o->is_abort ? "status" : "plan");
     if (code == CTL_DONE && is_phase(&m->status, "absent"))
-        code = ctl_fail(o, CTL_NOT_FOUND, "there is no %s '%s'",
-                        is_topic ? "topic" : "queue", argv[0]);
+        code = ctl_fail(o, CTL_NOT_FOUND, "there is no %s '%s'", is_topic ? "topic" : "queue",
+                        argv[0]);
     /* To resume a move, the user may name any of the queues and topics that move
      * together. Always continue under the name of the first one. */
     if (code == CTL_DONE && m->status.member_count > 0)

@@ -12,10 +12,10 @@ struct move_cluster {
     bool has_replied;
 };
 
-/* Sends the NULL-terminated argv to the cluster, and retries during an outage. *reply must be zeroed or
- * hold an earlier reply, and the caller releases it with control_reply_fini() in every case. Returns
- * CTL_DONE if the exit code of the reply is CTL_DONE or `tolerated`. Otherwise prints an error and
- * returns the exit code. */
+/* Sends the NULL-terminated argv to the cluster, and retries during an outage. *reply must be
+ * zeroed or hold an earlier reply, and the caller releases it with control_reply_fini() in every
+ * case. Returns CTL_DONE if the exit code of the reply is CTL_DONE or `tolerated`. Otherwise prints
+ * an error and returns the exit code. */
 enum ctl_exit move_request(struct move_cluster *c,
                            const char *const *argv,
                            enum ctl_exit tolerated,

@@ -20,11 +20,10 @@ struct exported_key {
 static enum ctl_exit
 export_key(struct move_cluster *c, const char *id, struct exported_key *key)
 {
-    enum ctl_exit code = move_request(c, (const char *[]){"key", "export", id, NULL},
-                                      CTL_NOT_FOUND, &key->reply);
+    enum ctl_exit code =
+        move_request(c, (const char *[]){"key", "export", id, NULL}, CTL_NOT_FOUND, &key->reply);
     if (code == CTL_DONE && key->reply.exit == CTL_DONE &&
-        !reply_parse(slice_of(key->reply.json.data, key->reply.json.size),
-                     &key->fields))
+        !reply_parse(slice_of(key->reply.json.data, key->reply.json.size), &key->fields))
         return ctl_fail(&c->options, CTL_FAILED, "cannot parse the node's reply");
     return code;
 }
@@ -52,9 +51,9 @@ import_key(struct move_cluster *target, const struct exported_key *key)
     struct bytes data = {.is_secret = true};
     bytes_put_slice(&data, reply_text(&key->fields, "data"));
     bytes_put_u8(&data, 0);
-    enum ctl_exit code = move_request(
-        target, (const char *[]){"key", "import", (const char *)data.data, NULL},
-        CTL_EXISTS, &reply);
+    enum ctl_exit code =
+        move_request(target, (const char *[]){"key", "import", (const char *)data.data, NULL},
+                     CTL_EXISTS, &reply);
     bytes_fini(&data);
     control_reply_fini(&reply);
     return code;
@@ -122,8 +121,7 @@ move_keys(const struct options *o,
     while (code == CTL_DONE && reply_next(&ids, &element)) {
         /* An access key id never contains JSON escapes, so just remove the quotes. */
         char id[LIMIT_ACCESS_ID_BYTES + 1];
-        (void)snprintf(id, sizeof id, "%.*s",
-                       element.size < 2 ? 0 : (int)element.size - 2,
+        (void)snprintf(id, sizeof id, "%.*s", element.size < 2 ? 0 : (int)element.size - 2,
                        (const char *)element.data + 1);
         code = move_key(o, source, target, id, is_check);
     }

@@ -40,10 +40,7 @@ publication_of(const struct options *o, struct slice body)
 }
 
 void
-publish_text(const struct options *o,
-             const char *cmd,
-             struct slice body,
-             struct bytes *out)
+publish_text(const struct options *o, const char *cmd, struct slice body, struct bytes *out)
 {
     const struct holdfast_publication m = publication_of(o, body);
     struct json_writer w;
@@ -64,18 +61,15 @@ print_result(const struct options *o, const struct holdfast_publish_result *resu
     char json[128];
     if (o->is_copy) {
         (void)snprintf(text, sizeof text, "%u", result->subscribers);
-        (void)snprintf(json, sizeof json,
-                       "{\"status\":\"Success.\",\"subscribers\":%s}", text);
+        (void)snprintf(json, sizeof json, "{\"status\":\"Success.\",\"subscribers\":%s}", text);
     } else {
         (void)snprintf(text, sizeof text, "%s", result->id);
-        (void)snprintf(json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\"%s}",
-                       text, result->is_duplicate ? ",\"duplicate\":true" : "");
+        (void)snprintf(json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\"%s}", text,
+                       result->is_duplicate ? ",\"duplicate\":true" : "");
     }
     ctl_reply_line(o, slice_from_text(json), slice_from_text(text));
     if (result->is_duplicate)
-        ctl_note(
-            o,
-            "duplicate: nothing was stored, and the id is that of the first message");
+        ctl_note(o, "duplicate: nothing was stored, and the id is that of the first message");
 }
 
 static enum ctl_exit
@@ -114,8 +108,7 @@ publish_lines(struct pub *p)
     }
     free(line);
     if (code != CTL_DONE)
-        ctl_note(p->o, "line %llu was not confirmed%s",
-                 (unsigned long long)p->count + 1,
+        ctl_note(p->o, "line %llu was not confirmed%s", (unsigned long long)p->count + 1,
                  p->count > 0 ? "; all earlier lines were confirmed" : "");
     return code;
 }
@@ -148,8 +141,8 @@ ctl_pub(const struct options *o, int argc, char **argv)
                         "--topic cannot be combined with --queue: set a message's "
                         "subject with --subject");
     char name[STORED_NAME_BYTES + 1];
-    if (snprintf(name, sizeof name, TOPIC_NAME_PREFIX "%s",
-                 name_plain_text(o->topic)) >= (int)sizeof name)
+    if (snprintf(name, sizeof name, TOPIC_NAME_PREFIX "%s", name_plain_text(o->topic)) >=
+        (int)sizeof name)
         return ctl_fail(o, CTL_USAGE, "the name of the topic is too long");
     struct options to_topic = *o;
     to_topic.queue = name;

@@ -39,26 +39,20 @@ find_host(const struct setup_nodes *nodes, const char *host)
 }
 
 static enum ctl_exit
-add_host(const struct options *o,
-         struct setup_nodes *nodes,
-         uint64_t id,
-         const char *host)
+add_host(const struct options *o, struct setup_nodes *nodes, uint64_t id, const char *host)
 {
     if (!setup_is_host(host))
-        return ctl_fail(
-            o, CTL_USAGE,
-            "'%.200s' is not a valid host: use a host name or an IP address "
-            "of at most %d bytes, without a port",
-            host, SETUP_HOST_BYTES);
+        return ctl_fail(o, CTL_USAGE,
+                        "'%.200s' is not a valid host: use a host name or an IP address "
+                        "of at most %d bytes, without a port",
+                        host, SETUP_HOST_BYTES);
     if (find_host(nodes, host) < nodes->count)
-        return ctl_fail(o, CTL_USAGE, "%s is listed twice: give each node its own host",
-                        host);
+        return ctl_fail(o, CTL_USAGE, "%s is listed twice: give each node its own host", host);
     if (nodes->count == SETUP_NODES_MAX)
-        return ctl_fail(
-            o, CTL_REFUSED,
-            "%d nodes are members or invited: delete unused invitations from "
-            "\"nodes\" in %s",
-            SETUP_NODES_MAX, SETUP_STATE_FILE);
+        return ctl_fail(o, CTL_REFUSED,
+                        "%d nodes are members or invited: delete unused invitations from "
+                        "\"nodes\" in %s",
+                        SETUP_NODES_MAX, SETUP_STATE_FILE);
     struct setup_node *node = &nodes->nodes[nodes->count++];
     *node = (struct setup_node){.id = id, .port = SETUP_CLUSTER_PORT};
     memcpy(node->host, host, strlen(host) + 1);
@@ -74,8 +68,7 @@ is_loopback(const char *host)
     struct in_addr v4;
     struct in6_addr v6;
     if (inet_pton(AF_INET, host, &v4) == 1)
-        return v4.s_addr == htonl(INADDR_ANY) ||
-               ntohl(v4.s_addr) >> 24 == IN_LOOPBACKNET;
+        return v4.s_addr == htonl(INADDR_ANY) || ntohl(v4.s_addr) >> 24 == IN_LOOPBACKNET;
     if (inet_pton(AF_INET6, host, &v6) == 1)
         return IN6_IS_ADDR_UNSPECIFIED(&v6) || IN6_IS_ADDR_LOOPBACK(&v6);
     return strcasecmp(host, "localhost") == 0;
@@ -104,18 +97,16 @@ check_hosts(const struct options *o, const struct setup_node *nodes, size_t coun
     for (size_t i = 0; i < count && !o->has_no_host_check; i++) {
         const char *error = setup_resolve(nodes[i].host, addresses[i], &is_local);
         if (error != NULL)
-            return ctl_fail(
-                o, CTL_NOT_FOUND,
-                "cannot resolve the host name %s (%s): correct the name, or "
-                "use --no-host-check if only the nodes can resolve it",
-                nodes[i].host, error);
+            return ctl_fail(o, CTL_NOT_FOUND,
+                            "cannot resolve the host name %s (%s): correct the name, or "
+                            "use --no-host-check if only the nodes can resolve it",
+                            nodes[i].host, error);
         for (size_t k = 0; k < i; k++)
             if (strcmp(addresses[k], addresses[i]) == 0)
-                return ctl_fail(
-                    o, CTL_USAGE,
-                    "%s and %s have the same address, %s: give each node its "
-                    "own machine",
-                    nodes[k].host, nodes[i].host, addresses[i]);
+                return ctl_fail(o, CTL_USAGE,
+                                "%s and %s have the same address, %s: give each node its "
+                                "own machine",
+                                nodes[k].host, nodes[i].host, addresses[i]);
     }
     return CTL_DONE;
 }
@@ -129,8 +120,8 @@ put_install(const struct setup_dir *d,
             const char *option,
             struct bytes *text)
 {
-    bytes_printf(text, "\n  ssh root@%s holdfastctl setup install -%s <%s/%s.bundle",
-                 node->host, option, d->path, node->host);
+    bytes_printf(text, "\n  ssh root@%s holdfastctl setup install -%s <%s/%s.bundle", node->host,
+                 option, d->path, node->host);
 }
 
 /* Prints text, or with --json a document that lists the given nodes. Frees text. */
@@ -165,15 +156,12 @@ reply(const struct options *o,
 /* --- create --- */
 
 static enum ctl_exit
-create_new(const struct options *o,
-           struct setup_dir *d,
-           const struct setup_nodes *hosts)
+create_new(const struct options *o, struct setup_dir *d, const struct setup_nodes *hosts)
 {
     struct context context = {0};
     if (!file_is_empty_dir(d->path) && !setup_exists(d->path, SETUP_MARKER_FILE))
         return ctl_fail(o, CTL_EXISTS,
-                        "%s is not an empty directory: choose another one with --dir",
-                        d->path);
+                        "%s is not an empty directory: choose another one with --dir", d->path);
     enum ctl_exit code = check_loopback(o, hosts);
     if (code == CTL_DONE)
         code = check_hosts(o, hosts->nodes, hosts->count);
@@ -199,8 +187,7 @@ find_changed_option(const struct options *o, const struct setup_dir *d)
         return "dns";
     if (o->days != 0 && o->days != d->days)
         return "days";
-    if (o->certs != NULL &&
-        (realpath(o->certs, path) == NULL || strcmp(path, d->certs) != 0))
+    if (o->certs != NULL && (realpath(o->certs, path) == NULL || strcmp(path, d->certs) != 0))
         return "certs";
     return NULL;
 }
@@ -209,25 +196,21 @@ find_changed_option(const struct options *o, const struct setup_dir *d)
  * that the arguments match the directory, saves the holdfastctl context (the connection
  * settings). An interrupted `setup create` can have missed only that last step. */
 static enum ctl_exit
-create_again(const struct options *o,
-             struct setup_dir *d,
-             const struct setup_nodes *hosts)
+create_again(const struct options *o, struct setup_dir *d, const struct setup_nodes *hosts)
 {
     enum ctl_exit code = setup_dir_load(o, d);
     if (code != CTL_DONE)
         return code;
-    bool is_same =
-        hosts->count == d->founders.count &&
-        (o->queue_domain == NULL || strcmp(o->queue_domain, d->queue_domain) == 0);
+    bool is_same = hosts->count == d->founders.count &&
+                   (o->queue_domain == NULL || strcmp(o->queue_domain, d->queue_domain) == 0);
     for (size_t i = 0; i < hosts->count && is_same; i++)
         is_same = find_host(&d->founders, hosts->nodes[i].host) < hosts->count;
     if (!is_same)
-        return ctl_fail(
-            o, CTL_EXISTS,
-            "%s belongs to a cluster with other hosts or another queue "
-            "domain: use --dir for a new cluster, or 'setup invite' to add a "
-            "node",
-            d->path);
+        return ctl_fail(o, CTL_EXISTS,
+                        "%s belongs to a cluster with other hosts or another queue "
+                        "domain: use --dir for a new cluster, or 'setup invite' to add a "
+                        "node",
+                        d->path);
     const char *option = find_changed_option(o, d);
     if (option != NULL)
         return ctl_fail(o, CTL_EXISTS,
@@ -244,11 +227,10 @@ ctl_setup_create(const struct options *o, int argc, char **argv)
     struct bytes text = {0};
     enum ctl_exit code = CTL_DONE;
     if (argc % 2 == 0 || argc > MEMBERS_MAX)
-        return ctl_fail(
-            o, CTL_USAGE,
-            "%d hosts were given: use an odd number of at most %d, normally "
-            "three",
-            argc, MEMBERS_MAX);
+        return ctl_fail(o, CTL_USAGE,
+                        "%d hosts were given: use an odd number of at most %d, normally "
+                        "three",
+                        argc, MEMBERS_MAX);
     for (int i = 0; i < argc && code == CTL_DONE; i++)
         code = add_host(o, &hosts, (uint64_t)i + 1, argv[i]);
     struct setup_dir *d = setup_dir_new(o);
@@ -256,12 +238,11 @@ ctl_setup_create(const struct options *o, int argc, char **argv)
         code = setup_exists(d->path, SETUP_STATE_FILE) ? create_again(o, d, &hosts)
                                                        : create_new(o, d, &hosts);
     if (code == CTL_DONE) {
-        bytes_printf(
-            &text,
-            "%s %s %s. It contains the cluster's secrets, so keep it private and "
-            "back it up.\n\nInstall one bundle on each node:",
-            d->is_new ? "Created" : "Kept",
-            d->is_new ? "the directory" : "the existing directory", d->path);
+        bytes_printf(&text,
+                     "%s %s %s. It contains the cluster's secrets, so keep it private and "
+                     "back it up.\n\nInstall one bundle on each node:",
+                     d->is_new ? "Created" : "Kept",
+                     d->is_new ? "the directory" : "the existing directory", d->path);
         for (size_t i = 0; i < d->founders.count; i++)
             put_install(d, &d->founders.nodes[i], "", &text);
         bytes_printf(&text,
@@ -291,8 +272,7 @@ request(const struct options *o,
 {
     struct context c;
     enum ctl_exit code = setup_dir_context(o, d, &c);
-    struct https_target target = {
-        .urls = c.url, .ca = c.ca[0] != '\0' ? c.ca : NULL, .key = c.key};
+    struct https_target target = {.urls = c.url, .ca = c.ca[0] != '\0' ? c.ca : NULL, .key = c.key};
     o->state->https = &target;
     if (code == CTL_DONE)
         code = control_request(o, argc, argv, answer);
@@ -316,13 +296,12 @@ parse_members(const struct bytes *json, struct setup_nodes *ret_members)
     struct slice element;
     json_object_init(&all);
     json_object_init(&one);
-    bool is_valid = reply_parse(slice_of(json->data, json->size), &all) &&
-                    reply_u64(&all, "leader") != 0;
+    bool is_valid =
+        reply_parse(slice_of(json->data, json->size), &all) && reply_u64(&all, "leader") != 0;
     struct slice rest = reply_array(&all, "members");
     while (is_valid && rest.size > 0 && reply_next(&rest, &element)) {
         is_valid = reply_parse(element, &one);
-        bytes_printf(&list, "%s%" PRIu64 "=", list.size > 0 ? "," : "",
-                     reply_u64(&one, "id"));
+        bytes_printf(&list, "%s%" PRIu64 "=", list.size > 0 ? "," : "", reply_u64(&one, "id"));
         bytes_put_slice(&list, reply_text(&one, "address"));
     }
     bytes_put_u8(&list, 0);
@@ -337,13 +316,10 @@ parse_members(const struct bytes *json, struct setup_nodes *ret_members)
  * that were invited but have not joined yet. A node in d->nodes counts as invited if its id
  * is higher than the ids of all members. */
 static enum ctl_exit
-refresh_members(const struct options *o,
-                struct setup_dir *d,
-                struct setup_nodes *ret_members)
+refresh_members(const struct options *o, struct setup_dir *d, struct setup_nodes *ret_members)
 {
     struct control_reply answer = {0};
-    enum ctl_exit code =
-        request(o, d, 2, (const char *[]){"cluster", "members"}, &answer);
+    enum ctl_exit code = request(o, d, 2, (const char *[]){"cluster", "members"}, &answer);
     if (code == CTL_DONE && !parse_members(&answer.json, ret_members))
         code = ctl_fail(o, CTL_NO_LEADER,
                         "the cluster has no leader: start its nodes, and check "
@@ -356,8 +332,7 @@ refresh_members(const struct options *o,
     for (size_t i = 0; i < all.count; i++)
         max_id = all.nodes[i].id > max_id ? all.nodes[i].id : max_id;
     for (size_t i = 0; i < d->nodes.count && all.count < SETUP_NODES_MAX; i++)
-        if (d->nodes.nodes[i].id > max_id &&
-            find_host(&all, d->nodes.nodes[i].host) == all.count)
+        if (d->nodes.nodes[i].id > max_id && find_host(&all, d->nodes.nodes[i].host) == all.count)
             all.nodes[all.count++] = d->nodes.nodes[i];
     d->nodes = all;
     d->member_count = ret_members->count;
@@ -387,15 +362,13 @@ request_invitation(const struct options *o,
         request(o, d, 4, (const char *[]){"cluster", "invite", id, address}, &answer);
     if (code == CTL_DONE &&
         (!reply_parse(slice_of(answer.json.data, answer.json.size), &invite) ||
-         !slice_equal(reply_text(&invite, "cluster_token"),
-                      slice_from_text(d->token)) ||
+         !slice_equal(reply_text(&invite, "cluster_token"), slice_from_text(d->token)) ||
          !reply_copy_text(&invite, "initial_cluster", members, sizeof members) ||
          !setup_nodes_parse(members, ret_members)))
-        code =
-            ctl_fail(o, CTL_FAILED,
-                     "%s belongs to another cluster than the one that answers at its "
-                     "hosts: use --dir with that cluster's directory",
-                     d->path);
+        code = ctl_fail(o, CTL_FAILED,
+                        "%s belongs to another cluster than the one that answers at its "
+                        "hosts: use --dir with that cluster's directory",
+                        d->path);
     json_object_fini(&invite);
     control_reply_fini(&answer);
     return code;
@@ -421,14 +394,12 @@ invite(const struct options *o, struct setup_dir *d, size_t index)
     if (code == CTL_DONE)
         code = setup_dir_save(o, d);
     if (code == CTL_DONE && index < d->member_count) {
-        bytes_printf(&text,
-                     "%s is already node %" PRIu64
-                     ". If it has lost its disk, install this bundle:",
-                     node->host, node->id);
+        bytes_printf(
+            &text, "%s is already node %" PRIu64 ". If it has lost its disk, install this bundle:",
+            node->host, node->id);
         put_install(d, node, "", &text);
     } else if (code == CTL_DONE) {
-        bytes_printf(&text,
-                     "%s will be node %" PRIu64 ". Install its bundle:", node->host,
+        bytes_printf(&text, "%s will be node %" PRIu64 ". Install its bundle:", node->host,
                      node->id);
         put_install(d, node, "", &text);
         bytes_printf(&text,
@@ -482,11 +453,10 @@ choose_nodes(const struct options *o,
     for (int i = 0; i < argc; i++) {
         size_t index = find_host(&d->nodes, argv[i]);
         if (index == d->nodes.count)
-            return ctl_fail(
-                o, CTL_NOT_FOUND,
-                "%.200s is not a node of this cluster: use the host names in "
-                "%s/%s, or none to renew all nodes",
-                argv[i], d->path, SETUP_STATE_FILE);
+            return ctl_fail(o, CTL_NOT_FOUND,
+                            "%.200s is not a node of this cluster: use the host names in "
+                            "%s/%s, or none to renew all nodes",
+                            argv[i], d->path, SETUP_STATE_FILE);
         if (find_host(ret_chosen, argv[i]) == ret_chosen->count)
             ret_chosen->nodes[ret_chosen->count++] = d->nodes.nodes[index];
     }
@@ -496,10 +466,7 @@ choose_nodes(const struct options *o,
 /* Runs `setup install --renew` on a node through SSH or the command in --via. Passes
  * the node's new bundle (its settings and certificates) on standard input. */
 static enum ctl_exit
-push_bundle(const struct options *o,
-            const struct setup_dir *d,
-            const char *host,
-            bool is_trial)
+push_bundle(const struct options *o, const struct setup_dir *d, const char *host, bool is_trial)
 {
     const struct bytes *bundle = &d->issues[find_host(&d->nodes, host)].bundle;
     char line[OPTIONS_ERROR_BYTES];
@@ -515,9 +482,9 @@ push_bundle(const struct options *o,
     bytes_printf(&command, " 'holdfastctl setup install - --renew%s'",
                  is_trial ? " --dry-run" : "");
     bytes_put_u8(&command, 0);
-    bool is_done = setup_run(
-        (const char *)command.data, (const char *)bundle->data,
-        o->given[OPTION_TIMEOUT] ? o->timeout_secs : DEFAULT_VIA_TIMEOUT_SECS, line);
+    bool is_done =
+        setup_run((const char *)command.data, (const char *)bundle->data,
+                  o->given[OPTION_TIMEOUT] ? o->timeout_secs : DEFAULT_VIA_TIMEOUT_SECS, line);
     bytes_fini(&command);
     if (is_done && !is_trial)
         ctl_note(o, "%s: %s", host, line);
@@ -541,8 +508,7 @@ renew(const struct options *o, struct setup_dir *d, const struct setup_nodes *ch
     if (code == CTL_DONE)
         code = setup_dir_configure(o, d);
     for (size_t i = 0; i < chosen->count && code == CTL_DONE; i++)
-        code = setup_dir_issue(o, d, find_host(&d->nodes, chosen->nodes[i].host),
-                               &d->nodes);
+        code = setup_dir_issue(o, d, find_host(&d->nodes, chosen->nodes[i].host), &d->nodes);
     for (size_t i = 0; i < push_count && code == CTL_DONE; i++)
         code = push_bundle(o, d, chosen->nodes[i].host, true);
     if (code == CTL_DONE)
@@ -558,9 +524,8 @@ ctl_setup_renew(const struct options *o, int argc, char **argv)
     struct setup_nodes chosen;
     struct bytes text = {0};
     if (o->via != NULL && strstr(o->via, "{}") == NULL)
-        return ctl_fail(
-            o, CTL_USAGE,
-            "--via must contain {} for the host, as in 'ssh admin@{} sudo'");
+        return ctl_fail(o, CTL_USAGE,
+                        "--via must contain {} for the host, as in 'ssh admin@{} sudo'");
     struct setup_dir *d = setup_dir_new(o);
     enum ctl_exit code = setup_dir_load(o, d);
     if (code == CTL_DONE)

@@ -23,12 +23,9 @@
 #define CA_FILE_CERTS    256
 
 static const char *const FIELD_NAMES[BUNDLE_FIELDS] = {
-    [BUNDLE_CLUSTER_TOKEN] = "cluster_token",
-    [BUNDLE_INITIAL_CLUSTER] = "initial_cluster",
-    [BUNDLE_QUEUE_DOMAIN] = "queue_domain",
-    [BUNDLE_ADMIN_KEY] = "admin_key",
-    [BUNDLE_CLUSTER_CA] = "cluster_ca",
-    [BUNDLE_CLUSTER_PEM] = "cluster_pem",
+    [BUNDLE_CLUSTER_TOKEN] = "cluster_token", [BUNDLE_INITIAL_CLUSTER] = "initial_cluster",
+    [BUNDLE_QUEUE_DOMAIN] = "queue_domain",   [BUNDLE_ADMIN_KEY] = "admin_key",
+    [BUNDLE_CLUSTER_CA] = "cluster_ca",       [BUNDLE_CLUSTER_PEM] = "cluster_pem",
     [BUNDLE_SERVER_PEM] = "server_pem",
 };
 
@@ -48,9 +45,8 @@ setup_is_host(const char *text)
     if (is_ip_address(text))
         return true;
     return size <= SETUP_HOST_BYTES && strspn(text, ALPHANUMERIC) > 0 &&
-           strspn(text, ALPHANUMERIC "-._") == size &&
-           strspn(text, "0123456789.") < size && text[size - 1] != '.' &&
-           strstr(text, "..") == NULL;
+           strspn(text, ALPHANUMERIC "-._") == size && strspn(text, "0123456789.") < size &&
+           text[size - 1] != '.' && strstr(text, "..") == NULL;
 }
 
 /* Parses "ID=HOST:PORT", and modifies item while doing so. */
@@ -69,8 +65,8 @@ parse_node(char *item, struct setup_node *ret_node)
         colon[-1] = '\0';
     }
     if (!option_read_number(item, &ret_node->id) || ret_node->id == 0 ||
-        ret_node->id > COMMAND_NODE_ID_MAX || !option_read_number(colon + 1, &port) ||
-        port == 0 || port > UINT16_MAX || !setup_is_host(host))
+        ret_node->id > COMMAND_NODE_ID_MAX || !option_read_number(colon + 1, &port) || port == 0 ||
+        port > UINT16_MAX || !setup_is_host(host))
         return false;
     ret_node->port = (unsigned)port;
     memcpy(ret_node->host, host, strlen(host) + 1);
@@ -125,8 +121,7 @@ setup_nodes_find(const struct setup_nodes *nodes, uint64_t id)
 void
 setup_node_name(uint64_t id, char ret_name[SETUP_NAME_BYTES])
 {
-    (void)snprintf(ret_name, SETUP_NAME_BYTES, "node-%" PRIu64 ".holdfast.internal",
-                   id);
+    (void)snprintf(ret_name, SETUP_NAME_BYTES, "node-%" PRIu64 ".holdfast.internal", id);
 }
 
 /* --- Bundles --- */
@@ -167,8 +162,7 @@ check_fields(struct bundle *b)
         return FIELD_NAMES[BUNDLE_INITIAL_CLUSTER];
     if (domain[0] != '\0' && !setup_is_host(domain))
         return FIELD_NAMES[BUNDLE_QUEUE_DOMAIN];
-    if (key[0] != '\0' &&
-        (id_size == 0 || key[id_size] != ':' || !is_secret(key + id_size + 1)))
+    if (key[0] != '\0' && (id_size == 0 || key[id_size] != ':' || !is_secret(key + id_size + 1)))
         return FIELD_NAMES[BUNDLE_ADMIN_KEY];
     if (b->text[BUNDLE_CLUSTER_CA][0] == '\0')
         return FIELD_NAMES[BUNDLE_CLUSTER_CA];
@@ -184,8 +178,7 @@ bundle_parse(struct slice text, struct bundle *b)
 {
     struct json_object o;
     json_object_init(&o);
-    const char *invalid =
-        reply_parse(text, &o) && reply_u64(&o, "bundle") == 1 ? NULL : "bundle";
+    const char *invalid = reply_parse(text, &o) && reply_u64(&o, "bundle") == 1 ? NULL : "bundle";
     for (size_t i = 0; i < BUNDLE_FIELDS && invalid == NULL; i++) {
         struct bytes *value = &b->storage[i];
         value->is_secret = true;
@@ -265,8 +258,7 @@ check_chain(STACK_OF(X509) * chain, const char *ca_pem)
     const char *failure = "out of memory";
     X509_STORE *store = setup_trust(ca_pem);
     X509_STORE_CTX *ctx = X509_STORE_CTX_new();
-    if (ctx != NULL &&
-        X509_STORE_CTX_init(ctx, store, sk_X509_value(chain, 0), chain) == 1 &&
+    if (ctx != NULL && X509_STORE_CTX_init(ctx, store, sk_X509_value(chain, 0), chain) == 1 &&
         X509_STORE_CTX_set_purpose(ctx, X509_PURPOSE_SSL_SERVER) == 1)
         failure = X509_verify_cert(ctx) == 1
                       ? NULL
@@ -290,8 +282,8 @@ has_private_key(X509 *cert, const char *pem)
 static bool
 has_name(X509 *cert, const char *name, bool is_node)
 {
-    unsigned flags = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
-                     (is_node ? X509_CHECK_FLAG_NO_WILDCARDS : 0u);
+    unsigned flags =
+        X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | (is_node ? X509_CHECK_FLAG_NO_WILDCARDS : 0u);
     return is_ip_address(name) ? X509_check_ip_asc(cert, name, 0) == 1
                                : X509_check_host(cert, name, 0, flags, NULL) == 1;
 }

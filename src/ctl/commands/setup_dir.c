@@ -70,8 +70,7 @@ static bool
 parse_nodes(const struct json_object *state, const char *key, struct setup_nodes *out)
 {
     char text[SETUP_NODES_MAX * (SETUP_HOST_BYTES + 32)] = "";
-    return reply_copy_text(state, key, text, sizeof text) &&
-           setup_nodes_parse(text, out);
+    return reply_copy_text(state, key, text, sizeof text) && setup_nodes_parse(text, out);
 }
 
 static bool
@@ -80,11 +79,9 @@ parse_state(struct setup_dir *d, const struct bytes *text)
     struct json_object s;
     json_object_init(&s);
     bool is_valid =
-        reply_parse(slice_of(text->data, text->size), &s) &&
-        reply_u64(&s, "setup") == 1 &&
+        reply_parse(slice_of(text->data, text->size), &s) && reply_u64(&s, "setup") == 1 &&
         reply_copy_text(&s, "context", d->context, sizeof d->context) &&
-        parse_nodes(&s, "founders", &d->founders) &&
-        parse_nodes(&s, "nodes", &d->nodes) &&
+        parse_nodes(&s, "founders", &d->founders) && parse_nodes(&s, "nodes", &d->nodes) &&
         reply_copy_text(&s, "dns", d->dns, sizeof d->dns) &&
         reply_copy_text(&s, "queue_domain", d->queue_domain, sizeof d->queue_domain) &&
         reply_copy_text(&s, "certs", d->certs, sizeof d->certs);
@@ -129,8 +126,8 @@ write_state(const struct options *o, const struct setup_dir *d)
     json_put_string(&w, "certs", d->certs);
     json_object_end(&w);
     bytes_put(&text, "\n", 2);
-    enum ctl_exit code = setup_write(o, d->path, SETUP_STATE_FILE, text_of(&text), 0600,
-                                     SETUP_OWN_GROUP);
+    enum ctl_exit code =
+        setup_write(o, d->path, SETUP_STATE_FILE, text_of(&text), 0600, SETUP_OWN_GROUP);
     bytes_fini(&text);
     return code;
 }
@@ -142,21 +139,20 @@ setup_dir_load(const struct options *o, struct setup_dir *d)
     struct bytes state = {0};
     struct bytes token = {0};
     if (!setup_exists(d->path, SETUP_STATE_FILE))
-        return ctl_fail(
-            o, CTL_NOT_FOUND,
-            "%s is not a setup directory: use --dir with the directory that "
-            "'setup create' wrote",
-            d->path);
+        return ctl_fail(o, CTL_NOT_FOUND,
+                        "%s is not a setup directory: use --dir with the directory that "
+                        "'setup create' wrote",
+                        d->path);
     enum ctl_exit code = setup_lock(o, d->path, &d->lock_fd);
     if (code == CTL_DONE)
         code = setup_read(o, d->path, SETUP_STATE_FILE, &state);
     if (code == CTL_DONE && !parse_state(d, &state))
-        code = ctl_fail(o, CTL_FAILED, "%s/%s is corrupt: restore it from your backup",
-                        d->path, SETUP_STATE_FILE);
+        code = ctl_fail(o, CTL_FAILED, "%s/%s is corrupt: restore it from your backup", d->path,
+                        SETUP_STATE_FILE);
     if (code == CTL_DONE)
         code = setup_read(o, d->path, "cluster-token", &token);
-    (void)snprintf(d->token, sizeof d->token, "%.*s",
-                   (int)strcspn(text_of(&token), "\n"), text_of(&token));
+    (void)snprintf(d->token, sizeof d->token, "%.*s", (int)strcspn(text_of(&token), "\n"),
+                   text_of(&token));
     (void)snprintf(path, sizeof path, "%s/admin.key", d->path);
     if (code == CTL_DONE)
         code = admin_key_read(o, path, &d->admin_key);
@@ -179,9 +175,7 @@ generate_secret(char *out)
 }
 
 enum ctl_exit
-setup_dir_begin(const struct options *o,
-                struct setup_dir *d,
-                const struct setup_nodes *members)
+setup_dir_begin(const struct options *o, struct setup_dir *d, const struct setup_nodes *members)
 {
     char path[PATH_MAX];
     if (realpath(d->path, path) == NULL)
@@ -190,11 +184,10 @@ setup_dir_begin(const struct options *o,
         path[size - 1] = '\0';
     const char *name = strrchr(path, '/') != NULL ? strrchr(path, '/') + 1 : path;
     if (!context_is_name(name))
-        return ctl_fail(
-            o, CTL_USAGE,
-            "the directory's name '%s' becomes the name of a context: use "
-            "--dir with 1 to 64 letters, digits, dots, dashes or underscores",
-            name);
+        return ctl_fail(o, CTL_USAGE,
+                        "the directory's name '%s' becomes the name of a context: use "
+                        "--dir with 1 to 64 letters, digits, dots, dashes or underscores",
+                        name);
     memcpy(d->context, name, strlen(name) + 1);
     d->is_new = true;
     d->founders = d->nodes = *members;
@@ -226,10 +219,9 @@ read_part(const struct options *o,
     char file[FILE_NAME_BYTES];
     (void)snprintf(file, sizeof file, "%s.%s", name, extension);
     enum ctl_exit code = setup_read(o, dir, file, out);
-    if (code == CTL_DONE &&
-        (out->size == 0 || !utf8_is_valid(slice_of(out->data, out->size))))
-        return ctl_fail(o, CTL_FAILED,
-                        "%s/%s is not in PEM format: convert or replace it", dir, file);
+    if (code == CTL_DONE && (out->size == 0 || !utf8_is_valid(slice_of(out->data, out->size))))
+        return ctl_fail(o, CTL_FAILED, "%s/%s is not in PEM format: convert or replace it", dir,
+                        file);
     return code;
 }
 
@@ -242,8 +234,7 @@ generate(const struct options *o,
 {
     char reason[CERT_REASON_MAX];
     struct cert_pair pair = {0};
-    enum status st =
-        cert_make(request, text_of(&ca->cert), text_of(&ca->key), reason, &pair);
+    enum status st = cert_make(request, text_of(&ca->cert), text_of(&ca->key), reason, &pair);
     if (st == ST_RANGE)
         return ctl_fail(o, CTL_USAGE, "%s: correct --dns", reason);
     if (st != ST_OK)
@@ -276,16 +267,12 @@ warn_of_expiry(const struct options *o, const char *name, const struct setup_pai
  * in the --certs directory take precedence over those in the setup directory. For a new
  * cluster, generates the CA unless --certs supplies it. */
 static enum ctl_exit
-load_ca(const struct options *o,
-        struct setup_dir *d,
-        const char *name,
-        struct setup_pair *ca)
+load_ca(const struct options *o, struct setup_dir *d, const char *name, struct setup_pair *ca)
 {
     char text[CERT_COMMON_BYTES + 1];
     if (d->is_new && !is_supplied(d, name)) {
         (void)snprintf(text, sizeof text, "Holdfast %.40s %.10s", d->context, name);
-        return generate(o, &(struct cert_request){.kind = CERT_CA, .common = text}, ca,
-                        ca);
+        return generate(o, &(struct cert_request){.kind = CERT_CA, .common = text}, ca, ca);
     }
     const char *dir = is_supplied(d, name) ? d->certs : d->path;
     enum ctl_exit code = read_part(o, dir, name, "pem", &ca->cert);
@@ -336,11 +323,10 @@ setup_dir_configure(const struct options *o, struct setup_dir *d)
 {
     const char *certs = o->certs != NULL ? o->certs : d->certs;
     if (o->queue_domain != NULL && !setup_is_host(o->queue_domain))
-        return ctl_fail(
-            o, CTL_USAGE,
-            "'%.200s' is not a valid --queue-domain: use a domain name such "
-            "as q.example.net",
-            o->queue_domain);
+        return ctl_fail(o, CTL_USAGE,
+                        "'%.200s' is not a valid --queue-domain: use a domain name such "
+                        "as q.example.net",
+                        o->queue_domain);
     if (o->dns != NULL &&
         (strlen(o->dns) >= sizeof d->dns || !utf8_is_valid(slice_from_text(o->dns))))
         return ctl_fail(o, CTL_USAGE, "--dns is too long or is not UTF-8 text");
@@ -355,8 +341,8 @@ setup_dir_configure(const struct options *o, struct setup_dir *d)
         code = load_ca(o, d, "cluster-ca", &d->cluster_ca);
     if (code == CTL_DONE && !uses_system_ca(d))
         code = load_ca(o, d, "ca", &d->ca);
-    if (code == CTL_DONE && d->is_new && o->certs != NULL &&
-        d->cluster_ca.is_generated && d->ca.is_generated)
+    if (code == CTL_DONE && d->is_new && o->certs != NULL && d->cluster_ca.is_generated &&
+        d->ca.is_generated)
         return ctl_fail(o, CTL_NOT_FOUND,
                         "%s contains none of server.pem, server-1.pem, ca.pem and "
                         "cluster-ca.pem: give your certificates these names",
@@ -385,8 +371,7 @@ generate_server(const struct options *o, struct setup_dir *d)
         if (name[0] == '\0')
             continue;
         if (r.name_count == CERT_NAMES_MAX)
-            return ctl_fail(o, CTL_USAGE,
-                            "a certificate has at most %d names: shorten --dns",
+            return ctl_fail(o, CTL_USAGE, "a certificate has at most %d names: shorten --dns",
                             CERT_NAMES_MAX);
         r.names[r.name_count++] = name;
     }
@@ -410,46 +395,39 @@ put_supplied(const struct options *o,
         code = read_part(o, d->certs, name, "key", pem);
     if (code == CTL_DONE &&
         !setup_verify(text_of(pem), text_of(&ca->cert), covered, is_node, reason))
-        return ctl_fail(
-            o, CTL_FAILED,
-            "%s/%s.pem %s. Supply a valid certificate with its chain, its key "
-            "as %s.key, and its CA as %s",
-            d->certs, name, reason, name,
-            is_node ? "cluster-ca.pem" : "ca.pem unless that CA is public");
+        return ctl_fail(o, CTL_FAILED,
+                        "%s/%s.pem %s. Supply a valid certificate with its chain, its key "
+                        "as %s.key, and its CA as %s",
+                        d->certs, name, reason, name,
+                        is_node ? "cluster-ca.pem" : "ca.pem unless that CA is public");
     return code;
 }
 
 /* Appends the node certificate or the server certificate of a node to pem, with its
  * private key. */
 static enum ctl_exit
-put_certificate(const struct options *o,
-                struct setup_dir *d,
-                size_t index,
-                bool is_node,
-                struct bytes *pem)
+put_certificate(
+    const struct options *o, struct setup_dir *d, size_t index, bool is_node, struct bytes *pem)
 {
     const struct setup_node *node = &d->nodes.nodes[index];
     const struct setup_pair *ca = is_node ? &d->cluster_ca : &d->ca;
-    const struct cert_request request = {
-        .kind = CERT_NODE, .node_id = node->id, .days = d->days};
+    const struct cert_request request = {.kind = CERT_NODE, .node_id = node->id, .days = d->days};
     struct setup_pair *pair = is_node ? &d->issues[index].node : &d->server;
     char name[SETUP_NAME_BYTES];
     char node_name[SETUP_NAME_BYTES];
     char reason[SETUP_REASON_BYTES];
     setup_node_name(node->id, node_name);
     const char *covered = is_node ? node_name : node->host;
-    (void)snprintf(name, sizeof name, "%s-%" PRIu64, is_node ? "node" : "server",
-                   node->id);
+    (void)snprintf(name, sizeof name, "%s-%" PRIu64, is_node ? "node" : "server", node->id);
     if (is_supplied(d, name))
         return put_supplied(o, d, name, covered, is_node, pem);
     if (!is_node && is_supplied(d, "server"))
         return put_supplied(o, d, "server", covered, is_node, pem);
     if (ca->key.size == 0)
-        return ctl_fail(
-            o, CTL_NOT_FOUND,
-            "there is no certificate for %s and no CA key to issue one: put "
-            "%s.pem and %s.key, or %s, into the directory in --certs",
-            node->host, name, name, is_node ? "cluster-ca.key" : "ca.key");
+        return ctl_fail(o, CTL_NOT_FOUND,
+                        "there is no certificate for %s and no CA key to issue one: put "
+                        "%s.pem and %s.key, or %s, into the directory in --certs",
+                        node->host, name, name, is_node ? "cluster-ca.key" : "ca.key");
     enum ctl_exit code = CTL_DONE;
     if (!pair->is_generated)
         code = is_node ? generate(o, &request, ca, pair) : generate_server(o, d);
@@ -466,20 +444,17 @@ put_certificate(const struct options *o,
 
 /* Checks that `setup install` will accept the secrets in the bundle. */
 static enum ctl_exit
-check_bundle(const struct options *o,
-             const struct setup_dir *d,
-             const struct bytes *text)
+check_bundle(const struct options *o, const struct setup_dir *d, const struct bytes *text)
 {
     struct bundle parsed = {0};
     const char *invalid = bundle_parse(slice_from_text(text_of(text)), &parsed);
     bundle_fini(&parsed);
     if (invalid == NULL)
         return CTL_DONE;
-    return ctl_fail(
-        o, CTL_FAILED,
-        "the %s in %s is not the one that 'setup create' wrote: restore the "
-        "directory from your backup",
-        invalid, d->path);
+    return ctl_fail(o, CTL_FAILED,
+                    "the %s in %s is not the one that 'setup create' wrote: restore the "
+                    "directory from your backup",
+                    invalid, d->path);
 }
 
 enum ctl_exit
@@ -497,9 +472,7 @@ setup_dir_issue(const struct options *o,
     bool is_founder = founder != NULL && strcmp(founder->host, node->host) == 0;
     bool is_member = index < d->member_count;
     struct bundle b = {.node_id = node->id, .is_joining = !is_founder && !is_member};
-    struct setup_nodes peers = is_member    ? d->nodes
-                               : is_founder ? d->founders
-                                            : *members;
+    struct setup_nodes peers = is_member ? d->nodes : is_founder ? d->founders : *members;
     if (is_member)
         peers.count = d->member_count;
     enum ctl_exit code = put_certificate(o, d, index, true, &cluster);
@@ -573,26 +546,21 @@ set_urls(const struct setup_dir *d, struct context *c)
 }
 
 enum ctl_exit
-setup_dir_context(const struct options *o,
-                  const struct setup_dir *d,
-                  struct context *ret_context)
+setup_dir_context(const struct options *o, const struct setup_dir *d, struct context *ret_context)
 {
     struct context *c = ret_context;
     char path[PATH_MAX];
     *c = (struct context){.key = d->admin_key};
     memcpy(c->name, d->context, sizeof c->name);
-    enum ctl_exit code =
-        context_exists(d->context) ? context_load(o, d->context, c) : CTL_DONE;
+    enum ctl_exit code = context_exists(d->context) ? context_load(o, d->context, c) : CTL_DONE;
     if (code != CTL_DONE)
         return code;
-    if (strcmp(c->key.secret, d->admin_key.secret) != 0 &&
-        (d->is_new || !has_node_url(d, c)))
-        return ctl_fail(
-            o, CTL_EXISTS,
-            "the context '%s' belongs to another cluster: %srun 'holdfastctl "
-            "context delete %s'",
-            d->context, d->is_new ? "choose another name with --dir, or " : "",
-            d->context);
+    if (strcmp(c->key.secret, d->admin_key.secret) != 0 && (d->is_new || !has_node_url(d, c)))
+        return ctl_fail(o, CTL_EXISTS,
+                        "the context '%s' belongs to another cluster: %srun 'holdfastctl "
+                        "context delete %s'",
+                        d->context, d->is_new ? "choose another name with --dir, or " : "",
+                        d->context);
     /* Keep the URLs if the operator has replaced them, for example with the URL of a
      * load balancer. */
     bool has_own_urls = c->url[0] != '\0' && !has_node_url(d, c);
@@ -649,8 +617,7 @@ write_pair(const struct options *o,
            const char *name,
            const struct setup_pair *pair)
 {
-    enum ctl_exit code =
-        pair->is_generated ? write_part(o, d, name, ".key", &pair->key) : CTL_DONE;
+    enum ctl_exit code = pair->is_generated ? write_part(o, d, name, ".key", &pair->key) : CTL_DONE;
     if (code == CTL_DONE && pair->cert.size > 0)
         code = write_part(o, d, name, ".pem", &pair->cert);
     return code;
@@ -668,9 +635,8 @@ write_new(const struct options *o, struct setup_dir *d)
     if (code == CTL_DONE)
         code = setup_lock(o, d->path, &d->lock_fd);
     if (code == CTL_DONE && setup_exists(d->path, SETUP_STATE_FILE))
-        code =
-            ctl_fail(o, CTL_EXISTS,
-                     "another command has created %s: run this command again", d->path);
+        code = ctl_fail(o, CTL_EXISTS, "another command has created %s: run this command again",
+                        d->path);
     /* The marker file is empty, so it is created directly. An atomic write would use a
      * temporary file, which a crash could leave behind. */
     (void)snprintf(path, sizeof path, "%s/%s", d->path, SETUP_MARKER_FILE);

@@ -47,8 +47,7 @@ struct setup_dir {
     uint64_t days;               /* The validity of new certificates, or 0. */
     char dns[2048];              /* Further names for the server certificate. */
     char queue_domain[SETUP_HOST_BYTES + 1];
-    char
-        certs[SETUP_PATH_BYTES]; /* The directory of the operator's own certificates. */
+    char certs[SETUP_PATH_BYTES]; /* The directory of the operator's own certificates. */
 
     char token[65];
     struct admin_key admin_key;
@@ -76,8 +75,7 @@ enum ctl_exit setup_dir_begin(const struct options *o,
 /* Applies the options --days, --dns, --queue-domain and --certs to d, if they are
  * given. Then reads the CAs for node certificates and for server certificates. For a
  * new cluster, generates each CA that the --certs directory does not contain. */
-enum ctl_exit setup_dir_configure(const struct options *o,
-                                  struct setup_dir *d) MUST_USE;
+enum ctl_exit setup_dir_configure(const struct options *o, struct setup_dir *d) MUST_USE;
 /* Builds the bundle (the settings and certificates) of d->nodes.nodes[index] in memory.
  * The bundle uses the operator's own certificates if they exist, and generated
  * certificates otherwise.
@@ -102,7 +100,6 @@ enum ctl_exit setup_dir_context(const struct options *o,
                                 const struct setup_dir *d,
                                 struct context *ret_context) MUST_USE;
 /* Saves the result of setup_dir_context(), and selects it if no context is in use. */
-enum ctl_exit setup_dir_save_context(const struct options *o,
-                                     const struct setup_dir *d) MUST_USE;
+enum ctl_exit setup_dir_save_context(const struct options *o, const struct setup_dir *d) MUST_USE;
 
 #endif

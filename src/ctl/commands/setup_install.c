@@ -64,7 +64,7 @@ struct install {
     struct bytes config; /* The existing configuration file, or empty. */
     bool is_configured;  /* True if that file belongs to the bundle's node. */
     bool is_running;
-    bool is_late; /* True if the node has not become ready within READY_TIMEOUT_MS. */
+    bool is_late;        /* True if the node has not become ready within READY_TIMEOUT_MS. */
     struct bytes absent; /* The names of the peers that are not running. */
     int lock_fd;
 };
@@ -108,8 +108,7 @@ read_bundle(struct install *in, const char *path)
     struct bytes text = {.is_secret = true};
     enum status st = ST_OK;
     if (strcmp(path, "-") == 0) {
-        text.size =
-            fread(bytes_extend(&text, SETUP_FILE_BYTES), 1, SETUP_FILE_BYTES, stdin);
+        text.size = fread(bytes_extend(&text, SETUP_FILE_BYTES), 1, SETUP_FILE_BYTES, stdin);
         path = "the standard input";
     } else {
         st = file_read(path, SETUP_FILE_BYTES, &text);
@@ -144,8 +143,7 @@ find_machine(struct install *in)
     if (o->root != NULL && realpath(o->root, root) == NULL)
         return ctl_fail_file(o, o->root);
     if (strlen(root) >= sizeof in->root || strpbrk(root, " \t\r\n#;") != NULL)
-        return ctl_fail(o, CTL_USAGE,
-                        "--root needs a short path without spaces, # or ;");
+        return ctl_fail(o, CTL_USAGE, "--root needs a short path without spaces, # or ;");
     memcpy(in->root, root, strlen(root) + 1);
     (void)snprintf(in->etc, sizeof in->etc, "%s/etc/holdfast", in->root);
     (void)snprintf(in->state, sizeof in->state, "%s/var/lib/holdfast", in->root);
@@ -153,8 +151,7 @@ find_machine(struct install *in)
     if (o->root != NULL)
         return CTL_DONE;
     if (geteuid() != 0)
-        return ctl_fail(o, CTL_DENIED, "this command writes to %s: run it as root",
-                        in->etc);
+        return ctl_fail(o, CTL_DENIED, "this command writes to %s: run it as root", in->etc);
     in->user = getpwnam("holdfast");
     if (in->user == NULL)
         return ctl_fail(o, CTL_NOT_FOUND,
@@ -170,8 +167,8 @@ find_machine(struct install *in)
         return ctl_fail(o, CTL_NOT_FOUND,
                         "there is no holdfast.service: install the package, or use "
                         "--no-start");
-    in->is_running = in->uses_systemd &&
-                     setup_run("systemctl is-active holdfast.service", "", 0, line);
+    in->is_running =
+        in->uses_systemd && setup_run("systemctl is-active holdfast.service", "", 0, line);
     return CTL_DONE;
 }
 
@@ -195,20 +192,18 @@ check_identity(struct install *in)
         (value[0] == '\0' && (token[0] == '\0' || strcmp(token, SAMPLE_TOKEN) == 0)))
         return code;
     if (strcmp(token, b->text[BUNDLE_CLUSTER_TOKEN]) != 0)
-        return ctl_fail(
-            in->o, CTL_EXISTS,
-            "the bundle is for another cluster than %s/%s: use a bundle of "
-            "this machine's cluster. To reuse the machine instead, stop the "
-            "node, and move %s and %s away",
-            in->etc, CONFIG_FILE, in->etc, in->data);
+        return ctl_fail(in->o, CTL_EXISTS,
+                        "the bundle is for another cluster than %s/%s: use a bundle of "
+                        "this machine's cluster. To reuse the machine instead, stop the "
+                        "node, and move %s and %s away",
+                        in->etc, CONFIG_FILE, in->etc, in->data);
     get_config(in, "node-id", value);
     if (strtoull(value, NULL, 10) != b->node_id)
-        return ctl_fail(
-            in->o, CTL_EXISTS,
-            "the bundle is for node %" PRIu64 " (%s), but this machine is node "
-            "%.20s: use this machine's bundle. If node %.20s was removed from "
-            "the cluster, stop it, and move %s and %s away",
-            b->node_id, b->self.host, value, value, in->etc, in->data);
+        return ctl_fail(in->o, CTL_EXISTS,
+                        "the bundle is for node %" PRIu64 " (%s), but this machine is node "
+                        "%.20s: use this machine's bundle. If node %.20s was removed from "
+                        "the cluster, stop it, and move %s and %s away",
+                        b->node_id, b->self.host, value, value, in->etc, in->data);
     in->is_configured = true;
     return CTL_DONE;
 }
@@ -221,21 +216,17 @@ check_certificates(const struct install *in)
     char reason[SETUP_REASON_BYTES];
     const char *kind = NULL;
     setup_node_name(b->node_id, name);
-    if (!setup_verify(b->text[BUNDLE_CLUSTER_PEM], b->text[BUNDLE_CLUSTER_CA], name,
-                      true, reason))
+    if (!setup_verify(b->text[BUNDLE_CLUSTER_PEM], b->text[BUNDLE_CLUSTER_CA], name, true, reason))
         kind = "node";
-    else if (!setup_verify(b->text[BUNDLE_SERVER_PEM], NULL, b->self.host, false,
-                           reason))
+    else if (!setup_verify(b->text[BUNDLE_SERVER_PEM], NULL, b->self.host, false, reason))
         kind = "server";
     if (kind == NULL)
         return CTL_DONE;
-    bool may_be_clock =
-        strstr(reason, "expired") != NULL || strstr(reason, " yet") != NULL;
+    bool may_be_clock = strstr(reason, "expired") != NULL || strstr(reason, " yet") != NULL;
     return ctl_fail(in->o, CTL_FAILED,
                     "the bundle's %s certificate %s: %screate new bundles with "
                     "'holdfastctl setup renew --no-install'",
-                    kind, reason,
-                    may_be_clock ? "check this machine's clock, or " : "");
+                    kind, reason, may_be_clock ? "check this machine's clock, or " : "");
 }
 
 /* Checks that an existing configuration file is the package's sample, possibly with edits, and
@@ -250,8 +241,7 @@ check_sample(const struct install *in)
     if (config.size == 0)
         return CTL_DONE;
     get_config(in, "cluster-token", token);
-    if (strcmp(token, SAMPLE_TOKEN) != 0 ||
-        memchr(config.data, '\0', config.size) != NULL)
+    if (strcmp(token, SAMPLE_TOKEN) != 0 || memchr(config.data, '\0', config.size) != NULL)
         return ctl_fail(in->o, CTL_EXISTS,
                         "%s/%s is not the sample configuration, and setup does not "
                         "replace it: move it away to set up a new node",
@@ -272,29 +262,26 @@ check_sample(const struct install *in)
 static enum ctl_exit
 check_unused(const struct install *in)
 {
-    static const char *const files[] = {"cluster-ca.pem", "cluster.pem", "server.pem",
-                                        "admin.key"};
+    static const char *const files[] = {"cluster-ca.pem", "cluster.pem", "server.pem", "admin.key"};
     unsigned ports[LISTENER_COUNT + 2] = {in->bundle.self.port, METRICS_PORT};
     if (!file_is_empty_dir(in->data))
-        return ctl_fail(
-            in->o, CTL_EXISTS,
-            "the data directory %s is not empty: restore the %s that belongs "
-            "to it, or move the directory away to set up a new node",
-            in->data, CONFIG_FILE);
+        return ctl_fail(in->o, CTL_EXISTS,
+                        "the data directory %s is not empty: restore the %s that belongs "
+                        "to it, or move the directory away to set up a new node",
+                        in->data, CONFIG_FILE);
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
         if (setup_exists(in->etc, files[i]))
             return ctl_fail(in->o, CTL_EXISTS,
-                            "%s/%s belongs to an earlier installation: move %s away",
-                            in->etc, files[i], in->etc);
+                            "%s/%s belongs to an earlier installation: move %s away", in->etc,
+                            files[i], in->etc);
     for (size_t i = 0; i < LISTENER_COUNT; i++)
         ports[i + 2] = LISTENERS[i].port;
     for (size_t i = 0; i < LISTENER_COUNT + 2 && in->uses_systemd; i++)
         if (setup_is_port_used(ports[i]))
-            return ctl_fail(
-                in->o, CTL_EXISTS,
-                "port %u is in use: stop the program that listens on it, or "
-                "use --no-start and change the port in %s/%s",
-                ports[i], in->etc, CONFIG_FILE);
+            return ctl_fail(in->o, CTL_EXISTS,
+                            "port %u is in use: stop the program that listens on it, or "
+                            "use --no-start and change the port in %s/%s",
+                            ports[i], in->etc, CONFIG_FILE);
     return CTL_DONE;
 }
 
@@ -306,18 +293,16 @@ check_host(const struct install *in)
     bool is_local = false;
     const char *error = setup_resolve(self->host, address, &is_local);
     if (error != NULL)
-        return ctl_fail(
-            in->o, CTL_NOT_FOUND,
-            "cannot resolve the bundle's host name %s (%s): add it to DNS or "
-            "/etc/hosts, or create new bundles with the correct name",
-            self->host, error);
+        return ctl_fail(in->o, CTL_NOT_FOUND,
+                        "cannot resolve the bundle's host name %s (%s): add it to DNS or "
+                        "/etc/hosts, or create new bundles with the correct name",
+                        self->host, error);
     if (!is_local)
-        return ctl_fail(
-            in->o, CTL_FAILED,
-            "the bundle is for %s (%s), which is not this machine: use this "
-            "machine's bundle, or --no-host-check if NAT forwards that address "
-            "here",
-            self->host, address);
+        return ctl_fail(in->o, CTL_FAILED,
+                        "the bundle is for %s (%s), which is not this machine: use this "
+                        "machine's bundle, or --no-host-check if NAT forwards that address "
+                        "here",
+                        self->host, address);
     return CTL_DONE;
 }
 
@@ -326,9 +311,7 @@ check_host(const struct install *in)
  * installed one after another. If this node is joining a cluster, an unreachable peer
  * is not an error either, because this node may be replacing it. */
 static enum ctl_exit
-check_peer(const struct install *in,
-           const struct setup_node *peer,
-           bool *ret_is_running)
+check_peer(const struct install *in, const struct setup_node *peer, bool *ret_is_running)
 {
     const struct bundle *b = &in->bundle;
     char name[SETUP_NAME_BYTES];
@@ -346,18 +329,16 @@ check_peer(const struct install *in,
                         "--no-host-check to install this node first",
                         peer->host, peer->port, p.error);
     if (is_named && p.verify_error == X509_V_ERR_CERT_HAS_EXPIRED)
-        return ctl_fail(
-            in->o, CTL_FAILED,
-            "the certificate of %s has expired: run 'holdfastctl setup renew "
-            "%s' first",
-            peer->host, peer->host);
+        return ctl_fail(in->o, CTL_FAILED,
+                        "the certificate of %s has expired: run 'holdfastctl setup renew "
+                        "%s' first",
+                        peer->host, peer->host);
     if (!is_named || p.verify_error != X509_V_OK)
-        return ctl_fail(
-            in->o, CTL_FAILED,
-            "%s answers on port %u, but not as node %" PRIu64 " of the "
-            "bundle's cluster: install bundles from the same setup directory "
-            "on all nodes, and check the name's address",
-            peer->host, peer->port, peer->id);
+        return ctl_fail(in->o, CTL_FAILED,
+                        "%s answers on port %u, but not as node %" PRIu64 " of the "
+                        "bundle's cluster: install bundles from the same setup directory "
+                        "on all nodes, and check the name's address",
+                        peer->host, peer->port, peer->id);
     return CTL_DONE;
 }
 
@@ -375,15 +356,13 @@ check_peers(struct install *in)
         code = check_peer(in, peer, &is_running);
         running += is_running;
         if (!is_running)
-            bytes_printf(&in->absent, "%s%s", in->absent.size > 0 ? ", " : "",
-                         peer->host);
+            bytes_printf(&in->absent, "%s%s", in->absent.size > 0 ? ", " : "", peer->host);
     }
     if (code == CTL_DONE && b->is_joining && running == 0)
-        return ctl_fail(
-            in->o, CTL_UNREACHABLE,
-            "cannot reach any member of the cluster on port %u: open that "
-            "port between the nodes, and check that the members are running",
-            b->members.nodes[0].port);
+        return ctl_fail(in->o, CTL_UNREACHABLE,
+                        "cannot reach any member of the cluster on port %u: open that "
+                        "port between the nodes, and check that the members are running",
+                        b->members.nodes[0].port);
     return code;
 }
 
@@ -393,8 +372,7 @@ is_expired(const struct install *in, const char *name)
 {
     struct bytes pem = {0};
     X509 *cert = NULL;
-    if (setup_exists(in->etc, name) &&
-        setup_read(in->o, in->etc, name, &pem) == CTL_DONE)
+    if (setup_exists(in->etc, name) && setup_read(in->o, in->etc, name, &pem) == CTL_DONE)
         cert = setup_read_certificate((const char *)pem.data);
     bool is_over = cert != NULL && X509_cmp_current_time(X509_get0_notAfter(cert)) <= 0;
     X509_free(cert);
@@ -413,10 +391,9 @@ check_renewal(const struct install *in)
     char reason[SETUP_REASON_BYTES];
     struct bytes ca = {0};
     if (!in->is_configured)
-        return ctl_fail(
-            in->o, CTL_NOT_FOUND,
-            "this machine has no node to renew: run 'setup install' without "
-            "--renew");
+        return ctl_fail(in->o, CTL_NOT_FOUND,
+                        "this machine has no node to renew: run 'setup install' without "
+                        "--renew");
     if (!is_configured_file(in, "cluster-cert", "cluster.pem") ||
         !is_configured_file(in, "cluster-key", "cluster.pem"))
         return ctl_fail(in->o, CTL_FAILED,
@@ -429,10 +406,9 @@ check_renewal(const struct install *in)
     enum ctl_exit code = setup_read(in->o, in->etc, "cluster-ca.pem", &ca);
     if (code == CTL_DONE && !setup_verify(in->bundle.text[BUNDLE_CLUSTER_PEM],
                                           (const char *)ca.data, name, true, reason))
-        code =
-            ctl_fail(in->o, CTL_FAILED,
-                     "the nodes do not trust the new cluster CA yet: first renew with "
-                     "a cluster-ca.pem that contains the old CA and then the new one");
+        code = ctl_fail(in->o, CTL_FAILED,
+                        "the nodes do not trust the new cluster CA yet: first renew with "
+                        "a cluster-ca.pem that contains the old CA and then the new one");
     bytes_fini(&ca);
     return code;
 }
@@ -447,11 +423,9 @@ check(struct install *in)
         code = check_certificates(in);
     if (code != CTL_DONE || in->o->is_renewal)
         return code == CTL_DONE ? check_renewal(in) : code;
-    if (in->is_configured &&
-        (is_expired(in, "cluster.pem") || is_expired(in, "server.pem")))
-        return ctl_fail(
-            in->o, CTL_FAILED,
-            "an installed certificate has expired: add --renew to replace it");
+    if (in->is_configured && (is_expired(in, "cluster.pem") || is_expired(in, "server.pem")))
+        return ctl_fail(in->o, CTL_FAILED,
+                        "an installed certificate has expired: add --renew to replace it");
     if (in->is_configured)
         return CTL_DONE;
     if (!in->o->has_no_host_check)
@@ -470,12 +444,11 @@ put_config(const struct install *in, struct bytes *out)
 {
     const struct bundle *b = &in->bundle;
     const char *etc = in->etc;
-    bytes_printf(
-        out,
-        "# Written by 'holdfastctl setup install', which never changes this file "
-        "again.\n# See holdfast.conf(5). Restart the node after you edit it.\n\n"
-        "node-id = %" PRIu64 "\ncluster-token = %s\n",
-        b->node_id, b->text[BUNDLE_CLUSTER_TOKEN]);
+    bytes_printf(out,
+                 "# Written by 'holdfastctl setup install', which never changes this file "
+                 "again.\n# See holdfast.conf(5). Restart the node after you edit it.\n\n"
+                 "node-id = %" PRIu64 "\ncluster-token = %s\n",
+                 b->node_id, b->text[BUNDLE_CLUSTER_TOKEN]);
     for (size_t i = 0; i < b->members.count; i++) {
         bytes_printf(out, "initial-cluster = %" PRIu64 "=", b->members.nodes[i].id);
         setup_put_address(b->members.nodes[i].host, b->members.nodes[i].port, out);
@@ -512,9 +485,8 @@ put_file(const struct install *in, const char *name, const char *text, bool may_
 {
     if (!may_replace && setup_exists(in->etc, name))
         return CTL_DONE;
-    return in->user != NULL
-               ? setup_write(in->o, in->etc, name, text, 0640, in->user->pw_gid)
-               : setup_write(in->o, in->etc, name, text, 0600, SETUP_OWN_GROUP);
+    return in->user != NULL ? setup_write(in->o, in->etc, name, text, 0640, in->user->pw_gid)
+                            : setup_write(in->o, in->etc, name, text, 0600, SETUP_OWN_GROUP);
 }
 
 static enum ctl_exit
@@ -548,8 +520,7 @@ write_files(struct install *in)
     if (code != CTL_DONE || is_renewal)
         return code;
     if (b->text[BUNDLE_ADMIN_KEY][0] != '\0' &&
-        (!in->is_configured ||
-         is_configured_file(in, "initial-admin-key-file", "admin.key")))
+        (!in->is_configured || is_configured_file(in, "initial-admin-key-file", "admin.key")))
         code = put_file(in, "admin.key", b->text[BUNDLE_ADMIN_KEY], false);
     if (code == CTL_DONE)
         code = setup_make_dirs(in->o, in->state, in->user != NULL ? 0700 : 0755);
@@ -601,8 +572,8 @@ wait_for_certificate(const struct install *in, const char *key, const char *pem)
     char value[PATH_MAX];
     get_config(in, key, value);
     const char *colon = strrchr(value, ':');
-    if (colon == NULL || (colon != value && strncmp(value, "0.0.0.0:", 8) != 0 &&
-                          strncmp(value, "[::]:", 5) != 0))
+    if (colon == NULL ||
+        (colon != value && strncmp(value, "0.0.0.0:", 8) != 0 && strncmp(value, "[::]:", 5) != 0))
         return CTL_DONE;
     unsigned port = (unsigned)strtoul(colon + 1, NULL, 10);
     uint64_t deadline_ms = now_monotonic_ms() + RELOAD_TIMEOUT_MS;
@@ -616,12 +587,11 @@ wait_for_certificate(const struct install *in, const char *key, const char *pem)
             (void)poll(NULL, 0, POLL_INTERVAL_MS);
     }
     X509_free(expected);
-    return is_presented
-               ? CTL_DONE
-               : ctl_fail(in->o, CTL_FAILED,
-                          "the node does not present the new certificate on port "
-                          "%u: see certificate.refused in 'journalctl -u holdfast'",
-                          port);
+    return is_presented ? CTL_DONE
+                        : ctl_fail(in->o, CTL_FAILED,
+                                   "the node does not present the new certificate on port "
+                                   "%u: see certificate.refused in 'journalctl -u holdfast'",
+                                   port);
 }
 
 /* Starts the service, and for a renewal also reloads its certificates. A renewal starts a
@@ -647,13 +617,11 @@ apply_to_service(struct install *in)
         return code;
     code = systemctl(in, "reload");
     if (code == CTL_DONE)
-        code = wait_for_certificate(in, "cluster-listen",
-                                    in->bundle.text[BUNDLE_CLUSTER_PEM]);
+        code = wait_for_certificate(in, "cluster-listen", in->bundle.text[BUNDLE_CLUSTER_PEM]);
     /* Check the server certificate on the admin port, because the other client ports
      * may be closed while the cluster has no leader. */
     if (code == CTL_DONE && is_configured_file(in, "tls-cert", "server.pem"))
-        code = wait_for_certificate(in, "admin-listen",
-                                    in->bundle.text[BUNDLE_SERVER_PEM]);
+        code = wait_for_certificate(in, "admin-listen", in->bundle.text[BUNDLE_SERVER_PEM]);
     return code;
 }
 
@@ -669,8 +637,7 @@ wait_until_ready(struct install *in)
         return;
     uint64_t deadline_ms = now_monotonic_ms() + READY_TIMEOUT_MS;
     while (!in->is_late) {
-        struct probe p =
-            setup_probe("127.0.0.1", SQS_PORT, in->bundle.text[BUNDLE_SERVER_PEM]);
+        struct probe p = setup_probe("127.0.0.1", SQS_PORT, in->bundle.text[BUNDLE_SERVER_PEM]);
         X509_free(p.cert);
         if (p.result == PROBE_ANSWERED)
             return;
@@ -701,21 +668,18 @@ put_outcome(const struct install *in, struct bytes *text)
     else if (o->is_renewal)
         bytes_put_text(text, ". Send SIGHUP to holdfastd to load them.");
     else
-        bytes_printf(text, ". Start it with: holdfastd --config %s/%s", in->etc,
-                     CONFIG_FILE);
+        bytes_printf(text, ". Start it with: holdfastd --config %s/%s", in->etc, CONFIG_FILE);
     if (in->is_configured)
         return;
     if (b->is_joining) {
-        bytes_printf(text, "\nAdd it with: holdfastctl cluster add %" PRIu64 " ",
-                     b->node_id);
+        bytes_printf(text, "\nAdd it with: holdfastctl cluster add %" PRIu64 " ", b->node_id);
         setup_put_address(b->self.host, b->self.port, text);
     } else if (in->absent.size > 0) {
         bytes_printf(text, "\nIt waits for %.*s.", (int)in->absent.size,
                      (const char *)in->absent.data);
     } else if (in->is_late) {
-        bytes_put_text(text,
-                       "\nIt is not ready yet. 'journalctl -u holdfast' shows the "
-                       "reason in the event bootstrap.waiting.");
+        bytes_put_text(text, "\nIt is not ready yet. 'journalctl -u holdfast' shows the "
+                             "reason in the event bootstrap.waiting.");
     }
 }
 

@@ -43,10 +43,7 @@ setup_exists(const char *dir, const char *name)
 }
 
 enum ctl_exit
-setup_read(const struct options *o,
-           const char *dir,
-           const char *name,
-           struct bytes *out)
+setup_read(const struct options *o, const char *dir, const char *name, struct bytes *out)
 {
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/%s", dir, name);
@@ -101,8 +98,7 @@ setup_make_dirs(const struct options *o, const char *dir, mode_t mode)
             continue;
         (void)snprintf(path, sizeof path, "%.*s", (int)size, dir);
         /* chmod() makes the result independent of the umask. */
-        if (access(path, F_OK) != 0 &&
-            (mkdir(path, mode) != 0 || chmod(path, mode) != 0))
+        if (access(path, F_OK) != 0 && (mkdir(path, mode) != 0 || chmod(path, mode) != 0))
             return ctl_fail_file(o, path);
     }
     return CTL_DONE;
@@ -116,8 +112,7 @@ setup_lock(const struct options *o, const char *dir, int *ret_fd)
         return ctl_fail_file(o, dir);
     if (flock(*ret_fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
         return ctl_fail(o, CTL_REFUSED,
-                        "another setup command is using %s: wait until it has finished",
-                        dir);
+                        "another setup command is using %s: wait until it has finished", dir);
     return CTL_DONE;
 }
 
@@ -180,8 +175,7 @@ end_child(pid_t child)
 {
     int status;
     terminate_tree(child, PROCESS_DEPTH_MAX);
-    if (!wait_for_exit(child, TERMINATE_TIMEOUT_MS, &status) &&
-        kill(child, SIGKILL) == 0)
+    if (!wait_for_exit(child, TERMINATE_TIMEOUT_MS, &status) && kill(child, SIGKILL) == 0)
         (void)wait_for_exit(child, 0, &status);
 }
 
@@ -197,8 +191,7 @@ setup_run(const char *command,
     int out = memfd_create("output", MFD_CLOEXEC);
     int status = -1;
     pid_t child = -1;
-    if (in >= 0 && out >= 0 &&
-        pwrite(in, input, strlen(input), 0) == (ssize_t)strlen(input))
+    if (in >= 0 && out >= 0 && pwrite(in, input, strlen(input), 0) == (ssize_t)strlen(input))
         child = fork();
     if (child == 0) {
         if (dup2(in, STDIN_FILENO) >= 0 && dup2(out, STDOUT_FILENO) >= 0 &&
@@ -228,8 +221,8 @@ setup_run(const char *command,
 static void
 format_address(const struct sockaddr *address, char out[SETUP_NAME_BYTES])
 {
-    socklen_t size = address->sa_family == AF_INET ? sizeof(struct sockaddr_in)
-                                                   : sizeof(struct sockaddr_in6);
+    socklen_t size =
+        address->sa_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
     if (getnameinfo(address, size, out, SETUP_NAME_BYTES, NULL, 0, NI_NUMERICHOST) != 0)
         out[0] = '\0';
 }
@@ -278,15 +271,13 @@ setup_resolve(const char *host, char ret_address[SETUP_NAME_BYTES], bool *ret_is
 bool
 setup_is_port_used(unsigned port)
 {
-    const struct sockaddr_in any = {.sin_family = AF_INET,
-                                    .sin_port = htons((uint16_t)port)};
+    const struct sockaddr_in any = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
     const int on = 1;
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return false;
     (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    bool is_used =
-        bind(fd, (const struct sockaddr *)&any, sizeof any) != 0 && errno == EADDRINUSE;
+    bool is_used = bind(fd, (const struct sockaddr *)&any, sizeof any) != 0 && errno == EADDRINUSE;
     (void)close(fd);
     return is_used;
 }
@@ -314,10 +305,8 @@ shake_hands(int fd, const char *ca_pem, uint64_t deadline_ms, struct probe *p)
     while (is_waiting) { /* Bounded by the deadline. */
         ERR_clear_error();
         int reason = SSL_get_error(ssl, SSL_connect(ssl));
-        is_waiting =
-            (reason == SSL_ERROR_WANT_READ || reason == SSL_ERROR_WANT_WRITE) &&
-            dial_wait(fd, reason == SSL_ERROR_WANT_READ ? POLLIN : POLLOUT,
-                      deadline_ms);
+        is_waiting = (reason == SSL_ERROR_WANT_READ || reason == SSL_ERROR_WANT_WRITE) &&
+                     dial_wait(fd, reason == SSL_ERROR_WANT_READ ? POLLIN : POLLOUT, deadline_ms);
     }
     p->cert = ssl != NULL ? SSL_get1_peer_certificate(ssl) : NULL;
     p->result = p->cert != NULL ? PROBE_ANSWERED : PROBE_NOT_TLS;

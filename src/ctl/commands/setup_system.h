@@ -15,10 +15,8 @@
 bool setup_exists(const char *dir, const char *name);
 /* Appends the file dir/name to out. The contents are followed by a NUL, which out->size
  * does not count. A missing file is an error. */
-enum ctl_exit setup_read(const struct options *o,
-                         const char *dir,
-                         const char *name,
-                         struct bytes *out) MUST_USE;
+enum ctl_exit
+setup_read(const struct options *o, const char *dir, const char *name, struct bytes *out) MUST_USE;
 /* Replaces the file dir/name with text, atomically and durably. */
 enum ctl_exit setup_write(const struct options *o,
                           const char *dir,
@@ -27,11 +25,9 @@ enum ctl_exit setup_write(const struct options *o,
                           mode_t mode,
                           gid_t group) MUST_USE;
 /* Creates the directory and its missing parents with the given mode. */
-enum ctl_exit
-setup_make_dirs(const struct options *o, const char *dir, mode_t mode) MUST_USE;
+enum ctl_exit setup_make_dirs(const struct options *o, const char *dir, mode_t mode) MUST_USE;
 /* Locks dir against other setup commands until the caller closes *ret_fd. */
-enum ctl_exit
-setup_lock(const struct options *o, const char *dir, int *ret_fd) MUST_USE;
+enum ctl_exit setup_lock(const struct options *o, const char *dir, int *ret_fd) MUST_USE;
 
 /* Runs a shell command with input as its standard input, and returns true if it exits
  * with status 0. Stores the last line of its standard output and standard error in
@@ -45,9 +41,8 @@ bool setup_run(const char *command,
 /* Resolves host and writes its first address to ret_address. Sets ret_is_local if any of
  * its addresses belongs to this machine. Returns NULL, or a static description of the
  * failure. */
-const char *setup_resolve(const char *host,
-                          char ret_address[SETUP_NAME_BYTES],
-                          bool *ret_is_local) MUST_USE;
+const char *
+setup_resolve(const char *host, char ret_address[SETUP_NAME_BYTES], bool *ret_is_local) MUST_USE;
 /* Returns true if another process listens on the TCP port. */
 bool setup_is_port_used(unsigned port);
 /* Returns true if the kernel provides IPv6 sockets. */

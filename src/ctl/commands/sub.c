@@ -19,8 +19,7 @@ struct sub {
 static bool
 print_message(const struct options *o, const struct holdfast_message *m)
 {
-    struct slice line =
-        o->is_json ? slice_from_text(m->frame) : slice_of(m->body, m->size);
+    struct slice line = o->is_json ? slice_from_text(m->frame) : slice_of(m->body, m->size);
     struct bytes encoded = {0};
     if (!o->is_json && m->is_binary && !o->is_binary && m->size > 0) {
         base64_encode(line, bytes_extend(&encoded, base64_encoded_size(line.size)));
@@ -44,8 +43,7 @@ message_cb(struct holdfast_message *m, void *context)
     if (s->code != CTL_DONE || interrupt_is_pending())
         return HOLDFAST_KEEP;
     if (!print_message(o, m)) {
-        s->code = ctl_fail(o, CTL_FAILED,
-                           "standard output: %s: the message is not acknowledged",
+        s->code = ctl_fail(o, CTL_FAILED, "standard output: %s: the message is not acknowledged",
                            strerror(errno));
         holdfast_stop(s->library.client);
         return HOLDFAST_KEEP;

@@ -31,19 +31,16 @@ read_task(const struct control_reply *a, struct seen *seen)
     struct json_object task;
     *seen = (struct seen){.moved = 0};
     json_object_init(&task);
-    bool is_task = a->exit == CTL_DONE &&
-                   reply_parse(slice_of(a->json.data, a->json.size), &task) &&
-                   reply_copy_text(&task, "task", seen->id, sizeof seen->id) &&
-                   reply_copy_text(&task, "state", seen->state, sizeof seen->state) &&
-                   seen->id[0] != '\0';
+    bool is_task =
+        a->exit == CTL_DONE && reply_parse(slice_of(a->json.data, a->json.size), &task) &&
+        reply_copy_text(&task, "task", seen->id, sizeof seen->id) &&
+        reply_copy_text(&task, "state", seen->state, sizeof seen->state) && seen->id[0] != '\0';
     if (is_task) {
-        (void)!reply_copy_text(&task, "waits_for", seen->waits_for,
-                               sizeof seen->waits_for);
+        (void)!reply_copy_text(&task, "waits_for", seen->waits_for, sizeof seen->waits_for);
         seen->moved = reply_u64(&task, "moved");
         seen->total = reply_u64(&task, "total");
-        seen->is_futile =
-            seen->moved == 0 && reply_u64(&task, "remaining") > 0 &&
-            slice_equal(reply_text(&task, "kind"), slice_from_text("redrive"));
+        seen->is_futile = seen->moved == 0 && reply_u64(&task, "remaining") > 0 &&
+                          slice_equal(reply_text(&task, "kind"), slice_from_text("redrive"));
     }
     json_object_fini(&task);
     return is_task;
@@ -87,13 +84,11 @@ watch(const struct options *o, struct control_reply *a)
     ctl_progress_begin(&progress, "task", PROGRESS_COUNT);
     while (code == CTL_DONE && read_task(a, &seen)) { /* Ends when the task ends. */
         if (strcmp(seen.state, "running") != 0) {
-            a->exit = strcmp(seen.state, "finished") == 0 && !seen.is_futile
-                          ? CTL_DONE
-                          : CTL_FAILED;
+            a->exit =
+                strcmp(seen.state, "finished") == 0 && !seen.is_futile ? CTL_DONE : CTL_FAILED;
             break;
         }
-        if (seen.waits_for[0] != '\0' &&
-            strcmp(seen.waits_for, reported.waits_for) != 0) {
+        if (seen.waits_for[0] != '\0' && strcmp(seen.waits_for, reported.waits_for) != 0) {
             ctl_progress_end(&progress);
             ctl_note(o, "the task is waiting for %s", seen.waits_for);
             reported = seen;

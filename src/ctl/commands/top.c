@@ -117,14 +117,12 @@ rates_of(struct top *t, const struct json_object *q)
     uint64_t received = reply_u64(q, "received_total");
     uint64_t acked = reply_u64(q, "acked_total");
     struct top_rates r = {.is_known = false};
-    if (name.size == 0 || name.size > STORED_NAME_BYTES ||
-        t->next_count == LIMIT_QUEUES)
+    if (name.size == 0 || name.size > STORED_NAME_BYTES || t->next_count == LIMIT_QUEUES)
         return r;
     struct past *now = &t->next[t->next_count++];
     *now = (struct past){.received = received, .acked = acked};
     memcpy(now->name, name.data, name.size);
-    const struct past *before =
-        bsearch(now, t->past, t->past_count, sizeof *now, compare_names);
+    const struct past *before = bsearch(now, t->past, t->past_count, sizeof *now, compare_names);
     r.is_known = before != NULL && rate(t, before->received, received, &r.in) &&
                  rate(t, before->acked, acked, &r.out);
     return r;
@@ -214,8 +212,7 @@ disk_of(const struct json_object *status, uint64_t id)
                                                  : "ok";
     json_object_init(&peer);
     while (is_leader && reply_next(&rest, &element))
-        if (json_parse(&peer, element) == JSON_IS_OBJECT &&
-            reply_u64(&peer, "id") == id)
+        if (json_parse(&peer, element) == JSON_IS_OBJECT && reply_u64(&peer, "id") == id)
             word = reply_bool(&peer, "disk_full")   ? "full"
                    : reply_bool(&peer, "disk_slow") ? "slow"
                                                     : "ok";
@@ -224,13 +221,9 @@ disk_of(const struct json_object *status, uint64_t id)
 }
 
 static void
-put_nodes(const struct top *t,
-          const struct json_object *status,
-          size_t width,
-          struct bytes *out)
+put_nodes(const struct top *t, const struct json_object *status, size_t width, struct bytes *out)
 {
-    static const char *const headers[] = {"node", "role", "up",
-                                          "lag",  "disk", "address"};
+    static const char *const headers[] = {"node", "role", "up", "lag", "disk", "address"};
     struct json_object document, m;
     struct grid g;
     struct slice element;
@@ -272,8 +265,7 @@ put_screen(struct top *t, size_t width, struct bytes *out)
     role = reply_text(&status, "role");
     bytes_printf(out, "node %llu (%.*s), leader %llu, term %llu, applied %llu",
                  (unsigned long long)reply_u64(&status, "node"), (int)role.size,
-                 (const char *)role.data,
-                 (unsigned long long)reply_u64(&status, "leader"),
+                 (const char *)role.data, (unsigned long long)reply_u64(&status, "leader"),
                  (unsigned long long)reply_u64(&status, "term"),
                  (unsigned long long)reply_u64(&status, "applied_index"));
     if (t->is_view)
@@ -414,8 +406,8 @@ ctl_top(const struct options *o, int argc, char **argv)
     (void)argv;
     t.past = mem_calloc(LIMIT_QUEUES, sizeof *t.past);
     t.next = mem_calloc(LIMIT_QUEUES, sizeof *t.next);
-    t.is_view = !o->is_json && isatty(STDOUT_FILENO) != 0 &&
-                isatty(STDIN_FILENO) != 0 && tcgetattr(STDIN_FILENO, &old) == 0;
+    t.is_view = !o->is_json && isatty(STDOUT_FILENO) != 0 && isatty(STDIN_FILENO) != 0 &&
+                tcgetattr(STDIN_FILENO, &old) == 0;
     hold_signals();
     if (t.is_view) {
         struct termios raw = old;

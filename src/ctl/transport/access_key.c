@@ -15,8 +15,7 @@ parse_json(struct slice text, struct admin_key *key)
 {
     struct json_object o;
     json_object_init(&o);
-    bool is_key = reply_parse(text, &o) &&
-                  reply_copy_text(&o, "id", key->id, sizeof key->id) &&
+    bool is_key = reply_parse(text, &o) && reply_copy_text(&o, "id", key->id, sizeof key->id) &&
                   reply_copy_text(&o, "secret", key->secret, sizeof key->secret);
     json_object_fini(&o);
     return is_key && key->id[0] != '\0' && key->secret[0] != '\0';
@@ -29,8 +28,7 @@ parse_words(const char *text, struct admin_key *key)
     char more = 0;
     if (printed != NULL)
         return sscanf(printed, " id %128s secret %128s", key->id, key->secret) == 2;
-    return sscanf(text, " %128[A-Za-z0-9_-]:%128s %c", key->id, key->secret, &more) ==
-           2;
+    return sscanf(text, " %128[A-Za-z0-9_-]:%128s %c", key->id, key->secret, &more) == 2;
 }
 
 bool
@@ -40,8 +38,7 @@ admin_key_parse(struct slice text, struct admin_key *ret_key)
     struct bytes string = {.is_secret = true};
     bytes_put_slice(&string, text);
     bytes_put_u8(&string, 0);
-    bool is_key =
-        parse_json(text, &key) || parse_words((const char *)string.data, &key);
+    bool is_key = parse_json(text, &key) || parse_words((const char *)string.data, &key);
     if (is_key)
         *ret_key = key;
     explicit_bzero(&key, sizeof key);

@@ -15,8 +15,7 @@ struct admin_key {
 bool admin_key_parse(struct slice text, struct admin_key *ret_key) MUST_USE;
 /* Reads a key from a file in any format of admin_key_parse(). On failure, prints an
  * error and returns the exit code. */
-enum ctl_exit admin_key_read(const struct options *o,
-                             const char *path,
-                             struct admin_key *ret_key) MUST_USE;
+enum ctl_exit
+admin_key_read(const struct options *o, const char *path, struct admin_key *ret_key) MUST_USE;
 
 #endif

@@ -62,8 +62,7 @@ context_is_name(const char *name)
     static const char letters[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
     size_t size = strlen(name);
-    return size > 0 && size <= NAME_MAX_BYTES && name[0] != '.' &&
-           strspn(name, letters) == size;
+    return size > 0 && size <= NAME_MAX_BYTES && name[0] != '.' && strspn(name, letters) == size;
 }
 
 static enum ctl_exit
@@ -217,15 +216,14 @@ context_load(const struct options *o, const char *name, struct context *ret_cont
         (void)snprintf(c.name, sizeof c.name, "%s", name);
     context_path(c.name, path, sizeof path);
     if (access(path, F_OK) != 0 && errno == ENOENT)
-        return ctl_fail(o, CTL_NOT_FOUND,
-                        "there is no context '%s': see 'context list'", c.name);
+        return ctl_fail(o, CTL_NOT_FOUND, "there is no context '%s': see 'context list'", c.name);
     code = read_private(o, path, &text);
     json_object_init(&parsed);
     if (code == CTL_DONE) {
         struct slice contents = slice_of(text.data, text.size);
         bool is_valid = reply_parse(contents, &parsed);
-        is_valid = is_valid && reply_copy_text(&parsed, "url", c.url, sizeof c.url) &&
-                   c.url[0] != '\0';
+        is_valid =
+            is_valid && reply_copy_text(&parsed, "url", c.url, sizeof c.url) && c.url[0] != '\0';
         is_valid = is_valid && reply_copy_text(&parsed, "ca", c.ca, sizeof c.ca);
         is_valid = is_valid && reply_copy_text(&parsed, "host", c.host, sizeof c.host);
         const struct json_member *logins = json_find(&parsed, "logins");
@@ -269,8 +267,7 @@ put_context(struct json_writer *w, const struct context *c, bool with_secrets)
         return;
     json_array_begin(w, "logins");
     for (size_t i = 0; i < LOGIN_ROLES; i++)
-        if (login_of_role(slice_of(c->logins.data, c->logins.size), login_role(i),
-                          &login))
+        if (login_of_role(slice_of(c->logins.data, c->logins.size), login_role(i), &login))
             json_put_string(w, NULL, login_role(i));
     json_array_end(w);
     explicit_bzero(&login, sizeof login);
@@ -388,8 +385,7 @@ ctl_context_list(const struct options *o, int argc, char **argv)
     json_array_begin(&w, "contexts");
     size_t count = list_names(&names);
     for (size_t i = 0; i < count; i++)
-        list_one(o, (const char *)names.data + i * (NAME_MAX_BYTES + 1), current, &w,
-                 &g);
+        list_one(o, (const char *)names.data + i * (NAME_MAX_BYTES + 1), current, &w, &g);
     json_array_end(&w);
     json_object_end(&w);
     grid_write(&g, terminal_width(STDOUT_FILENO), &text);
@@ -422,8 +418,7 @@ print_context(const struct options *o, const struct context *c)
         bytes_printf(&text, "\nkey     %s", c->key.id);
     bytes_put_text(&text, "\nlogins ");
     for (size_t i = 0; i < LOGIN_ROLES; i++)
-        if (login_of_role(slice_of(c->logins.data, c->logins.size), login_role(i),
-                          &login))
+        if (login_of_role(slice_of(c->logins.data, c->logins.size), login_role(i), &login))
             bytes_printf(&text, " %s", login_role(i));
     explicit_bzero(&login, sizeof login);
     if (c->logins.size == 0)
@@ -551,9 +546,8 @@ ctl_context_delete(const struct options *o, int argc, char **argv)
         return code;
     context_path(argv[0], path, sizeof path);
     if (unlink(path) != 0)
-        return errno == ENOENT
-                   ? ctl_fail(o, CTL_NOT_FOUND, "there is no context '%s'", argv[0])
-                   : ctl_fail_file(o, path);
+        return errno == ENOENT ? ctl_fail(o, CTL_NOT_FOUND, "there is no context '%s'", argv[0])
+                               : ctl_fail_file(o, path);
     read_current(current, sizeof current);
     dir_path("/current", path, sizeof path);
     if (strcmp(current, argv[0]) == 0 && unlink(path) != 0 && errno != ENOENT)

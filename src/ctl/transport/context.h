@@ -22,9 +22,8 @@ void context_fini(struct context *c); /* Wipes the secrets and frees the credent
 /* Loads the named context, or the current one if name is NULL. Returns CTL_NOT_FOUND
  * silently if there is no current context. Prints an error for any other failure. The
  * caller releases the result with context_fini(). */
-enum ctl_exit context_load(const struct options *o,
-                           const char *name,
-                           struct context *ret_context) MUST_USE;
+enum ctl_exit
+context_load(const struct options *o, const char *name, struct context *ret_context) MUST_USE;
 
 /* Creates or replaces the context c->name. On failure, prints an error and returns the
  * exit code. */

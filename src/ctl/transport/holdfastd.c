@@ -85,8 +85,7 @@ pass_errors(struct daemon_pipe *r)
     size_t begin = r->error_text.size;
     int fd = read_chunk(r->errors, &r->error_text);
     if (r->error_text.size > begin)
-        ctl_write(stderr,
-                  slice_of(r->error_text.data + begin, r->error_text.size - begin));
+        ctl_write(stderr, slice_of(r->error_text.data + begin, r->error_text.size - begin));
     (void)fflush(stderr);
     if (r->error_text.size > ERROR_BYTES_MAX)
         r->error_text.size = ERROR_BYTES_MAX;
@@ -104,11 +103,11 @@ save_error(const struct options *o, struct slice error_text)
         error_text.size = (size_t)(end - error_text.data);
     if (error_text.size >= sizeof begin - 1 &&
         memcmp(error_text.data, begin, sizeof begin - 1) == 0)
-        error_text = slice_of(error_text.data + sizeof begin - 1,
-                              error_text.size - (sizeof begin - 1));
+        error_text =
+            slice_of(error_text.data + sizeof begin - 1, error_text.size - (sizeof begin - 1));
     if (o->state->error[0] == '\0' && error_text.size > 0)
-        (void)snprintf(o->state->error, sizeof o->state->error, "%.*s",
-                       (int)error_text.size, (const char *)error_text.data);
+        (void)snprintf(o->state->error, sizeof o->state->error, "%.*s", (int)error_text.size,
+                       (const char *)error_text.data);
 }
 
 static enum ctl_exit
@@ -131,9 +130,7 @@ end_run(const struct options *o, struct daemon_pipe *r)
 }
 
 enum ctl_exit
-daemon_open(const struct options *o,
-            const char *const *arguments,
-            struct daemon_pipe *ret_pipe)
+daemon_open(const struct options *o, const char *const *arguments, struct daemon_pipe *ret_pipe)
 {
     int ends[2];
     int errors[2];
@@ -164,10 +161,7 @@ daemon_open(const struct options *o,
 }
 
 enum ctl_exit
-daemon_read(const struct options *o,
-            struct daemon_pipe *p,
-            struct bytes *out,
-            size_t size)
+daemon_read(const struct options *o, struct daemon_pipe *p, struct bytes *out, size_t size)
 {
     while ((p->out >= 0 || p->errors >= 0) && out->size < size) {
         struct pollfd fds[2] = {{.fd = p->out, .events = POLLIN},
@@ -215,8 +209,7 @@ save_default_error(const struct options *o, enum ctl_exit code)
         [CTL_FAILED] = "holdfastd failed",
         [CTL_USAGE] = "invalid usage or no confirmation: nothing was done",
         [CTL_NOT_FOUND] = "there is no data",
-        [CTL_EXISTS] =
-            "the data directory already contains data or is in use by a node",
+        [CTL_EXISTS] = "the data directory already contains data or is in use by a node",
     };
     if (o->state->error[0] != '\0')
         return;
@@ -237,8 +230,7 @@ daemon_command(const struct options *o, const char *const *arguments)
     while (text.size > 0 && text.data[text.size - 1] == '\n')
         text.size--;
     json_object_init(&parsed);
-    if (text.size > 0 && utf8_is_valid(text) &&
-        json_parse(&parsed, text) == JSON_IS_OBJECT)
+    if (text.size > 0 && utf8_is_valid(text) && json_parse(&parsed, text) == JSON_IS_OBJECT)
         ctl_reply(o, text, text);
     else if (code != CTL_DONE)
         save_default_error(o, code);

@@ -15,8 +15,7 @@ enum ctl_exit daemon_exec(const struct options *o, const char *const *arguments)
 /* Runs holdfastd as a child process and returns its exit code. Appends its standard
  * output to out and forwards its standard error. Returns CTL_FAILED if it cannot start
  * or is killed. */
-enum ctl_exit
-daemon_run(const struct options *o, const char *const *arguments, struct bytes *out);
+enum ctl_exit daemon_run(const struct options *o, const char *const *arguments, struct bytes *out);
 /* Delegates an entire command to holdfastd. Without --json, this calls daemon_exec().
  * With --json, it runs a child process and prints its JSON object. If there is none,
  * the error is derived from its standard error or exit code. */
@@ -24,9 +23,9 @@ enum ctl_exit daemon_command(const struct options *o, const char *const *argumen
 
 /* A holdfastd child process whose standard output is read incrementally. */
 struct daemon_pipe {
-    pid_t child; /* 0 after the process has ended. */
-    int out;     /* The pipe from the child's standard output, or -1 after it closes. */
-    int errors;  /* The pipe from the child's standard error, or -1 after it closes. */
+    pid_t child;             /* 0 after the process has ended. */
+    int out;                 /* The pipe from the child's standard output, or -1 after it closes. */
+    int errors;              /* The pipe from the child's standard error, or -1 after it closes. */
     struct bytes error_text; /* The beginning of the standard error output. */
 };
 

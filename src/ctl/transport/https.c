@@ -84,8 +84,7 @@ put_request(const struct https_target *target, struct slice line, struct bytes *
                  "Content-Type: application/json\r\nContent-Length: %zu\r\n"
                  "Authorization: Basic ",
                  target->host != NULL ? target->host : target->name, line.size);
-    base64_encode(slice_of(key.data, key.size),
-                  bytes_extend(out, base64_encoded_size(key.size)));
+    base64_encode(slice_of(key.data, key.size), bytes_extend(out, base64_encoded_size(key.size)));
     bytes_put_text(out, "\r\n\r\n");
     bytes_put_slice(out, line);
     bytes_fini(&key);
@@ -127,8 +126,7 @@ read_header(struct https *h, uint64_t deadline_ms)
             return st;
         size_t seen = h->in.size < strlen(version) ? h->in.size : strlen(version);
         end = memmem(h->in.data, h->in.size, "\r\n\r\n", 4);
-        if (memcmp(h->in.data, version, seen) != 0 ||
-            (end == NULL && h->in.size > HEADER_MAX))
+        if (memcmp(h->in.data, version, seen) != 0 || (end == NULL && h->in.size > HEADER_MAX))
             return ST_INVALID;
     }
     *end = '\0';
@@ -192,8 +190,7 @@ fail_refused(const struct options *o, struct https *h)
     struct json_object parsed;
     char error[sizeof o->state->error] = "";
     uint64_t code = CTL_DONE;
-    while (body.size < REFUSAL_MAX &&
-           https_read(h, o->timeout_secs * 1000, &body) == ST_OK)
+    while (body.size < REFUSAL_MAX && https_read(h, o->timeout_secs * 1000, &body) == ST_OK)
         ;
     json_object_init(&parsed);
     if (reply_parse(slice_of(body.data, body.size), &parsed) &&
@@ -206,11 +203,10 @@ fail_refused(const struct options *o, struct https *h)
         return fail_port(o, error);
     }
     if (h->status == 401)
-        return ctl_fail(
-            o, CTL_DENIED,
-            "%s does not accept the access key '%s': the key does not exist or the "
-            "secret is wrong (see 'key list' and 'key rotate' on a node)",
-            target->name, target->key.id);
+        return ctl_fail(o, CTL_DENIED,
+                        "%s does not accept the access key '%s': the key does not exist or the "
+                        "secret is wrong (see 'key list' and 'key rotate' on a node)",
+                        target->name, target->key.id);
     return ctl_fail(o, (enum ctl_exit)code, "%s", error);
 }
 
@@ -229,12 +225,11 @@ connect_to(const struct options *o, struct https_target *target, SSL **ret_ssl)
     };
     struct dial_address address;
     struct bytes reason = {0};
-    enum ctl_exit code =
-        exit_of_connect(connect_any_tls(&options, &reason, &address, ret_ssl));
+    enum ctl_exit code = exit_of_connect(connect_any_tls(&options, &reason, &address, ret_ssl));
     if (code == CTL_DONE)
         (void)snprintf(target->name, sizeof target->name,
-                       strchr(address.host, ':') != NULL ? "[%s]:%s" : "%s:%s",
-                       address.host, address.port);
+                       strchr(address.host, ':') != NULL ? "[%s]:%s" : "%s:%s", address.host,
+                       address.port);
     else
         (void)ctl_fail(o, code, "%.*s", (int)reason.size, (const char *)reason.data);
     bytes_fini(&reason);
@@ -257,13 +252,11 @@ https_post(const struct options *o, struct slice line, struct https **ret_https)
     if (st != ST_TIMEOUT)
         st = read_header(h, deadline_ms);
     if (st == ST_TIMEOUT)
-        code = ctl_fail(o, CTL_TIMEOUT, "%s: timed out waiting for the node",
-                        target->name);
+        code = ctl_fail(o, CTL_TIMEOUT, "%s: timed out waiting for the node", target->name);
     else if (st == ST_INVALID)
         code = fail_port(o, "its response is not HTTP/1.1");
     else if (st != ST_OK)
-        code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node closed the connection",
-                        target->name);
+        code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node closed the connection", target->name);
     else if (h->status != 200)
         code = fail_refused(o, h);
     if (code == CTL_DONE)

@@ -25,13 +25,11 @@ struct https;
 /* Connects to o->state->https, posts the line and reads the response header. Returns
  * CTL_DONE if the node accepted the command, and the caller then frees *ret_https. On
  * failure, prints an error and returns the exit code. */
-enum ctl_exit https_post(const struct options *o,
-                         struct slice line,
-                         struct https **ret_https) MUST_USE;
+enum ctl_exit
+https_post(const struct options *o, struct slice line, struct https **ret_https) MUST_USE;
 /* Appends at least one byte of the response body to out. Returns ST_TIMEOUT on a
  * timeout, or ST_CLOSED if the body or the connection has ended. */
-enum status
-https_read(struct https *h, uint64_t timeout_ms, struct bytes *out) MUST_USE;
+enum status https_read(struct https *h, uint64_t timeout_ms, struct bytes *out) MUST_USE;
 void https_free(struct https *h); /* Closes the connection and frees h. Accepts NULL. */
 
 #endif

@@ -56,8 +56,7 @@ adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
         .host = t->target.host,
         .is_copy = o->is_copy,
         /* For --reconnect 0, pass 1 ms, because libholdfast treats 0 as no timeout. */
-        .outage_timeout_ms =
-            o->reconnect_secs != 0 ? (uint32_t)o->reconnect_secs * 1000 : 1,
+        .outage_timeout_ms = o->reconnect_secs != 0 ? (uint32_t)o->reconnect_secs * 1000 : 1,
         .answer_timeout_ms = (uint32_t)o->timeout_secs * 1000,
         .grace_ms = GRACE_MS,
         .close_timeout_ms = CLOSE_MS,
@@ -112,14 +111,12 @@ library_fail(struct library *l, const struct holdfast_error *error)
     case HOLDFAST_UNCERTAIN:
         return ctl_fail(l->o, CTL_TIMEOUT, "%s", error->reason);
     case HOLDFAST_CONNECTION:
-        return ctl_fail(l->o, CTL_UNREACHABLE, "no reply to the login: %s",
-                        error->reason);
+        return ctl_fail(l->o, CTL_UNREACHABLE, "no reply to the login: %s", error->reason);
     case HOLDFAST_INVALID:
         return ctl_fail(l->o, CTL_USAGE, "%s", error->reason);
     case HOLDFAST_SYSTEM:
         return ctl_fail(l->o, CTL_FAILED, "%s", error->reason);
     default:
-        return ctl_fail_code(l->o, (uint16_t)error->code,
-                             slice_from_text(error->reason));
+        return ctl_fail_code(l->o, (uint16_t)error->code, slice_from_text(error->reason));
     }
 }

@@ -20,8 +20,7 @@ struct library {
 
 /* Connects and creates a client for role, which is "publisher" or "subscriber". On
  * failure, prints an error and returns the exit code. */
-enum ctl_exit
-library_open(struct library *l, const struct options *o, const char *role) MUST_USE;
+enum ctl_exit library_open(struct library *l, const struct options *o, const char *role) MUST_USE;
 /* Prints a library error and returns the exit code. */
 enum ctl_exit library_fail(struct library *l, const struct holdfast_error *error);
 /* Reports that the command ended during an outage, and returns the exit code. */

@@ -46,11 +46,10 @@ login_from_prompt(const struct options *o, const char *role, struct client_login
     struct ctl_state *s = o->state;
     if (s->password[0] == '\0') {
         if (isatty(STDIN_FILENO) == 0 || isatty(STDERR_FILENO) == 0)
-            return ctl_fail(
-                o, CTL_USAGE,
-                "no login for the role %s: use --key-file, --login-file, --context, "
-                "HOLDFAST_ACCESS_KEY, or HOLDFAST_USERNAME and HOLDFAST_PASSWORD",
-                role);
+            return ctl_fail(o, CTL_USAGE,
+                            "no login for the role %s: use --key-file, --login-file, --context, "
+                            "HOLDFAST_ACCESS_KEY, or HOLDFAST_USERNAME and HOLDFAST_PASSWORD",
+                            role);
         if (login->username[0] != '\0')
             (void)snprintf(s->username, sizeof s->username, "%s", login->username);
         else if (!prompt("Username", false, s->username, sizeof s->username))
@@ -80,8 +79,7 @@ find_login(const struct options *o, const char *role, struct login_target *t)
 {
     const char *username = getenv("HOLDFAST_USERNAME");
     const char *password = getenv("HOLDFAST_PASSWORD");
-    struct slice stored =
-        slice_of(t->target.context.logins.data, t->target.context.logins.size);
+    struct slice stored = slice_of(t->target.context.logins.data, t->target.context.logins.size);
     if (o->login_file != NULL)
         return login_of_file(o, o->login_file, role, &t->login);
     if (o->key_file != NULL)
@@ -123,16 +121,12 @@ login_put_target(const struct options *o, struct bytes *out)
     if (code == CTL_DONE && t.target.context.name[0] != '\0')
         bytes_printf(out, "the queue of the context %s", t.target.context.name);
     else if (code == CTL_DONE)
-        bytes_printf(out, "the queue at %s",
-                     t.target.host != NULL ? t.target.host : t.target.url);
+        bytes_printf(out, "the queue at %s", t.target.host != NULL ? t.target.host : t.target.url);
     target_fini(&t.target);
 }
 
 static enum ctl_exit
-log_in(struct wsclient *c,
-       const struct options *o,
-       const struct login_target *t,
-       const char *extra)
+log_in(struct wsclient *c, const struct options *o, const struct login_target *t, const char *extra)
 {
     struct bytes text = {.is_secret = true};
     struct json_writer w;
@@ -161,9 +155,7 @@ log_in(struct wsclient *c,
 }
 
 static enum ctl_exit
-connect_to(const struct options *o,
-           struct login_target *t,
-           struct wsclient **ret_client)
+connect_to(const struct options *o, struct login_target *t, struct wsclient **ret_client)
 {
     struct bytes reason = {0};
     const struct connect_options options = {
@@ -183,16 +175,14 @@ connect_to(const struct options *o,
         return ctl_fail(o, CTL_USAGE, "%s", error.reason);
     enum status st = connect_any(&options, &reason, ret_client);
     if (st != ST_OK)
-        code = ctl_fail(o, exit_of_connect(st), "%.*s", (int)reason.size,
-                        (const char *)reason.data);
+        code =
+            ctl_fail(o, exit_of_connect(st), "%.*s", (int)reason.size, (const char *)reason.data);
     bytes_fini(&reason);
     return code;
 }
 
 enum ctl_exit
-login_dial(const struct options *o,
-           struct login_target *t,
-           struct wsclient **ret_client)
+login_dial(const struct options *o, struct login_target *t, struct wsclient **ret_client)
 {
     enum ctl_exit code = find_target(o, t);
     if (code == CTL_DONE)

@@ -33,9 +33,8 @@ enum ctl_exit login_connect(const struct options *o,
 /* Finds the credentials and connects like login_connect(), but does not send the login
  * request. On entry, t must be zero except for role. Call login_target_fini()
  * afterwards, also on failure. */
-enum ctl_exit login_dial(const struct options *o,
-                         struct login_target *t,
-                         struct wsclient **ret_client) MUST_USE;
+enum ctl_exit
+login_dial(const struct options *o, struct login_target *t, struct wsclient **ret_client) MUST_USE;
 
 /* Releases the target and wipes the credentials. */
 void login_target_fini(struct login_target *t);

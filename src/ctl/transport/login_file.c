@@ -53,8 +53,7 @@ find_in_login(struct slice role, struct slice text, struct bytes *reason)
             bytes_printf(reason,
                          "the login of the %.*s has the unknown field '%.*s': use "
                          "username and password",
-                         (int)role.size, (const char *)role.data,
-                         (int)o.members[i].key.size,
+                         (int)role.size, (const char *)role.data, (int)o.members[i].key.size,
                          (const char *)o.members[i].key.data);
     find_missing(role, &o, reason);
     json_object_fini(&o);
@@ -71,8 +70,7 @@ find_fault(struct slice text, struct bytes *reason)
     json_object_init(&o);
     json_object_init(&inner);
     const struct json_object *logins = &o;
-    const struct json_member *m =
-        reply_parse(text, &o) ? json_find(&o, "logins") : NULL;
+    const struct json_member *m = reply_parse(text, &o) ? json_find(&o, "logins") : NULL;
     if (m != NULL && reply_parse(m->value, &inner))
         logins = &inner;
     for (size_t i = 0; i < logins->count && reason->size == 0; i++) {
@@ -82,8 +80,7 @@ find_fault(struct slice text, struct bytes *reason)
         if (is_role(m->key))
             find_in_login(m->key, m->value, reason);
         else
-            bytes_printf(reason,
-                         "'%.*s' is not a role: use publisher, subscriber or admin",
+            bytes_printf(reason, "'%.*s' is not a role: use publisher, subscriber or admin",
                          (int)m->key.size, (const char *)m->key.data);
     }
     /* The file may contain a single login at the top level. */
@@ -122,8 +119,8 @@ read_file(const struct options *o, const char *path, struct bytes *out)
                         "create' or 'login rotate'",
                         path);
     else if (find_fault(slice_of(out->data, out->size), &reason))
-        code = ctl_fail(o, CTL_FAILED, "%s: %.*s", path, (int)reason.size,
-                        (const char *)reason.data);
+        code =
+            ctl_fail(o, CTL_FAILED, "%s: %.*s", path, (int)reason.size, (const char *)reason.data);
     bytes_fini(&reason);
     return code;
 }
@@ -160,8 +157,8 @@ login_merge_file(const struct options *o, const char *path, struct bytes *logins
     struct bytes text = {0};
     struct bytes merged = {.is_secret = true};
     enum ctl_exit code = read_file(o, path, &text);
-    if (code == CTL_DONE && !merge(slice_of(text.data, text.size),
-                                   slice_of(logins->data, logins->size), &merged))
+    if (code == CTL_DONE &&
+        !merge(slice_of(text.data, text.size), slice_of(logins->data, logins->size), &merged))
         code = ctl_fail(o, CTL_USAGE, "%s: the file contains no login", path);
     if (code == CTL_DONE) {
         bytes_fini(logins);
@@ -185,9 +182,9 @@ login_of_file(const struct options *o,
     struct slice contents = slice_of(text.data, text.size);
     if (code == CTL_DONE && !login_of_role(contents, role, ret_login)) {
         put_roles(contents, &roles);
-        code = ctl_fail(o, CTL_USAGE, "%s: no login for the role %s in the file%s%.*s",
-                        path, role, roles.size > 0 ? ", only for " : "",
-                        (int)roles.size, (const char *)roles.data);
+        code = ctl_fail(o, CTL_USAGE, "%s: no login for the role %s in the file%s%.*s", path, role,
+                        roles.size > 0 ? ", only for " : "", (int)roles.size,
+                        (const char *)roles.data);
     }
     bytes_fini(&roles);
     bytes_fini(&text);

@@ -9,9 +9,8 @@
 /* Merges a file's credentials into logins, which is empty or a JSON object keyed by
  * role. Roles that the file lacks are preserved. On failure, prints an error and
  * returns the exit code. logins is unchanged in that case. */
-enum ctl_exit login_merge_file(const struct options *o,
-                               const char *path,
-                               struct bytes *logins) MUST_USE;
+enum ctl_exit
+login_merge_file(const struct options *o, const char *path, struct bytes *logins) MUST_USE;
 /* Reads the credentials for one role from a file. On failure, prints an error and
  * returns the exit code. */
 enum ctl_exit login_of_file(const struct options *o,

@@ -42,11 +42,10 @@ login_of_role(struct slice text, const char *role, struct client_login *ret_logi
     if (!fields_parse(&f, text))
         return false;
     (void)descend(&f, "logins");
-    bool is_valid =
-        (descend(&f, role) || is_of_role(&f, role)) &&
-        fields_copy(&f, "username", login.username, sizeof login.username) &&
-        fields_copy(&f, "password", login.password, sizeof login.password) &&
-        login.username[0] != '\0';
+    bool is_valid = (descend(&f, role) || is_of_role(&f, role)) &&
+                    fields_copy(&f, "username", login.username, sizeof login.username) &&
+                    fields_copy(&f, "password", login.password, sizeof login.password) &&
+                    login.username[0] != '\0';
     if (is_valid)
         *ret_login = login;
     explicit_bzero(&login, sizeof login);
@@ -122,7 +121,5 @@ login_read_file(const char *path, struct bytes *out)
     if (st != ST_OK)
         return st == ST_IO ? ST_IO : ST_INVALID;
     struct slice text = slice_of(out->data, out->size);
-    return fields_parse(&f, text) || (utf8_is_valid(text) && read_lines(out))
-               ? ST_OK
-               : ST_INVALID;
+    return fields_parse(&f, text) || (utf8_is_valid(text) && read_lines(out)) ? ST_OK : ST_INVALID;
 }

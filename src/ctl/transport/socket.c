@@ -63,15 +63,13 @@ static void
 consume_progress(struct bytes *reply, struct progress *progress)
 {
     const uint8_t *end;
-    while (control_is_progress(reply) &&
-           (end = memchr(reply->data, '\n', reply->size)) != NULL) {
+    while (control_is_progress(reply) && (end = memchr(reply->data, '\n', reply->size)) != NULL) {
         size_t size = (size_t)(end + 1 - reply->data);
         struct json_object o;
         json_object_init(&o);
         if (reply_parse(slice_of(reply->data, size), &o) &&
             reply_parse(json_find(&o, "progress")->value, &o))
-            ctl_progress_update(progress, reply_u64(&o, "bytes"),
-                                reply_u64(&o, "total_bytes"));
+            ctl_progress_update(progress, reply_u64(&o, "bytes"), reply_u64(&o, "total_bytes"));
         json_object_fini(&o);
         reply->size -= size;
         memmove(reply->data, end + 1, reply->size);
@@ -111,8 +109,7 @@ receive_reply(const struct options *o,
               struct bytes *reply)
 {
     while (reply->size == 0 || reply->data[reply->size - 1] != '\n') {
-        enum status st =
-            reply->size > REPLY_MAX ? ST_CLOSED : control_read(o, call, reply);
+        enum status st = reply->size > REPLY_MAX ? ST_CLOSED : control_read(o, call, reply);
         if (st != ST_OK)
             return st;
         consume_progress(reply, progress);
@@ -138,15 +135,14 @@ control_read_reply(struct slice line, struct control_reply *a)
         const struct json_member *exit = json_find(&parsed, "exit");
         const struct json_member *json = json_find(&parsed, "json");
         const struct json_member *words = json_find(&parsed, "text");
-        if (exit != NULL && json_integer(exit->value, &code) == ST_OK &&
-            words != NULL && json_unescape(words->value, &a->text) == ST_OK) {
+        if (exit != NULL && json_integer(exit->value, &code) == ST_OK && words != NULL &&
+            json_unescape(words->value, &a->text) == ST_OK) {
             a->exit = (enum ctl_exit)code;
             if (json != NULL)
                 bytes_put_slice(&a->json, json->value);
             const struct json_member *stream = json_find(&parsed, "stream");
             int64_t bytes = 0;
-            a->has_stream =
-                stream != NULL && json_integer(stream->value, &bytes) == ST_OK;
+            a->has_stream = stream != NULL && json_integer(stream->value, &bytes) == ST_OK;
             a->stream_bytes = (uint64_t)bytes;
             st = ST_OK;
         }
@@ -167,8 +163,7 @@ put_options(const struct options *o, struct json_writer *w)
         (void)snprintf(text, sizeof text, "--%s", info->name);
         json_put_string(w, NULL, text);
         if (info->type == TYPE_NUMBER) {
-            (void)snprintf(text, sizeof text, "%llu",
-                           (unsigned long long)option_number(o, i));
+            (void)snprintf(text, sizeof text, "%llu", (unsigned long long)option_number(o, i));
             json_put_string(w, NULL, text);
         } else if (info->type != TYPE_FLAG) {
             json_put_string(w, NULL, option_text(o, i));
@@ -177,10 +172,7 @@ put_options(const struct options *o, struct json_writer *w)
 }
 
 static void
-put_request(const struct options *o,
-            int argc,
-            const char *const *argv,
-            struct bytes *out)
+put_request(const struct options *o, int argc, const char *const *argv, struct bytes *out)
 {
     struct json_writer w;
     json_write_begin(&w, out);
@@ -230,9 +222,7 @@ refuse_socket(const struct options *o, const char *path)
 }
 
 static enum ctl_exit
-send_to_socket(const struct options *o,
-               const struct bytes *request,
-               struct control_call *ret_call)
+send_to_socket(const struct options *o, const struct bytes *request, struct control_call *ret_call)
 {
     const char *path = socket_path(o);
     int fd = dial(path);
@@ -257,10 +247,9 @@ control_begin(const struct options *o,
         if (!utf8_is_valid(slice_from_text(argv[i])))
             return ctl_fail(o, CTL_USAGE, "argument %d is not UTF-8 text", i + 1);
     put_request(o, argc, argv, &request);
-    enum ctl_exit code =
-        o->state->https != NULL
-            ? https_post(o, slice_of(request.data, request.size), &ret_call->https)
-            : send_to_socket(o, &request, ret_call);
+    enum ctl_exit code = o->state->https != NULL
+                             ? https_post(o, slice_of(request.data, request.size), &ret_call->https)
+                             : send_to_socket(o, &request, ret_call);
     bytes_fini(&request);
     return code;
 }
@@ -317,11 +306,9 @@ control_print(const struct options *o, const struct control_reply *a)
                         "this node or the leader runs an older version that does not "
                         "support this command: upgrade all nodes first");
     if (a->exit != CTL_DONE)
-        (void)ctl_fail(o, a->exit, "%.*s", (int)a->text.size,
-                       (const char *)a->text.data);
+        (void)ctl_fail(o, a->exit, "%.*s", (int)a->text.size, (const char *)a->text.data);
     if (a->exit == CTL_DONE || (o->is_json && a->json.size > 0))
-        ctl_reply(o, slice_of(a->json.data, a->json.size),
-                  slice_of(a->text.data, a->text.size));
+        ctl_reply(o, slice_of(a->json.data, a->json.size), slice_of(a->text.data, a->text.size));
     return a->exit;
 }
 

@@ -42,9 +42,8 @@ enum ctl_exit control_begin(const struct options *o,
                             struct control_call *ret_call) MUST_USE;
 /* Appends the next bytes from the node to out. Returns ST_TIMEOUT after --timeout plus
  * one second, or ST_CLOSED if the connection has ended. */
-enum status control_read(const struct options *o,
-                         struct control_call *call,
-                         struct bytes *out) MUST_USE;
+enum status
+control_read(const struct options *o, struct control_call *call, struct bytes *out) MUST_USE;
 
 /* Closes the connection, if there is one, and zeroes call. */
 void control_end(struct control_call *call);
@@ -53,8 +52,7 @@ bool control_is_progress(const struct bytes *b);
 /* Parses a reply line into a. Returns ST_INVALID if it is malformed. */
 enum status control_read_reply(struct slice line, struct control_reply *a) MUST_USE;
 /* Sends a request, prints the reply and returns the exit code. */
-enum ctl_exit
-ctl_control(const struct options *o, int argc, const char *const *argv) MUST_USE;
+enum ctl_exit ctl_control(const struct options *o, int argc, const char *const *argv) MUST_USE;
 /* Prints a reply and returns its exit code. */
 enum ctl_exit control_print(const struct options *o, const struct control_reply *a);
 

@@ -62,14 +62,11 @@ target_check(const struct options *o, const struct target *target)
 bool
 target_has_key(const struct target *target)
 {
-    return target->context.key.id[0] != '\0' ||
-           or_null(getenv("HOLDFAST_ACCESS_KEY")) != NULL;
+    return target->context.key.id[0] != '\0' || or_null(getenv("HOLDFAST_ACCESS_KEY")) != NULL;
 }
 
 enum ctl_exit
-target_find_key(const struct options *o,
-                const struct target *target,
-                struct admin_key *ret_key)
+target_find_key(const struct options *o, const struct target *target, struct admin_key *ret_key)
 {
     const char *variable = or_null(getenv("HOLDFAST_ACCESS_KEY"));
     if (o->key_file != NULL)
@@ -79,23 +76,18 @@ target_find_key(const struct options *o,
         return CTL_DONE;
     }
     if (variable == NULL)
-        return ctl_fail(
-            o, CTL_USAGE,
-            "an admin port requires an access key: use --key-file, --context or "
-            "HOLDFAST_ACCESS_KEY (create a key with 'key create' on a node)");
-    if (!admin_key_parse(slice_from_text(variable), ret_key))
         return ctl_fail(o, CTL_USAGE,
-                        "HOLDFAST_ACCESS_KEY must have the form ID:SECRET");
+                        "an admin port requires an access key: use --key-file, --context or "
+                        "HOLDFAST_ACCESS_KEY (create a key with 'key create' on a node)");
+    if (!admin_key_parse(slice_from_text(variable), ret_key))
+        return ctl_fail(o, CTL_USAGE, "HOLDFAST_ACCESS_KEY must have the form ID:SECRET");
     return CTL_DONE;
 }
 
 enum ctl_exit
-target_get_https(const struct options *o,
-                 const struct target *target,
-                 struct https_target *https)
+target_get_https(const struct options *o, const struct target *target, struct https_target *https)
 {
-    *https = (struct https_target){
-        .urls = target->url, .ca = target->ca, .host = target->host};
+    *https = (struct https_target){.urls = target->url, .ca = target->ca, .host = target->host};
     enum ctl_exit code = target_check(o, target);
     return code == CTL_DONE ? target_find_key(o, target, &https->key) : code;
 }

@@ -27,8 +27,7 @@ void target_prefer_admin_port(const struct options *o, struct target *target);
 void target_fini(struct target *target);
 /* Checks that the URLs are well formed and the CA file is readable. On failure, prints
  * an error and returns the exit code. */
-enum ctl_exit target_check(const struct options *o,
-                           const struct target *target) MUST_USE;
+enum ctl_exit target_check(const struct options *o, const struct target *target) MUST_USE;
 /* Returns true if the target's context or the environment has an access key. */
 bool target_has_key(const struct target *target);
 /* Finds the access key in the same order as target_find(). On failure, prints an error

@@ -147,11 +147,9 @@ create_conn(struct arrival *a)
     c->pool = a->pool;
     c->admission = a->admission;
     c->timer.cb = on_timer;
-    int result = event_assign(&c->read_event, w->base, c->fd, EV_READ | EV_PERSIST,
-                              on_readable, c);
+    int result = event_assign(&c->read_event, w->base, c->fd, EV_READ | EV_PERSIST, on_readable, c);
     assert(result == 0);
-    result = event_assign(&c->write_event, w->base, c->fd, EV_WRITE | EV_PERSIST,
-                          on_writable, c);
+    result = event_assign(&c->write_event, w->base, c->fd, EV_WRITE | EV_PERSIST, on_writable, c);
     assert(result == 0);
     /* admission_own() fails only for an evicted connection, and route_arrival() has
      * already checked that this one was not evicted. */

@@ -134,8 +134,7 @@ conn_sniff(struct conn *c)
     bool may_upgrade = header.size > 0 && first == header.data[0];
     if (may_upgrade && !read_up_to(c, header.size))
         return;
-    bool is_upgrade =
-        may_upgrade && memcmp(c->rest.data, header.data, header.size) == 0;
+    bool is_upgrade = may_upgrade && memcmp(c->rest.data, header.data, header.size) == 0;
     bool is_wanted = c->listener->is_plain || first == TLS_HANDSHAKE_BYTE || is_upgrade;
     if (!is_wanted)
         refuse_plain(c, (uint8_t)first);
@@ -159,9 +158,8 @@ report_rejected_certificate(struct conn *c)
         return;
     socket_peer_text(c->fd, c->stream.peer_address);
     c->stream.ops->auth_failed(
-        &c->stream,
-        &(struct auth_failure){.protocol = AUTH_AMQP,
-                               .reason = X509_verify_cert_error_string(result)});
+        &c->stream, &(struct auth_failure){.protocol = AUTH_AMQP,
+                                           .reason = X509_verify_cert_error_string(result)});
 }
 
 static void
@@ -186,8 +184,8 @@ shake_hands(struct conn *c)
         break;
     default:
         report_rejected_certificate(c);
-        conn_drop(c, c->pace.is_over ? "too many TLS records without data"
-                                     : "TLS handshake failed");
+        conn_drop(c,
+                  c->pace.is_over ? "too many TLS records without data" : "TLS handshake failed");
         break;
     }
 }

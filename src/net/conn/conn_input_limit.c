@@ -77,8 +77,7 @@ conn_join_wait_list(struct conn *c)
     if (list_is_linked(&c->in_wait_list))
         return;
     if (list_is_empty(&w->budget.input_waiters))
-        timers_set(&w->timers, &w->budget.wait_timer,
-                   worker_now_ms(w) + POLL_INTERVAL_MS);
+        timers_set(&w->timers, &w->budget.wait_timer, worker_now_ms(w) + POLL_INTERVAL_MS);
     waiters_add(&w->budget.input_waiters, &c->tenant->input_waiters, &c->in_wait_list);
 }
 
@@ -88,8 +87,7 @@ find_smallest_waiter(const struct thread_budget *s)
 {
     struct budget_tenant *smallest = NULL;
     LIST_FOREACH (node, &s->input_waiters) {
-        struct budget_tenant *t =
-            CONTAINER_OF(node, struct budget_tenant, input_waiters.in_budget);
+        struct budget_tenant *t = CONTAINER_OF(node, struct budget_tenant, input_waiters.in_budget);
         if (smallest == NULL || t->pending_bytes < smallest->pending_bytes)
             smallest = t;
     }
@@ -104,8 +102,8 @@ conn_wake_wait_list(struct worker *w)
         struct budget_tenant *t = s->smallest_waiter = find_smallest_waiter(s);
         if (t == NULL)
             return;
-        struct conn *c = CONTAINER_OF(list_first(&t->input_waiters.conns), struct conn,
-                                      in_wait_list);
+        struct conn *c =
+            CONTAINER_OF(list_first(&t->input_waiters.conns), struct conn, in_wait_list);
         if (!budget_has_capacity(s, t, c->wanted_bytes))
             return;
         if (conn_is_drained(c))
@@ -124,8 +122,8 @@ is_too_slow(const struct conn *c, uint64_t now_ms)
     /* While the server has paused reading, the client is at fault only if it caused the
      * pause by not reading its output. */
     if (c->is_stalled)
-        return c->is_blocked && c->stream.pending_requests == 0 &&
-               !conn_is_drained(c) && now_ms >= c->stalled_ms + SILENT_MAX_MS;
+        return c->is_blocked && c->stream.pending_requests == 0 && !conn_is_drained(c) &&
+               now_ms >= c->stalled_ms + SILENT_MAX_MS;
     return now_ms >= c->stream.active_ms + SILENT_MAX_MS ||
            now_ms >= c->stream.partial.since_ms + enough_ms;
 }

@@ -34,8 +34,8 @@ conn_update_output_bytes(struct conn *c)
 {
     size_t size = c->stream.state == NULL ? 0 : c->stream.stored_bytes;
     if (c->is_blocked && c->state != CONN_DEAD)
-        size += BLOCKED_BYTES + output_memory_bytes(&c->stream.out) +
-                c->backlog.memory_bytes + unparsed_bytes(c);
+        size += BLOCKED_BYTES + output_memory_bytes(&c->stream.out) + c->backlog.memory_bytes +
+                unparsed_bytes(c);
     c->worker->budget.pending_output_bytes += size - c->output_bytes;
     c->tenant->output_bytes += size - c->output_bytes;
     c->output_bytes = size;
@@ -46,8 +46,7 @@ conn_drop_slow(struct conn *c, const char *reason)
 {
     c->worker->counts.dropped_slow_total++;
     log_limited(LOG_INFO, "client.slow", "conn=%llu unsent=%zu reason=%s",
-                (unsigned long long)c->stream.number, conn_pending_output_bytes(c),
-                reason);
+                (unsigned long long)c->stream.number, conn_pending_output_bytes(c), reason);
     conn_drop(c, "reads too slowly");
     /* The budget no longer counts the buffer, so it must not remain until the iteration ends. */
     output_discard(&c->stream.out);
@@ -63,8 +62,7 @@ struct victims {
 static bool
 is_victim(const struct conn *c, const struct victims *v)
 {
-    return c->last_write_ms <= v->since_ms &&
-           c->tenant->output_bytes >= v->tenant_min_bytes;
+    return c->last_write_ms <= v->since_ms && c->tenant->output_bytes >= v->tenant_min_bytes;
 }
 
 uint64_t
@@ -72,9 +70,8 @@ conn_largest_tenant_output(const struct thread_budget *s)
 {
     uint64_t max = 0;
     LIST_FOREACH (node, &s->tenants)
-        max = max_u64(
-            max,
-            CONTAINER_OF(node, const struct budget_tenant, in_tenants)->output_bytes);
+        max =
+            max_u64(max, CONTAINER_OF(node, const struct budget_tenant, in_tenants)->output_bytes);
     return max;
 }
 
@@ -101,9 +98,8 @@ drop_largest(struct worker *w, uint64_t max_bytes, size_t min, const struct vict
         if (w->budget.pending_output_bytes <= max_bytes)
             return;
         if (c->output_bytes >= min && is_victim(c, v))
-            conn_drop_slow(
-                c,
-                "\"the output budget is exhausted, closing the largest connections\"");
+            conn_drop_slow(c,
+                           "\"the output budget is exhausted, closing the largest connections\"");
     }
 }
 

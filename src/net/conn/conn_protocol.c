@@ -80,8 +80,7 @@ conn_parse(struct conn *c, uint8_t *data, size_t size)
     uint64_t since_ms = s->partial.since_ms;
     uint32_t pending = s->pending_requests;
     size_t used = c->listener->protocol->parse(s, data, size);
-    bool is_another =
-        s->pending_requests != pending || s->partial.max_bytes > c->reserved_bytes;
+    bool is_another = s->pending_requests != pending || s->partial.max_bytes > c->reserved_bytes;
     if (s->partial.max_bytes == 0 || (is_another && !s->partial.continues))
         /* The long message was discarded or now counts as a pending request. */
         conn_release_input(c);
@@ -225,8 +224,7 @@ log_in(struct stream *s, struct request *r)
         c->login_ms = worker_now_ms(c->worker);
     /* Before authentication, the login's memory is charged to the source address
      * (net/preauth.h) and not to the request budget. */
-    stream_send_request(s, r, s->is_authenticated ? sizeof(*r->login) : 0,
-                        LOGIN_REPLY_BYTES);
+    stream_send_request(s, r, s->is_authenticated ? sizeof(*r->login) : 0, LOGIN_REPLY_BYTES);
     return login;
 }
 
@@ -276,7 +274,6 @@ const struct stream_ops *
 conn_stream_ops(void)
 {
     static const struct stream_ops calls = {
-        find_queue,           log_in,     log_out, peer_name, may_copy, admit,
-        tenant_pending_bytes, auth_failed};
+        find_queue, log_in, log_out, peer_name, may_copy, admit, tenant_pending_bytes, auth_failed};
     return &calls;
 }

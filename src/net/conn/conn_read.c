@@ -163,8 +163,7 @@ read_record(struct conn *c, uint8_t *out, size_t capacity, const char **ret_end)
         *ret_end = END_OF_STREAM;
         break;
     default:
-        *ret_end =
-            c->pace.is_over ? "too many TLS records without data" : "read failed";
+        *ret_end = c->pace.is_over ? "too many TLS records without data" : "read failed";
         break;
     }
     return 0;
@@ -189,14 +188,11 @@ static size_t
 fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
 {
     size_t size = 0;
-    unsigned max =
-        budget_is_free(&c->worker->budget, c->tenant) && !has_read_much(c->worker)
-            ? RECORDS_A_READ
-            : 1;
-    for (unsigned i = 0; i < max && size + OUTPUT_RECORD_BYTES <= WORKER_BUFFER_BYTES;
-         i++) {
-        size_t got =
-            read_record(c, c->worker->buffer + size, OUTPUT_RECORD_BYTES, ret_end);
+    unsigned max = budget_is_free(&c->worker->budget, c->tenant) && !has_read_much(c->worker)
+                       ? RECORDS_A_READ
+                       : 1;
+    for (unsigned i = 0; i < max && size + OUTPUT_RECORD_BYTES <= WORKER_BUFFER_BYTES; i++) {
+        size_t got = read_record(c, c->worker->buffer + size, OUTPUT_RECORD_BYTES, ret_end);
         size += got;
         /* After a small read, assume that the socket is empty. This saves a system
          * call. */
@@ -227,8 +223,7 @@ end_of_input(struct conn *c, const char *cause)
          * end of the stream again. */
         return;
     /* Reply with close_notify if that does not block. Queued output is discarded. */
-    if (!c->is_blocked && c->ssl != NULL &&
-        (SSL_get_shutdown(c->ssl) & SSL_RECEIVED_SHUTDOWN) != 0)
+    if (!c->is_blocked && c->ssl != NULL && (SSL_get_shutdown(c->ssl) & SSL_RECEIVED_SHUTDOWN) != 0)
         (void)SSL_shutdown(c->ssl);
     conn_drop(c, cause);
 }

@@ -16,8 +16,7 @@
  * therefore never delay the requests of other clients. */
 #include "net/conn/conn_steps.h"
 
-#define BUDGET_DIVISOR                                                                 \
-    8 /* One tenant's reservations take at most an eighth of the budget. */
+#define BUDGET_DIVISOR 8 /* One tenant's reservations take at most an eighth of the budget. */
 
 void
 conn_request_reservation(struct conn *c)
@@ -31,9 +30,7 @@ conn_request_reservation(struct conn *c)
 /* Returns true if size_bytes can be reserved for a reply to the tenant. The tenant's first
  * reservation may exceed the limit, so that a small budget cannot block a request forever. */
 static bool
-can_reserve(const struct thread_budget *s,
-            const struct budget_tenant *t,
-            size_t size_bytes)
+can_reserve(const struct thread_budget *s, const struct budget_tenant *t, size_t size_bytes)
 {
     uint64_t load = budget_load(s->reserved_reply_bytes, t->reserved_reply_bytes);
     return load + (t->reserved_reply_bytes == 0 ? 0 : size_bytes) <=
@@ -45,8 +42,8 @@ static bool
 grant(struct worker *w, struct budget_tenant *t)
 {
     struct thread_budget *s = &w->budget;
-    struct conn *c = CONTAINER_OF(list_first(&t->reply_waiters.conns), struct conn,
-                                  in_reply_waiters);
+    struct conn *c =
+        CONTAINER_OF(list_first(&t->reply_waiters.conns), struct conn, in_reply_waiters);
     if (!can_reserve(s, t, c->stream.large_reply_bytes))
         return false;
     waiters_remove(&t->reply_waiters, &c->in_reply_waiters);
@@ -72,8 +69,7 @@ conn_grant_reservations(struct worker *w)
      * waiting connection. */
     while (node != &tenants->head) {
         struct list_node *previous = node->prev;
-        if (!grant(w,
-                   CONTAINER_OF(node, struct budget_tenant, reply_waiters.in_budget))) {
+        if (!grant(w, CONTAINER_OF(node, struct budget_tenant, reply_waiters.in_budget))) {
             previous = node;
         } else if (list_is_linked(node)) {
             list_remove(node);

@@ -29,8 +29,8 @@ timeout_ms(const struct conn *c)
 static void
 schedule_check(struct conn *c, uint64_t now_ms)
 {
-    c->silence_check_ms = min_u64(c->silent_since_ms + timeout_ms(c),
-                                  now_ms + timeout_ms(c) / CHECKS_PER_TIMEOUT);
+    c->silence_check_ms =
+        min_u64(c->silent_since_ms + timeout_ms(c), now_ms + timeout_ms(c) / CHECKS_PER_TIMEOUT);
 }
 
 void
@@ -55,8 +55,7 @@ is_paused_by_node(const struct conn *c)
 static void
 time_out(struct conn *c)
 {
-    log_limited(LOG_WARN, "consumer.timed_out",
-                "conn=%llu address=%s queue=%s timeout_secs=%u",
+    log_limited(LOG_WARN, "consumer.timed_out", "conn=%llu address=%s queue=%s timeout_secs=%u",
                 (unsigned long long)c->stream.number, c->stream.peer_address,
                 log_quote(c->queue == NULL ? "" : c->queue->name),
                 (unsigned)c->stream.consumer_timeout_secs);
@@ -70,8 +69,7 @@ conn_check_silence(struct conn *c)
 {
     uint64_t now_ms = worker_now_ms(c->worker);
     uint64_t late_ms = now_ms - c->silence_check_ms;
-    uint64_t received_ms =
-        is_paused_by_node(c) ? now_ms : socket_last_received_ms(c->fd);
+    uint64_t received_ms = is_paused_by_node(c) ? now_ms : socket_last_received_ms(c->fd);
     c->silent_since_ms = max_u64(c->silent_since_ms + late_ms, received_ms);
     if (now_ms >= c->silent_since_ms + timeout_ms(c))
         time_out(c);

@@ -152,8 +152,8 @@ login_deadline(const struct conn *c)
     const struct queue_cache *d = &c->worker->shared->queue_cache;
     if (c->state >= CONN_OPEN)
         return UINT64_MAX;
-    uint64_t secs = limit_load(c->queue == NULL ? &d->longest_login_secs
-                                                : &c->queue->login_timeout_secs);
+    uint64_t secs =
+        limit_load(c->queue == NULL ? &d->longest_login_secs : &c->queue->login_timeout_secs);
     uint64_t at = c->accepted_ms + secs * MS_A_SECOND;
     /* A login that arrived in time gets its reply, even if verification is slow. */
     uint64_t reply = c->login_ms + LIMIT_LOGIN_REPLY_MS;
@@ -171,8 +171,8 @@ message_deadline(const struct conn *c)
 {
     if (c->stream.partial.since_ms == 0 || c->is_stalled)
         return UINT64_MAX;
-    uint64_t secs = c->queue == NULL ? CONN_NO_QUEUE_SECS
-                                     : limit_load(&c->queue->message_timeout_secs);
+    uint64_t secs =
+        c->queue == NULL ? CONN_NO_QUEUE_SECS : limit_load(&c->queue->message_timeout_secs);
     return c->stream.partial.since_ms + secs * MS_A_SECOND;
 }
 
@@ -294,8 +294,7 @@ conn_leave_wait_list(struct conn *c)
 static bool
 is_within_budget(const struct conn *c)
 {
-    return c->stream.pending_bytes == 0 ||
-           budget_is_free(&c->worker->budget, c->tenant);
+    return c->stream.pending_bytes == 0 || budget_is_free(&c->worker->budget, c->tenant);
 }
 
 bool
@@ -339,8 +338,7 @@ conn_is_over_limit(struct conn *c)
     size_t waiting = c->backlog.output_bytes;
     c->stream.expected_bytes_max = waiting < max ? max - waiting + grown : 0;
     if (budget_has_much_output(&c->worker->budget, c->tenant)) {
-        size_t exempt =
-            conn_unsent_bytes(c) - output_bytes_after_deliveries(&c->stream.out);
+        size_t exempt = conn_unsent_bytes(c) - output_bytes_after_deliveries(&c->stream.out);
         c->stream.expected_bytes_max =
             min_u64(c->stream.expected_bytes_max, UNREAD_MAX_BYTES + exempt);
     }
@@ -450,8 +448,7 @@ conn_finish(struct conn *c, enum ending ending)
     assert(c->state < CONN_FLUSH);
     if (ending == ENDING_NO_MEMORY) {
         log_limited(LOG_ERROR, "client.memory", "conn=%llu reason=%s",
-                    (unsigned long long)c->stream.number,
-                    "\"no memory for a request, closing\"");
+                    (unsigned long long)c->stream.number, "\"no memory for a request, closing\"");
         ending = ENDING_SILENT;
     }
     if (c->stream.close_detail != NULL)
@@ -463,8 +460,7 @@ conn_finish(struct conn *c, enum ending ending)
     forget_input(c);
     count_close(c, ending);
     conn_set_state(c, CONN_FLUSH);
-    c->ends_ms =
-        worker_now_ms(c->worker) + (c->stream.is_revoked ? REVOKED_MS : FLUSH_MS);
+    c->ends_ms = worker_now_ms(c->worker) + (c->stream.is_revoked ? REVOKED_MS : FLUSH_MS);
     bytes_fini(&c->rest);
     conn_mark_dirty(c);
     conn_want_read(c, true); /* Input is read and discarded. */

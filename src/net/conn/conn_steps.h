@@ -234,8 +234,7 @@ void conn_account(struct conn *c);
 static inline bool
 conn_is_reading(const struct conn *c)
 {
-    return (c->state == CONN_PREAUTH || c->state == CONN_OPEN) &&
-           !c->stream.is_input_closed;
+    return (c->state == CONN_PREAUTH || c->state == CONN_OPEN) && !c->stream.is_input_closed;
 }
 
 /* Returns the size of the encoded output that has not been sent. */
@@ -267,16 +266,15 @@ conn_pending_output_bytes(const struct conn *c)
 static inline bool
 conn_is_congested(const struct conn *c)
 {
-    return c->is_blocked && (c->stream.out.borrowed.blob != NULL ||
-                             conn_unsent_bytes(c) >= OUTPUT_RECORD_BYTES);
+    return c->is_blocked &&
+           (c->stream.out.borrowed.blob != NULL || conn_unsent_bytes(c) >= OUTPUT_RECORD_BYTES);
 }
 
 /* Returns the connection's output limit (max-write-queue-bytes). */
 static inline size_t
 conn_max_unsent_bytes(const struct conn *c)
 {
-    return c->queue == NULL ? CONN_NO_QUEUE_BYTES
-                            : limit_load(&c->queue->max_write_queue_bytes);
+    return c->queue == NULL ? CONN_NO_QUEUE_BYTES : limit_load(&c->queue->max_write_queue_bytes);
 }
 
 #endif

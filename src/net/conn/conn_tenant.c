@@ -111,8 +111,8 @@ predict_tenant(const struct conn *c, const struct login_fields *login)
         access_key_find(keys, slice_of(login->username, login->username_size));
     bool has_secret = false;
     for (unsigned i = 0; key != NULL && i < 2; i++)
-        has_secret |= access_is_same_secret(
-            password, slice_of(key->secret[i], key->secret_size[i]));
+        has_secret |=
+            access_is_same_secret(password, slice_of(key->secret[i], key->secret_size[i]));
     if (!has_secret)
         key = access_key_find(keys, slice_from_text(c->queue->owner));
     uint64_t tenant = key != NULL ? key->number : TENANT_OF_QUEUE | c->queue->number;
@@ -123,8 +123,7 @@ predict_tenant(const struct conn *c, const struct login_fields *login)
 void
 conn_check_login_quota(struct conn *c, struct request *r)
 {
-    if (c->state != CONN_PREAUTH || c->stream.is_authenticated || c->queue == NULL ||
-        r->code != 0)
+    if (c->state != CONN_PREAUTH || c->stream.is_authenticated || c->queue == NULL || r->code != 0)
         return;
     c->login_tenant = predict_tenant(c, r->login);
     struct quotas quotas = quotas_of(c, c->login_tenant);
@@ -149,6 +148,5 @@ conn_admit_login(struct conn *c, struct request *r)
     /* The client never learns the id of a new consumer session. End that session at once, so
      * that other consumers get the messages that were assigned to it. */
     LIST_FOREACH (node, &c->logins)
-        CONTAINER_OF(node, struct login, in_conn)->account.is_timed_out =
-            !r->login->has_session;
+        CONTAINER_OF(node, struct login, in_conn)->account.is_timed_out = !r->login->has_session;
 }

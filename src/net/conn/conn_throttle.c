@@ -10,8 +10,8 @@
  *    requests. Every other reply enlarges the window by a fraction of its request's size. The
  *    rejections after a pause are therefore a fraction of the successful requests.
  *
- * A publish that has overdrawn a quota instead of being rejected has the same effects. Its pause lasts
- * until the overdraft is repaid, up to PAUSE_MAX_MS.
+ * A publish that has overdrawn a quota instead of being rejected has the same effects. Its pause
+ * lasts until the overdraft is repaid, up to PAUSE_MAX_MS.
  *
  * If a tenant has a rate quota, its connections start with the reduced window, so that a client
  * gains nothing by reconnecting. Output is never delayed. */
@@ -54,11 +54,10 @@ pause_input(struct conn *c, uint64_t rejections, size_t request_bytes, uint64_t 
     struct budget_tenant *t = c->tenant;
     uint64_t now_ms = worker_now_ms(c->worker);
     uint64_t added_ms = rejections * PAUSE_EACH_MS + request_bytes / PAUSE_BYTES_PER_MS;
-    t->throttled_until_ms = min_u64(max_u64(t->throttled_until_ms, now_ms) + added_ms,
-                                    now_ms + PAUSE_MAX_MS);
-    c->throttled_until_ms =
-        max_u64(t->throttled_until_ms,
-                now_ms + min_u64(max_u64(wait_ms, PAUSE_MIN_MS), PAUSE_MAX_MS));
+    t->throttled_until_ms =
+        min_u64(max_u64(t->throttled_until_ms, now_ms) + added_ms, now_ms + PAUSE_MAX_MS);
+    c->throttled_until_ms = max_u64(t->throttled_until_ms,
+                                    now_ms + min_u64(max_u64(wait_ms, PAUSE_MIN_MS), PAUSE_MAX_MS));
     conn_reduce_window(c);
     conn_set_deadline(c);
 }
@@ -85,8 +84,7 @@ conn_throttle_on_reply(struct conn *c, const struct rpc_msg *rpc)
 {
     if (rpc->kind == RPC_API_REQUEST) {
         /* An HTTP connection has one pending request at most, so its window has no effect. */
-        const struct api_request *request =
-            CONTAINER_OF(rpc, const struct api_request, rpc);
+        const struct api_request *request = CONTAINER_OF(rpc, const struct api_request, rpc);
         if (failure_is_rate(request->code))
             pause_input(c, 1, sent_bytes(request), 0);
         return;
@@ -98,8 +96,8 @@ conn_throttle_on_reply(struct conn *c, const struct rpc_msg *rpc)
     else if (request_rate_wait_ms(r) > 0)
         pause_input(c, 0, 0, request_rate_wait_ms(r));
     else
-        c->window_bytes = min_u64(c->window_bytes + r->charged_bytes / GROWTH_DIVISOR,
-                                  LIMIT_PENDING_BYTES);
+        c->window_bytes =
+            min_u64(c->window_bytes + r->charged_bytes / GROWTH_DIVISOR, LIMIT_PENDING_BYTES);
 }
 
 void

@@ -32,8 +32,7 @@ static void
 report_progress(struct conn *c, struct login *login)
 {
     uint64_t more = login->account.bytes_sent - login->reported_bytes;
-    if (more == 0 ||
-        (more < conn_max_unsent_bytes(c) / REPORT_FRACTION && !login->reports_all))
+    if (more == 0 || (more < conn_max_unsent_bytes(c) / REPORT_FRACTION && !login->reports_all))
         return;
     struct signal *s = mem_try_calloc(1, sizeof(*s));
     if (s == NULL)
@@ -209,8 +208,7 @@ conn_flush(struct conn *c)
     if (c->is_stalled && conn_is_drained(c))
         conn_mark_ready(c);
     conn_request_reservation(c);
-    if ((c->backlog.rpcs.first != NULL || c->stream.wants_output_space) &&
-        !conn_is_congested(c))
+    if ((c->backlog.rpcs.first != NULL || c->stream.wants_output_space) && !conn_is_congested(c))
         conn_mark_drained(c);
 }
 

@@ -29,9 +29,7 @@ contains(struct slice text, char c)
 }
 
 struct amqp_error
-amqp_address_parse(struct slice text,
-                   bool wants_topic,
-                   struct amqp_address *ret_address)
+amqp_address_parse(struct slice text, bool wants_topic, struct amqp_address *ret_address)
 {
     const struct address_form *form = forms;
     while (form->prefix[0] != '\0' && !slice_begins_with(text, form->prefix))
@@ -43,8 +41,7 @@ amqp_address_parse(struct slice text,
     if (name_is_reserved(text))
         wants_topic = slice_begins_with(text, TEMPORARY_TOPIC_PREFIX);
     bool is_topic = is_plain ? wants_topic : form->kind == NODE_TOPIC;
-    *ret_address =
-        (struct amqp_address){.options = form->options, .is_topic = is_topic};
+    *ret_address = (struct amqp_address){.options = form->options, .is_topic = is_topic};
     if (text.size == skipped || (is_plain && contains(text, '/')))
         return AMQP_ERROR_OF("not-found",
                              "The address must be NAME, /queues/NAME, "

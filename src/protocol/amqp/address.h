@@ -19,9 +19,8 @@ struct amqp_address {
  * it means a topic, which only affects an address without a prefix. Returns an error if
  * the address has no known form or its name is invalid. ret_address->options is set in
  * either case. */
-struct amqp_error amqp_address_parse(struct slice text,
-                                     bool wants_topic,
-                                     struct amqp_address *ret_address);
+struct amqp_error
+amqp_address_parse(struct slice text, bool wants_topic, struct amqp_address *ret_address);
 
 static inline struct slice
 amqp_address_name(const struct amqp_address *address)

@@ -72,11 +72,9 @@ keep_alive(struct amqp *a)
          * timeouts for this case. */
         a->received_ms = now_ms;
     if (now_ms >= idle_deadline_ms(a)) {
-        amqp_close(
-            a, ENDING_REFUSED,
-            AMQP_ERROR_OF(
-                "resource-limit-exceeded",
-                "No frame arrived for twice the idle-time-out. Send heartbeats."));
+        amqp_close(a, ENDING_REFUSED,
+                   AMQP_ERROR_OF("resource-limit-exceeded",
+                                 "No frame arrived for twice the idle-time-out. Send heartbeats."));
     } else if (now_ms >= heartbeat_deadline_ms(a)) {
         if (output_unsent_bytes(&s->out) == 0)
             send_header(s, EMPTY_FRAME);
@@ -134,18 +132,17 @@ tick(struct stream *s)
 static void
 on_header(struct amqp *a, const uint8_t *header)
 {
-    bool is_sasl =
-        !a->is_logged_in && (a->context->options.needs_login ||
-                             memcmp(header, HEADER_SASL, AMQP_FRAME_HEADER_BYTES) == 0);
+    bool is_sasl = !a->is_logged_in && (a->context->options.needs_login ||
+                                        memcmp(header, HEADER_SASL, AMQP_FRAME_HEADER_BYTES) == 0);
     const char *ours = is_sasl ? HEADER_SASL : HEADER_AMQP;
     send_header(a->stream, ours);
     if (memcmp(header, ours, AMQP_FRAME_HEADER_BYTES) != 0) {
         bool is_amqp = memcmp(header, HEADER_AMQP, AMQP_FRAME_HEADER_BYTES) == 0;
         amqp_close(a, ENDING_REFUSED,
-                   AMQP_ERROR_OF("not-allowed",
-                                 is_amqp ? "This listener requires SASL authentication."
-                                         : "The client does not use AMQP 1.0. AMQP "
-                                           "0-9-1 is not supported."));
+                   AMQP_ERROR_OF("not-allowed", is_amqp
+                                                    ? "This listener requires SASL authentication."
+                                                    : "The client does not use AMQP 1.0. AMQP "
+                                                      "0-9-1 is not supported."));
         return;
     }
     a->phase = is_sasl ? AMQP_PHASE_SASL : AMQP_PHASE_OPENING;
@@ -162,8 +159,8 @@ frame_size(const uint8_t *header)
 static bool
 is_valid_header(const struct amqp *a, const uint8_t *header)
 {
-    uint32_t max = a->phase == AMQP_PHASE_OPEN ? LIMIT_AMQP_FRAME_BYTES
-                                               : LIMIT_AMQP_FIRST_FRAME_BYTES;
+    uint32_t max =
+        a->phase == AMQP_PHASE_OPEN ? LIMIT_AMQP_FRAME_BYTES : LIMIT_AMQP_FIRST_FRAME_BYTES;
     uint32_t offset = 4u * header[4];
     return frame_size(header) <= max && offset >= AMQP_FRAME_HEADER_BYTES &&
            offset <= frame_size(header) && header[5] == (a->phase == AMQP_PHASE_SASL);
@@ -174,20 +171,17 @@ is_valid_header(const struct amqp *a, const uint8_t *header)
 static bool
 on_frame(struct amqp *a, const uint8_t *frame)
 {
-    struct slice body =
-        slice_of(frame + 4u * frame[4], frame_size(frame) - 4u * frame[4]);
+    struct slice body = slice_of(frame + 4u * frame[4], frame_size(frame) - 4u * frame[4]);
     struct amqp_value performative;
     if (body.size == 0)
         return true; /* An empty frame is a heartbeat. */
     if (!amqp_read(&body, &performative) || performative.type != AMQP_LIST) {
         amqp_close(a, ENDING_MALFORMED,
-                   AMQP_ERROR_OF("decode-error",
-                                 "A frame does not begin with a performative."));
+                   AMQP_ERROR_OF("decode-error", "A frame does not begin with a performative."));
         return true;
     }
     uint8_t kind = performative.descriptor;
-    if (kind == AMQP_DETACH || kind == AMQP_END || kind == AMQP_CLOSE ||
-        a->is_detach_waiting) {
+    if (kind == AMQP_DETACH || kind == AMQP_END || kind == AMQP_CLOSE || a->is_detach_waiting) {
         if (amqp_must_await_replies(a))
             return false;
         /* The broker's replies that this frame was waiting for have arrived. Resume the
@@ -197,8 +191,7 @@ on_frame(struct amqp *a, const uint8_t *frame)
     if (a->phase == AMQP_PHASE_SASL)
         amqp_on_sasl(a, &performative);
     else
-        amqp_on_performative(a, (uint16_t)(frame[6] << 8 | frame[7]), &performative,
-                             body);
+        amqp_on_performative(a, (uint16_t)(frame[6] << 8 | frame[7]), &performative, body);
     return a->settling_end == 0 && !a->is_detach_waiting;
 }
 
@@ -246,8 +239,7 @@ parse(struct stream *s, uint8_t *data, size_t size)
     size_t used;
     a->received_ms = s->tick->now_ms;
     s->partial.continues = a->partial != NULL;
-    while (stream_may_request(s) &&
-           (used = parse_one(a, slice_of(data + at, size - at))) > 0)
+    while (stream_may_request(s) && (used = parse_one(a, slice_of(data + at, size - at))) > 0)
         at += used;
     a->detach_wait_count = a->is_detach_waiting ? a->detach_wait_count + 1 : 0;
     report_partial(a, slice_of(data + at, size - at), at > 0);
@@ -293,11 +285,9 @@ on_broker_event(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rp
     else if (rpc->kind == RPC_CLOSE && rpc->is_revoked)
         amqp_link_fail(a, link, amqp_link_denial(link));
     else if (rpc->kind == RPC_CLOSE && !link->is_closing)
-        amqp_link_fail(
-            a, link,
-            AMQP_ERROR_OF(
-                "link:detach-forced",
-                "The queue was deleted, or an operator has ended this link."));
+        amqp_link_fail(a, link,
+                       AMQP_ERROR_OF("link:detach-forced",
+                                     "The queue was deleted, or an operator has ended this link."));
     amqp_account(a);
 }
 
@@ -308,8 +298,7 @@ client_of(const struct rpc_msg *rpc)
     struct amqp_origin origin;
     if (rpc->kind != RPC_TRANSACTION)
         return rpc_client(rpc->conn);
-    memcpy(&origin, CONTAINER_OF(rpc, const struct request, rpc)->context,
-           sizeof origin);
+    memcpy(&origin, CONTAINER_OF(rpc, const struct request, rpc)->context, sizeof origin);
     return origin.client;
 }
 
@@ -319,8 +308,7 @@ static bool
 is_for_fenced_queue(const struct rpc_msg *rpc)
 {
     if (rpc->kind <= RPC_REFUSED)
-        return CONTAINER_OF(rpc, const struct request, rpc)->reply.code ==
-               FAILURE_MOVING;
+        return CONTAINER_OF(rpc, const struct request, rpc)->reply.code == FAILURE_MOVING;
     return rpc->kind == RPC_CLOSE && rpc->is_fenced;
 }
 
@@ -338,9 +326,8 @@ deliver(struct stream *s, struct rpc_msg *rpc)
         /* Close the whole connection, because a client treats a rejected message or a
          * detached link as a permanent failure. After connection:forced, the client
          * reconnects and sends its unsettled messages again. */
-        amqp_close_for_node(
-            a, ENDING_SILENT,
-            AMQP_ERROR_OF("connection:forced", failure_text(FAILURE_MOVING)));
+        amqp_close_for_node(a, ENDING_SILENT,
+                            AMQP_ERROR_OF("connection:forced", failure_text(FAILURE_MOVING)));
     } else if (is_attached && rpc->kind == RPC_DELIVERY) {
         amqp_deliver(a, link, CONTAINER_OF(rpc, struct delivery, rpc));
         rpc = NULL;
@@ -408,8 +395,7 @@ close_state(struct stream *s)
     if (s->ending == ENDING_NONE)
         s->ending = ENDING_SILENT;
     while ((node = tree_first(&a->sessions)) != NULL)
-        amqp_session_free(a,
-                          CONTAINER_OF(node, struct amqp_session, in_connection.node));
+        amqp_session_free(a, CONTAINER_OF(node, struct amqp_session, in_connection.node));
     while ((node = tree_first(&a->held.links)) != NULL)
         amqp_link_free(a, CONTAINER_OF(node, struct amqp_link, in_session.node));
     amqp_transactions_free(a);
@@ -428,16 +414,14 @@ end(struct stream *s, enum close_reason reason)
     struct amqp *a = s->state;
     switch (reason) {
     case CLOSE_REASON_STOPPING:
-        amqp_close_for_node(
-            a, ENDING_SILENT,
-            AMQP_ERROR_OF("connection:forced",
-                          "This node is shutting down. Reconnect to any node."));
+        amqp_close_for_node(a, ENDING_SILENT,
+                            AMQP_ERROR_OF("connection:forced",
+                                          "This node is shutting down. Reconnect to any node."));
         break;
     case CLOSE_REASON_TOO_SLOW:
-        amqp_close(
-            a, ENDING_REFUSED,
-            AMQP_ERROR_OF("resource-limit-exceeded",
-                          "A frame or message was not received completely in time."));
+        amqp_close(a, ENDING_REFUSED,
+                   AMQP_ERROR_OF("resource-limit-exceeded",
+                                 "A frame or message was not received completely in time."));
         break;
     case CLOSE_REASON_NO_MEMORY:
         amqp_close(a, ENDING_FAILED, amqp_error_of(FAILURE_NO_MEMORY));

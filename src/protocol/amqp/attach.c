@@ -35,8 +35,7 @@ read_attach(const struct amqp_value *performative, struct amqp_attach *ret)
     ret->receive_mode = amqp_next_uint(&f, RECEIVE_FIRST);
     struct amqp_value source = amqp_next_of(&f, AMQP_LIST);
     struct amqp_value target = amqp_next_of(&f, AMQP_LIST);
-    ret->ours =
-        amqp_terminus_read(ret->is_producer ? &target : &source, !ret->is_producer);
+    ret->ours = amqp_terminus_read(ret->is_producer ? &target : &source, !ret->is_producer);
     ret->theirs = ret->is_producer ? source : target;
     amqp_skip(&f, 2); /* unsettled, incomplete-unsettled */
     ret->delivery_count = amqp_next_uint(&f, 0);
@@ -59,18 +58,17 @@ reply_terminus(const struct amqp_link *link, const struct amqp_attach *attach)
     struct amqp_terminus t = {
         .descriptor = attach->ours.descriptor,
         .address = attach->ours.address,
-        .capabilities = attach->ours.capabilities &
-                        (link->is_topic ? AMQP_CAP_TOPIC : AMQP_CAP_QUEUE),
+        .capabilities =
+            attach->ours.capabilities & (link->is_topic ? AMQP_CAP_TOPIC : AMQP_CAP_QUEUE),
         .filters = attach->ours.filters,
     };
     t.filters.is_no_local = false;
     if (link->is_coordinator)
-        t.capabilities = AMQP_CAP_LOCAL_TRANSACTIONS | AMQP_CAP_MULTI_TXNS_PER_SSN |
-                         AMQP_CAP_MULTI_SSNS_PER_TXN;
+        t.capabilities =
+            AMQP_CAP_LOCAL_TRANSACTIONS | AMQP_CAP_MULTI_TXNS_PER_SSN | AMQP_CAP_MULTI_SSNS_PER_TXN;
     t.distribution_mode = (struct amqp_value){
         .type = AMQP_SYMBOL,
-        .encoded = slice_from_text(link->options & LINK_IS_BROWSER ? ENCODED_COPY
-                                                                   : ENCODED_MOVE)};
+        .encoded = slice_from_text(link->options & LINK_IS_BROWSER ? ENCODED_COPY : ENCODED_MOVE)};
     if (link->options & LINK_STANDARD_OUTCOMES) {
         t.default_outcome = amqp_default_outcome(&attach->ours);
         t.outcomes = attach->ours.outcomes;
@@ -118,15 +116,13 @@ send_attach_reply(struct amqp *a,
         amqp_put_uint(f.out, 0);  /* initial-delivery-count */
         amqp_put_nulls(f.out, 1); /* max-message-size */
     }
-    amqp_put_capabilities(f.out,
-                          attach->desired_capabilities & AMQP_OFFERED_CAPABILITIES);
+    amqp_put_capabilities(f.out, attach->desired_capabilities & AMQP_OFFERED_CAPABILITIES);
     amqp_frame_end(&f, 12);
     if (f.out->size - f.begin > a->max_frame_bytes) {
         f.out->size = f.begin;
-        amqp_close(
-            a, ENDING_REFUSED,
-            AMQP_ERROR_OF("frame-size-too-small",
-                          "The attach reply exceeds the client's max-frame-size."));
+        amqp_close(a, ENDING_REFUSED,
+                   AMQP_ERROR_OF("frame-size-too-small",
+                                 "The attach reply exceeds the client's max-frame-size."));
     }
     if (error.condition != NULL)
         amqp_link_fail(a, link, error);
@@ -183,11 +179,9 @@ check_features(const struct amqp_link *link, const struct amqp_attach *attach)
     if (attach->receive_mode != RECEIVE_FIRST && !link->settles_second)
         return AMQP_ERROR_OF("not-implemented", "The rcv-settle-mode must be first.");
     if (t->is_dynamic && link->node_request != NODE_TEMPORARY)
-        return AMQP_ERROR_OF("not-implemented",
-                             "A dynamic node must not have an address.");
-    if (t->distribution_mode.type != AMQP_NULL &&
-        link->node_request != NODE_SUBSCRIBE && !(link->options & LINK_IS_BROWSER) &&
-        !amqp_is_text(&t->distribution_mode, "move"))
+        return AMQP_ERROR_OF("not-implemented", "A dynamic node must not have an address.");
+    if (t->distribution_mode.type != AMQP_NULL && link->node_request != NODE_SUBSCRIBE &&
+        !(link->options & LINK_IS_BROWSER) && !amqp_is_text(&t->distribution_mode, "move"))
         return AMQP_ERROR_OF("invalid-field", "The distribution-mode must be move, or "
                                               "copy if the address is a plain name.");
     if (t->is_malformed)
@@ -198,9 +192,7 @@ check_features(const struct amqp_link *link, const struct amqp_attach *attach)
 /* Resolves the link's address into *ret_address and sets the link's options. Returns an
  * error if the client requests an unsupported feature or the address is invalid. */
 static struct amqp_error
-resolve(const struct amqp_attach *attach,
-        struct amqp_link *link,
-        struct amqp_address *ret_address)
+resolve(const struct amqp_attach *attach, struct amqp_link *link, struct amqp_address *ret_address)
 {
     struct amqp_error address_error = amqp_address_parse(
         attach->ours.address, attach->ours.capabilities & AMQP_CAP_TOPIC, ret_address);
@@ -214,8 +206,8 @@ resolve(const struct amqp_attach *attach,
         link->options |= LINK_IS_BROWSER;
         link->is_presettled = true; /* The outcome of a copy would have no effect. */
     }
-    link->settles_second = attach->receive_mode == RECEIVE_SECOND &&
-                           (link->options & LINK_ALL_SETTLE_MODES);
+    link->settles_second =
+        attach->receive_mode == RECEIVE_SECOND && (link->options & LINK_ALL_SETTLE_MODES);
     struct amqp_value default_outcome = amqp_default_outcome(&attach->ours);
     link->default_outcome = link->options & LINK_STANDARD_OUTCOMES
                                 ? amqp_outcome_of(link, &default_outcome)
@@ -228,13 +220,11 @@ struct amqp_error
 amqp_link_denial(const struct amqp_link *link)
 {
     if (link->options & LINK_IS_BROWSER)
-        return AMQP_ERROR_OF(
-            "unauthorized-access",
-            "The access key may neither consume from nor inspect this queue.");
+        return AMQP_ERROR_OF("unauthorized-access",
+                             "The access key may neither consume from nor inspect this queue.");
     return AMQP_ERROR_OF("unauthorized-access",
-                         link->is_producer
-                             ? "The access key may not publish to this queue."
-                             : "The access key may not consume from this queue.");
+                         link->is_producer ? "The access key may not publish to this queue."
+                                           : "The access key may not consume from this queue.");
 }
 
 /* Returns true if the connection is anonymous or its access key may permit the link.
@@ -249,8 +239,7 @@ is_permitted(const struct amqp *a, struct amqp_link *link, struct slice name)
                                                        : ACCESS_CONSUME;
     /* A link that looks up a durable subscriber names no topic. Only the broker knows
      * that topic, so the permission cannot be checked here. */
-    return link->node_request == NODE_LOOK_UP ||
-           amqp_is_permitted(a, name, needed, &link->verdict);
+    return link->node_request == NODE_LOOK_UP || amqp_is_permitted(a, name, needed, &link->verdict);
 }
 
 static void
@@ -270,8 +259,8 @@ send_broker_login(struct amqp *a,
     r->login->role = link->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
     fields->name_size = (uint16_t)name.size;
     memcpy(fields->name, name.data, name.size);
-    actor_set(&fields->actor, a->identity.id_size > 0 ? ACTOR_KEY : ACTOR_ANONYMOUS,
-              VIA_AMQP, slice_of(a->identity.id, a->identity.id_size));
+    actor_set(&fields->actor, a->identity.id_size > 0 ? ACTOR_KEY : ACTOR_ANONYMOUS, VIA_AMQP,
+              slice_of(a->identity.id, a->identity.id_size));
     IDENTITY_SET(identity->access_key, slice_of(a->identity.id, a->identity.id_size));
     IDENTITY_SET(identity->name, slice_from_text(a->client_name));
     IDENTITY_SET(identity->library, slice_from_text(a->client_library));
@@ -299,15 +288,13 @@ send_broker_login(struct amqp *a,
 /* Attaches the link if it is a coordinator or an anonymous relay, and otherwise returns false. Such
  * a link has no queue, so the reply does not wait for the broker. */
 static bool
-attach_without_queue(struct amqp *a,
-                     struct amqp_link *link,
-                     const struct amqp_attach *attach)
+attach_without_queue(struct amqp *a, struct amqp_link *link, const struct amqp_attach *attach)
 {
     static const char rejected[] = "amqp:rejected:list";
     const struct amqp_terminus *t = &attach->ours;
     link->is_coordinator = link->is_producer && t->descriptor == AMQP_COORDINATOR;
-    link->is_relay = t->descriptor == AMQP_TARGET && t->address.size == 0 &&
-                     !t->is_dynamic && !t->is_malformed;
+    link->is_relay =
+        t->descriptor == AMQP_TARGET && t->address.size == 0 && !t->is_dynamic && !t->is_malformed;
     if (!link->is_coordinator && !link->is_relay)
         return false;
     struct slice outcomes = amqp_terminus_read(&attach->theirs, true).outcomes.data;
@@ -319,8 +306,7 @@ attach_without_queue(struct amqp *a,
     link->options = LINK_OPTIONS_ALL;
     link->is_topic = t->capabilities & AMQP_CAP_TOPIC;
     link->settles_second = attach->receive_mode == RECEIVE_SECOND;
-    link->max_message_bytes =
-        link->is_relay ? LIMIT_MESSAGE_BYTES : AMQP_MAX_CONTROL_BYTES;
+    link->max_message_bytes = link->is_relay ? LIMIT_MESSAGE_BYTES : AMQP_MAX_CONTROL_BYTES;
     link->session->is_transacted = link->session->is_transacted || link->is_coordinator;
     send_attach_reply(a, link, attach, AMQP_NO_ERROR);
     if (a->stream->ending == ENDING_NONE)
@@ -332,20 +318,16 @@ static struct amqp_error
 check_handle(const struct amqp *a, const struct amqp_session *session, uint32_t handle)
 {
     if (handle >= LIMIT_AMQP_LINKS)
-        return AMQP_ERROR_OF("connection:framing-error",
-                             "The link handle exceeds handle-max.");
+        return AMQP_ERROR_OF("connection:framing-error", "The link handle exceeds handle-max.");
     if (amqp_index_find(&session->links, handle) != NULL)
         return AMQP_ERROR_OF("session:handle-in-use", "Another link has this handle.");
     if (a->links.count == LIMIT_AMQP_LINKS)
-        return AMQP_ERROR_OF("resource-limit-exceeded",
-                             "The connection has too many links.");
+        return AMQP_ERROR_OF("resource-limit-exceeded", "The connection has too many links.");
     return AMQP_NO_ERROR;
 }
 
 void
-amqp_on_attach(struct amqp *a,
-               struct amqp_session *session,
-               const struct amqp_value *performative)
+amqp_on_attach(struct amqp *a, struct amqp_session *session, const struct amqp_value *performative)
 {
     struct amqp_attach attach;
     struct amqp_fields f = read_attach(performative, &attach);
@@ -371,8 +353,7 @@ amqp_on_attach(struct amqp *a,
     error = resolve(&attach, link, &address);
     struct slice name = amqp_address_name(&address);
     if (error.condition == NULL)
-        error = amqp_filters_check(&attach.ours.filters, link->options,
-                                   &a->context->filter_error);
+        error = amqp_filters_check(&attach.ours.filters, link->options, &a->context->filter_error);
     if (error.condition == NULL && !is_permitted(a, link, name))
         error = amqp_link_denial(link);
     if (error.condition == NULL)

@@ -57,14 +57,11 @@ requeue_waiting(struct amqp *a, struct amqp_link *link)
 {
     struct delivery *d;
     while ((d = first_waiting(link)) != NULL) {
-        struct request *r =
-            amqp_link_request(a, link, RPC_SETTLE, slice_of(NULL, 0), 0);
+        struct request *r = amqp_link_request(a, link, RPC_SETTLE, slice_of(NULL, 0), 0);
         if (r == NULL)
             return;
-        r->settle = (struct settle_fields){.id = d->id,
-                                           .has_id = true,
-                                           .outcome = OUTCOME_UNSEEN,
-                                           .delivery_seq = d->rpc.seq};
+        r->settle = (struct settle_fields){
+            .id = d->id, .has_id = true, .outcome = OUTCOME_UNSEEN, .delivery_seq = d->rpc.seq};
         skip_delivery(a, link, d);
     }
 }
@@ -107,8 +104,7 @@ amqp_set_credit(struct amqp *a, struct amqp_link *link, uint32_t credit, bool is
     link->is_draining = is_drain;
     link->is_drained = false;
     if (now.limit != link->reported.limit || now.drain != link->reported.drain) {
-        struct request *r =
-            amqp_link_request(a, link, RPC_CAPACITY, slice_of(NULL, 0), 0);
+        struct request *r = amqp_link_request(a, link, RPC_CAPACITY, slice_of(NULL, 0), 0);
         if (r != NULL)
             r->credit = link->reported = now;
     }
@@ -185,9 +181,7 @@ amqp_revoke(struct amqp *a, struct amqp_link *link, const struct uuid *message)
 /* Sends the next frame of the session's current delivery. header is the message header
  * for the first frame, and NULL for later frames. */
 static void
-send_transfer(struct amqp *a,
-              struct amqp_session *session,
-              const struct amqp_header *header)
+send_transfer(struct amqp *a, struct amqp_session *session, const struct amqp_header *header)
 {
     struct amqp_sending *sending = &session->sending;
     struct amqp_link *link = sending->link;
@@ -246,17 +240,15 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
         return;
     }
     struct slice rest = amqp_message_split(d, &header);
-    if (link->max_message_bytes != 0 &&
-        AMQP_HEADER_BYTES + rest.size > link->max_message_bytes) {
+    if (link->max_message_bytes != 0 && AMQP_HEADER_BYTES + rest.size > link->max_message_bytes) {
         /* The message is too large for this client. Count it as delivered, because it
          * would otherwise stay at the front of the queue and hold up the messages
          * behind it. */
         skip_delivery(a, link, d);
         amqp_link_fail(
             a, link,
-            AMQP_ERROR_OF(
-                "link:message-size-exceeded",
-                "The next message is longer than the receiver's max-message-size."));
+            AMQP_ERROR_OF("link:message-size-exceeded",
+                          "The next message is longer than the receiver's max-message-size."));
         return;
     }
     amqp_link_unqueue(link, d);
@@ -274,8 +266,8 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
 static bool
 has_memory(struct amqp *a, const struct amqp_session *session)
 {
-    const struct delivery *d = first_waiting(
-        CONTAINER_OF(list_first(&session->ready), struct amqp_link, in_ready));
+    const struct delivery *d =
+        first_waiting(CONTAINER_OF(list_first(&session->ready), struct amqp_link, in_ready));
     if (!amqp_message_needs_copy(d) || d->body->size < STREAM_LONG_BYTES)
         return true;
     amqp_account(a);
@@ -294,8 +286,8 @@ amqp_send(struct amqp *a, struct amqp_session *session)
         else if (!has_memory(a, session))
             return false;
         else
-            begin_delivery(a, CONTAINER_OF(list_pop_front(&session->ready),
-                                           struct amqp_link, in_ready));
+            begin_delivery(
+                a, CONTAINER_OF(list_pop_front(&session->ready), struct amqp_link, in_ready));
     }
     return true;
 }

@@ -1,6 +1,6 @@
-/* Registers a connection with the leader (broker/client/connection.h), and completes the open handshake of
- * a client that wants to be the only connection of its container. That handshake follows the OASIS
- * specification "Enforcing AMQP Connection Uniqueness".
+/* Registers a connection with the leader (broker/client/connection.h), and completes the open
+ * handshake of a client that wants to be the only connection of its container. That handshake
+ * follows the OASIS specification "Enforcing AMQP Connection Uniqueness".
  *
  * A container id is valid only within one access key, so a tenant can neither block the client ids
  * of another tenant nor reach its subscribers. */
@@ -17,8 +17,7 @@ amqp_digest(const struct amqp *a, const struct uuid *scope, struct slice text)
     struct bytes input = {0};
     uint8_t hash[SHA256_DIGEST_LENGTH] = {0};
     struct uuid digest = {{0}};
-    bytes_put_u64(&input,
-                  a->identity.id_size > 0 ? a->identity.credential.key : KEY_ANONYMOUS);
+    bytes_put_u64(&input, a->identity.id_size > 0 ? a->identity.credential.key : KEY_ANONYMOUS);
     bytes_put(&input, scope != NULL ? scope : &digest, sizeof digest);
     bytes_put_slice(&input, text);
     (void)SHA256(input.data, input.size, hash);
@@ -33,9 +32,8 @@ static struct login_fields *
 send_registration(struct amqp *a)
 {
     struct stream *s = a->stream;
-    struct request *r =
-        request_new(RPC_LOGIN, rpc_client_id(s->number, AMQP_REGISTRATION_CLIENT),
-                    slice_of(NULL, 0));
+    struct request *r = request_new(RPC_LOGIN, rpc_client_id(s->number, AMQP_REGISTRATION_CLIENT),
+                                    slice_of(NULL, 0));
     if (r == NULL || s->ops->log_in(s, r) == NULL) {
         s->ending = ENDING_NO_MEMORY;
         return NULL;
@@ -75,9 +73,7 @@ complete_open(struct amqp *a)
 }
 
 void
-amqp_accept_open(struct amqp *a,
-                 struct slice container_id,
-                 const struct amqp_value *properties)
+amqp_accept_open(struct amqp *a, struct slice container_id, const struct amqp_value *properties)
 {
     a->container = amqp_digest(a, NULL, container_id);
     a->stream->is_authenticated = true;
@@ -99,10 +95,9 @@ void
 amqp_on_registration(struct amqp *a, const struct rpc_msg *rpc)
 {
     if (rpc->kind == RPC_CLOSE)
-        amqp_close(
-            a, ENDING_REFUSED,
-            AMQP_ERROR_OF("resource-locked",
-                          "Another connection has taken over this container id."));
+        amqp_close(a, ENDING_REFUSED,
+                   AMQP_ERROR_OF("resource-locked",
+                                 "Another connection has taken over this container id."));
     if (rpc->kind != RPC_LOGIN)
         return;
     unsigned code = CONTAINER_OF(rpc, const struct request, rpc)->reply.code;

@@ -52,10 +52,7 @@ declare(struct amqp *a, struct amqp_link *link, const struct amqp_value *global_
 }
 
 static void
-discharge(struct amqp *a,
-          struct amqp_link *link,
-          uint32_t transaction,
-          bool is_rollback)
+discharge(struct amqp *a, struct amqp_link *link, uint32_t transaction, bool is_rollback)
 {
     struct amqp_transaction *t = amqp_transaction_find(a, transaction);
     uint32_t id = link->transfer.id;
@@ -95,9 +92,7 @@ command_of(const struct amqp_value *body)
 }
 
 void
-amqp_on_control(struct amqp *a,
-                struct amqp_link *link,
-                const struct amqp_sections *sections)
+amqp_on_control(struct amqp *a, struct amqp_link *link, const struct amqp_sections *sections)
 {
     struct amqp_value command = command_of(&sections->body);
     struct amqp_fields f = amqp_fields_of(&command);
@@ -107,18 +102,16 @@ amqp_on_control(struct amqp *a,
     if (link->transfer.is_settled)
         amqp_link_fail(
             a, link,
-            AMQP_ERROR_OF("illegal-state",
-                          "A message to a coordinator must not be presettled."));
+            AMQP_ERROR_OF("illegal-state", "A message to a coordinator must not be presettled."));
     else if (is_valid && command.descriptor == AMQP_DECLARE)
         declare(a, link, &first);
     else if (is_valid && command.descriptor == AMQP_DISCHARGE)
         discharge(a, link, amqp_transaction_id_read(&first), is_rollback);
     else
-        refuse(
-            a, link, link->transfer.id,
-            AMQP_ERROR_OF("decode-error",
-                          "The body of a message to a coordinator must be an AmqpValue "
-                          "with a valid declare or discharge."));
+        refuse(a, link, link->transfer.id,
+               AMQP_ERROR_OF("decode-error",
+                             "The body of a message to a coordinator must be an AmqpValue "
+                             "with a valid declare or discharge."));
 }
 
 void
@@ -127,18 +120,15 @@ amqp_commit_replied(struct amqp *a, struct amqp_link *link, const struct request
     struct amqp_origin origin;
     char text[FAILURE_TEXT_BYTES];
     memcpy(&origin, r->context, sizeof origin);
-    struct amqp_entry *entry =
-        amqp_index_find(&a->transactions, origin.transfer.transaction);
+    struct amqp_entry *entry = amqp_index_find(&a->transactions, origin.transfer.transaction);
     amqp_transaction_end(a, CONTAINER_OF(entry, struct amqp_transaction, in_connection),
                          r->reply.code == 0);
     if (r->reply.code == 0)
         amqp_settle(a, link, origin.transfer.id, AMQP_ACCEPTED);
-    else if (
-        link->forbids_rejected) /* The link retains its error, so the text must be static. */
+    else if (link->forbids_rejected) /* The link retains its error, so the text must be static. */
         amqp_link_fail(a, link, commit_error(amqp_error_of(r->reply.code)));
     else
-        refuse(a, link, origin.transfer.id,
-               commit_error(amqp_error_of_reply(&r->reply, text)));
+        refuse(a, link, origin.transfer.id, commit_error(amqp_error_of_reply(&r->reply, text)));
     if (amqp_link_has_failed(link))
         amqp_roll_back(a, NULL, link);
     amqp_grant_credit(a, link);

@@ -8,8 +8,8 @@ struct amqp_error
 amqp_error_of(unsigned code)
 {
     const char *text = failure_text(code);
-    if (code == FAILURE_QUEUES || code == FAILURE_NO_MEMORY ||
-        code == FAILURE_NO_DISK_SPACE || code == FAILURE_TRANSACTION_SIZE)
+    if (code == FAILURE_QUEUES || code == FAILURE_NO_MEMORY || code == FAILURE_NO_DISK_SPACE ||
+        code == FAILURE_TRANSACTION_SIZE)
         return AMQP_ERROR_OF("resource-limit-exceeded", text);
     if (code == FAILURE_SUBSCRIBER_ACTIVE)
         return AMQP_ERROR_OF("resource-locked", text);

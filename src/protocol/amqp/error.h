@@ -21,7 +21,6 @@ struct amqp_error {
 /* Returns the AMQP error for a failure code from rpc/error.h. */
 struct amqp_error amqp_error_of(unsigned code);
 /* Returns the AMQP error for a failed request. Its text may be stored in `buffer`. */
-struct amqp_error amqp_error_of_reply(const struct reply *reply,
-                                      char buffer[FAILURE_TEXT_BYTES]);
+struct amqp_error amqp_error_of_reply(const struct reply *reply, char buffer[FAILURE_TEXT_BYTES]);
 
 #endif

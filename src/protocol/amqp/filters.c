@@ -14,10 +14,10 @@ struct filter_type {
     uint64_t code;
 };
 
-static const struct filter_type SELECTOR = {
-    "jms-selector", "apache.org:selector-filter:string", 0x0000468c00000004};
-static const struct filter_type NO_LOCAL = {
-    "no-local", "apache.org:no-local-filter:list", 0x0000468c00000003};
+static const struct filter_type SELECTOR = {"jms-selector", "apache.org:selector-filter:string",
+                                            0x0000468c00000004};
+static const struct filter_type NO_LOCAL = {"no-local", "apache.org:no-local-filter:list",
+                                            0x0000468c00000003};
 
 /* Returns true if the descriptor of value identifies the type. */
 static bool
@@ -49,8 +49,7 @@ amqp_filters_read(const struct amqp_value *filter_set)
     while (f.left > 0) {
         struct amqp_value name = amqp_next(&f);
         struct amqp_value value = amqp_next(&f);
-        struct slice entry =
-            slice_of(name.encoded.data, name.encoded.size + value.encoded.size);
+        struct slice entry = slice_of(name.encoded.data, name.encoded.size + value.encoded.size);
         if (has_type(&value, &NO_LOCAL)) {
             filters.is_no_local = true;
             filters.no_local_entry = entry;
@@ -75,13 +74,11 @@ amqp_filters_check(const struct amqp_filters *filters,
         return AMQP_ERROR_OF("not-implemented",
                              "Filters and selectors need a plain name as the address.");
     if (filters->is_malformed)
-        return AMQP_ERROR_OF("invalid-field",
-                             "The filter set must be a valid map with at most one "
-                             "selector, and the selector must be a string.");
+        return AMQP_ERROR_OF("invalid-field", "The filter set must be a valid map with at most one "
+                                              "selector, and the selector must be a string.");
     if (filters->selector.size == 0)
         return AMQP_NO_ERROR;
-    struct predicate *p =
-        predicate_compile(FILTER_JMS_SELECTOR, filters->selector, storage);
+    struct predicate *p = predicate_compile(FILTER_JMS_SELECTOR, filters->selector, storage);
     if (p == NULL)
         return AMQP_ERROR_OF("invalid-field", storage->text);
     predicate_free(p);
@@ -89,10 +86,7 @@ amqp_filters_check(const struct amqp_filters *filters,
 }
 
 static void
-put_entry(struct bytes *out,
-          struct slice entry,
-          const struct filter_type *type,
-          struct slice value)
+put_entry(struct bytes *out, struct slice entry, const struct filter_type *type, struct slice value)
 {
     if (entry.size > 0) {
         bytes_put_slice(out, entry);

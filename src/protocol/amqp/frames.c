@@ -17,9 +17,7 @@
 #include <stdio.h>
 
 struct amqp_frame
-amqp_frame_begin(struct amqp *a,
-                 const struct amqp_session *session,
-                 uint8_t performative)
+amqp_frame_begin(struct amqp *a, const struct amqp_session *session, uint8_t performative)
 {
     struct bytes *out = output_begin(&a->stream->out);
     uint64_t channel = session == NULL ? 0 : session->in_connection.number;
@@ -35,8 +33,7 @@ amqp_frame_begin(struct amqp *a,
 void
 amqp_frame_extend(const struct amqp_frame *frame)
 {
-    amqp_set_u32(frame->out->data + frame->begin,
-                 (uint32_t)(frame->out->size - frame->begin));
+    amqp_set_u32(frame->out->data + frame->begin, (uint32_t)(frame->out->size - frame->begin));
 }
 
 void
@@ -86,9 +83,7 @@ amqp_send_open(struct amqp *a)
 }
 
 void
-amqp_send_flow(struct amqp *a,
-               const struct amqp_session *session,
-               const struct amqp_link *link)
+amqp_send_flow(struct amqp *a, const struct amqp_session *session, const struct amqp_link *link)
 {
     struct amqp_frame f = amqp_frame_begin(a, session, AMQP_FLOW);
     amqp_put_uint(f.out, session->next_incoming);
@@ -139,15 +134,12 @@ put_outcome(struct bytes *out, uint8_t outcome, struct amqp_error error)
 
 /* Appends the outcome "declared", or a transactional-state that contains the range's outcome. */
 static void
-put_transactional(struct bytes *out,
-                  const struct amqp_range *range,
-                  struct amqp_error error)
+put_transactional(struct bytes *out, const struct amqp_range *range, struct amqp_error error)
 {
     char id[sizeof "4294967295"];
     bool is_declared = range->outcome == AMQP_DECLARED;
     (void)snprintf(id, sizeof id, "%" PRIu32, range->transaction);
-    size_t list =
-        amqp_begin_list(out, is_declared ? AMQP_DECLARED : AMQP_TRANSACTIONAL_STATE);
+    size_t list = amqp_begin_list(out, is_declared ? AMQP_DECLARED : AMQP_TRANSACTIONAL_STATE);
     amqp_put_binary(out, slice_from_text(id));
     if (!is_declared)
         put_outcome(out, range->outcome, error);
@@ -188,8 +180,7 @@ amqp_send_rejected(struct amqp *a,
                    uint32_t transaction,
                    struct amqp_error error)
 {
-    const struct amqp_range range = {
-        id, 1, transaction, AMQP_REJECTED, true, link->settles_second};
+    const struct amqp_range range = {id, 1, transaction, AMQP_REJECTED, true, link->settles_second};
     amqp_send_settled(a, link->session);
     send_disposition(a, link->session, &range, error);
 }
@@ -220,8 +211,7 @@ amqp_settle_in(struct amqp *a,
         return;
     }
     amqp_send_settled(a, link->session);
-    *range = (struct amqp_range){
-        id, 1, transaction, outcome, link->is_producer, is_unsettled};
+    *range = (struct amqp_range){id, 1, transaction, outcome, link->is_producer, is_unsettled};
     amqp_mark_due(a, link->session);
 }
 
@@ -276,8 +266,7 @@ amqp_close_for_node(struct amqp *a, enum ending ending, struct amqp_error error)
     if (a->stream->ending != ENDING_NONE)
         return;
     for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n)) {
-        struct login *login =
-            CONTAINER_OF(n, struct amqp_link, in_connection.node)->login;
+        struct login *login = CONTAINER_OF(n, struct amqp_link, in_connection.node)->login;
         if (login != NULL)
             login->account.is_node_loss = true;
     }
@@ -289,8 +278,7 @@ amqp_check_fields(struct amqp *a, const struct amqp_fields *f)
 {
     if (f->is_bad)
         amqp_close(a, ENDING_MALFORMED,
-                   AMQP_ERROR_OF(
-                       "decode-error",
-                       "A field of a performative is missing or has the wrong type."));
+                   AMQP_ERROR_OF("decode-error",
+                                 "A field of a performative is missing or has the wrong type."));
     return !f->is_bad;
 }

@@ -1,4 +1,5 @@
-/* Declares the functions that write frames to the client. internal.h defines the types. All functions run on the connection's network thread. */
+/* Declares the functions that write frames to the client. internal.h defines the types. All
+ * functions run on the connection's network thread. */
 #ifndef HF_PROTOCOL_AMQP_FRAMES_H
 #define HF_PROTOCOL_AMQP_FRAMES_H
 
@@ -18,9 +19,8 @@ struct amqp_frame {
 };
 
 /* Begins a frame on the session's channel, or on channel 0 if session is NULL. */
-struct amqp_frame amqp_frame_begin(struct amqp *a,
-                                   const struct amqp_session *session,
-                                   uint8_t performative);
+struct amqp_frame
+amqp_frame_begin(struct amqp *a, const struct amqp_session *session, uint8_t performative);
 
 /* Completes the frame. fields is the number of fields that were appended. */
 void amqp_frame_end(const struct amqp_frame *frame, uint32_t fields);
@@ -31,9 +31,8 @@ void amqp_frame_extend(const struct amqp_frame *frame);
 void amqp_send_open(struct amqp *a);
 /* Sends a flow frame with the state of the session and, unless link is NULL, of the
  * link. */
-void amqp_send_flow(struct amqp *a,
-                    const struct amqp_session *session,
-                    const struct amqp_link *link);
+void
+amqp_send_flow(struct amqp *a, const struct amqp_session *session, const struct amqp_link *link);
 
 /* Sends the session's pending disposition, and then a detach with the link's error, if
  * any. */
@@ -49,8 +48,7 @@ void amqp_send_rejected(struct amqp *a,
 /* Settles a delivery with an outcome descriptor, or with no outcome if outcome is 0.
  * The disposition is sent by amqp_send_settled(), at the latest at the end of the event
  * loop iteration. */
-void
-amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t outcome);
+void amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t outcome);
 /* Works like amqp_settle() for an outcome that refers to the transaction with this id. */
 void amqp_settle_in(struct amqp *a,
                     const struct amqp_link *link,
@@ -70,8 +68,7 @@ void amqp_close(struct amqp *a, enum ending ending, struct amqp_error error);
  * towards max-deliveries. */
 void amqp_close_for_node(struct amqp *a, enum ending ending, struct amqp_error error);
 /* Sends the session's pending disposition, and then an end frame with the error, if any. */
-void
-amqp_send_end(struct amqp *a, struct amqp_session *session, struct amqp_error error);
+void amqp_send_end(struct amqp *a, struct amqp_session *session, struct amqp_error error);
 /* Returns true if all fields that were read with the cursor `f` were valid. Otherwise
  * closes the connection and returns false. */
 bool amqp_check_fields(struct amqp *a, const struct amqp_fields *f) MUST_USE;

@@ -41,8 +41,8 @@
 
 /* The capabilities that the server offers in its open frame, and in an attach reply if the
  * client desires them. JMS clients refuse to use a feature whose capability is missing. */
-#define AMQP_OFFERED_CAPABILITIES                                                      \
-    (AMQP_CAP_ANONYMOUS_RELAY | AMQP_CAP_SOLE_CONNECTION | AMQP_CAP_SHARED_SUBS |      \
+#define AMQP_OFFERED_CAPABILITIES                                                                  \
+    (AMQP_CAP_ANONYMOUS_RELAY | AMQP_CAP_SOLE_CONNECTION | AMQP_CAP_SHARED_SUBS |                  \
      AMQP_CAP_DELAYED_DELIVERY)
 
 /* Each link of a connection is a client of the broker and has a client index. This
@@ -90,8 +90,7 @@ struct amqp_transfer {
     uint32_t transaction; /* The id of the delivery's transaction, or 0. */
     bool is_settled;      /* True if the client does not want an outcome. */
     bool is_resumed;
-    bool
-        is_too_long; /* True if a relay link is discarding the frames of the message. */
+    bool is_too_long; /* True if a relay link is discarding the frames of the message. */
 };
 
 /* A parsed attach performative. Its values are borrowed from the frame. */
@@ -153,8 +152,7 @@ struct amqp_link {
     bool is_relay;
     /* The limit on the sum of the credit and the pending requests, or 0 before the first credit. */
     uint16_t credit_window;
-    bool
-        forbids_rejected; /* True if the client's source lists outcomes, but not "rejected". */
+    bool forbids_rejected; /* True if the client's source lists outcomes, but not "rejected". */
     /* The stored name of the link's queue or topic. A message that is sent in a transaction
      * carries this name. NULL until the broker has accepted the link, and after a detach. */
     struct blob *target_name;
@@ -174,8 +172,8 @@ struct amqp_link {
     /* The total number of deliveries that have left the list `waiting`. The credit that
      * is sent to the broker is this number plus the link's credit. */
     uint64_t handled;
-    uint32_t last_delivery_seq; /* The number of the latest delivery from the broker. */
-    uint64_t sent_end; /* The output position at which the last delivery ends. */
+    uint32_t last_delivery_seq;    /* The number of the latest delivery from the broker. */
+    uint64_t sent_end;             /* The output position at which the last delivery ends. */
     struct credit_fields reported; /* The credit that was last sent to the broker. */
     bool is_draining;
     /* True if the broker has no more messages for the client's current drain
@@ -196,9 +194,8 @@ struct amqp_sending {
 struct amqp_range {
     uint32_t first;
     uint32_t count;
-    uint32_t
-        transaction; /* The id of the transaction to which the outcome refers, or 0. */
-    uint8_t outcome; /* The outcome's descriptor, or 0 for no outcome. */
+    uint32_t transaction; /* The id of the transaction to which the outcome refers, or 0. */
+    uint8_t outcome;      /* The outcome's descriptor, or 0 for no outcome. */
     bool is_producers;
     /* If set, the disposition reports the outcome without settling the deliveries. The
      * client then settles them. */
@@ -210,16 +207,14 @@ struct amqp_session {
     struct list_node in_due;
     struct tree links;
     struct tree unsettled;
-    struct tree
-        enlisted; /* Unsettled deliveries that have an outcome in a transaction. */
+    struct tree enlisted; /* Unsettled deliveries that have an outcome in a transaction. */
     /* The range of delivery numbers that contains every delivery that has ended without
      * an outcome from the client, for example by an ack timeout. dropped_end is
      * exclusive. A transaction that acknowledges such a delivery must fail. */
     uint64_t dropped_first;
     uint64_t dropped_end;
-    bool
-        is_transacted; /* True if the session has had a coordinator or a transactional outcome. */
-    struct list ready; /* Consumers that can send, served round-robin. */
+    bool is_transacted; /* True if the session has had a coordinator or a transactional outcome. */
+    struct list ready;  /* Consumers that can send, served round-robin. */
     struct amqp_sending sending;
     struct amqp_range settled;
     uint64_t next_delivery;
@@ -249,9 +244,8 @@ struct amqp {
     /* The client's container id, and the product and version from its open frame. */
     char client_name[IDENTITY_NAME_BYTES + 1];
     char client_library[IDENTITY_LIBRARY_BYTES + 1];
-    uint32_t
-        desired_capabilities; /* The AMQP_CAP_* bits from the client's open frame. */
-    struct uuid container;    /* See node_fields.container. */
+    uint32_t desired_capabilities; /* The AMQP_CAP_* bits from the client's open frame. */
+    struct uuid container;         /* See node_fields.container. */
     /* True once this connection has asked the leader to track it, for example to
      * keep its JMS client id unique (broker/client/connection.h). */
     bool is_registered;
@@ -266,7 +260,7 @@ struct amqp {
     struct tree sessions;
     struct tree links;
     struct list due; /* Sessions that may have frames to send. */
-    bool is_due; /* True if tick() must run at the end of this event loop iteration. */
+    bool is_due;     /* True if tick() must run at the end of this event loop iteration. */
     /* True if a frame that ends links, such as a detach, end or close, is waiting for the
      * broker's pending replies. */
     bool is_detach_waiting;
@@ -285,8 +279,7 @@ struct amqp {
     struct tree transactions;
     struct list expiring; /* The transactions whose timeout is running, by deadline. */
     uint32_t last_transaction;
-    size_t
-        transaction_bytes; /* The total size of the parts of all open transactions. */
+    size_t transaction_bytes; /* The total size of the parts of all open transactions. */
     /* An internal session, invisible to the client. If the client detaches a consumer
      * while some of its deliveries are in an open transaction, the link moves here
      * until the transaction ends. The links in this session are keyed by their broker
@@ -301,9 +294,8 @@ struct amqp {
 /* The state that all connections of a network thread share. */
 struct amqp_thread_context {
     struct amqp_options options;
-    struct access_keys *keys; /* The most recently fetched access keys, or NULL. */
-    struct filter_error
-        filter_error; /* Why the latest invalid selector was rejected. */
+    struct access_keys *keys;         /* The most recently fetched access keys, or NULL. */
+    struct filter_error filter_error; /* Why the latest invalid selector was rejected. */
 };
 
 /* --- login.c --- */
@@ -319,7 +311,8 @@ void amqp_check_access(struct amqp *a);
 /* Replaces t->keys with the node's current access keys. */
 void amqp_renew_keys(struct amqp_thread_context *t);
 /* Returns true if the connection is anonymous, or if its access key may have a permission in
- * `needed` on the named queue or topic. For an access key, sets *ret_verdict as access_check() does. */
+ * `needed` on the named queue or topic. For an access key, sets *ret_verdict as access_check()
+ * does. */
 bool amqp_is_permitted(const struct amqp *a,
                        struct slice name,
                        uint8_t needed,
@@ -328,9 +321,7 @@ bool amqp_is_permitted(const struct amqp *a,
  * name. The client must have asked explicitly for a queue. Its access key must also be
  * allowed to manage the topic, because SQS and SMQ clients that use the name will reach
  * the new queue instead of the topic. */
-bool amqp_may_share_topic_name(const struct amqp *a,
-                               struct slice name,
-                               uint16_t link_options);
+bool amqp_may_share_topic_name(const struct amqp *a, struct slice name, uint16_t link_options);
 
 /* --- session.c --- */
 
@@ -356,13 +347,11 @@ void amqp_session_free(struct amqp *a, struct amqp_session *session);
 /* Handles an attach by creating the link and logging it in at the broker. Rejects the
  * link if its address, options or permissions are not acceptable. Closes the connection
  * if the frame or handle is invalid, or if there are too many links. */
-void amqp_on_attach(struct amqp *a,
-                    struct amqp_session *session,
-                    const struct amqp_value *performative);
+void
+amqp_on_attach(struct amqp *a, struct amqp_session *session, const struct amqp_value *performative);
 
 /* Completes or rejects an attach when the broker has replied to the link's login. */
-void
-amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
+void amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
 /* Returns the error for a link that its access key does not permit. */
 struct amqp_error amqp_link_denial(const struct amqp_link *link);
 
@@ -372,11 +361,9 @@ struct amqp_error amqp_link_denial(const struct amqp_link *link);
  * as a new temporary queue. `address` is the parsed address of the attach. If the
  * result is NODE_TEMPORARY or NODE_LOOK_UP, the client has given no address, and this
  * function overwrites *address with the values for that kind of link. */
-enum node_request amqp_node_resolve(const struct amqp_attach *attach,
-                                    struct amqp_address *address);
+enum node_request amqp_node_resolve(const struct amqp_attach *attach, struct amqp_address *address);
 /* Returns true if the connection must call amqp_register() before the link logs in. */
-bool amqp_node_needs_registration(const struct amqp_link *link,
-                                  const struct amqp_attach *attach);
+bool amqp_node_needs_registration(const struct amqp_link *link, const struct amqp_attach *attach);
 /* Fills in the fields of a link's login that describe a temporary queue or a topic
  * subscriber, and sets link->deletes_node. The caller must have set login->link.name to
  * the name in the link's address. */
@@ -396,13 +383,11 @@ bool amqp_node_close(struct amqp *a, struct amqp_link *link);
 
 /* Returns a cryptographic digest of the connection's access key, `scope` and `text`. scope may be
  * NULL. */
-struct uuid
-amqp_digest(const struct amqp *a, const struct uuid *scope, struct slice text);
+struct uuid amqp_digest(const struct amqp *a, const struct uuid *scope, struct slice text);
 /* Replies to a valid open frame. If the client wants a unique container id, the reply and all
  * further input wait for the leader's decision. */
-void amqp_accept_open(struct amqp *a,
-                      struct slice container_id,
-                      const struct amqp_value *properties);
+void
+amqp_accept_open(struct amqp *a, struct slice container_id, const struct amqp_value *properties);
 /* Registers the connection with the leader, unless it is already registered. */
 void amqp_register(struct amqp *a);
 /* Handles an RPC message about the connection's registration with the leader, which is
@@ -421,8 +406,7 @@ void amqp_on_transfer(struct amqp *a,
 
 /* Accepts or rejects a producer's delivery according to the broker's reply in r, and
  * renews the link's credit. */
-void
-amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
+void amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
 /* Restores a producer's credit when at least half of LIMIT_AMQP_CREDIT has been used.
  * Publishes that await a reply count towards the limit. */
 void amqp_grant_credit(struct amqp *a, struct amqp_link *link);
@@ -432,15 +416,13 @@ void amqp_resume_credit(struct amqp *a);
 /* --- consumer.c --- */
 
 /* Sets a consumer's credit and drain flag, and sends any change to the broker. */
-void
-amqp_set_credit(struct amqp *a, struct amqp_link *link, uint32_t credit, bool is_drain);
+void amqp_set_credit(struct amqp *a, struct amqp_link *link, uint32_t credit, bool is_drain);
 /* Queues a delivery for sending on the link. Takes ownership of d. */
 void amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d);
 
 /* Handles RPC_DRAINED, which reports that the broker has no more messages for a drain.
  * Detaches the link if the report has an error code. */
-void
-amqp_drained(struct amqp *a, struct amqp_link *link, const struct drained *drained);
+void amqp_drained(struct amqp *a, struct amqp_link *link, const struct drained *drained);
 /* Settles or discards the delivery of a message that has expired or that an
  * administrator has removed. */
 void amqp_revoke(struct amqp *a, struct amqp_link *link, const struct uuid *message);
@@ -463,28 +445,22 @@ amqp_is_output_full(const struct amqp *a)
 struct amqp_value amqp_default_outcome(const struct amqp_terminus *source);
 
 /* Returns the effect that a consumer's delivery state has on its message. */
-enum outcome amqp_outcome_of(const struct amqp_link *link,
-                             const struct amqp_value *state);
+enum outcome amqp_outcome_of(const struct amqp_link *link, const struct amqp_value *state);
 /* Returns true if a delivery state forbids another delivery of the message on this link. */
-bool amqp_is_undeliverable_here(const struct amqp_link *link,
-                                const struct amqp_value *state);
+bool amqp_is_undeliverable_here(const struct amqp_link *link, const struct amqp_value *state);
 
 /* Returns the error in a rejected outcome as a failure reason, which the caller owns.
  * Returns NULL if there is no error or no memory. */
-struct blob *amqp_reason_of(const struct amqp_link *link,
-                            const struct amqp_value *rejected);
+struct blob *amqp_reason_of(const struct amqp_link *link, const struct amqp_value *rejected);
 
 /* Handles a disposition by sending the outcome of each unsettled delivery in its range
  * to the broker. Sets a->settling_end if the frame must be parsed again to finish the
  * range. */
-void amqp_on_disposition(struct amqp *a,
-                         struct amqp_session *session,
-                         struct amqp_fields *f);
+void amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fields *f);
 
 /* Settles a consumer's delivery after the broker's reply in r, if the client is waiting
  * for that settlement. */
-void
-amqp_settle_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
+void amqp_settle_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
 
 /* Returns true if the link is failing or was detached with an error. */
 static inline bool

@@ -83,11 +83,8 @@ amqp_link_new(struct amqp *a, struct amqp_session *session, uint32_t handle)
 }
 
 struct request *
-amqp_link_request(struct amqp *a,
-                  struct amqp_link *link,
-                  enum rpc_kind kind,
-                  struct slice context,
-                  size_t size)
+amqp_link_request(
+    struct amqp *a, struct amqp_link *link, enum rpc_kind kind, struct slice context, size_t size)
 {
     struct stream *s = a->stream;
     uint64_t number = rpc_client_id(s->number, (uint32_t)link->in_connection.number);
@@ -179,10 +176,8 @@ amqp_unsettled_requeue(struct amqp *a, struct amqp_unsettled *u, enum outcome ou
 {
     struct request *r = amqp_link_request(a, u->link, RPC_SETTLE, slice_of(NULL, 0), 0);
     if (r != NULL)
-        r->settle = (struct settle_fields){.id = u->message,
-                                           .has_id = true,
-                                           .outcome = outcome,
-                                           .delivery_seq = u->delivery_seq};
+        r->settle = (struct settle_fields){
+            .id = u->message, .has_id = true, .outcome = outcome, .delivery_seq = u->delivery_seq};
     amqp_account_sending(a, u->link, &u->message);
     amqp_unsettled_free(u);
 }
@@ -195,8 +190,7 @@ void
 amqp_account(struct amqp *a)
 {
     size_t sessions = a->logins < a->sessions.count ? a->logins : a->sessions.count;
-    size_t covered =
-        a->logins * sizeof(struct amqp_link) + sessions * sizeof(struct amqp_session);
+    size_t covered = a->logins * sizeof(struct amqp_link) + sessions * sizeof(struct amqp_session);
     size_t reserved = a->partial == NULL ? 0 : a->partial->parts.size;
     size_t accounted =
         a->accounted_bytes - covered + a->parts_bytes - reserved + a->transaction_bytes;
@@ -204,9 +198,7 @@ amqp_account(struct amqp *a)
 }
 
 void
-amqp_account_sending(struct amqp *a,
-                     const struct amqp_link *link,
-                     const struct uuid *message)
+amqp_account_sending(struct amqp *a, const struct amqp_link *link, const struct uuid *message)
 {
     struct amqp_sending *sending = &link->session->sending;
     if (sending->link != link || uuid_compare(&sending->delivery->id, message) != 0)
@@ -267,8 +259,7 @@ amqp_link_fail(struct amqp *a, struct amqp_link *link, struct amqp_error error)
         link->error = error;
         stop(a, link);
     }
-    if (link->pending_requests > 0 || link->is_detached ||
-        a->stream->ending != ENDING_NONE)
+    if (link->pending_requests > 0 || link->is_detached || a->stream->ending != ENDING_NONE)
         return;
     link->is_detached = true;
     leave_broker(a, link);
@@ -293,8 +284,7 @@ static bool
 is_in_transaction(const struct amqp_link *link)
 {
     LIST_FOREACH (node, &link->unsettled)
-        if (list_is_linked(
-                &CONTAINER_OF(node, struct amqp_unsettled, in_link)->in_transaction))
+        if (list_is_linked(&CONTAINER_OF(node, struct amqp_unsettled, in_link)->in_transaction))
             return true;
     return false;
 }
@@ -306,8 +296,7 @@ amqp_link_close(struct amqp *a, struct amqp_link *link)
         amqp_link_free(a, link);
         return;
     }
-    enum outcome outcome =
-        link->login->account.is_orderly ? OUTCOME_UNSEEN : OUTCOME_INTERRUPTED;
+    enum outcome outcome = link->login->account.is_orderly ? OUTCOME_UNSEEN : OUTCOME_INTERRUPTED;
     /* The link keeps the deliveries that are in a transaction. If the connection is
      * lost before that transaction ends, they must count towards max-deliveries. */
     link->login->account.is_orderly = false;
@@ -332,8 +321,7 @@ amqp_link_close(struct amqp *a, struct amqp_link *link)
 void
 amqp_link_free_if_unused(struct amqp *a, struct amqp_link *link)
 {
-    if (link->session != &a->held || link->pending_requests > 0 ||
-        !list_is_empty(&link->unsettled))
+    if (link->session != &a->held || link->pending_requests > 0 || !list_is_empty(&link->unsettled))
         return;
     if (link->login != NULL)
         link->login->account.is_orderly = true;

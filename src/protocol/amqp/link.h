@@ -1,4 +1,6 @@
-/* Declares the functions for the lifetime of a link and its deliveries, its requests to the broker and its memory. internal.h defines the types. All functions run on the connection's network thread. */
+/* Declares the functions for the lifetime of a link and its deliveries, its requests to the broker
+ * and its memory. internal.h defines the types. All functions run on the connection's network
+ * thread. */
 #ifndef HF_PROTOCOL_AMQP_LINK_H
 #define HF_PROTOCOL_AMQP_LINK_H
 
@@ -23,16 +25,12 @@ struct amqp_entry *amqp_index_from(const struct tree *index, uint64_t number);
 
 /* Creates a link in the session. If out of memory, ends the connection and returns
  * NULL. */
-struct amqp_link *
-amqp_link_new(struct amqp *a, struct amqp_session *session, uint32_t handle);
+struct amqp_link *amqp_link_new(struct amqp *a, struct amqp_session *session, uint32_t handle);
 /* Creates a request that goes to the broker at the end of the event loop iteration. The
  * caller fills in its fields. size is the number of bytes that the request will own. If
  * out of memory, ends the connection and returns NULL. */
-struct request *amqp_link_request(struct amqp *a,
-                                  struct amqp_link *link,
-                                  enum rpc_kind kind,
-                                  struct slice context,
-                                  size_t size);
+struct request *amqp_link_request(
+    struct amqp *a, struct amqp_link *link, enum rpc_kind kind, struct slice context, size_t size);
 
 /* Stops the link, and detaches it with an error once the broker has replied to all its
  * requests. If the link has already failed, the first error is used. */
@@ -61,8 +59,7 @@ void amqp_unsettled_free(struct amqp_unsettled *u);
  * transaction, that transaction fails. */
 void amqp_unsettled_drop(struct amqp_unsettled *u);
 /* Asks the broker to requeue the delivery's message with this outcome, and frees the delivery. */
-void
-amqp_unsettled_requeue(struct amqp *a, struct amqp_unsettled *u, enum outcome outcome);
+void amqp_unsettled_requeue(struct amqp *a, struct amqp_unsettled *u, enum outcome outcome);
 /* Marks a delivery that is in a transaction as settled by the client. */
 void amqp_unsettled_mark_settled(struct amqp_unsettled *u);
 /* Reports the connection's memory to src/net in stream.stored_bytes. The structs of
@@ -72,9 +69,7 @@ void amqp_account(struct amqp *a);
 /* Adds the size of the message's body to this connection's memory if the link is
  * currently sending that message. Call it when the queue has released the body, so that
  * only this connection keeps it in memory. */
-void amqp_account_sending(struct amqp *a,
-                          const struct amqp_link *link,
-                          const struct uuid *message);
+void amqp_account_sending(struct amqp *a, const struct amqp_link *link, const struct uuid *message);
 
 /* Frees the delivery that a session was sending, and clears *sending. */
 void amqp_sending_fini(struct amqp *a, struct amqp_sending *sending);

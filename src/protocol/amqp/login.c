@@ -12,10 +12,9 @@
 #define SASL_AUTH     1
 #define SASL_SYS_TEMP 4
 
-#define SUSPENDED_ERROR                                                                \
-    AMQP_ERROR_OF(                                                                     \
-        "connection:forced",                                                           \
-        "This node is out of contact with the leader. Reconnect to another node.")
+#define SUSPENDED_ERROR                                                                            \
+    AMQP_ERROR_OF("connection:forced",                                                             \
+                  "This node is out of contact with the leader. Reconnect to another node.")
 
 void
 amqp_renew_keys(struct amqp_thread_context *t)
@@ -37,10 +36,9 @@ amqp_check_access(struct amqp *a)
     if (a->context->keys->is_suspended)
         amqp_close_for_node(a, ENDING_REFUSED, SUSPENDED_ERROR);
     else
-        amqp_close(
-            a, ENDING_REFUSED,
-            AMQP_ERROR_OF("unauthorized-access",
-                          "The access key was deleted, or its secret has changed."));
+        amqp_close(a, ENDING_REFUSED,
+                   AMQP_ERROR_OF("unauthorized-access",
+                                 "The access key was deleted, or its secret has changed."));
 }
 
 bool
@@ -52,15 +50,12 @@ amqp_is_permitted(const struct amqp *a,
     if (a->identity.id_size == 0)
         return true;
     amqp_renew_keys(a->context);
-    const struct access_key *key =
-        access_key_of(a->context->keys, a->identity.credential);
+    const struct access_key *key = access_key_of(a->context->keys, a->identity.credential);
     return key != NULL && access_check(key, name, needed, ret_verdict);
 }
 
 bool
-amqp_may_share_topic_name(const struct amqp *a,
-                          struct slice name,
-                          uint16_t link_options)
+amqp_may_share_topic_name(const struct amqp *a, struct slice name, uint16_t link_options)
 {
     char topic[STORED_NAME_BYTES + 1];
     struct access_verdict verdict;
@@ -73,10 +68,7 @@ amqp_may_share_topic_name(const struct amqp *a,
 /* Authenticates as the access key id. authzid is the SASL authorization identity, which
  * must be empty or equal to id. secret is NULL if a certificate has proved the identity. */
 static bool
-log_in_as(struct amqp *a,
-          struct slice id,
-          struct slice authzid,
-          const struct slice *secret)
+log_in_as(struct amqp *a, struct slice id, struct slice authzid, const struct slice *secret)
 {
     const struct amqp_thread_context *t = a->context;
     const struct access_key *key = id.size == 0 ? NULL : access_key_find(t->keys, id);
@@ -112,9 +104,7 @@ conclude(struct amqp *a, struct slice id, bool is_valid)
 {
     bool is_suspended = a->context->keys->is_suspended;
     struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_SASL_OUTCOME);
-    amqp_put_ubyte(f.out, is_valid       ? SASL_OK
-                          : is_suspended ? SASL_SYS_TEMP
-                                         : SASL_AUTH);
+    amqp_put_ubyte(f.out, is_valid ? SASL_OK : is_suspended ? SASL_SYS_TEMP : SASL_AUTH);
     amqp_frame_end(&f, 1);
     a->phase = AMQP_PHASE_HEADER;
     a->is_logged_in = is_valid;
@@ -125,13 +115,11 @@ conclude(struct amqp *a, struct slice id, bool is_valid)
         return;
     }
     a->stream->ops->auth_failed(
-        a->stream,
-        &(struct auth_failure){
-            AUTH_AMQP, id, id.size > 0 ? AUTH_WRONG_CREDENTIALS : "no access key id"});
+        a->stream, &(struct auth_failure){
+                       AUTH_AMQP, id, id.size > 0 ? AUTH_WRONG_CREDENTIALS : "no access key id"});
     amqp_close(a, ENDING_REFUSED,
-               AMQP_ERROR_OF(
-                   "unauthorized-access",
-                   "Authentication failed: invalid access key, secret or mechanism."));
+               AMQP_ERROR_OF("unauthorized-access",
+                             "Authentication failed: invalid access key, secret or mechanism."));
 }
 
 void
@@ -152,9 +140,7 @@ amqp_on_sasl(struct amqp *a, const struct amqp_value *performative)
         id = a->stream->ops->peer_name(a->stream);
         conclude(a, id, log_in_as(a, id, response, NULL));
     } else {
-        conclude(a, id,
-                 amqp_is_text(&mechanism, "ANONYMOUS") &&
-                     !a->context->options.needs_login);
+        conclude(a, id, amqp_is_text(&mechanism, "ANONYMOUS") && !a->context->options.needs_login);
     }
 }
 

@@ -31,10 +31,10 @@ read_header(const struct amqp_value *section, struct amqp_header *ret_header)
 /* --- Incoming messages --- */
 
 #define SCHEDULE_PROPERTY "_AMQ_SCHED_DELIVERY"
-#define DELAY_ERROR                                                                    \
-    AMQP_ERROR_OF("invalid-field",                                                     \
-                  "x-opt-delivery-delay, x-opt-delivery-time, "                        \
-                  "x-opt-scheduled-enqueue-time and " SCHEDULE_PROPERTY                \
+#define DELAY_ERROR                                                                                \
+    AMQP_ERROR_OF("invalid-field",                                                                 \
+                  "x-opt-delivery-delay, x-opt-delivery-time, "                                    \
+                  "x-opt-scheduled-enqueue-time and " SCHEDULE_PROPERTY                            \
                   " must be integers in milliseconds, at most 100 years from now.")
 
 /* Computes the delay from from_ms until `time`, and stores it in *publish if it is
@@ -42,9 +42,7 @@ read_header(const struct amqp_value *section, struct amqp_header *ret_header)
  * longest therefore applies. Returns false if `time` is not an integer or the delay is
  * too long. */
 static bool
-read_delay(const struct amqp_value *time,
-           uint64_t from_ms,
-           struct publish_fields *publish)
+read_delay(const struct amqp_value *time, uint64_t from_ms, struct publish_fields *publish)
 {
     struct message_fields *f = &publish->fields;
     if (time->type != AMQP_SIGNED && time->type != AMQP_UNSIGNED)
@@ -59,16 +57,16 @@ read_delay(const struct amqp_value *time,
     return delay_ms / 1000 <= LIMIT_SCHEDULE_SECS;
 }
 
-/* Applies the application property in which ActiveMQ Artemis takes a delivery time. Returns false if it is invalid. */
+/* Applies the application property in which ActiveMQ Artemis takes a delivery time. Returns false
+ * if it is invalid. */
 static bool
 read_schedule_property(const struct amqp_options *options,
                        const struct amqp_value *section,
                        struct publish_fields *publish)
 {
     /* Few messages have the property, and searching is cheaper than decoding. */
-    if (section->encoded.size == 0 ||
-        memmem(section->encoded.data, section->encoded.size, SCHEDULE_PROPERTY,
-               strlen(SCHEDULE_PROPERTY)) == NULL)
+    if (section->encoded.size == 0 || memmem(section->encoded.data, section->encoded.size,
+                                             SCHEDULE_PROPERTY, strlen(SCHEDULE_PROPERTY)) == NULL)
         return true;
     for (struct amqp_fields f = amqp_fields_of(section); f.left > 0;) {
         struct amqp_value name = amqp_next(&f);
@@ -82,8 +80,8 @@ read_schedule_property(const struct amqp_options *options,
 static bool
 is_dedup_id(const struct amqp_value *v)
 {
-    return (v->type == AMQP_STRING || v->type == AMQP_SYMBOL ||
-            v->type == AMQP_BINARY || v->type == AMQP_UUID) &&
+    return (v->type == AMQP_STRING || v->type == AMQP_SYMBOL || v->type == AMQP_BINARY ||
+            v->type == AMQP_UUID) &&
            v->data.size > 0 && v->data.size <= DEDUP_BYTES;
 }
 
@@ -197,8 +195,7 @@ apply_expiry_time(const struct amqp_options *options,
         fields->delay_rest_ms = 1;
         publish->uses_default_delay = false;
         publish->allows_late_delay = true;
-    } else if (expiry.number - now_ms <=
-               (fields->ttl_ms > 0 ? fields->ttl_ms : UINT32_MAX)) {
+    } else if (expiry.number - now_ms <= (fields->ttl_ms > 0 ? fields->ttl_ms : UINT32_MAX)) {
         fields->ttl_ms = (uint32_t)(expiry.number - now_ms);
     }
 }
@@ -217,8 +214,7 @@ amqp_message_publish(const struct amqp_options *options,
     struct message_fields *fields = &ret_publish->fields;
     struct amqp_header header;
     if (!read_header(&sections->header, &header))
-        return AMQP_ERROR_OF("decode-error",
-                             "A field of the header has the wrong type.");
+        return AMQP_ERROR_OF("decode-error", "A field of the header has the wrong type.");
     *fields = message_fields_default();
     fields->type = BODY_AMQP;
     fields->durability = header.is_durable ? 2 : 1;
@@ -226,8 +222,7 @@ amqp_message_publish(const struct amqp_options *options,
     fields->ttl_ms = header.ttl_ms;
     ret_publish->uses_default_delay = true;
     ret_publish->counted_bytes = (uint32_t)message.size;
-    if (!read_schedule_property(options, &sections->application_properties,
-                                ret_publish))
+    if (!read_schedule_property(options, &sections->application_properties, ret_publish))
         return DELAY_ERROR;
     if (is_for_topic)
         read_labels(sections, &parts.labels);
@@ -246,9 +241,7 @@ amqp_message_publish(const struct amqp_options *options,
 /* --- Outgoing messages --- */
 
 void
-amqp_put_header(struct bytes *out,
-                const struct amqp_header *header,
-                const struct delivery *d)
+amqp_put_header(struct bytes *out, const struct amqp_header *header, const struct delivery *d)
 {
     size_t list = amqp_begin_list(out, AMQP_HEADER);
     amqp_put_bool(out, header->is_durable);
@@ -308,13 +301,10 @@ is_system_attribute_name(const struct amqp_value *key)
  * annotations. Omits any publisher annotation that has the name of a system
  * attribute. */
 static void
-put_annotations(struct bytes *out,
-                const struct delivery *d,
-                const struct amqp_value *own)
+put_annotations(struct bytes *out, const struct delivery *d, const struct amqp_value *own)
 {
     struct system_attribute attributes[SYSTEM_ATTRIBUTE_COUNT];
-    size_t count =
-        system_attributes_of(d->body, &d->fields, delivery_dead_letter(d), attributes);
+    size_t count = system_attributes_of(d->body, &d->fields, delivery_dead_letter(d), attributes);
     amqp_put_descriptor(out, AMQP_MESSAGE_ANNOTATIONS);
     size_t map = amqp_begin_map(out);
     for (size_t i = 0; i < count; i++)
@@ -408,7 +398,7 @@ put_properties(struct bytes *out,
     amqp_put_nulls(out, 1); /* reply-to */
     put_correlation_id(out, find_attribute(c, AMQP_CORRELATION_ID_NAME));
     put_content_type(out, find_attribute(c, AMQP_CONTENT_TYPE_NAME));
-    amqp_put_nulls(out, 2); /* content-encoding, absolute-expiry-time */
+    amqp_put_nulls(out, 2);                         /* content-encoding, absolute-expiry-time */
     amqp_put_timestamp(out, d->fields.received_ms); /* creation-time */
     if (key.size > 0)
         amqp_put_string(out, key);
@@ -430,8 +420,7 @@ put_attributes(struct bytes *out, const struct content *c)
             amqp_put_binary(out, a->value);
         else if (a->type == ATTRIBUTE_BOOLEAN)
             amqp_put_bool(out, slice_equal(a->value, slice_from_text("true")));
-        else if (a->type == ATTRIBUTE_NUMBER &&
-                 json_plain_integer(a->value, &number) == ST_OK)
+        else if (a->type == ATTRIBUTE_NUMBER && json_plain_integer(a->value, &number) == ST_OK)
             amqp_put_long(out, number);
         else
             amqp_put_string(out, a->value);

@@ -43,11 +43,8 @@ amqp_message_needs_copy(const struct delivery *d)
 bool amqp_message_convert(struct delivery *d) MUST_USE;
 /* Parses the header of a BODY_AMQP delivery into ret_header, using defaults if there is
  * no header. Returns the remaining sections, which are borrowed from d. */
-struct slice amqp_message_split(const struct delivery *d,
-                                struct amqp_header *ret_header);
+struct slice amqp_message_split(const struct delivery *d, struct amqp_header *ret_header);
 /* Appends a header section, with the delivery count and first-acquirer flag of d. */
-void amqp_put_header(struct bytes *out,
-                     const struct amqp_header *header,
-                     const struct delivery *d);
+void amqp_put_header(struct bytes *out, const struct amqp_header *header, const struct delivery *d);
 
 #endif

@@ -1,5 +1,6 @@
 /* Handles the links whose queue the broker creates or finds for them: dynamic nodes (section 3.5.3)
- * and the topic subscribers of the JMS mapping (broker/client/temporary.h, broker/client/jms_subscriber.h).
+ * and the topic subscribers of the JMS mapping (broker/client/temporary.h,
+ * broker/client/jms_subscriber.h).
  *
  * A subscriber is durable if its source is durable, and shared if its source has the capability
  * "shared". The link name is the subscription name. Qpid JMS appends "|" and further text to it, so
@@ -22,8 +23,7 @@
  * value is an empty list with the descriptor `code`. */
 #define ENCODED_POLICY(code) "\xc1\x16\2\xa3\17lifetime-policy\0\x53" code "\x45"
 
-_Static_assert(sizeof DURABLE_PREFIX + SHOWN_CLIENT_BYTES + SHOWN_NAME_BYTES + 2 +
-                       UUID_TEXT_SIZE <=
+_Static_assert(sizeof DURABLE_PREFIX + SHOWN_CLIENT_BYTES + SHOWN_NAME_BYTES + 2 + UUID_TEXT_SIZE <=
                    LIMIT_QUEUE_NAME_BYTES,
                "the name of a subscriber's queue must be valid");
 
@@ -70,8 +70,8 @@ put_shown(char *at, struct slice text, size_t max_bytes)
 }
 
 /* Stores the name of a durable or shared subscriber's queue in `fields`. The final digest makes the
- * name unique. It begins with the number of the access key, so that the broker notices when that key
- * is deleted. The texts before the digest only help operators to recognize the queue. */
+ * name unique. It begins with the number of the access key, so that the broker notices when that
+ * key is deleted. The texts before the digest only help operators to recognize the queue. */
 static void
 name_subscriber(const struct amqp *a,
                 const struct amqp_attach *attach,
@@ -79,21 +79,19 @@ name_subscriber(const struct amqp *a,
                 struct link_fields *fields)
 {
     bool is_lookup = attach->ours.descriptor == AMQP_UNDESCRIBED;
-    uint32_t capabilities =
-        is_lookup ? attach->desired_capabilities : attach->ours.capabilities;
+    uint32_t capabilities = is_lookup ? attach->desired_capabilities : attach->ours.capabilities;
     struct slice name = attach->name.data;
     const uint8_t *bar = memchr(name.data, '|', name.size);
-    bool is_global = (capabilities & AMQP_CAP_GLOBAL) ||
-                     (is_lookup && bar != NULL &&
-                      slice_equal(slice_of(bar, (size_t)(slice_end(name) - bar)),
-                                  slice_from_text("|global")));
+    bool is_global =
+        (capabilities & AMQP_CAP_GLOBAL) ||
+        (is_lookup && bar != NULL &&
+         slice_equal(slice_of(bar, (size_t)(slice_end(name) - bar)), slice_from_text("|global")));
     if (bar != NULL && (is_global || (capabilities & AMQP_CAP_SHARED)))
         name.size = (size_t)(bar - name.data);
     struct uuid digest = amqp_digest(a, is_global ? NULL : &a->container, name);
     put_u32(digest.b, __builtin_bswap32(fields->key));
     char *at = mempcpy(fields->name, prefix, strlen(prefix));
-    at = put_shown(at, slice_from_text(is_global ? "global" : a->client_name),
-                   SHOWN_CLIENT_BYTES);
+    at = put_shown(at, slice_from_text(is_global ? "global" : a->client_name), SHOWN_CLIENT_BYTES);
     at = put_shown(at, name, SHOWN_NAME_BYTES);
     uuid_format(&digest, at);
     fields->name_size = (uint16_t)(at + UUID_TEXT_SIZE - fields->name);
@@ -109,14 +107,13 @@ amqp_node_resolve(const struct amqp_attach *attach, struct amqp_address *address
      * dynamic. The caller rejects that combination. */
     if (t->is_dynamic && address->options != 0) {
         /* A consumer cannot receive from a topic directly, so a dynamic source is a queue. */
-        bool is_topic = attach->is_producer &&
-                        (t->capabilities & (AMQP_CAP_TEMPORARY_TOPIC | AMQP_CAP_TOPIC));
-        const char *prefix = is_topic ? TOPIC_NAME_PREFIX TEMPORARY_TOPIC_PREFIX
-                                      : TEMPORARY_QUEUE_PREFIX;
-        *address =
-            (struct amqp_address){.options = LINK_OPTIONS_ALL | LINK_CREATES_NODE,
-                                  .is_topic = is_topic,
-                                  .name_size = (uint16_t)strlen(prefix)};
+        bool is_topic =
+            attach->is_producer && (t->capabilities & (AMQP_CAP_TEMPORARY_TOPIC | AMQP_CAP_TOPIC));
+        const char *prefix =
+            is_topic ? TOPIC_NAME_PREFIX TEMPORARY_TOPIC_PREFIX : TEMPORARY_QUEUE_PREFIX;
+        *address = (struct amqp_address){.options = LINK_OPTIONS_ALL | LINK_CREATES_NODE,
+                                         .is_topic = is_topic,
+                                         .name_size = (uint16_t)strlen(prefix)};
         memcpy(address->name, prefix, address->name_size);
         return NODE_TEMPORARY;
     }
@@ -126,13 +123,11 @@ amqp_node_resolve(const struct amqp_attach *attach, struct amqp_address *address
         *address = (struct amqp_address){.options = LINK_OPTIONS_ALL};
         return NODE_LOOK_UP;
     }
-    return address->is_topic && (address->options & LINK_JMS_TOPICS) ? NODE_SUBSCRIBE
-                                                                     : NODE_NAMED;
+    return address->is_topic && (address->options & LINK_JMS_TOPICS) ? NODE_SUBSCRIBE : NODE_NAMED;
 }
 
 bool
-amqp_node_needs_registration(const struct amqp_link *link,
-                             const struct amqp_attach *attach)
+amqp_node_needs_registration(const struct amqp_link *link, const struct amqp_attach *attach)
 {
     if (link->node_request == NODE_TEMPORARY)
         return lifetime_of(&attach->ours) != LIFETIME_ON_CLOSE;
@@ -140,9 +135,7 @@ amqp_node_needs_registration(const struct amqp_link *link,
 }
 
 static void
-fill_subscriber(const struct amqp *a,
-                const struct amqp_attach *attach,
-                struct login_fields *login)
+fill_subscriber(const struct amqp *a, const struct amqp_attach *attach, struct login_fields *login)
 {
     const struct amqp_terminus *t = &attach->ours;
     struct node_fields *node = &login->node;
@@ -175,10 +168,9 @@ amqp_node_fill_login(const struct amqp *a,
         fill_subscriber(a, attach, login);
     else if (link->node_request == NODE_LOOK_UP)
         name_subscriber(a, attach, DURABLE_PREFIX, &login->link);
-    link->deletes_node =
-        link->node_request == NODE_TEMPORARY
-            ? login->node.lifetime == LIFETIME_ON_CLOSE
-            : name_is_durable(slice_of(login->link.name, login->link.name_size));
+    link->deletes_node = link->node_request == NODE_TEMPORARY
+                             ? login->node.lifetime == LIFETIME_ON_CLOSE
+                             : name_is_durable(slice_of(login->link.name, login->link.name_size));
 }
 
 void
@@ -187,9 +179,8 @@ amqp_node_describe(const struct amqp_link *link,
                    struct amqp_terminus *reply)
 {
     const struct amqp_terminus *asked = &attach->ours;
-    reply->capabilities |=
-        asked->capabilities &
-        (link->is_topic ? AMQP_CAP_TEMPORARY_TOPIC : AMQP_CAP_TEMPORARY_QUEUE);
+    reply->capabilities |= asked->capabilities &
+                           (link->is_topic ? AMQP_CAP_TEMPORARY_TOPIC : AMQP_CAP_TEMPORARY_QUEUE);
     if (link->node_request == NODE_TEMPORARY) {
         reply->is_dynamic = true;
         reply->dynamic_properties = encode_lifetime(lifetime_of(asked));
@@ -197,18 +188,17 @@ amqp_node_describe(const struct amqp_link *link,
     if (link->node_request != NODE_SUBSCRIBE && link->node_request != NODE_LOOK_UP)
         return;
     reply->descriptor = AMQP_SOURCE;
-    reply->capabilities |=
-        link->node_request == NODE_LOOK_UP
-            ? AMQP_CAP_TOPIC
-            : asked->capabilities & (AMQP_CAP_SHARED | AMQP_CAP_GLOBAL);
+    reply->capabilities |= link->node_request == NODE_LOOK_UP
+                               ? AMQP_CAP_TOPIC
+                               : asked->capabilities & (AMQP_CAP_SHARED | AMQP_CAP_GLOBAL);
     reply->filters = asked->filters;
-    reply->distribution_mode = (struct amqp_value){
-        .type = AMQP_SYMBOL, .encoded = slice_from_text(ENCODED_COPY)};
+    reply->distribution_mode =
+        (struct amqp_value){.type = AMQP_SYMBOL, .encoded = slice_from_text(ENCODED_COPY)};
     if (!link->deletes_node)
         return;
     reply->durable = link->node_request == NODE_LOOK_UP ? 1 : asked->durable;
-    reply->expiry_policy = (struct amqp_value){
-        .type = AMQP_SYMBOL, .encoded = slice_from_text(ENCODED_NEVER)};
+    reply->expiry_policy =
+        (struct amqp_value){.type = AMQP_SYMBOL, .encoded = slice_from_text(ENCODED_NEVER)};
 }
 
 bool

@@ -32,8 +32,7 @@ amqp_default_outcome(const struct amqp_terminus *source)
 {
     struct slice encoded = slice_of(ENCODED_FAILED, sizeof ENCODED_FAILED - 1);
     struct amqp_value failed;
-    if (is_outcome(&source->default_outcome) &&
-        source->default_outcome.type == AMQP_LIST)
+    if (is_outcome(&source->default_outcome) && source->default_outcome.type == AMQP_LIST)
         return source->default_outcome;
     (void)!amqp_read(&encoded, &failed); /* The constant is a valid value. */
     return failed;
@@ -47,8 +46,7 @@ amqp_reason_of(const struct amqp_link *link, const struct amqp_value *rejected)
     f = amqp_fields_of(&error);
     struct slice condition = amqp_next_of(&f, AMQP_SYMBOL).data;
     struct slice description = amqp_next_of(&f, AMQP_STRING).data;
-    if (condition.size == 0 || description.size == 0 ||
-        !(link->options & LINK_STANDARD_OUTCOMES))
+    if (condition.size == 0 || description.size == 0 || !(link->options & LINK_STANDARD_OUTCOMES))
         return reason_new(description.size > 0 ? description : condition);
     struct bytes text = {0};
     bytes_put_slice(&text, condition);
@@ -94,9 +92,7 @@ amqp_outcome_of(const struct amqp_link *link, const struct amqp_value *state)
 /* Returns the request that gives the delivery u the outcome in `state`. The result has its own
  * reference to `reason`, which may be NULL. */
 static struct settle_fields
-settle_of(const struct amqp_unsettled *u,
-          const struct amqp_value *state,
-          struct blob *reason)
+settle_of(const struct amqp_unsettled *u, const struct amqp_value *state, struct blob *reason)
 {
     return (struct settle_fields){
         .id = u->message,
@@ -132,11 +128,9 @@ settle_range(struct amqp *a,
             a->settling_end = end;
             break;
         }
-        struct amqp_unsettled *u =
-            CONTAINER_OF(entry, struct amqp_unsettled, in_session);
-        struct awaited awaited = {(uint32_t)entry->number, is_outcome(state)
-                                                               ? state->descriptor
-                                                               : AMQP_RELEASED};
+        struct amqp_unsettled *u = CONTAINER_OF(entry, struct amqp_unsettled, in_session);
+        struct awaited awaited = {(uint32_t)entry->number,
+                                  is_outcome(state) ? state->descriptor : AMQP_RELEASED};
         if (needs_reason)
             reason = amqp_reason_of(u->link, state);
         needs_reason = false;
@@ -172,8 +166,7 @@ settle_enlisted(const struct amqp_session *session, const uint64_t range[2])
     for (; (entry = amqp_index_from(&session->enlisted, range[0])) != NULL &&
            entry->number <= range[1];
          count++)
-        amqp_unsettled_mark_settled(
-            CONTAINER_OF(entry, struct amqp_unsettled, in_session));
+        amqp_unsettled_mark_settled(CONTAINER_OF(entry, struct amqp_unsettled, in_session));
     return count;
 }
 
@@ -191,19 +184,16 @@ enlist_range(struct amqp *a,
              const struct amqp_value *state,
              bool is_settled)
 {
-    struct amqp_transaction *t =
-        amqp_transaction_find(a, amqp_transaction_id_of(state));
+    struct amqp_transaction *t = amqp_transaction_find(a, amqp_transaction_id_of(state));
     const struct amqp_value outcome = outcome_in(state);
     bool needs_reason = outcome.descriptor == AMQP_REJECTED;
     struct blob *reason = NULL;
     struct amqp_entry *entry;
     uint64_t count = 0;
     for (uint64_t next = range[0];
-         (entry = amqp_index_from(&session->unsettled, next)) != NULL &&
-         entry->number <= range[1];
+         (entry = amqp_index_from(&session->unsettled, next)) != NULL && entry->number <= range[1];
          count++) {
-        struct amqp_unsettled *u =
-            CONTAINER_OF(entry, struct amqp_unsettled, in_session);
+        struct amqp_unsettled *u = CONTAINER_OF(entry, struct amqp_unsettled, in_session);
         next = entry->number + 1;
         if (!(u->link->options & LINK_TRANSACTIONS)) {
             amqp_transaction_fail(a, t, AMQP_NO_TRANSACTIONS_ERROR);
@@ -235,10 +225,8 @@ on_transactional(struct amqp *a,
     uint64_t found = is_settled ? settle_enlisted(session, range) : 0;
     found += enlist_range(a, session, range, state, is_settled);
     uint64_t end = min_u64(range[1] + 1, session->next_delivery);
-    if (found < end - range[0] && range[0] < session->dropped_end &&
-        end > session->dropped_first)
-        amqp_transaction_fail(a,
-                              amqp_transaction_find(a, amqp_transaction_id_of(state)),
+    if (found < end - range[0] && range[0] < session->dropped_end && end > session->dropped_first)
+        amqp_transaction_fail(a, amqp_transaction_find(a, amqp_transaction_id_of(state)),
                               amqp_error_of(FAILURE_DELIVERY_ENDED));
 }
 
@@ -258,8 +246,7 @@ amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fi
         return;
     bool is_transactional = state.descriptor == AMQP_TRANSACTIONAL_STATE;
     const struct amqp_value outcome = is_transactional ? outcome_in(&state) : state;
-    if (!is_settled &&
-        (outcome.type == AMQP_NULL || outcome.descriptor == AMQP_RECEIVED))
+    if (!is_settled && (outcome.type == AMQP_NULL || outcome.descriptor == AMQP_RECEIVED))
         return; /* The client has no outcome yet. */
     /* Delivery ids wrap around, so the id in `first` refers to the most recent delivery
      * that had this id. */

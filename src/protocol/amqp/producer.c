@@ -4,9 +4,9 @@
  * A single-frame message is copied only once, from the frame into the blob that the
  * queue stores.
  *
- * A presettled message cannot be retried, so it may overdraw a rate quota. The connection's producers
- * then get no credit until the overdraft is repaid. The link starts again with one credit, and
- * each message within the quota adds one. */
+ * A presettled message cannot be retried, so it may overdraw a rate quota. The connection's
+ * producers then get no credit until the overdraft is repaid. The link starts again with one
+ * credit, and each message within the quota adds one. */
 #include "protocol/amqp/internal.h"
 
 #include "protocol/amqp/transaction.h"
@@ -19,13 +19,11 @@
 void
 amqp_grant_credit(struct amqp *a, struct amqp_link *link)
 {
-    if (link->credit + link->pending_requests > link->credit_window / 2u ||
-        link->attach != NULL || amqp_link_has_failed(link) ||
-        (a->credit_due_ms != 0 && !link->is_coordinator))
+    if (link->credit + link->pending_requests > link->credit_window / 2u || link->attach != NULL ||
+        amqp_link_has_failed(link) || (a->credit_due_ms != 0 && !link->is_coordinator))
         return;
     if (link->credit_window == 0)
-        link->credit_window =
-            a->stream->has_rate_limit ? LIMITED_CREDIT : LIMIT_AMQP_CREDIT;
+        link->credit_window = a->stream->has_rate_limit ? LIMITED_CREDIT : LIMIT_AMQP_CREDIT;
     link->credit = link->credit_window - link->pending_requests;
     amqp_send_flow(a, link->session, link);
 }
@@ -70,11 +68,9 @@ reject(struct amqp *a,
     amqp_transaction_fail(a, t, error);
     if (!transfer->is_settled && !link->forbids_rejected)
         amqp_send_rejected(a, link, transfer->id,
-                           t != NULL ? transfer->transaction : AMQP_NO_TRANSACTION,
-                           error);
-    else if (!transfer->is_settled ||
-             (t == NULL && (transfer->transaction != AMQP_NO_TRANSACTION ||
-                            (link->options & LINK_STANDARD_OUTCOMES))))
+                           t != NULL ? transfer->transaction : AMQP_NO_TRANSACTION, error);
+    else if (!transfer->is_settled || (t == NULL && (transfer->transaction != AMQP_NO_TRANSACTION ||
+                                                     (link->options & LINK_STANDARD_OUTCOMES))))
         amqp_link_fail(a, link, error);
 }
 
@@ -98,8 +94,7 @@ convert(struct amqp *a,
         struct publish_fields *ret_publish)
 {
     *ret_publish = (struct publish_fields){.may_overdraw = link->transfer.is_settled};
-    if (sections->body.descriptor == AMQP_SEQUENCE &&
-        !(options & LINK_STANDARD_MESSAGES)) {
+    if (sections->body.descriptor == AMQP_SEQUENCE && !(options & LINK_STANDARD_MESSAGES)) {
         struct amqp_error error =
             AMQP_ERROR_OF("not-implemented", "The body must be Data or an AmqpValue. "
                                              "AmqpSequence is not supported.");
@@ -108,8 +103,8 @@ convert(struct amqp *a,
             amqp_link_fail(a, link, error);
         return false;
     }
-    struct amqp_error error = amqp_message_publish(
-        &a->context->options, message, sections, is_topic, options, ret_publish);
+    struct amqp_error error = amqp_message_publish(&a->context->options, message, sections,
+                                                   is_topic, options, ret_publish);
     if (error.condition != NULL)
         reject(a, link, &link->transfer, error);
     return error.condition == NULL;
@@ -125,9 +120,8 @@ resolve_target(const struct amqp *a,
     if (link->is_relay)
         return amqp_relay_resolve(a, link, sections, ret_target);
     struct slice name = blob_slice(link->target_name);
-    *ret_target = (struct transaction_target){.name_size = (uint16_t)name.size,
-                                              .options = link->options,
-                                              .verdict = link->verdict};
+    *ret_target = (struct transaction_target){
+        .name_size = (uint16_t)name.size, .options = link->options, .verdict = link->verdict};
     memcpy(ret_target->name, name.data, name.size);
     return AMQP_NO_ERROR;
 }
@@ -153,9 +147,8 @@ publish_by_name(struct amqp *a,
         reject(a, link, transfer, error);
         return;
     }
-    if (!convert(a, link, message, sections,
-                 name_is_topic(slice_of(target.name, target.name_size)), target.options,
-                 &fields))
+    if (!convert(a, link, message, sections, name_is_topic(slice_of(target.name, target.name_size)),
+                 target.options, &fields))
         return;
     if (t != NULL)
         pace(a, link, 0);
@@ -176,23 +169,20 @@ publish(struct amqp *a, struct amqp_link *link, struct slice message)
     /* The client resumes a delivery from an earlier link without resending the message.
      * The server keeps no state from earlier links, so it reports the outcome
      * "released". */
-    if (transfer->is_resumed && message.size == 0 &&
-        transfer->transaction == AMQP_NO_TRANSACTION) {
+    if (transfer->is_resumed && message.size == 0 && transfer->transaction == AMQP_NO_TRANSACTION) {
         if (!transfer->is_settled)
             amqp_settle(a, link, transfer->id, AMQP_RELEASED);
     } else if (!amqp_sections_read(message, &sections) ||
                (transfer->is_resumed && message.size == 0)) {
         reject(a, link, transfer,
-               AMQP_ERROR_OF("decode-error",
-                             "The transfer payload is not a valid AMQP message."));
+               AMQP_ERROR_OF("decode-error", "The transfer payload is not a valid AMQP message."));
     } else if (link->is_coordinator) {
         amqp_on_control(a, link, &sections);
     } else if (link->is_relay || transfer->transaction != AMQP_NO_TRANSACTION) {
         publish_by_name(a, link, message, &sections);
-    } else if (convert(a, link, message, &sections, link->is_topic, link->options,
-                       &fields)) {
-        struct request *r = amqp_link_request(
-            a, link, RPC_PUBLISH, slice_of(transfer, sizeof *transfer), message.size);
+    } else if (convert(a, link, message, &sections, link->is_topic, link->options, &fields)) {
+        struct request *r = amqp_link_request(a, link, RPC_PUBLISH,
+                                              slice_of(transfer, sizeof *transfer), message.size);
         if (r != NULL)
             r->publish = fields;
         else
@@ -237,9 +227,8 @@ amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct reques
 static void
 refuse_too_long(struct amqp *a, struct amqp_link *link, bool has_more)
 {
-    struct amqp_error error =
-        AMQP_ERROR_OF("link:message-size-exceeded",
-                      "The message is longer than the queue's max-message-bytes.");
+    struct amqp_error error = AMQP_ERROR_OF(
+        "link:message-size-exceeded", "The message is longer than the queue's max-message-bytes.");
     if (!link->is_relay) {
         reject_and_detach(a, link, error);
         return;
@@ -252,13 +241,9 @@ refuse_too_long(struct amqp *a, struct amqp_link *link, bool has_more)
 }
 
 static void
-receive_payload(struct amqp *a,
-                struct amqp_link *link,
-                struct slice part,
-                bool has_more)
+receive_payload(struct amqp *a, struct amqp_link *link, struct slice part, bool has_more)
 {
-    if (link->transfer.is_too_long ||
-        link->parts.size + part.size > link->max_message_bytes) {
+    if (link->transfer.is_too_long || link->parts.size + part.size > link->max_message_bytes) {
         refuse_too_long(a, link, has_more);
         return;
     }
@@ -269,9 +254,8 @@ receive_payload(struct amqp *a,
     if (a->parts_bytes + part.size > LIMIT_AMQP_PARTS_BYTES) {
         reject_and_detach(
             a, link,
-            AMQP_ERROR_OF(
-                "resource-limit-exceeded",
-                "The incomplete messages on this connection exceed the size limit."));
+            AMQP_ERROR_OF("resource-limit-exceeded",
+                          "The incomplete messages on this connection exceed the size limit."));
         return;
     }
     if (!link->is_in_transfer && a->partial == NULL)
@@ -292,8 +276,7 @@ count_send(struct amqp *a, uint32_t id, bool is_finished)
 {
     struct amqp_transaction *t = amqp_transaction_find(a, id);
     if (t != NULL)
-        t->incomplete_sends =
-            is_finished ? t->incomplete_sends - 1 : t->incomplete_sends + 1;
+        t->incomplete_sends = is_finished ? t->incomplete_sends - 1 : t->incomplete_sends + 1;
 }
 
 /* Returns an error if a frame with these fields cannot be part of the link's current delivery. */
@@ -301,13 +284,11 @@ static struct amqp_error
 check_frame(const struct amqp_link *link, uint32_t id, uint32_t transaction)
 {
     if (id != link->transfer.id)
-        return AMQP_ERROR_OF(
-            "invalid-field",
-            "A delivery began before the previous delivery was complete.");
+        return AMQP_ERROR_OF("invalid-field",
+                             "A delivery began before the previous delivery was complete.");
     if (transaction != AMQP_NO_TRANSACTION && transaction != link->transfer.transaction)
-        return AMQP_ERROR_OF(
-            "invalid-field",
-            "The frames of a delivery have different transaction ids.");
+        return AMQP_ERROR_OF("invalid-field",
+                             "The frames of a delivery have different transaction ids.");
     return AMQP_NO_ERROR;
 }
 
@@ -355,8 +336,7 @@ amqp_on_transfer(struct amqp *a,
         return;
     }
     transfer->is_settled = transfer->is_settled || is_settled;
-    if (transaction != AMQP_NO_TRANSACTION &&
-        transfer->transaction == AMQP_NO_TRANSACTION) {
+    if (transaction != AMQP_NO_TRANSACTION && transfer->transaction == AMQP_NO_TRANSACTION) {
         transfer->transaction = transaction;
         count_send(a, transaction, false);
     }
@@ -369,10 +349,8 @@ amqp_on_transfer(struct amqp *a,
     } else if (format != 0) {
         reject_and_detach(
             a, link,
-            AMQP_ERROR_OF("not-implemented",
-                          "Message formats other than 0 are not supported."));
-    } else if (transaction != AMQP_NO_TRANSACTION &&
-               !(link->options & LINK_TRANSACTIONS)) {
+            AMQP_ERROR_OF("not-implemented", "Message formats other than 0 are not supported."));
+    } else if (transaction != AMQP_NO_TRANSACTION && !(link->options & LINK_TRANSACTIONS)) {
         reject_and_detach(a, link, AMQP_NO_TRANSACTIONS_ERROR);
     } else {
         receive_payload(a, link, payload, has_more);

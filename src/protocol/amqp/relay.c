@@ -46,13 +46,12 @@ amqp_relay_resolve(const struct amqp *a,
     amqp_skip(&f, TO_FIELD);
     struct amqp_value to = amqp_next(&f);
     if (to.type != AMQP_STRING && to.type != AMQP_SYMBOL)
-        return AMQP_ERROR_OF("not-found",
-                             "The link's target has no address, so each message must "
-                             "have an address in its property 'to'.");
+        return AMQP_ERROR_OF("not-found", "The link's target has no address, so each message must "
+                                          "have an address in its property 'to'.");
     enum jms_destination kind = destination_of(link, &sections->annotations);
     struct amqp_address address;
-    struct amqp_error error = amqp_address_parse(
-        to.data, kind == JMS_TOPIC || kind == JMS_TEMPORARY_TOPIC, &address);
+    struct amqp_error error =
+        amqp_address_parse(to.data, kind == JMS_TOPIC || kind == JMS_TEMPORARY_TOPIC, &address);
     if (error.condition != NULL)
         return error;
     *ret_target = (struct transaction_target){
@@ -64,8 +63,7 @@ amqp_relay_resolve(const struct amqp *a,
         .options = address.options,
     };
     memcpy(ret_target->name, address.name, address.name_size);
-    if (!amqp_is_permitted(a, amqp_address_name(&address), ACCESS_PUBLISH,
-                           &ret_target->verdict))
+    if (!amqp_is_permitted(a, amqp_address_name(&address), ACCESS_PUBLISH, &ret_target->verdict))
         return AMQP_ERROR_OF("unauthorized-access",
                              "The access key may not publish to the address in the "
                              "message's property 'to'.");

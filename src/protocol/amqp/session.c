@@ -22,8 +22,7 @@ close_malformed(struct amqp *a, struct amqp_error error)
 static struct slice
 text_of(struct amqp_value value)
 {
-    return value.type == AMQP_STRING || value.type == AMQP_SYMBOL ? value.data
-                                                                  : slice_of(NULL, 0);
+    return value.type == AMQP_STRING || value.type == AMQP_SYMBOL ? value.data : slice_of(NULL, 0);
 }
 
 /* Stores the conventional connection properties "product" and "version" as the client's
@@ -73,9 +72,8 @@ on_open(struct amqp *a, struct amqp_fields *f)
     a->max_frame_bytes =
         frame_bytes < LIMIT_AMQP_FRAME_BYTES ? frame_bytes : LIMIT_AMQP_FRAME_BYTES;
     if (idle_ms > 0)
-        a->heartbeat_ms = idle_ms / 2 > LIMIT_AMQP_HEARTBEAT_MS
-                              ? idle_ms / 2
-                              : LIMIT_AMQP_HEARTBEAT_MS;
+        a->heartbeat_ms =
+            idle_ms / 2 > LIMIT_AMQP_HEARTBEAT_MS ? idle_ms / 2 : LIMIT_AMQP_HEARTBEAT_MS;
     uint32_t key = a->identity.id_size > 0 ? a->identity.credential.key : KEY_ANONYMOUS;
     if (!a->stream->ops->admit(a->stream, key)) {
         amqp_close(a, ENDING_REFUSED, amqp_error_of(FAILURE_QUOTA_CONNECTIONS));
@@ -146,12 +144,10 @@ amqp_must_await_replies(struct amqp *a)
     return a->is_detach_waiting = a->stream->is_busy = a->stream->pending_requests > 0;
 }
 
-/* Rolls back transactions like amqp_roll_back(), before their coordinator ends. Returns false if the
- * current frame must wait for the broker's replies and be parsed again. */
+/* Rolls back transactions like amqp_roll_back(), before their coordinator ends. Returns false if
+ * the current frame must wait for the broker's replies and be parsed again. */
 static bool
-roll_back_first(struct amqp *a,
-                const struct amqp_session *session,
-                const struct amqp_link *link)
+roll_back_first(struct amqp *a, const struct amqp_session *session, const struct amqp_link *link)
 {
     if (amqp_must_await_replies(a))
         return false; /* A transaction may still be committing. */
@@ -167,8 +163,7 @@ static void
 mark_orderly(struct amqp_link *link, bool has_error)
 {
     if (link->login != NULL)
-        link->login->account.is_orderly =
-            !has_error || !(link->options & LINK_STANDARD_OUTCOMES);
+        link->login->account.is_orderly = !has_error || !(link->options & LINK_STANDARD_OUTCOMES);
 }
 
 static void
@@ -211,9 +206,8 @@ need_link(struct amqp *a,
         return CONTAINER_OF(entry, struct amqp_link, in_session);
     if (!roll_back_first(a, session, NULL))
         return NULL;
-    amqp_send_end(
-        a, session,
-        AMQP_ERROR_OF("session:unattached-handle", "No link has this handle."));
+    amqp_send_end(a, session,
+                  AMQP_ERROR_OF("session:unattached-handle", "No link has this handle."));
     free_links(a, session);
     session->is_discarding = true;
     return NULL;
@@ -253,13 +247,12 @@ on_link_flow(struct amqp *a, struct amqp_link *link, struct amqp_fields *f)
     bool wants_echo = amqp_next_bool(f);
     if (!amqp_check_fields(a, f))
         return;
-    if (!link->is_producer && link->attach == NULL &&
-        (link->options & LINK_TRANSACTIONS) && has_transaction_id(amqp_next(f))) {
-        amqp_link_fail(
-            a, link,
-            AMQP_ERROR_OF("not-implemented",
-                          "Transactional acquisition is not supported. Put the txn-id "
-                          "into the disposition and not into the flow."));
+    if (!link->is_producer && link->attach == NULL && (link->options & LINK_TRANSACTIONS) &&
+        has_transaction_id(amqp_next(f))) {
+        amqp_link_fail(a, link,
+                       AMQP_ERROR_OF("not-implemented",
+                                     "Transactional acquisition is not supported. Put the txn-id "
+                                     "into the disposition and not into the flow."));
         return;
     }
     if (link->is_producer && count - link->delivery_count <= link->credit) {
@@ -269,8 +262,7 @@ on_link_flow(struct amqp *a, struct amqp_link *link, struct amqp_fields *f)
         link->delivery_count = count;
         amqp_grant_credit(a, link);
     } else if (!link->is_producer && credit.type != AMQP_NULL) {
-        amqp_set_credit(a, link,
-                        left_of((uint32_t)credit.number, count, link->delivery_count),
+        amqp_set_credit(a, link, left_of((uint32_t)credit.number, count, link->delivery_count),
                         is_drain);
     }
     if (wants_echo && link->attach != NULL)
@@ -315,9 +307,8 @@ on_transfer(struct amqp *a,
         if (!had_failed && amqp_link_has_failed(link))
             amqp_roll_back(a, NULL, link);
     } else if (!had_failed) {
-        close_malformed(a,
-                        AMQP_ERROR_OF("not-allowed",
-                                      "A transfer is not allowed on a receiver link."));
+        close_malformed(
+            a, AMQP_ERROR_OF("not-allowed", "A transfer is not allowed on a receiver link."));
     }
 }
 
@@ -327,8 +318,7 @@ on_detach(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
     uint32_t handle = amqp_need_uint(f);
     bool is_closed = amqp_next_bool(f);
     struct amqp_link *link = need_link(a, session, handle, f);
-    if (link == NULL || !roll_back_first(a, NULL, link) ||
-        (is_closed && amqp_node_close(a, link)))
+    if (link == NULL || !roll_back_first(a, NULL, link) || (is_closed && amqp_node_close(a, link)))
         return;
     if (!link->is_detached)
         amqp_send_detach(a, link, is_closed);
@@ -365,8 +355,7 @@ on_session_frame(struct amqp *a,
         on_end(a, session, &f);
         break;
     default:
-        close_malformed(
-            a, AMQP_ERROR_OF("illegal-state", "The channel already has a session."));
+        close_malformed(a, AMQP_ERROR_OF("illegal-state", "The channel already has a session."));
     }
 }
 
@@ -380,25 +369,22 @@ amqp_on_performative(struct amqp *a,
     struct amqp_fields f = amqp_fields_of(performative);
     uint8_t kind = performative->descriptor;
     if (kind < AMQP_OPEN || kind > AMQP_CLOSE)
-        close_malformed(a,
-                        AMQP_ERROR_OF("decode-error", "The performative is unknown."));
+        close_malformed(a, AMQP_ERROR_OF("decode-error", "The performative is unknown."));
     else if ((kind == AMQP_OPEN) != (a->phase == AMQP_PHASE_OPENING))
         close_malformed(
-            a, AMQP_ERROR_OF("illegal-state",
-                             "The open frame must be sent first, and only once."));
+            a, AMQP_ERROR_OF("illegal-state", "The open frame must be sent first, and only once."));
     else if (kind == AMQP_OPEN)
         on_open(a, &f);
     else if (kind == AMQP_CLOSE)
         on_close(a, &f);
     else if (entry != NULL)
-        on_session_frame(a, CONTAINER_OF(entry, struct amqp_session, in_connection),
-                         performative, payload);
+        on_session_frame(a, CONTAINER_OF(entry, struct amqp_session, in_connection), performative,
+                         payload);
     else if (channel >= LIMIT_AMQP_SESSIONS)
         close_malformed(a, AMQP_ERROR_OF("connection:framing-error",
                                          "The channel number exceeds channel-max."));
     else if (kind == AMQP_BEGIN)
         on_begin(a, channel, &f);
     else
-        close_malformed(a,
-                        AMQP_ERROR_OF("illegal-state", "The channel has no session."));
+        close_malformed(a, AMQP_ERROR_OF("illegal-state", "The channel has no session."));
 }

@@ -28,15 +28,13 @@ amqp_capabilities_read(const struct amqp_value *value)
         return capability_of(value->data);
     const struct slice array = value->data;
     if (value->type != AMQP_OTHER || array.size == 0 ||
-        (value->encoded.data[0] != CODE_ARRAY_8 &&
-         value->encoded.data[0] != CODE_ARRAY_32) ||
+        (value->encoded.data[0] != CODE_ARRAY_8 && value->encoded.data[0] != CODE_ARRAY_32) ||
         (array.data[0] != CODE_SYMBOL_8 && array.data[0] != CODE_SYMBOL_32))
         return 0;
     size_t width = array.data[0] == CODE_SYMBOL_8 ? 1 : 4;
     uint32_t capabilities = 0;
     for (size_t at = 1; array.size - at >= width;) {
-        size_t size =
-            width == 1 ? array.data[at] : __builtin_bswap32(get_u32(array.data + at));
+        size_t size = width == 1 ? array.data[at] : __builtin_bswap32(get_u32(array.data + at));
         at += width;
         if (size > array.size - at)
             break;

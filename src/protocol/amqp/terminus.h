@@ -6,19 +6,19 @@
 #include "protocol/amqp/filters.h"
 
 /* The capabilities that the server knows, as X(constant, symbol). */
-#define AMQP_CAPABILITIES(X)                                                           \
-    X(QUEUE, "queue")                                                                  \
-    X(TOPIC, "topic")                                                                  \
-    X(TEMPORARY_QUEUE, "temporary-queue")                                              \
-    X(TEMPORARY_TOPIC, "temporary-topic")                                              \
-    X(SHARED, "shared")                                                                \
-    X(GLOBAL, "global")                                                                \
-    X(SHARED_SUBS, "SHARED-SUBS")                                                      \
-    X(SOLE_CONNECTION, "sole-connection-for-container")                                \
-    X(LOCAL_TRANSACTIONS, "amqp:local-transactions")                                   \
-    X(MULTI_TXNS_PER_SSN, "amqp:multi-txns-per-ssn")                                   \
-    X(MULTI_SSNS_PER_TXN, "amqp:multi-ssns-per-txn")                                   \
-    X(ANONYMOUS_RELAY, "ANONYMOUS-RELAY")                                              \
+#define AMQP_CAPABILITIES(X)                                                                       \
+    X(QUEUE, "queue")                                                                              \
+    X(TOPIC, "topic")                                                                              \
+    X(TEMPORARY_QUEUE, "temporary-queue")                                                          \
+    X(TEMPORARY_TOPIC, "temporary-topic")                                                          \
+    X(SHARED, "shared")                                                                            \
+    X(GLOBAL, "global")                                                                            \
+    X(SHARED_SUBS, "SHARED-SUBS")                                                                  \
+    X(SOLE_CONNECTION, "sole-connection-for-container")                                            \
+    X(LOCAL_TRANSACTIONS, "amqp:local-transactions")                                               \
+    X(MULTI_TXNS_PER_SSN, "amqp:multi-txns-per-ssn")                                               \
+    X(MULTI_SSNS_PER_TXN, "amqp:multi-ssns-per-txn")                                               \
+    X(ANONYMOUS_RELAY, "ANONYMOUS-RELAY")                                                          \
     X(DELAYED_DELIVERY, "DELAYED_DELIVERY")
 
 #define AMQP_CAPABILITY_INDEX(name, symbol) AMQP_CAPABILITY_INDEX_##name,
@@ -26,8 +26,7 @@ enum { AMQP_CAPABILITIES(AMQP_CAPABILITY_INDEX) AMQP_CAPABILITY_COUNT };
 #undef AMQP_CAPABILITY_INDEX
 
 /* A set of capabilities is a mask of these bits, for example AMQP_CAP_TOPIC. */
-#define AMQP_CAPABILITY_BIT(name, symbol)                                              \
-    AMQP_CAP_##name = 1 << AMQP_CAPABILITY_INDEX_##name,
+#define AMQP_CAPABILITY_BIT(name, symbol) AMQP_CAP_##name = 1 << AMQP_CAPABILITY_INDEX_##name,
 enum { AMQP_CAPABILITIES(AMQP_CAPABILITY_BIT) };
 #undef AMQP_CAPABILITY_BIT
 
@@ -55,8 +54,8 @@ struct amqp_terminus {
 /* Parses the source or target field of an attach performative. */
 struct amqp_terminus amqp_terminus_read(const struct amqp_value *value, bool is_source);
 
-/* Appends a source, target or coordinator, according to terminus->descriptor. Each struct amqp_value
- * is copied from its member `encoded`, unless its type is AMQP_NULL. */
+/* Appends a source, target or coordinator, according to terminus->descriptor. Each struct
+ * amqp_value is copied from its member `encoded`, unless its type is AMQP_NULL. */
 void amqp_put_terminus(struct bytes *out, const struct amqp_terminus *terminus);
 
 /* Returns the mask of the known capabilities in a symbol or an array of symbols. Returns 0

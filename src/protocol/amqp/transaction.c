@@ -21,8 +21,7 @@ amqp_transaction_id_read(const struct amqp_value *txn_id)
             return AMQP_INVALID_TRANSACTION;
         id = 10 * id + digit;
     }
-    return id == AMQP_NO_TRANSACTION || id > UINT32_MAX ? AMQP_INVALID_TRANSACTION
-                                                        : (uint32_t)id;
+    return id == AMQP_NO_TRANSACTION || id > UINT32_MAX ? AMQP_INVALID_TRANSACTION : (uint32_t)id;
 }
 
 uint32_t
@@ -60,8 +59,7 @@ amqp_transaction_find(const struct amqp *a, uint32_t id)
     struct amqp_entry *entry = amqp_index_find(&a->transactions, id);
     if (entry == NULL)
         return NULL;
-    struct amqp_transaction *t =
-        CONTAINER_OF(entry, struct amqp_transaction, in_connection);
+    struct amqp_transaction *t = CONTAINER_OF(entry, struct amqp_transaction, in_connection);
     return t->is_committing ? NULL : t;
 }
 
@@ -81,9 +79,7 @@ take_parts(struct amqp *a, struct amqp_transaction *t)
 }
 
 void
-amqp_transaction_fail(struct amqp *a,
-                      struct amqp_transaction *t,
-                      struct amqp_error error)
+amqp_transaction_fail(struct amqp *a, struct amqp_transaction *t, struct amqp_error error)
 {
     if (t == NULL || t->error.condition != NULL)
         return;
@@ -91,8 +87,8 @@ amqp_transaction_fail(struct amqp *a,
     transaction_free(take_parts(a, t));
 }
 
-/* Starts the timeout unless it is running, and allocates t->parts if necessary. Returns false if the
- * transaction has failed. */
+/* Starts the timeout unless it is running, and allocates t->parts if necessary. Returns false if
+ * the transaction has failed. */
 static bool
 prepare_to_add(struct amqp *a, struct amqp_transaction *t)
 {
@@ -101,8 +97,7 @@ prepare_to_add(struct amqp *a, struct amqp_transaction *t)
         t->deadline_ms = a->stream->tick->now_ms + a->context->options.transaction_ms;
         list_push_back(&a->expiring, &t->in_expiring);
     }
-    if (t->error.condition == NULL && t->parts == NULL &&
-        (t->parts = transaction_new()) == NULL)
+    if (t->error.condition == NULL && t->parts == NULL && (t->parts = transaction_new()) == NULL)
         t->error = amqp_error_of(FAILURE_NO_MEMORY);
     return t->error.condition == NULL;
 }
@@ -110,10 +105,7 @@ prepare_to_add(struct amqp *a, struct amqp_transaction *t)
 /* Accounts for a part that was just added. `code` is the result of adding it, and old_bytes is the
  * size that t->parts had before. Makes the transaction fail if it is now too large. */
 static void
-account_part(struct amqp *a,
-             struct amqp_transaction *t,
-             size_t old_bytes,
-             unsigned code)
+account_part(struct amqp *a, struct amqp_transaction *t, size_t old_bytes, unsigned code)
 {
     a->transaction_bytes += t->parts->size_bytes - old_bytes;
     if (code != 0)
@@ -154,8 +146,7 @@ amqp_transaction_settle(struct amqp *a,
     if (prepare_to_add(a, t)) {
         size_t old_bytes = t->parts->size_bytes;
         uint32_t client = (uint32_t)u->link->in_connection.number;
-        account_part(a, t, old_bytes,
-                     transaction_add_settlement(t->parts, client, settle));
+        account_part(a, t, old_bytes, transaction_add_settlement(t->parts, client, settle));
     } else {
         blob_put(settle->reason);
     }
@@ -171,9 +162,7 @@ stop_timeout(struct amqp_transaction *t)
 }
 
 void
-amqp_transaction_submit(struct amqp *a,
-                        struct amqp_link *link,
-                        struct transaction *parts)
+amqp_transaction_submit(struct amqp *a, struct amqp_link *link, struct transaction *parts)
 {
     struct amqp_origin origin = {(uint32_t)link->in_connection.number, link->transfer};
     bool has_key = a->identity.id_size > 0;
@@ -181,8 +170,8 @@ amqp_transaction_submit(struct amqp *a,
         has_key ? a->identity.credential : (struct credential){.key = KEY_ANONYMOUS};
     actor_set(&parts->actor, has_key ? ACTOR_KEY : ACTOR_ANONYMOUS, VIA_AMQP,
               slice_of(a->identity.id, a->identity.id_size));
-    struct request *r = transaction_request_new(parts, a->stream->number,
-                                                slice_of(&origin, sizeof origin));
+    struct request *r =
+        transaction_request_new(parts, a->stream->number, slice_of(&origin, sizeof origin));
     if (r == NULL) {
         a->stream->ending = ENDING_NO_MEMORY;
         return;
@@ -192,9 +181,7 @@ amqp_transaction_submit(struct amqp *a,
 }
 
 void
-amqp_transaction_commit(struct amqp *a,
-                        struct amqp_transaction *t,
-                        struct amqp_link *link)
+amqp_transaction_commit(struct amqp *a, struct amqp_transaction *t, struct amqp_link *link)
 {
     stop_timeout(t);
     t->is_committing = true;
@@ -212,13 +199,10 @@ static void
 return_deliveries(struct amqp *a, struct amqp_transaction *t)
 {
     LIST_FOREACH_SAFE (node, &t->deliveries) {
-        struct amqp_unsettled *u =
-            CONTAINER_OF(node, struct amqp_unsettled, in_transaction);
+        struct amqp_unsettled *u = CONTAINER_OF(node, struct amqp_unsettled, in_transaction);
         if (u->is_settled) {
-            amqp_unsettled_requeue(a, u,
-                                   u->link->default_outcome == OUTCOME_UNSEEN
-                                       ? OUTCOME_UNSEEN
-                                       : OUTCOME_FAILED);
+            amqp_unsettled_requeue(
+                a, u, u->link->default_outcome == OUTCOME_UNSEEN ? OUTCOME_UNSEEN : OUTCOME_FAILED);
             continue;
         }
         list_remove(node);
@@ -231,8 +215,7 @@ static void
 confirm_deliveries(struct amqp *a, struct amqp_transaction *t)
 {
     LIST_FOREACH_SAFE (node, &t->deliveries) {
-        struct amqp_unsettled *u =
-            CONTAINER_OF(node, struct amqp_unsettled, in_transaction);
+        struct amqp_unsettled *u = CONTAINER_OF(node, struct amqp_unsettled, in_transaction);
         struct amqp_link *link = u->link;
         if (!u->is_settled)
             amqp_settle(a, link, (uint32_t)u->in_session.number, u->outcome);
@@ -257,21 +240,15 @@ amqp_transaction_end(struct amqp *a, struct amqp_transaction *t, bool is_committ
 }
 
 void
-amqp_roll_back(struct amqp *a,
-               const struct amqp_session *session,
-               const struct amqp_link *link)
+amqp_roll_back(struct amqp *a, const struct amqp_session *session, const struct amqp_link *link)
 {
-    if (link != NULL ? !link->is_coordinator
-                     : session != NULL && !session->is_transacted)
+    if (link != NULL ? !link->is_coordinator : session != NULL && !session->is_transacted)
         return;
-    for (struct tree_node *n = tree_first(&a->transactions), *next; n != NULL;
-         n = next) {
-        struct amqp_transaction *t =
-            CONTAINER_OF(n, struct amqp_transaction, in_connection.node);
+    for (struct tree_node *n = tree_first(&a->transactions), *next; n != NULL; n = next) {
+        struct amqp_transaction *t = CONTAINER_OF(n, struct amqp_transaction, in_connection.node);
         next = tree_next(n);
-        bool is_selected = link != NULL
-                               ? t->coordinator == link
-                               : session == NULL || t->coordinator->session == session;
+        bool is_selected = link != NULL ? t->coordinator == link
+                                        : session == NULL || t->coordinator->session == session;
         if (is_selected && !t->is_committing)
             amqp_transaction_end(a, t, false);
     }
@@ -282,8 +259,8 @@ amqp_transactions_free(struct amqp *a)
 {
     struct tree_node *node;
     while ((node = tree_first(&a->transactions)) != NULL)
-        amqp_transaction_end(
-            a, CONTAINER_OF(node, struct amqp_transaction, in_connection.node), false);
+        amqp_transaction_end(a, CONTAINER_OF(node, struct amqp_transaction, in_connection.node),
+                             false);
 }
 
 /* --- Timeouts --- */
@@ -292,24 +269,23 @@ uint64_t
 amqp_transactions_deadline_ms(const struct amqp *a)
 {
     const struct list_node *node = list_first(&a->expiring);
-    return node == NULL ? UINT64_MAX
-                        : CONTAINER_OF(node, const struct amqp_transaction, in_expiring)
-                              ->deadline_ms;
+    return node == NULL
+               ? UINT64_MAX
+               : CONTAINER_OF(node, const struct amqp_transaction, in_expiring)->deadline_ms;
 }
 
 void
 amqp_transactions_expire(struct amqp *a)
 {
     while (amqp_transactions_deadline_ms(a) <= a->stream->tick->now_ms) {
-        struct amqp_transaction *t = CONTAINER_OF(list_first(&a->expiring),
-                                                  struct amqp_transaction, in_expiring);
+        struct amqp_transaction *t =
+            CONTAINER_OF(list_first(&a->expiring), struct amqp_transaction, in_expiring);
         stop_timeout(t);
         amqp_transaction_fail(
             a, t,
-            AMQP_ERROR_OF(
-                "transaction:timeout",
-                "The transaction was rolled back, because it was not committed "
-                "within amqp-transaction-secs of its first send or outcome."));
+            AMQP_ERROR_OF("transaction:timeout",
+                          "The transaction was rolled back, because it was not committed "
+                          "within amqp-transaction-secs of its first send or outcome."));
         return_deliveries(a, t);
     }
 }

@@ -37,12 +37,12 @@
 /* The maximum size of a message to a coordinator. */
 #define AMQP_MAX_CONTROL_BYTES     4096
 
-#define AMQP_UNKNOWN_TRANSACTION_ERROR                                                 \
-    AMQP_ERROR_OF("transaction:unknown-id",                                            \
+#define AMQP_UNKNOWN_TRANSACTION_ERROR                                                             \
+    AMQP_ERROR_OF("transaction:unknown-id",                                                        \
                   "No open transaction of this connection has this txn-id.")
-#define AMQP_NO_TRANSACTIONS_ERROR                                                     \
-    AMQP_ERROR_OF("not-implemented",                                                   \
-                  "Transactions are not supported on the addresses queues/NAME and "   \
+#define AMQP_NO_TRANSACTIONS_ERROR                                                                 \
+    AMQP_ERROR_OF("not-implemented",                                                               \
+                  "Transactions are not supported on the addresses queues/NAME and "               \
                   "topics/NAME. Use the plain name as the address.")
 
 struct amqp_transaction {
@@ -85,17 +85,14 @@ uint32_t amqp_transaction_id_of(const struct amqp_value *state);
 
 /* Creates an empty transaction. Returns NULL if the connection has too many transactions or if
  * memory is exhausted. */
-struct amqp_transaction *amqp_transaction_new(struct amqp *a,
-                                              struct amqp_link *coordinator);
+struct amqp_transaction *amqp_transaction_new(struct amqp *a, struct amqp_link *coordinator);
 
 /* Returns the transaction with this id, or NULL if there is none or it is being committed. */
 struct amqp_transaction *amqp_transaction_find(const struct amqp *a, uint32_t id);
 
 /* Discards the transaction's sends and outcomes, and makes a later commit fail with `error`. If
  * the transaction has already failed, the first error is used. t may be NULL. */
-void amqp_transaction_fail(struct amqp *a,
-                           struct amqp_transaction *t,
-                           struct amqp_error error);
+void amqp_transaction_fail(struct amqp *a, struct amqp_transaction *t, struct amqp_error error);
 
 /* Adds a send to the transaction. Takes ownership of publish->body, also on failure. Returns an
  * error if the transaction has failed, either earlier or because this send exceeds a limit. */
@@ -113,26 +110,20 @@ void amqp_transaction_settle(struct amqp *a,
 
 /* Sends `parts` to the broker on behalf of the link's current transfer, and takes ownership of
  * `parts`. The request's context is a struct amqp_origin. Ends the connection if out of memory. */
-void amqp_transaction_submit(struct amqp *a,
-                             struct amqp_link *link,
-                             struct transaction *parts);
+void amqp_transaction_submit(struct amqp *a, struct amqp_link *link, struct transaction *parts);
 
 /* Starts the commit of a transaction that has parts. The link's current transfer is the
  * discharge. The caller must call amqp_transaction_end() when the broker has replied. */
-void amqp_transaction_commit(struct amqp *a,
-                             struct amqp_transaction *t,
-                             struct amqp_link *link);
+void amqp_transaction_commit(struct amqp *a, struct amqp_transaction *t, struct amqp_link *link);
 
 /* Frees the transaction. If it was committed, settles its deliveries. Otherwise, requeues the
  * deliveries that the client has settled, and leaves the others unsettled. */
-void
-amqp_transaction_end(struct amqp *a, struct amqp_transaction *t, bool is_committed);
+void amqp_transaction_end(struct amqp *a, struct amqp_transaction *t, bool is_committed);
 
 /* Rolls back the open transactions that were declared on `link`. If link is NULL, does so for all
  * links of `session`, or for the whole connection if session is NULL too. */
-void amqp_roll_back(struct amqp *a,
-                    const struct amqp_session *session,
-                    const struct amqp_link *link);
+void
+amqp_roll_back(struct amqp *a, const struct amqp_session *session, const struct amqp_link *link);
 
 /* Returns the monotonic time at which the next transaction times out, or UINT64_MAX. */
 uint64_t amqp_transactions_deadline_ms(const struct amqp *a);
@@ -146,14 +137,11 @@ void amqp_transactions_free(struct amqp *a);
 /* --- coordinator.c --- */
 
 /* Handles a complete message on a coordinator link, which declares or discharges a transaction. */
-void amqp_on_control(struct amqp *a,
-                     struct amqp_link *link,
-                     const struct amqp_sections *sections);
+void amqp_on_control(struct amqp *a, struct amqp_link *link, const struct amqp_sections *sections);
 
 /* Ends a transaction according to the broker's reply in r, and sends the outcome of the
  * discharge. */
-void
-amqp_commit_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
+void amqp_commit_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
 
 /* --- relay.c --- */
 

@@ -109,8 +109,7 @@ set_binary(struct content *c, struct slice bytes)
 {
     c->type = BODY_BINARY;
     if (bytes.size > 0)
-        base64_encode(bytes,
-                      bytes_extend(&c->body_buffer, base64_encoded_size(bytes.size)));
+        base64_encode(bytes, bytes_extend(&c->body_buffer, base64_encoded_size(bytes.size)));
 }
 
 static bool
@@ -136,8 +135,7 @@ is_textual(struct slice content_type)
             type[size++] = (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
     }
     if (strstr(type, ";charset=") != NULL)
-        return strstr(type, ";charset=utf-8") != NULL ||
-               strstr(type, ";charset=utf8") != NULL ||
+        return strstr(type, ";charset=utf-8") != NULL || strstr(type, ";charset=utf8") != NULL ||
                strstr(type, ";charset=us-ascii") != NULL;
     type[strcspn(type, ";")] = '\0';
     for (size_t i = 0; i < sizeof suffixes / sizeof suffixes[0]; i++)
@@ -230,8 +228,7 @@ add_property(struct content *c, struct slice name, const struct amqp_value *v)
     case AMQP_NULL:
         return;
     case AMQP_BOOLEAN:
-        add(c, name, slice_from_text(v->number != 0 ? "true" : "false"),
-            ATTRIBUTE_BOOLEAN);
+        add(c, name, slice_from_text(v->number != 0 ? "true" : "false"), ATTRIBUTE_BOOLEAN);
         return;
     case AMQP_STRING:
     case AMQP_SYMBOL:
@@ -294,9 +291,8 @@ add_field(struct content *c, const char *name, const struct amqp_value *v)
 static void
 use_body_buffer(struct content *c)
 {
-    c->body = c->body_buffer.size > 0
-                  ? slice_of(c->body_buffer.data, c->body_buffer.size)
-                  : slice_from_text("");
+    c->body = c->body_buffer.size > 0 ? slice_of(c->body_buffer.data, c->body_buffer.size)
+                                      : slice_from_text("");
 }
 
 static void
@@ -323,8 +319,7 @@ read_amqp(struct content *c, struct slice message)
 static int
 compare_names(const void *a, const void *b)
 {
-    return slice_compare(((const struct attribute *)a)->name,
-                         ((const struct attribute *)b)->name);
+    return slice_compare(((const struct attribute *)a)->name, ((const struct attribute *)b)->name);
 }
 
 static void
@@ -408,8 +403,7 @@ read_notification(struct content *c,
     if (published.own.size == 0)
         content_add_labels(&published, &envelope.labels);
     notification_put(&json, id, &published, &envelope, fields->is_replayed != 0);
-    *c = (struct content){
-        .type = BODY_TEXT, .key = published.key, .is_notification = true};
+    *c = (struct content){.type = BODY_TEXT, .key = published.key, .is_notification = true};
     json_escape(&c->body_buffer, slice_of(json.data, json.size));
     c->body = slice_of(c->body_buffer.data, c->body_buffer.size);
     bytes_fini(&json);
@@ -476,8 +470,7 @@ content_add_labels(struct content *c, const struct labels *labels)
 void
 content_fini(struct content *c)
 {
-    if (c->attributes == NULL && c->body_buffer.data == NULL &&
-        c->text_buffer.data == NULL)
+    if (c->attributes == NULL && c->body_buffer.data == NULL && c->text_buffer.data == NULL)
         return; /* Most messages have nothing to free. */
     mem_free(c->attributes);
     bytes_fini(&c->body_buffer);

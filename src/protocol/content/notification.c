@@ -87,11 +87,9 @@ notification_put(struct bytes *out,
     bool is_fifo = name_is_fifo(envelope->topic);
     if (sqs_block_read(published->own, &block) != ST_OK)
         block = (struct sqs_block){.count = 0};
-    struct slice region =
-        block.region.size > 0 ? block.region : slice_from_text(DEFAULT_REGION);
+    struct slice region = block.region.size > 0 ? block.region : slice_from_text(DEFAULT_REGION);
     uuid_format(&envelope->publish_id, id);
-    put_joined(out, "{\"Type\":\"Notification\",\"MessageId\":\"",
-               slice_of(id, sizeof id), "\"");
+    put_joined(out, "{\"Type\":\"Notification\",\"MessageId\":\"", slice_of(id, sizeof id), "\"");
     if (is_fifo)
         bytes_printf(out, ",\"SequenceNumber\":\"%020" PRIu64 "\"",
                      notification_sequence(&envelope->publish_id));

@@ -25,36 +25,31 @@ system_attribute_info(enum system_attribute_id id)
 }
 
 size_t
-system_attributes_of(
-    const struct blob *message,
-    const struct message_fields *fields,
-    const struct dead_letter_info *dead_letter,
-    struct system_attribute ret_system_attributes[SYSTEM_ATTRIBUTE_COUNT])
+system_attributes_of(const struct blob *message,
+                     const struct message_fields *fields,
+                     const struct dead_letter_info *dead_letter,
+                     struct system_attribute ret_system_attributes[SYSTEM_ATTRIBUTE_COUNT])
 {
     if (fields->envelope_size == 0)
         return 0;
     struct envelope envelope = envelope_of(message, fields);
     struct system_attribute *next = ret_system_attributes;
-    *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_SEQUENCE,
-                                        .number = envelope.sequence};
+    *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_SEQUENCE, .number = envelope.sequence};
     if (envelope.labels.kind.size > 0)
-        *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_KIND,
-                                            .text = envelope.labels.kind};
+        *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_KIND, .text = envelope.labels.kind};
     if (envelope.labels.subject.size > 0)
-        *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_PATH,
-                                            .text = envelope.labels.subject};
-    *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_ACCEPTED,
-                                        .number = fields->received_ms};
+        *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_PATH, .text = envelope.labels.subject};
+    *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_ACCEPTED, .number = fields->received_ms};
     if (fields->is_replayed != 0)
-        *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_REPLAYED,
-                                            .text = slice_from_text("true")};
+        *next++ =
+            (struct system_attribute){SYSTEM_ATTRIBUTE_REPLAYED, .text = slice_from_text("true")};
     if (dead_letter->reason != NULL) {
         *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_DEAD_DELIVERIES,
                                             .number = dead_letter->deliveries};
-        *next++ = (struct system_attribute){
-            SYSTEM_ATTRIBUTE_DEAD_REASON, .text = slice_from_text(dead_letter->reason)};
-        *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_DEAD_TIME,
-                                            .number = dead_letter->at_ms};
+        *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_DEAD_REASON,
+                                            .text = slice_from_text(dead_letter->reason)};
+        *next++ =
+            (struct system_attribute){SYSTEM_ATTRIBUTE_DEAD_TIME, .number = dead_letter->at_ms};
     }
     return (size_t)(next - ret_system_attributes);
 }

@@ -48,10 +48,9 @@ const struct system_attribute_info *system_attribute_info(enum system_attribute_
 /* Fills in a message's system attributes and returns their count, which is 0 if the
  * message did not come from a topic. message and fields are as stored in struct
  * message. Texts are borrowed from the arguments. */
-size_t system_attributes_of(
-    const struct blob *message,
-    const struct message_fields *fields,
-    const struct dead_letter_info *dead_letter,
-    struct system_attribute ret_system_attributes[SYSTEM_ATTRIBUTE_COUNT]);
+size_t system_attributes_of(const struct blob *message,
+                            const struct message_fields *fields,
+                            const struct dead_letter_info *dead_letter,
+                            struct system_attribute ret_system_attributes[SYSTEM_ATTRIBUTE_COUNT]);
 
 #endif

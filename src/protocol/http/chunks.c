@@ -109,10 +109,7 @@ next(struct http_chunks *c, uint8_t b)
 }
 
 enum status
-http_chunks_parse(struct http_chunks *c,
-                  struct slice *data,
-                  size_t max,
-                  struct bytes *out)
+http_chunks_parse(struct http_chunks *c, struct slice *data, size_t max, struct bytes *out)
 {
     size_t begin = out->size;
     while (c->state != END && data->size > 0) {

@@ -16,13 +16,11 @@ http_context_init(struct http_context *context,
     assert(handler_count > 0 && handler_count <= HTTP_HANDLERS);
     *context = (struct http_context){
         .handler_count = handler_count, .cors_origin = cors_origin, .random = random};
-    context->max_body_bytes = handlers[0]->max_body_bytes != 0
-                                  ? handlers[0]->max_body_bytes
-                                  : LIMIT_HTTP_BODY_BYTES;
+    context->max_body_bytes =
+        handlers[0]->max_body_bytes != 0 ? handlers[0]->max_body_bytes : LIMIT_HTTP_BODY_BYTES;
     for (size_t i = 0; i < handler_count; i++) {
         context->handlers[i] = handlers[i];
-        context->state[i] =
-            handlers[i]->state_new == NULL ? NULL : handlers[i]->state_new();
+        context->state[i] = handlers[i]->state_new == NULL ? NULL : handlers[i]->state_new();
     }
 }
 
@@ -57,8 +55,7 @@ http_context_random(struct http_context *context)
 }
 
 size_t
-http_context_find(const struct http_context *context,
-                  const struct http_request *request)
+http_context_find(const struct http_context *context, const struct http_request *request)
 {
     for (size_t i = 0; i < context->handler_count; i++)
         if (context->handlers[i]->is_for(request))

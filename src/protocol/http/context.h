@@ -39,7 +39,6 @@ uint64_t http_context_random(struct http_context *context);
 struct slice http_context_date(struct http_context *context, uint64_t wall_ms);
 /* Returns the index of the first handler that accepts the request, or HTTP_HANDLERS if
  * no handler does. */
-size_t http_context_find(const struct http_context *context,
-                         const struct http_request *request);
+size_t http_context_find(const struct http_context *context, const struct http_request *request);
 
 #endif

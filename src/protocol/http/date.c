@@ -24,16 +24,16 @@ http_date_format(uint64_t unix_ms, struct bytes *out)
     uint64_t secs = unix_ms / 1000;
     struct calendar_time d = calendar_time_of(secs);
     uint64_t weekday = (secs / DAY_SECS + 4) % 7; /* 1970 began on a Thursday. */
-    bytes_printf(out, "%.3s, %02u %.3s %04u %02u:%02u:%02u GMT", &weekdays[weekday * 3],
-                 d.day, &months[(d.month - 1) * 3], d.year, d.hour, d.minute, d.second);
+    bytes_printf(out, "%.3s, %02u %.3s %04u %02u:%02u:%02u GMT", &weekdays[weekday * 3], d.day,
+                 &months[(d.month - 1) * 3], d.year, d.hour, d.minute, d.second);
 }
 
 void
 http_timestamp_format(uint64_t unix_ms, struct bytes *out)
 {
     struct calendar_time d = calendar_time_of(unix_ms / 1000);
-    bytes_printf(out, "%04u%02u%02uT%02u%02u%02uZ", d.year, d.month, d.day, d.hour,
-                 d.minute, d.second);
+    bytes_printf(out, "%04u%02u%02uT%02u%02u%02uZ", d.year, d.month, d.day, d.hour, d.minute,
+                 d.second);
 }
 
 /* Returns true if text matches pattern, in which 0 matches any digit, A matches any
@@ -47,9 +47,7 @@ has_form(struct slice text, const char *pattern)
         uint8_t c = text.data[i];
         bool is_digit = c >= '0' && c <= '9';
         bool is_letter = (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z');
-        if (pattern[i] == '0'   ? !is_digit
-            : pattern[i] == 'A' ? !is_letter
-                                : c != pattern[i])
+        if (pattern[i] == '0' ? !is_digit : pattern[i] == 'A' ? !is_letter : c != pattern[i])
             return false;
     }
     return true;

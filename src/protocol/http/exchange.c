@@ -12,8 +12,7 @@ http_header(const struct http_request *r, const char *name)
     struct slice found = {NULL, 0};
     size_t size = strlen(name);
     for (size_t i = 0; i < r->header_count; i++) {
-        if (r->headers[i].name.size != size ||
-            !header_token_equal(r->headers[i].name, name))
+        if (r->headers[i].name.size != size || !header_token_equal(r->headers[i].name, name))
             continue;
         if (found.data != NULL)
             return slice_of(NULL, 0);
@@ -63,13 +62,12 @@ http_next_item(struct slice *rest, struct slice *ret_name, struct slice *ret_val
     if (rest->size == 0)
         return false;
     const uint8_t *end = memchr(rest->data, '&', rest->size);
-    struct slice item =
-        slice_of(rest->data, end == NULL ? rest->size : (size_t)(end - rest->data));
+    struct slice item = slice_of(rest->data, end == NULL ? rest->size : (size_t)(end - rest->data));
     const uint8_t *equals = memchr(item.data, '=', item.size);
     size_t name = equals == NULL ? item.size : (size_t)(equals - item.data);
     *ret_name = slice_of(item.data, name);
-    *ret_value = equals == NULL ? slice_of(slice_end(item), 0)
-                                : slice_of(equals + 1, item.size - name - 1);
+    *ret_value =
+        equals == NULL ? slice_of(slice_end(item), 0) : slice_of(equals + 1, item.size - name - 1);
     *rest = slice_of(slice_end(item), rest->size - item.size);
     return true;
 }
@@ -81,6 +79,5 @@ http_auth_failed(const struct http_exchange *x,
                  const char *reason)
 {
     if (x->stream != NULL && !x->keys->is_suspended)
-        x->stream->ops->auth_failed(x->stream,
-                                    &(struct auth_failure){protocol, id, reason});
+        x->stream->ops->auth_failed(x->stream, &(struct auth_failure){protocol, id, reason});
 }

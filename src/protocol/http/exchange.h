@@ -22,7 +22,7 @@
 struct stream;
 
 struct http_header {
-    struct slice name; /* The header's name, in the letter case that the client sent. */
+    struct slice name;  /* The header's name, in the letter case that the client sent. */
     struct slice value; /* Without surrounding whitespace. */
 };
 
@@ -38,7 +38,7 @@ struct http_request {
     struct http_header headers[LIMIT_HTTP_HEADERS];
     size_t header_count;
     struct slice body; /* The complete body, with any chunked coding removed. */
-    bool is_tls; /* True if the client uses TLS, either to this server or to a proxy. */
+    bool is_tls;       /* True if the client uses TLS, either to this server or to a proxy. */
 };
 
 /* Returns the value of a header. name must be in lower case and matches any case.
@@ -120,8 +120,7 @@ struct http_handler {
      *
      * The response begins with the first call that sets a status. The body that each
      * call writes is sent as one chunk. */
-    struct admin_request *(*step)(struct http_exchange *x,
-                                  struct admin_request *admin_request);
+    struct admin_request *(*step)(struct http_exchange *x, struct admin_request *admin_request);
     /* Builds this API's error response for a request that the server has rejected with
      * x->response.status. The function may change the status. If the core thread could
      * not reply, the status is 503 and x->request is NULL.
@@ -141,7 +140,6 @@ extern const struct http_handler http_handler_smq;
 enum status http_decode(struct slice text, bool is_form, struct bytes *out) MUST_USE;
 /* Returns the next name and value of a query or form, still encoded, and advances rest.
  * Returns false at the end. */
-bool
-http_next_item(struct slice *rest, struct slice *ret_name, struct slice *ret_value);
+bool http_next_item(struct slice *rest, struct slice *ret_name, struct slice *ret_value);
 
 #endif

@@ -33,11 +33,7 @@ hasher_fini(struct hasher *h)
 
 /* Computes the digest of first followed by second. */
 static void
-digest(struct hasher *h,
-       const EVP_MD *md,
-       struct slice first,
-       struct slice second,
-       uint8_t *out)
+digest(struct hasher *h, const EVP_MD *md, struct slice first, struct slice second, uint8_t *out)
 {
     bool is_valid = EVP_DigestInit_ex(h->context, md, NULL) == 1 &&
                     EVP_DigestUpdate(h->context, first.data, first.size) == 1 &&
@@ -60,11 +56,7 @@ hash_sha256(struct hasher *h, struct slice data, uint8_t out[SHA256_BYTES])
 }
 
 static void
-hmac(struct hasher *h,
-     const EVP_MD *md,
-     struct slice key,
-     struct slice data,
-     uint8_t *out)
+hmac(struct hasher *h, const EVP_MD *md, struct slice key, struct slice data, uint8_t *out)
 {
     uint8_t inner[BLOCK_BYTES];
     uint8_t outer[BLOCK_BYTES];
@@ -76,26 +68,19 @@ hmac(struct hasher *h,
         outer[i] ^= key.data[i];
     }
     digest(h, md, slice_of(inner, sizeof(inner)), data, out);
-    digest(h, md, slice_of(outer, sizeof(outer)),
-           slice_of(out, (size_t)EVP_MD_get_size(md)), out);
+    digest(h, md, slice_of(outer, sizeof(outer)), slice_of(out, (size_t)EVP_MD_get_size(md)), out);
     OPENSSL_cleanse(inner, sizeof(inner));
     OPENSSL_cleanse(outer, sizeof(outer));
 }
 
 void
-hash_hmac_sha1(struct hasher *h,
-               struct slice key,
-               struct slice data,
-               uint8_t out[SHA1_BYTES])
+hash_hmac_sha1(struct hasher *h, struct slice key, struct slice data, uint8_t out[SHA1_BYTES])
 {
     hmac(h, h->sha1, key, data, out);
 }
 
 void
-hash_hmac(struct hasher *h,
-          struct slice key,
-          struct slice data,
-          uint8_t out[SHA256_BYTES])
+hash_hmac(struct hasher *h, struct slice key, struct slice data, uint8_t out[SHA256_BYTES])
 {
     if (key.size <= BLOCK_BYTES) {
         hmac(h, h->sha256, key, data, out);

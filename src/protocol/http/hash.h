@@ -32,16 +32,10 @@ void hash_md5(struct hasher *h, struct slice data, uint8_t out[MD5_BYTES]);
 /* Computes the SHA-256 of data. */
 void hash_sha256(struct hasher *h, struct slice data, uint8_t out[SHA256_BYTES]);
 /* Computes the HMAC-SHA1 of data. The key must be at most 64 bytes long. */
-void hash_hmac_sha1(struct hasher *h,
-                    struct slice key,
-                    struct slice data,
-                    uint8_t out[SHA1_BYTES]);
+void hash_hmac_sha1(struct hasher *h, struct slice key, struct slice data, uint8_t out[SHA1_BYTES]);
 
 /* Computes the HMAC-SHA256 of data. The key may have any length. */
-void hash_hmac(struct hasher *h,
-               struct slice key,
-               struct slice data,
-               uint8_t out[SHA256_BYTES]);
+void hash_hmac(struct hasher *h, struct slice key, struct slice data, uint8_t out[SHA256_BYTES]);
 /* Writes two lower-case hexadecimal digits per byte to out, without a terminating
  * NUL. */
 void hash_write_hex(struct slice digest, uint8_t *out);

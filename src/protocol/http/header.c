@@ -80,8 +80,7 @@ header_split_line(struct slice line, struct slice *ret_name, struct slice *ret_v
     if (size == 0 || size == line.size || line.data[size] != ':')
         /* This also rejects a folded line, which begins with whitespace. */
         return false;
-    struct slice value =
-        header_trim(slice_of(line.data + size + 1, line.size - size - 1));
+    struct slice value = header_trim(slice_of(line.data + size + 1, line.size - size - 1));
     if (!is_field_value(value))
         return false;
     *ret_name = slice_of(line.data, size);
@@ -138,9 +137,8 @@ header_split_host(struct slice value, struct slice *ret_name)
     }
     if (size == 0 || size > HOST_NAME_BYTES)
         return false;
-    if (size < value.size &&
-        (value.data[size] != ':' ||
-         !is_port(slice_of(value.data + size + 1, value.size - size - 1))))
+    if (size < value.size && (value.data[size] != ':' ||
+                              !is_port(slice_of(value.data + size + 1, value.size - size - 1))))
         return false;
     *ret_name = slice_of(value.data, size);
     return true;
@@ -152,8 +150,7 @@ header_is_invalid(struct slice data)
     size_t method = 0;
     while (method < data.size && header_is_token_char(data.data[method]))
         method++;
-    if (method > METHOD_MAX ||
-        (method < data.size && (method == 0 || data.data[method] != ' ')))
+    if (method > METHOD_MAX || (method < data.size && (method == 0 || data.data[method] != ' ')))
         return true;
     if (data.size == 0)
         return false;

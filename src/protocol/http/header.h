@@ -20,8 +20,7 @@ struct slice header_trim(struct slice s);
 struct slice header_next_line(struct slice *text);
 /* Splits a "Name: value" line and trims the value. Returns false if the line is
  * malformed. */
-bool
-header_split_line(struct slice line, struct slice *ret_name, struct slice *ret_value);
+bool header_split_line(struct slice line, struct slice *ret_name, struct slice *ret_value);
 /* Returns true if the comma-separated list contains word in any case. word must be in
  * lower case. */
 bool header_list_has(struct slice list, const char *word);

@@ -161,16 +161,13 @@ large_reply_bytes(const struct rpc_msg *rpc)
 {
     if (rpc->kind != RPC_API_REQUEST)
         return 0;
-    const struct api_request *api_request =
-        CONTAINER_OF(rpc, const struct api_request, rpc);
-    if (api_request->operation == API_QUEUE_LIST ||
-        api_request->operation == API_QUEUE_SOURCES)
+    const struct api_request *api_request = CONTAINER_OF(rpc, const struct api_request, rpc);
+    if (api_request->operation == API_QUEUE_LIST || api_request->operation == API_QUEUE_SOURCES)
         return sizeof(*api_request) +
                (size_t)api_request->count *
                    (1 + API_NAME_BYTES +
                     (api_request->wants_metadata ? sizeof(struct api_queue) : 0));
-    if (api_request->operation == API_TOPIC_LIST ||
-        api_request->operation == API_SUBSCRIPTION_LIST)
+    if (api_request->operation == API_TOPIC_LIST || api_request->operation == API_SUBSCRIPTION_LIST)
         return (size_t)API_TOPIC_PAGE * SUBSCRIPTION_ROW_BYTES;
     return api_request->operation == API_PEEK ? LIMIT_RECEIVE_BYTES : 0;
 }
@@ -184,8 +181,7 @@ parse(struct stream *s, uint8_t *data, size_t size)
     io.to_core = &pending;
     size_t used = http_conn_parse(s->state, slice_of(data, size), &io);
     if (pending.first != NULL) {
-        assert(pending.first ==
-               pending.last); /* The connection now waits for the reply. */
+        assert(pending.first == pending.last); /* The connection now waits for the reply. */
         struct rpc_msg *request = CONTAINER_OF(pending.first, struct rpc_msg, mail);
         size_t reply_bytes = large_reply_bytes(request);
         if (reply_bytes > 0)
@@ -222,8 +218,7 @@ tick(struct stream *s)
 {
     struct access_keys *keys;
     struct http_io io = begin(s, &keys);
-    http_conn_tick(s->state, output_unsent_bytes(&s->out) <= LIMIT_HTTP_UNSENT_BYTES,
-                   &io);
+    http_conn_tick(s->state, output_unsent_bytes(&s->out) <= LIMIT_HTTP_UNSENT_BYTES, &io);
     finish(s, keys, false);
 }
 

@@ -53,8 +53,7 @@ split_target(struct http_request *r)
     const uint8_t *scheme = memmem(rest.data, rest.size, "://", 3);
     if (rest.data[0] != '/' && scheme != NULL) {
         rest = slice_of(scheme + 3, rest.size - (size_t)(scheme + 3 - rest.data));
-        const uint8_t *slash =
-            rest.size == 0 ? NULL : memchr(rest.data, '/', rest.size);
+        const uint8_t *slash = rest.size == 0 ? NULL : memchr(rest.data, '/', rest.size);
         if (slash == NULL)
             return false;
         rest = slice_of(slash, rest.size - (size_t)(slash - rest.data));
@@ -64,8 +63,8 @@ split_target(struct http_request *r)
     const uint8_t *mark = memchr(rest.data, '?', rest.size);
     size_t size = mark == NULL ? rest.size : (size_t)(mark - rest.data);
     r->path = slice_of(rest.data, size);
-    r->query = mark == NULL ? slice_of(slice_end(rest), 0)
-                            : slice_of(mark + 1, rest.size - size - 1);
+    r->query =
+        mark == NULL ? slice_of(slice_end(rest), 0) : slice_of(mark + 1, rest.size - size - 1);
     return true;
 }
 
@@ -73,8 +72,7 @@ static unsigned
 read_version(struct slice text, struct http_framing *framing)
 {
     if (text.size != 8 || memcmp(text.data, "HTTP/", 5) != 0 || text.data[6] != '.' ||
-        text.data[5] < '0' || text.data[5] > '9' || text.data[7] < '0' ||
-        text.data[7] > '9')
+        text.data[5] < '0' || text.data[5] > '9' || text.data[7] < '0' || text.data[7] > '9')
         return 400;
     if (text.data[5] != '1')
         return 505;
@@ -132,8 +130,7 @@ use_header(struct seen *s, struct http_header h, struct http_framing *framing)
 static bool
 is_method(struct slice method)
 {
-    static const char *const methods[] = {"GET",    "POST", "PUT",
-                                          "DELETE", "HEAD", "OPTIONS"};
+    static const char *const methods[] = {"GET", "POST", "PUT", "DELETE", "HEAD", "OPTIONS"};
     for (size_t i = 0; i < sizeof(methods) / sizeof(methods[0]); i++)
         if (slice_equal(method, slice_from_text(methods[i])))
             return true;
@@ -154,8 +151,7 @@ decide(const struct http_request *r, const struct seen *s, struct http_framing *
         s->lengths + s->codings > 1 || (s->codings > 0 && framing->is_http_1_0))
         return 400;
     framing->is_chunked = s->is_chunked;
-    framing->keeps_alive =
-        !s->has_close && (!framing->is_http_1_0 || s->has_keep_alive);
+    framing->keeps_alive = !s->has_close && (!framing->is_http_1_0 || s->has_keep_alive);
     if (s->codings > 0 && !s->is_chunked)
         return 501;
     if (!is_method(r->method))

@@ -67,8 +67,7 @@ http_response_write(const struct http_response *r,
     else if (style->is_http_1_0)
         bytes_put_text(out, "Connection: keep-alive\r\n");
     if (style->is_streamed) {
-        bytes_put_text(out, style->is_http_1_0 ? "\r\n"
-                                               : "Transfer-Encoding: chunked\r\n\r\n");
+        bytes_put_text(out, style->is_http_1_0 ? "\r\n" : "Transfer-Encoding: chunked\r\n\r\n");
         return;
     }
     if (r->status != 204) { /* A 204 response must not have a Content-Length. */
@@ -82,10 +81,7 @@ http_response_write(const struct http_response *r,
 }
 
 void
-http_response_write_chunk(struct slice chunk,
-                          bool is_last,
-                          bool is_http_1_0,
-                          struct bytes *out)
+http_response_write_chunk(struct slice chunk, bool is_last, bool is_http_1_0, struct bytes *out)
 {
     if (chunk.size > 0 && !is_http_1_0)
         bytes_printf(out, "%zx\r\n", chunk.size);
@@ -110,9 +106,7 @@ http_response_plain(struct http_response *r, unsigned status)
 }
 
 void
-http_response_options(struct http_response *r,
-                      const struct http_request *request,
-                      bool has_cors)
+http_response_options(struct http_response *r, const struct http_request *request, bool has_cors)
 {
     r->status = 204;
     bytes_put_text(&r->headers, "Allow: " METHODS "\r\n");

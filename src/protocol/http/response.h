@@ -21,17 +21,14 @@ void http_response_write(const struct http_response *r,
                          struct bytes *out);
 /* Appends one chunk of a body, followed by the terminating chunk if is_last is true.
  * For HTTP/1.0, appends the raw bytes, and closing the connection marks the end. */
-void http_response_write_chunk(struct slice chunk,
-                               bool is_last,
-                               bool is_http_1_0,
-                               struct bytes *out);
+void
+http_response_write_chunk(struct slice chunk, bool is_last, bool is_http_1_0, struct bytes *out);
 /* Replaces r with a plain-text response whose body is the reason phrase of the status.
  * Used when no handler builds the response. */
 void http_response_plain(struct http_response *r, unsigned status);
 /* Builds the response to an OPTIONS request, with CORS preflight headers if has_cors is
  * true. */
-void http_response_options(struct http_response *r,
-                           const struct http_request *request,
-                           bool has_cors);
+void
+http_response_options(struct http_response *r, const struct http_request *request, bool has_cors);
 
 #endif

@@ -55,9 +55,8 @@ struct http_conn {
      * KEY_NONE. It differs from credential.key if the latest request used another key
      * and was rejected. */
     uint32_t charged_key;
-    struct credential
-        credential; /* The credential of the latest authenticated request. */
-    bool is_open;   /* True once a streamed response has begun. */
+    struct credential credential; /* The credential of the latest authenticated request. */
+    bool is_open;                 /* True once a streamed response has begun. */
     /* The delay before the handler's next step. The special value LIMIT_STREAM_STUCK_MS
      * means that the step runs as soon as the client has read its output, and the
      * connection times out if it does not. */
@@ -78,10 +77,7 @@ struct http_conn {
 };
 
 struct http_conn *
-http_conn_new(struct http_context *context,
-              uint64_t number,
-              bool is_tls,
-              uint64_t now_ms)
+http_conn_new(struct http_context *context, uint64_t number, bool is_tls, uint64_t now_ms)
 {
     struct http_conn *c = mem_try_calloc(1, sizeof *c);
     if (c == NULL)
@@ -153,9 +149,8 @@ finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
     if (!c->is_open)
         http_response_write(&x->response, &style, io->out);
     if (style.is_streamed)
-        http_response_write_chunk(
-            slice_of(x->response.body.data, x->response.body.size), is_last,
-            style.is_http_1_0, io->out);
+        http_response_write_chunk(slice_of(x->response.body.data, x->response.body.size), is_last,
+                                  style.is_http_1_0, io->out);
     c->is_open = !is_last;
     c->is_head = false;
     bytes_fini(&x->response.headers);
@@ -169,10 +164,7 @@ finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
 /* Sends an error response and ends the connection. request is NULL if it could not be
  * parsed or is no longer available. */
 static void
-refuse(struct http_conn *c,
-       const struct http_request *request,
-       unsigned status,
-       struct http_io *io)
+refuse(struct http_conn *c, const struct http_request *request, unsigned status, struct http_io *io)
 {
     struct http_exchange x = exchange_of(c, request, io);
     http_response_plain(&x.response, status);
@@ -207,8 +199,7 @@ reply_by_server(const struct http_context *context, struct http_exchange *x)
     if (slice_equal(r->method, slice_of("OPTIONS", 7)))
         http_response_options(&x->response, r, context->cors_origin != NULL);
     else if (slice_equal(r->method, slice_of("HEAD", 4)))
-        http_response_plain(&x->response,
-                            slice_equal(r->path, slice_of("/", 1)) ? 200 : 405);
+        http_response_plain(&x->response, slice_equal(r->path, slice_of("/", 1)) ? 200 : 405);
     else
         return false;
     return true;
@@ -219,21 +210,16 @@ reply_by_server(const struct http_context *context, struct http_exchange *x)
  * may be a long poll, and other requests would have to wait for its memory all that
  * time. */
 static size_t
-large_request_bytes(const struct api_request *api_request,
-                    const struct bytes *saved_state)
+large_request_bytes(const struct api_request *api_request, const struct bytes *saved_state)
 {
     size_t size = saved_state->size;
     for (unsigned i = 0; api_request->send != NULL && i < api_request->entries; i++)
         size += api_request->send[i].publish.body->size;
-    return size > LIMIT_HTTP_SMALL_BYTES && api_request->operation != API_RECEIVE ? size
-                                                                                  : 0;
+    return size > LIMIT_HTTP_SMALL_BYTES && api_request->operation != API_RECEIVE ? size : 0;
 }
 
 static void
-send_to_core(struct http_conn *c,
-             struct rpc_msg *rpc,
-             size_t large_bytes,
-             struct http_io *io)
+send_to_core(struct http_conn *c, struct rpc_msg *rpc, size_t large_bytes, struct http_io *io)
 {
     set_state(c, CONN_WAITING, io);
     c->has_requested = true;
@@ -245,8 +231,7 @@ send_to_core(struct http_conn *c,
 static unsigned
 admit(struct http_conn *c, const struct http_io *io, uint32_t key, size_t large_bytes)
 {
-    unsigned status =
-        io->admit_cb == NULL ? 0 : io->admit_cb(io->admit_ctx, key, large_bytes);
+    unsigned status = io->admit_cb == NULL ? 0 : io->admit_cb(io->admit_ctx, key, large_bytes);
     if (status == 0)
         c->charged_key = key;
     return status;
@@ -261,10 +246,9 @@ send_admin_request(struct http_conn *c, struct admin_request *q, struct http_io 
     /* Skip admission for the later steps of a streamed response, which was admitted
      * before its first chunk. Also skip it on the metrics listener, which has no access
      * keys. */
-    const struct access_key *key =
-        c->is_open || io->keys == NULL
-            ? NULL
-            : access_key_find(io->keys, slice_from_text(q->login.id));
+    const struct access_key *key = c->is_open || io->keys == NULL
+                                       ? NULL
+                                       : access_key_find(io->keys, slice_from_text(q->login.id));
     unsigned status = key == NULL ? 0 : admit(c, io, key->number, large_bytes);
     if (status != 0) {
         rpc_free(&q->rpc);
@@ -334,9 +318,7 @@ step_handler(struct http_conn *c,
 /* Adds the client's address and User-Agent to its identity. The port is omitted, because one
  * consumer uses many connections. */
 static void
-identify(struct client_identity *identity,
-         const struct http_request *request,
-         const char *address)
+identify(struct client_identity *identity, const struct http_request *request, const char *address)
 {
     const char *port = address != NULL ? strrchr(address, ':') : NULL;
     if (port != NULL)
@@ -362,8 +344,7 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
     }
     struct api_request *api_request = NULL;
     bool is_replied = reply_by_server(c->context, &x);
-    if (!is_replied && c->handler != NO_HANDLER && io->keys != NULL &&
-        io->keys->is_suspended) {
+    if (!is_replied && c->handler != NO_HANDLER && io->keys != NULL && io->keys->is_suspended) {
         /* The node accepts no access key while it is out of contact with the leader.
          * Send 503, because clients retry after that status but not after an error for
          * an unknown key. */
@@ -392,8 +373,7 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
 static bool
 has_tls(const struct http_conn *c, const struct http_request *r)
 {
-    return c->is_tls ||
-           header_token_equal(http_header(r, "x-forwarded-proto"), "https");
+    return c->is_tls || header_token_equal(http_header(r, "x-forwarded-proto"), "https");
 }
 
 static void
@@ -420,16 +400,12 @@ begin_body(struct http_conn *c, struct slice header, bool is_first, struct http_
 /* Processes a complete header section. header includes the CR LF of its last line, and
  * data is the input after the empty line. */
 static void
-use_header(struct http_conn *c,
-           struct slice header,
-           struct slice *data,
-           struct http_io *io)
+use_header(struct http_conn *c, struct slice header, struct slice *data, struct http_io *io)
 {
     struct http_request request;
     unsigned status = http_request_read(header, &request, &c->framing);
     request.is_tls = has_tls(c, &request);
-    if (status == 0 && !c->framing.is_chunked &&
-        c->framing.length > c->context->max_body_bytes)
+    if (status == 0 && !c->framing.is_chunked && c->framing.length > c->context->max_body_bytes)
         status = 413;
     if (status != 0) {
         bool is_readable = status != 400 && status != 431 && status != 505;
@@ -474,8 +450,7 @@ step_header(struct http_conn *c, struct slice *data, struct http_io *io)
         c->has_begun = true;
         c->begun_ms = io->now_ms;
     }
-    size_t seen =
-        data->size < LIMIT_HTTP_HEADER_BYTES ? data->size : LIMIT_HTTP_HEADER_BYTES;
+    size_t seen = data->size < LIMIT_HTTP_HEADER_BYTES ? data->size : LIMIT_HTTP_HEADER_BYTES;
     const uint8_t *end = find_header_end(slice_of(data->data, seen));
     size_t size = end == NULL ? seen : (size_t)(end - data->data) + 2;
     struct slice header = slice_of(data->data, size);
@@ -520,8 +495,7 @@ parse_body(struct http_conn *c, struct slice *data)
 {
     size_t have = c->partial.size - c->header_size;
     if (c->framing.is_chunked)
-        return http_chunks_parse(&c->chunks, data, c->context->max_body_bytes - have,
-                                 &c->partial);
+        return http_chunks_parse(&c->chunks, data, c->context->max_body_bytes - have, &c->partial);
     size_t left = (size_t)c->framing.length - have;
     size_t size = data->size < left ? data->size : left;
     bytes_put(&c->partial, data->data, size);
@@ -597,8 +571,7 @@ http_conn_end(struct http_conn *c, unsigned status, struct http_io *io)
     drop_delayed(c);
     if (c->state == CONN_BODY)
         use_partial(c, status, io);
-    else if ((http_conn_is_waiting(c) && !c->is_open) ||
-             (c->state == CONN_HEADER && c->has_begun))
+    else if ((http_conn_is_waiting(c) && !c->is_open) || (c->state == CONN_HEADER && c->has_begun))
         refuse(c, NULL, status, io);
     set_state(c, CONN_OVER, io);
 }
@@ -629,8 +602,7 @@ http_conn_deliver(struct http_conn *c, struct rpc_msg *rpc, struct http_io *io)
     }
     if (rpc->kind == RPC_API_REQUEST && c->state == CONN_WAITING) {
         struct http_exchange x = exchange_of(c, NULL, io);
-        c->context->handlers[c->handler]->build_response(
-            &x, (struct api_request *)(void *)rpc);
+        c->context->handlers[c->handler]->build_response(&x, (struct api_request *)(void *)rpc);
         /* If the queue is moving to another cluster, close the connection after the reply.
          * The client then resolves the host name again and can reach that cluster. */
         if (CONTAINER_OF(rpc, struct api_request, rpc)->code == FAILURE_MOVING)
@@ -649,14 +621,12 @@ http_conn_check_access(struct http_conn *c, struct http_io *io)
     if (c->credential.key == KEY_NONE)
         return;
     if (access_key_of(io->keys, c->credential) == NULL ||
-        (c->charged_key != KEY_NONE &&
-         access_key_by_number(io->keys, c->charged_key) == NULL)) {
+        (c->charged_key != KEY_NONE && access_key_by_number(io->keys, c->charged_key) == NULL)) {
         c->is_revoked = true;
         c->framing.keeps_alive = false;
         if (c->state != CONN_WAITING)
             end_revoked(c, io);
-    } else if (c->state == CONN_DELAYED && c->is_open &&
-               !http_conn_wants_output_space(c)) {
+    } else if (c->state == CONN_DELAYED && c->is_open && !http_conn_wants_output_space(c)) {
         /* Resume the streamed response now, so that its handler checks the key's
          * permissions. */
         c->delay_ms = 0;
@@ -725,8 +695,7 @@ http_conn_memory(const struct http_conn *c)
     size_t body_size =
         c->framing.is_chunked ? c->context->max_body_bytes : (size_t)c->framing.length;
     return (struct http_memory){
-        .held_bytes =
-            c->delayed != NULL ? c->delayed->text.capacity : c->partial.capacity,
+        .held_bytes = c->delayed != NULL ? c->delayed->text.capacity : c->partial.capacity,
         .max_bytes = c->state == CONN_BODY ? c->header_size + body_size : 0,
         .pending_bytes = c->pending_bytes,
     };

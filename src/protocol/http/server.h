@@ -16,11 +16,10 @@ struct http_io {
     uint64_t wall_ms; /* The wall clock in milliseconds since 1970. */
     const struct access_keys *keys;
     const char *peer_address; /* See stream.peer_address. May be NULL. */
-    struct stream
-        *stream;   /* Receives the reports of failed authentications. May be NULL. */
-    size_t unsent; /* The bytes of earlier output that the socket has not accepted. */
-    struct bytes *out; /* Receives the output for the socket. */
-    size_t begin;      /* Internal: the size of out when parsing began. */
+    struct stream *stream;    /* Receives the reports of failed authentications. May be NULL. */
+    size_t unsent;            /* The bytes of earlier output that the socket has not accepted. */
+    struct bytes *out;        /* Receives the output for the socket. */
+    size_t begin;             /* Internal: the size of out when parsing began. */
     /* Receives requests and RPC_CLOSED for the core thread. */
     struct mail_list *to_core;
     /* Decides whether a request of the access key with the number `key` may go to the core thread.
@@ -44,10 +43,8 @@ struct http_conn;
 
 /* Creates a connection whose id is `number`. `context` must outlive the connection.
  * Returns NULL if out of memory. */
-struct http_conn *http_conn_new(struct http_context *context,
-                                uint64_t number,
-                                bool is_tls,
-                                uint64_t now_ms) MUST_USE;
+struct http_conn *
+http_conn_new(struct http_context *context, uint64_t number, bool is_tls, uint64_t now_ms) MUST_USE;
 /* Parses input and returns the number of bytes consumed. An incomplete header section
  * and any input after a waiting request are not consumed. The caller must pass those
  * bytes again when more input arrives, after http_conn_deliver(), or when output has

@@ -45,8 +45,7 @@ reserve_element(struct reading *r)
     if (d->count < r->capacity)
         return true;
     size_t capacity = r->capacity == 0 ? FIRST_ELEMENTS : r->capacity * 2;
-    struct xml_element *more =
-        mem_try_realloc(d->elements, capacity * sizeof *d->elements);
+    struct xml_element *more = mem_try_realloc(d->elements, capacity * sizeof *d->elements);
     if (more == NULL)
         return false;
     d->elements = more;
@@ -68,8 +67,7 @@ static bool
 is_blank(struct slice s)
 {
     for (size_t i = 0; i < s.size; i++)
-        if (s.data[i] != ' ' && s.data[i] != '\t' && s.data[i] != '\n' &&
-            s.data[i] != '\r')
+        if (s.data[i] != ' ' && s.data[i] != '\t' && s.data[i] != '\n' && s.data[i] != '\r')
             return false;
     return true;
 }
@@ -163,8 +161,8 @@ parse(struct reading *r, struct slice text)
         size_t size = is_last ? text.size - at : CHUNK_BYTES;
         if (r->idle_chunks++ == IDLE_CHUNKS)
             return ST_INVALID;
-        is_valid = XML_Parse(r->parser, (const char *)text.data + at, (int)size,
-                             is_last) == XML_STATUS_OK;
+        is_valid =
+            XML_Parse(r->parser, (const char *)text.data + at, (int)size, is_last) == XML_STATUS_OK;
     }
     if (is_valid || r->status != ST_OK)
         return r->status;
@@ -174,12 +172,10 @@ parse(struct reading *r, struct slice text)
 enum status
 xml_read(struct slice text, struct xml_document *ret_document)
 {
-    static const XML_Memory_Handling_Suite memory = {mem_try_alloc, mem_try_realloc,
-                                                     mem_free};
+    static const XML_Memory_Handling_Suite memory = {mem_try_alloc, mem_try_realloc, mem_free};
     *ret_document = (struct xml_document){0};
     /* A NUL or a byte order mark would make expat switch to UTF-16. */
-    if (text.size == 0 || memchr(text.data, 0, text.size) != NULL ||
-        !utf8_is_valid(text))
+    if (text.size == 0 || memchr(text.data, 0, text.size) != NULL || !utf8_is_valid(text))
         return ST_INVALID;
     struct reading r = {.document = ret_document};
     r.parser = XML_ParserCreate_MM("UTF-8", &memory, NULL);

@@ -39,8 +39,7 @@ smq_query_read(struct slice query, struct bytes *text, struct smq_query *ret)
     while (http_next_item(&query, &name, &value)) {
         struct slice *item = item_of(&read, name);
         size_t begin = text->size;
-        if (item == NULL || item->data != NULL ||
-            http_decode(value, false, text) != ST_OK)
+        if (item == NULL || item->data != NULL || http_decode(value, false, text) != ST_OK)
             return SMQ_QUERY;
         *item = slice_of(text->data + begin, text->size - begin);
     }
@@ -104,8 +103,8 @@ smq_handle_read(struct slice text, struct api_receipt_handle *ret)
     struct api_receipt_handle handle;
     uint64_t lease;
     size_t size = UUID_TEXT_SIZE;
-    if (text.size < size + 2 || text.data[size] != '-' ||
-        is_blank(text.data[size + 1]) || is_blank(text.data[text.size - 1]) ||
+    if (text.size < size + 2 || text.data[size] != '-' || is_blank(text.data[size + 1]) ||
+        is_blank(text.data[text.size - 1]) ||
         uuid_parse(slice_of(text.data, size), &handle.id) != ST_OK ||
         !read_digits(slice_of(text.data + size + 1, text.size - size - 1), &lease) ||
         lease > UINT32_MAX)

@@ -37,9 +37,8 @@ struct smq_fault
 smq_fault_range(const struct smq_range *range)
 {
     struct smq_fault fault = {.code = SMQ_ARGUMENT};
-    snprintf(fault.text, sizeof(fault.text),
-             "The value of %s should between %u and %u%s.", range->name,
-             (unsigned)range->min, (unsigned)range->max, range->unit);
+    snprintf(fault.text, sizeof(fault.text), "The value of %s should between %u and %u%s.",
+             range->name, (unsigned)range->min, (unsigned)range->max, range->unit);
     return fault;
 }
 
@@ -62,10 +61,9 @@ smq_fault_of(uint16_t failure)
         break;
     case FAILURE_BODY_SIZE:
         fault.code = SMQ_ARGUMENT;
-        snprintf(
-            fault.text, sizeof(fault.text),
-            "The MessageBody and the properties together are longer than the queue's "
-            "MaximumMessageSize.");
+        snprintf(fault.text, sizeof(fault.text),
+                 "The MessageBody and the properties together are longer than the queue's "
+                 "MaximumMessageSize.");
         break;
     case FAILURE_DENIED:
     case FAILURE_DLQ_PERMISSION:
@@ -86,8 +84,7 @@ smq_fault_of(uint16_t failure)
         break;
     default:
         fault.code = failure_is_quota(failure) || failure == FAILURE_FILTER_RATE ||
-                             failure == FAILURE_CHANGE_RATE ||
-                             failure == FAILURE_MEMORY_SHARE
+                             failure == FAILURE_CHANGE_RATE || failure == FAILURE_MEMORY_SHARE
                          ? SMQ_THROTTLED
                          : SMQ_INTERNAL;
         snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));

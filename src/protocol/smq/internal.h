@@ -149,24 +149,19 @@ void smq_delete_respond(struct smq_response_state *a, struct api_request *api_re
 void smq_change_respond(struct smq_response_state *a, struct api_request *api_request);
 
 /* Writes the response to CreateQueue. */
-void smq_queue_create_respond(struct smq_response_state *a,
-                              struct api_request *api_request);
+void smq_queue_create_respond(struct smq_response_state *a, struct api_request *api_request);
 
 /* Writes the response to SetQueueAttributes. */
-void smq_queue_set_respond(struct smq_response_state *a,
-                           struct api_request *api_request);
+void smq_queue_set_respond(struct smq_response_state *a, struct api_request *api_request);
 
 /* Writes the response to GetQueueAttributes. */
-void smq_queue_get_respond(struct smq_response_state *a,
-                           struct api_request *api_request);
+void smq_queue_get_respond(struct smq_response_state *a, struct api_request *api_request);
 
 /* Writes the response to DeleteQueue. */
-void smq_queue_delete_respond(struct smq_response_state *a,
-                              struct api_request *api_request);
+void smq_queue_delete_respond(struct smq_response_state *a, struct api_request *api_request);
 
 /* Writes the response to ListQueue. */
-void smq_queue_list_respond(struct smq_response_state *a,
-                            struct api_request *api_request);
+void smq_queue_list_respond(struct smq_response_state *a, struct api_request *api_request);
 
 /* --- properties.c --- */
 

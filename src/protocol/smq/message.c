@@ -14,8 +14,7 @@ static const struct smq_range delay = {"DelaySeconds", 0, 604800, " seconds"};
 static const struct smq_range priority = {"Priority", 1, 16, ""};
 static const struct smq_range wait = {"waitseconds", 0, 30, " seconds"};
 static const struct smq_range count = {"numOfMessages", 1, API_ENTRIES, ""};
-static const struct smq_range timeout = {"VisibilityTimeout", 1, LIMIT_LEASE_SECS,
-                                         " seconds"};
+static const struct smq_range timeout = {"VisibilityTimeout", 1, LIMIT_LEASE_SECS, " seconds"};
 
 static bool
 is_named(const struct xml_element *e, const char *name)
@@ -39,9 +38,7 @@ read_xml(struct smq_request_state *a, struct xml_document *ret)
 /* Returns the number of the root's children with the given name. If that number is not
  * 1 to API_ENTRIES, sets a->fault and returns 0. */
 static uint8_t
-count_entries(struct smq_request_state *a,
-              const struct xml_document *d,
-              const char *name)
+count_entries(struct smq_request_state *a, const struct xml_document *d, const char *name)
 {
     size_t found = 0;
     for (size_t i = 0; i < d->count; i++)
@@ -70,9 +67,9 @@ body_of(struct slice text, struct bytes *buffer)
     return slice_of(buffer->data, buffer->size);
 }
 
-/* Validates the MessageBody element `e` and copies the message into *send. Saves the
- * body's MD5, the size of the message key (u8) and the key for the response. Returns false on failure, and sets a->fault unless the
- * cause is a lack of memory. */
+/* Validates the MessageBody element `e` and copies the message into *send. Saves the body's MD5,
+ * the size of the message key (u8) and the key for the response. Returns false on failure, and sets
+ * a->fault unless the cause is a lack of memory. */
 static bool
 use_body(struct smq_request_state *a,
          const struct xml_element *e,
@@ -81,13 +78,12 @@ use_body(struct smq_request_state *a,
 {
     uint8_t md5[MD5_BYTES];
     if (e == NULL || e->is_mixed) {
-        a->fault = (struct smq_fault){
-            SMQ_ARGUMENT, "A message must have a MessageBody without child elements."};
+        a->fault = (struct smq_fault){SMQ_ARGUMENT,
+                                      "A message must have a MessageBody without child elements."};
         return false;
     }
     if (parts->key.size > LIMIT_KEY_BYTES) {
-        a->fault = (struct smq_fault){SMQ_ARGUMENT,
-                                      "MessageGroupId must be at most 128 bytes."};
+        a->fault = (struct smq_fault){SMQ_ARGUMENT, "MessageGroupId must be at most 128 bytes."};
         return false;
     }
     send->publish.fields.type = BODY_TEXT;
@@ -107,8 +103,7 @@ static bool
 is_unset_priority(const struct smq_request_state *a, const struct xml_element *e)
 {
     return slice_equal(e->text, slice_from_text("0")) &&
-           slice_begins_with(http_header(a->x->request, "user-agent"),
-                             "aliyun-sdk-go/");
+           slice_begins_with(http_header(a->x->request, "user-agent"), "aliyun-sdk-go/");
 }
 
 /* Converts the Message element at the given index of the document, and stores the
@@ -167,15 +162,14 @@ build_send(struct smq_request_state *a, const struct xml_document *d)
     uint8_t entries = a->is_batch ? count_entries(a, d, "Message") : 1;
     if (entries == 0)
         return NULL;
-    struct api_request *api_request =
-        api_request_new(API_SEND, a->x->conn, a->queue, entries);
+    struct api_request *api_request = api_request_new(API_SEND, a->x->conn, a->queue, entries);
     if (api_request == NULL)
         return NULL;
     api_request->flags = API_IS_ATOMIC;
     size_t index = 0;
     for (unsigned i = 0; i < entries; i++, index++) {
-        while (a->is_batch && (d->elements[index].depth != 1 ||
-                               !is_named(&d->elements[index], "Message")))
+        while (a->is_batch &&
+               (d->elements[index].depth != 1 || !is_named(&d->elements[index], "Message")))
             index++;
         if (!use_message(a, d, index, &api_request->send[i])) {
             rpc_free(&api_request->rpc);
@@ -275,17 +269,15 @@ smq_receive_request(struct smq_request_state *a)
     a->is_batch = q->count.data != NULL;
     if (q->peekonly.data != NULL && a->operation != SMQ_OP_PEEK &&
         !slice_equal(q->peekonly, slice_of("false", 5))) {
-        a->fault = (struct smq_fault){SMQ_ARGUMENT,
-                                      "The value of peekonly must be true or false."};
+        a->fault = (struct smq_fault){SMQ_ARGUMENT, "The value of peekonly must be true or false."};
         return NULL;
     }
     if ((a->is_batch && !smq_read_number(q->count, &count, &entries, &a->fault)) ||
-        (q->waitseconds.data != NULL &&
-         !smq_read_number(q->waitseconds, &wait, &secs, &a->fault)))
+        (q->waitseconds.data != NULL && !smq_read_number(q->waitseconds, &wait, &secs, &a->fault)))
         return NULL;
     struct api_request *api_request =
-        api_request_new(a->operation == SMQ_OP_PEEK ? API_PEEK : API_RECEIVE,
-                        a->x->conn, a->queue, (uint8_t)entries);
+        api_request_new(a->operation == SMQ_OP_PEEK ? API_PEEK : API_RECEIVE, a->x->conn, a->queue,
+                        (uint8_t)entries);
     if (api_request == NULL)
         return NULL;
     bool is_peek = a->operation == SMQ_OP_PEEK; /* A peek never waits. */
@@ -329,10 +321,8 @@ static void
 put_system_attributes(const struct api_message *m, struct bytes *out)
 {
     struct system_attribute attributes[SYSTEM_ATTRIBUTE_COUNT];
-    size_t attribute_count =
-        system_attributes_of(m->body, &m->fields, &m->dead_letter, attributes);
-    for (const struct system_attribute *f = attributes;
-         f < attributes + attribute_count; f++) {
+    size_t attribute_count = system_attributes_of(m->body, &m->fields, &m->dead_letter, attributes);
+    for (const struct system_attribute *f = attributes; f < attributes + attribute_count; f++) {
         const char *name = system_attribute_info(f->id)->sqs;
         if (name != NULL && f->text.size > 0)
             xml_put_element(out, name, f->text);
@@ -357,8 +347,7 @@ put_message(struct smq_response_state *a, const struct api_message *m)
     }
     put_body(a, &content);
     xml_put_number(out, "EnqueueTime", m->fields.received_ms);
-    xml_put_number(out, "FirstDequeueTime",
-                   m->first_ms == 0 ? m->fields.received_ms : m->first_ms);
+    xml_put_number(out, "FirstDequeueTime", m->first_ms == 0 ? m->fields.received_ms : m->first_ms);
     xml_put_number(out, "DequeueCount", m->deliveries);
     xml_put_number(out, "Priority", m->fields.priority);
     put_group(content.key, out);
@@ -399,8 +388,7 @@ request_by_handle(struct smq_request_state *a, enum api_operation operation)
         a->fault.code = SMQ_HANDLE;
     if (a->fault.code != SMQ_NONE)
         return NULL;
-    struct api_request *api_request =
-        api_request_new(operation, a->x->conn, a->queue, 1);
+    struct api_request *api_request = api_request_new(operation, a->x->conn, a->queue, 1);
     if (api_request != NULL)
         api_request->handles[0] = handle;
     return api_request;
@@ -413,9 +401,7 @@ request_by_handle(struct smq_request_state *a, enum api_operation operation)
  * byte that is 1 if the handle is well formed, one byte with the size of its text, and
  * the text. */
 static void
-use_handle(struct smq_request_state *a,
-           struct slice text,
-           struct api_receipt_handle *handle)
+use_handle(struct smq_request_state *a, struct slice text, struct api_receipt_handle *handle)
 {
     struct bytes *saved = &a->x->saved_state;
     bytes_put_u8(saved, smq_handle_read(text, handle) == ST_OK);
@@ -434,8 +420,7 @@ build_delete(struct smq_request_state *a, const struct xml_document *d)
     }
     uint8_t entries = count_entries(a, d, "ReceiptHandle");
     struct api_request *api_request =
-        entries == 0 ? NULL
-                     : api_request_new(API_DELETE, a->x->conn, a->queue, entries);
+        entries == 0 ? NULL : api_request_new(API_DELETE, a->x->conn, a->queue, entries);
     if (api_request == NULL)
         return NULL;
     unsigned next = 0;
@@ -525,8 +510,7 @@ smq_change_respond(struct smq_response_state *a, struct api_request *api_request
         smq_reply_fault(a, &fault);
         return;
     }
-    struct api_receipt_handle handle = {api_request->handles[0].id,
-                                        api_request->results[0].lease};
+    struct api_receipt_handle handle = {api_request->handles[0].id, api_request->results[0].lease};
     smq_reply_begin(a, 200, true);
     smq_reply_open(a, "ChangeVisibility");
     bytes_put_text(body, "<ReceiptHandle>");

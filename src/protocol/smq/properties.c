@@ -31,16 +31,14 @@ static const struct property_list lists[] = {
 #define LIST_COUNT (sizeof lists / sizeof lists[0])
 
 static const char *const type_names[SMQ_TYPE_COUNT] = {
-    [SMQ_TYPE_STRING] = "STRING",   [SMQ_TYPE_NUMBER] = "NUMBER",
-    [SMQ_TYPE_BOOLEAN] = "BOOLEAN", [SMQ_TYPE_BINARY] = "BINARY",
-    [SMQ_TYPE_SYSTEM] = "STRING",
+    [SMQ_TYPE_STRING] = "STRING", [SMQ_TYPE_NUMBER] = "NUMBER", [SMQ_TYPE_BOOLEAN] = "BOOLEAN",
+    [SMQ_TYPE_BINARY] = "BINARY", [SMQ_TYPE_SYSTEM] = "STRING",
 };
 
 /* The names of the system properties. The first TRACE_NAMES are the headers of W3C Trace Context
  * and W3C Baggage, which clients of other protocols send as ordinary attributes. */
 static const char *const system_names[] = {
-    "traceparent",    "tracestate",   "baggage",
-    "DLQMessageType", "DLQSourceArn", "DLQOriginMessageId",
+    "traceparent", "tracestate", "baggage", "DLQMessageType", "DLQSourceArn", "DLQOriginMessageId",
 };
 #define SYSTEM_NAMES (sizeof system_names / sizeof system_names[0])
 
@@ -124,10 +122,7 @@ next_child(const struct xml_document *d, size_t parent, size_t after, const char
 /* Stores the text of the named child element of `parent` in *ret. Returns false if the child is
  * missing or has child elements itself. */
 static bool
-child_text(const struct xml_document *d,
-           size_t parent,
-           const char *name,
-           struct slice *ret)
+child_text(const struct xml_document *d, size_t parent, const char *name, struct slice *ret)
 {
     size_t i = next_child(d, parent, parent, name);
     if (i == 0 || (i + 1 < d->count && d->elements[i + 1].depth > d->elements[i].depth))
@@ -226,8 +221,7 @@ use_list(struct conversion *c,
     const struct xml_document *d = c->document;
     unsigned position = 0;
     c->name_count = 0;
-    for (size_t parent = message;
-         (parent = next_child(d, message, parent, list->name)) != 0;) {
+    for (size_t parent = message; (parent = next_child(d, message, parent, list->name)) != 0;) {
         for (size_t i = parent; (i = next_child(d, parent, i, list->item)) != 0;) {
             const char *rule = use_property(c, list, i);
             position++;
@@ -235,8 +229,7 @@ use_list(struct conversion *c,
                 continue;
             ret_fault->code = SMQ_ARGUMENT;
             (void)snprintf(ret_fault->text, sizeof ret_fault->text,
-                           "Property %u of %s is invalid: %s.", position, list->name,
-                           rule);
+                           "Property %u of %s is invalid: %s.", position, list->name, rule);
             return false;
         }
     }
@@ -250,9 +243,8 @@ smq_properties_read(struct smq_request_state *a,
                     struct slice *ret_block,
                     size_t *ret_counted_bytes)
 {
-    struct conversion c = {.document = d,
-                           .block = &a->thread_context->block,
-                           .decoded = &a->thread_context->text};
+    struct conversion c = {
+        .document = d, .block = &a->thread_context->block, .decoded = &a->thread_context->text};
     bytes_clear(c.block);
     for (size_t i = 0; i < LIST_COUNT; i++)
         if (!use_list(&c, &lists[i], message, &a->fault))
@@ -295,8 +287,7 @@ put_property(struct list_writer *w, struct smq_property p)
         xml_put_text(w->out, p.value);
     else if (p.value.size > 0)
         base64_encode(p.value, bytes_extend(w->out, base64_encoded_size(p.value.size)));
-    bytes_printf(w->out, "</Value><Type>%s</Type></%s>", type_names[p.type],
-                 w->list->item);
+    bytes_printf(w->out, "</Value><Type>%s</Type></%s>", type_names[p.type], w->list->item);
 }
 
 /* Writes an attribute from another protocol. A tracing attribute appears in both lists, because
@@ -310,8 +301,8 @@ put_attribute(struct list_writer *w, const struct attribute *a)
                                           [ATTRIBUTE_BINARY] = SMQ_TYPE_BINARY};
     bool is_system = w->list->is_system && a->type == ATTRIBUTE_TEXT &&
                      is_one_of(a->name, system_names, TRACE_NAMES);
-    put_property(w, (struct smq_property){is_system ? SMQ_TYPE_SYSTEM : types[a->type],
-                                          a->name, a->value});
+    put_property(
+        w, (struct smq_property){is_system ? SMQ_TYPE_SYSTEM : types[a->type], a->name, a->value});
 }
 
 void

@@ -15,9 +15,7 @@ static const struct {
 } attributes[] = {
     {{"DelaySeconds", 0, 604800, " seconds"}, SETTING_DELAY_SECS, 0},
     {{"MaximumMessageSize", 1024, 65536, " bytes"}, SETTING_MAX_MESSAGE_BYTES, 65536},
-    {{"MessageRetentionPeriod", 60, 604800, " seconds"},
-     SETTING_RETENTION_SECS,
-     345600},
+    {{"MessageRetentionPeriod", 60, 604800, " seconds"}, SETTING_RETENTION_SECS, 345600},
     {{"VisibilityTimeout", 1, LIMIT_LEASE_SECS, " seconds"}, SETTING_LEASE_SECS, 30},
     {{"PollingWaitSeconds", 0, 30, " seconds"}, SETTING_WAIT_SECS, 0},
 };
@@ -83,8 +81,8 @@ smq_queue_create_request(struct smq_request_state *a)
         values[i] = attributes[i].default_value;
     if (!read_body(a, values, is_named))
         return NULL;
-    struct api_request *api_request = api_request_new(
-        is_create ? API_QUEUE_CREATE : API_QUEUE_SET, a->x->conn, a->queue, 0);
+    struct api_request *api_request =
+        api_request_new(is_create ? API_QUEUE_CREATE : API_QUEUE_SET, a->x->conn, a->queue, 0);
     if (api_request == NULL)
         return NULL;
     for (size_t i = 0; i < ATTRIBUTE_COUNT; i++)
@@ -118,8 +116,7 @@ smq_queue_set_respond(struct smq_response_state *a, struct api_request *api_requ
 struct api_request *
 smq_queue_get_request(struct smq_request_state *a)
 {
-    return api_request_new(a->operation == SMQ_OP_QUEUE_GET ? API_QUEUE_GET
-                                                            : API_QUEUE_DELETE,
+    return api_request_new(a->operation == SMQ_OP_QUEUE_GET ? API_QUEUE_GET : API_QUEUE_DELETE,
                            a->x->conn, a->queue, 0);
 }
 
@@ -130,8 +127,7 @@ put_description(struct slice name, const struct api_queue *info, struct bytes *b
     xml_put_number(body, "CreateTime", info->created_ms / 1000);
     xml_put_number(body, "LastModifyTime", info->changed_ms / 1000);
     for (size_t i = 0; i < ATTRIBUTE_COUNT; i++)
-        xml_put_number(body, attributes[i].range.name,
-                       info->settings[attributes[i].id]);
+        xml_put_number(body, attributes[i].range.name, info->settings[attributes[i].id]);
     xml_put_element(body, "LoggingEnabled", slice_from_text("False"));
     xml_put_number(body, "ActiveMessages", info->waiting);
     xml_put_number(body, "InactiveMessages", info->in_flight);
@@ -143,8 +139,8 @@ smq_queue_get_respond(struct smq_response_state *a, struct api_request *api_requ
 {
     smq_reply_begin(a, 200, true);
     smq_reply_open(a, "Queue");
-    put_description(slice_of(api_request->queue, api_request->queue_size),
-                    api_request->info, &a->x->response.body);
+    put_description(slice_of(api_request->queue, api_request->queue_size), api_request->info,
+                    &a->x->response.body);
     smq_reply_close(a, "Queue");
 }
 
@@ -164,8 +160,7 @@ use_name(struct smq_request_state *a, const char *header, char *out, uint16_t *r
 {
     struct slice value = http_header(a->x->request, header);
     if (value.size > API_NAME_BYTES) {
-        a->fault = smq_fault_range(
-            &(struct smq_range){header, 0, API_NAME_BYTES, " characters"});
+        a->fault = smq_fault_range(&(struct smq_range){header, 0, API_NAME_BYTES, " characters"});
         return false;
     }
     *ret_size = (uint16_t)value.size;
@@ -211,8 +206,7 @@ void
 smq_queue_list_respond(struct smq_response_state *a, struct api_request *api_request)
 {
     struct bytes *body = &a->x->response.body;
-    struct reader names =
-        reader_of(slice_of(api_request->names.data, api_request->names.size));
+    struct reader names = reader_of(slice_of(api_request->names.data, api_request->names.size));
     struct slice name = {NULL, 0};
     smq_reply_begin(a, 200, true);
     smq_reply_open(a, "Queues");

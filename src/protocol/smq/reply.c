@@ -22,8 +22,7 @@ smq_reply_put_host(const struct smq_response_state *a, struct bytes *out)
 static void
 put_request_id(const struct smq_response_state *a, struct bytes *out)
 {
-    bytes_printf(out, "%016llX%08X", (unsigned long long)a->saved.random,
-                 (unsigned)a->x->conn);
+    bytes_printf(out, "%016llX%08X", (unsigned long long)a->saved.random, (unsigned)a->x->conn);
 }
 
 void
@@ -37,8 +36,7 @@ smq_reply_begin(struct smq_response_state *a, unsigned status, bool has_body)
     if (!has_body)
         return;
     bytes_put_text(headers, "Content-Type: text/xml;charset=utf-8\r\n");
-    bytes_put_text(&a->x->response.body,
-                   "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n");
+    bytes_put_text(&a->x->response.body, "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n");
 }
 
 void

@@ -75,10 +75,8 @@ skip(struct slice *text, const char *prefix)
 static struct slice
 take_until(struct slice *text, char separator)
 {
-    const uint8_t *end =
-        text->size == 0 ? NULL : memchr(text->data, separator, text->size);
-    struct slice taken =
-        end == NULL ? *text : slice_of(text->data, (size_t)(end - text->data));
+    const uint8_t *end = text->size == 0 ? NULL : memchr(text->data, separator, text->size);
+    struct slice taken = end == NULL ? *text : slice_of(text->data, (size_t)(end - text->data));
     size_t used = taken.size + (end != NULL);
     *text = slice_of(text->data + used, text->size - used);
     return taken;
@@ -102,8 +100,7 @@ read_credential(struct slice value, struct authorization *ret)
     ret->signature = value;
     return ret->scope_parts[0].size == DAY_BYTES && ret->scope_parts[1].size > 0 &&
            slice_equal(ret->scope_parts[2], slice_from_text("mns")) &&
-           slice_equal(ret->scope_parts[3],
-                       slice_from_text(ret->algorithm->terminator));
+           slice_equal(ret->scope_parts[3], slice_from_text(ret->algorithm->terminator));
 }
 
 static bool
@@ -118,8 +115,7 @@ read_authorization(struct slice value, struct authorization *ret)
     for (size_t i = 0; i < sizeof algorithms / sizeof algorithms[0]; i++) {
         ret->algorithm = &algorithms[i];
         if (skip(&value, ret->algorithm->name))
-            return read_credential(value, ret) && ret->id.size > 0 &&
-                   ret->signature.size > 0;
+            return read_credential(value, ret) && ret->id.size > 0 && ret->signature.size > 0;
     }
     return false;
 }
@@ -141,8 +137,7 @@ static bool
 is_signed_header(struct slice name, bool is_v4)
 {
     static const char prefix[] = "x-mns-";
-    if (header_token_equal(name, "content-md5") ||
-        header_token_equal(name, "content-type"))
+    if (header_token_equal(name, "content-md5") || header_token_equal(name, "content-type"))
         return is_v4;
     if (name.size < sizeof(prefix) - 1)
         return false;
@@ -196,8 +191,8 @@ put_signed_headers(const struct http_request *r, bool is_v4, struct bytes *out)
 static bool
 is_unreserved(uint8_t c)
 {
-    return (lower(c) >= 'a' && lower(c) <= 'z') || (c >= '0' && c <= '9') || c == '-' ||
-           c == '_' || c == '.' || c == '~';
+    return (lower(c) >= 'a' && lower(c) <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' ||
+           c == '.' || c == '~';
 }
 
 /* Decodes a path or a query value, and appends it with every character percent-encoded that RFC
@@ -367,10 +362,7 @@ is_digest_of(struct hasher *hasher, struct slice value, struct slice body)
 
 /* Reports a failed authentication and returns its error code. */
 static enum smq_code
-reject(const struct http_exchange *x,
-       struct slice id,
-       enum smq_code code,
-       const char *reason)
+reject(const struct http_exchange *x, struct slice id, enum smq_code code, const char *reason)
 {
     http_auth_failed(x, AUTH_SMQ, id, reason);
     return code;
@@ -407,8 +399,7 @@ smq_signature_check(struct http_exchange *x,
         put_v2_text(r, date, text);
     else if (!put_v4_text(r, &a, date_ms, text))
         return reject(x, a.id, SMQ_SIGNATURE, "wrong signature");
-    if (!is_signed(hasher, key, x->now_ms, slice_of(text->data, text->size), &a,
-                   &x->credential))
+    if (!is_signed(hasher, key, x->now_ms, slice_of(text->data, text->size), &a, &x->credential))
         return reject(x, a.id, SMQ_SIGNATURE, "wrong signature");
     struct slice digest = http_header(r, "content-md5");
     if (digest.size > 0 && !is_digest_of(hasher, digest, r->body))

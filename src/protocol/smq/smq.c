@@ -13,7 +13,7 @@
 #include <string.h>
 
 #define STORED_BYTES (256u << 10)
-#define ANY_PERMISSION                                                                 \
+#define ANY_PERMISSION                                                                             \
     (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
 
 static const struct {
@@ -23,17 +23,14 @@ static const struct {
 } operations[SMQ_OP_COUNT] = {
     [SMQ_OP_SEND] = {smq_send_request, smq_send_respond, ACCESS_PUBLISH},
     [SMQ_OP_RECEIVE] = {smq_receive_request, smq_receive_respond, ACCESS_CONSUME},
-    [SMQ_OP_PEEK] = {smq_receive_request, smq_receive_respond,
-                     ACCESS_CONSUME | ACCESS_INSPECT},
+    [SMQ_OP_PEEK] = {smq_receive_request, smq_receive_respond, ACCESS_CONSUME | ACCESS_INSPECT},
     [SMQ_OP_DELETE] = {smq_delete_request, smq_delete_respond, ACCESS_CONSUME},
     [SMQ_OP_CHANGE] = {smq_change_request, smq_change_respond, ACCESS_CONSUME},
-    [SMQ_OP_QUEUE_CREATE] = {smq_queue_create_request, smq_queue_create_respond,
-                             ACCESS_ADMIN},
+    [SMQ_OP_QUEUE_CREATE] = {smq_queue_create_request, smq_queue_create_respond, ACCESS_ADMIN},
     [SMQ_OP_QUEUE_SET] = {smq_queue_create_request, smq_queue_set_respond,
                           ACCESS_MANAGE | ACCESS_ADMIN},
     [SMQ_OP_QUEUE_GET] = {smq_queue_get_request, smq_queue_get_respond, ANY_PERMISSION},
-    [SMQ_OP_QUEUE_DELETE] = {smq_queue_get_request, smq_queue_delete_respond,
-                             ACCESS_ADMIN},
+    [SMQ_OP_QUEUE_DELETE] = {smq_queue_get_request, smq_queue_delete_respond, ACCESS_ADMIN},
     [SMQ_OP_QUEUE_LIST] = {smq_queue_list_request, smq_queue_list_respond, 0},
 };
 
@@ -44,8 +41,8 @@ static const struct {
 static bool
 is_for(const struct http_request *r)
 {
-    bool is_queues = slice_begins_with(r->path, "/queues/") ||
-                     slice_equal(r->path, slice_from_text("/queues"));
+    bool is_queues =
+        slice_begins_with(r->path, "/queues/") || slice_equal(r->path, slice_from_text("/queues"));
     return (is_queues && http_header(r, "x-amz-target").data == NULL) ||
            slice_begins_with(http_header(r, "authorization"), "MNS") ||
            http_header(r, "x-mns-version").data != NULL;
@@ -65,11 +62,10 @@ split_path(struct slice path, struct slice *ret_queue, bool *ret_is_messages)
         return false;
     path = slice_of(path.data + 8, path.size - 8);
     const uint8_t *slash = memchr(path.data, '/', path.size);
-    *ret_queue =
-        slice_of(path.data, slash == NULL ? path.size : (size_t)(slash - path.data));
+    *ret_queue = slice_of(path.data, slash == NULL ? path.size : (size_t)(slash - path.data));
     *ret_is_messages = slash != NULL;
-    return slash == NULL || slice_equal(slice_of(slash, path.size - ret_queue->size),
-                                        slice_from_text("/messages"));
+    return slash == NULL ||
+           slice_equal(slice_of(slash, path.size - ret_queue->size), slice_from_text("/messages"));
 }
 
 /* Returns the operation for the method and path, or SMQ_OP_COUNT if there is none. */
@@ -98,8 +94,8 @@ operation_of(const struct http_request *r, bool has_queue, bool is_messages)
 static bool
 is_name_char(uint8_t c, bool is_new)
 {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           c == '-' || (!is_new && (c == '_' || c == '.'));
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
+           (!is_new && (c == '_' || c == '.'));
 }
 
 /* Decodes and validates the queue name. A new name must follow SMQ's rules. Other
@@ -153,8 +149,8 @@ authorize(struct smq_request_state *a)
     const struct http_request *r = a->x->request;
     struct slice queue;
     bool is_messages;
-    enum smq_code code = smq_signature_check(a->x, &a->thread_context->hasher,
-                                             &a->thread_context->text, &a->key);
+    enum smq_code code =
+        smq_signature_check(a->x, &a->thread_context->hasher, &a->thread_context->text, &a->key);
     if (code != SMQ_NONE)
         return code;
     if (!split_path(r->path, &queue, &is_messages))
@@ -167,8 +163,7 @@ authorize(struct smq_request_state *a)
     if (code == SMQ_NONE && has_queue)
         code = read_queue(a, queue);
     if (code == SMQ_NONE && has_queue &&
-        !access_check(a->key, a->queue, operations[a->operation].permissions,
-                      &a->verdict))
+        !access_check(a->key, a->queue, operations[a->operation].permissions, &a->verdict))
         code = SMQ_DENIED;
     return code;
 }
@@ -178,8 +173,7 @@ authorize(struct smq_request_state *a)
 static void
 saved_init(struct http_exchange *x, struct smq_saved *saved)
 {
-    struct slice host =
-        x->request == NULL ? slice_of(NULL, 0) : http_header(x->request, "host");
+    struct slice host = x->request == NULL ? slice_of(NULL, 0) : http_header(x->request, "host");
     *saved = (struct smq_saved){
         .random = x->random,
         .host_size = (uint8_t)(host.size > UINT8_MAX ? 0 : host.size),
@@ -197,8 +191,7 @@ response_state_of(struct http_exchange *x)
     struct slice saved = slice_of(x->saved_state.data, x->saved_state.size);
     memcpy(&a.saved, saved.data, sizeof a.saved);
     a.host = slice_of(saved.data + sizeof a.saved, a.saved.host_size);
-    a.stored =
-        slice_of(slice_end(a.host), saved.size - sizeof a.saved - a.saved.host_size);
+    a.stored = slice_of(slice_end(a.host), saved.size - sizeof a.saved - a.saved.host_size);
     return a;
 }
 
@@ -269,8 +262,7 @@ respond(struct http_exchange *x, struct api_request *api_request)
         fault.code = (enum smq_code)a.saved.fault;
         memcpy(fault.text, a.stored.data, size);
     }
-    bool is_done =
-        fault.code == SMQ_NO_QUEUE && a.saved.operation == SMQ_OP_QUEUE_DELETE;
+    bool is_done = fault.code == SMQ_NO_QUEUE && a.saved.operation == SMQ_OP_QUEUE_DELETE;
     if (fault.code == SMQ_NONE || is_done)
         operations[a.saved.operation].respond(&a, api_request);
     else

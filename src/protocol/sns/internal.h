@@ -18,10 +18,9 @@
 #define STS_NAMESPACE "https://sts.amazonaws.com/doc/2011-06-15/"
 
 /* The start of the ARN that identifies an access key. The key's id follows. */
-#define SNS_USER_ARN "arn:aws:iam::" AWS_ACCOUNT ":user/"
+#define SNS_USER_ARN  "arn:aws:iam::" AWS_ACCOUNT ":user/"
 /* The rule of sns_is_line(), for error messages. */
-#define SNS_LINE_RULE                                                                  \
-    "The value can have at most 100 characters, and no control characters."
+#define SNS_LINE_RULE "The value can have at most 100 characters, and no control characters."
 
 #define SNS_ROWS                  100 /* The maximum number of elements in a list or map of a request. */
 #define SNS_MESSAGE_BYTES         (1u << 20) /* The upper limit of MaximumMessageSize. */
@@ -29,8 +28,7 @@
 
 /* Expands to the two arguments that "%.*s" needs to print a text from a request. A long
  * text is shortened, so that an error message stays small. */
-#define QUOTED(text)                                                                   \
-    sns_quoted_size(text), (text).size == 0 ? "" : (const char *)(text).data
+#define QUOTED(text) sns_quoted_size(text), (text).size == 0 ? "" : (const char *)(text).data
 
 enum sns_fault {
     SNS_INVALID_ACTION,
@@ -155,8 +153,7 @@ bool arn_parse(struct slice text, struct arn *ret_arn);
 
 /* Returns the ARN of a topic in the client's region, or of its subscription `id` unless `id` is
  * NULL. The result is borrowed from the scratch buffer. */
-struct slice
-sns_arn_of(struct sns_exchange *e, struct slice topic, const struct uuid *id);
+struct slice sns_arn_of(struct sns_exchange *e, struct slice topic, const struct uuid *id);
 
 /* Parses the named parameter as the ARN of a topic, and sets e->topic. The ARN must have the
  * region that the client signed with. */
@@ -199,9 +196,7 @@ struct api_request *sns_request_if(struct api_request *request, bool is_valid);
 
 /* Parses the optional parameter NextToken, which names the last topic and the last queue of the
  * previous page. The results are borrowed from the request, and are empty for the first page. */
-bool sns_read_token(struct sns_exchange *e,
-                    struct slice *ret_topic,
-                    struct slice *ret_queue);
+bool sns_read_token(struct sns_exchange *e, struct slice *ret_topic, struct slice *ret_queue);
 
 /* Writes the NextToken that sns_read_token() parses. */
 void sns_put_token(struct sns_exchange *e, struct slice topic, struct slice queue);
@@ -212,15 +207,13 @@ void sns_put_token(struct sns_exchange *e, struct slice topic, struct slice queu
 struct api_request *sns_create_topic_request(struct sns_exchange *e);
 
 /* Writes the result of CreateTopic. */
-bool sns_create_topic_respond(struct sns_exchange *e,
-                              const struct api_request *request);
+bool sns_create_topic_respond(struct sns_exchange *e, const struct api_request *request);
 
 /* Builds the API request for DeleteTopic. */
 struct api_request *sns_delete_topic_request(struct sns_exchange *e);
 
 /* Writes the result of DeleteTopic. */
-bool sns_delete_topic_respond(struct sns_exchange *e,
-                              const struct api_request *request);
+bool sns_delete_topic_respond(struct sns_exchange *e, const struct api_request *request);
 
 /* Builds the API request for ListTopics. */
 struct api_request *sns_list_topics_request(struct sns_exchange *e);
@@ -241,8 +234,7 @@ struct api_request *sns_set_topic_request(struct sns_exchange *e);
 
 /* Adds the request's parameter Tags to the metadata changes of `request`, and stores the number
  * of tags in *ret_count. */
-bool
-sns_read_tags(struct sns_exchange *e, struct api_request *request, size_t *ret_count);
+bool sns_read_tags(struct sns_exchange *e, struct api_request *request, size_t *ret_count);
 
 /* Builds the API request for TagResource. */
 struct api_request *sns_tag_request(struct sns_exchange *e);
@@ -293,15 +285,13 @@ bool sns_unsubscribe_respond(struct sns_exchange *e, const struct api_request *r
 struct api_request *sns_get_subscription_request(struct sns_exchange *e);
 
 /* Writes the result of GetSubscriptionAttributes. */
-bool sns_get_subscription_respond(struct sns_exchange *e,
-                                  const struct api_request *request);
+bool sns_get_subscription_respond(struct sns_exchange *e, const struct api_request *request);
 
 /* Builds the API request for SetSubscriptionAttributes. */
 struct api_request *sns_set_subscription_request(struct sns_exchange *e);
 
 /* Writes the result of SetSubscriptionAttributes. */
-bool sns_set_subscription_respond(struct sns_exchange *e,
-                                  const struct api_request *request);
+bool sns_set_subscription_respond(struct sns_exchange *e, const struct api_request *request);
 
 /* Builds the API request for ListSubscriptionsByTopic. */
 struct api_request *sns_list_by_topic_request(struct sns_exchange *e);
@@ -310,8 +300,7 @@ struct api_request *sns_list_by_topic_request(struct sns_exchange *e);
 struct api_request *sns_list_subscriptions_request(struct sns_exchange *e);
 
 /* Writes the result of ListSubscriptions or ListSubscriptionsByTopic. */
-bool sns_list_subscriptions_respond(struct sns_exchange *e,
-                                    const struct api_request *request);
+bool sns_list_subscriptions_respond(struct sns_exchange *e, const struct api_request *request);
 
 /* --- publish.c --- */
 
@@ -325,7 +314,6 @@ bool sns_publish_respond(struct sns_exchange *e, const struct api_request *reque
 struct api_request *sns_publish_batch_request(struct sns_exchange *e);
 
 /* Writes the result of PublishBatch. */
-bool sns_publish_batch_respond(struct sns_exchange *e,
-                               const struct api_request *request);
+bool sns_publish_batch_respond(struct sns_exchange *e, const struct api_request *request);
 
 #endif

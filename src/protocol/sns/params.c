@@ -60,8 +60,7 @@ params_rows(const struct params *p,
         uint64_t number;
         if (!slice_begins_with(item->name, list))
             continue;
-        struct slice rest =
-            slice_of(item->name.data + list_size, item->name.size - list_size);
+        struct slice rest = slice_of(item->name.data + list_size, item->name.size - list_size);
         if (!form_read_index(form_next_part(&rest), &number))
             continue;
         struct row *row = find_or_insert(ret_rows, &count, max, number);

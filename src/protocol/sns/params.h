@@ -22,8 +22,7 @@ struct params {
 
 /* One element of a list or map. */
 struct row {
-    uint64_t
-        number; /* The index in the parameter names, such as 2 in Tags.member.2.Key. */
+    uint64_t number; /* The index in the parameter names, such as 2 in Tags.member.2.Key. */
     struct slice fields[ROW_FIELDS];
 };
 

@@ -28,18 +28,16 @@ sns_default_policy(struct sns_exchange *e)
     struct bytes *out = &e->thread_context->text;
     struct json_writer w;
     bytes_clear(out);
-    bytes_put_text(out,
-                   "{\"Version\":\"2008-10-17\",\"Id\":\"__default_policy_ID\","
-                   "\"Statement\":[{\"Sid\":\"__default_statement_ID\","
-                   "\"Effect\":\"Allow\",\"Principal\":{\"AWS\":\"*\"},\"Action\":[");
+    bytes_put_text(out, "{\"Version\":\"2008-10-17\",\"Id\":\"__default_policy_ID\","
+                        "\"Statement\":[{\"Sid\":\"__default_statement_ID\","
+                        "\"Effect\":\"Allow\",\"Principal\":{\"AWS\":\"*\"},\"Action\":[");
     for (size_t i = 0; i < ACTION_COUNT - 1; i++)
         bytes_printf(out, "%s\"SNS:%s\"", i == 0 ? "" : ",", policy_actions[i]);
     bytes_put_text(out, "],");
     json_write_begin(&w, out);
     json_put_text(&w, "Resource", sns_arn_of(e, e->topic, NULL));
-    bytes_put_text(
-        out, ",\"Condition\":{\"StringEquals\":{\"AWS:SourceOwner\":\"" AWS_ACCOUNT
-             "\"}}}]}");
+    bytes_put_text(out, ",\"Condition\":{\"StringEquals\":{\"AWS:SourceOwner\":\"" AWS_ACCOUNT
+                        "\"}}}]}");
     return sns_contents(out);
 }
 
@@ -47,8 +45,7 @@ static bool
 check_account(struct sns_exchange *e, struct slice account)
 {
     return sqs_is_identifier(account) ||
-           sns_fail(e, SNS_PARAMETER,
-                    "AWSAccountId Reason: '%.*s' is not an account id",
+           sns_fail(e, SNS_PARAMETER, "AWSAccountId Reason: '%.*s' is not an account id",
                     QUOTED(account));
 }
 
@@ -102,11 +99,10 @@ put_list(struct sns_exchange *e, const struct statement_list *list, struct bytes
 static bool
 put_statement(struct sns_exchange *e, struct slice label, struct bytes *out)
 {
-    static const struct statement_list accounts = {"AWSAccountId.member.",
-                                                   "AWSAccountId", check_account,
-                                                   "arn:aws:iam::", ":root"};
-    static const struct statement_list actions = {"ActionName.member.", "ActionName",
-                                                  check_action, "SNS:", ""};
+    static const struct statement_list accounts = {"AWSAccountId.member.", "AWSAccountId",
+                                                   check_account, "arn:aws:iam::", ":root"};
+    static const struct statement_list actions = {"ActionName.member.", "ActionName", check_action,
+                                                  "SNS:", ""};
     struct json_writer w;
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
@@ -123,15 +119,12 @@ put_statement(struct sns_exchange *e, struct slice label, struct bytes *out)
 }
 
 static bool
-add_changes(struct sns_exchange *e,
-            struct api_request *request,
-            enum metadata_change change)
+add_changes(struct sns_exchange *e, struct api_request *request, enum metadata_change change)
 {
     struct slice label = params_get(e->params, "Label");
     struct bytes *statement = &e->thread_context->block;
     if (label.size == 0 || label.size > LABEL_BYTES || !sns_is_line(label))
-        return sns_fail(e, SNS_PARAMETER,
-                        "Label Reason: The label must be text of 1 to 100 bytes");
+        return sns_fail(e, SNS_PARAMETER, "Label Reason: The label must be text of 1 to 100 bytes");
     bytes_clear(statement);
     if (change == METADATA_ADD_STATEMENT && !put_statement(e, label, statement))
         return false;
@@ -146,11 +139,8 @@ static struct api_request *
 request_change(struct sns_exchange *e, enum metadata_change change)
 {
     struct api_request *request =
-        sns_read_topic(e, "TopicArn")
-            ? sns_request_new(e, API_TOPIC_SET, ACCESS_TO_SET, 0)
-            : NULL;
-    return request == NULL ? NULL
-                           : sns_request_if(request, add_changes(e, request, change));
+        sns_read_topic(e, "TopicArn") ? sns_request_new(e, API_TOPIC_SET, ACCESS_TO_SET, 0) : NULL;
+    return request == NULL ? NULL : sns_request_if(request, add_changes(e, request, change));
 }
 
 struct api_request *
@@ -170,9 +160,8 @@ bool
 sns_permission_respond(struct sns_exchange *e, const struct api_request *request)
 {
     if (request->code == FAILURE_STATEMENT_EXISTS)
-        return sns_fail(
-            e, SNS_PARAMETER,
-            "Label Reason: The policy already has a statement with this label");
+        return sns_fail(e, SNS_PARAMETER,
+                        "Label Reason: The policy already has a statement with this label");
     return request->code == 0 || request->code == FAILURE_NO_STATEMENT ||
            sns_fail_code(e, request->code);
 }

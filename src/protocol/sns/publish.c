@@ -20,11 +20,11 @@
 #define BATCH_LIST      "PublishBatchRequestEntries.member."
 #define ATTRIBUTE_LIST  "MessageAttributes.entry."
 #define LIST_NAME_BYTES 96
-#define BATCH_SIZE_TEXT                                                                \
-    "The total size of the batch exceeds "                                             \
+#define BATCH_SIZE_TEXT                                                                            \
+    "The total size of the batch exceeds "                                                         \
     "the topic's MaximumMessageSize."
-#define MESSAGE_SIZE_TEXT                                                              \
-    "Message too long. The message and its attributes must not exceed the topic's "    \
+#define MESSAGE_SIZE_TEXT                                                                          \
+    "Message too long. The message and its attributes must not exceed the topic's "                \
     "MaximumMessageSize, which is 262144 bytes by default."
 
 enum entry_field {
@@ -55,13 +55,11 @@ check_attribute(struct sns_exchange *e, const struct sqs_attribute *a)
         memchr(a->type.data, '.', a->type.size) == slice_end(a->type) - 1)
         problem = ATTRIBUTE_TYPE_INVALID;
     /* SNS defines attributes with these prefixes for its other kinds of endpoint. */
-    if (problem == ATTRIBUTE_NAME_RESERVED && (slice_begins_with(a->name, "AWS.SNS.") ||
-                                               slice_begins_with(a->name, "AWS.MM.")))
+    if (problem == ATTRIBUTE_NAME_RESERVED &&
+        (slice_begins_with(a->name, "AWS.SNS.") || slice_begins_with(a->name, "AWS.MM.")))
         return true;
     return problem == ATTRIBUTE_VALID ||
-           sns_fail(e,
-                    problem == ATTRIBUTE_TYPE_MISSING ? SNS_VALIDATION
-                                                      : SNS_ATTRIBUTE_VALUE,
+           sns_fail(e, problem == ATTRIBUTE_TYPE_MISSING ? SNS_VALIDATION : SNS_ATTRIBUTE_VALUE,
                     "The message attribute '%.*s' is invalid. %s", QUOTED(a->name),
                     attribute_problem_text(problem));
 }
@@ -84,9 +82,9 @@ read_attributes(struct sns_exchange *e, const char *list, size_t *ret_count)
             return false;
     }
     const struct sqs_attribute *repeated = attributes_sort(items, *ret_count);
-    return repeated == NULL || sns_fail(e, SNS_ATTRIBUTE_VALUE,
-                                        "The message attribute '%.*s' occurs twice.",
-                                        QUOTED(repeated->name));
+    return repeated == NULL ||
+           sns_fail(e, SNS_ATTRIBUTE_VALUE, "The message attribute '%.*s' occurs twice.",
+                    QUOTED(repeated->name));
 }
 
 static bool
@@ -101,16 +99,13 @@ check_entry(struct sns_exchange *e, const struct slice *fields)
 {
     struct slice subject = fields[FIELD_SUBJECT];
     if (subject.data != NULL && (subject.size == 0 || !sns_is_line(subject)))
-        return sns_fail(e, SNS_PARAMETER,
-                        "Subject Reason: The value must not be empty. %s",
+        return sns_fail(e, SNS_PARAMETER, "Subject Reason: The value must not be empty. %s",
                         SNS_LINE_RULE);
     if (fields[FIELD_MESSAGE].size == 0)
-        return sns_fail(e, SNS_PARAMETER,
-                        "Message Reason: The message must not be empty");
+        return sns_fail(e, SNS_PARAMETER, "Message Reason: The message must not be empty");
     if (name_is_fifo(e->topic) && fields[FIELD_GROUP].size == 0)
-        return sns_fail(
-            e, SNS_PARAMETER,
-            "MessageGroupId Reason: Every message to a FIFO topic needs a group id");
+        return sns_fail(e, SNS_PARAMETER,
+                        "MessageGroupId Reason: Every message to a FIFO topic needs a group id");
     if (!name_is_fifo(e->topic) && fields[FIELD_DEDUP].data != NULL)
         return sns_fail(e, SNS_PARAMETER,
                         "MessageDeduplicationId Reason: Only a FIFO topic accepts a "
@@ -171,8 +166,8 @@ read_message(struct sns_exchange *e,
              struct api_send *send)
 {
     struct sns_thread_context *thread_context = e->thread_context;
-    const struct outgoing_tools tools = {
-        &thread_context->hasher, &thread_context->scratch, &thread_context->block};
+    const struct outgoing_tools tools = {&thread_context->hasher, &thread_context->scratch,
+                                         &thread_context->block};
     uint8_t md5[MD5_BYTES];
     size_t count;
     if (!check_entry(e, fields) || !read_attributes(e, attribute_list, &count))
@@ -197,8 +192,7 @@ read_message(struct sns_exchange *e,
         (uint32_t)(m.body.size + attributes_counted_size(m.attributes, count));
     if (sns_is_text(fields[FIELD_STRUCTURE], "json") && !select_message(e, &m.body))
         return false;
-    return outgoing_fill(&m, &tools, send, md5, NULL) ||
-           sns_fail_code(e, FAILURE_INTERNAL);
+    return outgoing_fill(&m, &tools, send, md5, NULL) || sns_fail_code(e, FAILURE_INTERNAL);
 }
 
 /* Writes the error for a publish that the broker has rejected as a whole. */
@@ -233,14 +227,12 @@ read_destination(struct sns_exchange *e)
     bool has_topic = params_get(e->params, "TopicArn").size > 0;
     bool has_target = params_get(e->params, "TargetArn").size > 0;
     if (params_get(e->params, "PhoneNumber").size > 0)
-        return sns_fail(
-            e, SNS_PARAMETER,
-            "PhoneNumber Reason: SMS is not supported. Holdfast delivers only to "
-            "queues");
+        return sns_fail(e, SNS_PARAMETER,
+                        "PhoneNumber Reason: SMS is not supported. Holdfast delivers only to "
+                        "queues");
     if (has_topic == has_target)
-        return sns_fail(
-            e, SNS_PARAMETER,
-            "TopicArn or TargetArn Reason: Exactly one of them is required");
+        return sns_fail(e, SNS_PARAMETER,
+                        "TopicArn or TargetArn Reason: Exactly one of them is required");
     return sns_read_topic(e, has_topic ? "TopicArn" : "TargetArn");
 }
 
@@ -254,10 +246,9 @@ sns_publish_request(struct sns_exchange *e)
         return NULL;
     for (size_t i = 0; i < FIELD_ID; i++)
         fields[i] = params_get(e->params, entry_fields[i]);
-    return sns_request_if(
-        request, read_message(e, fields, ATTRIBUTE_LIST, request->send) &&
-                     (request->send->publish.counted_bytes <= SNS_MESSAGE_BYTES ||
-                      fail_publish(e, FAILURE_BODY_SIZE, false)));
+    return sns_request_if(request, read_message(e, fields, ATTRIBUTE_LIST, request->send) &&
+                                       (request->send->publish.counted_bytes <= SNS_MESSAGE_BYTES ||
+                                        fail_publish(e, FAILURE_BODY_SIZE, false)));
 }
 
 bool
@@ -282,23 +273,19 @@ check_batch(struct sns_exchange *e, const struct row *entries, size_t count)
     for (size_t i = 0; i < count; i++) {
         struct slice id = entries[i].fields[FIELD_ID];
         if (!sqs_is_identifier(id))
-            return sns_fail(
-                e, SNS_BATCH_ID,
-                "The Id of a batch entry must be 1 to 80 letters, digits, hyphens "
-                "and underscores, but it is '%.*s'.",
-                QUOTED(id));
+            return sns_fail(e, SNS_BATCH_ID,
+                            "The Id of a batch entry must be 1 to 80 letters, digits, hyphens "
+                            "and underscores, but it is '%.*s'.",
+                            QUOTED(id));
         for (size_t j = 0; j < i; j++)
             if (slice_equal(id, entries[j].fields[FIELD_ID]))
-                return sns_fail(e, SNS_BATCH_IDS,
-                                "Each entry of a batch needs a distinct Id.");
+                return sns_fail(e, SNS_BATCH_IDS, "Each entry of a batch needs a distinct Id.");
     }
     return true;
 }
 
 static bool
-read_entries(struct sns_exchange *e,
-             const struct row *entries,
-             struct api_request *request)
+read_entries(struct sns_exchange *e, const struct row *entries, struct api_request *request)
 {
     char list[LIST_NAME_BYTES];
     uint64_t total_bytes = 0;
@@ -322,22 +309,17 @@ struct api_request *
 sns_publish_batch_request(struct sns_exchange *e)
 {
     struct row entries[SQS_ENTRIES];
-    size_t count =
-        params_rows(e->params, BATCH_LIST, entry_fields, entries, SQS_ENTRIES);
+    size_t count = params_rows(e->params, BATCH_LIST, entry_fields, entries, SQS_ENTRIES);
     if (!sns_read_topic(e, "TopicArn") || !check_batch(e, entries, count))
         return NULL;
-    struct api_request *request =
-        sns_request_new(e, API_SEND, ACCESS_PUBLISH, (uint8_t)count);
-    return request == NULL ? NULL
-                           : sns_request_if(request, read_entries(e, entries, request));
+    struct api_request *request = sns_request_new(e, API_SEND, ACCESS_PUBLISH, (uint8_t)count);
+    return request == NULL ? NULL : sns_request_if(request, read_entries(e, entries, request));
 }
 
 /* Writes the list of the successful entries if has_succeeded is true, and otherwise the list of
  * the failed entries. */
 static void
-put_entries(struct sns_exchange *e,
-            const struct api_request *request,
-            bool has_succeeded)
+put_entries(struct sns_exchange *e, const struct api_request *request, bool has_succeeded)
 {
     const char *list = has_succeeded ? "Successful" : "Failed";
     struct reader ids = reader_of(e->saved);

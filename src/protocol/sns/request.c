@@ -55,8 +55,8 @@ read_arn(struct sns_exchange *e, const char *parameter, struct arn *ret_arn)
     struct slice text = params_get(e->params, parameter), part;
     unsigned count = 1;
     if (text.data == NULL)
-        return sns_fail(e, SNS_PARAMETER,
-                        "%s Reason: The parameter is missing or empty", parameter);
+        return sns_fail(e, SNS_PARAMETER, "%s Reason: The parameter is missing or empty",
+                        parameter);
     for (struct slice rest = text; count < ARN_PARTS && next_part(&rest, &part);)
         count++;
     if (count < ARN_PARTS)
@@ -65,8 +65,8 @@ read_arn(struct sns_exchange *e, const char *parameter, struct arn *ret_arn)
                         "colons, but the value has %u",
                         parameter, count);
     if (!arn_parse(text, ret_arn) || !sns_is_text(ret_arn->service, "sns"))
-        return sns_fail(e, SNS_PARAMETER, "%s Reason: '%.*s' is not an ARN of SNS",
-                        parameter, QUOTED(text));
+        return sns_fail(e, SNS_PARAMETER, "%s Reason: '%.*s' is not an ARN of SNS", parameter,
+                        QUOTED(text));
     return true;
 }
 
@@ -78,11 +78,10 @@ set_topic(struct sns_exchange *e, const char *parameter, struct slice name)
 {
     e->topic = name;
     if (name.size > 0 && name.size <= TOPIC_NAME_BYTES &&
-        memchr(name.data, '/', name.size) == NULL &&
-        memchr(name.data, '\0', name.size) == NULL)
+        memchr(name.data, '/', name.size) == NULL && memchr(name.data, '\0', name.size) == NULL)
         return true;
-    return sns_fail(e, SNS_PARAMETER, "%s Reason: '%.*s' is not the name of a topic",
-                    parameter, QUOTED(name));
+    return sns_fail(e, SNS_PARAMETER, "%s Reason: '%.*s' is not the name of a topic", parameter,
+                    QUOTED(name));
 }
 
 bool
@@ -119,11 +118,10 @@ sns_read_rows(struct sns_exchange *e,
               const char *const *fields,
               size_t *ret_count)
 {
-    *ret_count =
-        params_rows(e->params, list, fields, e->thread_context->rows, SNS_ROWS);
+    *ret_count = params_rows(e->params, list, fields, e->thread_context->rows, SNS_ROWS);
     return *ret_count <= SNS_ROWS ||
-           sns_fail(e, SNS_PARAMETER, "%sN Reason: There are more than %u elements",
-                    list, SNS_ROWS);
+           sns_fail(e, SNS_PARAMETER, "%sN Reason: There are more than %u elements", list,
+                    SNS_ROWS);
 }
 
 bool
@@ -136,8 +134,7 @@ sns_read_attributes(struct sns_exchange *e, size_t *ret_count)
     for (size_t i = 0; i < *ret_count; i++)
         for (size_t j = 0; j < i; j++)
             if (slice_equal(rows[i].fields[0], rows[j].fields[0]))
-                return sns_fail(e, SNS_PARAMETER,
-                                "Attributes Reason: %.*s occurs twice",
+                return sns_fail(e, SNS_PARAMETER, "Attributes Reason: %.*s occurs twice",
                                 QUOTED(rows[i].fields[0]));
     return true;
 }

@@ -9,8 +9,8 @@
 #define QUOTED_BYTES     300
 #define MESSAGE_BYTES    1024
 #define PARAMETER_PREFIX "Invalid parameter: "
-#define SERVICE_TEXT                                                                   \
-    "The AWS service '%.*s' is not supported. This endpoint serves SQS, SNS and the "  \
+#define SERVICE_TEXT                                                                               \
+    "The AWS service '%.*s' is not supported. This endpoint serves SQS, SNS and the "              \
     "STS action GetCallerIdentity."
 
 static const struct {
@@ -69,8 +69,7 @@ put_error(struct sns_exchange *e, unsigned status, const char *code, const char 
     char id[UUID_TEXT_SIZE];
     put_headers(e->x, status, "text/xml", id);
     bytes_clear(e->out.out);
-    bytes_printf(e->out.out,
-                 "<?xml version=\"1.0\"?>\n<ErrorResponse xmlns=\"%s\"><Error>",
+    bytes_printf(e->out.out, "<?xml version=\"1.0\"?>\n<ErrorResponse xmlns=\"%s\"><Error>",
                  e->xmlns);
     output_string(&e->out, "Type", status < 500 ? "Sender" : "Receiver");
     output_string(&e->out, "Code", code);
@@ -110,9 +109,8 @@ error_of_code(uint16_t code)
     case FAILURE_NO_SUBSCRIPTION:
         return (struct sns_error){SNS_NOT_FOUND, "Subscription does not exist"};
     case FAILURE_DENIED:
-        return (struct sns_error){SNS_DENIED,
-                                  "The access key does not have the permission "
-                                  "for this action on this topic or queue."};
+        return (struct sns_error){SNS_DENIED, "The access key does not have the permission "
+                                              "for this action on this topic or queue."};
     case FAILURE_MOVING:
     case FAILURE_NO_MEMORY:
     case FAILURE_NO_DISK_SPACE:
@@ -153,8 +151,7 @@ sns_fail_code(struct sns_exchange *e, uint16_t code)
 bool
 sns_fail_missing(struct sns_exchange *e, const char *member)
 {
-    return sns_fail(e, SNS_VALIDATION, "The required parameter '%s' is missing.",
-                    member);
+    return sns_fail(e, SNS_VALIDATION, "The required parameter '%s' is missing.", member);
 }
 
 void
@@ -170,8 +167,7 @@ void
 sns_fail_signature(struct sns_exchange *e, struct sqs_error error)
 {
     const struct fault_info *info = fault_info(error.fault);
-    put_error(e, info->status, info->code,
-              error.text == NULL ? info->text : error.text);
+    put_error(e, info->status, info->code, error.text == NULL ? info->text : error.text);
 }
 
 static bool
@@ -189,11 +185,9 @@ sns_fail_service(struct sns_exchange *e, struct slice service)
     const char *code = faults[SNS_UNSUPPORTED].code;
     struct http_response *response = &e->x->response;
     if (expects_json(e->x->request)) {
-        put_headers(e->x, faults[SNS_UNSUPPORTED].status, "application/x-amz-json-1.1",
-                    id);
+        put_headers(e->x, faults[SNS_UNSUPPORTED].status, "application/x-amz-json-1.1", id);
         /* The name of a service contains no character that JSON must escape. */
-        bytes_printf(&response->body,
-                     "{\"__type\":\"%s\",\"message\":\"" SERVICE_TEXT "\"}", code,
+        bytes_printf(&response->body, "{\"__type\":\"%s\",\"message\":\"" SERVICE_TEXT "\"}", code,
                      QUOTED(service));
     } else {
         sns_fail(e, SNS_UNSUPPORTED, SERVICE_TEXT, QUOTED(service));
@@ -205,8 +199,8 @@ sns_fail_service(struct sns_exchange *e, struct slice service)
 void
 sns_begin_response(struct sns_exchange *e, const char *action, bool has_result)
 {
-    bytes_printf(e->out.out, "<?xml version=\"1.0\"?>\n<%sResponse xmlns=\"%s\">",
-                 action, e->xmlns);
+    bytes_printf(e->out.out, "<?xml version=\"1.0\"?>\n<%sResponse xmlns=\"%s\">", action,
+                 e->xmlns);
     if (has_result)
         bytes_printf(e->out.out, "<%sResult>", action);
 }

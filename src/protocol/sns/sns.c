@@ -36,14 +36,11 @@ static const struct {
     {"SetTopicAttributes", sns_set_topic_request, sns_nothing_respond, false},
     {"Subscribe", sns_subscribe_request, sns_subscribe_respond, true},
     {"Unsubscribe", sns_unsubscribe_request, sns_unsubscribe_respond, false},
-    {"ListSubscriptions", sns_list_subscriptions_request,
-     sns_list_subscriptions_respond, true},
-    {"ListSubscriptionsByTopic", sns_list_by_topic_request,
-     sns_list_subscriptions_respond, true},
-    {"GetSubscriptionAttributes", sns_get_subscription_request,
-     sns_get_subscription_respond, true},
-    {"SetSubscriptionAttributes", sns_set_subscription_request,
-     sns_set_subscription_respond, false},
+    {"ListSubscriptions", sns_list_subscriptions_request, sns_list_subscriptions_respond, true},
+    {"ListSubscriptionsByTopic", sns_list_by_topic_request, sns_list_subscriptions_respond, true},
+    {"GetSubscriptionAttributes", sns_get_subscription_request, sns_get_subscription_respond, true},
+    {"SetSubscriptionAttributes", sns_set_subscription_request, sns_set_subscription_respond,
+     false},
     {"TagResource", sns_tag_request, sns_tag_respond, true},
     {"UntagResource", sns_untag_request, sns_tag_respond, true},
     {"ListTagsForResource", sns_list_tags_request, sns_list_tags_respond, true},
@@ -56,8 +53,7 @@ static const struct {
 static struct sns_exchange
 exchange_of(struct http_exchange *x)
 {
-    bool is_sts =
-        x->request != NULL && sns_is_text(signature_service(x->request), "sts");
+    bool is_sts = x->request != NULL && sns_is_text(signature_service(x->request), "sts");
     return (struct sns_exchange){
         .x = x,
         .thread_context = x->state,
@@ -89,9 +85,8 @@ read_request(struct sns_exchange *e, const char *service)
     e->params = &thread_context->params;
     e->region = e->signer.region;
     if (!sqs_is_word(e->region))
-        return sns_fail(
-            e, SNS_MALFORMED,
-            "The region may contain only letters, digits, hyphens and underscores.");
+        return sns_fail(e, SNS_MALFORMED,
+                        "The region may contain only letters, digits, hyphens and underscores.");
     const char *text = params_read(&thread_context->params, e->x->request);
     return text == NULL || sns_fail(e, SNS_MALFORMED, "%s", text);
 }

@@ -1,7 +1,7 @@
-/* Implements the SNS actions on subscriptions. Only the protocol sqs is supported. The broker checks
- * the permissions for these actions (broker/api/api_subscription.c). */
-#include "base/text/calendar.h"
+/* Implements the SNS actions on subscriptions. Only the protocol sqs is supported. The broker
+ * checks the permissions for these actions (broker/api/api_subscription.c). */
 #include "base/json/json.h"
+#include "base/text/calendar.h"
 #include "base/text/text.h"
 #include "filter/predicate.h"
 #include "protocol/sns/internal.h"
@@ -63,8 +63,7 @@ set_redrive_policy(struct sns_exchange *e,
     s->redrive_policy = value;
     if (value.size == 0)
         return true;
-    const char *reason =
-        parse_redrive_policy(value, &e->thread_context->text, &s->fallback);
+    const char *reason = parse_redrive_policy(value, &e->thread_context->text, &s->fallback);
     if (reason == NULL && name_is_fifo(s->fallback) && !name_is_fifo(e->topic))
         reason = "A FIFO queue cannot be the dead-letter queue of a standard topic.";
     return reason == NULL ||
@@ -76,8 +75,7 @@ static bool
 parse_point(const struct json_member *member, uint64_t *ret_ms)
 {
     char text[TIME_BYTES + 2] = "";
-    if (member == NULL || member->type != JSON_STRING ||
-        member->value.size > TIME_BYTES)
+    if (member == NULL || member->type != JSON_STRING || member->value.size > TIME_BYTES)
         return false;
     memcpy(text, member->value.data, member->value.size);
     if (calendar_parse(text, 0, ret_ms) == ST_OK)
@@ -86,7 +84,8 @@ parse_point(const struct json_member *member, uint64_t *ret_ms)
     return calendar_parse(text, 0, ret_ms) == ST_OK && *ret_ms > 0;
 }
 
-/* Stores the times of a ReplayPolicy in *s. Returns NULL, or the reason why the policy is invalid. */
+/* Stores the times of a ReplayPolicy in *s. Returns NULL, or the reason why the policy is
+ * invalid. */
 static const char *
 read_replay_policy(const struct json_object *policy, struct api_subscription *s)
 {
@@ -97,8 +96,7 @@ read_replay_policy(const struct json_object *policy, struct api_subscription *s)
     if (!parse_point(json_find(policy, "StartingPoint"), &s->replay_from_ms))
         return "StartingPoint must be a time such as 2026-11-09T10:00:00.000Z.";
     if (end != NULL && end->type != JSON_NULL &&
-        (!parse_point(end, &s->replay_until_ms) ||
-         s->replay_until_ms < s->replay_from_ms))
+        (!parse_point(end, &s->replay_until_ms) || s->replay_until_ms < s->replay_from_ms))
         return "EndingPoint must be a time that is not before StartingPoint.";
     if (policy->count > (end == NULL ? 2u : 3u))
         return "The only members are PointType, StartingPoint and EndingPoint.";
@@ -117,8 +115,7 @@ set_replay_policy(struct sns_exchange *e,
     if (value.size == 0)
         return true;
     json_object_init(&policy);
-    if (value.size > REPLAY_POLICY_BYTES ||
-        json_parse(&policy, value) != JSON_IS_OBJECT) {
+    if (value.size > REPLAY_POLICY_BYTES || json_parse(&policy, value) != JSON_IS_OBJECT) {
         reason = "The value must be a JSON object of at most 512 bytes.";
     } else if (policy.count > 0) {
         s->replay_policy = value;
@@ -141,10 +138,9 @@ assign(struct sns_exchange *e,
     if (sns_is_text(name, "RawMessageDelivery")) {
         s->sets |= API_SETS_RAW;
         return sns_parse_bool(value, &s->is_raw) ||
-               sns_fail(
-                   e, SNS_PARAMETER,
-                   "%sRawMessageDelivery: The value '%.*s' is neither true nor false.",
-                   reason_prefix, QUOTED(value));
+               sns_fail(e, SNS_PARAMETER,
+                        "%sRawMessageDelivery: The value '%.*s' is neither true nor false.",
+                        reason_prefix, QUOTED(value));
     }
     if (sns_is_text(name, "FilterPolicyScope")) {
         s->sets |= API_SETS_SCOPE;
@@ -164,16 +160,13 @@ assign(struct sns_exchange *e,
         return set_redrive_policy(e, reason_prefix, value, s);
     if (sns_is_text(name, "ReplayPolicy"))
         return set_replay_policy(e, reason_prefix, value, s);
-    if (!sns_is_text(name, "DeliveryPolicy") &&
-        !sns_is_text(name, "SubscriptionRoleArn"))
-        return sns_fail(
-            e, SNS_PARAMETER,
-            "%sAttributeName Reason: The attribute '%.*s' is unknown or cannot "
-            "be set",
-            reason_prefix, QUOTED(name));
+    if (!sns_is_text(name, "DeliveryPolicy") && !sns_is_text(name, "SubscriptionRoleArn"))
+        return sns_fail(e, SNS_PARAMETER,
+                        "%sAttributeName Reason: The attribute '%.*s' is unknown or cannot "
+                        "be set",
+                        reason_prefix, QUOTED(name));
     return value.size == 0 || sns_is_text(value, "{}") ||
-           sns_fail(e, SNS_PARAMETER,
-                    "%s%.*s: The attribute does not apply to the protocol sqs.",
+           sns_fail(e, SNS_PARAMETER, "%s%.*s: The attribute does not apply to the protocol sqs.",
                     reason_prefix, QUOTED(name));
 }
 
@@ -198,9 +191,7 @@ check_policy(struct sns_exchange *e,
 }
 
 static struct api_request *
-request_with(struct sns_exchange *e,
-             enum api_operation operation,
-             const struct api_subscription *s)
+request_with(struct sns_exchange *e, enum api_operation operation, const struct api_subscription *s)
 {
     struct api_request *request = sns_request_new(e, operation, 0, 0);
     if (request != NULL)
@@ -210,9 +201,7 @@ request_with(struct sns_exchange *e,
 
 /* Writes the error for a failure to create or change a subscription. */
 static bool
-fail_change(struct sns_exchange *e,
-            const char *reason_prefix,
-            const struct api_request *request)
+fail_change(struct sns_exchange *e, const char *reason_prefix, const struct api_request *request)
 {
     struct slice filter_error = sns_contents(&request->names);
     switch (request->code) {
@@ -222,18 +211,16 @@ fail_change(struct sns_exchange *e,
                         SUBSCRIBE_REASON "A subscription of this queue to the topic "
                                          "exists, but has different attributes");
     case FAILURE_TOPIC_FILTER:
-        return sns_fail(e, SNS_PARAMETER, "%s%.*s", reason_prefix,
-                        QUOTED(filter_error));
+        return sns_fail(e, SNS_PARAMETER, "%s%.*s", reason_prefix, QUOTED(filter_error));
     case FAILURE_NO_TARGET:
         return sns_fail(e, SNS_PARAMETER,
                         "%sRedrivePolicy: If the subscribed queue is a FIFO queue, its "
                         "dead-letter queue must be one too.",
                         reason_prefix);
     case FAILURE_SETTING:
-        return sns_fail(
-            e, SNS_PARAMETER,
-            "%sReplayPolicy: The topic must be a FIFO topic with an ArchivePolicy.",
-            reason_prefix);
+        return sns_fail(e, SNS_PARAMETER,
+                        "%sReplayPolicy: The topic must be a FIFO topic with an ArchivePolicy.",
+                        reason_prefix);
     case FAILURE_RANGE:
         return sns_fail(e, SNS_PARAMETER,
                         "%sReplayPolicy: StartingPoint must be between the topic's "
@@ -242,19 +229,17 @@ fail_change(struct sns_exchange *e,
     case FAILURE_DAY_LIMIT:
         return sns_fail(e, SNS_REPLAY_LIMIT, "%s", failure_text(request->code));
     case FAILURE_NAME:
-        return sns_fail(
-            e, SNS_PARAMETER,
-            "SQS endpoint ARN Reason: The Endpoint or the RedrivePolicy has an "
-            "invalid queue name");
+        return sns_fail(e, SNS_PARAMETER,
+                        "SQS endpoint ARN Reason: The Endpoint or the RedrivePolicy has an "
+                        "invalid queue name");
     case FAILURE_SUBSCRIPTIONS:
     case FAILURE_QUOTA_QUEUES:
         return sns_fail(e, SNS_SUBSCRIPTION_LIMIT, "%s", failure_text(request->code));
     case FAILURE_DENIED:
-        return sns_fail(
-            e, SNS_DENIED,
-            "The access key needs the permission manage or admin on the topic "
-            "and on the queue, and the permission publish on the queue that a "
-            "RedrivePolicy names.");
+        return sns_fail(e, SNS_DENIED,
+                        "The access key needs the permission manage or admin on the topic "
+                        "and on the queue, and the permission publish on the queue that a "
+                        "RedrivePolicy names.");
     default:
         return sns_fail_code(e, request->code);
     }
@@ -279,8 +264,7 @@ struct api_request *
 sns_subscribe_request(struct sns_exchange *e)
 {
     const struct row *rows = e->thread_context->rows;
-    struct api_subscription s = {
-        .principal = slice_of(e->signer.key->id, e->signer.key->id_size)};
+    struct api_subscription s = {.principal = slice_of(e->signer.key->id, e->signer.key->id_size)};
     size_t count;
     if (!sns_read_topic(e, "TopicArn") || !sns_read_attributes(e, &count))
         return NULL;
@@ -295,13 +279,12 @@ sns_subscribe_request(struct sns_exchange *e)
         s.sets &= (uint8_t)~API_SETS_REPLAY;
     if (s.fallback.size == 0)
         s.sets &= (uint8_t)~API_SETS_FALLBACK;
-    if (!check_policy(e, SUBSCRIBE_REASON,
-                      s.filters_body ? FILTER_SNS_BODY : FILTER_SNS_ATTRIBUTES, &s))
+    if (!check_policy(e, SUBSCRIBE_REASON, s.filters_body ? FILTER_SNS_BODY : FILTER_SNS_ATTRIBUTES,
+                      &s))
         return NULL;
     struct slice protocol = params_get(e->params, "Protocol");
     if (sns_is_text(protocol, "sqs") || sns_is_text(protocol, "SQS"))
-        return read_endpoint(e, &s) ? request_with(e, API_SUBSCRIPTION_CREATE, &s)
-                                    : NULL;
+        return read_endpoint(e, &s) ? request_with(e, API_SUBSCRIPTION_CREATE, &s) : NULL;
     /* SNS reports a missing topic before an invalid protocol, so look the topic up first. */
     bytes_put(&e->x->saved_state, protocol.data, (size_t)sns_quoted_size(protocol));
     return sns_request_new(e, API_TOPIC_GET, ACCESS_ANY, 0);
@@ -314,8 +297,7 @@ read_reply(struct sns_exchange *e,
            struct api_subscription *ret_subscription)
 {
     struct reader r = reader_of(sns_contents(&request->names));
-    return api_subscription_next(&r, ret_subscription) ||
-           sns_fail_code(e, FAILURE_INTERNAL);
+    return api_subscription_next(&r, ret_subscription) || sns_fail_code(e, FAILURE_INTERNAL);
 }
 
 bool
@@ -325,11 +307,10 @@ sns_subscribe_respond(struct sns_exchange *e, const struct api_request *request)
     if (request->code != 0)
         return fail_change(e, SUBSCRIBE_REASON, request);
     if (request->operation == API_TOPIC_GET)
-        return sns_fail(
-            e, SNS_PARAMETER,
-            "Protocol Reason: The protocol '%.*s' is not supported. Holdfast "
-            "delivers only to queues, with the protocol sqs",
-            QUOTED(e->saved));
+        return sns_fail(e, SNS_PARAMETER,
+                        "Protocol Reason: The protocol '%.*s' is not supported. Holdfast "
+                        "delivers only to queues, with the protocol sqs",
+                        QUOTED(e->saved));
     if (!read_reply(e, request, &s))
         return false;
     output_text(&e->out, "SubscriptionArn", sns_arn_of(e, e->topic, &s.id));
@@ -340,9 +321,7 @@ struct api_request *
 sns_unsubscribe_request(struct sns_exchange *e)
 {
     struct api_subscription s = {.sets = 0};
-    return sns_read_subscription(e, &s.id)
-               ? request_with(e, API_SUBSCRIPTION_DELETE, &s)
-               : NULL;
+    return sns_read_subscription(e, &s.id) ? request_with(e, API_SUBSCRIPTION_DELETE, &s) : NULL;
 }
 
 bool
@@ -378,22 +357,18 @@ struct api_request *
 sns_get_subscription_request(struct sns_exchange *e)
 {
     struct api_subscription s = {.sets = 0};
-    return sns_read_subscription(e, &s.id) ? request_with(e, API_SUBSCRIPTION_GET, &s)
-                                           : NULL;
+    return sns_read_subscription(e, &s.id) ? request_with(e, API_SUBSCRIPTION_GET, &s) : NULL;
 }
 
 /* Returns the concatenation of `before`, the queue's ARN and `after`. The result is
  * borrowed from the scratch buffer. */
 static struct slice
-queue_arn_in(struct sns_exchange *e,
-             const char *before,
-             struct slice queue,
-             const char *after)
+queue_arn_in(struct sns_exchange *e, const char *before, struct slice queue, const char *after)
 {
     struct bytes *out = &e->thread_context->scratch;
     bytes_clear(out);
-    bytes_printf(out, "%s" SQS_ARN "%.*s:" AWS_ACCOUNT ":%.*s%s", before,
-                 QUOTED(e->region), QUOTED(queue), after);
+    bytes_printf(out, "%s" SQS_ARN "%.*s:" AWS_ACCOUNT ":%.*s%s", before, QUOTED(e->region),
+                 QUOTED(queue), after);
     return sns_contents(out);
 }
 
@@ -406,8 +381,7 @@ put_summary(struct sns_exchange *e,
     put(e, "SubscriptionArn", sns_arn_of(e, s->topic, &s->id));
     put(e, "TopicArn", sns_arn_of(e, s->topic, NULL));
     put(e, "Protocol", slice_from_text("sqs"));
-    put(e, "Endpoint",
-        s->endpoint.size > 0 ? s->endpoint : queue_arn_in(e, "", s->queue, ""));
+    put(e, "Endpoint", s->endpoint.size > 0 ? s->endpoint : queue_arn_in(e, "", s->queue, ""));
     put(e, "Owner", slice_from_text(AWS_ACCOUNT));
 }
 
@@ -418,8 +392,7 @@ static struct slice
 redrive_policy_of(struct sns_exchange *e, const struct api_subscription *s)
 {
     struct slice queue;
-    if (parse_redrive_policy(s->redrive_policy, &e->thread_context->text, &queue) ==
-            NULL &&
+    if (parse_redrive_policy(s->redrive_policy, &e->thread_context->text, &queue) == NULL &&
         slice_equal(queue, s->fallback))
         return s->redrive_policy;
     return queue_arn_in(e, "{\"deadLetterTargetArn\":\"", s->fallback, "\"}");
@@ -438,8 +411,7 @@ sns_get_subscription_respond(struct sns_exchange *e, const struct api_request *r
     put_summary(e, &s, sns_put_entry);
     sns_put_entry(e, "PendingConfirmation", slice_from_text("false"));
     sns_put_entry(e, "ConfirmationWasAuthenticated", slice_from_text("true"));
-    sns_put_entry(e, "RawMessageDelivery",
-                  slice_from_text(s.is_raw ? "true" : "false"));
+    sns_put_entry(e, "RawMessageDelivery", slice_from_text(s.is_raw ? "true" : "false"));
     if (s.principal.size > 0) {
         bytes_clear(principal);
         bytes_printf(principal, SNS_USER_ARN "%.*s", QUOTED(s.principal));
@@ -455,9 +427,8 @@ sns_get_subscription_respond(struct sns_exchange *e, const struct api_request *r
     }
     if (s.policy.size > 0) {
         sns_put_entry(e, "FilterPolicy", s.policy);
-        sns_put_entry(
-            e, "FilterPolicyScope",
-            slice_from_text(s.filters_body ? "MessageBody" : "MessageAttributes"));
+        sns_put_entry(e, "FilterPolicyScope",
+                      slice_from_text(s.filters_body ? "MessageBody" : "MessageAttributes"));
     }
     if (s.fallback.size > 0)
         sns_put_entry(e, "RedrivePolicy", redrive_policy_of(e, &s));
@@ -489,8 +460,7 @@ put_member(struct sns_exchange *e, const char *key, struct slice value)
 }
 
 bool
-sns_list_subscriptions_respond(struct sns_exchange *e,
-                               const struct api_request *request)
+sns_list_subscriptions_respond(struct sns_exchange *e, const struct api_request *request)
 {
     struct reader r = reader_of(sns_contents(&request->names));
     struct api_subscription s, last = {.sets = 0};

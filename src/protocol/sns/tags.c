@@ -26,20 +26,16 @@ sns_read_tags(struct sns_exchange *e, struct api_request *request, size_t *ret_c
             return false;
         for (size_t j = 0; j < i; j++)
             if (slice_equal(key, rows[j].fields[0]))
-                return sns_fail(e, SNS_PARAMETER,
-                                "Tags Reason: Each tag needs a distinct key");
+                return sns_fail(e, SNS_PARAMETER, "Tags Reason: Each tag needs a distinct key");
         metadata_put_change(&request->changes, METADATA_SET, METADATA_TAG, key, value);
     }
     return true;
 }
 
 static struct api_request *
-request_for_resource(struct sns_exchange *e,
-                     enum api_operation operation,
-                     uint8_t needed)
+request_for_resource(struct sns_exchange *e, enum api_operation operation, uint8_t needed)
 {
-    return sns_read_topic(e, "ResourceArn") ? sns_request_new(e, operation, needed, 0)
-                                            : NULL;
+    return sns_read_topic(e, "ResourceArn") ? sns_request_new(e, operation, needed, 0) : NULL;
 }
 
 struct api_request *
@@ -51,8 +47,7 @@ sns_tag_request(struct sns_exchange *e)
         return NULL;
     /* An SDK sends an empty list as a parameter without a value. */
     return sns_request_if(request, sns_read_tags(e, request, &count) &&
-                                       (count > 0 ||
-                                        params_get(e->params, "Tags").data != NULL ||
+                                       (count > 0 || params_get(e->params, "Tags").data != NULL ||
                                         sns_fail_missing(e, "Tags")));
 }
 
@@ -67,8 +62,8 @@ read_keys(struct sns_exchange *e, struct api_request *request)
     for (size_t i = 0; i < count; i++) {
         if (!check_tag(e, rows[i].fields[0], slice_of(NULL, 0)))
             return false;
-        metadata_put_change(&request->changes, METADATA_REMOVE, METADATA_TAG,
-                            rows[i].fields[0], slice_of(NULL, 0));
+        metadata_put_change(&request->changes, METADATA_REMOVE, METADATA_TAG, rows[i].fields[0],
+                            slice_of(NULL, 0));
     }
     return count > 0 || params_get(e->params, "TagKeys").data != NULL ||
            sns_fail_missing(e, "TagKeys");
@@ -85,8 +80,7 @@ bool
 sns_tag_respond(struct sns_exchange *e, const struct api_request *request)
 {
     if (request->code == FAILURE_NO_TOPIC)
-        return sns_fail(e, SNS_NO_RESOURCE,
-                        "The topic that ResourceArn names does not exist.");
+        return sns_fail(e, SNS_NO_RESOURCE, "The topic that ResourceArn names does not exist.");
     return request->code == 0 || sns_fail_code(e, request->code);
 }
 

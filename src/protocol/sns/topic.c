@@ -2,8 +2,8 @@
  *
  * An attribute that has an effect is a setting of the topic. The other attributes are stored in
  * the topic's metadata (queue/metadata_fields.h), and are returned as the client gave them. */
-#include "base/text/calendar.h"
 #include "base/json/json.h"
+#include "base/text/calendar.h"
 #include "protocol/sns/internal.h"
 #include "protocol/sqs/internal.h"
 
@@ -19,11 +19,11 @@
 
 /* SNS reports this policy for every topic that has no DeliveryPolicy. It concerns only HTTP
  * endpoints. */
-#define EFFECTIVE_DELIVERY_POLICY                                                      \
-    "{\"http\":{\"defaultHealthyRetryPolicy\":{\"minDelayTarget\":20,"                 \
-    "\"maxDelayTarget\":20,\"numRetries\":3,\"numMaxDelayRetries\":0,"                 \
-    "\"numNoDelayRetries\":0,\"numMinDelayRetries\":0,"                                \
-    "\"backoffFunction\":\"linear\"},\"disableSubscriptionOverrides\":false,"          \
+#define EFFECTIVE_DELIVERY_POLICY                                                                  \
+    "{\"http\":{\"defaultHealthyRetryPolicy\":{\"minDelayTarget\":20,"                             \
+    "\"maxDelayTarget\":20,\"numRetries\":3,\"numMaxDelayRetries\":0,"                             \
+    "\"numNoDelayRetries\":0,\"numMinDelayRetries\":0,"                                            \
+    "\"backoffFunction\":\"linear\"},\"disableSubscriptionOverrides\":false,"                      \
     "\"defaultRequestPolicy\":{\"headerContentType\":\"text/plain; charset=UTF-8\"}}}"
 
 /* One attribute that the client sets. */
@@ -48,8 +48,7 @@ struct topic_attribute {
 static void
 add_setting(struct api_request *request, enum setting_id id, uint64_t value)
 {
-    request->settings[request->setting_count++] =
-        (struct api_setting){.id = id, .value = value};
+    request->settings[request->setting_count++] = (struct api_setting){.id = id, .value = value};
 }
 
 static void
@@ -71,23 +70,19 @@ store(const struct assignment *a)
  * it. An empty metadata entry with the name `marker` records that a client has done
  * so. */
 static const char *
-store_setting(const struct assignment *a,
-              const char *marker,
-              enum setting_id id,
-              uint64_t value)
+store_setting(const struct assignment *a, const char *marker, enum setting_id id, uint64_t value)
 {
     add_setting(a->request, id, value);
     metadata_put_change(&a->request->changes,
-                        a->value.size == 0 ? METADATA_REMOVE : METADATA_DEFAULT,
-                        METADATA_ATTRIBUTE, slice_from_text(marker), slice_of(NULL, 0));
+                        a->value.size == 0 ? METADATA_REMOVE : METADATA_DEFAULT, METADATA_ATTRIBUTE,
+                        slice_from_text(marker), slice_of(NULL, 0));
     return NULL;
 }
 
 static bool
 is_number_in(struct slice text, int64_t min, int64_t max, int64_t *ret_value)
 {
-    return json_plain_integer(text, ret_value) == ST_OK && *ret_value >= min &&
-           *ret_value <= max;
+    return json_plain_integer(text, ret_value) == ST_OK && *ret_value >= min && *ret_value <= max;
 }
 
 static bool
@@ -113,8 +108,7 @@ set_display_name(const struct assignment *a)
 static const char *
 set_policy(const struct assignment *a)
 {
-    return a->value.size == 0 ||
-                   (a->value.size <= POLICY_BYTES && sns_is_json_object(a->value))
+    return a->value.size == 0 || (a->value.size <= POLICY_BYTES && sns_is_json_object(a->value))
                ? store(a)
                : "The value must be a JSON object of at most 30720 bytes.";
 }
@@ -146,11 +140,9 @@ static const char *
 set_max_size(const struct assignment *a)
 {
     int64_t size_bytes = SNS_DEFAULT_MESSAGE_BYTES;
-    if (a->value.size > 0 &&
-        !is_number_in(a->value, 1024, SNS_MESSAGE_BYTES, &size_bytes))
+    if (a->value.size > 0 && !is_number_in(a->value, 1024, SNS_MESSAGE_BYTES, &size_bytes))
         return "The value must be an integer from 1024 to 1048576.";
-    return store_setting(a, HAS_MAX_SIZE, SETTING_MAX_MESSAGE_BYTES,
-                         (uint64_t)size_bytes);
+    return store_setting(a, HAS_MAX_SIZE, SETTING_MAX_MESSAGE_BYTES, (uint64_t)size_bytes);
 }
 
 /* Sets ContentBasedDeduplication. Only a FIFO topic can enable it, but clients also
@@ -188,14 +180,12 @@ set_archive_policy(const struct assignment *a)
     int64_t days;
     const char *rule = NULL;
     json_object_init(&policy);
-    bool is_object =
-        a->value.size == 0 || (a->value.size <= TEXT_BYTES &&
-                               json_parse(&policy, a->value) == JSON_IS_OBJECT);
+    bool is_object = a->value.size == 0 || (a->value.size <= TEXT_BYTES &&
+                                            json_parse(&policy, a->value) == JSON_IS_OBJECT);
     const struct json_member *period = json_find(&policy, "MessageRetentionPeriod");
     if (is_object && policy.count == 0) {
         add_change(a, METADATA_REMOVE, slice_of(NULL, 0));
-    } else if (policy.count == 1 && period != NULL &&
-               is_number_in(period->value, 1, 365, &days)) {
+    } else if (policy.count == 1 && period != NULL && is_number_in(period->value, 1, 365, &days)) {
         add_setting(a->request, SETTING_ARCHIVE_DAYS, (uint64_t)days);
         (void)store(a);
     } else {
@@ -207,11 +197,11 @@ set_archive_policy(const struct assignment *a)
     return rule;
 }
 
-#define FEEDBACK(endpoint)                                                             \
-    {endpoint "SuccessFeedbackRoleArn", set_text, false, true},                        \
-        {endpoint "FailureFeedbackRoleArn", set_text, false, true},                    \
-    {                                                                                  \
-        endpoint "SuccessFeedbackSampleRate", set_sample_rate, false, true             \
+#define FEEDBACK(endpoint)                                                                         \
+    {endpoint "SuccessFeedbackRoleArn", set_text, false, true},                                    \
+        {endpoint "FailureFeedbackRoleArn", set_text, false, true},                                \
+    {                                                                                              \
+        endpoint "SuccessFeedbackSampleRate", set_sample_rate, false, true                         \
     }
 
 /* FifoTopic is not listed, because the topic's name determines it. */
@@ -237,27 +227,22 @@ static const struct topic_attribute attributes[] = {
 
 /* Adds the changes for one attribute to the request. */
 static bool
-assign(struct sns_exchange *e,
-       struct api_request *request,
-       struct slice name,
-       struct slice value)
+assign(struct sns_exchange *e, struct api_request *request, struct slice name, struct slice value)
 {
     bool is_new = request->operation == API_TOPIC_CREATE;
     struct assignment a = {e, request, attributes, value};
-    while (a.attribute < attributes + ATTRIBUTE_COUNT &&
-           !sns_is_text(name, a.attribute->name))
+    while (a.attribute < attributes + ATTRIBUTE_COUNT && !sns_is_text(name, a.attribute->name))
         a.attribute++;
     if (a.attribute == attributes + ATTRIBUTE_COUNT)
         return sns_fail(e, SNS_PARAMETER,
                         "%s Reason: The attribute '%.*s' is unknown or cannot be set",
                         is_new ? "Attributes" : "AttributeName", QUOTED(name));
-    const char *rule =
-        a.attribute->is_fifo_only && !name_is_fifo(e->topic) && value.size > 0
-            ? "Only a FIFO topic has this attribute."
-            : a.attribute->set(&a);
-    return rule == NULL || sns_fail(e, SNS_PARAMETER, "%s%s: Invalid value [%.*s]. %s",
-                                    is_new ? "Attributes Reason: " : "",
-                                    a.attribute->name, QUOTED(value), rule);
+    const char *rule = a.attribute->is_fifo_only && !name_is_fifo(e->topic) && value.size > 0
+                           ? "Only a FIFO topic has this attribute."
+                           : a.attribute->set(&a);
+    return rule == NULL ||
+           sns_fail(e, SNS_PARAMETER, "%s%s: Invalid value [%.*s]. %s",
+                    is_new ? "Attributes Reason: " : "", a.attribute->name, QUOTED(value), rule);
 }
 
 /* --- CreateTopic --- */
@@ -287,18 +272,16 @@ assign_all(struct sns_exchange *e, struct api_request *request)
             if (!assign(e, request, name, value))
                 return false;
         } else if (!sns_parse_bool(value, &is_fifo)) {
-            return sns_fail(
-                e, SNS_PARAMETER,
-                "Attributes Reason: FifoTopic: Invalid value [%.*s]. The value "
-                "must be true or false.",
-                QUOTED(value));
+            return sns_fail(e, SNS_PARAMETER,
+                            "Attributes Reason: FifoTopic: Invalid value [%.*s]. The value "
+                            "must be true or false.",
+                            QUOTED(value));
         }
     }
     if (is_fifo != name_is_fifo(e->topic))
-        return sns_fail(
-            e, SNS_PARAMETER,
-            "Topic Name Reason: The name must end in .fifo if and only if the "
-            "attribute FifoTopic is true");
+        return sns_fail(e, SNS_PARAMETER,
+                        "Topic Name Reason: The name must end in .fifo if and only if the "
+                        "attribute FifoTopic is true");
     if (!has_max_size) {
         add_setting(request, SETTING_MAX_MESSAGE_BYTES, SNS_DEFAULT_MESSAGE_BYTES);
         request->settings[request->setting_count - 1].is_default = true;
@@ -329,12 +312,10 @@ sns_create_topic_request(struct sns_exchange *e)
     size_t tag_count;
     e->topic = params_get(e->params, "Name");
     struct api_request *request =
-        check_creation(e) ? sns_request_new(e, API_TOPIC_CREATE, ACCESS_ADMIN, 0)
-                          : NULL;
+        check_creation(e) ? sns_request_new(e, API_TOPIC_CREATE, ACCESS_ADMIN, 0) : NULL;
     if (request == NULL)
         return NULL;
-    return sns_request_if(request, assign_all(e, request) &&
-                                       sns_read_tags(e, request, &tag_count));
+    return sns_request_if(request, assign_all(e, request) && sns_read_tags(e, request, &tag_count));
 }
 
 bool
@@ -343,12 +324,11 @@ sns_create_topic_respond(struct sns_exchange *e, const struct api_request *reque
     struct reader r = reader_of(metadata_slice(request->metadata));
     struct metadata_entry differing;
     if (request->code == FAILURE_QUEUE_DIFFERS)
-        return sns_fail(
-            e, SNS_PARAMETER, "%s",
-            metadata_next(&r, &differing) && differing.kind == METADATA_TAG
-                ? "Tags Reason: A topic of this name exists, but has different tags"
-                : "Attributes Reason: A topic of this name exists, but has different "
-                  "attributes");
+        return sns_fail(e, SNS_PARAMETER, "%s",
+                        metadata_next(&r, &differing) && differing.kind == METADATA_TAG
+                            ? "Tags Reason: A topic of this name exists, but has different tags"
+                            : "Attributes Reason: A topic of this name exists, but has different "
+                              "attributes");
     if (request->code == FAILURE_QUEUES || request->code == FAILURE_QUOTA_QUEUES)
         return sns_fail(e, SNS_TOPIC_LIMIT, "%s", failure_text(request->code));
     if (request->code != 0)
@@ -365,23 +345,19 @@ sns_set_topic_request(struct sns_exchange *e)
     struct slice name = params_get(e->params, "AttributeName");
     /* A shorter ArchivePolicy deletes messages, so it needs the same permission as deleting the
      * topic. */
-    uint8_t needed =
-        sns_is_text(name, METADATA_ARCHIVE_POLICY) ? ACCESS_ADMIN : ACCESS_TO_SET;
-    struct api_request *request = sns_read_topic(e, "TopicArn")
-                                      ? sns_request_new(e, API_TOPIC_SET, needed, 0)
-                                      : NULL;
+    uint8_t needed = sns_is_text(name, METADATA_ARCHIVE_POLICY) ? ACCESS_ADMIN : ACCESS_TO_SET;
+    struct api_request *request =
+        sns_read_topic(e, "TopicArn") ? sns_request_new(e, API_TOPIC_SET, needed, 0) : NULL;
     if (request == NULL)
         return NULL;
-    return sns_request_if(
-        request, assign(e, request, name, params_get(e->params, "AttributeValue")));
+    return sns_request_if(request,
+                          assign(e, request, name, params_get(e->params, "AttributeValue")));
 }
 
 struct api_request *
 sns_get_topic_request(struct sns_exchange *e)
 {
-    return sns_read_topic(e, "TopicArn")
-               ? sns_request_new(e, API_TOPIC_GET, ACCESS_ANY, 0)
-               : NULL;
+    return sns_read_topic(e, "TopicArn") ? sns_request_new(e, API_TOPIC_GET, ACCESS_ANY, 0) : NULL;
 }
 
 static void
@@ -457,9 +433,8 @@ sns_get_topic_respond(struct sns_exchange *e, const struct api_request *request)
 struct api_request *
 sns_delete_topic_request(struct sns_exchange *e)
 {
-    return sns_read_topic(e, "TopicArn")
-               ? sns_request_new(e, API_TOPIC_DELETE, ACCESS_ADMIN, 0)
-               : NULL;
+    return sns_read_topic(e, "TopicArn") ? sns_request_new(e, API_TOPIC_DELETE, ACCESS_ADMIN, 0)
+                                         : NULL;
 }
 
 bool
@@ -477,9 +452,8 @@ struct api_request *
 sns_list_topics_request(struct sns_exchange *e)
 {
     struct slice topic, queue;
-    struct api_request *request = sns_read_token(e, &topic, &queue)
-                                      ? sns_request_new(e, API_TOPIC_LIST, 0, 0)
-                                      : NULL;
+    struct api_request *request =
+        sns_read_token(e, &topic, &queue) ? sns_request_new(e, API_TOPIC_LIST, 0, 0) : NULL;
     if (request != NULL && topic.size > 0) {
         memcpy(request->after, topic.data, topic.size);
         request->after_size = (uint16_t)topic.size;

@@ -28,8 +28,7 @@ struct sqs_error
 sqs_trace_header(const struct http_request *r, struct slice *ret_trace)
 {
     *ret_trace = http_header(r, "x-amzn-trace-id");
-    if (ret_trace->size == 0 ||
-        (ret_trace->size <= SQS_TRACE_BYTES && is_message_text(*ret_trace)))
+    if (ret_trace->size == 0 || (ret_trace->size <= SQS_TRACE_BYTES && is_message_text(*ret_trace)))
         return sqs_no_error();
     return sqs_refuse(FAULT_PARAMETER,
                       "The header X-Amzn-Trace-Id must be text of at most 4096 bytes.");
@@ -42,9 +41,8 @@ has_name_characters(struct slice name)
 {
     for (size_t i = 0; i < name.size; i++) {
         uint8_t c = name.data[i];
-        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-              (c >= '0' && c <= '9') || c == '_' || c == '-' || c == '.' ||
-              (c >= 0x80 && c != 0xc2)))
+        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+              c == '_' || c == '-' || c == '.' || (c >= 0x80 && c != 0xc2)))
             return false;
     }
     return is_message_text(name);
@@ -101,9 +99,9 @@ is_representable(struct slice mantissa, size_t whole_digits, int64_t exponent)
         index += c != '.';
     }
     int64_t power = (int64_t)whole_digits - first - 1 + exponent;
-    return first < 0 || (last - first < NUMBER_DIGITS && power >= EXPONENT_MIN &&
-                         (power < EXPONENT_MAX ||
-                          (power == EXPONENT_MAX && first == last && leading == '1')));
+    return first < 0 ||
+           (last - first < NUMBER_DIGITS && power >= EXPONENT_MIN &&
+            (power < EXPONENT_MAX || (power == EXPONENT_MAX && first == last && leading == '1')));
 }
 
 /* Returns true for a decimal number such as -42.5, 007, .5 or 1e-9 that a Number can hold. */
@@ -132,8 +130,7 @@ is_number(struct slice s)
                 exponent = 10 * exponent + (s.data[at] - '0');
         exponent *= sign;
     }
-    return digits > 0 && at == s.size &&
-           is_representable(mantissa, whole_digits, exponent);
+    return digits > 0 && at == s.size && is_representable(mantissa, whole_digits, exponent);
 }
 
 enum attribute_problem
@@ -151,8 +148,8 @@ attribute_find_problem(const struct sqs_attribute *a)
         return ATTRIBUTE_NAME_PERIOD;
     if (a->type.size == 0)
         return ATTRIBUTE_TYPE_MISSING;
-    if ((!has_bytes && !has_number && !is_type(a->type, "String")) ||
-        a->type.size > TYPE_BYTES || !is_message_text(a->type))
+    if ((!has_bytes && !has_number && !is_type(a->type, "String")) || a->type.size > TYPE_BYTES ||
+        !is_message_text(a->type))
         return ATTRIBUTE_TYPE_INVALID;
     if (a->has_list)
         return ATTRIBUTE_VALUE_LIST;
@@ -198,16 +195,14 @@ static const char *const problem_texts[] = {
         "Its DataType must be String, Number or Binary, optionally followed by a "
         "period and a label, in at most 256 bytes.",
     [ATTRIBUTE_VALUE_LIST] = "StringListValues and BinaryListValues are not supported.",
-    [ATTRIBUTE_VALUE_MISSING] =
-        "It must have a non-empty value that matches its DataType.",
+    [ATTRIBUTE_VALUE_MISSING] = "It must have a non-empty value that matches its DataType.",
     [ATTRIBUTE_VALUE_BOTH] = "It must not have both a StringValue and a BinaryValue.",
     [ATTRIBUTE_VALUE_INVALID] = "A StringValue may contain the same characters as a "
                                 "message body, and a BinaryValue must be base64.",
     [ATTRIBUTE_VALUE_NUMBER] =
         "A Number must be a decimal number with at most 38 significant digits, and 0 "
         "or of a magnitude from 1e-128 to 1e126.",
-    [ATTRIBUTE_NAME_RESERVED] =
-        "Names that start with 'AWS.' or 'Amazon.' are reserved.",
+    [ATTRIBUTE_NAME_RESERVED] = "Names that start with 'AWS.' or 'Amazon.' are reserved.",
 };
 
 const char *
@@ -220,8 +215,7 @@ struct sqs_error
 attributes_check(struct sqs_attributes *set)
 {
     if (set->has_more)
-        return sqs_refuse(FAULT_PARAMETER,
-                          "A message can have at most 10 MessageAttributes.");
+        return sqs_refuse(FAULT_PARAMETER, "A message can have at most 10 MessageAttributes.");
     for (size_t i = 0; i < set->count; i++) {
         enum attribute_problem problem = attribute_find_problem(&set->items[i]);
         if (problem != ATTRIBUTE_VALID)
@@ -232,8 +226,7 @@ attributes_check(struct sqs_attributes *set)
     }
     const struct sqs_attribute *repeated = attributes_sort(set->items, set->count);
     if (repeated != NULL)
-        return sqs_refusef(FAULT_PARAMETER,
-                           "The message attribute '%.*s' occurs twice.",
+        return sqs_refusef(FAULT_PARAMETER, "The message attribute '%.*s' occurs twice.",
                            SQS_SHOWN(repeated->name));
     return sqs_no_error();
 }
@@ -262,8 +255,8 @@ attributes_counted_size(const struct sqs_attribute *items, size_t count)
     size_t size = 0;
     for (size_t i = 0; i < count; i++) {
         const struct sqs_attribute *a = &items[i];
-        size += a->name.size + a->type.size +
-                (is_binary(a) ? decoded_size(a->base64) : a->text.size);
+        size +=
+            a->name.size + a->type.size + (is_binary(a) ? decoded_size(a->base64) : a->text.size);
     }
     return size;
 }

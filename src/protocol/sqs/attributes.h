@@ -18,9 +18,9 @@ enum attribute_problem {
     ATTRIBUTE_TYPE_INVALID,
     ATTRIBUTE_VALUE_LIST,    /* The attribute has a list of values. */
     ATTRIBUTE_VALUE_MISSING, /* The field that matches the type is missing or empty. */
-    ATTRIBUTE_VALUE_BOTH, /* The attribute has both a StringValue and a BinaryValue. */
+    ATTRIBUTE_VALUE_BOTH,    /* The attribute has both a StringValue and a BinaryValue. */
     ATTRIBUTE_VALUE_INVALID, /* The value has forbidden characters or is not base64. */
-    ATTRIBUTE_VALUE_NUMBER, /* The type is Number, and the value is not a valid number. */
+    ATTRIBUTE_VALUE_NUMBER,  /* The type is Number, and the value is not a valid number. */
     ATTRIBUTE_NAME_RESERVED, /* The name starts with "AWS." or "Amazon.", in any letter case. */
 };
 
@@ -39,8 +39,7 @@ size_t attributes_counted_size(const struct sqs_attribute *items, size_t count);
 /* Returns the value of the named attribute for use as a label, which is the kind or
  * subject of a message that is published to a topic. Returns an empty slice if there is
  * no such attribute, and LABEL_BAD if its value is binary. */
-struct slice
-attributes_label(const struct sqs_attribute *items, size_t count, const char *name);
+struct slice attributes_label(const struct sqs_attribute *items, size_t count, const char *name);
 /* Appends validated and sorted attributes in the encoding that MD5OfMessageAttributes is computed
  * from. */
 void attributes_put(const struct sqs_attribute *items, size_t count, struct bytes *out);
@@ -54,8 +53,7 @@ void attributes_put_converted(const struct content *content, struct bytes *out);
 
 /* Sets *ret_trace to the request's X-Amzn-Trace-Id header, which is borrowed and may be empty.
  * Returns FAULT_PARAMETER if the header cannot be stored as a message's AWSTraceHeader. */
-struct sqs_error sqs_trace_header(const struct http_request *r,
-                                  struct slice *ret_trace);
+struct sqs_error sqs_trace_header(const struct http_request *r, struct slice *ret_trace);
 
 /* Returns true if SQS allows the text in a message. It must be valid UTF-8 that XML 1.0
  * can represent. */

@@ -14,8 +14,8 @@ is_id(struct slice id)
 {
     for (size_t i = 0; i < id.size; i++) {
         uint8_t c = id.data[i];
-        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-              (c >= '0' && c <= '9') || c == '_' || c == '-'))
+        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+              c == '_' || c == '-'))
             return false;
     }
     return id.size > 0 && id.size <= SQS_ID_BYTES;
@@ -29,27 +29,23 @@ batch_check(const struct sqs_input *in)
     if (in->has_more_entries)
         return sqs_refuse(FAULT_BATCH_COUNT, NULL);
     if (in->entry_count == 0)
-        return sqs_refusef(FAULT_EMPTY_BATCH,
-                           "The batch must have at least one %sRequestEntry.",
+        return sqs_refusef(FAULT_EMPTY_BATCH, "The batch must have at least one %sRequestEntry.",
                            sqs_action_name(in->action));
     for (unsigned i = 0; i < in->entry_count; i++) {
         struct slice id = in->entries[i]->id;
         if (!is_id(id))
-            return sqs_refusef(FAULT_BATCH_ID, "The Id '%.*s' is invalid. %s",
-                               SQS_SHOWN(id), fault_info(FAULT_BATCH_ID)->text);
+            return sqs_refusef(FAULT_BATCH_ID, "The Id '%.*s' is invalid. %s", SQS_SHOWN(id),
+                               fault_info(FAULT_BATCH_ID)->text);
         for (unsigned j = 0; j < i; j++)
             if (slice_equal(id, in->entries[j]->id))
-                return sqs_refusef(FAULT_BATCH_IDS,
-                                   "Two entries of the batch have the Id '%.*s'.",
+                return sqs_refusef(FAULT_BATCH_IDS, "Two entries of the batch have the Id '%.*s'.",
                                    SQS_SHOWN(id));
     }
     return sqs_no_error();
 }
 
 void
-batch_save_entry(struct request_state *a,
-                 struct saved_entry *saved,
-                 const struct sqs_entry *e)
+batch_save_entry(struct request_state *a, struct saved_entry *saved, const struct sqs_entry *e)
 {
     if (sqs_action_is_batch(a->in->action)) {
         saved->id_size = (uint8_t)e->id.size;
@@ -89,15 +85,13 @@ batch_request(struct request_state *a, struct api_request *api_request, uint8_t 
 static bool
 is_send(const struct response_state *b)
 {
-    return b->saved.action == SQS_SEND_MESSAGE ||
-           b->saved.action == SQS_SEND_MESSAGE_BATCH;
+    return b->saved.action == SQS_SEND_MESSAGE || b->saved.action == SQS_SEND_MESSAGE_BATCH;
 }
 
 static bool
 is_delete(const struct response_state *b)
 {
-    return b->saved.action == SQS_DELETE_MESSAGE ||
-           b->saved.action == SQS_DELETE_MESSAGE_BATCH;
+    return b->saved.action == SQS_DELETE_MESSAGE || b->saved.action == SQS_DELETE_MESSAGE_BATCH;
 }
 
 /* Returns the SQS error for the result of one batch entry. Deleting a message
@@ -115,11 +109,10 @@ error_of_result(const struct response_state *b, const struct api_result *result)
     if (is_delete(b) && code == FAILURE_GONE)
         return sqs_no_error();
     if (is_delete(b) && code == FAILURE_NO_LEASE)
-        return sqs_refuse(
-            FAULT_PARAMETER,
-            "The message was not deleted, because the receipt handle has "
-            "expired. Use the ReceiptHandle of the latest receive, and delete the "
-            "message or extend its visibility before the timeout.");
+        return sqs_refuse(FAULT_PARAMETER,
+                          "The message was not deleted, because the receipt handle has "
+                          "expired. Use the ReceiptHandle of the latest receive, and delete the "
+                          "message or extend its visibility before the timeout.");
     return fault_of_code(code);
 }
 
@@ -134,11 +127,9 @@ put_sent(struct response_state *b,
     output_text(&b->out, "MessageId", slice_of(id, sizeof(id)));
     output_hex(&b->out, "MD5OfMessageBody", slice_of(saved->body_md5, MD5_BYTES));
     if (saved->has_attributes)
-        output_hex(&b->out, "MD5OfMessageAttributes",
-                   slice_of(saved->attributes_md5, MD5_BYTES));
+        output_hex(&b->out, "MD5OfMessageAttributes", slice_of(saved->attributes_md5, MD5_BYTES));
     if (saved->has_system)
-        output_hex(&b->out, "MD5OfMessageSystemAttributes",
-                   slice_of(saved->system_md5, MD5_BYTES));
+        output_hex(&b->out, "MD5OfMessageSystemAttributes", slice_of(saved->system_md5, MD5_BYTES));
     if (b->is_fifo && api_request->results[at].sequence != 0)
         sqs_put_sequence(&b->out, NULL, api_request->results[at].sequence);
 }

@@ -14,8 +14,8 @@
 static bool
 is_unreserved(uint8_t c)
 {
-    return (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') ||
-           c == '-' || c == '_' || c == '.' || c == '~';
+    return (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' ||
+           c == '_' || c == '.' || c == '~';
 }
 
 static void
@@ -108,8 +108,8 @@ put_query(struct slice query, struct bytes *out)
     bytes_reserve(&text, 3 * query.size + 1);
     while (count < CANONICAL_ITEMS && http_next_item(&query, &name, &value))
         if (!slice_equal(name, slice_from_text(CANONICAL_SIGNATURE)))
-            items[count++] = (struct item){reencode(name, &scratch, &text),
-                                           reencode(value, &scratch, &text)};
+            items[count++] =
+                (struct item){reencode(name, &scratch, &text), reencode(value, &scratch, &text)};
     qsort(items, count, sizeof(items[0]), compare_items);
     for (size_t i = 0; i < count; i++) {
         if (i > 0)
@@ -145,8 +145,7 @@ put_header(const struct http_request *r, struct slice name, struct bytes *out)
     for (size_t i = 0; i < r->header_count; i++) {
         const struct http_header *h = &r->headers[i];
         if (h->name.size != name.size ||
-            strncasecmp((const char *)h->name.data, (const char *)name.data,
-                        name.size) != 0)
+            strncasecmp((const char *)h->name.data, (const char *)name.data, name.size) != 0)
             continue;
         bytes_put_u8(out, is_present ? ',' : ':');
         put_value(h->value, out);
@@ -179,21 +178,18 @@ put_headers(const struct http_request *r, struct slice names, struct bytes *out)
         struct slice name = slice_of(names.data, size);
         /* The canonical headers can exceed LIMIT_HTTP_HEADER_BYTES only if the client's
          * list of signed headers repeats a name. Such a request is rejected. */
-        if (size == 0 || !put_header(r, name, out) ||
-            out->size - begin > LIMIT_HTTP_HEADER_BYTES)
+        if (size == 0 || !put_header(r, name, out) || out->size - begin > LIMIT_HTTP_HEADER_BYTES)
             return false;
         has_host = has_host || header_token_equal(name, "host");
         has_target = has_target || header_token_equal(name, "x-amz-target");
-        names = end == NULL ? slice_of(slice_end(names), 0)
-                            : slice_of(end + 1, names.size - size - 1);
+        names =
+            end == NULL ? slice_of(slice_end(names), 0) : slice_of(end + 1, names.size - size - 1);
     }
     return has_host && has_target;
 }
 
 struct sqs_error
-canonical_put(const struct http_request *r,
-              struct slice signed_headers,
-              struct bytes *out)
+canonical_put(const struct http_request *r, struct slice signed_headers, struct bytes *out)
 {
     bytes_put_slice(out, r->method);
     bytes_put_u8(out, '\n');

@@ -15,8 +15,7 @@
 /* Appends the canonical request to out. signed_headers is the client's list, such as
  * "host;x-amz-date". Returns FAULT_SIGNATURE if a listed header is missing, if host or
  * a present x-amz-target is not listed, or if the query has too many parameters. */
-struct sqs_error canonical_put(const struct http_request *r,
-                               struct slice signed_headers,
-                               struct bytes *out);
+struct sqs_error
+canonical_put(const struct http_request *r, struct slice signed_headers, struct bytes *out);
 
 #endif

@@ -100,16 +100,14 @@ sqs_refusef(enum sqs_fault fault, const char *format, ...)
 struct sqs_error
 sqs_missing(const char *parameter)
 {
-    return sqs_refusef(FAULT_MISSING, "The parameter %s is missing or empty.",
-                       parameter);
+    return sqs_refusef(FAULT_MISSING, "The parameter %s is missing or empty.", parameter);
 }
 
 struct sqs_error
 sqs_invalid_attribute(const char *attribute, const char *reason)
 {
-    return sqs_refusef(FAULT_ATTRIBUTE_VALUE,
-                       "Invalid value for the parameter %s. Reason: %s.", attribute,
-                       reason);
+    return sqs_refusef(FAULT_ATTRIBUTE_VALUE, "Invalid value for the parameter %s. Reason: %s.",
+                       attribute, reason);
 }
 
 /* Maps a failure that has no specific SQS error, according to how the client can react

@@ -70,13 +70,12 @@ sqs_refuse(enum sqs_fault fault, const char *text)
 }
 
 /* Returns an error whose text is formatted as by printf(). The text is in a buffer of the calling
- * thread, and is valid until that thread's next call. A long text is truncated, and characters that a
- * response cannot contain become question marks. No argument may point into an earlier text. */
-struct sqs_error sqs_refusef(enum sqs_fault fault, const char *format, ...)
-    PRINTF_LIKE(2, 3);
+ * thread, and is valid until that thread's next call. A long text is truncated, and characters that
+ * a response cannot contain become question marks. No argument may point into an earlier text. */
+struct sqs_error sqs_refusef(enum sqs_fault fault, const char *format, ...) PRINTF_LIKE(2, 3);
 
 /* Expands to the arguments for "%.*s" that show the start of a slice from a request. */
-#define SQS_SHOWN(s)                                                                   \
+#define SQS_SHOWN(s)                                                                               \
     (int)((s).size < 256 ? (s).size : 256), (s).size == 0 ? "" : (const char *)(s).data
 
 /* Returns FAULT_MISSING with a text that names the parameter. */

@@ -34,8 +34,7 @@ form_next(struct form *form, struct slice *ret_name, struct slice *ret_value)
         return false;
     if (form->count++ == FORM_ITEMS)
         form->error = "There are too many parameters.";
-    else if (!form_decode(form->buffer, ret_name) ||
-             !form_decode(form->buffer, ret_value))
+    else if (!form_decode(form->buffer, ret_name) || !form_decode(form->buffer, ret_value))
         form->error = "A parameter is not valid URL-encoded UTF-8.";
     return form->error == NULL;
 }
@@ -46,8 +45,7 @@ form_next_part(struct slice *name)
     const uint8_t *dot = name->size == 0 ? NULL : memchr(name->data, '.', name->size);
     size_t size = dot == NULL ? name->size : (size_t)(dot - name->data);
     struct slice part = slice_of(name->data, size);
-    *name = dot == NULL ? slice_of(slice_end(*name), 0)
-                        : slice_of(dot + 1, name->size - size - 1);
+    *name = dot == NULL ? slice_of(slice_end(*name), 0) : slice_of(dot + 1, name->size - size - 1);
     return part;
 }
 

@@ -79,8 +79,7 @@ task_parse(struct slice text, struct task_handle *ret)
     struct slice id = {NULL, 0}, queue = {NULL, 0};
     struct json_walk walk;
     struct json_item item;
-    if (text.size == 0 || text.size > TASK_TEXT_BYTES ||
-        base64_decode(text, &json) != ST_OK)
+    if (text.size == 0 || text.size > TASK_TEXT_BYTES || base64_decode(text, &json) != ST_OK)
         return ST_INVALID;
     json_walk_begin(&walk, slice_of(json.data, json.size));
     if (!json_walk_next(&walk, &item) || item.type != JSON_OBJECT)

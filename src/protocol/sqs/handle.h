@@ -19,9 +19,8 @@ void handle_format(const struct api_receipt_handle *handle,
                    uint8_t out[HANDLE_TEXT_BYTES]);
 /* Parses a receipt handle. Returns ST_INVALID if it is malformed or was not issued for
  * this queue. */
-enum status handle_parse(struct slice text,
-                         struct slice queue,
-                         struct api_receipt_handle *ret) MUST_USE;
+enum status
+handle_parse(struct slice text, struct slice queue, struct api_receipt_handle *ret) MUST_USE;
 
 /* The contents of a move task's handle. */
 struct task_handle {
@@ -30,8 +29,8 @@ struct task_handle {
     char queue[API_NAME_BYTES]; /* The name of the source queue. */
 };
 
-/* Appends the handle of a move task. It has Amazon's format, which is a JSON object with the members
- * taskId and sourceArn in base64. */
+/* Appends the handle of a move task. It has Amazon's format, which is a JSON object with the
+ * members taskId and sourceArn in base64. */
 void task_format(const struct uuid *id, struct slice source_arn, struct bytes *out);
 
 /* Parses a task handle. Returns ST_INVALID if it is malformed. */

@@ -10,9 +10,9 @@
 /* A larger buffer is not reused for the next request. */
 #define BUFFER_RETAINED_BYTES (256u << 10)
 
-#define ACTION(text, is_batch)                                                         \
-    {                                                                                  \
-        text, sizeof(text) - 1, is_batch                                               \
+#define ACTION(text, is_batch)                                                                     \
+    {                                                                                              \
+        text, sizeof(text) - 1, is_batch                                                           \
     }
 
 static const struct {
@@ -39,20 +39,19 @@ static const struct {
     [SQS_DELETE_MESSAGE] = ACTION("DeleteMessage", false),
     [SQS_DELETE_MESSAGE_BATCH] = ACTION("DeleteMessageBatch", true),
     [SQS_CHANGE_MESSAGE_VISIBILITY] = ACTION("ChangeMessageVisibility", false),
-    [SQS_CHANGE_MESSAGE_VISIBILITY_BATCH] =
-        ACTION("ChangeMessageVisibilityBatch", true),
+    [SQS_CHANGE_MESSAGE_VISIBILITY_BATCH] = ACTION("ChangeMessageVisibilityBatch", true),
     [SQS_START_MESSAGE_MOVE_TASK] = ACTION("StartMessageMoveTask", false),
     [SQS_LIST_MESSAGE_MOVE_TASKS] = ACTION("ListMessageMoveTasks", false),
     [SQS_CANCEL_MESSAGE_MOVE_TASK] = ACTION("CancelMessageMoveTask", false),
 };
 
-#define OF_INPUT(text, kind, field)                                                    \
-    {                                                                                  \
-        text, sizeof(text) - 1, false, kind, offsetof(struct sqs_input, field)         \
+#define OF_INPUT(text, kind, field)                                                                \
+    {                                                                                              \
+        text, sizeof(text) - 1, false, kind, offsetof(struct sqs_input, field)                     \
     }
-#define OF_ENTRY(text, kind, field)                                                    \
-    {                                                                                  \
-        text, sizeof(text) - 1, true, kind, offsetof(struct sqs_entry, field)          \
+#define OF_ENTRY(text, kind, field)                                                                \
+    {                                                                                              \
+        text, sizeof(text) - 1, true, kind, offsetof(struct sqs_entry, field)                      \
     }
 
 /* The lookup is linear, so frequent parameters come first. */
@@ -89,9 +88,7 @@ static const struct member members[] = {
     OF_INPUT("Label", MEMBER_TEXT, label),
     OF_INPUT("AWSAccountIds", MEMBER_NAMES, accounts),
     OF_INPUT("Actions", MEMBER_NAMES, actions),
-    OF_INPUT("ActionNames",
-             MEMBER_NAMES,
-             actions), /* The query protocol has ActionName.N. */
+    OF_INPUT("ActionNames", MEMBER_NAMES, actions), /* The query protocol has ActionName.N. */
 };
 
 const char *
@@ -118,8 +115,7 @@ input_find_action(struct sqs_input *in, struct slice name)
     in->action = (enum sqs_action)i;
     return i < SQS_ACTION_COUNT
                ? sqs_no_error()
-               : sqs_refusef(FAULT_ACTION,
-                             "The action '%.*s' is unknown or not supported.",
+               : sqs_refusef(FAULT_ACTION, "The action '%.*s' is unknown or not supported.",
                              SQS_SHOWN(name));
 }
 
@@ -189,8 +185,7 @@ input_entry(struct sqs_input *in, uint64_t number)
     }
     struct sqs_entry *e = &in->pool[in->entry_count];
     begin_entry(e, number);
-    memmove(&in->entries[at + 1], &in->entries[at],
-            (in->entry_count - at) * sizeof in->entries[0]);
+    memmove(&in->entries[at + 1], &in->entries[at], (in->entry_count - at) * sizeof in->entries[0]);
     in->entries[at] = e;
     in->entry_count++;
     return e;
@@ -214,8 +209,7 @@ find_or_add(struct sqs_attribute *items, uint8_t *count, unsigned max, uint64_t 
 struct sqs_attribute *
 input_attribute(struct sqs_attributes *set, uint64_t number)
 {
-    struct sqs_attribute *a =
-        find_or_add(set->items, &set->count, SQS_MESSAGE_ATTRIBUTES, number);
+    struct sqs_attribute *a = find_or_add(set->items, &set->count, SQS_MESSAGE_ATTRIBUTES, number);
     set->has_more = set->has_more || a == NULL;
     return a;
 }
@@ -223,15 +217,13 @@ input_attribute(struct sqs_attributes *set, uint64_t number)
 struct sqs_attribute *
 input_queue_attribute(struct sqs_input *in, uint64_t number)
 {
-    return find_or_add(in->attributes, &in->attribute_count, SQS_QUEUE_ATTRIBUTES,
-                       number);
+    return find_or_add(in->attributes, &in->attribute_count, SQS_QUEUE_ATTRIBUTES, number);
 }
 
 struct sqs_attribute *
 input_tag(struct sqs_input *in, uint64_t number)
 {
-    struct sqs_attribute *tag =
-        find_or_add(in->tags.items, &in->tags.count, SQS_TAGS, number);
+    struct sqs_attribute *tag = find_or_add(in->tags.items, &in->tags.count, SQS_TAGS, number);
     in->tags.has_more |= tag == NULL;
     return tag;
 }
@@ -251,10 +243,8 @@ input_add_name(struct sqs_names *names, struct slice name)
 static struct slice
 after_last(struct slice text, uint8_t separator)
 {
-    const uint8_t *last =
-        text.size == 0 ? NULL : memrchr(text.data, separator, text.size);
-    return last == NULL ? text
-                        : slice_of(last + 1, (size_t)(slice_end(text) - last) - 1);
+    const uint8_t *last = text.size == 0 ? NULL : memrchr(text.data, separator, text.size);
+    return last == NULL ? text : slice_of(last + 1, (size_t)(slice_end(text) - last) - 1);
 }
 
 void

@@ -63,7 +63,7 @@ struct sqs_attribute {
     struct slice type;   /* The DataType of a message attribute. */
     struct slice text;   /* The StringValue, or the value of a queue attribute. */
     struct slice base64; /* The BinaryValue. */
-    bool has_list; /* True if StringListValues or BinaryListValues has an element. */
+    bool has_list;       /* True if StringListValues or BinaryListValues has an element. */
 };
 
 struct sqs_attributes {
@@ -114,7 +114,7 @@ struct sqs_input {
     struct sqs_number max_messages;
     struct sqs_number wait;
     struct sqs_number rate;
-    struct sqs_names names; /* The requested queue attributes or system attributes. */
+    struct sqs_names names;         /* The requested queue attributes or system attributes. */
     struct sqs_names message_names; /* The requested message attributes. */
     struct sqs_names tag_keys;
     struct sqs_names accounts; /* AWSAccountIds */
@@ -139,9 +139,9 @@ void input_fini(struct sqs_input *in);
  * unknown action, and FAULT_SERIALIZATION for a malformed body. */
 struct sqs_error input_read_json(struct sqs_input *in, const struct http_request *r);
 
-/* Resets in and parses a query protocol request into it. Returns FAULT_ACTION for an
- * unknown action, FAULT_NO_ACTION for a GET request without one, FAULT_PARAMETER for malformed or too many parameters, and
- * FAULT_NO_QUEUE if the path cannot be decoded. */
+/* Resets in and parses a query protocol request into it. Returns FAULT_ACTION for an unknown
+ * action, FAULT_NO_ACTION for a GET request without one, FAULT_PARAMETER for malformed or too many
+ * parameters, and FAULT_NO_QUEUE if the path cannot be decoded. */
 struct sqs_error input_read_form(struct sqs_input *in, const struct http_request *r);
 
 /* Returns the name of an action, such as "SendMessage". */

@@ -27,15 +27,11 @@ read_number(struct slice text, struct sqs_number *to)
 
 /* Stores the value of a parameter that has no index. */
 static void
-put_value(struct sqs_input *in,
-          struct sqs_entry *e,
-          const struct member *m,
-          struct slice value)
+put_value(struct sqs_input *in, struct sqs_entry *e, const struct member *m, struct slice value)
 {
     if (m->kind == MEMBER_NUMBER)
         read_number(value, member_address(m, in, e));
-    else if (m->kind == MEMBER_TEXT || m->kind == MEMBER_BODY ||
-             m->kind == MEMBER_QUEUE)
+    else if (m->kind == MEMBER_TEXT || m->kind == MEMBER_BODY || m->kind == MEMBER_QUEUE)
         *(struct slice *)member_address(m, in, e) = value;
 }
 
@@ -109,14 +105,13 @@ put_item(struct sqs_input *in, struct slice name, struct slice value)
         put_value(in, e, m, value);
 }
 
-/* Returns true if the path is that of a queue URL. Any other path may be a prefix under which a proxy
- * offers the endpoint. */
+/* Returns true if the path is that of a queue URL. Any other path may be a prefix under which a
+ * proxy offers the endpoint. */
 static bool
 is_queue_path(struct slice path)
 {
     static const char prefix[] = "/" SQS_ACCOUNT "/";
-    return path.size >= sizeof(prefix) &&
-           memcmp(path.data, prefix, sizeof(prefix) - 1) == 0;
+    return path.size >= sizeof(prefix) && memcmp(path.data, prefix, sizeof(prefix) - 1) == 0;
 }
 
 struct sqs_error
@@ -138,8 +133,7 @@ input_read_form(struct sqs_input *in, const struct http_request *r)
     struct sqs_error error = input_find_action(in, action);
     if (error.fault != FAULT_NONE)
         return error;
-    if ((in->action == SQS_CREATE_QUEUE || in->action == SQS_LIST_QUEUES) &&
-        is_queue_path(r->path))
+    if ((in->action == SQS_CREATE_QUEUE || in->action == SQS_LIST_QUEUES) && is_queue_path(r->path))
         return sqs_refusef(FAULT_ACTION,
                            "The action %s cannot be sent to the URL of a queue. Send "
                            "it to the endpoint.",

@@ -11,9 +11,8 @@
 
 #include <string.h>
 
-#define TARGET "AmazonSQS."
-#define ESCAPE_SLACK_BYTES                                                             \
-    4 /* The extra space that json_unescape_loosely() reserves. */
+#define TARGET             "AmazonSQS."
+#define ESCAPE_SLACK_BYTES 4 /* The extra space that json_unescape_loosely() reserves. */
 
 struct json_input {
     struct sqs_input *in;
@@ -225,12 +224,10 @@ input_read_json(struct sqs_input *in, const struct http_request *r)
     struct json_input j = {.in = in};
     struct slice target = http_header(r, "x-amz-target");
     input_begin(in, r->body.size + ESCAPE_SLACK_BYTES);
-    if (target.size < sizeof(TARGET) ||
-        memcmp(target.data, TARGET, sizeof(TARGET) - 1) != 0)
+    if (target.size < sizeof(TARGET) || memcmp(target.data, TARGET, sizeof(TARGET) - 1) != 0)
         return sqs_refuse(FAULT_ACTION, NULL);
-    struct sqs_error error =
-        input_find_action(in, slice_of(target.data + sizeof(TARGET) - 1,
-                                       target.size - sizeof(TARGET) + 1));
+    struct sqs_error error = input_find_action(
+        in, slice_of(target.data + sizeof(TARGET) - 1, target.size - sizeof(TARGET) + 1));
     if (error.fault != FAULT_NONE)
         return error;
     json_walk_begin(&j.walk, r->body);

@@ -91,8 +91,7 @@ struct response_state {
     struct slice queue;
     bool is_fifo;
     struct sqs_output out;
-    size_t
-        result_begin; /* The offset in an XML response at which the action's result starts. */
+    size_t result_begin; /* The offset in an XML response at which the action's result starts. */
 };
 
 /* The result of a *_request() function. It has either an error or an API request. */
@@ -113,7 +112,8 @@ struct sqs_request_result sqs_request_refuse(enum sqs_fault fault, const char *t
 struct sqs_request_result sqs_request_unless(struct sqs_error error,
                                              struct api_request *api_request);
 
-/* Returns true if the text is not empty and consists of letters, digits, hyphens and underscores. */
+/* Returns true if the text is not empty and consists of letters, digits, hyphens and
+ * underscores. */
 bool sqs_is_word(struct slice text);
 /* Returns true if the text is 1 to 80 letters, digits, hyphens and underscores. */
 bool sqs_is_identifier(struct slice text);
@@ -148,9 +148,8 @@ void sqs_put_arn(const struct response_state *b, struct slice queue, struct byte
 struct sqs_error batch_check(const struct sqs_input *in);
 /* Saves an entry's id and state for the response. Must be called for every entry,
  * including rejected entries. */
-void batch_save_entry(struct request_state *a,
-                      struct saved_entry *saved,
-                      const struct sqs_entry *e);
+void
+batch_save_entry(struct request_state *a, struct saved_entry *saved, const struct sqs_entry *e);
 /* Completes the API request for a batch or single-message action, and takes ownership
  * of api_request. `count` is the number of entries that passed validation. An invalid
  * single-message action fails at once. A batch or an invalid receipt handle goes to the leader even
@@ -159,8 +158,7 @@ struct sqs_request_result
 batch_request(struct request_state *a, struct api_request *api_request, uint8_t count);
 
 /* Writes the response to a send, delete or visibility change, either single or batched. */
-struct sqs_error batch_respond(struct response_state *b,
-                               struct api_request *api_request);
+struct sqs_error batch_respond(struct response_state *b, struct api_request *api_request);
 
 /* --- queue.c --- */
 
@@ -192,16 +190,13 @@ struct sqs_request_result list_sources_request(struct request_state *a);
 struct sqs_error url_respond(struct response_state *b, struct api_request *api_request);
 
 /* Writes the response to GetQueueAttributes. */
-struct sqs_error get_queue_respond(struct response_state *b,
-                                   struct api_request *api_request);
+struct sqs_error get_queue_respond(struct response_state *b, struct api_request *api_request);
 
 /* Writes the response to ListQueues or ListDeadLetterSourceQueues. */
-struct sqs_error list_queues_respond(struct response_state *b,
-                                     struct api_request *api_request);
+struct sqs_error list_queues_respond(struct response_state *b, struct api_request *api_request);
 
 /* Returns the error, if any, of an action whose response has no fields. */
-struct sqs_error nothing_respond(struct response_state *b,
-                                 struct api_request *api_request);
+struct sqs_error nothing_respond(struct response_state *b, struct api_request *api_request);
 
 /* --- tags.c, policy.c --- */
 
@@ -215,15 +210,13 @@ struct sqs_request_result change_tags_request(struct request_state *a);
 struct sqs_request_result list_tags_request(struct request_state *a);
 
 /* Writes the response to ListQueueTags. */
-struct sqs_error list_tags_respond(struct response_state *b,
-                                   struct api_request *api_request);
+struct sqs_error list_tags_respond(struct response_state *b, struct api_request *api_request);
 
 /* Builds the API request for AddPermission or RemovePermission. */
 struct sqs_request_result permission_request(struct request_state *a);
 
 /* Returns the error, if any, of AddPermission or RemovePermission. */
-struct sqs_error permission_respond(struct response_state *b,
-                                    struct api_request *api_request);
+struct sqs_error permission_respond(struct response_state *b, struct api_request *api_request);
 
 /* --- send.c, receive.c --- */
 
@@ -242,8 +235,7 @@ struct sqs_request_result receive_request(struct request_state *a);
 struct sqs_request_result handles_request(struct request_state *a);
 
 /* Writes the response to ReceiveMessage. */
-struct sqs_error receive_respond(struct response_state *b,
-                                 struct api_request *api_request);
+struct sqs_error receive_respond(struct response_state *b, struct api_request *api_request);
 
 /* --- move.c --- */
 
@@ -257,7 +249,6 @@ struct sqs_request_result move_list_request(struct request_state *a);
 struct sqs_request_result move_cancel_request(struct request_state *a);
 
 /* Writes the response to any of the three move task actions. */
-struct sqs_error move_respond(struct response_state *b,
-                              struct api_request *api_request);
+struct sqs_error move_respond(struct response_state *b, struct api_request *api_request);
 
 #endif

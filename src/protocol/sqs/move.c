@@ -14,23 +14,18 @@ move_start_request(struct request_state *a)
 {
     const struct sqs_input *in = a->in;
     struct slice target = sqs_arn_queue(in->destination);
-    struct sqs_error error =
-        sqs_check_range("MaxNumberOfMessagesPerSecond", in->rate, 1, RATE_MAX);
+    struct sqs_error error = sqs_check_range("MaxNumberOfMessagesPerSecond", in->rate, 1, RATE_MAX);
     if (error.fault != FAULT_NONE)
         return (struct sqs_request_result){error, NULL};
-    if (target.size > API_NAME_BYTES ||
-        (in->destination.data != NULL && target.size == 0))
+    if (target.size > API_NAME_BYTES || (in->destination.data != NULL && target.size == 0))
         return sqs_request_refuse(FAULT_NO_RESOURCE, NO_DESTINATION);
-    if (target.size > 0 &&
-        (access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
+    if (target.size > 0 && (access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
         return sqs_request_refuse(FAULT_DENIED, NULL);
-    if (target.size > 0 &&
-        (sqs_is_fifo(target) != a->is_fifo || slice_equal(target, a->queue)))
+    if (target.size > 0 && (sqs_is_fifo(target) != a->is_fifo || slice_equal(target, a->queue)))
         return sqs_request_refuse(FAULT_PARAMETER,
                                   "DestinationArn must be a different queue of the "
                                   "same type (FIFO or standard) as the source.");
-    struct api_request *api_request =
-        api_request_new(API_MOVE_START, a->x->conn, a->queue, 0);
+    struct api_request *api_request = api_request_new(API_MOVE_START, a->x->conn, a->queue, 0);
     if (api_request == NULL)
         return sqs_request_ok(NULL);
     api_request->rate = in->rate.is_present ? (uint32_t)in->rate.value : 0;
@@ -47,8 +42,7 @@ move_list_request(struct request_state *a)
     struct sqs_error error = sqs_check_range("MaxResults", max, 1, API_TASKS);
     if (error.fault != FAULT_NONE)
         return (struct sqs_request_result){error, NULL};
-    struct api_request *api_request =
-        api_request_new(API_MOVE_LIST, a->x->conn, a->queue, 0);
+    struct api_request *api_request = api_request_new(API_MOVE_LIST, a->x->conn, a->queue, 0);
     if (api_request != NULL)
         api_request->count = max.is_present ? (uint32_t)max.value : 1;
     return sqs_request_ok(api_request);
@@ -57,8 +51,7 @@ move_list_request(struct request_state *a)
 struct sqs_request_result
 move_cancel_request(struct request_state *a)
 {
-    struct api_request *api_request =
-        api_request_new(API_MOVE_CANCEL, a->x->conn, a->queue, 0);
+    struct api_request *api_request = api_request_new(API_MOVE_CANCEL, a->x->conn, a->queue, 0);
     if (api_request != NULL)
         api_request->task = a->task.id;
     return sqs_request_ok(api_request);
@@ -153,8 +146,7 @@ move_respond(struct response_state *b, struct api_request *api_request)
     if (api_request->operation == API_MOVE_START) {
         put_handle(b, source, &api_request->tasks[0]);
     } else if (api_request->operation == API_MOVE_CANCEL) {
-        output_number(&b->out, "ApproximateNumberOfMessagesMoved",
-                      api_request->tasks[0].moved);
+        output_number(&b->out, "ApproximateNumberOfMessagesMoved", api_request->tasks[0].moved);
     } else {
         output_list_begin(&b->out, "Results");
         for (uint32_t i = 0; i < api_request->task_count; i++)

@@ -16,8 +16,7 @@ struct outgoing {
      * its body as that id. The broker accepts this generated id only if
      * ContentBasedDeduplication is enabled. */
     bool is_fifo;
-    const struct sqs_attribute
-        *attributes; /* block.count attributes, sorted by name. */
+    const struct sqs_attribute *attributes; /* block.count attributes, sorted by name. */
     /* The SQS fields to store with the message, such as its sender and deduplication
      * id. outgoing_fill() ignores block.body_md5 and block.attributes, and computes
      * them. */

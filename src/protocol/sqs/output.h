@@ -67,15 +67,13 @@ void output_map_begin(struct sqs_output *o, const char *name);
 void output_map_end(struct sqs_output *o);
 
 /* Writes a map entry with a string value. key must not need JSON escaping. */
-void
-output_pair(struct sqs_output *o, const char *item, const char *key, struct slice v);
+void output_pair(struct sqs_output *o, const char *item, const char *key, struct slice v);
 
 /* Writes an entry of a map of tags, escaping the key and the value as necessary. */
 void output_tag(struct sqs_output *o, struct slice key, struct slice value);
 
 /* Writes a map entry whose value is a number, formatted as a string. */
-void
-output_pair_number(struct sqs_output *o, const char *item, const char *key, uint64_t v);
+void output_pair_number(struct sqs_output *o, const char *item, const char *key, uint64_t v);
 
 /* Begins a map entry whose value is an object. */
 void output_named_begin(struct sqs_output *o, const char *item, struct slice key);

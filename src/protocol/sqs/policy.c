@@ -77,9 +77,7 @@ read_redrive_member(const struct json_item *item, struct redrive_policy *policy)
     int64_t count;
     if (is_text(item->key, "deadLetterTargetArn")) {
         policy->queue = queue_in_arn(item);
-        return policy->queue.size > 0
-                   ? NULL
-                   : "deadLetterTargetArn must be the ARN of a queue";
+        return policy->queue.size > 0 ? NULL : "deadLetterTargetArn must be the ARN of a queue";
     }
     if (!is_text(item->key, "maxReceiveCount"))
         return "Its only members are deadLetterTargetArn and maxReceiveCount";
@@ -102,8 +100,7 @@ redrive_policy_parse(struct slice text, struct redrive_policy *ret_policy)
         return refuse_syntax(FAULT_PARAMETER, REDRIVE_POLICY, REDRIVE_POLICY_BYTES);
     while (reason == NULL && json_walk_next(&walk, &item))
         reason = read_redrive_member(&item, ret_policy);
-    if (reason == NULL &&
-        (ret_policy->queue.size == 0 || ret_policy->max_receives == 0))
+    if (reason == NULL && (ret_policy->queue.size == 0 || ret_policy->max_receives == 0))
         reason = ret_policy->queue.size == 0 ? "deadLetterTargetArn is missing"
                                              : "maxReceiveCount is missing";
     if (reason == NULL)
@@ -133,9 +130,8 @@ read_allow_policy(struct json_walk *walk)
         }
     }
     if (is_text(permission, "byQueue"))
-        return sources > 0 && sources <= SOURCES_MAX
-                   ? NULL
-                   : "byQueue requires 1 to 10 sourceQueueArns";
+        return sources > 0 && sources <= SOURCES_MAX ? NULL
+                                                     : "byQueue requires 1 to 10 sourceQueueArns";
     if (!is_text(permission, "allowAll") && !is_text(permission, "denyAll"))
         return "redrivePermission must be allowAll, denyAll or byQueue";
     return sources == 0 ? NULL : "sourceQueueArns is allowed only with byQueue";
@@ -146,11 +142,9 @@ redrive_allow_policy_check(struct slice text)
 {
     struct json_walk walk;
     if (!enter_object(&walk, text, REDRIVE_POLICY_BYTES))
-        return refuse_syntax(FAULT_ATTRIBUTE_VALUE, METADATA_REDRIVE_ALLOW,
-                             REDRIVE_POLICY_BYTES);
+        return refuse_syntax(FAULT_ATTRIBUTE_VALUE, METADATA_REDRIVE_ALLOW, REDRIVE_POLICY_BYTES);
     const char *reason = read_allow_policy(&walk);
-    return reason == NULL ? sqs_no_error()
-                          : sqs_invalid_attribute(METADATA_REDRIVE_ALLOW, reason);
+    return reason == NULL ? sqs_no_error() : sqs_invalid_attribute(METADATA_REDRIVE_ALLOW, reason);
 }
 
 struct sqs_error
@@ -160,8 +154,7 @@ access_policy_check(struct slice text)
     struct json_item item;
     bool is_valid = true;
     if (!enter_object(&walk, text, ACCESS_POLICY_BYTES))
-        return refuse_syntax(FAULT_ATTRIBUTE_VALUE, METADATA_POLICY,
-                             ACCESS_POLICY_BYTES);
+        return refuse_syntax(FAULT_ATTRIBUTE_VALUE, METADATA_POLICY, ACCESS_POLICY_BYTES);
     while (is_valid && json_walk_next(&walk, &item)) {
         bool is_statement = is_text(item.key, "Statement");
         if (is_statement && item.type == JSON_ARRAY) {
@@ -175,9 +168,8 @@ access_policy_check(struct slice text)
             json_walk_skip(&walk);
     }
     return is_valid ? sqs_no_error()
-                    : sqs_invalid_attribute(
-                          METADATA_POLICY,
-                          "Statement must be an object or an array of objects");
+                    : sqs_invalid_attribute(METADATA_POLICY,
+                                            "Statement must be an object or an array of objects");
 }
 
 /* --- AddPermission and RemovePermission --- */
@@ -185,8 +177,7 @@ access_policy_check(struct slice text)
 static struct sqs_error
 refuse_value(const char *parameter, struct slice value, const char *reason)
 {
-    return sqs_refusef(FAULT_PARAMETER,
-                       "Value %.*s for parameter %s is invalid. Reason: %s.",
+    return sqs_refusef(FAULT_PARAMETER, "Value %.*s for parameter %s is invalid. Reason: %s.",
                        SQS_SHOWN(value), parameter, reason);
 }
 
@@ -206,8 +197,7 @@ static struct sqs_error
 check_accounts(const struct sqs_names *accounts)
 {
     if (accounts->count == 0 || accounts->has_more)
-        return sqs_refusef(FAULT_PARAMETER, "AWSAccountIds must list 1 to %d accounts.",
-                           SQS_NAMES);
+        return sqs_refusef(FAULT_PARAMETER, "AWSAccountIds must list 1 to %d accounts.", SQS_NAMES);
     for (unsigned i = 0; i < accounts->count; i++) {
         struct slice id = accounts->items[i];
         size_t digits = 0;
@@ -223,15 +213,10 @@ check_accounts(const struct sqs_names *accounts)
 static bool
 is_grantable(struct slice action)
 {
-    static const char *const names[] = {"*",
-                                        "ChangeMessageVisibility",
-                                        "DeleteMessage",
-                                        "GetQueueAttributes",
-                                        "GetQueueUrl",
-                                        "ListDeadLetterSourceQueues",
-                                        "PurgeQueue",
-                                        "ReceiveMessage",
-                                        "SendMessage"};
+    static const char *const names[] = {
+        "*",           "ChangeMessageVisibility",    "DeleteMessage", "GetQueueAttributes",
+        "GetQueueUrl", "ListDeadLetterSourceQueues", "PurgeQueue",    "ReceiveMessage",
+        "SendMessage"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         if (is_text(action, names[i]))
             return true;
@@ -244,8 +229,7 @@ check_actions(const struct sqs_names *actions)
     if (actions->count == 0)
         return sqs_missing("Actions");
     if (actions->count > ACTIONS_MAX)
-        return sqs_refusef(FAULT_OVER_LIMIT,
-                           "Actions has %u entries, but the maximum is %d.",
+        return sqs_refusef(FAULT_OVER_LIMIT, "Actions has %u entries, but the maximum is %d.",
                            actions->count, ACTIONS_MAX);
     for (unsigned i = 0; i < actions->count; i++)
         if (!is_grantable(actions->items[i]))
@@ -258,15 +242,12 @@ check_actions(const struct sqs_names *actions)
 /* Appends the names as JSON strings, each with the given prefix and suffix. Several names form an
  * array. The names must not need escaping. */
 static void
-put_names(struct bytes *out,
-          const char *prefix,
-          const struct sqs_names *names,
-          const char *suffix)
+put_names(struct bytes *out, const char *prefix, const struct sqs_names *names, const char *suffix)
 {
     bytes_put_text(out, names->count > 1 ? "[" : "");
     for (unsigned i = 0; i < names->count; i++)
-        bytes_printf(out, "%s\"%s%.*s%s\"", i > 0 ? "," : "", prefix,
-                     SQS_SHOWN(names->items[i]), suffix);
+        bytes_printf(out, "%s\"%s%.*s%s\"", i > 0 ? "," : "", prefix, SQS_SHOWN(names->items[i]),
+                     suffix);
     bytes_put_text(out, names->count > 1 ? "]" : "");
 }
 
@@ -291,8 +272,7 @@ put_statement(struct request_state *a, struct bytes *changes)
     put_arn(a, text);
     bytes_put_text(text, "/SQSDefaultPolicy\"}");
     metadata_put_change(changes, METADATA_DEFAULT, METADATA_ATTRIBUTE,
-                        slice_from_text(METADATA_POLICY),
-                        slice_of(text->data, text->size));
+                        slice_from_text(METADATA_POLICY), slice_of(text->data, text->size));
     bytes_clear(text);
     bytes_printf(text, "{\"Sid\":\"%.*s\",\"Effect\":\"Allow\",\"Principal\":{\"AWS\":",
                  SQS_SHOWN(in->label));
@@ -318,15 +298,14 @@ permission_request(struct request_state *a)
         error = check_accounts(&in->accounts);
     if (error.fault != FAULT_NONE)
         return (struct sqs_request_result){error, NULL};
-    struct api_request *api_request =
-        api_request_new(API_QUEUE_SET, a->x->conn, a->queue, 0);
+    struct api_request *api_request = api_request_new(API_QUEUE_SET, a->x->conn, a->queue, 0);
     if (api_request == NULL)
         return sqs_request_ok(NULL);
     if (is_addition)
         put_statement(a, &api_request->changes);
     else
-        metadata_put_change(&api_request->changes, METADATA_REMOVE_STATEMENT,
-                            METADATA_ATTRIBUTE, in->label, slice_of(NULL, 0));
+        metadata_put_change(&api_request->changes, METADATA_REMOVE_STATEMENT, METADATA_ATTRIBUTE,
+                            in->label, slice_of(NULL, 0));
     bytes_put_slice(&a->more, in->label);
     return sqs_request_ok(api_request);
 }
@@ -335,10 +314,8 @@ struct sqs_error
 permission_respond(struct response_state *b, struct api_request *api_request)
 {
     if (api_request->code == FAILURE_STATEMENT_EXISTS)
-        return refuse_value("Label", b->more,
-                            "The policy already has a statement with this label");
+        return refuse_value("Label", b->more, "The policy already has a statement with this label");
     if (api_request->code == FAILURE_NO_STATEMENT)
-        return refuse_value("Label", b->more,
-                            "The policy has no statement with this label");
+        return refuse_value("Label", b->more, "The policy has no statement with this label");
     return fault_of_code(api_request->code);
 }

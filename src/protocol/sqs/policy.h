@@ -11,15 +11,13 @@ struct redrive_policy {
     /* The name of the dead-letter queue, borrowed from the policy's text. */
     struct slice queue;
     uint32_t max_receives;
-    bool
-        is_count_quoted; /* True if maxReceiveCount is a JSON string instead of a number. */
+    bool is_count_quoted; /* True if maxReceiveCount is a JSON string instead of a number. */
 };
 
 /* Parses a RedrivePolicy such as {"deadLetterTargetArn":"...","maxReceiveCount":3}. Returns
  * FAULT_ATTRIBUTE_VALUE if the text is not a JSON object, and FAULT_PARAMETER if a member is
  * missing, unknown or invalid. */
-struct sqs_error redrive_policy_parse(struct slice text,
-                                      struct redrive_policy *ret_policy);
+struct sqs_error redrive_policy_parse(struct slice text, struct redrive_policy *ret_policy);
 
 /* Returns FAULT_ATTRIBUTE_VALUE unless the text is a valid RedriveAllowPolicy. */
 struct sqs_error redrive_allow_policy_check(struct slice text);

@@ -28,8 +28,7 @@ request_plain(const struct request_state *a, enum api_operation operation)
 static struct sqs_request_result
 request_with_attributes(struct request_state *a, enum api_operation operation)
 {
-    struct api_request *api_request =
-        api_request_new(operation, a->x->conn, a->queue, 0);
+    struct api_request *api_request = api_request_new(operation, a->x->conn, a->queue, 0);
     if (api_request == NULL)
         return sqs_request_ok(NULL);
     struct sqs_error error = queue_attributes_read(a, api_request);
@@ -93,8 +92,7 @@ request_names(struct request_state *a, enum api_operation operation)
 {
     const struct sqs_input *in = a->in;
     struct slice after = in->next;
-    struct sqs_error error =
-        sqs_check_range("MaxResults", in->max_results, 1, API_LIST_COUNT);
+    struct sqs_error error = sqs_check_range("MaxResults", in->max_results, 1, API_LIST_COUNT);
     if (error.fault != FAULT_NONE)
         return (struct sqs_request_result){error, NULL};
     if (in->prefix.size > API_NAME_BYTES)
@@ -102,15 +100,12 @@ request_names(struct request_state *a, enum api_operation operation)
                                   "QueueNamePrefix is longer than any queue name.");
     bool has_token = slice_begins_with(after, TOKEN_PREFIX);
     if (has_token)
-        after = slice_of(after.data + strlen(TOKEN_PREFIX),
-                         after.size - strlen(TOKEN_PREFIX));
+        after = slice_of(after.data + strlen(TOKEN_PREFIX), after.size - strlen(TOKEN_PREFIX));
     if (has_token != (after.size > 0) || after.size > API_NAME_BYTES)
         return sqs_request_refuse(FAULT_PARAMETER,
                                   "NextToken is not a token from an earlier response.");
-    struct api_request *api_request =
-        api_request_new(operation, a->x->conn, a->queue, 0);
-    struct access_key *viewer =
-        api_request == NULL ? NULL : access_key_viewer(a->signer.key);
+    struct api_request *api_request = api_request_new(operation, a->x->conn, a->queue, 0);
+    struct access_key *viewer = api_request == NULL ? NULL : access_key_viewer(a->signer.key);
     if (viewer == NULL) {
         rpc_free(api_request == NULL ? NULL : &api_request->rpc);
         return sqs_request_ok(NULL);
@@ -181,8 +176,7 @@ get_queue_respond(struct response_state *b, struct api_request *api_request)
 struct sqs_error
 list_queues_respond(struct response_state *b, struct api_request *api_request)
 {
-    struct reader r =
-        reader_of(slice_of(api_request->names.data, api_request->names.size));
+    struct reader r = reader_of(slice_of(api_request->names.data, api_request->names.size));
     struct slice name = {NULL, 0};
     struct sqs_error error = fault_of_code(api_request->code);
     bool lists_sources = api_request->operation == API_QUEUE_SOURCES;

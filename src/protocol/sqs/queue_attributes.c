@@ -88,9 +88,8 @@ static const struct attribute table[] = {
 
 #define COUNT (sizeof(table) / sizeof(table[0]))
 _Static_assert(COUNT <= 32, "each attribute needs a bit in a uint32_t");
-_Static_assert(
-    COUNT < SQS_QUEUE_ATTRIBUTES,
-    "a request whose attributes do not all fit in sqs_input is always invalid");
+_Static_assert(COUNT < SQS_QUEUE_ATTRIBUTES,
+               "a request whose attributes do not all fit in sqs_input is always invalid");
 
 static bool
 is_text(struct slice s, const char *text)
@@ -111,8 +110,7 @@ find(struct slice name)
 static struct sqs_error
 refuse_name(struct slice name)
 {
-    return sqs_refusef(FAULT_ATTRIBUTE_NAME, "Unknown Attribute %.*s.",
-                       SQS_SHOWN(name));
+    return sqs_refusef(FAULT_ATTRIBUTE_NAME, "Unknown Attribute %.*s.", SQS_SHOWN(name));
 }
 
 /* --- CreateQueue and SetQueueAttributes --- */
@@ -147,8 +145,8 @@ add_change(struct api_request *api_request,
            const char *name,
            struct slice value)
 {
-    metadata_put_change(&api_request->changes, change, METADATA_ATTRIBUTE,
-                        slice_from_text(name), value);
+    metadata_put_change(&api_request->changes, change, METADATA_ATTRIBUTE, slice_from_text(name),
+                        value);
 }
 
 /* Sets an attribute that the request does not contain, but that follows from its other
@@ -158,8 +156,7 @@ static void
 add_implied(struct api_request *api_request, const char *name, struct slice value)
 {
     if (api_request->operation == API_QUEUE_SET)
-        add_change(api_request, value.size > 0 ? METADATA_SET : METADATA_REMOVE, name,
-                   value);
+        add_change(api_request, value.size > 0 ? METADATA_SET : METADATA_REMOVE, name, value);
     else if (value.size > 0)
         add_change(api_request, METADATA_DEFAULT, name, value);
 }
@@ -167,40 +164,33 @@ add_implied(struct api_request *api_request, const char *name, struct slice valu
 /* Converts a RedrivePolicy to settings. Its text is stored too, so that clients such as Terraform
  * read back exactly what they wrote. */
 static struct sqs_error
-set_redrive_policy(struct request_state *a,
-                   struct slice text,
-                   struct api_request *api_request)
+set_redrive_policy(struct request_state *a, struct slice text, struct api_request *api_request)
 {
     struct redrive_policy policy = {.max_receives = 0};
-    struct sqs_error error =
-        text.size == 0 ? sqs_no_error() : redrive_policy_parse(text, &policy);
+    struct sqs_error error = text.size == 0 ? sqs_no_error() : redrive_policy_parse(text, &policy);
     if (error.fault != FAULT_NONE)
         return error;
     /* SQS lets an existing queue name itself as its dead-letter queue. The queue then
      * redelivers its messages without limit, as if it had no RedrivePolicy. */
-    bool is_own =
-        api_request->operation == API_QUEUE_SET && slice_equal(policy.queue, a->queue);
+    bool is_own = api_request->operation == API_QUEUE_SET && slice_equal(policy.queue, a->queue);
     struct slice target = is_own ? slice_of(NULL, 0) : policy.queue;
     if (target.size > 0 && sqs_is_fifo(target) != a->is_fifo)
         return sqs_refuse(FAULT_PARAMETER,
                           "The dead letter queue in RedrivePolicy must have the same "
                           "type (FIFO or standard) as its source queue.");
-    if (target.size > 0 &&
-        (access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
-        return sqs_refuse(FAULT_DENIED,
-                          "The access key needs the publish permission on the dead "
-                          "letter queue in RedrivePolicy.");
+    if (target.size > 0 && (access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
+        return sqs_refuse(FAULT_DENIED, "The access key needs the publish permission on the dead "
+                                        "letter queue in RedrivePolicy.");
     api_request->has_dead_letter_queue = true;
-    api_request->settings[api_request->setting_count++] = (struct api_setting){
-        .id = SETTING_EXHAUST_ON,
-        .is_default = true,
-        .value = target.size == 0 ? EXHAUST_ON_FAILURE : EXHAUST_ON_DELIVERY};
+    api_request->settings[api_request->setting_count++] =
+        (struct api_setting){.id = SETTING_EXHAUST_ON,
+                             .is_default = true,
+                             .value = target.size == 0 ? EXHAUST_ON_FAILURE : EXHAUST_ON_DELIVERY};
     api_request->target_size = (uint8_t)target.size;
     if (target.size > 0)
         memcpy(api_request->target, target.data, target.size);
     add_setting(api_request, SETTING_MAX_DELIVERIES, is_own ? 0 : policy.max_receives);
-    add_implied(api_request, REDRIVE_POLICY,
-                policy.queue.size == 0 ? policy.queue : text);
+    add_implied(api_request, REDRIVE_POLICY, policy.queue.size == 0 ? policy.queue : text);
     return sqs_no_error();
 }
 
@@ -228,9 +218,7 @@ parse_value(const struct attribute *to, struct slice text, int64_t *ret_value)
 }
 
 static struct sqs_error
-set_scalar(const struct attribute *to,
-           struct slice text,
-           struct api_request *api_request)
+set_scalar(const struct attribute *to, struct slice text, struct api_request *api_request)
 {
     int64_t value;
     struct sqs_error error = parse_value(to, text, &value);
@@ -240,8 +228,7 @@ set_scalar(const struct attribute *to,
     if (to->setting == SETTING_KEY_MODE)
         return value == 1
                    ? error
-                   : sqs_invalid_attribute(
-                         FIFO, "A queue cannot change between FIFO and standard");
+                   : sqs_invalid_attribute(FIFO, "A queue cannot change between FIFO and standard");
     if (to->setting != STORED) {
         add_setting(api_request, to->setting, (uint64_t)value);
         return error;
@@ -250,15 +237,13 @@ set_scalar(const struct attribute *to,
         text = slice_from_text(to->words[value]);
     while (text.data[0] == '0' || text.data[0] == '+') /* The number is above 0. */
         text = slice_of(text.data + 1, text.size - 1);
-    add_change(api_request, is_text(text, to->usual) ? METADATA_RESET : METADATA_SET,
-               to->name, text);
+    add_change(api_request, is_text(text, to->usual) ? METADATA_RESET : METADATA_SET, to->name,
+               text);
     return error;
 }
 
 static struct sqs_error
-set_one(struct request_state *a,
-        const struct sqs_attribute *given,
-        struct api_request *api_request)
+set_one(struct request_state *a, const struct sqs_attribute *given, struct api_request *api_request)
 {
     size_t i = find(given->name);
     if (i == COUNT || table[i].shape == SHAPE_REPORTED)
@@ -267,12 +252,12 @@ set_one(struct request_state *a,
     if (to->is_fifo_only && !a->is_fifo)
         return to->shape == SHAPE_BOOL
                    ? refuse_name(given->name)
-                   : sqs_refusef(FAULT_ATTRIBUTE_NAME,
-                                 "Only a FIFO queue has the attribute %s.", to->name);
+                   : sqs_refusef(FAULT_ATTRIBUTE_NAME, "Only a FIFO queue has the attribute %s.",
+                                 to->name);
     /* Rejecting duplicates also prevents an overflow of the settings array. */
     if (find_given(a->in, to->name) != given)
-        return sqs_refusef(FAULT_ATTRIBUTE_NAME,
-                           "The attribute %s is specified more than once.", to->name);
+        return sqs_refusef(FAULT_ATTRIBUTE_NAME, "The attribute %s is specified more than once.",
+                           to->name);
     if (to->shape == SHAPE_REDRIVE_POLICY)
         return set_redrive_policy(a, given->text, api_request);
     if (to->shape != SHAPE_TEXT)
@@ -280,8 +265,7 @@ set_one(struct request_state *a,
     bool is_removal = given->text.size == 0;
     struct sqs_error error = is_removal ? sqs_no_error() : to->check_cb(given->text);
     if (error.fault == FAULT_NONE)
-        add_change(api_request, is_removal ? METADATA_REMOVE : METADATA_SET, to->name,
-                   given->text);
+        add_change(api_request, is_removal ? METADATA_REMOVE : METADATA_SET, to->name, given->text);
     return error;
 }
 
@@ -311,17 +295,15 @@ queue_attributes_read(struct request_state *a, struct api_request *api_request)
     const struct sqs_input *in = a->in;
     bool is_new = api_request->operation == API_QUEUE_CREATE;
     if (is_new && is_given_as_true(in, FIFO) != a->is_fifo)
-        return sqs_refuse(
-            FAULT_PARAMETER,
-            "FifoQueue must be true if and only if the QueueName ends in .fifo.");
+        return sqs_refuse(FAULT_PARAMETER,
+                          "FifoQueue must be true if and only if the QueueName ends in .fifo.");
     for (unsigned i = 0; i < in->attribute_count; i++) {
         struct sqs_error error = set_one(a, &in->attributes[i], api_request);
         if (error.fault != FAULT_NONE)
             return error;
     }
     if (is_new) {
-        add_setting(api_request, SETTING_KEY_MODE,
-                    a->is_fifo ? KEY_MODE_ORDERED : KEY_MODE_FAIR);
+        add_setting(api_request, SETTING_KEY_MODE, a->is_fifo ? KEY_MODE_ORDERED : KEY_MODE_FAIR);
         api_request->settings[api_request->setting_count - 1].is_default = !a->is_fifo;
     }
     if (is_new && find_given(in, "MessageRetentionPeriod") == NULL) {
@@ -335,18 +317,15 @@ struct sqs_error
 queue_attributes_conflict(const struct api_request *reply)
 {
     struct reader r = reader_of(metadata_slice(reply->metadata));
-    struct metadata_entry entry = {
-        METADATA_ATTRIBUTE, slice_from_text(REDRIVE_POLICY), {NULL, 0}};
+    struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(REDRIVE_POLICY), {NULL, 0}};
     /* Find the name of the attribute that differs from the existing queue. If `table`
      * has no row for the differing setting, that setting is dead-letter-queue, and
      * `entry` keeps its initial name, RedrivePolicy. */
     if (!metadata_next(&r, &entry))
         for (size_t i = 0; i < COUNT; i++)
-            if (table[i].shape != SHAPE_REPORTED &&
-                table[i].setting == reply->differing_setting)
+            if (table[i].shape != SHAPE_REPORTED && table[i].setting == reply->differing_setting)
                 entry.name = slice_from_text(table[i].name);
-    return sqs_refusef(FAULT_QUEUE_EXISTS,
-                       "A queue already exists with the same name and %s %.*s",
+    return sqs_refusef(FAULT_QUEUE_EXISTS, "A queue already exists with the same name and %s %.*s",
                        entry.kind == METADATA_TAG ? "different tags, such as"
                                                   : "a different value for attribute",
                        SQS_SHOWN(entry.name));
@@ -359,8 +338,7 @@ queue_attributes_want(const struct sqs_names *names, uint32_t *ret_bits)
 {
     uint32_t bits = 0;
     if (names->has_more)
-        return sqs_refusef(FAULT_PARAMETER, "AttributeNames has more than %d entries.",
-                           SQS_NAMES);
+        return sqs_refusef(FAULT_PARAMETER, "AttributeNames has more than %d entries.", SQS_NAMES);
     for (unsigned i = 0; i < names->count; i++) {
         size_t at = find(names->items[i]);
         if (is_text(names->items[i], "All"))
@@ -393,18 +371,14 @@ put_number(struct response_state *b, const char *name, uint64_t value)
 /* Writes the RedrivePolicy that the queue's settings define. The stored text is used only while
  * it agrees with them, because an operator can change the settings directly. */
 static void
-put_redrive_policy(struct response_state *b,
-                   const struct api_queue *info,
-                   struct slice stored)
+put_redrive_policy(struct response_state *b, const struct api_queue *info, struct slice stored)
 {
     struct bytes *text = &b->thread_context->scratch;
     struct slice target = slice_from_text(info->dead_letter_queue);
     uint64_t max_receives = info->settings[SETTING_MAX_DELIVERIES];
     struct redrive_policy policy;
-    bool has_text =
-        stored.size > 0 && redrive_policy_parse(stored, &policy).fault == FAULT_NONE;
-    if (has_text && target.size == 0 && max_receives == 0 &&
-        slice_equal(policy.queue, b->queue)) {
+    bool has_text = stored.size > 0 && redrive_policy_parse(stored, &policy).fault == FAULT_NONE;
+    if (has_text && target.size == 0 && max_receives == 0 && slice_equal(policy.queue, b->queue)) {
         target = policy.queue;
         max_receives = policy.max_receives;
     }
@@ -465,8 +439,7 @@ put_stored(struct response_state *b, const struct attribute *a, struct slice met
 static void
 put_setting(struct response_state *b, const struct attribute *a, uint64_t value)
 {
-    bool is_set =
-        a->setting == SETTING_KEY_MODE ? value == KEY_MODE_ORDERED : value != 0;
+    bool is_set = a->setting == SETTING_KEY_MODE ? value == KEY_MODE_ORDERED : value != 0;
     if (a->shape == SHAPE_NUMBER)
         put_number(b, a->name, value);
     else

@@ -81,8 +81,7 @@ save_wanted_names(struct request_state *a)
         a->wanted |= bits_of(in->names.items[i]);
     for (unsigned i = 0; i < in->message_names.count; i++) {
         struct slice name = in->message_names.items[i];
-        if (slice_equal(name, slice_from_text("All")) ||
-            slice_equal(name, slice_from_text("*")) ||
+        if (slice_equal(name, slice_from_text("All")) || slice_equal(name, slice_from_text("*")) ||
             slice_equal(name, slice_from_text(".*"))) {
             a->wanted |= WANT_EVERY_MESSAGE_ATTRIBUTE;
         } else if (name.size > 0 && name.size <= PATTERN_BYTES) {
@@ -101,8 +100,8 @@ check_receive(const struct request_state *a)
     if (error.fault == FAULT_NONE)
         error = sqs_check_range("WaitTimeSeconds", in->wait, 0, WAIT_MAX);
     if (error.fault == FAULT_NONE)
-        error = sqs_check_range("VisibilityTimeout", in->entries[0]->visibility, 0,
-                                LIMIT_LEASE_SECS);
+        error =
+            sqs_check_range("VisibilityTimeout", in->entries[0]->visibility, 0, LIMIT_LEASE_SECS);
     if (error.fault == FAULT_NONE && a->is_fifo)
         error = sqs_check_id("ReceiveRequestAttemptId", in->attempt);
     if (error.fault == FAULT_NONE && (in->names.has_more || in->message_names.has_more))
@@ -136,8 +135,7 @@ receive_request(struct request_state *a)
     if (error.fault != FAULT_NONE)
         return (struct sqs_request_result){error, NULL};
     uint8_t count = in->max_messages.is_present ? (uint8_t)in->max_messages.value : 1;
-    struct api_request *api_request =
-        api_request_new(API_RECEIVE, a->x->conn, a->queue, count);
+    struct api_request *api_request = api_request_new(API_RECEIVE, a->x->conn, a->queue, count);
     if (api_request == NULL)
         return sqs_request_ok(NULL);
     save_wanted_names(a);
@@ -218,8 +216,7 @@ static void
 put_topic_attributes(struct response_state *b, const struct api_message *m)
 {
     struct system_attribute attributes[SYSTEM_ATTRIBUTE_COUNT];
-    size_t count =
-        system_attributes_of(m->body, &m->fields, &m->dead_letter, attributes);
+    size_t count = system_attributes_of(m->body, &m->fields, &m->dead_letter, attributes);
     for (const struct system_attribute *f = attributes; f < attributes + count; f++) {
         const char *name = system_attribute_info(f->id)->sqs;
         if (name == NULL || (b->saved.wanted & (uint32_t)WANT_TOPIC_BASE << f->id) == 0)
@@ -262,15 +259,13 @@ put_system(struct response_state *b,
     output_map_begin(o, "Attributes");
     if ((wanted & WANT_SENDER) != 0)
         put_pair(b, "SenderId",
-                 stored->sender.size > 0 ? stored->sender
-                                         : slice_from_text(SQS_ACCOUNT));
+                 stored->sender.size > 0 ? stored->sender : slice_from_text(SQS_ACCOUNT));
     if ((wanted & WANT_SENT) != 0)
         output_pair_number(o, "Attribute", "SentTimestamp", m->fields.received_ms);
     if ((wanted & WANT_COUNT) != 0)
         output_pair_number(o, "Attribute", "ApproximateReceiveCount", m->deliveries);
     if ((wanted & WANT_FIRST) != 0)
-        output_pair_number(o, "Attribute", "ApproximateFirstReceiveTimestamp",
-                           m->first_ms);
+        output_pair_number(o, "Attribute", "ApproximateFirstReceiveTimestamp", m->first_ms);
     /* When SNS delivers from a FIFO topic to a standard queue, it omits the message
      * group id and the deduplication id. */
     if (m->fields.form != FORM_NATIVE && !b->is_fifo && stored->dedup.size > 0)
@@ -288,9 +283,8 @@ put_system(struct response_state *b,
     if ((wanted & WANT_ORIGIN) != 0 && m->source_queue[0] != '\0') {
         bytes_clear(&b->thread_context->scratch);
         sqs_put_arn(b, slice_from_text(m->source_queue), &b->thread_context->scratch);
-        put_pair(
-            b, "DeadLetterQueueSourceArn",
-            slice_of(b->thread_context->scratch.data, b->thread_context->scratch.size));
+        put_pair(b, "DeadLetterQueueSourceArn",
+                 slice_of(b->thread_context->scratch.data, b->thread_context->scratch.size));
     }
     if ((wanted & WANT_ENCODING) != 0 && is_base64)
         put_pair(b, "BodyEncoding", slice_from_text("base64"));
@@ -309,8 +303,7 @@ static struct body
 body_of(struct response_state *b, const struct content *content)
 {
     struct body body = {content->body, content->type == BODY_BINARY};
-    struct bytes *plain = &b->thread_context->scratch,
-                 *encoded = &b->thread_context->text;
+    struct bytes *plain = &b->thread_context->scratch, *encoded = &b->thread_context->text;
     struct slice text = body.wire;
     if (!b->out.is_xml || body.is_base64)
         return body;
@@ -329,9 +322,7 @@ body_of(struct response_state *b, const struct content *content)
 /* Writes the MD5 of the unescaped body. Uses the stored MD5 if the message was
  * published with SQS. */
 static void
-put_body_md5(struct response_state *b,
-             const struct sqs_block *stored,
-             const struct body *body)
+put_body_md5(struct response_state *b, const struct sqs_block *stored, const struct body *body)
 {
     uint8_t md5[MD5_BYTES];
     struct bytes *plain = &b->thread_context->scratch;
@@ -346,17 +337,15 @@ put_body_md5(struct response_state *b,
 }
 
 static struct sqs_block
-stored_of(struct response_state *b,
-          const struct api_message *m,
-          struct content *content)
+stored_of(struct response_state *b, const struct api_message *m, struct content *content)
 {
     struct bytes *converted = &b->thread_context->converted;
     struct sqs_block stored;
     if (sqs_block_read(content->own, &stored) == ST_OK)
         return stored;
     if (content->is_notification && m->fields.attributes_kind == ATTRIBUTES_SQS &&
-        sqs_block_read(slice_of(slice_end(content->key), m->fields.attributes_size),
-                       &stored) == ST_OK)
+        sqs_block_read(slice_of(slice_end(content->key), m->fields.attributes_size), &stored) ==
+            ST_OK)
         /* The body is an SNS notification. The stored MD5 and attributes describe the
          * original message inside it, so do not return them. */
         return (struct sqs_block){
@@ -422,11 +411,9 @@ check_handle(const struct request_state *a,
         return sqs_missing("VisibilityTimeout");
     struct sqs_error error =
         sqs_check_range("VisibilityTimeout", e->visibility, 0, LIMIT_LEASE_SECS);
-    if (error.fault != FAULT_NONE ||
-        handle_parse(e->handle, a->queue, ret_handle) == ST_OK)
+    if (error.fault != FAULT_NONE || handle_parse(e->handle, a->queue, ret_handle) == ST_OK)
         return error;
-    return sqs_refusef(FAULT_HANDLE,
-                       "The ReceiptHandle '%.*s' is not valid for this queue.",
+    return sqs_refusef(FAULT_HANDLE, "The ReceiptHandle '%.*s' is not valid for this queue.",
                        SQS_SHOWN(e->handle));
 }
 
@@ -439,8 +426,8 @@ handles_request(struct request_state *a)
     struct sqs_error error = batch_check(in);
     if (error.fault != FAULT_NONE)
         return (struct sqs_request_result){error, NULL};
-    struct api_request *api_request = api_request_new(
-        is_change ? API_EXTEND : API_DELETE, a->x->conn, a->queue, in->entry_count);
+    struct api_request *api_request =
+        api_request_new(is_change ? API_EXTEND : API_DELETE, a->x->conn, a->queue, in->entry_count);
     if (api_request == NULL)
         return sqs_request_ok(NULL);
     uint8_t count = 0;
@@ -452,8 +439,7 @@ handles_request(struct request_state *a)
         struct saved_entry saved = {
             .error = check_handle(a, e, is_change, &api_request->handles[count])};
         if (saved.error.fault == FAULT_NONE) {
-            api_request->handle_secs[count] =
-                is_change ? (uint32_t)e->visibility.value : 0;
+            api_request->handle_secs[count] = is_change ? (uint32_t)e->visibility.value : 0;
             count++;
         }
         batch_save_entry(a, &saved, e);

@@ -26,12 +26,10 @@ static struct sqs_error
 check_ids(const struct request_state *a, const struct sqs_entry *e)
 {
     if (a->is_fifo && e->group.data == NULL)
-        return sqs_refuse(sqs_action_is_batch(a->in->action) ? FAULT_PARAMETER
-                                                             : FAULT_MISSING,
+        return sqs_refuse(sqs_action_is_batch(a->in->action) ? FAULT_PARAMETER : FAULT_MISSING,
                           "A message for a FIFO queue must have a MessageGroupId.");
     struct sqs_error error = sqs_check_id("MessageGroupId", e->group);
-    return error.fault != FAULT_NONE ? error
-                                     : sqs_check_id("MessageDeduplicationId", e->dedup);
+    return error.fault != FAULT_NONE ? error : sqs_check_id("MessageDeduplicationId", e->dedup);
 }
 
 /* Validates MessageSystemAttributes. Only AWSTraceHeader may be sent. */
@@ -41,22 +39,19 @@ check_system(struct sqs_attributes *system)
     struct sqs_error error = attributes_check(system);
     if (error.fault != FAULT_NONE)
         return error;
-    bool is_known =
-        system->count == 0 ||
-        (system->count == 1 && system->items[0].text.size <= SQS_TRACE_BYTES &&
-         slice_equal(system->items[0].name, slice_from_text(TRACE)) &&
-         slice_equal(system->items[0].type, slice_from_text("String")));
+    bool is_known = system->count == 0 ||
+                    (system->count == 1 && system->items[0].text.size <= SQS_TRACE_BYTES &&
+                     slice_equal(system->items[0].name, slice_from_text(TRACE)) &&
+                     slice_equal(system->items[0].type, slice_from_text("String")));
     return is_known ? sqs_no_error()
-                    : sqs_refuse(FAULT_PARAMETER,
-                                 "The only supported message system attribute is "
-                                 "AWSTraceHeader, which must be a String.");
+                    : sqs_refuse(FAULT_PARAMETER, "The only supported message system attribute is "
+                                                  "AWSTraceHeader, which must be a String.");
 }
 
 static size_t
 counted_size(const struct sqs_entry *e)
 {
-    return e->body.size +
-           attributes_counted_size(e->attributes.items, e->attributes.count);
+    return e->body.size + attributes_counted_size(e->attributes.items, e->attributes.count);
 }
 
 static struct sqs_error
@@ -114,16 +109,14 @@ fill_send(struct request_state *a,
 {
     struct sqs_thread_context *thread_context = a->thread_context;
     struct bytes *scratch = &thread_context->scratch;
-    const struct outgoing_tools tools = {&thread_context->hasher, scratch,
-                                         &thread_context->block};
+    const struct outgoing_tools tools = {&thread_context->hasher, scratch, &thread_context->block};
     const struct sqs_attributes *attributes = &e->attributes;
     saved->has_attributes = attributes->count > 0;
     saved->has_system = e->system.count > 0;
     if (saved->has_system) {
         bytes_clear(scratch);
         attributes_put(e->system.items, e->system.count, scratch);
-        hash_md5(tools.hasher, slice_of(scratch->data, scratch->size),
-                 saved->system_md5);
+        hash_md5(tools.hasher, slice_of(scratch->data, scratch->size), saved->system_md5);
     }
     const struct outgoing m = {
         .body = e->body,
@@ -170,11 +163,9 @@ send_request(struct request_state *a)
         struct sqs_entry *e = a->in->entries[i];
         struct saved_entry saved = {.error = check_entry(a, e)};
         bool is_valid = saved.error.fault == FAULT_NONE;
-        if (is_valid ? !fill_send(a, e, &saved, &api_request->send[count++])
-                     : is_atomic) {
+        if (is_valid ? !fill_send(a, e, &saved, &api_request->send[count++]) : is_atomic) {
             rpc_free(&api_request->rpc);
-            return is_valid ? sqs_request_ok(NULL)
-                            : (struct sqs_request_result){saved.error, NULL};
+            return is_valid ? sqs_request_ok(NULL) : (struct sqs_request_result){saved.error, NULL};
         }
         batch_save_entry(a, &saved, e);
     }

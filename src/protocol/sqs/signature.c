@@ -62,8 +62,7 @@ after(struct slice s, size_t size)
 static struct slice
 next_part(struct slice *rest, uint8_t separator)
 {
-    const uint8_t *end =
-        rest->size == 0 ? NULL : memchr(rest->data, separator, rest->size);
+    const uint8_t *end = rest->size == 0 ? NULL : memchr(rest->data, separator, rest->size);
     struct slice part = *rest;
     if (end == NULL) {
         *rest = slice_of(slice_end(*rest), 0);
@@ -112,8 +111,7 @@ read_query(struct slice query, struct bytes *text, struct claim *claim)
     while (http_next_item(&query, &name, &value)) {
         for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
             size_t before = text->size;
-            if (!is_text(name, parts[i].name) ||
-                http_decode(value, true, text) != ST_OK)
+            if (!is_text(name, parts[i].name) || http_decode(value, true, text) != ST_OK)
                 continue;
             struct slice *to = (struct slice *)(void *)((char *)claim + parts[i].at);
             *to = slice_of(text->data + before, text->size - before);
@@ -144,9 +142,8 @@ read_claim(struct signature_checker *c,
     for (int i = 0; i < SCOPE_PARTS; i++)
         claim->scope[i] = next_part(&credential, '/');
     const struct slice *scope = claim->scope;
-    if (claim->signature.size != (size_t)2 * SHA256_BYTES ||
-        claim->signed_headers.size == 0 || credential.size > 0 ||
-        scope[1].size != SIGNATURE_DAY_BYTES || scope[2].size == 0 ||
+    if (claim->signature.size != (size_t)2 * SHA256_BYTES || claim->signed_headers.size == 0 ||
+        credential.size > 0 || scope[1].size != SIGNATURE_DAY_BYTES || scope[2].size == 0 ||
         scope[2].size > SIGNATURE_REGION_BYTES || !is_text(scope[3], service) ||
         !is_text(scope[4], TERMINATOR))
         return sqs_refuse(FAULT_INCOMPLETE, NULL);
@@ -256,8 +253,7 @@ is_signed_with(struct signature_checker *c,
         derive(c, claim, secret, key);
     hash_hmac(c->hasher, slice_of(key, sizeof(key)), to_sign, digest);
     hash_write_hex(slice_of(digest, sizeof(digest)), expected);
-    bool is_valid =
-        CRYPTO_memcmp(expected, claim->signature.data, sizeof(expected)) == 0;
+    bool is_valid = CRYPTO_memcmp(expected, claim->signature.data, sizeof(expected)) == 0;
     if (is_valid && !is_found) {
         memcpy(slot->key, key, sizeof(key));
         copy_field(slot->id, &slot->id_size, claim->scope[0]);
@@ -318,8 +314,7 @@ check_claim(struct signature_checker *c,
         if (secret.size == 0 || (i == 1 && x->now_ms >= key->until_ms) ||
             !is_signed_with(c, claim, secret, to_sign))
             continue;
-        *ret_signer =
-            (struct signer){key, claim->scope[2], access_credential(key, (unsigned)i)};
+        *ret_signer = (struct signer){key, claim->scope[2], access_credential(key, (unsigned)i)};
         return sqs_no_error();
     }
     return sqs_refuse(FAULT_SIGNATURE, NULL);

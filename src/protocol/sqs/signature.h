@@ -1,10 +1,10 @@
 /* Authenticates requests with AWS Signature Version 4, in either the Authorization
  * header or the query string.
  *
- * A client signs with a key that is derived from its secret, the date, a region of
- * its choice and the name of the AWS service. Deriving the key costs four times as much as verifying a signature, so
- * derived keys are cached. The cache is bounded and stores a key only after a valid
- * signature. Each entry includes the secret, because secrets can be rotated. */
+ * A client signs with a key that is derived from its secret, the date, a region of its choice and
+ * the name of the AWS service. Deriving the key costs four times as much as verifying a signature,
+ * so derived keys are cached. The cache is bounded and stores a key only after a valid signature.
+ * Each entry includes the secret, because secrets can be rotated. */
 #ifndef HF_PROTOCOL_SQS_SIGNATURE_H
 #define HF_PROTOCOL_SQS_SIGNATURE_H
 
@@ -34,9 +34,9 @@ struct derived_key {
 struct signature_checker {
     /* The hasher that was passed to signature_checker_init(). The caller owns it. */
     struct hasher *hasher;
-    struct bytes canonical; /* The canonical request, followed by the string to sign. */
-    struct bytes text;      /* The decoded query parameters. */
-    uint64_t derived_count; /* The number of key derivations so far. */
+    struct bytes canonical;   /* The canonical request, followed by the string to sign. */
+    struct bytes text;        /* The decoded query parameters. */
+    uint64_t derived_count;   /* The number of key derivations so far. */
     struct derived_key *keys; /* The cache, with SIGNATURE_KEYS slots. */
 };
 

@@ -17,7 +17,7 @@
 
 #define NAMESPACE "http://queue.amazonaws.com/doc/2012-11-05/"
 #define JSON_TYPE "application/x-amz-json-1.0"
-#define PERMISSIONS_ANY                                                                \
+#define PERMISSIONS_ANY                                                                            \
     (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
 /* A larger scratch buffer is freed after the exchange. */
 #define STORED_BYTES  (256u << 10)
@@ -36,56 +36,42 @@ enum queue_parameter {
 
 static const struct {
     struct sqs_request_result (*request)(struct request_state *a);
-    struct sqs_error (*respond)(struct response_state *b,
-                                struct api_request *api_request);
+    struct sqs_error (*respond)(struct response_state *b, struct api_request *api_request);
     enum queue_parameter parameter;
     uint8_t permissions; /* Any one of these permissions is sufficient. */
     bool omits_result;   /* True if the XML response has no ...Result element. */
 } actions[SQS_ACTION_COUNT] = {
-    [SQS_CREATE_QUEUE] = {create_queue_request, url_respond, IN_NAME, ACCESS_ADMIN,
-                          false},
-    [SQS_GET_QUEUE_URL] = {get_url_request, url_respond, IN_NAME, PERMISSIONS_ANY,
-                           false},
-    [SQS_DELETE_QUEUE] = {delete_queue_request, nothing_respond, IN_URL, ACCESS_ADMIN,
-                          true},
-    [SQS_LIST_QUEUES] = {list_queues_request, list_queues_respond, IN_NOTHING, 0,
-                         false},
-    [SQS_GET_QUEUE_ATTRIBUTES] = {get_queue_request, get_queue_respond, IN_URL,
-                                  PERMISSIONS_ANY, false},
+    [SQS_CREATE_QUEUE] = {create_queue_request, url_respond, IN_NAME, ACCESS_ADMIN, false},
+    [SQS_GET_QUEUE_URL] = {get_url_request, url_respond, IN_NAME, PERMISSIONS_ANY, false},
+    [SQS_DELETE_QUEUE] = {delete_queue_request, nothing_respond, IN_URL, ACCESS_ADMIN, true},
+    [SQS_LIST_QUEUES] = {list_queues_request, list_queues_respond, IN_NOTHING, 0, false},
+    [SQS_GET_QUEUE_ATTRIBUTES] = {get_queue_request, get_queue_respond, IN_URL, PERMISSIONS_ANY,
+                                  false},
     [SQS_SET_QUEUE_ATTRIBUTES] = {set_queue_request, nothing_respond, IN_URL,
                                   ACCESS_MANAGE | ACCESS_ADMIN, true},
     [SQS_PURGE_QUEUE] = {purge_request, nothing_respond, IN_URL, ACCESS_MANAGE, true},
-    [SQS_LIST_DEAD_LETTER_SOURCE_QUEUES] = {list_sources_request, list_queues_respond,
-                                            IN_URL, PERMISSIONS_ANY, false},
-    [SQS_TAG_QUEUE] = {change_tags_request, nothing_respond, IN_URL, ACCESS_TO_SET,
-                       true},
-    [SQS_UNTAG_QUEUE] = {change_tags_request, nothing_respond, IN_URL, ACCESS_TO_SET,
-                         true},
-    [SQS_LIST_QUEUE_TAGS] = {list_tags_request, list_tags_respond, IN_URL,
-                             PERMISSIONS_ANY, false},
-    [SQS_ADD_PERMISSION] = {permission_request, permission_respond, IN_URL,
-                            ACCESS_TO_SET, true},
-    [SQS_REMOVE_PERMISSION] = {permission_request, permission_respond, IN_URL,
-                               ACCESS_TO_SET, true},
+    [SQS_LIST_DEAD_LETTER_SOURCE_QUEUES] = {list_sources_request, list_queues_respond, IN_URL,
+                                            PERMISSIONS_ANY, false},
+    [SQS_TAG_QUEUE] = {change_tags_request, nothing_respond, IN_URL, ACCESS_TO_SET, true},
+    [SQS_UNTAG_QUEUE] = {change_tags_request, nothing_respond, IN_URL, ACCESS_TO_SET, true},
+    [SQS_LIST_QUEUE_TAGS] = {list_tags_request, list_tags_respond, IN_URL, PERMISSIONS_ANY, false},
+    [SQS_ADD_PERMISSION] = {permission_request, permission_respond, IN_URL, ACCESS_TO_SET, true},
+    [SQS_REMOVE_PERMISSION] = {permission_request, permission_respond, IN_URL, ACCESS_TO_SET, true},
     [SQS_SEND_MESSAGE] = {send_request, batch_respond, IN_URL, ACCESS_PUBLISH, false},
-    [SQS_SEND_MESSAGE_BATCH] = {send_request, batch_respond, IN_URL, ACCESS_PUBLISH,
-                                false},
-    [SQS_RECEIVE_MESSAGE] = {receive_request, receive_respond, IN_URL, ACCESS_CONSUME,
-                             false},
-    [SQS_DELETE_MESSAGE] = {handles_request, batch_respond, IN_URL, ACCESS_CONSUME,
-                            true},
-    [SQS_DELETE_MESSAGE_BATCH] = {handles_request, batch_respond, IN_URL,
-                                  ACCESS_CONSUME, false},
-    [SQS_CHANGE_MESSAGE_VISIBILITY] = {handles_request, batch_respond, IN_URL,
-                                       ACCESS_CONSUME, true},
-    [SQS_CHANGE_MESSAGE_VISIBILITY_BATCH] = {handles_request, batch_respond, IN_URL,
-                                             ACCESS_CONSUME, false},
-    [SQS_START_MESSAGE_MOVE_TASK] = {move_start_request, move_respond, IN_SOURCE,
-                                     ACCESS_MANAGE, false},
-    [SQS_LIST_MESSAGE_MOVE_TASKS] = {move_list_request, move_respond, IN_SOURCE,
-                                     PERMISSIONS_ANY, false},
-    [SQS_CANCEL_MESSAGE_MOVE_TASK] = {move_cancel_request, move_respond, IN_TASK,
-                                      ACCESS_MANAGE, false},
+    [SQS_SEND_MESSAGE_BATCH] = {send_request, batch_respond, IN_URL, ACCESS_PUBLISH, false},
+    [SQS_RECEIVE_MESSAGE] = {receive_request, receive_respond, IN_URL, ACCESS_CONSUME, false},
+    [SQS_DELETE_MESSAGE] = {handles_request, batch_respond, IN_URL, ACCESS_CONSUME, true},
+    [SQS_DELETE_MESSAGE_BATCH] = {handles_request, batch_respond, IN_URL, ACCESS_CONSUME, false},
+    [SQS_CHANGE_MESSAGE_VISIBILITY] = {handles_request, batch_respond, IN_URL, ACCESS_CONSUME,
+                                       true},
+    [SQS_CHANGE_MESSAGE_VISIBILITY_BATCH] = {handles_request, batch_respond, IN_URL, ACCESS_CONSUME,
+                                             false},
+    [SQS_START_MESSAGE_MOVE_TASK] = {move_start_request, move_respond, IN_SOURCE, ACCESS_MANAGE,
+                                     false},
+    [SQS_LIST_MESSAGE_MOVE_TASKS] = {move_list_request, move_respond, IN_SOURCE, PERMISSIONS_ANY,
+                                     false},
+    [SQS_CANCEL_MESSAGE_MOVE_TASK] = {move_cancel_request, move_respond, IN_TASK, ACCESS_MANAGE,
+                                      false},
 };
 
 /* --- Helpers for the actions (internal.h) --- */
@@ -93,8 +79,8 @@ static const struct {
 struct sqs_request_result
 sqs_request_ok(struct api_request *api_request)
 {
-    return (struct sqs_request_result){
-        {api_request == NULL ? FAULT_UNAVAILABLE : FAULT_NONE, NULL}, api_request};
+    return (struct sqs_request_result){{api_request == NULL ? FAULT_UNAVAILABLE : FAULT_NONE, NULL},
+                                       api_request};
 }
 
 struct sqs_request_result
@@ -117,8 +103,8 @@ sqs_is_word(struct slice text)
 {
     for (size_t i = 0; i < text.size; i++) {
         uint8_t c = text.data[i];
-        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-              (c >= '0' && c <= '9') || c == '_' || c == '-'))
+        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+              c == '_' || c == '-'))
             return false;
     }
     return text.size > 0;
@@ -155,10 +141,10 @@ sqs_check_range(const char *parameter, struct sqs_number n, int64_t min, int64_t
     if (sqs_is_in_range(n, min, max))
         return sqs_no_error();
     if (n.value == SQS_NO_NUMBER)
-        return sqs_refusef(FAULT_PARAMETER, "%s must be an integer from %lld to %lld.",
-                           parameter, (long long)min, (long long)max);
-    return sqs_refusef(FAULT_PARAMETER, "%s must be %lld to %lld, but it is %lld.",
-                       parameter, (long long)min, (long long)max, (long long)n.value);
+        return sqs_refusef(FAULT_PARAMETER, "%s must be an integer from %lld to %lld.", parameter,
+                           (long long)min, (long long)max);
+    return sqs_refusef(FAULT_PARAMETER, "%s must be %lld to %lld, but it is %lld.", parameter,
+                       (long long)min, (long long)max, (long long)n.value);
 }
 
 void
@@ -205,8 +191,7 @@ put_headers(struct http_exchange *x, bool is_xml, const char *id)
 {
     struct bytes *h = &x->response.headers;
     bytes_reserve(h, HEADERS_BYTES);
-    bytes_put_text(h, is_xml ? "Content-Type: text/xml\r\n"
-                             : "Content-Type: " JSON_TYPE "\r\n");
+    bytes_put_text(h, is_xml ? "Content-Type: text/xml\r\n" : "Content-Type: " JSON_TYPE "\r\n");
     bytes_put_text(h, "x-amzn-RequestId: ");
     bytes_put(h, id, UUID_TEXT_SIZE);
     bytes_put_text(h, "\r\n");
@@ -226,8 +211,7 @@ refuse(struct http_exchange *x, bool is_xml, struct sqs_error error)
     put_headers(x, is_xml, id);
     x->response.status = info->status;
     if (!is_xml) {
-        bytes_printf(&x->response.headers, "x-amzn-query-error: %s;%s\r\n", info->code,
-                     type);
+        bytes_printf(&x->response.headers, "x-amzn-query-error: %s;%s\r\n", info->code, type);
         bytes_printf(o.out, "{\"__type\":\"com.amazonaws.sqs#%s\"", info->name);
         o.need_comma = true;
         output_text(&o, "message", text);
@@ -235,12 +219,11 @@ refuse(struct http_exchange *x, bool is_xml, struct sqs_error error)
         return;
     }
     if (error.fault == FAULT_NO_ACTION) {
-        bytes_printf(o.out, "<%s/>",
-                     info->code); /* Amazon sends no ErrorResponse here. */
+        bytes_printf(o.out, "<%s/>", info->code); /* Amazon sends no ErrorResponse here. */
         return;
     }
-    bytes_put_text(o.out, "<?xml version=\"1.0\"?>\n<ErrorResponse xmlns=\"" NAMESPACE
-                          "\"><Error>");
+    bytes_put_text(o.out,
+                   "<?xml version=\"1.0\"?>\n<ErrorResponse xmlns=\"" NAMESPACE "\"><Error>");
     output_string(&o, "Type", type);
     output_string(&o, "Code", info->code);
     output_text(&o, "Message", text);
@@ -258,8 +241,7 @@ begin_response(struct response_state *b)
         bytes_put_u8(b->out.out, '{');
         return;
     }
-    bytes_printf(b->out.out,
-                 "<?xml version=\"1.0\"?>\n<%sResponse xmlns=\"" NAMESPACE "\">", name);
+    bytes_printf(b->out.out, "<?xml version=\"1.0\"?>\n<%sResponse xmlns=\"" NAMESPACE "\">", name);
     if (!actions[b->saved.action].omits_result)
         bytes_printf(b->out.out, "<%sResult>", name);
     b->result_begin = b->out.out->size;
@@ -281,8 +263,7 @@ end_response(struct response_state *b)
     if (has_result && b->out.out->size > b->result_begin) {
         bytes_printf(b->out.out, "</%sResult>", name);
     } else if (has_result) {
-        b->out.out
-            ->size--; /* Turn the start tag into an empty-element tag, as Amazon writes it. */
+        b->out.out->size--; /* Turn the start tag into an empty-element tag, as Amazon writes it. */
         bytes_put_text(b->out.out, "/>");
     }
     bytes_put_text(b->out.out, "<ResponseMetadata>");
@@ -354,9 +335,8 @@ find_queue(struct request_state *a)
     case IN_SOURCE:
         return sqs_arn_queue(in->source);
     case IN_TASK:
-        return task_parse(in->task, &a->task) == ST_OK
-                   ? slice_of(a->task.queue, a->task.queue_size)
-                   : slice_of(NULL, 0);
+        return task_parse(in->task, &a->task) == ST_OK ? slice_of(a->task.queue, a->task.queue_size)
+                                                       : slice_of(NULL, 0);
     case IN_NOTHING:
         break;
     }
@@ -377,16 +357,13 @@ check_queue(struct request_state *a)
         (a->queue.size == 0 || a->queue.size > API_NAME_BYTES))
         return sqs_refuse(FAULT_PARAMETER, "QueueName must have 1 to 80 characters.");
     if (a->queue.size == 0)
-        return parameter == IN_TASK
-                   ? sqs_refuse(FAULT_PARAMETER, "The TaskHandle is not valid.")
-                   : sqs_missing(parameter == IN_URL    ? "QueueUrl"
-                                 : parameter == IN_NAME ? "QueueName"
-                                                        : "SourceArn");
+        return parameter == IN_TASK ? sqs_refuse(FAULT_PARAMETER, "The TaskHandle is not valid.")
+                                    : sqs_missing(parameter == IN_URL    ? "QueueUrl"
+                                                  : parameter == IN_NAME ? "QueueName"
+                                                                         : "SourceArn");
     if (a->queue.size > API_NAME_BYTES)
-        return sqs_refuse(parameter == IN_SOURCE ? FAULT_NO_RESOURCE : FAULT_NO_QUEUE,
-                          NULL);
-    if (!access_check(a->signer.key, a->queue, actions[a->in->action].permissions,
-                      &a->verdict))
+        return sqs_refuse(parameter == IN_SOURCE ? FAULT_NO_RESOURCE : FAULT_NO_QUEUE, NULL);
+    if (!access_check(a->signer.key, a->queue, actions[a->in->action].permissions, &a->verdict))
         return sqs_refuse(FAULT_DENIED, NULL);
     return sqs_no_error();
 }
@@ -422,8 +399,8 @@ request_action(struct request_state *a, bool is_xml)
     if (error.fault == FAULT_NONE)
         a->x->credential = a->signer.credential;
     if (error.fault == FAULT_NONE)
-        error = is_xml ? input_read_form(a->in, a->x->request)
-                       : input_read_json(a->in, a->x->request);
+        error =
+            is_xml ? input_read_form(a->in, a->x->request) : input_read_json(a->in, a->x->request);
     if (error.fault == FAULT_NONE)
         error = check_queue(a);
     if (error.fault != FAULT_NONE)
@@ -469,14 +446,12 @@ has_xml_saved(const struct http_exchange *x)
 static void
 refuse_early(struct http_exchange *x)
 {
-    bool is_xml =
-        x->request != NULL ? !has_header(x->request, "x-amz-target") : has_xml_saved(x);
+    bool is_xml = x->request != NULL ? !has_header(x->request, "x-amz-target") : has_xml_saved(x);
     bool is_server_error = x->response.status >= 500;
     unsigned status = x->response.status;
     refuse(x, is_xml,
-           is_server_error
-               ? sqs_refuse(FAULT_UNAVAILABLE, NULL)
-               : sqs_refuse(FAULT_PARAMETER, "The request is malformed or too long."));
+           is_server_error ? sqs_refuse(FAULT_UNAVAILABLE, NULL)
+                           : sqs_refuse(FAULT_PARAMETER, "The request is malformed or too long."));
     x->response.status = status;
 }
 

@@ -8,8 +8,8 @@ static struct sqs_error
 check_tag(struct slice key, struct slice value)
 {
     if (!utf8_is_valid(key) || !utf8_is_valid(value) || !metadata_is_tag(key, value))
-        return sqs_refusef(FAULT_PARAMETER, "The tag '%.*s' is invalid. %s",
-                           SQS_SHOWN(key), failure_text(FAILURE_TAG));
+        return sqs_refusef(FAULT_PARAMETER, "The tag '%.*s' is invalid. %s", SQS_SHOWN(key),
+                           failure_text(FAILURE_TAG));
     return sqs_no_error();
 }
 
@@ -24,12 +24,11 @@ tags_read(const struct sqs_input *in, struct api_request *api_request)
         if (error.fault != FAULT_NONE)
             return error;
         if (slice_begins_with(tag->name, "aws:"))
-            return sqs_refusef(
-                FAULT_PARAMETER,
-                "The tag '%.*s' is invalid. The prefix aws: is reserved.",
-                SQS_SHOWN(tag->name));
-        metadata_put_change(&api_request->changes, METADATA_SET, METADATA_TAG,
-                            tag->name, tag->text);
+            return sqs_refusef(FAULT_PARAMETER,
+                               "The tag '%.*s' is invalid. The prefix aws: is reserved.",
+                               SQS_SHOWN(tag->name));
+        metadata_put_change(&api_request->changes, METADATA_SET, METADATA_TAG, tag->name,
+                            tag->text);
     }
     return sqs_no_error();
 }
@@ -39,14 +38,13 @@ read_removals(const struct sqs_names *keys, struct api_request *api_request)
 {
     struct slice none = {NULL, 0};
     if (keys->count == 0 || keys->has_more)
-        return sqs_refusef(FAULT_PARAMETER, "TagKeys must list 1 to %d tags.",
-                           SQS_NAMES);
+        return sqs_refusef(FAULT_PARAMETER, "TagKeys must list 1 to %d tags.", SQS_NAMES);
     for (unsigned i = 0; i < keys->count; i++) {
         struct sqs_error error = check_tag(keys->items[i], none);
         if (error.fault != FAULT_NONE)
             return error;
-        metadata_put_change(&api_request->changes, METADATA_REMOVE, METADATA_TAG,
-                            keys->items[i], none);
+        metadata_put_change(&api_request->changes, METADATA_REMOVE, METADATA_TAG, keys->items[i],
+                            none);
     }
     return sqs_no_error();
 }
@@ -55,8 +53,7 @@ struct sqs_request_result
 change_tags_request(struct request_state *a)
 {
     const struct sqs_input *in = a->in;
-    struct api_request *api_request =
-        api_request_new(API_QUEUE_SET, a->x->conn, a->queue, 0);
+    struct api_request *api_request = api_request_new(API_QUEUE_SET, a->x->conn, a->queue, 0);
     if (api_request == NULL)
         return sqs_request_ok(NULL);
     return sqs_request_unless(in->action == SQS_UNTAG_QUEUE
@@ -69,8 +66,7 @@ change_tags_request(struct request_state *a)
 struct sqs_request_result
 list_tags_request(struct request_state *a)
 {
-    struct api_request *api_request =
-        api_request_new(API_QUEUE_GET, a->x->conn, a->queue, 0);
+    struct api_request *api_request = api_request_new(API_QUEUE_GET, a->x->conn, a->queue, 0);
     if (api_request != NULL)
         api_request->wants_metadata = true;
     return sqs_request_ok(api_request);

@@ -65,8 +65,6 @@ void ws_batch_add_results(const struct request *r, struct bytes *results);
 /* Appends the entry of a delivery in distribute mode, and converts its body if that is not stored
  * as raw bytes. Omits the first skipped_bytes of the body, which the caller then sends from the
  * stored message. skipped_bytes must be 0 if the body needs a conversion. */
-void ws_batch_put_delivery(const struct delivery *d,
-                           size_t skipped_bytes,
-                           struct bytes *out);
+void ws_batch_put_delivery(const struct delivery *d, size_t skipped_bytes, struct bytes *out);
 
 #endif

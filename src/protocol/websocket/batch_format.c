@@ -33,8 +33,7 @@ ws_batch_add_results(const struct request *r, struct bytes *results)
     const struct client_batch *batch = r->batch;
     bool has_publishes = batch->publishes != NULL;
     if (results->size == 0)
-        ws_batch_begin(results,
-                       has_publishes ? WS_BATCH_CONFIRMS : WS_BATCH_ACK_RESULTS);
+        ws_batch_begin(results, has_publishes ? WS_BATCH_CONFIRMS : WS_BATCH_ACK_RESULTS);
     ws_batch_count(results->data, batch->count);
     for (uint32_t i = 0; i < batch->count; i++) {
         if (has_publishes)

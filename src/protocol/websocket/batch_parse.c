@@ -1,9 +1,9 @@
 /* Parses a client's batch of publishes or acks.
  *
  * Each body is copied once, into the blob that the queue will store, and is not examined. The other
- * fields are validated like those of a JSON publish (request_publish.c). An invalid value fails only
- * its entry. An error in the layout fails the whole batch, so no request is returned before the
- * end of the input has been reached. */
+ * fields are validated like those of a JSON publish (request_publish.c). An invalid value fails
+ * only its entry. An error in the layout fails the whole batch, so no request is returned before
+ * the end of the input has been reached. */
 #include "protocol/websocket/batch.h"
 
 #include "base/minmax.h"
@@ -24,8 +24,7 @@ struct entry_parser {
 
 /* Returns `value`, and fails the entry with `code` if the value is not between min and max. */
 static uint32_t
-check_range(
-    struct entry_parser *e, uint32_t value, uint32_t min, uint32_t max, uint16_t code)
+check_range(struct entry_parser *e, uint32_t value, uint32_t min, uint32_t max, uint16_t code)
 {
     if (value < min || value > max)
         code_add(&e->code, code);
@@ -39,17 +38,16 @@ read_numbers(struct entry_parser *e)
     if (e->flags & WS_BATCH_SEQ)
         e->publish->producer.seq = read_u64(e->in);
     if (e->flags & WS_BATCH_DURABILITY)
-        f->durability = (uint8_t)check_range(
-            e, read_u8(e->in), 0, PUBLISH_DURABILITY_MAX, FAILURE_DURABILITY);
+        f->durability =
+            (uint8_t)check_range(e, read_u8(e->in), 0, PUBLISH_DURABILITY_MAX, FAILURE_DURABILITY);
     if (e->flags & WS_BATCH_PRIORITY)
-        f->priority = (uint8_t)check_range(e, read_u8(e->in), 1, MESSAGE_PRIORITIES,
-                                           FAILURE_PRIORITY);
+        f->priority =
+            (uint8_t)check_range(e, read_u8(e->in), 1, MESSAGE_PRIORITIES, FAILURE_PRIORITY);
     if (e->flags & WS_BATCH_DELAY)
-        f->delay_secs = check_range(e, read_u32(e->in), 0, LIMIT_EXTENDED_DELAY_SECS,
-                                    FAILURE_DELAY);
+        f->delay_secs =
+            check_range(e, read_u32(e->in), 0, LIMIT_EXTENDED_DELAY_SECS, FAILURE_DELAY);
     if (e->flags & WS_BATCH_TTL)
-        f->ttl_ms = 1000 * check_range(e, read_u32(e->in), 1, PUBLISH_TTL_MAX_SECS,
-                                       FAILURE_TTL);
+        f->ttl_ms = 1000 * check_range(e, read_u32(e->in), 1, PUBLISH_TTL_MAX_SECS, FAILURE_TTL);
 }
 
 static struct slice
@@ -70,10 +68,8 @@ read_attributes(struct entry_parser *e)
     struct slice text = read_slice(e->in, read_u32(e->in));
     /* The server stores this text and later embeds it in the JSON of deliveries, so the
      * text must be exactly one JSON object. */
-    if (is_text_within(text, SIZE_MAX) && text.data[0] == '{' &&
-        text.data[text.size - 1] == '}')
-        e->parts.attributes =
-            publish_read_attributes(text, &e->counted_bytes, &e->code);
+    if (is_text_within(text, SIZE_MAX) && text.data[0] == '{' && text.data[text.size - 1] == '}')
+        e->parts.attributes = publish_read_attributes(text, &e->counted_bytes, &e->code);
     else
         code_add(&e->code, FAILURE_ATTRIBUTES);
     if (e->parts.attributes.size > 0)
@@ -88,14 +84,12 @@ read_texts(struct entry_parser *e)
     struct publish_parts *parts = &e->parts;
     if (e->flags & WS_BATCH_KEY) {
         parts->key = read_text(e->in);
-        if (!is_text_within(parts->key, LIMIT_KEY_BYTES) ||
-            !publish_is_valid_key(parts->key, true))
+        if (!is_text_within(parts->key, LIMIT_KEY_BYTES) || !publish_is_valid_key(parts->key, true))
             code_add(&e->code, FAILURE_KEY);
     }
     if (e->flags & WS_BATCH_DEDUP) {
         parts->dedup = read_text(e->in);
-        if (!is_text_within(parts->dedup, DEDUP_BYTES) ||
-            e->publish->fields.durability == 0)
+        if (!is_text_within(parts->dedup, DEDUP_BYTES) || e->publish->fields.durability == 0)
             code_add(&e->code, FAILURE_DEDUP);
     }
     if (e->flags & WS_BATCH_KIND)
@@ -110,10 +104,7 @@ read_texts(struct entry_parser *e)
  * client will not retry any publish. It comes from the field "producerack" in the batch
  * header. Returns false if memory is exhausted. */
 static bool
-read_publish(struct reader *in,
-             uint64_t forgotten,
-             struct client_batch *batch,
-             uint32_t i)
+read_publish(struct reader *in, uint64_t forgotten, struct client_batch *batch, uint32_t i)
 {
     struct publish_fields *publish = &batch->publishes[i];
     struct entry_parser e = {.in = in, .flags = read_u16(in), .publish = publish};
@@ -150,9 +141,8 @@ read_entries(const struct request_source *source,
     bool has_publishes = source->role == ROLE_PUBLISHER;
     uint64_t forgotten = has_publishes ? read_u64(in) : 0;
     while (count > 0 && !in->bad) {
-        struct request *r =
-            client_batch_request_new(source->conn, has_publishes,
-                                     (uint32_t)min_u64(count, CLIENT_BATCH_ENTRIES));
+        struct request *r = client_batch_request_new(
+            source->conn, has_publishes, (uint32_t)min_u64(count, CLIENT_BATCH_ENTRIES));
         if (r == NULL)
             return false;
         mail_list_add(requests, &r->rpc.mail);
@@ -176,19 +166,16 @@ ws_batch_parse(const struct request_source *source,
     struct reader in = reader_of(payload);
     uint8_t kind = read_u8(&in);
     uint32_t count = read_u16(&in);
-    in.bad |=
-        kind != (source->role == ROLE_PUBLISHER ? WS_BATCH_PUBLISHES : WS_BATCH_ACKS) ||
-        count == 0 || count > WS_BATCH_ENTRIES_MAX ||
-        (count > 1 && payload.size > WS_BATCH_MAX_BYTES);
+    in.bad |= kind != (source->role == ROLE_PUBLISHER ? WS_BATCH_PUBLISHES : WS_BATCH_ACKS) ||
+              count == 0 || count > WS_BATCH_ENTRIES_MAX ||
+              (count > 1 && payload.size > WS_BATCH_MAX_BYTES);
     *ret_requests = (struct mail_list){NULL, NULL};
     bool has_memory = read_entries(source, &in, count, ret_requests);
     if (has_memory && reader_done(&in))
         return true;
     rpc_list_free(ret_requests);
     struct request *refused =
-        has_memory
-            ? request_refused(source->conn, slice_of(NULL, 0), FAILURE_JSON, true)
-            : NULL;
+        has_memory ? request_refused(source->conn, slice_of(NULL, 0), FAILURE_JSON, true) : NULL;
     if (refused == NULL)
         return false;
     refused->reply.number = 1; /* Selects the reason for a batch (reason.c). */

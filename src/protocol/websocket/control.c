@@ -170,10 +170,9 @@ control_conn_log_in(struct stream *s, const struct ws_event *e)
     else
         is_wrong = check_key(s);
     if (is_wrong || code == FAILURE_LOGIN)
-        s->ops->auth_failed(s, &(struct auth_failure){AUTH_CONTROL,
-                                                      slice_from_text(c->login.id),
-                                                      code == 0 ? AUTH_WRONG_CREDENTIALS
-                                                                : AUTH_MALFORMED});
+        s->ops->auth_failed(
+            s, &(struct auth_failure){AUTH_CONTROL, slice_from_text(c->login.id),
+                                      code == 0 ? AUTH_WRONG_CREDENTIALS : AUTH_MALFORMED});
 }
 
 /* --- Commands --- */
@@ -197,8 +196,7 @@ send_command(struct stream *s)
     s->is_busy = true;
     /* The command's text counts twice, because c->request and q each have a copy. */
     s->pending_bytes = 2 * q->text.size + sizeof *q + sizeof *c->request->admin;
-    s->due_ms =
-        UINT64_MAX; /* The dispatcher always replies by the command's deadline. */
+    s->due_ms = UINT64_MAX; /* The dispatcher always replies by the command's deadline. */
     mail_list_add(&rpcs, &q->rpc.mail);
     o->put_cb(o->put_context, &rpcs);
 }
@@ -209,8 +207,7 @@ control_conn_request(struct stream *s, const struct ws_event *e)
     const struct websocket_thread_context *context = s->thread_context;
     const struct request_source source = {.conn = s->number, .role = ROLE_ADMIN};
     struct control_conn *c = control_of(s);
-    c->request =
-        request_parse(context->parser, &source, e->opcode == WS_TEXT, e->payload);
+    c->request = request_parse(context->parser, &source, e->opcode == WS_TEXT, e->payload);
     c->retry_until_ms = s->tick->now_ms + LIMIT_LEADER_WAIT_MS;
     if (c->request == NULL)
         s->ending = ENDING_NO_MEMORY;

@@ -154,10 +154,7 @@ unpack_part(struct ws_codec *c, z_stream *z, struct slice in, size_t limit, bool
 }
 
 enum status
-ws_decompress(struct ws_codec *c,
-              struct slice packed,
-              size_t max_bytes,
-              struct slice *ret_message)
+ws_decompress(struct ws_codec *c, struct slice packed, size_t max_bytes, struct slice *ret_message)
 {
     if (packed.size > UINT_MAX / 2 || max_bytes > UINT_MAX / 2)
         return ST_RANGE;
@@ -188,18 +185,14 @@ begin_pack(struct ws_codec *c, uint8_t bits)
     if (c->has_pack[bits])
         return deflateReset(z) == Z_OK ? z : NULL;
     *z = (z_stream){.zalloc = zlib_alloc, .zfree = zlib_free};
-    if (deflateInit2(z, PACK_LEVEL, Z_DEFLATED, -bits, PACK_MEM_LEVEL,
-                     Z_DEFAULT_STRATEGY) != Z_OK)
+    if (deflateInit2(z, PACK_LEVEL, Z_DEFLATED, -bits, PACK_MEM_LEVEL, Z_DEFAULT_STRATEGY) != Z_OK)
         return NULL;
     c->has_pack[bits] = true;
     return z;
 }
 
 bool
-ws_compress(struct ws_codec *c,
-            uint8_t window_bits,
-            struct slice message,
-            struct slice *ret_packed)
+ws_compress(struct ws_codec *c, uint8_t window_bits, struct slice message, struct slice *ret_packed)
 {
     assert(window_bits >= WINDOW_BITS_MIN && window_bits <= WINDOW_BITS_MAX);
     if (message.size == 0 || message.size > UINT_MAX / 2)
@@ -219,8 +212,7 @@ ws_compress(struct ws_codec *c,
     if (result != Z_OK || z->avail_in > 0 || z->avail_out == 0)
         return false;
     size_t size = (size_t)(z->next_out - c->packed.data);
-    if (size <= TAIL_BYTES ||
-        memcmp(c->packed.data + size - TAIL_BYTES, tail, TAIL_BYTES) != 0)
+    if (size <= TAIL_BYTES || memcmp(c->packed.data + size - TAIL_BYTES, tail, TAIL_BYTES) != 0)
         return false;
     *ret_packed = slice_of(c->packed.data, size - TAIL_BYTES);
     return true;

@@ -23,9 +23,9 @@
 #define NEXT             "\","
 
 /* The size of a delivery without its id, key, body and the digits of its date. */
-#define FIXED_BYTES                                                                    \
-    (LITERAL_SIZE("{" TYPE_FIELD) + 1 + LITERAL_SIZE(BODY_FIELD) +                     \
-     LITERAL_SIZE(DATE_FIELD) + LITERAL_SIZE("}"))
+#define FIXED_BYTES                                                                                \
+    (LITERAL_SIZE("{" TYPE_FIELD) + 1 + LITERAL_SIZE(BODY_FIELD) + LITERAL_SIZE(DATE_FIELD) +      \
+     LITERAL_SIZE("}"))
 #define ID_BYTES        (LITERAL_SIZE(ID_FIELD NEXT) + UUID_TEXT_SIZE)
 #define KEY_BYTES(size) ((size) == 0 ? 0 : LITERAL_SIZE(KEY_FIELD NEXT) + (size))
 
@@ -44,11 +44,9 @@ static void
 put_system_attributes(const struct delivery *d, struct bytes *out)
 {
     struct system_attribute attributes[SYSTEM_ATTRIBUTE_COUNT];
-    size_t count =
-        system_attributes_of(d->body, &d->fields, delivery_dead_letter(d), attributes);
+    size_t count = system_attributes_of(d->body, &d->fields, delivery_dead_letter(d), attributes);
     for (size_t i = 0; i < count; i++) {
-        const struct system_attribute_info *info =
-            system_attribute_info(attributes[i].id);
+        const struct system_attribute_info *info = system_attribute_info(attributes[i].id);
         bytes_put_text(out, ",\"");
         bytes_put_text(out, info->websocket);
         bytes_put_text(out, "\":");
@@ -170,8 +168,7 @@ ws_batch_put_delivery(const struct delivery *d, size_t skipped_bytes, struct byt
     content_init_raw(&c, &d->id, d->body, &d->fields, ATTRIBUTES_JSON);
     assert(skipped_bytes <= c.body.size);
     size_t begin = out->size;
-    (void)put_data(bytes_extend(out, ENTRY_FIXED_BYTES + c.key.size) +
-                       ENTRY_FIXED_BYTES,
+    (void)put_data(bytes_extend(out, ENTRY_FIXED_BYTES + c.key.size) + ENTRY_FIXED_BYTES,
                    c.key.data, c.key.size);
     uint32_t others_bytes = put_other_fields(d, &c, out);
     bytes_put(out, c.body.data + skipped_bytes, c.body.size - skipped_bytes);
@@ -192,8 +189,8 @@ message_frame_size(const struct message_view *view)
     size_t attributes = f->attributes_kind == ATTRIBUTES_JSON
                             ? LITERAL_SIZE(ATTRIBUTES_FIELD) + f->attributes_size
                             : 0;
-    return (uint32_t)(FIXED_BYTES + ID_BYTES + KEY_BYTES((size_t)f->key_size) +
-                      f->body_size + decimal_size(f->received_ms / 1000) + attributes);
+    return (uint32_t)(FIXED_BYTES + ID_BYTES + KEY_BYTES((size_t)f->key_size) + f->body_size +
+                      decimal_size(f->received_ms / 1000) + attributes);
 }
 
 void

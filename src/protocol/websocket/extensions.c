@@ -119,8 +119,7 @@ window_bits(const struct parameter *p)
 {
     if (p->value_size == 1 && (p->value[0] == '8' || p->value[0] == '9'))
         return (uint8_t)(p->value[0] - '0');
-    if (p->value_size == 2 && p->value[0] == '1' && p->value[1] >= '0' &&
-        p->value[1] <= '5')
+    if (p->value_size == 2 && p->value[0] == '1' && p->value[1] >= '0' && p->value[1] <= '5')
         return (uint8_t)(10 + p->value[1] - '0');
     return 0;
 }

@@ -6,20 +6,16 @@
 bool
 request_read_json(struct request_parser *p, bool is_text, struct slice payload)
 {
-    enum json_outcome outcome =
-        is_text ? json_parse(&p->object, payload) : JSON_NOT_JSON;
+    enum json_outcome outcome = is_text ? json_parse(&p->object, payload) : JSON_NOT_JSON;
     return outcome == JSON_IS_OBJECT || outcome == JSON_IS_OTHER;
 }
 
 bool
-field_integer(const struct json_member *m,
-              int64_t min,
-              int64_t max,
-              uint32_t *ret_value)
+field_integer(const struct json_member *m, int64_t min, int64_t max, uint32_t *ret_value)
 {
     int64_t value;
-    if (m == NULL || m->type != JSON_NUMBER ||
-        json_integer(m->value, &value) != ST_OK || value < min || value > max)
+    if (m == NULL || m->type != JSON_NUMBER || json_integer(m->value, &value) != ST_OK ||
+        value < min || value > max)
         return false;
     *ret_value = (uint32_t)value;
     return true;
@@ -41,8 +37,8 @@ field_text(struct request_parser *p,
            struct slice *ret_text)
 {
     size_t size;
-    if (m == NULL || m->type != JSON_STRING ||
-        json_unescaped_size(m->value, &size) != ST_OK || size > max_bytes)
+    if (m == NULL || m->type != JSON_STRING || json_unescaped_size(m->value, &size) != ST_OK ||
+        size > max_bytes)
         return false;
     /* Unescaping shortens every escape. If the size is unchanged, the text therefore
      * has no escapes and needs no copy. */

@@ -33,10 +33,7 @@ code_add(uint16_t *code, uint16_t other)
 
 /* Reads an integer from min to max inclusive. Forms such as 1.0 and 1e0 are
  * accepted. */
-bool field_integer(const struct json_member *m,
-                   int64_t min,
-                   int64_t max,
-                   uint32_t *ret_value);
+bool field_integer(const struct json_member *m, int64_t min, int64_t max, uint32_t *ret_value);
 
 /* Reads a boolean. */
 bool field_bool(const struct json_member *m, bool *ret_value);
@@ -48,8 +45,7 @@ bool field_text(struct request_parser *p,
                 struct slice *ret_text);
 
 /* Reads a string that contains a UUID. */
-bool
-field_id(struct request_parser *p, const struct json_member *m, struct uuid *ret_id);
+bool field_id(struct request_parser *p, const struct json_member *m, struct uuid *ret_id);
 /* Returns the JSON text of a request's context field, borrowed from the request.
  * Returns an empty slice if the field is missing or invalid. An invalid field adds
  * FAILURE_CONTEXT to *code. */
@@ -70,8 +66,7 @@ bool publish_is_valid_key(struct slice key, bool is_extended);
  * UTF-8. If `text` is a JSON object of strings, returns `text`, or an empty slice for
  * an empty object. Otherwise adds FAILURE_ATTRIBUTES to *code and returns an empty
  * slice. Adds the bytes that count towards the message's size to *counted_bytes. */
-struct slice
-publish_read_attributes(struct slice text, size_t *counted_bytes, uint16_t *code);
+struct slice publish_read_attributes(struct slice text, size_t *counted_bytes, uint16_t *code);
 
 /* Reads the fields of a redrive command in p->object and adds any failure to *code.
  * Always returns true. */

@@ -69,9 +69,8 @@ is_control(uint8_t opcode)
 void
 ws_decoder_init(struct ws_decoder *d, bool may_compress)
 {
-    *d = (struct ws_decoder){.may_compress = may_compress,
-                             .pending.is_secret = true,
-                             .message.is_secret = true};
+    *d = (struct ws_decoder){
+        .may_compress = may_compress, .pending.is_secret = true, .message.is_secret = true};
 }
 
 void
@@ -93,8 +92,8 @@ bool
 ws_has_begun_message(const struct ws_decoder *d)
 {
     bool is_frame_open = d->pending.size > 0 && !d->drop_pending;
-    return !d->is_over && (d->opcode != 0 ||
-                           (is_frame_open && !is_control(d->pending.data[0] & 0x0f)));
+    return !d->is_over &&
+           (d->opcode != 0 || (is_frame_open && !is_control(d->pending.data[0] & 0x0f)));
 }
 
 size_t
@@ -167,9 +166,7 @@ check_start(const struct ws_decoder *d, const uint8_t *p)
     if ((opcode > WS_BINARY && opcode < WS_CLOSE) || opcode > WS_PONG)
         return WS_CODE_PROTOCOL;
     if (is_control(opcode))
-        return is_final && (p[1] & 0x7f) <= LIMIT_CONTROL_FRAME_BYTES
-                   ? 0
-                   : WS_CODE_PROTOCOL;
+        return is_final && (p[1] & 0x7f) <= LIMIT_CONTROL_FRAME_BYTES ? 0 : WS_CODE_PROTOCOL;
     return begins == (d->opcode == 0) ? 0 : WS_CODE_PROTOCOL;
 }
 
@@ -281,10 +278,8 @@ close_event(struct ws_decoder *d, struct slice payload)
             return fail(d, WS_CODE_NOT_UTF8);
     }
     end(d);
-    return (struct ws_event){.kind = WS_EVENT_CLOSE,
-                             .opcode = WS_CLOSE,
-                             .payload = payload,
-                             .close_code = code};
+    return (struct ws_event){
+        .kind = WS_EVENT_CLOSE, .opcode = WS_CLOSE, .payload = payload, .close_code = code};
 }
 
 static struct ws_event
@@ -302,18 +297,14 @@ control_event(struct ws_decoder *d, uint8_t opcode, struct slice payload)
 /* Returns the event for a complete message, after decompression and UTF-8 validation.
  * Uncompressed fragments were already validated as they arrived. */
 static struct ws_event
-message_event(struct ws_decoder *d,
-              struct input *in,
-              uint8_t opcode,
-              bool is_packed,
-              struct slice payload)
+message_event(
+    struct ws_decoder *d, struct input *in, uint8_t opcode, bool is_packed, struct slice payload)
 {
     bool is_checked = opcode != WS_TEXT || (d->fragments > 0 && !is_packed);
     if (is_packed) {
         enum status status = ws_decompress(in->codec, payload, in->max_bytes, &payload);
         if (status != ST_OK)
-            return fail(d,
-                        status == ST_RANGE ? WS_CODE_TOO_BIG : WS_CODE_INTERNAL_ERROR);
+            return fail(d, status == ST_RANGE ? WS_CODE_TOO_BIG : WS_CODE_INTERNAL_ERROR);
     }
     if (!is_checked && !utf8_is_valid(payload))
         return fail(d, WS_CODE_NOT_UTF8);
@@ -340,10 +331,7 @@ append_fragment(struct ws_decoder *d, struct slice payload)
 
 /* Handles one frame of a fragmented message. */
 static struct ws_event
-fragment_event(struct ws_decoder *d,
-               struct input *in,
-               const struct header *h,
-               struct slice payload)
+fragment_event(struct ws_decoder *d, struct input *in, const struct header *h, struct slice payload)
 {
     if (h->opcode != WS_CONTINUATION) {
         d->opcode = h->opcode;
@@ -372,10 +360,7 @@ fragment_event(struct ws_decoder *d,
 /* Unmasks and handles a complete frame. Returns WS_EVENT_NONE for a fragment that does
  * not complete its message. */
 static struct ws_event
-frame_event(struct ws_decoder *d,
-            struct input *in,
-            const struct header *h,
-            uint8_t *frame)
+frame_event(struct ws_decoder *d, struct input *in, const struct header *h, uint8_t *frame)
 {
     uint8_t *payload = frame + h->size;
     size_t size = (size_t)h->length;
@@ -464,8 +449,7 @@ ws_decode(struct ws_decoder *d,
           size_t max_message_bytes,
           size_t *ret_used)
 {
-    struct input in = {
-        .codec = codec, .data = data, .size = size, .max_bytes = max_message_bytes};
+    struct input in = {.codec = codec, .data = data, .size = size, .max_bytes = max_message_bytes};
     struct ws_event event = no_event();
     release(d);
     while (!d->is_over && event.kind == WS_EVENT_NONE && in.used < size) {

@@ -51,9 +51,9 @@ void ws_codec_wipe(struct ws_codec *c);
 struct ws_decoder {
     struct bytes pending; /* An incomplete frame. */
     struct bytes message; /* The fragments of the current message. */
-    uint8_t opcode; /* The opcode of the fragmented message, or 0 if there is none. */
-    bool is_compressed; /* True if the fragmented message is compressed. */
-    bool may_compress;  /* True if the handshake negotiated permessage-deflate. */
+    uint8_t opcode;       /* The opcode of the fragmented message, or 0 if there is none. */
+    bool is_compressed;   /* True if the fragmented message is compressed. */
+    bool may_compress;    /* True if the handshake negotiated permessage-deflate. */
     /* True if the last event points into the buffer `pending`. The next ws_decode()
      * call then clears that buffer. */
     bool drop_pending;
@@ -133,11 +133,8 @@ size_t ws_encode_reopen(struct bytes *out, size_t begin);
 /* Completes a frame like ws_encode_end() when part of its payload is sent from another
  * buffer. The parameter `elsewhere` is the size of that part in bytes. Pass is_packed
  * as true if the payload was compressed with ws_compress_payload(). */
-void ws_encode_end_around(struct bytes *out,
-                          size_t begin,
-                          enum ws_opcode opcode,
-                          bool is_packed,
-                          size_t elsewhere);
+void ws_encode_end_around(
+    struct bytes *out, size_t begin, enum ws_opcode opcode, bool is_packed, size_t elsewhere);
 /* Completes a frame like ws_encode_end(), but compresses the payload if that makes it
  * smaller. window_bits is 9 to 15. Payloads shorter than WS_COMPRESS_MIN_BYTES are never
  * compressed. */
@@ -149,9 +146,8 @@ void ws_encode_end_deflate(struct bytes *out,
 /* Compresses a payload into a new blob that can be sent several times. The caller owns
  * the blob. Returns NULL if compression does not make the payload smaller or if out of
  * memory. */
-struct blob *ws_compress_payload(struct ws_codec *codec,
-                                 uint8_t window_bits,
-                                 struct slice payload) MUST_USE;
+struct blob *
+ws_compress_payload(struct ws_codec *codec, uint8_t window_bits, struct slice payload) MUST_USE;
 
 /* Appends a close frame with the given code, or without a code for WS_CODE_NONE. */
 void ws_encode_close(struct bytes *out, uint16_t code);

@@ -83,21 +83,16 @@ ws_encode_reopen(struct bytes *out, size_t begin)
     if (length < 126) {
         size_t header = header_size(length);
         (void)bytes_extend(out, HEADER_RESERVED - header);
-        memmove(out->data + begin + HEADER_RESERVED, out->data + begin + header,
-                length);
+        memmove(out->data + begin + HEADER_RESERVED, out->data + begin + header, length);
     }
     return begin + HEADER_RESERVED;
 }
 
 void
-ws_encode_end_around(struct bytes *out,
-                     size_t begin,
-                     enum ws_opcode opcode,
-                     bool is_packed,
-                     size_t elsewhere)
+ws_encode_end_around(
+    struct bytes *out, size_t begin, enum ws_opcode opcode, bool is_packed, size_t elsewhere)
 {
-    end_frame(out, begin, (uint8_t)(FINAL | (is_packed ? PACKED : 0) | opcode),
-              elsewhere);
+    end_frame(out, begin, (uint8_t)(FINAL | (is_packed ? PACKED : 0) | opcode), elsewhere);
 }
 
 void
@@ -108,8 +103,8 @@ ws_encode_end_deflate(struct bytes *out,
                       uint8_t window_bits)
 {
     assert(out->size >= begin + HEADER_RESERVED);
-    struct slice payload = slice_of(out->data + begin + HEADER_RESERVED,
-                                    out->size - begin - HEADER_RESERVED);
+    struct slice payload =
+        slice_of(out->data + begin + HEADER_RESERVED, out->size - begin - HEADER_RESERVED);
     struct slice packed;
     if (payload.size < WS_COMPRESS_MIN_BYTES ||
         !ws_compress(codec, window_bits, payload, &packed)) {
@@ -136,6 +131,5 @@ void
 ws_encode_close(struct bytes *out, uint16_t code)
 {
     uint8_t payload[2] = {(uint8_t)(code >> 8), (uint8_t)code};
-    ws_encode(out, WS_CLOSE,
-              slice_of(payload, code == WS_CODE_NONE ? 0 : sizeof(payload)));
+    ws_encode(out, WS_CLOSE, slice_of(payload, code == WS_CODE_NONE ? 0 : sizeof(payload)));
 }

@@ -40,8 +40,8 @@ struct header {
 static bool
 is_valid_key(struct slice key)
 {
-    return key.size == KEY_SIZE && key.data[KEY_SIZE - 1] == '=' &&
-           key.data[KEY_SIZE - 2] == '=' && base64_is_valid(key);
+    return key.size == KEY_SIZE && key.data[KEY_SIZE - 1] == '=' && key.data[KEY_SIZE - 2] == '=' &&
+           base64_is_valid(key);
 }
 
 /* Records one header. Returns false if the request must be rejected. */
@@ -108,18 +108,15 @@ read_head(struct slice header, struct header *h)
     for (unsigned count = 0; header.size > 0; count++)
         if (count == LIMIT_HTTP_HEADERS || !read_header(h, header_next_line(&header)))
             return false;
-    return h->hosts == 1 && h->keys == 1 && h->versions == 1 && h->has_upgrade &&
-           h->has_connection;
+    return h->hosts == 1 && h->keys == 1 && h->versions == 1 && h->has_upgrade && h->has_connection;
 }
 
 enum http_outcome
 http_parse(struct slice data, struct http_upgrade *ret_upgrade, size_t *ret_used)
 {
-    size_t seen =
-        data.size < LIMIT_HTTP_HEADER_BYTES ? data.size : LIMIT_HTTP_HEADER_BYTES;
+    size_t seen = data.size < LIMIT_HTTP_HEADER_BYTES ? data.size : LIMIT_HTTP_HEADER_BYTES;
     const uint8_t *end = seen == 0 ? NULL : memmem(data.data, seen, "\r\n\r\n", 4);
-    struct slice header =
-        slice_of(data.data, end == NULL ? seen : (size_t)(end - data.data) + 2);
+    struct slice header = slice_of(data.data, end == NULL ? seen : (size_t)(end - data.data) + 2);
     if (header_is_invalid(header))
         return HTTP_REFUSE;
     if (end == NULL)
@@ -153,8 +150,7 @@ accept_value(struct slice key, uint8_t out[ACCEPT_SIZE])
         return false;
     memcpy(text, key.data, KEY_SIZE);
     memcpy(text + KEY_SIZE, guid, sizeof(guid) - 1);
-    if (EVP_Digest(text, sizeof(text), hash, &size, EVP_sha1(), NULL) != 1 ||
-        size != SHA1_BYTES)
+    if (EVP_Digest(text, sizeof(text), hash, &size, EVP_sha1(), NULL) != 1 || size != SHA1_BYTES)
         return false;
     base64_encode(slice_of(hash, SHA1_BYTES), out);
     return true;

@@ -12,9 +12,9 @@ enum http_outcome {
 };
 
 struct http_upgrade {
-    struct slice host; /* The Host header without the port, borrowed from the input. */
-    struct slice path; /* The undecoded path after its first slash. Usually empty. */
-    struct slice key;  /* Sec-WebSocket-Key */
+    struct slice host;   /* The Host header without the port, borrowed from the input. */
+    struct slice path;   /* The undecoded path after its first slash. Usually empty. */
+    struct slice key;    /* Sec-WebSocket-Key */
     struct slice origin; /* Empty if there is no Origin header. */
     /* True if the client made an acceptable permessage-deflate offer. */
     bool has_deflate;
@@ -28,8 +28,7 @@ struct http_upgrade {
  * *ret_used to the size of the request. Returns HTTP_REFUSE if the request is not a
  * valid upgrade or exceeds LIMIT_HTTP_HEADER_BYTES. Input that cannot begin an HTTP
  * request is refused immediately. */
-enum http_outcome
-http_parse(struct slice data, struct http_upgrade *ret_upgrade, size_t *ret_used);
+enum http_outcome http_parse(struct slice data, struct http_upgrade *ret_upgrade, size_t *ret_used);
 /* Appends the 101 response. If compression is negotiated, the response always includes
  * server_no_context_takeover and client_no_context_takeover, so no connection needs its
  * own window. */
@@ -43,9 +42,7 @@ void http_refusal(struct bytes *out);
  * Sets *ret_size to 0, which selects the default queue, for an IP address, for domain
  * itself and for any other host, such as "localhost". Returns ST_INVALID if the label
  * is not a valid queue name. */
-enum status http_queue_name(struct slice host,
-                            const char *domain,
-                            char out[64],
-                            size_t *ret_size) MUST_USE;
+enum status
+http_queue_name(struct slice host, const char *domain, char out[64], size_t *ret_size) MUST_USE;
 
 #endif

@@ -11,7 +11,7 @@
 #define DECIMAL_MAX 20 /* The maximum number of digits in a uint64_t. */
 
 /* Writes a string literal without its NUL. */
-#define PUT_LITERAL(at, literal)                                                       \
+#define PUT_LITERAL(at, literal)                                                                   \
     ((uint8_t *)memcpy((at), literal, sizeof(literal) - 1) + sizeof(literal) - 1)
 #define LITERAL_SIZE(literal) (sizeof(literal) - 1)
 

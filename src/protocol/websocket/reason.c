@@ -17,17 +17,15 @@ put_time(struct bytes *out, uint64_t secs)
 {
     uint64_t days = secs / 86400 + 719468; /* Days since 1 March of the year 0. */
     uint64_t of_era = days % 146097;
-    uint64_t year_of_era =
-        (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
-    uint64_t of_year =
-        of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    uint64_t year_of_era = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
+    uint64_t of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     uint64_t month = (5 * of_year + 2) / 153; /* Month 0 is March. */
     uint64_t day = of_year - (153 * month + 2) / 5 + 1;
     uint64_t year = days / 146097 * 400 + year_of_era + (month >= 10 ? 1 : 0);
     month = month >= 10 ? month - 9 : month + 3;
     bytes_printf(out, "%04u-%02u-%02uT%02u:%02u:%02uZ", (unsigned)year, (unsigned)month,
-                 (unsigned)day, (unsigned)(secs / 3600 % 24),
-                 (unsigned)(secs / 60 % 60), (unsigned)(secs % 60));
+                 (unsigned)day, (unsigned)(secs / 3600 % 24), (unsigned)(secs / 60 % 60),
+                 (unsigned)(secs % 60));
 }
 
 static bool
@@ -57,13 +55,11 @@ static void
 put_denied_role(enum login_role role, struct bytes *out)
 {
     if (role == ROLE_PUBLISHER)
-        bytes_put_text(
-            out, "The access key lacks the publish permission on this queue or topic.");
+        bytes_put_text(out, "The access key lacks the publish permission on this queue or topic.");
     else if (role == ROLE_SUBSCRIBER)
-        bytes_put_text(
-            out,
-            "The access key lacks the consume permission on this queue. For a "
-            "subscription's dead letters (NAME.dlq), it needs the manage permission.");
+        bytes_put_text(out,
+                       "The access key lacks the consume permission on this queue. For a "
+                       "subscription's dead letters (NAME.dlq), it needs the manage permission.");
 }
 
 void
@@ -79,9 +75,8 @@ reason_put(const struct request *request, struct bytes *out)
     switch (reply->code) {
     case FAILURE_JSON:
         if (reply->number != 0)
-            bytes_put_text(
-                out, "The binary message is not a valid batch for this role, or it has "
-                     "more than 1024 entries or 256 KiB.");
+            bytes_put_text(out, "The binary message is not a valid batch for this role, or it has "
+                                "more than 1024 entries or 256 KiB.");
         break;
     case FAILURE_NO_DATA:
         bytes_put_text(out, "Invalid date, don't have data before ");
@@ -95,16 +90,14 @@ reason_put(const struct request *request, struct bytes *out)
         break;
     case FAILURE_COUNT:
         if (reply->number != 0)
-            bytes_printf(out,
-                         "Count must be a value between 1 and %d (both inclusive).",
+            bytes_printf(out, "Count must be a value between 1 and %d (both inclusive).",
                          is_bulk(request) ? LIMIT_BULK_MESSAGES : LIMIT_LIST_COUNT);
         break;
     case FAILURE_SETTING:
         put_setting_range(reply, out);
         break;
     case FAILURE_READ_ONLY:
-        bytes_printf(out, "Read only parameter %s specified.",
-                     reason_setting_name(reply->setting));
+        bytes_printf(out, "Read only parameter %s specified.", reason_setting_name(reply->setting));
         break;
     case FAILURE_DENIED:
         if (request->rpc.kind == RPC_LOGIN)

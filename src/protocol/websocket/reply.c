@@ -39,10 +39,7 @@ put_begin(const struct request *r, struct bytes *out)
 /* Appends the text `before`, then the id, then the text `after`. Inlining lets the compiler
  * compute the lengths of the texts. */
 static inline void
-put_id_field(struct bytes *out,
-             const char *before,
-             const struct uuid *id,
-             const char *after)
+put_id_field(struct bytes *out, const char *before, const struct uuid *id, const char *after)
 {
     uint8_t *at = bytes_extend(out, strlen(before) + UUID_TEXT_SIZE + strlen(after));
     at = put_id(put_data(at, before, strlen(before)), id);
@@ -173,11 +170,7 @@ put_message(const struct reply *reply, struct bytes *out)
 }
 
 static void
-put_setting(struct bytes *out,
-            const char *name,
-            bool is_writable,
-            uint64_t value,
-            bool is_level)
+put_setting(struct bytes *out, const char *name, bool is_writable, uint64_t value, bool is_level)
 {
     bytes_put_text(out, ",\"");
     bytes_put_text(out, name);
@@ -198,8 +191,7 @@ put_config(const struct reply *reply, struct bytes *out)
     bytes_put_text(out, SUCCESS);
     for (int i = 0; i < SETTING_BASE_COUNT; i++) {
         const struct setting_info *info = setting_info((enum setting_id)i);
-        put_setting(out, info->name, info->is_writable, reply->config[i],
-                    i == SETTING_LOG_LEVEL);
+        put_setting(out, info->name, info->is_writable, reply->config[i], i == SETTING_LOG_LEVEL);
         /* The base protocol lists messages-memory-used at this position. */
         if (i == SETTING_MAX_MESSAGES_MEMORY)
             put_setting(out, reason_setting_name(SETTING_BASE_COUNT), false,
@@ -312,10 +304,8 @@ put_end(const struct request *r, struct bytes *out)
 {
     if (r->rpc.kind == RPC_LOGIN && r->login->is_extended) {
         const struct login_settings *settings = &r->login->settings;
-        put_number_field(
-            out, ",\"settings\":{\"max-message-bytes\":", settings->max_message_bytes);
-        put_number_field(
-            out, ",\"consumer-timeout-secs\":", settings->consumer_timeout_secs);
+        put_number_field(out, ",\"settings\":{\"max-message-bytes\":", settings->max_message_bytes);
+        put_number_field(out, ",\"consumer-timeout-secs\":", settings->consumer_timeout_secs);
         put_number_field(out, ",\"max-subscriber-capacity\":", settings->max_capacity);
         bytes_put_text(out, r->login->has_batches ? "},\"batch\":true" : "}");
     }
@@ -323,9 +313,7 @@ put_end(const struct request *r, struct bytes *out)
 }
 
 void
-reply_format(const struct request *request,
-             const struct reply_names *names,
-             struct bytes *out)
+reply_format(const struct request *request, const struct reply_names *names, struct bytes *out)
 {
     const struct reply *reply = &request->reply;
     bytes_reserve(out, request->context_size + 128u);

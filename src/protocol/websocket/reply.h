@@ -12,9 +12,8 @@ struct reply_names {
 };
 
 /* Appends the reply to a completed request. */
-void reply_format(const struct request *request,
-                  const struct reply_names *names,
-                  struct bytes *out);
+void
+reply_format(const struct request *request, const struct reply_names *names, struct bytes *out);
 
 /* Appends a delivery, converting the message if another protocol published it. */
 void delivery_format(const struct delivery *delivery, struct bytes *out);
@@ -26,9 +25,8 @@ struct body_gap {
 };
 /* Appends a delivery like delivery_format(), but leaves out the range of the body in
  * `gap`. Returns the number of appended bytes that follow the omitted range. */
-size_t delivery_format_around(const struct delivery *delivery,
-                              struct body_gap gap,
-                              struct bytes *out);
+size_t
+delivery_format_around(const struct delivery *delivery, struct body_gap gap, struct bytes *out);
 
 /* Appends the push that reports that an in-flight message was deleted or
  * dead-lettered. */

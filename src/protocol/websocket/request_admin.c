@@ -12,8 +12,7 @@
 #define QUERY_REPLY_BYTES (1u << 20) /* The estimated size of a long list or message. */
 
 /* Fills in r->admin and adds any failure to *code. Returns false if out of memory. */
-typedef bool
-read_command_cb(struct request_parser *p, struct request *r, uint16_t *code);
+typedef bool read_command_cb(struct request_parser *p, struct request *r, uint16_t *code);
 
 static bool
 read_nothing(struct request_parser *p, struct request *r, uint16_t *code)
@@ -42,8 +41,7 @@ static void
 read_date(struct request_parser *p, struct admin_fields *f, uint16_t *code)
 {
     uint32_t year = 0, month = 0, day = 0;
-    bool has_year =
-        field_integer(json_find(&p->object, "year"), YEAR_MIN, YEAR_MAX, &year);
+    bool has_year = field_integer(json_find(&p->object, "year"), YEAR_MIN, YEAR_MAX, &year);
     bool has_month = field_integer(json_find(&p->object, "month"), 1, 12, &month);
     /* Check the day against the length of the month only if the year and month are
      * valid. Otherwise allow days up to 31. */
@@ -145,9 +143,8 @@ read_setting(const struct json_member *m, struct request *r, uint16_t *code)
             return;
     } else if (!setting_info(id)->is_writable) {
         found = FAILURE_READ_ONLY;
-    } else if (m->type != JSON_NUMBER ||
-               json_plain_integer(m->value, &value) != ST_OK || value < 0 ||
-               (uint64_t)value < setting_info(id)->min ||
+    } else if (m->type != JSON_NUMBER || json_plain_integer(m->value, &value) != ST_OK ||
+               value < 0 || (uint64_t)value < setting_info(id)->min ||
                (uint64_t)value > setting_info(id)->max) {
         found = FAILURE_SETTING;
     }
@@ -182,8 +179,7 @@ read_optional(const struct request_parser *p, const char *name, uint64_t *value)
     int64_t number = 0;
     if (m == NULL)
         return true;
-    if (m->type != JSON_NUMBER || json_integer(m->value, &number) != ST_OK ||
-        number < 0)
+    if (m->type != JSON_NUMBER || json_integer(m->value, &number) != ST_OK || number < 0)
         return false;
     *value = (uint64_t)number;
     return true;
@@ -268,8 +264,7 @@ find_command(struct request_parser *p)
     for (size_t i = 0; i < COMMAND_COUNT; i++)
         if (i != ADMIN_REMOTE && slice_equal(name, slice_from_text(commands[i].name)))
             return i;
-    bool has_two_words =
-        name.size > 2 && memchr(name.data + 1, ' ', name.size - 2) != NULL;
+    bool has_two_words = name.size > 2 && memchr(name.data + 1, ' ', name.size - 2) != NULL;
     return has_two_words ? ADMIN_REMOTE : COMMAND_COUNT;
 }
 
@@ -304,9 +299,7 @@ copy_payload(struct request *r, struct slice payload)
 
 /* Builds the request from p->object, which is empty if the JSON was not an object. */
 static struct request *
-parse_command(struct request_parser *p,
-              const struct request_source *source,
-              struct slice payload)
+parse_command(struct request_parser *p, const struct request_source *source, struct slice payload)
 {
     uint16_t code = 0;
     struct slice context = field_context(json_find(&p->object, "context"), &code);

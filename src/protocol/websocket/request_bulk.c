@@ -89,8 +89,7 @@ request_read_details(struct request_parser *p, struct request *r, uint16_t *code
         return;
     f->bulk.scope = BULK_DLQ;
     read_filters(p, &f->bulk, code);
-    if (f->is_before &&
-        (f->bulk.reasons != 0 || f->bulk.key_size != 0 || f->bulk.older_secs != 0))
+    if (f->is_before && (f->bulk.reasons != 0 || f->bulk.key_size != 0 || f->bulk.older_secs != 0))
         /* Reject filters in a request for the page before a given id. That page is
          * found by counting messages backwards, which does not work with filters. */
         code_add(code, FAILURE_FILTER);

@@ -66,8 +66,7 @@ read_subscriber(struct request_parser *p, struct login_fields *f, uint16_t *code
     read_identity(p, &f->identity);
     f->has_session = session != NULL;
     f->has_session_id = field_id(p, session, &f->session);
-    f->has_capacity =
-        field_integer(capacity, f->is_extended ? 0 : 1, LIMIT_CAPACITY, &f->capacity);
+    f->has_capacity = field_integer(capacity, f->is_extended ? 0 : 1, LIMIT_CAPACITY, &f->capacity);
     if (!f->has_capacity && (capacity != NULL || session == NULL))
         code_add(code, FAILURE_CAPACITY);
     if (replay != NULL && !field_bool(replay, &f->replay))
@@ -117,8 +116,7 @@ read_login(struct request_parser *p, struct login_fields *f, uint16_t *code)
     switch (f->role) {
     case ROLE_PUBLISHER:
         read_producer(p, f, code);
-        return json_find(&p->object, "body") == NULL ||
-               publish_read(p, &source, &f->publish, code);
+        return json_find(&p->object, "body") == NULL || publish_read(p, &source, &f->publish, code);
     case ROLE_SUBSCRIBER:
         if (f->type == QUEUE_DISTRIBUTE)
             read_subscriber(p, f, code);
@@ -134,11 +132,8 @@ read_login(struct request_parser *p, struct login_fields *f, uint16_t *code)
 }
 
 struct request *
-request_parse_login(struct request_parser *p,
-                    uint64_t conn,
-                    uint64_t queue,
-                    bool is_text,
-                    struct slice payload)
+request_parse_login(
+    struct request_parser *p, uint64_t conn, uint64_t queue, bool is_text, struct slice payload)
 {
     uint16_t code = 0;
     struct slice context = slice_of(NULL, 0);

@@ -195,8 +195,7 @@ read_options(const struct members *m,
              uint16_t *code)
 {
     enum queue_type type = source->type;
-    uint32_t max_delay_secs =
-        source->is_extended ? LIMIT_EXTENDED_DELAY_SECS : LIMIT_DELAY_SECS;
+    uint32_t max_delay_secs = source->is_extended ? LIMIT_EXTENDED_DELAY_SECS : LIMIT_DELAY_SECS;
     if (type == QUEUE_COPY) {
         if (m->delay != NULL)
             code_add(code, FAILURE_COPY_DELAY);
@@ -207,18 +206,16 @@ read_options(const struct members *m,
         if (m->priority != NULL)
             code_add(code, FAILURE_COPY_PRIORITY);
     } else {
-        if (m->delay != NULL &&
-            !field_integer(m->delay, 0, max_delay_secs, &f->delay_secs))
+        if (m->delay != NULL && !field_integer(m->delay, 0, max_delay_secs, &f->delay_secs))
             code_add(code, FAILURE_DELAY);
         if (m->durability != NULL &&
             !field_byte(m->durability, 0, PUBLISH_DURABILITY_MAX, &f->durability))
             code_add(code, FAILURE_DURABILITY);
-        if (m->priority != NULL &&
-            !field_byte(m->priority, 1, MESSAGE_PRIORITIES, &f->priority))
+        if (m->priority != NULL && !field_byte(m->priority, 1, MESSAGE_PRIORITIES, &f->priority))
             code_add(code, FAILURE_PRIORITY);
     }
-    if (m->ttl != NULL && (type == QUEUE_COPY ||
-                           !field_integer(m->ttl, 1, PUBLISH_TTL_MAX_SECS, &f->ttl_ms)))
+    if (m->ttl != NULL &&
+        (type == QUEUE_COPY || !field_integer(m->ttl, 1, PUBLISH_TTL_MAX_SECS, &f->ttl_ms)))
         code_add(code, FAILURE_TTL);
     f->ttl_ms *= 1000;
 }
@@ -227,8 +224,7 @@ static bool
 field_seq(const struct json_member *m, uint64_t *ret_value)
 {
     int64_t value;
-    if (m == NULL || m->type != JSON_NUMBER ||
-        json_integer(m->value, &value) != ST_OK || value < 0)
+    if (m == NULL || m->type != JSON_NUMBER || json_integer(m->value, &value) != ST_OK || value < 0)
         return false;
     *ret_value = (uint64_t)value;
     return true;
@@ -279,10 +275,7 @@ publish_read_attributes(struct slice text, size_t *counted_bytes, uint16_t *code
  * which the body also uses. Returns an empty slice if the field is not a string or is
  * too long. */
 static struct slice
-copy_text(struct request_parser *p,
-          const struct json_member *m,
-          uint8_t *buffer,
-          size_t max)
+copy_text(struct request_parser *p, const struct json_member *m, uint8_t *buffer, size_t max)
 {
     struct slice text;
     if (!field_text(p, m, max, &text) || text.size == 0)
@@ -294,10 +287,7 @@ copy_text(struct request_parser *p,
  * invalid label instead of failing the request, because labels are checked only if the
  * message is published to a topic. */
 static struct slice
-copy_label(struct request_parser *p,
-           const struct json_member *m,
-           uint8_t *buffer,
-           size_t max)
+copy_label(struct request_parser *p, const struct json_member *m, uint8_t *buffer, size_t max)
 {
     struct slice label = copy_text(p, m, buffer, max);
     bool is_empty = m->type == JSON_STRING && m->value.size == 0;
@@ -369,8 +359,7 @@ read_fields(struct request_parser *p,
     if (m->attributes != NULL && m->attributes->type != JSON_OBJECT)
         code_add(code, FAILURE_ATTRIBUTES);
     else if (m->attributes != NULL)
-        parts.attributes =
-            publish_read_attributes(m->attributes->value, &counted_bytes, code);
+        parts.attributes = publish_read_attributes(m->attributes->value, &counted_bytes, code);
     if (parts.attributes.size > 0)
         f.fields.attributes_kind = ATTRIBUTES_JSON;
     if (!read_body(p, m->body, f.fields.type, &parts.body, &counted_bytes, code))
@@ -430,9 +419,7 @@ parse_binary(const struct request_source *source, struct slice payload)
 }
 
 static struct request *
-parse_plain(struct request_parser *p,
-            const struct request_source *source,
-            struct slice text)
+parse_plain(struct request_parser *p, const struct request_source *source, struct slice text)
 {
     struct publish_fields f = default_fields(source);
     uint16_t code = 0;
@@ -441,8 +428,7 @@ parse_plain(struct request_parser *p,
         return publish_request(source, slice_of(NULL, 0), &f, code);
     if (json_plain_size(text) < text.size) {
         bytes_clear(&p->scratch);
-        if (!bytes_try_reserve(&p->scratch,
-                               json_escaped_size(text) + ESCAPE_SLACK_BYTES))
+        if (!bytes_try_reserve(&p->scratch, json_escaped_size(text) + ESCAPE_SLACK_BYTES))
             return NULL;
         json_escape(&p->scratch, text);
         text = slice_of(p->scratch.data, p->scratch.size);

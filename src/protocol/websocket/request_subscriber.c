@@ -54,8 +54,7 @@ read_nack(struct request_parser *p,
     const struct json_member *reason = json_find(&p->object, "reason");
     struct slice text;
     uint32_t secs = 0;
-    uint32_t max_secs =
-        source->is_extended ? LIMIT_EXTENDED_DELAY_SECS : LIMIT_RETRY_DELAY_SECS;
+    uint32_t max_secs = source->is_extended ? LIMIT_EXTENDED_DELAY_SECS : LIMIT_RETRY_DELAY_SECS;
     settle->outcome = retry != NULL ? OUTCOME_RELEASE : OUTCOME_REJECT;
     settle->has_retry = retry != NULL && retry->type != JSON_TRUE;
     if (settle->has_retry && !field_integer(retry, 0, max_secs, &secs))
@@ -98,8 +97,7 @@ parse_capacity(const struct request_source *source,
     struct request *r = request_new(RPC_CAPACITY, source->conn, context);
     if (r == NULL)
         return NULL;
-    if (!field_integer(capacity, source->is_extended ? 0 : 1, LIMIT_CAPACITY,
-                       &r->capacity))
+    if (!field_integer(capacity, source->is_extended ? 0 : 1, LIMIT_CAPACITY, &r->capacity))
         code_add(&code, FAILURE_CAPACITY);
     r->code = code;
     return r;
@@ -118,8 +116,8 @@ parse_request(struct request_parser *p, const struct request_source *source)
     }
     if ((m = json_find(&p->object, "logout")) != NULL)
         return parse_logout(source, m, context, code);
-    if (source->is_extended && (json_find(&p->object, "acks") != NULL ||
-                                json_find(&p->object, "publish") != NULL))
+    if (source->is_extended &&
+        (json_find(&p->object, "acks") != NULL || json_find(&p->object, "publish") != NULL))
         return request_parse_transaction(p, source, context, code);
     if ((m = json_find(&p->object, "ack")) != NULL)
         return parse_settle(p, source, m, context, code);

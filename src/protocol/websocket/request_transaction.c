@@ -26,9 +26,7 @@ begin_array(struct json_walk *walk, const struct json_member *m)
 
 /* Adds a settlement to t for each message id in `acks`. Returns 0 or an error code. */
 static unsigned
-read_acks(struct request_parser *p,
-          const struct json_member *acks,
-          struct transaction *t)
+read_acks(struct request_parser *p, const struct json_member *acks, struct transaction *t)
 {
     struct json_walk walk;
     struct json_item item;
@@ -36,8 +34,8 @@ read_acks(struct request_parser *p,
     while (code == 0 && json_walk_next(&walk, &item)) {
         struct json_member id = {.value = item.raw, .type = item.type};
         struct settle_fields settle = {.has_id = true, .outcome = OUTCOME_ACK};
-        code = field_id(p, &id, &settle.id) ? transaction_add_settlement(t, 0, &settle)
-                                            : FAILURE_ACKS;
+        code =
+            field_id(p, &id, &settle.id) ? transaction_add_settlement(t, 0, &settle) : FAILURE_ACKS;
     }
     return code == 0 && t->settlement_count == 0 ? FAILURE_ACKS : code;
 }
@@ -47,15 +45,16 @@ static bool
 read_target(struct request_parser *p, struct transaction_target *target)
 {
     struct slice name;
-    if (!field_text(p, json_find(&p->object, "to"), sizeof target->name, &name) ||
-        name.size == 0 || memchr(name.data, '\0', name.size) != NULL)
+    if (!field_text(p, json_find(&p->object, "to"), sizeof target->name, &name) || name.size == 0 ||
+        memchr(name.data, '\0', name.size) != NULL)
         return false;
     memcpy(target->name, name.data, name.size);
     target->name_size = (uint16_t)name.size;
     return true;
 }
 
-/* Adds a send to t for the JSON object `text`, which replaces p->object. Returns 0 or an error code. */
+/* Adds a send to t for the JSON object `text`, which replaces p->object. Returns 0 or an error
+ * code. */
 static unsigned
 read_send(struct request_parser *p,
           const struct request_source *source,

@@ -15,8 +15,7 @@ bytes_try_reserve(struct bytes *b, size_t capacity)
 {
     if (capacity <= b->capacity)
         return true;
-    uint8_t *data =
-        b->is_secret ? mem_try_alloc(capacity) : mem_try_realloc(b->data, capacity);
+    uint8_t *data = b->is_secret ? mem_try_alloc(capacity) : mem_try_realloc(b->data, capacity);
     if (data == NULL)
         return false;
     if (b->is_secret && b->size > 0)

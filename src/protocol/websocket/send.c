@@ -37,8 +37,7 @@ end_frame(struct stream *s, size_t begin, enum ws_opcode opcode)
     const struct websocket *ws = s->state;
     const struct websocket_thread_context *context = s->thread_context;
     struct bytes *out = &s->out.data;
-    if (ws->window_bits != 0 &&
-        out->size - begin >= DEFLATE_MIN_BYTES + HEADER_BYTES_MAX)
+    if (ws->window_bits != 0 && out->size - begin >= DEFLATE_MIN_BYTES + HEADER_BYTES_MAX)
         ws_encode_end_deflate(out, begin, opcode, context->codec, ws->window_bits);
     else
         ws_encode_end(out, begin, opcode);
@@ -83,8 +82,7 @@ reply_batch(struct stream *s, const struct request *r)
     s->expected_bytes -= (size_t)r->batch->count * REPLY_SMALL;
     ws_batch_add_results(r, &ws->results);
     if (!r->batch->has_more) {
-        ws_encode(output_begin(&s->out), WS_BINARY,
-                  slice_of(ws->results.data, ws->results.size));
+        ws_encode(output_begin(&s->out), WS_BINARY, slice_of(ws->results.data, ws->results.size));
         bytes_fini(&ws->results);
     }
     s->stored_bytes = ws->results.capacity;
@@ -141,11 +139,9 @@ static void
 put_plain(struct stream *s, const struct delivery *d)
 {
     struct bytes *out = &s->out.data;
-    size_t filled =
-        (output_unsent_bytes(&s->out) + BEFORE_BODY_MAX) % OUTPUT_RECORD_BYTES;
+    size_t filled = (output_unsent_bytes(&s->out) + BEFORE_BODY_MAX) % OUTPUT_RECORD_BYTES;
     struct body_gap gap = {.from = OUTPUT_RECORD_BYTES - filled};
-    gap.size =
-        (d->fields.body_size - gap.from) / OUTPUT_RECORD_BYTES * OUTPUT_RECORD_BYTES;
+    gap.size = (d->fields.body_size - gap.from) / OUTPUT_RECORD_BYTES * OUTPUT_RECORD_BYTES;
     size_t begin = ws_encode_begin(out);
     size_t tail = delivery_format_around(d, gap, out);
     ws_encode_end_around(out, begin, WS_TEXT, false, gap.size);
@@ -169,8 +165,8 @@ pack(struct stream *s, const struct delivery *d)
     blob_put(last->frame);
     *last = (struct packed_body){
         .body = d->has_id ? NULL : blob_get(d->body),
-        .frame = ws_compress_payload(context->codec, ws->window_bits,
-                                     slice_of(text.data, text.size)),
+        .frame =
+            ws_compress_payload(context->codec, ws->window_bits, slice_of(text.data, text.size)),
         .received_ms = d->fields.received_ms,
         .window_bits = ws->window_bits,
     };
@@ -207,8 +203,7 @@ static bool
 may_borrow(const struct stream *s, const struct delivery *d)
 {
     return d->fields.body_size >= LONG_BYTES && s->out.borrowed.blob == NULL &&
-           delivery_foreign_bytes(d, s->wants_raw_bodies) == 0 &&
-           d->fields.form != FORM_SNS;
+           delivery_foreign_bytes(d, s->wants_raw_bodies) == 0 && d->fields.form != FORM_SNS;
 }
 
 static void
@@ -242,8 +237,7 @@ put_batch(struct stream *s, const struct delivery *d)
     struct websocket *ws = s->state;
     struct bytes *out = &s->out.data;
     /* Copy the last byte, because output_borrow() requires bytes after the borrowed range. */
-    size_t borrowed_bytes =
-        ws->window_bits == 0 && may_borrow(s, d) ? d->fields.body_size - 1 : 0;
+    size_t borrowed_bytes = ws->window_bits == 0 && may_borrow(s, d) ? d->fields.body_size - 1 : 0;
     size_t begin = ws_encode_begin(out);
     ws_batch_begin(out, WS_BATCH_DELIVERIES);
     ws_batch_count(out->data + out->size - WS_BATCH_HEADER_BYTES, 1);

@@ -17,8 +17,7 @@ is_origin_allowed(const char *allowed, struct slice origin)
         return true;
     while (*allowed != '\0') {
         size_t size = strcspn(allowed, " ");
-        if (size == origin.size &&
-            strncasecmp(allowed, (const char *)origin.data, size) == 0)
+        if (size == origin.size && strncasecmp(allowed, (const char *)origin.data, size) == 0)
             return true;
         allowed += size + strspn(allowed + size, " ");
     }
@@ -33,8 +32,8 @@ find_queue(struct stream *s, struct slice host, uint64_t *ret_number)
     size_t size = 0;
     if (http_queue_name(host, context->options.queue_domain, name, &size) != ST_OK)
         return ST_NOTFOUND;
-    struct slice wanted = size > 0 ? slice_of(name, size)
-                                   : slice_from_text(context->options.default_queue);
+    struct slice wanted =
+        size > 0 ? slice_of(name, size) : slice_from_text(context->options.default_queue);
     return wanted.size == 0 ? ST_NOTFOUND : s->ops->find_queue(s, wanted, ret_number);
 }
 

@@ -36,9 +36,8 @@ expected_reply(const struct stream *s, const struct request *r)
     switch (r->admin->command) {
     case ADMIN_GETMSGS:
     case ADMIN_GETDLQMSGS:
-        return REPLY_SMALL +
-               r->admin->count * ((uint32_t)sizeof(struct message_view) +
-                                  (r->admin->is_detailed ? LIMIT_REASON_BYTES : 0u));
+        return REPLY_SMALL + r->admin->count * ((uint32_t)sizeof(struct message_view) +
+                                                (r->admin->is_detailed ? LIMIT_REASON_BYTES : 0u));
     case ADMIN_GETMSG:
     case ADMIN_GETDLQMSG:
         /* The message can exceed the current size limit if it was published with
@@ -106,8 +105,7 @@ send_batch(struct stream *s, struct request *r)
     for (uint32_t i = 0; batch->publishes != NULL && i < batch->count; i++) {
         const struct publish_fields *p = &batch->publishes[i];
         if (p->body != NULL)
-            size_bytes +=
-                (size_t)p->body->size + p->dedup_size + p->kind_size + p->path_size;
+            size_bytes += (size_t)p->body->size + p->dedup_size + p->kind_size + p->path_size;
     }
     s->expected_bytes += (size_t)batch->count * REPLY_SMALL;
     stream_send_request(s, r, size_bytes, 0);
@@ -266,8 +264,8 @@ parse_frames(struct stream *s, uint8_t *data, size_t size)
      * releases the buffers of the last event. */
     while (stream_may_request(s)) {
         size_t used = 0;
-        struct ws_event e = ws_decode(&ws->decoder, context->codec, data + at,
-                                      size - at, max_message_bytes(s), &used);
+        struct ws_event e = ws_decode(&ws->decoder, context->codec, data + at, size - at,
+                                      max_message_bytes(s), &used);
         at += used;
         had_message = had_message || e.kind == WS_EVENT_MESSAGE;
         if (e.kind == WS_EVENT_NONE)
@@ -360,8 +358,7 @@ tick(struct stream *s)
         websocket_put(s, WS_PING, slice_of(NULL, 0));
         silent_ms = 0;
     }
-    s->due_ms =
-        now_ms + (silent_ms < PING_IDLE_MS ? PING_IDLE_MS - silent_ms : PING_IDLE_MS);
+    s->due_ms = now_ms + (silent_ms < PING_IDLE_MS ? PING_IDLE_MS - silent_ms : PING_IDLE_MS);
 }
 
 /* Closes a control connection whose access key is no longer valid. The broker checks

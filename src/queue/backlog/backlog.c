@@ -12,8 +12,8 @@
 #include "queue/backlog/backlog_internal.h"
 #include "queue/key_table.h"
 #include "queue/message/keys.h"
-#include "queue/tenant/tenant.h"
 #include "queue/message/waiting.h"
+#include "queue/tenant/tenant.h"
 
 #include <string.h>
 
@@ -33,17 +33,14 @@ compare_u64(uint64_t a, uint64_t b)
 static struct backlog_segment *
 segment_of(const struct tree_node *in_segments)
 {
-    return in_segments == NULL
-               ? NULL
-               : CONTAINER_OF(in_segments, struct backlog_segment, in_segments);
+    return in_segments == NULL ? NULL
+                               : CONTAINER_OF(in_segments, struct backlog_segment, in_segments);
 }
 
 static struct backlog_segment *
 stream_segment_of(const struct tree_node *in_streams)
 {
-    return in_streams == NULL
-               ? NULL
-               : CONTAINER_OF(in_streams, struct backlog_segment, in_streams);
+    return in_streams == NULL ? NULL : CONTAINER_OF(in_streams, struct backlog_segment, in_streams);
 }
 
 static int
@@ -61,8 +58,7 @@ compare_ids(const struct tree_node *a, const struct tree_node *b)
 static struct stream_key
 stream_key_of(const struct backlog_stream *stream)
 {
-    return (struct stream_key){stream->kind, stream->priority,
-                               backlog_stream_key(stream)};
+    return (struct stream_key){stream->kind, stream->priority, backlog_stream_key(stream)};
 }
 
 static int
@@ -106,12 +102,10 @@ backlog_fini(struct queue *q)
 {
     struct backlog_segment *g;
     while ((g = backlog_file_after(q, 0)) != NULL) {
-        tree_remove(backlog_is_stats(g) ? &q->stats_segments : &q->segments,
-                    &g->in_segments);
+        tree_remove(backlog_is_stats(g) ? &q->stats_segments : &q->segments, &g->in_segments);
         if (!backlog_is_stats(g))
             charges_apply(q->accounts, g->charges, ACCOUNT_BACKLOG, UINT64_MAX);
-        account_add(q->accounts, q->tenant->account, ACCOUNT_SEGMENTS,
-                    -backlog_cost_bytes(g));
+        account_add(q->accounts, q->tenant->account, ACCOUNT_SEGMENTS, -backlog_cost_bytes(g));
         backlog_segment_put(g);
     }
 }
@@ -153,10 +147,7 @@ backlog_count(struct queue_counts *counts, const struct backlog_segment *g)
 
 /* Works like add_counts() for a statistics segment. Its file counts towards no quota. */
 static void
-count_stats(struct state *s,
-            struct queue *q,
-            const struct backlog_segment *g,
-            uint64_t sign)
+count_stats(struct state *s, struct queue *q, const struct backlog_segment *g, uint64_t sign)
 {
     s->stats_segments += sign;
     s->stats_bytes += sign * g->size_bytes;
@@ -206,8 +197,7 @@ struct backlog_segment *
 backlog_find(const struct queue *q, uint64_t id)
 {
     struct tree_node *node = tree_find(&q->segments, &id, compare_with_id);
-    return segment_of(
-        node != NULL ? node : tree_find(&q->stats_segments, &id, compare_with_id));
+    return segment_of(node != NULL ? node : tree_find(&q->stats_segments, &id, compare_with_id));
 }
 
 struct backlog_segment *
@@ -237,13 +227,10 @@ backlog_file_after(const struct queue *q, uint64_t after)
 }
 
 struct backlog_segment *
-backlog_from_stream(const struct queue *q,
-                    const struct backlog_stream *stream,
-                    bool strictly)
+backlog_from_stream(const struct queue *q, const struct backlog_stream *stream, bool strictly)
 {
     struct stream_key key = stream_key_of(stream);
-    return stream_segment_of(
-        tree_lower(&q->streams, &key, strictly, compare_with_stream));
+    return stream_segment_of(tree_lower(&q->streams, &key, strictly, compare_with_stream));
 }
 
 struct backlog_segment *
@@ -287,10 +274,8 @@ backlog_last_before(const struct queue *q,
                     const struct message *m)
 {
     struct message_in_stream key = {stream_key_of(stream), m};
-    const struct tree_node *next =
-        tree_lower(&q->streams, &key, false, compare_with_message);
-    return segment_in_stream(next == NULL ? tree_last(&q->streams) : tree_prev(next),
-                             stream);
+    const struct tree_node *next = tree_lower(&q->streams, &key, false, compare_with_message);
+    return segment_in_stream(next == NULL ? tree_last(&q->streams) : tree_prev(next), stream);
 }
 
 bool
@@ -303,8 +288,7 @@ backlog_is_same_stream(const struct backlog_stream *a, const struct backlog_stre
 bool
 backlog_is_delay_stream(const struct queue *q, const struct backlog_stream *stream)
 {
-    return keys_keep_order(q) && stream->kind == BACKLOG_WAITING &&
-           stream->key_size == 0;
+    return keys_keep_order(q) && stream->kind == BACKLOG_WAITING && stream->key_size == 0;
 }
 
 uint64_t
@@ -340,8 +324,7 @@ backlog_stream_fits(const struct queue *q, const struct backlog_stream *stream)
     if (q->topic != NULL || q->is_dedicated)
         return false;
     return stream->kind == BACKLOG_DEAD || backlog_is_delay_stream(q, stream) ||
-           (stream->kind == waiting_kind(q) &&
-            (stream->key_size == 0 || keys_are_used(q)));
+           (stream->kind == waiting_kind(q) && (stream->key_size == 0 || keys_are_used(q)));
 }
 
 bool
@@ -379,16 +362,14 @@ estimate_delayed(const struct backlog_segment *g, uint64_t now_ms)
         }
         due = g->samples[i];
     }
-    double fraction =
-        (double)(now_ms - due.ready_ms) / (double)(delayed.ready_ms - due.ready_ms);
+    double fraction = (double)(now_ms - due.ready_ms) / (double)(delayed.ready_ms - due.ready_ms);
     uint32_t between = delayed.number - due.number;
     /* `between` can be 0. front.ready_ms is only a lower bound (see struct
      * backlog_front), so the first remaining message can be both the `due` sample and
      * the `delayed` sample. */
     uint32_t first_delayed =
         between == 0 ? delayed.number : due.number + 1 + (uint32_t)(fraction * between);
-    return (uint64_t)(g->count - first_delayed) * g->left.messages /
-           (g->count - g->front.number);
+    return (uint64_t)(g->count - first_delayed) * g->left.messages / (g->count - g->front.number);
 }
 
 uint64_t
@@ -416,8 +397,7 @@ backlog_first_ready_ms(const struct queue *q)
 {
     uint64_t first_ms = waiting_next_ms(q, 0);
     for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g =
-            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
         if (g->stream.kind != BACKLOG_DEAD && g->front.ready_ms < first_ms)
             first_ms = g->front.ready_ms;
     }
@@ -429,12 +409,11 @@ uint64_t
 backlog_first_received_ms(const struct queue *q)
 {
     const struct tree_node *first = tree_first(&q->messages);
-    uint64_t first_ms =
-        first == NULL ? UINT64_MAX
-                      : CONTAINER_OF(first, struct message, in_ids)->fields.received_ms;
+    uint64_t first_ms = first == NULL
+                            ? UINT64_MAX
+                            : CONTAINER_OF(first, struct message, in_ids)->fields.received_ms;
     for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g =
-            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
         if (g->stream.kind != BACKLOG_DEAD && uuid7_ms(&g->min_id) < first_ms)
             first_ms = uuid7_ms(&g->min_id);
     }
@@ -445,8 +424,7 @@ bool
 backlog_may_contain(const struct queue *q, const struct uuid *id)
 {
     for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g =
-            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
         if (g->stream.kind != BACKLOG_DEAD && uuid_compare(&g->min_id, id) <= 0 &&
             uuid_compare(id, &g->max_id) <= 0)
             return true;
@@ -457,18 +435,14 @@ backlog_may_contain(const struct queue *q, const struct uuid *id)
 /* --- The dispatch rule --- */
 
 static inline struct backlog_segment *
-first_due(const struct queue *q,
-          enum backlog_kind kind,
-          struct slice key,
-          uint64_t now_ms)
+first_due(const struct queue *q, enum backlog_kind kind, struct slice key, uint64_t now_ms)
 {
     struct stream_key wanted = {(uint8_t)kind, 0, key};
     /* The segments without a key are normally at the start of the tree, so that no search is
      * needed. */
     struct backlog_segment *g = stream_segment_of(tree_first(&q->streams));
     if (g != NULL && (key.size > 0 || g->stream.kind < kind))
-        g = stream_segment_of(
-            tree_lower(&q->streams, &wanted, false, compare_with_stream));
+        g = stream_segment_of(tree_lower(&q->streams, &wanted, false, compare_with_stream));
     /* The loop visits the first segment of each priority. */
     while (g != NULL && g->stream.kind == wanted.kind &&
            slice_equal(backlog_stream_key(&g->stream), key)) {
@@ -488,8 +462,7 @@ backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms)
 struct backlog_segment *
 backlog_first_due_delay(const struct queue *q, uint64_t now_ms)
 {
-    return keys_keep_order(q) ? first_due(q, BACKLOG_WAITING, slice_of(NULL, 0), now_ms)
-                              : NULL;
+    return keys_keep_order(q) ? first_due(q, BACKLOG_WAITING, slice_of(NULL, 0), now_ms) : NULL;
 }
 
 const struct backlog_segment *

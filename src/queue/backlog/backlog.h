@@ -122,7 +122,8 @@ struct backlog_segment {
     uint32_t size_bytes;
     uint32_t crc;
     uint32_t count;
-    /* The bytes that each account has in the file (queue/tenant/account.h). The entry owns the table. */
+    /* The bytes that each account has in the file (queue/tenant/account.h). The entry owns the
+     * table. */
     struct charges *charges;
     /* A reference to the key table if this is a delay segment, and otherwise NULL. */
     struct blob *key_table;
@@ -174,8 +175,8 @@ struct backlog_change {
 /* Returns the queue's segment with this id, which may be a statistics segment, or NULL. */
 struct backlog_segment *backlog_find(const struct queue *q, uint64_t id);
 
-/* Returns the queue's segment of messages with the lowest id above `after`, or NULL. Pass 0 to get the
- * first one. An iteration by id can continue across paging operations. */
+/* Returns the queue's segment of messages with the lowest id above `after`, or NULL. Pass 0 to get
+ * the first one. An iteration by id can continue across paging operations. */
 struct backlog_segment *backlog_after(const struct queue *q, uint64_t after);
 
 /* Works like backlog_after() for the statistics segments. */
@@ -222,9 +223,8 @@ backlog_message_count(const struct backlog_segment *g)
  * Streams are ordered by kind, then by message key with the empty key first, and then
  * by priority. The segments of one stream are ordered by their first remaining
  * messages. */
-struct backlog_segment *backlog_from_stream(const struct queue *q,
-                                            const struct backlog_stream *stream,
-                                            bool strictly);
+struct backlog_segment *
+backlog_from_stream(const struct queue *q, const struct backlog_stream *stream, bool strictly);
 
 /* Returns the segment that follows g in the order of backlog_from_stream(), or NULL.
  * The result may belong to a later stream. */
@@ -249,8 +249,7 @@ backlog_stream_key(const struct backlog_stream *stream)
 }
 
 /* Returns true if the queue's segments of this stream are delay segments. */
-bool backlog_is_delay_stream(const struct queue *q,
-                             const struct backlog_stream *stream);
+bool backlog_is_delay_stream(const struct queue *q, const struct backlog_stream *stream);
 
 /* Returns the size of the segment's key table, or 0 if g is NULL or has none. */
 static inline uint32_t
@@ -263,8 +262,7 @@ backlog_key_table_bytes(const struct backlog_segment *g)
 uint64_t backlog_cost_bytes(const struct backlog_segment *g);
 
 /* Returns true if both streams have the same kind, priority and message key. */
-bool backlog_is_same_stream(const struct backlog_stream *a,
-                            const struct backlog_stream *b);
+bool backlog_is_same_stream(const struct backlog_stream *a, const struct backlog_stream *b);
 
 /* Returns the stream of m, which determines the segments that m can be paged out to. m
  * is a waiting message or a dead letter. If is_keyed is true, those segments contain
@@ -303,8 +301,7 @@ bool backlog_may_contain(const struct queue *q, const struct uuid *id);
  * now_ms, or NULL if no segment blocks a delivery at that time. Considers only the
  * segments that are dedicated to the message key `key`. If `key` is empty, considers
  * only the shared segments, which may contain any keys. Ignores delay segments. */
-struct backlog_segment *
-backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms);
+struct backlog_segment *backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms);
 
 /* Returns the most urgent delay segment whose front is due at now_ms, or NULL. */
 struct backlog_segment *backlog_first_due_delay(const struct queue *q, uint64_t now_ms);
@@ -348,10 +345,11 @@ backlog_page_out(struct state *s, struct queue *q, struct record_page_out *page)
  *
  * A message whose body is corrupt gets is_damaged.
  *
- * The queue can already have a resident copy of a topic message with the same id. If the two copies are dead letters of
- * different queues, the stored copy gets a new id, so that a redrive can return one copy to each queue. It also gets a
- * new id if a task has moved either copy here from another queue. Otherwise the
- * message was read from the archive a second time, and the stored copy is discarded. */
+ * The queue can already have a resident copy of a topic message with the same id. If the two copies
+ * are dead letters of different queues, the stored copy gets a new id, so that a redrive can return
+ * one copy to each queue. It also gets a new id if a task has moved either copy here from another
+ * queue. Otherwise the message was read from the archive a second time, and the stored copy is
+ * discarded. */
 void backlog_page_in(struct state *s,
                      struct queue *q,
                      const struct record_page_in *page,
@@ -360,10 +358,7 @@ void backlog_page_in(struct state *s,
 
 /* Deletes segments with all their remaining messages. `ids` is the content of a SEGMENT_DROP
  * record: 1 to BACKLOG_PAGE_MESSAGES different segment ids of 8 bytes each. */
-void backlog_drop(struct state *s,
-                  struct queue *q,
-                  struct slice ids,
-                  enum removal_reason reason);
+void backlog_drop(struct state *s, struct queue *q, struct slice ids, enum removal_reason reason);
 
 /* --- Building a PAGE_IN record on the leader (backlog_ops.c) --- */
 
@@ -400,7 +395,6 @@ bool page_in_add(struct page_in_builder *builder,
 
 /* Returns true if applying the record would change the segment. If builder->count equals
  * g->left.messages, the record empties the segment and must be synced (invariant P6). */
-bool page_in_has_effect(const struct page_in_builder *builder,
-                        const struct backlog_segment *g);
+bool page_in_has_effect(const struct page_in_builder *builder, const struct backlog_segment *g);
 
 #endif

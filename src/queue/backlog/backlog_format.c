@@ -3,9 +3,9 @@
 #include "queue/backlog/backlog_internal.h"
 
 #include "base/mem.h"
-#include "queue/snapshot/digest.h"
 #include "queue/index.h"
 #include "queue/key_table.h"
+#include "queue/snapshot/digest.h"
 
 #include <string.h>
 
@@ -43,9 +43,8 @@ stream_is_valid(const struct backlog_stream *stream)
         return false;
     if (stream->kind == BACKLOG_WAITING)
         return stream->priority >= 1 && stream->priority <= MESSAGE_PRIORITIES;
-    return stream->priority == 0 &&
-           (stream->key_size == 0 ||
-            (stream->kind != BACKLOG_DEAD && stream->kind != BACKLOG_STATS));
+    return stream->priority == 0 && (stream->key_size == 0 || (stream->kind != BACKLOG_DEAD &&
+                                                               stream->kind != BACKLOG_STATS));
 }
 
 static void
@@ -105,8 +104,7 @@ record_page_out_is_valid(const struct record_page_out *page)
     return page->segment != 0 && page->offset < BACKLOG_SEGMENT_BYTES &&
            page->size_bytes <= BACKLOG_PAGE_BYTES && stream_is_valid(&page->stream) &&
            page->stream.kind != BACKLOG_STATS && page->ids.size > 0 &&
-           page->ids.size % UUID_SIZE == 0 &&
-           page->ids.size <= BACKLOG_PAGE_MESSAGES * UUID_SIZE;
+           page->ids.size % UUID_SIZE == 0 && page->ids.size <= BACKLOG_PAGE_MESSAGES * UUID_SIZE;
 }
 
 void
@@ -132,13 +130,13 @@ record_page_in_is_valid(uint64_t queue, const struct record_page_in *page)
     uint64_t min_number = 0;
     uint32_t count = 0;
     for (struct slice rest = page->messages; rest.size > 0; count++) {
-        if (stored_message_next(&rest, page->segment, &stored) != ST_OK ||
-            stored.queue != queue || stored.number < min_number)
+        if (stored_message_next(&rest, page->segment, &stored) != ST_OK || stored.queue != queue ||
+            stored.number < min_number)
             return false;
         min_number = (uint64_t)stored.number + 1;
     }
-    return page->segment != 0 && front_is_valid(&page->front) &&
-           count <= BACKLOG_PAGE_MESSAGES && page->messages.size <= BACKLOG_PAGE_BYTES;
+    return page->segment != 0 && front_is_valid(&page->front) && count <= BACKLOG_PAGE_MESSAGES &&
+           page->messages.size <= BACKLOG_PAGE_BYTES;
 }
 
 /* --- Manifest entries --- */
@@ -151,18 +149,18 @@ counts_are_valid(const struct backlog_segment *g)
     uint32_t remaining = g->count - g->front.number;
     for (int reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
         dead += left->dead_for[reason];
-    for (uint32_t number = g->front.number;
-         number < g->count && number / 8 < g->gone_bytes; number++)
+    for (uint32_t number = g->front.number; number < g->count && number / 8 < g->gone_bytes;
+         number++)
         remaining -= !backlog_has_message(g, number);
-    return left->messages > 0 && left->messages == remaining &&
-           left->with_ttl <= left->messages && left->with_handle <= left->messages &&
-           left->delivered <= left->messages && left->dead_for[0] == 0 &&
+    return left->messages > 0 && left->messages == remaining && left->with_ttl <= left->messages &&
+           left->with_handle <= left->messages && left->delivered <= left->messages &&
+           left->dead_for[0] == 0 &&
            dead == (g->stream.kind == BACKLOG_DEAD ? left->messages : 0) &&
            left->stored_bytes <= g->size_bytes - g->front.offset &&
            /* The factor is 2 because a message's history can be twice as large in
             * memory as in the file. */
-           left->memory_bytes <= 2 * (uint64_t)left->stored_bytes +
-                                     (uint64_t)left->messages * MESSAGE_COST_BYTES;
+           left->memory_bytes <=
+               2 * (uint64_t)left->stored_bytes + (uint64_t)left->messages * MESSAGE_COST_BYTES;
 }
 
 static bool
@@ -184,15 +182,12 @@ backlog_segment_is_valid(const struct backlog_segment *g)
 {
     return g->id != 0 && stream_is_valid(&g->stream) && front_is_valid(&g->front) &&
            g->size_bytes <= SEGMENT_MAX_BYTES && g->front.offset < g->size_bytes &&
-           g->count <= g->size_bytes / STORED_HEADER_BYTES &&
-           g->front.number < g->count && g->gone_bytes <= (g->count + 7) / 8 &&
-           g->last_ready_ms < READY_LIMIT && g->last_order < RECORD_NUMBER_LIMIT &&
-           g->max_retained_ms < READY_LIMIT &&
-           g->min_retained_ms <= g->max_retained_ms &&
-           g->min_ttl_end_ms <= g->max_ttl_end_ms &&
-           uuid_compare(&g->min_id, &g->max_id) <= 0 &&
-           g->sample_count <= BACKLOG_SAMPLES && samples_are_valid(g) &&
-           counts_are_valid(g);
+           g->count <= g->size_bytes / STORED_HEADER_BYTES && g->front.number < g->count &&
+           g->gone_bytes <= (g->count + 7) / 8 && g->last_ready_ms < READY_LIMIT &&
+           g->last_order < RECORD_NUMBER_LIMIT && g->max_retained_ms < READY_LIMIT &&
+           g->min_retained_ms <= g->max_retained_ms && g->min_ttl_end_ms <= g->max_ttl_end_ms &&
+           uuid_compare(&g->min_id, &g->max_id) <= 0 && g->sample_count <= BACKLOG_SAMPLES &&
+           samples_are_valid(g) && counts_are_valid(g);
 }
 
 void
@@ -301,8 +296,7 @@ snapshot_backlog_get(struct state *s, struct reader *r, uint64_t *digest)
     fields.charges = charges_decode(r, fields.size_bytes);
     if (r->bad)
         return ST_CORRUPT;
-    enum status st =
-        backlog_is_delay_stream(q, &fields.stream) ? get_key_table(r, &fields) : ST_OK;
+    enum status st = backlog_is_delay_stream(q, &fields.stream) ? get_key_table(r, &fields) : ST_OK;
     fields.gone_bytes = (uint32_t)reader_left(r);
     struct backlog_segment *g =
         st != ST_OK ? NULL : mem_try_calloc(1, sizeof *g + fields.gone_bytes);

@@ -35,9 +35,7 @@ bool backlog_stream_fits(const struct queue *q, const struct backlog_stream *str
 /* --- Operations (backlog_ops.c) --- */
 
 /* Applies a PAGE_OUT record. Aborts if this node computes a different size or checksum. */
-void backlog_apply_page_out(struct state *s,
-                            struct queue *q,
-                            const struct record_page_out *page);
+void backlog_apply_page_out(struct state *s, struct queue *q, const struct record_page_out *page);
 
 /* Appends a block of rows to the statistics segment with this id, and creates the segment if it
  * does not exist. Takes ownership of `block`. */
@@ -90,14 +88,12 @@ void snapshot_backlog_put(struct bytes *out, const struct backlog_segment *g);
 
 /* Decodes a SNAPSHOT_BACKLOG frame up to its bitmap. Returns false if the input is malformed or
  * the segment's size is out of range. Does not validate the other fields. */
-bool snapshot_backlog_get_fields(struct reader *r,
-                                 struct backlog_segment *ret_segment) MUST_USE;
+bool snapshot_backlog_get_fields(struct reader *r, struct backlog_segment *ret_segment) MUST_USE;
 
 /* Loads a SNAPSHOT_BACKLOG frame into its queue, and adds the entry's digest to *digest.
  * Returns ST_CORRUPT if the entry is invalid, repeated or does not fit its queue, and ST_NOMEM
  * if the allocation fails. */
-enum status
-snapshot_backlog_get(struct state *s, struct reader *r, uint64_t *digest) MUST_USE;
+enum status snapshot_backlog_get(struct state *s, struct reader *r, uint64_t *digest) MUST_USE;
 
 /* Returns the digest of a manifest entry. */
 uint64_t digest_backlog_segment(const struct backlog_segment *g);

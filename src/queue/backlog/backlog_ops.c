@@ -9,13 +9,13 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "queue/backlog/backlog_internal.h"
-#include "queue/topic/envelope.h"
 #include "queue/import.h"
 #include "queue/key_table.h"
 #include "queue/message/keys.h"
 #include "queue/message/ledger.h"
 #include "queue/message/move.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "queue/topic/envelope.h"
 #include "queue/undo_records.h"
 #include "queue/work_steps.h"
 
@@ -46,8 +46,7 @@ copy_segment(const struct backlog_segment *g, uint32_t gone_bytes)
     struct backlog_segment *copy = mem_calloc(1, sizeof *copy + gone_bytes);
     /* The bitmap can start in the padding at the end of the struct. */
     memcpy(copy, g, offsetof(struct backlog_segment, gone));
-    memcpy(copy->gone, g->gone,
-           gone_bytes < g->gone_bytes ? gone_bytes : g->gone_bytes);
+    memcpy(copy->gone, g->gone, gone_bytes < g->gone_bytes ? gone_bytes : g->gone_bytes);
     copy->in_segments = copy->in_streams = (struct tree_node){0};
     copy->refs = 1;
     copy->charges = charges_copy(g->charges);
@@ -61,8 +60,7 @@ copy_segment(const struct backlog_segment *g, uint32_t gone_bytes)
 static uint64_t
 resident_cost_bytes(const struct message *m)
 {
-    return message_fields_blob_bytes(&m->fields) + m->history_bytes +
-           MESSAGE_COST_BYTES;
+    return message_fields_blob_bytes(&m->fields) + m->history_bytes + MESSAGE_COST_BYTES;
 }
 
 /* Adds a message to a segment's counters if sign is 1. If sign is UINT32_MAX, the unsigned
@@ -76,8 +74,7 @@ count_message(struct backlog_counts *left,
     left->messages += sign;
     left->with_ttl += sign * (m->fields.ttl_ms > 0);
     left->with_handle += sign * (m->delivery.lease > 0);
-    left->delivered +=
-        sign * (m->state == MESSAGE_WAITING && message_own_deliveries(m) > 0);
+    left->delivered += sign * (m->state == MESSAGE_WAITING && message_own_deliveries(m) > 0);
     left->dead_for[m->dead_reason] += sign * (m->state == MESSAGE_DEAD);
     left->stored_bytes += sign * (uint32_t)stored_bytes;
     left->memory_bytes += sign * (uint32_t)resident_cost_bytes(m);
@@ -138,16 +135,14 @@ install(struct state *s, struct queue *q, struct segment_update *update)
 void
 backlog_commit_undo(struct state *s, const struct undo_record *undo)
 {
-    struct segment_update update = {undo->backlog.old, undo->backlog.now,
-                                    undo->backlog.appended};
+    struct segment_update update = {undo->backlog.old, undo->backlog.now, undo->backlog.appended};
     commit(s, &update);
 }
 
 void
 backlog_undo(struct state *s, const struct undo_record *undo)
 {
-    struct segment_update update = {undo->backlog.old, undo->backlog.now,
-                                    undo->backlog.appended};
+    struct segment_update update = {undo->backlog.old, undo->backlog.now, undo->backlog.appended};
     backlog_swap(s, undo->backlog.queue, update.now, update.old);
     /* Release the manifest's reference to the new entry. update_discard() releases the
      * undo record's reference. */
@@ -169,8 +164,8 @@ backlog_report_deleted(struct state *s, const struct queue *q)
 bool
 backlog_can_page_out(const struct message *m)
 {
-    bool is_idle = m->state == MESSAGE_WAITING ||
-                   (m->state == MESSAGE_DEAD && m->dead_reason != DEAD_DAMAGED);
+    bool is_idle =
+        m->state == MESSAGE_WAITING || (m->state == MESSAGE_DEAD && m->dead_reason != DEAD_DAMAGED);
     return is_idle && m->fields.durability > 0 && !m->queue->is_dedicated &&
            m->body->size <= BACKLOG_MESSAGE_BYTES;
 }
@@ -194,9 +189,7 @@ backlog_can_append(const struct backlog_segment *g, const struct message *first)
 /* Returns true if m, whose message key is `key`, may be stored in a segment of
  * `stream`. The key is passed separately so that m does not need a body. */
 static bool
-is_in_stream(const struct backlog_stream *stream,
-             const struct message *m,
-             struct slice key)
+is_in_stream(const struct backlog_stream *stream, const struct message *m, struct slice key)
 {
     if ((stream->kind == BACKLOG_DEAD) != (m->state == MESSAGE_DEAD))
         return false;
@@ -223,9 +216,7 @@ widen(uint64_t *min, uint64_t *max, uint64_t value)
 
 /* Updates the entry for a message that was just encoded at the end of the segment. */
 static void
-describe_appended(struct backlog_segment *g,
-                  const struct message *m,
-                  size_t stored_bytes)
+describe_appended(struct backlog_segment *g, const struct message *m, size_t stored_bytes)
 {
     uint64_t since_ms = message_retained_since_ms(m);
     if (g->count == 0) {
@@ -264,8 +255,7 @@ add_sample(struct backlog_segment *g)
         uint32_t min_gap = UINT32_MAX;
         for (unsigned i = 0; i < BACKLOG_SAMPLES; i++) {
             uint32_t before = i == 0 ? 0 : g->samples[i - 1].number;
-            uint32_t after =
-                i + 1 == BACKLOG_SAMPLES ? number : g->samples[i + 1].number;
+            uint32_t after = i + 1 == BACKLOG_SAMPLES ? number : g->samples[i + 1].number;
             if (after - before < min_gap) {
                 min_gap = after - before;
                 densest = i;
@@ -280,9 +270,7 @@ add_sample(struct backlog_segment *g)
 
 /* Encodes a message at the end of update->appended and adds it to the new entry. */
 static void
-append_message(struct segment_update *update,
-               struct bytes *scratch,
-               const struct message *m)
+append_message(struct segment_update *update, struct bytes *scratch, const struct message *m)
 {
     struct backlog_segment *g = update->now;
     bytes_clear(scratch);
@@ -297,8 +285,7 @@ append_message(struct segment_update *update,
         done = body_at + m->fields.body_size;
     }
     g->crc = crc32c(g->crc, scratch->data + done, scratch->size - done);
-    memcpy(update->appended->data + update->appended->size, scratch->data,
-           scratch->size);
+    memcpy(update->appended->data + update->appended->size, scratch->data, scratch->size);
     update->appended->size += (uint32_t)scratch->size;
     describe_appended(g, m, scratch->size);
 }
@@ -307,9 +294,7 @@ append_message(struct segment_update *update,
  * upper bound on their stored size in ret_bytes. Returns a static description of a mismatch, or
  * NULL. */
 static const char *
-check_page_out(const struct queue *q,
-               const struct record_page_out *page,
-               size_t *ret_bytes)
+check_page_out(const struct queue *q, const struct record_page_out *page, size_t *ret_bytes)
 {
     const struct backlog_segment *g = backlog_find(q, page->segment);
     if (!backlog_stream_fits(q, &page->stream))
@@ -326,8 +311,7 @@ check_page_out(const struct queue *q,
             return "the record pages out a message that does not belong in its segment";
         *ret_bytes += stored_message_size(m);
     }
-    return *ret_bytes > BACKLOG_PAGE_BYTES ? "the record pages out too many bytes"
-                                           : NULL;
+    return *ret_bytes > BACKLOG_PAGE_BYTES ? "the record pages out too many bytes" : NULL;
 }
 
 /* Adds the record's messages to the key table of g. Call it before they are appended. */
@@ -385,8 +369,7 @@ prepare_page_out(const struct queue *q,
 }
 
 static const char *
-compare_page_out(const struct record_page_out *page,
-                 const struct segment_update *update)
+compare_page_out(const struct record_page_out *page, const struct segment_update *update)
 {
     return update->appended->size == page->size_bytes && update->now->crc == page->crc
                ? NULL
@@ -420,9 +403,7 @@ backlog_page_out(struct state *s, struct queue *q, struct record_page_out *page)
 }
 
 void
-backlog_apply_page_out(struct state *s,
-                       struct queue *q,
-                       const struct record_page_out *page)
+backlog_apply_page_out(struct state *s, struct queue *q, const struct record_page_out *page)
 {
     struct segment_update update = {NULL, NULL, NULL};
     const char *fault = prepare_page_out(q, page, &update);
@@ -459,8 +440,7 @@ backlog_append_stats(
 
     struct segment_update update = {.old = backlog_find(q, id)};
     struct bytes scratch = {0};
-    assert(accepts_stats(update.old) &&
-           "the STATS_SEAL record does not match its segment");
+    assert(accepts_stats(update.old) && "the STATS_SEAL record does not match its segment");
     update.now = copy_segment(update.old != NULL ? update.old : &empty, 0);
     update.appended = blob_new(stored_message_size(&m));
     update.appended->size = 0;
@@ -569,8 +549,9 @@ is_either_transferred(struct state *s,
     return is_transferred;
 }
 
-/* Gives a stored message an unused id if a different resident message of q has its id. Returns false if the same message
- * is already resident, in which case the caller must discard the stored one. */
+/* Gives a stored message an unused id if a different resident message of q has its id. Returns
+ * false if the same message is already resident, in which case the caller must discard the stored
+ * one. */
 static bool
 claim_id(struct state *s, const struct queue *q, struct stored_message *entry)
 {
@@ -629,9 +610,7 @@ backlog_page_in(struct state *s,
 
 /* Counts the remaining messages of g as message_remove() would count each of them. */
 static void
-count_dropped(struct ledger *change,
-              const struct backlog_segment *g,
-              enum removal_reason reason)
+count_dropped(struct ledger *change, const struct backlog_segment *g, enum removal_reason reason)
 {
     if (backlog_is_stats(g))
         return;
@@ -643,10 +622,7 @@ count_dropped(struct ledger *change,
 }
 
 void
-backlog_drop(struct state *s,
-             struct queue *q,
-             struct slice ids,
-             enum removal_reason reason)
+backlog_drop(struct state *s, struct queue *q, struct slice ids, enum removal_reason reason)
 {
     struct ledger change = {0};
     for (size_t at = 0; at < ids.size; at += sizeof(uint64_t)) {
@@ -703,8 +679,7 @@ page_in_add(struct page_in_builder *builder,
     bool is_there = backlog_has_message(g, stored->number);
     bool fits = builder->count < BACKLOG_PAGE_MESSAGES &&
                 builder->messages.size + stored->encoded.size <= BACKLOG_PAGE_BYTES;
-    uint64_t max_bytes =
-        message_max_cost_bytes(message_fields_blob_bytes(&m->fields), true);
+    uint64_t max_bytes = message_max_cost_bytes(message_fields_blob_bytes(&m->fields), true);
     bool is_taken = is_there && is_wanted && fits;
     if (is_taken && max_bytes > builder->allowed_bytes) {
         builder->refused_bytes = max_bytes;
@@ -713,14 +688,13 @@ page_in_add(struct page_in_builder *builder,
     if (is_taken) {
         builder->allowed_bytes -= max_bytes;
         bytes_put_slice(&builder->messages, stored->encoded);
-        builder->page.messages =
-            slice_of(builder->messages.data, builder->messages.size);
+        builder->page.messages = slice_of(builder->messages.data, builder->messages.size);
         builder->count++;
         builder->memory_bytes += resident_cost_bytes(m);
     }
     if (stored->number == front->number) {
-        *front = (struct backlog_front){stored->offset, stored->number, m->ready_ms,
-                                        m->order, m->id};
+        *front =
+            (struct backlog_front){stored->offset, stored->number, m->ready_ms, m->order, m->id};
         if (is_taken || !is_there) {
             front->offset += (uint32_t)stored->encoded.size;
             front->number++;
@@ -731,8 +705,7 @@ page_in_add(struct page_in_builder *builder,
 }
 
 bool
-page_in_has_effect(const struct page_in_builder *builder,
-                   const struct backlog_segment *g)
+page_in_has_effect(const struct page_in_builder *builder, const struct backlog_segment *g)
 {
     const struct backlog_front *front = &builder->page.front;
     return builder->count > 0 || front->number != g->front.number ||

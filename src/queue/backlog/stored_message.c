@@ -6,8 +6,8 @@
 #include "queue/backlog/backlog_fields.h"
 #include "queue/index.h"
 #include "queue/message/message_history.h"
-#include "queue/topic/shared.h"
 #include "queue/snapshot/snapshot_format.h"
+#include "queue/topic/shared.h"
 
 #include <assert.h>
 
@@ -49,11 +49,8 @@ header_crc(uint64_t segment, struct slice encoded, struct slice body)
 }
 
 size_t
-stored_message_put(struct bytes *out,
-                   const struct message *m,
-                   uint64_t segment,
-                   uint32_t offset,
-                   uint32_t number)
+stored_message_put(
+    struct bytes *out, const struct message *m, uint64_t segment, uint32_t offset, uint32_t number)
 {
     size_t start = out->size;
     (void)bytes_extend(out, STORED_HEADER_BYTES);
@@ -78,12 +75,10 @@ stored_message_put(struct bytes *out,
     put_u32(header, (uint32_t)encoded.size);
     put_u32(header + 4, offset);
     put_u32(header + 8, number);
-    put_u16(header + HISTORY_SIZE_AT,
-            (uint16_t)(delivery_at - start - STORED_HEADER_BYTES));
+    put_u16(header + HISTORY_SIZE_AT, (uint16_t)(delivery_at - start - STORED_HEADER_BYTES));
     header[DELIVERY_SIZE_AT] = (uint8_t)(fields_at - delivery_at);
     put_u32(header + CRC_AT,
-            header_crc(segment, encoded,
-                       slice_of(out->data + body_at, m->fields.body_size)));
+            header_crc(segment, encoded, slice_of(out->data + body_at, m->fields.body_size)));
     return body_at;
 }
 
@@ -133,9 +128,7 @@ decode_contents(struct reader *r, struct stored_message *stored)
 }
 
 enum status
-stored_message_decode(struct slice encoded,
-                      uint64_t segment,
-                      struct stored_message *ret_stored)
+stored_message_decode(struct slice encoded, uint64_t segment, struct stored_message *ret_stored)
 {
     struct reader r = reader_of(encoded);
     if (encoded.size < MIN_BYTES || read_u32(&r) != encoded.size)
@@ -144,16 +137,13 @@ stored_message_decode(struct slice encoded,
     ret_stored->offset = read_u32(&r);
     ret_stored->number = read_u32(&r);
     uint32_t crc = read_u32(&r);
-    return decode_contents(&r, ret_stored) &&
-                   crc == header_crc(segment, encoded, ret_stored->body)
+    return decode_contents(&r, ret_stored) && crc == header_crc(segment, encoded, ret_stored->body)
                ? ST_OK
                : ST_CORRUPT;
 }
 
 enum status
-stored_message_next(struct slice *bytes,
-                    uint64_t segment,
-                    struct stored_message *ret_stored)
+stored_message_next(struct slice *bytes, uint64_t segment, struct stored_message *ret_stored)
 {
     if (bytes->size < sizeof(uint32_t))
         return ST_AGAIN;
@@ -162,8 +152,7 @@ stored_message_next(struct slice *bytes,
         return ST_CORRUPT;
     if (size > bytes->size)
         return ST_AGAIN;
-    if (stored_message_decode(slice_of(bytes->data, size), segment, ret_stored) !=
-        ST_OK)
+    if (stored_message_decode(slice_of(bytes->data, size), segment, ret_stored) != ST_OK)
         return ST_CORRUPT;
     *bytes = slice_of(bytes->data + size, bytes->size - size);
     return ST_OK;
@@ -172,14 +161,11 @@ stored_message_next(struct slice *bytes,
 bool
 stored_message_is_intact(const struct stored_message *stored)
 {
-    return stored->message.fields.body_crc ==
-           crc32c(0, stored->body.data, stored->body.size);
+    return stored->message.fields.body_crc == crc32c(0, stored->body.data, stored->body.size);
 }
 
 struct message *
-stored_message_load(struct state *s,
-                    struct queue *q,
-                    const struct stored_message *stored)
+stored_message_load(struct state *s, struct queue *q, const struct stored_message *stored)
 {
     const struct record_publish parts = {.body = stored->body,
                                          .key = stored->key,

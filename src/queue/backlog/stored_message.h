@@ -42,11 +42,8 @@ size_t stored_message_size(const struct message *m);
 
 /* Appends m, a durable waiting message or dead letter, as the message with this number and
  * file offset in the given segment. Returns the offset in `out` at which the body starts. */
-size_t stored_message_put(struct bytes *out,
-                          const struct message *m,
-                          uint64_t segment,
-                          uint32_t offset,
-                          uint32_t number);
+size_t stored_message_put(
+    struct bytes *out, const struct message *m, uint64_t segment, uint32_t offset, uint32_t number);
 
 /* Decodes the stored message at the start of *bytes, which come from the given segment, and
  * advances *bytes past it. Does not verify the body, so use stored_message_is_intact(). The
@@ -71,9 +68,8 @@ bool stored_message_is_intact(const struct stored_message *stored);
 /* Returns a copy of a stored message of q as a struct message with its body and history, for
  * inspection. The copy is in none of the queue's indexes. The caller must free it with
  * stored_message_unload() and must not pass it to a state operation. Core thread only. */
-struct message *stored_message_load(struct state *s,
-                                    struct queue *q,
-                                    const struct stored_message *stored);
+struct message *
+stored_message_load(struct state *s, struct queue *q, const struct stored_message *stored);
 
 /* Frees a message from stored_message_load(). m may be NULL. */
 void stored_message_unload(struct state *s, struct message *m);

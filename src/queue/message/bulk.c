@@ -6,12 +6,9 @@
 #include <assert.h>
 
 void
-bulk_begin(struct bulk_iterator *bulk,
-           const struct queue *q,
-           const struct record_bulk *fields)
+bulk_begin(struct bulk_iterator *bulk, const struct queue *q, const struct record_bulk *fields)
 {
-    const struct tree *ids =
-        fields->states == BULK_STATE_DEAD ? &q->dead : &q->messages;
+    const struct tree *ids = fields->states == BULK_STATE_DEAD ? &q->dead : &q->messages;
     bulk->fields = fields;
     bulk->next = message_ids_lower(ids, &fields->first, false);
 }
@@ -58,10 +55,7 @@ next_durable(struct bulk_iterator *bulk)
 }
 
 void
-queue_redrive(struct state *s,
-              struct queue *q,
-              const struct record_bulk *fields,
-              uint64_t now_ms)
+queue_redrive(struct state *s, struct queue *q, const struct record_bulk *fields, uint64_t now_ms)
 {
     struct bulk_iterator bulk;
     struct message *m;
@@ -82,6 +76,5 @@ queue_purge(struct state *s, struct queue *q, const struct record_bulk *fields)
     bulk_begin(&bulk, q, fields);
     for (; (m = next_durable(&bulk)) != NULL; count++)
         message_remove(s, m, fields->removal);
-    assert(count == fields->count &&
-           "the purge record's count differs from the number of matches");
+    assert(count == fields->count && "the purge record's count differs from the number of matches");
 }

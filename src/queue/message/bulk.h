@@ -25,9 +25,8 @@ struct bulk_iterator {
 
 /* Starts an iteration at the id fields->first. Borrows fields until the iteration
  * ends. */
-void bulk_begin(struct bulk_iterator *bulk,
-                const struct queue *q,
-                const struct record_bulk *fields);
+void
+bulk_begin(struct bulk_iterator *bulk, const struct queue *q, const struct record_bulk *fields);
 /* Returns the next matching message of any durability in id order, or NULL after the id
  * fields->last. The caller may move or remove the returned message. */
 struct message *bulk_next(struct bulk_iterator *bulk);
@@ -38,10 +37,8 @@ bool bulk_matches(const struct record_bulk *fields, const struct message *m);
 
 /* Applies a REDRIVE record, which requeues the matching dead letters in id order.
  * That includes a message whose body became corrupt after the record was logged. */
-void queue_redrive(struct state *s,
-                   struct queue *q,
-                   const struct record_bulk *fields,
-                   uint64_t now_ms);
+void
+queue_redrive(struct state *s, struct queue *q, const struct record_bulk *fields, uint64_t now_ms);
 
 /* Applies a PURGE record, which removes the matching durable messages. */
 void queue_purge(struct state *s, struct queue *q, const struct record_bulk *fields);

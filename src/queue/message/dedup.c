@@ -54,8 +54,7 @@ dedups_fini(struct queue *q)
     while ((node = map_any(&q->dedups)) != NULL) {
         struct dedup *d = CONTAINER_OF(node, struct dedup, in_dedups);
         map_remove(&q->dedups, node);
-        account_add(q->accounts, d->account, ACCOUNT_DEDUPS,
-                    -(uint64_t)DEDUP_COST_BYTES);
+        account_add(q->accounts, d->account, ACCOUNT_DEDUPS, -(uint64_t)DEDUP_COST_BYTES);
         mem_free(d);
     }
     map_fini(&q->dedups);
@@ -66,8 +65,7 @@ dedups_fini(struct queue *q)
 const struct dedup *
 dedup_lookup(const struct queue *q, struct slice id)
 {
-    struct map_node *node =
-        map_find(&q->dedups, map_hash(id.data, id.size), &id, has_bytes);
+    struct map_node *node = map_find(&q->dedups, map_hash(id.data, id.size), &id, has_bytes);
     return node == NULL ? NULL : CONTAINER_OF(node, struct dedup, in_dedups);
 }
 
@@ -87,8 +85,7 @@ dedup_find(const struct queue *q, struct slice id, uint64_t now_ms)
 static bool
 is_scope_key(const struct queue *q, uint64_t now_ms)
 {
-    const struct dedup *last =
-        now_ms < q->changed_ms + SCOPE_CHANGE_MS ? dedup_last(q) : NULL;
+    const struct dedup *last = now_ms < q->changed_ms + SCOPE_CHANGE_MS ? dedup_last(q) : NULL;
     if (last == NULL || is_over(q, last, now_ms))
         return q->settings[SETTING_DEDUP_SCOPE] == DEDUP_SCOPE_KEY;
     return last->size == DEDUP_SCOPED_BYTES && last->bytes[0] == SCOPED_MARK;
@@ -142,9 +139,8 @@ dedup_last(const struct queue *q)
 struct dedup *
 dedup_next(const struct queue *q, const struct uuid *after)
 {
-    return in_order(after == NULL
-                        ? tree_first(&q->dedup_order)
-                        : tree_lower(&q->dedup_order, after, true, compare_id));
+    return in_order(after == NULL ? tree_first(&q->dedup_order)
+                                  : tree_lower(&q->dedup_order, after, true, compare_id));
 }
 
 /* --- Index maintenance --- */
@@ -213,8 +209,7 @@ dedup_add(struct state *s, struct queue *q, const struct record_publish *publish
         forget(s, q, (struct dedup *)old);
     else if (q->dedups.count >= DEDUPS_MAX)
         forget(s, q, dedup_next(q, NULL));
-    struct dedup *d =
-        dedup_new(publish->dedup, &publish->id, publish->fields.received_ms);
+    struct dedup *d = dedup_new(publish->dedup, &publish->id, publish->fields.received_ms);
     d->account = publish->fields.account;
     /* Excludes the id from a snapshot in progress. */
     d->snapshot_generation = s->snapshot_generation;
@@ -225,8 +220,7 @@ dedup_add(struct state *s, struct queue *q, const struct record_publish *publish
 void
 dedups_forget(struct state *s, struct queue *q, uint32_t count)
 {
-    assert(count <= q->dedups.count &&
-           "the record removes more deduplication ids than exist");
+    assert(count <= q->dedups.count && "the record removes more deduplication ids than exist");
     for (; count > 0; count--)
         forget(s, q, dedup_next(q, NULL));
 }
@@ -260,10 +254,9 @@ snapshot_dedup_get(struct state *s, struct reader *r, uint64_t *digest)
     uint64_t received_ms = read_u64(r);
     uint64_t account = read_u64(r);
     struct slice bytes = read_slice(r, reader_left(r));
-    if (r->bad || q == NULL || received_ms >= RECORD_TIME_LIMIT ||
-        account > ACCOUNT_ID_MAX || bytes.size == 0 || bytes.size > DEDUP_BYTES ||
-        q->dedups.count >= DEDUPS_MAX || dedup_lookup(q, bytes) != NULL ||
-        tree_find(&q->dedup_order, &id, compare_id) != NULL)
+    if (r->bad || q == NULL || received_ms >= RECORD_TIME_LIMIT || account > ACCOUNT_ID_MAX ||
+        bytes.size == 0 || bytes.size > DEDUP_BYTES || q->dedups.count >= DEDUPS_MAX ||
+        dedup_lookup(q, bytes) != NULL || tree_find(&q->dedup_order, &id, compare_id) != NULL)
         return ST_CORRUPT;
     struct dedup *d = dedup_new(bytes, &id, received_ms);
     d->account = account;

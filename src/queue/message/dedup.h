@@ -32,8 +32,8 @@ struct dedup {
 static inline uint64_t
 state_stored_bytes(const struct state *s)
 {
-    return s->messages_bytes + s->shared_bytes + s->dedups * DEDUP_COST_BYTES +
-           s->producers_bytes + s->metadata_bytes + s->subscriptions_bytes;
+    return s->messages_bytes + s->shared_bytes + s->dedups * DEDUP_COST_BYTES + s->producers_bytes +
+           s->metadata_bytes + s->subscriptions_bytes;
 }
 
 /* Returns the size of the queue's messages and deduplication ids, which
@@ -100,8 +100,7 @@ void dedups_forget(struct state *s, struct queue *q, uint32_t count);
 
 /* Allocates a deduplication entry with a copy of the deduplication id `dedup` (1 to
  * DEDUP_BYTES bytes). `id` is the id of its message. */
-struct dedup *
-dedup_new(struct slice dedup, const struct uuid *id, uint64_t received_ms);
+struct dedup *dedup_new(struct slice dedup, const struct uuid *id, uint64_t received_ms);
 
 /* Adds an entry to the queue, which takes ownership of it. */
 void dedup_insert(struct state *s, struct queue *q, struct dedup *d);
@@ -116,11 +115,9 @@ struct dedup *dedup_next(const struct queue *q, const struct uuid *after);
 uint64_t digest_dedup(const struct queue *q, const struct dedup *d);
 
 /* Appends the contents of the entry's snapshot frame. */
-void
-snapshot_dedup_put(struct bytes *out, const struct queue *q, const struct dedup *d);
+void snapshot_dedup_put(struct bytes *out, const struct queue *q, const struct dedup *d);
 /* Loads an entry from a snapshot frame into its queue and adds its digest to *digest.
  * Returns ST_CORRUPT if the entry is invalid or a duplicate. */
-enum status
-snapshot_dedup_get(struct state *s, struct reader *r, uint64_t *digest) MUST_USE;
+enum status snapshot_dedup_get(struct state *s, struct reader *r, uint64_t *digest) MUST_USE;
 
 #endif

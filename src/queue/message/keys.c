@@ -12,9 +12,9 @@
  * change.
  *
  * A sub-queue may also have to wait for paged-out messages (the dispatch rule in
- * queue/backlog/backlog.h). The search for a ready message takes such a sub-queue out of the tree when
- * it first meets it, so that later searches do not visit it again. Paging therefore adds no work
- * to the other updates of the index. */
+ * queue/backlog/backlog.h). The search for a ready message takes such a sub-queue out of the tree
+ * when it first meets it, so that later searches do not visit it again. Paging therefore adds no
+ * work to the other updates of the index. */
 #include "queue/message/keys.h"
 
 #include "base/mem.h"
@@ -40,9 +40,8 @@ struct keys {
     /* The sub-queues in the state SUBQUEUE_HELD, sorted by held_by. */
     struct tree held;
     uint64_t members;
-    struct uuid
-        examined; /* The id of the last message that index_earlier() has examined. */
-    bool is_interrupted; /* See keys_search_is_interrupted(). */
+    struct uuid examined; /* The id of the last message that index_earlier() has examined. */
+    bool is_interrupted;  /* See keys_search_is_interrupted(). */
 };
 
 struct sort_key {
@@ -173,8 +172,7 @@ compare_sort_keys(const struct sort_key *a, const struct sort_key *b)
         return compare_u64(a->rank, b->rank);
     if (a->ready_ms != b->ready_ms)
         return compare_u64(a->ready_ms, b->ready_ms);
-    return a->order != b->order ? compare_u64(a->order, b->order)
-                                : uuid_compare(&a->id, &b->id);
+    return a->order != b->order ? compare_u64(a->order, b->order) : uuid_compare(&a->id, &b->id);
 }
 
 static int
@@ -188,8 +186,7 @@ compare_parked(const struct tree_node *x, const struct tree_node *y)
 {
     const struct sort_key *a = &subqueue_of(x)->sort_key;
     const struct sort_key *b = &subqueue_of(y)->sort_key;
-    return a->order != b->order ? compare_u64(a->order, b->order)
-                                : uuid_compare(&a->id, &b->id);
+    return a->order != b->order ? compare_u64(a->order, b->order) : uuid_compare(&a->id, &b->id);
 }
 
 static int
@@ -227,8 +224,7 @@ static bool
 has_name(const void *wanted, const struct map_node *node)
 {
     const struct name *name = wanted;
-    const struct message_key_group *key =
-        CONTAINER_OF(node, struct message_key_group, in_keys);
+    const struct message_key_group *key = CONTAINER_OF(node, struct message_key_group, in_keys);
     return key->is_own == name->is_own && key->size == name->text.size &&
            memcmp(key->name, name->text.data, key->size) == 0;
 }
@@ -257,9 +253,7 @@ add_key(struct keys *keys, const struct message *m)
 /* Returns the list pointer that refers to the sub-queue for m, or the final NULL
  * pointer if that sub-queue does not exist. */
 static struct subqueue **
-find_subqueue(const struct keys *keys,
-              struct message_key_group *key,
-              const struct message *m)
+find_subqueue(const struct keys *keys, struct message_key_group *key, const struct message *m)
 {
     struct subqueue **at = &key->subqueues;
     while (*at != NULL && keys->mode != KEY_MODE_ORDERED &&
@@ -269,9 +263,7 @@ find_subqueue(const struct keys *keys,
 }
 
 static struct tree_node *
-find_member(const struct keys *keys,
-            const struct subqueue *subqueue,
-            const struct message *m)
+find_member(const struct keys *keys, const struct subqueue *subqueue, const struct message *m)
 {
     return tree_find(&subqueue->members, m,
                      keys->mode == KEY_MODE_ORDERED ? find_by_order : find_by_time);
@@ -332,8 +324,7 @@ remove_member(struct keys *keys, struct message_key_group *key, const struct mes
 static bool
 has_capacity(const struct queue *q, const struct message_key_group *key)
 {
-    return q->keys->mode != KEY_MODE_LIMIT ||
-           key->unacked < q->settings[SETTING_KEY_LIMIT];
+    return q->keys->mode != KEY_MODE_LIMIT || key->unacked < q->settings[SETTING_KEY_LIMIT];
 }
 
 static bool
@@ -350,10 +341,9 @@ sort_key_of(const struct queue *q,
             const struct subqueue *subqueue)
 {
     const struct message *m = first_of(subqueue);
-    uint64_t unacked =
-        q->keys->mode == KEY_MODE_FAIR && !key->is_own ? key->unacked : 0;
-    return (struct sort_key){unacked * MESSAGE_PRIORITIES + m->fields.priority,
-                             m->ready_ms, m->order, m->id};
+    uint64_t unacked = q->keys->mode == KEY_MODE_FAIR && !key->is_own ? key->unacked : 0;
+    return (struct sort_key){unacked * MESSAGE_PRIORITIES + m->fields.priority, m->ready_ms,
+                             m->order, m->id};
 }
 
 static bool
@@ -379,8 +369,7 @@ report_first(const struct queue *q, const struct subqueue *subqueue)
 static void
 update_eligible(const struct queue *q, struct message_key_group *key)
 {
-    for (struct subqueue *subqueue = key->subqueues; subqueue != NULL;
-         subqueue = subqueue->next) {
+    for (struct subqueue *subqueue = key->subqueues; subqueue != NULL; subqueue = subqueue->next) {
         if (is_indexed_correctly(q, key, subqueue))
             continue;
         set_state(q->keys, subqueue, SUBQUEUE_BLOCKED);
@@ -428,8 +417,7 @@ keys_enter(struct queue *q, struct message *m)
     if (!is_live(m->state))
         return;
     struct keys *keys = keys_of(q);
-    struct message_key_group *key =
-        m->key != NULL ? m->key : find_key(keys, name_of(m));
+    struct message_key_group *key = m->key != NULL ? m->key : find_key(keys, name_of(m));
     if (key == NULL)
         key = add_key(keys, m);
     m->key = key;
@@ -469,8 +457,7 @@ keys_limit_changed(struct queue *q)
         return;
     for (struct tree_node *n = tree_first(&q->leased); n != NULL; n = tree_next(n))
         update_eligible(q, CONTAINER_OF(n, struct message, in_leased)->key);
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         LIST_FOREACH (node, &x->unacked)
             update_eligible(q, CONTAINER_OF(node, struct message, in_unacked)->key);
@@ -485,8 +472,8 @@ keys_segment_changed(struct queue *q, struct slice key)
         (void)keys_of(q);
     struct message_key_group *group =
         q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
-    for (struct subqueue *subqueue = group == NULL ? NULL : group->subqueues;
-         subqueue != NULL; subqueue = subqueue->next) {
+    for (struct subqueue *subqueue = group == NULL ? NULL : group->subqueues; subqueue != NULL;
+         subqueue = subqueue->next) {
         if (subqueue->state == SUBQUEUE_PAGED || subqueue->state == SUBQUEUE_HELD)
             set_state(q->keys, subqueue, SUBQUEUE_ELIGIBLE);
         report_first(q, subqueue);
@@ -528,8 +515,7 @@ keys_free(struct keys *keys)
     if (keys == NULL)
         return;
     while ((node = map_any(&keys->by_name)) != NULL) {
-        struct message_key_group *key =
-            CONTAINER_OF(node, struct message_key_group, in_keys);
+        struct message_key_group *key = CONTAINER_OF(node, struct message_key_group, in_keys);
         while (key->subqueues != NULL) {
             struct subqueue *subqueue = key->subqueues;
             key->subqueues = subqueue->next;
@@ -557,8 +543,7 @@ is_behind_key_segment(const struct queue *q, const struct message *m, uint64_t n
 static const struct backlog_segment *
 delay_before(const struct queue *q, const struct message *m)
 {
-    return q->counts.paged == 0 ? NULL
-                                : backlog_delay_before(q, message_key(m), m->order);
+    return q->counts.paged == 0 ? NULL : backlog_delay_before(q, message_key(m), m->order);
 }
 
 static bool
@@ -572,8 +557,7 @@ is_behind_own_key(const struct queue *q, const struct message *m, uint64_t now_m
 static const struct backlog_segment *
 first_shared_segment(const struct queue *q, uint64_t now_ms)
 {
-    return q->counts.paged == 0 ? NULL
-                                : backlog_first_due(q, slice_of(NULL, 0), now_ms);
+    return q->counts.paged == 0 ? NULL : backlog_first_due(q, slice_of(NULL, 0), now_ms);
 }
 
 /* Moves a parked sub-queue back to the `eligible` tree if the segment `shared` no
@@ -603,10 +587,8 @@ index_earlier(const struct queue *q)
     struct keys *keys = q->keys;
     if (keys->members >= q->waiting.count)
         return true;
-    struct tree_node *n =
-        tree_lower(&q->messages, &keys->examined, false, compare_with_id);
-    for (unsigned i = 0; n != NULL && i < EARLIER_STEP_MESSAGES;
-         i++, n = tree_next(n)) {
+    struct tree_node *n = tree_lower(&q->messages, &keys->examined, false, compare_with_id);
+    for (unsigned i = 0; n != NULL && i < EARLIER_STEP_MESSAGES; i++, n = tree_next(n)) {
         struct message *m = CONTAINER_OF(n, struct message, in_ids);
         if (m->key == NULL && m->state == MESSAGE_WAITING)
             keys_enter(m->queue, m);
@@ -634,8 +616,7 @@ keys_ready(const struct queue *q, uint64_t now_ms)
     if (!index_earlier(q)) {
         /* Deliver in the order of arrival until the index is complete. */
         struct message *m = waiting_due(q, NULL, now_ms);
-        if (m != NULL && !backlog_precedes(shared, m) &&
-            !is_behind_own_key(q, m, now_ms))
+        if (m != NULL && !backlog_precedes(shared, m) && !is_behind_own_key(q, m, now_ms))
             return m;
     }
     const struct tree_node *node = tree_first(eligible);
@@ -644,8 +625,7 @@ keys_ready(const struct queue *q, uint64_t now_ms)
         struct message *m = first_of(subqueue);
         bool is_behind_shared = shared != NULL && backlog_precedes(shared, m);
         if (m->ready_ms > now_ms || (is_behind_shared && !keys_keep_order(q))) {
-            node =
-                tree_lower(eligible, &subqueue->sort_key.rank, true, compare_with_rank);
+            node = tree_lower(eligible, &subqueue->sort_key.rank, true, compare_with_rank);
             continue;
         }
         enum subqueue_state state = is_behind_shared ? SUBQUEUE_PARKED : SUBQUEUE_PAGED;
@@ -678,8 +658,7 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
 {
     if (q->keys->mode != KEY_MODE_ORDERED)
         return NULL;
-    const struct tree_node *next =
-        tree_next(find_member(q->keys, m->key->subqueues, m));
+    const struct tree_node *next = tree_next(find_member(q->keys, m->key->subqueues, m));
     struct message *beside = next == NULL ? NULL : message_of(next);
     if (beside == NULL || beside->state != MESSAGE_WAITING || beside->ready_ms > now_ms)
         return NULL;
@@ -700,8 +679,7 @@ keys_is_next(const struct message *m, uint64_t now_ms)
 struct message *
 keys_previous(const struct message *m)
 {
-    const struct tree_node *node =
-        tree_prev(find_member(m->queue->keys, m->key->subqueues, m));
+    const struct tree_node *node = tree_prev(find_member(m->queue->keys, m->key->subqueues, m));
     return node == NULL ? NULL : message_of(node);
 }
 
@@ -738,10 +716,7 @@ keys_is_resident(const struct queue *q, struct slice key)
 }
 
 bool
-keys_is_blocked(const struct queue *q,
-                struct slice key,
-                uint64_t order,
-                uint64_t now_ms)
+keys_is_blocked(const struct queue *q, struct slice key, uint64_t order, uint64_t now_ms)
 {
     const struct message_key_group *group =
         q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
@@ -780,12 +755,10 @@ check_message(const struct queue *q, const struct message *m)
     if (key == NULL || key != m->key)
         return "a message's key is missing from the key index";
     const struct subqueue *subqueue = *find_subqueue(q->keys, key, m);
-    const struct tree_node *node =
-        subqueue == NULL ? NULL : find_member(q->keys, subqueue, m);
+    const struct tree_node *node = subqueue == NULL ? NULL : find_member(q->keys, subqueue, m);
     if ((node != NULL && message_of(node) == m) != is_member(q->keys, m))
         return "a message's membership in its key's sub-queue is wrong";
-    if (node != NULL && node == tree_first(&subqueue->members) &&
-        !tree_check(&subqueue->members))
+    if (node != NULL && node == tree_first(&subqueue->members) && !tree_check(&subqueue->members))
         return "the messages of a key are out of order";
     if (subqueue != NULL && !is_indexed_correctly(q, key, subqueue))
         return "a sub-queue has the wrong position in the key index";
@@ -798,9 +771,8 @@ keys_check(const struct queue *q)
     const char *fault = NULL;
     uint64_t members = 0;
     if (!keys_are_active(q) || q->messages.count == 0)
-        return q->keys == NULL || q->keys->by_name.count == 0
-                   ? NULL
-                   : "the key index should be empty";
+        return q->keys == NULL || q->keys->by_name.count == 0 ? NULL
+                                                              : "the key index should be empty";
     if (q->keys == NULL || q->keys->mode != q->settings[SETTING_KEY_MODE])
         return "the key index does not match key-mode";
     if (!tree_check(&q->keys->eligible) || !tree_check(&q->keys->parked) ||

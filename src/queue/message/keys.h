@@ -17,8 +17,8 @@
  * A `fair` queue gets its index when the first message with a key arrives, so that the mode costs
  * nothing until then. keys_ready() adds the messages that were already waiting, in steps.
  *
- * Only src/queue, the pager, broker/delivery/dispatch.c, broker/delivery/failures.c and broker/delivery/selective_rules.c use this header.
- * Other code uses queue/message/waiting.h. */
+ * Only src/queue, the pager, broker/delivery/dispatch.c, broker/delivery/failures.c and
+ * broker/delivery/selective_rules.c use this header. Other code uses queue/message/waiting.h. */
 #ifndef HF_QUEUE_KEYS_H
 #define HF_QUEUE_KEYS_H
 
@@ -34,8 +34,7 @@ keys_are_used(const struct queue *q)
 static inline bool
 keys_are_active(const struct queue *q)
 {
-    return keys_are_used(q) &&
-           (q->keys != NULL || q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR);
+    return keys_are_used(q) && (q->keys != NULL || q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR);
 }
 
 /* Returns true if a requeued message keeps its original place in the queue's delivery
@@ -68,10 +67,10 @@ void keys_delay_segment_removed(struct queue *q, uint64_t segment);
 /* Frees a message key index without accessing its messages. `keys` may be NULL. */
 void keys_free(struct keys *keys);
 
-/* Returns the next message to deliver at now_ms, or NULL if no message is
- * deliverable. The call may reorganize the index, but that never changes a later result.
- * Also returns NULL if the turn (broker/work.h) ends while the search skips keys that wait for delay
- * segments. The next call continues that search. */
+/* Returns the next message to deliver at now_ms, or NULL if no message is deliverable. The call may
+ * reorganize the index, but that never changes a later result. Also returns NULL if the turn
+ * (broker/work.h) ends while the search skips keys that wait for delay segments. The next call
+ * continues that search. */
 struct message *keys_ready(const struct queue *q, uint64_t now_ms);
 
 /* Returns true if the last keys_ready() returned NULL only because its turn had ended. */
@@ -106,16 +105,12 @@ bool keys_is_resident(const struct queue *q, struct slice key);
 
 /* Returns true if a message with this key and order number cannot be delivered until an in-flight
  * message is settled or the delay of an earlier message ends. */
-bool keys_is_blocked(const struct queue *q,
-                     struct slice key,
-                     uint64_t order,
-                     uint64_t now_ms);
+bool keys_is_blocked(const struct queue *q, struct slice key, uint64_t order, uint64_t now_ms);
 
 /* Returns the resident messages with this message key and priority in delivery order, or
  * NULL if there are none. The tree contains waiting messages. If key-mode is `ordered`, it
  * also contains in-flight messages, and `priority` is ignored. */
-const struct tree *
-keys_members(const struct queue *q, struct slice key, uint8_t priority);
+const struct tree *keys_members(const struct queue *q, struct slice key, uint8_t priority);
 
 /* Returns the message at a node of a tree from keys_members(). */
 struct message *keys_member_message(const struct tree_node *node);

@@ -37,8 +37,8 @@ bool
 ledger_is_balanced(const struct queue *q)
 {
     return q->ledger.entered == ledger_sum(q->ledger.removed) + q->counts.durable &&
-           q->volatile_ledger.entered == ledger_sum(q->volatile_ledger.removed) +
-                                             q->counts.messages - q->counts.durable;
+           q->volatile_ledger.entered ==
+               ledger_sum(q->volatile_ledger.removed) + q->counts.messages - q->counts.durable;
 }
 
 struct record_ledger

@@ -1,5 +1,5 @@
-/* Defines the counters of a queue's ledger (queue/message/ledger.h). This header contains only plain
- * data. */
+/* Defines the counters of a queue's ledger (queue/message/ledger.h). This header contains only
+ * plain data. */
 #ifndef HF_QUEUE_LEDGER_FIELDS_H
 #define HF_QUEUE_LEDGER_FIELDS_H
 

@@ -7,8 +7,8 @@
 #include "queue/message/dedup.h"
 #include "queue/message/move.h"
 #include "queue/message/producer.h"
-#include "queue/topic/shared.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "queue/topic/shared.h"
 
 #include <assert.h>
 
@@ -23,8 +23,7 @@ create_message(struct state *s,
     assert(message_fields_are_valid(f) && "a field is out of its range");
     assert(publish->order < RECORD_NUMBER_LIMIT);
     assert(body->size == message_fields_blob_bytes(f));
-    assert(queue_id_is_free(q, &publish->id) &&
-           "the message id is already in the queue");
+    assert(queue_id_is_free(q, &publish->id) && "the message id is already in the queue");
     struct message *m = message_new(s);
     m->queue = q;
     m->id = publish->id;
@@ -67,8 +66,8 @@ queue_replay(struct state *s,
 {
     struct message *m = create_message(s, q, publish, body);
     uint64_t ready_ms = message_fields_ready_ms(&m->fields);
-    struct message_position position = message_waiting_position(
-        m, publish->order, ready_ms > now_ms ? ready_ms : now_ms);
+    struct message_position position =
+        message_waiting_position(m, publish->order, ready_ms > now_ms ? ready_ms : now_ms);
     position_renew(&position, &m->fields, now_ms);
     /* A consumer may still have a receipt handle (message id and lease number) for an
      * earlier copy of this message. So that the old handle does not match the replayed
@@ -83,9 +82,7 @@ queue_replay(struct state *s,
 /* Increments position->deliveries, and records the time of the first delivery in
  * *position. */
 static void
-count_delivery(const struct message *m,
-               uint64_t now_ms,
-               struct message_position *position)
+count_delivery(const struct message *m, uint64_t now_ms, struct message_position *position)
 {
     assert(m->state == MESSAGE_WAITING && "only a waiting message can be delivered");
     /* The count saturates, and several protocols report it plus 1 as a signed integer. */
@@ -96,8 +93,7 @@ count_delivery(const struct message *m,
     /* The log entry's timestamp (now_ms) can be slightly earlier than the time at which
      * the message was received. The first delivery must not appear to precede that
      * time. */
-    position->delivery.first_ms =
-        now_ms > m->fields.received_ms ? now_ms : m->fields.received_ms;
+    position->delivery.first_ms = now_ms > m->fields.received_ms ? now_ms : m->fields.received_ms;
 }
 
 /* unacked_order numbers the messages that are delivered to a session. Only a durable
@@ -107,8 +103,7 @@ count_delivery(const struct message *m,
 void
 message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms)
 {
-    assert(m->queue == to->queue &&
-           to->unacked_count < session_capacity_limit(to->is_link));
+    assert(m->queue == to->queue && to->unacked_count < session_capacity_limit(to->is_link));
     struct message_position position = message_position(m);
     count_delivery(m, now_ms, &position);
     position.state = MESSAGE_UNACKED;
@@ -126,10 +121,7 @@ message_assign(struct state *s, struct message *m, struct session *to, uint64_t 
 }
 
 void
-message_lease(struct state *s,
-              struct message *m,
-              const struct record_lease *lease,
-              uint64_t now_ms)
+message_lease(struct state *s, struct message *m, const struct record_lease *lease, uint64_t now_ms)
 {
     assert((lease->lease > m->delivery.lease || m->delivery.lease == UINT32_MAX) &&
            "lease numbers grow until they wrap around");
@@ -139,11 +131,9 @@ message_lease(struct state *s,
     position.since = lease->until_ms;
     position.credential = lease->credential;
     position.delivery.lease = lease->lease;
-    struct msg_history_event event = {now_ms, lease->attempt,
-                                      lease->attempt == 0 ? MSG_HISTORY_DELIVERED
-                                                          : MSG_HISTORY_ATTEMPT};
-    message_move(s, m, &position,
-                 m->history != NULL || lease->attempt != 0 ? &event : NULL);
+    struct msg_history_event event = {
+        now_ms, lease->attempt, lease->attempt == 0 ? MSG_HISTORY_DELIVERED : MSG_HISTORY_ATTEMPT};
+    message_move(s, m, &position, m->history != NULL || lease->attempt != 0 ? &event : NULL);
 }
 
 void
@@ -173,17 +163,13 @@ message_release(struct state *s, struct message *m, uint64_t order, uint64_t now
         return;
     }
     struct message_position position = message_waiting_position(m, order, now_ms);
-    struct msg_history_event event = {now_ms, message_consumer(m),
-                                      MSG_HISTORY_RELEASED};
+    struct msg_history_event event = {now_ms, message_consumer(m), MSG_HISTORY_RELEASED};
     message_move(s, m, &position, &event);
 }
 
 void
-message_redrive(struct state *s,
-                struct message *m,
-                struct queue *to,
-                uint64_t order,
-                uint64_t now_ms)
+message_redrive(
+    struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms)
 {
     assert(m->state == MESSAGE_DEAD || m->state == MESSAGE_WAITING);
     if (to != m->queue && !queue_id_is_free(to, &m->id)) {
@@ -204,8 +190,8 @@ message_redrive(struct state *s,
         position.delivery.first_ms = 0;
         position_invalidate_handle(&position);
     }
-    struct msg_history_event event = {
-        now_ms, 0, is_transfer ? MSG_HISTORY_TRANSFERRED : MSG_HISTORY_REDRIVEN};
+    struct msg_history_event event = {now_ms, 0,
+                                      is_transfer ? MSG_HISTORY_TRANSFERRED : MSG_HISTORY_REDRIVEN};
     message_move(s, m, &position, &event);
 }
 
@@ -214,8 +200,7 @@ message_remove(struct state *s, struct message *m, enum removal_reason reason)
 {
     assert(m->state != MESSAGE_NONE && "the message was already removed");
     struct message_position position = message_position(m);
-    if (reason == REMOVED_EXPIRED && m->state == MESSAGE_WAITING &&
-        message_own_deliveries(m) == 0)
+    if (reason == REMOVED_EXPIRED && m->state == MESSAGE_WAITING && message_own_deliveries(m) == 0)
         reason = REMOVED_EXPIRED_UNDELIVERED;
     position.state = MESSAGE_NONE;
     position.consumer = NULL;
@@ -234,9 +219,7 @@ message_unload(struct state *s, struct message *m)
 }
 
 struct message *
-message_make_durable(struct state *s,
-                     struct message *m,
-                     const struct record_publish *publish)
+message_make_durable(struct state *s, struct message *m, const struct record_publish *publish)
 {
     struct queue *q = m->queue;
     struct blob *body = blob_get(m->body);
@@ -247,14 +230,10 @@ message_make_durable(struct state *s,
 }
 
 void
-message_to_dlq(struct state *s,
-               struct message *m,
-               enum dead_reason reason,
-               uint64_t now_ms)
+message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint64_t now_ms)
 {
     assert(m->state != MESSAGE_NONE && m->state != MESSAGE_DEAD);
-    assert(m->fields.durability > 0 &&
-           "a durability-0 message cannot be dead-lettered");
+    assert(m->fields.durability > 0 && "a durability-0 message cannot be dead-lettered");
     struct message_position position = message_position(m);
     position_invalidate_handle(&position);
     position.state = MESSAGE_DEAD;

@@ -5,10 +5,10 @@
 
 #include "base/crc32c.h"
 #include "base/limits.h"
-#include "queue/snapshot/digest.h"
 #include "queue/index.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
 
 #include <assert.h>
@@ -31,8 +31,8 @@
 #define PRODUCER_BYTES 24
 /* The size of a publish record from the message id to the CRC of the body. */
 #define FIXED_BYTES    48
-/* Offsets in a PUBLISH record, counted from the last 4 bytes of its queue number. The count of optional
- * fields is at LATE_COUNT_AT, and the first optional field is at LATE_AT. */
+/* Offsets in a PUBLISH record, counted from the last 4 bytes of its queue number. The count of
+ * optional fields is at LATE_COUNT_AT, and the first optional field is at LATE_AT. */
 #define LATE_COUNT_AT  43
 #define LATE_AT        56
 
@@ -64,10 +64,10 @@ count_late(const struct message_fields *f)
 static void
 put_late(struct bytes *out, const struct message_fields *f)
 {
-#define PUT(number, name, min, max)                                                    \
-    if (IS_WRITTEN(f, name)) {                                                         \
-        bytes_put_u8(out, number);                                                     \
-        bytes_put_varint(out, f->name);                                                \
+#define PUT(number, name, min, max)                                                                \
+    if (IS_WRITTEN(f, name)) {                                                                     \
+        bytes_put_u8(out, number);                                                                 \
+        bytes_put_varint(out, f->name);                                                            \
     }
     LATE_FIELDS(PUT)
 }
@@ -125,10 +125,7 @@ get_block(struct reader *r, uint8_t number, uint64_t size, struct late_blocks *b
  * for an unknown field. Such a field comes from a later format version, and skipping it
  * would lose data that was confirmed to a client. */
 static enum status
-get_late(struct reader *r,
-         uint8_t *last,
-         struct message_fields *f,
-         struct late_blocks *blocks)
+get_late(struct reader *r, uint8_t *last, struct message_fields *f, struct late_blocks *blocks)
 {
     uint8_t number = read_u8(r);
     uint64_t value = read_varint(r);
@@ -137,10 +134,10 @@ get_late(struct reader *r,
     *last = number;
     if (number >= LATE_BLOCKS)
         return get_block(r, number, value, blocks);
-#define GET(its_number, name, min, max)                                                \
-    if (number == its_number) {                                                        \
-        f->name = (__typeof__(f->name))value;                                          \
-        return value <= max && IS_WRITTEN(f, name) ? ST_OK : ST_CORRUPT;               \
+#define GET(its_number, name, min, max)                                                            \
+    if (number == its_number) {                                                                    \
+        f->name = (__typeof__(f->name))value;                                                      \
+        return value <= max && IS_WRITTEN(f, name) ? ST_OK : ST_CORRUPT;                           \
     }
     LATE_FIELDS(GET)
     return ST_VERSION;
@@ -149,10 +146,7 @@ get_late(struct reader *r,
 /* Decodes count optional fields. Continues after an unknown field, so that the caller
  * can still verify the checksum. */
 static enum status
-get_all_late(struct reader *r,
-             uint8_t count,
-             struct message_fields *f,
-             struct late_blocks *blocks)
+get_all_late(struct reader *r, uint8_t count, struct message_fields *f, struct late_blocks *blocks)
 {
     *blocks = (struct late_blocks){.dedup.size = 0};
     if (count == 0)
@@ -166,22 +160,19 @@ get_all_late(struct reader *r,
     }
     f->attributes_size = (uint32_t)blocks->attributes.size;
     f->envelope_size = (uint16_t)blocks->envelope.size;
-    return blocks->location.size == 0 || blocks->location.size == LOCATION_BYTES
-               ? all
-               : ST_CORRUPT;
+    return blocks->location.size == 0 || blocks->location.size == LOCATION_BYTES ? all : ST_CORRUPT;
 }
 
 bool
 message_fields_are_valid(const struct message_fields *f)
 {
-#define CHECK(number, name, min, max)                                                  \
-    if (!is_within(f->name, min, max))                                                 \
+#define CHECK(number, name, min, max)                                                              \
+    if (!is_within(f->name, min, max))                                                             \
         return false;
     LATE_FIELDS(CHECK)
     return f->received_ms < RECORD_TIME_LIMIT && f->delay_secs <= LIMIT_SCHEDULE_SECS &&
-           f->key_size <= LIMIT_KEY_BYTES &&
-           is_within(f->type, BODY_TEXT, BODY_RAW_BINARY) && f->durability <= 2 &&
-           (f->attributes_kind != 0) == (f->attributes_size != 0);
+           f->key_size <= LIMIT_KEY_BYTES && is_within(f->type, BODY_TEXT, BODY_RAW_BINARY) &&
+           f->durability <= 2 && (f->attributes_kind != 0) == (f->attributes_size != 0);
 }
 
 static void
@@ -200,15 +191,13 @@ get_producer(struct slice block, struct producer_sequence *ret_sequence)
 {
     if (block.size != PRODUCER_BYTES)
         return false;
-    *ret_sequence = (struct producer_sequence){
-        get_u64(block.data), get_u64(block.data + 8), get_u64(block.data + 16)};
+    *ret_sequence = (struct producer_sequence){get_u64(block.data), get_u64(block.data + 8),
+                                               get_u64(block.data + 16)};
     return ret_sequence->seq != 0;
 }
 
 void
-record_publish_set_body(struct record_publish *publish,
-                        struct slice key,
-                        struct slice body)
+record_publish_set_body(struct record_publish *publish, struct slice key, struct slice body)
 {
     publish->key = key;
     publish->body = body;
@@ -223,9 +212,7 @@ record_publish_set_body(struct record_publish *publish,
 }
 
 void
-record_publish_set_attributes(struct record_publish *publish,
-                              uint8_t kind,
-                              struct slice attributes)
+record_publish_set_attributes(struct record_publish *publish, uint8_t kind, struct slice attributes)
 {
     publish->attributes = attributes;
     publish->fields.attributes_size = (uint32_t)attributes.size;
@@ -235,22 +222,18 @@ record_publish_set_attributes(struct record_publish *publish,
 bool
 record_publish_is_intact(const struct record_publish *publish)
 {
-    return publish->fields.body_crc ==
-           crc32c(0, publish->body.data, publish->body.size);
+    return publish->fields.body_crc == crc32c(0, publish->body.data, publish->body.size);
 }
 
 /* The header checksum covers everything from the queue number to the end of the message
  * key, except the checksum itself. The body has its own checksum. */
 void
-record_publish_put(struct bytes *out,
-                   size_t fields_at,
-                   const struct record_publish *publish)
+record_publish_put(struct bytes *out, size_t fields_at, const struct record_publish *publish)
 {
     const struct message_fields *f = &publish->fields;
     uint8_t location[LOCATION_BYTES];
-    struct late_blocks blocks = {.attributes = publish->attributes,
-                                 .dedup = publish->dedup,
-                                 .envelope = publish->envelope};
+    struct late_blocks blocks = {
+        .attributes = publish->attributes, .dedup = publish->dedup, .envelope = publish->envelope};
     bool has_producer = publish->producer.seq != 0;
     if (publish->location.is_archived) {
         put_u64(location, publish->location.segment);
@@ -277,15 +260,12 @@ record_publish_put(struct bytes *out,
         put_producer(out, &publish->producer);
     bytes_put_slice(out, publish->key);
     size_t after_at = crc_at + sizeof crc;
-    put_u32(out->data + crc_at,
-            crc32c(crc, out->data + after_at, out->size - after_at));
+    put_u32(out->data + crc_at, crc32c(crc, out->data + after_at, out->size - after_at));
     bytes_put_slice(out, publish->body);
 }
 
 enum status
-record_publish_get(struct reader *r,
-                   const uint8_t *fields,
-                   struct record_publish *ret_publish)
+record_publish_get(struct reader *r, const uint8_t *fields, struct record_publish *ret_publish)
 {
     struct message_fields *f = &ret_publish->fields;
     struct late_blocks blocks;
@@ -307,21 +287,20 @@ record_publish_get(struct reader *r,
     ret_publish->attributes = blocks.attributes;
     ret_publish->dedup = blocks.dedup;
     ret_publish->envelope = blocks.envelope;
-    ret_publish->location = (struct archive_location){
-        .is_archived = blocks.location.size == LOCATION_BYTES};
+    ret_publish->location =
+        (struct archive_location){.is_archived = blocks.location.size == LOCATION_BYTES};
     if (ret_publish->location.is_archived) {
         ret_publish->location.segment = get_u64(blocks.location.data);
         ret_publish->location.offset = get_u32(blocks.location.data + 8);
     }
     ret_publish->producer.seq = 0;
-    if (blocks.producer.size > 0 &&
-        !get_producer(blocks.producer, &ret_publish->producer))
+    if (blocks.producer.size > 0 && !get_producer(blocks.producer, &ret_publish->producer))
         status = ST_CORRUPT;
     ret_publish->key = read_slice(r, f->key_size);
     crc = r->bad ? 0 : crc32c(crc, rest, (size_t)(r->at - rest));
     ret_publish->body = read_slice(r, f->body_size);
-    ret_publish->encoded = slice_of(fields - RECORD_HEADER_BYTES,
-                                    RECORD_HEADER_BYTES + (size_t)(r->at - fields));
+    ret_publish->encoded =
+        slice_of(fields - RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + (size_t)(r->at - fields));
     return !r->bad && crc == header_crc ? status : ST_CORRUPT;
 }
 
@@ -338,8 +317,8 @@ record_publish_find_location(struct slice fields, struct archive_location *ret_l
         uint64_t value = read_varint(&r);
         struct slice block = read_slice(&r, number >= LATE_BLOCKS ? value : 0);
         if (number == LATE_LOCATION && block.size == LOCATION_BYTES) {
-            *ret_location = (struct archive_location){true, get_u32(block.data + 8),
-                                                      get_u64(block.data)};
+            *ret_location =
+                (struct archive_location){true, get_u32(block.data + 8), get_u64(block.data)};
             return true;
         }
     }
@@ -418,8 +397,7 @@ snapshot_message_get(struct reader *r,
     f->body_size = (uint32_t)ret_rest->body_and_key.size - f->key_size;
     bool is_valid = message_fields_are_valid(f) && f->durability > 0 &&
                     record_envelope_is_valid(blocks.envelope, f) &&
-                    ret_rest->state > MESSAGE_NONE &&
-                    ret_rest->state <= MESSAGE_LEASED &&
+                    ret_rest->state > MESSAGE_NONE && ret_rest->state <= MESSAGE_LEASED &&
                     ret_position->ready_ms < 2 * RECORD_TIME_LIMIT;
     return is_valid ? ST_OK : ST_CORRUPT;
 }
@@ -440,16 +418,15 @@ static bool
 has_failure_details(const struct delivery_info *delivery)
 {
     return delivery->retries != 0 || delivery_flags(delivery) != 0 ||
-           delivery->shared_losses != 0 || delivery->solo_losses != 0 ||
-           delivery->node_losses != 0;
+           delivery->shared_losses != 0 || delivery->solo_losses != 0 || delivery->node_losses != 0;
 }
 
 bool
 message_was_delivered(const struct message *m)
 {
-    return m->delivery.first_ms != 0 || m->delivery.lease != 0 ||
-           m->delivery.source_queue != 0 || m->delivery.deliveries_before != 0 ||
-           m->delivery.renewed_secs != 0 || has_failure_details(&m->delivery);
+    return m->delivery.first_ms != 0 || m->delivery.lease != 0 || m->delivery.source_queue != 0 ||
+           m->delivery.deliveries_before != 0 || m->delivery.renewed_secs != 0 ||
+           has_failure_details(&m->delivery);
 }
 
 void
@@ -502,17 +479,15 @@ mix_msg_history(uint64_t h, const struct msg_history *msg_history)
         const struct msg_history_event *e = &msg_history->events[i];
         h = digest_mix(digest_mix(digest_mix(h, e->at_ms), e->session), e->kind);
     }
-    return msg_history->text == NULL
-               ? h
-               : digest_mix_bytes(h, blob_slice(msg_history->text));
+    return msg_history->text == NULL ? h : digest_mix_bytes(h, blob_slice(msg_history->text));
 }
 
 uint64_t
 digest_message(const struct message *m)
 {
     const struct message_fields *f = &m->fields;
-    uint64_t small = (uint64_t)m->state | (uint64_t)f->type << 8 |
-                     (uint64_t)f->durability << 16 | m->queue->number << 32;
+    uint64_t small = (uint64_t)m->state | (uint64_t)f->type << 8 | (uint64_t)f->durability << 16 |
+                     m->queue->number << 32;
     uint64_t h = digest_mix_id(digest_mix(DIGEST_SEED, small), &m->id);
     h = digest_mix(h, m->order);
     h = digest_mix(h, m->ready_ms);
@@ -532,8 +507,7 @@ digest_message(const struct message *m)
     if (m->state == MESSAGE_LEASED)
         h = digest_mix(digest_mix(h, m->until_ms), credential_pack(m->credential));
     if (message_was_delivered(m)) {
-        h = digest_mix(digest_mix(h, m->delivery.first_ms),
-                       m->delivery.deliveries_before);
+        h = digest_mix(digest_mix(h, m->delivery.first_ms), m->delivery.deliveries_before);
         h = digest_mix(h, (uint64_t)m->delivery.lease << 32 ^ m->delivery.source_queue);
         if (m->delivery.renewed_secs != 0)
             h = digest_mix(h, m->delivery.renewed_secs);
@@ -544,8 +518,8 @@ digest_message(const struct message *m)
                                   (uint64_t)m->delivery.shared_losses << 8 |
                                   m->delivery.solo_losses);
     }
-#define MIX(number, name, min, max)                                                    \
-    if (IS_WRITTEN(f, name))                                                           \
+#define MIX(number, name, min, max)                                                                \
+    if (IS_WRITTEN(f, name))                                                                       \
         h = digest_mix(h, (uint64_t)number << 56 | f->name);
     LATE_FIELDS(MIX)
     return m->history == NULL ? h : mix_msg_history(h, m->history);

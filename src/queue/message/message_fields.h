@@ -16,7 +16,8 @@
 
 #define MESSAGE_PRIORITIES 16
 
-/* The form in which a subscription delivers the messages of its topic (queue/topic/subscription.h). */
+/* The form in which a subscription delivers the messages of its topic
+ * (queue/topic/subscription.h). */
 enum delivery_form {
     /* The message as it was published, with its id, sequence number and labels. A message
      * that does not come from a topic also has this form. */
@@ -63,13 +64,13 @@ message_fields_default(void)
 /* The optional fields of records and snapshots, as X(field number, name, min, max) in
  * ascending order of number. A field is encoded and included in the digest only if it
  * differs from its default, so an unused field takes no space. */
-#define LATE_FIELDS(X)                                                                 \
-    X(1, priority, 1, MESSAGE_PRIORITIES)                                              \
-    X(2, attributes_kind, 0, 3)                                                        \
-    X(3, delay_rest_ms, 0, 999)                                                        \
-    X(4, ttl_ms, 0, UINT32_MAX)                                                        \
-    X(5, is_replayed, 0, 1)                                                            \
-    X(6, account, 0, ACCOUNT_ID_MAX)                                                   \
+#define LATE_FIELDS(X)                                                                             \
+    X(1, priority, 1, MESSAGE_PRIORITIES)                                                          \
+    X(2, attributes_kind, 0, 3)                                                                    \
+    X(3, delay_rest_ms, 0, 999)                                                                    \
+    X(4, ttl_ms, 0, UINT32_MAX)                                                                    \
+    X(5, is_replayed, 0, 1)                                                                        \
+    X(6, account, 0, ACCOUNT_ID_MAX)                                                               \
     X(7, form, 0, FORM_COUNT - 1)
 
 /* Returns the earliest time at which the message may be delivered. */
@@ -103,8 +104,7 @@ struct producer_sequence {
 
 /* Returns true if a message with the fields f may have this sequence number. */
 static inline bool
-producer_sequence_is_valid(const struct producer_sequence *sequence,
-                           const struct message_fields *f)
+producer_sequence_is_valid(const struct producer_sequence *sequence, const struct message_fields *f)
 {
     return sequence->forgotten < sequence->seq && sequence->seq <= LIMIT_PRODUCER_SEQ &&
            f->durability > 0;
@@ -140,9 +140,7 @@ struct record_publish {
 
 /* Sets the message key and body with their sizes and the body's CRC. Clears the
  * attributes, deduplication id, envelope, archive location and sequence number. */
-void record_publish_set_body(struct record_publish *publish,
-                             struct slice key,
-                             struct slice body);
+void record_publish_set_body(struct record_publish *publish, struct slice key, struct slice body);
 
 /* Sets the attributes of a publish, and records their size and their encoding `kind`
  * (an enum attributes_kind). Borrows `attributes`. */
@@ -160,9 +158,7 @@ struct message_position;
 
 /* Appends the fields of a PUBLISH record to `out`. The record's queue number is already
  * in `out` at the offset fields_at, and the checksum covers it too. */
-void record_publish_put(struct bytes *out,
-                        size_t fields_at,
-                        const struct record_publish *publish);
+void record_publish_put(struct bytes *out, size_t fields_at, const struct record_publish *publish);
 /* Decodes the fields of a PUBLISH record into ret_publish, which borrows from the
  * input. `fields` points to the record's queue number, where the checksummed bytes
  * begin. Returns ST_VERSION for an unknown optional field, and ST_CORRUPT for an
@@ -173,8 +169,7 @@ enum status record_publish_get(struct reader *r,
 
 /* Extracts only the archive location from a PUBLISH record, without verifying
  * checksums. Returns false if the record has no location. */
-bool record_publish_find_location(struct slice fields,
-                                  struct archive_location *ret_location);
+bool record_publish_find_location(struct slice fields, struct archive_location *ret_location);
 
 /* Appends a message's snapshot frame except for the body and message key, which the
  * caller writes next. */

@@ -1,8 +1,8 @@
 /* Adds, undoes and encodes the history events and failure reason of a message. */
 #include "queue/message/message_history.h"
 
-#include "base/text/mask.h"
 #include "base/mem.h"
+#include "base/text/mask.h"
 #include "base/text/text.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
@@ -19,9 +19,8 @@
 #define ENCODED_HEADER_BYTES 5u
 #define ENCODED_EVENT_BYTES  17u
 
-_Static_assert(MESSAGE_HISTORY_MAX_BYTES == BASE_COST_BYTES +
-                                                MSG_HISTORY_MAX * EVENT_COST_BYTES +
-                                                LIMIT_REASON_BYTES,
+_Static_assert(MESSAGE_HISTORY_MAX_BYTES ==
+                   BASE_COST_BYTES + MSG_HISTORY_MAX * EVENT_COST_BYTES + LIMIT_REASON_BYTES,
                "the memory admission relies on the largest size of a history");
 
 static const struct {
@@ -103,8 +102,7 @@ msg_history_arrival_ms(const struct message *m)
     uint64_t at_ms = m->fields.received_ms;
     for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++) {
         const struct msg_history_event *event = &m->history->events[i];
-        if (!msg_history_is_delivery(event->kind) &&
-            !msg_history_is_return(event->kind))
+        if (!msg_history_is_delivery(event->kind) && !msg_history_is_return(event->kind))
             at_ms = event->at_ms;
     }
     return at_ms < m->ready_ms ? at_ms : m->ready_ms;
@@ -145,17 +143,14 @@ msg_history_encoded_cost(struct slice encoded)
     if (encoded.size == 0)
         return 0;
     uint8_t count = encoded.data[ENCODED_HEADER_BYTES - 1];
-    return cost_bytes(count, encoded.size - ENCODED_HEADER_BYTES -
-                                 count * ENCODED_EVENT_BYTES);
+    return cost_bytes(count, encoded.size - ENCODED_HEADER_BYTES - count * ENCODED_EVENT_BYTES);
 }
 
 void
 msg_history_recount(struct message *m)
 {
     index_set_history_bytes(
-        m, m->history == NULL
-               ? 0
-               : cost_bytes(m->history->count, msg_history_text(m).size));
+        m, m->history == NULL ? 0 : cost_bytes(m->history->count, msg_history_text(m).size));
 }
 
 /* Allocates or grows the history to hold one more event, up to MSG_HISTORY_MAX. */
@@ -186,9 +181,7 @@ is_reading_of_dead(const struct message *m, uint8_t kind)
 }
 
 void
-msg_history_add(struct state *s,
-                struct message *m,
-                const struct msg_history_event *event)
+msg_history_add(struct state *s, struct message *m, const struct msg_history_event *event)
 {
     if (m->fields.durability == 0)
         return;
@@ -253,8 +246,7 @@ msg_history_dead_reason(const struct message *m, uint64_t *ret_ms)
 const char *
 msg_history_dead_reason_name(uint8_t reason)
 {
-    return reason == 0 ? "unknown"
-                       : msg_history_reason(msg_history_kind_of_reason(reason));
+    return reason == 0 ? "unknown" : msg_history_reason(msg_history_kind_of_reason(reason));
 }
 
 struct slice
@@ -273,8 +265,7 @@ msg_history_has_text(const struct message *m, const struct slice *text)
 struct blob *
 msg_history_get_text(const struct message *m)
 {
-    return m->history == NULL || m->history->text == NULL ? NULL
-                                                          : blob_get(m->history->text);
+    return m->history == NULL || m->history->text == NULL ? NULL : blob_get(m->history->text);
 }
 
 bool
@@ -345,15 +336,14 @@ msg_history_is_valid(struct slice encoded)
     struct reader r = reader_of(encoded);
     uint32_t dropped = read_u32(&r);
     uint8_t count = read_u8(&r);
-    if (r.bad || count == 0 || count > MSG_HISTORY_MAX ||
-        (dropped > 0 && count < MSG_HISTORY_MAX))
+    if (r.bad || count == 0 || count > MSG_HISTORY_MAX || (dropped > 0 && count < MSG_HISTORY_MAX))
         return false;
     for (uint8_t i = 0; i < count; i++) {
         struct msg_history_event e = read_event(&r);
         /* An attempt stores a hash in place of the session number, so any value is valid. */
         if (r.bad || e.at_ms >= RECORD_TIME_LIMIT ||
-            (e.session >= RECORD_NUMBER_LIMIT && e.kind != MSG_HISTORY_ATTEMPT) ||
-            e.kind == 0 || e.kind >= MSG_HISTORY_KIND_COUNT)
+            (e.session >= RECORD_NUMBER_LIMIT && e.kind != MSG_HISTORY_ATTEMPT) || e.kind == 0 ||
+            e.kind >= MSG_HISTORY_KIND_COUNT)
             return false;
     }
     struct slice text = read_slice(&r, reader_left(&r));

@@ -1,9 +1,9 @@
 /* Records the history of a message whose delivery did not simply end in an ack.
  *
- * A message has no history until it is first requeued, dead-lettered, redriven or leased by a receive request with an attempt id, so
- * the normal path has no overhead. From then on, each event is recorded with the
- * timestamp of its log entry. The history holds at most MSG_HISTORY_MAX events. When it
- * is full, the first few events and the newest events are kept.
+ * A message has no history until it is first requeued, dead-lettered, redriven or leased by a
+ * receive request with an attempt id, so the normal path has no overhead. From then on, each event
+ * is recorded with the timestamp of its log entry. The history holds at most MSG_HISTORY_MAX
+ * events. When it is full, the first few events and the newest events are kept.
  *
  * Deliveries and requeues of a topic message in a dead-letter queue are not recorded,
  * because they would evict the event that says why it was dead-lettered.
@@ -40,8 +40,7 @@ enum msg_history_kind {
     /* Requeued without counting the delivery, because an earlier message with the same ordered
      * key had failed or was not yet deleted. */
     MSG_HISTORY_BLOCKED = 14,
-    MSG_HISTORY_REVOKED =
-        15, /* Requeued because its consumer's credential was revoked. */
+    MSG_HISTORY_REVOKED = 15, /* Requeued because its consumer's credential was revoked. */
     /* Leased by a receive request that can be repeated (broker/api/receive_attempts.h). */
     MSG_HISTORY_ATTEMPT = 16,
     /* Requeued because the node of its AMQP consumer shut down or failed. */
@@ -104,8 +103,8 @@ const char *msg_history_dead_reason_name(uint8_t reason);
 struct blob *msg_history_get_text(const struct message *m);
 /* Returns the last failure reason, borrowed from the message, or an empty slice. */
 struct slice msg_history_text(const struct message *m);
-/* Returns true if the message's last failure reason or its masked form (base/text/mask.h) equals *text, or if `text` is
- * NULL. */
+/* Returns true if the message's last failure reason or its masked form (base/text/mask.h) equals
+ * *text, or if `text` is NULL. */
 bool msg_history_has_text(const struct message *m, const struct slice *text);
 /* Returns true if text is a valid failure reason, which is 1 to LIMIT_REASON_BYTES of
  * UTF-8. */
@@ -118,9 +117,7 @@ void msg_history_set_text(struct state *s, struct message *m, struct slice text)
 
 /* Appends an event, unless the message has durability 0. If a snapshot is in progress,
  * the caller must call snapshot_touch() first. */
-void msg_history_add(struct state *s,
-                     struct message *m,
-                     const struct msg_history_event *event);
+void msg_history_add(struct state *s, struct message *m, const struct msg_history_event *event);
 /* Removes the message's newest history event, for a rollback. `lost` is the event that
  * was evicted to make space for it, which is restored, or NULL. */
 void msg_history_undo(struct message *m, const struct msg_history_event *lost);

@@ -3,16 +3,14 @@
 #define HF_QUEUE_MESSAGE_SOURCE_H
 
 #include "filter/view.h"
-#include "queue/topic/envelope.h"
 #include "queue/model.h"
+#include "queue/topic/envelope.h"
 
 /* Returns the parts of a message, which are borrowed from the arguments. data holds the
  * message's body, key and attributes, in this order and with the sizes in f. The
  * result has no id and no deliveries. */
 static inline struct message_source
-message_source_of(const uint8_t *data,
-                  const struct message_fields *f,
-                  const struct labels *labels)
+message_source_of(const uint8_t *data, const struct message_fields *f, const struct labels *labels)
 {
     return (struct message_source){
         .kind = labels->kind,
@@ -33,8 +31,7 @@ static inline struct message_source
 message_source_of_stored(const struct message *m)
 {
     struct envelope envelope = envelope_of(m->body, &m->fields);
-    struct message_source source =
-        message_source_of(m->body->data, &m->fields, &envelope.labels);
+    struct message_source source = message_source_of(m->body->data, &m->fields, &envelope.labels);
     source.id = &m->id;
     source.deliveries = m->deliveries;
     return source;

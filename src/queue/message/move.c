@@ -65,15 +65,13 @@ message_move(struct state *s,
         snapshot_touch(s->snapshot, m);
     if (event != NULL)
         msg_history_add(s, m, event);
-    struct undo_record *undo =
-        m->fields.durability > 0 ? undo_log_add(s, UNDO_MESSAGE) : NULL;
+    struct undo_record *undo = m->fields.durability > 0 ? undo_log_add(s, UNDO_MESSAGE) : NULL;
     if (undo != NULL) {
         undo->message.message = m;
         undo->message.old = message_position(m);
         undo->message.is_gone = to->state == MESSAGE_NONE;
     }
-    if ((m->state == MESSAGE_NONE || to->state == MESSAGE_NONE ||
-         to->queue != m->queue) &&
+    if ((m->state == MESSAGE_NONE || to->state == MESSAGE_NONE || to->queue != m->queue) &&
         !to->is_uncounted)
         count(s, m, to, undo);
     index_move_message(m, to);

@@ -7,8 +7,8 @@
 #include "queue/message/producer.h"
 
 #include "base/mem.h"
-#include "queue/snapshot/digest.h"
 #include "queue/record/record_check.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
 
@@ -59,10 +59,8 @@ producers_fini(struct queue *q)
     struct producer *p;
     while ((p = producer_next(q, NULL)) != NULL) {
         tree_remove(&q->producers, &p->in_producers);
-        account_add(q->accounts, p->account, ACCOUNT_PRODUCERS,
-                    -(uint64_t)PRODUCER_COST_BYTES);
-        account_add(q->accounts, p->account, ACCOUNT_WINDOWS,
-                    -window_bytes(&p->fields));
+        account_add(q->accounts, p->account, ACCOUNT_PRODUCERS, -(uint64_t)PRODUCER_COST_BYTES);
+        account_add(q->accounts, p->account, ACCOUNT_WINDOWS, -window_bytes(&p->fields));
         producer_free(p);
     }
 }
@@ -84,8 +82,7 @@ producer_after(const struct queue *q, uint64_t number)
 struct producer *
 producer_next(const struct queue *q, const struct producer *p)
 {
-    return producer_of(p == NULL ? tree_first(&q->producers)
-                                 : tree_next(&p->in_producers));
+    return producer_of(p == NULL ? tree_first(&q->producers) : tree_next(&p->in_producers));
 }
 
 uint64_t
@@ -281,9 +278,7 @@ producer_delete(struct state *s, struct queue *q, const struct uuid *id)
 }
 
 void
-producer_add_publish(struct state *s,
-                     struct queue *q,
-                     const struct record_publish *publish)
+producer_add_publish(struct state *s, struct queue *q, const struct record_publish *publish)
 {
     const struct producer_sequence *sequence = &publish->producer;
     struct producer *p = producer_find(q, sequence->producer);
@@ -357,16 +352,15 @@ producers_find_fault(const struct queue *q)
         }
         bytes += PRODUCER_COST_BYTES + window_bytes(&p->fields);
     }
-    return bytes == q->producers_bytes ? NULL
-                                       : "the memory counter of the producers is wrong";
+    return bytes == q->producers_bytes ? NULL : "the memory counter of the producers is wrong";
 }
 
 void
 snapshot_producer_put(struct bytes *out, const struct producer *p)
 {
     const struct producer_fields *f = &p->fields;
-    record_producer_put(out, &(struct record_producer){p->id, f->generation, f->used_ms,
-                                                       f->forgotten, p->account});
+    record_producer_put(
+        out, &(struct record_producer){p->id, f->generation, f->used_ms, f->forgotten, p->account});
     for (uint32_t i = 0; i < producer_window_size(p); i++) {
         bytes_put_u64(out, producer_window_at(p, i)->seq);
         bytes_put(out, producer_window_at(p, i)->id.b, UUID_SIZE);
@@ -382,14 +376,12 @@ snapshot_producer_get(struct state *s, struct queue *q, struct reader *r)
         producer_find(q, uuid7_sequence(&fields.id)) != NULL)
         return ST_CORRUPT;
     struct producer *p = producer_new(&fields);
-    p->fields = (struct producer_fields){.generation = fields.generation,
-                                         .used_ms = fields.used_ms,
-                                         .forgotten = fields.forgotten};
+    p->fields = (struct producer_fields){
+        .generation = fields.generation, .used_ms = fields.used_ms, .forgotten = fields.forgotten};
     while (reader_left(r) > 0) {
         struct producer_publish publish = {.seq = read_u64(r)};
         read_copy(r, publish.id.b, UUID_SIZE);
-        if (r->bad || publish.seq <= producer_last_seq(p) ||
-            publish.seq > LIMIT_PRODUCER_SEQ ||
+        if (r->bad || publish.seq <= producer_last_seq(p) || publish.seq > LIMIT_PRODUCER_SEQ ||
             producer_window_size(p) == LIMIT_PRODUCER_WINDOW) {
             producer_free(p);
             return ST_CORRUPT;

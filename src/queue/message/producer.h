@@ -110,8 +110,7 @@ struct producer *producer_next(const struct queue *q, const struct producer *p);
 /* Returns the highest sequence number that is stored or forgotten. */
 uint64_t producer_last_seq(const struct producer *p);
 /* Looks up a sequence number. For PRODUCER_STORED, stores the message id in ret_id. */
-enum producer_outcome
-producer_outcome(const struct producer *p, uint64_t seq, struct uuid *ret_id);
+enum producer_outcome producer_outcome(const struct producer *p, uint64_t seq, struct uuid *ret_id);
 
 /* --- State operations --- */
 
@@ -122,9 +121,7 @@ producer_set(struct state *s, struct queue *q, const struct record_producer *fie
 void producer_delete(struct state *s, struct queue *q, const struct uuid *id);
 /* Adds a publish to the in-flight window of the producer that publish->producer names.
  * If the in-flight window is full, its oldest publish is forgotten. */
-void producer_add_publish(struct state *s,
-                          struct queue *q,
-                          const struct record_publish *publish);
+void producer_add_publish(struct state *s, struct queue *q, const struct record_publish *publish);
 
 /* --- Internal to src/queue --- */
 
@@ -144,7 +141,6 @@ const char *producers_find_fault(const struct queue *q);
 void snapshot_producer_put(struct bytes *out, const struct producer *p);
 /* Loads a producer from a snapshot frame into q. Returns ST_CORRUPT if q is NULL, or if
  * the producer is invalid or a duplicate. */
-enum status
-snapshot_producer_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+enum status snapshot_producer_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
 
 #endif

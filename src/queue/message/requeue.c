@@ -22,8 +22,8 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "queue/message/dedup.h"
 #include "queue/events.h"
+#include "queue/message/dedup.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
 #include "queue/message/move.h"
@@ -38,14 +38,12 @@ message_lacks_dead_space(const struct message *m)
 {
     const struct queue *q = m->queue;
     if (q->settings[SETTING_EXHAUST_ON] != EXHAUST_ON_DELIVERY || q->is_dedicated ||
-        q->settings[SETTING_ON_EXHAUSTED] == POLICY_DISCARD ||
-        m->fields.durability == 0)
+        q->settings[SETTING_ON_EXHAUSTED] == POLICY_DISCARD || m->fields.durability == 0)
         return false;
     const struct queue *to =
         queue_dead_target(CONTAINER_OF(q->accounts, struct state, accounts), q);
     /* The history can still grow before message_dead_letter() checks the actual cost. */
-    return to != NULL &&
-           queue_is_full_for(to, message_max_cost_bytes(m->body->size, true));
+    return to != NULL && queue_is_full_for(to, message_max_cost_bytes(m->body->size, true));
 }
 
 /* Returns true if the delivery that has just failed was the message's last attempt, and the message
@@ -57,12 +55,11 @@ is_exhausted(const struct message *m, const struct requeue *how)
     uint64_t max_retries = m->queue->settings[SETTING_MAX_RETRIES];
     if (how->blame == BLAME_SHARED_LOSS || how->blame == BLAME_NONE)
         return false;
-    if (m->state == MESSAGE_LEASED &&
-        m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY)
+    if (m->state == MESSAGE_LEASED && m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY)
         return false;
     if (max_deliveries > 0)
-        return message_attempts(m) >= max_deliveries &&
-               !queue_is_limit_suspended(m->queue) && !message_lacks_dead_space(m);
+        return message_attempts(m) >= max_deliveries && !queue_is_limit_suspended(m->queue) &&
+               !message_lacks_dead_space(m);
     if (how->blame == BLAME_SOLO_LOSS)
         return max_retries > 0 && m->delivery.solo_losses + 1 >= LIMIT_SOLO_LOSSES;
     return how->is_retry && max_retries > 0 && m->delivery.retries + 1u >= max_retries;
@@ -118,9 +115,8 @@ explain_last_failure(struct state *s, struct message *m, const struct requeue *h
     msg_history_add(s, m, &event);
     msg_history_set_text(
         s, m,
-        slice_from_text(is_timeout
-                            ? "ack-timeout-secs elapsed without an ack"
-                            : "the consumer was lost while it had only this message"));
+        slice_from_text(is_timeout ? "ack-timeout-secs elapsed without an ack"
+                                   : "the consumer was lost while it had only this message"));
 }
 
 static void
@@ -134,8 +130,7 @@ count_loss(struct delivery_info *delivery, const struct requeue *how)
         delivery->node_losses++;
     /* If the consumer itself has reported the failure, the message did not crash it.
      * The message is then no longer blamed for the consumers that were lost earlier. */
-    if (how->blame == BLAME_FAILURE && !how->is_unseen &&
-        how->kind != MSG_HISTORY_OVERDUE)
+    if (how->blame == BLAME_FAILURE && !how->is_unseen && how->kind != MSG_HISTORY_OVERDUE)
         delivery->shared_losses = delivery->solo_losses = 0;
 }
 
@@ -204,8 +199,8 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     /* With exhaust-on=delivery, a leased message that has reached max-deliveries returns to its old
      * position. The next delivery from the queue then dead-letters it, however long the queue
      * is. */
-    bool is_in_place = counts && m->state == MESSAGE_LEASED &&
-                       message_is_exhausted(m) && !message_lacks_dead_space(m);
+    bool is_in_place = counts && m->state == MESSAGE_LEASED && message_is_exhausted(m) &&
+                       !message_lacks_dead_space(m);
     if (is_in_place)
         ready_ms = m->ready_ms;
     uint64_t order = is_in_place || keys_keep_order(m->queue) ? m->order : how->order++;
@@ -213,8 +208,7 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     /* A delivery that ended because a node was lost must not count towards max-deliveries.
      * node_losses normally offsets it. If node_losses cannot grow any further, subtract the
      * delivery instead. */
-    bool must_subtract =
-        !counts || (how->is_node_loss && m->delivery.node_losses == UINT8_MAX);
+    bool must_subtract = !counts || (how->is_node_loss && m->delivery.node_losses == UINT8_MAX);
     /* The message's delivery count in this queue can be 0, because message_extend()
      * reinstates a lease without counting a delivery, unless is_blocked is set here. */
     position.delivery.is_blocked = how->is_unseen && m->state == MESSAGE_LEASED;
@@ -242,8 +236,8 @@ message_return(struct state *s,
     how->is_unseen = back->cause == RETURN_UNSEEN;
     how->is_retry = back->cause == RETURN_RETRY || back->cause == RETURN_OUTAGE;
     how->is_node_loss = back->cause == RETURN_NODE_LOSS;
-    bool is_blameless = how->is_node_loss || back->cause == RETURN_INTERRUPTED ||
-                        back->cause == RETURN_OUTAGE;
+    bool is_blameless =
+        how->is_node_loss || back->cause == RETURN_INTERRUPTED || back->cause == RETURN_OUTAGE;
     how->blame = back->cause == RETURN_SOLO_LOSS     ? BLAME_SOLO_LOSS
                  : back->cause == RETURN_SHARED_LOSS ? BLAME_SHARED_LOSS
                  : is_blameless                      ? BLAME_NONE
@@ -258,12 +252,10 @@ message_dead_letter(struct state *s,
                     struct requeue *how)
 {
     const struct queue *q = m->queue;
-    struct queue *to =
-        queue_dead_target_is_suspended(q) ? NULL : queue_dead_target(s, q);
-    enum setting_id policy =
-        reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
-    bool is_discarded = reason != DEAD_MOVED && reason != DEAD_DAMAGED &&
-                        !how->never_discards && q->settings[policy] == POLICY_DISCARD;
+    struct queue *to = queue_dead_target_is_suspended(q) ? NULL : queue_dead_target(s, q);
+    enum setting_id policy = reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
+    bool is_discarded = reason != DEAD_MOVED && reason != DEAD_DAMAGED && !how->never_discards &&
+                        q->settings[policy] == POLICY_DISCARD;
     /* The dead-letter queue can already have a message with this id, but only if it is
      * a topic message. If that copy came from this queue, this message is a
      * replay that has failed again, and it is removed. If the copy came from another
@@ -278,17 +270,16 @@ message_dead_letter(struct state *s,
     if (how->dead_letter_cb != NULL)
         how->dead_letter_cb(how->ctx, m->queue, reason);
     /* If the dead-letter queue is full, the dead letter stays in its own queue and counts towards
-     * that queue's limits. The exception is a dedicated queue (queue/topic/subscription.h). Its dead
-     * letters always move, because its subscriptions stop adding messages while its dead-letter
-     * queue is full (broker/topic/backfill.c). */
+     * that queue's limits. The exception is a dedicated queue (queue/topic/subscription.h). Its
+     * dead letters always move, because its subscriptions stop adding messages while its
+     * dead-letter queue is full (broker/topic/backfill.c). */
     if (to != NULL && !q->is_dedicated && queue_is_full_for(to, message_cost_bytes(m)))
         to = NULL;
     if (to == NULL || copy != NULL || reason == DEAD_DAMAGED) {
         message_to_dlq(s, m, reason, how->now_ms);
         return;
     }
-    struct message_position position =
-        message_waiting_position(m, how->dead_order++, how->now_ms);
+    struct message_position position = message_waiting_position(m, how->dead_order++, how->now_ms);
     position_invalidate_handle(&position);
     position.queue = to;
     position.delivery.source_queue = q->number;
@@ -320,10 +311,7 @@ return_unacked(struct state *s, struct session *x, bool is_durable, struct reque
 }
 
 static void
-end_as(struct state *s,
-       struct session *x,
-       enum msg_history_kind kind,
-       struct requeue *how)
+end_as(struct state *s, struct session *x, enum msg_history_kind kind, struct requeue *how)
 {
     if (s->snapshot != NULL)
         snapshot_touch_session(s->snapshot, x);

@@ -20,10 +20,7 @@
 #include <assert.h>
 
 struct session *
-session_open(struct state *s,
-             struct queue *q,
-             const struct record_session *fields,
-             bool is_link)
+session_open(struct state *s, struct queue *q, const struct record_session *fields, bool is_link)
 {
     if (s->snapshot != NULL)
         snapshot_touch_queue(s->snapshot, q);

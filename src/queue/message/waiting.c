@@ -55,8 +55,7 @@ first_past(const struct queue *q, const struct message *key)
 static struct message *
 first_after(const struct queue *q, uint8_t priority, uint64_t after_ms)
 {
-    struct message key = {
-        .fields.priority = priority, .ready_ms = after_ms, .order = UINT64_MAX};
+    struct message key = {.fields.priority = priority, .ready_ms = after_ms, .order = UINT64_MAX};
     return first_past(q, &key);
 }
 
@@ -110,8 +109,7 @@ waiting_ready(const struct queue *q, uint64_t now_ms)
     struct message *m = waiting_due(q, NULL, now_ms);
     if (m == NULL || q->counts.paged == 0)
         return m;
-    return backlog_precedes(backlog_first_due(q, slice_of(NULL, 0), now_ms), m) ? NULL
-                                                                                : m;
+    return backlog_precedes(backlog_first_due(q, slice_of(NULL, 0), now_ms), m) ? NULL : m;
 }
 
 struct message *
@@ -167,8 +165,7 @@ struct message *
 waiting_last_until(const struct queue *q, uint8_t priority, uint64_t until_ms)
 {
     const struct message *next = first_after(q, priority, until_ms);
-    return message_of(next == NULL ? tree_last(&q->waiting)
-                                   : tree_prev(&next->in_waiting));
+    return message_of(next == NULL ? tree_last(&q->waiting) : tree_prev(&next->in_waiting));
 }
 
 struct waiting_walk
@@ -182,8 +179,7 @@ waiting_walk(uint64_t after_ms, uint64_t until_ms)
 static struct message *
 within(const struct queue *q, const struct waiting_walk *walk, struct message *m)
 {
-    while (m != NULL &&
-           (m->ready_ms <= walk->after_ms || m->ready_ms > walk->until_ms)) {
+    while (m != NULL && (m->ready_ms <= walk->after_ms || m->ready_ms > walk->until_ms)) {
         bool is_early = m->ready_ms <= walk->after_ms;
         m = first_after(q, m->fields.priority, is_early ? walk->after_ms : UINT64_MAX);
     }
@@ -193,9 +189,8 @@ within(const struct queue *q, const struct waiting_walk *walk, struct message *m
 struct message *
 waiting_walk_resume(const struct queue *q, const struct waiting_walk *walk)
 {
-    struct message key = {.fields = walk->last.fields,
-                          .ready_ms = walk->last.ready_ms,
-                          .order = walk->last.order};
+    struct message key = {
+        .fields = walk->last.fields, .ready_ms = walk->last.ready_ms, .order = walk->last.order};
     return within(q, walk, first_past(q, &key));
 }
 
@@ -236,8 +231,7 @@ waiting_report_all(struct waiting_changes *changes)
 {
     changes->has_any = true;
     for (unsigned priority = 0; priority <= MESSAGE_PRIORITIES; priority++) {
-        changes->ranges[priority] =
-            (struct waiting_range){.to = changes->ends[priority]};
+        changes->ranges[priority] = (struct waiting_range){.to = changes->ends[priority]};
         if (!waiting_range_is_empty(changes->ranges[priority]))
             changes->priorities |= 1u << priority;
     }
@@ -252,14 +246,12 @@ waiting_from(const struct queue *q, uint8_t priority, struct waiting_place place
     /* Avoid the tree lookup in the common case that `place` is after the last waiting message. */
     if (last == NULL || compare_with_key(&key, last) > 0)
         return NULL;
-    struct message *m =
-        message_of(tree_lower(&q->waiting, &key, false, compare_with_key));
+    struct message *m = message_of(tree_lower(&q->waiting, &key, false, compare_with_key));
     return m->fields.priority == priority ? m : NULL;
 }
 
 bool
 waiting_key_allows(const struct message *m, uint64_t now_ms)
 {
-    return m->fields.key_size == 0 || !keys_are_used(m->queue) ||
-           keys_is_next(m, now_ms);
+    return m->fields.key_size == 0 || !keys_are_used(m->queue) || keys_is_next(m, now_ms);
 }

@@ -1,7 +1,7 @@
-/* Determines the delivery order of a queue's waiting messages. A message is deliverable
- * when its ready time has passed, its message key permits it (queue/message/keys.h), and no paged-out
- * message precedes it (queue/backlog/backlog.h). waiting.c defines the order, and keys.c and backlog.c
- * must be kept consistent with it. All functions here return only resident messages. */
+/* Determines the delivery order of a queue's waiting messages. A message is deliverable when its
+ * ready time has passed, its message key permits it (queue/message/keys.h), and no paged-out
+ * message precedes it (queue/backlog/backlog.h). waiting.c defines the order, and keys.c and
+ * backlog.c must be kept consistent with it. All functions here return only resident messages. */
 #ifndef HF_QUEUE_WAITING_H
 #define HF_QUEUE_WAITING_H
 
@@ -27,11 +27,10 @@ struct message *waiting_ready(const struct queue *q, uint64_t now_ms);
  * `ordered`, the reply may also include the next message with the same key as m. */
 struct message *
 waiting_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms);
-/* Iterates over all messages that are ready at now_ms, ignoring message keys and paged-out messages. Returns
- * the message that follows `after`, or the first message if after is NULL. Returns NULL
- * at the end. */
-struct message *
-waiting_due(const struct queue *q, const struct message *after, uint64_t now_ms);
+/* Iterates over all messages that are ready at now_ms, ignoring message keys and paged-out
+ * messages. Returns the message that follows `after`, or the first message if after is NULL.
+ * Returns NULL at the end. */
+struct message *waiting_due(const struct queue *q, const struct message *after, uint64_t now_ms);
 /* Returns true if key-limit allows the waiting message m to go back in flight out of
  * turn, as when a client extends a lease that has expired. */
 bool waiting_may_be_unacked(const struct message *m);
@@ -50,8 +49,7 @@ struct message *waiting_first_of(const struct queue *q, uint8_t priority);
 
 /* Returns the last waiting message that has this priority and a ready time up to until_ms,
  * or else the last message of an earlier priority. Returns NULL if there is none. */
-struct message *
-waiting_last_until(const struct queue *q, uint8_t priority, uint64_t until_ms);
+struct message *waiting_last_until(const struct queue *q, uint8_t priority, uint64_t until_ms);
 
 /* An iterator over the messages with after_ms < ready time <= until_ms. It can be
  * suspended and resumed even if the last visited message has been moved or removed. */
@@ -69,8 +67,7 @@ struct waiting_walk {
 struct waiting_walk waiting_walk(uint64_t after_ms, uint64_t until_ms);
 /* Returns the first message in the iterator's time range that it has not visited yet,
  * or NULL. */
-struct message *waiting_walk_resume(const struct queue *q,
-                                    const struct waiting_walk *walk);
+struct message *waiting_walk_resume(const struct queue *q, const struct waiting_walk *walk);
 /* Records m, which must still be waiting, as the last visited message. Returns the next
  * message in the iterator's time range, or NULL. */
 struct message *waiting_walk_next(struct waiting_walk *walk, const struct message *m);
@@ -91,10 +88,10 @@ struct waiting_range {
 
 #define WAITING_RANGE_EMPTY ((struct waiting_range){{0, 0}, {0, 0}})
 
-/* Tells consumers that search a queue (broker/delivery/selective.h) which positions they must examine again.
- * The queue reports a position when a message there starts to wait, or becomes the next message of
- * its message key. The broker reads the reports, and then resets has_any, `priorities` and
- * `ranges`. The arrays are indexed by priority. */
+/* Tells consumers that search a queue (broker/delivery/selective.h) which positions they must
+ * examine again. The queue reports a position when a message there starts to wait, or becomes the
+ * next message of its message key. The broker reads the reports, and then resets has_any,
+ * `priorities` and `ranges`. The arrays are indexed by priority. */
 struct waiting_changes {
     bool has_any; /* True if any message was reported. */
     /* Bit p is set if ranges[p] may contain a position. */
@@ -133,12 +130,11 @@ void waiting_report(struct waiting_changes *changes, const struct message *m);
 void waiting_report_all(struct waiting_changes *changes);
 
 /* Returns the first waiting message that has this priority and is not before `place`, or NULL. */
-struct message *
-waiting_from(const struct queue *q, uint8_t priority, struct waiting_place place);
+struct message *waiting_from(const struct queue *q, uint8_t priority, struct waiting_place place);
 
 /* Returns true if the queue's key-mode allows the waiting message m to be delivered at now_ms, even
- * if m is not first in the queue. If key-mode is `ordered` or `limit`, only the next message of each
- * message key qualifies. */
+ * if m is not first in the queue. If key-mode is `ordered` or `limit`, only the next message of
+ * each message key qualifies. */
 bool waiting_key_allows(const struct message *m, uint64_t now_ms);
 
 #endif

@@ -6,23 +6,23 @@
 #include "queue/state.h"
 
 #include "base/mem.h"
-#include "queue/tenant/access.h"
 #include "queue/admin.h"
 #include "queue/backlog/backlog_internal.h"
-#include "queue/message/bulk.h"
-#include "queue/message/dedup.h"
 #include "queue/events.h"
 #include "queue/fence.h"
-#include "queue/record/format_version.h"
 #include "queue/import.h"
+#include "queue/message/bulk.h"
+#include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
-#include "queue/metadata.h"
 #include "queue/message/producer.h"
-#include "queue/topic/shared.h"
+#include "queue/metadata.h"
+#include "queue/record/format_version.h"
 #include "queue/snapshot/snapshot_write.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/tenant/access.h"
+#include "queue/topic/shared.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "queue/undo.h"
 
@@ -66,8 +66,7 @@ apply_publish(struct state *s, struct queue *q, const struct record_publish *pub
         return;
     }
     if (publish->fields.durability == 0) {
-        assert(s->undo_log == NULL &&
-               "a leader must not apply transferred durability-0 messages");
+        assert(s->undo_log == NULL && "a leader must not apply transferred durability-0 messages");
         s->has_transferred = true;
     }
     struct message *m = queue_publish(s, q, publish, message_blob_new(publish, false));
@@ -83,17 +82,13 @@ apply_dead_letter(struct state *s,
                   const struct record_message *fields,
                   uint64_t now_ms)
 {
-    struct requeue how = {.now_ms = now_ms,
-                          .dead_order = fields->dead_order,
-                          .never_discards = never_discards};
+    struct requeue how = {
+        .now_ms = now_ms, .dead_order = fields->dead_order, .never_discards = never_discards};
     message_dead_letter(s, m, reason, &how);
 }
 
 static void
-apply_message(struct state *s,
-              struct queue *q,
-              const struct record *record,
-              uint64_t now_ms)
+apply_message(struct state *s, struct queue *q, const struct record *record, uint64_t now_ms)
 {
     const struct record_message *fields = &record->message;
     struct message *m = need_message(q, &fields->id);
@@ -118,8 +113,8 @@ apply_message(struct state *s,
             [MOVE_EXHAUSTED] = DEAD_ATTEMPTS,
             [MOVE_REJECTED] = DEAD_NACK,
         };
-        apply_dead_letter(s, m, reasons[fields->cause], fields->cause == MOVE_REJECTED,
-                          fields, now_ms);
+        apply_dead_letter(s, m, reasons[fields->cause], fields->cause == MOVE_REJECTED, fields,
+                          now_ms);
     } else {
         assert(type == RECORD_DLQ_DELETE);
         assert(m->state == MESSAGE_DEAD &&
@@ -129,10 +124,7 @@ apply_message(struct state *s,
 }
 
 static void
-apply_lease(struct state *s,
-            struct queue *q,
-            const struct record *record,
-            uint64_t now_ms)
+apply_lease(struct state *s, struct queue *q, const struct record *record, uint64_t now_ms)
 {
     struct message *m = need_message(q, &record->lease.id);
     if (record->type == RECORD_LEASE)
@@ -142,10 +134,7 @@ apply_lease(struct state *s,
 }
 
 static void
-apply_return(struct state *s,
-             struct queue *q,
-             const struct record_return *back,
-             uint64_t now_ms)
+apply_return(struct state *s, struct queue *q, const struct record_return *back, uint64_t now_ms)
 {
     struct requeue how = {.now_ms = now_ms};
     message_return(s, need_message(q, &back->id), back, &how);
@@ -167,10 +156,7 @@ apply_leases_over(struct state *s,
 
 /* Applies a record that affects many messages or deduplication ids. */
 static void
-apply_to_many(struct state *s,
-              struct queue *q,
-              const struct record *record,
-              uint64_t now_ms)
+apply_to_many(struct state *s, struct queue *q, const struct record *record, uint64_t now_ms)
 {
     if (record->type == RECORD_REDRIVE) {
         queue_redrive(s, q, &record->bulk, now_ms);
@@ -185,10 +171,7 @@ apply_to_many(struct state *s,
 }
 
 static void
-apply_session(struct state *s,
-              struct queue *q,
-              const struct record *record,
-              uint64_t now_ms)
+apply_session(struct state *s, struct queue *q, const struct record *record, uint64_t now_ms)
 {
     const struct record_session *fields = &record->session;
     enum record_type type = record->type;
@@ -217,10 +200,7 @@ apply_session(struct state *s,
 }
 
 static void
-apply_in_queue(struct state *s,
-               struct queue *q,
-               const struct record *record,
-               uint64_t now_ms)
+apply_in_queue(struct state *s, struct queue *q, const struct record *record, uint64_t now_ms)
 {
     switch (record->type) {
     case RECORD_QUEUE_DELETE:
@@ -253,8 +233,7 @@ apply_in_queue(struct state *s,
         apply_message(s, q, record, now_ms);
         break;
     case RECORD_REASON:
-        msg_history_set_text(s, need_message(q, &record->reason.id),
-                             record->reason.text);
+        msg_history_set_text(s, need_message(q, &record->reason.id), record->reason.text);
         break;
     case RECORD_LINK_OPEN:
     case RECORD_SESSION_OPEN:
@@ -375,8 +354,7 @@ message_id_of(const struct record *record)
     enum record_type type = record->type;
     if (type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE)
         return &record->message.id;
-    if (type == RECORD_REDRIVE &&
-        uuid_compare(&record->bulk.first, &record->bulk.last) == 0)
+    if (type == RECORD_REDRIVE && uuid_compare(&record->bulk.first, &record->bulk.last) == 0)
         return &record->bulk.first;
     if (type == RECORD_LEASE || type == RECORD_EXTEND)
         return &record->lease.id;
@@ -489,13 +467,11 @@ refers_to_session(enum record_type type)
 /* Returns false if the record refers to a subscription that does not exist. q is the queue or topic
  * to which the record applies. */
 static bool
-has_its_subscription(const struct state *s,
-                     const struct queue *q,
-                     const struct record *record)
+has_its_subscription(const struct state *s, const struct queue *q, const struct record *record)
 {
     if (record->type == RECORD_FEED)
-        return subscription_find(state_queue(s, record->feed.topic),
-                                 slice_from_text(q->name)) != NULL;
+        return subscription_find(state_queue(s, record->feed.topic), slice_from_text(q->name)) !=
+               NULL;
     return (record->type != RECORD_SUBSCRIPTION_SEEK &&
             record->type != RECORD_SUBSCRIPTION_DELETE) ||
            subscription_find(q, record->subscription.queue) != NULL;
@@ -510,13 +486,11 @@ state_missing_dependency(const struct state *s, const struct record *record)
     const struct queue *q = state_queue(s, record->queue);
     if (q == NULL)
         return "the record refers to an unknown queue";
-    if ((type >= RECORD_PAGE_OUT && type <= RECORD_SEGMENT_DROP) ||
-        type == RECORD_STATS_SEAL)
+    if ((type >= RECORD_PAGE_OUT && type <= RECORD_SEGMENT_DROP) || type == RECORD_STATS_SEAL)
         return backlog_mismatch(q, record);
     if (!has_its_subscription(s, q, record))
         return "the record refers to an unknown subscription";
-    if (refers_to_session(type) &&
-        queue_session_by_number(q, record->session.session) == NULL)
+    if (refers_to_session(type) && queue_session_by_number(q, record->session.session) == NULL)
         return "the record refers to an unknown session";
     const struct uuid *id = message_id_of(record);
     if (id == NULL)
@@ -524,11 +498,9 @@ state_missing_dependency(const struct state *s, const struct record *record)
     const struct message *m = queue_message(q, id);
     if (m == NULL)
         return "the record refers to an unknown message";
-    if (type == RECORD_ASSIGN &&
-        queue_session_by_number(q, record->message.session) == NULL)
+    if (type == RECORD_ASSIGN && queue_session_by_number(q, record->message.session) == NULL)
         return "the record refers to an unknown session";
-    bool ends_delivery =
-        type == RECORD_ACK || type == RECORD_NACK || type == RECORD_RETURN;
+    bool ends_delivery = type == RECORD_ACK || type == RECORD_NACK || type == RECORD_RETURN;
     return ends_delivery && m->state != MESSAGE_UNACKED && m->state != MESSAGE_LEASED
                ? "the record ends the delivery of a message that is not in flight"
                : NULL;
@@ -565,8 +537,7 @@ state_apply_with(struct state *s,
     }
     if (!state_is_readable(s))
         return;
-    assert(status != ST_VERSION &&
-           "decoding this record requires a newer version of the program");
+    assert(status != ST_VERSION && "decoding this record requires a newer version of the program");
     assert(status == ST_NOTFOUND && "a record of a committed entry cannot be decoded");
     s->applying.index = 0;
     advance(s, index, reader.timestamp_ms);

@@ -10,8 +10,7 @@ _Static_assert(FORMAT_VERSION_CURRENT == FORMAT_VERSION_FIRST,
                "make the first leader of a new cluster log FORMAT_VERSION_CURRENT");
 
 void
-format_version_describe_unsupported(unsigned version,
-                                    char ret_text[FORMAT_VERSION_TEXT_BYTES])
+format_version_describe_unsupported(unsigned version, char ret_text[FORMAT_VERSION_TEXT_BYTES])
 {
     (void)snprintf(ret_text, FORMAT_VERSION_TEXT_BYTES,
                    "the data has format version %u, but this program supports only "

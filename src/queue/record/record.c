@@ -6,15 +6,15 @@
 #include "queue/record/record.h"
 
 #include "base/limits.h"
-#include "queue/tenant/access.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/import.h"
 #include "queue/message/ledger.h"
 #include "queue/record/record_check.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/tenant/access.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
 #include <assert.h>
@@ -179,9 +179,7 @@ put_optional(struct bytes *out, uint64_t value)
 }
 
 static void
-put_session(struct bytes *out,
-            enum record_type type,
-            const struct record_session *session)
+put_session(struct bytes *out, enum record_type type, const struct record_session *session)
 {
     bytes_put_u64(out, session->session);
     if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME)
@@ -196,9 +194,7 @@ put_session(struct bytes *out,
 }
 
 static void
-put_message(struct bytes *out,
-            enum record_type type,
-            const struct record_message *message)
+put_message(struct bytes *out, enum record_type type, const struct record_message *message)
 {
     memcpy(bytes_extend(out, UUID_SIZE), message->id.b, UUID_SIZE);
     if (type == RECORD_ASSIGN)
@@ -440,8 +436,7 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 #define IS_SANITIZED true
 #elif defined(__has_feature)
-#define IS_SANITIZED                                                                   \
-    (__has_feature(address_sanitizer) || __has_feature(thread_sanitizer))
+#define IS_SANITIZED (__has_feature(address_sanitizer) || __has_feature(thread_sanitizer))
 #else
 #define IS_SANITIZED false
 #endif
@@ -524,10 +519,8 @@ entry_open(struct entry_reader *r, struct slice entry)
         return ST_VERSION;
     if (sync > 1 || reserved != 0 || timestamp_ms >= RECORD_TIME_LIMIT)
         return ST_CORRUPT;
-    *r = (struct entry_reader){.reader = in,
-                               .timestamp_ms = timestamp_ms,
-                               .left = count,
-                               .is_sync = sync == 1};
+    *r = (struct entry_reader){
+        .reader = in, .timestamp_ms = timestamp_ms, .left = count, .is_sync = sync == 1};
     return ST_OK;
 }
 
@@ -703,8 +696,7 @@ topic_read_message(struct slice *bytes, struct record_publish *ret_publish)
     if (r.bad)
         return ST_AGAIN;
     struct reader in = reader_of(fields);
-    if (queue_number_read(&in) == 0 ||
-        record_publish_get(&in, fields.data, ret_publish) != ST_OK ||
+    if (queue_number_read(&in) == 0 || record_publish_get(&in, fields.data, ret_publish) != ST_OK ||
         !reader_done(&in) || !record_publish_is_valid(ret_publish) ||
         !ret_publish->location.is_archived)
         return ST_CORRUPT;
@@ -955,8 +947,7 @@ entry_next_of(struct entry_reader *r, enum record_type type, struct slice *ret_f
 }
 
 bool
-entry_next_logged_replies(struct entry_reader *r,
-                          struct record_logged_replies *ret_logged_replies)
+entry_next_logged_replies(struct entry_reader *r, struct record_logged_replies *ret_logged_replies)
 {
     struct slice fields;
     if (!entry_next_of(r, RECORD_LOGGED_REPLIES, &fields))

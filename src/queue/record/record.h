@@ -94,9 +94,8 @@ struct record {
 static inline bool
 record_has_queue(enum record_type type)
 {
-    return type != RECORD_NOOP && type != RECORD_EPOCH &&
-           type != RECORD_FORMAT_VERSION && type != RECORD_ACCESS_SET &&
-           type != RECORD_ACCESS_DELETE && type != RECORD_EVENT &&
+    return type != RECORD_NOOP && type != RECORD_EPOCH && type != RECORD_FORMAT_VERSION &&
+           type != RECORD_ACCESS_SET && type != RECORD_ACCESS_DELETE && type != RECORD_EVENT &&
            type != RECORD_LOGGED_REPLIES;
 }
 
@@ -158,14 +157,12 @@ enum status entry_next(struct entry_reader *r, struct record *ret_record) MUST_U
 /* Finds the next record of a type without decoding any record, and stores the bytes
  * after its header in ret_fields. The entry must be known to be valid. Returns false if
  * there is no such record. */
-bool entry_next_of(struct entry_reader *r,
-                   enum record_type type,
-                   struct slice *ret_fields) MUST_USE;
+bool
+entry_next_of(struct entry_reader *r, enum record_type type, struct slice *ret_fields) MUST_USE;
 /* Finds the entry's next RECORD_LOGGED_REPLIES record, which carries replies to client
  * requests (broker/reply_log.h), and decodes it. The entry must be known to be valid.
  * Returns false if there is no such record. */
-bool
-entry_next_logged_replies(struct entry_reader *r,
-                          struct record_logged_replies *ret_logged_replies) MUST_USE;
+bool entry_next_logged_replies(struct entry_reader *r,
+                               struct record_logged_replies *ret_logged_replies) MUST_USE;
 
 #endif

@@ -5,15 +5,15 @@
 
 #include "base/topic_name.h"
 #include "queue/backlog/backlog_internal.h"
-#include "queue/message/bulk.h"
-#include "queue/topic/envelope.h"
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/import.h"
+#include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/metadata.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/topic/envelope.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
 #include <string.h>
@@ -55,9 +55,8 @@ record_envelope_is_valid(struct slice envelope, const struct message_fields *fie
     if (envelope.size == 0)
         return fields->form == FORM_NATIVE;
     struct envelope read = envelope_read(envelope);
-    return read.sequence > 0 && labels_are_valid(&read.labels) &&
-           fields->durability > 0 && read.topic.size <= TOPIC_NAME_BYTES &&
-           (read.topic.size > 0 || fields->form != FORM_SNS);
+    return read.sequence > 0 && labels_are_valid(&read.labels) && fields->durability > 0 &&
+           read.topic.size <= TOPIC_NAME_BYTES && (read.topic.size > 0 || fields->form != FORM_SNS);
 }
 
 /* Returns true if the envelope of a PUBLISH record names no topic and the message has
@@ -65,8 +64,7 @@ record_envelope_is_valid(struct slice envelope, const struct message_fields *fie
 static bool
 is_original(const struct record_publish *publish)
 {
-    return publish->fields.form == FORM_NATIVE &&
-           envelope_read(publish->envelope).topic.size == 0;
+    return publish->fields.form == FORM_NATIVE && envelope_read(publish->envelope).topic.size == 0;
 }
 
 bool
@@ -75,11 +73,9 @@ record_publish_is_valid(const struct record_publish *publish)
     const struct message_fields *f = &publish->fields;
     return message_fields_are_valid(f) && is_number(publish->order) &&
            f->body_size < LIMIT_ENTRY_BYTES && f->body_size == publish->body.size &&
-           f->key_size == publish->key.size &&
-           f->attributes_size == publish->attributes.size &&
+           f->key_size == publish->key.size && f->attributes_size == publish->attributes.size &&
            publish->dedup.size <= DEDUP_BYTES &&
-           (publish->producer.seq == 0 ||
-            producer_sequence_is_valid(&publish->producer, f)) &&
+           (publish->producer.seq == 0 || producer_sequence_is_valid(&publish->producer, f)) &&
            (publish->envelope.size > 0 || !publish->location.is_archived) &&
            record_envelope_is_valid(publish->envelope, f) &&
            (publish->envelope.size == 0 || is_original(publish));
@@ -97,15 +93,12 @@ bool
 record_access_is_valid(const struct record_access *access)
 {
     for (unsigned id = 0; id < QUOTA_COUNT; id++)
-        if (access->quotas.values[id] > QUOTA_MAX &&
-            access->quotas.values[id] != QUOTA_UNLIMITED)
+        if (access->quotas.values[id] > QUOTA_MAX && access->quotas.values[id] != QUOTA_UNLIMITED)
             return false;
-    return record_is_access_id(access->id) &&
-           access->quotas.explicit_mask >> QUOTA_COUNT == 0 &&
+    return record_is_access_id(access->id) && access->quotas.explicit_mask >> QUOTA_COUNT == 0 &&
            access->secrets[0].size <= LIMIT_ACCESS_SECRET_BYTES &&
            access->secrets[1].size <= LIMIT_ACCESS_SECRET_BYTES &&
-           access->rules.size <= LIMIT_ACCESS_RULES_BYTES &&
-           is_time(access->until_ms) &&
+           access->rules.size <= LIMIT_ACCESS_RULES_BYTES && is_time(access->until_ms) &&
            (access->until_ms != 0) == (access->secrets[1].size != 0);
 }
 
@@ -114,8 +107,7 @@ record_event_is_valid(const struct record_event *event)
 {
     return is_time(event->at_ms) && event->action < EVENT_ACTION_COUNT &&
            event->actor_kind < ACTOR_KINDS && event->via < VIA_COUNT &&
-           event->actor.size <= LIMIT_USERNAME_BYTES &&
-           event->name.size <= STORED_NAME_BYTES &&
+           event->actor.size <= LIMIT_USERNAME_BYTES && event->name.size <= STORED_NAME_BYTES &&
            event->topic_name.size <= STORED_NAME_BYTES &&
            event->details.size <= EVENT_DETAILS_BYTES;
 }
@@ -124,9 +116,8 @@ bool
 record_task_is_valid(const struct queue_task *task)
 {
     return task->kind < TASK_KINDS && task->state <= TASK_FAILED &&
-           (task->failure != 0) == (task->state == TASK_FAILED) &&
-           is_time(task->started_ms) && is_time(task->ended_ms) &&
-           is_time(task->before_ms) && task->moved <= task->total &&
+           (task->failure != 0) == (task->state == TASK_FAILED) && is_time(task->started_ms) &&
+           is_time(task->ended_ms) && is_time(task->before_ms) && task->moved <= task->total &&
            task->merged <= task->moved && is_number(task->total) &&
            task->reasons < 1u << DEAD_REASONS && task->key_size <= sizeof task->key &&
            task->text_size <= sizeof task->text &&
@@ -146,15 +137,13 @@ static bool
 options_are_valid(const struct subscription_options *options)
 {
     return options->form < FORM_COUNT && options->language < FILTER_LANGUAGE_COUNT &&
-           options->filter.size <=
-               (options->language == FILTER_NONE ? 0 : FILTER_TEXT_BYTES) &&
+           options->filter.size <= (options->language == FILTER_NONE ? 0 : FILTER_TEXT_BYTES) &&
            (options->fallback.size == 0 || is_queue_name(options->fallback)) &&
            options->notes.size <= LIMIT_SUBSCRIPTION_NOTES_BYTES;
 }
 
 bool
-record_subscription_is_valid(enum record_type type,
-                             const struct subscription_fields *fields)
+record_subscription_is_valid(enum record_type type, const struct subscription_fields *fields)
 {
     const struct subscription_position *position = &fields->position;
     if (!is_queue_name(fields->queue))
@@ -162,17 +151,14 @@ record_subscription_is_valid(enum record_type type,
     if (type == RECORD_SUBSCRIPTION_DELETE)
         return true;
     if ((position->is_paused && !position->is_behind) ||
-        (position->is_suspended && !position->is_paused) ||
-        !is_cursor(position->cursor))
+        (position->is_suspended && !position->is_paused) || !is_cursor(position->cursor))
         return false;
     if (position->rewind.has_ended && (!position->is_paused || position->is_suspended))
         return false;
     return type == RECORD_SUBSCRIPTION_SEEK ||
            (fields->slot < LIMIT_SUBSCRIPTIONS &&
-            (fields->id.b[UUID_SIZE - 2] << 8 | fields->id.b[UUID_SIZE - 1]) ==
-                fields->slot + 1 &&
-            fields->account <= ACCOUNT_ID_MAX &&
-            fields->cost_bytes <= LIMIT_SUBSCRIPTIONS_BYTES &&
+            (fields->id.b[UUID_SIZE - 2] << 8 | fields->id.b[UUID_SIZE - 1]) == fields->slot + 1 &&
+            fields->account <= ACCOUNT_ID_MAX && fields->cost_bytes <= LIMIT_SUBSCRIPTIONS_BYTES &&
             (fields->owner.size == 0 || record_is_access_id(fields->owner)) &&
             (fields->grantor.size == 0 || record_is_access_id(fields->grantor)) &&
             options_are_valid(&fields->options));
@@ -212,8 +198,8 @@ static bool
 bulk_is_valid(enum record_type type, const struct record_bulk *bulk)
 {
     bool is_dead = bulk->states == BULK_STATE_DEAD;
-    bool is_alive = bulk->states != 0 &&
-                    (bulk->states & ~(BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT)) == 0;
+    bool is_alive =
+        bulk->states != 0 && (bulk->states & ~(BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT)) == 0;
     if (!is_dead && (!is_alive || bulk->is_redrive))
         return false;
     bool may_be_dlq = bulk->states == (BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT);
@@ -245,8 +231,7 @@ feed_is_valid(const struct record_feed *feed)
     struct record_publish publish;
     uint32_t count = 0;
     for (struct slice rest = feed->messages; rest.size > 0; count++)
-        if (topic_read_message(&rest, &publish) != ST_OK ||
-            !record_publish_is_intact(&publish))
+        if (topic_read_message(&rest, &publish) != ST_OK || !record_publish_is_intact(&publish))
             return false;
     return (count == 0 || count == feed->count) && is_cursor(feed->cursor) &&
            feed->order < RECORD_NUMBER_LIMIT - UINT32_MAX;
@@ -279,8 +264,7 @@ return_is_valid(const struct record_return *back)
 {
     return back->cause < RETURN_CAUSES &&
            (back->history_kind == 0 || msg_history_is_return(back->history_kind)) &&
-           is_time(back->ready_ms) && is_number(back->order) &&
-           is_number(back->dead_order);
+           is_time(back->ready_ms) && is_number(back->order) && is_number(back->dead_order);
 }
 
 static bool
@@ -327,8 +311,7 @@ fields_are_valid(const struct record *record)
     case RECORD_NACK:
         return is_number(record->message.dead_order);
     case RECORD_MOVE_TO_DLQ:
-        return is_number(record->message.dead_order) &&
-               record->message.cause < MOVE_CAUSE_COUNT;
+        return is_number(record->message.dead_order) && record->message.cause < MOVE_CAUSE_COUNT;
     case RECORD_LINK_OPEN:
     case RECORD_SESSION_OPEN:
     case RECORD_SESSION_RESUME:
@@ -401,6 +384,5 @@ fields_are_valid(const struct record *record)
 bool
 record_is_valid(const struct record *record)
 {
-    return (record->queue != 0) == record_has_queue(record->type) &&
-           fields_are_valid(record);
+    return (record->queue != 0) == record_has_queue(record->type) && fields_are_valid(record);
 }

@@ -31,11 +31,9 @@ bool record_event_is_valid(const struct record_event *event);
 bool record_task_is_valid(const struct queue_task *task);
 
 /* Returns true if the fields of a subscription are within their ranges. */
-bool record_subscription_is_valid(enum record_type type,
-                                  const struct subscription_fields *fields);
+bool record_subscription_is_valid(enum record_type type, const struct subscription_fields *fields);
 /* Returns true if a message with these fields may have this envelope, which may be empty. */
-bool record_envelope_is_valid(struct slice envelope,
-                              const struct message_fields *fields);
+bool record_envelope_is_valid(struct slice envelope, const struct message_fields *fields);
 
 /* Returns true if the record is valid and its encoding passes the followers' decoder.
  *

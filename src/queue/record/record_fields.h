@@ -6,13 +6,13 @@
 #include "base/limits.h"
 #include "base/uuid.h"
 #include "queue/backlog/backlog_fields.h"
-#include "queue/tenant/credential.h"
 #include "queue/event_fields.h"
 #include "queue/message/ledger_fields.h"
-#include "queue/tenant/login.h"
 #include "queue/message/message_fields.h"
-#include "queue/tenant/quota_fields.h"
 #include "queue/settings.h"
+#include "queue/tenant/credential.h"
+#include "queue/tenant/login.h"
+#include "queue/tenant/quota_fields.h"
 #include "queue/topic/topic_fields.h"
 
 enum record_type {
@@ -80,7 +80,7 @@ enum record_type {
     RECORD_SEGMENT_DROP = 55,
     RECORD_PRODUCER_SET = 56, /* Creates or updates a producer (queue/message/producer.h). */
     RECORD_PRODUCER_DELETE = 57,
-    RECORD_QUEUE_PAUSE = 59, /* Pauses or resumes the delivery of a queue's messages. */
+    RECORD_QUEUE_PAUSE = 59,       /* Pauses or resumes the delivery of a queue's messages. */
     RECORD_SUBSCRIPTION_SEEK = 60, /* Changes a subscription's position. */
     RECORD_SUBSCRIPTION_DELETE = 61,
     /* Lists the subscriptions whose filters match the next PUBLISH record of a topic. */
@@ -159,7 +159,8 @@ struct record_queue_create {
     enum queue_tier tier;
     uint64_t settings[SETTING_COUNT];
     struct login_secret logins[ROLE_COUNT];
-    /* The id of the tenant that owns the queue (queue/tenant/tenant.h), or empty if it has no owner. */
+    /* The id of the tenant that owns the queue (queue/tenant/tenant.h), or empty if it has no
+     * owner. */
     struct slice owner;
 };
 
@@ -209,7 +210,7 @@ enum move_cause {
     MOVE_REQUESTED, /* An administrator asked for it. */
     MOVE_DAMAGED,   /* The leader found the body corrupt. */
     MOVE_EXHAUSTED, /* See message_is_exhausted(). */
-    MOVE_REJECTED, /* A consumer rejected it, and the queue's on-reject does not apply. */
+    MOVE_REJECTED,  /* A consumer rejected it, and the queue's on-reject does not apply. */
     MOVE_CAUSE_COUNT
 };
 
@@ -230,8 +231,8 @@ struct record_lease {
     uint64_t until_ms;            /* The end of the lease. */
     struct credential credential; /* The credential of the client that asked for it. */
     /* For LEASE, combines a hash of the client's id for the receive request with the message's
-     * position in the reply, so that a repeated request gets the same reply (broker/api/receive_attempts.h). 0
-     * if the request has no such id. */
+     * position in the reply, so that a repeated request gets the same reply
+     * (broker/api/receive_attempts.h). 0 if the request has no such id. */
     uint64_t attempt;
 };
 
@@ -367,8 +368,8 @@ struct task_import {
     /* For a topic, its origin (struct import_topic) and the time of its last imported message. */
     uint64_t origin_ms;
     uint64_t last_ms;
-    /* For a queue, `sequence` and `missed` of the first IMPORT_UNREAD frame that was skipped for the
-     * next subscription or replay in the stream. Both are 0 if none was skipped. */
+    /* For a queue, `sequence` and `missed` of the first IMPORT_UNREAD frame that was skipped for
+     * the next subscription or replay in the stream. Both are 0 if none was skipped. */
     uint64_t skipped_from;
     uint64_t missed;
     uint8_t bookmark_count;
@@ -390,8 +391,8 @@ struct queue_task {
     struct uuid id;
     enum task_kind kind;
     enum task_state state;
-    uint16_t failure; /* For TASK_FAILED, a code from rpc/error.h. Otherwise 0. */
-    uint32_t rate;    /* The maximum messages per second, or 0 for no limit. */
+    uint16_t failure;             /* For TASK_FAILED, a code from rpc/error.h. Otherwise 0. */
+    uint32_t rate;                /* The maximum messages per second, or 0 for no limit. */
     struct credential credential; /* The credential that started the task. */
     uint64_t started_ms;
     uint64_t ended_ms; /* 0 while the task is running. */

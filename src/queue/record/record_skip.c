@@ -85,8 +85,8 @@ static uint32_t
 mark_all(struct blob *entry)
 {
     struct entry_reader reader = {
-        .reader = reader_of(slice_of(entry->data + ENTRY_HEADER_BYTES,
-                                     entry->size - ENTRY_HEADER_BYTES)),
+        .reader =
+            reader_of(slice_of(entry->data + ENTRY_HEADER_BYTES, entry->size - ENTRY_HEADER_BYTES)),
         .left = UINT32_MAX,
     };
     uint32_t count = 0;
@@ -130,8 +130,7 @@ follows_gap(const struct topic *t, struct slice fields)
     struct record_publish publish;
     struct reader r = reader_of(fields);
     (void)queue_number_read(&r);
-    return record_publish_get(&r, fields.data, &publish) == ST_OK &&
-           publish.location.is_archived &&
+    return record_publish_get(&r, fields.data, &publish) == ST_OK && publish.location.is_archived &&
            publish.location.segment + publish.location.offset > t->end.position &&
            envelope_read(publish.envelope).sequence > t->end.sequence;
 }
@@ -149,11 +148,8 @@ placeholder_location(const struct queue *q, struct slice fields, uint64_t timest
     if (!record_publish_find_location(fields, &own) ||
         own.segment + own.offset != q->topic->end.position)
         return next;
-    const struct archive_segment *last =
-        topic_segment_at(q->topic, q->topic->end.position - 1);
-    return own.offset == 0 || (last != NULL && last->start.position == own.segment)
-               ? own
-               : next;
+    const struct archive_segment *last = topic_segment_at(q->topic, q->topic->end.position - 1);
+    return own.offset == 0 || (last != NULL && last->start.position == own.segment) ? own : next;
 }
 
 /* Encodes an entry whose only record is a placeholder with padding as its body. */
@@ -164,10 +160,9 @@ encode_placeholder(struct bytes *out,
                    struct slice padding)
 {
     uint8_t envelope[ENVELOPE_HEADER_BYTES] = {0};
-    struct record record = {
-        .type = RECORD_PUBLISH,
-        .queue = q->number,
-        .publish = {.order = 1, .fields = message_fields_default()}};
+    struct record record = {.type = RECORD_PUBLISH,
+                            .queue = q->number,
+                            .publish = {.order = 1, .fields = message_fields_default()}};
     struct record_publish *publish = &record.publish;
     put_u64(envelope, q->topic->end.sequence);
     record_publish_set_body(publish, slice_of(NULL, 0), padding);
@@ -190,8 +185,7 @@ entry_put_placeholder(struct blob *entry,
 {
     struct slice fields =
         slice_of(record.data + RECORD_HEADER_BYTES, record.size - RECORD_HEADER_BYTES);
-    if (record.data[0] != (RECORD_SKIPPED | RECORD_PUBLISH) ||
-        fields.size < sizeof(uint32_t))
+    if (record.data[0] != (RECORD_SKIPPED | RECORD_PUBLISH) || fields.size < sizeof(uint32_t))
         return;
     const struct queue *q = state_queue(s, queue_number_of(fields));
     if (q == NULL || q->topic == NULL || follows_gap(q->topic, fields))

@@ -1,9 +1,9 @@
 /* Checks whether the corruption in a log entry is limited to message bodies.
  *
- * Only the messages in PUBLISH and PAGE_IN records have their own checksums. However, the CRC of an entry can be
- * combined from the CRCs of its chunks, and each such message stores the original CRC
- * of its body. Combining the stored body CRCs with the CRCs of the remaining bytes
- * yields the original entry CRC only if those remaining bytes are intact. */
+ * Only the messages in PUBLISH and PAGE_IN records have their own checksums. However, the CRC of an
+ * entry can be combined from the CRCs of its chunks, and each such message stores the original CRC
+ * of its body. Combining the stored body CRCs with the CRCs of the remaining bytes yields the
+ * original entry CRC only if those remaining bytes are intact. */
 #include "queue/record/salvage.h"
 
 #include "base/crc32c.h"
@@ -21,8 +21,7 @@ add_body(struct original_crc *original, struct slice body, uint32_t body_crc)
 {
     if (body.size == 0)
         return;
-    original->crc =
-        crc32c(original->crc, original->done, (size_t)(body.data - original->done));
+    original->crc = crc32c(original->crc, original->done, (size_t)(body.data - original->done));
     original->crc = crc32c_join(original->crc, body_crc, body.size);
     original->done = slice_end(body);
     if (crc32c(0, body.data, body.size) != body_crc)

@@ -11,15 +11,15 @@
  * a message was sent. */
 #include "queue/snapshot/digest.h"
 
-#include "queue/tenant/access.h"
 #include "queue/backlog/backlog_internal.h"
-#include "queue/message/dedup.h"
 #include "queue/events.h"
+#include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 #include "queue/stats_history.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
 uint64_t
@@ -90,10 +90,8 @@ digest_queue(const struct queue *q)
     if (q->topic != NULL)
         h = digest_topic(h, q->topic);
     h = digest_mix(h, q->next_session);
-    h = digest_mix_bytes(digest_mix(h, q->stats->first_day),
-                         stats_history_rows(q->stats));
-    h = digest_mix_bytes(digest_mix(h, q->usage->first_day),
-                         stats_history_rows(q->usage));
+    h = digest_mix_bytes(digest_mix(h, q->stats->first_day), stats_history_rows(q->stats));
+    h = digest_mix_bytes(digest_mix(h, q->usage->first_day), stats_history_rows(q->usage));
     h = digest_mix(h, q->ledger.entered);
     for (unsigned i = 0; i < REMOVAL_REASONS; i++)
         h = digest_mix(h, q->ledger.removed[i]);
@@ -137,8 +135,7 @@ digest_all_queues(const struct state *s)
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         sum += digest_queue(q);
-        for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-             n = tree_next(n))
+        for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n))
             sum += digest_session(CONTAINER_OF(n, struct session, in_session_order));
         for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;)
             sum += digest_producer(q, p);
@@ -192,8 +189,8 @@ state_digest(const struct state *s)
     uint64_t sum = digest_all_queues(s);
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        sum += sum_messages(&q->messages) + sum_messages(&q->dead) + sum_dedups(q) +
-               sum_segments(q);
+        sum +=
+            sum_messages(&q->messages) + sum_messages(&q->dead) + sum_dedups(q) + sum_segments(q);
     }
     return digest_join(digest_frame(s), sum);
 }

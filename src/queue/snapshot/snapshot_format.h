@@ -55,8 +55,8 @@ enum snapshot_frame {
     SNAPSHOT_NEXT_KEY = 22,
     SNAPSHOT_DEDICATED = 24,   /* Marks the preceding queue as a dedicated queue. */
     SNAPSHOT_DAILY_TASKS = 25, /* The daily counts of the preceding queue's tasks. */
-    SNAPSHOT_METADATA = 26, /* The tags and stored attributes of the preceding queue. */
-    SNAPSHOT_FENCE = 30,    /* The fence of the preceding queue. */
+    SNAPSHOT_METADATA = 26,    /* The tags and stored attributes of the preceding queue. */
+    SNAPSHOT_FENCE = 30,       /* The fence of the preceding queue. */
 };
 
 struct snapshot_counts {

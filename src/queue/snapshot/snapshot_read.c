@@ -13,28 +13,28 @@
 #include "base/crc32c.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "queue/tenant/access.h"
 #include "queue/backlog/backlog_internal.h"
-#include "queue/message/dedup.h"
-#include "queue/snapshot/digest.h"
 #include "queue/events.h"
 #include "queue/fence.h"
-#include "queue/record/format_version.h"
 #include "queue/index.h"
+#include "queue/message/dedup.h"
 #include "queue/message/leased.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
-#include "queue/metadata.h"
 #include "queue/message/producer.h"
+#include "queue/message/waiting.h"
+#include "queue/metadata.h"
+#include "queue/record/format_version.h"
 #include "queue/record/record_check.h"
-#include "queue/topic/shared.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
 #include "queue/stats_history.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/shared.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
-#include "queue/message/waiting.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -51,8 +51,7 @@ unacked_is_free(const struct session *x, const struct message_position *position
         return false;
     const struct list_node *node = unacked_last_until(x, position->since);
     return node == &x->unacked.head ||
-           CONTAINER_OF(node, struct message, in_unacked)->unacked_order <
-               position->since;
+           CONTAINER_OF(node, struct message, in_unacked)->unacked_order < position->since;
 }
 
 /* Validates the mutable fields of a loaded message, and fills in the state and consumer
@@ -77,8 +76,7 @@ position_is_valid(const struct queue *q,
         return position->since == 0 && !waiting_is_taken(q, m);
     if (position->state == MESSAGE_UNACKED) {
         position->consumer = queue_session_by_number(q, consumer);
-        return position->consumer != NULL &&
-               unacked_is_free(position->consumer, position);
+        return position->consumer != NULL && unacked_is_free(position->consumer, position);
     }
     if (position->state == MESSAGE_LEASED)
         return position->since < RECORD_TIME_LIMIT &&
@@ -90,11 +88,9 @@ position_is_valid(const struct queue *q,
 static enum status
 load_blob(struct state *s, const struct snapshot_message *in, struct message *m)
 {
-    const struct record_publish parts = {.body = in->body_and_key,
-                                         .attributes = in->attributes,
-                                         .envelope = in->envelope};
-    bool is_damaged =
-        crc32c(0, parts.body.data, m->fields.body_size) != m->fields.body_crc;
+    const struct record_publish parts = {
+        .body = in->body_and_key, .attributes = in->attributes, .envelope = in->envelope};
+    bool is_damaged = crc32c(0, parts.body.data, m->fields.body_size) != m->fields.body_crc;
     if (is_damaged != m->is_damaged)
         return ST_CORRUPT;
     struct blob *blob = message_blob_new(&parts, true);
@@ -119,18 +115,14 @@ read_first_copy(const struct state *s, struct reader *r, uint8_t *ret_form)
 /* Makes m share the blob of `first`. Both are copies of one topic message. m also gets the fields
  * of `first`, except for the delivery form and the delay. */
 static enum status
-share_blob(struct state *s,
-           const struct message *first,
-           uint8_t form,
-           struct message *m)
+share_blob(struct state *s, const struct message *first, uint8_t form, struct message *m)
 {
     if (first == NULL || share_of(first) == NULL || first->is_damaged != m->is_damaged)
         return ST_CORRUPT;
     struct message_fields fields = first->fields;
     fields.form = form;
     fields.delay_secs = m->fields.delay_secs;
-    if (form >= FORM_COUNT ||
-        !record_envelope_is_valid(message_envelope(first), &fields))
+    if (form >= FORM_COUNT || !record_envelope_is_valid(message_envelope(first), &fields))
         return ST_CORRUPT;
     m->fields = fields;
     message_hold_blob(s, m, blob_get(first->body));
@@ -138,10 +130,7 @@ share_blob(struct state *s,
 }
 
 static enum status
-snapshot_message_load(struct state *s,
-                      struct reader *r,
-                      bool is_copy,
-                      struct message *m)
+snapshot_message_load(struct state *s, struct reader *r, bool is_copy, struct message *m)
 {
     struct snapshot_message in;
     struct message_position position = {0};
@@ -184,7 +173,8 @@ struct snapshot_loader {
     /* The most recently loaded queue, or NULL if a message has followed it. */
     struct queue *queue;
     /* Pointers to the loaded queues. They arrive in any order, and inserting each into the sorted
-     * list state->queues would take quadratic time, so link_queues() builds that list at the end. */
+     * list state->queues would take quadratic time, so link_queues() builds that list at the
+     * end. */
     struct bytes unlinked;
     struct snapshot_counts counts;
     uint64_t messages_digest;
@@ -260,8 +250,8 @@ load_header(struct snapshot_loader *l, struct slice unit)
     s->timestamp_ms = read_u64(&r);
     s->epoch_leader = read_u64(&r);
     s->epoch_floor_ms = read_u64(&r);
-    if (!reader_done(&r) || s->next_queue == 0 ||
-        s->timestamp_ms >= RECORD_TIME_LIMIT || s->epoch_floor_ms > s->timestamp_ms)
+    if (!reader_done(&r) || s->next_queue == 0 || s->timestamp_ms >= RECORD_TIME_LIMIT ||
+        s->epoch_floor_ms > s->timestamp_ms)
         return ST_CORRUPT;
     l->has_header = true;
     return ST_OK;
@@ -313,14 +303,12 @@ read_queue_body(struct state *s, struct reader *r, struct queue *q)
     bool has_pause = reader_left(r) > 0;
     uint8_t is_paused = has_pause ? read_u8(r) : 0;
     struct slice owner = read_slice(r, reader_left(r));
-    if (is_paused > 1 ||
-        (owner.size == 0 ? has_pause && !is_paused : !record_is_access_id(owner)))
+    if (is_paused > 1 || (owner.size == 0 ? has_pause && !is_paused : !record_is_access_id(owner)))
         return ST_CORRUPT;
     q->is_paused = is_paused;
     tenant_adopt(s, q, owner);
     bool is_valid = reader_done(r) && strlen(q->name) == name_size &&
-                    q->created_ms < RECORD_TIME_LIMIT &&
-                    q->changed_ms < RECORD_TIME_LIMIT &&
+                    q->created_ms < RECORD_TIME_LIMIT && q->changed_ms < RECORD_TIME_LIMIT &&
                     q->next_order <= 2 * RECORD_NUMBER_LIMIT &&
                     q->next_session <= RECORD_NUMBER_LIMIT;
     return is_valid ? ST_OK : ST_CORRUPT;
@@ -331,8 +319,8 @@ load_queue(struct snapshot_loader *l, struct reader *r)
 {
     struct state *s = l->state;
     uint64_t number = queue_number_read(r);
-    if (r->bad || number == 0 || number >= s->next_queue ||
-        state_queue(s, number) != NULL || s->queue_count >= LIMIT_QUEUES)
+    if (r->bad || number == 0 || number >= s->next_queue || state_queue(s, number) != NULL ||
+        s->queue_count >= LIMIT_QUEUES)
         return ST_CORRUPT;
     struct queue *q = queue_new(number);
     enum status status = read_queue_body(s, r, q);
@@ -362,14 +350,12 @@ static bool
 session_is_valid(const struct queue *q, const struct session *x, uint8_t flags)
 {
     return x->number < q->next_session && flags < 16 &&
-           x->capacity <= session_capacity_limit(x->is_link) &&
-           x->saved_ms < RECORD_TIME_LIMIT && x->next_unacked > 0 &&
-           x->next_unacked <= RECORD_NUMBER_LIMIT &&
+           x->capacity <= session_capacity_limit(x->is_link) && x->saved_ms < RECORD_TIME_LIMIT &&
+           x->next_unacked > 0 && x->next_unacked <= RECORD_NUMBER_LIMIT &&
            (x->has_prev || uuid_is_zero(&x->prev_id)) &&
-           queue_session_by_number(q, x->number) == NULL &&
-           queue_session(q, &x->id) == NULL &&
-           (!x->has_prev || (uuid_compare(&x->id, &x->prev_id) != 0 &&
-                             queue_session(q, &x->prev_id) == NULL));
+           queue_session_by_number(q, x->number) == NULL && queue_session(q, &x->id) == NULL &&
+           (!x->has_prev ||
+            (uuid_compare(&x->id, &x->prev_id) != 0 && queue_session(q, &x->prev_id) == NULL));
 }
 
 static enum status
@@ -450,14 +436,12 @@ static enum status
 load_previous_login(struct snapshot_loader *l, struct reader *r)
 {
     uint8_t role = read_u8(r);
-    if (l->queue == NULL || role >= ROLE_COUNT ||
-        l->queue->previous_logins[role].until_ms != 0)
+    if (l->queue == NULL || role >= ROLE_COUNT || l->queue->previous_logins[role].until_ms != 0)
         return ST_CORRUPT;
     struct previous_login *stored = &l->queue->previous_logins[role];
     stored->until_ms = read_u64(r);
     login_secret_decode(r, &stored->login);
-    bool is_valid =
-        reader_done(r) && stored->until_ms != 0 && stored->until_ms < RECORD_TIME_LIMIT;
+    bool is_valid = reader_done(r) && stored->until_ms != 0 && stored->until_ms < RECORD_TIME_LIMIT;
     return is_valid ? ST_OK : ST_CORRUPT;
 }
 
@@ -489,8 +473,7 @@ reserve_ids(struct snapshot_loader *l, struct queue *q)
         return;
     uint64_t left = l->expected_bytes - l->fed_bytes;
     uint64_t more = left / (l->message_bytes / l->counts.messages) + 1;
-    map_reserve(&q->by_id,
-                more < MAP_GROWTH * count ? count + (size_t)more : MAP_GROWTH * count);
+    map_reserve(&q->by_id, more < MAP_GROWTH * count ? count + (size_t)more : MAP_GROWTH * count);
 }
 
 static enum status
@@ -524,8 +507,8 @@ load_trailer(struct snapshot_loader *l, struct reader *r)
     uint64_t digest = read_u64(r);
     link_queues(l);
     if (!reader_done(r) || memcmp(&counts, &l->counts, sizeof counts) != 0 ||
-        digest != digest_join(digest_frame(l->state),
-                              digest_all_queues(l->state) + l->messages_digest))
+        digest !=
+            digest_join(digest_frame(l->state), digest_all_queues(l->state) + l->messages_digest))
         return ST_CORRUPT;
     l->has_trailer = true;
     return ST_OK;
@@ -535,8 +518,8 @@ static enum status
 load_frame(struct snapshot_loader *l, struct slice unit)
 {
     uint8_t type = unit.data[0];
-    struct reader r = reader_of(slice_of(unit.data + SNAPSHOT_FRAME_HEADER_BYTES,
-                                         unit.size - SNAPSHOT_FRAME_HEADER_BYTES));
+    struct reader r = reader_of(
+        slice_of(unit.data + SNAPSHOT_FRAME_HEADER_BYTES, unit.size - SNAPSHOT_FRAME_HEADER_BYTES));
     if (l->has_trailer)
         return ST_CORRUPT;
     switch ((enum snapshot_frame)type) {
@@ -602,8 +585,7 @@ unit_size(const struct snapshot_loader *l, struct slice have)
     if (have.size < SNAPSHOT_FRAME_HEADER_BYTES)
         return SNAPSHOT_FRAME_HEADER_BYTES;
     uint32_t size = get_u32(have.data + 1);
-    return size > SNAPSHOT_FRAME_BYTES_MAX ? 0
-                                           : SNAPSHOT_FRAME_HEADER_BYTES + (size_t)size;
+    return size > SNAPSHOT_FRAME_BYTES_MAX ? 0 : SNAPSHOT_FRAME_HEADER_BYTES + (size_t)size;
 }
 
 static enum status
@@ -657,8 +639,7 @@ snapshot_loader_feed(struct snapshot_loader *l, struct slice chunk)
 const char *
 snapshot_loader_version_error(const struct snapshot_loader *l)
 {
-    return l->needs[0] != '\0' ? l->needs
-                               : "the snapshot requires a newer version of holdfastd";
+    return l->needs[0] != '\0' ? l->needs : "the snapshot requires a newer version of holdfastd";
 }
 
 enum status

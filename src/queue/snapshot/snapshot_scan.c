@@ -3,8 +3,8 @@
 
 #include "queue/backlog/backlog_internal.h"
 #include "queue/snapshot/snapshot_format.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/topic/subscription.h"
 
 /* Returns an upper bound for the size of the fields that the scanner decodes in a frame. */
 static size_t
@@ -38,10 +38,7 @@ wanted_bytes(const struct bytes *frame)
 
 /* The readers are those that topic_needed_from() considers. */
 static void
-scan_archive_frame(struct snapshot_scanner *scanner,
-                   uint8_t type,
-                   struct reader *r,
-                   void *ctx)
+scan_archive_frame(struct snapshot_scanner *scanner, uint8_t type, struct reader *r, void *ctx)
 {
     if (type == SNAPSHOT_QUEUE) {
         scanner->queue = queue_number_read(r);
@@ -74,8 +71,7 @@ snapshot_scanner_feed(struct snapshot_scanner *scanner,
     uint64_t at;
     scanner->offset += chunk.size;
     /* Each iteration consumes at least one byte of the chunk. */
-    while ((at = SNAPSHOT_HEADER_BYTES + scanner->frame_at + frame->size) <
-           scanner->offset) {
+    while ((at = SNAPSHOT_HEADER_BYTES + scanner->frame_at + frame->size) < scanner->offset) {
         size_t size = wanted_bytes(frame) - frame->size;
         if (size > scanner->offset - at)
             size = (size_t)(scanner->offset - at);

@@ -5,10 +5,11 @@
  * message is therefore written twice, even if it becomes a dead letter after the cursor
  * has passed it.
  *
- * The steps visit the events and then the queues. When a queue's own fields are written, by a step or
- * because the queue is about to change, the queue becomes pending. The snapshot holds a reference
- * to it until a cursor has visited all its objects, so the queue may be deleted meanwhile. The
- * cursor stores a key instead of a tree node, so the state may change freely between steps.
+ * The steps visit the events and then the queues. When a queue's own fields are written, by a step
+ * or because the queue is about to change, the queue becomes pending. The snapshot holds a
+ * reference to it until a cursor has visited all its objects, so the queue may be deleted
+ * meanwhile. The cursor stores a key instead of a tree node, so the state may change freely between
+ * steps.
  *
  * The output goes directly into blobs of LIMIT_SNAPSHOT_CHUNK bytes, so a frame may
  * span chunks. */
@@ -16,22 +17,22 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "queue/tenant/access.h"
 #include "queue/backlog/backlog_internal.h"
-#include "queue/message/dedup.h"
-#include "queue/snapshot/digest.h"
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/index.h"
+#include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
 #include "queue/message/producer.h"
-#include "queue/topic/shared.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
 #include "queue/stats_history.h"
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/shared.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "queue/undo.h"
 
@@ -59,20 +60,18 @@ struct snapshot {
     uint64_t index;
     uint64_t frame_digest;
     uint64_t objects_digest;
-    /* The work of the current step, which is its output plus SNAPSHOT_OBJECT_BYTES for each visit. */
+    /* The work of the current step, which is its output plus SNAPSHOT_OBJECT_BYTES for each
+     * visit. */
     uint64_t work_bytes;
     uint64_t max_work_bytes;
     uint64_t last_event; /* The number of the last event that a step has visited. */
-    uint64_t
-        max_event; /* The events with higher numbers are newer than the snapshot. */
-    uint64_t
-        end_queue; /* The queues from this number on are newer than the snapshot. */
+    uint64_t max_event;  /* The events with higher numbers are newer than the snapshot. */
+    uint64_t end_queue;  /* The queues from this number on are newer than the snapshot. */
     /* The queue of state->queues before which all queues are marked, or NULL if all are. */
     struct queue *next_queue;
     struct bytes pending; /* A stack of pointers to the pending queues. */
-    struct queue *
-        queue; /* The pending queue that the cursor has taken from the stack, or NULL. */
-    enum walk at; /* The kind of object that the cursor is visiting. */
+    struct queue *queue;  /* The pending queue that the cursor has taken from the stack, or NULL. */
+    enum walk at;         /* The kind of object that the cursor is visiting. */
     /* The key of the last object of that kind. Each kind uses one of the next three fields. */
     uint64_t last_number;
     struct uuid last_id;
@@ -80,10 +79,9 @@ struct snapshot {
     /* The highest id when the cursor reached the current kind. Objects with higher ids are marked.
      * They are not visited, because publishers can add them faster than the cursor advances. */
     struct uuid max_id;
-    bool has_last; /* False before the first object of each kind. */
-    bool
-        has_uncommitted; /* True if the snapshot began on a state with uncommitted changes. */
-    bool is_complete; /* True once the trailer has been written. */
+    bool has_last;        /* False before the first object of each kind. */
+    bool has_uncommitted; /* True if the snapshot began on a state with uncommitted changes. */
+    bool is_complete;     /* True once the trailer has been written. */
     struct snapshot_counts counts;
     struct list ready; /* The chunks that are ready for snapshot_next(). */
     struct blob *filling;
@@ -149,8 +147,7 @@ static void
 write_complete_or_copy(struct snapshot *snapshot, const struct message *m)
 {
     struct shared_body *share = share_of(m);
-    if (share != NULL &&
-        share->snapshot_generation == snapshot->state->snapshot_generation) {
+    if (share != NULL && share->snapshot_generation == snapshot->state->snapshot_generation) {
         struct message bare = *m;
         bare.fields = message_fields_default();
         bare.fields.delay_secs = m->fields.delay_secs;
@@ -196,8 +193,8 @@ write_session(struct snapshot *snapshot, const struct session *x)
     bytes_put_u64(b, x->number);
     bytes_put(b, x->id.b, UUID_SIZE);
     bytes_put(b, x->prev_id.b, UUID_SIZE);
-    bytes_put_u8(b, (uint8_t)(x->has_prev | x->is_saved << 1 | x->has_received << 2 |
-                              x->is_link << 3));
+    bytes_put_u8(
+        b, (uint8_t)(x->has_prev | x->is_saved << 1 | x->has_received << 2 | x->is_link << 3));
     bytes_put_u32(b, x->capacity);
     bytes_put_u64(b, x->saved_ms);
     bytes_put_u64(b, x->next_unacked);
@@ -311,8 +308,7 @@ write_header(struct snapshot *snapshot, const struct state *s)
         write_frame(snapshot, SNAPSHOT_NEXT_KEY, slice_of(NULL, 0));
     }
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
-        const struct record_access *key =
-            &CONTAINER_OF(n, struct stored_access, in_access)->fields;
+        const struct record_access *key = &CONTAINER_OF(n, struct stored_access, in_access)->fields;
         access_encode(b, key);
         bytes_put_u32(b, key->number);
         write_frame(snapshot, SNAPSHOT_ACCESS, slice_of(NULL, 0));
@@ -424,9 +420,7 @@ snapshot_touch_subscription(struct snapshot *snapshot, struct subscription *sub)
 }
 
 void
-snapshot_touch_segment(struct snapshot *snapshot,
-                       struct queue *q,
-                       struct backlog_segment *g)
+snapshot_touch_segment(struct snapshot *snapshot, struct queue *q, struct backlog_segment *g)
 {
     if (!mark(snapshot, &g->snapshot_generation))
         return;
@@ -486,8 +480,8 @@ compare_session(const void *key, const struct tree_node *node)
 static bool
 visit_session(struct snapshot *snapshot, struct queue *q)
 {
-    struct tree_node *node = tree_lower(&q->session_order, &snapshot->last_number,
-                                        snapshot->has_last, compare_session);
+    struct tree_node *node =
+        tree_lower(&q->session_order, &snapshot->last_number, snapshot->has_last, compare_session);
     if (node == NULL)
         return false;
     struct session *x = CONTAINER_OF(node, struct session, in_session_order);
@@ -499,8 +493,8 @@ visit_session(struct snapshot *snapshot, struct queue *q)
 static bool
 visit_producer(struct snapshot *snapshot, struct queue *q)
 {
-    struct producer *p = snapshot->has_last ? producer_after(q, snapshot->last_number)
-                                            : producer_next(q, NULL);
+    struct producer *p =
+        snapshot->has_last ? producer_after(q, snapshot->last_number) : producer_next(q, NULL);
     if (p == NULL)
         return false;
     snapshot->last_number = p->number;
@@ -514,10 +508,9 @@ visit_subscription(struct snapshot *snapshot, struct queue *q)
     struct bytes *name = &snapshot->last_name;
     if (q->topic == NULL)
         return false;
-    uint32_t at =
-        snapshot->has_last
-            ? topic_subscription_from(q->topic, slice_of(name->data, name->size), true)
-            : 0;
+    uint32_t at = snapshot->has_last
+                      ? topic_subscription_from(q->topic, slice_of(name->data, name->size), true)
+                      : 0;
     if (at == q->topic->subscription_count)
         return false;
     bytes_clear(name);
@@ -542,9 +535,8 @@ static bool
 visit_messages(struct snapshot *snapshot, struct queue *q)
 {
     const struct tree *ids = snapshot->at == WALK_DEAD ? &q->dead : &q->messages;
-    struct tree_node *node = snapshot->has_last
-                                 ? message_ids_lower(ids, &snapshot->last_id, true)
-                                 : tree_first(ids);
+    struct tree_node *node =
+        snapshot->has_last ? message_ids_lower(ids, &snapshot->last_id, true) : tree_first(ids);
     if (node == NULL)
         return false;
     if (!snapshot->has_last)
@@ -569,8 +561,7 @@ visit_dedup(struct snapshot *snapshot, struct queue *q)
     if (d == NULL)
         return false;
     if (!snapshot->has_last)
-        snapshot->max_id =
-            CONTAINER_OF(tree_last(&q->dedup_order), struct dedup, in_order)->id;
+        snapshot->max_id = CONTAINER_OF(tree_last(&q->dedup_order), struct dedup, in_order)->id;
     if (uuid_compare(&d->id, &snapshot->max_id) > 0)
         return false;
     snapshot->last_id = d->id;

@@ -2,10 +2,10 @@
  * snapshots.
  *
  * snapshot_begin() fixes the log index and encodes only the access keys, of which there are few.
- * snapshot_step() then encodes the other objects incrementally. If an operation changes or removes an
- * object that has not been written, the old version is written first. Objects that were created
- * later are marked and skipped. The snapshot is therefore exactly the state at
- * snapshot_begin(), without a fork() or a pause (decision 154).
+ * snapshot_step() then encodes the other objects incrementally. If an operation changes or removes
+ * an object that has not been written, the old version is written first. Objects that were created
+ * later are marked and skipped. The snapshot is therefore exactly the state at snapshot_begin(),
+ * without a fork() or a pause (decision 154).
  *
  * Each event, session, producer, subscription, backlog segment, message and deduplication id is an
  * object. The rest of a queue, called its own fields, is one more object. It includes the settings,
@@ -41,8 +41,8 @@ uint64_t snapshot_index(const struct snapshot *snapshot);
 /* What one such object adds to state.work_steps. Output that a change triggers is charged too. */
 #define SNAPSHOT_OBJECT_STEPS (SNAPSHOT_OBJECT_BYTES / WORK_STEP_BYTES)
 
-/* Visits objects until the work reaches `objects` or the snapshot is complete. Returns the work done,
- * which can exceed the limit by the size of the last object. */
+/* Visits objects until the work reaches `objects` or the snapshot is complete. Returns the work
+ * done, which can exceed the limit by the size of the last object. */
 uint32_t snapshot_step(struct snapshot *snapshot, uint32_t objects);
 /* Returns the next chunk, or NULL if none is ready. Only the final chunk can be partly
  * filled. The caller owns the blob. */
@@ -66,14 +66,11 @@ void snapshot_touch_queue(struct snapshot *snapshot, struct queue *q);
 /* Works like snapshot_touch() for a session. */
 void snapshot_touch_session(struct snapshot *snapshot, struct session *x);
 /* Works like snapshot_touch() for a producer of q. */
-void
-snapshot_touch_producer(struct snapshot *snapshot, struct queue *q, struct producer *p);
+void snapshot_touch_producer(struct snapshot *snapshot, struct queue *q, struct producer *p);
 /* Works like snapshot_touch() for a subscription. */
 void snapshot_touch_subscription(struct snapshot *snapshot, struct subscription *sub);
 /* Works like snapshot_touch() for a backlog segment of q. */
-void snapshot_touch_segment(struct snapshot *snapshot,
-                            struct queue *q,
-                            struct backlog_segment *g);
+void snapshot_touch_segment(struct snapshot *snapshot, struct queue *q, struct backlog_segment *g);
 /* Works like snapshot_touch() for an event. */
 void snapshot_touch_event(struct snapshot *snapshot, struct stored_event *e);
 /* Completes the snapshot if it began on a state with uncommitted changes, which a replica avoids.
@@ -88,16 +85,14 @@ void snapshot_loader_expect(struct snapshot_loader *l, uint64_t size_bytes);
 /* Loads the next chunk, which may have any size. Returns ST_CORRUPT for invalid data,
  * ST_VERSION for an unsupported format, or ST_NOMEM. After an error, every later call
  * returns the same error. */
-enum status snapshot_loader_feed(struct snapshot_loader *l,
-                                 struct slice chunk) MUST_USE;
+enum status snapshot_loader_feed(struct snapshot_loader *l, struct slice chunk) MUST_USE;
 /* Returns the error text after ST_VERSION. The text is valid until the loader is
  * freed. */
 const char *snapshot_loader_version_error(const struct snapshot_loader *l);
 /* Frees the loader and, on success, passes ownership of the state to the caller.
  * Returns an earlier error of snapshot_loader_feed(), or ST_CORRUPT if the snapshot is
  * incomplete. */
-enum status snapshot_loader_finish(struct snapshot_loader *l,
-                                   struct state **ret_state) MUST_USE;
+enum status snapshot_loader_finish(struct snapshot_loader *l, struct state **ret_state) MUST_USE;
 
 /* Frees a loader and its partly loaded state. l may be NULL. */
 void snapshot_loader_free(struct snapshot_loader *l);

@@ -20,9 +20,8 @@ compare_nodes(const struct tree_node *a, const struct tree_node *b)
 static int
 compare_key(const void *key, const struct tree_node *node)
 {
-    return slice_compare(
-        *(const struct slice *)key,
-        CONTAINER_OF(node, struct stored_access, in_access)->fields.id);
+    return slice_compare(*(const struct slice *)key,
+                         CONTAINER_OF(node, struct stored_access, in_access)->fields.id);
 }
 
 void
@@ -93,8 +92,8 @@ copy_to(uint8_t **at, struct slice from)
 static struct stored_access *
 access_new(struct state *s, const struct record_access *fields, uint32_t number)
 {
-    size_t size = fields->id.size + fields->secrets[0].size + fields->secrets[1].size +
-                  fields->rules.size;
+    size_t size =
+        fields->id.size + fields->secrets[0].size + fields->secrets[1].size + fields->rules.size;
     struct stored_access *access = mem_calloc(1, sizeof *access + size);
     uint8_t *at = access->bytes;
     access->fields = *fields;
@@ -155,8 +154,7 @@ access_set(struct state *s, const struct record_access *fields)
     struct stored_access *old = find(s, fields->id);
     assert((old != NULL || s->access.count < LIMIT_ACCESS_KEYS) &&
            "a snapshot cannot hold more access keys");
-    change(s, old,
-           access_new(s, fields, old != NULL ? old->fields.number : s->next_key++));
+    change(s, old, access_new(s, fields, old != NULL ? old->fields.number : s->next_key++));
 }
 
 void
@@ -222,8 +220,7 @@ access_decode(struct reader *r, struct record_access *ret_fields)
     ret_fields->number = KEY_NONE;
     uint8_t is_exempt = read_u8(r);
     r->bad |= is_exempt > 1;
-    ret_fields->quotas =
-        (struct quotas){.is_exempt = is_exempt == 1, .explicit_mask = read_u16(r)};
+    ret_fields->quotas = (struct quotas){.is_exempt = is_exempt == 1, .explicit_mask = read_u16(r)};
     for (unsigned id = 0; id < QUOTA_COUNT; id++)
         if (quota_get(&ret_fields->quotas, id) != QUOTA_AUTO)
             ret_fields->quotas.values[id] = read_u64(r);

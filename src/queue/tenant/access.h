@@ -31,7 +31,8 @@ const struct stored_access *access_find_number(const struct state *s, uint32_t n
  * id. A new key gets the next number, and a replacement keeps the number. */
 void access_set(struct state *s, const struct record_access *fields);
 
-/* Adds an access key from a snapshot, with the number in `fields`. Its id and number must be unused. */
+/* Adds an access key from a snapshot, with the number in `fields`. Its id and number must be
+ * unused. */
 void access_load(struct state *s, const struct record_access *fields);
 
 /* Wipes and frees an access key that is not in the replicated state. `access` may be

@@ -5,10 +5,10 @@
 #include "base/mem.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/dedup.h"
-#include "queue/snapshot/digest.h"
 #include "queue/message/producer.h"
-#include "queue/topic/subscription.h"
+#include "queue/snapshot/digest.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
 #include <string.h>
@@ -220,11 +220,9 @@ recount_messages(struct accounts *all, const struct tree *ids)
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
         account_add(all, m->fields.account, ACCOUNT_MESSAGES,
                     message_cost_bytes(m) - message_shared_bytes(m));
-        account_add(all, m->fields.account, ACCOUNT_HEADROOM,
-                    message_headroom_bytes(m));
+        account_add(all, m->fields.account, ACCOUNT_HEADROOM, message_headroom_bytes(m));
         if (!m->queue->is_dedicated)
-            account_add(all, m->fields.account, ACCOUNT_COPIES,
-                        message_shared_bytes(m));
+            account_add(all, m->fields.account, ACCOUNT_COPIES, message_shared_bytes(m));
     }
 }
 
@@ -242,22 +240,20 @@ recount_queue(struct accounts *all, const struct queue *q)
     if (q->metadata != NULL)
         account_add(all, q->tenant->account, ACCOUNT_METADATA, q->metadata->size);
     for (struct tree_node *n = tree_first(&q->dedup_order); n != NULL; n = tree_next(n))
-        account_add(all, CONTAINER_OF(n, struct dedup, in_order)->account,
-                    ACCOUNT_DEDUPS, DEDUP_COST_BYTES);
+        account_add(all, CONTAINER_OF(n, struct dedup, in_order)->account, ACCOUNT_DEDUPS,
+                    DEDUP_COST_BYTES);
     for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
         account_add(all, p->account, ACCOUNT_PRODUCERS, PRODUCER_COST_BYTES);
         account_add(all, p->account, ACCOUNT_WINDOWS,
                     (uint64_t)producer_window_size(p) * PRODUCER_PUBLISH_COST_BYTES);
     }
     for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n))
-        charges_apply(all,
-                      CONTAINER_OF(n, struct backlog_segment, in_segments)->charges,
+        charges_apply(all, CONTAINER_OF(n, struct backlog_segment, in_segments)->charges,
                       ACCOUNT_BACKLOG, 1);
     if (q->topic == NULL)
         return;
     account_add(all, q->tenant->account, ACCOUNT_SEGMENTS,
-                (uint64_t)(q->topic->count - q->topic->first) *
-                    ARCHIVE_SEGMENT_COST_BYTES);
+                (uint64_t)(q->topic->count - q->topic->first) * ARCHIVE_SEGMENT_COST_BYTES);
     for (uint32_t i = q->topic->first; i < q->topic->count; i++)
         charges_apply(all, q->topic->segments[i].charges, ACCOUNT_ARCHIVE, 1);
     for (uint32_t i = 0; i < q->topic->subscription_count; i++) {
@@ -292,16 +288,14 @@ accounts_find_fault(const struct state *s)
         backlog_bytes += a->bytes[ACCOUNT_BACKLOG];
         archive_bytes += a->bytes[ACCOUNT_ARCHIVE];
         left->bytes[ACCOUNT_SHARED] = a->bytes[ACCOUNT_SHARED];
-        if (memcmp(left->bytes, a->bytes,
-                   ACCOUNT_REPLICATED_COUNTERS * sizeof *a->bytes) != 0)
+        if (memcmp(left->bytes, a->bytes, ACCOUNT_REPLICATED_COUNTERS * sizeof *a->bytes) != 0)
             fault = "an account does not match the objects that are charged to it";
         memset(left->bytes, 0, sizeof left->bytes);
     }
     LIST_FOREACH (node, &difference.all)
         if (!is_empty(CONTAINER_OF(node, struct account, in_all)))
             fault = "an object is charged to an account that does not exist";
-    if (shared_bytes != s->shared_bytes || backlog_bytes != s->backlog_bytes ||
-        archive_bytes != 0)
+    if (shared_bytes != s->shared_bytes || backlog_bytes != s->backlog_bytes || archive_bytes != 0)
         fault = "the accounts do not add up to the shared data, backlogs and archives";
     accounts_fini(&difference);
     return fault;

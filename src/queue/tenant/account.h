@@ -1,11 +1,12 @@
 /* Counts what each tenant has stored (decision 112). An account is the set of byte
  * counters of one tenant.
  *
- * Every message, deduplication id and producer carries the id of its publisher's account, and
- * keeps it wherever it is copied or moved. The exception is a message that a subscription reads from
- * an archive, which belongs to the tenant of the subscription's queue. Every segment of a backlog or archive has a table
- * with the bytes that each account has appended to it. The accounts are the sums of those
- * objects, so they need no log records of their own and are exact after a restart or failover.
+ * Every message, deduplication id and producer carries the id of its publisher's account, and keeps
+ * it wherever it is copied or moved. The exception is a message that a subscription reads from an
+ * archive, which belongs to the tenant of the subscription's queue. Every segment of a backlog or
+ * archive has a table with the bytes that each account has appended to it. The accounts are the
+ * sums of those objects, so they need no log records of their own and are exact after a restart or
+ * failover.
  *
  * The accounts are also the input of the memory admission (broker/memory.h). For that purpose they
  * count overheads that no quota includes, and some objects that only the leader has.
@@ -125,10 +126,7 @@ account_cache_slot(uint64_t id)
 
 /* Adds `bytes` to a counter. The arithmetic is unsigned, so a negated value subtracts. */
 static inline void
-account_add(struct accounts *all,
-            uint64_t id,
-            enum account_counter counter,
-            uint64_t bytes)
+account_add(struct accounts *all, uint64_t id, enum account_counter counter, uint64_t bytes)
 {
     struct account *a = all->cache[account_cache_slot(id)];
     if (a == NULL || a->id != id)
@@ -145,9 +143,8 @@ const struct account *account_find(const struct accounts *all, uint64_t id);
 static inline uint64_t
 account_memory_bytes(const struct account *a)
 {
-    return a->bytes[ACCOUNT_MESSAGES] + a->bytes[ACCOUNT_SHARED] +
-           a->bytes[ACCOUNT_DEDUPS] + a->bytes[ACCOUNT_PRODUCERS] +
-           a->bytes[ACCOUNT_WINDOWS] + a->bytes[ACCOUNT_METADATA] +
+    return a->bytes[ACCOUNT_MESSAGES] + a->bytes[ACCOUNT_SHARED] + a->bytes[ACCOUNT_DEDUPS] +
+           a->bytes[ACCOUNT_PRODUCERS] + a->bytes[ACCOUNT_WINDOWS] + a->bytes[ACCOUNT_METADATA] +
            a->bytes[ACCOUNT_SUBSCRIPTIONS];
 }
 
@@ -156,9 +153,8 @@ account_memory_bytes(const struct account *a)
 static inline uint64_t
 account_admitted_bytes(const struct account *a)
 {
-    return account_memory_bytes(a) - a->bytes[ACCOUNT_PRODUCERS] +
-           a->bytes[ACCOUNT_HEADROOM] + a->bytes[ACCOUNT_QUEUES] +
-           a->bytes[ACCOUNT_SEGMENTS];
+    return account_memory_bytes(a) - a->bytes[ACCOUNT_PRODUCERS] + a->bytes[ACCOUNT_HEADROOM] +
+           a->bytes[ACCOUNT_QUEUES] + a->bytes[ACCOUNT_SEGMENTS];
 }
 
 /* Returns the number of bytes by which the account would grow if its copies of topic messages were
@@ -174,8 +170,8 @@ account_unsharing_bytes(const struct account *a)
 static inline uint64_t
 account_stored_bytes(const struct account *a)
 {
-    return account_memory_bytes(a) + account_unsharing_bytes(a) +
-           a->bytes[ACCOUNT_BACKLOG] + a->bytes[ACCOUNT_ARCHIVE];
+    return account_memory_bytes(a) + account_unsharing_bytes(a) + a->bytes[ACCOUNT_BACKLOG] +
+           a->bytes[ACCOUNT_ARCHIVE];
 }
 
 /* Returns the account that has the most bytes in the table, or 0 if the table is empty. */

@@ -65,8 +65,7 @@ struct quotas {
     /* True if the access key has the admin permission on "*" (all queues). The
      * automatic quotas of such a key are unlimited. */
     bool is_exempt;
-    uint16_t
-        explicit_mask; /* Has bit 1 << id set for each quota that is not automatic. */
+    uint16_t explicit_mask;       /* Has bit 1 << id set for each quota that is not automatic. */
     uint64_t values[QUOTA_COUNT]; /* 0 for an automatic quota. */
 };
 
@@ -92,8 +91,7 @@ static inline void
 quota_set(struct quotas *quotas, enum quota_id id, uint64_t value)
 {
     unsigned others = quotas->explicit_mask & ~(1u << id);
-    quotas->explicit_mask =
-        (uint16_t)(value == QUOTA_AUTO ? others : others | 1u << id);
+    quotas->explicit_mask = (uint16_t)(value == QUOTA_AUTO ? others : others | 1u << id);
     quotas->values[id] = value == QUOTA_AUTO ? 0 : value;
 }
 
@@ -104,9 +102,8 @@ static inline uint64_t
 quota_limit(const struct quotas *quotas, enum quota_id id)
 {
     uint64_t value = quota_get(quotas, id);
-    return value == QUOTA_AUTO && (quotas->is_exempt || quota_info(id)->is_rate)
-               ? QUOTA_UNLIMITED
-               : value;
+    return value == QUOTA_AUTO && (quotas->is_exempt || quota_info(id)->is_rate) ? QUOTA_UNLIMITED
+                                                                                 : value;
 }
 
 /* Returns true if max-publish-rate or max-publish-bytes-rate is a number. */

@@ -11,9 +11,8 @@
 static bool
 has_id(const void *key, const struct map_node *node)
 {
-    return slice_equal(
-        *(const struct slice *)key,
-        slice_from_text(CONTAINER_OF(node, struct tenant, in_by_id)->id));
+    return slice_equal(*(const struct slice *)key,
+                       slice_from_text(CONTAINER_OF(node, struct tenant, in_by_id)->id));
 }
 
 static struct tenant *
@@ -31,8 +30,7 @@ tenant_new(struct state *s)
 struct tenant *
 tenant_find(const struct state *s, struct slice id)
 {
-    struct map_node *node =
-        map_find(&s->tenants_by_id, map_hash(id.data, id.size), &id, has_id);
+    struct map_node *node = map_find(&s->tenants_by_id, map_hash(id.data, id.size), &id, has_id);
     return node == NULL ? NULL : CONTAINER_OF(node, struct tenant, in_by_id);
 }
 
@@ -92,9 +90,8 @@ tenant_number(uint32_t key, const struct queue *q)
 uint64_t
 tenant_usage(const struct tenant *t, enum quota_id id)
 {
-    return id == QUOTA_STORED_BYTES
-               ? account_stored_bytes(account_find(t->accounts, t->account))
-               : t->usage[id];
+    return id == QUOTA_STORED_BYTES ? account_stored_bytes(account_find(t->accounts, t->account))
+                                    : t->usage[id];
 }
 
 void

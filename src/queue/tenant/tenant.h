@@ -60,8 +60,9 @@ struct tenant {
     uint64_t change_pace; /* Leader only. See broker/tenant/change_rate.h. */
     struct tenant_rate message_rate;
     struct tenant_rate byte_rate;
-    /* Leader only. Token buckets (broker/tenant/filter_pace.h) that limit the time spent on evaluating
-     * filters for this tenant. There is one for publishes and one for reading archived messages. */
+    /* Leader only. Token buckets (broker/tenant/filter_pace.h) that limit the time spent on
+     * evaluating filters for this tenant. There is one for publishes and one for reading archived
+     * messages. */
     uint64_t publish_filter_pace_ns;
     uint64_t archive_filter_pace_ns;
     struct run_queue timers;
@@ -76,8 +77,7 @@ struct tenant {
 
 /* Returns a reference to the tenant with this id, and creates the tenant if necessary. The id
  * has 1 to LIMIT_ACCESS_ID_BYTES bytes. */
-struct tenant *tenant_acquire(struct state *s, struct slice id)
-    __attribute__((returns_nonnull));
+struct tenant *tenant_acquire(struct state *s, struct slice id) __attribute__((returns_nonnull));
 
 /* Returns the tenant with this id without adding a reference, or NULL. */
 struct tenant *tenant_find(const struct state *s, struct slice id);
@@ -92,8 +92,7 @@ void tenant_put(struct state *s, struct tenant *t);
 /* Returns the tenant that is charged for a request with this key number on the queue q, without
  * adding a reference. For KEY_NONE or a deleted key, that is the queue's tenant, or NULL if q is
  * NULL. Takes constant time. */
-struct tenant *
-tenant_of_key(const struct state *s, uint32_t key, const struct queue *q);
+struct tenant *tenant_of_key(const struct state *s, uint32_t key, const struct queue *q);
 
 /* Returns the tenant number (see login_token.tenant) of a client of the queue q. `key`
  * is the number of the client's access key, KEY_ANONYMOUS or KEY_NONE. Other nodes and
@@ -111,7 +110,8 @@ void tenants_init(struct state *s);
 /* Frees the tenants in s, after its queues and access keys have been freed. */
 void tenants_fini(struct state *s);
 
-/* Sets the tenant of a new queue, and charges the queue to it. `owner` is a tenant id, or is empty if the queue has no owner. */
+/* Sets the tenant of a new queue, and charges the queue to it. `owner` is a tenant id, or is empty
+ * if the queue has no owner. */
 void tenant_adopt(struct state *s, struct queue *q, struct slice owner);
 
 #endif

@@ -11,7 +11,8 @@
  * it copies a message to a subscription with FORM_SNS.
  *
  * A PUBLISH record can have only an origin without a name. Its id is then the digest of the
- * publisher's container, for the no-local filter of a subscriber that is behind (broker/client/jms_subscriber.h).
+ * publisher's container, for the no-local filter of a subscriber that is behind
+ * (broker/client/jms_subscriber.h).
  *
  * This header contains only plain data, so src/rpc and the protocols may include it. */
 #ifndef HF_QUEUE_ENVELOPE_H
@@ -25,22 +26,19 @@
 #include <string.h>
 
 #define ENVELOPE_HEADER_BYTES 9
-#define ENVELOPE_BYTES                                                                 \
-    (ENVELOPE_HEADER_BYTES + ENVELOPE_ORIGIN_BYTES + LIMIT_KIND_BYTES +                \
-     LIMIT_PATH_BYTES)
+#define ENVELOPE_BYTES                                                                             \
+    (ENVELOPE_HEADER_BYTES + ENVELOPE_ORIGIN_BYTES + LIMIT_KIND_BYTES + LIMIT_PATH_BYTES)
 #define ENVELOPE_HAS_ORIGIN   0x80
 /* The size of an origin without the topic's name. */
 #define ENVELOPE_ORIGIN_BYTES (UUID_SIZE + 2)
 
-_Static_assert(LIMIT_KIND_BYTES < ENVELOPE_HAS_ORIGIN,
-               "the flag shares a byte with the size");
+_Static_assert(LIMIT_KIND_BYTES < ENVELOPE_HAS_ORIGIN, "the flag shares a byte with the size");
 
 /* The message labels that subscription filters match. Both may be empty. */
 struct labels {
     /* The publisher's category for the message, such as "article". */
     struct slice kind;
-    struct slice
-        subject; /* The subject, such as "news/sport". Clients call it `topic`. */
+    struct slice subject; /* The subject, such as "news/sport". Clients call it `topic`. */
 };
 
 struct envelope {
@@ -52,9 +50,8 @@ struct envelope {
      * A message with FORM_SNS always has an origin. */
     struct slice topic;
     union {
-        struct uuid
-            publish_id; /* If `topic` is set: the id that the publisher received. */
-        struct uuid container; /* Otherwise: the publisher's container, or zero. */
+        struct uuid publish_id; /* If `topic` is set: the id that the publisher received. */
+        struct uuid container;  /* Otherwise: the publisher's container, or zero. */
     };
 };
 
@@ -112,8 +109,7 @@ envelope_write(uint8_t *out,
 static inline struct envelope
 envelope_of(const struct blob *body, const struct message_fields *f)
 {
-    return envelope_read(
-        slice_of(body->data + body->size - f->envelope_size, f->envelope_size));
+    return envelope_read(slice_of(body->data + body->size - f->envelope_size, f->envelope_size));
 }
 
 /* The offset of the mask in a subscription's id. The mask is the end of the id, and the start of

@@ -19,8 +19,8 @@ struct shared_body {
     /* The number of messages that use the blob, including messages that only the undo
      * log retains. */
     uint32_t message_count;
-    /* The part of message_count that is in dedicated queues (queue/topic/subscription.h). It excludes the
-     * messages in dead-letter queues and in the undo log. */
+    /* The part of message_count that is in dedicated queues (queue/topic/subscription.h). It
+     * excludes the messages in dead-letter queues and in the undo log. */
     uint32_t dedicated_count;
     /* The generation number of the last snapshot that wrote the blob. */
     uint32_t snapshot_generation;
@@ -34,8 +34,7 @@ struct shared_body {
 static inline size_t
 share_offset(size_t blob_size)
 {
-    return (blob_size + _Alignof(struct shared_body) - 1) &
-           ~(_Alignof(struct shared_body) - 1);
+    return (blob_size + _Alignof(struct shared_body) - 1) & ~(_Alignof(struct shared_body) - 1);
 }
 
 /* Returns the bookkeeping of the message's shared blob, or NULL if the blob is not
@@ -43,9 +42,8 @@ share_offset(size_t blob_size)
 static inline struct shared_body *
 share_of(const struct message *m)
 {
-    return m->fields.envelope_size == 0
-               ? NULL
-               : (void *)(m->body->data + share_offset(m->body->size));
+    return m->fields.envelope_size == 0 ? NULL
+                                        : (void *)(m->body->data + share_offset(m->body->size));
 }
 
 /* Allocates a message blob with the body, key, attributes and envelope of p. If memory
@@ -85,11 +83,9 @@ message_hold_blob(struct state *s, struct message *m, struct blob *blob)
 static inline void
 message_drop_blob(struct state *s, struct message *m)
 {
-    if (m->fields.envelope_size > 0 && m->body != NULL &&
-        --share_of(m)->message_count == 0) {
+    if (m->fields.envelope_size > 0 && m->body != NULL && --share_of(m)->message_count == 0) {
         s->shared_bytes -= m->body->size;
-        account_add(&s->accounts, m->fields.account, ACCOUNT_SHARED,
-                    -(uint64_t)m->body->size);
+        account_add(&s->accounts, m->fields.account, ACCOUNT_SHARED, -(uint64_t)m->body->size);
     }
     blob_put(m->body);
     m->body = NULL;

@@ -8,9 +8,9 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "base/reserved_name.h"
-#include "queue/snapshot/digest.h"
 #include "queue/events.h"
 #include "queue/record/record_check.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
@@ -31,9 +31,8 @@ subscription_of(const struct tree_node *node)
 static int
 compare_name(const void *key, const struct tree_node *node)
 {
-    return slice_compare(
-        *(const struct slice *)key,
-        CONTAINER_OF(node, struct subscription, in_state)->fields.queue);
+    return slice_compare(*(const struct slice *)key,
+                         CONTAINER_OF(node, struct subscription, in_state)->fields.queue);
 }
 
 static int
@@ -42,9 +41,9 @@ compare_nodes(const struct tree_node *x, const struct tree_node *y)
     const struct subscription *a = CONTAINER_OF(x, struct subscription, in_state);
     const struct subscription *b = CONTAINER_OF(y, struct subscription, in_state);
     int order = slice_compare(a->fields.queue, b->fields.queue);
-    return order != 0 ? order
-                      : (a->topic->number > b->topic->number) -
-                            (a->topic->number < b->topic->number);
+    return order != 0
+               ? order
+               : (a->topic->number > b->topic->number) - (a->topic->number < b->topic->number);
 }
 
 uint32_t
@@ -70,8 +69,7 @@ subscription_find(const struct queue *topic, struct slice queue)
     if (t == NULL)
         return NULL;
     uint32_t at = topic_subscription_from(t, queue, false);
-    return at < t->subscription_count &&
-                   slice_equal(t->subscriptions[at]->fields.queue, queue)
+    return at < t->subscription_count && slice_equal(t->subscriptions[at]->fields.queue, queue)
                ? t->subscriptions[at]
                : NULL;
 }
@@ -98,22 +96,17 @@ struct subscription *
 subscription_next_of(const struct subscription *sub)
 {
     struct subscription *next = subscription_of(tree_next(&sub->in_state));
-    return next != NULL && slice_equal(next->fields.queue, sub->fields.queue) ? next
-                                                                              : NULL;
+    return next != NULL && slice_equal(next->fields.queue, sub->fields.queue) ? next : NULL;
 }
 
 struct subscription *
 queue_only_subscription(const struct state *s, const struct queue *q)
 {
-    return q->subscription_count == 1
-               ? subscription_first_of(s, slice_from_text(q->name))
-               : NULL;
+    return q->subscription_count == 1 ? subscription_first_of(s, slice_from_text(q->name)) : NULL;
 }
 
 struct subscription *
-subscription_of_task(const struct state *s,
-                     const struct queue *q,
-                     const struct queue_task *task)
+subscription_of_task(const struct state *s, const struct queue *q, const struct queue_task *task)
 {
     return subscription_find(state_queue(s, task->topic), slice_from_text(q->name));
 }
@@ -132,20 +125,17 @@ queue_of_dlq(const struct state *s, const struct queue *q)
 {
     const char *suffix = strrchr(q->name, '.');
     struct queue *owner =
-        suffix == NULL
-            ? NULL
-            : state_queue_by_name(s, slice_of(q->name, (size_t)(suffix - q->name)));
-    return owner != NULL && owner->is_dedicated && queue_dead_target(s, owner) == q
-               ? owner
-               : NULL;
+        suffix == NULL ? NULL
+                       : state_queue_by_name(s, slice_of(q->name, (size_t)(suffix - q->name)));
+    return owner != NULL && owner->is_dedicated && queue_dead_target(s, owner) == q ? owner : NULL;
 }
 
 const struct predicate *
 subscription_predicate(struct subscription *sub)
 {
     if (!sub->is_compiled)
-        sub->predicate = predicate_compile(sub->fields.options.language,
-                                           sub->fields.options.filter, NULL);
+        sub->predicate =
+            predicate_compile(sub->fields.options.language, sub->fields.options.filter, NULL);
     sub->is_compiled = true;
     return sub->predicate;
 }
@@ -154,9 +144,7 @@ uint64_t
 subscription_lag(const struct subscription *sub)
 {
     const struct subscription_position *position = &sub->fields.position;
-    return position->is_behind
-               ? sub->topic->topic->end.sequence - position->cursor.sequence
-               : 0;
+    return position->is_behind ? sub->topic->topic->end.sequence - position->cursor.sequence : 0;
 }
 
 uint64_t
@@ -225,14 +213,11 @@ copy_text(char **at, struct slice text)
 }
 
 static struct subscription *
-subscription_new(struct state *s,
-                 struct queue *topic,
-                 const struct subscription_fields *fields)
+subscription_new(struct state *s, struct queue *topic, const struct subscription_fields *fields)
 {
     const struct subscription_options *options = &fields->options;
-    size_t texts_bytes = fields->queue.size + fields->owner.size +
-                         options->filter.size + options->fallback.size +
-                         options->notes.size + fields->grantor.size + 6;
+    size_t texts_bytes = fields->queue.size + fields->owner.size + options->filter.size +
+                         options->fallback.size + options->notes.size + fields->grantor.size + 6;
     struct subscription *sub = mem_calloc(1, sizeof *sub + texts_bytes);
     char *at = sub->texts;
     sub->topic = topic;
@@ -286,12 +271,11 @@ find_queue(const struct state *s, struct slice name)
 static void
 resize_subscriptions(struct topic *t)
 {
-    t->subscription_capacity =
-        t->subscription_count < 2 ? 4 : 2 * t->subscription_count;
-    t->subscriptions = mem_realloc(t->subscriptions, t->subscription_capacity *
-                                                         sizeof(struct subscription *));
-    t->filter_slots = mem_realloc(t->filter_slots,
-                                  t->subscription_capacity * sizeof *t->filter_slots);
+    t->subscription_capacity = t->subscription_count < 2 ? 4 : 2 * t->subscription_count;
+    t->subscriptions =
+        mem_realloc(t->subscriptions, t->subscription_capacity * sizeof(struct subscription *));
+    t->filter_slots =
+        mem_realloc(t->filter_slots, t->subscription_capacity * sizeof *t->filter_slots);
 }
 
 static void
@@ -303,9 +287,8 @@ link_subscription(struct state *s, struct subscription *sub)
         resize_subscriptions(t);
     memmove(t->filter_slots + at + 1, t->filter_slots + at,
             (t->subscription_count - at) * sizeof *t->filter_slots);
-    t->filter_slots[at] = sub->fields.options.language == FILTER_NONE
-                              ? TOPIC_UNFILTERED
-                              : sub->fields.slot;
+    t->filter_slots[at] =
+        sub->fields.options.language == FILTER_NONE ? TOPIC_UNFILTERED : sub->fields.slot;
     memmove(t->subscriptions + at + 1, t->subscriptions + at,
             (t->subscription_count++ - at) * sizeof(struct subscription *));
     t->subscriptions[at] = sub;
@@ -414,9 +397,7 @@ subscription_undo(struct state *s, const struct undo_record *undo)
 }
 
 struct subscription *
-subscription_set(struct state *s,
-                 struct queue *topic,
-                 const struct subscription_fields *fields)
+subscription_set(struct state *s, struct queue *topic, const struct subscription_fields *fields)
 {
     assert(fits(topic, fields) && "the record has an invalid topic, slot or cursor");
     struct subscription *sub = subscription_new(s, topic, fields);
@@ -446,8 +427,7 @@ subscription_seek(struct state *s,
         undo->position.old = sub->fields.position;
     }
     if (sub->queue != NULL && position->missed > sub->fields.position.missed)
-        events_count_missed(s, sub->queue,
-                            position->missed - sub->fields.position.missed);
+        events_count_missed(s, sub->queue, position->missed - sub->fields.position.missed);
     sub->fields.position = *position;
 }
 
@@ -458,8 +438,7 @@ subscriptions_release(struct state *s, struct queue *q)
     while (t != NULL && t->subscription_count > 0)
         subscription_delete(s, t->subscriptions[t->subscription_count - 1]);
     struct subscription *next =
-        q->subscription_count == 0 ? NULL
-                                   : subscription_first_of(s, slice_from_text(q->name));
+        q->subscription_count == 0 ? NULL : subscription_first_of(s, slice_from_text(q->name));
     while (next != NULL) {
         struct subscription *sub = next;
         struct subscription_position position = sub->fields.position;
@@ -492,11 +471,9 @@ subscriptions_find_fault(const struct state *s)
     uint64_t connected = 0;
     uint64_t subscribers = 0;
     uint64_t cost_bytes = 0;
-    for (struct tree_node *n = tree_first(&s->subscriptions); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&s->subscriptions); n != NULL; n = tree_next(n)) {
         const struct subscription *sub = subscription_of(n);
-        if (sub->topic->is_deleted ||
-            subscription_find(sub->topic, sub->fields.queue) != sub)
+        if (sub->topic->is_deleted || subscription_find(sub->topic, sub->fields.queue) != sub)
             return "a subscription is missing from its topic";
         if (sub->queue != find_queue(s, sub->fields.queue))
             return "a subscription is not connected to the queue that it names";
@@ -512,8 +489,7 @@ subscriptions_find_fault(const struct state *s)
         connected -= q->subscription_count;
     }
     return in_topics == s->subscriptions.count && connected == 0 &&
-                   subscribers == s->subscriber_count &&
-                   cost_bytes == s->subscriptions_bytes
+                   subscribers == s->subscriber_count && cost_bytes == s->subscriptions_bytes
                ? NULL
                : "the counters of the subscriptions are wrong";
 }
@@ -538,9 +514,9 @@ enum { REWIND_IS_SET = 1, REWIND_HAS_ENDED = 2, REWIND_HAS_GAP = 4 };
 static void
 put_rewind(struct bytes *out, const struct subscription_rewind *rewind)
 {
-    bytes_put_u8(out, (uint8_t)(rewind->is_set * REWIND_IS_SET +
-                                rewind->has_ended * REWIND_HAS_ENDED +
-                                rewind->has_gap * REWIND_HAS_GAP));
+    bytes_put_u8(out,
+                 (uint8_t)(rewind->is_set * REWIND_IS_SET + rewind->has_ended * REWIND_HAS_ENDED +
+                           rewind->has_gap * REWIND_HAS_GAP));
     if (!rewind->is_set)
         return;
     cursor_encode(out, rewind->origin);
@@ -572,8 +548,8 @@ subscription_encode(struct bytes *out,
     put_text(out, fields->queue);
     if (type == RECORD_SUBSCRIPTION_DELETE)
         return;
-    bytes_put_u8(out, (uint8_t)(position->is_behind + position->is_paused +
-                                position->is_suspended));
+    bytes_put_u8(out,
+                 (uint8_t)(position->is_behind + position->is_paused + position->is_suspended));
     cursor_encode(out, position->cursor);
     bytes_put_u64(out, position->from_ms);
     bytes_put_u64(out, position->missed);
@@ -631,9 +607,7 @@ get_definition(struct reader *r, struct subscription_fields *fields)
 }
 
 void
-subscription_decode(struct reader *r,
-                    enum record_type type,
-                    struct subscription_fields *ret_fields)
+subscription_decode(struct reader *r, enum record_type type, struct subscription_fields *ret_fields)
 {
     *ret_fields = (struct subscription_fields){.queue = get_text(r)};
     if (type != RECORD_SUBSCRIPTION_DELETE)
@@ -654,10 +628,8 @@ snapshot_subscription_get(struct state *s, struct queue *topic, struct reader *r
 {
     struct subscription_fields fields;
     subscription_decode(r, RECORD_SUBSCRIPTION_SET, &fields);
-    if (!reader_done(r) ||
-        !record_subscription_is_valid(RECORD_SUBSCRIPTION_SET, &fields) ||
-        topic == NULL || !fits(topic, &fields) ||
-        subscription_find(topic, fields.queue) != NULL)
+    if (!reader_done(r) || !record_subscription_is_valid(RECORD_SUBSCRIPTION_SET, &fields) ||
+        topic == NULL || !fits(topic, &fields) || subscription_find(topic, fields.queue) != NULL)
         return ST_CORRUPT;
     (void)subscription_set(s, topic, &fields);
     return ST_OK;

@@ -27,8 +27,8 @@
 
 #include "base/reserved_name.h"
 #include "filter/predicate.h"
-#include "queue/topic/envelope.h"
 #include "queue/state.h"
+#include "queue/topic/envelope.h"
 #include "queue/topic/topic.h"
 
 /* The memory that is charged for a subscription in addition to its texts and its compiled
@@ -38,8 +38,7 @@
 /* A SUBSCRIPTION_SET record replaces the whole object, so a pointer to a subscription is valid
  * only until the next change of its options. */
 struct subscription {
-    struct queue
-        *queue; /* The queue that receives the messages, or NULL if it is missing. */
+    struct queue *queue; /* The queue that receives the messages, or NULL if it is missing. */
     /* Leader only. The compiled filter, or NULL if subscription_predicate() has not yet
      * compiled it. The subscription owns a reference. */
     struct predicate *predicate;
@@ -65,25 +64,21 @@ subscription_queue_name(const struct subscription *sub)
 /* Returns the index in t->subscriptions of the first subscription whose queue name sorts at or
  * after `queue`, or t->subscription_count if there is none. If `strictly` is true, skips an exact
  * match. */
-uint32_t
-topic_subscription_from(const struct topic *t, struct slice queue, bool strictly);
+uint32_t topic_subscription_from(const struct topic *t, struct slice queue, bool strictly);
 /* Returns the subscription of the named queue to the topic, or NULL. `topic` may be NULL. */
 struct subscription *subscription_find(const struct queue *topic, struct slice queue);
 /* Returns the topic's subscription with this id, or NULL. O(subscriptions of the topic). */
-struct subscription *subscription_find_id(const struct queue *topic,
-                                          const struct uuid *id);
+struct subscription *subscription_find_id(const struct queue *topic, const struct uuid *id);
 /* Returns the first subscription of the named queue, or NULL. The queue need not exist. */
 struct subscription *subscription_first_of(const struct state *s, struct slice queue);
 /* Returns the next subscription of the same queue, in order of topic number, or NULL. */
 struct subscription *subscription_next_of(const struct subscription *sub);
 /* Returns the subscription of q if q has exactly one, and otherwise NULL. */
-struct subscription *queue_only_subscription(const struct state *s,
-                                             const struct queue *q);
+struct subscription *queue_only_subscription(const struct state *s, const struct queue *q);
 /* Returns the subscription through which `task` replays archived messages to q. Returns NULL if the
  * task is not a replay or the subscription was deleted. */
-struct subscription *subscription_of_task(const struct state *s,
-                                          const struct queue *q,
-                                          const struct queue_task *task);
+struct subscription *
+subscription_of_task(const struct state *s, const struct queue *q, const struct queue_task *task);
 /* Returns true if q is a dedicated queue that has subscriptions, all of which are paused. Such a
  * queue may not run tasks. */
 bool queue_is_suspended(const struct state *s, const struct queue *q);
@@ -106,12 +101,10 @@ subscription_is_selected(const struct topic *t, uint32_t index, const uint8_t *m
 /* Returns the queue that would receive a message of the subscription now. That is its own queue,
  * or else its fallback queue if that exists and is not full, or else NULL. The result is the same
  * on all nodes. */
-struct queue *subscription_destination(const struct state *s,
-                                       const struct subscription *sub);
+struct queue *subscription_destination(const struct state *s, const struct subscription *sub);
 /* Returns the id that the subscription's queue gives to its copy of the topic message with the
  * id publish_id. */
-struct uuid subscription_copy_id(const struct subscription *sub,
-                                 const struct uuid *publish_id);
+struct uuid subscription_copy_id(const struct subscription *sub, const struct uuid *publish_id);
 /* Returns the compiled filter of a subscription that has a filter, and compiles it at the first
  * call. Returns NULL if this version of Holdfast cannot compile the stored text. The subscription
  * then receives every message, so that none is lost. Only the leader may call this function,
@@ -148,20 +141,19 @@ subscription_is_no_local(const struct subscription *sub)
 }
 
 /* Writes the notes of a no-local subscription of this container, and returns them. */
-struct slice subscription_no_local_notes(const struct uuid *container,
-                                         char notes[NO_LOCAL_BYTES]);
+struct slice subscription_no_local_notes(const struct uuid *container, char notes[NO_LOCAL_BYTES]);
 /* Returns true if the no-local filter excludes the messages of `container`, which may be NULL. */
-bool subscription_rejects_container(const struct subscription *sub,
-                                    const struct uuid *container);
+bool subscription_rejects_container(const struct subscription *sub, const struct uuid *container);
 /* Returns true if an archived message is meant for the subscription, or for `replay` if that is not
  * NULL. Adds the work of the filter to *steps. Calls subscription_predicate(). */
 bool subscription_wants(struct subscription *sub,
                         const struct queue_task *replay,
                         const struct record_publish *publish,
                         uint64_t *steps);
-/* Appends the copy of an archived message that the subscription's queue would get, as a stored message
- * (queue/backlog/stored_message.h). is_task is true for a replay task. A copy that a task or a rewind repeats
- * starts its retention at now_ms. Only the former is marked as replayed, by which an import knows it. */
+/* Appends the copy of an archived message that the subscription's queue would get, as a stored
+ * message (queue/backlog/stored_message.h). is_task is true for a replay task. A copy that a task
+ * or a rewind repeats starts its retention at now_ms. Only the former is marked as replayed, by
+ * which an import knows it. */
 void subscription_put_copy(struct bytes *out,
                            const struct subscription *sub,
                            const struct record_publish *publish,
@@ -172,9 +164,8 @@ void subscription_put_copy(struct bytes *out,
 
 /* Creates a subscription to the topic, or replaces the one of the same queue. Copies the texts
  * in `fields`, and returns the new subscription. */
-struct subscription *subscription_set(struct state *s,
-                                      struct queue *topic,
-                                      const struct subscription_fields *fields);
+struct subscription *
+subscription_set(struct state *s, struct queue *topic, const struct subscription_fields *fields);
 /* Changes the subscription's position. An increase of `missed` is reported in the next
  * notification about the subscription's queue. */
 void subscription_seek(struct state *s,
@@ -236,9 +227,8 @@ void subscription_decode(struct reader *r,
 void snapshot_subscription_put(struct bytes *out, const struct subscription *sub);
 /* Loads a subscription frame for `topic`, the most recently loaded queue. Returns ST_CORRUPT
  * if that is NULL or not a topic, or if the frame is invalid or conflicts with the topic. */
-enum status snapshot_subscription_get(struct state *s,
-                                      struct queue *topic,
-                                      struct reader *r) MUST_USE;
+enum status
+snapshot_subscription_get(struct state *s, struct queue *topic, struct reader *r) MUST_USE;
 
 /* Returns the digest of a subscription. */
 uint64_t digest_subscription(const struct subscription *sub);

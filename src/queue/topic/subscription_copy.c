@@ -1,18 +1,18 @@
 /* Copies the messages of a topic to the queues of its subscriptions, either when they are
  * published or later from the archive.
  *
- * All copies of a publish share one blob (queue/topic/shared.h). A copy has its own delivery form and
- * delay, and may have its own id. A queue does not deduplicate the copies that it receives,
+ * All copies of a publish share one blob (queue/topic/shared.h). A copy has its own delivery form
+ * and delay, and may have its own id. A queue does not deduplicate the copies that it receives,
  * because the topic has already done so and has confirmed the message to its publisher. */
 #include "queue/topic/subscription.h"
 
 #include "base/topic_name.h"
+#include "queue/backlog/stored_message.h"
 #include "queue/message/dedup.h"
 #include "queue/message/move.h"
-#include "queue/topic/shared.h"
-#include "queue/backlog/stored_message.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/shared.h"
 #include "queue/topic/topic.h"
 
 #include <assert.h>
@@ -27,9 +27,7 @@ subscription_destination(const struct state *s, const struct subscription *sub)
         return sub->queue;
     struct slice name = sub->fields.options.fallback;
     struct queue *q = name.size == 0 ? NULL : state_queue_by_name(s, name);
-    return q == NULL || q->topic != NULL || queue_is_full_for(q, MESSAGE_COST_BYTES)
-               ? NULL
-               : q;
+    return q == NULL || q->topic != NULL || queue_is_full_for(q, MESSAGE_COST_BYTES) ? NULL : q;
 }
 
 /* While a subscription's queue is missing, its messages go to a fallback queue, which other
@@ -46,8 +44,8 @@ subscription_copy_id(const struct subscription *sub, const struct uuid *publish_
     return id;
 }
 
-/* Adds the origin (queue/topic/envelope.h) to the envelope of a publish. The new envelope is stored in
- * `out`. */
+/* Adds the origin (queue/topic/envelope.h) to the envelope of a publish. The new envelope is stored
+ * in `out`. */
 static void
 add_origin(struct record_publish *publish,
            const struct queue *topic,
@@ -55,8 +53,7 @@ add_origin(struct record_publish *publish,
 {
     struct slice name = name_plain(slice_from_text(topic->name));
     struct envelope old = envelope_read(publish->envelope);
-    publish->envelope =
-        envelope_write(out, old.sequence, &old.labels, &publish->id, name);
+    publish->envelope = envelope_write(out, old.sequence, &old.labels, &publish->id, name);
     publish->fields.envelope_size = (uint16_t)publish->envelope.size;
 }
 
@@ -135,13 +132,11 @@ subscription_no_local_notes(const struct uuid *container, char notes[NO_LOCAL_BY
 }
 
 bool
-subscription_rejects_container(const struct subscription *sub,
-                               const struct uuid *container)
+subscription_rejects_container(const struct subscription *sub, const struct uuid *container)
 {
     char notes[NO_LOCAL_BYTES];
     return container != NULL && subscription_is_no_local(sub) &&
-           slice_equal(sub->fields.options.notes,
-                       subscription_no_local_notes(container, notes));
+           slice_equal(sub->fields.options.notes, subscription_no_local_notes(container, notes));
 }
 
 /* A filter that exceeds its work limit lets the message pass, because the message has already
@@ -155,8 +150,7 @@ subscription_wants(struct subscription *sub,
     uint64_t from_ms = replay != NULL ? replay->from_ms : sub->fields.position.from_ms;
     uint64_t origin = sub->fields.position.rewind.origin.sequence;
     /* The start time of a rewind does not apply to the messages by which the subscription lags. */
-    if (replay == NULL && origin != 0 &&
-        envelope_read(publish->envelope).sequence >= origin)
+    if (replay == NULL && origin != 0 && envelope_read(publish->envelope).sequence >= origin)
         from_ms = 0;
     if (topic_is_placeholder(publish) || publish->fields.received_ms < from_ms)
         return false;
@@ -211,16 +205,15 @@ subscription_put_copy(struct bytes *out,
     struct record_publish copy = copy_archived(sub, publish, envelope);
     struct message_position position = {.queue = sub->queue};
     copy.fields.is_replayed = is_task;
-    if (is_task || envelope_read(publish->envelope).sequence <
-                       sub->fields.position.rewind.origin.sequence)
+    if (is_task ||
+        envelope_read(publish->envelope).sequence < sub->fields.position.rewind.origin.sequence)
         position_renew(&position, &copy.fields, now_ms);
     struct message m = {
         .queue = sub->queue,
         .id = copy.id,
         .fields = copy.fields,
         .state = MESSAGE_WAITING,
-        .ready_ms =
-            max_u64(message_fields_ready_ms(&copy.fields), is_task ? now_ms : 0),
+        .ready_ms = max_u64(message_fields_ready_ms(&copy.fields), is_task ? now_ms : 0),
         .delivery = position.delivery,
         .body = message_blob_new(&copy, false),
     };
@@ -233,15 +226,13 @@ move_cursor(struct state *s, struct subscription *sub, const struct record_feed 
 {
     if (uuid_is_zero(&feed->task)) {
         struct subscription_position position = sub->fields.position;
-        assert(position.is_behind &&
-               "the record feeds a subscription that is not behind");
+        assert(position.is_behind && "the record feeds a subscription that is not behind");
         position.cursor = feed->cursor;
         subscription_seek(s, sub, &position);
         return;
     }
     const struct queue_task *running = task_by_id(sub->queue, &feed->task);
-    assert(running != NULL && running->state == TASK_RUNNING &&
-           task_is_replay(running->kind) &&
+    assert(running != NULL && running->state == TASK_RUNNING && task_is_replay(running->kind) &&
            "the record refers to a replay that is not running");
     struct queue_task task = *running;
     task.cursor = feed->cursor;
@@ -264,24 +255,21 @@ subscription_feed(struct state *s,
     uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
     assert(sub != NULL && sub->queue == q &&
            "the record feeds a queue that has no subscription to the topic");
-    for (uint64_t order = feed->order; topic_read_message(&rest, &publish) == ST_OK;
-         order++) {
+    for (uint64_t order = feed->order; topic_read_message(&rest, &publish) == ST_OK; order++) {
         struct record_publish copy = copy_archived(sub, &publish, envelope);
         struct message *dead = queue_message(q, &copy.id);
         if (dead != NULL) {
-            assert(dead->state == MESSAGE_DEAD &&
-                   "the message id is already in the queue");
+            assert(dead->state == MESSAGE_DEAD && "the message id is already in the queue");
             message_remove(s, dead, REMOVED_MERGED);
         }
         copy.order = order;
         copy.fields.account = q->tenant->account;
-        copy.fields.is_replayed = !uuid_is_zero(&feed->task) ||
-                                  envelope_read(publish.envelope).sequence <
-                                      sub->fields.position.rewind.origin.sequence;
+        copy.fields.is_replayed =
+            !uuid_is_zero(&feed->task) ||
+            envelope_read(publish.envelope).sequence < sub->fields.position.rewind.origin.sequence;
         struct blob *blob = message_blob_new(&copy, false);
-        struct message *m = copy.fields.is_replayed
-                                ? queue_replay(s, q, &copy, blob, now_ms)
-                                : queue_publish(s, q, &copy, blob);
+        struct message *m = copy.fields.is_replayed ? queue_replay(s, q, &copy, blob, now_ms)
+                                                    : queue_publish(s, q, &copy, blob);
         if (waits_cb != NULL)
             waits_cb(ctx, m);
     }

@@ -6,11 +6,11 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "queue/message/dedup.h"
-#include "queue/snapshot/digest.h"
 #include "queue/message/producer.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
-#include "queue/topic/subscription.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/subscription.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -36,8 +36,7 @@ search(const struct topic *t, uint64_t position, uint64_t from_ms, uint64_t sequ
     uint32_t high = t->count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        if (end_of(&t->segments[middle]) <= position ||
-            t->segments[middle].last_ms < from_ms ||
+        if (end_of(&t->segments[middle]) <= position || t->segments[middle].last_ms < from_ms ||
             t->segments[middle].start.sequence + t->segments[middle].count <= sequence)
             low = middle + 1;
         else
@@ -66,16 +65,15 @@ topic_seek_sequence(const struct topic *t, uint64_t sequence)
     const struct archive_segment *segment = search(t, 0, 0, sequence);
     if (segment == NULL)
         return t->end;
-    return (struct cursor){segment->start.position,
-                           max_u64(sequence, segment->start.sequence)};
+    return (struct cursor){segment->start.position, max_u64(sequence, segment->start.sequence)};
 }
 
 uint64_t
 topic_replayable_since_ms(const struct queue *q, uint64_t now_ms)
 {
     const struct topic *t = q->topic;
-    const struct archive_segment *recent = search(
-        t, 0, excess_u64(now_ms, q->settings[SETTING_ARCHIVE_DAYS] * 24 * HOUR_MS), 0);
+    const struct archive_segment *recent =
+        search(t, 0, excess_u64(now_ms, q->settings[SETTING_ARCHIVE_DAYS] * 24 * HOUR_MS), 0);
     uint32_t index = recent == NULL ? t->count : (uint32_t)(recent - t->segments);
     return index == t->first ? t->since_ms
                              : max_u64(t->since_ms, t->segments[index - 1].last_ms + 1);
@@ -84,9 +82,7 @@ topic_replayable_since_ms(const struct queue *q, uint64_t now_ms)
 uint64_t
 topic_archive_bytes(const struct topic *t)
 {
-    return t->first == t->count
-               ? 0
-               : t->end.position - t->segments[t->first].start.position;
+    return t->first == t->count ? 0 : t->end.position - t->segments[t->first].start.position;
 }
 
 struct archive_location
@@ -97,19 +93,15 @@ topic_next_location(const struct queue *q, uint64_t received_ms)
 }
 
 struct archive_location
-topic_next_location_within(const struct topic *t,
-                           uint64_t max_bytes,
-                           uint64_t received_ms)
+topic_next_location_within(const struct topic *t, uint64_t max_bytes, uint64_t received_ms)
 {
-    const struct archive_segment *last =
-        t->first == t->count ? NULL : &t->segments[t->count - 1];
+    const struct archive_segment *last = t->first == t->count ? NULL : &t->segments[t->count - 1];
     if (max_bytes == 0)
         return (struct archive_location){.is_archived = false};
     /* Start a new segment if the last segment's last_ms differs from the topic's, which
      * can happen after topic_set_position(). topic_undo() needs the two to be equal,
      * because it restores the segment's value from the topic's. */
-    if (last == NULL || last->last_ms != t->last_ms ||
-        last->size_bytes >= ARCHIVE_SEGMENT_BYTES ||
+    if (last == NULL || last->last_ms != t->last_ms || last->size_bytes >= ARCHIVE_SEGMENT_BYTES ||
         last->size_bytes >= max_bytes / SEGMENTS_MIN ||
         last->first_ms / HOUR_MS != received_ms / HOUR_MS ||
         last->start.sequence + last->count != t->end.sequence)
@@ -125,8 +117,8 @@ entry_next_archived(struct entry_reader *r, struct archived_record *ret_record)
         if (!record_publish_find_location(fields, &ret_record->location))
             continue;
         ret_record->topic = queue_number_of(fields);
-        ret_record->encoded = slice_of(fields.data - RECORD_HEADER_BYTES,
-                                       fields.size + RECORD_HEADER_BYTES);
+        ret_record->encoded =
+            slice_of(fields.data - RECORD_HEADER_BYTES, fields.size + RECORD_HEADER_BYTES);
         return true;
     }
     return false;
@@ -154,18 +146,14 @@ topic_create(struct state *s, struct queue *q)
 static void
 charge_manifest(struct accounts *accounts, const struct topic *t, uint64_t count)
 {
-    account_add(accounts, t->account, ACCOUNT_SEGMENTS,
-                count * ARCHIVE_SEGMENT_COST_BYTES);
+    account_add(accounts, t->account, ACCOUNT_SEGMENTS, count * ARCHIVE_SEGMENT_COST_BYTES);
 }
 
 /* Adds the bytes in segments[from] to segments[to - 1] to the storage usage of the
  * tenants that published them if sign is 1. Subtracts them if sign is UINT64_MAX. */
 static void
-charge_segments(struct accounts *accounts,
-                const struct topic *t,
-                uint32_t from,
-                uint32_t to,
-                uint64_t sign)
+charge_segments(
+    struct accounts *accounts, const struct topic *t, uint32_t from, uint32_t to, uint64_t sign)
 {
     charge_manifest(accounts, t, sign * (to - from));
     for (uint32_t i = from; i < to; i++)
@@ -202,9 +190,7 @@ undo_topic(struct state *s, struct topic *t)
 }
 
 static void
-add_segment(struct accounts *accounts,
-            struct topic *t,
-            const struct archive_segment *segment)
+add_segment(struct accounts *accounts, struct topic *t, const struct archive_segment *segment)
 {
     charge_manifest(accounts, t, 1);
     if (t->count == t->capacity) {
@@ -229,10 +215,8 @@ add_to_manifest(struct state *s, struct topic *t, const struct record_publish *p
     last->count++;
     last->size_bytes += (uint32_t)publish->encoded.size;
     last->crc = crc32c(last->crc, publish->encoded.data, publish->encoded.size);
-    charges_add(&last->charges, publish->fields.account,
-                (uint32_t)publish->encoded.size);
-    account_add(&s->accounts, publish->fields.account, ACCOUNT_ARCHIVE,
-                publish->encoded.size);
+    charges_add(&last->charges, publish->fields.account, (uint32_t)publish->encoded.size);
+    account_add(&s->accounts, publish->fields.account, ACCOUNT_ARCHIVE, publish->encoded.size);
     t->end.position = end_of(last);
 }
 
@@ -254,8 +238,7 @@ topic_publish(struct state *s,
         snapshot_touch_queue(s->snapshot, q);
     struct topic *t = q->topic;
     struct envelope envelope = envelope_read(publish->envelope);
-    assert(envelope.sequence == t->end.sequence &&
-           publish->fields.received_ms >= t->last_ms &&
+    assert(envelope.sequence == t->end.sequence && publish->fields.received_ms >= t->last_ms &&
            "the record's sequence number or time is out of order");
     struct undo_record *undo = undo_topic(s, t);
     if (undo != NULL)
@@ -295,17 +278,15 @@ topic_position_fits(const struct topic *t, const struct record_topic_position *p
 }
 
 void
-topic_set_position(struct state *s,
-                   struct topic *t,
-                   const struct record_topic_position *position)
+topic_set_position(struct state *s, struct topic *t, const struct record_topic_position *position)
 {
     assert(topic_position_fits(t, position) && "the record moves a topic backwards");
     (void)undo_topic(s, t);
     /* The archive has every message from since_ms on. If this cluster has already
      * deleted the oldest imported segments, since_ms must therefore not decrease. */
     bool is_trimmed = topic_seek(t, 0).position > 0;
-    t->since_ms = min_u64(max_u64(position->since_ms, is_trimmed ? t->since_ms : 0),
-                          position->last_ms + 1);
+    t->since_ms =
+        min_u64(max_u64(position->since_ms, is_trimmed ? t->since_ms : 0), position->last_ms + 1);
     t->end.sequence = position->sequence;
     t->last_ms = position->last_ms;
 }
@@ -369,8 +350,7 @@ topic_undo(const struct undo_record *undo)
             charge_manifest(undo->topic.accounts, t, UINT64_MAX);
         }
     }
-    charge_segments(undo->topic.accounts, t, t->first - undo->topic.dropped, t->first,
-                    1);
+    charge_segments(undo->topic.accounts, t, t->first - undo->topic.dropped, t->first, 1);
     t->first -= undo->topic.dropped;
     t->end = undo->topic.end;
     t->last_ms = undo->topic.last_ms;
@@ -410,8 +390,8 @@ snapshot_topic_get(struct state *s, struct queue *q, struct reader *r)
     t->end = cursor_decode(r);
     t->last_ms = read_u64(r);
     t->since_ms = read_u64(r);
-    bool is_valid = reader_done(r) && t->end.sequence > 0 &&
-                    t->last_ms < RECORD_TIME_LIMIT && t->since_ms <= t->last_ms + 1;
+    bool is_valid = reader_done(r) && t->end.sequence > 0 && t->last_ms < RECORD_TIME_LIMIT &&
+                    t->since_ms <= t->last_ms + 1;
     return is_valid ? ST_OK : ST_CORRUPT;
 }
 

@@ -37,7 +37,8 @@ struct archive_segment {
     uint32_t count;
     uint32_t size_bytes;
     uint32_t crc; /* The CRC-32C of the entire segment. */
-    /* The bytes that each account has in the segment (queue/tenant/account.h). The topic owns the table. */
+    /* The bytes that each account has in the segment (queue/tenant/account.h). The topic owns the
+     * table. */
     struct charges *charges;
 };
 
@@ -67,21 +68,19 @@ struct topic {
     uint32_t first;
     uint32_t count;
     uint32_t capacity;
-    uint64_t
-        account; /* The account of the topic's tenant, which pays for the manifest. */
+    uint64_t account; /* The account of the topic's tenant, which pays for the manifest. */
 };
 
 /* --- Lookups. A returned segment is valid until the next operation on its topic --- */
 
 /* Returns the segment that contains this byte position, or NULL. */
-const struct archive_segment *topic_segment_at(const struct topic *t,
-                                               uint64_t position);
+const struct archive_segment *topic_segment_at(const struct topic *t, uint64_t position);
 /* Returns the start of the first segment with a message accepted at or after from_ms,
  * or t->end if there is none. A from_ms of 0 yields the start of the archive. */
 struct cursor topic_seek(const struct topic *t, uint64_t from_ms);
 /* Returns a cursor for the first archived message with at least this sequence number, or t->end if
- * there is none. The cursor's position is the start of the message's segment, so its reader must skip
- * the records with lower sequence numbers. */
+ * there is none. The cursor's position is the start of the message's segment, so its reader must
+ * skip the records with lower sequence numbers. */
 struct cursor topic_seek_sequence(const struct topic *t, uint64_t sequence);
 /* Returns the time from which the topic q can replay every message. It is later than since_ms while
  * segments outlast archive-days, because those are only for the subscriptions that are behind. */
@@ -91,20 +90,17 @@ uint64_t topic_replayable_since_ms(const struct queue *q, uint64_t now_ms);
 uint64_t topic_archive_bytes(const struct topic *t);
 /* Returns the archive location for the topic's next message if it is accepted at
  * received_ms. is_archived is false if the topic has no archive. */
-struct archive_location topic_next_location(const struct queue *q,
-                                            uint64_t received_ms);
+struct archive_location topic_next_location(const struct queue *q, uint64_t received_ms);
 /* Works like topic_next_location(), with max_bytes in place of the setting archive-max-bytes. */
-struct archive_location topic_next_location_within(const struct topic *t,
-                                                   uint64_t max_bytes,
-                                                   uint64_t received_ms);
+struct archive_location
+topic_next_location_within(const struct topic *t, uint64_t max_bytes, uint64_t received_ms);
 
 /* Decodes the next archived message and advances *bytes. ret_publish borrows from the
  * input. Does not verify the body, so use record_publish_is_intact(). Any thread.
  *
  * Returns ST_AGAIN if the record is incomplete, and ST_CORRUPT if it is not an archived
  * PUBLISH record or its header is corrupt. On failure, *bytes is unchanged. */
-enum status topic_read_message(struct slice *bytes,
-                               struct record_publish *ret_publish) MUST_USE;
+enum status topic_read_message(struct slice *bytes, struct record_publish *ret_publish) MUST_USE;
 
 /* Returns true if a topic's PUBLISH record is a placeholder for a record that an operator
  * has skipped (queue/record/record_skip.h). A placeholder occupies the sequence number and the
@@ -143,12 +139,10 @@ void topic_publish(struct state *s,
 /* Returns true if `position` may be passed to topic_set_position(). If the topic has
  * archived messages or subscriptions, its sequence number and last_ms must not
  * decrease. t may be NULL. */
-bool topic_position_fits(const struct topic *t,
-                         const struct record_topic_position *position);
+bool topic_position_fits(const struct topic *t, const struct record_topic_position *position);
 /* Applies a TOPIC_POSITION record. */
-void topic_set_position(struct state *s,
-                        struct topic *t,
-                        const struct record_topic_position *position);
+void
+topic_set_position(struct state *s, struct topic *t, const struct record_topic_position *position);
 /* Removes the oldest count segments from the manifest. count is 1 to the number of
  * segments. */
 void topic_trim(struct state *s, struct queue *q, uint32_t count);
@@ -178,8 +172,7 @@ void snapshot_topic_put(struct bytes *out, const struct topic *t);
 void snapshot_segment_put(struct bytes *out, const struct archive_segment *segment);
 /* Loads a topic frame into q, the most recently loaded queue. Returns ST_CORRUPT if q
  * is NULL or not an empty plain queue, or if the frame is invalid. */
-enum status
-snapshot_topic_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+enum status snapshot_topic_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
 
 /* Decodes a segment frame up to its charges. Sets r->bad if the input is truncated. */
 struct archive_segment snapshot_segment_get_fields(struct reader *r);

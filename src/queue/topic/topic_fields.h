@@ -18,14 +18,14 @@ struct cursor {
 /* The latest rewind of a subscription (broker/topic/rewind.h). It is zero if there was none. */
 struct subscription_rewind {
     bool is_set;
-    bool
-        has_ended; /* True if the subscription is paused because it has reached until_ms. */
-    bool has_gap; /* True if messages left the archive before they were replayed. */
-    /* Where the subscription was before the rewind. The messages before this point are replayed. The
-     * later ones are new to the subscription, so from_ms does not apply to them. An import can
+    bool has_ended; /* True if the subscription is paused because it has reached until_ms. */
+    bool has_gap;   /* True if messages left the archive before they were replayed. */
+    /* Where the subscription was before the rewind. The messages before this point are replayed.
+     * The later ones are new to the subscription, so from_ms does not apply to them. An import can
      * leave this cursor zero, and it then has no effect. */
     struct cursor origin;
-    /* If not 0, the subscription pauses at the first message that was accepted at or after this time. */
+    /* If not 0, the subscription pauses at the first message that was accepted at or after this
+     * time. */
     uint64_t until_ms;
 };
 
@@ -33,7 +33,8 @@ struct subscription_rewind {
 struct subscription_position {
     /* True if the subscription is paused. is_behind is then also true. */
     bool is_paused;
-    /* True if the pause is due to a lost permission, and ends when that returns (broker/tenant/grants.h). */
+    /* True if the pause is due to a lost permission, and ends when that returns
+     * (broker/tenant/grants.h). */
     bool is_suspended;
     /* True if the subscription gets its messages from the archive and ignores new
      * publishes. */
@@ -52,8 +53,7 @@ struct subscription_position {
 static inline bool
 position_is_replaying(const struct subscription_position *position)
 {
-    return position->is_behind &&
-           position->cursor.sequence < position->rewind.origin.sequence;
+    return position->is_behind && position->cursor.sequence < position->rewind.origin.sequence;
 }
 
 /* Returns true if the subscription must pause before a message that was accepted at this time. */
@@ -91,7 +91,8 @@ struct subscription_fields {
     /* The id of the tenant whose max-queues quota the subscription counts against
      * (queue/tenant/tenant.h), or empty. */
     struct slice owner;
-    /* The id of the access key whose permissions the subscription needs (broker/tenant/grants.h), or empty. */
+    /* The id of the access key whose permissions the subscription needs (broker/tenant/grants.h),
+     * or empty. */
     struct slice grantor;
     uint64_t account; /* The account that is charged cost_bytes (queue/tenant/account.h). */
     /* The memory that the subscription uses with its compiled filter, as the leader

@@ -52,20 +52,15 @@ store_dir_failed_event(enum store_kind kind)
 /* Finishes a file operation, and closes fd unless it is negative. `is_done` is true if
  * the operation succeeded. If it failed, logs errno and returns ST_FULL or ST_IO. */
 static enum status
-finish(struct store_location ctx,
-       int fd,
-       bool is_done,
-       const char *doing,
-       const char *path)
+finish(struct store_location ctx, int fd, bool is_done, const char *doing, const char *path)
 {
     int error = errno;
     if (fd >= 0)
         (void)close(fd);
     if (is_done)
         return ST_OK;
-    log_limited(LOG_ERROR, store_dir_failed_event(ctx.kind),
-                "doing=%s file=%s detail=%s", doing, log_quote(path),
-                log_quote(strerror(error)));
+    log_limited(LOG_ERROR, store_dir_failed_event(ctx.kind), "doing=%s file=%s detail=%s", doing,
+                log_quote(path), log_quote(strerror(error)));
     return error == ENOSPC || error == EDQUOT ? ST_FULL : ST_IO;
 }
 
@@ -146,9 +141,8 @@ static bool
 free_beyond_end(int fd)
 {
     struct stat s;
-    return fstat(fd, &s) == 0 &&
-           (s.st_blocks * S_BLKSIZE < s.st_size + (off_t)WRITE_BACK_BYTES ||
-            ftruncate(fd, s.st_size) == 0);
+    return fstat(fd, &s) == 0 && (s.st_blocks * S_BLKSIZE < s.st_size + (off_t)WRITE_BACK_BYTES ||
+                                  ftruncate(fd, s.st_size) == 0);
 }
 
 /* Returns the number of bytes written. If it is less than requested, errno has the
@@ -158,8 +152,7 @@ write_all(int fd, struct slice bytes, size_t offset)
 {
     size_t done = 0;
     while (done < bytes.size) {
-        ssize_t n =
-            pwrite(fd, bytes.data + done, bytes.size - done, (off_t)(offset + done));
+        ssize_t n = pwrite(fd, bytes.data + done, bytes.size - done, (off_t)(offset + done));
         if (n <= 0)
             break;
         done += (size_t)n;
@@ -174,8 +167,7 @@ static size_t
 write_pages(int fd, struct slice bytes, size_t offset)
 {
     size_t header = -offset % STORE_PAGE_BYTES;
-    if (bytes.size < DIRECT_BYTES ||
-        ((uintptr_t)bytes.data - offset) % STORE_PAGE_BYTES != 0)
+    if (bytes.size < DIRECT_BYTES || ((uintptr_t)bytes.data - offset) % STORE_PAGE_BYTES != 0)
         return 0;
     size_t done = write_all(fd, slice_of(bytes.data, header), offset);
     if (done < header || fcntl(fd, F_SETFL, O_DIRECT) != 0)
@@ -187,10 +179,7 @@ write_pages(int fd, struct slice bytes, size_t offset)
 }
 
 static enum status
-write_file(struct store_location ctx,
-           struct segment_name name,
-           uint32_t offset,
-           struct slice bytes)
+write_file(struct store_location ctx, struct segment_name name, uint32_t offset, struct slice bytes)
 {
     struct path path;
     struct path dir;
@@ -202,15 +191,13 @@ write_file(struct store_location ctx,
     if (fd >= 0) {
         done = write_pages(fd, bytes, offset);
         is_cached = done < STORE_PAGE_BYTES;
-        done += write_all(fd, slice_of(bytes.data + done, bytes.size - done),
-                          offset + done);
+        done += write_all(fd, slice_of(bytes.data + done, bytes.size - done), offset + done);
     }
     size_t full = (offset + done) / WRITE_BACK_BYTES * WRITE_BACK_BYTES;
     if (done == bytes.size && full > offset && is_cached) {
         (void)sync_file_range(fd, 0, (off_t)full, SYNC_FILE_RANGE_WRITE);
         if (full > WRITE_BACK_BYTES)
-            (void)posix_fadvise(fd, 0, (off_t)(full - WRITE_BACK_BYTES),
-                                POSIX_FADV_DONTNEED);
+            (void)posix_fadvise(fd, 0, (off_t)(full - WRITE_BACK_BYTES), POSIX_FADV_DONTNEED);
     }
     if (done == bytes.size && offset + done >= ARCHIVE_SEGMENT_BYTES)
         (void)free_beyond_end(fd);
@@ -223,8 +210,7 @@ truncate_file(struct store_location ctx, struct segment_name name, uint32_t size
     struct path path;
     (void)path_of(&path, ctx, &name);
     if (size_bytes == 0)
-        return finish(ctx, -1, unlink(path.text) == 0 || errno == ENOENT, "remove",
-                      path.text);
+        return finish(ctx, -1, unlink(path.text) == 0 || errno == ENOENT, "remove", path.text);
     int fd = open_file(path.text, O_WRONLY);
     return finish(ctx, fd, fd >= 0 && ftruncate(fd, size_bytes) == 0, "cut", path.text);
 }

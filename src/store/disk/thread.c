@@ -67,8 +67,7 @@ sleep_until(struct store_thread *t, uint64_t at_ms)
     struct pollfd fd = {.fd = t->wake_fd, .events = POLLIN};
     eventfd_t count;
     uint64_t now = now_monotonic_ms();
-    if (at_ms > now &&
-        poll(&fd, 1, at_ms - now > INT32_MAX ? -1 : (int)(at_ms - now)) > 0)
+    if (at_ms > now && poll(&fd, 1, at_ms - now > INT32_MAX ? -1 : (int)(at_ms - now)) > 0)
         (void)eventfd_read(t->wake_fd, &count);
 }
 
@@ -80,16 +79,14 @@ run(void *ctx)
     const struct segment_store_callbacks callbacks = {return_cb, event_cb, t};
     struct segment_store *k = NULL;
     for (bool is_last = false; !is_last;) {
-        sleep_until(t,
-                    k == NULL ? UINT64_MAX : segment_store_step(k, now_monotonic_ms()));
+        sleep_until(t, k == NULL ? UINT64_MAX : segment_store_step(k, now_monotonic_ms()));
         is_last = atomic_load(&t->is_stopping);
         struct mail *mail = mailbox_take(&t->jobs);
         if (k == NULL && mail != NULL)
             k = segment_store_new(&files, &callbacks);
         for (struct mail *next; mail != NULL; mail = next) {
             next = mail->next;
-            segment_store_handle(k, CONTAINER_OF(mail, struct store_job, mail),
-                                 now_monotonic_ms());
+            segment_store_handle(k, CONTAINER_OF(mail, struct store_job, mail), now_monotonic_ms());
         }
     }
     segment_store_free(k);
@@ -107,11 +104,9 @@ start(struct store_thread *t)
     int result = pthread_create(&t->thread, NULL, run, t);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (result != 0)
-        log_event(LOG_ERROR, "node.no_thread", "name=store detail=%s",
-                  log_quote(strerror(result)));
+        log_event(LOG_ERROR, "node.no_thread", "name=store detail=%s", log_quote(strerror(result)));
     else
-        (void)pthread_setname_np(t->thread, t->kind == STORE_ARCHIVE ? "hf-archive"
-                                                                     : "hf-backlog");
+        (void)pthread_setname_np(t->thread, t->kind == STORE_ARCHIVE ? "hf-archive" : "hf-backlog");
     return result == 0;
 }
 
@@ -134,8 +129,7 @@ store_thread_open(const char *data_dir,
         *ret_thread = t;
         return ST_OK;
     }
-    log_event(LOG_ERROR, store_dir_failed_event(kind),
-              "doing=start detail=%s consequence=exiting",
+    log_event(LOG_ERROR, store_dir_failed_event(kind), "doing=start detail=%s consequence=exiting",
               log_quote("cannot create the store's thread or its eventfd"));
     if (t->wake_fd >= 0)
         (void)close(t->wake_fd);
@@ -176,6 +170,5 @@ collect_done(void *ctx, bool is_waiting)
 struct store_worker
 store_thread_worker(struct store_thread *t)
 {
-    return (struct store_worker){post, collect_done, t,
-                                 store_dir_exists(t->data_dir, t->kind)};
+    return (struct store_worker){post, collect_done, t, store_dir_exists(t->data_dir, t->kind)};
 }

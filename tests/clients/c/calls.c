@@ -34,10 +34,8 @@ expect_cb(struct holdfast_message *m, void *body)
 static void
 consume_one(holdfast_handler_cb *handler, const void *context)
 {
-    const struct holdfast_consume_options options = {.handler = handler,
-                                                     .context = (void *)context,
-                                                     .max_messages = 1,
-                                                     .requeues_kept = true};
+    const struct holdfast_consume_options options = {
+        .handler = handler, .context = (void *)context, .max_messages = 1, .requeues_kept = true};
     assert(holdfast_consume(client, QUEUE, &options, NULL) == 0);
 }
 
@@ -60,11 +58,9 @@ invalid_messages_are_rejected_before_sending(void)
     };
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
         assert(publish(bad[i]) == HOLDFAST_INVALID);
-    assert(holdfast_publish(client, "a\r\nb",
-                            &(struct holdfast_publication){.text = "a"}, NULL,
+    assert(holdfast_publish(client, "a\r\nb", &(struct holdfast_publication){.text = "a"}, NULL,
                             NULL) == HOLDFAST_INVALID);
-    assert(holdfast_declare_queue(client, QUEUE, "max-retries", NULL) ==
-           HOLDFAST_INVALID);
+    assert(holdfast_declare_queue(client, QUEUE, "max-retries", NULL) == HOLDFAST_INVALID);
     assert(holdfast_consume(client, QUEUE, NULL, NULL) == HOLDFAST_INVALID);
 }
 
@@ -89,8 +85,7 @@ a_callback_may_publish_but_not_wait(void)
 {
     const struct holdfast_publication empty = {.is_binary = true};
     sigset_t blocked;
-    assert(holdfast_publish_async(client, QUEUE, &empty, confirm_cb, "next", NULL) ==
-           0);
+    assert(holdfast_publish_async(client, QUEUE, &empty, confirm_cb, "next", NULL) == 0);
     assert(holdfast_flush(client, NULL) == 0);
     assert(pthread_sigmask(SIG_BLOCK, NULL, &blocked) == 0);
     assert(!sigismember(&blocked, SIGPIPE));
@@ -231,13 +226,11 @@ threads_share_a_client_and_one_stop_ends_all(void)
 int
 main(void)
 {
-    const struct holdfast_options options = {.max_pending = 1,
-                                             .begin_span = begin_span_cb,
-                                             .end_span = end_span_cb,
-                                             .context = &client};
+    const struct holdfast_options options = {
+        .max_pending = 1, .begin_span = begin_span_cb, .end_span = end_span_cb, .context = &client};
     assert(holdfast_connect(&options, &client, NULL) == 0);
-    assert(holdfast_declare_queue(client, QUEUE,
-                                  " max-retries=5  dispatch=round-robin ", NULL) == 0);
+    assert(holdfast_declare_queue(client, QUEUE, " max-retries=5  dispatch=round-robin ", NULL) ==
+           0);
     invalid_messages_are_rejected_before_sending();
     a_callback_may_publish_but_not_wait();
     kept_messages_are_requeued_and_outlive_their_consumer();

@@ -44,8 +44,7 @@ number(const char *name)
 static int
 number_or_zero(const char *name)
 {
-    return option(name) != NULL && number(name) == 0 ? HOLDFAST_ZERO
-                                                     : (int)number(name);
+    return option(name) != NULL && number(name) == 0 ? HOLDFAST_ZERO : (int)number(name);
 }
 
 /* --- Events --- */
@@ -111,9 +110,8 @@ listener_cb(enum holdfast_event event,
 static void
 log_cb(enum holdfast_level level, const char *text, void *context)
 {
-    static const char *const levels[] = {[HOLDFAST_INFO] = "info",
-                                         [HOLDFAST_WARNING] = "warning",
-                                         [HOLDFAST_ERROR] = "error"};
+    static const char *const levels[] = {
+        [HOLDFAST_INFO] = "info", [HOLDFAST_WARNING] = "warning", [HOLDFAST_ERROR] = "error"};
     struct event e;
     (void)context;
     event_begin(&e, "log", NULL);
@@ -183,8 +181,8 @@ publish_one(const struct holdfast_publication *m, uintptr_t n)
     while (m->timeout_ms != 0 && pending > 0 && pending == number("max-pending"))
         (void)usleep(POLL_US);
     pending++;
-    if (holdfast_publish_async(client, queues[n % queue_count], m, confirm_cb,
-                               (void *)n, &error) != 0) {
+    if (holdfast_publish_async(client, queues[n % queue_count], m, confirm_cb, (void *)n, &error) !=
+        0) {
         confirm_cb(NULL, &error, (void *)n);
         return;
     }
@@ -201,8 +199,8 @@ publish_many(const struct holdfast_publication *messages, size_t count)
     (void)holdfast_publish_many(client, queues[0], messages, count, outcomes, NULL);
     for (uintptr_t n = 0; n < count; n++) {
         bool is_ok = outcomes[n].error.code == 0;
-        confirm_cb(is_ok ? &outcomes[n].result : NULL,
-                   is_ok ? NULL : &outcomes[n].error, (void *)n);
+        confirm_cb(is_ok ? &outcomes[n].result : NULL, is_ok ? NULL : &outcomes[n].error,
+                   (void *)n);
         free((char *)messages[n].text);
     }
 }
@@ -237,8 +235,7 @@ publish(struct holdfast_error *error)
         perror("bodies");
         exit(EXIT_FAILURE);
     }
-    for (uintptr_t n = 0; !is_stopped && (size = getline(&line, &capacity, bodies)) > 0;
-         n++) {
+    for (uintptr_t n = 0; !is_stopped && (size = getline(&line, &capacity, bodies)) > 0; n++) {
         size -= line[size - 1] == '\n';
         line[size] = '\0';
         if (number("many") != 0 && many_count < MESSAGES_MAX) {
@@ -300,8 +297,7 @@ static void
 receive(struct holdfast_message *m)
 {
     char topic[300];
-    struct holdfast_publication output = {
-        .body = m->body, .size = m->size, .key = m->id};
+    struct holdfast_publication output = {.body = m->body, .size = m->size, .key = m->id};
     if (option("forward") != NULL &&
         holdfast_publish_on_ack(m, option("forward"), &output, NULL) != 0)
         abort();
@@ -410,8 +406,7 @@ settle_until_stopped(void)
         is_last = is_stopped;
         (void)pthread_mutex_lock(&kept_lock);
         for (; kept_count > 0 && is_gate_open(); kept_count--)
-            (void)holdfast_settle(kept[kept_count - 1],
-                                  choose_verdict(kept[kept_count - 1]));
+            (void)holdfast_settle(kept[kept_count - 1], choose_verdict(kept[kept_count - 1]));
         (void)pthread_mutex_unlock(&kept_lock);
     }
 }
@@ -435,8 +430,7 @@ consume(struct holdfast_error *error)
     size_t count = 0;
     int code = 0;
     while (code == 0 && count < queue_count) {
-        code = holdfast_consumer_start(client, queues[count], &options,
-                                       &consumers[count], error);
+        code = holdfast_consumer_start(client, queues[count], &options, &consumers[count], error);
         count += code == 0;
     }
     if (code == 0 && (is_manual || number("cancel") != 0))

@@ -127,8 +127,8 @@ install_filter(void)
 {
     struct sock_filter program[CALL_COUNT * 2 + 2];
     size_t n = 0;
-    program[n++] = (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS,
-                                                offsetof(struct seccomp_data, nr));
+    program[n++] =
+        (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr));
     for (size_t i = 0; i < CALL_COUNT; i++) {
         program[n++] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K,
                                                     (uint32_t)CALLS[i].number, 0, 1);
@@ -276,8 +276,7 @@ write_beginning(const struct stop *s, const struct iovec *iov, size_t size)
     char name[60];
     char bytes[65537];
     off_t at = (off_t)s->args[3];
-    (void)snprintf(name, sizeof name, "/proc/%d/fd/%d", (int)s->thread,
-                   (int)s->args[0]);
+    (void)snprintf(name, sizeof name, "/proc/%d/fd/%d", (int)s->thread, (int)s->args[0]);
     int fd = open(name, O_WRONLY | O_CLOEXEC);
     if (fd < 0)
         die(name, 1);
@@ -286,8 +285,8 @@ write_beginning(const struct stop *s, const struct iovec *iov, size_t size)
             size_t left = iov->iov_len - from;
             size_t want = left < sizeof bytes - 1 ? left : sizeof bytes - 1;
             want = want < size ? want : size;
-            size_t n = read_memory(s->thread, (uint64_t)(uintptr_t)iov->iov_base + from,
-                                   bytes, want + 1);
+            size_t n =
+                read_memory(s->thread, (uint64_t)(uintptr_t)iov->iov_base + from, bytes, want + 1);
             if (n == 0 || pwrite(fd, bytes, n, at) != (ssize_t)n)
                 die("writing half", 1);
             from += n;
@@ -326,9 +325,8 @@ print_call(const struct run *r, const struct stop *s)
         (void)close(fd);
     if (n > 0)
         comm[n - 1] = '\0';
-    (void)dprintf(r->out_fd, "%llu %d %s %s %s%s%s\n", (unsigned long long)r->count,
-                  (int)s->thread, comm, s->call->name, s->path,
-                  s->to[0] != '\0' ? " " : "", s->to);
+    (void)dprintf(r->out_fd, "%llu %d %s %s %s%s%s\n", (unsigned long long)r->count, (int)s->thread,
+                  comm, s->call->name, s->path, s->to[0] != '\0' ? " " : "", s->to);
 }
 
 static void
@@ -339,8 +337,7 @@ at_call(struct run *r, pid_t thread)
     if (r->is_killed || ptrace(PTRACE_GET_SYSCALL_INFO, thread, sizeof info, &info) < 0)
         return;
     for (size_t i = 0; i < CALL_COUNT; i++)
-        if (info.op == PTRACE_SYSCALL_INFO_SECCOMP &&
-            (long)info.seccomp.nr == CALLS[i].number)
+        if (info.op == PTRACE_SYSCALL_INFO_SECCOMP && (long)info.seccomp.nr == CALLS[i].number)
             s.call = &CALLS[i];
     if (s.call == NULL)
         return;

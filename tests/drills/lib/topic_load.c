@@ -66,8 +66,7 @@ require(bool is_so, const char *fault, struct slice detail)
 {
     if (is_so)
         return;
-    (void)fprintf(stderr, "%s: %.*s\n", fault, (int)detail.size,
-                  (const char *)detail.data);
+    (void)fprintf(stderr, "%s: %.*s\n", fault, (int)detail.size, (const char *)detail.data);
     exit(1);
 }
 
@@ -100,8 +99,7 @@ try_login(struct topic_load *s, const char *more)
         return false;
     bytes_printf(&s->text, "{%s%s}", s->login, more);
     send_text(s);
-    return wsclient_wait(s->client, TIMEOUT_MS, &reply) == ST_OK &&
-           reply_parse(reply, &s->frame);
+    return wsclient_wait(s->client, TIMEOUT_MS, &reply) == ST_OK && reply_parse(reply, &s->frame);
 }
 
 /* Returns false if the login is rejected. */
@@ -110,8 +108,7 @@ log_in(struct topic_load *s, const char *more)
 {
     uint64_t until_ms = now_monotonic_ms() + TIMEOUT_MS;
     while (!try_login(s, more)) {
-        require(now_monotonic_ms() < until_ms, "no connection",
-                slice_from_text(s->where.urls));
+        require(now_monotonic_ms() < until_ms, "no connection", slice_from_text(s->where.urls));
         (void)poll(NULL, 0, WAIT_MS);
     }
     return reply_code(&s->frame) == 0;
@@ -157,10 +154,9 @@ publish(struct topic_load *s, uint64_t number)
     bytes_put_decimal(&s->text, number % KEYS);
     if (s->rate > 0)
         bytes_printf(&s->text, "\",\"dedupid\":\"%" PRIu64, number);
+    bytes_put_text(&s->text, number % 100 == 0 ? "\",\"kind\":\"video" : "\",\"kind\":\"text");
     bytes_put_text(&s->text,
-                   number % 100 == 0 ? "\",\"kind\":\"video" : "\",\"kind\":\"text");
-    bytes_put_text(&s->text, number % 100 == 1 ? "\",\"topic\":\"sport\"}"
-                                               : "\",\"topic\":\"world\"}");
+                   number % 100 == 1 ? "\",\"topic\":\"sport\"}" : "\",\"topic\":\"world\"}");
     send_text(s);
 }
 
@@ -182,16 +178,14 @@ consume(struct topic_load *s, struct slice frame)
     bool is_replayed = reply_bool(&s->frame, "replayed");
     struct last *last = &s->last[is_replayed][number % KEYS];
     put_body(s, number);
-    require(slice_equal(text_of(s), reply_text(&s->frame, "body")), "another body",
-            frame);
+    require(slice_equal(text_of(s), reply_text(&s->frame, "body")), "another body", frame);
     bytes_clear(&s->text);
     if (number + 1 == last->sequence) {
         require(deliveries > last->deliveries, "a duplicate", frame);
         s->again++;
     } else {
         uint64_t first = is_replayed ? 0 : s->first;
-        require(last->sequence == 0 ? number - first < KEYS
-                                    : number + 1 == last->sequence + KEYS,
+        require(last->sequence == 0 ? number - first < KEYS : number + 1 == last->sequence + KEYS,
                 "not the next of its key", frame);
         count(s, is_replayed, number);
     }
@@ -208,11 +202,9 @@ exchange(struct topic_load *s)
 {
     struct slice frame;
     enum status status = wsclient_flush(s->client);
-    struct pollfd fd = {wsclient_fd(s->client),
-                        status == ST_AGAIN ? POLLIN | POLLOUT : POLLIN, 0};
+    struct pollfd fd = {wsclient_fd(s->client), status == ST_AGAIN ? POLLIN | POLLOUT : POLLIN, 0};
     (void)poll(&fd, 1, WAIT_MS);
-    while (status != ST_CLOSED &&
-           (status = wsclient_receive(s->client, &frame)) == ST_OK) {
+    while (status != ST_CLOSED && (status = wsclient_receive(s->client, &frame)) == ST_OK) {
         require(reply_parse(frame, &s->frame), "no JSON", frame);
         if (json_find(&s->frame, "body") != NULL)
             consume(s, frame);
@@ -243,9 +235,8 @@ run(struct topic_load *s)
     uint64_t reported_ms = 0;
     uint64_t due = 0; /* The number of messages that should be sent by now. */
     while (s->count[0] < due || (!interrupt_is_pending() && s->first + due < s->end)) {
-        uint64_t paced = s->rate == 0
-                             ? UINT64_MAX
-                             : (now_monotonic_ms() - begin_ms) * s->rate / 1000;
+        uint64_t paced =
+            s->rate == 0 ? UINT64_MAX : (now_monotonic_ms() - begin_ms) * s->rate / 1000;
         if (s->is_publisher && !interrupt_is_pending())
             due = MIN(MIN(paced, s->count[0] + WINDOW), s->end - s->first);
         while (s->sent < due)
@@ -270,8 +261,7 @@ main(int argc, char **argv)
     s.is_publisher = argc == 9 && strcmp(argv[1], "publish") == 0;
     require(s.is_publisher || (argc == 7 && strcmp(argv[1], "consume") == 0), "usage",
             slice_from_text("see the first lines of topic_load.c"));
-    s.where = (struct connect_options){
-        .urls = argv[2], .ca = argv[3], .timeout_ms = TIMEOUT_MS};
+    s.where = (struct connect_options){.urls = argv[2], .ca = argv[3], .timeout_ms = TIMEOUT_MS};
     s.login = argv[4];
     s.size_bytes = strtoull(argv[5], NULL, 10);
     s.first = strtoull(argv[6], NULL, 10);

@@ -3,9 +3,9 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "queue/message/message_history.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/outputs.h"
-#include "queue/message/message_history.h"
 #include "tests/sim/segments.h"
 
 #include <assert.h>
@@ -70,8 +70,7 @@ checker_count(const struct checker *k)
 bool
 checker_is_sure(const struct sim *s, const struct known *m)
 {
-    return !m->is_uncertain &&
-           (s->options.mode == MODE_KILLS || m->fields.durability != 1);
+    return !m->is_uncertain && (s->options.mode == MODE_KILLS || m->fields.durability != 1);
 }
 
 struct known *
@@ -230,12 +229,11 @@ duplicate_of(struct checker *k,
     /* A second copy of a durability-0 message is allowed if its publisher had
      * disconnected. The leader then drops the reply that it kept for a leadership
      * transfer. */
-    bool is_left =
-        has_message(leader, &m->id) && (durability > 0 || !m->has_no_publisher);
+    bool is_left = has_message(leader, &m->id) && (durability > 0 || !m->has_no_publisher);
     if (++m->duplicates >= m->publish_requests || durability == 2 || is_left ||
         (durability == 1 && !commits_may_be_undone(s)))
-        sim_violation(s, "published-once: m%llu (d%u) has two ids",
-                      (unsigned long long)m->key, durability);
+        sim_violation(s, "published-once: m%llu (d%u) has two ids", (unsigned long long)m->key,
+                      durability);
     duplicate = checker_publish(k, s, &m->fields);
     duplicate->body_key = m->key;
     duplicate->fields = m->fields;
@@ -254,11 +252,9 @@ may_sort_before(const struct sim *s,
                 const struct known *m,
                 const struct known *earlier)
 {
-    if (m->fields.durability != 0 || leader->epoch == 0 ||
-        leader->epoch >= earlier->epoch)
+    if (m->fields.durability != 0 || leader->epoch == 0 || leader->epoch >= earlier->epoch)
         return false;
-    return s->now_us <=
-           s->epochs[leader->epoch + 1].began_us + UINT64_C(1000) * SIM_ELECTION_MS;
+    return s->now_us <= s->epochs[leader->epoch + 1].began_us + UINT64_C(1000) * SIM_ELECTION_MS;
 }
 
 struct known *
@@ -284,8 +280,7 @@ checker_bind(struct checker *k,
                       "%llu ms), which was confirmed earlier",
                       (unsigned long long)m->key, m->fields.durability,
                       (unsigned long long)uuid7_ms(id), (unsigned long long)other->key,
-                      other->fields.durability,
-                      (unsigned long long)uuid7_ms(&m->floor));
+                      other->fields.durability, (unsigned long long)uuid7_ms(&m->floor));
     }
     if (m->is_refused)
         sim_violation(s, "rejected: m%llu was stored although its publish was rejected",
@@ -321,8 +316,7 @@ checker_pick(struct checker *k, struct sim *s, bool is_dead)
 {
     for (int i = 0; i < 8 && k->count > 0; i++) {
         uint64_t back = sim_range(s, 0, is_dead ? 400 : 60);
-        struct known *m =
-            k->all[k->count - 1 - (back < k->count ? back : k->count - 1)];
+        struct known *m = k->all[k->count - 1 - (back < k->count ? back : k->count - 1)];
         if (m->has_id && !m->is_uncertain && (!is_dead || m->dead_tries > 0 || i == 7))
             return m;
     }
@@ -332,8 +326,7 @@ checker_pick(struct checker *k, struct sim *s, bool is_dead)
 static bool
 is_admin_settle(const struct op *op)
 {
-    return op->kind == OP_ADMIN &&
-           (op->command == ADMIN_DELMSG || op->command == ADMIN_MOVETODLQ);
+    return op->kind == OP_ADMIN && (op->command == ADMIN_DELMSG || op->command == ADMIN_MOVETODLQ);
 }
 
 void
@@ -399,23 +392,19 @@ checker_redriven(struct sim *s, struct known *m)
  * time follows the majority of the wall clocks, and a node that has just started takes it
  * from frames that may be late. */
 static void
-check_delay(struct sim *s,
-            const struct broker *b,
-            const struct known *m,
-            const struct delivery *d)
+check_delay(struct sim *s, const struct broker *b, const struct known *m, const struct delivery *d)
 {
     uint64_t delay_us = 1000000ull * m->fields.delay_secs;
     uint64_t slack_us = 20000 + sim_clock_gain_us(s);
     if (d->fields.received_ms + delay_us / 1000 > broker_cluster_time_ms(b))
-        sim_violation(s, "not-early: m%llu has a delay of %u s",
-                      (unsigned long long)m->key, m->fields.delay_secs);
+        sim_violation(s, "not-early: m%llu has a delay of %u s", (unsigned long long)m->key,
+                      m->fields.delay_secs);
     if (s->has_restarted)
         slack_us += LATE_FRAME_US;
     if (s->now_us + slack_us < m->sent_us + delay_us)
-        sim_violation(
-            s, "not-early: m%llu has a delay of %u s and was published %llu us ago",
-            (unsigned long long)m->key, m->fields.delay_secs,
-            (unsigned long long)(s->now_us - m->sent_us));
+        sim_violation(s, "not-early: m%llu has a delay of %u s and was published %llu us ago",
+                      (unsigned long long)m->key, m->fields.delay_secs,
+                      (unsigned long long)(s->now_us - m->sent_us));
 }
 
 /* Checks the count that max-retries limits. Retries are not synced, so a machine crash may undo
@@ -430,10 +419,9 @@ check_retries(struct sim *s, struct sim_node *leader, const struct known *m)
         return;
     if (stored->delivery.retries < m->retries_confirmed ||
         stored->delivery.retries > m->retries_sent)
-        sim_violation(
-            s, "retry-count: m%llu has %u retries, but %u were sent and %u confirmed",
-            (unsigned long long)m->key, stored->delivery.retries, m->retries_sent,
-            m->retries_confirmed);
+        sim_violation(s, "retry-count: m%llu has %u retries, but %u were sent and %u confirmed",
+                      (unsigned long long)m->key, stored->delivery.retries, m->retries_sent,
+                      m->retries_confirmed);
 }
 
 static void
@@ -443,14 +431,12 @@ check_delivery(struct checker *k,
                const struct delivery *d)
 {
     struct sim_node *leader = &s->nodes[conn->leader];
-    struct known *m =
-        checker_bind(k, s, leader, checker_by_body(k, s, d->body), &d->id);
+    struct known *m = checker_bind(k, s, leader, checker_by_body(k, s, d->body), &d->id);
     struct broker *b = replica_broker(leader->replica);
     unsigned long long key = m->key;
     checker_body(s, m, d->body);
     if (d->fields.body_size != m->fields.body_size || d->fields.type != m->fields.type)
-        sim_violation(s, "body-intact: m%llu is delivered with another size or type",
-                      key);
+        sim_violation(s, "body-intact: m%llu is delivered with another size or type", key);
     if (subscriber_is_extended(&s->clients[conn->client]) && d->deliveries == 0)
         sim_violation(s,
                       "fields-intact: m%llu is delivered without a delivery count in "
@@ -465,8 +451,8 @@ check_delivery(struct checker *k,
         sim_violation(s,
                       "no-redelivery: m%llu (d%u) was settled (%u) at %llu us and is "
                       "delivered to client %u",
-                      key, m->fields.durability, m->gone,
-                      (unsigned long long)m->gone_us, conn->client);
+                      key, m->fields.durability, m->gone, (unsigned long long)m->gone_us,
+                      conn->client);
     /* If the message was settled, a machine crash has undone that. */
     m->gone = GONE_NOT;
     /* A redriven message has no delay, even if its original delay has not ended. */
@@ -476,8 +462,8 @@ check_delivery(struct checker *k,
         sim_violation(s, "m%llu is delivered twice on one connection", key);
     struct known_session *session = s->clients[conn->client].session;
     uint64_t number = session == NULL ? 0 : session->number;
-    sim_log_client(s, "n%u -> c%u: m%llu (d%u), session %llu", conn->node, conn->client,
-                   key, m->fields.durability, (unsigned long long)number);
+    sim_log_client(s, "n%u -> c%u: m%llu (d%u), session %llu", conn->node, conn->client, key,
+                   m->fields.durability, (unsigned long long)number);
     LIST_FOREACH (node, &m->holdings) {
         struct holding *h = CONTAINER_OF(node, struct holding, in_message);
         if (h->session->number == number)
@@ -503,8 +489,8 @@ check_revocation(struct checker *k,
                  const struct revocation *n)
 {
     struct known *m = checker_by_id(k, &n->id);
-    bool is_lost = m != NULL && m->fields.durability == 0 &&
-                   !has_message(&s->nodes[conn->leader], &n->id);
+    bool is_lost =
+        m != NULL && m->fields.durability == 0 && !has_message(&s->nodes[conn->leader], &n->id);
     bool is_explained = m != NULL && conn->attached_epoch == conn->epoch &&
                         (is_lost || m->redriven_us != 0 || commits_may_be_undone(s));
     if (m == NULL || (m->admin_tries == 0 && !is_explained))
@@ -525,8 +511,7 @@ checker_emitted(struct checker *k,
         return; /* These outputs are checked when they reach the client. */
     if (s->clients[conn->client].kind == CLIENT_LINK) {
         links_reported(s, conn, rpc);
-    } else if (s->clients[conn->client].kind == CLIENT_BACKLOG &&
-               rpc->kind == RPC_API_REQUEST) {
+    } else if (s->clients[conn->client].kind == CLIENT_BACKLOG && rpc->kind == RPC_API_REQUEST) {
         deep_reported(s, conn, (const struct api_request *)(const void *)rpc);
     } else if (rpc->kind <= RPC_REFUSED) {
         const struct request *r = (const struct request *)(const void *)rpc;

@@ -59,9 +59,8 @@ struct known {
     uint64_t got_conn; /* The connection that has the message in flight, or 0. */
     /* The last connection that was sent a revocation of the message. */
     uint64_t revoked_conn;
-    uint32_t
-        publish_requests; /* The number of publish requests that reached a broker. */
-    uint32_t duplicates;  /* The number of duplicates that those requests created. */
+    uint32_t publish_requests; /* The number of publish requests that reached a broker. */
+    uint32_t duplicates;       /* The number of duplicates that those requests created. */
     /* True if a leader already considered the publisher disconnected when the last
      * publish request arrived. */
     bool has_no_publisher;
@@ -91,7 +90,7 @@ struct known_session {
     uint32_t bound;    /* The current limit on in-flight messages. */
     uint64_t bound_us; /* When that limit was requested. */
     uint32_t max;      /* The highest capacity that it has had. */
-    uint32_t doubts; /* The number of consecutive resume attempts that got no reply. */
+    uint32_t doubts;   /* The number of consecutive resume attempts that got no reply. */
     uint64_t number;
     struct uuid id;
     /* The newest session id, which may still be on its way to the client. */
@@ -161,13 +160,10 @@ void checker_end_session(struct checker *k, struct sim_client *c);
 void checker_logged_in(struct known_session *session);
 
 /* Records a confirmed capacity change. */
-void checker_set_capacity(const struct sim *s,
-                          struct known_session *session,
-                          const struct op *op);
+void checker_set_capacity(const struct sim *s, struct known_session *session, const struct op *op);
 
 /* Returns the record of m being in flight for the session, or NULL. */
-struct holding *checker_holding(const struct known_session *session,
-                                const struct known *m);
+struct holding *checker_holding(const struct known_session *session, const struct known *m);
 
 /* Returns true if the session must still have the message in flight. */
 bool checker_is_held(const struct holding *h, const struct sim_conn *conn);
@@ -179,20 +175,16 @@ void checker_release(struct holding *h);
 void checker_hold(struct checker *k, struct sim_client *c, struct known *m);
 /* Records that a delivery has reached the client. Returns the message, or NULL if the
  * client does not have it in flight. */
-struct known *checker_got(struct checker *k,
-                          struct sim *s,
-                          struct sim_client *c,
-                          const struct delivery *d);
+struct known *
+checker_got(struct checker *k, struct sim *s, struct sim_client *c, const struct delivery *d);
 
 /* Records that a revocation, which takes an in-flight message away from its consumer,
  * has reached the client. */
-void
-checker_revoked(struct checker *k, struct sim_client *c, const struct revocation *n);
+void checker_revoked(struct checker *k, struct sim_client *c, const struct revocation *n);
 /* Checks that no message of the session had gone to another consumer by sent_us
  * (one-consumer). Call it when a request that the session sent at sent_us has
  * succeeded, which proves that the session still existed then. */
-void
-checker_prove(struct sim *s, const struct known_session *session, uint64_t sent_us);
+void checker_prove(struct sim *s, const struct known_session *session, uint64_t sent_us);
 
 /* Checks a login that has resumed a consumer session, and records which in-flight
  * messages the broker must redeliver. */
@@ -216,8 +208,7 @@ void checker_replayed(struct sim *s, const struct sim_conn *conn);
 void checker_watch_order(struct sim *s);
 /* Returns true if the waiting message a must be delivered before b, provided that both are
  * ready. If the queue has a key mode, this applies only to messages with the same key. */
-bool
-order_precedes(const struct queue *q, const struct message *a, const struct message *b);
+bool order_precedes(const struct queue *q, const struct message *a, const struct message *b);
 /* Returns the running simulation, for the checks in linker wrappers. */
 struct sim *checker_world(void);
 
@@ -252,8 +243,7 @@ void checker_message(struct sim *s,
                      const struct message_fields *fields);
 
 /* Returns the message that a body identifies. An unknown body is a violation. */
-struct known *
-checker_by_body(struct checker *k, struct sim *s, const struct blob *body);
+struct known *checker_by_body(struct checker *k, struct sim *s, const struct blob *body);
 
 /* Records that a publish was confirmed with this id. */
 void checker_publish_reported(struct checker *k,
@@ -287,10 +277,8 @@ void oracle_sent(struct oracle *o,
                  uint64_t to,
                  const struct rlog_frame *frame);
 /* Checks the entries that the node has applied since the last call. */
-void oracle_applied(struct oracle *o,
-                    struct sim *s,
-                    struct sim_node *n,
-                    const struct rlog_status *log);
+void
+oracle_applied(struct oracle *o, struct sim *s, struct sim_node *n, const struct rlog_status *log);
 
 /* Checks that the node uses the newest membership on its disk. */
 void oracle_members(struct sim *s, const struct sim_node *n);

@@ -11,9 +11,9 @@
  *
  * checker_order.c checks the order of deliveries, and checker_tasks.c checks the tasks. */
 #include "broker/internal.h"
-#include "tests/sim/client/client.h"
 #include "queue/message/message_history.h"
 #include "rpc/error.h"
+#include "tests/sim/client/client.h"
 #include "tests/sim/segments.h"
 
 #include <inttypes.h>
@@ -81,10 +81,8 @@ check_message(struct sim *s,
     struct deep_message *m = &s->deep->messages[number];
     struct blob *sent = deep_body(number, &m->fields);
     if (!slice_equal(blob_slice(sent), blob_slice(body)) ||
-        fields->key_size != m->fields.key_size ||
-        fields->priority != m->fields.priority ||
-        fields->delay_secs != m->fields.delay_secs ||
-        fields->ttl_ms != m->fields.ttl_ms)
+        fields->key_size != m->fields.key_size || fields->priority != m->fields.priority ||
+        fields->delay_secs != m->fields.delay_secs || fields->ttl_ms != m->fields.ttl_ms)
         sim_violation(s, "fields-intact: b%u has changed", number);
     blob_put(sent);
     bind_id(s, m, id);
@@ -92,19 +90,14 @@ check_message(struct sim *s,
 }
 
 static void
-reported_message(struct sim *s,
-                 const struct sim_client *c,
-                 const struct api_message *got)
+reported_message(struct sim *s, const struct sim_client *c, const struct api_message *got)
 {
     struct deep_message *m = check_message(s, &got->handle.id, got->body, &got->fields);
-    sim_log_client(s, "c%u has b%u, delivery %u", c->id, number_of(s, m),
-                   got->deliveries);
+    sim_log_client(s, "c%u has b%u, delivery %u", c->id, number_of(s, m), got->deliveries);
     if (m->gone_us != 0 && m->gone_us < c->deep.asked_us)
-        sim_violation(s, "stays-deleted: b%u was deleted and is delivered again",
-                      number_of(s, m));
+        sim_violation(s, "stays-deleted: b%u was deleted and is delivered again", number_of(s, m));
     if (got->deliveries > DEEP_DELIVERIES)
-        sim_violation(s, "max-deliveries: b%u has delivery %u", number_of(s, m),
-                      got->deliveries);
+        sim_violation(s, "max-deliveries: b%u has delivery %u", number_of(s, m), got->deliveries);
     s->counts.drained++;
 }
 
@@ -113,8 +106,8 @@ reported_message(struct sim *s,
 static void
 reported_delete(struct sim *s, struct deep_message *m, unsigned code)
 {
-    bool may_return = s->options.mode != MODE_KILLS &&
-                      (m->fields.ttl_ms != 0 || s->deep->retention_secs != 0);
+    bool may_return =
+        s->options.mode != MODE_KILLS && (m->fields.ttl_ms != 0 || s->deep->retention_secs != 0);
     sim_log_client(s, "delete of b%u: %u", number_of(s, m), code);
     if (m->gone_us == 0 && (code == 0 || (code == FAILURE_GONE && !may_return)))
         m->gone_us = s->now_us;
@@ -124,13 +117,12 @@ reported_delete(struct sim *s, struct deep_message *m, unsigned code)
 static void
 reported_purge(struct sim *s, const struct sim_conn *conn)
 {
-    const struct queue *q = state_queue_by_name(
-        replica_state(s->nodes[conn->leader].replica), slice_from_text(DEEP_QUEUE));
+    const struct queue *q = state_queue_by_name(replica_state(s->nodes[conn->leader].replica),
+                                                slice_from_text(DEEP_QUEUE));
     struct message_walk walk = walk_begin(q, WALK_LIVE);
     for (const struct message *left; (left = walk_next(&walk)) != NULL;) {
         struct deep_message *m = check_message(s, &left->id, left->body, &left->fields);
-        if (m->confirmed_us != 0 &&
-            m->confirmed_us < s->clients[conn->client].deep.asked_us &&
+        if (m->confirmed_us != 0 && m->confirmed_us < s->clients[conn->client].deep.asked_us &&
             !msg_history_may_be_redriven(left))
             sim_violation(s, "purged: b%u is left after a purge", number_of(s, m));
     }
@@ -151,20 +143,17 @@ deep_purged(struct sim *s, const struct queue *q, const struct bulk *bulk)
     struct message_walk walk = walk_begin(q, WALK_LIVE);
     for (const struct message *left; (left = walk_next(&walk)) != NULL;)
         if (slice_equal(message_key(left), bulk->key) &&
-            uuid_compare(&left->id, &bulk->last) <= 0 &&
-            !msg_history_may_be_redriven(left))
+            uuid_compare(&left->id, &bulk->last) <= 0 && !msg_history_may_be_redriven(left))
             sim_violation(s, "purged: b%u is left after a purge of its key",
                           get_u32(left->body->data));
 }
 
 void
-deep_reported(struct sim *s,
-              const struct sim_conn *conn,
-              const struct api_request *reply)
+deep_reported(struct sim *s, const struct sim_conn *conn, const struct api_request *reply)
 {
     const struct sim_client *c = &s->clients[conn->client];
-    sim_log_client(s, "n%u -> c%u: backlog request %u: %u, %u messages", conn->node,
-                   c->id, reply->operation, reply->code, reply->message_count);
+    sim_log_client(s, "n%u -> c%u: backlog request %u: %u, %u messages", conn->node, c->id,
+                   reply->operation, reply->code, reply->message_count);
     if (reply->code != 0)
         return;
     if (reply->operation == API_PURGE)
@@ -173,10 +162,8 @@ deep_reported(struct sim *s,
         reported_message(s, c, &reply->messages[i]);
     for (uint32_t i = 0; i < reply->entries; i++) {
         if (reply->operation == API_DELETE)
-            reported_delete(s, deep_by_id(s, &reply->handles[i].id),
-                            reply->results[i].code);
-        if (reply->operation != API_SEND || c->deep.first == 0 ||
-            reply->results[i].code != 0)
+            reported_delete(s, deep_by_id(s, &reply->handles[i].id), reply->results[i].code);
+        if (reply->operation != API_SEND || c->deep.first == 0 || reply->results[i].code != 0)
             continue;
         struct deep_message *m = &s->deep->messages[c->deep.first + i];
         bind_id(s, m, &reply->results[i].id);
@@ -216,13 +203,11 @@ count_copies(struct sim *s, const struct queue *q, uint8_t *copies)
 void
 deep_check_state(struct sim *s, const struct state *state)
 {
-    const struct queue *q =
-        state_queue_by_name(state, slice_from_text(DEEP_DEAD_QUEUE));
+    const struct queue *q = state_queue_by_name(state, slice_from_text(DEEP_DEAD_QUEUE));
     if (q != NULL && s->deep->dead_max > 0 && q->counts.messages > s->deep->dead_max)
-        sim_violation(s,
-                      "dead-limit: the dead-letter queue has %" PRIu64
-                      " messages, but its limit is %u",
-                      q->counts.messages, s->deep->dead_max);
+        sim_violation(
+            s, "dead-limit: the dead-letter queue has %" PRIu64 " messages, but its limit is %u",
+            q->counts.messages, s->deep->dead_max);
 }
 
 void
@@ -235,11 +220,9 @@ deep_finish(struct sim *s, const struct state *state)
     const struct queue *source = pull_source(state, q);
     if (q->counts.messages > q->counts.dead)
         sim_violation(s,
-                      "drained: %" PRIu64
-                      " messages of the backlog were never consumed, "
+                      "drained: %" PRIu64 " messages of the backlog were never consumed, "
                       "and %" PRIu64 " of them are paged out",
-                      q->counts.messages - q->counts.dead,
-                      q->counts.paged - q->counts.paged_dead);
+                      q->counts.messages - q->counts.dead, q->counts.paged - q->counts.paged_dead);
     count_copies(s, q, copies);
     if (source != q)
         count_copies(s, source, copies);
@@ -249,8 +232,7 @@ deep_finish(struct sim *s, const struct state *state)
             sim_violation(s, "no-loss: b%u is lost", number);
         if (copies[number] > (m->gone_us == 0))
             sim_violation(s, "%s: b%u exists %u times",
-                          m->gone_us == 0 ? "sent-once" : "stays-deleted", number,
-                          copies[number]);
+                          m->gone_us == 0 ? "sent-once" : "stays-deleted", number, copies[number]);
     }
     tasks_finish(s, source);
 }

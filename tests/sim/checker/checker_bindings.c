@@ -9,12 +9,13 @@
  *   binding-grant    A subscription is paused while its access key is deleted (client_bindings.c).
  *   binding-drained  At the end, no queue has a message for its consumers, and no subscription is behind.
  *
- * A subscription that is behind applies its options when it reaches a message. If the operator changes or
- * deletes such a subscription, the messages that it has not reached are therefore not checked. */
+ * A subscription that is behind applies its options when it reaches a message. If the operator
+ * changes or deletes such a subscription, the messages that it has not reached are therefore not
+ * checked. */
 #include "tests/sim/bindings.h"
 
-#include "tests/sim/checker/checker.h"
 #include "queue/topic/topic.h"
+#include "tests/sim/checker/checker.h"
 #include "tests/sim/segments.h"
 
 #include <inttypes.h>
@@ -55,13 +56,10 @@ bound_sending(struct sim *s, uint32_t number, enum bound_queue queue)
 }
 
 static void
-expect(const struct state *state,
-       struct bound_publish *p,
-       const struct subscription *sub)
+expect(const struct state *state, struct bound_publish *p, const struct subscription *sub)
 {
     const struct subscription_options *options = &sub->fields.options;
-    struct bound_copies *own =
-        &p->copies[bound_queue_named(subscription_queue_name(sub))];
+    struct bound_copies *own = &p->copies[bound_queue_named(subscription_queue_name(sub))];
     bool is_missing = state_queue_by_name(state, sub->fields.queue) == NULL;
     if (is_missing && sub->fields.position.is_behind)
         own->is_excused = p->copies[BOUND_FALLBACK].is_excused = true;
@@ -87,8 +85,7 @@ __wrap_topic_publish(struct state *state,
             p->name++;
         p->sequence = q->topic->end.sequence;
         p->id = publish->id;
-        sim_log_client(s, "n%u is message %" PRIu64 " of %s", p->number, p->sequence,
-                       q->name);
+        sim_log_client(s, "n%u is message %" PRIu64 " of %s", p->number, p->sequence, q->name);
         for (uint32_t i = 0; i < q->topic->subscription_count; i++)
             expect(state, p, q->topic->subscriptions[i]);
     }
@@ -136,15 +133,12 @@ bound_confirmed(struct sim *s, uint32_t number, const struct uuid *id)
     find_publish(s, number, id)->is_committed = true;
 }
 
-/* Returns the id with which the queue received its copy. A native copy can get a new id in BOUND_DEAD, if the copy of another queue
- * is there too (queue/backlog/backlog.h). */
+/* Returns the id with which the queue received its copy. A native copy can get a new id in
+ * BOUND_DEAD, if the copy of another queue is there too (queue/backlog/backlog.h). */
 static const struct uuid *
-original_id(const struct bound_publish *p,
-            enum bound_queue queue,
-            const struct api_message *m)
+original_id(const struct bound_publish *p, enum bound_queue queue, const struct api_message *m)
 {
-    bool may_be_changed =
-        queue <= BOUND_SMALL && p->topic != 0 && m->fields.form == FORM_NATIVE;
+    bool may_be_changed = queue <= BOUND_SMALL && p->topic != 0 && m->fields.form == FORM_NATIVE;
     return may_be_changed ? &p->id : &m->handle.id;
 }
 
@@ -157,17 +151,15 @@ check_form(struct sim *s,
     enum delivery_form form = m->fields.form;
     struct envelope envelope = envelope_of(m->body, &m->fields);
     bool keeps_id = uuid_compare(original_id(p, queue, m), &p->id) == 0;
-    bool is_valid =
-        (p->copies[queue].forms & 1u << form) != 0 && envelope.sequence == p->sequence;
+    bool is_valid = (p->copies[queue].forms & 1u << form) != 0 && envelope.sequence == p->sequence;
     if (p->topic != 0)
         is_valid &= keeps_id == (form == FORM_NATIVE && queue != BOUND_FALLBACK);
     if (form == FORM_SNS)
-        is_valid &= uuid_compare(&envelope.publish_id, &p->id) == 0 &&
-                    slice_equal(envelope.topic,
-                                name_plain(slice_from_text(bound_topic_name(p->name))));
+        is_valid &=
+            uuid_compare(&envelope.publish_id, &p->id) == 0 &&
+            slice_equal(envelope.topic, name_plain(slice_from_text(bound_topic_name(p->name))));
     if (!is_valid)
-        sim_violation(s,
-                      "binding-form: n%u in %s has the wrong form (%s), id or envelope",
+        sim_violation(s, "binding-form: n%u in %s has the wrong form (%s), id or envelope",
                       p->number, bound_name(queue), delivery_form_name(form));
 }
 
@@ -177,37 +169,29 @@ check_order(struct sim *s, const struct bound_publish *p)
     for (uint32_t i = 0; i < s->bound->count; i++) {
         const struct bound_publish *other = &s->bound->publishes[i];
         const struct bound_copies *copies = &other->copies[BOUND_ORDERED];
-        if (other->is_committed && other->topic == p->topic &&
-            other->sequence < p->sequence &&
+        if (other->is_committed && other->topic == p->topic && other->sequence < p->sequence &&
             other->number % BOUND_KEYS == p->number % BOUND_KEYS && copies->owed > 0 &&
             !copies->is_excused && copies->count == 0)
-            sim_violation(s, "binding-order: n%u overtakes n%u", p->number,
-                          other->number);
+            sim_violation(s, "binding-order: n%u overtakes n%u", p->number, other->number);
     }
 }
 
 /* Returns true if m shows that a deleted copy is in its queue again.
  *
- * A partition can delay the reply to a receive request until its lease has expired and another consumer
- * has deleted the message. That reply is correct if the request was sent before the delete was confirmed,
- * and if its lease is older than the lease of the delete. */
+ * A partition can delay the reply to a receive request until its lease has expired and another
+ * consumer has deleted the message. That reply is correct if the request was sent before the delete
+ * was confirmed, and if its lease is older than the lease of the delete. */
 static bool
-has_returned(const struct bound_copy *copy,
-             const struct api_message *m,
-             uint64_t asked_us)
+has_returned(const struct bound_copy *copy, const struct api_message *m, uint64_t asked_us)
 {
     return copy->deleted_us != 0 &&
            (asked_us >= copy->deleted_us || m->handle.lease >= copy->deleted_lease);
 }
 
 struct bound_copy *
-bound_seen(struct sim *s,
-           enum bound_queue queue,
-           const struct api_message *m,
-           uint64_t asked_us)
+bound_seen(struct sim *s, enum bound_queue queue, const struct api_message *m, uint64_t asked_us)
 {
-    struct bound_publish *p =
-        find_publish(s, bound_number(blob_slice(m->body)), &m->handle.id);
+    struct bound_publish *p = find_publish(s, bound_number(blob_slice(m->body)), &m->handle.id);
     struct bound_copies *copies = &p->copies[queue];
     sim_log_client(s, "%s has n%u%s", bound_name(queue), p->number,
                    m->fields.is_replayed ? ", replayed" : "");
@@ -219,8 +203,7 @@ bound_seen(struct sim *s,
         return NULL;
     s->counts.bindings_checked++;
     if (copies->owed == 0)
-        sim_violation(s, "binding-filter: n%u is not for %s", p->number,
-                      bound_name(queue));
+        sim_violation(s, "binding-filter: n%u is not for %s", p->number, bound_name(queue));
     check_form(s, p, queue, m);
     if (queue == BOUND_ORDERED)
         check_order(s, p);
@@ -229,8 +212,7 @@ bound_seen(struct sim *s,
            uuid_compare(&copy->id, original_id(p, queue, m)) != 0)
         copy++;
     if (copy == copies->seen + copies->owed || has_returned(copy, m, asked_us))
-        sim_violation(s, "binding-once: %s gets n%u too often", bound_name(queue),
-                      p->number);
+        sim_violation(s, "binding-once: %s gets n%u too often", bound_name(queue), p->number);
     if (copy == copies->seen + copies->count)
         copies->count++;
     copy->id = *original_id(p, queue, m);
@@ -246,15 +228,12 @@ finish_dead_letters(struct sim *s, const struct state *state, const struct queue
     bool is_shared = bound_queue_named(q->name) == BOUND_DEAD;
     struct message_walk walk = walk_begin(q, WALK_ALL);
     for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
-        const struct api_message seen = {
-            .handle.id = m->id, .body = m->body, .fields = m->fields};
+        const struct api_message seen = {.handle.id = m->id, .body = m->body, .fields = m->fields};
         if (!is_shared && m->state != MESSAGE_DEAD)
             sim_violation(s, "binding-drained: %s still has n%u", q->name,
                           bound_number(blob_slice(m->body)));
-        const struct queue *source =
-            is_shared ? state_queue(state, m->delivery.source_queue) : q;
-        struct bound_copy *copy =
-            bound_seen(s, bound_queue_named(source->name), &seen, s->now_us);
+        const struct queue *source = is_shared ? state_queue(state, m->delivery.source_queue) : q;
+        struct bound_copy *copy = bound_seen(s, bound_queue_named(source->name), &seen, s->now_us);
         if (copy != NULL)
             copy->is_finished = true;
     }
@@ -267,8 +246,7 @@ check_complete(struct sim *s, const struct bound_publish *p)
         const struct bound_copies *copies = &p->copies[queue];
         for (uint8_t i = 0; i < copies->owed && !copies->is_excused; i++)
             if (!copies->seen[i].is_finished)
-                sim_violation(s, "binding-no-loss: %s has lost n%u", bound_name(queue),
-                              p->number);
+                sim_violation(s, "binding-no-loss: %s has lost n%u", bound_name(queue), p->number);
     }
 }
 

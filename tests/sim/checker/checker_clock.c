@@ -66,8 +66,7 @@ sim_clock_gain_us(const struct sim *s)
 static int64_t
 offset_ms_of(const struct sim *s, const struct sim_node *n)
 {
-    return (int64_t)(broker_cluster_time_ms(replica_broker(n->replica)) -
-                     sim_true_ms(s));
+    return (int64_t)(broker_cluster_time_ms(replica_broker(n->replica)) - sim_true_ms(s));
 }
 
 static void
@@ -105,8 +104,7 @@ sim_check_clock(struct sim *s, const struct sim_node *n)
         sim_violation(s, "clock-monotonic: cluster time went back on node %u", n->id);
     record_tick(epoch, s->now_us, time_ms);
     if (offset_ms > s->clock.max_offset_ms + ROUNDING_MS)
-        sim_violation(s,
-                      "clock-minority: cluster time is %lld ms ahead of the majority",
+        sim_violation(s, "clock-minority: cluster time is %lld ms ahead of the majority",
                       (long long)(offset_ms - s->clock.max_offset_ms));
     if (offset_ms < s->clock.min_skew_ms - 2 * LATE_MS)
         sim_violation(s, "clock-lost: cluster time is %lld ms behind every clock",
@@ -116,9 +114,7 @@ sim_check_clock(struct sim *s, const struct sim_node *n)
 /* Stores the offsets of the voters' clocks and returns their number. Returns 0 if a voter
  * is not running. */
 static uint32_t
-get_voter_skews(const struct sim *s,
-                const struct sim_node *leader,
-                int64_t *ret_skews_ms)
+get_voter_skews(const struct sim *s, const struct sim_node *leader, int64_t *ret_skews_ms)
 {
     struct rlog_members members;
     uint32_t count = 0;
@@ -140,15 +136,14 @@ sim_check_convergence(struct sim *s)
     struct sim_clock_check *c = &s->clock;
     const struct sim_node *leader = sim_leader(s);
     int64_t skews_ms[RLOG_MEMBERS_MAX];
-    uint32_t count =
-        s->is_healed && leader != NULL ? get_voter_skews(s, leader, skews_ms) : 0;
+    uint32_t count = s->is_healed && leader != NULL ? get_voter_skews(s, leader, skews_ms) : 0;
     if (count == 0 || replica_is_transferring(leader->replica)) {
         c->stable_epoch = 0;
         return;
     }
     /* The broker's time is that of the leader's last tick. */
-    int64_t offset_ms = offset_ms_of(s, leader) +
-                        (int64_t)(s->now_us - leader->last_iteration_us) / 1000;
+    int64_t offset_ms =
+        offset_ms_of(s, leader) + (int64_t)(s->now_us - leader->last_iteration_us) / 1000;
     uint64_t members = rlog_members_generation(replica_rlog(leader->replica));
     if (c->stable_epoch != leader->epoch || c->stable_members != members) {
         c->stable_epoch = leader->epoch;

@@ -7,13 +7,13 @@
  *   node-loss       The loss of a node is not a failed delivery for any of its links.
  *   max-deliveries  A message exceeds the delivery limit only after a shared loss. */
 #include "broker/delivery/ack_timeout.h"
-#include "broker/gateways.h"
-#include "broker/internal.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/session.h"
+#include "broker/gateways.h"
+#include "broker/internal.h"
+#include "queue/message/message_history.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/mutant/mutant.h"
-#include "queue/message/message_history.h"
 
 #include <string.h>
 
@@ -35,8 +35,7 @@ max_deliveries(const struct sim *s)
 static void
 pause_or_resume(struct sim *s, struct sim_node *n, const char *name)
 {
-    const struct queue *q =
-        state_queue_by_name(replica_state(n->replica), slice_from_text(name));
+    const struct queue *q = state_queue_by_name(replica_state(n->replica), slice_from_text(name));
     if (q == NULL || (s->is_stopping && !q->is_paused))
         return;
     if (s->is_stopping || sim_chance(s, q->is_paused ? 300 : 60))
@@ -72,11 +71,10 @@ dispatch_check_delivery(struct sim *s, const struct message *m)
 {
     if (!queue_delivers(m->queue))
         sim_violation(s, "queue-paused: a message of %s is delivered", m->queue->name);
-    if (strcmp(m->queue->name, LINKS_QUEUE) == 0 &&
-        message_attempts(m) >= LINKS_DELIVERIES && m->delivery.shared_losses == 0)
-        sim_violation(
-            s, "max-deliveries: a message gets delivery %u without a shared loss",
-            m->deliveries + 1);
+    if (strcmp(m->queue->name, LINKS_QUEUE) == 0 && message_attempts(m) >= LINKS_DELIVERIES &&
+        m->delivery.shared_losses == 0)
+        sim_violation(s, "max-deliveries: a message gets delivery %u without a shared loss",
+                      m->deliveries + 1);
 }
 
 void
@@ -89,24 +87,20 @@ dispatch_check_return(struct sim *s,
         return;
     if (m->queue->leader != NULL)
         links_timed_out(s, &m->id);
-    uint64_t since_ms = m->history == NULL
-                            ? m->delivery.first_ms
-                            : m->history->events[m->history->count - 1].at_ms;
+    uint64_t since_ms =
+        m->history == NULL ? m->delivery.first_ms : m->history->events[m->history->count - 1].at_ms;
     if (now_ms < since_ms + 1000 * ACK_TIMEOUT_SECS)
         sim_violation(s, "ack-timeout: a message times out after %llu ms",
                       (unsigned long long)(now_ms - since_ms));
 }
 
 void
-dispatch_check_overdue(struct sim *s,
-                       const struct state *state,
-                       const struct sim_epoch *epoch)
+dispatch_check_overdue(struct sim *s, const struct state *state, const struct sim_epoch *epoch)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
     if (q == NULL || q->leader == NULL || q->settings[SETTING_ACK_TIMEOUT_SECS] == 0)
         return;
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
         const struct list_node *first =
             list_first(&CONTAINER_OF(n, struct session, in_session_order)->unacked);
         if (first == NULL)
@@ -136,8 +130,7 @@ __wrap_session_end_link(struct broker *b, struct client *c)
     __real_session_end_link(b, c);
     if (received > 1 && q->counts.dead > dead)
         sim_violation(checker_world(),
-                      "shared-loss: a link with %u messages ends and dead-letters some",
-                      received);
+                      "shared-loss: a link with %u messages ends and dead-letters some", received);
 }
 
 WRAPPED(broker_close_origin);
@@ -149,8 +142,7 @@ __wrap_broker_close_origin(struct broker *b, uint16_t origin)
     uint64_t failed = q == NULL ? 0 : q->totals.failed;
     __real_broker_close_origin(b, origin);
     if (q != NULL && q->totals.failed > failed)
-        sim_violation(checker_world(),
-                      "node-loss: the loss of a node counts as a failed delivery");
+        sim_violation(checker_world(), "node-loss: the loss of a node counts as a failed delivery");
 }
 
 /* --- Mutants --- */
@@ -178,11 +170,7 @@ __wrap_ack_timeouts_expire(struct broker *b, struct leader_queue *lq)
 }
 
 uint64_t
-__wrap_isolation_requeue_lost(struct broker *b,
-                              struct message *m,
-                              bool is_alone,
-                              uint8_t kind)
+__wrap_isolation_requeue_lost(struct broker *b, struct message *m, bool is_alone, uint8_t kind)
 {
-    return __real_isolation_requeue_lost(
-        b, m, is_alone || mutant_breaks(BROKEN_SHARED_LOSS), kind);
+    return __real_isolation_requeue_lost(b, m, is_alone || mutant_breaks(BROKEN_SHARED_LOSS), kind);
 }

@@ -36,9 +36,8 @@ checker_fencing(struct sim *s, struct sim_node *n)
         sim_violation(s, "fenced: node %u sends output after a pause of %llu us", n->id,
                       (unsigned long long)gap_us);
     if (log.role == RLOG_LEADER && now_ms > log.majority_heard_ms + SIM_ELECTION_MS)
-        sim_violation(
-            s, "fenced: node %u sends output, but last heard from a quorum %llu ms ago",
-            n->id, (unsigned long long)(now_ms - log.majority_heard_ms));
+        sim_violation(s, "fenced: node %u sends output, but last heard from a quorum %llu ms ago",
+                      n->id, (unsigned long long)(now_ms - log.majority_heard_ms));
 }
 
 /* --- Retried requests --- */
@@ -59,8 +58,7 @@ checker_on_request(struct checker *k, struct sim *s, const struct rpc_msg *rpc)
     struct known_session *session = s->clients[conn->client].session;
     /* A node that has not noticed a disconnect retries the pending resume with the next
      * leader, so the resume can take effect after its client has given up. */
-    if (rpc->kind == RPC_LOGIN && session != NULL &&
-        session->doubt_conn == conn->number)
+    if (rpc->kind == RPC_LOGIN && session != NULL && session->doubt_conn == conn->number)
         session->doubt_epoch = conn->epoch;
     if (body != NULL && kind == CLIENT_COPY_PUBLISHER)
         copy_on_request(s, conn, body);
@@ -101,16 +99,11 @@ record_gateway_lost(struct sim *s, const struct sim_node *leader, struct sim_nod
 }
 
 void
-failover_on_event(struct sim *s,
-                  struct sim_node *n,
-                  const char *event,
-                  const char *fields)
+failover_on_event(struct sim *s, struct sim_node *n, const char *event, const char *fields)
 {
     if (strcmp(event, "gateway.lost") == 0)
-        record_gateway_lost(s, n,
-                            &s->nodes[strtoul(fields + strlen("peer="), NULL, 10)]);
-    if (strcmp(event, "clients.closed") == 0 &&
-        strstr(fields, "dropped this node's gateway"))
+        record_gateway_lost(s, n, &s->nodes[strtoul(fields + strlen("peer="), NULL, 10)]);
+    if (strcmp(event, "clients.closed") == 0 && strstr(fields, "dropped this node's gateway"))
         n->is_reported_gone = n->was_dropped;
     if (strcmp(event, "snapshot.restored") == 0 && n->replica != NULL)
         n->has_skipped_entries = true;
@@ -122,9 +115,8 @@ failover_on_event(struct sim *s,
 static bool
 is_late(const struct sim *s, const struct sim_conn *c, uint64_t limit_us)
 {
-    return c->heard_epoch < s->epoch_count &&
-           s->now_us + LATE_FRAME_US + sim_clock_gain_us(s) >
-               sim_epoch_over_us(s, c->heard_epoch) + limit_us;
+    return c->heard_epoch < s->epoch_count && s->now_us + LATE_FRAME_US + sim_clock_gain_us(s) >
+                                                  sim_epoch_over_us(s, c->heard_epoch) + limit_us;
 }
 
 void
@@ -132,23 +124,20 @@ failover_closed_by_leader(struct sim *s, const struct sim_conn *c)
 {
     const struct sim_client *client = &s->clients[c->client];
     bool is_link = client->kind == CLIENT_LEDGER_LINK || client->kind == CLIENT_LINK;
-    bool has_session =
-        client->kind == CLIENT_SUBSCRIBER || (is_link && !client->link.is_producer);
+    bool has_session = client->kind == CLIENT_SUBSCRIBER || (is_link && !client->link.is_producer);
     bool is_attached = c->attached_epoch == c->epoch;
     if (!is_link && s->revoked_us[c->role] >= c->opened_us)
         return;
     if (client->producer.is_used && client->producer.has_abandoned_login)
         return;
-    if (is_attached && client->kind == CLIENT_COPY_SUBSCRIBER &&
-        s->epochs[c->epoch].has_copied)
+    if (is_attached && client->kind == CLIENT_COPY_SUBSCRIBER && s->epochs[c->epoch].has_copied)
         return;
     if (is_attached && has_session &&
         (c->was_dropped || commits_may_be_undone(s) ||
          is_late(s, c, is_link ? FAILOVER_WAIT_US : SIM_SAVED_SECS * 1000000)))
         return;
-    sim_violation(
-        s, "stays-connected: client %u (kind %u) of node %u is closed by leader %u",
-        c->client, client->kind, c->node, c->leader);
+    sim_violation(s, "stays-connected: client %u (kind %u) of node %u is closed by leader %u",
+                  c->client, client->kind, c->node, c->leader);
 }
 
 static bool
@@ -173,11 +162,11 @@ failover_closed_by_node(struct sim *s, const struct sim_conn *c)
     s->counts.closed++;
     if (n->is_reported_gone || s->now_us + 1000 >= n->accepted_us + FAILOVER_WAIT_US)
         return;
-    if (n->is_recovering && (c->may_be_abandoned || n->has_skipped_entries ||
-                             has_long_reading(&s->clients[c->client])))
+    if (n->is_recovering &&
+        (c->may_be_abandoned || n->has_skipped_entries || has_long_reading(&s->clients[c->client])))
         return;
-    sim_violation(s, "stays-connected: client %u (kind %u) is closed by its node %u",
-                  c->client, s->clients[c->client].kind, c->node);
+    sim_violation(s, "stays-connected: client %u (kind %u) is closed by its node %u", c->client,
+                  s->clients[c->client].kind, c->node);
 }
 
 /* --- A subscriber's in-flight messages --- */
@@ -207,14 +196,12 @@ failover_passed(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
         let_go(s, c, &((const struct revocation *)complete)->id);
     if (rpc->kind == RPC_SETTLE && r->reply.code == 0)
         let_go(s, c, &r->settle.id);
-    struct known *m =
-        rpc->kind != RPC_DELIVERY
-            ? NULL
-            : checker_by_id(s->checker, &((const struct delivery *)complete)->id);
+    struct known *m = rpc->kind != RPC_DELIVERY
+                          ? NULL
+                          : checker_by_id(s->checker, &((const struct delivery *)complete)->id);
     if (m != NULL && m->got_conn == c->number)
-        sim_violation(
-            s, "delivered-once: m%llu (d%u) is delivered twice on one connection",
-            (unsigned long long)m->key, m->fields.durability);
+        sim_violation(s, "delivered-once: m%llu (d%u) is delivered twice on one connection",
+                      (unsigned long long)m->key, m->fields.durability);
     if (m != NULL)
         m->got_conn = c->number;
 }
@@ -233,11 +220,10 @@ void
 failover_check_resent(struct sim *s, const struct sim_conn *c, uint64_t sent_us)
 {
     const struct known *m = c->owed;
-    if (m == NULL || s->is_paced || commits_may_be_undone(s) ||
-        sent_us <= c->epoch_us || c->epoch == c->owed_epoch)
+    if (m == NULL || s->is_paced || commits_may_be_undone(s) || sent_us <= c->epoch_us ||
+        c->epoch == c->owed_epoch)
         return;
-    if (m->last_epoch == c->owed_epoch && m->tries == 0 && !m->was_returned &&
-        m->redriven_us == 0)
+    if (m->last_epoch == c->owed_epoch && m->tries == 0 && !m->was_returned && m->redriven_us == 0)
         sim_violation(s, "resent: m%llu is in flight for client %u but is never sent",
                       (unsigned long long)m->key, c->client);
 }

@@ -1,10 +1,10 @@
-/* Checks the ledgers (queue/message/ledger.h) after every iteration of every node. The state digest shows
- * that the nodes agree on the reasons.
+/* Checks the ledgers (queue/message/ledger.h) after every iteration of every node. The state digest
+ * shows that the nodes agree on the reasons.
  *
  *   ledger  Each message that has entered a queue is still in it, or is counted as removed. */
-#include "tests/sim/mutant/mutant.h"
 #include "queue/message/ledger.h"
 #include "queue/message/move.h"
+#include "tests/sim/mutant/mutant.h"
 #include "tests/sim/sim.h"
 
 void
@@ -13,8 +13,7 @@ sim_check_ledgers(struct sim *s, const struct sim_node *n)
     LIST_FOREACH (node, &replica_state(n->replica)->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (!ledger_is_balanced(q))
-            sim_violation(s, "ledger: the queue %s is not balanced on n%u", q->name,
-                          n->id);
+            sim_violation(s, "ledger: the queue %s is not balanced on n%u", q->name, n->id);
     }
 }
 

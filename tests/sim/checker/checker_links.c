@@ -47,8 +47,7 @@ static bool
 are_a_window_apart(const struct uuid *a, const struct uuid *b)
 {
     uint64_t window_ms = 1000 * setting_info(SETTING_DEDUP_WINDOW_SECS)->standard;
-    return uuid7_ms(a) >= uuid7_ms(b) + window_ms ||
-           uuid7_ms(b) >= uuid7_ms(a) + window_ms;
+    return uuid7_ms(a) >= uuid7_ms(b) + window_ms || uuid7_ms(b) >= uuid7_ms(a) + window_ms;
 }
 
 static struct linked *
@@ -57,8 +56,7 @@ bind_id(struct sim *s, uint64_t number, const struct uuid *id)
     struct linked *m = links_message(s, number);
     if (!uuid_is_zero(&m->id) && uuid_compare(&m->id, id) != 0) {
         if (!are_a_window_apart(&m->id, id))
-            sim_violation(s, "sent-once: l%llu has two ids",
-                          (unsigned long long)number);
+            sim_violation(s, "sent-once: l%llu has two ids", (unsigned long long)number);
         m->has_duplicate = true;
     }
     m->id = *id;
@@ -72,8 +70,8 @@ reported_delivery(struct sim *s, const struct sim_conn *conn, const struct deliv
     unsigned long long number = get_u64(d->body->data);
     struct linked *m = bind_id(s, number, &d->id);
     const struct sim_conn *consumer = sim_conn_find(s, m->consumer);
-    sim_log_client(s, "n%u -> c%u: l%llu, delivery %u", conn->node, conn->client,
-                   number, d->deliveries);
+    sim_log_client(s, "n%u -> c%u: l%llu, delivery %u", conn->node, conn->client, number,
+                   d->deliveries);
     bool is_kept = m->consumer_epoch == conn->epoch ||
                    (m->has_passed && !commits_may_be_undone(s) && consumer != NULL &&
                     consumer->heard_epoch == conn->epoch);
@@ -82,8 +80,7 @@ reported_delivery(struct sim *s, const struct sim_conn *conn, const struct deliv
         sim_violation(s, "one-link: l%llu is already in flight for client %u", number,
                       consumer->client);
     if (m->is_gone && !m->has_duplicate)
-        sim_violation(s, "stays-deleted: l%llu was settled and is delivered again",
-                      number);
+        sim_violation(s, "stays-deleted: l%llu was settled and is delivered again", number);
     selective_check_delivery(s, conn, number);
     m->is_gone = l->is_presettled;
     m->consumer = conn->number;
@@ -106,8 +103,7 @@ links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *
     unsigned long long number = get_u64(d->body->data);
     struct linked *m = links_message(s, number);
     if (conn->emitted > s->clients[conn->client].link.limit)
-        sim_violation(s, "credit: client %u is sent l%llu without credit", conn->client,
-                      number);
+        sim_violation(s, "credit: client %u is sent l%llu without credit", conn->client, number);
     m->has_passed = m->has_passed || m->consumer == conn->number;
 }
 
@@ -124,13 +120,11 @@ is_overdue(const struct session *x, const struct sim_epoch *epoch, uint64_t now_
 /* Checks that no AMQP link remains longer than it may. epoch is NULL at the end of the
  * simulation, when no link may remain. */
 static void
-check_link_released(struct sim *s,
-                    const struct state *state,
-                    const struct sim_epoch *epoch)
+check_link_released(struct sim *s, const struct state *state, const struct sim_epoch *epoch)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
-    for (struct tree_node *n = q == NULL ? NULL : tree_first(&q->session_order);
-         n != NULL; n = tree_next(n)) {
+    for (struct tree_node *n = q == NULL ? NULL : tree_first(&q->session_order); n != NULL;
+         n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         if (epoch == NULL || (x->is_saved && is_overdue(x, epoch, state->timestamp_ms)))
             sim_violation(s, "link-released: link %llu has ended but still exists",
@@ -176,10 +170,8 @@ links_seen(struct sim *s, const struct delivery *d)
     unsigned long long number = get_u64(d->body->data);
     struct linked *m = links_message(s, number);
     uint64_t bit = d->deliveries < 64 ? UINT64_C(1) << d->deliveries : 0;
-    if (s->options.mode == MODE_KILLS && !m->has_duplicate &&
-        (m->counts_seen & bit) != 0)
-        sim_violation(s, "delivery-count: l%llu has the repeated count %u", number,
-                      d->deliveries);
+    if (s->options.mode == MODE_KILLS && !m->has_duplicate && (m->counts_seen & bit) != 0)
+        sim_violation(s, "delivery-count: l%llu has the repeated count %u", number, d->deliveries);
     m->counts_seen |= bit;
 }
 
@@ -193,12 +185,10 @@ links_finish(struct sim *s, const struct state *state)
         const struct linked *m = links_message(s, number);
         const struct message *found = sim_find_message(q, &m->id);
         bool is_there = found != NULL;
-        bool is_dead_letter =
-            is_there && m->is_rejected && found->state == MESSAGE_DEAD;
+        bool is_dead_letter = is_there && m->is_rejected && found->state == MESSAGE_DEAD;
         if (m->is_confirmed && !m->may_be_gone && !is_there && !links_may_presettle(s))
             sim_violation(s, "no-loss: l%llu is lost", number);
         if (m->is_gone && is_there && !is_dead_letter && !m->has_duplicate)
-            sim_violation(s, "stays-deleted: l%llu was settled but still exists",
-                          number);
+            sim_violation(s, "stays-deleted: l%llu was settled but still exists", number);
     }
 }

@@ -1,9 +1,9 @@
 /* Checks invariant M1 of broker/memory.h, and makes memory scarce so that the check can fail.
  *
- * One run in three has periods of shortage. At the start of such a period, the leader's budget is set
- * to between 1 and 1.5 times the memory that is in use. All clients and background work then meet the
- * admission, and a growth that bypasses it soon exceeds the budget. The periods depend only on the
- * seed and the time. */
+ * One run in three has periods of shortage. At the start of such a period, the leader's budget is
+ * set to between 1 and 1.5 times the memory that is in use. All clients and background work then
+ * meet the admission, and a growth that bypasses it soon exceeds the budget. The periods depend
+ * only on the seed and the time. */
 #include "broker/internal.h"
 #include "tests/sim/mutant/mutant.h"
 #include "tests/sim/sim.h"
@@ -38,18 +38,15 @@ sim_check_memory(struct sim *s, struct sim_node *n)
     uint64_t admitted_bytes = account_admitted_bytes(&b->state->accounts.sum);
     uint64_t lead = broker_is_leading(b) ? replica_lead_count(n->replica) : 0;
     uint64_t period = s->now_us / PERIOD_US;
-    bool is_same_leader =
-        lead != 0 && lead == m->lead && n->incarnation == m->incarnation;
+    bool is_same_leader = lead != 0 && lead == m->lead && n->incarnation == m->incarnation;
     if (is_same_leader && admitted_bytes > b->memory.budget_bytes &&
         admitted_bytes > m->admitted_bytes)
-        sim_violation(
-            s, "memory: n%u has grown from %llu to %llu bytes, but its budget is %llu",
-            n->id, (unsigned long long)m->admitted_bytes,
-            (unsigned long long)admitted_bytes,
-            (unsigned long long)b->memory.budget_bytes);
+        sim_violation(s, "memory: n%u has grown from %llu to %llu bytes, but its budget is %llu",
+                      n->id, (unsigned long long)m->admitted_bytes,
+                      (unsigned long long)admitted_bytes,
+                      (unsigned long long)b->memory.budget_bytes);
     if (!is_same_leader || period != m->period)
-        memory_init(&b->memory,
-                    lead == 0 ? 0 : choose_budget(s, period, admitted_bytes));
+        memory_init(&b->memory, lead == 0 ? 0 : choose_budget(s, period, admitted_bytes));
     if (memory_is_short(b))
         s->memory_short_us = s->now_us;
     *m = (struct sim_memory){lead, n->incarnation, period, admitted_bytes};
@@ -69,9 +66,7 @@ WRAPPED(memory_admit);
 WRAPPED(memory_available);
 
 unsigned
-__wrap_memory_admit(const struct broker *b,
-                    struct tenant *t,
-                    struct memory_charge charge)
+__wrap_memory_admit(const struct broker *b, struct tenant *t, struct memory_charge charge)
 {
     return mutant_breaks(BROKEN_ADMIT_STORE) ? 0 : __real_memory_admit(b, t, charge);
 }
@@ -83,8 +78,7 @@ __wrap_memory_available(const struct broker *b,
                         const struct queue *q)
 {
     if ((need == MEMORY_PROGRESS && mutant_breaks(BROKEN_ADMIT_PROGRESS)) ||
-        (q != NULL && q->subscription_count > 0 &&
-         mutant_breaks(BROKEN_ADMIT_CATCH_UP)))
+        (q != NULL && q->subscription_count > 0 && mutant_breaks(BROKEN_ADMIT_CATCH_UP)))
         return UINT64_MAX;
     return __real_memory_available(b, need, account, q);
 }

@@ -1,18 +1,18 @@
-/* Checks the leader's choice of the next message (order, key-order, key-limit, fair, not-late) when it
- * assigns or leases a message. The rules are deliberately duplicated here, so that a
- * change in the broker cannot go unnoticed. */
+/* Checks the leader's choice of the next message (order, key-order, key-limit, fair, not-late) when
+ * it assigns or leases a message. The rules are deliberately duplicated here, so that a change in
+ * the broker cannot go unnoticed. */
 #include "tests/sim/checker/checker.h"
 
+#include "broker/internal.h"
+#include "queue/message/leased.h"
+#include "queue/message/message_history.h"
+#include "queue/message/waiting.h"
 #include "tests/sim/backlog.h"
 #include "tests/sim/bindings.h"
-#include "broker/internal.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/links.h"
 #include "tests/sim/outputs.h"
 #include "tests/sim/pull.h"
-#include "queue/message/leased.h"
-#include "queue/message/message_history.h"
-#include "queue/message/waiting.h"
 #include "tests/sim/segments.h"
 #include "tests/sim/topics.h"
 
@@ -55,33 +55,21 @@ check_order(const struct message *m, uint64_t now_ms)
     for (const struct message *other; (other = walk_next(&walk)) != NULL;
          walk_skip_segment(&walk)) {
         if (other->state == MESSAGE_WAITING && other->ready_ms <= now_ms &&
-            order_precedes(m->queue, other, m) &&
-            !selective_may_overtake(world, m, other))
+            order_precedes(m->queue, other, m) && !selective_may_overtake(world, m, other))
             sim_violation(world,
                           "order: the message with order %llu is delivered before the "
                           "waiting message with order %llu",
-                          (unsigned long long)m->order,
-                          (unsigned long long)other->order);
+                          (unsigned long long)m->order, (unsigned long long)other->order);
     }
 }
 
-void __real_message_assign(struct state *s,
-                           struct message *m,
-                           struct session *to,
-                           uint64_t now_ms);
-void __wrap_message_assign(struct state *s,
-                           struct message *m,
-                           struct session *to,
-                           uint64_t now_ms);
+void __real_message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms);
+void __wrap_message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms);
 
 void
-__wrap_message_assign(struct state *s,
-                      struct message *m,
-                      struct session *to,
-                      uint64_t now_ms)
+__wrap_message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms)
 {
-    if (s->undo_log != NULL &&
-        m->queue->counts.messages - m->queue->counts.dead <= SCAN_MAX)
+    if (s->undo_log != NULL && m->queue->counts.messages - m->queue->counts.dead <= SCAN_MAX)
         check_order(m, now_ms);
     if (s->undo_log != NULL)
         selective_check_assignment(world, m, to);
@@ -107,26 +95,21 @@ count_leased(const struct message *of_key)
 /* Checks a delivery against the other messages with the same key. In `ordered` mode, the
  * earlier ones must be in the same reply, so their leases end at the same time. */
 static void
-check_key_order(const struct message *m,
-                const struct record_lease *lease,
-                uint64_t now_ms)
+check_key_order(const struct message *m, const struct record_lease *lease, uint64_t now_ms)
 {
     const struct queue *q = m->queue;
     uint64_t mode = q->settings[SETTING_KEY_MODE];
     struct message_walk walk = walk_begin(q, WALK_LIVE);
     for (const struct message *other; (other = walk_next(&walk)) != NULL;) {
         bool is_waiting = other->state == MESSAGE_WAITING;
-        bool is_ahead = mode == KEY_MODE_ORDERED
-                            ? is_waiting || other->until_ms != lease->until_ms
-                            : is_waiting && other->ready_ms <= now_ms;
+        bool is_ahead = mode == KEY_MODE_ORDERED ? is_waiting || other->until_ms != lease->until_ms
+                                                 : is_waiting && other->ready_ms <= now_ms;
         if (is_ahead && order_precedes(q, other, m) &&
             slice_equal(message_key(other), message_key(m)))
-            sim_violation(
-                world,
-                "key-order: the message of %s with order %llu is delivered before "
-                "the one with order %llu",
-                q->name, (unsigned long long)m->order,
-                (unsigned long long)other->order);
+            sim_violation(world,
+                          "key-order: the message of %s with order %llu is delivered before "
+                          "the one with order %llu",
+                          q->name, (unsigned long long)m->order, (unsigned long long)other->order);
     }
     if (mode == KEY_MODE_LIMIT && count_leased(m) >= q->settings[SETTING_KEY_LIMIT])
         sim_violation(world, "key-limit: a key of %s exceeds its limit", q->name);
@@ -138,8 +121,7 @@ static bool
 may_wait_for_segment(const struct message *m, uint64_t now_ms)
 {
     const struct queue *q = m->queue;
-    return backlog_precedes(backlog_first_due(q, slice_of(NULL, 0), now_ms + 1000),
-                            m) ||
+    return backlog_precedes(backlog_first_due(q, slice_of(NULL, 0), now_ms + 1000), m) ||
            backlog_precedes(backlog_first_due(q, message_key(m), now_ms + 1000), m);
 }
 
@@ -149,12 +131,10 @@ check_fair(const struct message *m, uint64_t now_ms)
     const struct message *other = waiting_first(m->queue);
     for (; other != NULL; other = waiting_next(other))
         if (other->ready_ms <= now_ms && other->fields.priority == m->fields.priority &&
-            count_leased(other) < count_leased(m) &&
-            !may_wait_for_segment(other, now_ms))
-            sim_violation(
-                world,
-                "fair: a key with %u in-flight messages is served before a key with %u",
-                count_leased(m), count_leased(other));
+            count_leased(other) < count_leased(m) && !may_wait_for_segment(other, now_ms))
+            sim_violation(world,
+                          "fair: a key with %u in-flight messages is served before a key with %u",
+                          count_leased(m), count_leased(other));
 }
 
 /* Retention and the time to live start when the message is accepted, or at most a second
@@ -166,8 +146,8 @@ check_retention(const struct message *m, uint64_t now_ms)
     if (bound_queue_named(m->queue->name) != BOUND_QUEUES ||
         strcmp(m->queue->name, MOVE_QUEUE) == 0)
         return; /* These queues have no retention. */
-    uint64_t keep_ms = 1000 * (is_deep ? world->deep->retention_secs
-                                       : pull_world(world).retention_secs);
+    uint64_t keep_ms =
+        1000 * (is_deep ? world->deep->retention_secs : pull_world(world).retention_secs);
     if (m->fields.ttl_ms != 0 && (keep_ms == 0 || m->fields.ttl_ms < keep_ms))
         keep_ms = m->fields.ttl_ms;
     uint64_t since_ms = m->fields.received_ms;
@@ -175,9 +155,8 @@ check_retention(const struct message *m, uint64_t now_ms)
         if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN)
             since_ms = m->history->events[i].at_ms + 1000;
     if (keep_ms != 0 && now_ms > since_ms + keep_ms)
-        sim_violation(
-            world, "not-late: a message is delivered %llu ms after its retention ended",
-            (unsigned long long)(now_ms - since_ms - keep_ms));
+        sim_violation(world, "not-late: a message is delivered %llu ms after its retention ended",
+                      (unsigned long long)(now_ms - since_ms - keep_ms));
 }
 
 void __real_message_lease(struct state *s,

@@ -13,8 +13,8 @@
 #include "tests/sim/outputs.h"
 
 #include "base/mem.h"
-#include "tests/sim/client/client.h"
 #include "gateway/internal.h"
+#include "tests/sim/client/client.h"
 
 #include <string.h>
 
@@ -56,8 +56,7 @@ static bool
 is_numbered(const struct rpc_msg *p)
 {
     return rpc_is_request(p->kind) ||
-           (p->kind == RPC_DELIVERY &&
-            CONTAINER_OF(p, const struct delivery, rpc)->is_presettled);
+           (p->kind == RPC_DELIVERY && CONTAINER_OF(p, const struct delivery, rpc)->is_presettled);
 }
 
 static struct tracked_output *
@@ -109,8 +108,8 @@ is_same(const struct tracked_output *w, struct rpc_msg *rpc)
 {
     struct bytes item = {0};
     write_item(&item, rpc);
-    bool is_equal = slice_equal(slice_of(item.data, item.size),
-                                slice_of(w->item.data, w->item.size));
+    bool is_equal =
+        slice_equal(slice_of(item.data, item.size), slice_of(w->item.data, w->item.size));
     bytes_fini(&item);
     return is_equal;
 }
@@ -155,15 +154,12 @@ outputs_on_request(struct sim *s, const struct broker *b, const struct rpc_msg *
     if (c == NULL || !sim_conn_is_open(c) || !rpc_is_request(rpc->kind))
         return;
     if (find_numbered(c, rpc->kind, rpc->seq) != NULL)
-        sim_violation(
-            s, "known-output: a leader receives the same request of client %u twice",
-            c->client);
+        sim_violation(s, "known-output: a leader receives the same request of client %u twice",
+                      c->client);
     /* The request's context field is not forwarded to the leader, so the checker needs
      * the copy of the request that the client's gateway keeps. */
-    struct gateway_client *client =
-        gateway_client_find(s->nodes[c->node].gateway, c->number);
-    struct rpc_msg *kept =
-        client == NULL ? NULL : gateway_client_find_request(client, rpc->seq);
+    struct gateway_client *client = gateway_client_find(s->nodes[c->node].gateway, c->number);
+    struct rpc_msg *kept = client == NULL ? NULL : gateway_client_find_request(client, rpc->seq);
     if (kept == NULL)
         sim_violation(s,
                       "known-output: a leader receives a request that is not pending "
@@ -179,15 +175,12 @@ decide(struct sim *s, const struct broker *b, struct rpc_msg *rpc)
     struct sim_conn *c = conn_at(s, b, rpc);
     if (c == NULL || !sim_conn_is_open(c) || rpc->kind == RPC_CLOSED)
         return NULL;
-    struct tracked_output *w =
-        is_numbered(rpc) ? find_numbered(c, rpc->kind, rpc->seq) : NULL;
+    struct tracked_output *w = is_numbered(rpc) ? find_numbered(c, rpc->kind, rpc->seq) : NULL;
     if (w == NULL && rpc_is_request(rpc->kind))
-        sim_violation(s, "order: client %u receives a duplicate or unrequested reply",
-                      c->client);
+        sim_violation(s, "order: client %u receives a duplicate or unrequested reply", c->client);
     if (w == NULL)
         w = tracked_new(c, rpc);
-    const struct api_request *api_request =
-        (const struct api_request *)(const void *)rpc;
+    const struct api_request *api_request = (const struct api_request *)(const void *)rpc;
     if (rpc->kind == RPC_API_REQUEST && api_request->message_count > 0) {
         w->handle_count = api_request->message_count;
         w->handles = mem_realloc(w->handles, w->handle_count * sizeof *w->handles);
@@ -223,8 +216,7 @@ check_output(struct sim *s, struct tracked_output *w, const struct rpc_msg *rpc)
         c->closed_epoch = c->epoch;
     }
     checker_emitted(s->checker, s, c, rpc);
-    if (rpc->kind > RPC_REFUSED || client_is_of_ledger(client) ||
-        client->kind == CLIENT_LINK)
+    if (rpc->kind > RPC_REFUSED || client_is_of_ledger(client) || client->kind == CLIENT_LINK)
         return;
     const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
     w->op_count = batches_count(r);
@@ -279,10 +271,9 @@ record_logged_reply(struct sim *s, const struct encoded_msg *item, uint64_t term
     if (item->kind != RPC_DELIVERY)
         w = find_numbered(c, item->kind, encoded_seq(item));
     LIST_FOREACH (node, &c->replies) /* Presettled deliveries are logged in order. */
-        if (w == NULL && item->kind == RPC_DELIVERY &&
-            tracked_of(node)->kind == item->kind && !tracked_of(node)->is_logged &&
-            memmem(item->fields.data, item->fields.size, &tracked_of(node)->id,
-                   UUID_SIZE))
+        if (w == NULL && item->kind == RPC_DELIVERY && tracked_of(node)->kind == item->kind &&
+            !tracked_of(node)->is_logged &&
+            memmem(item->fields.data, item->fields.size, &tracked_of(node)->id, UUID_SIZE))
             w = tracked_of(node);
     if (w != NULL && sim_conn_is_open(c))
         w->is_logged = true;
@@ -294,8 +285,7 @@ outputs_logged(struct sim *s, const struct rlog_entry *entry)
     struct entry_reader reader;
     struct record_logged_replies logged_replies;
     struct encoded_msg item;
-    if (entry->type != RLOG_COMMAND ||
-        entry_open(&reader, rlog_payload(entry)) != ST_OK)
+    if (entry->type != RLOG_COMMAND || entry_open(&reader, rlog_payload(entry)) != ST_OK)
         return;
     while (entry_next_logged_replies(&reader, &logged_replies)) {
         struct encoded_reader items = encoded_reader_of(logged_replies.items);
@@ -311,10 +301,8 @@ outputs_check_logged(struct sim *s, struct sim_node *n, uint64_t floor_ms)
     rlog_get_status(replica_rlog(n->replica), &log);
     oracle_applied(s->oracle, s, n, &log);
     LIST_FOREACH_SAFE (node, &s->unchecked) {
-        struct tracked_output *w =
-            CONTAINER_OF(node, struct tracked_output, in_unchecked);
-        if (w->conn->node != n->id &&
-            s->nodes[w->conn->node].epoch_floor_ms >= floor_ms)
+        struct tracked_output *w = CONTAINER_OF(node, struct tracked_output, in_unchecked);
+        if (w->conn->node != n->id && s->nodes[w->conn->node].epoch_floor_ms >= floor_ms)
             continue;
         if (!w->is_logged)
             continue;
@@ -341,21 +329,17 @@ outputs_revoked(struct sim *s, const struct rpc_msg *reply)
 /* A reply omits a message that the leader has revoked. A reply from the log also omits a message
  * that is deleted or whose lease has ended. */
 static bool
-lacks_gone_message(struct sim *s,
-                   const struct tracked_output *w,
-                   const struct rpc_msg *rpc)
+lacks_gone_message(struct sim *s, const struct tracked_output *w, const struct rpc_msg *rpc)
 {
-    const struct api_request *api_request =
-        (const struct api_request *)(const void *)rpc;
+    const struct api_request *api_request = (const struct api_request *)(const void *)rpc;
     const struct sim_node *n = &s->nodes[w->conn->node];
     if (rpc->kind != RPC_API_REQUEST || api_request->operation != API_RECEIVE ||
         api_request->code != 0)
         return false;
     if (!n->is_recovering)
         return w->is_revoked && api_request->message_count == 0;
-    const struct queue *q =
-        state_queue_by_name(replica_state(n->replica),
-                            slice_of(api_request->queue, api_request->queue_size));
+    const struct queue *q = state_queue_by_name(
+        replica_state(n->replica), slice_of(api_request->queue, api_request->queue_size));
     uint32_t kept = 0;
     for (uint32_t i = 0; i < w->handle_count; i++) {
         const struct api_receipt_handle *handle = &w->handles[i];
@@ -363,8 +347,7 @@ lacks_gone_message(struct sim *s,
         if (kept < api_request->message_count &&
             memcmp(&api_request->messages[kept].handle, handle, sizeof *handle) == 0)
             kept++;
-        else if (m != NULL && m->state == MESSAGE_LEASED &&
-                 m->delivery.lease == handle->lease)
+        else if (m != NULL && m->state == MESSAGE_LEASED && m->delivery.lease == handle->lease)
             return false;
     }
     return kept == api_request->message_count && kept < w->handle_count;
@@ -388,12 +371,10 @@ outputs_passed(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc)
                       "not send (kind %u)",
                       c->client, rpc->kind);
     if (!is_same(w, rpc) && !lacks_gone_message(s, w, rpc))
-        sim_violation(
-            s,
-            "%s: client %u receives an output that differs from the leader's (kind %u)",
-            is_numbered(rpc) ? "same-reply" : "in-order", c->client, rpc->kind);
-    s->counts.batches_recovered +=
-        w->kind == RPC_BATCH && s->nodes[c->node].is_recovering;
+        sim_violation(s,
+                      "%s: client %u receives an output that differs from the leader's (kind %u)",
+                      is_numbered(rpc) ? "same-reply" : "in-order", c->client, rpc->kind);
+    s->counts.batches_recovered += w->kind == RPC_BATCH && s->nodes[c->node].is_recovering;
     tracked_free(w);
     c->heard_epoch = c->epoch;
     failover_passed(s, c, rpc);
@@ -406,14 +387,12 @@ outputs_end_epoch(struct sim *s, struct sim_conn *c)
 {
     LIST_FOREACH (node, &c->replies) {
         const struct tracked_output *w = tracked_of(node);
-        bool is_owed = w->kind == RPC_DELIVERY
-                           ? w->is_checked
-                           : w->is_logged && !commits_may_be_undone(s);
+        bool is_owed =
+            w->kind == RPC_DELIVERY ? w->is_checked : w->is_logged && !commits_may_be_undone(s);
         if (is_owed && sim_conn_is_open(c))
-            sim_violation(
-                s, "logged-reply: client %u stays connected but does not receive %s",
-                c->client,
-                w->kind == RPC_DELIVERY ? "a presettled message" : "a logged reply");
+            sim_violation(s, "logged-reply: client %u stays connected but does not receive %s",
+                          c->client,
+                          w->kind == RPC_DELIVERY ? "a presettled message" : "a logged reply");
         for (uint32_t i = 0; i < w->op_count; i++)
             checker_on_retry(s, c, &w->ops[i]);
         s->counts.batches_retried += w->kind == RPC_BATCH;

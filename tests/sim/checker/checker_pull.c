@@ -18,9 +18,9 @@
  * Leases are not fsynced, so a machine crash may undo one in MODE_CHAOS. */
 #include "base/mem.h"
 #include "broker/internal.h"
-#include "tests/sim/client/client.h"
 #include "queue/message/message_history.h"
 #include "rpc/error.h"
+#include "tests/sim/client/client.h"
 #include "tests/sim/segments.h"
 
 #include <stdio.h>
@@ -43,7 +43,7 @@ struct pulled {
     /* The serial number of the message with the same key that preceded this one in the reply of
      * its last delivery, or 0. */
     uint64_t follows;
-    uint64_t attempt; /* The attempt id of the request that got that delivery, or 0. */
+    uint64_t attempt;         /* The attempt id of the request that got that delivery, or 0. */
     uint64_t passed_leases;   /* Bit n is set if a client was sent lease n. */
     uint64_t released_leases; /* Bit n is set if lease n was released as undelivered. */
     bool is_tried;            /* True if a delete was sent. */
@@ -101,8 +101,7 @@ void
 pull_fill(const struct sim *s, uint64_t key, struct api_send *send)
 {
     char text[32];
-    (void)snprintf(text, sizeof text, "p%010llu%c", (unsigned long long)key,
-                   (char)('a' + key % 2));
+    (void)snprintf(text, sizeof text, "p%010llu%c", (unsigned long long)key, (char)('a' + key % 2));
     const struct publish_parts parts = {.body = slice_from_text(text),
                                         .dedup = slice_from_text(text)};
     if (!publish_set_parts(&send->publish, &parts))
@@ -132,9 +131,7 @@ by_body(const struct sim *s, const struct blob *body)
     if (body->size == 11 + PULL_KEY_BYTES)
         memcpy(text, body->data, 11);
     uint64_t key = text[0] == 'p' ? strtoull(text + 1, NULL, 10) : 0;
-    return key == 0 || s->pulls == NULL || key > s->pulls->count
-               ? NULL
-               : &s->pulls->all[key - 1];
+    return key == 0 || s->pulls == NULL || key > s->pulls->count ? NULL : &s->pulls->all[key - 1];
 }
 
 static struct pulled *
@@ -157,8 +154,7 @@ pull_is_short(const struct sim *s)
 {
     int left = 0;
     for (uint64_t i = 0; s->pulls != NULL && i < s->pulls->count; i++)
-        left += !s->pulls->all[i].is_gone &&
-                s->pulls->all[i].given < pull_world(s).deliveries;
+        left += !s->pulls->all[i].is_gone && s->pulls->all[i].given < pull_world(s).deliveries;
     return left < PULL_MESSAGES;
 }
 
@@ -166,9 +162,7 @@ pull_is_short(const struct sim *s)
  * releases the message, so it may be delivered again immediately, even if its lease had
  * already expired. */
 void
-pull_try(struct sim *s,
-         const struct sim_client *c,
-         const struct api_request *api_request)
+pull_try(struct sim *s, const struct sim_client *c, const struct api_request *api_request)
 {
     struct pulled *m = by_id(s, &api_request->handles[0].id);
     if (api_request->operation == API_DELETE)
@@ -181,8 +175,7 @@ static void
 bind_id(struct sim *s, struct pulled *m, const struct uuid *id)
 {
     if (!uuid_is_zero(&m->id) && uuid_compare(&m->id, id) != 0)
-        sim_violation(s, "sent-once: p%llu has two ids",
-                      (unsigned long long)key_of(s, m));
+        sim_violation(s, "sent-once: p%llu has two ids", (unsigned long long)key_of(s, m));
     m->id = *id;
 }
 
@@ -204,24 +197,21 @@ check_given(struct sim *s,
     unsigned long long key = key_of(s, m);
     uint64_t begin_ms = got->until_ms - 1000 * secs;
     if (is_deleted_before_request(m, c))
-        sim_violation(s, "stays-deleted: p%llu was deleted and is delivered again",
-                      key);
+        sim_violation(s, "stays-deleted: p%llu was deleted and is delivered again", key);
     if (begin_ms < got->fields.received_ms + 1000 * m->delay_secs)
         sim_violation(s, "not-early: p%llu has a delay of %u s", key, m->delay_secs);
     if (s->options.mode != MODE_KILLS)
         return;
     if (begin_ms < m->until_ms)
-        sim_violation(
-            s, "one-lease: p%llu is delivered at %llu ms but leased until %llu ms", key,
-            (unsigned long long)begin_ms, (unsigned long long)m->until_ms);
+        sim_violation(s, "one-lease: p%llu is delivered at %llu ms but leased until %llu ms", key,
+                      (unsigned long long)begin_ms, (unsigned long long)m->until_ms);
     if (begin_ms < m->ready_ms)
-        sim_violation(
-            s, "not-early: p%llu is delivered before its retry delay ends at %llu ms",
-            key, (unsigned long long)m->ready_ms);
+        sim_violation(s, "not-early: p%llu is delivered before its retry delay ends at %llu ms",
+                      key, (unsigned long long)m->ready_ms);
     m->lives += got->deliveries + (m->follows != 0) <= m->deliveries;
     if (m->lives > s->pulls->tasks || got->deliveries > pull_world(s).deliveries)
-        sim_violation(s, "max-deliveries: p%llu exceeds the limit with delivery %u",
-                      key, m->given + 1);
+        sim_violation(s, "max-deliveries: p%llu exceeds the limit with delivery %u", key,
+                      m->given + 1);
 }
 
 /* Returns true if the message was redriven, which places it behind later messages. */
@@ -246,17 +236,13 @@ lives_before(const struct queue *q, const struct pulled *other, const struct pul
 
 /* Checks a delivery of m at begin_ms against the other messages with its key. */
 static void
-check_key(struct sim *s,
-          const struct sim_conn *conn,
-          const struct pulled *m,
-          uint64_t begin_ms)
+check_key(struct sim *s, const struct sim_conn *conn, const struct pulled *m, uint64_t begin_ms)
 {
     const struct state *state = replica_state(s->nodes[conn->leader].replica);
     const struct queue *q = state_queue_by_name(state, slice_from_text(PULL_QUEUE));
     bool is_ordered = pull_world(s).key_mode == KEY_MODE_ORDERED;
     /* With retention, a lease can end early because its message expires. */
-    bool is_limited = pull_world(s).key_mode == KEY_MODE_LIMIT &&
-                      s->options.mode == MODE_KILLS &&
+    bool is_limited = pull_world(s).key_mode == KEY_MODE_LIMIT && s->options.mode == MODE_KILLS &&
                       pull_world(s).retention_secs == 0;
     unsigned long long key = key_of(s, m);
     for (uint64_t i = 2 - key % 2; q != NULL && i <= s->pulls->count; i += 2) {
@@ -264,16 +250,17 @@ check_key(struct sim *s,
         if (other == m || other->is_tried)
             continue;
         if (is_ordered && m->follows == 0 && lives_before(q, other, m))
-            sim_violation(s, "key-order: p%llu is delivered before p%llu is deleted",
-                          key, (unsigned long long)i);
+            sim_violation(s, "key-order: p%llu is delivered before p%llu is deleted", key,
+                          (unsigned long long)i);
         if (is_limited && other->until_ms > begin_ms)
             sim_violation(s, "key-limit: p%llu is delivered while p%llu is leased", key,
                           (unsigned long long)i);
     }
 }
 
-/* Records a lease. After the last delivery there is no retry delay, because the message
- * is dead-lettered and a task can return it immediately. A blocked message has no retry delay either. */
+/* Records a lease. After the last delivery there is no retry delay, because the message is
+ * dead-lettered and a task can return it immediately. A blocked message has no retry delay
+ * either. */
 static void
 hold(const struct sim *s, struct pulled *m, uint64_t until_ms)
 {
@@ -295,15 +282,12 @@ is_repeated_delete(const struct sim *s, const struct api_request *api_request)
 }
 
 static void
-reported_settle(struct sim *s,
-                const struct sim_client *c,
-                const struct api_request *api_request)
+reported_settle(struct sim *s, const struct sim_client *c, const struct api_request *api_request)
 {
     struct pulled *m = by_id(s, &api_request->handles[0].id);
     bool is_done = api_request->results[0].code == 0;
-    bool is_late_delete =
-        is_repeated_delete(s, api_request) ||
-        (is_done && (api_request->flags & API_ACCEPTS_OLD_HANDLE) != 0);
+    bool is_late_delete = is_repeated_delete(s, api_request) ||
+                          (is_done && (api_request->flags & API_ACCEPTS_OLD_HANDLE) != 0);
     if (is_late_delete && !m->is_gone) {
         m->is_gone = true;
         m->late_delete_us = s->now_us;
@@ -327,8 +311,7 @@ reported_settle(struct sim *s,
 static void
 check_attempt(struct sim *s, uint64_t leader_ms, const struct api_request *reply)
 {
-    if (reply->attempt == 0 || s->options.mode != MODE_KILLS ||
-        pull_world(s).retention_secs != 0)
+    if (reply->attempt == 0 || s->options.mode != MODE_KILLS || pull_world(s).retention_secs != 0)
         return;
     const struct pulled *missing = NULL;
     /* An empty reply has no time, but the leader built it before the present. */
@@ -353,20 +336,17 @@ check_attempt(struct sim *s, uint64_t leader_ms, const struct api_request *reply
 }
 
 void
-pull_reported(struct sim *s,
-              const struct sim_conn *conn,
-              const struct api_request *api_request)
+pull_reported(struct sim *s, const struct sim_conn *conn, const struct api_request *api_request)
 {
     const struct sim_client *c = &s->clients[conn->client];
-    sim_log_client(s, "n%u -> c%u: API request %u: %u, %u, %u messages", conn->node,
-                   c->id, api_request->operation, api_request->code,
+    sim_log_client(s, "n%u -> c%u: API request %u: %u, %u, %u messages", conn->node, c->id,
+                   api_request->operation, api_request->code,
                    api_request->results == NULL ? 0 : api_request->results[0].code,
                    api_request->message_count);
     if (api_request->code != 0)
         return; /* A failover may have undone the creation of the queue. */
     s->counts.calls++;
-    check_attempt(s, replica_broker(s->nodes[conn->leader].replica)->clock.time_ms,
-                  api_request);
+    check_attempt(s, replica_broker(s->nodes[conn->leader].replica)->clock.time_ms, api_request);
     if (api_request->operation == API_SEND && api_request->results[0].code == 0) {
         struct pulled *m = &s->pulls->all[c->pull.sent - 1];
         s->counts.repeated += !uuid_is_zero(&m->id);
@@ -377,11 +357,10 @@ pull_reported(struct sim *s,
         const struct api_message *got = &api_request->messages[i];
         struct pulled *m = by_body(s, got->body);
         if (m == NULL)
-            sim_violation(
-                s, "no-phantom: an API reply contains a message that was never sent");
+            sim_violation(s, "no-phantom: an API reply contains a message that was never sent");
         sim_log_client(s, "c%u has p%llu until %llu ms, delivery %u", c->id,
-                       (unsigned long long)key_of(s, m),
-                       (unsigned long long)got->until_ms, got->deliveries);
+                       (unsigned long long)key_of(s, m), (unsigned long long)got->until_ms,
+                       got->deliveries);
         bind_id(s, m, &got->handle.id);
         if (api_request->operation == API_PEEK)
             continue;
@@ -418,16 +397,14 @@ static void
 check_undelivered(struct sim *s, const struct pulled *m)
 {
     if (s->options.mode == MODE_KILLS && (m->passed_leases & m->released_leases) != 0)
-        sim_violation(
-            s, "undelivered: p%llu is released as undelivered, and reaches a client",
-            (unsigned long long)key_of(s, m));
+        sim_violation(s, "undelivered: p%llu is released as undelivered, and reaches a client",
+                      (unsigned long long)key_of(s, m));
 }
 
 void
 pull_passed(struct sim *s, const struct api_request *reply)
 {
-    for (uint32_t i = 0; reply->operation == API_RECEIVE && i < reply->message_count;
-         i++) {
+    for (uint32_t i = 0; reply->operation == API_RECEIVE && i < reply->message_count; i++) {
         struct pulled *m = by_body(s, reply->messages[i].body);
         if (m == NULL)
             continue;
@@ -442,8 +419,7 @@ pull_released(struct sim *s, const struct message *released)
     struct pulled *m = by_body(s, released->body);
     if (m == NULL)
         return;
-    sim_log_client(s, "p%llu is released as undelivered",
-                   (unsigned long long)key_of(s, m));
+    sim_log_client(s, "p%llu is released as undelivered", (unsigned long long)key_of(s, m));
     m->released_leases |= lease_bit(released->delivery.lease);
     check_undelivered(s, m);
 }
@@ -480,14 +456,11 @@ pull_finish(struct sim *s, const struct state *state)
     const struct queue *q = state_queue_by_name(state, slice_from_text(PULL_QUEUE));
     for (uint64_t i = 0; s->pulls != NULL && i < s->pulls->count; i++) {
         const struct pulled *m = &s->pulls->all[i];
-        bool is_there =
-            q != NULL && (sim_find_message(q, &m->id) != NULL ||
-                          sim_find_message(pull_source(state, q), &m->id) != NULL);
-        if (m->reported_us != 0 && !m->is_tried && !is_there &&
-            pull_world(s).retention_secs == 0)
+        bool is_there = q != NULL && (sim_find_message(q, &m->id) != NULL ||
+                                      sim_find_message(pull_source(state, q), &m->id) != NULL);
+        if (m->reported_us != 0 && !m->is_tried && !is_there && pull_world(s).retention_secs == 0)
             sim_violation(s, "no-loss: p%llu, confirmed at %llu us, is lost",
-                          (unsigned long long)i + 1,
-                          (unsigned long long)m->reported_us);
+                          (unsigned long long)i + 1, (unsigned long long)m->reported_us);
         if (m->is_gone && is_there)
             sim_violation(s, "stays-deleted: p%llu was deleted but still exists",
                           (unsigned long long)i + 1);

@@ -32,12 +32,10 @@ static void
 settled(struct sim *s, struct known *m, enum gone gone)
 {
     if (m->gone != GONE_NOT && checker_is_sure(s, m))
-        sim_violation(
-            s, "settled-once: m%llu (d%u) was settled (%u) and is settled again (%u)",
-            key_of(m), m->fields.durability, m->gone, gone);
+        sim_violation(s, "settled-once: m%llu (d%u) was settled (%u) and is settled again (%u)",
+                      key_of(m), m->fields.durability, m->gone, gone);
     if (m->fields.durability == 0 && (gone == GONE_NACK || gone == GONE_MOVED))
-        sim_violation(s,
-                      "d0-not-rejected: m%llu has durability 0 but was dead-lettered",
+        sim_violation(s, "d0-not-rejected: m%llu has durability 0 but was dead-lettered",
                       key_of(m));
     m->gone = gone;
     m->gone_us = s->now_us;
@@ -57,10 +55,7 @@ untry(const struct op *op, bool is_admin, bool is_dead)
 }
 
 static void
-reported_settle(struct sim *s,
-                const struct sim_conn *conn,
-                const struct op *op,
-                unsigned code)
+reported_settle(struct sim *s, const struct sim_conn *conn, const struct op *op, unsigned code)
 {
     struct known *m = op->message;
     const struct known_session *session = s->clients[conn->client].session;
@@ -74,30 +69,27 @@ reported_settle(struct sim *s,
     if (code == 0) {
         settled(s, m, op->is_ack ? GONE_ACK : GONE_NACK);
         checker_prove(s, session, op->sent_us);
-        if (session != NULL && m->last_session != session->number &&
-            checker_is_sure(s, m))
+        if (session != NULL && m->last_session != session->number && checker_is_sure(s, m))
             sim_violation(s,
                           "one-consumer: m%llu is settled by session %llu, but was "
                           "delivered to session %llu at %llu us",
                           key_of(m), (unsigned long long)session->number,
-                          (unsigned long long)m->last_session,
-                          (unsigned long long)m->last_us);
+                          (unsigned long long)m->last_session, (unsigned long long)m->last_us);
         return;
     }
     if (!op->is_return)
         untry(op, false, !op->is_ack);
-    if (code == FAILURE_NACK && m->fields.durability == 0 && !op->is_ack &&
-        !op->is_return)
+    if (code == FAILURE_NACK && m->fields.durability == 0 && !op->is_ack && !op->is_return)
         return;
     if (code != FAILURE_NO_MESSAGE)
-        sim_violation(s, "m%llu (d%u): %s refused with %u", key_of(m),
-                      m->fields.durability, op->is_ack ? "ack" : "nack", code);
+        sim_violation(s, "m%llu (d%u): %s refused with %u", key_of(m), m->fields.durability,
+                      op->is_ack ? "ack" : "nack", code);
     /* An administrator dead-lettered and redrove the message while its consumer was
      * disconnected, and the ack was already in transit. */
     bool is_returned = op->sent_us <= m->redriven_us;
     bool has_died = m->fields.durability == 0 && m->last_epoch != conn->epoch;
-    if (s->options.mode == MODE_KILLS && op->was_held && m->admin_tries == 0 &&
-        !is_returned && !has_died)
+    if (s->options.mode == MODE_KILLS && op->was_held && m->admin_tries == 0 && !is_returned &&
+        !has_died)
         sim_violation(s,
                       "stays-in-flight: m%llu (d%u): error 301 for client %u, which "
                       "has it in flight",
@@ -130,10 +122,7 @@ reported_login(struct checker *k,
 }
 
 static void
-reported_capacity(struct sim *s,
-                  const struct sim_conn *conn,
-                  const struct op *op,
-                  unsigned code)
+reported_capacity(struct sim *s, const struct sim_conn *conn, const struct op *op, unsigned code)
 {
     struct known_session *session = s->clients[conn->client].session;
     if (code != 0)
@@ -156,8 +145,8 @@ reported_admin_removal(struct sim *s,
         return;
     }
     if (code == FAILURE_NO_MESSAGE && is_certainly_there(s, m, conn, op, 1))
-        sim_violation(s, "fresh-reads: m%llu (d%u) is there and was not found",
-                      key_of(m), m->fields.durability);
+        sim_violation(s, "fresh-reads: m%llu (d%u) is there and was not found", key_of(m),
+                      m->fields.durability);
     if (code != FAILURE_NO_MESSAGE && !sim_lacked_memory(s, code) &&
         !(code == FAILURE_MOVE && is_move && m->fields.durability == 0))
         sim_violation(s, "m%llu (d%u): delmsg or movetodlq refused with %u", key_of(m),
@@ -166,13 +155,10 @@ reported_admin_removal(struct sim *s,
 }
 
 static bool
-is_certainly_dead(const struct sim *s,
-                  const struct known *m,
-                  const struct op *op,
-                  uint32_t own)
+is_certainly_dead(const struct sim *s, const struct known *m, const struct op *op, uint32_t own)
 {
-    return (m->gone == GONE_NACK || m->gone == GONE_MOVED) &&
-           m->gone_us < op->sent_us && m->dlq_tries <= own && checker_is_sure(s, m);
+    return (m->gone == GONE_NACK || m->gone == GONE_MOVED) && m->gone_us < op->sent_us &&
+           m->dlq_tries <= own && checker_is_sure(s, m);
 }
 
 static void
@@ -181,17 +167,14 @@ reported_dlq_deleted(struct sim *s, const struct op *op, unsigned code)
     struct known *m = op->message;
     if (code == 0) {
         if (m->dead_tries == 0 && m->redriven_us == 0)
-            sim_violation(s, "dlq-exact: m%llu was an unexpected dead letter",
-                          key_of(m));
+            sim_violation(s, "dlq-exact: m%llu was an unexpected dead letter", key_of(m));
         if (m->dlq_deleted_us != 0 && checker_is_sure(s, m))
             sim_violation(s, "settled-once: m%llu was deleted twice", key_of(m));
         m->dlq_deleted_us = s->now_us;
         return;
     }
-    if (code == FAILURE_NO_MESSAGE ? is_certainly_dead(s, m, op, 1)
-                                   : !sim_lacked_memory(s, code))
-        sim_violation(s, "fresh-reads: dead m%llu: deldlqmsg refused with %u",
-                      key_of(m), code);
+    if (code == FAILURE_NO_MESSAGE ? is_certainly_dead(s, m, op, 1) : !sim_lacked_memory(s, code))
+        sim_violation(s, "fresh-reads: dead m%llu: deldlqmsg refused with %u", key_of(m), code);
     m->dlq_tries--;
 }
 
@@ -200,8 +183,7 @@ check_view(struct sim *s, const struct known *m, const struct reply *reply)
 {
     const struct message_view *v = reply->rows;
     if (reply->row_count != 1 || v->body == NULL || uuid_compare(&v->id, &m->id) != 0)
-        sim_violation(s, "fresh-reads: a read of m%llu returns the wrong message",
-                      key_of(m));
+        sim_violation(s, "fresh-reads: a read of m%llu returns the wrong message", key_of(m));
     checker_message(s, m, v->body, &v->fields);
 }
 
@@ -216,30 +198,23 @@ reported_read(struct sim *s,
     s->counts.reads++;
     if (reply->code == 0) {
         check_view(s, m, reply);
-        if (is_dlq &&
-            ((m->dead_tries == 0 && m->redriven_us == 0) || m->fields.durability == 0))
-            sim_violation(s, "dlq-exact: m%llu is an unexpected dead letter",
-                          key_of(m));
-        bool is_gone = is_dlq
-                           ? m->dlq_deleted_us != 0 && m->dlq_deleted_us < op->sent_us
-                           : m->gone != GONE_NOT && m->gone_us < op->sent_us;
+        if (is_dlq && ((m->dead_tries == 0 && m->redriven_us == 0) || m->fields.durability == 0))
+            sim_violation(s, "dlq-exact: m%llu is an unexpected dead letter", key_of(m));
+        bool is_gone = is_dlq ? m->dlq_deleted_us != 0 && m->dlq_deleted_us < op->sent_us
+                              : m->gone != GONE_NOT && m->gone_us < op->sent_us;
         if (is_gone && checker_is_sure(s, m))
-            sim_violation(s, "fresh-reads: m%llu was read after its removal",
-                          key_of(m));
+            sim_violation(s, "fresh-reads: m%llu was read after its removal", key_of(m));
         return;
     }
     if (reply->code != FAILURE_NO_MESSAGE)
         sim_violation(s, "m%llu: getmsg refused with %u", key_of(m), reply->code);
     if (is_dlq ? is_certainly_dead(s, m, op, 0) : is_certainly_there(s, m, conn, op, 0))
-        sim_violation(s, "fresh-reads: m%llu (d%u) is there and was not found",
-                      key_of(m), m->fields.durability);
+        sim_violation(s, "fresh-reads: m%llu (d%u) is there and was not found", key_of(m),
+                      m->fields.durability);
 }
 
 static void
-reported_list(struct checker *k,
-              struct sim *s,
-              const struct op *op,
-              const struct reply *reply)
+reported_list(struct checker *k, struct sim *s, const struct op *op, const struct reply *reply)
 {
     const struct uuid *before = NULL;
     for (uint32_t i = 0; i < reply->row_count; i++) {
@@ -250,19 +225,14 @@ reported_list(struct checker *k,
         before = id;
         if (m == NULL || !checker_is_sure(s, m))
             continue;
-        uint64_t gone_us =
-            op->command == ADMIN_GETMSGS ? m->gone_us : m->dlq_deleted_us;
+        uint64_t gone_us = op->command == ADMIN_GETMSGS ? m->gone_us : m->dlq_deleted_us;
         if (gone_us != 0 && gone_us < op->sent_us)
-            sim_violation(s, "fresh-reads: m%llu is listed after its removal",
-                          key_of(m));
+            sim_violation(s, "fresh-reads: m%llu is listed after its removal", key_of(m));
     }
 }
 
 static void
-reported_config(struct checker *k,
-                struct sim *s,
-                const struct op *op,
-                const struct reply *reply)
+reported_config(struct checker *k, struct sim *s, const struct op *op, const struct reply *reply)
 {
     struct checker_config *config = checker_config(k);
     if (reply->code != 0)
@@ -294,10 +264,8 @@ reported_disk_full(struct sim *s, struct known *m)
     bool is_any_full = false;
     for (uint32_t i = 1; i <= s->node_count; i++)
         is_any_full = is_any_full || sim_disk_was_full(s->nodes[i].disk);
-    if (!is_any_full || m->fields.durability == 0 ||
-        (m->has_id && m->publish_requests == 1))
-        sim_violation(s, "disk-full: m%llu (d%u) is rejected%s", key_of(m),
-                      m->fields.durability,
+    if (!is_any_full || m->fields.durability == 0 || (m->has_id && m->publish_requests == 1))
+        sim_violation(s, "disk-full: m%llu (d%u) is rejected%s", key_of(m), m->fields.durability,
                       is_any_full ? "" : ", and no disk was full");
     m->is_refused = true;
     s->counts.disk_full++;
@@ -310,8 +278,7 @@ reported_publish(struct checker *k,
                  const struct op *op,
                  const struct reply *reply)
 {
-    if (reply->code != 0 && op->seq != 0 &&
-        producer_check_rejection(s, op, reply->code))
+    if (reply->code != 0 && op->seq != 0 && producer_check_rejection(s, op, reply->code))
         return;
     if (reply->code == FAILURE_NO_DISK_SPACE) {
         reported_disk_full(s, op->message);
@@ -323,8 +290,7 @@ reported_publish(struct checker *k,
         return;
     }
     if (reply->code != 0)
-        sim_violation(s, "publish of m%llu refused with %u", key_of(op->message),
-                      reply->code);
+        sim_violation(s, "publish of m%llu refused with %u", key_of(op->message), reply->code);
     checker_publish_reported(k, s, op->message, conn, &reply->id);
 }
 
@@ -424,8 +390,7 @@ checker_reported(struct checker *k,
         memcpy(&number, r->context, sizeof number);
     struct op *op = c->conn == conn ? client_op(c, number) : NULL;
     if (op == NULL || op->is_reported)
-        sim_violation(s, "order: client %u receives a duplicate or unrequested reply",
-                      c->id);
+        sim_violation(s, "order: client %u receives a duplicate or unrequested reply", c->id);
     op->is_reported = true;
     sim_log_client(s, "n%u -> c%u: %s of m%llu: %u", conn->node, c->id, name_of(op),
                    op->message == NULL ? 0 : key_of(op->message), r->reply.code);

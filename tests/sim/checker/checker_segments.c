@@ -20,8 +20,8 @@
  *   synced-append   An entry that pages out a message of durability 2, or seals
  *                   statistics, is synced.
  *   same-bytes      A PAGE_IN record contains the bytes that were paged out. */
-#include "tests/sim/checker/checker.h"
 #include "replica/storage.h"
+#include "tests/sim/checker/checker.h"
 #include "tests/sim/segments.h"
 #include "tests/unit/store/memfiles.h"
 
@@ -45,8 +45,7 @@ bit_of(const struct sim_node *n)
 static bool
 is_in_segment(const struct sim *s, const struct model_message *m)
 {
-    return oracle_is_committed(s->oracle, m->out) &&
-           !oracle_is_committed(s->oracle, m->left);
+    return oracle_is_committed(s->oracle, m->out) && !oracle_is_committed(s->oracle, m->left);
 }
 
 static void
@@ -62,8 +61,7 @@ record_page_out(struct sim *s,
             continue;
         m->out = at;
         if (m->message.fields.durability == 2 && !is_sync)
-            sim_violation(s, "synced-append: entry %" PRIu64 " is not synced",
-                          at.index);
+            sim_violation(s, "synced-append: entry %" PRIu64 " is not synced", at.index);
     }
     if (!list_is_linked(&g->in_needed))
         list_push_back(&s->segments->needed, &g->in_needed);
@@ -81,12 +79,10 @@ record_page_in(struct sim *s, const struct record_page_in *page, struct log_posi
     struct stored_message stored;
     while (stored_message_next(&rest, g->id, &stored) == ST_OK) {
         struct model_message *m = &g->messages[stored.number];
-        if (!slice_equal(stored.encoded,
-                         slice_of(g->bytes.data + m->offset, m->size_bytes)))
-            sim_violation(s,
-                          "same-bytes: message %u of segment %" PRIu64
-                          " is paged in with other bytes",
-                          stored.number, g->id);
+        if (!slice_equal(stored.encoded, slice_of(g->bytes.data + m->offset, m->size_bytes)))
+            sim_violation(
+                s, "same-bytes: message %u of segment %" PRIu64 " is paged in with other bytes",
+                stored.number, g->id);
         m->left = at;
         s->counts.paged_in++;
     }
@@ -107,10 +103,7 @@ record_drop(struct sim *s, struct model_segment *g, struct log_position at)
 
 /* Returns true if the record removes a segment. */
 static bool
-record_change(struct sim *s,
-              const struct record *record,
-              struct log_position at,
-              bool is_sync)
+record_change(struct sim *s, const struct record *record, struct log_position at, bool is_sync)
 {
     if (record->type == RECORD_PAGE_OUT)
         record_page_out(s, &record->page_out, at, is_sync);
@@ -120,8 +113,7 @@ record_change(struct sim *s,
         return record_page_in(s, &record->page_in, at);
     if (record->type == RECORD_SEGMENT_DROP)
         for (size_t i = 0; i < record->segments.size; i += sizeof(uint64_t))
-            record_drop(s, segment_model_find(s, get_u64(record->segments.data + i)),
-                        at);
+            record_drop(s, segment_model_find(s, get_u64(record->segments.data + i)), at);
     if (record->type == RECORD_QUEUE_DELETE)
         LIST_FOREACH (node, &s->segments->needed)
             if (needed_segment(node)->queue == record->queue)
@@ -135,14 +127,12 @@ segments_committed(struct sim *s, const struct rlog_entry *entry)
     const struct log_position at = {entry->index, entry->term};
     struct entry_reader reader;
     struct record record;
-    if (entry->type != RLOG_COMMAND ||
-        entry_open(&reader, rlog_payload(entry)) != ST_OK)
+    if (entry->type != RLOG_COMMAND || entry_open(&reader, rlog_payload(entry)) != ST_OK)
         return;
     while (entry_next(&reader, &record) == ST_OK)
         if (record_change(s, &record, at, entry->is_sync) && !entry->is_sync)
             sim_violation(s,
-                          "synced-removal: entry %" PRIu64
-                          " removes a segment but needs no fsync",
+                          "synced-removal: entry %" PRIu64 " removes a segment but needs no fsync",
                           entry->index);
 }
 
@@ -155,8 +145,7 @@ find_files(struct sim *s)
     LIST_FOREACH (node, &s->segments->needed)
         memset(needed_segment(node)->files, 0, sizeof needed_segment(node)->files);
     for (uint32_t i = 1; i <= s->node_count; i++)
-        for (struct memfile *f = sim_backlog_files(&s->nodes[i]); f != NULL;
-             f = f->next) {
+        for (struct memfile *f = sim_backlog_files(&s->nodes[i]); f != NULL; f = f->next) {
             struct model_segment *g = segment_model_find(s, f->name.id);
             if (g != NULL)
                 g->files[i] = f;
@@ -182,8 +171,7 @@ file_has(const struct model_segment *g,
          uint32_t size_bytes)
 {
     const struct memfile *f = g->files[n->id];
-    return f != NULL && f->is_name_synced &&
-           has_range(&f->synced, g, offset, size_bytes) &&
+    return f != NULL && f->is_name_synced && has_range(&f->synced, g, offset, size_bytes) &&
            has_range(&f->bytes, g, offset, size_bytes);
 }
 
@@ -199,8 +187,7 @@ has_copy(const struct model_segment *g,
          const struct sim_node *n,
          bool is_complete)
 {
-    bool is_owed =
-        (m->holders & bit_of(n)) != 0 || sim_disk_snapshot(n->disk) >= m->out.index;
+    bool is_owed = (m->holders & bit_of(n)) != 0 || sim_disk_snapshot(n->disk) >= m->out.index;
     if (is_owed && is_complete)
         return true;
     bool is_in_log = sim_disk_has_synced(n->disk, m->out);
@@ -212,9 +199,7 @@ has_copy(const struct model_segment *g,
 /* Returns true if the node no longer needs a copy of m, because it has durably stored
  * the entry that takes m out of the segment. */
 static bool
-has_taken_out(const struct sim *s,
-              const struct model_message *m,
-              const struct sim_node *n)
+has_taken_out(const struct sim *s, const struct model_message *m, const struct sim_node *n)
 {
     return oracle_is_committed(s->oracle, m->left) &&
            (sim_disk_next_snapshot(n->disk) >= m->left.index ||
@@ -230,9 +215,7 @@ is_needed(const struct sim *s, const struct model_message *m)
 /* Returns true if a majority may have synced the segment's latest append only after the
  * node lost it in a machine crash. */
 static bool
-may_have_lost_append(const struct sim *s,
-                     const struct model_segment *g,
-                     const struct sim_node *n)
+may_have_lost_append(const struct sim *s, const struct model_segment *g, const struct sim_node *n)
 {
     for (uint32_t i = 0; n->is_crashed && i < g->count; i++)
         if (!oracle_is_synced(s->oracle, g->messages[i].out))
@@ -244,10 +227,7 @@ may_have_lost_append(const struct sim *s,
  * destroyed data, and the loss of a copy is no violation. Neither is the loss of a copy in the
  * log while the file has unnoticed corruption. */
 static void
-update_node(struct sim *s,
-            struct model_segment *g,
-            const struct sim_node *n,
-            bool is_injected)
+update_node(struct sim *s, struct model_segment *g, const struct sim_node *n, bool is_injected)
 {
     uint8_t bit = bit_of(n);
     bool is_complete = file_has(g, n, 0, g->committed_bytes);
@@ -301,11 +281,10 @@ check_majority(struct sim *s, const struct model_segment *g, uint32_t number)
     if (!sim_operator_is_idle(s))
         members--;
     if (copies <= members / 2)
-        sim_violation(
-            s,
-            "majority-copy: %u of %u nodes have message %u of segment %" PRIu64
-            ", which entry %" PRIu64 " paged out",
-            copies, members, number, g->id, m->out.index);
+        sim_violation(s,
+                      "majority-copy: %u of %u nodes have message %u of segment %" PRIu64
+                      ", which entry %" PRIu64 " paged out",
+                      copies, members, number, g->id, m->out.index);
 }
 
 /* Returns true if no node will need the segment's file again, unless a leader appends to
@@ -401,10 +380,7 @@ corrupt_bytes(struct bytes *file, enum corruption how, uint32_t at)
 }
 
 static bool
-corrupt_file(struct sim *s,
-             struct model_segment *g,
-             const struct sim_node *n,
-             enum corruption how)
+corrupt_file(struct sim *s, struct model_segment *g, const struct sim_node *n, enum corruption how)
 {
     struct memfile *f = g->files[n->id];
     if (f == NULL || f->bytes.size == 0)

@@ -1,5 +1,5 @@
-/* Checks selective consumers (broker/delivery/selective.h), and implements their mutants. With one seed in
- * three, the AMQP links use message groups, selectors and undeliverable-here.
+/* Checks selective consumers (broker/delivery/selective.h), and implements their mutants. With one
+ * seed in three, the AMQP links use message groups, selectors and undeliverable-here.
  *
  *   selector       A link receives only messages that match its selector.
  *   undeliverable  A link does not receive a message again that it has declared undeliverable.
@@ -8,10 +8,10 @@
  * checker_order.c checks the order within a group, and broker_check() verifies that no search
  * misses a message. */
 #include "broker/internal.h"
+#include "rpc/reattach.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/mutant/mutant.h"
 #include "tests/sim/outputs.h"
-#include "rpc/reattach.h"
 
 #include <string.h>
 
@@ -28,8 +28,7 @@ selective_is_simulated(const struct sim *s)
 const char *
 selective_group_of(const struct sim *s, uint64_t number)
 {
-    return selective_is_simulated(s) ? groups[number % (sizeof groups / sizeof *groups)]
-                                     : "";
+    return selective_is_simulated(s) ? groups[number % (sizeof groups / sizeof *groups)] : "";
 }
 
 bool
@@ -39,9 +38,7 @@ selective_may_exclude(const struct sim *s, uint64_t number)
 }
 
 bool
-selective_may_overtake(const struct sim *s,
-                       const struct message *m,
-                       const struct message *other)
+selective_may_overtake(const struct sim *s, const struct message *m, const struct message *other)
 {
     if (!selective_is_simulated(s) || strcmp(m->queue->name, LINKS_QUEUE) != 0 ||
         queue_message(m->queue, &other->id) == NULL)
@@ -50,14 +47,11 @@ selective_may_overtake(const struct sim *s,
 }
 
 void
-selective_check_assignment(struct sim *s,
-                           const struct message *m,
-                           const struct session *to)
+selective_check_assignment(struct sim *s, const struct message *m, const struct session *to)
 {
     if (m->fields.key_size != 1 || strcmp(m->queue->name, LINKS_QUEUE) != 0)
         return;
-    for (struct tree_node *n = tree_first(&m->queue->messages); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&m->queue->messages); n != NULL; n = tree_next(n)) {
         const struct message *other = CONTAINER_OF(n, struct message, in_ids);
         if (other->state == MESSAGE_UNACKED && other->consumer != to &&
             slice_equal(message_key(other), message_key(m)))
@@ -92,18 +86,14 @@ WRAPPED(waiting_report_all);
 
 /* Only a reattached link can have had deliveries before it gets its selector. */
 void
-__wrap_selective_set_selector(struct broker *b,
-                              struct consumer *consumer,
-                              const struct blob *text)
+__wrap_selective_set_selector(struct broker *b, struct consumer *consumer, const struct blob *text)
 {
     if (consumer->client->delivered == 0 || !mutant_breaks(BROKEN_SELECTOR))
         __real_selective_set_selector(b, consumer, text);
 }
 
 void
-__wrap_selective_exclude(struct broker *b,
-                         struct consumer *consumer,
-                         const struct uuid *id)
+__wrap_selective_exclude(struct broker *b, struct consumer *consumer, const struct uuid *id)
 {
     if (!mutant_breaks(BROKEN_EXCLUSION))
         __real_selective_exclude(b, consumer, id);

@@ -54,9 +54,7 @@ checker_logged_in(struct known_session *session)
  * too, so the new limit applies at once. In a run with small write queues (is_paced),
  * the session's highest capacity so far remains the limit. */
 void
-checker_set_capacity(const struct sim *s,
-                     struct known_session *session,
-                     const struct op *op)
+checker_set_capacity(const struct sim *s, struct known_session *session, const struct op *op)
 {
     if (op->capacity > session->max)
         session->max = op->capacity;
@@ -78,8 +76,7 @@ checker_holding(const struct known_session *session, const struct known *m)
 bool
 checker_is_held(const struct holding *h, const struct sim_conn *conn)
 {
-    return h->stolen_us == 0 &&
-           (h->message->fields.durability > 0 || h->epoch == conn->epoch);
+    return h->stolen_us == 0 && (h->message->fields.durability > 0 || h->epoch == conn->epoch);
 }
 
 void
@@ -116,16 +113,12 @@ check_capacity(struct sim *s, const struct sim_client *c)
     if (c->conn->attached_epoch != 0 && c->session->bound_us <= c->conn->epoch_us)
         c->session->bound = c->session->max;
     if (s->options.mode == MODE_KILLS && count > c->session->bound)
-        sim_violation(
-            s, "capacity: client %u has %u messages in flight, but its capacity is %u",
-            c->id, count, c->session->bound);
+        sim_violation(s, "capacity: client %u has %u messages in flight, but its capacity is %u",
+                      c->id, count, c->session->bound);
 }
 
 struct known *
-checker_got(struct checker *k,
-            struct sim *s,
-            struct sim_client *c,
-            const struct delivery *d)
+checker_got(struct checker *k, struct sim *s, struct sim_client *c, const struct delivery *d)
 {
     struct known *m = checker_by_id(k, &d->id);
     if (c->session == NULL)
@@ -161,8 +154,7 @@ checker_prove(struct sim *s, const struct known_session *session, uint64_t sent_
             sim_violation(s,
                           "one-consumer: m%llu is in flight for session %llu, but was "
                           "delivered to another session at %llu us",
-                          (unsigned long long)h->message->key,
-                          (unsigned long long)session->number,
+                          (unsigned long long)h->message->key, (unsigned long long)session->number,
                           (unsigned long long)h->stolen_us);
     }
 }
@@ -207,8 +199,7 @@ checker_replayed(struct sim *s, const struct sim_conn *conn)
             sim_violation(s,
                           "replay-complete: m%llu was in flight for session %llu and "
                           "is not redelivered",
-                          (unsigned long long)h->message->key,
-                          (unsigned long long)session->number);
+                          (unsigned long long)h->message->key, (unsigned long long)session->number);
     }
 }
 
@@ -228,8 +219,7 @@ has_expired(const struct sim *s, const struct sim_conn *old)
      * because a later reattach may not have reached the log. */
     if (old->doubt_us != 0 && old->doubt_us < saved_us)
         saved_us = old->doubt_us;
-    if (old->heard_epoch < s->epoch_count &&
-        s->epochs[old->heard_epoch + 1].began_us < saved_us)
+    if (old->heard_epoch < s->epoch_count && s->epochs[old->heard_epoch + 1].began_us < saved_us)
         saved_us = s->epochs[old->heard_epoch + 1].began_us;
     return s->now_us + sim_clock_gain_us(s) > saved_us + limit_us;
 }
@@ -244,21 +234,19 @@ checker_not_resumed(struct checker *k,
 {
     const struct known_session *session = s->clients[conn->client].session;
     const struct sim_conn *old = sim_conn_find(s, session->conn);
-    bool is_open = old->epoch == conn->epoch &&
-                   (old->learned_us == 0 || old->learned_us >= op->sent_us);
+    bool is_open =
+        old->epoch == conn->epoch && (old->learned_us == 0 || old->learned_us >= op->sent_us);
     (void)k;
     s->counts.resumes_refused++;
-    if (s->options.mode != MODE_KILLS || !session->has_received ||
-        session->doubts >= 2 ||
+    if (s->options.mode != MODE_KILLS || !session->has_received || session->doubts >= 2 ||
         (session->doubts == 1 && session->doubt_epoch == conn->epoch) || is_open ||
         old->is_timed_out || has_expired(s, old) ||
         s->revoked_us[ROLE_SUBSCRIBER] >= old->opened_us)
         return;
-    sim_violation(
-        s,
-        "resume-works: session %llu of client %u cannot be resumed (disconnect noticed "
-        "at %llu us, closed by the node at %llu us, %u resumes without a reply)",
-        (unsigned long long)session->number, conn->client,
-        (unsigned long long)old->learned_us, (unsigned long long)old->ended_us,
-        session->doubts);
+    sim_violation(s,
+                  "resume-works: session %llu of client %u cannot be resumed (disconnect noticed "
+                  "at %llu us, closed by the node at %llu us, %u resumes without a reply)",
+                  (unsigned long long)session->number, conn->client,
+                  (unsigned long long)old->learned_us, (unsigned long long)old->ended_us,
+                  session->doubts);
 }

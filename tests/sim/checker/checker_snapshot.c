@@ -1,11 +1,11 @@
-/* Checks snapshots against the state at their start. In one of four runs, the steps of a snapshot are
- * small, so that many objects change before a step reaches them.
+/* Checks snapshots against the state at their start. In one of four runs, the steps of a snapshot
+ * are small, so that many objects change before a step reaches them.
  *
  *   snapshot-state  A snapshot ends with the digest that the state had at snapshot_begin(). */
-#include "tests/sim/checker/checker.h"
-#include "tests/sim/mutant/mutant.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "replica/internal.h"
+#include "tests/sim/checker/checker.h"
+#include "tests/sim/mutant/mutant.h"
 
 #define SMALL_STEP_OBJECTS 8
 
@@ -35,8 +35,7 @@ __wrap_snapshot_begin(struct state *state)
 uint32_t
 __wrap_snapshot_step(struct snapshot *snapshot, uint32_t objects)
 {
-    bool is_small =
-        checker_world()->options.world % 4 == 3 && objects > SMALL_STEP_OBJECTS;
+    bool is_small = checker_world()->options.world % 4 == 3 && objects > SMALL_STEP_OBJECTS;
     return __real_snapshot_step(snapshot, is_small ? SMALL_STEP_OBJECTS : objects);
 }
 
@@ -52,9 +51,7 @@ __wrap_snapshot_next(struct snapshot *snapshot)
         const struct sim_node *n = &s->nodes[i];
         if (n->replica != NULL && n->replica->state->snapshot == snapshot &&
             digest != n->snapshot_digest)
-            sim_violation(s,
-                          "snapshot-state: the snapshot of n%u includes a later change",
-                          n->id);
+            sim_violation(s, "snapshot-state: the snapshot of n%u includes a later change", n->id);
     }
     return chunk;
 }

@@ -2,8 +2,8 @@
  * invariants. At the end, the state must contain exactly the messages that were
  * confirmed and not settled. */
 #include "base/mem.h"
-#include "tests/sim/bindings.h"
 #include "broker/internal.h"
+#include "tests/sim/bindings.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/segments.h"
@@ -40,8 +40,7 @@ reach(struct histories *h, uint64_t index)
     uint64_t capacity = h->capacity == 0 ? 4096 : h->capacity * 2;
     while (capacity <= index)
         capacity *= 2;
-    h->applied_hashes =
-        mem_realloc(h->applied_hashes, capacity * sizeof *h->applied_hashes);
+    h->applied_hashes = mem_realloc(h->applied_hashes, capacity * sizeof *h->applied_hashes);
     h->digests = mem_realloc(h->digests, capacity * sizeof *h->digests);
     memset(h->applied_hashes + h->capacity, 0,
            (capacity - h->capacity) * sizeof *h->applied_hashes);
@@ -58,11 +57,7 @@ is_one_history(const struct sim *s)
 }
 
 static void
-compare(struct sim *s,
-        const struct sim_node *n,
-        uint64_t *known,
-        uint64_t value,
-        const char *what)
+compare(struct sim *s, const struct sim_node *n, uint64_t *known, uint64_t value, const char *what)
 {
     value |= 1; /* Keeps the value nonzero, because 0 in *known means unknown. */
     if (*known == 0)
@@ -129,8 +124,7 @@ count_unscanned(const struct queue *q, uint64_t now_ms)
 static void
 check_counters(struct sim *s, struct sim_node *n, const char *name)
 {
-    const struct queue *q =
-        state_queue_by_name(replica_state(n->replica), slice_from_text(name));
+    const struct queue *q = state_queue_by_name(replica_state(n->replica), slice_from_text(name));
     struct broker *b = replica_broker(n->replica);
     struct queue_live live;
     uint64_t columns[STATS_COLUMNS] = {0};
@@ -139,12 +133,11 @@ check_counters(struct sim *s, struct sim_node *n, const char *name)
     broker_queue_live(b, q, &live);
     count_messages(q, broker_cluster_time_ms(b), columns);
     columns[7] += count_unscanned(q, broker_cluster_time_ms(b));
-    uint64_t error = columns[7] > live.columns[7] ? columns[7] - live.columns[7]
-                                                  : live.columns[7] - columns[7];
+    uint64_t error =
+        columns[7] > live.columns[7] ? columns[7] - live.columns[7] : live.columns[7] - columns[7];
     if (error > 0 && error <= delayed_tolerance(s, q, broker_cluster_time_ms(b)))
         columns[7] = live.columns[7];
-    for (struct tree_node *t = tree_first(&q->session_order); t != NULL;
-         t = tree_next(t))
+    for (struct tree_node *t = tree_first(&q->session_order); t != NULL; t = tree_next(t))
         columns[3] += CONTAINER_OF(t, struct session, in_session_order)->is_saved;
     static const int counted[] = {0, 3, 5, 6, 7, 8};
     for (size_t i = 0; i < sizeof counted / sizeof counted[0]; i++)
@@ -152,8 +145,7 @@ check_counters(struct sim *s, struct sim_node *n, const char *name)
             sim_violation(s,
                           "node %u: getlivestats column %d of %s is %llu, but a "
                           "recount gives %llu",
-                          n->id, counted[i], name,
-                          (unsigned long long)live.columns[counted[i]],
+                          n->id, counted[i], name, (unsigned long long)live.columns[counted[i]],
                           (unsigned long long)columns[counted[i]]);
 }
 
@@ -166,8 +158,7 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
     const struct state *state = replica_state(n->replica);
     if (is_one_history(s) && !mutant_breaks(BROKEN_CHAIN)) {
         reach(h, log.applied_index);
-        compare(s, n, &h->applied_hashes[log.applied_index], log.applied_hash,
-                "history");
+        compare(s, n, &h->applied_hashes[log.applied_index], log.applied_hash, "history");
     }
     oracle_members(s, n);
     char fault[STATE_FAULT_BYTES];
@@ -257,8 +248,8 @@ is_complete(const struct sim *s)
 void
 checker_availability(struct sim *s)
 {
-    bool is_clear = sim_fault_rate(s, FAULT_LOSS) == 0 &&
-                    sim_fault_rate(s, FAULT_SLOW) <= 5 && sim_operator_is_idle(s);
+    bool is_clear = sim_fault_rate(s, FAULT_LOSS) == 0 && sim_fault_rate(s, FAULT_SLOW) <= 5 &&
+                    sim_operator_is_idle(s);
     for (uint32_t i = 1; i <= s->node_count; i++)
         if (s->nodes[i].is_alive && s->nodes[i].is_serving)
             s->served_us = s->now_us;
@@ -304,8 +295,7 @@ checker_is_quiet(struct sim *s)
         if (index == 0)
             index = log.applied_index;
         if (log.applied_index != index || log.last_index != index ||
-            replica_state(n->replica)->applied != index ||
-            sim_archive_difference(n) != NULL)
+            replica_state(n->replica)->applied != index || sim_archive_difference(n) != NULL)
             return false;
     }
     return true;
@@ -329,16 +319,15 @@ check_convergence(struct sim *s, const struct sim_node *leader)
             sim_violation(s, "final-state: node %u is still recovering", n->id);
         if (log.applied_index != want.applied_index ||
             (log.applied_hash != want.applied_hash && !mutant_breaks(BROKEN_CHAIN)))
-            sim_violation(s, "final-state: node %u is at %llu, leader %u at %llu",
-                          n->id, (unsigned long long)log.applied_index, leader->id,
+            sim_violation(s, "final-state: node %u is at %llu, leader %u at %llu", n->id,
+                          (unsigned long long)log.applied_index, leader->id,
                           (unsigned long long)want.applied_index);
         if (replica_state(n->replica)->applied != log.applied_index)
             sim_violation(s, "final-state: node %u has open batches", n->id);
         if (state_digest(replica_state(n->replica)) != digest)
-            sim_violation(
-                s, "final-state: node %u has a different state at %llu (leader: %llu)",
-                n->id, (unsigned long long)log.applied_index,
-                (unsigned long long)replica_state(leader->replica)->applied);
+            sim_violation(s, "final-state: node %u has a different state at %llu (leader: %llu)",
+                          n->id, (unsigned long long)log.applied_index,
+                          (unsigned long long)replica_state(leader->replica)->applied);
     }
 }
 
@@ -349,17 +338,14 @@ check_there(struct sim *s, struct known *m, const struct message *found)
     bool is_dead = found->state == MESSAGE_DEAD;
     m->is_seen = true;
     if (is_dead && m->fields.durability == 0)
-        sim_violation(s, "final-state: m%llu is a dead letter but has durability 0",
-                      key);
+        sim_violation(s, "final-state: m%llu is a dead letter but has durability 0", key);
     if (!checker_is_sure(s, m))
         return;
     if (!is_dead && m->gone != GONE_NOT)
-        sim_violation(s,
-                      "final-state: m%llu (d%u) was settled (%u) and is in the queue",
-                      key, m->fields.durability, m->gone);
-    if (is_dead &&
-        ((m->dead_tries == 0 && m->redriven_us == 0 && !m->is_uncertain) ||
-         m->dlq_deleted_us != 0 || m->gone == GONE_ACK || m->gone == GONE_DELETED))
+        sim_violation(s, "final-state: m%llu (d%u) was settled (%u) and is in the queue", key,
+                      m->fields.durability, m->gone);
+    if (is_dead && ((m->dead_tries == 0 && m->redriven_us == 0 && !m->is_uncertain) ||
+                    m->dlq_deleted_us != 0 || m->gone == GONE_ACK || m->gone == GONE_DELETED))
         sim_violation(s,
                       "dlq-exact: m%llu (d%u, settled %u) is an unexpected dead letter "
                       "at the end",
@@ -371,8 +357,8 @@ check_messages(struct checker *k, struct sim *s, const struct queue *q)
 {
     struct message_walk walk = walk_begin(q, WALK_ALL);
     for (const struct message *found; (found = walk_next(&walk)) != NULL;) {
-        struct known *m = checker_bind(k, s, sim_leader(s),
-                                       checker_by_body(k, s, found->body), &found->id);
+        struct known *m =
+            checker_bind(k, s, sim_leader(s), checker_by_body(k, s, found->body), &found->id);
         checker_message(s, m, found->body, &found->fields);
         check_there(s, m, found);
     }
@@ -382,16 +368,14 @@ static void
 check_missing(struct sim *s, const struct known *m)
 {
     bool is_dead = m->gone == GONE_NACK || m->gone == GONE_MOVED;
-    if (m->is_seen || m->reported_us == 0 || m->fields.durability == 0 ||
-        !checker_is_sure(s, m))
+    if (m->is_seen || m->reported_us == 0 || m->fields.durability == 0 || !checker_is_sure(s, m))
         return;
     if (m->tries == 0)
         sim_violation(s, "no-loss: m%llu (d%u, confirmed at %llu us) is lost",
                       (unsigned long long)m->key, m->fields.durability,
                       (unsigned long long)m->reported_us);
     if (is_dead && m->dlq_tries == 0)
-        sim_violation(s,
-                      "no-loss: m%llu (d%u) was dead-lettered at %llu us and is lost",
+        sim_violation(s, "no-loss: m%llu (d%u) was dead-lettered at %llu us and is lost",
                       (unsigned long long)m->key, m->fields.durability,
                       (unsigned long long)m->gone_us);
 }
@@ -431,8 +415,7 @@ checker_finish(struct checker *k, struct sim *s)
     struct message_walk walk = walk_begin(q, WALK_LIVE);
     const struct message *left = walk_next(&walk);
     if (left != NULL)
-        sim_violation(
-            s, "no-stuck: %llu messages were never consumed, starting with m%llu",
-            (unsigned long long)(q->counts.messages - q->counts.dead),
-            (unsigned long long)checker_by_body(k, s, left->body)->key);
+        sim_violation(s, "no-stuck: %llu messages were never consumed, starting with m%llu",
+                      (unsigned long long)(q->counts.messages - q->counts.dead),
+                      (unsigned long long)checker_by_body(k, s, left->body)->key);
 }

@@ -5,11 +5,11 @@
  * names the row before it.
  *
  *   stats-chain  A getstats reply omits, repeats and reorders no row. */
-#include "broker/internal.h"
 #include "broker/admin/stats.h"
+#include "broker/internal.h"
+#include "queue/stats_history.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/mutant/mutant.h"
-#include "queue/stats_history.h"
 
 #define INTERVAL_US 25000
 #define MARK        UINT64_MAX
@@ -22,16 +22,14 @@ sim_add_stats(struct sim *s, struct sim_node *n)
 {
     struct broker *b = replica_broker(n->replica);
     if (s->options.world % 4 != 1 || s->resident_bytes == 0 ||
-        s->now_us < s->stats_us + INTERVAL_US ||
-        s->now_us >= s->options.duration_ms * 1000 || n->is_dying || !n->is_serving ||
-        !broker_is_leading(b) || b->is_quiet || !replica_accepts_requests(n->replica) ||
-        replica_is_transferring(n->replica))
+        s->now_us < s->stats_us + INTERVAL_US || s->now_us >= s->options.duration_ms * 1000 ||
+        n->is_dying || !n->is_serving || !broker_is_leading(b) || b->is_quiet ||
+        !replica_accepts_requests(n->replica) || replica_is_transferring(n->replica))
         return;
     struct queue *q = state_queue_by_name(b->state, slice_from_text("demo"));
     /* A seal is synced, which a plan that forces a lower durability must avoid. The size limit
      * prevents the leader from discarding rows during a shortage. */
-    if (q == NULL || sim_durability(s, 2) != 2 ||
-        q->stats->rows.size > QUEUE_STATS_BYTES / 4 * 3)
+    if (q == NULL || sim_durability(s, 2) != 2 || q->stats->rows.size > QUEUE_STATS_BYTES / 4 * 3)
         return;
     const struct stats_history_row *last = &q->stats->last;
     struct record row = {.type = RECORD_STATS_ROW, .queue = q->number};
@@ -59,9 +57,8 @@ sim_check_stats(struct sim *s, const struct reply *reply)
         if (columns[COLUMN_MARK] == MARK &&
             columns[COLUMN_PREVIOUS_DAY] == rows[i].at_secs / DAY_SECS &&
             (i == 0 || columns[COLUMN_PREVIOUS_ID] != rows[i - 1].columns[COLUMN_ID]))
-            sim_violation(s,
-                          "stats-chain: row %u of %u does not follow its predecessor",
-                          i, reply->row_count);
+            sim_violation(s, "stats-chain: row %u of %u does not follow its predecessor", i,
+                          reply->row_count);
     }
 }
 
@@ -70,8 +67,7 @@ sim_check_stats(struct sim *s, const struct reply *reply)
 WRAPPED(stats_block_new);
 
 struct blob *
-__wrap_stats_block_new(const struct stats_history *stats,
-                       const struct stats_history *usage)
+__wrap_stats_block_new(const struct stats_history *stats, const struct stats_history *usage)
 {
     struct stats_history *sealed =
         stats_history_tail(stats, stats->row_count - mutant_breaks(BROKEN_STATS_SEAL));

@@ -8,9 +8,9 @@
  *   task-monotonic  A task's count never decreases, and an ended task never changes.
  *   one-queue       No message is in both queues. no-loss covers a message in neither.
  *   task-ends       No task is running at the end, and none has skipped a message. */
+#include "queue/task.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/mutant/mutant.h"
-#include "queue/task.h"
 #include "tests/sim/segments.h"
 
 static bool
@@ -30,10 +30,7 @@ belongs_to(const struct queue_task *task, const struct message *m)
 }
 
 static void
-check_leaving(struct sim *s,
-              const struct message *m,
-              const struct queue *to,
-              uint64_t now_ms)
+check_leaving(struct sim *s, const struct message *m, const struct queue *to, uint64_t now_ms)
 {
     const struct queue_task *task =
         task_running(m->queue, m->state == MESSAGE_DEAD ? TASK_REDRIVE : TASK_MOVE);
@@ -41,29 +38,19 @@ check_leaving(struct sim *s,
         task = task_running(to, TASK_REDRIVE);
     if (task == NULL || !belongs_to(task, m))
         sim_violation(s, "task-scope: a message is moved that belongs to no task");
-    if (task->rate != 0 &&
-        1000 * (task->moved + 1) > task->rate * (now_ms - task->started_ms))
+    if (task->rate != 0 && 1000 * (task->moved + 1) > task->rate * (now_ms - task->started_ms))
         sim_violation(s, "task-rate: more than %u messages per second", task->rate);
     s->counts.moved++;
 }
 
-void __real_message_redrive(struct state *s,
-                            struct message *m,
-                            struct queue *to,
-                            uint64_t order,
-                            uint64_t now_ms);
-void __wrap_message_redrive(struct state *s,
-                            struct message *m,
-                            struct queue *to,
-                            uint64_t order,
-                            uint64_t now_ms);
+void __real_message_redrive(
+    struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms);
+void __wrap_message_redrive(
+    struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms);
 
 void
-__wrap_message_redrive(struct state *s,
-                       struct message *m,
-                       struct queue *to,
-                       uint64_t order,
-                       uint64_t now_ms)
+__wrap_message_redrive(
+    struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms)
 {
     if (to->is_dedicated) { /* checker_topics.c checks subscriptions. */
         __real_message_redrive(s, m, to, order, now_ms);
@@ -72,7 +59,8 @@ __wrap_message_redrive(struct state *s,
         return;
     }
     if (to != m->queue && queue_message(to, &m->id) != NULL) {
-        /* The queue has read this topic message from the archive again, so the two copies are merged. */
+        /* The queue has read this topic message from the archive again, so the two copies are
+         * merged. */
         if (m->fields.envelope_size == 0)
             sim_violation(checker_world(), "one-queue: a message is in both queues");
         __real_message_redrive(s, m, to, order, now_ms);
@@ -82,16 +70,14 @@ __wrap_message_redrive(struct state *s,
      * leader, which has an undo log, because a follower's next_order can be higher
      * after a rollback. */
     uint64_t next_order = s->undo_log != NULL ? to->next_order : 0;
-    uint64_t source =
-        m->state == MESSAGE_DEAD ? m->queue->number : m->delivery.source_queue;
+    uint64_t source = m->state == MESSAGE_DEAD ? m->queue->number : m->delivery.source_queue;
     if (s->undo_log != NULL)
         check_leaving(checker_world(), m, to, now_ms);
     __real_message_redrive(s, m, to, order, now_ms);
     if (m->deliveries != 0 || m->order < next_order || m->queue->number != source)
-        sim_violation(
-            checker_world(),
-            "task-reset: the moved message is in %s with %u deliveries and order %llu",
-            m->queue->name, m->deliveries, (unsigned long long)m->order);
+        sim_violation(checker_world(),
+                      "task-reset: the moved message is in %s with %u deliveries and order %llu",
+                      m->queue->name, m->deliveries, (unsigned long long)m->order);
 }
 
 void
@@ -105,15 +91,15 @@ tasks_reported(struct sim *s, const struct sim_client *c, const struct queue_tas
         sim_violation(s,
                       "task-monotonic: client %u saw state %u with %llu moved, and now "
                       "state %u with %llu",
-                      c->id, before->state, (unsigned long long)before->moved,
-                      task->state, (unsigned long long)task->moved);
+                      c->id, before->state, (unsigned long long)before->moved, task->state,
+                      (unsigned long long)task->moved);
 }
 
 static bool
 has_skipped(const struct queue_task *task, const struct message *m)
 {
-    return task != NULL && task->state == TASK_FINISHED &&
-           !message_is_expired(m, task->ended_ms) && belongs_to(task, m);
+    return task != NULL && task->state == TASK_FINISHED && !message_is_expired(m, task->ended_ms) &&
+           belongs_to(task, m);
 }
 
 static void
@@ -129,8 +115,7 @@ check_queue(struct sim *s, const struct state *state, const char *name)
         if (source != q && sim_find_message(q, &m->id) != NULL)
             sim_violation(s, "one-queue: a message is in both queues");
         if (has_skipped(task, m) || has_skipped(task_by_age(q, 0), m))
-            sim_violation(s, "task-ends: a finished task of %s has skipped a message",
-                          name);
+            sim_violation(s, "task-ends: a finished task of %s has skipped a message", name);
     }
 }
 
@@ -144,8 +129,6 @@ tasks_check_state(struct sim *s, const struct state *state)
 void
 tasks_finish(struct sim *s, const struct queue *source)
 {
-    if (task_running(source, TASK_REDRIVE) != NULL ||
-        task_running(source, TASK_MOVE) != NULL)
-        sim_violation(s, "task-ends: a task of %s is still running at the end",
-                      source->name);
+    if (task_running(source, TASK_REDRIVE) != NULL || task_running(source, TASK_MOVE) != NULL)
+        sim_violation(s, "task-ends: a task of %s is still running at the end", source->name);
 }

@@ -14,8 +14,8 @@
  * A subscription may lack only the messages that were trimmed before it was created. */
 #include "tests/sim/topics.h"
 
-#include "queue/topic/subscription.h"
 #include "queue/task.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "rpc/error.h"
 #include "tests/sim/segments.h"
@@ -31,14 +31,10 @@ is_before_start(const struct news *news, enum news_role role, uint64_t number)
 }
 
 static bool
-is_wanted(const struct news *news,
-          enum news_role role,
-          bool is_replayed,
-          uint64_t number)
+is_wanted(const struct news *news, enum news_role role, bool is_replayed, uint64_t number)
 {
     uint64_t at_ms = news->messages[number].received_ms;
-    if (is_replayed &&
-        (role != NEWS_ODD || at_ms < news->from_ms || at_ms >= news->before_ms))
+    if (is_replayed && (role != NEWS_ODD || at_ms < news->from_ms || at_ms >= news->before_ms))
         return false;
     return role != NEWS_ODD || number % 2 == 1;
 }
@@ -51,9 +47,8 @@ check_no_gap(struct sim *s, enum news_role role, bool is_replayed, uint64_t numb
     for (; number > last + NEWS_KEYS; number -= NEWS_KEYS)
         if (is_wanted(s->news, role, is_replayed, number - NEWS_KEYS) &&
             (is_replayed || !is_before_start(s->news, role, number - NEWS_KEYS)))
-            sim_violation(s, "topic-no-gap: %s did not receive %st%" PRIu64,
-                          news_name(role), is_replayed ? "the replayed " : "",
-                          number - NEWS_KEYS);
+            sim_violation(s, "topic-no-gap: %s did not receive %st%" PRIu64, news_name(role),
+                          is_replayed ? "the replayed " : "", number - NEWS_KEYS);
 }
 
 /* Checks the sequence number, id and time of m, and returns the sequence number. */
@@ -62,8 +57,7 @@ check_same(struct sim *s, const struct api_message *m)
 {
     uint64_t number = get_u64(m->body->data);
     if (number > NEWS_MESSAGES || envelope_of(m->body, &m->fields).sequence != number)
-        sim_violation(s, "topic-order: t%" PRIu64 " has another sequence number",
-                      number);
+        sim_violation(s, "topic-order: t%" PRIu64 " has another sequence number", number);
     if (s->news->messages[number].received_ms == 0) {
         s->news->messages[number].received_ms = m->fields.received_ms;
         s->news->messages[number].id = m->handle.id;
@@ -80,27 +74,23 @@ topics_seen(struct sim *s, enum news_role role, const struct api_message *m)
     uint64_t number = check_same(s, m);
     bool is_replayed = m->fields.is_replayed;
     const char *name = news_name(role);
-    struct news_stream *stream =
-        &s->news->streams[role][is_replayed][number % NEWS_KEYS];
-    sim_log_client(s, "%s has t%" PRIu64 "%s", name, number,
-                   is_replayed ? ", replayed" : "");
+    struct news_stream *stream = &s->news->streams[role][is_replayed][number % NEWS_KEYS];
+    sim_log_client(s, "%s has t%" PRIu64 "%s", name, number, is_replayed ? ", replayed" : "");
     s->counts.of_topics++;
     s->counts.replayed += is_replayed;
     if (!is_wanted(s->news, role, is_replayed, number))
         sim_violation(s, "topic-filter: t%" PRIu64 " is not for %s", number, name);
     if (number == stream->last && stream->is_deleted)
-        sim_violation(s, "topic-no-gap: %s has deleted t%" PRIu64 " and gets it again",
-                      name, number);
+        sim_violation(s, "topic-no-gap: %s has deleted t%" PRIu64 " and gets it again", name,
+                      number);
     if (number == stream->last)
         return stream;
     if (role != NEWS_LATE) { /* Dead-lettering and redrives change the order. */
         if (number < stream->last)
-            sim_violation(s, "topic-order: %s gets t%" PRIu64 " behind t%" PRIu64, name,
-                          number, stream->last);
+            sim_violation(s, "topic-order: %s gets t%" PRIu64 " behind t%" PRIu64, name, number,
+                          stream->last);
         if (stream->last != 0 && !stream->may_be_deleted)
-            sim_violation(s,
-                          "topic-key-order: %s gets t%" PRIu64
-                          " and has not finished t%" PRIu64,
+            sim_violation(s, "topic-key-order: %s gets t%" PRIu64 " and has not finished t%" PRIu64,
                           name, number, stream->last);
         check_no_gap(s, role, is_replayed, number);
     }
@@ -111,8 +101,7 @@ topics_seen(struct sim *s, enum news_role role, const struct api_message *m)
 void
 topics_check_delivery(struct sim *s, const struct message *m)
 {
-    for (struct tree_node *n = tree_first(&m->queue->messages); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&m->queue->messages); n != NULL; n = tree_next(n)) {
         const struct message *other = CONTAINER_OF(n, struct message, in_ids);
         if (other->order < m->order && slice_equal(message_key(other), message_key(m)))
             sim_violation(s, "topic-key-order: t%" PRIu64 " overtakes t%" PRIu64,
@@ -138,8 +127,7 @@ check_retention(struct sim *s, const struct subscription *sub)
     uint64_t first = topic_seek(sub->topic->topic, 0).sequence;
     if (fields->missed > 0 || (fields->is_behind && fields->cursor.sequence < first) ||
         (replay != NULL && replay->cursor.sequence < first))
-        sim_violation(s, "topic-retention: %s needs messages before t%" PRIu64, q->name,
-                      first);
+        sim_violation(s, "topic-retention: %s needs messages before t%" PRIu64, q->name, first);
 }
 
 void
@@ -163,8 +151,8 @@ topics_check_state(struct sim *s, const struct sim_node *n)
     uint64_t end = sub->topic->topic->end.sequence - subscription_lag(sub);
     for (uint64_t number = 1; number < end && number <= NEWS_MESSAGES; number++)
         if (copies[number] > 1 ||
-            (copies[number] == 0 && !s->news->messages[number].may_be_deleted &&
-             !is_deposed && !is_before_start(s->news, NEWS_LATE, number)))
+            (copies[number] == 0 && !s->news->messages[number].may_be_deleted && !is_deposed &&
+             !is_before_start(s->news, NEWS_LATE, number)))
             sim_violation(s, "topic-one-queue: t%" PRIu64 " is in %u queues", number,
                           copies[number]);
 }
@@ -173,8 +161,8 @@ topics_check_state(struct sim *s, const struct sim_node *n)
 static bool
 has_met_full_memory(const struct sim *s, const struct queue_task *task)
 {
-    return task->state == TASK_FAILED && task->max != 0 &&
-           task->failure == FAILURE_NO_MEMORY && s->memory_short_us != 0;
+    return task->state == TASK_FAILED && task->max != 0 && task->failure == FAILURE_NO_MEMORY &&
+           s->memory_short_us != 0;
 }
 
 void
@@ -188,11 +176,10 @@ topics_finish(struct sim *s, const struct state *state)
         const struct subscription *sub = queue_only_subscription(state, q);
         if (q->counts.messages > 0 || sub->fields.position.is_behind)
             sim_violation(s,
-                          "topic-key-order: in the end %s has %" PRIu64
-                          " messages, and is %" PRIu64 " behind",
+                          "topic-key-order: in the end %s has %" PRIu64 " messages, and is %" PRIu64
+                          " behind",
                           q->name, q->counts.messages, subscription_lag(sub));
-        if (task != NULL && task->state != TASK_FINISHED &&
-            !has_met_full_memory(s, task))
+        if (task != NULL && task->state != TASK_FINISHED && !has_met_full_memory(s, task))
             sim_violation(s, "topic-no-gap: the task of %s has not finished", q->name);
         for (uint64_t i = 1; role != NEWS_LATE && i <= NEWS_KEYS; i++) {
             check_no_gap(s, role, false, s->news->confirmed + i);

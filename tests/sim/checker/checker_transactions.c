@@ -7,10 +7,10 @@
  *   transaction-order    A connection's replies have the order of its transactions.
  *   transaction-settled  After a failover, no consumer is told about a delivery that it has settled. */
 #include "base/mem.h"
-#include "broker/internal.h"
 #include "broker/delivery/settle.h"
-#include "tests/sim/client/client.h"
+#include "broker/internal.h"
 #include "rpc/transaction.h"
+#include "tests/sim/client/client.h"
 #include "tests/sim/segments.h"
 
 #include <string.h>
@@ -24,8 +24,7 @@ ledger_replied(struct sim *s, struct ledger_client *k, const struct request *r)
     struct ledger_transaction *known = &s->ledger->transactions[index];
     sim_log_client(s, "t%u with %u items: %u", index, known->items, code);
     if (index < k->next_reply)
-        sim_violation(s, "transaction-order: the reply to t%u is late or repeated",
-                      index);
+        sim_violation(s, "transaction-order: the reply to t%u is late or repeated", index);
     k->next_reply = index + 1;
     bool is_allowed = code == FAILURE_NO_DISK_SPACE || sim_lacked_memory(s, code) ||
                       (known->is_move && code == FAILURE_DELIVERY_ENDED) ||
@@ -57,8 +56,7 @@ ledger_check_balance(struct sim *s, const struct state *state)
     if (s->ledger == NULL)
         return;
     unsigned long long journal = count_in(state, LEDGER_JOURNAL);
-    unsigned long long others =
-        count_in(state, LEDGER_SOURCE) + count_in(state, LEDGER_TARGET);
+    unsigned long long others = count_in(state, LEDGER_SOURCE) + count_in(state, LEDGER_TARGET);
     if (journal != others)
         sim_violation(s,
                       "transaction-atomic: the journal has %llu items, but the other "
@@ -85,21 +83,17 @@ static void
 check_outcome(struct sim *s, const struct state *state, uint32_t index, uint32_t stored)
 {
     const struct ledger_transaction *known = &s->ledger->transactions[index];
-    const struct queue *q =
-        find(state, known->is_move ? LEDGER_TARGET : LEDGER_JOURNAL);
+    const struct queue *q = find(state, known->is_move ? LEDGER_TARGET : LEDGER_JOURNAL);
     if (stored != 0 && stored != known->items)
-        sim_violation(s, "transaction-atomic: t%u has stored %u of its %u items", index,
-                      stored, known->items);
+        sim_violation(s, "transaction-atomic: t%u has stored %u of its %u items", index, stored,
+                      known->items);
     if (stored != 0 && (known->outcome == LEDGER_REJECTED || known->is_invalid))
-        sim_violation(s, "transaction-outcome: t%u was rejected but has taken effect",
-                      index);
-    if (known->outcome != LEDGER_COMMITTED ||
-        (s->options.mode != MODE_KILLS && !known->is_synced))
+        sim_violation(s, "transaction-outcome: t%u was rejected but has taken effect", index);
+    if (known->outcome != LEDGER_COMMITTED || (s->options.mode != MODE_KILLS && !known->is_synced))
         return;
     for (uint32_t i = 0; i < known->items; i++)
         if (sim_find_message(q, &known->ids[i]) == NULL)
-            sim_violation(s, "transaction-outcome: t%u was confirmed but is lost",
-                          index);
+            sim_violation(s, "transaction-outcome: t%u was confirmed but is lost", index);
 }
 
 void

@@ -13,9 +13,9 @@
  * fields of the frames. checker_pull.c checks messages that are released as
  * undelivered. */
 #include "broker/internal.h"
-#include "tests/sim/checker/checker.h"
 #include "gateway/internal.h"
 #include "gateway/leader_internal.h"
+#include "tests/sim/checker/checker.h"
 #include "tests/sim/links.h"
 #include "tests/sim/outputs.h"
 #include "tests/sim/pull.h"
@@ -50,9 +50,7 @@ unresponsive_record_frame(const struct sim *s, uint32_t from, uint32_t to)
 }
 
 static void
-check_peer(struct sim *s,
-           const struct sim_node *leader,
-           const struct gateway_peer *peer)
+check_peer(struct sim *s, const struct sim_node *leader, const struct gateway_peer *peer)
 {
     struct leader_view *view = &views[leader->id];
     uint64_t up_us = arrived_us[peer->peer][leader->id];
@@ -65,9 +63,8 @@ check_peer(struct sim *s,
         !origin_is_paused(replica_broker(leader->replica), peer->origin))
         view->excused_us[peer->peer] = s->now_us;
     if (s->now_us > view->excused_us[peer->peer] + RESUME_US)
-        sim_violation(
-            s, "resumed: node %u is responsive again, but leader %u keeps it paused",
-            (unsigned)peer->peer, leader->id);
+        sim_violation(s, "resumed: node %u is responsive again, but leader %u keeps it paused",
+                      (unsigned)peer->peer, leader->id);
 }
 
 WRAPPED(gateway_leader_tick);
@@ -94,14 +91,12 @@ unresponsive_check_delivery(struct sim *s, const struct state *state, uint16_t o
 {
     for (uint32_t id = 1; id <= s->node_count && origin != 0; id++) {
         const struct sim_node *n = &s->nodes[id];
-        if (n->replica == NULL || replica_state(n->replica) != state ||
-            views[id].epoch != n->epoch)
+        if (n->replica == NULL || replica_state(n->replica) != state || views[id].epoch != n->epoch)
             continue;
         for (uint32_t peer = 1; peer <= s->node_count; peer++)
             if (views[id].unresponsive[peer] == origin)
-                sim_violation(
-                    s, "paused: leader %u delivers a message to unresponsive node %u",
-                    id, peer);
+                sim_violation(s, "paused: leader %u delivers a message to unresponsive node %u", id,
+                              peer);
     }
 }
 
@@ -112,9 +107,8 @@ unresponsive_check_ready(struct sim *s, const struct sim_node *n)
         !gateway_status(n->gateway)->accepts_clients)
         return;
     if (s->now_us > arrived_us[n->id][n->epoch_leader] + 2 * ELECTION_US)
-        sim_violation(
-            s, "ready: node %u accepts clients, but its frames do not reach the leader",
-            n->id);
+        sim_violation(s, "ready: node %u accepts clients, but its frames do not reach the leader",
+                      n->id);
 }
 
 /* --- Released messages --- */
@@ -127,8 +121,7 @@ __wrap_api_new_release(const struct rpc_msg *reply)
     struct api_request *release = __real_api_new_release(reply);
     if (release != NULL) {
         outputs_revoked(checker_world(), reply);
-        pull_revoked(checker_world(),
-                     CONTAINER_OF(reply, const struct api_request, rpc));
+        pull_revoked(checker_world(), CONTAINER_OF(reply, const struct api_request, rpc));
     }
     return release;
 }
@@ -142,8 +135,7 @@ __wrap_message_return(struct state *s,
                       const struct record_return *back,
                       struct requeue *how)
 {
-    if (s->undo_log == NULL && back->cause == RETURN_UNSEEN &&
-        m->state == MESSAGE_LEASED)
+    if (s->undo_log == NULL && back->cause == RETURN_UNSEEN && m->state == MESSAGE_LEASED)
         pull_released(checker_world(), m);
     dispatch_check_return(checker_world(), m, back, how->now_ms);
     __real_message_return(s, m, back, how);
@@ -165,6 +157,5 @@ WRAPPED(channel_first_unsent);
 struct list_node *
 __wrap_channel_first_unsent(struct channel *ch)
 {
-    return mutant_breaks(BROKEN_REVOKE) ? ch->rpcs.head.next
-                                        : __real_channel_first_unsent(ch);
+    return mutant_breaks(BROKEN_REVOKE) ? ch->rpcs.head.next : __real_channel_first_unsent(ch);
 }

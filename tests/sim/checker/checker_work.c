@@ -1,7 +1,7 @@
 /* Checks the invariants of broker/work.h, and makes the work budget scarce so that they can fail.
  *
- * In half of the runs, every limit is divided by 256 or 2,048. A turn then handles a few messages or
- * only one, so timers fire late and every loop has to resume. All other checks apply as usual.
+ * In half of the runs, every limit is divided by 256 or 2,048. A turn then handles a few messages
+ * or only one, so timers fire late and every loop has to resume. All other checks apply as usual.
  *
  *   work-class  No timer or request starts after its class has spent its part (W1).
  *   work-turn   No turn exceeds its limit by more than one operation (W2). */
@@ -38,12 +38,11 @@ check_turn(const struct broker *b)
 {
     const struct work_turn *turn = &b->work.turn;
     uint64_t limit = b->work.limits[turn->class].turn_steps;
-    bool only_delivers =
-        turn->class == WORK_SEARCHES || strcmp(turn->name, "dispatch") == 0 ||
-        strcmp(turn->name, "delays") == 0 || strcmp(turn->name, "lease-expiry") == 0;
+    bool only_delivers = turn->class == WORK_SEARCHES || strcmp(turn->name, "dispatch") == 0 ||
+                         strcmp(turn->name, "delays") == 0 ||
+                         strcmp(turn->name, "lease-expiry") == 0;
     if (work_turn_steps(b) > limit + (only_delivers ? DELIVERY_STEPS : OPERATION_STEPS))
-        sim_violation(checker_world(),
-                      "work-turn: %s has taken %llu steps, but its limit is %llu",
+        sim_violation(checker_world(), "work-turn: %s has taken %llu steps, but its limit is %llu",
                       turn->name, (unsigned long long)work_turn_steps(b),
                       (unsigned long long)limit);
 }
@@ -53,10 +52,8 @@ __wrap_work_start(struct broker *b, enum work_class class, const char *name)
 {
     check_turn(b);
     __real_work_start(b, class, name);
-    if (class <= WORK_REQUESTS &&
-        b->work.spent_steps[class] >= b->work.limits[class].class_steps)
-        sim_violation(checker_world(),
-                      "work-class: %s starts after its class has spent %llu steps",
+    if (class <= WORK_REQUESTS && b->work.spent_steps[class] >= b->work.limits[class].class_steps)
+        sim_violation(checker_world(), "work-class: %s starts after its class has spent %llu steps",
                       name, (unsigned long long)b->work.spent_steps[class]);
 }
 

@@ -11,12 +11,12 @@
  *   members       A node uses the last membership in its log, or else in its snapshot.
  *   completeness  A new leader has every entry that was committed in earlier terms. */
 #include "base/mem.h"
-#include "tests/sim/checker/checker.h"
 #include "gateway/frame.h"
-#include "tests/sim/outputs.h"
 #include "raft/members.h"
 #include "raft/wire.h"
 #include "replica/clock.h"
+#include "tests/sim/checker/checker.h"
+#include "tests/sim/outputs.h"
 #include "tests/sim/segments.h"
 
 #include <string.h>
@@ -102,8 +102,8 @@ check_leads(struct oracle *o, struct sim *s, const struct sim_node *n, uint64_t 
     if (o->leaders[term] == 0)
         o->leaders[term] = n->id;
     else if (o->leaders[term] != n->id)
-        sim_violation(s, "one-leader: nodes %u and %u both lead in term %llu",
-                      o->leaders[term], n->id, (unsigned long long)term);
+        sim_violation(s, "one-leader: nodes %u and %u both lead in term %llu", o->leaders[term],
+                      n->id, (unsigned long long)term);
 }
 
 static void
@@ -113,10 +113,8 @@ check_term(struct sim *s, const struct sim_node *n, uint64_t term, const char *w
     uint64_t vote;
     sim_disk_get_term(n->disk, &durable, &vote);
     if (term > durable)
-        sim_violation(
-            s,
-            "term-durable: node %u sends %s of term %llu, but its disk has term %llu",
-            n->id, what, (unsigned long long)term, (unsigned long long)durable);
+        sim_violation(s, "term-durable: node %u sends %s of term %llu, but its disk has term %llu",
+                      n->id, what, (unsigned long long)term, (unsigned long long)durable);
 }
 
 static void
@@ -135,16 +133,14 @@ check_vote(struct oracle *o,
         return;
     sim_disk_get_term(n->disk, &durable, &vote);
     if (durable == m->term && vote != to)
-        sim_violation(
-            s, "one-vote: node %u votes for %llu, but its disk has a vote for %llu",
-            n->id, (unsigned long long)to, (unsigned long long)vote);
+        sim_violation(s, "one-vote: node %u votes for %llu, but its disk has a vote for %llu",
+                      n->id, (unsigned long long)to, (unsigned long long)vote);
     if (m->term < o->vote_term[n->id] ||
         (m->term == o->vote_term[n->id] && to != o->vote_for[n->id]))
-        sim_violation(
-            s, "one-vote: node %u votes for %llu in term %llu, after %llu in %llu",
-            n->id, (unsigned long long)to, (unsigned long long)m->term,
-            (unsigned long long)o->vote_for[n->id],
-            (unsigned long long)o->vote_term[n->id]);
+        sim_violation(s, "one-vote: node %u votes for %llu in term %llu, after %llu in %llu", n->id,
+                      (unsigned long long)to, (unsigned long long)m->term,
+                      (unsigned long long)o->vote_for[n->id],
+                      (unsigned long long)o->vote_term[n->id]);
     o->vote_term[n->id] = m->term;
     o->vote_for[n->id] = to;
     sim_trigger(s, TRIGGER_VOTE, n->id, (uint32_t)to);
@@ -162,9 +158,8 @@ check_result(const struct oracle *o,
         return;
     unsigned long long index = m->last_log_index;
     if (!sim_disk_claim(n->disk, m->last_log_index))
-        sim_violation(
-            s, "ack-durable: node %u acknowledges entry %llu before it is stored",
-            n->id, index);
+        sim_violation(s, "ack-durable: node %u acknowledges entry %llu before it is stored", n->id,
+                      index);
     const struct sim_node *leader = &s->nodes[to];
     const struct rlog_entry *mine = sim_disk_entry(n->disk, m->last_log_index);
     const struct rlog_entry *its = sim_disk_entry(leader->disk, m->last_log_index);
@@ -172,12 +167,9 @@ check_result(const struct oracle *o,
     uint64_t term;
     uint64_t vote;
     sim_disk_get_term(leader->disk, &term, &vote);
-    if (is_leader && term == m->term && mine != NULL && its != NULL &&
-        mine->term != its->term)
-        sim_violation(
-            s,
-            "ack-durable: node %u has a different entry at %llu than its leader %llu",
-            n->id, index, (unsigned long long)to);
+    if (is_leader && term == m->term && mine != NULL && its != NULL && mine->term != its->term)
+        sim_violation(s, "ack-durable: node %u has a different entry at %llu than its leader %llu",
+                      n->id, index, (unsigned long long)to);
 }
 
 /* Reads only the term of an AppendEntries (raft/wire.c). Decoding the entire frame
@@ -209,8 +201,7 @@ check_small(struct oracle *o,
         if (rlog_wire_get_vote_result(frame->header, &vote_result) == ST_OK)
             check_vote(o, s, n, to, &vote_result);
     } else if (frame->kind == RLOG_FRAME_APPEND_RESULT) {
-        if (rlog_wire_get_append_result(frame->header, &result, &number,
-                                        &(uint8_t){0}) == ST_OK)
+        if (rlog_wire_get_append_result(frame->header, &result, &number, &(uint8_t){0}) == ST_OK)
             check_result(o, s, n, to, &result);
     } else if (frame->kind == RLOG_FRAME_SNAPSHOT_OFFER) {
         if (rlog_wire_get_offer(frame->header, &number, &meta) == ST_OK)
@@ -221,10 +212,9 @@ check_small(struct oracle *o,
 static const char *
 kind_name(uint8_t kind)
 {
-    static const char *const names[] = {
-        "?",           "append",       "append-result", "vote",
-        "vote-result", "timeout-now",  "position",      "offer",
-        "chunk",       "snapshot-ack", "history"};
+    static const char *const names[] = {"?",           "append",       "append-result", "vote",
+                                        "vote-result", "timeout-now",  "position",      "offer",
+                                        "chunk",       "snapshot-ack", "history"};
     if (kind == CLUSTER_CLOCK_FRAME)
         return "time";
     if (kind == GATEWAY_FRAME || kind == GATEWAY_BODY_REF_FRAME)
@@ -239,11 +229,9 @@ log_small(struct sim *s, const struct rlog_frame *frame)
     struct raft_request_vote v;
     struct raft_request_vote_result a;
     struct rlog_position p;
-    if (frame->kind == RLOG_FRAME_VOTE &&
-        rlog_wire_get_vote(frame->header, &v) == ST_OK)
-        sim_log(s, "  %svote: term %llu, log ends at %llu of term %llu",
-                v.pre_vote ? "pre-" : "", (unsigned long long)v.term,
-                (unsigned long long)v.last_log_index,
+    if (frame->kind == RLOG_FRAME_VOTE && rlog_wire_get_vote(frame->header, &v) == ST_OK)
+        sim_log(s, "  %svote: term %llu, log ends at %llu of term %llu", v.pre_vote ? "pre-" : "",
+                (unsigned long long)v.term, (unsigned long long)v.last_log_index,
                 (unsigned long long)v.last_log_term);
     else if (frame->kind == RLOG_FRAME_VOTE_RESULT &&
              rlog_wire_get_vote_result(frame->header, &a) == ST_OK)
@@ -251,9 +239,8 @@ log_small(struct sim *s, const struct rlog_frame *frame)
                 (unsigned long long)a.term);
     else if (frame->kind == RLOG_FRAME_POSITION &&
              rlog_wire_get_position(frame->header, &p) == ST_OK)
-        sim_log(s, "  log ends at %llu of term %llu%s",
-                (unsigned long long)p.last_index, (unsigned long long)p.last_term,
-                p.is_recovering ? ", recovering" : "");
+        sim_log(s, "  log ends at %llu of term %llu%s", (unsigned long long)p.last_index,
+                (unsigned long long)p.last_term, p.is_recovering ? ", recovering" : "");
     else if (frame->kind == CLUSTER_CLOCK_FRAME)
         sim_log(s, "  cluster time %llu of term %llu%s",
                 (unsigned long long)get_u64(frame->header.data + 16),
@@ -283,9 +270,8 @@ oracle_sent(struct oracle *o,
             const struct rlog_frame *frame)
 {
     if (s->options.detail == DETAIL_FRAMES) {
-        sim_log(s, "n%u -> n%llu: %s, %zu bytes, %u entries", n->id,
-                (unsigned long long)to, kind_name(frame->kind), frame->header.size,
-                frame->count);
+        sim_log(s, "n%u -> n%llu: %s, %zu bytes, %u entries", n->id, (unsigned long long)to,
+                kind_name(frame->kind), frame->header.size, frame->count);
         log_small(s, frame);
     }
     struct rlog_frame complete;
@@ -316,8 +302,8 @@ record_applied(struct oracle *o,
     struct committed *known = &o->entries[e->index];
     bool is_same = known->term == e->term && known->crc == e->crc;
     if (known->term != 0 && !is_same) {
-        bool is_final = s->options.mode == MODE_KILLS || s->machine_crashes == 0 ||
-                        e->index <= o->safe;
+        bool is_final =
+            s->options.mode == MODE_KILLS || s->machine_crashes == 0 || e->index <= o->safe;
         /* A deposed leader that was paused can apply an entry that a follower
          * acknowledged as written and then lost in a machine crash. The next leader
          * corrects that. */
@@ -328,8 +314,8 @@ record_applied(struct oracle *o,
             sim_violation(s,
                           "one-history: node %u applies at %llu an entry of term %llu, "
                           "another was committed in term %llu",
-                          n->id, (unsigned long long)e->index,
-                          (unsigned long long)e->term, (unsigned long long)known->term);
+                          n->id, (unsigned long long)e->index, (unsigned long long)e->term,
+                          (unsigned long long)known->term);
         /* A machine crash has undone the entry that was committed at this index, which
          * was not fsynced, and all later entries. */
         for (uint64_t i = e->index; i <= o->last; i++)
@@ -351,10 +337,7 @@ record_applied(struct oracle *o,
 }
 
 void
-oracle_applied(struct oracle *o,
-               struct sim *s,
-               struct sim_node *n,
-               const struct rlog_status *log)
+oracle_applied(struct oracle *o, struct sim *s, struct sim_node *n, const struct rlog_status *log)
 {
     while (n->seen_applied < log->applied_index) {
         const struct rlog_entry *e = sim_disk_entry(n->disk, ++n->seen_applied);
@@ -392,8 +375,7 @@ oracle_elected(const struct oracle *o, struct sim *s, const struct sim_node *n)
     uint64_t index = is_final ? o->last : o->safe;
     struct rlog_status log;
     rlog_get_status(replica_rlog(n->replica), &log);
-    while (index > 0 &&
-           (o->entries[index].term == 0 || o->entries[index].in >= log.term))
+    while (index > 0 && (o->entries[index].term == 0 || o->entries[index].in >= log.term))
         index--;
     if (index == 0 || index <= sim_disk_snapshot(n->disk))
         return;
@@ -402,7 +384,6 @@ oracle_elected(const struct oracle *o, struct sim *s, const struct sim_node *n)
         sim_violation(s,
                       "completeness: node %u is elected without the committed entry "
                       "%llu of term %llu (its log ends at %llu)",
-                      n->id, (unsigned long long)index,
-                      (unsigned long long)o->entries[index].term,
+                      n->id, (unsigned long long)index, (unsigned long long)o->entries[index].term,
                       (unsigned long long)sim_disk_last(n->disk));
 }

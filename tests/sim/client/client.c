@@ -49,9 +49,9 @@ client_send(struct sim *s, struct sim_client *c, struct request *r)
 void
 client_wake_in(struct sim *s, struct sim_client *c, uint64_t us)
 {
-    sim_push(s, s->now_us + us,
-             &(struct sim_event){
-                 .type = EVENT_CLIENT, .target = c->id, .number = ++c->wake_number});
+    sim_push(
+        s, s->now_us + us,
+        &(struct sim_event){.type = EVENT_CLIENT, .target = c->id, .number = ++c->wake_number});
 }
 
 bool
@@ -82,8 +82,7 @@ client_connect(struct sim *s,
     }
     struct request *r = client_request(c, client_begin(s, c, kind), RPC_LOGIN);
     r->login->queue = q->number;
-    bool is_copy =
-        c->kind == CLIENT_COPY_PUBLISHER || c->kind == CLIENT_COPY_SUBSCRIBER;
+    bool is_copy = c->kind == CLIENT_COPY_PUBLISHER || c->kind == CLIENT_COPY_SUBSCRIBER;
     r->login->type = is_copy ? QUEUE_COPY : QUEUE_DISTRIBUTE;
     r->login->role = role;
     r->login->username_size = r->login->password_size = 1;
@@ -123,9 +122,8 @@ take_reply(struct sim *s, struct sim_client *c, const struct request *r)
         memcpy(&number, r->context, sizeof number);
     struct op *op = client_op(c, number);
     if (op == NULL || number != c->first_op)
-        sim_violation(s, "order: client %u received reply %llu but expects reply %llu",
-                      c->id, (unsigned long long)number,
-                      (unsigned long long)c->first_op);
+        sim_violation(s, "order: client %u received reply %llu but expects reply %llu", c->id,
+                      (unsigned long long)number, (unsigned long long)c->first_op);
     struct op done = *op;
     c->first_op++;
     bool is_login = done.kind == OP_LOGIN || r->rpc.kind == RPC_LOGIN;
@@ -184,8 +182,7 @@ take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
         take_replies(s, c, (const struct request *)(const void *)rpc);
         break;
     case RPC_DELIVERY:
-        if ((c->kind != CLIENT_SUBSCRIBER && c->kind != CLIENT_COPY_SUBSCRIBER) ||
-            !c->is_open)
+        if ((c->kind != CLIENT_SUBSCRIBER && c->kind != CLIENT_COPY_SUBSCRIBER) || !c->is_open)
             sim_violation(s, "client %u was sent a message before its login", c->id);
         if (c->kind == CLIENT_SUBSCRIBER)
             subscriber_got(s, c, (const struct delivery *)(const void *)rpc);
@@ -293,8 +290,7 @@ open_one(struct sim *s, enum client_kind kind)
     c->id = s->client_count++;
     c->kind = kind;
     c->first_op = c->next_op = 1;
-    c->producer.is_used =
-        kind == CLIENT_PUBLISHER && (s->options.world + c->id) % 3 == 0;
+    c->producer.is_used = kind == CLIENT_PUBLISHER && (s->options.world + c->id) % 3 == 0;
     c->window = (uint32_t)sim_range(s, 1, kind == CLIENT_PUBLISHER ? 8 : 3);
     c->timeout_us = sim_range(s, 1500000, 7000000);
     uint64_t heal_us = s->options.duration_ms * 1000;

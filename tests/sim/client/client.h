@@ -50,8 +50,7 @@ struct op {
     bool is_ack;      /* For OP_SETTLE: true for an ack, false for a nack. */
     /* For OP_SETTLE: true if the nack requeues the message. */
     bool is_return;
-    bool
-        is_retry; /* If is_return is set: true for a retry, and false for an unseen message. */
+    bool is_retry;  /* If is_return is set: true for a retry, and false for an unseen message. */
     bool was_held;  /* For OP_SETTLE: true if the session had the message in flight. */
     bool is_resume; /* For OP_LOGIN: true if the login resumes a consumer session. */
     bool is_replay;
@@ -96,7 +95,7 @@ struct sim_client {
     uint64_t wake_number;
     uint64_t timeout_us;
     struct known_session *session; /* The subscriber's session, or NULL. */
-    uint64_t resume_us; /* The earliest time at which the client resumes its session. */
+    uint64_t resume_us;            /* The earliest time at which the client resumes its session. */
     uint64_t give_up_us;
     uint64_t leave_us;
     struct redrive redrive; /* Used only by administrator clients. */
@@ -136,8 +135,7 @@ bool client_has_capacity(const struct sim_client *c);
  * must be true. */
 struct op *client_begin(struct sim *s, struct sim_client *c, enum op_kind kind);
 /* Creates a request with the operation's number as its context. */
-struct request *
-client_request(const struct sim_client *c, const struct op *op, enum rpc_kind kind);
+struct request *client_request(const struct sim_client *c, const struct op *op, enum rpc_kind kind);
 
 /* Sends a request and takes ownership of it. */
 void client_send(struct sim *s, struct sim_client *c, struct request *r);
@@ -175,8 +173,7 @@ void copy_on_request(struct sim *s, struct sim_conn *conn, const struct blob *bo
 void copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *d);
 
 /* Checks the reply to a copy publish. */
-void
-copy_reported(struct sim *s, const struct sim_conn *conn, const struct reply *reply);
+void copy_reported(struct sim *s, const struct sim_conn *conn, const struct reply *reply);
 
 /* client_subscribe.c */
 
@@ -190,10 +187,8 @@ subscriber_is_extended(const struct sim_client *c)
 void subscriber_wake(struct sim *s, struct sim_client *c);
 
 /* Handles a reply that has reached a subscriber. */
-void subscriber_reply(struct sim *s,
-                      struct sim_client *c,
-                      const struct op *op,
-                      const struct request *r);
+void
+subscriber_reply(struct sim *s, struct sim_client *c, const struct op *op, const struct request *r);
 
 /* Handles a delivery that has reached a subscriber. */
 void subscriber_got(struct sim *s, struct sim_client *c, const struct delivery *d);

@@ -60,8 +60,7 @@ start_task(struct sim *s, struct sim_node *n)
     bool is_move = s->deep->has_dead_queue && sim_chance(s, 500);
     /* The checker could not tell which of two tasks has moved a message. */
     const struct queue *other = queue_of(n, is_move ? DEEP_QUEUE : DEEP_DEAD_QUEUE);
-    if (other != NULL &&
-        task_running(other, is_move ? TASK_REDRIVE : TASK_MOVE) != NULL)
+    if (other != NULL && task_running(other, is_move ? TASK_REDRIVE : TASK_MOVE) != NULL)
         return;
     const struct task_spec spec = {
         .kind = is_move ? TASK_MOVE : TASK_REDRIVE,
@@ -69,8 +68,7 @@ start_task(struct sim *s, struct sim_node *n)
         .key = slice_of(&"ab"[sim_range(s, 0, 1)], sim_range(s, 0, 1)),
     };
     (void)!broker_start_task(replica_broker(n->replica),
-                             queue_of(n, is_move ? DEEP_DEAD_QUEUE : DEEP_QUEUE),
-                             &spec);
+                             queue_of(n, is_move ? DEEP_DEAD_QUEUE : DEEP_QUEUE), &spec);
 }
 
 /* Runs one step of a purge of the messages with a rare key. The purge ends with its
@@ -86,8 +84,8 @@ purge_key(struct sim *s, struct sim_node *n)
         d->bulk_epoch = n->epoch;
     }
     deep_try_purge(s, d->bulk.key);
-    enum status st = broker_bulk(replica_broker(n->replica),
-                                 slice_from_text(DEEP_QUEUE), &d->bulk, false, &result);
+    enum status st = broker_bulk(replica_broker(n->replica), slice_from_text(DEEP_QUEUE), &d->bulk,
+                                 false, &result);
     if (st == ST_AGAIN)
         return;
     if (st != ST_OK || !result.has_more)
@@ -113,8 +111,8 @@ operate(struct sim *s, struct sim_node *n)
     else if (d->has_spare_queue && queue_of(n, DEEP_SPARE_QUEUE) == NULL)
         create_queue(d, n, DEEP_SPARE_QUEUE);
     else if (d->has_spare_queue && sim_chance(s, 40))
-        (void)!broker_delete_queue(replica_broker(n->replica),
-                                   slice_from_text(DEEP_SPARE_QUEUE), &batch);
+        (void)!broker_delete_queue(replica_broker(n->replica), slice_from_text(DEEP_SPARE_QUEUE),
+                                   &batch);
     else if (d->bulk_epoch == n->epoch || sim_chance(s, 15))
         purge_key(s, n);
     else if (sim_chance(s, 60))
@@ -130,8 +128,8 @@ new_request(const struct sim_client *c,
             const char *name,
             uint64_t entries)
 {
-    struct api_request *request = api_request_new(
-        operation, c->conn->number, slice_from_text(name), (uint8_t)entries);
+    struct api_request *request =
+        api_request_new(operation, c->conn->number, slice_from_text(name), (uint8_t)entries);
     assert(request != NULL);
     return request;
 }
@@ -176,10 +174,10 @@ publish(struct sim *s, struct sim_client *c)
         struct api_send *send = &request->send[i];
         fill_send(s, is_spare ? 0 : ++d->count, send);
         if (!is_spare)
-            d->messages[d->count] = (struct deep_message){
-                .fields = send->publish.fields,
-                .may_be_gone = d->is_purging || d->retention_secs != 0 ||
-                               send->publish.fields.ttl_ms != 0};
+            d->messages[d->count] =
+                (struct deep_message){.fields = send->publish.fields,
+                                      .may_be_gone = d->is_purging || d->retention_secs != 0 ||
+                                                     send->publish.fields.ttl_ms != 0};
     }
     return request;
 }
@@ -228,8 +226,7 @@ consume(struct sim *s, struct sim_client *c)
     }
     if (!s->deep->is_draining && !s->is_stopping)
         return NULL;
-    struct api_request *request =
-        new_request(c, API_RECEIVE, DEEP_QUEUE, sim_range(s, 1, 10));
+    struct api_request *request = new_request(c, API_RECEIVE, DEEP_QUEUE, sim_range(s, 1, 10));
     request->has_lease = request->has_wait = true;
     request->lease_secs = 1;
     request->wait_secs = s->is_stopping || sim_chance(s, 700) ? 2 : 0;

@@ -34,8 +34,7 @@ batches_flush(struct sim *s, struct sim_client *c)
     if (c->batch.count == 0)
         return;
     const struct request *first = c->batch.requests[0];
-    struct request *r =
-        client_request(c, client_op(c, get_u64(first->context)), RPC_BATCH);
+    struct request *r = client_request(c, client_op(c, get_u64(first->context)), RPC_BATCH);
     r->batch = client_batch_new(first->rpc.kind == RPC_PUBLISH, c->batch.count);
     for (uint32_t i = 0; i < c->batch.count; i++) {
         struct request *single = c->batch.requests[i];
@@ -71,26 +70,22 @@ batches_single(const struct request *r, uint32_t i, union sim_single *storage)
         .rpc = {.conn = r->rpc.conn, .kind = RPC_SETTLE},
         .context_size = r->context_size,
         .settle = {.id = *id, .has_id = true, .outcome = OUTCOME_ACK},
-        .reply = {.code = (uint16_t)client_batch_code(r, i),
-                  .shape = REPLY_ID,
-                  .id = *id},
+        .reply = {.code = (uint16_t)client_batch_code(r, i), .shape = REPLY_ID, .id = *id},
     };
     if (r->batch->publishes != NULL) {
         single->rpc.kind = RPC_PUBLISH;
         single->publish = r->batch->publishes[i];
     }
-    if (r->context_size >
-        0) /* A request that was forwarded to the leader has no context. */
-        put_u64(storage->bytes + offsetof(struct request, context),
-                get_u64(r->context) + i);
+    if (r->context_size > 0) /* A request that was forwarded to the leader has no context. */
+        put_u64(storage->bytes + offsetof(struct request, context), get_u64(r->context) + i);
     return single;
 }
 
 WRAPPED(publish_one);
 
 /* With BROKEN_BATCH_UNLOGGED, a publish of a batch does not tie the request to its log entry. The
- * reply is therefore not logged, and a failover retries publishes that were stored. BROKEN_EARLY has
- * the same effect here as in mutant_wrap.c: the reply does not wait for the commit. */
+ * reply is therefore not logged, and a failover retries publishes that were stored. BROKEN_EARLY
+ * has the same effect here as in mutant_wrap.c: the reply does not wait for the commit. */
 struct publish_result
 __wrap_publish_one(struct broker *b, struct client *c, struct publish_fields *publish)
 {

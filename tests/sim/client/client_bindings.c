@@ -1,12 +1,12 @@
 /* Simulated clients of queues that are bound to topics (bindings.h). */
 #include "tests/sim/client/client.h"
 
-#include "broker/tenant/access.h"
 #include "broker/admin/audit.h"
-#include "broker/tenant/grants.h"
-#include "broker/internal.h"
-#include "broker/topic/rewind.h"
 #include "broker/admin/task.h"
+#include "broker/internal.h"
+#include "broker/tenant/access.h"
+#include "broker/tenant/grants.h"
+#include "broker/topic/rewind.h"
 #include "broker/topic/topics.h"
 
 #include <assert.h>
@@ -68,8 +68,7 @@ spec_of(const char *name)
 {
     struct queue_spec spec = {.name = slice_from_text(name)};
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
-    spec.settings[SETTING_DEDUP_WINDOW_SECS] =
-        setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
+    spec.settings[SETTING_DEDUP_WINDOW_SECS] = setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
     return spec;
 }
 
@@ -79,8 +78,7 @@ create_queue(struct sim_node *n, enum bound_queue queue)
     struct queue_spec spec = spec_of(bound_name(queue));
     uint64_t batch;
     if (queue <= BOUND_SMALL) {
-        spec.settings[SETTING_DEAD_LETTER_QUEUE] =
-            find(n, bound_name(BOUND_DEAD))->number;
+        spec.settings[SETTING_DEAD_LETTER_QUEUE] = find(n, bound_name(BOUND_DEAD))->number;
         spec.settings[SETTING_MAX_DELIVERIES] = 2;
     }
     if (queue == BOUND_SMALL)
@@ -90,13 +88,14 @@ create_queue(struct sim_node *n, enum bound_queue queue)
     (void)!broker_create_queue(replica_broker(n->replica), &spec, &batch);
 }
 
-/* Creates the queues that are never deleted, and then the topics. A direct send therefore cannot reach
- * the topic with the name of its queue. Returns false if a queue or topic is still missing. */
+/* Creates the queues that are never deleted, and then the topics. A direct send therefore cannot
+ * reach the topic with the name of its queue. Returns false if a queue or topic is still
+ * missing. */
 static bool
 create_missing(struct sim_node *n)
 {
-    static const enum bound_queue permanent[] = {BOUND_DEAD, BOUND_FALLBACK,
-                                                 BOUND_LARGE, BOUND_SMALL};
+    static const enum bound_queue permanent[] = {BOUND_DEAD, BOUND_FALLBACK, BOUND_LARGE,
+                                                 BOUND_SMALL};
     for (size_t i = 0; i < sizeof permanent / sizeof permanent[0]; i++) {
         if (find(n, bound_name(permanent[i])) == NULL)
             create_queue(n, permanent[i]);
@@ -169,31 +168,25 @@ check_grant(struct sim *s, const struct broker *b, const struct subscription *su
     if (sub != NULL && sub->fields.grantor.size > 0 && !has_grantor(b) &&
         !sub->fields.position.is_paused &&
         !timer_is_set(&leader_queue_of(sub->topic)->timers[TIMER_REVOKE]))
-        sim_violation(s, "binding-grant: %s still reads %s",
-                      subscription_queue_name(sub), sub->topic->name);
+        sim_violation(s, "binding-grant: %s still reads %s", subscription_queue_name(sub),
+                      sub->topic->name);
 }
 
-/* A subscription that starts in the past can repeat messages that its queue still has from an earlier
- * subscription. */
+/* A subscription that starts in the past can repeat messages that its queue still has from an
+ * earlier subscription. */
 static void
-bind_queue(struct sim *s,
-           struct broker *b,
-           const struct queue *topic,
-           enum bound_queue queue)
+bind_queue(struct sim *s, struct broker *b, const struct queue *topic, enum bound_queue queue)
 {
     struct subscription_options options = random_options(s, queue);
     struct slice name = slice_from_text(bound_name(queue));
-    uint64_t from_ms =
-        has_archive(topic) && sim_chance(s, 200) ? topic->topic->last_ms - 1000 : 0;
+    uint64_t from_ms = has_archive(topic) && sim_chance(s, 200) ? topic->topic->last_ms - 1000 : 0;
     struct actor actor;
     actor_set(&actor, ACTOR_KEY, VIA_SQS, slice_from_text(BOUND_GRANTOR));
     broker_set_actor(b, has_grantor(b) && sim_chance(s, 500) ? &actor : NULL);
     unsigned code = broker_bind(b, topic, name, &options, from_ms);
     broker_set_actor(b, NULL);
     if (code == FAILURE_TOPIC_FILTER || code == FAILURE_INTERNAL)
-        sim_violation(
-            s, "binding-filter: a valid subscription is rejected with the code %u",
-            code);
+        sim_violation(s, "binding-filter: a valid subscription is rejected with the code %u", code);
     if (code == 0 && from_ms != 0)
         bound_excuse_from(s, subscription_find(topic, name), 0);
 }
@@ -214,15 +207,11 @@ rewind_randomly(struct sim *s, struct broker *b, const struct subscription *sub)
 }
 
 static void
-change(struct sim *s,
-       struct broker *b,
-       const struct subscription *sub,
-       enum bound_queue queue)
+change(struct sim *s, struct broker *b, const struct subscription *sub, enum bound_queue queue)
 {
     struct subscription_options options = random_options(s, queue);
-    const struct task_spec replay = {.kind = TASK_REPLAY,
-                                     .topic = sub->topic,
-                                     .from_ms = sub->topic->topic->last_ms - 500};
+    const struct task_spec replay = {
+        .kind = TASK_REPLAY, .topic = sub->topic, .from_ms = sub->topic->topic->last_ms - 500};
     uint64_t action = sim_range(s, 0, 24);
     sim_log_client(s, "action %u on %s at %s", (unsigned)action, bound_name(queue),
                    sub->topic->name);
@@ -244,8 +233,7 @@ static void
 delete_queue(struct sim *s, struct sim_node *n, enum bound_queue queue)
 {
     struct slice name = slice_from_text(bound_name(queue));
-    const struct subscription *sub =
-        subscription_first_of(replica_state(n->replica), name);
+    const struct subscription *sub = subscription_first_of(replica_state(n->replica), name);
     uint64_t batch;
     for (; sub != NULL; sub = subscription_next_of(sub))
         excuse_lag(s, sub);
@@ -260,8 +248,7 @@ delete_topic(struct sim *s, struct broker *b, const struct queue *topic)
     uint64_t batch;
     for (uint32_t i = 0; i < topic->topic->subscription_count; i++)
         excuse_lag(s, topic->topic->subscriptions[i]);
-    (void)!broker_delete_queue(b, slice_from_text(bound_topic_name(BOUND_DELETED)),
-                               &batch);
+    (void)!broker_delete_queue(b, slice_from_text(bound_topic_name(BOUND_DELETED)), &batch);
 }
 
 static void
@@ -271,8 +258,7 @@ operate(struct sim *s, struct sim_node *n)
     enum bound_queue queue = (enum bound_queue)sim_range(s, 0, BOUND_BRIEF);
     enum bound_topic name = (enum bound_topic)sim_range(s, 0, BOUND_TOPICS - 1);
     const struct queue *topic = find(n, bound_topic_name(name));
-    const struct subscription *sub =
-        subscription_find(topic, slice_from_text(bound_name(queue)));
+    const struct subscription *sub = subscription_find(topic, slice_from_text(bound_name(queue)));
     bool is_missing = find(n, bound_name(queue)) == NULL;
     check_grant(s, b, sub);
     if (sim_chance(s, has_grantor(b) ? 30 : 200))
@@ -302,8 +288,7 @@ resume_all(struct sim_node *n)
         const struct topic *t = find(n, bound_topic_name(name))->topic;
         for (uint32_t i = 0; i < t->subscription_count; i++)
             if (!t->subscriptions[i]->fields.position.is_suspended)
-                broker_set_paused(replica_broker(n->replica), t->subscriptions[i],
-                                  false);
+                broker_set_paused(replica_broker(n->replica), t->subscriptions[i], false);
     }
 }
 
@@ -315,8 +300,8 @@ new_request(const struct sim_client *c,
             const char *name,
             uint64_t entries)
 {
-    struct api_request *request = api_request_new(
-        operation, c->conn->number, slice_from_text(name), (uint8_t)entries);
+    struct api_request *request =
+        api_request_new(operation, c->conn->number, slice_from_text(name), (uint8_t)entries);
     assert(request != NULL);
     return request;
 }
@@ -328,13 +313,12 @@ fill_send(uint32_t number, struct api_send *send)
     uint8_t dedup[4];
     put_u32(dedup, number);
     char body[64];
-    (void)snprintf(body, sizeof body, BODY_PREFIX "%u,\\\"rest\\\":%u}", number,
-                   number % 5);
+    (void)snprintf(body, sizeof body, BODY_PREFIX "%u,\\\"rest\\\":%u}", number, number % 5);
     const struct publish_parts parts = {
         .body = slice_from_text(body),
         .key = slice_of(&"abcd"[number % BOUND_KEYS], 1),
-        .attributes = slice_from_text(number % 3 == 0 ? "{\"colour\":\"red\"}"
-                                                      : "{\"colour\":\"blue\"}"),
+        .attributes =
+            slice_from_text(number % 3 == 0 ? "{\"colour\":\"red\"}" : "{\"colour\":\"blue\"}"),
         .dedup = slice_of(dedup, sizeof dedup),
         .labels.kind = slice_from_text(number % 2 == 1 ? "odd" : "even"),
     };
@@ -344,8 +328,8 @@ fill_send(uint32_t number, struct api_send *send)
     assert(has_memory);
 }
 
-/* Creates the publisher's next request, or returns NULL if it has nothing to send. The limit leaves room
- * for the publishes that several leaders accept. */
+/* Creates the publisher's next request, or returns NULL if it has nothing to send. The limit leaves
+ * room for the publishes that several leaders accept. */
 static struct api_request *
 publish(struct sim *s, struct sim_client *c)
 {
@@ -355,8 +339,7 @@ publish(struct sim *s, struct sim_client *c)
     enum bound_queue queue = (enum bound_queue)sim_range(s, 0, BOUND_SMALL);
     enum bound_topic topic = (enum bound_topic)sim_range(s, 0, BOUND_TOPICS - 1);
     struct api_request *request = new_request(
-        c, API_SEND, is_direct ? bound_name(queue) : bound_topic_name(topic),
-        sim_range(s, 1, 3));
+        c, API_SEND, is_direct ? bound_name(queue) : bound_topic_name(topic), sim_range(s, 1, 3));
     c->bound.first_sent = s->bound->last_number + 1;
     for (uint8_t i = 0; i < request->entries; i++) {
         fill_send(++s->bound->last_number, &request->send[i]);
@@ -376,8 +359,8 @@ consume(struct sim *s, struct sim_client *c)
     k->handle_count = 0;
     if (count > 0 && (s->is_healed || sim_chance(s, 900))) {
         bool is_done = s->is_healed || sim_chance(s, 600);
-        struct api_request *request = new_request(c, is_done ? API_DELETE : API_EXTEND,
-                                                  bound_name(k->queue), count);
+        struct api_request *request =
+            new_request(c, is_done ? API_DELETE : API_EXTEND, bound_name(k->queue), count);
         memcpy(request->handles, k->handles, count * sizeof k->handles[0]);
         for (uint8_t i = 0; is_done && i < count; i++)
             if (k->held[i] != NULL)
@@ -431,8 +414,7 @@ bound_wake(struct sim *s, struct sim_client *c)
         sim_conn_send(s, c->conn, &request->rpc);
     }
     client_wake_in(s, c,
-                   k->is_publisher ? sim_range(s, 20000, 100000)
-                                   : sim_range(s, 50000, 250000));
+                   k->is_publisher ? sim_range(s, 20000, 100000) : sim_range(s, 50000, 250000));
 }
 
 void
@@ -443,8 +425,7 @@ bound_got(struct sim *s, struct sim_client *c, const struct api_request *reply)
     for (uint8_t i = 0; reply->code == 0 && i < reply->entries; i++) {
         if (reply->operation == API_SEND && reply->results[i].code == 0)
             bound_confirmed(s, k->first_sent + i, &reply->results[i].id);
-        if (reply->operation == API_DELETE && reply->results[i].code == 0 &&
-            k->held[i] != NULL) {
+        if (reply->operation == API_DELETE && reply->results[i].code == 0 && k->held[i] != NULL) {
             k->held[i]->deleted_us = s->now_us;
             k->held[i]->deleted_lease = k->handles[i].lease;
         }

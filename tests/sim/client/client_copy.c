@@ -15,9 +15,8 @@ static struct blob *
 make_body(const struct sim_client *c, uint64_t number)
 {
     char text[BODY_BYTES + 1];
-    int size =
-        snprintf(text, sizeof text, "c%03u %010llu %010llu", c->id,
-                 (unsigned long long)c->conn->number, (unsigned long long)number);
+    int size = snprintf(text, sizeof text, "c%03u %010llu %010llu", c->id,
+                        (unsigned long long)c->conn->number, (unsigned long long)number);
     return blob_copy(slice_of(text, (size_t)size));
 }
 
@@ -56,8 +55,7 @@ copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *
     uint32_t from;
     if (!read_body(d->body, &mark, &from) || d->body->size != d->fields.body_size ||
         c->kind != CLIENT_COPY_SUBSCRIBER)
-        sim_violation(s, "copy: client %u is sent a message that was never published",
-                      c->id);
+        sim_violation(s, "copy: client %u is sent a message that was never published", c->id);
     if (c->copies_conn != conn->number || c->copies_epoch != conn->epoch) {
         memset(c->copies, 0, sizeof c->copies);
         c->copies_conn = conn->number;
@@ -73,9 +71,8 @@ copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *
         publisher->copy_epoch == conn->epoch)
         is_next = mark.number <= publisher->first_copy;
     if (!is_next)
-        sim_violation(s, "copy: client %u is sent number %llu of client %u after %llu",
-                      c->id, (unsigned long long)mark.number, from,
-                      (unsigned long long)last->number);
+        sim_violation(s, "copy: client %u is sent number %llu of client %u after %llu", c->id,
+                      (unsigned long long)mark.number, from, (unsigned long long)last->number);
     if (mark.conn >= last->conn)
         c->copies[from] = mark;
     s->counts.copies_delivered++;
@@ -91,11 +88,9 @@ copy_reported(struct sim *s, const struct sim_conn *conn, const struct reply *re
         open += s->clients[i].kind == CLIENT_COPY_SUBSCRIBER;
     /* The subscriber count in the reply may include closed connections that the node
      * has not noticed yet, so the bound is generous. */
-    if (reply->code != 0 ||
-        (reply->shape == REPLY_SUBSCRIBERS && reply->number > open * 64))
-        sim_violation(
-            s, "copy: client %u receives code %u and a count of %llu subscribers",
-            conn->client, reply->code, (unsigned long long)reply->number);
+    if (reply->code != 0 || (reply->shape == REPLY_SUBSCRIBERS && reply->number > open * 64))
+        sim_violation(s, "copy: client %u receives code %u and a count of %llu subscribers",
+                      conn->client, reply->code, (unsigned long long)reply->number);
     s->counts.copies += reply->shape == REPLY_SUBSCRIBERS;
 }
 
@@ -105,8 +100,7 @@ log_in(struct sim *s, struct sim_client *c)
     struct request *r;
     bool is_publisher = c->kind == CLIENT_COPY_PUBLISHER;
     c->copy_number = 0;
-    if (client_connect(s, c, OP_LOGIN, is_publisher ? ROLE_PUBLISHER : ROLE_SUBSCRIBER,
-                       &r))
+    if (client_connect(s, c, OP_LOGIN, is_publisher ? ROLE_PUBLISHER : ROLE_SUBSCRIBER, &r))
         client_send(s, c, r);
 }
 
@@ -132,8 +126,7 @@ copy_wake(struct sim *s, struct sim_client *c)
         log_in(s, c);
     else if (sim_chance(s, 8))
         client_drop(s, c);
-    else if (c->kind == CLIENT_COPY_PUBLISHER && c->is_open &&
-             c->next_op - c->first_op < c->window)
+    else if (c->kind == CLIENT_COPY_PUBLISHER && c->is_open && c->next_op - c->first_op < c->window)
         publish(s, c);
     client_wake_in(s, c, sim_range(s, 10000, 150000));
 }

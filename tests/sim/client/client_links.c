@@ -1,8 +1,8 @@
 /* Simulated AMQP clients. A producer retries a publish that got no reply. A consumer
  * grants credit, drains, settles with every outcome, and disconnects with messages in
  * flight. If the queue has an ack timeout, a consumer also hangs for a while. */
-#include "tests/sim/client/client.h"
 #include "rpc/link_options.h"
+#include "tests/sim/client/client.h"
 
 #include <assert.h>
 #include <string.h>
@@ -30,13 +30,11 @@ attach(struct sim *s, struct sim_client *c)
     l->heard_us = s->now_us;
     r->login->role = l->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
     r->login->link = (struct link_fields){
-        sizeof LINKS_QUEUE - 1, LINKS_QUEUE, .may_create = true,
-        .is_presettled = l->is_presettled,
+        sizeof LINKS_QUEUE - 1, LINKS_QUEUE, .may_create = true, .is_presettled = l->is_presettled,
         .options = has_standard_outcomes(c) ? LINK_STANDARD_OUTCOMES : 0};
     if (selective_is_simulated(s))
         r->login->link.options |= LINK_MESSAGE_GROUPS;
-    l->has_selector =
-        selective_is_simulated(s) && !l->is_producer && sim_chance(s, 400);
+    l->has_selector = selective_is_simulated(s) && !l->is_producer && sim_chance(s, 400);
     if (l->has_selector)
         r->login->link.selector = blob_copy(slice_from_text(LINKS_SELECTOR));
     client_send(s, c, r);
@@ -54,11 +52,10 @@ publish(struct sim *s, struct sim_client *c)
     struct publish_parts parts = {.body = {body, sizeof body},
                                   .key = slice_from_text(selective_group_of(s, number)),
                                   .dedup = {body, sizeof body}};
-    r->publish.fields =
-        (struct message_fields){.type = BODY_AMQP,
-                                .durability = 2,
-                                .priority = 8,
-                                .delay_rest_ms = number % 3 == 0 ? 300 : 0};
+    r->publish.fields = (struct message_fields){.type = BODY_AMQP,
+                                                .durability = 2,
+                                                .priority = 8,
+                                                .delay_rest_ms = number % 3 == 0 ? 300 : 0};
     if (selective_is_simulated(s)) {
         /* Selectors read the group of an AMQP message from its body, and that of other messages
          * from the message key. */
@@ -75,10 +72,7 @@ publish(struct sim *s, struct sim_client *c)
 }
 
 static void
-settle(struct sim *s,
-       struct sim_client *c,
-       struct link_delivery held,
-       enum outcome outcome)
+settle(struct sim *s, struct sim_client *c, struct link_delivery held, enum outcome outcome)
 {
     struct linked *m = links_message(s, held.number);
     struct request *r = request_about(c, RPC_SETTLE, held.number);
@@ -86,14 +80,12 @@ settle(struct sim *s,
         outcome = OUTCOME_FAILED;
     r->settle = (struct settle_fields){
         .id = m->id, .has_id = true, .outcome = outcome, .delivery_seq = held.seq};
-    r->settle.is_undeliverable_here = outcome > OUTCOME_ACK &&
-                                      selective_may_exclude(s, held.number) &&
-                                      sim_chance(s, 500);
+    r->settle.is_undeliverable_here =
+        outcome > OUTCOME_ACK && selective_may_exclude(s, held.number) && sim_chance(s, 500);
     c->link.exclusions += r->settle.is_undeliverable_here;
     if (outcome == OUTCOME_RELEASE || outcome == OUTCOME_FAILED)
         r->settle.reason = reason_new(slice_of("no stock", sim_range(s, 0, 8)));
-    m->may_be_gone =
-        m->may_be_gone || outcome == OUTCOME_ACK || outcome == OUTCOME_REJECT;
+    m->may_be_gone = m->may_be_gone || outcome == OUTCOME_ACK || outcome == OUTCOME_REJECT;
     m->is_rejected = m->is_rejected || outcome == OUTCOME_REJECT;
     if (m->consumer == c->conn->number)
         m->consumer = 0;
@@ -109,8 +101,7 @@ consume(struct sim *s, struct sim_client *c)
     while (l->held_count > 0 && s->now_us >= l->hangs_until_us && sim_chance(s, 600))
         settle(s, c, l->held[--l->held_count],
                (enum outcome)sim_range(s, OUTCOME_REJECT, OUTCOME_RELEASE));
-    uint64_t limit =
-        c->conn->received + sim_range(s, 0, (LINKS_HELD - l->held_count) / 2);
+    uint64_t limit = c->conn->received + sim_range(s, 0, (LINKS_HELD - l->held_count) / 2);
     struct request *r = request_about(c, RPC_CAPACITY, 0);
     l->limit = limit > l->limit ? limit : l->limit;
     r->credit = (struct credit_fields){l->limit, sim_chance(s, 200)};
@@ -153,8 +144,7 @@ links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
         const struct request *r = CONTAINER_OF(rpc, struct request, rpc);
         if (rpc->kind == RPC_LOGIN && r->reply.code != 0)
             client_drop(s, c);
-        else if (rpc->kind == RPC_PUBLISH &&
-                 memcmp(r->context, &l->unsure, sizeof l->unsure) == 0)
+        else if (rpc->kind == RPC_PUBLISH && memcmp(r->context, &l->unsure, sizeof l->unsure) == 0)
             l->unsure = 0;
     }
     if (rpc->kind == RPC_REVOCATION)

@@ -1,6 +1,6 @@
-/* Simulates the source side of moves to another cluster. SQS clients use a queue and its dead-letter
- * queue while an operator closes their fence, aborts the move several times, and finally completes
- * it. The file also implements the mutants of the fence.
+/* Simulates the source side of moves to another cluster. SQS clients use a queue and its
+ * dead-letter queue while an operator closes their fence, aborts the move several times, and
+ * finally completes it. The file also implements the mutants of the fence.
  *
  *   fence-frozen  No message enters or leaves a queue while its fence is closed, also across
  *                 failovers.
@@ -8,8 +8,8 @@
  *                 the move completes.
  *   fence-moved   The move completes, and the placeholders stay empty. */
 #include "base/mem.h"
-#include "broker/api/api.h"
 #include "broker/admin/fence.h"
+#include "broker/api/api.h"
 #include "broker/internal.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/client/client.h"
@@ -35,8 +35,7 @@ struct closing {
 struct move_world {
     uint32_t sent;
     bool is_confirmed[MESSAGES_MAX];
-    bool is_deleted
-        [MESSAGES_MAX]; /* True if a client has tried to delete the message. */
+    bool is_deleted[MESSAGES_MAX]; /* True if a client has tried to delete the message. */
     bool is_exported[MESSAGES_MAX];
     /* The operator stores the index of a closing in fence.target, which the source cluster does not
      * interpret. Closings can be rolled back, so the latest one need not be the current one. */
@@ -83,8 +82,7 @@ static void
 create(struct sim *s, struct sim_node *n)
 {
     const struct queue *dead = find(replica_state(n->replica), DEAD_QUEUE);
-    struct queue_spec spec = {
-        .name = slice_from_text(dead == NULL ? DEAD_QUEUE : MOVE_QUEUE)};
+    struct queue_spec spec = {.name = slice_from_text(dead == NULL ? DEAD_QUEUE : MOVE_QUEUE)};
     uint64_t batch;
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
     if (dead != NULL) {
@@ -95,7 +93,8 @@ create(struct sim *s, struct sim_node *n)
     (void)!broker_create_queue(replica_broker(n->replica), &spec, &batch);
 }
 
-/* Returns a hash of which message is in which queue. Marks the messages in ret_has unless it is NULL. */
+/* Returns a hash of which message is in which queue. Marks the messages in ret_has unless it is
+ * NULL. */
 static uint64_t
 digest_of(const struct fence_group *group, bool *ret_has)
 {
@@ -115,8 +114,7 @@ digest_of(const struct fence_group *group, bool *ret_has)
 static void
 check_frozen(struct sim *s, const struct sim_node *n, const struct fence_group *group)
 {
-    struct closing *closing =
-        &s->move->closings[get_u32(group->members[0]->fence.target.b)];
+    struct closing *closing = &s->move->closings[get_u32(group->members[0]->fence.target.b)];
     struct closing now = {digest_of(group, NULL), n->epoch};
     if (closing->epoch == 0 || (is_volatile(s) && closing->epoch != n->epoch))
         *closing = now;
@@ -134,8 +132,7 @@ next_phase(struct sim *s, const struct queue *q)
         return sim_chance(s, 40) ? FENCE_NONE : phase;
     if (phase == FENCE_MOVED || (phase == FENCE_CLOSED && !fence_is_settled(q)))
         return phase;
-    return sim_chance(s, phase == FENCE_NONE && !is_late ? 50 : 300) ? phase + 1
-                                                                     : phase;
+    return sim_chance(s, phase == FENCE_NONE && !is_late ? 50 : 300) ? phase + 1 : phase;
 }
 
 static void
@@ -163,8 +160,7 @@ operate(struct sim *s, struct sim_node *n, const struct queue *q)
         (void)!broker_finish_move(b, &group);
         return;
     }
-    broker_set_fence(b, &group,
-                     fence.phase == FENCE_NONE ? &(struct queue_fence){0} : &fence);
+    broker_set_fence(b, &group, fence.phase == FENCE_NONE ? &(struct queue_fence){0} : &fence);
     if (fence.phase == FENCE_CLOSED)
         check_frozen(s, n, &group);
 }
@@ -176,8 +172,7 @@ operator_wake(struct sim *s, struct sim_client *c)
     if (n != NULL && s->has_queue && s->now_us >= n->paused_until_us &&
         !replica_is_transferring(n->replica)) {
         const struct queue *q = find(replica_state(n->replica), MOVE_QUEUE);
-        c->is_gone =
-            s->now_us >= c->leave_us && q != NULL && q->fence.phase == FENCE_MOVED;
+        c->is_gone = s->now_us >= c->leave_us && q != NULL && q->fence.phase == FENCE_MOVED;
         if (q == NULL)
             create(s, n);
         else
@@ -206,8 +201,7 @@ make_request(struct sim *s, struct sim_client *c)
     } else if (operation == API_SEND) {
         char body[BODY_BYTES + 1];
         c->pull.sent = s->move->sent++;
-        (void)snprintf(body, sizeof body, "%08u",
-                       (unsigned)c->pull.sent % MESSAGES_MAX);
+        (void)snprintf(body, sizeof body, "%08u", (unsigned)c->pull.sent % MESSAGES_MAX);
         request->send->publish.body = blob_copy(slice_of(body, BODY_BYTES));
         request->send->publish.fields.type = 1;
     } else {
@@ -247,8 +241,7 @@ move_got(struct sim *s, struct sim_client *c, const struct api_request *reply)
     if (reply->operation == API_SEND && reply->code == 0 && reply->results[0].code == 0)
         s->move->is_confirmed[c->pull.sent] = true;
     /* The client abandons half of the messages, which then move to the dead-letter queue. */
-    if (reply->operation == API_RECEIVE && reply->message_count > 0 &&
-        sim_chance(s, 500)) {
+    if (reply->operation == API_RECEIVE && reply->message_count > 0 && sim_chance(s, 500)) {
         c->pull.handle = reply->messages[0].handle;
         c->pull.has_handle = true;
         c->pull.sent = number_of(reply->messages[0].body);
@@ -261,8 +254,8 @@ move_finish(struct sim *s, const struct state *state)
     const struct move_world *w = s->move;
     if (w == NULL)
         return;
-    for (const char *const *name = (const char *[]){MOVE_QUEUE, DEAD_QUEUE, NULL};
-         *name != NULL; name++) {
+    for (const char *const *name = (const char *[]){MOVE_QUEUE, DEAD_QUEUE, NULL}; *name != NULL;
+         name++) {
         const struct queue *q = find(state, *name);
         if (q == NULL || q->fence.phase != FENCE_MOVED || q->counts.messages > 0)
             sim_violation(s, "fence-moved: %s is not an empty placeholder", *name);
@@ -291,10 +284,10 @@ __wrap_api_handle(struct broker *b, struct api_request *request)
         api_reply(b, request, BATCH_NONE);
         return;
     }
-    struct queue *q = mutant_breaks(BROKEN_FENCE_SEND) && request->operation == API_SEND
-                          ? state_queue_by_name(
-                                b->state, slice_of(request->queue, request->queue_size))
-                          : NULL;
+    struct queue *q =
+        mutant_breaks(BROKEN_FENCE_SEND) && request->operation == API_SEND
+            ? state_queue_by_name(b->state, slice_of(request->queue, request->queue_size))
+            : NULL;
     uint8_t phase = q == NULL ? FENCE_NONE : q->fence.phase;
     if (q != NULL)
         q->fence.phase = FENCE_NONE;

@@ -50,10 +50,7 @@ retry(struct sim *s, struct sim_client *c, uint64_t seq)
 }
 
 void
-producer_reply(struct sim *s,
-               struct sim_client *c,
-               const struct op *op,
-               const struct request *r)
+producer_reply(struct sim *s, struct sim_client *c, const struct op *op, const struct request *r)
 {
     struct producer_client *p = &c->producer;
     if (op->seq != 0)

@@ -4,8 +4,8 @@
  * cancel tasks. checker_pull.c and checker_tasks.c check the replies. */
 #include "tests/sim/client/client.h"
 
-#include "broker/broker.h"
 #include "broker/admin/task.h"
+#include "broker/broker.h"
 
 #include <assert.h>
 
@@ -25,8 +25,7 @@ has_queue(struct sim *s)
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
     struct pull_world world = pull_world(s);
     struct slice dead_name = slice_from_text(PULL_DEAD_QUEUE);
-    const struct queue *dead =
-        state_queue_by_name(replica_state(n->replica), dead_name);
+    const struct queue *dead = state_queue_by_name(replica_state(n->replica), dead_name);
     if (dead != NULL)
         spec.settings[SETTING_DEAD_LETTER_QUEUE] = dead->number;
     else if (world.kind == TASK_MOVE)
@@ -34,8 +33,7 @@ has_queue(struct sim *s)
     spec.settings[SETTING_MAX_DELIVERIES] = world.deliveries;
     spec.settings[SETTING_EXHAUST_ON] = world.exhaust_on;
     spec.settings[SETTING_RETENTION_SECS] = world.retention_secs;
-    spec.settings[SETTING_DEDUP_WINDOW_SECS] =
-        setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
+    spec.settings[SETTING_DEDUP_WINDOW_SECS] = setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
     spec.settings[SETTING_RETRY_DELAY_SECS] = PULL_RETRY_SECS;
     spec.settings[SETTING_RETRY_DELAY_MAX_SECS] = PULL_RETRY_SECS;
     spec.settings[SETTING_KEY_MODE] = world.key_mode;
@@ -99,14 +97,13 @@ start_redrive(struct sim *s)
     sim_node_wake(s, n);
 }
 
-/* Creates the first request of the client's receive attempt, or a repetition. The lease time is always the
- * longest, so that a repetition whose reply is lost never shortens a lease. */
+/* Creates the first request of the client's receive attempt, or a repetition. The lease time is
+ * always the longest, so that a repetition whose reply is lost never shortens a lease. */
 static struct api_request *
 make_attempt(struct sim *s, const struct sim_client *c)
 {
-    struct api_request *api_request =
-        api_request_new(API_RECEIVE, c->conn->number, slice_from_text(PULL_QUEUE),
-                        c->pull.attempt_entries);
+    struct api_request *api_request = api_request_new(
+        API_RECEIVE, c->conn->number, slice_from_text(PULL_QUEUE), c->pull.attempt_entries);
     assert(api_request != NULL);
     api_request->has_lease = api_request->has_wait = true;
     api_request->lease_secs = PULL_LEASE_SECS;
@@ -160,8 +157,7 @@ send_request(struct sim *s, struct sim_client *c)
 {
     struct api_request *api_request;
     struct pull_world world = pull_world(s);
-    bool is_for_task =
-        world.has_tasks && !s->is_stopping && c->pull.sent != 0 && sim_chance(s, 80);
+    bool is_for_task = world.has_tasks && !s->is_stopping && c->pull.sent != 0 && sim_chance(s, 80);
     if (is_for_task && world.kind == TASK_REDRIVE && has_queue(s))
         start_redrive(s);
     if (c->pull.attempt != 0)
@@ -175,9 +171,8 @@ send_request(struct sim *s, struct sim_client *c)
     else if (c->pull.sent != 0 && sim_chance(s, c->pull.is_unsure ? 700 : 100))
         api_request = make_send(s, c, c->pull.sent);
     else if (!s->is_stopping && pull_is_short(s))
-        api_request = make_send(
-            s, c,
-            pull_publish(s, sim_chance(s, 100) ? (uint32_t)sim_range(s, 1, 2) : 0));
+        api_request =
+            make_send(s, c, pull_publish(s, sim_chance(s, 100) ? (uint32_t)sim_range(s, 1, 2) : 0));
     else
         api_request = make_receive(s, c);
     c->pull.conn = c->conn->number;
@@ -224,8 +219,7 @@ pull_got(struct sim *s, struct sim_client *c, const struct api_request *api_requ
         c->pull.given = pull_given(s, &api_request->messages[0]);
         bool is_slow = sim_chance(s, 400); /* A slow client may exceed its lease. */
         c->pull.busy_until_us = s->now_us + sim_range(s, 0, is_slow ? 4500000 : 300000);
-    } else if (api_request->operation == API_EXTEND &&
-               api_request->results[0].code == 0) {
+    } else if (api_request->operation == API_EXTEND && api_request->results[0].code == 0) {
         c->pull.handle.lease = api_request->results[0].lease;
     } else if (api_request->operation == API_DELETE) {
         c->pull.has_handle = false;

@@ -2,18 +2,17 @@
  * without a connection, and later polls whether the batch was committed. */
 #include "tests/sim/client/client.h"
 
-#include "broker/tenant/access.h"
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
+#include "broker/tenant/access.h"
 #include "queue/message/bulk.h"
 
 static bool
 is_fit(const struct sim *s, const struct known *m)
 {
-    return m->has_id && m->fields.durability > 0 && m->reported_us != 0 &&
-           !m->is_uncertain && (m->gone == GONE_NACK || m->gone == GONE_MOVED) &&
-           m->tries == 1 && m->dead_tries == 1 && m->dlq_tries == 0 &&
-           m->dlq_deleted_us == 0 && m->gone_us + 20000 < s->now_us;
+    return m->has_id && m->fields.durability > 0 && m->reported_us != 0 && !m->is_uncertain &&
+           (m->gone == GONE_NACK || m->gone == GONE_MOVED) && m->tries == 1 && m->dead_tries == 1 &&
+           m->dlq_tries == 0 && m->dlq_deleted_us == 0 && m->gone_us + 20000 < s->now_us;
 }
 
 /* Returns a dead letter that no client is about to settle, or NULL. */
@@ -66,8 +65,7 @@ rotate(struct sim_node *n, const struct known *m)
     uint32_t closed;
     if (m->key % 8 == 0) {
         set.keep_until_ms = 0;
-        if (broker_revoke_login(b, slice_from_text("demo"), &set, &batch, &closed) ==
-            ST_OK)
+        if (broker_revoke_login(b, slice_from_text("demo"), &set, &batch, &closed) == ST_OK)
             n->sim->revoked_us[set.role] = n->sim->now_us;
     } else if (m->key % 2 == 0) {
         (void)!broker_set_login(b, slice_from_text("demo"), &set, &batch);
@@ -79,13 +77,12 @@ static void
 change_tag(struct sim_node *n, const struct known *m)
 {
     struct broker *b = replica_broker(n->replica);
-    const struct queue *q =
-        state_queue_by_name(replica_state(n->replica), slice_from_text("demo"));
+    const struct queue *q = state_queue_by_name(replica_state(n->replica), slice_from_text("demo"));
     char text[] = {(char)('a' + m->key % 5), (char)('a' + m->key / 5 % 26)};
     struct bytes changes = {0};
     struct bytes map = {0};
-    metadata_put_change(&changes, m->key % 3 == 0 ? METADATA_REMOVE : METADATA_SET,
-                        METADATA_TAG, slice_of(text, 1), slice_of(text, 2));
+    metadata_put_change(&changes, m->key % 3 == 0 ? METADATA_REMOVE : METADATA_SET, METADATA_TAG,
+                        slice_of(text, 1), slice_of(text, 2));
     if (q != NULL && q->leader != NULL &&
         broker_metadata_prepare(b, q, slice_of(changes.data, changes.size), &map) == 0)
         (void)broker_metadata_store(b, q, slice_of(map.data, map.size));
@@ -131,8 +128,8 @@ begin(struct sim *s, struct sim_client *c)
     enum status st = redrive(s, n, m, &x->batch);
     if (st == ST_AGAIN)
         x->wanted = m;
-    sim_log_client(s, "c%u redrives m%llu on n%u: %s", c->id,
-                   (unsigned long long)m->key, n->id, status_name(st));
+    sim_log_client(s, "c%u redrives m%llu on n%u: %s", c->id, (unsigned long long)m->key, n->id,
+                   status_name(st));
     sim_node_wake(s, n);
     if (st != ST_OK) /* A deposed leader may not have the dead letter. */
         return;

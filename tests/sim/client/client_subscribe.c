@@ -1,7 +1,6 @@
-/* Simulated subscribers. They ack or nack messages after a delay or never, change their
- * capacity, log out, disconnect, resume (sometimes too late) and abandon sessions. Those
- * in extended mode also use capacity 0, return messages unseen or for a retry, and exceed their consumer
- * timeout.
+/* Simulated subscribers. They ack or nack messages after a delay or never, change their capacity,
+ * log out, disconnect, resume (sometimes too late) and abandon sessions. Those in extended mode
+ * also use capacity 0, return messages unseen or for a retry, and exceed their consumer timeout.
  *
  * After publishing has stopped, each subscriber starts a new session, so that it knows
  * all its in-flight messages, and acks everything. */
@@ -122,18 +121,15 @@ static void
 settle_in(struct sim *s, struct sim_client *c, const struct known *m, uint64_t us)
 {
     sim_push(s, s->now_us + us,
-             &(struct sim_event){.type = EVENT_CLIENT,
-                                 .target = c->id,
-                                 .number = CLIENT_SETTLES | m->key});
+             &(struct sim_event){
+                 .type = EVENT_CLIENT, .target = c->id, .number = CLIENT_SETTLES | m->key});
 }
 
 void
 subscriber_settle_time(struct sim *s, struct sim_client *c, uint64_t key)
 {
     struct holding *h =
-        c->session == NULL
-            ? NULL
-            : checker_holding(c->session, checker_known(s->checker, key));
+        c->session == NULL ? NULL : checker_holding(c->session, checker_known(s->checker, key));
     /* Send no acks while the subscriber is ending its old session after publishing has
      * stopped. The logout in drain() waits for all replies, and each ack would trigger
      * another delivery and postpone the logout until the queue is empty. */
@@ -201,10 +197,7 @@ log_out(struct sim *s, struct sim_client *c)
 }
 
 void
-subscriber_reply(struct sim *s,
-                 struct sim_client *c,
-                 const struct op *op,
-                 const struct request *r)
+subscriber_reply(struct sim *s, struct sim_client *c, const struct op *op, const struct request *r)
 {
     if (op->kind == OP_LOGOUT || (op->kind == OP_LOGIN && r->reply.code != 0)) {
         bool is_over = op->is_resume && s->now_us >= c->give_up_us;
@@ -238,8 +231,7 @@ drain(struct sim *s, struct sim_client *c)
         return;
     }
     ack_all(s, c);
-    if (s->now_us < c->leave_us || c->first_op != c->next_op ||
-        c->session->held_count > 0)
+    if (s->now_us < c->leave_us || c->first_op != c->next_op || c->session->held_count > 0)
         return;
     log_out(s, c);
     c->is_gone = true;

@@ -9,8 +9,8 @@
  * because the deletion closes the link that created the queue. */
 #include "broker/client/link.h"
 #include "broker/topic/topics.h"
-#include "tests/sim/client/client.h"
 #include "rpc/link_options.h"
+#include "tests/sim/client/client.h"
 
 #include <assert.h>
 
@@ -20,8 +20,8 @@
 static void
 set_limit(struct broker *b, uint64_t messages)
 {
-    const struct record_settings_set set = {
-        .count = 1, .items = {{SETTING_MAX_MESSAGES, messages}}};
+    const struct record_settings_set set = {.count = 1,
+                                            .items = {{SETTING_MAX_MESSAGES, messages}}};
     uint64_t batch;
     (void)!broker_set_settings(b, slice_from_text(SUBSCRIBER), &set, &batch);
 }
@@ -59,9 +59,8 @@ create(struct sim *s, struct sim_client *c)
 {
     struct request *r = client_request(c, &(struct op){.number = 0}, RPC_LOGIN);
     r->login->role = ROLE_PUBLISHER;
-    r->login->link =
-        (struct link_fields){sizeof TEMPORARY_QUEUE_PREFIX - 1, TEMPORARY_QUEUE_PREFIX,
-                             .options = LINK_CREATES_NODE};
+    r->login->link = (struct link_fields){sizeof TEMPORARY_QUEUE_PREFIX - 1, TEMPORARY_QUEUE_PREFIX,
+                                          .options = LINK_CREATES_NODE};
     r->login->node.request = NODE_TEMPORARY;
     if (s->bound == NULL && sim_chance(s, 500)) {
         r->login->link = (struct link_fields){sizeof TOPIC - 1, .name = TOPIC};
@@ -76,8 +75,8 @@ publish(struct sim *s, struct sim_client *c)
 {
     struct request *r = client_request(c, &(struct op){.number = 0}, RPC_PUBLISH);
     r->publish.fields = message_fields_default();
-    bool has_memory = publish_set_parts(
-        &r->publish, &(struct publish_parts){.body = slice_of("x", 1)});
+    bool has_memory =
+        publish_set_parts(&r->publish, &(struct publish_parts){.body = slice_of("x", 1)});
     assert(has_memory);
     client_send(s, c, r);
 }
@@ -86,15 +85,13 @@ void
 temporary_wake(struct sim *s, struct sim_client *c)
 {
     c->is_gone = s->now_us >= c->leave_us;
-    if (c->is_gone || s->now_us > c->link.heard_us + c->timeout_us ||
-        sim_chance(s, 100))
+    if (c->is_gone || s->now_us > c->link.heard_us + c->timeout_us || sim_chance(s, 100))
         client_drop(s, c);
     if (c->is_gone)
         return;
     struct sim_node *n = sim_leader(s);
     /* The checker of bound queues expects no other topics. */
-    if (s->bound == NULL && n != NULL && s->has_queue &&
-        replica_accepts_requests(n->replica)) {
+    if (s->bound == NULL && n != NULL && s->has_queue && replica_accepts_requests(n->replica)) {
         operate(s, n);
         sim_node_wake(s, n);
     }

@@ -26,8 +26,7 @@ create_topics(struct broker *b)
 {
     struct queue_spec spec = {.name = slice_from_text(news_name(NEWS_PUBLISHER))};
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
-    spec.settings[SETTING_DEDUP_WINDOW_SECS] =
-        setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
+    spec.settings[SETTING_DEDUP_WINDOW_SECS] = setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
     /* The archive is just large enough for all messages of the run. */
     spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 128 * NEWS_MESSAGES;
     (void)!broker_create_topic(b, &spec);
@@ -38,10 +37,7 @@ create_topics(struct broker *b)
 }
 
 static void
-subscribe(struct sim *s,
-          struct broker *b,
-          const struct queue *topic,
-          enum news_role role)
+subscribe(struct sim *s, struct broker *b, const struct queue *topic, enum news_role role)
 {
     struct subscription_spec spec = {
         .queue.name = slice_from_text(news_name(role)),
@@ -92,8 +88,7 @@ operate(struct sim *s, struct sim_node *n)
     const struct queue *topic = news_queue(state, NEWS_PUBLISHER);
     enum news_role role = (enum news_role)sim_range(s, 0, NEWS_SUBSCRIPTIONS - 1);
     const struct queue *q = news_queue(state, role);
-    struct task_spec redrive = {
-        .kind = TASK_REDRIVE, .rate = 10, .max = sim_chance(s, 500)};
+    struct task_spec redrive = {.kind = TASK_REDRIVE, .rate = 10, .max = sim_chance(s, 500)};
     sim_node_wake(s, n);
     if (topic == NULL)
         create_topics(b);
@@ -147,8 +142,7 @@ consume(struct sim *s, struct sim_client *c)
 {
     struct topic_client *t = &c->topic;
     if (t->held == NULL || (!s->is_healed && sim_chance(s, 40))) {
-        struct api_request *api_request =
-            new_request(c, API_RECEIVE, news_name(t->role));
+        struct api_request *api_request = new_request(c, API_RECEIVE, news_name(t->role));
         api_request->has_wait = true;
         api_request->wait_secs = 1;
         t->held = NULL;
@@ -197,15 +191,14 @@ topics_got(struct sim *s, struct sim_client *c, const struct api_request *api_re
     if (api_request->code != 0)
         return;
     if (api_request->operation == API_SEND) {
-        s->news->confirmed += api_request->results[0].code == 0 &&
-                              api_request->send->publish.dedup_size > 0;
+        s->news->confirmed +=
+            api_request->results[0].code == 0 && api_request->send->publish.dedup_size > 0;
         return;
     }
     if (api_request->operation == API_DELETE && api_request->results[0].code == 0)
         t->held->is_deleted = true;
-    t->held = api_request->message_count == 0
-                  ? NULL
-                  : topics_seen(s, t->role, api_request->messages);
+    t->held =
+        api_request->message_count == 0 ? NULL : topics_seen(s, t->role, api_request->messages);
     if (t->held != NULL)
         t->handle = api_request->messages[0].handle;
     client_wake_in(s, c, sim_range(s, 100, 3000));

@@ -1,9 +1,9 @@
-/* Simulated clients of transactions (transactions.h). A coordinator does not wait for a reply before
- * it sends its next transaction, and never repeats one. */
+/* Simulated clients of transactions (transactions.h). A coordinator does not wait for a reply
+ * before it sends its next transaction, and never repeats one. */
 #include "tests/sim/client/client.h"
 
-#include "tests/sim/outputs.h"
 #include "rpc/transaction.h"
+#include "tests/sim/outputs.h"
 
 #include <assert.h>
 #include <string.h>
@@ -14,15 +14,10 @@
 /* Adds a send of the item to the transaction that the client is building. Some bodies are long
  * enough for a body reference. */
 static void
-add_send(struct sim *s,
-         struct transaction *t,
-         const char *queue,
-         uint32_t item,
-         uint8_t durability)
+add_send(struct sim *s, struct transaction *t, const char *queue, uint32_t item, uint8_t durability)
 {
     uint8_t body[2 * LIMIT_BODY_REF_BYTES];
-    struct transaction_target target = {.name_size = (uint16_t)strlen(queue),
-                                        .may_create = true};
+    struct transaction_target target = {.name_size = (uint16_t)strlen(queue), .may_create = true};
     struct publish_fields publish = {
         .fields = {.type = BODY_AMQP, .durability = durability, .priority = 8}};
     memcpy(target.name, queue, target.name_size);
@@ -30,8 +25,8 @@ add_send(struct sim *s,
     put_u32(body, item);
     put_u32(body + 4, s->ledger->count);
     struct publish_parts parts = {.body = {body, sim_chance(s, 200) ? sizeof body : 8}};
-    bool is_added = publish_set_parts(&publish, &parts) &&
-                    transaction_add_send(t, &target, &publish) == 0;
+    bool is_added =
+        publish_set_parts(&publish, &parts) && transaction_add_send(t, &target, &publish) == 0;
     assert(is_added);
     s->ledger->transactions[s->ledger->count].is_synced |= durability == 2;
 }
@@ -44,12 +39,11 @@ create_items(struct sim *s, struct transaction *t, struct ledger_transaction *kn
     for (uint32_t i = 0; i < known->items; i++)
         add_send(s, t, LEDGER_JOURNAL, s->ledger->item_count + i, 2);
     for (uint32_t i = 0; i < known->items; i++)
-        add_send(s, t, LEDGER_SOURCE, s->ledger->item_count++,
-                 (uint8_t)sim_range(s, 0, 2));
+        add_send(s, t, LEDGER_SOURCE, s->ledger->item_count++, (uint8_t)sim_range(s, 0, 2));
 }
 
-/* Moves some of the link's deliveries and releases others. The client sometimes keeps a delivery, so
- * that a later transaction settles it again. */
+/* Moves some of the link's deliveries and releases others. The client sometimes keeps a delivery,
+ * so that a later transaction settles it again. */
 static void
 move_items(struct sim *s,
            struct ledger_client *k,
@@ -62,8 +56,7 @@ move_items(struct sim *s,
         bool is_ack = known->items == 0 || sim_chance(s, 800);
         struct settle_fields settle = {.id = held->id,
                                        .has_id = true,
-                                       .outcome =
-                                           is_ack ? OUTCOME_ACK : OUTCOME_RELEASE,
+                                       .outcome = is_ack ? OUTCOME_ACK : OUTCOME_RELEASE,
                                        .delivery_seq = held->seq};
         unsigned code = transaction_add_settlement(t, LINK_INDEX, &settle);
         assert(code == 0);
@@ -91,9 +84,7 @@ commit(struct sim *s, struct sim_client *c)
     if (known->is_invalid)
         t->sends[t->send_count - 1].publish.counted_bytes = UINT32_MAX;
     s->ledger->count++;
-    client_send(
-        s, c,
-        transaction_request_new(t, c->conn->number, slice_of(&index, sizeof index)));
+    client_send(s, c, transaction_request_new(t, c->conn->number, slice_of(&index, sizeof index)));
 }
 
 static void
@@ -106,8 +97,8 @@ connect_both(struct sim *s, struct sim_client *c, struct sim_client *link)
     c->ledger = (struct ledger_client){.heard_us = s->now_us};
     struct request *r = request_new(RPC_LOGIN, link->conn->number, slice_of(NULL, 0));
     r->login->role = ROLE_SUBSCRIBER;
-    r->login->link = (struct link_fields){sizeof LEDGER_SOURCE - 1, LEDGER_SOURCE,
-                                          .may_create = true};
+    r->login->link =
+        (struct link_fields){sizeof LEDGER_SOURCE - 1, LEDGER_SOURCE, .may_create = true};
     client_send(s, link, r);
 }
 
@@ -117,8 +108,7 @@ grant_credit(struct sim *s, struct ledger_client *k, struct sim_client *link)
     uint64_t limit = link->conn->received + (LEDGER_HELD - k->held_count) / 2;
     if (limit <= k->limit)
         return;
-    struct request *r =
-        request_new(RPC_CAPACITY, link->conn->number, slice_of(NULL, 0));
+    struct request *r = request_new(RPC_CAPACITY, link->conn->number, slice_of(NULL, 0));
     r->credit.limit = k->limit = limit;
     client_send(s, link, r);
 }
@@ -145,8 +135,7 @@ ledger_wake(struct sim *s, struct sim_client *c)
         grant_credit(s, &c->ledger, link);
     }
     client_wake_in(s, c,
-                   sim_chance(s, 300) ? sim_range(s, 100, 3000)
-                                      : sim_range(s, 50000, 300000));
+                   sim_chance(s, 300) ? sim_range(s, 100, 3000) : sim_range(s, 50000, 300000));
 }
 
 void
@@ -157,8 +146,7 @@ ledger_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
     k->heard_us = s->now_us;
     if (rpc->kind == RPC_TRANSACTION)
         ledger_replied(s, k, CONTAINER_OF(rpc, struct request, rpc));
-    if (rpc->kind == RPC_LOGIN &&
-        CONTAINER_OF(rpc, struct request, rpc)->reply.code != 0)
+    if (rpc->kind == RPC_LOGIN && CONTAINER_OF(rpc, struct request, rpc)->reply.code != 0)
         client_drop(s, c);
     if (rpc->kind == RPC_REVOCATION && !commits_may_be_undone(s))
         sim_violation(s,
@@ -169,6 +157,6 @@ ledger_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
         return;
     const struct delivery *d = CONTAINER_OF(rpc, struct delivery, rpc);
     assert(k->held_count < LEDGER_HELD);
-    k->held[k->held_count++] = (struct ledger_delivery){d->id, get_u32(d->body->data),
-                                                        (uint32_t)c->conn->received};
+    k->held[k->held_count++] =
+        (struct ledger_delivery){d->id, get_u32(d->body->data), (uint32_t)c->conn->received};
 }

@@ -1,6 +1,6 @@
-/* A simulated operator that imports the queue "restored" (broker/admin/import.h) in a quarter of the
- * runs. It sends chunks of random sizes to whichever node leads, and does not wait for commits. It
- * therefore repeats and skips data after each failover, which the leader must detect.
+/* A simulated operator that imports the queue "restored" (broker/admin/import.h) in a quarter of
+ * the runs. It sends chunks of random sizes to whichever node leads, and does not wait for commits.
+ * It therefore repeats and skips data after each failover, which the leader must detect.
  *
  *   import-accepted  The leader rejects no part of the valid stream.
  *   import-once      The queue has exactly the messages that its task counts, each once and in the
@@ -8,8 +8,8 @@
  *   import-finished  The import is complete at the end of the run. */
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "broker/broker.h"
 #include "broker/admin/import.h"
+#include "broker/broker.h"
 #include "queue/record/format_version.h"
 #include "queue/task.h"
 #include "tests/sim/segments.h"
@@ -83,17 +83,15 @@ check_messages(struct sim *s, const struct queue *q)
     uint64_t moved = task_by_age(q, 0)->moved;
     struct message_walk walk = walk_begin(q, WALK_ALL);
     if (q->counts.messages != moved)
-        sim_violation(
-            s, "import-once: the queue has %llu messages, but %llu were imported",
-            (unsigned long long)q->counts.messages, (unsigned long long)moved);
+        sim_violation(s, "import-once: the queue has %llu messages, but %llu were imported",
+                      (unsigned long long)q->counts.messages, (unsigned long long)moved);
     if (q->ledger.entered != EXPIRED + moved)
         sim_violation(s, "import-once: the ledger does not continue the exported one");
     for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
         uint8_t number = m->body->data[0];
         if (is_seen[number] || m->order != number || number > moved ||
             (m->state == MESSAGE_DEAD) != (number % DEAD_EVERY == 0))
-            sim_violation(s, "import-once: message %u is duplicated or misplaced",
-                          number);
+            sim_violation(s, "import-once: message %u is duplicated or misplaced", number);
         is_seen[number] = true;
     }
 }
@@ -129,16 +127,14 @@ static unsigned
 send_next(struct sim *s, struct broker *b, struct import_progress *p)
 {
     struct sim_importer *x = s->importer;
-    unsigned code =
-        broker_import_begin(b, slice_of(x->header.data, x->header.size), NULL, p);
+    unsigned code = broker_import_begin(b, slice_of(x->header.data, x->header.size), NULL, p);
     struct uuid task = p->task;
     if (code != 0 || p->is_finished)
         return code;
     if (p->offset == x->frames.size)
         return broker_import_finish(b, &task, x->frames.size, p);
     uint64_t size = min_u64(sim_range(s, 1, 500), x->frames.size - x->offset);
-    code = broker_import_write(b, &task, x->offset,
-                               slice_of(x->frames.data + x->offset, size), p);
+    code = broker_import_write(b, &task, x->offset, slice_of(x->frames.data + x->offset, size), p);
     x->offset = p->next_offset;
     return code;
 }
@@ -153,8 +149,8 @@ sim_importer_event(struct sim *s)
         sim_push(s, s->now_us + (s->is_healed ? 20000 : sim_range(s, 1000, 200000)),
                  &(struct sim_event){.type = EVENT_IMPORTER});
     /* An import needs fsyncs, so it pauses while the plan forces a lower durability. */
-    if (n == NULL || n->is_dying || replica_is_transferring(n->replica) ||
-        !s->has_queue || sim_durability(s, 2) != 2)
+    if (n == NULL || n->is_dying || replica_is_transferring(n->replica) || !s->has_queue ||
+        sim_durability(s, 2) != 2)
         return;
     const struct queue *q = find_queue(n);
     if (q != NULL && !queue_is_importing(q))

@@ -4,10 +4,10 @@
  *
  * A requested change is retried until it completes, regardless of leader changes. */
 #include "base/mem.h"
-#include "tests/sim/checker/checker.h"
 #include "raft/change.h"
 #include "raft/rlog.h"
 #include "replica/storage.h"
+#include "tests/sim/checker/checker.h"
 #include "tests/sim/segments.h"
 
 #include <stdio.h>
@@ -130,8 +130,7 @@ propose(struct sim *s, struct sim_node *leader, const struct rlog_members *m)
     uint64_t index = 0;
     for (uint32_t i = 0; i < m->count; i++) {
         size_t used = strlen(text);
-        (void)snprintf(text + used, sizeof text - used, " %u%s",
-                       (unsigned)m->members[i].id,
+        (void)snprintf(text + used, sizeof text - used, " %u%s", (unsigned)m->members[i].id,
                        m->members[i].is_voter ? "" : "(standby)");
     }
     enum status st = rlog_change_members(replica_rlog(leader->replica), m, &index);
@@ -208,8 +207,7 @@ advance(struct sim *s)
     struct rlog_members now;
     struct rlog_members next;
     char address[32];
-    struct rlog_change change = {.target = w->is_removal ? RLOG_TARGET_REMOVED
-                                                         : RLOG_TARGET_VOTER,
+    struct rlog_change change = {.target = w->is_removal ? RLOG_TARGET_REMOVED : RLOG_TARGET_VOTER,
                                  .id = w->node,
                                  .address = w->is_removal ? NULL : address};
     if (!w->is_removal && !s->nodes[w->node].is_member) {
@@ -221,10 +219,11 @@ advance(struct sim *s)
     (void)snprintf(address, sizeof address, "node-%u:1", w->node);
     struct rlog *r = replica_rlog(leader->replica);
     rlog_get_status(r, &log);
-    /* As in 'cluster add', an addition is complete only when the new node has the backlog files too. */
-    change.is_needed =
-        w->is_removal ? storage_needs(leader->replica, w->node)
-                      : storage_find_lack(leader->replica, STORE_BACKLOG, 0).node != 0;
+    /* As in 'cluster add', an addition is complete only when the new node has the backlog files
+     * too. */
+    change.is_needed = w->is_removal
+                           ? storage_needs(leader->replica, w->node)
+                           : storage_find_lack(leader->replica, STORE_BACKLOG, 0).node != 0;
     uint64_t index = rlog_newest_members(r, &now);
     enum rlog_change_state state = rlog_change_next(&log, &now, index, &change, &next);
     if (state == RLOG_CHANGE_DONE)
@@ -232,8 +231,7 @@ advance(struct sim *s)
     else if (state == RLOG_CHANGE_STEP)
         propose(s, leader, &next);
     else if (state == RLOG_CHANGE_LEADS &&
-             replica_transfer(leader->replica, 0, sim_node_now_ms(s)) == ST_OK &&
-             !leader->is_dying)
+             replica_transfer(leader->replica, 0, sim_node_now_ms(s)) == ST_OK && !leader->is_dying)
         sim_node_wake(s, leader);
 }
 

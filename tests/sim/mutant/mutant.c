@@ -7,27 +7,27 @@
 /* Two nodes have the newest entries, and one of them loses its data. The other crashes
  * after it has sent its snapshot to the first, but before it has sent the later
  * entries. */
-#define PLAN_HALF_REJOINED                                                             \
-    "0 durable - 3000 2, 2000 mark leader, 2000 isolate m2 3000, 2600 flip m1 100, "   \
+#define PLAN_HALF_REJOINED                                                                         \
+    "0 durable - 3000 2, 2000 mark leader, 2000 isolate m2 3000, 2600 flip m1 100, "               \
     "2600/installed kill m0 8000, 2600/installed uncut -"
 
 /* Only the leader and one follower have the newest entries, and that follower loses them in
  * a machine crash. The leader fails as soon as the follower has recovered. */
-#define PLAN_LAST_COPY                                                                 \
-    "0 durable - 3000 1, 1500 mark leader, 1500 sluggish m1 700 2000, "                \
+#define PLAN_LAST_COPY                                                                             \
+    "0 durable - 3000 1, 1500 mark leader, 1500 sluggish m1 700 2000, "                            \
     "1800 isolate m2 400, 2200 crash m1 20, 2200/recovered isolate m0 2000"
 
 /* All nodes are down for 8 hours. Two return, one of them with a stale clock. */
-#define PLAN_STALE_CLOCK                                                               \
-    "2000 kill n1 500, 2000 kill n2 500, 2000 kill n3 4000, 2100 jump n2 0 28800000, " \
+#define PLAN_STALE_CLOCK                                                                           \
+    "2000 kill n1 500, 2000 kill n2 500, 2000 kill n3 4000, 2100 jump n2 0 28800000, "             \
     "2100 jump n3 0 28800000, 5000 jump n1 0 28800000"
 
 /* A follower stops receiving from its leader, which then crashes. This repeats five
  * times. */
-#define PLAN_UNHEARD                                                                   \
-    "1500 cut leader>f1 250, 1750 kill leader 100, 3000 cut leader>f1 250, "           \
-    "3250 kill leader 100, 4500 cut leader>f1 250, 4750 kill leader 100, "             \
-    "6000 cut leader>f1 250, 6250 kill leader 100, 7500 cut leader>f1 250, "           \
+#define PLAN_UNHEARD                                                                               \
+    "1500 cut leader>f1 250, 1750 kill leader 100, 3000 cut leader>f1 250, "                       \
+    "3250 kill leader 100, 4500 cut leader>f1 250, 4750 kill leader 100, "                         \
+    "6000 cut leader>f1 250, 6250 kill leader 100, 7500 cut leader>f1 250, "                       \
     "7750 kill leader 100"
 
 static const struct mutant mutants[] = {
@@ -40,17 +40,13 @@ static const struct mutant mutants[] = {
      * follower then rejects the next message and they are sent again.
      * tests/unit/raft/test_rules.c tests both rules. */
     {.name = "r1", .what = "term and vote are not written", .broken = BROKEN_R1},
-    {.name = "late-vote",
-     .what = "term and vote reach the disk late",
-     .broken = BROKEN_VOTE},
+    {.name = "late-vote", .what = "term and vote reach the disk late", .broken = BROKEN_VOTE},
     {.name = "r2", .what = "an entry counts before it is written", .broken = BROKEN_R2},
     {.name = "r3", .what = "an entry counts before it is synced", .broken = BROKEN_R3},
     {.name = "r4",
      .what = "write completions of replaced entries are counted",
      .broken = BROKEN_R4},
-    {.name = "r7",
-     .what = "entries are applied before the commit",
-     .broken = BROKEN_R7},
+    {.name = "r7", .what = "entries are applied before the commit", .broken = BROKEN_R7},
     /* A follower falls behind while its snapshot waits for the disk. */
     {.name = "r8",
      .what = "a local snapshot continues after a newer one was installed",
@@ -68,9 +64,7 @@ static const struct mutant mutants[] = {
      * defects behind G8 (a busy loop), G11 (a read of the wrong union member) and G12
      * (excess traffic) have no visible effect on a cluster.
      * tests/unit/raft/test_guards.c tests all four. */
-    {.name = "g1",
-     .what = "replies to older terms are sent unchanged",
-     .broken = BROKEN_G1},
+    {.name = "g1", .what = "replies to older terms are sent unchanged", .broken = BROKEN_G1},
     {.name = "g2",
      .what = "a leader changes the membership without a barrier of its own term",
      .broken = BROKEN_G2},
@@ -78,9 +72,7 @@ static const struct mutant mutants[] = {
      .what = "a membership change is sent in the middle of a message",
      .broken = BROKEN_G3,
      .needs_members = true},
-    {.name = "g4",
-     .what = "rejections below the match index are accepted",
-     .broken = BROKEN_G4},
+    {.name = "g4", .what = "rejections below the match index are accepted", .broken = BROKEN_G4},
     {.name = "g6",
      .what = "entries from before the start of the log are appended",
      .broken = BROKEN_G6,
@@ -183,9 +175,7 @@ static const struct mutant mutants[] = {
     {.name = "no-fsync-flag",
      .what = "entries of durability 2 are not synced",
      .broken = BROKEN_FLAG},
-    {.name = "early-reply",
-     .what = "replies leave before the commit",
-     .broken = BROKEN_EARLY},
+    {.name = "early-reply", .what = "replies leave before the commit", .broken = BROKEN_EARLY},
     /* In this plan, deliveries of durability 0 wait for a commit while their messages
      * are deleted. */
     {.name = "stale-read",
@@ -195,9 +185,7 @@ static const struct mutant mutants[] = {
     {.name = "no-session-undo",
      .what = "session changes are not rolled back",
      .broken = BROKEN_UNDO},
-    {.name = "double-apply",
-     .what = "a record is applied twice",
-     .broken = BROKEN_TWICE},
+    {.name = "double-apply", .what = "a record is applied twice", .broken = BROKEN_TWICE},
     {.name = "failover-requeues",
      .what = "an in-flight message is requeued at failover",
      .broken = BROKEN_HOLD},
@@ -212,15 +200,11 @@ static const struct mutant mutants[] = {
     {.name = "unsaved-sessions",
      .what = "a new leader epoch saves no sessions",
      .broken = BROKEN_SAVE},
-    {.name = "short-delay",
-     .what = "a delay ends 300 ms early",
-     .broken = BROKEN_DELAY},
+    {.name = "short-delay", .what = "a delay ends 300 ms early", .broken = BROKEN_DELAY},
     {.name = "arrival-order",
      .what = "messages are delivered in arrival order",
      .broken = BROKEN_ORDER},
-    {.name = "nack-deletes",
-     .what = "a nacked message is deleted",
-     .broken = BROKEN_NACK},
+    {.name = "nack-deletes", .what = "a nacked message is deleted", .broken = BROKEN_NACK},
     {.name = "session-end-deletes",
      .what = "a session's first message is deleted when the session ends",
      .broken = BROKEN_END},
@@ -255,21 +239,15 @@ static const struct mutant mutants[] = {
     {.name = "no-key-order",
      .what = "ordered keys do not block later messages",
      .broken = BROKEN_KEYS},
-    {.name = "no-key-limit",
-     .what = "the key limit is ignored",
-     .broken = BROKEN_LIMIT},
-    {.name = "unfair-keys",
-     .what = "fair keys are served by age alone",
-     .broken = BROKEN_FAIR},
+    {.name = "no-key-limit", .what = "the key limit is ignored", .broken = BROKEN_LIMIT},
+    {.name = "unfair-keys", .what = "fair keys are served by age alone", .broken = BROKEN_FAIR},
     {.name = "dedup-forgotten",
      .what = "a deduplication id is deleted with its message",
      .broken = BROKEN_DEDUP},
     {.name = "short-producer-window",
      .what = "a producer recognizes only the retry of its last publish",
      .broken = BROKEN_PRODUCER},
-    {.name = "late-retention",
-     .what = "retention ends a second late",
-     .broken = BROKEN_LATE},
+    {.name = "late-retention", .what = "retention ends a second late", .broken = BROKEN_LATE},
     {.name = "task-duplicates",
      .what = "a task leaves a copy of each message that it moves",
      .broken = BROKEN_BOTH},
@@ -285,9 +263,7 @@ static const struct mutant mutants[] = {
     {.name = "task-skips-old",
      .what = "a task skips messages that were dead-lettered just before its start",
      .broken = BROKEN_BEHIND},
-    {.name = "task-too-fast",
-     .what = "the steps of a task run 50 ms early",
-     .broken = BROKEN_RATE},
+    {.name = "task-too-fast", .what = "the steps of a task run 50 ms early", .broken = BROKEN_RATE},
     {.name = "cancel-loses-count",
      .what = "a cancelled task loses its count",
      .broken = BROKEN_CANCEL},
@@ -295,9 +271,7 @@ static const struct mutant mutants[] = {
      .what = "a new leader does not resume tasks",
      .broken = BROKEN_RESUME},
     /* The mutants of AMQP links. */
-    {.name = "extra-credit",
-     .what = "a link has one extra credit",
-     .broken = BROKEN_CREDIT},
+    {.name = "extra-credit", .what = "a link has one extra credit", .broken = BROKEN_CREDIT},
     {.name = "uncounted-delivery",
      .what = "the last delivery on a link is not counted",
      .broken = BROKEN_UNSEEN},
@@ -358,9 +332,7 @@ static const struct mutant mutants[] = {
     {.name = "replay-new-time",
      .what = "a replayed message has a new time",
      .broken = BROKEN_RESTAMP},
-    {.name = "replay-restarts",
-     .what = "a new leader restarts a replay",
-     .broken = BROKEN_REWIND},
+    {.name = "replay-restarts", .what = "a new leader restarts a replay", .broken = BROKEN_REWIND},
     {.name = "replay-ends-early",
      .what = "a new leader ends a replay early",
      .broken = BROKEN_SHORT},
@@ -468,9 +440,7 @@ static const struct mutant mutants[] = {
      .what = "a timer finishes its work regardless of the cost",
      .broken = BROKEN_WORK_TURN},
     /* The mutants of transparent failover. */
-    {.name = "no-logged-reply",
-     .what = "replies are not logged",
-     .broken = BROKEN_LOGGED_REPLY},
+    {.name = "no-logged-reply", .what = "replies are not logged", .broken = BROKEN_LOGGED_REPLY},
     {.name = "late-logged-reply",
      .what = "a logged reply is in a later entry than its records",
      .broken = BROKEN_APART},
@@ -482,9 +452,7 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_FRAME_EPOCH,
      .plan = "0 twice - 9000 300, 2000 kill leader 300, 4000 kill leader 300, 6000 "
              "kill leader 300"},
-    {.name = "duplicate-frame",
-     .what = "a channel accepts a frame twice",
-     .broken = BROKEN_FRAME},
+    {.name = "duplicate-frame", .what = "a channel accepts a frame twice", .broken = BROKEN_FRAME},
     {.name = "snapshot-skips-replies",
      .what = "clients stay connected although a snapshot may have skipped their logged "
              "replies",
@@ -503,9 +471,7 @@ static const struct mutant mutants[] = {
     {.name = "reattach-skips-unsent",
      .what = "a reattached session is not sent the messages that it missed",
      .broken = BROKEN_UNSENT},
-    {.name = "no-link-wait",
-     .what = "links do not wait for their node",
-     .broken = BROKEN_AWAIT},
+    {.name = "no-link-wait", .what = "links do not wait for their node", .broken = BROKEN_AWAIT},
     {.name = "forget-extended",
      .what = "a reattached client loses its extended mode",
      .broken = BROKEN_EXTENDED},
@@ -558,9 +524,7 @@ static const struct mutant mutants[] = {
      .what = "the loss of a node uses up delivery attempts",
      .broken = BROKEN_NODE_LOSS},
     /* The mutants of the fence of a moving queue. */
-    {.name = "fence-send",
-     .what = "a fenced queue accepts a message",
-     .broken = BROKEN_FENCE_SEND},
+    {.name = "fence-send", .what = "a fenced queue accepts a message", .broken = BROKEN_FENCE_SEND},
     {.name = "fence-timers",
      .what = "an expired lease dead-letters a message of a fenced queue",
      .broken = BROKEN_FENCE_TIMERS},

@@ -1,11 +1,11 @@
 /* The mutants of paging, except for BROKEN_KEEP_COPY, which is in tests/mutants/edits.
  * mutant_wrap.c explains the wrapping. */
+#include "broker/backlog/pager.h"
 #include "broker/batch.h"
 #include "broker/internal.h"
-#include "broker/backlog/pager.h"
-#include "tests/sim/mutant/mutant.h"
 #include "replica/internal.h"
 #include "store/internal.h"
+#include "tests/sim/mutant/mutant.h"
 
 WRAPPED(backlog_delay_before);
 WRAPPED(backlog_precedes);
@@ -19,8 +19,7 @@ WRAPPED(storage_is_synced);
 bool
 __wrap_backlog_precedes(const struct backlog_segment *g, const struct message *m)
 {
-    if (g != NULL &&
-        mutant_breaks(g->stream.key_size == 0 ? BROKEN_SHARED_RULE : BROKEN_KEY_RULE))
+    if (g != NULL && mutant_breaks(g->stream.key_size == 0 ? BROKEN_SHARED_RULE : BROKEN_KEY_RULE))
         return false;
     return __real_backlog_precedes(g, m);
 }
@@ -28,17 +27,13 @@ __wrap_backlog_precedes(const struct backlog_segment *g, const struct message *m
 const struct backlog_segment *
 __wrap_backlog_delay_before(const struct queue *q, struct slice key, uint64_t order)
 {
-    return mutant_breaks(BROKEN_DELAY_RULE)
-               ? NULL
-               : __real_backlog_delay_before(q, key, order);
+    return mutant_breaks(BROKEN_DELAY_RULE) ? NULL : __real_backlog_delay_before(q, key, order);
 }
 
 static bool is_paging_in;
 
 void
-__wrap_pager_read_ahead(struct broker *b,
-                        struct leader_queue *lq,
-                        struct page_in_builder *builder)
+__wrap_pager_read_ahead(struct broker *b, struct leader_queue *lq, struct page_in_builder *builder)
 {
     is_paging_in = true;
     __real_pager_read_ahead(b, lq, builder);
@@ -103,8 +98,7 @@ bool
 __wrap_storage_is_synced(const struct storage *s)
 {
     if (s->kind == STORE_BACKLOG && mutant_breaks(BROKEN_BACKLOG_SYNC) &&
-        !rlog_is_holding(
-            CONTAINER_OF(s, const struct replica, stores[STORE_BACKLOG])->rlog))
+        !rlog_is_holding(CONTAINER_OF(s, const struct replica, stores[STORE_BACKLOG])->rlog))
         return true;
     return __real_storage_is_synced(s);
 }

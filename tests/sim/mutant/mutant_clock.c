@@ -1,8 +1,8 @@
 /* The mutants of the cluster clock. mutant_wrap.c explains the wrapping, and mutant.c
  * describes each mutant. */
 #include "broker/clock.h"
-#include "tests/sim/mutant/mutant.h"
 #include "replica/clock.h"
+#include "tests/sim/mutant/mutant.h"
 
 WRAPPED(cluster_clock_tick);
 WRAPPED(cluster_clock_lead);

@@ -2,12 +2,12 @@
  * (outputs.h) and implement the mutants of transparent failover. mutant_wrap.c explains
  * the wrapping. */
 #include "broker/api/receive_attempts.h"
-#include "broker/internal.h"
 #include "broker/delivery/session.h"
-#include "tests/sim/checker/checker.h"
+#include "broker/internal.h"
 #include "gateway/internal.h"
-#include "tests/sim/outputs.h"
 #include "rpc/api_request.h"
+#include "tests/sim/checker/checker.h"
+#include "tests/sim/outputs.h"
 
 WRAPPED(broker_handle);
 WRAPPED(broker_reattach);
@@ -42,9 +42,9 @@ apply_poison(struct sim *s, const struct broker *b, const struct rpc_msg *rpc)
         sim_violation(s, "retry-limit: one request kills a third leader");
     sim_log(s, "n%u receives the poison request", n->id);
     n->is_dying = n->is_poisoned = true;
-    sim_push(s, s->now_us,
-             &(struct sim_event){
-                 .type = EVENT_DIE, .target = n->id, .incarnation = n->incarnation});
+    sim_push(
+        s, s->now_us,
+        &(struct sim_event){.type = EVENT_DIE, .target = n->id, .incarnation = n->incarnation});
 }
 
 void
@@ -62,8 +62,7 @@ __wrap_gateway_abandon_requests(struct gateway *g)
     struct sim *s = checker_world();
     struct sim_node *n = &s->nodes[g->options.node];
     LIST_FOREACH (node, &g->clients)
-        sim_conn_find(s, rpc_connection(gateway_client_of(node)->conn))
-            ->may_be_abandoned = false;
+        sim_conn_find(s, rpc_connection(gateway_client_of(node)->conn))->may_be_abandoned = false;
     LIST_FOREACH (node, &g->clients) {
         const struct gateway_client *client = gateway_client_of(node);
         struct list_node *first = list_first(&client->pending);
@@ -229,11 +228,10 @@ __wrap_gateway_receive(struct gateway *g,
     struct encoded_reader reader = encoded_reader_of(header->payload);
     struct encoded_msg item;
     bool is_taken = mutant_breaks(BROKEN_FRAME_EPOCH) && header->type == GATEWAY_DOWN &&
-                    header->epoch < g->epoch &&
-                    header->payload.size == header->total_bytes;
+                    header->epoch < g->epoch && header->payload.size == header->total_bytes;
     while (is_taken && encoded_next(&reader, &item))
-        is_taken = gateway_client_deliver(g, gateway_client_find(g, item.conn), &item,
-                                          false) == ST_OK;
+        is_taken =
+            gateway_client_deliver(g, gateway_client_find(g, item.conn), &item, false) == ST_OK;
     return __real_gateway_receive(g, peer, header, frame, now_ms);
 }
 

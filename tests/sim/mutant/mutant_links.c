@@ -1,14 +1,14 @@
 /* The mutants of AMQP links, times to live and failure reasons. mutant_wrap.c explains
  * the wrapping. */
-#include "broker/internal.h"
 #include "broker/client/link.h"
-#include "broker/publish/publish.h"
+#include "broker/client/temporary.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/settle.h"
-#include "broker/client/temporary.h"
+#include "broker/internal.h"
+#include "broker/publish/publish.h"
+#include "queue/message/message_history.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/mutant/mutant.h"
-#include "queue/message/message_history.h"
 
 #include <string.h>
 
@@ -46,8 +46,7 @@ void
 __wrap_temporary_check(struct broker *b, struct leader_queue *lq)
 {
     bool is_awaiting = b->is_awaiting_gateways;
-    if (lq->queue->created_ms <= b->state->epoch_floor_ms &&
-        mutant_breaks(BROKEN_TEMPORARY_LEAK))
+    if (lq->queue->created_ms <= b->state->epoch_floor_ms && mutant_breaks(BROKEN_TEMPORARY_LEAK))
         return;
     b->is_awaiting_gateways = is_awaiting && !mutant_breaks(BROKEN_TEMPORARY_EARLY);
     __real_temporary_check(b, lq);
@@ -55,10 +54,7 @@ __wrap_temporary_check(struct broker *b, struct leader_queue *lq)
 }
 
 uint64_t
-__wrap_settle_message(struct broker *b,
-                      struct leader_queue *lq,
-                      struct message *m,
-                      bool is_ack)
+__wrap_settle_message(struct broker *b, struct leader_queue *lq, struct message *m, bool is_ack)
 {
     bool is_taken = m->state == MESSAGE_WAITING && m->fields.type == BODY_AMQP;
     uint64_t tag = __real_settle_message(b, lq, m, is_ack);

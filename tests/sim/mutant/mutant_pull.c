@@ -5,13 +5,13 @@
 #include "broker/delivery/expiry.h"
 #include "broker/internal.h"
 #include "broker/timer.h"
-#include "tests/sim/mutant/mutant.h"
 #include "queue/admin.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
-#include "queue/task.h"
 #include "queue/message/waiting.h"
+#include "queue/task.h"
 #include "rpc/error.h"
+#include "tests/sim/mutant/mutant.h"
 
 struct queue *__real_queue_create(struct state *s,
                                   uint32_t number,
@@ -36,10 +36,8 @@ __wrap_queue_create(struct state *s,
     return q;
 }
 
-const struct dedup *
-__real_dedup_find(const struct queue *q, struct slice id, uint64_t now_ms);
-const struct dedup *
-__wrap_dedup_find(const struct queue *q, struct slice id, uint64_t now_ms);
+const struct dedup *__real_dedup_find(const struct queue *q, struct slice id, uint64_t now_ms);
+const struct dedup *__wrap_dedup_find(const struct queue *q, struct slice id, uint64_t now_ms);
 
 const struct dedup *
 __wrap_dedup_find(const struct queue *q, struct slice id, uint64_t now_ms)
@@ -118,8 +116,7 @@ WRAPPED(api_reply);
 void
 __wrap_api_reply(struct broker *b, struct api_request *api_request, uint64_t tag)
 {
-    if (api_request->operation == API_DELETE &&
-        api_request->results[0].code == FAILURE_NO_LEASE &&
+    if (api_request->operation == API_DELETE && api_request->results[0].code == FAILURE_NO_LEASE &&
         mutant_breaks(BROKEN_DELETE))
         api_request->results[0].code = FAILURE_GONE;
     __real_api_reply(b, api_request, tag);
@@ -138,14 +135,11 @@ __wrap_attempts_lease_value(const struct api_request *request)
 WRAPPED(expiry_next_ready);
 
 struct message *
-__wrap_expiry_next_ready(struct broker *b,
-                         struct leader_queue *lq,
-                         const struct message *last)
+__wrap_expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct message *last)
 {
     struct message *m = waiting_ready_in_batch(lq->queue, last, b->clock.time_ms);
-    bool is_exhausted = m != NULL && message_is_exhausted(m) &&
-                        !message_is_expired(m, b->clock.time_ms);
-    return is_exhausted && mutant_breaks(BROKEN_EXHAUST)
-               ? m
-               : __real_expiry_next_ready(b, lq, last);
+    bool is_exhausted =
+        m != NULL && message_is_exhausted(m) && !message_is_expired(m, b->clock.time_ms);
+    return is_exhausted && mutant_breaks(BROKEN_EXHAUST) ? m
+                                                         : __real_expiry_next_ready(b, lq, last);
 }

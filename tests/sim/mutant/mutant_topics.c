@@ -1,15 +1,15 @@
 /* The mutants of topics. All nodes break a rule in the same way, so the comparison of
  * states cannot detect it and checker_topics.c must. mutant_wrap.c explains the
  * wrapping. */
-#include "broker/topic/backfill.h"
-#include "broker/tenant/grants.h"
 #include "broker/internal.h"
+#include "broker/tenant/grants.h"
+#include "broker/topic/backfill.h"
 #include "broker/topic/overflow.h"
 #include "broker/topic/topics.h"
-#include "tests/sim/checker/checker.h"
-#include "tests/sim/mutant/mutant.h"
 #include "queue/undo_records.h"
 #include "replica/archiving.h"
+#include "tests/sim/checker/checker.h"
+#include "tests/sim/mutant/mutant.h"
 
 WRAPPED(predicate_matches);
 WRAPPED(queue_replay);
@@ -48,8 +48,7 @@ __wrap_backfill_replay(struct broker *b,
     struct queue_task changed = *task;
     bool is_taken_over = f->batch == 0 && task->moved > 0;
     if (is_taken_over && mutant_breaks(BROKEN_REWIND))
-        changed.cursor =
-            topic_seek(state_queue(b->state, f->topic)->topic, task->from_ms);
+        changed.cursor = topic_seek(state_queue(b->state, f->topic)->topic, task->from_ms);
     if (is_taken_over && mutant_breaks(BROKEN_SHORT))
         return (struct backfill_result){.is_done = true};
     return __real_backfill_replay(b, f, &changed, max);
@@ -100,15 +99,13 @@ __wrap_topic_undo(const struct undo_record *note)
 uint64_t
 __wrap_topic_needed_from(const struct topic *t)
 {
-    return mutant_breaks(BROKEN_TRIM_NEEDED) ? TOPIC_NOT_NEEDED
-                                             : __real_topic_needed_from(t);
+    return mutant_breaks(BROKEN_TRIM_NEEDED) ? TOPIC_NOT_NEEDED : __real_topic_needed_from(t);
 }
 
 enum store_eviction
 __wrap_archiving_eviction(const struct replica *r)
 {
-    return mutant_breaks(BROKEN_EVICT_NEEDED) ? EVICT_ANY
-                                              : __real_archiving_eviction(r);
+    return mutant_breaks(BROKEN_EVICT_NEEDED) ? EVICT_ANY : __real_archiving_eviction(r);
 }
 
 /* --- The mutants that checker_bindings.c must detect --- */
@@ -141,8 +138,8 @@ __wrap_subscription_move(struct broker *b,
                          bool is_sync)
 {
     struct subscription_position changed = *position;
-    if (checker_world()->bound != NULL && sub->fields.position.is_paused &&
-        !position->is_paused && mutant_breaks(BROKEN_RESUME_LAG))
+    if (checker_world()->bound != NULL && sub->fields.position.is_paused && !position->is_paused &&
+        mutant_breaks(BROKEN_RESUME_LAG))
         changed.cursor = sub->topic->topic->end;
     if (position->rewind.is_set && position->from_ms != sub->fields.position.from_ms &&
         mutant_breaks(BROKEN_REWIND_LAG))

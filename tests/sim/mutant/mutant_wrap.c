@@ -4,26 +4,24 @@
 #include "broker/batch.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
-#include "tests/sim/checker/checker.h"
-#include "tests/sim/mutant/mutant.h"
-#include "tests/sim/pull.h"
 #include "queue/admin.h"
 #include "queue/index.h"
 #include "queue/message/leased.h"
 #include "queue/message/move.h"
+#include "queue/message/waiting.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
-#include "queue/message/waiting.h"
+#include "tests/sim/checker/checker.h"
+#include "tests/sim/mutant/mutant.h"
+#include "tests/sim/pull.h"
 #include "tests/sim/transactions.h"
 
 #include <string.h>
 
 /* --- Broker --- */
 
-bool
-__real_broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch);
-bool
-__wrap_broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch);
+bool __real_broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch);
+bool __wrap_broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch);
 
 bool
 __wrap_broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch)
@@ -34,23 +32,14 @@ __wrap_broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_ba
     return is_there;
 }
 
-void __real_reply_id(struct broker *b,
-                     struct client *c,
-                     struct request *r,
-                     const struct uuid *id,
-                     uint64_t tag);
-void __wrap_reply_id(struct broker *b,
-                     struct client *c,
-                     struct request *r,
-                     const struct uuid *id,
-                     uint64_t tag);
+void __real_reply_id(
+    struct broker *b, struct client *c, struct request *r, const struct uuid *id, uint64_t tag);
+void __wrap_reply_id(
+    struct broker *b, struct client *c, struct request *r, const struct uuid *id, uint64_t tag);
 
 void
-__wrap_reply_id(struct broker *b,
-                struct client *c,
-                struct request *r,
-                const struct uuid *id,
-                uint64_t tag)
+__wrap_reply_id(
+    struct broker *b, struct client *c, struct request *r, const struct uuid *id, uint64_t tag)
 {
     __real_reply_id(b, c, r, id, mutant_breaks(BROKEN_EARLY) ? BATCH_NONE : tag);
 }
@@ -98,8 +87,7 @@ __wrap_state_apply(struct state *s, uint64_t index, struct slice entry)
     struct record record;
     __real_state_apply(s, index, entry);
     ledger_check_balance(checker_world(), s);
-    if (!mutant_breaks(BROKEN_TWICE) || s->undo_log != NULL ||
-        entry_open(&reader, entry) != ST_OK)
+    if (!mutant_breaks(BROKEN_TWICE) || s->undo_log != NULL || entry_open(&reader, entry) != ST_OK)
         return;
     const struct queue *q = whose == s ? state_queue(s, again.queue) : NULL;
     if (q != NULL && index >= due) {
@@ -122,8 +110,7 @@ drop_a_hold(struct state *s, uint64_t now_ms)
 {
     LIST_FOREACH (node, &s->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        for (struct tree_node *t = tree_first(&q->session_order); t != NULL;
-             t = tree_next(t)) {
+        for (struct tree_node *t = tree_first(&q->session_order); t != NULL; t = tree_next(t)) {
             const struct session *x = CONTAINER_OF(t, struct session, in_session_order);
             const struct list_node *first = list_first(&x->unacked);
             if (first == NULL)
@@ -144,8 +131,7 @@ drop_a_lease(struct state *s, uint64_t now_ms)
         struct message *m = leased_first(q);
         if (m == NULL || m->deliveries > 1)
             continue;
-        struct message_position position =
-            message_waiting_position(m, m->order, now_ms);
+        struct message_position position = message_waiting_position(m, m->order, now_ms);
         message_move(s, m, &position, NULL);
     }
 }
@@ -168,8 +154,7 @@ __wrap_message_move(struct state *s,
     struct message_position position = *to;
     bool is_back = m->state == MESSAGE_LEASED && to->state == MESSAGE_WAITING;
     if (to->queue != m->queue && mutant_breaks(BROKEN_ACCOUNT_MOVE))
-        account_add(&s->accounts, m->fields.account, ACCOUNT_MESSAGES,
-                    -message_cost_bytes(m));
+        account_add(&s->accounts, m->fields.account, ACCOUNT_MESSAGES, -message_cost_bytes(m));
     if (is_back && mutant_breaks(BROKEN_HANDLE))
         position.delivery.lease = 0;
     if (is_back && mutant_breaks(BROKEN_COUNT))
@@ -180,12 +165,10 @@ __wrap_message_move(struct state *s,
         position.delivery.is_blocked = false;
     if (mutant_breaks(BROKEN_RETRY_COUNT) && to->state == MESSAGE_UNACKED)
         position.delivery.retries = 0;
-    if (m->state == MESSAGE_LEASED && event != NULL &&
-        position.deliveries == m->deliveries)
+    if (m->state == MESSAGE_LEASED && event != NULL && position.deliveries == m->deliveries)
         pull_attempt_counts(checker_world(), m);
     struct queue *from = m->queue;
-    bool is_run =
-        event != NULL && event->kind == MSG_HISTORY_REDRIVEN && to->queue != from;
+    bool is_run = event != NULL && event->kind == MSG_HISTORY_REDRIVEN && to->queue != from;
     if (is_run && mutant_breaks(BROKEN_TASK_RESET))
         position.deliveries = m->deliveries;
     if (is_run && mutant_breaks(BROKEN_BOTH)) {
@@ -285,20 +268,13 @@ __wrap_waiting_ready(const struct queue *q, uint64_t now_ms)
     return first;
 }
 
-void __real_message_to_dlq(struct state *s,
-                           struct message *m,
-                           enum dead_reason reason,
-                           uint64_t now_ms);
-void __wrap_message_to_dlq(struct state *s,
-                           struct message *m,
-                           enum dead_reason reason,
-                           uint64_t now_ms);
+void
+__real_message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint64_t now_ms);
+void
+__wrap_message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint64_t now_ms);
 
 void
-__wrap_message_to_dlq(struct state *s,
-                      struct message *m,
-                      enum dead_reason reason,
-                      uint64_t now_ms)
+__wrap_message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint64_t now_ms)
 {
     if (mutant_breaks(BROKEN_NACK) && reason == DEAD_NACK)
         message_remove(s, m, REMOVED_DELETED);
@@ -306,22 +282,13 @@ __wrap_message_to_dlq(struct state *s,
         __real_message_to_dlq(s, m, reason, now_ms);
 }
 
-void __real_session_end(struct state *s,
-                        struct session *x,
-                        uint64_t first_order,
-                        uint64_t now_ms);
-void __wrap_session_end(struct state *s,
-                        struct session *x,
-                        uint64_t first_order,
-                        uint64_t now_ms);
+void __real_session_end(struct state *s, struct session *x, uint64_t first_order, uint64_t now_ms);
+void __wrap_session_end(struct state *s, struct session *x, uint64_t first_order, uint64_t now_ms);
 
 /* BROKEN_END deletes a durable message, because only the leader has messages of
  * durability 0. */
 void
-__wrap_session_end(struct state *s,
-                   struct session *x,
-                   uint64_t first_order,
-                   uint64_t now_ms)
+__wrap_session_end(struct state *s, struct session *x, uint64_t first_order, uint64_t now_ms)
 {
     if (mutant_breaks(BROKEN_END)) {
         LIST_FOREACH_SAFE (node, &x->unacked) {
@@ -335,10 +302,8 @@ __wrap_session_end(struct state *s,
     __real_session_end(s, x, first_order, now_ms);
 }
 
-enum status __real_snapshot_loader_finish(struct snapshot_loader *l,
-                                          struct state **ret_state);
-enum status __wrap_snapshot_loader_finish(struct snapshot_loader *l,
-                                          struct state **ret_state);
+enum status __real_snapshot_loader_finish(struct snapshot_loader *l, struct state **ret_state);
+enum status __wrap_snapshot_loader_finish(struct snapshot_loader *l, struct state **ret_state);
 
 /* Corrupts the state after the snapshot's digest was verified, as a bug in the loader
  * would. */
@@ -369,8 +334,7 @@ WRAPPED(state_new);
 struct state *
 __wrap_state_new(void)
 {
-    static const uint64_t first[] = {1, QUEUE_NUMBER_WIDE - 3, 1,
-                                     QUEUE_NUMBER_LIMIT / 2};
+    static const uint64_t first[] = {1, QUEUE_NUMBER_WIDE - 3, 1, QUEUE_NUMBER_LIMIT / 2};
     struct state *state = __real_state_new();
     state->next_queue = first[checker_world()->options.world / 3 % 4];
     return state;

@@ -43,11 +43,10 @@ make_file(size_t snapshot_bytes)
     backup_put_header(&w, &info, &file);
     for (size_t at = 0; at < snapshot_bytes; at += LIMIT_SNAPSHOT_CHUNK) {
         size_t left = snapshot_bytes - at;
-        backup_put_chunk(&w,
-                         slice_of(snapshot.data + at, left < LIMIT_SNAPSHOT_CHUNK
-                                                          ? left
-                                                          : LIMIT_SNAPSHOT_CHUNK),
-                         &file);
+        backup_put_chunk(
+            &w,
+            slice_of(snapshot.data + at, left < LIMIT_SNAPSHOT_CHUNK ? left : LIMIT_SNAPSHOT_CHUNK),
+            &file);
     }
     backup_put_end(&w, &file);
     ck_assert_uint_eq(file.size, backup_file_bytes(snapshot_bytes));
@@ -86,8 +85,7 @@ read_all(size_t chunk, char reason[BACKUP_REASON_BYTES], struct backup_counts *c
     bytes_clear(&got);
     for (size_t at = 0; at < file.size && st == ST_OK; at += chunk) {
         size_t left = file.size - at;
-        st = backup_reader_feed(r,
-                                slice_of(file.data + at, left < chunk ? left : chunk));
+        st = backup_reader_feed(r, slice_of(file.data + at, left < chunk ? left : chunk));
     }
     enum status end = backup_reader_finish(r);
     ck_assert(st == ST_OK || end == st);
@@ -106,8 +104,8 @@ START_TEST(snapshot_round_trips_with_any_read_size)
     make_file(LONG_BYTES);
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
         ck_assert_int_eq(read_all(sizes[i], NULL, NULL), ST_OK);
-        ck_assert(slice_equal(slice_of(got.data, got.size),
-                              slice_of(snapshot.data, snapshot.size)));
+        ck_assert(
+            slice_equal(slice_of(got.data, got.size), slice_of(snapshot.data, snapshot.size)));
     }
 }
 END_TEST
@@ -117,8 +115,7 @@ START_TEST(header_round_trips)
     make_file(SHORT_BYTES);
     struct backup_reader *r = backup_reader_new(snapshot_cb, NULL);
     ck_assert_ptr_null(backup_reader_info(r));
-    ck_assert_int_eq(backup_reader_feed(r, slice_of(file.data, BACKUP_HEADER_BYTES)),
-                     ST_OK);
+    ck_assert_int_eq(backup_reader_feed(r, slice_of(file.data, BACKUP_HEADER_BYTES)), ST_OK);
     const struct backup_info *i = backup_reader_info(r);
     ck_assert_mem_eq(i->cluster_id, INFO.cluster_id, sizeof i->cluster_id);
     ck_assert_uint_eq(i->node_id, 1);
@@ -228,8 +225,7 @@ START_TEST(newer_format_version_is_reported)
 {
     make_file(SHORT_BYTES);
     put_u32(file.data + 8, get_u32(file.data + 8) + 1);
-    put_u32(file.data + BACKUP_HEADER_BYTES - 4,
-            crc32c(0, file.data, BACKUP_HEADER_BYTES - 4));
+    put_u32(file.data + BACKUP_HEADER_BYTES - 4, crc32c(0, file.data, BACKUP_HEADER_BYTES - 4));
     ck_assert_int_eq(read_all(file.size, NULL, NULL), ST_VERSION);
 }
 END_TEST

@@ -72,14 +72,13 @@ random_below(uint64_t *state, size_t bound)
     return (size_t)(random_next(state) % bound);
 }
 
-#define ck_assert_slice_eq(actual, expected)                                           \
-    do {                                                                               \
-        struct slice actual_ = (actual);                                               \
-        struct slice expected_ = (expected);                                           \
-        ck_assert_msg(slice_equal(actual_, expected_),                                 \
-                      "got \"%.*s\", expected \"%.*s\"", (int)actual_.size,            \
-                      (const char *)actual_.data, (int)expected_.size,                 \
-                      (const char *)expected_.data);                                   \
+#define ck_assert_slice_eq(actual, expected)                                                       \
+    do {                                                                                           \
+        struct slice actual_ = (actual);                                                           \
+        struct slice expected_ = (expected);                                                       \
+        ck_assert_msg(slice_equal(actual_, expected_), "got \"%.*s\", expected \"%.*s\"",          \
+                      (int)actual_.size, (const char *)actual_.data, (int)expected_.size,          \
+                      (const char *)expected_.data);                                               \
     } while (0)
 
 /* Returns the current contents of a buffer. */

@@ -67,8 +67,7 @@ START_TEST(threads_can_share_a_blob)
     struct blob *b = blob_copy(LITERAL("x"));
     pthread_t threads[4];
     for (int i = 0; i < 4; i++)
-        ck_assert_int_eq(pthread_create(&threads[i], NULL, get_and_put, blob_get(b)),
-                         0);
+        ck_assert_int_eq(pthread_create(&threads[i], NULL, get_and_put, blob_get(b)), 0);
     for (int i = 0; i < 4; i++)
         ck_assert_int_eq(pthread_join(threads[i], NULL), 0);
     ck_assert_uint_eq(atomic_load(&b->refs), 1);

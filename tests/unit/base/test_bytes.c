@@ -13,11 +13,10 @@ START_TEST(integers_have_their_documented_bytes)
     bytes_put_u16be(&b, 0x0203);
     bytes_put_u32be(&b, 0x04050607);
     bytes_put_u64be(&b, 0x08090a0b0c0d0e0f);
-    ck_assert_slice_eq(
-        bytes_slice(&b),
-        LITERAL("\x01\x03\x02\x07\x06\x05\x04"
-                "\x0f\x0e\x0d\x0c\x0b\x0a\x09\x08\x02\x03\x04\x05\x06\x07"
-                "\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f"));
+    ck_assert_slice_eq(bytes_slice(&b),
+                       LITERAL("\x01\x03\x02\x07\x06\x05\x04"
+                               "\x0f\x0e\x0d\x0c\x0b\x0a\x09\x08\x02\x03\x04\x05\x06\x07"
+                               "\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f"));
     bytes_fini(&b);
     ck_assert_ptr_null(b.data);
 }
@@ -155,8 +154,7 @@ START_TEST(printf_grows_as_needed)
         bytes_put_text(&b, "a");
         bytes_printf(&b, "%.*s", width, expected);
         ck_assert_uint_eq(b.size, 1 + (size_t)width);
-        ck_assert_slice_eq(slice_of(b.data + 1, b.size - 1),
-                           slice_of(expected, (size_t)width));
+        ck_assert_slice_eq(slice_of(b.data + 1, b.size - 1), slice_of(expected, (size_t)width));
         bytes_fini(&b);
     }
     bytes_fini(&b);
@@ -165,8 +163,8 @@ END_TEST
 
 START_TEST(decimals_are_exact)
 {
-    static const uint64_t values[] = {
-        0, 9, 10, 99, 1000, 4294967296, UINT64_MAX, 12345678901234567890u};
+    static const uint64_t values[] = {0,    9,          10,         99,
+                                      1000, 4294967296, UINT64_MAX, 12345678901234567890u};
     for (size_t i = 0; i < COUNT_OF(values); i++) {
         struct bytes b = {0};
         char text[32];

@@ -54,8 +54,7 @@ START_TEST(invalid_times_are_refused)
     };
     for (size_t i = 0; i < COUNT_OF(texts); i++) {
         uint64_t ms = 0;
-        ck_assert_msg(calendar_parse(texts[i], NOW_MS, &ms) == ST_INVALID, "'%s'",
-                      texts[i]);
+        ck_assert_msg(calendar_parse(texts[i], NOW_MS, &ms) == ST_INVALID, "'%s'", texts[i]);
     }
 }
 END_TEST

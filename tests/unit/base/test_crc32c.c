@@ -67,8 +67,7 @@ START_TEST(incremental_crc_equals_single_pass_crc)
         data[i] = (uint8_t)random_next(&seed);
     uint32_t complete = crc32c(0, data, sizeof(data));
     for (size_t cut = 0; cut <= sizeof(data); cut += 97)
-        ck_assert_uint_eq(crc32c(crc32c(0, data, cut), data + cut, sizeof(data) - cut),
-                          complete);
+        ck_assert_uint_eq(crc32c(crc32c(0, data, cut), data + cut, sizeof(data) - cut), complete);
 }
 END_TEST
 

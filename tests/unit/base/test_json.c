@@ -28,10 +28,7 @@ START_TEST(texts_that_hold_no_value_are_refused)
 END_TEST
 
 static void
-check_member(const struct json_object *o,
-             const char *key,
-             enum json_type type,
-             const char *value)
+check_member(const struct json_object *o, const char *key, enum json_type type, const char *value)
 {
     const struct json_member *m = json_find(o, key);
     ck_assert_msg(m != NULL, "no %s", key);
@@ -44,10 +41,9 @@ START_TEST(member_values_are_returned_verbatim)
     static struct json_object o;
     json_object_init(&o);
     ck_assert_int_eq(
-        outcome_of(&o,
-                   LITERAL(" { \"body\" : \"a\\n\\u0041\" ,\"n\":1.50E+2,\"t\":true,"
-                           "\"f\":false,\"z\":null,\"o\":{\"a\": [1 ]},\"a\":[ ],"
-                           "\"\":\"\"}\r\n")),
+        outcome_of(&o, LITERAL(" { \"body\" : \"a\\n\\u0041\" ,\"n\":1.50E+2,\"t\":true,"
+                               "\"f\":false,\"z\":null,\"o\":{\"a\": [1 ]},\"a\":[ ],"
+                               "\"\":\"\"}\r\n")),
         JSON_IS_OBJECT);
     ck_assert_uint_eq(o.count, 8);
     check_member(&o, "body", JSON_STRING, "a\\n\\u0041");
@@ -219,9 +215,8 @@ START_TEST(parsing_needs_no_allocation_that_may_fail)
     json_object_init(&o);
     for (uint64_t nth = 1; nth < 5; nth++) {
         (void)mem_fail_at(nth);
-        ck_assert_int_eq(
-            outcome_of(&o, LITERAL("{\"\\n\":[{\"a\":[\"\\u0041\"]}],\"b\":1}")),
-            JSON_IS_OBJECT);
+        ck_assert_int_eq(outcome_of(&o, LITERAL("{\"\\n\":[{\"a\":[\"\\u0041\"]}],\"b\":1}")),
+                         JSON_IS_OBJECT);
         ck_assert_uint_eq(mem_fail_at(0), 0);
     }
     json_object_fini(&o);

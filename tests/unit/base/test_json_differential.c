@@ -232,8 +232,7 @@ static const char *const chunks[] = {
     "\"a long string without anything in it, over many lanes\"",
     "\"]},:\\\"\"",
 };
-static const char *const keys[] = {"a",    "b", "\\u0061", "key",
-                                   "\\\"", "",  "c",       "\\ud800"};
+static const char *const keys[] = {"a", "b", "\\u0061", "key", "\\\"", "", "c", "\\ud800"};
 static const char *const spaces[] = {"", "", "", " ", "\n", "\t\r\n "};
 
 static const char *
@@ -355,10 +354,9 @@ check_walk(struct slice text, enum json_outcome expected, size_t depth_max)
                 json_walk_skip(&w);
             more = json_walk_next(&w, &item);
         }
-        ck_assert_msg(json_walk_is_done(&w) ==
-                          (expected != JSON_NOT_JSON && depth_max <= JSON_DEPTH_MAX),
-                      "%d, skips %d: %.*s", expected, skips, (int)text.size,
-                      (const char *)text.data);
+        ck_assert_msg(
+            json_walk_is_done(&w) == (expected != JSON_NOT_JSON && depth_max <= JSON_DEPTH_MAX),
+            "%d, skips %d: %.*s", expected, skips, (int)text.size, (const char *)text.data);
     }
 }
 
@@ -379,8 +377,8 @@ START_TEST(parser_agrees_with_the_reference_on_generated_texts)
             continue; /* The parser requires its caller to validate UTF-8. */
         enum json_outcome expected = plain_parse(&p, text);
         enum json_outcome outcome = json_parse(&o, text);
-        ck_assert_msg(outcome == expected, "text %d is %d, not %d: %.*s", i, outcome,
-                      expected, (int)text.size, (const char *)text.data);
+        ck_assert_msg(outcome == expected, "text %d is %d, not %d: %.*s", i, outcome, expected,
+                      (int)text.size, (const char *)text.data);
         if (outcome == JSON_IS_OBJECT)
             check_members(&o, &p);
         check_walk(text, outcome, p.depth_max);
@@ -388,8 +386,7 @@ START_TEST(parser_agrees_with_the_reference_on_generated_texts)
     }
     /* The generator must produce enough texts for each outcome. */
     for (size_t i = 0; i < COUNT_OF(seen); i++)
-        ck_assert_msg(seen[i] > TEXTS / 1000 || i == JSON_TOO_DEEP, "%zu of %zu",
-                      seen[i], i);
+        ck_assert_msg(seen[i] > TEXTS / 1000 || i == JSON_TOO_DEEP, "%zu of %zu", seen[i], i);
     bytes_fini(&b);
     json_object_fini(&o);
 }

@@ -78,8 +78,7 @@ START_TEST(integers_are_converted_exactly)
 {
     const struct integer_case *c = &integer_cases[_i];
     int64_t value = 77;
-    ck_assert_msg(json_integer(slice_from_text(c->text), &value) == c->status, "%s",
-                  c->text);
+    ck_assert_msg(json_integer(slice_from_text(c->text), &value) == c->status, "%s", c->text);
     ck_assert_int_eq(value, c->status == ST_OK ? c->value : 77);
 }
 END_TEST
@@ -110,14 +109,13 @@ START_TEST(every_notation_yields_the_same_integer)
         /* Put all digits after the decimal point, with leading zeros. */
         char digits[24];
         int count = snprintf(digits, sizeof(digits), "%llu", (unsigned long long)size);
-        bytes_printf(&b, "%s0.%0*d%sE+%d", value < 0 ? "-" : "", zeros, 0, digits,
-                     zeros + count);
+        bytes_printf(&b, "%s0.%0*d%sE+%d", value < 0 ? "-" : "", zeros, 0, digits, zeros + count);
         check_ok(&b, value);
         /* Put the decimal point between the digits. */
         int cut = 1 + (int)random_below(&seed, (size_t)count);
         if (cut < count) {
-            bytes_printf(&b, "%s%.*s.%se%d", value < 0 ? "-" : "", cut, digits,
-                         digits + cut, count - cut);
+            bytes_printf(&b, "%s%.*s.%se%d", value < 0 ? "-" : "", cut, digits, digits + cut,
+                         count - cut);
             check_ok(&b, value);
         }
     }
@@ -153,8 +151,7 @@ static void
 check_plain(const char *text, enum status status, int64_t expected)
 {
     int64_t value = 77;
-    ck_assert_msg(json_plain_integer(slice_from_text(text), &value) == status, "%s",
-                  text);
+    ck_assert_msg(json_plain_integer(slice_from_text(text), &value) == status, "%s", text);
     ck_assert_int_eq(value, status == ST_OK ? expected : 77);
 }
 
@@ -201,8 +198,7 @@ suite_json_number(void)
     };
     Suite *suite = suite_of("json number", tests, COUNT_OF(tests));
     TCase *table = tcase_create("json number table");
-    tcase_add_loop_test(table, integers_are_converted_exactly, 0,
-                        (int)COUNT_OF(integer_cases));
+    tcase_add_loop_test(table, integers_are_converted_exactly, 0, (int)COUNT_OF(integer_cases));
     suite_add_tcase(suite, table);
     return suite;
 }

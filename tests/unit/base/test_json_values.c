@@ -10,9 +10,9 @@ struct json_case {
     size_t size;
 };
 
-#define CASE(text)                                                                     \
-    {                                                                                  \
-        text, sizeof(text) - 1                                                         \
+#define CASE(text)                                                                                 \
+    {                                                                                              \
+        text, sizeof(text) - 1                                                                     \
     }
 
 static const struct json_case valid_values[] = {
@@ -269,8 +269,7 @@ outcome_in(const char *before, const struct json_case *c, const char *after)
         ck_assert_uint_eq(o.count, 1);
         bool is_string = o.members[0].type == JSON_STRING;
         size_t cut = is_string ? 1 : 0;
-        ck_assert_slice_eq(o.members[0].value,
-                           slice_of(c->text + cut, c->size - 2 * cut));
+        ck_assert_slice_eq(o.members[0].value, slice_of(c->text + cut, c->size - 2 * cut));
     }
     json_object_fini(&o);
     free(memory);
@@ -278,9 +277,9 @@ outcome_in(const char *before, const struct json_case *c, const char *after)
     return outcome;
 }
 
-#define check_outcome(before, c, after, expected)                                      \
-    ck_assert_msg(outcome_in(before, c, after) == (expected), "%s%.*s%s", before,      \
-                  (int)(c)->size, (c)->text, after)
+#define check_outcome(before, c, after, expected)                                                  \
+    ck_assert_msg(outcome_in(before, c, after) == (expected), "%s%.*s%s", before, (int)(c)->size,  \
+                  (c)->text, after)
 
 START_TEST(valid_values_are_accepted_in_every_position)
 {
@@ -331,8 +330,7 @@ START_TEST(walk_reads_arrays_of_objects_in_one_pass)
                 if (inner.type == JSON_OBJECT)
                     json_walk_skip(&w);
             }
-            bytes_printf(&seen, "(%.*s) ", (int)item.raw.size,
-                         (const char *)item.raw.data);
+            bytes_printf(&seen, "(%.*s) ", (int)item.raw.size, (const char *)item.raw.data);
             item.type = JSON_ARRAY;
         }
     }

@@ -48,20 +48,20 @@ check_matches(const char *text, const char *pattern)
 {
     regex_t regex;
     ck_assert_int_eq(regcomp(&regex, pattern, REG_EXTENDED | REG_NOSUB), 0);
-    ck_assert_msg(regexec(&regex, text, 0, NULL, 0) == 0,
-                  "\"%s\" does not match \"%s\"", text, pattern);
+    ck_assert_msg(regexec(&regex, text, 0, NULL, 0) == 0, "\"%s\" does not match \"%s\"", text,
+                  pattern);
     regfree(&regex);
 }
 
-#define TIME_PATTERN                                                                   \
-    "^ts=20[0-9]{2}-[01][0-9]-[0-3][0-9]T[0-2][0-9]:[0-5][0-9]:[0-6][0-9]\\.[0-9]{3}"  \
+#define TIME_PATTERN                                                                               \
+    "^ts=20[0-9]{2}-[01][0-9]-[0-3][0-9]T[0-2][0-9]:[0-5][0-9]:[0-6][0-9]\\.[0-9]{3}"              \
     "Z "
 
 START_TEST(a_line_has_the_documented_fields)
 {
     log_event(LOG_INFO, "leader.elected", "term=%d peer=%s", 7, log_quote("a b"));
-    check_matches(logged(), TIME_PATTERN
-                  "level=info node=7 event=leader.elected term=7 peer=\"a b\"\n$");
+    check_matches(logged(),
+                  TIME_PATTERN "level=info node=7 event=leader.elected term=7 peer=\"a b\"\n$");
     log_event(LOG_ERROR, "log.failed", "%s", "");
     check_matches(logged(), TIME_PATTERN "level=error node=7 event=log.failed\n$");
 }
@@ -71,9 +71,8 @@ START_TEST(a_line_can_be_json)
 {
     log_set_format(LOG_JSON);
     log_event(LOG_INFO, "leader.elected", "term=%d peer=%s", 7, log_quote("a \"b\""));
-    check_matches(logged(),
-                  "^\\{\"ts\":\"20[^\"]+Z\",\"level\":\"info\",\"node\":7,\"event\":"
-                  "\"leader\\.elected\",\"term\":7,\"peer\":\"a \\\\\"b\\\\\"\"\\}\n$");
+    check_matches(logged(), "^\\{\"ts\":\"20[^\"]+Z\",\"level\":\"info\",\"node\":7,\"event\":"
+                            "\"leader\\.elected\",\"term\":7,\"peer\":\"a \\\\\"b\\\\\"\"\\}\n$");
     log_init(ends[1], 0, LOG_INFO);
     log_event(LOG_WARN, "node.started", "");
     check_matches(logged(), "\"level\":\"warn\",\"event\":\"node\\.started\"\\}\n$");
@@ -119,8 +118,7 @@ START_TEST(level_names_are_read_back)
 {
     for (int i = LOG_ERROR; i <= LOG_DEBUG; i++) {
         enum log_level level = LOG_ERROR;
-        ck_assert_int_eq(log_level_parse(log_level_name((enum log_level)i), &level),
-                         ST_OK);
+        ck_assert_int_eq(log_level_parse(log_level_name((enum log_level)i), &level), ST_OK);
         ck_assert_int_eq((int)level, i);
     }
     enum log_level level = LOG_WARN;
@@ -161,8 +159,7 @@ START_TEST(values_are_quoted_only_if_necessary)
     ck_assert_str_eq(log_quote("a=b"), "\"a=b\"");
     ck_assert_str_eq(log_quote("say \"hi\"\\"), "\"say \\\"hi\\\"\\\\\"");
     ck_assert_str_eq(log_quote("a\nb\x01\x7f"), "\"a\\u000ab\\u0001\\u007f\"");
-    ck_assert_str_eq(log_quote("\xc3\xa9\xf0\x9f\x98\x80"),
-                     "\"\xc3\xa9\xf0\x9f\x98\x80\"");
+    ck_assert_str_eq(log_quote("\xc3\xa9\xf0\x9f\x98\x80"), "\"\xc3\xa9\xf0\x9f\x98\x80\"");
     ck_assert_str_eq(log_quote("\xff\xc3"), "\"\\ufffd\\ufffd\"");
 }
 END_TEST
@@ -224,8 +221,7 @@ START_TEST(threads_do_not_mix_lines)
     char line[1000];
     int count = 0;
     for (; fgets(line, sizeof(line), in) != NULL; count++)
-        check_matches(line,
-                      TIME_PATTERN "level=info node=7 event=a.b x=\"some words\"\n$");
+        check_matches(line, TIME_PATTERN "level=info node=7 event=a.b x=\"some words\"\n$");
     ck_assert_int_eq(count, 200);
     (void)fclose(in);
 }

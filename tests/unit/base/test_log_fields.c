@@ -48,8 +48,7 @@ START_TEST(json_uses_numbers_only_if_a_double_is_exact)
     ck_assert_str_eq(json("a=01 b=1. c=- d=0x1 e=NaN"),
                      ",\"a\":\"01\",\"b\":\"1.\",\"c\":\"-\",\"d\":\"0x1\",\"e\":"
                      "\"NaN\"");
-    ck_assert_str_eq(json("a=\"b \\\"c\\\"\" d=e"),
-                     ",\"a\":\"b \\\"c\\\"\",\"d\":\"e\"");
+    ck_assert_str_eq(json("a=\"b \\\"c\\\"\" d=e"), ",\"a\":\"b \\\"c\\\"\",\"d\":\"e\"");
 }
 END_TEST
 
@@ -75,8 +74,7 @@ END_TEST
 
 START_TEST(control_and_invalid_bytes_are_escaped)
 {
-    ck_assert_str_eq(logfmt("a=\"\x01\x7f\xff\xc3\xa9\""),
-                     " a=\"\\u0001\\u007f\\ufffd\xc3\xa9\"");
+    ck_assert_str_eq(logfmt("a=\"\x01\x7f\xff\xc3\xa9\""), " a=\"\\u0001\\u007f\\ufffd\xc3\xa9\"");
     ck_assert_str_eq(logfmt("a=\"\\x \\u12\""), " a=\"\\\\x \\\\u12\"");
     ck_assert_str_eq(put(LOG_JSON, "a=\"b\0c\"", 7, false), ",\"a\":\"b\\u0000c\"");
 }
@@ -86,8 +84,7 @@ START_TEST(truncated_value_is_closed_and_marked)
 {
     const char *raw = "a=1 b=\"c d";
     ck_assert_str_eq(put(LOG_LOGFMT, raw, strlen(raw), true), " a=1 b=\"c d...\"");
-    ck_assert_str_eq(put(LOG_JSON, raw, strlen(raw), true),
-                     ",\"a\":1,\"b\":\"c d...\"");
+    ck_assert_str_eq(put(LOG_JSON, raw, strlen(raw), true), ",\"a\":1,\"b\":\"c d...\"");
     ck_assert_str_eq(put(LOG_LOGFMT, "a=1 b=cd", 8, true), " a=1 b=\"cd...\"");
     ck_assert_str_eq(put(LOG_LOGFMT, "b=\"c\\", 5, true), " b=\"c\\\\...\"");
 }
@@ -114,8 +111,7 @@ START_TEST(any_bytes_become_json)
         size_t size = random_below(&seed, sizeof(raw));
         for (size_t i = 0; i < size; i++)
             raw[i] = alphabet[random_below(&seed, sizeof(alphabet))];
-        struct log_line l = {
-            .text = text, .capacity = sizeof(text), .format = LOG_JSON};
+        struct log_line l = {.text = text, .capacity = sizeof(text), .format = LOG_JSON};
         memcpy(text, "{\"x\":0", 6);
         l.size = 6;
         log_fields_put(&l, slice_of(raw, size), round % 2 == 0);
@@ -123,8 +119,8 @@ START_TEST(any_bytes_become_json)
         struct slice line = slice_of(text, l.size);
         ck_assert(utf8_is_valid(line));
         enum json_outcome outcome = json_parse(&object, line);
-        ck_assert_msg(outcome == JSON_IS_OBJECT || outcome == JSON_DUPLICATE, "%.*s",
-                      (int)l.size, text);
+        ck_assert_msg(outcome == JSON_IS_OBJECT || outcome == JSON_DUPLICATE, "%.*s", (int)l.size,
+                      text);
     }
     json_object_fini(&object);
 }
@@ -134,14 +130,10 @@ Suite *
 suite_log_fields(void)
 {
     const TTest *const tests[] = {
-        well_formed_fields_are_unchanged,
-        json_uses_numbers_only_if_a_double_is_exact,
-        values_with_special_characters_are_quoted,
-        reserved_fields_cannot_be_forged,
-        control_and_invalid_bytes_are_escaped,
-        truncated_value_is_closed_and_marked,
-        field_that_does_not_fit_is_omitted,
-        any_bytes_become_json,
+        well_formed_fields_are_unchanged,          json_uses_numbers_only_if_a_double_is_exact,
+        values_with_special_characters_are_quoted, reserved_fields_cannot_be_forged,
+        control_and_invalid_bytes_are_escaped,     truncated_value_is_closed_and_marked,
+        field_that_does_not_fit_is_omitted,        any_bytes_become_json,
     };
     return suite_of("log_fields", tests, COUNT_OF(tests));
 }

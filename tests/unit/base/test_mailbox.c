@@ -19,10 +19,7 @@ struct test_mail {
 };
 
 static void
-put_mails(struct mailbox *box,
-          struct test_mail *mails,
-          size_t count,
-          bool expect_wakeup)
+put_mails(struct mailbox *box, struct test_mail *mails, size_t count, bool expect_wakeup)
 {
     struct mail_list list = {NULL, NULL};
     for (size_t i = 0; i < count; i++)

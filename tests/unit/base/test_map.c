@@ -154,8 +154,7 @@ START_TEST(all_nodes_are_found_during_a_resize)
         map_insert(&m, &items[key].node, map_hash_u64(key));
         was_growing = was_growing || m.old != NULL;
         for (uint64_t i = key % 37; i <= key; i += 37)
-            ck_assert_ptr_eq(map_find(&m, map_hash_u64(i), &i, match_cb),
-                             &items[i].node);
+            ck_assert_ptr_eq(map_find(&m, map_hash_u64(i), &i, match_cb), &items[i].node);
     }
     ck_assert(was_growing);
     ck_assert_uint_ge(m.mask + 1, m.count);
@@ -274,9 +273,8 @@ START_TEST(drained_maps_do_not_keep_the_sum_of_their_peaks)
             map_insert(m, &items[key].node, key * 40503);
         }
         for (uint64_t key = 0; key < PEAK; key++)
-            map_remove(m, (m - maps) % 2 == 0
-                              ? map_any(m)
-                              : map_find(m, key * 40503, &key, match_cb));
+            map_remove(m,
+                       (m - maps) % 2 == 0 ? map_any(m) : map_find(m, key * 40503, &key, match_cb));
         buckets += m->mask + 1 + (m->old == NULL ? 0 : m->old_mask + 1);
     }
     ck_assert_uint_le(buckets, MAPS * 128);

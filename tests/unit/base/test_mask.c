@@ -45,8 +45,7 @@ suite_mask(void)
 {
     Suite *suite = suite_create("mask");
     TCase *tc = tcase_create("mask");
-    tcase_add_loop_test(tc, ids_and_numbers_are_masked, 0,
-                        sizeof CASES / sizeof CASES[0]);
+    tcase_add_loop_test(tc, ids_and_numbers_are_masked, 0, sizeof CASES / sizeof CASES[0]);
     tcase_add_test(tc, an_unmasked_pattern_matches_only_itself);
     suite_add_tcase(suite, tc);
     return suite;

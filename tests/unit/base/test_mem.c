@@ -150,8 +150,7 @@ START_TEST(loading_uses_smaller_heap_steps_under_a_data_limit)
     mem_load_end();
     limit_data(RLIM_INFINITY);
     mem_load_begin();
-    limit_data(
-        400 << 20); /* Like strict overcommit, this limit is not known in advance. */
+    limit_data(400 << 20); /* Like strict overcommit, this limit is not known in advance. */
     for (int i = 0; i < 14; i++)
         ck_assert_ptr_nonnull(allocate(_i, 24 << 20));
     mem_load_end();
@@ -166,9 +165,9 @@ START_TEST(loading_leaves_a_limited_address_space_for_other_mappings)
     mem_load_begin();
     ck_assert_ptr_nonnull(mem_alloc(16 << 20));
     mem_load_end();
-    ck_assert_ptr_ne(mmap(NULL, 200 << 20, PROT_READ | PROT_WRITE,
-                          MAP_PRIVATE | MAP_ANONYMOUS, -1, 0),
-                     MAP_FAILED);
+    ck_assert_ptr_ne(
+        mmap(NULL, 200 << 20, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0),
+        MAP_FAILED);
 }
 END_TEST
 
@@ -219,13 +218,10 @@ suite_mem(void)
     TCase *limits = tcase_create("mem limits");
     tcase_add_test_raise_signal(limits, out_of_memory_aborts, SIGABRT);
     tcase_add_test(limits, another_thread_retains_no_more_free_memory_than_the_limit);
-    tcase_add_test(limits,
-                   a_retention_limit_does_not_make_every_large_buffer_a_mapping);
+    tcase_add_test(limits, a_retention_limit_does_not_make_every_large_buffer_a_mapping);
     tcase_add_test(limits, overflowing_size_returns_null);
-    tcase_add_loop_test(limits, loading_uses_smaller_heap_steps_under_a_data_limit, 0,
-                        6);
-    tcase_add_loop_test(
-        limits, loading_leaves_a_limited_address_space_for_other_mappings, 0, 2);
+    tcase_add_loop_test(limits, loading_uses_smaller_heap_steps_under_a_data_limit, 0, 6);
+    tcase_add_loop_test(limits, loading_leaves_a_limited_address_space_for_other_mappings, 0, 2);
     suite_add_tcase(suite, limits);
 #endif
     return suite;

@@ -16,8 +16,7 @@ static const struct {
     {"a\rb\r", "a\\u000db\\u000d"},
     {"\x1b]0;title\x07\x7f", "\\u001b]0;title\\u0007\\u007f"},
     {"\xc2\x80\xc2\x9b\xc2\xa0", "\\u0080\\u009b\xc2\xa0"},
-    {"\xe2\x80\xae\xe2\x80\xac\xe2\x81\xa6\xe2\x81\xa9",
-     "\\u202e\\u202c\\u2066\\u2069"},
+    {"\xe2\x80\xae\xe2\x80\xac\xe2\x81\xa6\xe2\x81\xa9", "\\u202e\\u202c\\u2066\\u2069"},
     {"\xd8\x9c\xe2\x80\x8f\xe2\x80\xa8", "\\u061c\\u200f\\u2028"},
     {"\x9b\xc0\x9b\xed\xa0\x80\xe2\x80", "\\x9b\\xc0\\x9b\\xed\\xa0\\x80\\xe2\\x80"},
 };
@@ -51,8 +50,7 @@ suite_printable(void)
 {
     Suite *suite = suite_create("printable");
     TCase *tc = tcase_create("printable");
-    tcase_add_loop_test(tc, only_unsafe_characters_are_escaped, 0,
-                        sizeof CASES / sizeof CASES[0]);
+    tcase_add_loop_test(tc, only_unsafe_characters_are_escaped, 0, sizeof CASES / sizeof CASES[0]);
     tcase_add_test(tc, inline_text_cannot_start_a_line);
     suite_add_tcase(suite, tc);
     return suite;

@@ -9,13 +9,13 @@ struct utf8_case {
     bool is_valid;
 };
 
-#define VALID(text)                                                                    \
-    {                                                                                  \
-        text, sizeof(text) - 1, true                                                   \
+#define VALID(text)                                                                                \
+    {                                                                                              \
+        text, sizeof(text) - 1, true                                                               \
     }
-#define BAD(text)                                                                      \
-    {                                                                                  \
-        text, sizeof(text) - 1, false                                                  \
+#define BAD(text)                                                                                  \
+    {                                                                                              \
+        text, sizeof(text) - 1, false                                                              \
     }
 
 static const struct utf8_case utf8_cases[] = {
@@ -179,17 +179,11 @@ END_TEST
 START_TEST(invalid_base64_is_refused)
 {
     static const char *const bad[] = {
-        "Z",       "Zg",       "Zg=",
-        "=",       "==",       "===",
-        "====",    "Z===",     "Zg=a",
-        "Z=g=",    "=Zg=",     "Zm9v=",
-        "Zm 9",    "Zm9\n",    "Zm9-",
-        "Zm9_",    "Zg==Zg==", "Zm8=Zm8=",
-        "Zm9vYg=", "Zm9v\n",   "Zm9vZm9v\r\n\r\n",
-        "Zm9\x80", "Zm9*",     "Zm9@",
-        "Zm9[",    "Zm9`",     "Zm9{",
-        "Zm9:",    "Zm9.",     "Zm9,",
-        "Zm9\x01",
+        "Z",       "Zg",   "Zg=",      "=",        "==",      "===",    "====",
+        "Z===",    "Zg=a", "Z=g=",     "=Zg=",     "Zm9v=",   "Zm 9",   "Zm9\n",
+        "Zm9-",    "Zm9_", "Zg==Zg==", "Zm8=Zm8=", "Zm9vYg=", "Zm9v\n", "Zm9vZm9v\r\n\r\n",
+        "Zm9\x80", "Zm9*", "Zm9@",     "Zm9[",     "Zm9`",    "Zm9{",   "Zm9:",
+        "Zm9.",    "Zm9,", "Zm9\x01",
     };
     for (size_t i = 0; i < COUNT_OF(bad); i++) {
         struct bytes b = {0};
@@ -222,8 +216,7 @@ START_TEST(random_bytes_survive_base64)
         struct bytes again = {0};
         for (size_t i = 0; i < size; i++)
             plain[i] = (uint8_t)random_next(&seed);
-        base64_encode(slice_of(plain, size),
-                      bytes_extend(&text, base64_encoded_size(size)));
+        base64_encode(slice_of(plain, size), bytes_extend(&text, base64_encoded_size(size)));
         ck_assert_int_eq(base64_decode(bytes_slice(&text), &again), ST_OK);
         ck_assert(slice_equal(bytes_slice(&again), slice_of(plain, size)));
         bytes_fini(&text);

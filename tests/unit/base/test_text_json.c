@@ -84,11 +84,9 @@ START_TEST(every_escape_is_understood)
     check_unescape("a\\u0000b", LITERAL("a\0b"));
     check_unescape("\\u0041\\u00e9\\u00E9", LITERAL("A\xc3\xa9\xc3\xa9"));
     check_unescape("\\u07ff\\u0800", LITERAL("\xdf\xbf\xe0\xa0\x80"));
-    check_unescape("\\ud7ff\\ue000\\uFFFF",
-                   LITERAL("\xed\x9f\xbf\xee\x80\x80\xef\xbf\xbf"));
+    check_unescape("\\ud7ff\\ue000\\uFFFF", LITERAL("\xed\x9f\xbf\xee\x80\x80\xef\xbf\xbf"));
     check_unescape("\\uD83D\\uDE00", LITERAL("\xf0\x9f\x98\x80"));
-    check_unescape("\\ud800\\udc00\\uDBFF\\uDFFF",
-                   LITERAL("\xf0\x90\x80\x80\xf4\x8f\xbf\xbf"));
+    check_unescape("\\ud800\\udc00\\uDBFF\\uDFFF", LITERAL("\xf0\x90\x80\x80\xf4\x8f\xbf\xbf"));
     check_unescape("\\\\ud800", LITERAL("\\ud800"));
     /* Truncated escapes can come from a forged backup file. */
     check_unescape("a\\", LITERAL("a\\"));
@@ -118,8 +116,7 @@ START_TEST(a_lone_surrogate_is_refused)
         bytes_put_text(&b, "kept");
         ck_assert_int_eq(json_unescape(slice_from_text(bad[i]), &b), ST_INVALID);
         ck_assert_slice_eq(bytes_slice(&b), LITERAL("kept"));
-        ck_assert_int_eq(json_unescaped_size(slice_from_text(bad[i]), &size),
-                         ST_INVALID);
+        ck_assert_int_eq(json_unescaped_size(slice_from_text(bad[i]), &size), ST_INVALID);
         ck_assert_uint_eq(size, 999);
         bytes_fini(&b);
     }

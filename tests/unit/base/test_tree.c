@@ -86,10 +86,8 @@ check_model(const struct model *m)
         const struct tree_node *node = &m->items[k].node;
         ck_assert_int_eq(tree_is_linked(node), m->is_in[k]);
         ck_assert_ptr_eq(tree_find(&m->tree, &k, key_cb), m->is_in[k] ? node : NULL);
-        ck_assert_ptr_eq(tree_lower(&m->tree, &k, false, key_cb),
-                         model_from(m, (int)k, 1));
-        ck_assert_ptr_eq(tree_lower(&m->tree, &k, true, key_cb),
-                         model_from(m, (int)k + 1, 1));
+        ck_assert_ptr_eq(tree_lower(&m->tree, &k, false, key_cb), model_from(m, (int)k, 1));
+        ck_assert_ptr_eq(tree_lower(&m->tree, &k, true, key_cb), model_from(m, (int)k + 1, 1));
         if (m->is_in[k]) {
             ck_assert_ptr_eq(tree_next(node), model_from(m, (int)k + 1, 1));
             ck_assert_ptr_eq(tree_prev(node), model_from(m, (int)k - 1, -1));

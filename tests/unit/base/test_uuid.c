@@ -32,8 +32,7 @@ END_TEST
 START_TEST(text_is_read_in_either_case)
 {
     struct uuid id;
-    ck_assert_int_eq(uuid_parse(LITERAL("017F22E2-79b0-7CC3-98c4-DC0C0C07398F"), &id),
-                     ST_OK);
+    ck_assert_int_eq(uuid_parse(LITERAL("017F22E2-79b0-7CC3-98c4-DC0C0C07398F"), &id), ST_OK);
     check_format(&id, "017f22e2-79b0-7cc3-98c4-dc0c0c07398f");
 }
 END_TEST
@@ -51,15 +50,12 @@ START_TEST(invalid_uuids_are_refused)
             if (text[at] == bad[i])
                 continue;
             text[at] = bad[i];
-            ck_assert_int_eq(uuid_parse(slice_of(text, UUID_TEXT_SIZE), &id),
-                             ST_INVALID);
+            ck_assert_int_eq(uuid_parse(slice_of(text, UUID_TEXT_SIZE), &id), ST_INVALID);
         }
     }
     ck_assert_int_eq(uuid_parse(slice_of(valid, 35), &id), ST_INVALID);
-    ck_assert_int_eq(uuid_parse(LITERAL("017f22e2-79b0-7cc3-98c4-dc0c0c07398f0"), &id),
-                     ST_INVALID);
-    ck_assert_int_eq(uuid_parse(LITERAL("{17f22e2-79b0-7cc3-98c4-dc0c0c07398}"), &id),
-                     ST_INVALID);
+    ck_assert_int_eq(uuid_parse(LITERAL("017f22e2-79b0-7cc3-98c4-dc0c0c07398f0"), &id), ST_INVALID);
+    ck_assert_int_eq(uuid_parse(LITERAL("{17f22e2-79b0-7cc3-98c4-dc0c0c07398}"), &id), ST_INVALID);
     ck_assert_int_eq(uuid_parse(LITERAL(""), &id), ST_INVALID);
     /* A failed parse leaves the output unchanged. */
     ck_assert_int_eq(uuid_compare(&id, &before), 0);
@@ -99,9 +95,8 @@ Suite *
 suite_uuid(void)
 {
     const TTest *const tests[] = {
-        rfc_9562_vector_matches,      bits_beyond_the_fields_do_not_leak,
-        text_is_read_in_either_case,  invalid_uuids_are_refused,
-        format_and_parse_are_inverse, order_is_time_then_counter,
+        rfc_9562_vector_matches,   bits_beyond_the_fields_do_not_leak, text_is_read_in_either_case,
+        invalid_uuids_are_refused, format_and_parse_are_inverse,       order_is_time_then_counter,
     };
     return suite_of("uuid", tests, COUNT_OF(tests));
 }

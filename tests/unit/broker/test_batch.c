@@ -290,8 +290,7 @@ take_at(uint64_t now_ms)
     struct batch batch;
     if (!broker_take_batch(w.b, now_ms, &batch))
         return false;
-    w.flights[w.flight_count++] =
-        (struct world_entry){batch.entry, ++w.index, batch.number};
+    w.flights[w.flight_count++] = (struct world_entry){batch.entry, ++w.index, batch.number};
     broker_submitted(w.b, batch.number, w.index);
     return true;
 }

@@ -1,21 +1,19 @@
 /* Tests subscriptions whose queues exist by themselves: several topics per queue, delivery forms,
  * missing queues, paging and quotas. test_topics.c tests dedicated queues. */
-#include "broker/tenant/access.h"
 #include "broker/admin/audit.h"
 #include "broker/internal.h"
+#include "broker/tenant/access.h"
 #include "queue/tenant/tenant.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 
 #include <stdio.h>
 
 static struct news n;
 
 static const struct subscription_options NATIVE = {.form = FORM_NATIVE};
-static const struct subscription_options RAW = {.form = FORM_RAW,
-                                                .outlives_queue = true};
-static const struct subscription_options SNS = {.form = FORM_SNS,
-                                                .outlives_queue = true};
+static const struct subscription_options RAW = {.form = FORM_RAW, .outlives_queue = true};
+static const struct subscription_options SNS = {.form = FORM_SNS, .outlives_queue = true};
 
 /* The fixture can store only one archive, so the topic "sport" has none. */
 static void
@@ -47,8 +45,7 @@ teardown(void)
 static unsigned
 bind_queue(const char *topic, const char *queue, struct subscription_options options)
 {
-    return broker_bind(n.w.b, news_queue(&n, topic), slice_from_text(queue), &options,
-                       0);
+    return broker_bind(n.w.b, news_queue(&n, topic), slice_from_text(queue), &options, 0);
 }
 
 static const struct subscription *
@@ -108,8 +105,7 @@ START_TEST(a_rejected_binding_changes_nothing)
 {
     static uint8_t notes[LIMIT_SUBSCRIPTION_NOTES_BYTES + 1];
     struct subscription_options long_notes = {.notes = slice_of(notes, sizeof notes)};
-    struct subscription_options bad_fallback = {.fallback =
-                                                    slice_from_text("topics/news")};
+    struct subscription_options bad_fallback = {.fallback = slice_from_text("topics/news")};
     ck_assert_uint_eq(bind_queue("news", "demo", NATIVE), 0);
     world_commit(&n.w);
     ck_assert_uint_eq(bind_queue("news", "demo", RAW), FAILURE_BOUND);
@@ -117,8 +113,7 @@ START_TEST(a_rejected_binding_changes_nothing)
     ck_assert_uint_eq(bind_queue("demo", "demo", RAW), FAILURE_NO_TOPIC);
     ck_assert_uint_eq(bind_queue("news", "topics/sport", RAW), FAILURE_NAME);
     ck_assert_uint_eq(bind_queue("news", "missing", NATIVE), FAILURE_NO_QUEUE);
-    ck_assert_uint_eq(bind_queue("sport", "demo", with_filter("a,, ")),
-                      FAILURE_TOPIC_FILTER);
+    ck_assert_uint_eq(bind_queue("sport", "demo", with_filter("a,, ")), FAILURE_TOPIC_FILTER);
     ck_assert_uint_eq(bind_queue("sport", "demo", long_notes), FAILURE_ARGUMENT);
     ck_assert_uint_eq(bind_queue("sport", "demo", bad_fallback), FAILURE_NAME);
     ck_assert_uint_eq(broker_set_subscription(n.w.b, find("news", "demo"), &long_notes),
@@ -143,8 +138,7 @@ START_TEST(copies_share_a_body_but_have_their_own_form_id_and_delay)
     ck_assert(native->fields.form == FORM_NATIVE && raw->fields.form == FORM_RAW &&
               sns->fields.form == FORM_SNS);
     ck_assert(uuid_compare(&raw->id, &native->id) != 0 &&
-              uuid_compare(&sns->id, &native->id) != 0 &&
-              uuid_compare(&sns->id, &raw->id) != 0);
+              uuid_compare(&sns->id, &native->id) != 0 && uuid_compare(&sns->id, &raw->id) != 0);
     ck_assert_uint_eq(uuid7_sequence(&sns->id), uuid7_sequence(&native->id));
     ck_assert_uint_eq(raw->ready_ms, native->ready_ms + 30000);
     ck_assert_uint_eq(sns->ready_ms, native->ready_ms);
@@ -172,9 +166,7 @@ START_TEST(two_queues_of_one_topic_can_share_a_dead_letter_queue)
     }
     news_publish_many(&n, 1);
     ck_assert_uint_ne(receive(&n.w).lease, 0);
-    rpc_free(
-        &execute(&n.w, api_request_new(API_RECEIVE, 1, slice_from_text("other"), 1))
-             ->rpc);
+    rpc_free(&execute(&n.w, api_request_new(API_RECEIVE, 1, slice_from_text("other"), 1))->rpc);
     news_advance(&n, 110);
     ck_assert_uint_eq(count_in("dead"), 2);
 }
@@ -188,8 +180,7 @@ count_publish_records(const char *kind)
     struct entry_reader reader;
     world_commit(&n.w);
     publish("news", kind);
-    ck_assert_int_eq(
-        entry_open(&reader, blob_slice(world_submit(&n.w, &is_sync)->blob)), ST_OK);
+    ck_assert_int_eq(entry_open(&reader, blob_slice(world_submit(&n.w, &is_sync)->blob)), ST_OK);
     world_commit(&n.w);
     return reader.left;
 }
@@ -219,8 +210,7 @@ START_TEST(changing_a_subscription_keeps_its_id_and_position)
     publish("news", "b");
     struct subscription_options options = with_filter("b ");
     options.form = FORM_SNS;
-    ck_assert_uint_eq(broker_set_subscription(n.w.b, find("news", "demo"), &options),
-                      0);
+    ck_assert_uint_eq(broker_set_subscription(n.w.b, find("news", "demo"), &options), 0);
     ck_assert_int_eq(uuid_compare(&find("news", "demo")->fields.id, &id), 0);
     broker_set_paused(n.w.b, find("news", "demo"), false);
     news_advance(&n, 8);
@@ -276,8 +266,7 @@ START_TEST(unbinding_or_deleting_the_topic_leaves_the_queue_and_cancels_the_repl
     ck_assert_uint_eq(bind_queue("news", "demo", RAW), 0);
     set_setting(&n.w, SETTING_MAX_MESSAGES, 2);
     news_publish_many(&n, 3);
-    struct task_spec replay = {.kind = TASK_REPLAY,
-                               .from_ms = news_queue(&n, "news")->created_ms};
+    struct task_spec replay = {.kind = TASK_REPLAY, .from_ms = news_queue(&n, "news")->created_ms};
     ck_assert_uint_eq(news_start(&n, replay), 0);
     news_advance(&n, 2);
     if (_i == 0)
@@ -293,8 +282,7 @@ END_TEST
 
 START_TEST(pause_and_replay_affect_only_their_own_subscription)
 {
-    struct task_spec replay = {.kind = TASK_REPLAY,
-                               .from_ms = news_queue(&n, "news")->created_ms};
+    struct task_spec replay = {.kind = TASK_REPLAY, .from_ms = news_queue(&n, "news")->created_ms};
     ck_assert_uint_eq(bind_queue("news", "demo", RAW), 0);
     ck_assert_uint_eq(bind_queue("sport", "demo", RAW), 0);
     news_publish_many(&n, 2);
@@ -358,8 +346,7 @@ START_TEST(a_subscription_counts_against_the_creators_max_queues)
     broker_unbind(n.w.b, find("news", "demo"));
     ck_assert_uint_eq(bind_queue("sport", "demo", RAW), 0);
     news_check_snapshot(&n);
-    ck_assert_uint_eq(
-        tenant_find(n.w.other, slice_from_text("TEAM"))->usage[QUOTA_QUEUES], 1);
+    ck_assert_uint_eq(tenant_find(n.w.other, slice_from_text("TEAM"))->usage[QUOTA_QUEUES], 1);
 }
 END_TEST
 
@@ -384,10 +371,9 @@ START_TEST(what_a_key_sets_up_after_its_revocation_starts_suspended)
     world_spec(&spec.queue, "own");
     ck_assert_uint_eq(broker_create_subscription(n.w.b, &spec), 0);
     ck_assert(find("news", "own")->fields.position.is_suspended);
-    struct record_settings_set set = {
-        1, {{SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "own")->number}}};
-    ck_assert_int_eq(broker_set_settings(n.w.b, slice_from_text("demo"), &set, &batch),
-                     ST_OK);
+    struct record_settings_set set = {1,
+                                      {{SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "own")->number}}};
+    ck_assert_int_eq(broker_set_settings(n.w.b, slice_from_text("demo"), &set, &batch), ST_OK);
     ck_assert(queue_dead_target_is_suspended(news_queue(&n, "demo")));
 }
 END_TEST
@@ -441,8 +427,7 @@ START_TEST(a_bound_queue_pages_its_copies_out_and_a_replay_follows_them)
     ck_assert(!find("news", "demo")->fields.position.is_behind);
     ck_assert_uint_gt(world_queue(&n.w)->counts.paged, 0);
     news_check_snapshot(&n);
-    struct task_spec replay = {.kind = TASK_REPLAY,
-                               .from_ms = news_queue(&n, "news")->created_ms};
+    struct task_spec replay = {.kind = TASK_REPLAY, .from_ms = news_queue(&n, "news")->created_ms};
     ck_assert_uint_eq(news_start(&n, replay), 0);
     for (unsigned i = 0; i < 400; i++) {
         struct api_request *reply = await_message();
@@ -487,17 +472,14 @@ suite_bindings(void)
     tcase_add_test(tc, two_queues_of_one_topic_can_share_a_dead_letter_queue);
     tcase_add_test(tc, the_log_lists_matching_filters_and_a_follower_compiles_none);
     tcase_add_test(tc, changing_a_subscription_keeps_its_id_and_position);
-    tcase_add_test(tc,
-                   a_missing_queue_misses_messages_unless_there_is_a_fallback_queue);
+    tcase_add_test(tc, a_missing_queue_misses_messages_unless_there_is_a_fallback_queue);
     tcase_add_test(tc, deleting_a_queue_keeps_only_the_subscriptions_that_outlive_it);
-    tcase_add_loop_test(
-        tc, unbinding_or_deleting_the_topic_leaves_the_queue_and_cancels_the_replay, 0,
-        2);
+    tcase_add_loop_test(tc, unbinding_or_deleting_the_topic_leaves_the_queue_and_cancels_the_replay,
+                        0, 2);
     tcase_add_test(tc, pause_and_replay_affect_only_their_own_subscription);
     tcase_add_test(tc, a_leader_rolls_back_uncommitted_changes_of_subscriptions);
     tcase_add_test(tc, a_subscription_counts_against_the_creators_max_queues);
-    tcase_add_loop_test(tc, what_a_key_sets_up_after_its_revocation_starts_suspended, 0,
-                        2);
+    tcase_add_loop_test(tc, what_a_key_sets_up_after_its_revocation_starts_suspended, 0, 2);
     tcase_add_test(tc, a_filter_counts_against_the_creators_stored_bytes);
     suite_add_tcase(suite, tc);
 

@@ -68,8 +68,7 @@ START_TEST(assignments_are_limited_per_tick)
     world_tick(&w, 1000);
     ck_assert_uint_le(live(5), 4096);
     for (unsigned ticks = 0; live(5) < 10240 || live(7) > 0; ticks++) {
-        ck_assert_uint_le(broker_deadline(w.b),
-                          w.now_ms + 1); /* More work is pending. */
+        ck_assert_uint_le(broker_deadline(w.b), w.now_ms + 1); /* More work is pending. */
         ck_assert_ptr_null(world_check(&w));
         ck_assert_uint_lt(ticks, 8);
         uint64_t before = live(5);
@@ -158,8 +157,7 @@ START_TEST(an_expired_session_cannot_be_resumed_before_cleanup)
     world_drain(&w);
     unsigned count = 0;
     const struct queue *q = world_queue(&w);
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-         n = tree_next(n))
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n))
         ids[count++] = CONTAINER_OF(n, struct session, in_session_order)->id;
     for (uint64_t i = 0; i < 10; i++)
         broker_handle(w.b, &world_signal(RPC_CLOSED, 100 + i)->rpc);
@@ -244,8 +242,7 @@ START_TEST(a_restored_state_with_extreme_values_is_rejected)
     world_tick(&w, 400000);
     world_commit(&w);
     struct queue *q = state_queue(w.other, world_queue(&w)->number);
-    expect_out_of_range(&w.other->timestamp_ms, RECORD_TIME_LIMIT - 1,
-                        "the cluster time is");
+    expect_out_of_range(&w.other->timestamp_ms, RECORD_TIME_LIMIT - 1, "the cluster time is");
     expect_out_of_range(&w.other->timestamp_ms, WORLD_WALL_MS, "row is later");
     expect_out_of_range(&q->next_order, RECORD_NUMBER_LIMIT, "next message order");
     expect_out_of_range(&q->next_session, RECORD_NUMBER_LIMIT, "next session id");

@@ -1,13 +1,13 @@
 /* Tests the bounds on what grows with time or churn (docs/internals/bounds.md). */
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/support/tenant_helpers.h"
 
-#include "broker/tenant/change_rate.h"
-#include "broker/internal.h"
-#include "broker/client/link.h"
 #include "broker/admin/metadata.h"
+#include "broker/client/link.h"
 #include "broker/delivery/settle.h"
+#include "broker/internal.h"
+#include "broker/tenant/change_rate.h"
 #include "queue/index.h"
 #include "queue/message/waiting.h"
 
@@ -32,7 +32,8 @@ teardown(void)
     fixture_end(&n.w);
 }
 
-/* Makes a change of about VALUE_BYTES to a subscription or a policy, and returns the result code. */
+/* Makes a change of about VALUE_BYTES to a subscription or a policy, and returns the result
+ * code. */
 static unsigned
 change_as(const char *key, bool is_subscription)
 {
@@ -81,8 +82,7 @@ subscribe_without_archive(void)
     news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 0);
     ck_assert_uint_eq(link_create(n.w.b, name, 0, news_queue(&n, "news")), 0);
     ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, "news"), name,
-                                  &(struct subscription_options){.form = FORM_NATIVE},
-                                  0),
+                                  &(struct subscription_options){.form = FORM_NATIVE}, 0),
                       0);
     news_set(&n, DURABLE, SETTING_MAX_MESSAGES, 2);
 }
@@ -133,8 +133,7 @@ START_TEST(a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted)
     subscribe_without_archive();
     news_set(&n, DURABLE, SETTING_MAX_MESSAGES, count);
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind,
-                              (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+        broker_set_free_space(n.w.b, kind, (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
     for (unsigned i = 0; i < count; i++) {
         ck_assert_uint_eq(news_publish(&n, "", "", 60000), 0);
         news_advance(&n, 1);
@@ -144,8 +143,7 @@ START_TEST(a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted)
     news_advance(&n, 100);
     uint64_t held = news_queue(&n, DURABLE)->counts.messages;
     ck_assert_uint_gt(held, count / 10);
-    ck_assert_uint_eq(news_subscription(&n, DURABLE)->fields.position.missed,
-                      count - held);
+    ck_assert_uint_eq(news_subscription(&n, DURABLE)->fields.position.missed, count - held);
 }
 END_TEST
 
@@ -161,8 +159,7 @@ START_TEST(a_slow_subscriber_loses_nothing_until_it_stops)
         world_fail_over(&n.w);
     }
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind,
-                              (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+        broker_set_free_space(n.w.b, kind, (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
     while (news_publish(&n, "", "", 60000) == 0) {
         news_advance(&n, 1);
         ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
@@ -182,10 +179,8 @@ START_TEST(the_overflow_of_a_paused_subscription_is_not_trimmed_for_space)
 {
     news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 0);
     broker_set_paused(n.w.b, news_subscription(&n, "demo"), true);
-    broker_set_free_space(n.w.b, STORE_ARCHIVE,
-                          (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
-    for (unsigned i = 0; i < DISK_BYTES / 60000 && news_publish(&n, "", "", 60000) == 0;
-         i++)
+    broker_set_free_space(n.w.b, STORE_ARCHIVE, (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+    for (unsigned i = 0; i < DISK_BYTES / 60000 && news_publish(&n, "", "", 60000) == 0; i++)
         news_advance(&n, 1);
     ck_assert_uint_eq(news_publish(&n, "", "", 60000), FAILURE_NO_DISK_SPACE);
     ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
@@ -230,11 +225,9 @@ abandon_subscriber(const char *topic)
     snprintf(name, sizeof name, DURABLE_PREFIX "app.%s", topic);
     ck_assert_uint_eq(news_create_named_topic(&n, topic), 0);
     news_set(&n, topic, SETTING_ARCHIVE_MAX_BYTES, 0);
-    ck_assert_uint_eq(
-        link_create(n.w.b, slice_from_text(name), 0, news_queue(&n, topic)), 0);
+    ck_assert_uint_eq(link_create(n.w.b, slice_from_text(name), 0, news_queue(&n, topic)), 0);
     ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, topic), slice_from_text(name),
-                                  &(struct subscription_options){.form = FORM_NATIVE},
-                                  0),
+                                  &(struct subscription_options){.form = FORM_NATIVE}, 0),
                       0);
 }
 
@@ -249,8 +242,7 @@ START_TEST(abandoned_subscribers_of_many_topics_share_one_limit)
         abandon_subscriber(flood_topic(i));
     tenant_act_as(&n.w, NULL);
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind,
-                              (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+        broker_set_free_space(n.w.b, kind, (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
     for (unsigned i = 0; i < 20; i++)
         ck_assert_uint_eq(news_publish(&n, "", "", 60000), 0);
     uint64_t kept_bytes = archive_bytes();
@@ -259,8 +251,7 @@ START_TEST(abandoned_subscribers_of_many_topics_share_one_limit)
         for (unsigned i = 0; i < topics; i++)
             ck_assert_uint_eq(news_publish_to(&n, flood_topic(i), "", "", 60000), 0);
         news_advance(&n, 3);
-        ck_assert_uint_le(n.w.b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE],
-                          DISK_BYTES / 4);
+        ck_assert_uint_le(n.w.b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE], DISK_BYTES / 4);
     }
     ck_assert_uint_eq(archive_bytes(), kept_bytes);
     ck_assert_uint_gt(broker_trimmed_bytes(n.w.b), DISK_BYTES);
@@ -273,8 +264,7 @@ START_TEST(an_unneeded_overflow_is_dropped_before_an_unread_one)
     subscribe_without_archive();
     abandon_subscriber("other");
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind,
-                              (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+        broker_set_free_space(n.w.b, kind, (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
     for (unsigned i = 0; i < 30; i++) {
         ck_assert_uint_eq(news_publish_to(&n, "other", "", "", 60000), 0);
         news_advance(&n, 1);
@@ -301,8 +291,7 @@ START_TEST(an_archive_manifest_counts_as_memory_and_shrinks)
         world_tick(&n.w, HOUR_MS);
     }
     (void)news_check_snapshot(&n);
-    ck_assert_uint_eq(memory_used_bytes(n.w.b) - before,
-                      100 * ARCHIVE_SEGMENT_COST_BYTES);
+    ck_assert_uint_eq(memory_used_bytes(n.w.b) - before, 100 * ARCHIVE_SEGMENT_COST_BYTES);
     world_tick(&n.w, 8 * DAY_MS);
     news_advance(&n, 10);
     ck_assert_uint_eq(memory_used_bytes(n.w.b), before);
@@ -316,10 +305,9 @@ START_TEST(a_topic_frees_the_slots_of_deleted_subscriptions)
     for (int i = 0; i < 200; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "q%d", i);
-        ck_assert_uint_eq(
-            broker_bind(n.w.b, q, slice_from_text(name),
-                        &(struct subscription_options){.outlives_queue = true}, 0),
-            0);
+        ck_assert_uint_eq(broker_bind(n.w.b, q, slice_from_text(name),
+                                      &(struct subscription_options){.outlives_queue = true}, 0),
+                          0);
     }
     while (q->topic->subscription_count > 0)
         broker_unbind(n.w.b, q->topic->subscriptions[0]);
@@ -356,8 +344,7 @@ suite_churn(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_loop_test(tc, a_flood_of_changes_throttles_only_its_tenant, 0, 2);
     tcase_add_test(tc, a_full_subscriber_catches_up_from_the_overflow);
-    tcase_add_test(tc,
-                   a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted);
+    tcase_add_test(tc, a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted);
     tcase_add_test(tc, the_overflow_of_a_paused_subscription_is_not_trimmed_for_space);
     tcase_add_test(tc, abandoned_subscribers_of_many_topics_share_one_limit);
     tcase_add_test(tc, an_unneeded_overflow_is_dropped_before_an_unread_one);

@@ -97,8 +97,7 @@ START_TEST(mixed_durabilities_share_one_synced_entry_for_which_the_reply_waits)
     ck_assert_ptr_null(last_reply);
     commit();
     for (uint32_t i = 0; i < 3; i++)
-        ck_assert_ptr_nonnull(
-            queue_message(world_queue(&w), &last_reply->batch->entries[i].id));
+        ck_assert_ptr_nonnull(queue_message(world_queue(&w), &last_reply->batch->entries[i].id));
 }
 END_TEST
 
@@ -131,8 +130,7 @@ START_TEST(acks_free_capacity_and_fail_for_messages_that_are_not_in_flight)
     world_send(&w, r);
     commit();
     for (uint32_t i = 0; i < 4; i++)
-        ck_assert_uint_eq(client_batch_code(last_reply, i),
-                          i % 2 ? FAILURE_NO_MESSAGE : 0);
+        ck_assert_uint_eq(client_batch_code(last_reply, i), i % 2 ? FAILURE_NO_MESSAGE : 0);
     ck_assert_uint_eq(delivery_count, 4);
 }
 END_TEST
@@ -153,8 +151,7 @@ suite_client_batch(void)
     Suite *s = suite_create("client_batch");
     TCase *c = tcase_create("client_batch");
     tcase_add_checked_fixture(c, set_up, tear_down);
-    tcase_add_test(c,
-                   mixed_durabilities_share_one_synced_entry_for_which_the_reply_waits);
+    tcase_add_test(c, mixed_durabilities_share_one_synced_entry_for_which_the_reply_waits);
     tcase_add_test(c, each_rejected_publish_has_its_own_code_and_is_counted);
     tcase_add_test(c, acks_free_capacity_and_fail_for_messages_that_are_not_in_flight);
     tcase_add_test(c, a_subscriber_cannot_publish_in_a_batch);

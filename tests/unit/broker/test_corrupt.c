@@ -1,12 +1,12 @@
 /* Tests a leader that starts from a salvaged log in which waiting, in-flight and
  * delayed messages have corrupt bodies. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/support/world.h"
 
 #include "base/crc32c.h"
-#include "broker/internal.h"
 #include "broker/admin/operate.h"
+#include "broker/internal.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/bulk.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -54,8 +54,7 @@ apply_assign(int i)
     struct record assign = {.type = RECORD_ASSIGN, .queue = q->number};
     open.session = (struct record_session){.session = q->next_session, .capacity = 5};
     open.session.id.b[0] = (uint8_t)(i + 1);
-    assign.message =
-        (struct record_message){.id = ids[i], .session = open.session.session};
+    assign.message = (struct record_message){.id = ids[i], .session = open.session.session};
     entry_begin(&entry, w.state->timestamp_ms);
     entry_add(&entry, &open);
     entry_add(&entry, &assign);
@@ -143,8 +142,7 @@ START_TEST(a_corrupt_dead_letter_cannot_be_redriven)
 {
     uint64_t batch;
     world_lead(&w);
-    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[0], &batch),
-                     ST_CORRUPT);
+    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[0], &batch), ST_CORRUPT);
     world_commit(&w);
     ck_assert_ptr_null(world_check(&w));
     world_fini(&w);
@@ -197,13 +195,11 @@ START_TEST(a_bulk_redrive_skips_corrupt_dead_letters_on_every_node)
     apply_move_to_dlq(3);
     apply_move_to_dlq(5);
     world_lead(&w);
-    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &bulk, false, &result),
-                     ST_OK);
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &bulk, false, &result), ST_OK);
     ck_assert_uint_eq(result.count, 2);
     world_commit(&w);
     for (int k = 0; k < 2; k++) {
-        struct queue *q =
-            state_queue(k == 0 ? w.state : w.other, world_queue(&w)->number);
+        struct queue *q = state_queue(k == 0 ? w.state : w.other, world_queue(&w)->number);
         for (int i = 0; i < 6; i++)
             ck_assert_int_eq(queue_message(q, &ids[i])->state,
                              i == 3 || i == 5 ? MESSAGE_WAITING : MESSAGE_DEAD);
@@ -269,16 +265,15 @@ START_TEST(a_corrupt_body_does_not_change_the_outcome_of_a_record)
     ck_assert_uint_eq(state_digest(w.state), state_digest(w.other));
     struct state *loaded = copy_through_snapshot(w.state);
     ck_assert_uint_eq(state_digest(loaded), state_digest(w.other));
-    const struct message *m = queue_message(
-        state_queue(loaded, _i == TO_DLQ_QUEUE ? failed : r.queue), &ids[4]);
+    const struct message *m =
+        queue_message(state_queue(loaded, _i == TO_DLQ_QUEUE ? failed : r.queue), &ids[4]);
     ck_assert(_i == DISCARDED ? m == NULL : m->is_damaged);
     state_free(loaded);
 
     /* The next leader makes sure that the message is not delivered. */
     world_lead(&w);
     world_commit(&w);
-    m = queue_message(state_queue(w.other, _i == TO_DLQ_QUEUE ? failed : r.queue),
-                      &ids[4]);
+    m = queue_message(state_queue(w.other, _i == TO_DLQ_QUEUE ? failed : r.queue), &ids[4]);
     if (_i != DISCARDED) {
         ck_assert_int_eq(m->state, MESSAGE_DEAD);
         ck_assert_int_eq(m->dead_reason, _i == TO_DLQ_QUEUE ? DEAD_DAMAGED : DEAD_NACK);

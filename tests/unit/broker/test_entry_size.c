@@ -4,8 +4,8 @@
  * to such a request is stored in the log, and it must fit in one entry together with
  * all records of the request. */
 #include "broker/gateways.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -76,8 +76,7 @@ set_message(struct publish_fields *publish, size_t body_bytes)
     static uint8_t zeros[LIMIT_ENTRY_BYTES];
     const struct publish_parts parts = {
         .body = slice_of(zeros, body_bytes),
-        .labels = {slice_of(longest.kinds, LIMIT_KIND_BYTES),
-                   slice_from_text(longest.prefix)},
+        .labels = {slice_of(longest.kinds, LIMIT_KIND_BYTES), slice_from_text(longest.prefix)},
     };
     publish->fields = message_fields_default();
     publish->fields.type = BODY_TEXT;
@@ -167,8 +166,7 @@ START_TEST(the_largest_admitted_batch_fits_in_a_nearly_full_entry)
         total_bytes -= 16384;
     /* SQS and AMQP accept 1 MiB, and escaping can make that six times as long. */
     ck_assert_uint_gt(total_bytes, 6 * MIB + MIB / 4);
-    ck_assert_uint_gt(commit_and_measure(),
-                      total_bytes + LIMIT_ENTRY_CLOSE_BYTES + BEHIND_BYTES);
+    ck_assert_uint_gt(commit_and_measure(), total_bytes + LIMIT_ENTRY_CLOSE_BYTES + BEHIND_BYTES);
 }
 END_TEST
 

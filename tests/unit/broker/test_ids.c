@@ -45,8 +45,7 @@ publish_and_check_ids(unsigned times, uint8_t durability)
         const struct request *r = (const struct request *)(const void *)rpc;
         if (rpc->kind == RPC_PUBLISH) {
             ck_assert_int_gt(uuid_compare(&r->reply.id, &last), 0);
-            ck_assert_uint_le(uuid7_ms(&r->reply.id),
-                              w.other->timestamp_ms + LIMIT_ID_AHEAD_MS);
+            ck_assert_uint_le(uuid7_ms(&r->reply.id), w.other->timestamp_ms + LIMIT_ID_AHEAD_MS);
             last = r->reply.id;
             seen++;
         }

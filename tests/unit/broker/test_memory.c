@@ -1,17 +1,17 @@
 /* Tests the memory admission. Each test lets one access key try to fill the node through another
- * feature, and checks that the budget holds, that another key still works, and that the messages can
- * be drained. test_storage_quota.c has the tests for plain publishes. */
+ * feature, and checks that the budget holds, that another key still works, and that the messages
+ * can be drained. test_storage_quota.c has the tests for plain publishes. */
 #include "broker/memory.h"
 
-#include "broker/internal.h"
 #include "broker/admin/operate.h"
-#include "queue/tenant/access.h"
+#include "broker/internal.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
+#include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 #include "rpc/transaction.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/support/tenant_helpers.h"
 
 #include <stdio.h>
@@ -102,8 +102,7 @@ complete(struct api_request *request)
 static struct api_receipt_handle
 lease(const char *queue, uint32_t secs)
 {
-    struct api_request *request =
-        api_request_new(API_RECEIVE, 2, slice_from_text(queue), 1);
+    struct api_request *request = api_request_new(API_RECEIVE, 2, slice_from_text(queue), 1);
     struct api_receipt_handle handle = {.lease = 0};
     request->has_lease = true;
     request->lease_secs = secs;
@@ -119,8 +118,7 @@ settle(const char *queue,
        struct api_receipt_handle handle,
        uint32_t secs)
 {
-    struct api_request *request =
-        api_request_new(operation, 2, slice_from_text(queue), 1);
+    struct api_request *request = api_request_new(operation, 2, slice_from_text(queue), 1);
     request->flags = API_ACCEPTS_OVERDUE;
     request->handles[0] = handle;
     request->handle_secs[0] = secs;
@@ -135,8 +133,7 @@ static unsigned
 drain(const char *queue)
 {
     unsigned count = 0;
-    for (struct api_receipt_handle handle;
-         (handle = lease(queue, HOUR_SECS)).lease != 0; count++)
+    for (struct api_receipt_handle handle; (handle = lease(queue, HOUR_SECS)).lease != 0; count++)
         ck_assert_uint_eq(settle(queue, API_DELETE, handle, 0), 0);
     return count;
 }
@@ -225,9 +222,8 @@ lease_all_memory(void)
     for (unsigned i = 0; i < 4; i++) {
         create_queue(w, name_of(i).text);
         for (unsigned k = 0; k < 120; k++, tick(1))
-            ck_assert_uint_eq(tenant_send(w, i < 2 ? "FLOOD" : "FLOOD2",
-                                          name_of(i).text, 20000, NULL),
-                              0);
+            ck_assert_uint_eq(
+                tenant_send(w, i < 2 ? "FLOOD" : "FLOOD2", name_of(i).text, 20000, NULL), 0);
     }
     for (unsigned i = 0; i < 4; i++)
         while (lease(name_of(i).text, HOUR_SECS).lease != 0)
@@ -235,11 +231,8 @@ lease_all_memory(void)
 }
 
 static void
-send_delayed(const char *key,
-             const char *queue,
-             unsigned count,
-             size_t body_bytes,
-             uint32_t delay_secs)
+send_delayed(
+    const char *key, const char *queue, unsigned count, size_t body_bytes, uint32_t delay_secs)
 {
     news_set(&n, queue, SETTING_DELAY_SECS, delay_secs);
     for (; count > 0; count--, tick(1))
@@ -282,8 +275,7 @@ START_TEST(page_in_continues_when_the_refused_message_is_deleted)
     ck_assert_uint_eq(drain("quiet"), 0);
     struct bulk purge = {.states = BULK_STATE_WAITING, .has_last = true, .last = large};
     struct bulk_result result;
-    while (broker_bulk(w->b, slice_from_text("quiet"), &purge, false, &result) ==
-           ST_AGAIN)
+    while (broker_bulk(w->b, slice_from_text("quiet"), &purge, false, &result) == ST_AGAIN)
         tick(1);
     ck_assert_uint_eq(result.count, 1);
     ck_assert_uint_eq(drain("quiet"), 10);
@@ -333,8 +325,7 @@ static void
 fill_disk(int64_t free_bytes)
 {
     broker_set_disk_space(w->b, false);
-    broker_set_free_space(w->b, STORE_BACKLOG,
-                          (struct disk_space){free_bytes, 16u << 20});
+    broker_set_free_space(w->b, STORE_BACKLOG, (struct disk_space){free_bytes, 16u << 20});
 }
 
 /* Fails up to `count` messages, which then sort behind the backlog. Returns their number. */
@@ -385,8 +376,7 @@ subscribe_many(const char *owner, unsigned count, bool is_paused)
     ck_assert_uint_eq(news_create_topic(&n), 0);
     for (unsigned i = 0; i < count; i++) {
         tenant_act_as(w, owner);
-        ck_assert_uint_eq(
-            news_subscribe(&n, name_of(i).text, (struct filter){"", ""}, 0), 0);
+        ck_assert_uint_eq(news_subscribe(&n, name_of(i).text, (struct filter){"", ""}, 0), 0);
         if (is_paused)
             broker_set_paused(w->b, news_subscription(&n, name_of(i).text), true);
         world_commit(w);
@@ -401,17 +391,14 @@ START_TEST(catch_up_of_many_subscriptions_is_admitted_and_reaches_each_consumer)
     tenant_set_key(w, "OWNER", QUOTA_BYTES);
     subscribe_many(_i == 0 ? "OWNER" : NULL, SUBSCRIPTIONS, true);
     send_to("news", 3, LARGE_BYTES);
-    uint64_t published_bytes =
-        tenant_usage(tenant_named(w, "FLOOD"), QUOTA_STORED_BYTES);
+    uint64_t published_bytes = tenant_usage(tenant_named(w, "FLOOD"), QUOTA_STORED_BYTES);
     for (unsigned i = 0; i < SUBSCRIPTIONS; i++)
         broker_set_paused(w->b, news_subscription(&n, name_of(i).text), false);
     for (unsigned i = 0; i < 100; i++)
         tick(100);
     ck_assert_uint_gt(w->state->dedicated_bytes, QUOTA_BYTES / 2);
-    ck_assert_uint_le(tenant_usage(tenant_named(w, "OWNER"), QUOTA_STORED_BYTES),
-                      QUOTA_BYTES);
-    ck_assert_uint_eq(tenant_usage(tenant_named(w, "FLOOD"), QUOTA_STORED_BYTES),
-                      published_bytes);
+    ck_assert_uint_le(tenant_usage(tenant_named(w, "OWNER"), QUOTA_STORED_BYTES), QUOTA_BYTES);
+    ck_assert_uint_eq(tenant_usage(tenant_named(w, "FLOOD"), QUOTA_STORED_BYTES), published_bytes);
     ck_assert(!memory_is_short(w->b));
     check_quiet_key_works();
     for (unsigned i = SUBSCRIPTIONS; i-- > 0;) {
@@ -450,8 +437,7 @@ START_TEST(a_catch_up_continues_when_its_filter_skips_the_refused_message)
     begin();
     ck_assert_uint_eq(news_create_topic(&n), 0);
     ck_assert_uint_eq(
-        broker_bind(w->b, news_queue(&n, "news"), slice_from_text("demo"), &options, 0),
-        0);
+        broker_bind(w->b, news_queue(&n, "news"), slice_from_text("demo"), &options, 0), 0);
     broker_set_paused(w->b, news_subscription(&n, "demo"), true);
     ck_assert_uint_eq(news_publish(&n, "large", "", 3 * LARGE_BYTES), 0);
     ck_assert_uint_eq(news_publish(&n, "small", "", 100), 0);
@@ -476,8 +462,7 @@ START_TEST(a_replay_does_not_overtake_a_catch_up_that_waits_for_memory)
     begin();
     ck_assert_uint_eq(news_create_topic(&n), 0);
     ck_assert_uint_eq(
-        broker_bind(w->b, news_queue(&n, "news"), slice_from_text("demo"), &options, 0),
-        0);
+        broker_bind(w->b, news_queue(&n, "news"), slice_from_text("demo"), &options, 0), 0);
     broker_set_paused(w->b, news_subscription(&n, "demo"), true);
     uint64_t from_ms = broker_cluster_time_ms(w->b);
     send_to("news", 20, LARGE_BYTES);
@@ -485,8 +470,8 @@ START_TEST(a_replay_does_not_overtake_a_catch_up_that_waits_for_memory)
     broker_set_paused(w->b, news_subscription(&n, "demo"), false);
     tick(10); /* The catch-up now pauses for longer than the replay takes. */
     broker_set_memory(w->b, true);
-    ck_assert_uint_eq(
-        news_start(&n, (struct task_spec){.kind = TASK_REPLAY, .from_ms = from_ms}), 0);
+    ck_assert_uint_eq(news_start(&n, (struct task_spec){.kind = TASK_REPLAY, .from_ms = from_ms}),
+                      0);
     for (unsigned i = 0; i < 100; i++)
         tick(1);
     ck_assert_uint_eq(world_queue(w)->totals.replayed, 0);
@@ -529,8 +514,8 @@ commit_sends(unsigned count, size_t body_bytes)
     memcpy(target.name, news_queue(&n, "news")->name, target.name_size);
     for (; count > 0; count--) {
         struct publish_fields publish = {.fields = message_fields_default()};
-        ck_assert(publish_set_parts(
-            &publish, &(struct publish_parts){.body = slice_of(body, body_bytes)}));
+        ck_assert(publish_set_parts(&publish,
+                                    &(struct publish_parts){.body = slice_of(body, body_bytes)}));
         ck_assert_uint_eq(transaction_add_send(t, &target, &publish), 0);
     }
     world_send(w, transaction_request_new(t, 9, slice_of(NULL, 0)));
@@ -548,8 +533,7 @@ START_TEST(a_transaction_counts_every_copy_towards_the_quota)
     bind_many(20);
     ck_assert_uint_eq(commit_sends(11, QUOTA_BYTES / 200), FAILURE_QUOTA_STORED_BYTES);
     ck_assert_uint_eq(commit_sends(9, QUOTA_BYTES / 200), 0);
-    ck_assert_uint_le(tenant_usage(tenant_named(w, "FLOOD"), QUOTA_STORED_BYTES),
-                      QUOTA_BYTES);
+    ck_assert_uint_le(tenant_usage(tenant_named(w, "FLOOD"), QUOTA_STORED_BYTES), QUOTA_BYTES);
 }
 END_TEST
 
@@ -650,8 +634,7 @@ START_TEST(sessions_without_messages_are_saved_only_within_their_pool)
         subscribe(w, conn);
         world_commit(w);
         struct request *ack = world_request(RPC_SETTLE, conn);
-        ack->settle =
-            (struct settle_fields){.has_id = true, .id = id, .outcome = OUTCOME_ACK};
+        ack->settle = (struct settle_fields){.has_id = true, .id = id, .outcome = OUTCOME_ACK};
         world_send(w, ack);
         broker_handle(w->b, &world_signal(RPC_CLOSED, conn)->rpc);
         tick(1);
@@ -674,21 +657,18 @@ suite_memory(void)
     tcase_add_test(tc, idle_queues_give_up_their_first_messages_when_memory_is_short);
     tcase_add_test(tc, many_publishers_in_turn_leave_memory_for_page_in);
     tcase_add_test(tc, histories_grow_within_the_budget);
-    tcase_add_test(tc,
-                   failed_messages_are_paged_out_into_the_space_that_page_in_has_freed);
+    tcase_add_test(tc, failed_messages_are_paged_out_into_the_space_that_page_in_has_freed);
     tcase_add_test(tc, a_failing_consumer_waits_while_no_disk_space_is_left);
-    tcase_add_loop_test(
-        tc, catch_up_of_many_subscriptions_is_admitted_and_reaches_each_consumer, 0, 2);
+    tcase_add_loop_test(tc, catch_up_of_many_subscriptions_is_admitted_and_reaches_each_consumer, 0,
+                        2);
     tcase_add_test(tc, a_replay_does_not_overtake_a_catch_up_that_waits_for_memory);
     tcase_add_test(tc, a_transaction_counts_every_copy_towards_the_quota);
     tcase_add_test(tc, a_transaction_counts_every_copy_towards_the_memory);
     tcase_add_test(tc, a_large_tenant_does_not_stop_the_subscribers_of_another);
-    tcase_add_test(
-        tc, empty_queues_leave_memory_for_messages_and_for_the_queues_of_other_keys);
+    tcase_add_test(tc, empty_queues_leave_memory_for_messages_and_for_the_queues_of_other_keys);
     tcase_add_test(tc, the_selectors_of_one_key_leave_memory_for_those_of_another);
     tcase_add_test(tc, sessions_without_messages_are_saved_only_within_their_pool);
-    tcase_add_test(tc,
-                   read_ahead_leaves_a_small_tenant_the_memory_for_its_next_message);
+    tcase_add_test(tc, read_ahead_leaves_a_small_tenant_the_memory_for_its_next_message);
     tcase_add_test(tc, a_shortage_does_not_give_each_delayed_message_a_segment);
     tcase_add_test(tc, dead_letters_do_not_stop_a_catch_up_at_its_quota);
     tcase_add_test(tc, page_in_continues_when_the_refused_message_is_deleted);

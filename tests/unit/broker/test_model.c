@@ -1,8 +1,8 @@
 /* Runs random clients against the broker with all checks enabled (see model.h).
  * HF_MODEL_SEEDS sets the number of additional seeds, which start at HF_MODEL_FROM. Add
  * a failing seed to the seeds that always run. */
-#include "tests/unit/broker/support/model.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/model.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,9 +33,9 @@ run(uint64_t seed, bool is_verbose)
     if (is_verbose)
         printf("seed %llu: %zu messages, %llu delivered, %llu acked, %llu resumed, "
                "%llu terms\n",
-               (unsigned long long)seed, m.message_count,
-               (unsigned long long)m.delivered, (unsigned long long)m.acked,
-               (unsigned long long)m.resumed, (unsigned long long)m.terms);
+               (unsigned long long)seed, m.message_count, (unsigned long long)m.delivered,
+               (unsigned long long)m.acked, (unsigned long long)m.resumed,
+               (unsigned long long)m.terms);
     model_fini(&m);
 }
 

@@ -1,14 +1,14 @@
 /* Tests the cases of temporary queues, topic subscribers and client ids that depend on time or on
  * the state of a gateway. tests/e2e/amqp/amqp_nodes.test.mjs tests the ordinary cases. */
 #include "base/mem.h"
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
-#include "broker/tenant/access.h"
 #include "broker/gateways.h"
 #include "broker/internal.h"
-#include "queue/tenant/access.h"
+#include "broker/tenant/access.h"
 #include "queue/events.h"
+#include "queue/tenant/access.h"
 #include "queue/topic/topic.h"
 #include "rpc/link_options.h"
 
@@ -78,8 +78,8 @@ login_of(unsigned conn, uint32_t client, enum node_request request, const char *
                                        .may_create = true,
                                        .options = LINK_OPTIONS_ALL};
     memcpy(login->link.name, name, strlen(name));
-    login->node = (struct node_fields){
-        .request = request, .topic_size = 11, .topic = "topics/news"};
+    login->node =
+        (struct node_fields){.request = request, .topic_size = 11, .topic = "topics/news"};
     return r;
 }
 
@@ -148,10 +148,9 @@ START_TEST(a_late_reattach_cannot_take_back_a_client_id)
     world_fail_over(&w);
     open_origins();
     claim_client_id(2);
-    struct reattach late = {.rpc = {.conn = rpc_client_id(1, 1),
-                                    .kind = RPC_REATTACH,
-                                    .origin = origins[1]},
-                            .state.link_options = LINK_SOLE_CONNECTION};
+    struct reattach late = {
+        .rpc = {.conn = rpc_client_id(1, 1), .kind = RPC_REATTACH, .origin = origins[1]},
+        .state.link_options = LINK_SOLE_CONNECTION};
     broker_reattach(w.b, mem_copy(&late, sizeof late));
     ck_assert_str_eq(drain_output(), "2:0 1:closed");
 }
@@ -202,8 +201,7 @@ set_rules(const char *rules)
 START_TEST(a_subscriber_ends_when_its_key_loses_the_topic)
 {
     set_rules("news:consume");
-    const struct record_access *key =
-        &access_find(w.state, slice_from_text("app"))->fields;
+    const struct record_access *key = &access_find(w.state, slice_from_text("app"))->fields;
     struct request *r = login_of(1, 1, NODE_SUBSCRIBE, DURABLE);
     r->login->link.key = key->number;
     r->login->link.generation = key->generation;
@@ -253,8 +251,7 @@ suite_nodes(void)
     TCase *tc = tcase_create("nodes");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_client_id_is_refused_only_after_the_wait);
-    tcase_add_loop_test(tc, a_waiting_connection_gets_the_client_id_of_a_lost_one, 0,
-                        3);
+    tcase_add_loop_test(tc, a_waiting_connection_gets_the_client_id_of_a_lost_one, 0, 3);
     tcase_add_test(tc, a_late_reattach_cannot_take_back_a_client_id);
     tcase_add_test(tc, the_queues_of_a_lost_node_are_deleted_over_several_iterations);
     tcase_add_test(tc, an_idle_durable_subscriber_and_then_its_topic_are_deleted);

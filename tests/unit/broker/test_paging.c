@@ -1,12 +1,12 @@
 /* Tests the paging policy with in-memory segment files. Each message's body starts with its
  * serial number. */
-#include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/paging_helpers.h"
 
-#include "broker/backlog/backlog_reader.h"
-#include "broker/internal.h"
 #include "broker/admin/operate.h"
+#include "broker/backlog/backlog_reader.h"
 #include "broker/backlog/segment_recovery.h"
+#include "broker/internal.h"
 #include "queue/message/bulk.h"
 
 #include <stdio.h>
@@ -132,8 +132,8 @@ START_TEST(paging_keeps_the_order_within_each_key)
         uint32_t index = random_below(1 + random_below(KEYS));
         char key[] = {(char)('a' + index), '\0'};
         if (choice < 50) {
-            publish(&w, (struct publication){index + KEYS * keys[index].published++,
-                                             .key = key, .size_bytes = 20});
+            publish(&w, (struct publication){index + KEYS * keys[index].published++, .key = key,
+                                             .size_bytes = 20});
         } else if (choice < 65) {
             tick(random_below(30) == 0 ? 11000 : 1 + random_below(20));
         } else if (choice < 92) {
@@ -168,8 +168,7 @@ START_TEST(a_receive_gets_a_full_batch_of_a_key_that_is_partly_on_disk)
     }
     ck_assert_uint_gt(demo()->counts.paged, 0);
     ck_assert_ptr_nonnull(waiting_ready(demo(), broker_cluster_time_ms(w.b)));
-    ck_assert_uint_eq(request_messages(&w, API_RECEIVE, API_ENTRIES).count,
-                      API_ENTRIES);
+    ck_assert_uint_eq(request_messages(&w, API_RECEIVE, API_ENTRIES).count, API_ENTRIES);
 }
 END_TEST
 
@@ -189,8 +188,7 @@ START_TEST(a_plain_backlog_is_a_row_of_full_segments_and_passes_the_disk_once)
      * for the budget alone would stop at three quarters of it. */
     ck_assert_uint_lt(queue_resident_bytes(demo()), BUDGET / 4 * 3);
     ck_assert_uint_lt(w.file_count, w.state->backlog_bytes / SEGMENT + 5);
-    for (const struct backlog_segment *g =
-             backlog_first_due(demo(), slice_of(NULL, 0), UINT64_MAX);
+    for (const struct backlog_segment *g = backlog_first_due(demo(), slice_of(NULL, 0), UINT64_MAX);
          backlog_next_in_order(g) != NULL; g = backlog_next_in_order(g))
         ck_assert_uint_lt(g->last_order, backlog_next_in_order(g)->front.order);
     run_for(5000, 100);
@@ -257,8 +255,8 @@ START_TEST(dead_letters_are_paged_out_and_need_memory_for_a_redrive)
     broker_set_memory(w.b, false);
     enum status status;
     for (unsigned i = 0; i < 100; i++, run_for(1, 1))
-        if ((status = broker_bulk(w.b, slice_from_text("demo"), &redrive, false,
-                                  &result)) != ST_AGAIN)
+        if ((status = broker_bulk(w.b, slice_from_text("demo"), &redrive, false, &result)) !=
+            ST_AGAIN)
             break;
     ck_assert_int_eq(status, ST_NOMEM);
     ck_assert_uint_gt(demo()->counts.paged_dead, 45);
@@ -318,8 +316,7 @@ END_TEST
 START_TEST(publishes_leave_memory_for_page_in)
 {
     const uint64_t max_bytes = 1u << 20;
-    begin_with(&(struct broker_options){.resident_bytes = TINY_BUDGET,
-                                        .messages_bytes = max_bytes},
+    begin_with(&(struct broker_options){.resident_bytes = TINY_BUDGET, .messages_bytes = max_bytes},
                KEY_MODE_NONE);
     set_setting(&w, SETTING_MAX_MESSAGES_MEMORY, 2 * max_bytes);
     publish_many((struct publication){0}, 50);
@@ -619,8 +616,7 @@ suite_paging(void)
     tcase_add_test(c, page_out_waits_for_a_busy_disk_and_for_commits);
     tcase_add_test(c, a_receive_gets_a_full_batch_of_a_key_that_is_partly_on_disk);
     tcase_add_test(c, a_queue_below_the_budget_is_not_paged_out);
-    tcase_add_test(c,
-                   a_plain_backlog_is_a_row_of_full_segments_and_passes_the_disk_once);
+    tcase_add_test(c, a_plain_backlog_is_a_row_of_full_segments_and_passes_the_disk_once);
     tcase_add_test(c, the_largest_queue_is_paged_out_and_a_short_one_stays_resident);
     tcase_add_test(c, many_queues_together_stay_near_the_budget);
     tcase_add_test(c, an_urgent_message_overtakes_the_backlog_without_a_read);
@@ -629,15 +625,13 @@ suite_paging(void)
     tcase_add_test(c, a_full_disk_stops_page_out_but_not_page_in);
     tcase_add_test(c, paging_adds_no_record_while_a_snapshot_waits);
     tcase_add_test(c, publishes_leave_memory_for_page_in);
-    tcase_add_loop_test(
-        c, a_transfer_with_a_pending_read_page_out_and_parked_request_loses_nothing, 0,
-        4);
+    tcase_add_loop_test(c, a_transfer_with_a_pending_read_page_out_and_parked_request_loses_nothing,
+                        0, 4);
     tcase_add_test(c, a_message_larger_than_a_read_is_paged_in);
     tcase_add_test(c, an_amqp_drain_waits_for_the_page_in);
     tcase_add_loop_test(c, corruption_that_the_store_repairs_is_invisible, 0, 12);
     tcase_add_test(c, a_body_that_is_corrupt_everywhere_becomes_a_dead_letter);
-    tcase_add_loop_test(c, an_unreadable_segment_is_reported_until_it_can_be_read, 0,
-                        2);
+    tcase_add_loop_test(c, an_unreadable_segment_is_reported_until_it_can_be_read, 0, 2);
     tcase_add_loop_test(c, a_recovery_deletes_only_what_cannot_be_read, 0, 2);
     tcase_add_test(c, a_recovery_ends_with_the_leadership);
     tcase_add_test(c, random_delays_are_punctual_and_compaction_frees_the_disk);

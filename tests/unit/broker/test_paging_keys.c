@@ -1,6 +1,6 @@
 /* Tests that busy, blocked and delayed message keys do not starve other keys of a backlog. */
-#include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/paging_helpers.h"
 
 #include "broker/delivery/delay.h"
 #include "broker/internal.h"
@@ -113,9 +113,8 @@ END_TEST
 START_TEST(look_ahead_stops_at_its_limit_and_reports_it)
 {
     const uint64_t max_bytes = 2u << 20;
-    begin_with(
-        &(struct broker_options){.resident_bytes = BUDGET, .messages_bytes = max_bytes},
-        KEY_MODE_ORDERED);
+    begin_with(&(struct broker_options){.resident_bytes = BUDGET, .messages_bytes = max_bytes},
+               KEY_MODE_ORDERED);
     publish_interleaved(100, 30);
     /* The blocked keys cannot get segments of their own. */
     w.state->backlog_segments += PAGER_SEGMENTS_MAX / 2;
@@ -152,8 +151,7 @@ await_message(void)
         if (r.count > 0)
             return r;
     }
-    ck_abort_msg("no message arrived, and %u are left",
-                 (unsigned)demo()->counts.messages);
+    ck_abort_msg("no message arrived, and %u are left", (unsigned)demo()->counts.messages);
 }
 
 /* Consumes everything. Message i must belong to key i % keys, and must precede message i + keys. */
@@ -206,15 +204,14 @@ START_TEST(stuck_keys_do_not_starve_a_healthy_key)
 {
     const struct stuck_case *c = &stuck_cases[_i];
     uint32_t count = c->keys * c->rounds;
-    begin_with(&(struct broker_options){.resident_bytes = c->budget_bytes,
-                                        .messages_bytes = 8u << 20},
-               KEY_MODE_ORDERED);
+    begin_with(
+        &(struct broker_options){.resident_bytes = c->budget_bytes, .messages_bytes = 8u << 20},
+        KEY_MODE_ORDERED);
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 3600);
     for (uint32_t i = 0; i < count; i++) {
         bool is_delayed = c->by == STUCK_BY_DELAY && i < c->keys;
-        publish_to_key(i % c->keys,
-                       (struct publication){i, .size_bytes = c->size_bytes,
-                                            .delay_secs = is_delayed ? 3600 : 0});
+        publish_to_key(i % c->keys, (struct publication){i, .size_bytes = c->size_bytes,
+                                                         .delay_secs = is_delayed ? 3600 : 0});
     }
     for (uint32_t i = 0; i < c->keys && c->by != STUCK_BY_DELAY; i++) {
         struct received r = await_message();
@@ -246,12 +243,10 @@ START_TEST(delayed_messages_of_an_ordered_queue_hold_back_only_their_keys)
 {
     const uint32_t count = 3000;
     const uint32_t keys = (const uint32_t[]){1, 30, count / 2, count}[_i];
-    begin_with(
-        &(struct broker_options){.resident_bytes = BUDGET, .messages_bytes = 2u << 20},
-        KEY_MODE_ORDERED);
+    begin_with(&(struct broker_options){.resident_bytes = BUDGET, .messages_bytes = 2u << 20},
+               KEY_MODE_ORDERED);
     for (uint32_t i = 0; i < count; i++)
-        publish_to_key(i % keys,
-                       (struct publication){i, .delay_secs = 100 + count - i});
+        publish_to_key(i % keys, (struct publication){i, .delay_secs = 100 + count - i});
     fail_over();
     ck_assert_pstr_eq(world_check(&w), NULL);
     publish(&w, (struct publication){HEALTHY, .key = "healthy"});
@@ -268,13 +263,11 @@ END_TEST
 START_TEST(dropping_a_delay_segment_releases_its_keys)
 {
     begin(TINY_BUDGET, SEGMENT, KEY_MODE_ORDERED);
-    publish_many(
-        (struct publication){0, .key = "a", .delay_secs = 900, .size_bytes = 4000}, 1);
+    publish_many((struct publication){0, .key = "a", .delay_secs = 900, .size_bytes = 4000}, 1);
     publish_many((struct publication){1, .key = "a"}, 1);
     ck_assert_uint_eq(consume(1).count, 0);
     uint64_t id = backlog_first_due_delay(demo(), UINT64_MAX)->id;
-    ck_assert_uint_eq(
-        pager_drop_segments(w.b, leader_queue_of(demo()), &id, 1, REMOVED_LOST), 1);
+    ck_assert_uint_eq(pager_drop_segments(w.b, leader_queue_of(demo()), &id, 1, REMOVED_LOST), 1);
     consume_in_order(1, 1);
 }
 END_TEST
@@ -320,8 +313,7 @@ END_TEST
 
 START_TEST(a_crowded_queue_does_not_make_a_segment_for_each_delayed_message)
 {
-    begin_with(&(struct broker_options){.resident_bytes = 4u << 20,
-                                        .messages_bytes = 8u << 20},
+    begin_with(&(struct broker_options){.resident_bytes = 4u << 20, .messages_bytes = 8u << 20},
                KEY_MODE_ORDERED);
     const struct publication delayed = {.delay_secs = 9000, .size_bytes = 100000};
     while (demo()->counts.paged == 0)
@@ -335,8 +327,7 @@ START_TEST(a_crowded_queue_does_not_make_a_segment_for_each_delayed_message)
     ck_assert(!pager_is_below(w.b, demo(), LOOK_AHEAD_CROWDED));
     size_t segments = demo()->segments.count;
     for (uint32_t i = 0; i < 100; i++, tick(1)) {
-        publish_to_key(
-            i, (struct publication){i, .delay_secs = 900 - i, .size_bytes = 3000});
+        publish_to_key(i, (struct publication){i, .delay_secs = 900 - i, .size_bytes = 3000});
         ck_assert_uint_eq(consume(1).count, 0);
     }
     ck_assert_uint_le(demo()->segments.count, segments + 5);
@@ -363,8 +354,7 @@ START_TEST(skipping_keys_behind_delay_segments_takes_turns)
 {
     begin(1u << 20, TINY_SEGMENT, KEY_MODE_ORDERED);
     for (uint32_t i = 0; i < 1000; i++)
-        publish_to_key(
-            i, (struct publication){i, .delay_secs = 9000 - i, .size_bytes = 2000});
+        publish_to_key(i, (struct publication){i, .delay_secs = 9000 - i, .size_bytes = 2000});
     publish_interleaved(200, 1);
     publish(&w, (struct publication){HEALTHY, .key = "healthy"});
     fail_over();
@@ -395,8 +385,7 @@ suite_paging_keys(void)
     Suite *s = suite_create("paging_keys");
     TCase *c = tcase_create("paging_keys");
     tcase_add_checked_fixture(c, NULL, teardown);
-    tcase_add_loop_test(c, a_blocked_or_busy_key_in_front_does_not_delay_a_new_key, 0,
-                        2);
+    tcase_add_loop_test(c, a_blocked_or_busy_key_in_front_does_not_delay_a_new_key, 0, 2);
     tcase_add_test(c, many_keys_do_not_use_up_the_segments_of_the_node);
     tcase_add_test(c, large_unacknowledged_messages_leave_memory_for_other_queues);
     tcase_add_test(c, look_ahead_moves_blocked_keys_from_shared_to_key_segments);
@@ -404,8 +393,7 @@ suite_paging_keys(void)
     tcase_add_test(c, look_ahead_stops_at_its_limit_and_reports_it);
     tcase_add_loop_test(c, stuck_keys_do_not_starve_a_healthy_key, 0,
                         sizeof stuck_cases / sizeof *stuck_cases);
-    tcase_add_loop_test(
-        c, delayed_messages_of_an_ordered_queue_hold_back_only_their_keys, 0, 4);
+    tcase_add_loop_test(c, delayed_messages_of_an_ordered_queue_hold_back_only_their_keys, 0, 4);
     tcase_add_test(c, dropping_a_delay_segment_releases_its_keys);
     tcase_add_loop_test(c, a_fair_queue_has_no_index_before_its_first_key, 0, 2);
     tcase_add_test(c, a_busy_key_does_not_starve_shared_segments);

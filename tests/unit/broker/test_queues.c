@@ -1,6 +1,6 @@
 /* Tests the API requests that create, change, describe, list and delete queues. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include "base/mem.h"
 
@@ -23,8 +23,7 @@ teardown(void)
 static struct api_request *
 queue_request(enum api_operation operation, const char *name)
 {
-    struct api_request *api_request =
-        api_request_new(operation, 9, slice_from_text(name), 0);
+    struct api_request *api_request = api_request_new(operation, 9, slice_from_text(name), 0);
     ck_assert_ptr_nonnull(api_request);
     return api_request;
 }
@@ -58,8 +57,7 @@ create(const char *name, enum setting_id id, uint64_t value)
 
 START_TEST(creation_is_idempotent_unless_the_settings_differ)
 {
-    struct api_request *reply =
-        execute(&w, queue_request(API_QUEUE_CREATE, "Jobs_1.fifo"));
+    struct api_request *reply = execute(&w, queue_request(API_QUEUE_CREATE, "Jobs_1.fifo"));
     ck_assert_uint_eq(reply->code, 0);
     ck_assert(reply->is_new);
     rpc_free(&reply->rpc);
@@ -68,8 +66,7 @@ START_TEST(creation_is_idempotent_unless_the_settings_differ)
     ck_assert(!reply->is_new);
     rpc_free(&reply->rpc);
     ck_assert_uint_eq(create("Jobs_1.fifo", SETTING_LEASE_SECS, 30), 0);
-    ck_assert_uint_eq(create("Jobs_1.fifo", SETTING_LEASE_SECS, 31),
-                      FAILURE_QUEUE_DIFFERS);
+    ck_assert_uint_eq(create("Jobs_1.fifo", SETTING_LEASE_SECS, 31), FAILURE_QUEUE_DIFFERS);
     ck_assert_uint_eq(create("other", SETTING_WAIT_SECS, 31), FAILURE_SETTING);
     ck_assert_uint_eq(create("a/b", SETTING_WAIT_SECS, 3), FAILURE_SETTING);
     struct api_request *api_request = queue_request(API_QUEUE_CREATE, "Jobs_1.fifo");
@@ -83,8 +80,7 @@ START_TEST(creation_is_rejected_when_the_queue_ids_are_exhausted)
 {
     w.state->next_queue = w.other->next_queue = QUEUE_NUMBER_LIMIT - 1;
     ck_assert_uint_eq(code_of(queue_request(API_QUEUE_CREATE, "last")), 0);
-    ck_assert_uint_eq(code_of(queue_request(API_QUEUE_CREATE, "extra")),
-                      FAILURE_QUEUES);
+    ck_assert_uint_eq(code_of(queue_request(API_QUEUE_CREATE, "extra")), FAILURE_QUEUES);
 }
 END_TEST
 
@@ -130,9 +126,8 @@ START_TEST(unknown_queues_and_invalid_changes_are_rejected)
     }
     for (int operation = API_QUEUE_SET; operation <= API_QUEUE_SOURCES; operation++)
         if (operation != API_QUEUE_LIST)
-            ck_assert_uint_eq(
-                code_of(queue_request((enum api_operation)operation, "nowhere")),
-                FAILURE_NO_QUEUE);
+            ck_assert_uint_eq(code_of(queue_request((enum api_operation)operation, "nowhere")),
+                              FAILURE_NO_QUEUE);
     send_text(&w, "one", 0);
     struct api_request *api_request = queue_request(API_QUEUE_SET, "demo");
     api_request->settings[api_request->setting_count++] =
@@ -195,8 +190,7 @@ START_TEST(listing_is_sorted_paginated_and_filtered_by_permissions)
     const char *error;
     api_request->viewer = mem_calloc(1, sizeof *api_request->viewer);
     ck_assert_int_eq(
-        access_rules_parse(slice_from_text("ab*:publish"), api_request->viewer, &error),
-        ST_OK);
+        access_rules_parse(slice_from_text("ab*:publish"), api_request->viewer, &error), ST_OK);
     assert_listed(api_request, "ab +");
 }
 END_TEST

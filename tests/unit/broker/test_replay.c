@@ -1,7 +1,7 @@
 /* Tests the replays, redrives and dead letters of subscriptions. */
 #include "broker/internal.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 
 static struct news n;
 
@@ -59,9 +59,8 @@ START_TEST(P2_a_range_includes_its_start_and_excludes_its_end)
 {
     for (int i = 0; i < 5; i++)
         archive(1);
-    struct task_spec spec = {.kind = TASK_REPLAY,
-                             .from_ms = WORLD_WALL_MS + 1,
-                             .before_ms = WORLD_WALL_MS + 3};
+    struct task_spec spec = {
+        .kind = TASK_REPLAY, .from_ms = WORLD_WALL_MS + 1, .before_ms = WORLD_WALL_MS + 3};
     ck_assert_uint_eq(news_start(&n, spec), 0);
     ck_assert_str_eq(news_consume(&n), "r2 r3");
     expect(TASK_FINISHED, 2, 0);
@@ -116,9 +115,8 @@ START_TEST(an_old_handle_does_not_act_on_the_replayed_copy)
         news_advance(&n, 8);
         struct api_receipt_handle handle = receive(&n.w);
         ck_assert_uint_eq(delete_message(&n.w, &old), FAILURE_NO_LEASE);
-        ck_assert_uint_eq(
-            settle_by_handle(&n.w, API_DELETE, &old, 0, API_ACCEPTS_OLD_HANDLE),
-            FAILURE_NO_LEASE);
+        ck_assert_uint_eq(settle_by_handle(&n.w, API_DELETE, &old, 0, API_ACCEPTS_OLD_HANDLE),
+                          FAILURE_NO_LEASE);
         old = handle;
     }
 }
@@ -406,16 +404,14 @@ START_TEST(a_copy_that_moved_to_another_subscription_is_not_reported_as_gone)
     struct api_receipt_handle handle = receive(&n.w);
     ck_assert_uint_eq(settle_by_handle(&n.w, API_EXTEND, &handle, 0, 0), 0);
     ck_assert_uint_eq(
-        news_start(&n, (struct task_spec){.kind = TASK_MOVE,
-                                          .target = slice_from_text("other")}),
+        news_start(&n, (struct task_spec){.kind = TASK_MOVE, .target = slice_from_text("other")}),
         0);
     news_advance(&n, 2);
     expect(TASK_FINISHED, 1, 0);
     news_check_snapshot(&n);
     world_fail_over(&n.w);
-    ck_assert_uint_eq(
-        settle_by_handle(&n.w, API_DELETE, &handle, 0, API_ACCEPTS_OLD_HANDLE),
-        FAILURE_NO_LEASE);
+    ck_assert_uint_eq(settle_by_handle(&n.w, API_DELETE, &handle, 0, API_ACCEPTS_OLD_HANDLE),
+                      FAILURE_NO_LEASE);
 }
 END_TEST
 
@@ -433,9 +429,8 @@ suite_replay(void)
     tcase_add_test(tc, P7_the_next_leader_resumes_from_the_committed_position);
     tcase_add_test(tc, P8_a_time_is_found_without_scanning_the_archive);
     tcase_add_test(tc, P9_a_dry_replay_counts_without_delivering);
-    tcase_add_loop_test(
-        tc, corrupt_data_is_not_delivered_and_the_replay_resumes_after_repair, 0,
-        sizeof DAMAGED_AT / sizeof DAMAGED_AT[0]);
+    tcase_add_loop_test(tc, corrupt_data_is_not_delivered_and_the_replay_resumes_after_repair, 0,
+                        sizeof DAMAGED_AT / sizeof DAMAGED_AT[0]);
     tcase_add_test(tc, S1_a_replay_fails_when_the_archive_cannot_be_read_or_is_dropped);
     tcase_add_test(tc, L2_daily_task_limits_survive_a_failover);
     tcase_add_test(tc, D7_dead_letter_retention_starts_at_dead_lettering);
@@ -447,11 +442,9 @@ suite_replay(void)
     tcase_add_test(tc, a_limited_redrive_has_a_scan_limit);
     tcase_add_test(tc, a_replay_pauses_while_the_broker_is_quiet);
     tcase_add_test(tc, a_replay_does_not_need_the_segment_after_its_range);
-    tcase_add_loop_test(
-        tc, waiting_for_capacity_after_a_failed_read_does_not_fail_a_replay, 0, 2);
+    tcase_add_loop_test(tc, waiting_for_capacity_after_a_failed_read_does_not_fail_a_replay, 0, 2);
     tcase_add_test(tc, dry_replays_do_not_starve_real_replays_of_reads);
-    tcase_add_test(tc,
-                   a_copy_that_moved_to_another_subscription_is_not_reported_as_gone);
+    tcase_add_test(tc, a_copy_that_moved_to_another_subscription_is_not_reported_as_gone);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -37,8 +37,7 @@ END_TEST
 START_TEST(freeing_an_rpc_message_releases_its_bodies)
 {
     struct blob *body = blob_copy(slice_from_text("hello"));
-    static const enum rpc_kind kinds[] = {RPC_LOGIN, RPC_PUBLISH, RPC_ADMIN,
-                                          RPC_SETTLE};
+    static const enum rpc_kind kinds[] = {RPC_LOGIN, RPC_PUBLISH, RPC_ADMIN, RPC_SETTLE};
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         struct request *r = request_new(kinds[i], 1, slice_of("", 0));
         ck_assert_ptr_nonnull(r);

@@ -3,16 +3,16 @@
  * Most tests page messages out themselves, so that they control the layout of the
  * segments. */
 #include "queue/message/ledger.h"
+#include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/support/segment_helpers.h"
-#include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"
+#include "broker/admin/operate.h"
+#include "broker/admin/task.h"
 #include "broker/api/api.h"
 #include "broker/delivery/delay.h"
 #include "broker/internal.h"
-#include "broker/admin/operate.h"
-#include "broker/admin/task.h"
 #include "queue/message/bulk.h"
 
 #include <stdlib.h>
@@ -40,9 +40,8 @@ log_in_admins(uint64_t first_conn, unsigned count)
 static void
 begin(uint64_t resident_bytes)
 {
-    world_init_paging(&w, &(struct broker_options){.seed = 1,
-                                                   .resident_bytes = resident_bytes,
-                                                   .segment_bytes = 1024});
+    world_init_paging(&w, &(struct broker_options){
+                              .seed = 1, .resident_bytes = resident_bytes, .segment_bytes = 1024});
     world_lead(&w);
     create_queue(&w, "demo");
     log_in_admins(ADMIN, 1);
@@ -164,8 +163,7 @@ describe_counts(struct bytes *out)
     struct queue_live live;
     const struct queue *q = world_queue(&w);
     broker_queue_live(w.b, q, &live);
-    bytes_printf(out, " | %llu %llu %llu %llu\n",
-                 (unsigned long long)live.columns[STATS_MESSAGES],
+    bytes_printf(out, " | %llu %llu %llu %llu\n", (unsigned long long)live.columns[STATS_MESSAGES],
                  (unsigned long long)live.columns[STATS_DEAD],
                  (unsigned long long)ledger_sum(q->ledger.removed),
                  (unsigned long long)q->totals.redriven);
@@ -206,16 +204,14 @@ random_admin_request(uint64_t *seed)
         ADMIN_GETMSG,    ADMIN_GETDLQMSG,  ADMIN_HISTORY,   ADMIN_DELMSG,
         ADMIN_MOVETODLQ, ADMIN_MOVETODLQ,  ADMIN_MOVETODLQ, ADMIN_DELDLQMSG,
         ADMIN_GETMSGS,   ADMIN_GETDLQMSGS, ADMIN_REDRIVE,   ADMIN_PURGE};
-    enum admin_command command =
-        commands[seeded_below(seed, sizeof commands / sizeof *commands)];
+    enum admin_command command = commands[seeded_below(seed, sizeof commands / sizeof *commands)];
     struct request *r = admin_request(command, &ids[seeded_below(seed, id_count)]);
     struct admin_fields *f = r->admin;
     f->count = seeded_below(seed, 12);
     f->is_before = seeded_below(seed, 2) == 0;
     f->is_open = seeded_below(seed, 4) == 0;
     f->is_detailed = command == ADMIN_GETDLQMSGS;
-    f->bulk.scope =
-        command == ADMIN_REDRIVE ? BULK_DLQ : (enum bulk_scope)seeded_below(seed, 3);
+    f->bulk.scope = command == ADMIN_REDRIVE ? BULK_DLQ : (enum bulk_scope)seeded_below(seed, 3);
     f->bulk.is_one = command == ADMIN_REDRIVE && seeded_below(seed, 2) == 0;
     f->bulk.is_dry = seeded_below(seed, 2) == 0;
     f->bulk.has_after = seeded_below(seed, 2) == 0;
@@ -231,8 +227,7 @@ static struct request *
 run_random_admin(uint64_t *seed)
 {
     struct request *r = run_admin(random_admin_request(seed));
-    while (r->admin->command == ADMIN_PURGE && r->admin->count == 0 &&
-           r->reply.has_more) {
+    while (r->admin->command == ADMIN_PURGE && r->admin->count == 0 && r->reply.has_more) {
         struct request *next = admin_request(ADMIN_PURGE, NULL);
         next->admin->bulk = r->admin->bulk;
         next->admin->bulk.after = r->reply.id;
@@ -252,8 +247,8 @@ run_task(const char *name, struct task_spec spec, struct bytes *out)
         advance(1);
     }
     const struct queue_task *task = task_by_age(named(name), 0);
-    bytes_printf(out, "task: %d %llu/%llu", task->state,
-                 (unsigned long long)task->moved, (unsigned long long)task->total);
+    bytes_printf(out, "task: %d %llu/%llu", task->state, (unsigned long long)task->moved,
+                 (unsigned long long)task->total);
 }
 
 /* Receives the ready messages of "demo", and describes them in order. */
@@ -282,19 +277,16 @@ run_history(uint64_t seed, enum paging paging)
     begin(paging == PAGING_BY_PAGER ? 2048 : 0);
     for (int i = 0; i < 90; i++) {
         uint8_t priority = (uint8_t)(1 + seeded_below(&seed, 3));
-        uint32_t delay_secs =
-            seeded_below(&seed, 8) == 0 ? 100000 - seeded_below(&seed, 100) : 0;
-        publish(
-            1 + seeded_below(&seed, 50),
-            (struct message_fields){.priority = priority, .delay_secs = delay_secs});
+        uint32_t delay_secs = seeded_below(&seed, 8) == 0 ? 100000 - seeded_below(&seed, 100) : 0;
+        publish(1 + seeded_below(&seed, 50),
+                (struct message_fields){.priority = priority, .delay_secs = delay_secs});
     }
     for (int i = 0; i < 120; i++) {
         if (paging == PAGING_RANDOM && seeded_below(&paging_seed, 3) == 0)
             segments_page_out(&w, world_queue(&w), 1 + seeded_below(&paging_seed, 20),
                               &paging_seed);
         if (i % 40 == 39) {
-            struct task_spec spec = {.kind = TASK_REDRIVE,
-                                     .max = seeded_below(&seed, 3)};
+            struct task_spec spec = {.kind = TASK_REDRIVE, .max = seeded_below(&seed, 3)};
             spec.key = slice_from_text(seeded_below(&seed, 2) == 0 ? "a" : "");
             run_task("demo", spec, &out);
         } else {
@@ -315,15 +307,14 @@ run_history(uint64_t seed, enum paging paging)
 START_TEST(admin_requests_and_tasks_have_the_same_results_with_and_without_paging)
 {
     char *resident = run_history((uint64_t)_i, PAGING_OFF);
-    char *paged =
-        run_history((uint64_t)_i, _i % 2 == 0 ? PAGING_RANDOM : PAGING_BY_PAGER);
+    char *paged = run_history((uint64_t)_i, _i % 2 == 0 ? PAGING_RANDOM : PAGING_BY_PAGER);
     size_t line = 0;
     size_t at = 0;
     for (; resident[at] != '\0' && resident[at] == paged[at]; at++)
         if (resident[at] == '\n')
             line = at + 1;
-    ck_assert_msg(resident[at] == paged[at], "resident: %.200s\npaged: %.200s",
-                  resident + line, paged + line);
+    ck_assert_msg(resident[at] == paged[at], "resident: %.200s\npaged: %.200s", resident + line,
+                  paged + line);
     mem_free(resident);
     mem_free(paged);
 }
@@ -503,8 +494,7 @@ START_TEST(a_list_spans_windows_and_reads_a_sorted_backlog_about_once)
         ck_assert_uint_eq(count, r->admin->count);
         for (uint32_t i = 0; i < count; i++)
             ck_assert_mem_eq(&r->reply.rows[i].id,
-                             &ids[(is_before ? total - done - count : done) + i],
-                             UUID_SIZE);
+                             &ids[(is_before ? total - done - count : done) + i], UUID_SIZE);
         done += count;
         rpc_free(&r->rpc);
     }
@@ -522,8 +512,7 @@ START_TEST(sqs_inspection_visits_all_messages_and_wraps_around)
         request->flags = API_BROWSES;
         ck_assert_uint_eq(call(request)->message_count, 4);
         for (uint32_t i = 0; i < 4; i++)
-            ck_assert_mem_eq(&request->messages[i].handle.id, &ids[(at + i) % 12],
-                             UUID_SIZE);
+            ck_assert_mem_eq(&request->messages[i].handle.id, &ids[(at + i) % 12], UUID_SIZE);
         rpc_free(&request->rpc);
     }
 }
@@ -655,8 +644,7 @@ START_TEST(stale_handles_walk_a_large_manifest_at_a_limited_rate)
     size_t replies = world_drain(&w);
     ck_assert(replies > 0 && replies <= 5);
     for (; replies < REQUESTS; replies++) {
-        struct api_request *request =
-            CONTAINER_OF(await_rpc(), struct api_request, rpc);
+        struct api_request *request = CONTAINER_OF(await_rpc(), struct api_request, rpc);
         ck_assert_uint_eq(request->code, 0);
         ck_assert_uint_eq(request->results[0].code, FAILURE_GONE);
         rpc_free(&request->rpc);
@@ -677,16 +665,15 @@ START_TEST(only_one_search_for_handles_holds_more_than_a_window)
     ck_assert_uint_eq(world_queue(&w)->counts.paged, id_count);
     w.state->max_untracked_id = ids[API_ENTRIES - 1];
     for (unsigned k = 0; k < 2; k++) {
-        struct api_request *request = api_request_new(
-            API_DELETE, 100 + k, slice_from_text(names[k]), API_ENTRIES);
+        struct api_request *request =
+            api_request_new(API_DELETE, 100 + k, slice_from_text(names[k]), API_ENTRIES);
         for (unsigned i = 0; i < API_ENTRIES; i++)
             request->handles[i].id = ids[k == 0 ? i : API_ENTRIES - 1 - i];
         broker_handle(w.b, &request->rpc);
     }
     uint64_t first_bytes = 0;
     for (unsigned k = 0; k < 2; k++) {
-        struct api_request *request =
-            CONTAINER_OF(await_rpc(), struct api_request, rpc);
+        struct api_request *request = CONTAINER_OF(await_rpc(), struct api_request, rpc);
         ck_assert_uint_eq(request->code, 0);
         for (unsigned i = 0; i < API_ENTRIES; i++)
             ck_assert_uint_eq(request->results[i].code, FAILURE_NO_LEASE);
@@ -758,8 +745,7 @@ START_TEST(retention_drops_expired_segments_and_searches_the_partly_expired_one)
     ck_assert_uint_eq(is_dead ? info.dead : info.waiting, 6);
     ck_assert_uint_eq(world_queue(&w)->totals.paged_in, 2);
     ck_assert_uint_eq(
-        world_queue(&w)
-            ->ledger.removed[is_dead ? REMOVED_EXPIRED : REMOVED_EXPIRED_UNDELIVERED],
+        world_queue(&w)->ledger.removed[is_dead ? REMOVED_EXPIRED : REMOVED_EXPIRED_UNDELIVERED],
         6);
 }
 END_TEST
@@ -833,8 +819,7 @@ make_dead_letters(enum task_kind kind, uint32_t count)
 /* There are more dead letters than fit into one window. */
 START_TEST(a_filtered_task_survives_a_failover_and_pages_in_only_matches)
 {
-    const struct task_spec spec = {.kind = (enum task_kind)_i,
-                                   .key = slice_from_text("b")};
+    const struct task_spec spec = {.kind = (enum task_kind)_i, .key = slice_from_text("b")};
     const uint32_t total = 12000;
     const char *name = make_dead_letters(spec.kind, total);
     uint64_t seed = 1;
@@ -908,20 +893,17 @@ suite_scan(void)
 {
     Suite *s = suite_create("scan");
     TCase *tc = tcase_create("comparison");
-    tcase_add_loop_test(
-        tc, admin_requests_and_tasks_have_the_same_results_with_and_without_paging, 0,
-        20);
+    tcase_add_loop_test(tc, admin_requests_and_tasks_have_the_same_results_with_and_without_paging,
+                        0, 20);
     suite_add_tcase(s, tc);
     tc = tcase_create("scan");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, later_requests_of_a_connection_wait_behind_a_search);
     tcase_add_loop_test(tc, a_disconnect_or_a_failover_frees_a_parked_request, 0, 2);
-    tcase_add_test(tc,
-                   an_operator_request_is_rejected_if_its_queue_is_deleted_meanwhile);
+    tcase_add_test(tc, an_operator_request_is_rejected_if_its_queue_is_deleted_meanwhile);
     tcase_add_test(tc, an_unreadable_segment_is_an_error_and_not_a_missing_message);
     tcase_add_test(tc, a_search_finds_a_message_that_is_paged_out_meanwhile);
-    tcase_add_loop_test(tc, a_list_spans_windows_and_reads_a_sorted_backlog_about_once,
-                        0, 2);
+    tcase_add_loop_test(tc, a_list_spans_windows_and_reads_a_sorted_backlog_about_once, 0, 2);
     tcase_add_test(tc, sqs_inspection_visits_all_messages_and_wraps_around);
     tcase_add_test(tc, a_slow_search_fails_and_its_retry_continues_it);
     tcase_add_test(tc, an_abandoned_search_does_not_delay_the_next_handle);
@@ -932,20 +914,17 @@ suite_scan(void)
     tcase_add_test(tc, concurrent_searches_share_one_read_rate_and_all_finish);
     tcase_add_test(tc, stale_handles_walk_a_large_manifest_at_a_limited_rate);
     tcase_add_test(tc, only_one_search_for_handles_holds_more_than_a_window);
-    tcase_add_loop_test(tc, a_memory_shortage_rejects_a_move_from_disk_but_not_a_delete,
-                        0, 2);
+    tcase_add_loop_test(tc, a_memory_shortage_rejects_a_move_from_disk_but_not_a_delete, 0, 2);
     tcase_add_test(tc, a_purge_drops_segments_without_reading_them);
     tcase_add_test(tc, a_purge_spares_newer_messages_in_the_same_segment);
-    tcase_add_loop_test(
-        tc, retention_drops_expired_segments_and_searches_the_partly_expired_one, 0, 2);
+    tcase_add_loop_test(tc, retention_drops_expired_segments_and_searches_the_partly_expired_one, 0,
+                        2);
     tcase_add_test(tc, a_segment_is_read_again_only_when_another_message_expires);
     tcase_add_test(tc, a_large_queue_is_searched_slowly_for_expired_messages);
     tcase_add_test(tc, counters_and_ages_include_paged_out_messages);
-    tcase_add_loop_test(tc,
-                        a_filtered_task_survives_a_failover_and_pages_in_only_matches,
+    tcase_add_loop_test(tc, a_filtered_task_survives_a_failover_and_pages_in_only_matches,
                         TASK_REDRIVE, TASK_MOVE + 1);
-    tcase_add_loop_test(
-        tc, a_new_leader_keeps_the_count_and_the_text_filter_of_a_redrive, 0, 2);
+    tcase_add_loop_test(tc, a_new_leader_keeps_the_count_and_the_text_filter_of_a_redrive, 0, 2);
     tcase_add_test(tc, a_move_pages_in_no_more_than_its_target_accepts);
     tcase_add_test(tc, a_task_fails_if_a_segment_remains_unreadable);
     suite_add_tcase(s, tc);

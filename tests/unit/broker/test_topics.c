@@ -1,13 +1,13 @@
 /* Tests topics and subscriptions: fan-out, catching up from the archive, and the
  * archive's limits. */
 #include "base/crc32c.h"
-#include "broker/topic/archive.h"
-#include "broker/internal.h"
 #include "broker/admin/operate.h"
+#include "broker/internal.h"
+#include "broker/topic/archive.h"
 #include "broker/topic/subscription_budget.h"
 #include "queue/message/bulk.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 
 #include <stdio.h>
 
@@ -86,8 +86,7 @@ START_TEST(a_refusal_changes_nothing)
     ck_assert_uint_eq(news_create_topic(&n), FAILURE_NAME_TAKEN);
     ck_assert_uint_eq(news_subscribe(&n, "b", ALL, 0), FAILURE_NAME_TAKEN);
     ck_assert_uint_eq(news_subscribe(&n, "a b", ALL, 0), FAILURE_NAME);
-    ck_assert_uint_eq(news_subscribe(&n, "a", (struct filter){"x,", ""}, 0),
-                      FAILURE_TOPIC_FILTER);
+    ck_assert_uint_eq(news_subscribe(&n, "a", (struct filter){"x,", ""}, 0), FAILURE_TOPIC_FILTER);
     ck_assert_uint_eq(news_subscribe(&n, "a", ALL, n.w.wall_ms + 5000), FAILURE_RANGE);
     ck_assert_uint_eq(news_publish(&n, "a,b", "", 1), FAILURE_LABELS);
     ck_assert_int_eq(delete_named("demo.dlq"), ST_CONFLICT);
@@ -133,8 +132,7 @@ START_TEST(a_leader_rolls_back_uncommitted_topic_changes)
     world_lead(&n.w);
     news_publish_many(&n, 1);
     ck_assert_str_eq(news_consume(&n), "1 2 3");
-    ck_assert_uint_eq(topic()->segments[0].crc,
-                      crc32c(0, n.w.archive.data, n.w.archive.size));
+    ck_assert_uint_eq(topic()->segments[0].crc, crc32c(0, n.w.archive.data, n.w.archive.size));
 }
 END_TEST
 
@@ -242,17 +240,15 @@ START_TEST(the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue)
         news_publish_many(&n, 1);
     }
     ck_assert_uint_eq(topic_seek(topic(), 0).sequence, has_retention ? 3 : 2);
-    uint64_t since_ms = topic_replayable_since_ms(news_queue(&n, "news"),
-                                                  broker_cluster_time_ms(n.w.b));
+    uint64_t since_ms =
+        topic_replayable_since_ms(news_queue(&n, "news"), broker_cluster_time_ms(n.w.b));
     ck_assert_uint_eq(topic_seek(topic(), since_ms).sequence, 4);
-    struct api_request *get =
-        execute(&n.w, api_request_new(API_TOPIC_GET, 1,
-                                      slice_from_text(TOPIC_NAME_PREFIX "news"), 0));
+    struct api_request *get = execute(
+        &n.w, api_request_new(API_TOPIC_GET, 1, slice_from_text(TOPIC_NAME_PREFIX "news"), 0));
     ck_assert_uint_eq(get->code, 0);
     ck_assert_uint_eq(get->info->archive_since_ms, since_ms);
     rpc_free(&get->rpc);
-    ck_assert_uint_eq(news_subscribe(&n, "late", ALL, topic()->since_ms),
-                      FAILURE_RANGE);
+    ck_assert_uint_eq(news_subscribe(&n, "late", ALL, topic()->since_ms), FAILURE_RANGE);
     ck_assert_uint_eq(news_subscribe(&n, "late", ALL, since_ms - 1), FAILURE_RANGE);
     ck_assert_uint_eq(news_subscribe(&n, "late", ALL, since_ms), 0);
     set_paused(false);
@@ -271,8 +267,7 @@ START_TEST(an_empty_queue_with_a_lag_is_not_deleted_as_unused)
     settings_defaults(spec.tier, 0, spec.settings);
     spec.settings[SETTING_DELETE_UNUSED_SECS] = 60;
     ck_assert_int_eq(broker_create_queue(n.w.b, &spec, &batch), ST_OK);
-    ck_assert_uint_eq(
-        broker_bind(n.w.b, news_queue(&n, "news"), spec.name, &options, 0), 0);
+    ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, "news"), spec.name, &options, 0), 0);
     broker_set_paused(n.w.b, news_subscription(&n, "bound"), true);
     news_publish_many(&n, 1);
     world_tick(&n.w, HOUR_MS);
@@ -298,8 +293,7 @@ START_TEST(a_topic_deduplicates_at_every_durability)
 {
     news_set(&n, "news", SETTING_DEFAULT_DURABILITY, 0);
     for (int i = 0; i < 2; i++) {
-        struct api_request *api_request =
-            api_request_new(API_SEND, 1, slice_from_text("news"), 1);
+        struct api_request *api_request = api_request_new(API_SEND, 1, slice_from_text("news"), 1);
         fill_send(&api_request->send[0], "x");
         set_send_dedup(api_request->send, "d");
         rpc_free(&execute(&n.w, api_request)->rpc);
@@ -466,14 +460,11 @@ START_TEST(only_a_complete_purge_also_removes_the_lag)
     struct bulk_result result;
     n.w.b->subscription_budget_bytes = BUDGET_BYTES;
     news_publish_many(&n, 300);
-    ck_assert_int_eq(broker_bulk(n.w.b, slice_from_text("demo"), &bulk, false, &result),
-                     ST_OK);
+    ck_assert_int_eq(broker_bulk(n.w.b, slice_from_text("demo"), &bulk, false, &result), ST_OK);
     bulk.max = 0;
-    ck_assert_int_eq(broker_bulk(n.w.b, slice_from_text("demo"), &bulk, true, &result),
-                     ST_OK);
+    ck_assert_int_eq(broker_bulk(n.w.b, slice_from_text("demo"), &bulk, true, &result), ST_OK);
     ck_assert(demo()->is_behind);
-    ck_assert_int_eq(broker_bulk(n.w.b, slice_from_text("demo"), &bulk, false, &result),
-                     ST_OK);
+    ck_assert_int_eq(broker_bulk(n.w.b, slice_from_text("demo"), &bulk, false, &result), ST_OK);
     news_publish_many(&n, 1);
     ck_assert_str_eq(news_consume(&n), "301");
     ck_assert_uint_eq(demo()->missed, 0);
@@ -508,19 +499,16 @@ suite_topics(void)
     tcase_add_loop_test(tc, a_subscription_gets_the_messages_that_match_its_filter, 0,
                         sizeof FILTERS / sizeof FILTERS[0]);
     tcase_add_test(tc, a_refusal_changes_nothing);
-    tcase_add_test(tc,
-                   a_hundred_subscriptions_share_one_body_in_log_memory_and_snapshot);
+    tcase_add_test(tc, a_hundred_subscriptions_share_one_body_in_log_memory_and_snapshot);
     tcase_add_test(tc, a_leader_rolls_back_uncommitted_topic_changes);
     tcase_add_test(tc, a_full_subscription_catches_up_in_order_and_blocks_no_other);
     tcase_add_test(tc, a_resumed_subscription_becomes_live_under_constant_publishing);
     tcase_add_test(tc, a_new_subscription_backfills_messages_larger_than_one_read);
     tcase_add_test(tc, P1_the_archive_retains_messages_without_a_subscription);
-    tcase_add_test(tc,
-                   the_archive_obeys_its_size_limit_and_missed_messages_are_counted);
-    tcase_add_test(
-        tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_catches_up);
-    tcase_add_loop_test(
-        tc, the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue, 0, 2);
+    tcase_add_test(tc, the_archive_obeys_its_size_limit_and_missed_messages_are_counted);
+    tcase_add_test(tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_catches_up);
+    tcase_add_loop_test(tc, the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue, 0,
+                        2);
     tcase_add_test(tc, an_empty_queue_with_a_lag_is_not_deleted_as_unused);
     tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
     tcase_add_test(tc, a_topic_deduplicates_at_every_durability);
@@ -531,11 +519,9 @@ suite_topics(void)
     tcase_add_test(tc, messages_in_flight_do_not_stop_a_subscription);
     tcase_add_test(tc, only_a_complete_purge_also_removes_the_lag);
     tcase_add_test(tc, without_an_archive_the_budget_rejects_no_publish);
-    tcase_add_test(tc,
-                   a_low_resident_budget_does_not_shrink_the_budget_of_subscriptions);
-    tcase_add_loop_test(
-        tc, a_subscription_looks_ahead_for_a_deliverable_message_within_the_reserve, 0,
-        2);
+    tcase_add_test(tc, a_low_resident_budget_does_not_shrink_the_budget_of_subscriptions);
+    tcase_add_loop_test(tc, a_subscription_looks_ahead_for_a_deliverable_message_within_the_reserve,
+                        0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,7 +1,7 @@
 /* Tests that the broker rejects an admin operation whose record would not decode. */
-#include "broker/tenant/access.h"
 #include "broker/admin/operate.h"
 #include "broker/admin/task.h"
+#include "broker/tenant/access.h"
 #include "broker/topic/topics.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/world.h"
@@ -46,16 +46,14 @@ END_TEST
 START_TEST(a_login_with_an_expiry_out_of_range_is_rejected)
 {
     struct record_login_set set = {.keep_until_ms = RECORD_TIME_LIMIT};
-    ck_assert_int_eq(broker_set_login(w.b, slice_from_text("q"), &set, &batch),
-                     ST_CORRUPT);
+    ck_assert_int_eq(broker_set_login(w.b, slice_from_text("q"), &set, &batch), ST_CORRUPT);
 }
 END_TEST
 
 START_TEST(an_unknown_setting_is_rejected)
 {
     struct record_settings_set set = {1, {{SETTING_COUNT, 1}}};
-    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("q"), &set, &batch),
-                     ST_CORRUPT);
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("q"), &set, &batch), ST_CORRUPT);
 }
 END_TEST
 
@@ -73,8 +71,7 @@ START_TEST(a_task_with_a_time_out_of_range_is_rejected)
 {
     struct task_spec spec = {.kind = TASK_REDRIVE, .before_ms = RECORD_TIME_LIMIT};
     ck_assert_uint_eq(
-        broker_start_task(w.b, state_queue_by_name(w.state, slice_from_text("q")),
-                          &spec),
+        broker_start_task(w.b, state_queue_by_name(w.state, slice_from_text("q")), &spec),
         FAILURE_INTERNAL);
 }
 END_TEST

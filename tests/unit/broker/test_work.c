@@ -39,10 +39,7 @@ new_queue(const char *owner, unsigned number)
 
 /* Attaches a link of the access key `id`, and returns its client id. A consumer gets one credit. */
 static uint64_t
-attach(const struct queue *q,
-       const char *id,
-       enum login_role role,
-       const char *selector)
+attach(const struct queue *q, const char *id, enum login_role role, const char *selector)
 {
     static uint32_t links;
     uint64_t conn = rpc_client_id(9, ++links);
@@ -71,8 +68,7 @@ publish(const struct queue *q, const char *id, unsigned count, int zeros)
     struct bytes attributes = {0};
     bytes_printf(&attributes, "{\"p\":\"%0*d\"}", zeros + 1, 1);
     struct publish_parts parts = {.body = slice_from_text("x"),
-                                  .attributes =
-                                      slice_of(attributes.data, attributes.size)};
+                                  .attributes = slice_of(attributes.data, attributes.size)};
     for (; count > 0; count--) {
         struct request *r = world_request(RPC_PUBLISH, conn);
         r->publish.fields = message_fields_default();
@@ -98,8 +94,8 @@ iterate(uint64_t ms)
     return report;
 }
 
-/* Gives each of QUEUES queues a message that its selector needs millions of steps to accept. Returns
- * the last queue. */
+/* Gives each of QUEUES queues a message that its selector needs millions of steps to accept.
+ * Returns the last queue. */
 static const struct queue *
 add_slow_selectors(const char *owner)
 {
@@ -133,8 +129,7 @@ START_TEST(slow_selectors_of_many_queues_delay_only_their_own_key)
     for (unsigned i = 0; count_in_flight() <= QUEUES; i++) {
         ck_assert_uint_lt(iterate(i == 0 ? 1000 : 10).steps, 2 * FILTER_STEPS_MAX);
         ck_assert_pstr_eq(broker_check(w.b), NULL);
-        ck_assert(i != 4 ||
-                  (quiet->counts.in_flight == 1 && count_in_flight() < QUEUES / 2));
+        ck_assert(i != 4 || (quiet->counts.in_flight == 1 && count_in_flight() < QUEUES / 2));
         ck_assert_uint_lt(i, 1000);
     }
 }
@@ -170,8 +165,7 @@ START_TEST(waiting_searches_neither_spin_nor_outlive_their_queue)
         iterate(0);
     }
     ck_assert_uint_lt(count_in_flight(), QUEUES / 2);
-    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text(last->name), &batch),
-                     ST_OK);
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text(last->name), &batch), ST_OK);
     iterate(100);
     world_fail_over(&w);
 }
@@ -209,12 +203,10 @@ suite_work(void)
     TCase *tc = tcase_create("work");
     tcase_set_timeout(tc, 60);
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(tc, slow_selectors_of_many_queues_delay_only_their_own_key, 0,
-                        2);
+    tcase_add_loop_test(tc, slow_selectors_of_many_queues_delay_only_their_own_key, 0, 2);
     tcase_add_test(tc, a_waiting_search_does_not_delay_another_key_in_the_same_queue);
     tcase_add_test(tc, waiting_searches_neither_spin_nor_outlive_their_queue);
-    tcase_add_loop_test(tc, a_quiet_tenant_does_not_wait_for_the_timers_of_a_busy_one,
-                        0, 2);
+    tcase_add_loop_test(tc, a_quiet_tenant_does_not_wait_for_the_timers_of_a_busy_one, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }

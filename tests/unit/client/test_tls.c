@@ -12,9 +12,8 @@ new_server_context(long valid_secs)
 {
     EVP_PKEY *key = EVP_EC_gen("P-256");
     X509 *cert = X509_new();
-    ck_assert(X509_NAME_add_entry_by_txt(X509_get_subject_name(cert), "CN",
-                                         MBSTRING_ASC, (const unsigned char *)HOST, -1,
-                                         -1, 0) == 1);
+    ck_assert(X509_NAME_add_entry_by_txt(X509_get_subject_name(cert), "CN", MBSTRING_ASC,
+                                         (const unsigned char *)HOST, -1, -1, 0) == 1);
     ck_assert(X509_set_pubkey(cert, key) == 1);
     ck_assert(X509_gmtime_adj(X509_getm_notBefore(cert), -7200) != NULL);
     ck_assert(X509_gmtime_adj(X509_getm_notAfter(cert), valid_secs) != NULL);

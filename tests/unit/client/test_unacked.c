@@ -95,8 +95,7 @@ unacked_suite(void)
     Suite *s = suite_create("unacked");
     TCase *c = tcase_create("unacked");
     tcase_add_checked_fixture(c, setup, teardown);
-    tcase_add_loop_test(c, repeated_delivery_does_not_change_the_state, 0,
-                        UNACKED_STATES);
+    tcase_add_loop_test(c, repeated_delivery_does_not_change_the_state, 0, UNACKED_STATES);
     tcase_add_loop_test(c, ack_reply_determines_whether_an_earlier_delivery_was_new, 0,
                         sizeof OVERTAKING / sizeof OVERTAKING[0]);
     tcase_add_test(c, applied_retry_is_not_resent);

@@ -30,10 +30,7 @@ add_extension(X509 *cert, X509 *issuer, int nid, const char *value)
 
 /* Creates a certificate without extensions or a signature. */
 static X509 *
-unsigned_cert(EVP_PKEY *key,
-              const char *name,
-              X509 *issuer,
-              const struct test_cert *options)
+unsigned_cert(EVP_PKEY *key, const char *name, X509 *issuer, const struct test_cert *options)
 {
     static long serial = 1;
     X509 *cert = X509_new();
@@ -43,10 +40,8 @@ unsigned_cert(EVP_PKEY *key,
     X509_gmtime_adj(X509_getm_notBefore(cert), options->from_s);
     X509_gmtime_adj(X509_getm_notAfter(cert), options->to_s);
     X509_NAME *subject = X509_get_subject_name(cert);
-    X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC, (const unsigned char *)name,
-                               -1, -1, 0);
-    X509_set_issuer_name(cert,
-                         issuer == NULL ? subject : X509_get_subject_name(issuer));
+    X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC, (const unsigned char *)name, -1, -1, 0);
+    X509_set_issuer_name(cert, issuer == NULL ? subject : X509_get_subject_name(issuer));
     require(X509_set_pubkey(cert, key) == 1);
     return cert;
 }

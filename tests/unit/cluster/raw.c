@@ -26,11 +26,10 @@ raw_connect(struct raw *raw, struct rig *rig, unsigned to, unsigned as)
     raw->context = SSL_CTX_new(TLS_client_method());
     assert(raw->context != NULL);
     if (as != 0) {
-        int is_valid =
-            SSL_CTX_use_certificate_file(raw->context, rig_path(rig, as, ".crt"),
-                                         SSL_FILETYPE_PEM) == 1 &&
-            SSL_CTX_use_PrivateKey_file(raw->context, rig_path(rig, as, ".key"),
-                                        SSL_FILETYPE_PEM) == 1;
+        int is_valid = SSL_CTX_use_certificate_file(raw->context, rig_path(rig, as, ".crt"),
+                                                    SSL_FILETYPE_PEM) == 1 &&
+                       SSL_CTX_use_PrivateKey_file(raw->context, rig_path(rig, as, ".key"),
+                                                   SSL_FILETYPE_PEM) == 1;
         assert(is_valid);
     }
     raw->fd = rig_socket(rig, to);

@@ -29,8 +29,7 @@ void raw_send(struct raw *raw, struct slice bytes);
 
 /* Reads the next frame, whose body may have up to 4 KiB. Returns false if the
  * connection ends or two seconds pass. */
-bool
-raw_read(struct raw *raw, uint8_t *ret_kind, uint8_t body[4096], uint32_t *ret_size);
+bool raw_read(struct raw *raw, uint8_t *ret_kind, uint8_t body[4096], uint32_t *ret_size);
 
 /* Returns true if the server closes the connection within two seconds. */
 bool raw_is_ended(struct raw *raw);

@@ -60,8 +60,7 @@ rig_init(struct rig *r)
     snprintf(r->dir, sizeof r->dir, "/tmp/test-cluster-XXXXXX");
     const char *dir = mkdtemp(r->dir);
     assert(dir != NULL);
-    r->log_fd =
-        open(rig_path(r, 0, ".log"), O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    r->log_fd = open(rig_path(r, 0, ".log"), O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     assert(r->log_fd >= 0);
     log_init(getenv("RIG_LOG") != NULL ? STDERR_FILENO : r->log_fd, 0, LOG_DEBUG);
     test_ca_init(&r->ca, "Test CA");
@@ -69,8 +68,7 @@ rig_init(struct rig *r)
     for (unsigned id = 1; id <= RIG_NODES; id++) {
         r->nodes[id] = (struct rig_node){.rig = r, .id = id};
         reserve_port(&r->nodes[id]);
-        test_ca_issue_node(&r->ca, id, rig_path(r, id, ".crt"),
-                           rig_path(r, id, ".key"));
+        test_ca_issue_node(&r->ca, id, rig_path(r, id, ".crt"), rig_path(r, id, ".key"));
     }
 }
 
@@ -238,8 +236,7 @@ rig_is_up(const struct rig *r, unsigned from, unsigned to)
 {
     struct cluster_peer_info info;
     return r->nodes[from].cluster != NULL &&
-           cluster_peer(r->nodes[from].cluster, to, &info) == ST_OK &&
-           info.is_connected;
+           cluster_peer(r->nodes[from].cluster, to, &info) == ST_OK && info.is_connected;
 }
 
 struct pair {

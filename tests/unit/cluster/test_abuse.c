@@ -310,8 +310,7 @@ abuse_suite(void)
     tcase_add_test(tcase, plain_http_is_closed_at_once);
     tcase_add_test(tcase, random_bytes_close_the_connection_without_leaks);
     tcase_add_test(tcase, half_a_handshake_times_out);
-    tcase_add_test(tcase,
-                   unauthenticated_connections_are_limited_and_evicted_oldest_first);
+    tcase_add_test(tcase, unauthenticated_connections_are_limited_and_evicted_oldest_first);
     tcase_add_test(tcase, a_connection_flood_is_rate_limited_and_leaks_nothing);
     tcase_add_test(tcase, bad_frames_of_a_member_end_its_connection);
     tcase_add_test(tcase, no_frame_is_accepted_before_the_hello);

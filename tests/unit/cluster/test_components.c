@@ -216,9 +216,8 @@ START_TEST(addresses_are_parsed_strictly)
         {"[::]:0", "::", "0"},
     };
     static const char *const bad[] = {
-        "",        "host",    "host:", "host:x",   "host:65536", "host:123456",
-        "host:-1", "::1:443", "[::1]", "[::1:443", "[::1]x:443", "host: 1",
-        "host:+1", "host:1 ",
+        "",        "host",  "host:",    "host:x",     "host:65536", "host:123456", "host:-1",
+        "::1:443", "[::1]", "[::1:443", "[::1]x:443", "host: 1",    "host:+1",     "host:1 ",
     };
     struct address a;
     for (size_t i = 0; i < sizeof valid / sizeof valid[0]; i++) {
@@ -263,8 +262,7 @@ components_suite(void)
     tcase_add_test(tcase, large_payloads_are_written_from_their_blob);
     tcase_add_test(tcase, small_chunks_are_gathered_into_one_tls_record);
     tcase_add_test(tcase, a_frame_is_queued_atomically);
-    tcase_add_test(
-        tcase, a_dialler_sends_keepalives_every_two_seconds_and_times_out_after_ten);
+    tcase_add_test(tcase, a_dialler_sends_keepalives_every_two_seconds_and_times_out_after_ten);
     tcase_add_test(tcase, the_accepting_side_initiates_no_keepalives);
     tcase_add_test(tcase, a_slow_link_stays_up_but_a_stalled_link_times_out);
     tcase_add_test(tcase, a_local_pause_does_not_time_out_the_peer);

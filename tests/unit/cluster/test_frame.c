@@ -10,8 +10,7 @@
 
 /* A keepalive frame. Another implementation computed its checksum, so any format change
  * fails the test. */
-static const uint8_t vector_keepalive[] = {0, 0, 0,    0,    32,   0,
-                                           0, 0, 0x01, 0xa6, 0x0d, 0x5b};
+static const uint8_t vector_keepalive[] = {0, 0, 0, 0, 32, 0, 0, 0, 0x01, 0xa6, 0x0d, 0x5b};
 
 #define ADDRESS_OFFSET 50 /* The offset in the body of a hello. */
 
@@ -95,8 +94,7 @@ START_TEST(every_truncation_of_a_hello_is_invalid)
         /* The exact size lets AddressSanitizer detect an overread. */
         uint8_t *exact = malloc(size + 1);
         memcpy(exact + 1, out.data, size);
-        ck_assert_int_eq(frame_hello_read(slice_of(exact + 1, size), &back),
-                         ST_INVALID);
+        ck_assert_int_eq(frame_hello_read(slice_of(exact + 1, size), &back), ST_INVALID);
         ck_assert_uint_eq(back.node, 0);
         ck_assert_str_eq(back.cluster_address, "");
         free(exact);
@@ -128,8 +126,7 @@ START_TEST(a_hello_with_an_invalid_field_is_rejected)
     static const char bad[] = {' ', '\n', '\x7f', '\x80', '\0'};
     for (size_t i = 0; i < sizeof bad; i++) {
         out.data[ADDRESS_OFFSET + 2] = (uint8_t)bad[i];
-        ck_assert_int_eq(frame_hello_read(slice_of(out.data, out.size), &back),
-                         ST_INVALID);
+        ck_assert_int_eq(frame_hello_read(slice_of(out.data, out.size), &back), ST_INVALID);
     }
     bytes_fini(&out);
 }

@@ -268,8 +268,7 @@ count_frame(struct rig_node *n, uint64_t peer, uint8_t kind, struct blob *body)
     struct tally *t = n->ctx;
     (void)peer, (void)kind;
     uint64_t number = get_u64(body->data);
-    if (body->size != (1u << 20) || number <= t->last ||
-        body->data[body->size - 1] != 0x5a)
+    if (body->size != (1u << 20) || number <= t->last || body->data[body->size - 1] != 0x5a)
         t->is_wrong = true;
     t->last = number;
     t->arrived++;
@@ -331,8 +330,8 @@ START_TEST(a_link_recovers_from_allocation_failures)
         mem_fail_at(nth);
         rig_start(&rig, 2);
         /* The injected failure may also hit the reconnection attempt, so wait twice. */
-        ck_assert_msg(rig_connect(&rig, 1, 2) || rig_connect(&rig, 1, 2),
-                      "failure at %llu", (unsigned long long)nth);
+        ck_assert_msg(rig_connect(&rig, 1, 2) || rig_connect(&rig, 1, 2), "failure at %llu",
+                      (unsigned long long)nth);
         cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("x"));
         rig_idle(&rig, 5);
         mem_fail_at(0);

@@ -131,8 +131,8 @@ START_TEST(a_peer_is_found_by_name_and_follows_a_change_of_address)
     struct rlog_members by_name = options.members;
     rig_start(&rig, 1);
     rig_start(&rig, 2);
-    snprintf(by_name.members[1].address, sizeof by_name.members[1].address,
-             "localhost:%u", rig.nodes[2].port);
+    snprintf(by_name.members[1].address, sizeof by_name.members[1].address, "localhost:%u",
+             rig.nodes[2].port);
     ck_assert(rig_connect(&rig, 1, 2));
     cluster_set_members(rig.nodes[1].cluster, &by_name);
     ck_assert(rig_run(&rig, 3000, is_down_then_up, NULL));

@@ -36,8 +36,7 @@ expect_refused(const char *reason)
 static void
 issue(unsigned id, const struct test_cert *cert)
 {
-    test_ca_issue(&rig.ca, cert, rig_path(&rig, id, ".crt"),
-                  rig_path(&rig, id, ".key"));
+    test_ca_issue(&rig.ca, cert, rig_path(&rig, id, ".crt"), rig_path(&rig, id, ".key"));
 }
 
 START_TEST(another_ca_is_refused)
@@ -98,8 +97,8 @@ START_TEST(a_node_cannot_claim_the_id_of_another)
     ck_assert_uint_eq(kind, FRAME_REFUSAL);
     ck_assert_uint_eq(body[0], FRAME_REFUSE_NAME);
     ck_assert(raw_is_ended(&raw));
-    ck_assert(rig_wait_for_log(
-        &rig, "refused hello of node 2: the certificate belongs to another"));
+    ck_assert(
+        rig_wait_for_log(&rig, "refused hello of node 2: the certificate belongs to another"));
     raw_close(&raw);
 }
 END_TEST
@@ -164,8 +163,7 @@ START_TEST(another_cluster_id_is_refused_and_logged_on_both_sides)
     rig_start(&rig, 1);
     ck_assert_int_eq(rig_start_with(&rig, &options), ST_OK);
     expect_refused("refused hello of node 2: the cluster ids differ");
-    ck_assert(
-        rig_wait_for_log(&rig, "the peer refused this node: the cluster ids differ"));
+    ck_assert(rig_wait_for_log(&rig, "the peer refused this node: the cluster ids differ"));
     /* Each distinct log line appears at most once in ten seconds. */
     ck_assert_uint_eq(rig_count_logged(&rig, "refused hello of node 2"), 1);
 }
@@ -328,8 +326,7 @@ END_TEST
 START_TEST(a_certificate_without_usage_cannot_dial)
 {
     struct test_cert cert = {"node-3.holdfast.internal", NULL, -3600, 3600};
-    expect_raw_refused(
-        &cert, "refused hello of node 3: the certificate belongs to another node");
+    expect_raw_refused(&cert, "refused hello of node 3: the certificate belongs to another node");
 }
 END_TEST
 
@@ -343,8 +340,7 @@ END_TEST
 START_TEST(wildcards_and_common_names_are_not_names)
 {
     struct test_cert cert = {"*.holdfast.internal", TEST_USAGE_BOTH, -3600, 3600};
-    expect_raw_refused(
-        &cert, "refused hello of node 3: the certificate belongs to another node");
+    expect_raw_refused(&cert, "refused hello of node 3: the certificate belongs to another node");
 }
 END_TEST
 
@@ -414,8 +410,7 @@ START_TEST(a_reload_accepts_valid_files_and_otherwise_keeps_the_old_ones)
     struct test_cert cert = {"node-1.holdfast.internal", TEST_USAGE_BOTH, -60, 400000};
     issue(1, &cert);
     ck_assert_int_eq(cluster_reload_certificates(rig.nodes[1].cluster), ST_OK);
-    ck_assert_int_gt(cluster_certificate_expires_s(rig.nodes[1].cluster),
-                     expires_s + 86400);
+    ck_assert_int_gt(cluster_certificate_expires_s(rig.nodes[1].cluster), expires_s + 86400);
     /* Existing links stay up. */
     ck_assert(rig_is_up(&rig, 1, 2) && rig_is_up(&rig, 2, 1));
     rig_stop(&rig, 2);
@@ -479,8 +474,7 @@ trust_suite(void)
     tcase_add_test(tcase, wildcards_and_common_names_are_not_names);
     tcase_add_test(tcase, a_certificate_that_is_not_yet_valid_is_accepted);
     tcase_add_test(tcase, invalid_certificate_files_are_rejected_at_startup);
-    tcase_add_test(tcase,
-                   a_reload_accepts_valid_files_and_otherwise_keeps_the_old_ones);
+    tcase_add_test(tcase, a_reload_accepts_valid_files_and_otherwise_keeps_the_old_ones);
     tcase_add_test(tcase, a_ca_is_replaced_without_stopping);
     suite_add_tcase(suite, tcase);
     return suite;

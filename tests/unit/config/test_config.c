@@ -25,8 +25,7 @@ static const char VALID[] = "node-id = 2\n"
                             "cluster-key = n.key\n";
 
 static enum status
-read_bytes(
-    const void *data, size_t count, char *error, size_t size, struct config **ret)
+read_bytes(const void *data, size_t count, char *error, size_t size, struct config **ret)
 {
     char path[] = "/tmp/holdfast-config-XXXXXX";
     int fd = mkstemp(path);
@@ -75,8 +74,7 @@ START_TEST(invalid_address_error_names_the_key)
         char name[32];
         struct config *c = NULL;
         snprintf(text, sizeof text, "%s%s\n", VALID, lines[i]);
-        snprintf(name, sizeof name, "%.*s: invalid value", (int)strcspn(lines[i], " "),
-                 lines[i]);
+        snprintf(name, sizeof name, "%.*s: invalid value", (int)strcspn(lines[i], " "), lines[i]);
         ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_INVALID);
         ck_assert_msg(strstr(error, name) != NULL, "%s: %s", lines[i], error);
     }
@@ -85,9 +83,8 @@ END_TEST
 
 START_TEST(metrics_port_without_a_host_binds_to_loopback)
 {
-    static const char *const values[][2] = {{"9463", "127.0.0.1:9463"},
-                                            {"0.0.0.0:9463", "0.0.0.0:9463"},
-                                            {"[::1]:1", "[::1]:1"}};
+    static const char *const values[][2] = {
+        {"9463", "127.0.0.1:9463"}, {"0.0.0.0:9463", "0.0.0.0:9463"}, {"[::1]:1", "[::1]:1"}};
     for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
         char text[2048];
         char error[256] = "";
@@ -127,17 +124,15 @@ START_TEST(plaintext_listener_needs_loopback_or_allow_plaintext)
     char error[256] = "";
     struct config *c = NULL;
     ck_assert_int_eq(read_text(VALID, error, sizeof error, &c), ST_OK);
-    ck_assert_uint_eq(c->listen[LISTENER_SQS].count + c->listen[LISTENER_SQS_TLS].count,
-                      0);
+    ck_assert_uint_eq(c->listen[LISTENER_SQS].count + c->listen[LISTENER_SQS_TLS].count, 0);
     config_free(c);
-    snprintf(text, sizeof text,
-             "%ssqs-listen = 127.0.0.1:1,[::1]:1\nsqs-tls-listen = 0.0.0.0:2\n", VALID);
+    snprintf(text, sizeof text, "%ssqs-listen = 127.0.0.1:1,[::1]:1\nsqs-tls-listen = 0.0.0.0:2\n",
+             VALID);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
     ck_assert_uint_eq(c->listen[LISTENER_SQS].count, 2);
     ck_assert_str_eq(c->listen[LISTENER_SQS_TLS].addresses[0], "0.0.0.0:2");
     config_free(c);
-    snprintf(text, sizeof text, "%ssqs-listen = 0.0.0.0:1\nallow-plaintext = yes\n",
-             VALID);
+    snprintf(text, sizeof text, "%ssqs-listen = 0.0.0.0:1\nallow-plaintext = yes\n", VALID);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
     ck_assert_str_eq(c->listen[LISTENER_SQS].addresses[0], "0.0.0.0:1");
     config_free(c);
@@ -149,8 +144,7 @@ START_TEST(initial_queue_setting_may_be_outside_the_setcfg_range)
     char text[2048];
     char error[256] = "";
     struct config *c = NULL;
-    snprintf(text, sizeof text, "%smax-messages = 50\nsaved-session-timeout-secs = 2\n",
-             VALID);
+    snprintf(text, sizeof text, "%smax-messages = 50\nsaved-session-timeout-secs = 2\n", VALID);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
     ck_assert(c->has_setting[SETTING_MAX_MESSAGES]);
     ck_assert_uint_eq(c->settings[SETTING_MAX_MESSAGES], 50);
@@ -170,19 +164,16 @@ static const struct {
     {"election-timeout-ms = 1",
      ":13: election-timeout-ms: invalid value '1': expected an integer from 100 to"},
     {"election-timeout-ms = -1", ":13: election-timeout-ms: invalid value '-1'"},
-    {"election-timeout-ms = 99999999999999999999",
-     ":13: election-timeout-ms: invalid value"},
+    {"election-timeout-ms = 99999999999999999999", ":13: election-timeout-ms: invalid value"},
     {"initial-cluster = 1=d:4", ":13: initial-cluster: invalid value"},
     {"initial-cluster = x=d:4", ":13: initial-cluster: invalid value"},
     {"initial-cluster = 4=d", ":13: initial-cluster: invalid value"},
     {"websocket-listen = 443", ":13: websocket-listen: invalid value"},
     {"sqs-listen = 9503", ":13: sqs-listen: invalid value"},
-    {"sqs-listen = 127.0.0.1:1,0.0.0.0:1",
-     "sqs-listen: 0.0.0.0:1: a listener without TLS"},
+    {"sqs-listen = 127.0.0.1:1,0.0.0.0:1", "sqs-listen: 0.0.0.0:1: a listener without TLS"},
     {"sqs-listen = [::]:1", "sqs-listen: [::]:1: a listener without TLS"},
     {"sqs-listen = localhost:1", "sqs-listen: localhost:1: a listener without TLS"},
-    {"allow-plaintext = 1",
-     ":13: allow-plaintext: invalid value '1': expected yes or no"},
+    {"allow-plaintext = 1", ":13: allow-plaintext: invalid value '1': expected yes or no"},
     {"sqs-cors-origin = https://a b", "sqs-cors-origin: invalid value 'https://a b'"},
     {"default-queue = My queue", ":13: default-queue: invalid value 'My queue'"},
     {"default-queue = a.b", ":13: default-queue: invalid value 'a.b'"},
@@ -207,10 +198,8 @@ START_TEST(error_names_the_file_and_line)
     snprintf(text, sizeof text, "%s%s\n", VALID, BAD[_i].line);
     ck_assert_int_ne(read_text(text, error, sizeof error, &c), ST_OK);
     ck_assert_ptr_null(c);
-    ck_assert_msg(strstr(error, BAD[_i].what) != NULL, "'%s' is not in '%s'",
-                  BAD[_i].what, error);
-    ck_assert_msg(strstr(error, "/tmp/holdfast-config-") != NULL, "no file in '%s'",
-                  error);
+    ck_assert_msg(strstr(error, BAD[_i].what) != NULL, "'%s' is not in '%s'", BAD[_i].what, error);
+    ck_assert_msg(strstr(error, "/tmp/holdfast-config-") != NULL, "no file in '%s'", error);
 }
 END_TEST
 
@@ -259,8 +248,7 @@ START_TEST(a_nul_byte_is_refused_with_its_line)
     struct config *c = NULL;
     int size = snprintf(text, sizeof text, "%sregion = a.b\nlog-level = info\n", VALID);
     *strstr(text, "a.b\n") = '\0';
-    ck_assert_int_eq(read_bytes(text, (size_t)size, error, sizeof error, &c),
-                     ST_INVALID);
+    ck_assert_int_eq(read_bytes(text, (size_t)size, error, sizeof error, &c), ST_INVALID);
     ck_assert_ptr_nonnull(strstr(error, ":13: the line contains a NUL byte"));
 }
 END_TEST
@@ -297,8 +285,7 @@ START_TEST(a_missing_file_is_named)
 {
     char error[256] = "";
     struct config *c = NULL;
-    ck_assert_int_eq(config_read("/nowhere/h.conf", error, sizeof error, &c),
-                     ST_NOTFOUND);
+    ck_assert_int_eq(config_read("/nowhere/h.conf", error, sizeof error, &c), ST_NOTFOUND);
     ck_assert_ptr_nonnull(strstr(error, "/nowhere/h.conf"));
 }
 END_TEST
@@ -322,17 +309,15 @@ START_TEST(environment_replaces_the_lines_of_the_file)
     setenv("HOLDFAST_MAX_DELIVERIES", "7", 1);
     setenv("HOLDFAST_DATA_DIR", "", 1);
     setenv("HOLDFAST_PORT", "tcp://10.0.0.1:9443", 1);
-    ck_assert_int_eq(
-        read_with_token("cluster-token-file = /nowhere\nmax-deliveries = 3", error,
-                        sizeof error, &c),
-        ST_OK);
+    ck_assert_int_eq(read_with_token("cluster-token-file = /nowhere\nmax-deliveries = 3", error,
+                                     sizeof error, &c),
+                     ST_OK);
     ck_assert_uint_eq(c->listen[LISTENER_WEBSOCKET].count, 3);
     ck_assert_str_eq(c->cluster_token, "from-the-environment");
     ck_assert_uint_eq(c->settings[SETTING_MAX_DELIVERIES], 7);
     ck_assert_str_eq(c->data_dir, "/var/lib/holdfast");
     config_free(c);
-    ck_assert_int_eq(config_read(CONFIG_ENVIRONMENT, error, sizeof error, &c),
-                     ST_INVALID);
+    ck_assert_int_eq(config_read(CONFIG_ENVIRONMENT, error, sizeof error, &c), ST_INVALID);
     ck_assert_str_eq(error, "env: HOLDFAST_NODE_ID is missing");
     setenv("HOLDFAST_MAX_DELIVERIES", "many", 1);
     ck_assert_int_eq(read_text(VALID, error, sizeof error, &c), ST_INVALID);
@@ -353,8 +338,8 @@ START_TEST(secret_is_read_from_its_file)
     int fd = mkstemp(path);
     ck_assert_int_eq(write(fd, "ops:0123456789abcdef\n", 21), 21);
     close(fd);
-    (void)snprintf(lines, sizeof lines,
-                   "cluster-token-file = %s\ninitial-admin-key-file = %s", path, path);
+    (void)snprintf(lines, sizeof lines, "cluster-token-file = %s\ninitial-admin-key-file = %s",
+                   path, path);
     enum status st = read_with_token(lines, error, sizeof error, &c);
     unlink(path);
     ck_assert_int_eq(st, ST_OK);
@@ -373,8 +358,7 @@ START_TEST(unusable_secret_is_rejected_without_showing_it)
         {"cluster-token =", "expected one line"},
         {"cluster-token-file = /nowhere", "cluster-token-file: /nowhere: No such file"},
         {"cluster-token-file = /dev/zero", "File too large"},
-        {"cluster-token = a\ncluster-token-file = b",
-         "cluster-token is set more than once"},
+        {"cluster-token = a\ncluster-token-file = b", "cluster-token is set more than once"},
         {"initial-admin-key = ops:replace-me-hunter2-hunter2", "is a placeholder"},
         {"initial-admin-key = ops:hunter2", "fewer than 16 characters"},
         {"initial-admin-key = hunter2hunter2hunter2", "expected ID:SECRET"},
@@ -383,8 +367,7 @@ START_TEST(unusable_secret_is_rejected_without_showing_it)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char error[256] = "";
         struct config *c = NULL;
-        ck_assert_int_eq(read_with_token(cases[i][0], error, sizeof error, &c),
-                         ST_INVALID);
+        ck_assert_int_eq(read_with_token(cases[i][0], error, sizeof error, &c), ST_INVALID);
         ck_assert_msg(strstr(error, cases[i][1]) != NULL, "%s", error);
         ck_assert_ptr_null(strstr(error, "hunter2"));
     }
@@ -393,8 +376,7 @@ END_TEST
 
 /* Reads VALID with a cluster-token-file that has the given contents. */
 static enum status
-read_with_token_file(
-    const void *data, size_t count, char *error, size_t size, struct config **ret)
+read_with_token_file(const void *data, size_t count, char *error, size_t size, struct config **ret)
 {
     char path[] = "/tmp/holdfast-secret-XXXXXX";
     char line[64];
@@ -417,11 +399,9 @@ START_TEST(secret_is_one_line_of_at_most_160_bytes)
     ck_assert_int_eq(read_with_token_file(secret, 160, error, sizeof error, &c), ST_OK);
     ck_assert_uint_eq(strlen(c->cluster_token), 160);
     config_free(c);
-    ck_assert_int_eq(read_with_token_file(secret, 161, error, sizeof error, &c),
-                     ST_INVALID);
+    ck_assert_int_eq(read_with_token_file(secret, 161, error, sizeof error, &c), ST_INVALID);
     ck_assert_ptr_nonnull(strstr(error, "expected one line of 1 to 160 bytes"));
-    ck_assert_int_eq(read_with_token_file("a\nb\n", 4, error, sizeof error, &c),
-                     ST_INVALID);
+    ck_assert_int_eq(read_with_token_file("a\nb\n", 4, error, sizeof error, &c), ST_INVALID);
     ck_assert_ptr_nonnull(strstr(error, "expected one line of 1 to 160 bytes"));
 }
 END_TEST
@@ -430,8 +410,7 @@ START_TEST(secret_file_with_a_nul_byte_is_rejected)
 {
     char error[256] = "";
     struct config *c = NULL;
-    ck_assert_int_eq(read_with_token_file("hunter2\0b", 9, error, sizeof error, &c),
-                     ST_INVALID);
+    ck_assert_int_eq(read_with_token_file("hunter2\0b", 9, error, sizeof error, &c), ST_INVALID);
     ck_assert_ptr_nonnull(strstr(error, "the file contains a NUL byte"));
     ck_assert_ptr_null(strstr(error, "hunter2"));
 }
@@ -448,8 +427,7 @@ config_suite(void)
     tcase_add_test(t, plaintext_listener_needs_loopback_or_allow_plaintext);
     tcase_add_test(t, spaces_around_list_items_are_ignored);
     tcase_add_test(t, initial_queue_setting_may_be_outside_the_setcfg_range);
-    tcase_add_loop_test(t, error_names_the_file_and_line, 0,
-                        (int)(sizeof BAD / sizeof BAD[0]));
+    tcase_add_loop_test(t, error_names_the_file_and_line, 0, (int)(sizeof BAD / sizeof BAD[0]));
     tcase_add_test(t, a_missing_key_is_named);
     tcase_add_test(t, two_members_with_one_address_are_refused);
     tcase_add_test(t, overlong_line_is_refused);

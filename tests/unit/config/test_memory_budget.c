@@ -27,11 +27,9 @@ teardown(void)
 START_TEST(lowest_cgroup_v2_limit_applies)
 {
     dir_put(root, "cgroup", "0::/system.slice/holdfast.service\n");
-    dir_put(root, "mountinfo",
-            "30 23 0:26 / %s/v2 rw - cgroup2 cgroup2 rw,nsdelegate\n", root);
+    dir_put(root, "mountinfo", "30 23 0:26 / %s/v2 rw - cgroup2 cgroup2 rw,nsdelegate\n", root);
     dir_put(root, "v2/system.slice/holdfast.service/memory.max", "max\n");
-    dir_put(root, "v2/system.slice/holdfast.service/memory.high", "%llu\n",
-            900ull << 20);
+    dir_put(root, "v2/system.slice/holdfast.service/memory.high", "%llu\n", 900ull << 20);
     dir_put(root, "v2/system.slice/memory.max", "%llu\n", 700ull << 20);
     dir_put(root, "v2/memory.max", "%llu\n", 800ull << 20);
     ck_assert_uint_eq(memory_cgroup_limit(root), 700 * MIB);
@@ -56,8 +54,8 @@ END_TEST
 START_TEST(cgroup_path_is_relative_to_the_container_mount)
 {
     dir_put(root, "cgroup", "4:memory:/docker/1234/inner\n");
-    dir_put(root, "mountinfo",
-            "37 32 0:34 /docker/1234 %s/v1 rw - cgroup cgroup rw,memory\n", root);
+    dir_put(root, "mountinfo", "37 32 0:34 /docker/1234 %s/v1 rw - cgroup cgroup rw,memory\n",
+            root);
     dir_put(root, "v1/memory.limit_in_bytes", "%llu\n", 600ull << 20);
     dir_put(root, "v1/inner/memory.limit_in_bytes", "%llu\n", 500ull << 20);
     ck_assert_uint_eq(memory_cgroup_limit(root), 500 * MIB);
@@ -74,8 +72,8 @@ START_TEST(machine_memory_applies_without_a_cgroup)
     ck_assert_uint_eq(memory_cgroup_limit(root), UINT64_MAX);
     memory_budget_compute(root, 64, &m);
     ck_assert_uint_gt(m.limit_bytes, 0);
-    ck_assert_uint_lt(m.messages_bytes + m.net.pending_output_bytes +
-                          m.net.pending_request_bytes + m.net.preauth_bytes,
+    ck_assert_uint_lt(m.messages_bytes + m.net.pending_output_bytes + m.net.pending_request_bytes +
+                          m.net.preauth_bytes,
                       m.limit_bytes);
 }
 END_TEST

@@ -15,10 +15,9 @@ static const struct {
 } FILES[] = {{ENOENT, CTL_NOT_FOUND}, {ENOTDIR, CTL_NOT_FOUND}, {EACCES, CTL_DENIED},
              {EPERM, CTL_DENIED},     {EEXIST, CTL_EXISTS},     {ENOSPC, CTL_FAILED},
              {EISDIR, CTL_FAILED},    {EIO, CTL_FAILED}},
-  REPLIES[] = {{0, CTL_DONE},        {100, CTL_REFUSED}, {102, CTL_REFUSED},
-               {103, CTL_DENIED},    {107, CTL_DENIED},  {108, CTL_REFUSED},
-               {210, CTL_REFUSED},   {300, CTL_REFUSED}, {301, CTL_NOT_FOUND},
-               {302, CTL_REFUSED},   {414, CTL_REFUSED}, {415, CTL_REFUSED},
+  REPLIES[] = {{0, CTL_DONE},        {100, CTL_REFUSED}, {102, CTL_REFUSED}, {103, CTL_DENIED},
+               {107, CTL_DENIED},    {108, CTL_REFUSED}, {210, CTL_REFUSED}, {300, CTL_REFUSED},
+               {301, CTL_NOT_FOUND}, {302, CTL_REFUSED}, {414, CTL_REFUSED}, {415, CTL_REFUSED},
                {416, CTL_NOT_FOUND}, {420, CTL_REFUSED}, {502, CTL_REFUSED}},
   CLOSES[] = {{1000, CTL_UNREACHABLE}, {1002, CTL_REFUSED}, {1005, CTL_UNREACHABLE},
               {1006, CTL_UNREACHABLE}, {1007, CTL_REFUSED}, {1008, CTL_REFUSED},
@@ -42,8 +41,7 @@ START_TEST(failure_kind_determines_the_exit_code)
     for (size_t i = 0; i < sizeof CLOSES / sizeof CLOSES[0]; i++)
         ck_assert_int_eq(exit_of_close((uint16_t)CLOSES[i].value), CLOSES[i].exit);
     for (size_t i = 0; i < sizeof CONNECTS / sizeof CONNECTS[0]; i++)
-        ck_assert_int_eq(exit_of_connect((enum status)CONNECTS[i].value),
-                         CONNECTS[i].exit);
+        ck_assert_int_eq(exit_of_connect((enum status)CONNECTS[i].value), CONNECTS[i].exit);
 }
 END_TEST
 

@@ -17,8 +17,7 @@ static const struct {
     const char *role;
     const char *username; /* NULL if the file has no credentials for the role. */
 } CASES[] = {
-    {"{\"queue\":\"q\",\"logins\":{\"publisher\":" ONE ",\"admin\":" OTHER "}}",
-     "publisher", "p"},
+    {"{\"queue\":\"q\",\"logins\":{\"publisher\":" ONE ",\"admin\":" OTHER "}}", "publisher", "p"},
     {"{\"publisher\":" ONE ",\"admin\":" OTHER "}", "admin", "a"},
     {"{\"publisher\":" ONE "}", "admin", NULL},
     {"{\"queue\":\"q\",\"role\":\"admin\",\"username\":\"r\",\"password\":\"3\","
@@ -34,8 +33,7 @@ static const struct {
 START_TEST(credentials_are_found_in_saved_command_output)
 {
     struct client_login login = {.username = ""};
-    bool is_found =
-        login_of_role(slice_from_text(CASES[_i].text), CASES[_i].role, &login);
+    bool is_found = login_of_role(slice_from_text(CASES[_i].text), CASES[_i].role, &login);
     ck_assert(is_found == (CASES[_i].username != NULL));
     if (is_found)
         ck_assert_str_eq(login.username, CASES[_i].username);
@@ -63,20 +61,16 @@ START_TEST(merging_one_role_preserves_the_other_roles)
     static const char changed[] =
         "{\"publisher\":" ONE ",\"admin\":{\"username\":\"a\",\"password\":\"9\"}}";
     struct bytes logins = {0};
-    ck_assert_int_eq(merge("{\"queue\":\"q\",\"logins\":{\"admin\":" OTHER
-                           ",\"publisher\":" ONE "}}",
-                           &logins),
-                     CTL_DONE);
-    ck_assert(slice_equal(slice_of(logins.data, logins.size), slice_from_text(both)));
     ck_assert_int_eq(
-        merge("{\"role\":\"admin\",\"username\":\"a\",\"password\":\"9\"}", &logins),
+        merge("{\"queue\":\"q\",\"logins\":{\"admin\":" OTHER ",\"publisher\":" ONE "}}", &logins),
         CTL_DONE);
-    ck_assert(
-        slice_equal(slice_of(logins.data, logins.size), slice_from_text(changed)));
+    ck_assert(slice_equal(slice_of(logins.data, logins.size), slice_from_text(both)));
+    ck_assert_int_eq(merge("{\"role\":\"admin\",\"username\":\"a\",\"password\":\"9\"}", &logins),
+                     CTL_DONE);
+    ck_assert(slice_equal(slice_of(logins.data, logins.size), slice_from_text(changed)));
     ck_assert_int_eq(merge("{}", &logins), CTL_USAGE);
     ck_assert_int_eq(merge("-----BEGIN", &logins), CTL_FAILED);
-    ck_assert(
-        slice_equal(slice_of(logins.data, logins.size), slice_from_text(changed)));
+    ck_assert(slice_equal(slice_of(logins.data, logins.size), slice_from_text(changed)));
     bytes_fini(&logins);
 }
 END_TEST

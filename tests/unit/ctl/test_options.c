@@ -47,8 +47,7 @@ START_TEST(options_can_be_anywhere_and_arguments_keep_their_order)
     ck_assert_str_eq(l.o.tier, "dev");
     ck_assert(l.o.is_json);
     for (enum option_id id = 0; id < OPTION_IDS; id++)
-        ck_assert(l.o.given[id] ==
-                  (id == OPTION_SOCKET || id == OPTION_JSON || id == OPTION_TIER));
+        ck_assert(l.o.given[id] == (id == OPTION_SOCKET || id == OPTION_JSON || id == OPTION_TIER));
 }
 END_TEST
 
@@ -65,8 +64,7 @@ END_TEST
 START_TEST(repeated_list_option_appends)
 {
     struct line l;
-    read_line(&l,
-              "sub --url wss://a/ --url=wss://b/ --count 1 --url wss://c/ --count 2");
+    read_line(&l, "sub --url wss://a/ --url=wss://b/ --count 1 --url wss://c/ --count 2");
     ck_assert_int_eq(l.code, CTL_DONE);
     ck_assert_str_eq(l.o.url, "wss://a/,wss://b/,wss://c/");
     /* --count is not a list, so the last value applies. */
@@ -101,19 +99,14 @@ static const struct {
 } BAD[] = {
     {"queue list --jsn", "there is no option --jsn (--json?): add --help to a command "
                          "to list its options"},
-    {"queue list -x",
-     "there is no option -x: add --help to a command to list its options"},
+    {"queue list -x", "there is no option -x: add --help to a command to list its options"},
     {"queue list --json=yes", "--json takes no value"},
     {"queue list --timeout", "--timeout needs a value: SECS"},
-    {"queue list --timeout 0",
-     "--timeout takes an integer from 1 to 86400, in seconds"},
-    {"queue list --timeout 1x",
-     "--timeout takes an integer from 1 to 86400, in seconds"},
-    {"queue list --timeout -1",
-     "--timeout takes an integer from 1 to 86400, in seconds"},
+    {"queue list --timeout 0", "--timeout takes an integer from 1 to 86400, in seconds"},
+    {"queue list --timeout 1x", "--timeout takes an integer from 1 to 86400, in seconds"},
+    {"queue list --timeout -1", "--timeout takes an integer from 1 to 86400, in seconds"},
     {"queue list --timeout=", "--timeout takes an integer from 1 to 86400, in seconds"},
-    {"sub --count 99999999999999999999",
-     "--count takes an integer from 1 to 1000000000"},
+    {"sub --count 99999999999999999999", "--count takes an integer from 1 to 1000000000"},
     {"queue create x --tier gold", "--tier takes standard|dev"},
     {"queue create x --tier standard|dev", "--tier takes standard|dev"},
     {"queue create x --tier stand", "--tier takes standard|dev"},

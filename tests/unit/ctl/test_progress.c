@@ -25,8 +25,8 @@ START_TEST(line_shows_progress_and_remaining_time)
 {
     struct progress p = {.what = "join", .unit = CASES[_i].unit};
     struct bytes out = {0};
-    ctl_progress_format(&p, CASES[_i].done, CASES[_i].total, CASES[_i].elapsed_ms,
-                        CASES[_i].width, &out);
+    ctl_progress_format(&p, CASES[_i].done, CASES[_i].total, CASES[_i].elapsed_ms, CASES[_i].width,
+                        &out);
     bytes_put_u8(&out, 0);
     ck_assert_str_eq((const char *)out.data, CASES[_i].line);
     ck_assert(CASES[_i].width == 0 || out.size - 1 < CASES[_i].width);

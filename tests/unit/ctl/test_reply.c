@@ -5,8 +5,8 @@
 
 START_TEST(array_elements_are_returned_in_order)
 {
-    static const char *const wanted[] = {"{\"a\":[1,2],\"b\":\"],\\\"}\"}",
-                                         "\"x,\\\\\"", "7", "[[]]", "null"};
+    static const char *const wanted[] = {"{\"a\":[1,2],\"b\":\"],\\\"}\"}", "\"x,\\\\\"", "7",
+                                         "[[]]", "null"};
     struct slice rest =
         slice_from_text("[ {\"a\":[1,2],\"b\":\"],\\\"}\"},\"x,\\\\\", 7,[[]],null]");
     struct slice element;

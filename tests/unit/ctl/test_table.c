@@ -24,12 +24,10 @@ START_TEST(definitions_are_consistent)
         ck_assert(has_server || (!c->is_api_only && c->reply == NULL));
         ck_assert(c->reply == NULL || c->reply_schema == NULL);
         ck_assert(c->is_api_only || !c->is_argv_only);
-        ck_assert((c->permission.any_of != 0) ==
-                  (c->permission.scope == PERMISSION_ON_ALL ||
-                   c->permission.scope == PERMISSION_ON_QUEUE));
+        ck_assert((c->permission.any_of != 0) == (c->permission.scope == PERMISSION_ON_ALL ||
+                                                  c->permission.scope == PERMISSION_ON_QUEUE));
         for (size_t i = 0; (p = command_argument(c, i)) != NULL; i++) {
-            ck_assert_msg(!is_optional || !p->is_required, "%s %s: %s", c->noun,
-                          c->verb, p->value);
+            ck_assert_msg(!is_optional || !p->is_required, "%s %s: %s", c->noun, c->verb, p->value);
             is_optional = !p->is_required;
         }
     }
@@ -41,10 +39,9 @@ START_TEST(every_prompt_can_be_skipped)
     FOR_EACH_COMMAND (c) {
         if (c->question == NULL)
             continue;
-        ck_assert_msg(command_option(c, OPTION_YES, SCOPE_CLI, NULL), "%s %s: no --yes",
-                      c->noun, c->verb);
-        ck_assert(strstr(c->question, "%s") == NULL ||
-                  command_argument(c, 0)->is_required);
+        ck_assert_msg(command_option(c, OPTION_YES, SCOPE_CLI, NULL), "%s %s: no --yes", c->noun,
+                      c->verb);
+        ck_assert(strstr(c->question, "%s") == NULL || command_argument(c, 0)->is_required);
     }
 }
 END_TEST
@@ -114,8 +111,7 @@ START_TEST(a_command_accepts_its_own_options_and_those_of_its_transports)
         if (command_option(command_def_find("queue", "create"), id, SCOPE_CLI, NULL))
             (void)snprintf(names + strlen(names), sizeof names - strlen(names), " %s",
                            option_info(id)->name);
-    ck_assert_str_eq(names,
-                     " json socket timeout url key-file ca host context tier help");
+    ck_assert_str_eq(names, " json socket timeout url key-file ca host context tier help");
 }
 END_TEST
 
@@ -136,8 +132,7 @@ static const struct {
     {SCOPE_SERVER, "queue delete a --yes", "there is no option --yes"},
     {SCOPE_SERVER, "subscription create a", "this command requires --topic"},
     {SCOPE_SERVER, "archive find a --count 5000", ""},
-    {SCOPE_SERVER, "archive find a --count 5001",
-     "--count takes an integer from 1 to 5000"},
+    {SCOPE_SERVER, "archive find a --count 5001", "--count takes an integer from 1 to 5000"},
     {SCOPE_SERVER, "archive find a --key=", "--key takes a text of 1 to 128 bytes"},
     {SCOPE_SERVER, "cluster step-down --to x", "--to takes an integer from 1 to"},
     {SCOPE_SERVER, "cluster add 4 host:1 --standby", ""},
@@ -157,10 +152,9 @@ START_TEST(command_lines_are_validated)
     (void)snprintf(line, sizeof line, "%s", LINES[_i].line);
     for (char *p = line; (words[count] = strtok_r(p, " ", &rest)) != NULL; p = NULL)
         count++;
-    bool is_valid =
-        options_read(&o, LINES[_i].program, count, words, words, &count, error) &&
-        command_check(command_def_find(words[0], words[1]), LINES[_i].program, &o,
-                      count - 2, words + 2, error);
+    bool is_valid = options_read(&o, LINES[_i].program, count, words, words, &count, error) &&
+                    command_check(command_def_find(words[0], words[1]), LINES[_i].program, &o,
+                                  count - 2, words + 2, error);
     ck_assert_msg(is_valid == (LINES[_i].error[0] == '\0') &&
                       strncmp(error, LINES[_i].error, strlen(LINES[_i].error)) == 0,
                   "%s: %s", LINES[_i].line, error);
@@ -178,8 +172,7 @@ table_suite(void)
     tcase_add_test(c, commands_of_a_noun_are_adjacent_and_found);
     tcase_add_test(c, unknown_and_api_only_commands_are_not_found);
     tcase_add_test(c, a_command_accepts_its_own_options_and_those_of_its_transports);
-    tcase_add_loop_test(c, command_lines_are_validated, 0,
-                        sizeof LINES / sizeof LINES[0]);
+    tcase_add_loop_test(c, command_lines_are_validated, 0, sizeof LINES / sizeof LINES[0]);
     suite_add_tcase(s, c);
     return s;
 }

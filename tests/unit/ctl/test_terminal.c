@@ -10,9 +10,8 @@ expect(size_t width, const char *wanted)
 {
     struct grid g;
     struct bytes out = {0};
-    static const char *const cells[] = {"name",   "messages", "address",
-                                        "orders", "12345",    "localhost:9443",
-                                        "a",      "7",        "b"};
+    static const char *const cells[] = {"name",           "messages", "address", "orders", "12345",
+                                        "localhost:9443", "a",        "7",       "b"};
     grid_init(&g, 3, 1u << 1);
     for (size_t i = 0; i < 9; i++)
         grid_put_text(&g, cells[i]);

@@ -36,9 +36,8 @@ setup(void)
     fixture_begin(&w);
     monitor_init(&monitor);
     depths_init(&depths);
-    monitor_cluster(
-        &monitor, &(struct cluster_sample){.is_serving = true, .has_disk_space = true},
-        WORLD_WALL_MS);
+    monitor_cluster(&monitor, &(struct cluster_sample){.is_serving = true, .has_disk_space = true},
+                    WORLD_WALL_MS);
     pass(0);
 }
 
@@ -121,14 +120,12 @@ END_TEST
 
 START_TEST(a_filling_disk_names_the_queue_that_grows)
 {
-    struct cluster_sample c = {
-        .is_serving = true, .has_disk_space = true, .node_count = 1};
+    struct cluster_sample c = {.is_serving = true, .has_disk_space = true, .node_count = 1};
     c.nodes[0] = (struct node_sample){
         .id = 1,
         .role = "leader",
         .is_connected = true,
-        .health = {
-            [HEALTH_DISK_FREE_BYTES] = 1u << 30, [HEALTH_DISK_LOSS_BYTES] = 1u << 20}};
+        .health = {[HEALTH_DISK_FREE_BYTES] = 1u << 30, [HEALTH_DISK_LOSS_BYTES] = 1u << 20}};
     monitor_cluster(&monitor, &c, WORLD_WALL_MS);
     pass(MINUTE_MS);
     new_report()->can_see_nodes = true;
@@ -171,10 +168,8 @@ END_TEST
 static void
 set_phase(enum fence_phase phase)
 {
-    struct fence_group group = {
-        1, {state_queue_by_name(w.state, slice_from_text("demo"))}};
-    struct queue_fence fence = {.phase = (uint8_t)phase,
-                                .move.b = {phase != FENCE_NONE}};
+    struct fence_group group = {1, {state_queue_by_name(w.state, slice_from_text("demo"))}};
+    struct queue_fence fence = {.phase = (uint8_t)phase, .move.b = {phase != FENCE_NONE}};
     broker_set_fence(w.b, &group, &fence);
     pass(0);
 }
@@ -187,8 +182,7 @@ START_TEST(a_move_that_stays_in_one_phase_is_reported)
     set_phase(FENCE_CLOSED);
     for (int i = 0; i < 2; i++) { /* The copy is slow but advances. */
         pass(4 * MINUTE_MS);
-        monitor_move_advanced(&monitor,
-                              state_queue_by_name(w.state, slice_from_text("demo")));
+        monitor_move_advanced(&monitor, state_queue_by_name(w.state, slice_from_text("demo")));
         pass(0);
     }
     pass(4 * MINUTE_MS);
@@ -220,8 +214,8 @@ begin_import(const char *name, uint64_t messages)
     memcpy(header.queues[0].create.settings, spec.settings, sizeof spec.settings);
     memcpy(header.queues[0].create.logins, spec.logins, sizeof spec.logins);
     import_header_put(&frame, &header);
-    ck_assert_uint_eq(
-        broker_import_begin(w.b, slice_of(frame.data, frame.size), NULL, &progress), 0);
+    ck_assert_uint_eq(broker_import_begin(w.b, slice_of(frame.data, frame.size), NULL, &progress),
+                      0);
     bytes_fini(&frame);
     return progress;
 }
@@ -232,9 +226,8 @@ advance_import(struct import_progress *progress)
 {
     struct uuid task = progress->task;
     struct bytes frame = {0};
-    import_frame_put(&frame,
-                     &(struct import_frame){.type = IMPORT_DEAD_SOURCE,
-                                            .name = slice_from_text("missing")});
+    import_frame_put(&frame, &(struct import_frame){.type = IMPORT_DEAD_SOURCE,
+                                                    .name = slice_from_text("missing")});
     ck_assert_uint_eq(broker_import_write(w.b, &task, progress->next_offset,
                                           slice_of(frame.data, frame.size), progress),
                       0);
@@ -244,8 +237,7 @@ advance_import(struct import_progress *progress)
 static bool
 is_import_stalled(const struct import_progress *progress)
 {
-    const struct problems *problems =
-        &monitor_find(&monitor, progress->queue)->problems;
+    const struct problems *problems = &monitor_find(&monitor, progress->queue)->problems;
     return problems->severity[PROBLEM_IMPORT_STALLED] != SEVERITY_NONE;
 }
 
@@ -331,8 +323,8 @@ expect_failing_for(uint64_t ms, enum severity severity)
 {
     for (int i = 0; i < 10; i++) {
         pass(ms / 10);
-        ck_assert_int_eq(
-            monitor_next(&monitor, NULL)->problems.severity[PROBLEM_FAILING], severity);
+        ck_assert_int_eq(monitor_next(&monitor, NULL)->problems.severity[PROBLEM_FAILING],
+                         severity);
     }
 }
 
@@ -425,8 +417,7 @@ START_TEST(a_scan_of_many_queues_resumes_after_its_next_queue_is_deleted)
     for (; monitor.next_queue != 0; turns++) {
         ck_assert_uint_eq(monitor.at_ms, last_ms);
         const struct queue *next = state_queue(w.state, monitor.next_queue);
-        ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text(next->name), &batch),
-                         ST_OK);
+        ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text(next->name), &batch), ST_OK);
         pass(1);
     }
     ck_assert_uint_eq(monitor.queues.count, QUEUES - (turns - 1));
@@ -473,8 +464,7 @@ START_TEST(a_long_queue_is_sampled_and_searched_in_steps)
     report_queue(new_report(), search.queue);
     expect("'count':5000}],'scanned':5000,'total':50");
     ck_assert_int_eq(browse_put_page(&new_report()->w, w.state, w.b, &search), ST_OK);
-    struct slice next =
-        slice_of(out.data + out.size - 1 - UUID_TEXT_SIZE, UUID_TEXT_SIZE);
+    struct slice next = slice_of(out.data + out.size - 1 - UUID_TEXT_SIZE, UUID_TEXT_SIZE);
     ck_assert_int_eq(uuid_parse(next, &after), ST_OK);
     expect("'messages':[],'scanned':5000,'next':");
     search.after = &after;
@@ -501,10 +491,9 @@ START_TEST(certificate_expiry_ignores_the_skew_of_cluster_time)
     *end_ms = WORLD_WALL_MS + 13 * day_ms;
     monitor_cluster(&monitor, &cluster, now_ms);
     ck_assert_int_eq(monitor.node_problems[0].worst, SEVERITY_WARN);
-    problem_text_init(&text, PROBLEM_CERTIFICATE,
-                      &(struct problem_subject){.now_ms = now_ms,
-                                                .cluster = &cluster,
-                                                .node = cluster.nodes});
+    problem_text_init(
+        &text, PROBLEM_CERTIFICATE,
+        &(struct problem_subject){.now_ms = now_ms, .cluster = &cluster, .node = cluster.nodes});
     bytes_put_u8(&text.text, 0);
     ck_assert_str_eq((const char *)text.text.data,
                      "The certificate in tls-cert expires in 13 days.");
@@ -527,8 +516,7 @@ suite_monitor(void)
     tcase_add_test(tc, an_outage_outlasts_the_dead_lettering_of_its_messages);
     tcase_add_test(tc, one_failing_message_is_a_warning_until_it_is_dead_lettered);
     tcase_add_test(tc, a_move_that_stays_in_one_phase_is_reported);
-    tcase_add_test(
-        tc, an_import_with_all_its_messages_is_not_stalled_while_another_one_advances);
+    tcase_add_test(tc, an_import_with_all_its_messages_is_not_stalled_while_another_one_advances);
     tcase_add_test(tc, a_shutdown_is_not_a_failure);
     tcase_add_test(tc, the_third_lost_consumer_is_an_outage);
     tcase_add_test(tc, a_scan_of_many_queues_resumes_after_its_next_queue_is_deleted);

@@ -30,9 +30,8 @@ expect(const struct problems *p, struct problem_subject of, const char *expected
             continue;
         problem_text_init(&s, kind, &of);
         ck_assert(s.cause.size > 0 && s.next.size > 0 && p->worst == p->severity[kind]);
-        bytes_printf(&all, "%s %s: %.*s", severity_name(p->severity[kind]),
-                     problem_kind_name(kind), (int)s.text.size,
-                     (const char *)s.text.data);
+        bytes_printf(&all, "%s %s: %.*s", severity_name(p->severity[kind]), problem_kind_name(kind),
+                     (int)s.text.size, (const char *)s.text.data);
         problem_text_fini(&s);
     }
     bytes_put_u8(&all, 0);
@@ -65,10 +64,7 @@ static const struct {
     {{.resident_percent = 89}, ""},
     {{.resident_percent = 90},
      "warn nearly-full: 90% of the memory that one queue may use is full."},
-    {{.waiting = 9000,
-      .oldest_age_ms = DAY,
-      .unreadable_segments = 1,
-      .unreadable_messages = 1500},
+    {{.waiting = 9000, .oldest_age_ms = DAY, .unreadable_segments = 1, .unreadable_messages = 1500},
      "critical segment-unreadable: 1,500 messages in 1 backlog segment cannot be "
      "read."},
     {{.is_look_ahead_full = true},
@@ -84,8 +80,7 @@ static const struct {
      "warn stuck-consumer: Session 7 has had a message in flight for 15 minutes."},
     {{.lag = 5, .caught_up_ms = NOW - 1000}, ""},
     {{.lag = 1000000}, "warn behind: 1,000,000 messages behind its topic."},
-    {{.lag = 5, .is_paused = true},
-     "warn paused: Paused, 5 messages behind its topic."},
+    {{.lag = 5, .is_paused = true}, "warn paused: Paused, 5 messages behind its topic."},
     {{.missed = 3, .missed_ms = NOW},
      "critical missed: The subscription has missed 3 messages from its topic."},
     {{.missed = 3, .missed_ms = NOW - HOUR_MS}, ""},
@@ -108,8 +103,7 @@ static const struct {
     {{.waiting = 9}, "Start a consumer."},
     {{.waiting = 1, .dead = 8}, "'holdfastctl dlq purge --queue jobs'"},
     {{.waiting = 9, .dead = 99, .is_subscription = true, .polls = 1}, "Add consumers."},
-    {{.waiting = 9, .has_foreign_dead_letter = true},
-     "'holdfastctl msg move --queue jobs'"},
+    {{.waiting = 9, .has_foreign_dead_letter = true}, "'holdfastctl msg move --queue jobs'"},
     {{.waiting = 1, .retrying = 8}, "--state retrying"},
     {{.waiting = 1, .delayed = 8}, "Use shorter delays"},
     {{.waiting = 1, .in_flight = 8}, "'holdfastctl session list --queue jobs'"},
@@ -122,12 +116,11 @@ static const struct {
 START_TEST(the_advice_for_a_full_queue_depends_on_its_contents)
 {
     struct problem_text s;
-    problem_text_init(
-        &s, PROBLEM_NEARLY_FULL,
-        &(struct problem_subject){.queue = &FULL_QUEUES[_i].sample, .name = "jobs"});
+    problem_text_init(&s, PROBLEM_NEARLY_FULL,
+                      &(struct problem_subject){.queue = &FULL_QUEUES[_i].sample, .name = "jobs"});
     bytes_put_u8(&s.next, 0);
-    ck_assert_msg(strstr((const char *)s.next.data, FULL_QUEUES[_i].advice) != NULL,
-                  "%s", s.next.data);
+    ck_assert_msg(strstr((const char *)s.next.data, FULL_QUEUES[_i].advice) != NULL, "%s",
+                  s.next.data);
     problem_text_fini(&s);
 }
 END_TEST
@@ -136,14 +129,13 @@ START_TEST(queue_sample_yields_the_expected_problem)
 {
     struct problems p = {0};
     problems_check_queue(&p, &QUEUES[_i].sample, NOW);
-    expect(&p, (struct problem_subject){.queue = &QUEUES[_i].sample},
-           QUEUES[_i].expected);
+    expect(&p, (struct problem_subject){.queue = &QUEUES[_i].sample}, QUEUES[_i].expected);
 }
 END_TEST
 
-#define HEALTH(...)                                                                    \
-    {                                                                                  \
-        .is_connected = true, .health = { __VA_ARGS__ }                                \
+#define HEALTH(...)                                                                                \
+    {                                                                                              \
+        .is_connected = true, .health = { __VA_ARGS__ }                                            \
     }
 
 static const struct {
@@ -180,10 +172,8 @@ static const struct {
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 99 * DAY,
             [HEALTH_CLUSTER_CERTIFICATE_MS] = NOW - DAY),
      "critical certificate: The certificate in cluster-cert expired 24 hours ago."},
-    {HEALTH([HEALTH_SEGMENTS_MISSING] = 2),
-     "warn archive: 2 archive segments missing."},
-    {HEALTH([HEALTH_BACKLOG_MISSING] = 1),
-     "warn segments-missing: 1 backlog segment missing."},
+    {HEALTH([HEALTH_SEGMENTS_MISSING] = 2), "warn archive: 2 archive segments missing."},
+    {HEALTH([HEALTH_BACKLOG_MISSING] = 1), "warn segments-missing: 1 backlog segment missing."},
     {HEALTH([HEALTH_DISK_FREE_BYTES] = 1440 * MIB, [HEALTH_DISK_LOSS_BYTES] = MIB), ""},
     {HEALTH([HEALTH_DISK_FREE_BYTES] = 600 * MIB, [HEALTH_DISK_LOSS_BYTES] = MIB),
      "warn disk-filling: The disk will be full in about 10 hours: 600 MiB free, "
@@ -211,11 +201,11 @@ mentions(enum problem_kind kind, uint64_t count, const char *words)
         HEALTH([HEALTH_BACKLOG_MISSING] = count, [HEALTH_DISK_FREE_BYTES] = GIB,
                [HEALTH_DISK_LOSS_BYTES] = MIB);
     struct problem_text s;
-    problem_text_init(&s, kind,
-                      &(struct problem_subject){
-                          .queue = &queue,
-                          .node = &node,
-                          .growing = {{"a", MIB}, {count > 1 ? "b" : NULL, MIB}}});
+    problem_text_init(
+        &s, kind,
+        &(struct problem_subject){.queue = &queue,
+                                  .node = &node,
+                                  .growing = {{"a", MIB}, {count > 1 ? "b" : NULL, MIB}}});
     bytes_put_slice(&s.cause, slice_of(s.next.data, s.next.size));
     bytes_put_u8(&s.cause, 0);
     bool is_found = strstr((const char *)s.cause.data, words) != NULL;
@@ -264,14 +254,14 @@ START_TEST(disk_filling_ends_only_well_above_its_threshold)
     static const struct {
         uint64_t minutes;
         enum severity severity;
-    } steps[] = {{1500, SEVERITY_NONE},    {1400, SEVERITY_WARN},
-                 {2100, SEVERITY_WARN},    {119, SEVERITY_CRITICAL},
-                 {170, SEVERITY_CRITICAL}, {190, SEVERITY_WARN},
+    } steps[] = {{1500, SEVERITY_NONE},    {1400, SEVERITY_WARN},    {2100, SEVERITY_WARN},
+                 {119, SEVERITY_CRITICAL}, {170, SEVERITY_CRITICAL}, {190, SEVERITY_WARN},
                  {2200, SEVERITY_NONE}};
     struct problems p = {0};
     for (int i = 0; i < ROWS(steps); i++) {
-        struct node_sample f = HEALTH([HEALTH_DISK_FREE_BYTES] = steps[i].minutes * MIB,
-                                      [HEALTH_DISK_LOSS_BYTES] = MIB);
+        struct node_sample f =
+            HEALTH([HEALTH_DISK_FREE_BYTES] = steps[i].minutes * MIB, [HEALTH_DISK_LOSS_BYTES] =
+                                                                          MIB);
         problems_check_node(&p, &f, NOW, NOW);
         ck_assert_int_eq(p.worst, steps[i].severity);
     }
@@ -309,8 +299,7 @@ START_TEST(the_forecast_ignores_compaction_snapshots_and_single_steps)
     ck_assert_uint_eq(grow(&d, 30, 0), 0);
     d.used_bytes += 20 * GIB;
     ck_assert_uint_eq(grow(&d, 30, 0), 0);
-    for (int i = 0; i < 10;
-         i++) { /* These files are deleted again every three minutes. */
+    for (int i = 0; i < 10; i++) { /* These files are deleted again every three minutes. */
         grow(&d, 3, MIB);
         d.used_bytes -= 180 * MIB;
         ck_assert(i < 4 || d.forecast.loss_bytes < 10 * MIB);

@@ -20,7 +20,6 @@ struct predicate *compiled(enum filter_language language, const char *text);
 struct message_source text_message(struct slice body, struct bytes *storage);
 /* Returns true if the message matches the filter. Fails the test if the filter is
  * invalid or the work limit is reached. */
-bool
-matches(enum filter_language language, const char *text, struct message_source message);
+bool matches(enum filter_language language, const char *text, struct message_source message);
 
 #endif

@@ -11,21 +11,16 @@ check(enum filter_language language, struct bytes *text, const char *expected)
 {
     struct filter_error error = {""};
     struct predicate *p = predicate_compile(language, contents(text), &error);
-    ck_assert_msg(expected == NULL ? p != NULL
-                                   : p == NULL && strstr(error.text, expected) != NULL,
-                  "expected <%s>, got <%s>", expected == NULL ? "" : expected,
-                  error.text);
+    ck_assert_msg(expected == NULL ? p != NULL : p == NULL && strstr(error.text, expected) != NULL,
+                  "expected <%s>, got <%s>", expected == NULL ? "" : expected, error.text);
     predicate_free(p);
     bytes_fini(text);
 }
 
 /* Checks a body policy that consists of head, count repetitions of piece, and tail. */
 static void
-check_repeated(const char *head,
-               const char *piece,
-               unsigned count,
-               const char *tail,
-               const char *expected)
+check_repeated(
+    const char *head, const char *piece, unsigned count, const char *tail, const char *expected)
 {
     struct bytes text = {0};
     put_json(&text, head);
@@ -121,8 +116,7 @@ START_TEST(only_keys_with_conditions_count_in_each_alternative)
     check_repeated("{'a':{", "'k#':[1],", 4, "'z':[1]}}", NULL);
     check_repeated("{'a':{", "'k#':[1],", 5, "'z':[1]}}", "more than 5 keys");
     check_repeated("{'$or':[", "{'k#':[1]},", 9, "{'z':[1]}]}", NULL);
-    check_repeated("{", "'k#':[1],", 4, "'$or':[{'y':[1]},{'y':[1],'z':[1]}]}",
-                   "more than 5 keys");
+    check_repeated("{", "'k#':[1],", 4, "'$or':[{'y':[1]},{'y':[1],'z':[1]}]}", "more than 5 keys");
 }
 END_TEST
 
@@ -135,10 +129,8 @@ START_TEST(combinations_multiply_by_values_and_depth_and_add_over_alternatives)
     check_repeated("{'b':[1,2,3],'a':[", "#,", 50, "-1]}", complex);
     check_repeated("{'c':{'b':{'a':[", "#,", 49, "-1]}}}", NULL);
     check_repeated("{'c':{'b':{'a':[", "#,", 50, "-1]}}}", complex);
-    check_repeated("{'c':[1,2],'$or':[{'b':[1,2,3,4,5]},{'a':[", "#,", 69, "-1]}]}",
-                   NULL);
-    check_repeated("{'c':[1,2],'$or':[{'b':[1,2,3,4,5]},{'a':[", "#,", 70, "-1]}]}",
-                   complex);
+    check_repeated("{'c':[1,2],'$or':[{'b':[1,2,3,4,5]},{'a':[", "#,", 69, "-1]}]}", NULL);
+    check_repeated("{'c':[1,2],'$or':[{'b':[1,2,3,4,5]},{'a':[", "#,", 70, "-1]}]}", complex);
 }
 END_TEST
 
@@ -204,8 +196,7 @@ compile_suite(void)
     tcase_add_test(tc, invalid_condition_is_explained);
     tcase_add_test(tc, invalid_policy_is_explained);
     tcase_add_test(tc, only_keys_with_conditions_count_in_each_alternative);
-    tcase_add_test(tc,
-                   combinations_multiply_by_values_and_depth_and_add_over_alternatives);
+    tcase_add_test(tc, combinations_multiply_by_values_and_depth_and_add_over_alternatives);
     tcase_add_test(tc, wildcard_points_are_limited);
     tcase_add_test(tc, size_and_depth_are_limited);
     tcase_add_test(tc, invalid_labels_are_rejected);

@@ -12,8 +12,7 @@ body_matches(const char *policy, const char *body)
 {
     struct bytes json = {0}, storage = {0};
     put_json(&json, body);
-    bool is_match =
-        matches(FILTER_SNS_BODY, policy, text_message(contents(&json), &storage));
+    bool is_match = matches(FILTER_SNS_BODY, policy, text_message(contents(&json), &storage));
     bytes_fini(&json);
     bytes_fini(&storage);
     return is_match;
@@ -33,11 +32,9 @@ check_examples(const struct example *examples,
 {
     for (const struct example *e = examples; e < examples + count; e++) {
         for (const char *const *input = e->yes; *input != NULL; input++)
-            ck_assert_msg(is_match(e->filter, *input), "%s rejects %s", e->filter,
-                          *input);
+            ck_assert_msg(is_match(e->filter, *input), "%s rejects %s", e->filter, *input);
         for (const char *const *input = e->no; *input != NULL; input++)
-            ck_assert_msg(!is_match(e->filter, *input), "%s accepts %s", e->filter,
-                          *input);
+            ck_assert_msg(!is_match(e->filter, *input), "%s accepts %s", e->filter, *input);
     }
 }
 
@@ -48,17 +45,11 @@ static const struct example conditions[] = {
     {"''", {"''"}, {"null", "' '"}},
     {"true,null", {"true", "null"}, {"false", "'true'", "1"}},
     {"false", {"false"}, {"true", "0", "null"}},
-    {"301.5",
-     {"301.5", "3.015e2", "30150E-2", "301.500009"},
-     {"'301.5'", "301.50001", "-301.5"}},
-    {"0",
-     {"-0", "0e999999999999", "1e-999999999999", "0.000001"},
-     {"0.00001", "1e999999999999"}},
+    {"301.5", {"301.5", "3.015e2", "30150E-2", "301.500009"}, {"'301.5'", "301.50001", "-301.5"}},
+    {"0", {"-0", "0e999999999999", "1e-999999999999", "0.000001"}, {"0.00001", "1e999999999999"}},
     {"9007199254740991", {"9007199254740991"}, {"9007199254740990"}},
     {"{'numeric':['=',1000]}", {"1e3", "0.001e6"}, {"1001"}},
-    {"{'numeric':['>',2,'<=',10]}",
-     {"2.00001", "10", "[0,5]"},
-     {"2", "10.00001", "'5'", "[0,11]"}},
+    {"{'numeric':['>',2,'<=',10]}", {"2.00001", "10", "[0,5]"}, {"2", "10.00001", "'5'", "[0,11]"}},
     {"{'numeric':['>=',-2,'<',0]}", {"-2", "-0.5"}, {"0", "-2.1"}},
     {"{'numeric':['>',1e9]}", {"1e400"}, {"1e9", "-1e400"}},
     {"{'prefix':'eu-'}", {"'eu-'", "'eu-west'"}, {"'eu'", "'xeu-'", "1"}},
@@ -73,9 +64,7 @@ static const struct example conditions[] = {
     {"{'wildcard':'a*b*b'}", {"'abb'"}, {"'ab'"}},
     {"{'wildcard':'*'}", {"''", "'a'"}, {"1"}},
     {"{'wildcard':'a\\\\*\\\\\\\\'}", {"'a*\\\\'"}, {"'ab\\\\'", "'a*\\\\x'"}},
-    {"{'anything-but':'a'}",
-     {"'b'", "1", "null", "['a','b']"},
-     {"'a'", "['a']", "[]", "{}"}},
+    {"{'anything-but':'a'}", {"'b'", "1", "null", "['a','b']"}, {"'a'", "['a']", "[]", "{}"}},
     {"{'anything-but':[1,2]}", {"3", "'1'"}, {"1.0", "[1,2]"}},
     {"{'anything-but':{'prefix':['a','b']}}", {"'ca'"}, {"'ax'", "'b'"}},
     {"{'anything-but':{'suffix':'a'}}", {"'ab'"}, {"'ba'"}},
@@ -91,9 +80,7 @@ static const struct example conditions[] = {
     {"{'cidr':'2001:db8::/33'}",
      {"'2001:DB8::1'", "'2001:0db8:7fff:0:0:0:0:0'"},
      {"'2001:db8:8000::'", "'2001:db8:'", "'2001:db8::12345'", "'2001:db8:::'"}},
-    {"{'cidr':'::ffff:102:304/128'}",
-     {"'::ffff:1.2.3.4'"},
-     {"'::ffff:1.2.3.5'", "'1.2.3.4'"}},
+    {"{'cidr':'::ffff:102:304/128'}", {"'::ffff:1.2.3.4'"}, {"'::ffff:1.2.3.5'", "'1.2.3.4'"}},
 };
 
 static bool
@@ -129,9 +116,7 @@ END_TEST
 static const struct example policies[] = {
     {"{}", {"{}", "not JSON", ""}, {NULL}},
     {"{'a':[1],'b':[2]}", {"{'b':2,'c':3,'a':1}"}, {"{'a':1}", "{'a':2,'b':1}"}},
-    {"{'a':[{'exists':false}]}",
-     {"{}", "{'b':{'a':1}}"},
-     {"", "text", "[]", "{'b':1", "{} x"}},
+    {"{'a':[{'exists':false}]}", {"{}", "{'b':{'a':1}}"}, {"", "text", "[]", "{'b':1", "{} x"}},
     {"{'a':[null,{'anything-but':1}]}", {"{'a':2}"}, {"{'b':2}"}},
     {"{'a':{'b':{'c':[1]}}}",
      {"{'a':{'b':{'c':1}}}", "{'a':[[{'b':[{'c':0},{'c':1}]}]]}", "{'a.b':{'c':1}}",
@@ -139,9 +124,7 @@ static const struct example policies[] = {
      {"{'c':1}", "{'a':{'c':1}}", "{'x':{'a':{'b':{'c':1}}}}"}},
     {"{'a.b':[1]}", {"{'a':{'b':1}}", "{'a.b':1}"}, {"{'ab':1}"}},
     {"{'':{'':[1]}}", {"{'':{'':1}}", "{'.':1}"}, {"{'':1}"}},
-    {"{'r':{'a':[1],'b':[2]}}",
-     {"{'r':[{'a':1},{'b':2}]}"},
-     {"{'r':[{'a':1},{'b':1}]}"}},
+    {"{'r':{'a':[1],'b':[2]}}", {"{'r':[{'a':1},{'b':2}]}"}, {"{'r':[{'a':1},{'b':1}]}"}},
     {"{'s':[0],'$or':[{'a':[1]},{'b':[1],'$or':[{'c':[1]},{'d':[1]}]}]}",
      {"{'s':0,'a':1}", "{'s':0,'b':1,'d':1}"},
      {"{'a':1}", "{'s':0,'b':1}", "{'s':0,'c':1}"}},
@@ -150,9 +133,7 @@ static const struct example policies[] = {
      {"{'b':1,'d':{'c':1}}"}},
     {"{'$or':[{'prefix':'a'},{'suffix':'z'}]}", {"{'$or':'ab'}"}, {"{'prefix':'a'}"}},
     /* The keys "costarring" and "liquid" have the same 32-bit FNV-1a hash. */
-    {"{'liquid':[1]}",
-     {"{'liquid':1,'costarring':2}"},
-     {"{'costarring':1,'liquid':2}"}},
+    {"{'liquid':[1]}", {"{'liquid':1,'costarring':2}"}, {"{'costarring':1,'liquid':2}"}},
 };
 
 START_TEST(policies_follow_the_structure_of_the_body)
@@ -205,9 +186,7 @@ static const struct example sqs_attributes[] = {
      {"Number=+.50", "Number.int=0100", "String.Array=[1,100]", "String.Array=100",
       "Number.Array=[100]"},
      {"String=100", "Number=100x", "Number=.", "Number=100e"}},
-    {"{'x':[true,null]}",
-     {"String.Array=[true]", "String.Array=[null]"},
-     {"String=true", ""}},
+    {"{'x':[true,null]}", {"String.Array=[true]", "String.Array=[null]"}, {"String=true", ""}},
     {"{'x':[{'exists':true}]}", {"Number=0"}, {"Binary=a", ""}},
     {"{'x':[{'exists':false}]}", {"Binary=a"}, {"String=a"}},
     {"{'y':[{'exists':false}]}", {"String=a"}, {""}},
@@ -239,12 +218,10 @@ START_TEST(smq_properties_are_matched_by_their_type)
                                              slice_from_text(properties[i].name),
                                              slice_from_text(properties[i].value)},
                       &block);
-    struct message_source m = {.attributes = contents(&block),
-                               .body_type = BODY_TEXT,
-                               .attributes_kind = ATTRIBUTES_SMQ};
+    struct message_source m = {
+        .attributes = contents(&block), .body_type = BODY_TEXT, .attributes_kind = ATTRIBUTES_SMQ};
     ck_assert(matches(FILTER_SNS_ATTRIBUTES,
-                      "{'n':[100],'b':[true],'baggage':['user'],'tracestate':['s']}",
-                      m));
+                      "{'n':[100],'b':[true],'baggage':['user'],'tracestate':['s']}", m));
     ck_assert(!matches(FILTER_SNS_ATTRIBUTES, "{'b':['true']}", m));
     ck_assert(!matches(FILTER_SNS_ATTRIBUTES, "{'x':['a']}", m));
     ck_assert(!matches(FILTER_SNS_ATTRIBUTES, "{'baggage':['system']}", m));
@@ -257,14 +234,12 @@ START_TEST(json_attributes_and_labels_are_attributes)
     struct message_source m = {
         .kind = slice_from_text("article"),
         .subject = slice_from_text("news/sport"),
-        .attributes =
-            slice_from_text("{\"a.b\":\"x\\ny\",\"n\":\"1\",\"kind\":\"own\"}"),
+        .attributes = slice_from_text("{\"a.b\":\"x\\ny\",\"n\":\"1\",\"kind\":\"own\"}"),
         .body_type = BODY_TEXT,
         .attributes_kind = ATTRIBUTES_JSON,
     };
-    ck_assert(matches(
-        FILTER_SNS_ATTRIBUTES,
-        "{'a.b':['x\\ny'],'n':['1'],'kind':['own'],'topic':['news/sport']}", m));
+    ck_assert(matches(FILTER_SNS_ATTRIBUTES,
+                      "{'a.b':['x\\ny'],'n':['1'],'kind':['own'],'topic':['news/sport']}", m));
     ck_assert(!matches(FILTER_SNS_ATTRIBUTES, "{'n':[1]}", m));
     ck_assert(!matches(FILTER_SNS_ATTRIBUTES, "{'kind':['article']}", m));
 }
@@ -284,11 +259,9 @@ START_TEST(amqp_properties_and_data_sections_are_matched)
         0x00, 0x53, 0x75, 0xa0, 3, ':', '1', '}',
     };
     /* clang-format on */
-    struct message_source m = {.body = slice_of(sections, sizeof sections),
-                               .body_type = BODY_AMQP};
-    ck_assert(
-        matches(FILTER_SNS_ATTRIBUTES,
-                "{'s':['v'],'i':[-5],'f':[0.7],'t':[true],'b':[{'exists':false}]}", m));
+    struct message_source m = {.body = slice_of(sections, sizeof sections), .body_type = BODY_AMQP};
+    ck_assert(matches(FILTER_SNS_ATTRIBUTES,
+                      "{'s':['v'],'i':[-5],'f':[0.7],'t':[true],'b':[{'exists':false}]}", m));
     ck_assert(!matches(FILTER_SNS_ATTRIBUTES, "{'i':[5]}", m));
     ck_assert(matches(FILTER_SNS_BODY, "{'a':[1]}", m));
     static const char value[] = "\x00\x53\x77\xa1\x07{\"a\":1}";
@@ -299,8 +272,7 @@ END_TEST
 
 START_TEST(binary_body_is_matched_if_it_is_json)
 {
-    struct message_source m = {.body = slice_from_text("eyJhIjoxfQ=="),
-                               .body_type = BODY_BINARY};
+    struct message_source m = {.body = slice_from_text("eyJhIjoxfQ=="), .body_type = BODY_BINARY};
     ck_assert(matches(FILTER_SNS_BODY, "{'a':[1]}", m));
     ck_assert(!matches(FILTER_SNS_BODY, "{'a':[2]}", m));
 }

@@ -18,23 +18,22 @@ struct expectation {
 
 /* A durable message with priority 7, the properties section that Qpid JMS writes, and application
  * properties of each type. Each list and map is followed by its size and its count. */
-static const char MESSAGE[] =
-    "\x00\x53\x70\xc0\x04\x02\x41\x50\x07"
-    "\x00\x53\x73\xc0\x2f\x0c\xa1\x04ID:"
-    "1\xa0\x03tom\x40\xa1\x05order\x40\xa1\x03why\x40\x40"
-    "\x40\x83\x00\x00\x00\x00\x00\x00\x03\xe8\xa1\x05group\x52\x03"
-    "\x00\x53\x74\xc1\x62\x14"
-    "\xa1\x01i\x54\x07"
-    "\xa1\x01m\x51\xfd"
-    "\xa1\x03max\x81\x7f\xff\xff\xff\xff\xff\xff\xff"
-    "\xa1\x01\x66\x72\x3d\xcc\xcc\xcd" /* f is the float 0.1. */
-    "\xa1\x01x\x82\x40\x04\x00\x00\x00\x00\x00\x00"
-    "\xa1\x03nan\x82\x7f\xf8\x00\x00\x00\x00\x00\x00"
-    "\xa1\x01s\xa1\x0bit's 5%_\xc3\xa9!"
-    "\xa1\x01t\x41"
-    "\xa1\x06my-key\xa1\x01\x37"
-    "\xa1\x03raw\xa0\x01z"
-    "\x00\x53\x77\x40";
+static const char MESSAGE[] = "\x00\x53\x70\xc0\x04\x02\x41\x50\x07"
+                              "\x00\x53\x73\xc0\x2f\x0c\xa1\x04ID:"
+                              "1\xa0\x03tom\x40\xa1\x05order\x40\xa1\x03why\x40\x40"
+                              "\x40\x83\x00\x00\x00\x00\x00\x00\x03\xe8\xa1\x05group\x52\x03"
+                              "\x00\x53\x74\xc1\x62\x14"
+                              "\xa1\x01i\x54\x07"
+                              "\xa1\x01m\x51\xfd"
+                              "\xa1\x03max\x81\x7f\xff\xff\xff\xff\xff\xff\xff"
+                              "\xa1\x01\x66\x72\x3d\xcc\xcc\xcd" /* f is the float 0.1. */
+                              "\xa1\x01x\x82\x40\x04\x00\x00\x00\x00\x00\x00"
+                              "\xa1\x03nan\x82\x7f\xf8\x00\x00\x00\x00\x00\x00"
+                              "\xa1\x01s\xa1\x0bit's 5%_\xc3\xa9!"
+                              "\xa1\x01t\x41"
+                              "\xa1\x06my-key\xa1\x01\x37"
+                              "\xa1\x03raw\xa0\x01z"
+                              "\x00\x53\x77\x40";
 
 static const struct expectation EXPECTATIONS[] = {
     /* Literals */
@@ -65,8 +64,7 @@ static const struct expectation EXPECTATIONS[] = {
     {"x / 0 > max", YES},
     {"s + 1 = 1", UNKNOWN},
     /* Unlike types */
-    {"\"my-key\" = 7 OR \"my-key\" <> 7 OR i = '7' OR i <> '7' OR t = 1 OR t = 'true'",
-     NO},
+    {"\"my-key\" = 7 OR \"my-key\" <> 7 OR i = '7' OR i <> '7' OR t = 1 OR t = 'true'", NO},
     {"s <= s OR t >= t OR s > 1 OR raw = raw OR raw <> 1", NO},
     {"i LIKE '%' OR i NOT LIKE 'x' OR i IN ('7') OR i NOT IN ('8') OR s NOT BETWEEN 1 "
      "AND 2",
@@ -100,13 +98,11 @@ static const struct expectation EXPECTATIONS[] = {
     {"i NOT BETWEEN no AND 6 AND i NOT BETWEEN 8 AND no", YES},
     {"i NOT BETWEEN no AND 8", UNKNOWN},
     {"JMSType IN ('a', 'order') AND JMSType NOT IN ('Order', '')", YES},
-    {"s LIKE '%' AND s LIKE 'it%' AND s LIKE '%!' AND s LIKE '%%5%%' AND s LIKE '%!%'",
-     YES},
+    {"s LIKE '%' AND s LIKE 'it%' AND s LIKE '%!' AND s LIKE '%%5%%' AND s LIKE '%!%'", YES},
     {"s LIKE '__________' AND s LIKE '%\xc3\xa9_' AND 'aaab' LIKE '%aab' AND '' LIKE "
      "'%'",
      YES},
-    {"s LIKE '___________' OR s LIKE 'IT%' OR s LIKE '' OR s LIKE 'it' OR '' LIKE '_'",
-     NO},
+    {"s LIKE '___________' OR s LIKE 'IT%' OR s LIKE '' OR s LIKE 'it' OR '' LIKE '_'", NO},
     {"s LIKE '%5!%!__!!' ESCAPE '!' AND 'a%' LIKE 'a\xc3\xa9%' ESCAPE '\xc3\xa9'", YES},
     {"'a%' LIKE 'a%%' ESCAPE '%' AND 'a\\b' LIKE 'a\\_' AND 'a.' NOT LIKE '.*'", YES},
     {"'ab' LIKE 'a\\_' ESCAPE '\\' OR 'ab' LIKE 'a\\%' ESCAPE '\\'", NO},
@@ -212,8 +208,7 @@ check_invalid(struct slice selector, const char *expected)
 START_TEST(expressions_have_their_jms_values)
 {
     for (int i = 0; i < COUNT_OF(EXPECTATIONS); i++)
-        check(EXPECTATIONS[i].selector, amqp_message(BYTES(MESSAGE)),
-              EXPECTATIONS[i].truth);
+        check(EXPECTATIONS[i].selector, amqp_message(BYTES(MESSAGE)), EXPECTATIONS[i].truth);
 }
 END_TEST
 
@@ -239,8 +234,7 @@ START_TEST(missing_sections_give_the_defaults)
           "JMSMessageID IS NULL AND JMSCorrelationID IS NULL AND JMSType IS NULL AND "
           "JMSXGroupID IS NULL AND JMSXGroupSeq IS NULL AND a IS NULL",
           amqp_message(BYTES("\x00\x53\x77\x40")), YES);
-    check("JMSPriority = 9",
-          amqp_message(BYTES("\x00\x53\x70\xc0\x04\x02\x42\x50\xc8")), YES);
+    check("JMSPriority = 9", amqp_message(BYTES("\x00\x53\x70\xc0\x04\x02\x42\x50\xc8")), YES);
 }
 END_TEST
 
@@ -255,10 +249,9 @@ check_id(struct slice id, const char *message_id, const char *correlation_id)
     bytes_put_slice(&message, id);
     bytes_put_text(&message, "\x40\x40\x40\x40");
     bytes_put_slice(&message, id);
-    bytes_printf(&selector, "JMSMessageID = '%s' AND JMSCorrelationID = '%s'",
-                 message_id, correlation_id != NULL ? correlation_id : message_id);
-    ck_assert_msg(selects(contents(&selector), amqp_message(contents(&message))), "%s",
-                  message_id);
+    bytes_printf(&selector, "JMSMessageID = '%s' AND JMSCorrelationID = '%s'", message_id,
+                 correlation_id != NULL ? correlation_id : message_id);
+    ck_assert_msg(selects(contents(&selector), amqp_message(contents(&message))), "%s", message_id);
     bytes_fini(&message);
     bytes_fini(&selector);
 }
@@ -269,12 +262,11 @@ START_TEST(ids_have_the_prefixes_of_the_jms_mapping)
     check_id(BYTES("\xa1\x01x"), "ID:AMQP_NO_PREFIX:x", "x");
     check_id(BYTES("\xa1\x00"), "ID:AMQP_NO_PREFIX:", "");
     check_id(BYTES("\xa1\x0eID:AMQP_UUID:x"), "ID:AMQP_STRING:ID:AMQP_UUID:x", NULL);
-    check_id(BYTES("\x80\xff\xff\xff\xff\xff\xff\xff\xff"),
-             "ID:AMQP_ULONG:18446744073709551615", NULL);
+    check_id(BYTES("\x80\xff\xff\xff\xff\xff\xff\xff\xff"), "ID:AMQP_ULONG:18446744073709551615",
+             NULL);
     check_id(BYTES("\xa0\x02\x0a\xf1"), "ID:AMQP_BINARY:0AF1", NULL);
-    check_id(
-        BYTES("\x98\xab\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f"),
-        "ID:AMQP_UUID:ab010203-0405-0607-0809-0a0b0c0d0e0f", NULL);
+    check_id(BYTES("\x98\xab\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f"),
+             "ID:AMQP_UUID:ab010203-0405-0607-0809-0a0b0c0d0e0f", NULL);
 }
 END_TEST
 
@@ -293,8 +285,7 @@ START_TEST(websocket_message_looks_like_its_conversion)
         .priority = 5,
         .durability = 2,
     };
-    check("a = 'x\ny' AND n = '1' AND NOT n = 1 AND kind = 'order' AND topic = 'own'",
-          m, YES);
+    check("a = 'x\ny' AND n = '1' AND NOT n = 1 AND kind = 'order' AND topic = 'own'", m, YES);
     check("JMSMessageID = 'ID:AMQP_NO_PREFIX:ab000000-0000-0000-0000-000000000000' AND "
           "JMSType = 'order' AND JMSXGroupID = 'k' AND JMSTimestamp = 5 AND "
           "JMSPriority = 7 AND "
@@ -316,20 +307,13 @@ START_TEST(sqs_and_smq_attributes_keep_their_types)
                             "\0\0\0\1x\0\0\0\10Number.f\1\0\0\0\0042e-7"),
     };
     sqs_block_put(&block, &sqs);
-    struct message_source m = {.body_type = BODY_TEXT,
-                               .attributes = contents(&sqs),
-                               .attributes_kind = ATTRIBUTES_SQS};
-    check(
-        "i = 9007199254740993 AND i <> 9007199254740992 AND s = '7' AND x = 0.0000002",
-        m, YES);
-    smq_block_put(&(struct smq_property){SMQ_TYPE_BOOLEAN, BYTES("t"), BYTES("true")},
-                  &smq);
-    smq_block_put(&(struct smq_property){SMQ_TYPE_NUMBER, BYTES("x"), BYTES("1.5")},
-                  &smq);
-    smq_block_put(&(struct smq_property){SMQ_TYPE_BINARY, BYTES("raw"), BYTES("a")},
-                  &smq);
-    smq_block_put(&(struct smq_property){SMQ_TYPE_SYSTEM, BYTES("x"), BYTES("a")},
-                  &smq);
+    struct message_source m = {
+        .body_type = BODY_TEXT, .attributes = contents(&sqs), .attributes_kind = ATTRIBUTES_SQS};
+    check("i = 9007199254740993 AND i <> 9007199254740992 AND s = '7' AND x = 0.0000002", m, YES);
+    smq_block_put(&(struct smq_property){SMQ_TYPE_BOOLEAN, BYTES("t"), BYTES("true")}, &smq);
+    smq_block_put(&(struct smq_property){SMQ_TYPE_NUMBER, BYTES("x"), BYTES("1.5")}, &smq);
+    smq_block_put(&(struct smq_property){SMQ_TYPE_BINARY, BYTES("raw"), BYTES("a")}, &smq);
+    smq_block_put(&(struct smq_property){SMQ_TYPE_SYSTEM, BYTES("x"), BYTES("a")}, &smq);
     m.attributes = contents(&smq);
     m.attributes_kind = ATTRIBUTES_SMQ;
     check("t AND x = 1.5 AND raw IS NOT NULL AND NOT raw = 'a'", m, YES);
@@ -340,11 +324,7 @@ END_TEST
 
 /* Stores the concatenation of `count` times `before`, `middle`, and `count` times `after`. */
 static struct slice
-nested(struct bytes *out,
-       const char *before,
-       const char *middle,
-       const char *after,
-       unsigned count)
+nested(struct bytes *out, const char *before, const char *middle, const char *after, unsigned count)
 {
     bytes_clear(out);
     put_repeated(out, before, count);
@@ -378,8 +358,7 @@ START_TEST(like_with_quadratic_work_reaches_the_limit)
     struct slice value = nested(&text, "a", "", "", 100000);
     bytes_printf(&selector, "JMSType LIKE '%%%.1000sb'", (const char *)value.data);
     struct predicate *p = compile(contents(&selector));
-    filter_view_init(&view,
-                     (struct message_source){.body_type = BODY_TEXT, .kind = value});
+    filter_view_init(&view, (struct message_source){.body_type = BODY_TEXT, .kind = value});
     ck_assert(predicate_matches(p, &view) && view.is_exhausted);
     ck_assert_uint_lt(view.steps, FILTER_STEPS_MAX + 100);
     filter_view_fini(&view);

@@ -52,16 +52,14 @@ START_TEST(long_array_reaches_the_limit)
     unsigned done = evaluations("{'a':[1]}", &body, LIMIT_SUBSCRIPTIONS);
     ck_assert(done >= 100 && done < 130);
     body = repeated("{'a':[", "0,", 20000, "0]}");
-    ck_assert_uint_lt(
-        evaluations("{'a':[{'exists':false}]}", &body, LIMIT_SUBSCRIPTIONS), 260);
+    ck_assert_uint_lt(evaluations("{'a':[{'exists':false}]}", &body, LIMIT_SUBSCRIPTIONS), 260);
 }
 END_TEST
 
 START_TEST(wildcard_search_reaches_the_limit)
 {
     struct bytes body = repeated("{'a':'", "x", 50000, "'}");
-    unsigned done =
-        evaluations("{'a':[{'wildcard':'*xy*'}]}", &body, LIMIT_SUBSCRIPTIONS);
+    unsigned done = evaluations("{'a':[{'wildcard':'*xy*'}]}", &body, LIMIT_SUBSCRIPTIONS);
     ck_assert(done >= 20 && done < 40);
     body = repeated("{'a':'", "x", 500000, "'}");
     done = evaluations("{'a':[{'wildcard':'*y*'}]}", &body, LIMIT_SUBSCRIPTIONS);
@@ -97,8 +95,8 @@ START_TEST(body_that_is_too_deep_matches_no_condition)
         struct bytes body = repeated("{'a':1,'b':", "[", arrays, "");
         put_repeated(&body, "]", arrays);
         put_json(&body, "}");
-        ck_assert(matches(FILTER_SNS_BODY, "{'a':[1]}",
-                          text_message(contents(&body), &storage)) == (arrays == 31));
+        ck_assert(matches(FILTER_SNS_BODY, "{'a':[1]}", text_message(contents(&body), &storage)) ==
+                  (arrays == 31));
         bytes_fini(&body);
         bytes_fini(&storage);
     }
@@ -110,8 +108,7 @@ work_limit_suite(void)
 {
     Suite *suite = suite_create("work_limit");
     TCase *tc = tcase_create("work_limit");
-    tcase_add_test(tc,
-                   every_subscription_can_have_150_values_for_a_body_with_many_keys);
+    tcase_add_test(tc, every_subscription_can_have_150_values_for_a_body_with_many_keys);
     tcase_add_test(tc, long_array_reaches_the_limit);
     tcase_add_test(tc, wildcard_search_reaches_the_limit);
     tcase_add_test(tc, keys_with_equal_hashes_reach_the_limit);

@@ -21,8 +21,7 @@ rig_replica(int node)
 struct queue *
 rig_queue(int node)
 {
-    return state_queue_or_topic(replica_state(rig_replica(node)),
-                                slice_from_text("demo"));
+    return state_queue_or_topic(replica_state(rig_replica(node)), slice_from_text("demo"));
 }
 
 const struct gateway_status *
@@ -80,8 +79,8 @@ record_output(struct bytes *reported, const struct rpc_msg *rpc)
     } else if (!uuid_is_zero(&r->reply.id)) {
         rig.replied = r->reply.id;
     }
-    (void)snprintf(line, sizeof line, "%s%u:%s", reported->size > 0 ? " " : "",
-                   (unsigned)rpc->conn, text);
+    (void)snprintf(line, sizeof line, "%s%u:%s", reported->size > 0 ? " " : "", (unsigned)rpc->conn,
+                   text);
     bytes_put_text(reported, line);
 }
 
@@ -125,12 +124,10 @@ deliver(const struct sent *s)
         return;
     struct gateway_header header;
     if (rig.loses_requests && s->kind == GATEWAY_FRAME &&
-        gateway_frame_read(blob_slice(s->body), &header) == ST_OK &&
-        header.type == GATEWAY_UP)
+        gateway_frame_read(blob_slice(s->body), &header) == ST_OK && header.type == GATEWAY_UP)
         return;
     rig.bytes[s->from][s->to] += s->body->size;
-    if (replica_receive(to->replica, s->from, s->kind, s->body, rig.three.now_ms) !=
-        ST_OK)
+    if (replica_receive(to->replica, s->from, s->kind, s->body, rig.three.now_ms) != ST_OK)
         ck_abort_msg("a frame of kind %u was rejected", s->kind);
     memdisk_deliver(&to->disk, replica_rlog(to->replica), rig.three.now_ms);
 }
@@ -155,8 +152,7 @@ rig_kill(int node)
     rig.three.nodes[node - 1].has_failed = true;
     for (int peer = 1; peer <= NODES; peer++)
         if (peer != node)
-            replica_peer_down(rig_replica(peer), (uint64_t)node, true,
-                              rig.three.now_ms);
+            replica_peer_down(rig_replica(peer), (uint64_t)node, true, rig.three.now_ms);
 }
 
 static void
@@ -180,8 +176,7 @@ rig_fail_over(int next)
 enum status
 rig_batch_status(uint64_t batch)
 {
-    return replica_batch_status(rig_replica(OLD), replica_lead_count(rig_replica(OLD)),
-                                batch);
+    return replica_batch_status(rig_replica(OLD), replica_lead_count(rig_replica(OLD)), batch);
 }
 
 uint64_t
@@ -190,8 +185,7 @@ rig_create(const char *name)
     struct queue_spec spec = {.name = slice_from_text(name)};
     uint64_t batch = 0;
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
-    ck_assert_int_eq(
-        broker_create_queue(replica_broker(rig_replica(OLD)), &spec, &batch), ST_OK);
+    ck_assert_int_eq(broker_create_queue(replica_broker(rig_replica(OLD)), &spec, &batch), ST_OK);
     return batch;
 }
 
@@ -267,8 +261,8 @@ rig_message(uint64_t conn, const char *body)
 {
     struct request *r = rig_request(RPC_PUBLISH, conn);
     r->publish.fields = message_fields_default();
-    ck_assert(publish_set_parts(
-        &r->publish, &(struct publish_parts){.body = slice_from_text(body)}));
+    ck_assert(
+        publish_set_parts(&r->publish, &(struct publish_parts){.body = slice_from_text(body)}));
     return r;
 }
 

@@ -92,10 +92,10 @@ struct api_request *rig_receive(uint64_t conn);
 /* Runs briefly and returns the node's output to its clients since the last call. The
  * result is a static string such as "1:ok 2:got(a) 1:refused 1:close". */
 const char *rig_reported(int node);
-#define expect_reported(node, text)                                                    \
-    do {                                                                               \
-        const char *reported_ = rig_reported(node);                                    \
-        ck_assert_str_eq(reported_, text);                                             \
+#define expect_reported(node, text)                                                                \
+    do {                                                                                           \
+        const char *reported_ = rig_reported(node);                                                \
+        ck_assert_str_eq(reported_, text);                                                         \
     } while (0)
 
 /* Submits the request and checks that it succeeds. */

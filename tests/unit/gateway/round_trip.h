@@ -36,8 +36,7 @@ request_round_trips(struct rpc_msg *rpc)
     struct rpc_msg *decoded = decode_request(&encoded);
     bool is_same =
         decoded != NULL &&
-        slice_equal(encoded.fields,
-                    round_trip_encode(&c, &second, encode_request, decoded).fields);
+        slice_equal(encoded.fields, round_trip_encode(&c, &second, encode_request, decoded).fields);
     rpc_free(decoded);
     bytes_fini(&first);
     bytes_fini(&second);

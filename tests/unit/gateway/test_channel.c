@@ -32,8 +32,7 @@ send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
     (void)peer;
     ck_assert_uint_lt(e->sent_count, ON_LINK);
     e->sent[e->sent_count++] = blob_copy(frame->header);
-    longest_bytes =
-        frame->header.size > longest_bytes ? frame->header.size : longest_bytes;
+    longest_bytes = frame->header.size > longest_bytes ? frame->header.size : longest_bytes;
 }
 
 static struct codec_message
@@ -61,8 +60,7 @@ lose(int from, size_t i)
 {
     struct end *e = &ends[from];
     blob_put(e->sent[i]);
-    memmove(e->sent + i, e->sent + i + 1,
-            (--e->sent_count - i) * sizeof(struct blob *));
+    memmove(e->sent + i, e->sent + i + 1, (--e->sent_count - i) * sizeof(struct blob *));
 }
 
 static void
@@ -80,12 +78,11 @@ static void
 put_body(struct blob *body, uint8_t durability)
 {
     struct delivery *d = mem_alloc(sizeof *d);
-    *d =
-        (struct delivery){.rpc = {.conn = put_count++, .kind = RPC_DELIVERY},
-                          .has_id = true,
-                          .body = blob_get(body),
-                          .fields = {.body_size = body->size, .durability = durability},
-                          .deliveries = body->data[0]};
+    *d = (struct delivery){.rpc = {.conn = put_count++, .kind = RPC_DELIVERY},
+                           .has_id = true,
+                           .body = blob_get(body),
+                           .fields = {.body_size = body->size, .durability = durability},
+                           .deliveries = body->data[0]};
     channel_put(&ends[GATEWAY_LEADER].channel, &d->rpc);
 }
 
@@ -104,9 +101,9 @@ put(unsigned count, size_t size_bytes, uint8_t durability)
 static void
 flush(int end)
 {
-    const struct gateway_header header = {
-        .type = end == GATEWAY_LEADER ? GATEWAY_DOWN : GATEWAY_UP,
-        .delivered_index = end == GATEWAY_LEADER ? delivered_index : 0};
+    const struct gateway_header header = {.type = end == GATEWAY_LEADER ? GATEWAY_DOWN : GATEWAY_UP,
+                                          .delivered_index =
+                                              end == GATEWAY_LEADER ? delivered_index : 0};
     channel_flush(&ends[end].channel, &header, now_ms);
 }
 
@@ -117,8 +114,7 @@ arrive(int from, size_t i)
     struct gateway_header header;
     struct blob *frame = blob_copy(blob_slice(ends[from].sent[i]));
     ck_assert_int_eq(gateway_frame_read(blob_slice(frame), &header), ST_OK);
-    ck_assert_int_eq(channel_receive(&ends[!from].channel, &header, frame, now_ms),
-                     ST_OK);
+    ck_assert_int_eq(channel_receive(&ends[!from].channel, &header, frame, now_ms), ST_OK);
     blob_put(frame);
 }
 
@@ -174,8 +170,7 @@ START_TEST(a_message_is_retained_until_the_receiver_consumes_it)
     ck_assert_uint_eq(ends[GATEWAY_LEADER].channel.acked, 0);
     run_heartbeats(1);
     ck_assert(received_count == 3 && list_is_empty(&ends[GATEWAY_LEADER].channel.rpcs));
-    ck_assert_uint_eq(channel_deadline(&ends[GATEWAY_LEADER].channel),
-                      now_ms + HEARTBEAT_MS);
+    ck_assert_uint_eq(channel_deadline(&ends[GATEWAY_LEADER].channel), now_ms + HEARTBEAT_MS);
 }
 END_TEST
 
@@ -337,15 +332,13 @@ START_TEST(invalid_frames_are_rejected)
     struct gateway_header header;
     put(1, 10, 0);
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
-        ck_assert_int_eq(
-            channel_receive(&ends[GATEWAY_LEADER].channel, &wrong[i], NULL, now_ms),
-            ST_INVALID);
+        ck_assert_int_eq(channel_receive(&ends[GATEWAY_LEADER].channel, &wrong[i], NULL, now_ms),
+                         ST_INVALID);
     flush(GATEWAY);
     struct slice frame = blob_slice(ends[GATEWAY].sent[0]);
     for (size_t size = 0; size < frame.size; size++)
-        ck_assert_int_eq(
-            gateway_frame_read(slice_of(slice_end(frame) - size, size), &header),
-            ST_INVALID);
+        ck_assert_int_eq(gateway_frame_read(slice_of(slice_end(frame) - size, size), &header),
+                         ST_INVALID);
 }
 END_TEST
 

@@ -12,13 +12,13 @@
 #include <string.h>
 
 #define CONN rpc_client_id(UINT64_C(1) << 43, RPC_CLIENTS - 1)
-#define ID(n)                                                                          \
-    {                                                                                  \
-        .b = { n, [15] = n }                                                           \
+#define ID(n)                                                                                      \
+    {                                                                                              \
+        .b = { n, [15] = n }                                                                       \
     }
-#define ACTOR                                                                          \
-    {                                                                                  \
-        ACTOR_KINDS - 1, VIA_COUNT - 1, 3, "who"                                       \
+#define ACTOR                                                                                      \
+    {                                                                                              \
+        ACTOR_KINDS - 1, VIA_COUNT - 1, 3, "who"                                                   \
     }
 
 /* Checks that the decoder rejects every truncation of the message, and also one extra
@@ -30,11 +30,9 @@ expect_exact(struct encoded_msg encoded)
     bytes_put_slice(&longer, encoded.fields);
     bytes_put_u8(&longer, 0);
     for (size_t size = 0; size <= longer.size; size++) {
-        struct encoded_msg resized = {encoded.kind, encoded.conn,
-                                      slice_of(longer.data, size)};
+        struct encoded_msg resized = {encoded.kind, encoded.conn, slice_of(longer.data, size)};
         if (size != encoded.fields.size)
-            ck_assert_msg(decode_request(&resized) == NULL,
-                          "the decoder accepted %zu bytes", size);
+            ck_assert_msg(decode_request(&resized) == NULL, "the decoder accepted %zu bytes", size);
     }
     bytes_fini(&longer);
 }
@@ -44,8 +42,7 @@ round_trip(struct rpc_msg *rpc)
 {
     struct bytes out = {0};
     rpc->seq = rpc_is_request(rpc->kind) ? 0xfedcba98 : 0;
-    struct encoded_msg encoded =
-        round_trip_encode(&(struct codec){0}, &out, encode_request, rpc);
+    struct encoded_msg encoded = round_trip_encode(&(struct codec){0}, &out, encode_request, rpc);
     struct rpc_msg *decoded = decode_request(&encoded);
     ck_assert_ptr_nonnull(decoded);
     ck_assert(decoded->kind == rpc->kind && decoded->conn == rpc->conn);
@@ -78,14 +75,12 @@ static void
 fill_publish(struct publish_fields *p)
 {
     static const char body[300] = "long enough for a message with a long header";
-    const struct publish_parts parts = {
-        slice_of(body, sizeof body),
-        slice_from_text("key"),
-        slice_from_text("{\"a\":\"b\"}"),
-        slice_from_text("dedup"),
-        {slice_from_text("kind"), slice_from_text("some/path")}};
-    p->fields =
-        (struct message_fields){1, 0, 2, 3, FORM_SNS, 4, 5, 6, 0, 0, 3, 2, 16, 1, 1, 7};
+    const struct publish_parts parts = {slice_of(body, sizeof body),
+                                        slice_from_text("key"),
+                                        slice_from_text("{\"a\":\"b\"}"),
+                                        slice_from_text("dedup"),
+                                        {slice_from_text("kind"), slice_from_text("some/path")}};
+    p->fields = (struct message_fields){1, 0, 2, 3, FORM_SNS, 4, 5, 6, 0, 0, 3, 2, 16, 1, 1, 7};
     ck_assert(publish_set_parts(p, &parts) && p->kind_size > 0 && p->path_size > 0);
     p->has_bad_labels = p->uses_default_durability = p->uses_default_delay = true;
     p->allows_late_delay = p->may_overdraw = true;
@@ -98,8 +93,7 @@ static void
 expect_blob(struct blob **original, struct blob **decoded, size_t suffix_bytes)
 {
     ck_assert_uint_eq((*decoded)->size, (*original)->size);
-    ck_assert_mem_eq((*decoded)->data, (*original)->data,
-                     (*original)->size + suffix_bytes);
+    ck_assert_mem_eq((*decoded)->data, (*original)->data, (*original)->size + suffix_bytes);
     blob_put(*original);
     blob_put(*decoded);
     *original = *decoded = NULL;
@@ -109,24 +103,13 @@ static void
 expect_body(struct publish_fields *original, struct publish_fields *decoded)
 {
     expect_blob(&original->body, &decoded->body,
-                (size_t)original->dedup_size + original->kind_size +
-                    original->path_size);
+                (size_t)original->dedup_size + original->kind_size + original->path_size);
 }
 
 START_TEST(a_login_round_trips)
 {
     static const struct login_fields sample = {
-        .link = {4,
-                 "name",
-                 ACTOR,
-                 7,
-                 8,
-                 true,
-                 true,
-                 true,
-                 9,
-                 {ACCESS_ANY, true, true, true},
-                 NULL},
+        .link = {4, "name", ACTOR, 7, 8, true, true, true, 9, {ACCESS_ANY, true, true, true}, NULL},
         .identity = {VIA_COUNT - 1, "[::1]:2", "name", "library/1", "key"},
         .queue = UINT32_MAX,
         .source = {6, 1, 2, 3, 4, 5, 6, 7, 8},
@@ -169,8 +152,8 @@ END_TEST
 
 START_TEST(a_settle_round_trips)
 {
-    static const struct settle_fields sample = {
-        ID(1), true, true, true, OUTCOME_UNSEEN, UINT32_MAX, NULL, UINT32_MAX - 1};
+    static const struct settle_fields sample = {ID(1),          true,       true, true,
+                                                OUTCOME_UNSEEN, UINT32_MAX, NULL, UINT32_MAX - 1};
     struct request *r = request_of(RPC_SETTLE);
     memcpy(&r->settle, &sample, sizeof sample);
     r->settle.reason = reason_new(slice_from_text("why"));
@@ -188,8 +171,7 @@ START_TEST(a_batch_of_publishes_round_trips)
     fill_publish(&r->batch->publishes[1]);
     struct request *decoded = round_trip(&r->rpc);
     expect_body(&r->batch->publishes[1], &decoded->batch->publishes[1]);
-    ck_assert_mem_eq(decoded->batch->entries, r->batch->entries,
-                     2 * sizeof *r->batch->entries);
+    ck_assert_mem_eq(decoded->batch->entries, r->batch->entries, 2 * sizeof *r->batch->entries);
     ck_assert_mem_eq(decoded->batch->publishes, r->batch->publishes,
                      2 * sizeof *r->batch->publishes);
     free_both(r, decoded);
@@ -199,8 +181,7 @@ END_TEST
 START_TEST(a_transaction_round_trips)
 {
     static const struct transaction_target targets[] = {
-        {1, "a", true, true, UINT16_MAX, {1, true, false, true}},
-        {8, "topics/b", .options = 1}};
+        {1, "a", true, true, UINT16_MAX, {1, true, false, true}}, {8, "topics/b", .options = 1}};
     struct request *r = request_of(RPC_TRANSACTION);
     struct transaction *t = r->transaction;
     *t = (struct transaction){{7, 8}, ACTOR, .is_plain_publish = true};
@@ -212,13 +193,11 @@ START_TEST(a_transaction_round_trips)
                                        .reason = reason_new(slice_from_text("why"))};
         fill_publish(&publish);
         ck_assert_uint_eq(transaction_add_send(t, &targets[i % 2], &publish), 0);
-        ck_assert_uint_eq(transaction_add_settlement(t, RPC_CLIENTS - 1 - i, &settle),
-                          0);
+        ck_assert_uint_eq(transaction_add_settlement(t, RPC_CLIENTS - 1 - i, &settle), 0);
     }
     struct request *decoded = round_trip(&r->rpc);
     const struct transaction *d = decoded->transaction;
-    ck_assert(d->credential.key == 7 && d->credential.generation == 8 &&
-              d->actor.name_size == 3);
+    ck_assert(d->credential.key == 7 && d->credential.generation == 8 && d->actor.name_size == 3);
     ck_assert(d->is_plain_publish && d->target_count == 2 && d->send_count == 3 &&
               d->settlement_count == 3);
     ck_assert_mem_eq(d->targets, targets, sizeof targets);
@@ -307,10 +286,8 @@ fill_queue_fields(struct api_request *api_request)
         .patterns = "abc"};
     api_request->actor = actor;
     api_request->has_dead_letter_queue = true;
-    for (; api_request->setting_count < SETTING_COUNT - 1;
-         api_request->setting_count++) {
-        api_request->settings[api_request->setting_count].id =
-            api_request->setting_count + 1u;
+    for (; api_request->setting_count < SETTING_COUNT - 1; api_request->setting_count++) {
+        api_request->settings[api_request->setting_count].id = api_request->setting_count + 1u;
         api_request->settings[api_request->setting_count].is_default = true;
         api_request->settings[api_request->setting_count].value =
             UINT64_MAX - api_request->setting_count;
@@ -344,15 +321,13 @@ expect_lists(struct api_request *original, struct api_request *decoded)
         expect_body(&original->send[i].publish, &decoded->send[i].publish);
         ck_assert_mem_eq(&decoded->send[i], &original->send[i], sizeof *original->send);
     }
-    ck_assert(slice_equal(
-        slice_of(decoded->subscription.data, decoded->subscription.size),
-        slice_of(original->subscription.data, original->subscription.size)));
+    ck_assert(slice_equal(slice_of(decoded->subscription.data, decoded->subscription.size),
+                          slice_of(original->subscription.data, original->subscription.size)));
     if (original->viewer != NULL)
         ck_assert_mem_eq(decoded->viewer, original->viewer, sizeof *original->viewer);
     if (original->operation == API_RECEIVE)
         return;
-    ck_assert_mem_eq(decoded->handles, original->handles,
-                     API_ENTRIES * sizeof *original->handles);
+    ck_assert_mem_eq(decoded->handles, original->handles, API_ENTRIES * sizeof *original->handles);
     ck_assert_mem_eq(decoded->handle_secs, original->handle_secs, API_ENTRIES * 4);
     ck_assert_mem_eq(decoded->settings, original->settings,
                      SETTING_COUNT * sizeof *original->settings);
@@ -379,9 +354,7 @@ copy_plain(struct api_request *to, const struct api_request *from)
 START_TEST(an_api_request_of_any_operation_round_trips)
 {
     enum api_operation operation = (enum api_operation)_i;
-    uint8_t entries = operation >= API_QUEUE_CREATE ? 0
-                      : operation == API_SEND       ? 2
-                                                    : API_ENTRIES;
+    uint8_t entries = operation >= API_QUEUE_CREATE ? 0 : operation == API_SEND ? 2 : API_ENTRIES;
     struct api_request *api_request =
         api_request_new(operation, CONN, slice_from_text("demo"), entries);
     struct api_request plain[2];
@@ -462,8 +435,7 @@ END_TEST
 START_TEST(out_of_range_fields_are_rejected)
 {
     struct request *r = request_of(RPC_LOGIN);
-    struct api_request *api_request =
-        api_request_new(API_SEND, 1, slice_from_text("demo"), 1);
+    struct api_request *api_request = api_request_new(API_SEND, 1, slice_from_text("demo"), 1);
     r->login->role = ROLE_COUNT;
     ck_assert(!request_round_trips(&r->rpc));
     r->login->role = ROLE_PUBLISHER;
@@ -485,8 +457,7 @@ END_TEST
 START_TEST(leader_only_kinds_are_rejected)
 {
     for (enum rpc_kind kind = RPC_DELIVERY; kind < RPC_REATTACH; kind++)
-        ck_assert_ptr_null(
-            decode_request(&(struct encoded_msg){kind, 1, slice_of("\0", 2)}));
+        ck_assert_ptr_null(decode_request(&(struct encoded_msg){kind, 1, slice_of("\0", 2)}));
     ck_assert_ptr_null(
         decode_request(&(struct encoded_msg){RPC_ADMIN_REQUEST, 1, slice_of("", 0)}));
 }
@@ -519,8 +490,7 @@ encode_request_suite(void)
     tcase_add_test(t, a_batch_of_publishes_round_trips);
     tcase_add_test(t, a_credit_round_trips);
     tcase_add_test(t, an_admin_request_round_trips);
-    tcase_add_loop_test(t, a_parser_error_round_trips_with_any_kind, RPC_LOGIN,
-                        RPC_REFUSED + 1);
+    tcase_add_loop_test(t, a_parser_error_round_trips_with_any_kind, RPC_LOGIN, RPC_REFUSED + 1);
     tcase_add_loop_test(t, an_api_request_of_any_operation_round_trips, 0,
                         API_SUBSCRIPTION_LIST + 1);
     tcase_add_test(t, a_reattach_round_trips);

@@ -167,16 +167,13 @@ START_TEST(an_id_reply_of_any_kind_round_trips)
     if (_i == RPC_SETTLE)
         r->settle.id = id;
     if (_i == RPC_LOGIN)
-        r->login->login_token = (struct login_token){.queue = 3,
-                                                     .generation = UINT32_MAX,
-                                                     .producer = 5,
-                                                     .producer_generation = 6};
+        r->login->login_token = (struct login_token){
+            .queue = 3, .generation = UINT32_MAX, .producer = 5, .producer_generation = 6};
     struct request *decoded = reply_to(r);
-    ck_assert(_i != RPC_LOGIN ||
-              (decoded->login->login_token.queue == 3 &&
-               decoded->login->login_token.producer == 5 &&
-               decoded->login->login_token.producer_generation == 6 &&
-               decoded->login->login_token.generation == UINT32_MAX));
+    ck_assert(_i != RPC_LOGIN || (decoded->login->login_token.queue == 3 &&
+                                  decoded->login->login_token.producer == 5 &&
+                                  decoded->login->login_token.producer_generation == 6 &&
+                                  decoded->login->login_token.generation == UINT32_MAX));
     ck_assert_mem_eq(&r->reply.id, &id, sizeof id);
     expect_reply(decoded, r);
 }
@@ -203,9 +200,7 @@ START_TEST(a_message_and_a_list_round_trip)
     same_name(&decoded->reply.rows->dead_letter.reason, v->dead_letter.reason);
     same_name(&decoded->reply.rows->dead_reason, v->dead_reason);
     if (_i < 2)
-        same_blob(_i == 0 ? &decoded->reply.rows->body
-                          : &decoded->reply.rows->dead_text,
-                  body);
+        same_blob(_i == 0 ? &decoded->reply.rows->body : &decoded->reply.rows->dead_text, body);
     ck_assert_mem_eq(decoded->reply.rows, v, sizeof *v);
     expect_reply(decoded, r);
 }
@@ -230,15 +225,8 @@ END_TEST
 
 START_TEST(a_history_report_round_trips)
 {
-    static const struct history_report sample = {{{1}},
-                                                 "held",
-                                                 2,
-                                                 3,
-                                                 4,
-                                                 3,
-                                                 "why",
-                                                 HISTORY_REPORT_MAX,
-                                                 {{5, 6, "returned", "nack"}}};
+    static const struct history_report sample = {
+        {{1}}, "held", 2, 3, 4, 3, "why", HISTORY_REPORT_MAX, {{5, 6, "returned", "nack"}}};
     struct request *r = request_of(RPC_ADMIN, REPLY_MESSAGE_HISTORY);
     r->reply.history_report = mem_copy(&sample, sizeof sample);
     struct request *decoded = reply_to(r);
@@ -290,11 +278,8 @@ START_TEST(api_results_round_trip)
                                              {0, {{4}}, 5, 6, 0, 0}};
     static const struct api_result settled[] = {{.code = FAILURE_GONE},
                                                 {.until_ms = 7, .lease = 8}};
-    enum api_operation operation = _i == 0   ? API_SEND
-                                   : _i == 1 ? API_DELETE
-                                             : API_EXTEND;
-    struct api_request *original = api_request_of(operation),
-                       *decoded = api_request_of(operation);
+    enum api_operation operation = _i == 0 ? API_SEND : _i == 1 ? API_DELETE : API_EXTEND;
+    struct api_request *original = api_request_of(operation), *decoded = api_request_of(operation);
     original->code = FAILURE_NO_QUEUE;
     memcpy(original->results, _i == 0 ? sent : settled, sizeof sent);
     reply(&original->rpc, &decoded->rpc);
@@ -311,8 +296,7 @@ received_two(enum api_operation operation)
     api_request->flags = API_BROWSES;
     api_request->messages =
         mem_calloc(api_request->message_count = 2, sizeof *api_request->messages);
-    for (struct api_message *m = api_request->messages; m < api_request->messages + 2;
-         m++) {
+    for (struct api_message *m = api_request->messages; m < api_request->messages + 2; m++) {
         m->handle = (struct api_receipt_handle){id, 20};
         /* Only the second message has an id that exists in the receiver's state. */
         m->handle.id.b[0] ^= m == api_request->messages;
@@ -338,8 +322,7 @@ START_TEST(received_messages_round_trip)
         same_blob(&decoded->messages[i].body, body);
         same_name(&decoded->messages[i].dead_letter.reason, dead_letter.reason);
     }
-    ck_assert_mem_eq(decoded->messages, original->messages,
-                     2 * sizeof *original->messages);
+    ck_assert_mem_eq(decoded->messages, original->messages, 2 * sizeof *original->messages);
     free_requests(decoded, original);
 }
 END_TEST
@@ -356,8 +339,7 @@ START_TEST(a_received_message_that_the_node_lacks_is_omitted)
     ck_assert_int_eq(decode_reply(&reader, &encoded, &decoded->rpc), ST_AGAIN);
     ck_assert_uint_eq(decoded->message_count, 1);
     same_name(&decoded->messages->dead_letter.reason, dead_letter.reason);
-    ck_assert_mem_eq(decoded->messages, &original->messages[1],
-                     sizeof *original->messages);
+    ck_assert_mem_eq(decoded->messages, &original->messages[1], sizeof *original->messages);
     free_requests(decoded, original);
 }
 END_TEST
@@ -400,33 +382,31 @@ END_TEST
 static struct dead_delivery
 delivery_of(bool is_presettled)
 {
-    return (struct dead_delivery){
-        {{.conn = 7, .kind = RPC_DELIVERY, .seq = is_presettled ? 24 : 0},
-         id,
-         true,
-         true,
-         is_presettled,
-         true,
-         is_presettled,
-         is_presettled ? id : (struct uuid){{0}},
-         body,
-         fields,
-         25,
-         body->size + DELIVERY_EXTRA_BYTES},
-        dead_letter};
+    return (struct dead_delivery){{{.conn = 7, .kind = RPC_DELIVERY, .seq = is_presettled ? 24 : 0},
+                                   id,
+                                   true,
+                                   true,
+                                   is_presettled,
+                                   true,
+                                   is_presettled,
+                                   is_presettled ? id : (struct uuid){{0}},
+                                   body,
+                                   fields,
+                                   25,
+                                   body->size + DELIVERY_EXTRA_BYTES},
+                                  dead_letter};
 }
 
 /* Checks the round trip of a delivery and returns its encoded size. */
 static size_t
 expect_delivery(struct dead_delivery sample)
 {
-    struct delivery *original = &sample.delivery,
-                    *decoded = push_round_trip(&original->rpc);
+    struct delivery *original = &sample.delivery, *decoded = push_round_trip(&original->rpc);
     const struct dead_letter_info *d = delivery_dead_letter(decoded);
     ck_assert_uint_eq(decoded->rpc.seq, original->rpc.seq);
     ck_assert(decoded->has_id && uuid_compare(&decoded->id, &id) == 0);
-    ck_assert(decoded->is_presettled == original->is_presettled &&
-              decoded->was_acquired && decoded->deliveries == 25);
+    ck_assert(decoded->is_presettled == original->is_presettled && decoded->was_acquired &&
+              decoded->deliveries == 25);
     ck_assert(decoded->is_browsed == original->is_browsed &&
               uuid_compare(&decoded->position, &original->position) == 0);
     ck_assert_uint_eq(decoded->charge_bytes, original->charge_bytes);
@@ -485,8 +465,7 @@ START_TEST(all_other_pushes_round_trip)
     ck_assert(n->cause == REVOKED_TIMED_OUT && uuid_compare(&n->id, &id) == 0 &&
               d->drain == UINT64_MAX);
     ck_assert_mem_eq(live->live, push.live, sizeof push.live);
-    ck_assert(live->event.size == 0 && event->event.size == 2 &&
-              event->event_number == 3);
+    ck_assert(live->event.size == 0 && event->event.size == 2 && event->event_number == 3);
     void *all[] = {n,
                    d,
                    live,

@@ -32,8 +32,7 @@ static void
 transfer_leadership(int next)
 {
     rig->three.only_candidate = 0;
-    ck_assert_int_eq(
-        replica_transfer(rig_replica(OLD), (uint64_t)next, rig->three.now_ms), ST_OK);
+    ck_assert_int_eq(replica_transfer(rig_replica(OLD), (uint64_t)next, rig->three.now_ms), ST_OK);
 }
 
 START_TEST(a_committed_publish_is_answered_from_the_log)
@@ -88,7 +87,8 @@ START_TEST(a_rejection_is_logged_with_the_next_success)
 }
 END_TEST
 
-/* Returns a transaction of connection 1 that acks the messages of its link and sends one message. */
+/* Returns a transaction of connection 1 that acks the messages of its link and sends one
+ * message. */
 static struct request *
 transaction_of(const struct uuid *ids, size_t count, const char *body)
 {
@@ -96,19 +96,17 @@ transaction_of(const struct uuid *ids, size_t count, const char *body)
     struct transaction *t = transaction_new();
     struct publish_fields publish = {.fields = message_fields_default()};
     t->credential.key = KEY_ANONYMOUS;
-    ck_assert(publish_set_parts(
-        &publish, &(struct publish_parts){.body = slice_from_text(body)}));
+    ck_assert(publish_set_parts(&publish, &(struct publish_parts){.body = slice_from_text(body)}));
     ck_assert_uint_eq(transaction_add_send(t, &target, &publish), 0);
     for (size_t i = 0; i < count; i++) {
-        struct settle_fields settle = {
-            .id = ids[i], .has_id = true, .outcome = OUTCOME_ACK};
+        struct settle_fields settle = {.id = ids[i], .has_id = true, .outcome = OUTCOME_ACK};
         ck_assert_uint_eq(transaction_add_settlement(t, 1, &settle), 0);
     }
     return transaction_request_new(t, 1, slice_of(NULL, 0));
 }
 
-/* The first two transactions are answered from the log, and the third is retried. The link keeps the
- * message "b", and is not told about the messages that it has acked. */
+/* The first two transactions are answered from the log, and the third is retried. The link keeps
+ * the message "b", and is not told about the messages that it has acked. */
 START_TEST(each_transaction_has_one_outcome)
 {
     static const char *const bodies[] = {"b", "a", "c", "d"};
@@ -129,15 +127,12 @@ START_TEST(each_transaction_has_one_outcome)
     rig_send(HOME, transaction_of(&ids[2], 1, "retried"));
     rig_fail_over(NEXT);
     expect_reported(HOME, "1:refused 1:ok 1:ok");
-    ck_assert(rig_status(HOME)->recovered_total == 2 &&
-              rig_status(HOME)->retried_total == 1);
-    ck_assert(rig_queue(NEXT)->counts.messages == 1 &&
-              rig_queue(NEXT)->counts.in_flight == 1);
+    ck_assert(rig_status(HOME)->recovered_total == 2 && rig_status(HOME)->retried_total == 1);
+    ck_assert(rig_queue(NEXT)->counts.messages == 1 && rig_queue(NEXT)->counts.in_flight == 1);
     ck_assert_ptr_nonnull(queue_message(rig_queue(NEXT), &ids[0]));
-    ck_assert_uint_eq(
-        state_queue_by_name(replica_state(rig_replica(NEXT)), slice_from_text("out"))
-            ->counts.messages,
-        2);
+    ck_assert_uint_eq(state_queue_by_name(replica_state(rig_replica(NEXT)), slice_from_text("out"))
+                          ->counts.messages,
+                      2);
     ck_assert_uint_eq(rig_status(HOME)->clients, 1);
 }
 END_TEST
@@ -288,8 +283,7 @@ START_TEST(a_long_poll_gets_its_logged_lease_or_keeps_waiting)
     rig_publish(OTHER, 9, "a");
     rig_fail_over(NEXT);
     expect_reported(HOME, "1:got(a)");
-    struct api_request *api_request =
-        api_request_new(API_DELETE, 1, slice_from_text("demo"), 1);
+    struct api_request *api_request = api_request_new(API_DELETE, 1, slice_from_text("demo"), 1);
     api_request->handles[0] = (struct api_receipt_handle){rig->delivered, rig->lease};
     rig_send(HOME, api_request);
     expect_reported(HOME, "1:ok");
@@ -356,11 +350,9 @@ START_TEST(a_client_with_a_revoked_password_is_not_reattached)
     rig_log_in(HOME, 1, ROLE_ADMIN);
     rig_log_in(HOME, 2, ROLE_PUBLISHER);
     lose_replies();
-    ck_assert_int_eq(
-        broker_revoke_login(b, slice_from_text("demo"), &set, &batch, &closed), ST_OK);
+    ck_assert_int_eq(broker_revoke_login(b, slice_from_text("demo"), &set, &batch, &closed), ST_OK);
     /* A rotation without --close keeps the connections, also in a failover. */
-    ck_assert_int_eq(broker_set_login(b, slice_from_text("demo"), &kept, &batch),
-                     ST_OK);
+    ck_assert_int_eq(broker_set_login(b, slice_from_text("demo"), &kept, &batch), ST_OK);
     rig_fail_over(NEXT);
     expect_reported(HOME, "1:close");
     rig_publish(HOME, 2, "a");
@@ -372,8 +364,7 @@ listen_at(int node, uint64_t conn)
 {
     struct request *r = rig_admin(conn, ADMIN_NOTIFICATIONS);
     r->admin->has_subscribe = r->admin->flag = true;
-    r->admin->events =
-        (struct event_query){EVENTS_NOTIFICATIONS, 10, .after = UINT64_MAX};
+    r->admin->events = (struct event_query){EVENTS_NOTIFICATIONS, 10, .after = UINT64_MAX};
     rig_log_in(node, conn, ROLE_ADMIN);
     rig_expect_ok(node, r);
 }

@@ -43,8 +43,7 @@ START_TEST(clients_wait_ten_seconds_for_a_leader)
     rig_send(HOME, rig_message(1, "b"));
     rig_send(HOME, rig_receive(2));
     expect_reported(HOME, "2:close");
-    ck_assert_uint_eq(rig_status(HOME)->clients + rig_status(HOME)->pending_requests,
-                      0);
+    ck_assert_uint_eq(rig_status(HOME)->clients + rig_status(HOME)->pending_requests, 0);
 }
 END_TEST
 
@@ -114,8 +113,7 @@ static void
 cut_home(int directions)
 {
     rig->loses[HOME][OLD] = (directions & CUT_UP) != 0 ? LOSES_CHANNEL : LOSES_NOTHING;
-    rig->loses[OLD][HOME] =
-        (directions & CUT_DOWN) != 0 ? LOSES_CHANNEL : LOSES_NOTHING;
+    rig->loses[OLD][HOME] = (directions & CUT_DOWN) != 0 ? LOSES_CHANNEL : LOSES_NOTHING;
 }
 
 static void
@@ -132,8 +130,7 @@ static uint64_t
 count_deliveries(void)
 {
     uint64_t count = 0;
-    for (struct tree_node *n = tree_first(&rig_queue(OLD)->messages); n != NULL;
-         n = tree_next(n))
+    for (struct tree_node *n = tree_first(&rig_queue(OLD)->messages); n != NULL; n = tree_next(n))
         count += CONTAINER_OF(n, struct message, in_ids)->deliveries;
     return count;
 }
@@ -277,8 +274,7 @@ END_TEST
 static void
 release_last_reply(int node, uint32_t lease)
 {
-    struct api_request *release =
-        api_request_new(API_EXTEND, 1, slice_from_text("demo"), 1);
+    struct api_request *release = api_request_new(API_EXTEND, 1, slice_from_text("demo"), 1);
     release->flags = API_UNDELIVERED;
     release->handles[0] = (struct api_receipt_handle){rig->delivered, lease};
     rig_send(node, release);
@@ -451,8 +447,7 @@ fill(struct publish_fields *publish, size_t body_bytes)
     const struct publish_parts parts = {.body = slice_of(long_body, body_bytes),
                                         .key = slice_from_text("key"),
                                         .attributes = slice_from_text("{\"a\":\"b\"}"),
-                                        .dedup =
-                                            slice_of(&body_bytes, sizeof body_bytes)};
+                                        .dedup = slice_of(&body_bytes, sizeof body_bytes)};
     publish->fields = message_fields_default();
     publish->fields.attributes_kind = ATTRIBUTES_JSON;
     ck_assert(publish_set_parts(publish, &parts));
@@ -461,8 +456,7 @@ fill(struct publish_fields *publish, size_t body_bytes)
 START_TEST(a_body_is_not_sent_back_to_its_gateway)
 {
     struct request *r = rig_request(RPC_PUBLISH, 1);
-    struct api_request *api_request =
-        api_request_new(API_SEND, 2, slice_from_text("demo"), 3);
+    struct api_request *api_request = api_request_new(API_SEND, 2, slice_from_text("demo"), 3);
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
     fill(&r->publish, BODY_BYTES);
     for (unsigned i = 0; i < 3; i++)
@@ -525,15 +519,13 @@ END_TEST
  * escaped as JSON. */
 START_TEST(a_request_that_fits_no_entry_is_rejected)
 {
-    struct api_request *api_request =
-        api_request_new(API_SEND, 1, slice_from_text("demo"), 5);
+    struct api_request *api_request = api_request_new(API_SEND, 1, slice_from_text("demo"), 5);
     struct blob *body = blob_new(2u << 20);
     memset(body->data, 'x', body->size);
     for (unsigned i = 0; i < api_request->entries; i++)
-        api_request->send[i] =
-            (struct api_send){.publish = {.body = blob_get(body),
-                                          .fields.type = BODY_TEXT,
-                                          .counted_bytes = body->size / 2}};
+        api_request->send[i] = (struct api_send){.publish = {.body = blob_get(body),
+                                                             .fields.type = BODY_TEXT,
+                                                             .counted_bytes = body->size / 2}};
     blob_put(body);
     api_request->flags = API_IS_ATOMIC;
     rig_send(OLD, api_request);
@@ -552,17 +544,16 @@ gateway_leader_suite(void)
     tcase_add_test(t, the_clients_of_a_crashed_node_end_immediately);
     tcase_add_test(t, a_silent_gateway_times_out_and_restarts);
     tcase_add_test(t, a_brief_link_failure_closes_no_client);
-    tcase_add_loop_test(t, an_unresponsive_node_gets_no_deliveries_until_it_is_back,
-                        CUT_UP, CUT_BOTH + 1);
+    tcase_add_loop_test(t, an_unresponsive_node_gets_no_deliveries_until_it_is_back, CUT_UP,
+                        CUT_BOTH + 1);
     tcase_add_test(t, requests_of_a_node_that_cannot_hear_the_leader_get_no_messages);
     tcase_add_test(t, deliveries_pause_at_once_when_the_link_goes_down);
     tcase_add_loop_test(t, only_replies_that_were_never_sent_are_released, 0, 2);
     tcase_add_test(t, link_deliveries_that_were_never_sent_do_not_count);
     tcase_add_test(t, a_reply_whose_node_dies_before_the_commit_is_released);
-    tcase_add_loop_test(t, a_released_message_keeps_its_position_and_its_count, OLD,
-                        HOME + 1);
-    tcase_add_loop_test(t, a_node_is_not_ready_while_its_heartbeats_are_not_echoed,
-                        CUT_UP, CUT_BOTH + 1);
+    tcase_add_loop_test(t, a_released_message_keeps_its_position_and_its_count, OLD, HOME + 1);
+    tcase_add_loop_test(t, a_node_is_not_ready_while_its_heartbeats_are_not_echoed, CUT_UP,
+                        CUT_BOTH + 1);
     tcase_add_test(t, a_new_queue_is_not_visible_until_all_nodes_have_it);
     tcase_add_test(t, a_lagging_node_is_awaited_once_and_accepts_no_new_clients);
     tcase_add_test(t, a_node_that_lacks_a_change_for_too_long_closes_its_clients);

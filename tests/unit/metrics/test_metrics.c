@@ -116,8 +116,8 @@ has_line(const struct metrics *m, const char *line)
     metrics_text(m, &process, &out);
     bytes_put_u8(&out, '\0');
     const char *at = strstr((const char *)out.data, line);
-    bool is_complete = at != NULL && (at == (const char *)out.data || at[-1] == '\n') &&
-                       at[strlen(line)] == '\n';
+    bool is_complete =
+        at != NULL && (at == (const char *)out.data || at[-1] == '\n') && at[strlen(line)] == '\n';
     bytes_fini(&out);
     return is_complete;
 }
@@ -125,20 +125,15 @@ has_line(const struct metrics *m, const char *line)
 START_TEST(leader_reports_queue_metrics)
 {
     struct metrics *m = new_metrics();
-    ck_assert(
-        has_line(m, "holdfast_queue_messages{queue=\"demo\",state=\"waiting\"} 5"));
+    ck_assert(has_line(m, "holdfast_queue_messages{queue=\"demo\",state=\"waiting\"} 5"));
     ck_assert(has_line(m, "holdfast_queue_messages{queue=\"demo\",state=\"dead\"} 3"));
-    ck_assert(
-        has_line(m, "holdfast_queue_dead_letters{queue=\"demo\",reason=\"moved\"} 3"));
-    ck_assert(
-        has_line(m, "holdfast_queue_removed_total{queue=\"demo\",reason=\"lost\"} 4"));
+    ck_assert(has_line(m, "holdfast_queue_dead_letters{queue=\"demo\",reason=\"moved\"} 3"));
+    ck_assert(has_line(m, "holdfast_queue_removed_total{queue=\"demo\",reason=\"lost\"} 4"));
     ck_assert(has_line(m, "holdfast_queue_acked_total{queue=\"demo\"} 9"));
     ck_assert(has_line(m, "holdfast_queue_backlog_age_seconds{queue=\"demo\"} 61.500"));
-    ck_assert(has_line(m,
-                       "holdfast_queue_connections{queue=\"demo\",role=\"subscriber\","
-                       "type=\"copy\"} 6"));
-    ck_assert(
-        has_line(m, "holdfast_queue_messages{queue=\"other\",state=\"in_flight\"} 0"));
+    ck_assert(has_line(m, "holdfast_queue_connections{queue=\"demo\",role=\"subscriber\","
+                          "type=\"copy\"} 6"));
+    ck_assert(has_line(m, "holdfast_queue_messages{queue=\"other\",state=\"in_flight\"} 0"));
     ck_assert(has_line(m, "holdfast_requests_refused_total{code=\"210\"} 4"));
     ck_assert(has_line(m, "holdfast_raft_peer_lag_entries{peer=\"2\"} 3"));
     ck_assert(has_line(m, "holdfast_raft_role{role=\"leader\"} 1"));
@@ -152,8 +147,7 @@ START_TEST(follower_reports_only_local_metrics)
 {
     struct metrics *m = new_metrics();
     m->replica.log.role = RLOG_FOLLOWER;
-    ck_assert(
-        !has_line(m, "holdfast_queue_messages{queue=\"demo\",state=\"waiting\"} 5"));
+    ck_assert(!has_line(m, "holdfast_queue_messages{queue=\"demo\",state=\"waiting\"} 5"));
     ck_assert(!has_line(m, "holdfast_raft_peer_lag_entries{peer=\"2\"} 3"));
     ck_assert(has_line(m, "holdfast_raft_peer_up{peer=\"2\"} 1"));
     ck_assert(has_line(m, "holdfast_queue_acked_total{queue=\"demo\"} 9"));
@@ -170,8 +164,7 @@ START_TEST(the_status_is_one_object)
     json_object_init(&object);
     metrics_json(m, &out);
     ck_assert_int_eq(json_parse(&object, slice_of(out.data, out.size)), JSON_IS_OBJECT);
-    ck_assert(
-        slice_equal(json_find(&object, "role")->value, slice_from_text("leader")));
+    ck_assert(slice_equal(json_find(&object, "role")->value, slice_from_text("leader")));
     ck_assert_int_eq(json_find(&object, "ready")->type, JSON_TRUE);
     ck_assert_ptr_null(json_find(&object, "not_ready"));
     json_object_fini(&object);

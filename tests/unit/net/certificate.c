@@ -34,8 +34,8 @@ certificate_make(const char *dir, int days_from, int days_to)
     X509_time_adj_ex(X509_getm_notAfter(cert), days_to, 0, NULL);
     X509_set_pubkey(cert, key);
     X509_NAME *name = X509_get_subject_name(cert);
-    X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC,
-                               (const unsigned char *)"localhost", -1, -1, 0);
+    X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const unsigned char *)"localhost", -1, -1,
+                               0);
     X509_set_issuer_name(cert, name);
     ck_assert_int_gt(X509_sign(cert, key, EVP_sha256()), 0);
     write_files(dir, cert, key);

@@ -63,8 +63,7 @@ client_upgrade(struct client *c, const char *host, const char *extra)
     ck_assert(client_send(c, request, (size_t)size));
     for (;;) {
         ck_assert(client_need(c, c->in.size - c->in_at + 1));
-        uint8_t *end =
-            memmem(c->in.data + c->in_at, c->in.size - c->in_at, "\r\n\r\n", 4);
+        uint8_t *end = memmem(c->in.data + c->in_at, c->in.size - c->in_at, "\r\n\r\n", 4);
         if (end != NULL) {
             ck_assert(memcmp(c->in.data + c->in_at, "HTTP/1.1 101 ", 13) == 0);
             c->in_at = (size_t)(end - c->in.data) + 4;
@@ -194,11 +193,10 @@ record_end(struct client *c, int result)
 {
     int error = SSL_get_error(c->ssl, result);
     c->has_end = true;
-    c->was_clean = error == SSL_ERROR_ZERO_RETURN &&
-                   (SSL_get_shutdown(c->ssl) & SSL_RECEIVED_SHUTDOWN) != 0;
+    c->was_clean =
+        error == SSL_ERROR_ZERO_RETURN && (SSL_get_shutdown(c->ssl) & SSL_RECEIVED_SHUTDOWN) != 0;
     c->was_reset = error == SSL_ERROR_SYSCALL && errno == ECONNRESET;
-    ck_assert_msg(errno != EAGAIN || error == SSL_ERROR_ZERO_RETURN,
-                  "timed out waiting for data");
+    ck_assert_msg(errno != EAGAIN || error == SSL_ERROR_ZERO_RETURN, "timed out waiting for data");
 }
 
 bool
@@ -265,8 +263,8 @@ client_expect_begin(struct client *c, const char *text)
     ck_assert_int_eq(f.opcode, 1);
     size_t size = strlen(text);
     ck_assert_msg(f.payload.size >= size && memcmp(f.payload.data, text, size) == 0,
-                  "%.*s does not begin with %s", (int)f.payload.size,
-                  (const char *)f.payload.data, text);
+                  "%.*s does not begin with %s", (int)f.payload.size, (const char *)f.payload.data,
+                  text);
 }
 
 void
@@ -308,7 +306,6 @@ client_read_plain(struct client *c, char *out, size_t capacity)
     ssize_t got;
     while (size < capacity && (got = recv(c->fd, out + size, capacity - size, 0)) > 0)
         size += (size_t)got;
-    ck_assert_msg(got >= 0 || errno != EAGAIN,
-                  "timed out waiting for the end of the stream");
+    ck_assert_msg(got >= 0 || errno != EAGAIN, "timed out waiting for the end of the stream");
     return size;
 }

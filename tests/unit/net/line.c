@@ -69,8 +69,7 @@ parse(struct stream *s, uint8_t *data, size_t size)
 {
     size_t at = 0;
     uint8_t *end = data;
-    while (stream_may_request(s) &&
-           (end = memchr(data + at, '\n', size - at)) != NULL) {
+    while (stream_may_request(s) && (end = memchr(data + at, '\n', size - at)) != NULL) {
         struct slice line = slice_of(data + at, (size_t)(end - data) - at);
         if (line.size <= 4)
             s->ending = ENDING_MALFORMED;

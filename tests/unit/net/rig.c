@@ -43,15 +43,14 @@ wake_core(void *ctx)
 static void
 reply_login(struct request *q)
 {
-    bool is_valid = q->code == 0 && q->login->password_size == 4 &&
-                    memcmp(q->login->password, "good", 4) == 0;
+    bool is_valid =
+        q->code == 0 && q->login->password_size == 4 && memcmp(q->login->password, "good", 4) == 0;
     explicit_bzero(q->login->password, sizeof(q->login->password));
     q->reply.code = q->code != 0 ? q->code : is_valid ? 0 : FAILURE_LOGIN;
     q->reply.after = q->reply.code == 0 ? AFTER_NOTHING : AFTER_CLOSE;
-    q->reply.shape =
-        q->login->role == ROLE_SUBSCRIBER && q->login->type == QUEUE_DISTRIBUTE
-            ? REPLY_SESSION
-            : REPLY_STATUS;
+    q->reply.shape = q->login->role == ROLE_SUBSCRIBER && q->login->type == QUEUE_DISTRIBUTE
+                         ? REPLY_SESSION
+                         : REPLY_STATUS;
     q->login->settings.consumer_timeout_secs = 1; /* Applies only in extended mode. */
     memset(&q->reply.id, 0xab, sizeof(q->reply.id));
 }
@@ -99,8 +98,8 @@ on_signal(struct rig *r, struct signal *s)
 {
     if (s->rpc.kind == RPC_CLOSED) {
         ck_assert_uint_lt(r->closed_count, RIG_CLOSED);
-        r->closed[r->closed_count++] = (struct rig_closed){
-            s->rpc.conn, s->frames_sent, s->bytes_sent, s->is_timed_out};
+        r->closed[r->closed_count++] =
+            (struct rig_closed){s->rpc.conn, s->frames_sent, s->bytes_sent, s->is_timed_out};
     } else {
         r->reports++;
         r->last_report = *s;
@@ -171,14 +170,9 @@ open_net(struct rig *r, const struct rig_options *options)
     snprintf(cert, sizeof(cert), "%s/cert.pem", r->dir);
     snprintf(key_file, sizeof(key_file), "%s/key.pem", r->dir);
     const struct websocket_options websocket = {
-        "demo",
-        "",
-        OR_DEFAULT(options->allowed_origins, ""),
-        {"self-hosted", "local"},
-        {0}};
+        "demo", "", OR_DEFAULT(options->allowed_origins, ""), {"self-hosted", "local"}, {0}};
     const struct net_listener protocols[] = {
-        {"websocket", websocket_protocol(), &websocket, false, false, false, addresses,
-         1},
+        {"websocket", websocket_protocol(), &websocket, false, false, false, addresses, 1},
         {"line", line_protocol(), NULL, true, false, false, addresses, 1},
     };
     struct net_options net = {
@@ -368,8 +362,7 @@ rig_deliver(struct rig *r, uint64_t conn, size_t count, size_t size)
 }
 
 void
-rig_deliver_body(
-    struct rig *r, const uint64_t *conns, size_t count, size_t size, bool is_copy)
+rig_deliver_body(struct rig *r, const uint64_t *conns, size_t count, size_t size, bool is_copy)
 {
     struct blob *body = make_body(size);
     pthread_mutex_lock(&r->lock);

@@ -94,8 +94,8 @@ void rig_hold_logins(struct rig *r);
 void rig_deliver(struct rig *r, uint64_t conn, size_t count, size_t size);
 
 /* Delivers one message to each of count connections. A copy-mode message has no id. */
-void rig_deliver_body(
-    struct rig *r, const uint64_t *conns, size_t count, size_t size, bool is_copy);
+void
+rig_deliver_body(struct rig *r, const uint64_t *conns, size_t count, size_t size, bool is_copy);
 
 /* Returns byte i of the body that rig_deliver_body() sends. */
 uint8_t rig_body_byte(size_t i);
@@ -132,13 +132,13 @@ uint64_t test_now_ms(void);
 void test_nap(void);
 
 /* Polls until the condition is true, and fails the test after RIG_WAIT_MS. */
-#define AWAIT(condition)                                                               \
-    do {                                                                               \
-        uint64_t until_ = test_now_ms() + RIG_WAIT_MS;                                 \
-        while (!(condition)) {                                                         \
-            ck_assert_msg(test_now_ms() < until_, "timed out: " #condition);           \
-            test_nap();                                                                \
-        }                                                                              \
+#define AWAIT(condition)                                                                           \
+    do {                                                                                           \
+        uint64_t until_ = test_now_ms() + RIG_WAIT_MS;                                             \
+        while (!(condition)) {                                                                     \
+            ck_assert_msg(test_now_ms() < until_, "timed out: " #condition);                       \
+            test_nap();                                                                            \
+        }                                                                                          \
     } while (0)
 
 #endif

@@ -204,8 +204,7 @@ START_TEST(addresses_are_split_into_host_and_port)
     ck_assert_int_eq(socket_split("[::1]:1", host, port), ST_OK);
     ck_assert_str_eq(host, "::1");
     ck_assert_int_eq(socket_split("node2.example:65535", host, port), ST_OK);
-    static const char *const bad[] = {
-        "", ":", "a", "a:", ":1", "[]:1", "[::1:1", "a:123456"};
+    static const char *const bad[] = {"", ":", "a", "a:", ":1", "[]:1", "[::1:1", "a:123456"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
         ck_assert_int_eq(socket_split(bad[i], host, port), ST_INVALID);
 }

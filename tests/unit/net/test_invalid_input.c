@@ -283,8 +283,7 @@ has_survived_key_updates(int count)
     for (int i = 0; i < count && is_alive; i++)
         is_alive = SSL_key_update(client.ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1 &&
                    SSL_do_handshake(client.ssl) == 1;
-    is_alive =
-        is_alive && client_send_text(&client, PUBLISH) && client_need(&client, 1);
+    is_alive = is_alive && client_send_text(&client, PUBLISH) && client_need(&client, 1);
     client_free(&client);
     return is_alive;
 }

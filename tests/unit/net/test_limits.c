@@ -67,8 +67,7 @@ START_TEST(pings_do_not_extend_the_login_timeout)
     uint64_t start = test_now_ms();
     client_connect(&client, rig.port);
     client_upgrade(&client, "localhost", "");
-    while (client_send_frame(&client, FRAME_PING, "", 0) &&
-           test_now_ms() < start + 5000)
+    while (client_send_frame(&client, FRAME_PING, "", 0) && test_now_ms() < start + 5000)
         if (client_read(&client).opcode == -1)
             break;
     expect_timeout(start);
@@ -161,8 +160,7 @@ END_TEST
 START_TEST(longest_login_timeout_applies_until_the_queue_is_known)
 {
     open_with((struct net_queue){.login_timeout_secs = 1});
-    struct net_queue long_timeout = {
-        .number = 9, .name = "long_timeout", .login_timeout_secs = 2};
+    struct net_queue long_timeout = {.number = 9, .name = "long_timeout", .login_timeout_secs = 2};
     rig_set_queue(&rig, &long_timeout);
     uint64_t start = test_now_ms();
     client_connect(&client, rig.port);
@@ -289,8 +287,8 @@ START_TEST(invalid_frames_close_with_the_matching_code)
     open_with((struct net_queue){0});
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         client_login(&client, rig.port, "publisher");
-        ck_assert(client_send_frame(&client, cases[i].first, cases[i].payload,
-                                    strlen(cases[i].payload)));
+        ck_assert(
+            client_send_frame(&client, cases[i].first, cases[i].payload, strlen(cases[i].payload)));
         client_expect_close(&client, cases[i].code);
         client_expect_end(&client);
         client_free(&client);
@@ -304,8 +302,7 @@ START_TEST(invalid_compressed_data_closes_with_1011)
 {
     open_with((struct net_queue){0});
     client_connect(&client, rig.port);
-    client_upgrade(&client, "localhost",
-                   "Sec-WebSocket-Extensions: permessage-deflate\r\n");
+    client_upgrade(&client, "localhost", "Sec-WebSocket-Extensions: permessage-deflate\r\n");
     ck_assert(client_send_frame(&client, 0xc1, "\xff\xff\xff\xff\xff", 5));
     client_expect_close(&client, 1011);
     client_expect_end(&client);
@@ -331,8 +328,7 @@ START_TEST(only_a_silent_consumer_in_extended_mode_times_out)
     client_login_extended(&pinging, rig.port, "subscriber");
     uint64_t start = test_now_ms();
     client_login_extended(&client, rig.port, "subscriber");
-    AWAIT(client_send_frame(&pinging, FRAME_PING, "", 0) &&
-          rig_read(&rig, &rig.closed_count) > 0);
+    AWAIT(client_send_frame(&pinging, FRAME_PING, "", 0) && rig_read(&rig, &rig.closed_count) > 0);
     ck_assert_uint_ge(test_now_ms() - start, 950);
     ck_assert(rig_closed_of(&rig, rig_last_conn(&rig)).is_timed_out);
     ck_assert_uint_eq(rig_read(&rig, &rig.closed_count), 1);
@@ -512,8 +508,7 @@ suite_limits(void)
     tcase_add_test(t, only_progress_of_the_large_tenant_postpones_its_eviction);
     suite_add_tcase(s, t);
     t = tcase_create("ids");
-    tcase_add_test(t,
-                   connection_ids_wrap_within_their_thread_and_skip_open_connections);
+    tcase_add_test(t, connection_ids_wrap_within_their_thread_and_skip_open_connections);
     suite_add_tcase(s, t);
     return s;
 }

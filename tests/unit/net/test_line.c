@@ -153,8 +153,7 @@ START_TEST(streamed_output_is_paced_by_the_socket)
     AWAIT(rig_counts(&rig).pending_output_bytes > 0);
     for (int i = 0; i < 200; i++) {
         ck_assert_uint_lt(rig_counts(&rig).pending_output_bytes, 5 * sizeof(block));
-        ck_assert_int_eq(recv(client.fd, block, sizeof(block), MSG_WAITALL),
-                         sizeof(block));
+        ck_assert_int_eq(recv(client.fd, block, sizeof(block), MSG_WAITALL), sizeof(block));
     }
 }
 END_TEST

@@ -150,8 +150,7 @@ START_TEST(partial_message_before_the_login_reply_ends_the_connection)
                                 "\"role\":\"publisher\",\"queuetype\":\"distribute\"}";
     static const struct {
         uint8_t first;
-        size_t
-            omitted; /* The number of bytes omitted from the end of the second frame. */
+        size_t omitted; /* The number of bytes omitted from the end of the second frame. */
     } cases[] = {{0x01, 0}, {FRAME_BINARY, 20}, {FRAME_TEXT, 11}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         client_connect(&client, rig.port);
@@ -349,8 +348,7 @@ END_TEST
 START_TEST(large_deliveries_are_compressed_if_negotiated)
 {
     client_connect(&client, rig.port);
-    client_upgrade(&client, "localhost",
-                   "Sec-WebSocket-Extensions: permessage-deflate\r\n");
+    client_upgrade(&client, "localhost", "Sec-WebSocket-Extensions: permessage-deflate\r\n");
     client_send_login(&client, "subscriber", "good");
     ck_assert(!client_read(&client).is_compressed);
     rig_deliver(&rig, rig_last_conn(&rig), 1, 100000);

@@ -178,9 +178,8 @@ measure(int processes, int count, int depth)
     double used = seconds(usage[1].ru_utime) - seconds(usage[0].ru_utime) +
                   seconds(usage[1].ru_stime) - seconds(usage[0].ru_stime);
     ck_assert_uint_eq(rig.request_bytes_total, rig.requests * 16);
-    printf(
-        "%d connections, %d requests at once: %.0f/s, %.2f processors, %.2f us each\n",
-        processes * count, depth, requests / secs, used / secs, used * 1e6 / requests);
+    printf("%d connections, %d requests at once: %.0f/s, %.2f processors, %.2f us each\n",
+           processes * count, depth, requests / secs, used / secs, used * 1e6 / requests);
     rig_close(&rig);
 }
 

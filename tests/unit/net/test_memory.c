@@ -61,8 +61,7 @@ text_of_frame(struct client_frame f, struct ws_codec *codec)
     client_put_frame(&again, 0xc1, f.payload.data, f.payload.size);
     ws_decoder_fini(&decoder);
     ws_decoder_init(&decoder, true);
-    struct ws_event e =
-        ws_decode(&decoder, codec, again.data, again.size, 8 * MIB, &used);
+    struct ws_event e = ws_decode(&decoder, codec, again.data, again.size, 8 * MIB, &used);
     ck_assert_int_eq(e.kind, WS_EVENT_MESSAGE);
     return e.payload;
 }
@@ -115,8 +114,7 @@ END_TEST
 
 START_TEST(slow_consumer_receives_a_compressed_backlog_intact)
 {
-    check_backlog_is_delivered("Sec-WebSocket-Extensions: permessage-deflate\r\n",
-                               _i == 1);
+    check_backlog_is_delivered("Sec-WebSocket-Extensions: permessage-deflate\r\n", _i == 1);
 }
 END_TEST
 
@@ -125,8 +123,7 @@ START_TEST(stalled_consumers_share_one_copy_of_a_large_message)
     enum { COUNT = 20 };
     static struct client clients[COUNT];
     uint64_t conns[COUNT];
-    const char *extra =
-        _i == 0 ? "" : "Sec-WebSocket-Extensions: permessage-deflate\r\n";
+    const char *extra = _i == 0 ? "" : "Sec-WebSocket-Extensions: permessage-deflate\r\n";
     open_with((struct net_memory){0});
     for (int i = 0; i < COUNT; i++)
         conns[i] = subscribe(&clients[i], extra);
@@ -180,8 +177,7 @@ START_TEST(probe_closes_a_stalled_consumer)
     for (int i = 0; i < 10; i++)
         rig_deliver_body(&rig, &conn, 1, MIB, false);
     AWAIT(rig_counts(&rig).pending_output_bytes > 0);
-    AWAIT(
-        (rig_send_bare(&rig, conn, RPC_PROBE), rig_read(&rig, &rig.closed_count) == 1));
+    AWAIT((rig_send_bare(&rig, conn, RPC_PROBE), rig_read(&rig, &rig.closed_count) == 1));
     client_free(&silent);
     close_all();
 }
@@ -312,8 +308,7 @@ START_TEST(compressed_messages_wait_while_the_request_budget_is_exhausted)
     rig_hold(&rig);
     uint64_t sent = rig_counts(&rig).received_bytes_total + COUNT * packed->size;
     for (int i = 0; i < COUNT; i++)
-        ck_assert(client_send_frame(&clients[i], FRAME_BINARY | 0x40, packed->data,
-                                    packed->size));
+        ck_assert(client_send_frame(&clients[i], FRAME_BINARY | 0x40, packed->data, packed->size));
     AWAIT(rig_counts(&rig).received_bytes_total >= sent);
     ck_assert_uint_lt(rig_counts(&rig).pending_request_bytes, 2 * MIB);
     rig_release(&rig);
@@ -337,8 +332,7 @@ START_TEST(clients_wait_for_their_own_replies_at_the_request_budget)
         client_login(&clients[i], rig.port, "publisher");
     rig_hold(&rig);
     for (int i = 0; i < COUNT * EACH; i++)
-        ck_assert(
-            client_send_frame(&clients[i / EACH], FRAME_BINARY, body, sizeof(body)));
+        ck_assert(client_send_frame(&clients[i / EACH], FRAME_BINARY, body, sizeof(body)));
     rig_await_held(&rig, COUNT); /* Every client may send one request. */
     for (int i = 0; i < 50; i++)
         test_nap();
@@ -367,8 +361,7 @@ START_TEST(small_requests_do_not_starve_a_large_request)
         client_login(&busy[i], rig.port, "publisher");
     rig_hold(&rig);
     for (int i = 0; i < BUSY * EACH; i++)
-        ck_assert(
-            client_send_frame(&busy[i % BUSY], FRAME_BINARY, small, sizeof(small)));
+        ck_assert(client_send_frame(&busy[i % BUSY], FRAME_BINARY, small, sizeof(small)));
     AWAIT(rig_counts(&rig).pending_request_bytes > 90000);
     ck_assert(client_send_frame(&well_behaved, FRAME_BINARY, body, sizeof(body)));
     struct pollfd reply = {.fd = well_behaved.fd, .events = POLLIN};
@@ -451,9 +444,8 @@ START_TEST(oversized_login_gets_an_out_of_memory_reply)
     open_with((struct net_memory){.preauth_bytes = 60000});
     client_connect(&client, rig.port);
     client_upgrade(&client, "localhost", "");
-    bytes_put_text(&login,
-                   "{\"username\":\"u\",\"password\":\"good\",\"role\":\"publisher\","
-                   "\"queuetype\":\"distribute\",\"body\":\"");
+    bytes_put_text(&login, "{\"username\":\"u\",\"password\":\"good\",\"role\":\"publisher\","
+                           "\"queuetype\":\"distribute\",\"body\":\"");
     memset(bytes_extend(&login, 50000), 'x', 50000);
     bytes_put_text(&login, "\"}");
     ck_assert(client_send_frame(&client, FRAME_TEXT, login.data, login.size));
@@ -586,8 +578,7 @@ START_TEST(large_replies_wait_for_the_output_budget)
     /* The request with the small reply did not have to wait for the budget. */
     wait_until_read(&admins[5], 2);
     ck_assert_uint_eq(rig_read(&rig, &rig.requests), 2);
-    ck_assert_uint_gt(rig_counts(&rig).pending_output_bytes,
-                      1600 * sizeof(struct message_view));
+    ck_assert_uint_gt(rig_counts(&rig).pending_output_bytes, 1600 * sizeof(struct message_view));
     rig_release(&rig);
     for (int i = 0; i < 6; i++) {
         client_expect(&admins[i], LOGIN_OK);
@@ -643,8 +634,8 @@ START_TEST(only_queries_among_the_two_word_commands_reserve_output)
     open_with((struct net_memory){.pending_output_bytes = MIB});
     rig_hold(&rig);
     for (int i = 0; i < 4; i++)
-        send_as_admin(&admins[i], i < 2 ? "{\"cmd\":\"subscription list\"}"
-                                        : "{\"cmd\":\"dlq redrive\"}");
+        send_as_admin(&admins[i],
+                      i < 2 ? "{\"cmd\":\"subscription list\"}" : "{\"cmd\":\"dlq redrive\"}");
     wait_until_read(&admins[4], 4);
     ck_assert_uint_eq(rig_read(&rig, &rig.requests), 4);
     rig_close(&rig); /* One request is still waiting for space in the output budget. */
@@ -681,8 +672,7 @@ suite_memory(void)
     tcase_add_test(t, oversized_login_gets_an_out_of_memory_reply);
     tcase_add_test(t, address_may_use_no_more_preauth_memory_than_remains_free);
     tcase_add_test(t, conversion_overhead_does_not_count_against_the_write_queue);
-    tcase_add_loop_test(t, conversions_wait_for_memory_and_evict_stalled_consumers, 0,
-                        2);
+    tcase_add_loop_test(t, conversions_wait_for_memory_and_evict_stalled_consumers, 0, 2);
     suite_add_tcase(s, t);
     return s;
 }

@@ -138,8 +138,7 @@ finish(int fd, bool is_core_answering)
     uint64_t until = test_now_ms() + RIG_WAIT_MS;
     for (;;) {
         struct pollfd p = {.fd = fd, .events = POLLIN};
-        ck_assert_msg(test_now_ms() < until,
-                      "timed out waiting for the response to end");
+        ck_assert_msg(test_now_ms() < until, "timed out waiting for the response to end");
         if (is_core_answering && metrics_http_wants_snapshot(listener)) {
             struct number *n = mem_calloc(1, sizeof *n);
             n->value = ++value;
@@ -215,16 +214,15 @@ END_TEST
 
 START_TEST(other_paths_and_methods_are_refused)
 {
-    static const char *const paths[] = {
-        "GET /",      "GET /plain/",          "GET /../plain", "GET /%70lain",
-        "GET /Plain", "GET /plain;$(id)`x`'", "GET //plain",   "GET http://x/plain"};
+    static const char *const paths[] = {"GET /",        "GET /plain/",       "GET /../plain",
+                                        "GET /%70lain", "GET /Plain",        "GET /plain;$(id)`x`'",
+                                        "GET //plain",  "GET http://x/plain"};
     static const char *const methods[] = {"POST /plain", "DELETE /plain", "OPTIONS *",
                                           "TRACE /plain", "PATCH /plain"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
         ck_assert_msg(code_of(finish(begin(paths[i]), true)) == 404, "%s", paths[i]);
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++)
-        ck_assert_msg(code_of(finish(begin(methods[i]), true)) == 405, "%s",
-                      methods[i]);
+        ck_assert_msg(code_of(finish(begin(methods[i]), true)) == 405, "%s", methods[i]);
     ck_assert_int_eq(code_of(finish(begin("GET ?"), true)), 400);
     ck_assert_int_eq(code_of(finish(begin("CONNECT x:1"), true)), 400);
     int code = code_of(finish(begin("BREW /plain"), true));
@@ -348,13 +346,11 @@ START_TEST(headers_and_bodies_are_bounded)
     (void)send(fd, header, sizeof header, MSG_NOSIGNAL);
     ck_assert_int_ne(code_of(finish(fd, true)), 200);
     fd = dial();
-    send_text(fd,
-              "POST /plain HTTP/1.1\r\nHost: x\r\nContent-Length: 1073741824\r\n\r\n");
+    send_text(fd, "POST /plain HTTP/1.1\r\nHost: x\r\nContent-Length: 1073741824\r\n\r\n");
     ck_assert_int_eq(code_of(finish(fd, true)), 413);
     fd = dial();
-    send_text(fd,
-              "POST /plain HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
-              "40000000\r\n");
+    send_text(fd, "POST /plain HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+                  "40000000\r\n");
     (void)send(fd, header, sizeof header, MSG_NOSIGNAL);
     ck_assert_int_ne(code_of(finish(fd, true)), 200);
     ck_assert_int_eq(code_of(finish(begin("GET /plain"), true)), 200);
@@ -376,10 +372,8 @@ START_TEST(port_in_use_and_invalid_address_are_reported)
 {
     char address[32];
     struct metrics_http *other = NULL;
-    struct metrics_http_options options = {
-        .address = address, .pages = PAGES, .page_count = 1};
-    (void)snprintf(address, sizeof address, "127.0.0.1:%u",
-                   metrics_http_port(listener));
+    struct metrics_http_options options = {.address = address, .pages = PAGES, .page_count = 1};
+    (void)snprintf(address, sizeof address, "127.0.0.1:%u", metrics_http_port(listener));
     ck_assert_int_eq(metrics_http_open(&options, &other), ST_EXISTS);
     options.address = "nonsense";
     ck_assert_int_eq(metrics_http_open(&options, &other), ST_INVALID);

@@ -45,8 +45,7 @@ START_TEST(a_probe_closes_only_a_client_that_does_not_reply)
     uint64_t conn = rig_last_conn(&rig);
     /* The probe is repeated because a login in the same millisecond counts as a reply
      * to the probe. */
-    AWAIT(
-        (rig_send_bare(&rig, conn, RPC_PROBE), rig_read(&rig, &rig.closed_count) == 1));
+    AWAIT((rig_send_bare(&rig, conn, RPC_PROBE), rig_read(&rig, &rig.closed_count) == 1));
     ck_assert_uint_eq(rig_closed_of(&rig, conn).conn, conn);
     ck_assert(client_send_text(&client, "{\"capacity\":2}"));
     client_expect(&client, LOGIN_OK);

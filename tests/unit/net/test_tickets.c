@@ -31,8 +31,7 @@ set_up(void)
     EVP_PKEY_free(key);
     for (size_t i = 0; i < 2; i++) {
         tickets_init(&nodes[i]);
-        ck_assert(tickets_attach(&nodes[i], context, "token", NULL, EXPIRY_SECS) ==
-                  ST_OK);
+        ck_assert(tickets_attach(&nodes[i], context, "token", NULL, EXPIRY_SECS) == ST_OK);
     }
     ck_assert(tickets_derive_key(&nodes[0], &usual, NOW_SECS, &issued));
 }
@@ -57,9 +56,8 @@ has_same_key(struct ticket_scope scope, uint64_t now_secs)
 START_TEST(a_key_is_available_from_the_day_before_until_a_week_later)
 {
     for (int days = -3; days <= TICKET_DAYS + 2; days++)
-        ck_assert_int_eq(
-            has_same_key(usual, (uint64_t)(TODAY + days) * TICKET_DAY_SECS),
-            days >= -1 && days <= TICKET_DAYS);
+        ck_assert_int_eq(has_same_key(usual, (uint64_t)(TODAY + days) * TICKET_DAY_SECS),
+                         days >= -1 && days <= TICKET_DAYS);
     const struct ticket_scope hostile = {"websocket", UINT64_MAX, true};
     ck_assert(!tickets_derive_key(&nodes[0], &hostile, NOW_SECS, &issued));
 }
@@ -67,8 +65,7 @@ END_TEST
 
 START_TEST(keys_differ_by_day_listener_and_cluster_token)
 {
-    ck_assert(
-        !has_same_key((struct ticket_scope){"websocket", TODAY - 1, true}, NOW_SECS));
+    ck_assert(!has_same_key((struct ticket_scope){"websocket", TODAY - 1, true}, NOW_SECS));
     ck_assert(!has_same_key((struct ticket_scope){"admin", TODAY, true}, NOW_SECS));
     ck_assert(tickets_attach(&nodes[1], context, "other", NULL, EXPIRY_SECS) == ST_OK);
     ck_assert(!has_same_key(usual, NOW_SECS));

@@ -29,8 +29,7 @@ choose_port(void)
 {
     socklen_t size = sizeof to;
     int fd = socket(AF_INET, SOCK_STREAM, 0);
-    to = (struct sockaddr_in){.sin_family = AF_INET,
-                              .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    to = (struct sockaddr_in){.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     ck_assert_int_eq(bind(fd, (struct sockaddr *)&to, sizeof to), 0);
     ck_assert_int_eq(getsockname(fd, (struct sockaddr *)&to, &size), 0);
     (void)close(fd);

@@ -77,12 +77,10 @@ START_TEST(each_state_sends_its_notification)
     ck_assert_str_eq(next_notification(&m), "READY=1\nSTATUS=Running\n");
     notify_reloading(&n);
     ck_assert_int_eq(sscanf(next_notification(&m),
-                            "RELOADING=1\nMONOTONIC_USEC=%llu\nSTATUS=Reloading",
-                            &before),
+                            "RELOADING=1\nMONOTONIC_USEC=%llu\nSTATUS=Reloading", &before),
                      1);
     notify_reloading(&n);
-    ck_assert_int_eq(
-        sscanf(next_notification(&m), "RELOADING=1\nMONOTONIC_USEC=%llu", &usec), 1);
+    ck_assert_int_eq(sscanf(next_notification(&m), "RELOADING=1\nMONOTONIC_USEC=%llu", &usec), 1);
     ck_assert(usec >= before && before > 0);
     notify_stopping(&n);
     ck_assert_str_eq(next_notification(&m), "STOPPING=1\nSTATUS=Stopping\n");
@@ -133,15 +131,14 @@ END_TEST
 
 START_TEST(without_a_manager_nothing_happens)
 {
-    static const char *const names[] = {
-        "",
-        "/",
-        "relative",
-        "@",
-        "/nowhere/at/all",
-        "/a-name-that-is-longer-than-a-socket-may-have-in-"
-        "its-address-0123456789-0123456789-0123456789-0123"
-        "456789"};
+    static const char *const names[] = {"",
+                                        "/",
+                                        "relative",
+                                        "@",
+                                        "/nowhere/at/all",
+                                        "/a-name-that-is-longer-than-a-socket-may-have-in-"
+                                        "its-address-0123456789-0123456789-0123456789-0123"
+                                        "456789"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         struct notify n;
         setenv("NOTIFY_SOCKET", names[i], 1);
@@ -232,8 +229,7 @@ START_TEST(log_recovery_that_waits_for_a_leader_does_not_repeat_progress)
     rewind(log);
     ck_assert_uint_lt(fread(text, 1, sizeof text - 1, log), sizeof text - 1);
     const char *first = strstr(text, "event=start.progress");
-    ck_assert_msg(first == NULL || strstr(first + 1, "event=start.progress") == NULL,
-                  "%s", text);
+    ck_assert_msg(first == NULL || strstr(first + 1, "event=start.progress") == NULL, "%s", text);
     (void)fclose(log);
     three_end(&t);
 }

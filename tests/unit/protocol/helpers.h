@@ -30,14 +30,13 @@ suite_of(const char *name, const TTest *const *tests, size_t count)
 /* Converts a string literal, which may contain NUL bytes, to a slice. */
 #define LITERAL(text) slice_of((text), sizeof(text) - 1)
 
-#define ck_assert_slice_eq(actual, expected)                                           \
-    do {                                                                               \
-        struct slice actual_ = (actual);                                               \
-        struct slice expected_ = (expected);                                           \
-        ck_assert_msg(slice_equal(actual_, expected_),                                 \
-                      "got \"%.*s\", expected \"%.*s\"", (int)actual_.size,            \
-                      (const char *)actual_.data, (int)expected_.size,                 \
-                      (const char *)expected_.data);                                   \
+#define ck_assert_slice_eq(actual, expected)                                                       \
+    do {                                                                                           \
+        struct slice actual_ = (actual);                                                           \
+        struct slice expected_ = (expected);                                                       \
+        ck_assert_msg(slice_equal(actual_, expected_), "got \"%.*s\", expected \"%.*s\"",          \
+                      (int)actual_.size, (const char *)actual_.data, (int)expected_.size,          \
+                      (const char *)expected_.data);                                               \
     } while (0)
 
 /* Returns the contents of a buffer as a NUL-terminated string. */

@@ -15,13 +15,12 @@ struct sockets {
     /* The login state, which all clients of the connection share. */
     struct login login;
     uint32_t logins;
-    bool is_full; /* If set, the protocol gets no memory for copies of messages. */
+    bool is_full;           /* If set, the protocol gets no memory for copies of messages. */
     struct slice peer_name; /* The name in the client's certificate. */
 };
 
 /* Opens a connection on which the only known queue is "demo", with id 7. */
-void
-sockets_open(struct sockets *s, const struct protocol *protocol, const void *options);
+void sockets_open(struct sockets *s, const struct protocol *protocol, const void *options);
 
 /* Closes the connection and frees its pending requests and buffers. */
 void sockets_close(struct sockets *s);

@@ -3,10 +3,10 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "queue/message/bulk.h"
-#include "queue/record/format_version.h"
-#include "queue/message/producer.h"
 #include "queue/backlog/stored_message.h"
+#include "queue/message/bulk.h"
+#include "queue/message/producer.h"
+#include "queue/record/format_version.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -92,8 +92,7 @@ rig_commit(struct rig *rig, uint32_t count)
         return;
     rig_watch_files(rig);
     for (uint32_t i = 0; i < count; i++) {
-        struct slice entry =
-            slice_of(rig->in_flight[i].bytes.data, rig->in_flight[i].bytes.size);
+        struct slice entry = slice_of(rig->in_flight[i].bytes.data, rig->in_flight[i].bytes.size);
         state_apply(rig->b, rig->in_flight[i].index, entry);
     }
     undo_log_commit(rig->a, rig->in_flight[count - 1].index);
@@ -162,8 +161,7 @@ rig_queue(struct rig *rig, const char *name, uint64_t max_tasks)
 uint64_t
 rig_account(const struct rig *rig)
 {
-    static const uint64_t accounts[] = {0, 2, 2 + 2 * ACCOUNT_CACHE_SLOTS,
-                                        ACCOUNT_ID_MAX};
+    static const uint64_t accounts[] = {0, 2, 2 + 2 * ACCOUNT_CACHE_SLOTS, ACCOUNT_ID_MAX};
     return accounts[(rig->now_ms + rig->a->messages_bytes) % 4];
 }
 
@@ -176,8 +174,7 @@ rig_publish(struct rig *rig, struct queue *q, uint8_t durability, const char *bo
     publish->order = q->next_order;
     publish->fields = message_fields_default();
     publish->fields.received_ms = rig->now_ms;
-    publish->fields.delay_secs =
-        rig_random(rig, 4) == 0 ? (uint32_t)rig_random(rig, 172801) : 0;
+    publish->fields.delay_secs = rig_random(rig, 4) == 0 ? (uint32_t)rig_random(rig, 172801) : 0;
     publish->fields.durability = durability;
     publish->fields.account = rig_account(rig);
     const char *key = rig_random(rig, 3) == 0 ? "order-1234" : "";
@@ -189,9 +186,9 @@ rig_publish(struct rig *rig, struct queue *q, uint8_t durability, const char *bo
     const struct producer *p = producer_next(q, NULL);
     if (p != NULL && publish->fields.durability > 0) {
         uint64_t last = producer_last_seq(p);
-        publish->producer = (struct producer_sequence){
-            p->number, last + 1 + rig_random(rig, 2),
-            rig_random(rig, 8) == 0 ? rig_random(rig, last + 1) : 0};
+        publish->producer =
+            (struct producer_sequence){p->number, last + 1 + rig_random(rig, 2),
+                                       rig_random(rig, 8) == 0 ? rig_random(rig, last + 1) : 0};
     }
     char dedup[8];
     if (durability > 0 && rig_random(rig, 2) == 0) {
@@ -243,8 +240,7 @@ rig_assign(struct rig *rig, struct message *m, struct session *x)
     if (m->fields.durability > 0) {
         rig_log(rig, &record);
     } else if (!x->has_received) {
-        struct record received = {.type = RECORD_SESSION_RECEIVED,
-                                  .queue = x->queue->number};
+        struct record received = {.type = RECORD_SESSION_RECEIVED, .queue = x->queue->number};
         received.session.session = x->number;
         rig_log(rig, &received);
         session_received(rig->a, x);
@@ -313,8 +309,8 @@ fill_sample_paging(struct record *record)
             .ids = slice_from_text("id of 16 letters"),
         };
     else if (record->type == RECORD_PAGE_IN)
-        record->page_in = (struct record_page_in){
-            .segment = 77, .front = {120, 1, 1796000030123u, 4711, {{0}}}};
+        record->page_in =
+            (struct record_page_in){.segment = 77, .front = {120, 1, 1796000030123u, 4711, {{0}}}};
     else
         record->segments = slice_from_text("8 bytes.");
 }
@@ -337,8 +333,7 @@ fill_sample_import(struct record *record)
         (void)stored_message_put(&out, &m, 77, 0, 0);
         ck_assert_uint_le(out.size, sizeof encoded);
         memcpy(encoded, out.data, out.size);
-        record->import =
-            (struct record_import){4711, 2, 77, slice_of(encoded, out.size)};
+        record->import = (struct record_import){4711, 2, 77, slice_of(encoded, out.size)};
         bytes_fini(&out);
         blob_put(m.body);
     }
@@ -454,8 +449,7 @@ rig_sample(enum record_type type)
     } else if (type >= RECORD_IMPORT_MESSAGE && type <= RECORD_TOPIC_POSITION) {
         fill_sample_import(&record);
     } else if (type == RECORD_TASK_SET) {
-        record.task =
-            (struct queue_task){.total = 9, .key_size = 1, .target_name = "to"};
+        record.task = (struct queue_task){.total = 9, .key_size = 1, .target_name = "to"};
     } else if (type == RECORD_TASK_STEP) {
         record.step.moves = slice_of("id of 16 letters\7\0\0\0\0\0\0", 24);
     } else if (type == RECORD_LEASES_OVER) {

@@ -78,8 +78,7 @@ uint64_t rig_account(const struct rig *rig);
 
 /* Publishes a message with a random delay, message key, attributes and deduplication
  * id. */
-struct message *
-rig_publish(struct rig *rig, struct queue *q, uint8_t durability, const char *body);
+struct message *rig_publish(struct rig *rig, struct queue *q, uint8_t durability, const char *body);
 
 /* Opens a consumer session. Every fourth session is an AMQP link. */
 struct session *rig_session(struct rig *rig, struct queue *q, uint32_t capacity);
@@ -113,10 +112,7 @@ void rig_page_out_random(struct rig *rig, struct queue *q);
 
 /* Pages in at most max committed messages of a segment. Each message is chosen with a
  * probability of 1 / one_in. */
-void rig_page_in(struct rig *rig,
-                 const struct backlog_segment *g,
-                 uint32_t max,
-                 uint64_t one_in);
+void rig_page_in(struct rig *rig, const struct backlog_segment *g, uint32_t max, uint64_t one_in);
 
 /* Returns a random segment of the queue, or NULL if it has none. */
 const struct backlog_segment *rig_pick_segment(struct rig *rig, const struct queue *q);

@@ -1,11 +1,11 @@
 /* Generates random leader actions. Their proportions keep queues small and sessions
  * busy, so that every operation meets every message state. */
-#include "queue/tenant/access.h"
 #include "queue/message/bulk.h"
-#include "queue/record/format_version.h"
 #include "queue/message/leased.h"
 #include "queue/message/message_history.h"
 #include "queue/message/producer.h"
+#include "queue/record/format_version.h"
+#include "queue/tenant/access.h"
 #include "rig.h"
 
 #include <check.h>
@@ -164,13 +164,11 @@ act_lease(struct rig *rig, struct queue *q)
     struct tree_node *node = pick_node(rig, from);
     if (node == NULL)
         return;
-    struct message *m = from == &q->leased
-                            ? CONTAINER_OF(node, struct message, in_leased)
-                            : CONTAINER_OF(node, struct message, in_waiting);
-    bool is_new = m->state == MESSAGE_WAITING &&
-                  (m->delivery.lease == 0 || rig_random(rig, 2) == 0);
-    struct record record = {.type = is_new ? RECORD_LEASE : RECORD_EXTEND,
-                            .queue = q->number};
+    struct message *m = from == &q->leased ? CONTAINER_OF(node, struct message, in_leased)
+                                           : CONTAINER_OF(node, struct message, in_waiting);
+    bool is_new =
+        m->state == MESSAGE_WAITING && (m->delivery.lease == 0 || rig_random(rig, 2) == 0);
+    struct record record = {.type = is_new ? RECORD_LEASE : RECORD_EXTEND, .queue = q->number};
     record.lease = (struct record_lease){
         .id = m->id,
         .lease = m->delivery.lease + (is_new || rig_random(rig, 2) == 0),
@@ -197,15 +195,13 @@ act_requeue(struct rig *rig, struct queue *q)
     if (m == NULL && node != NULL && rig_random(rig, 2) == 0)
         m = CONTAINER_OF(node, struct message, in_leased);
     if (m != NULL) {
-        uint8_t cause = m->state == MESSAGE_UNACKED
-                            ? (uint8_t)rig_random(rig, RETURN_CAUSES)
-                            : RETURN_RELEASED;
+        uint8_t cause =
+            m->state == MESSAGE_UNACKED ? (uint8_t)rig_random(rig, RETURN_CAUSES) : RETURN_RELEASED;
         how.ready_ms = rig_random(rig, 2) * (rig->now_ms + rig_random(rig, 1000));
         record.type = RECORD_RETURN;
         record.back = (struct record_return){
-            m->id,     how.ready_ms,
-            how.order, how.dead_order,
-            cause,     rig_random(rig, 2) == 0 ? 0 : MSG_HISTORY_TIMED_OUT};
+            m->id,          how.ready_ms, how.order,
+            how.dead_order, cause,        rig_random(rig, 2) == 0 ? 0 : MSG_HISTORY_TIMED_OUT};
         if (m->fields.durability > 0)
             rig_log(rig, &record);
         message_return(rig->a, m, &record.back, &how);
@@ -227,19 +223,16 @@ act_settings(struct rig *rig, const struct queue *q)
     static const struct {
         enum setting_id id;
         uint64_t below;
-    } settings[] = {
-        {SETTING_MAX_DELIVERIES, 4},   {SETTING_MAX_RETRIES, 3},
-        {SETTING_ON_EXHAUSTED, 2},     {SETTING_ON_REJECT, 2},
-        {SETTING_RETRY_DELAY_SECS, 3}, {SETTING_DEAD_LETTER_QUEUE, 0},
-        {SETTING_KEY_LIMIT, 3},        {SETTING_KEY_MODE, KEY_MODE_FAIR + 1}};
+    } settings[] = {{SETTING_MAX_DELIVERIES, 4},   {SETTING_MAX_RETRIES, 3},
+                    {SETTING_ON_EXHAUSTED, 2},     {SETTING_ON_REJECT, 2},
+                    {SETTING_RETRY_DELAY_SECS, 3}, {SETTING_DEAD_LETTER_QUEUE, 0},
+                    {SETTING_KEY_LIMIT, 3},        {SETTING_KEY_MODE, KEY_MODE_FAIR + 1}};
     /* The key mode can change only while the queue is empty. */
     uint32_t count = q->counts.messages == 0 ? 8 : 7;
     for (size_t i = 0; i < count; i++) {
-        uint64_t below =
-            settings[i].below == 0 ? rig->a->next_queue : settings[i].below;
+        uint64_t below = settings[i].below == 0 ? rig->a->next_queue : settings[i].below;
         record.settings.items[i].id = settings[i].id;
-        record.settings.items[i].value =
-            rig_random(rig, below) + setting_info(settings[i].id)->min;
+        record.settings.items[i].value = rig_random(rig, below) + setting_info(settings[i].id)->min;
     }
     record.settings.count = count;
     rig_apply(rig, &record);
@@ -266,9 +259,9 @@ act_producer(struct rig *rig, struct queue *q)
             (struct record_producer){rig_id(rig), 1, rig->now_ms, 0, rig_account(rig)};
     } else {
         record.type = choice == 1 ? RECORD_PRODUCER_SET : RECORD_PRODUCER_DELETE;
-        record.producer = (struct record_producer){
-            p->id, p->fields.generation + 1, rig->now_ms,
-            rig_random(rig, producer_last_seq(p) + 1), p->account};
+        record.producer =
+            (struct record_producer){p->id, p->fields.generation + 1, rig->now_ms,
+                                     rig_random(rig, producer_last_seq(p) + 1), p->account};
     }
     rig_apply(rig, &record);
 }
@@ -280,8 +273,7 @@ act_reason(struct rig *rig, struct queue *q)
     struct record record = {.type = RECORD_REASON, .queue = q->number};
     if (m == NULL || m->history == NULL)
         return;
-    record.reason =
-        (struct record_reason){m->id, slice_of("no stock", 1 + rig_random(rig, 8))};
+    record.reason = (struct record_reason){m->id, slice_of("no stock", 1 + rig_random(rig, 8))};
     rig_apply(rig, &record);
 }
 
@@ -439,8 +431,8 @@ count_bulk(const struct queue *q, const struct record_bulk *fields)
 static void
 act_bulk(struct rig *rig, struct queue *q)
 {
-    static const uint8_t states[] = {BULK_STATE_DEAD, BULK_STATE_DEAD,
-                                     BULK_STATE_WAITING, BULK_STATE_IN_FLIGHT,
+    static const uint8_t states[] = {BULK_STATE_DEAD, BULK_STATE_DEAD, BULK_STATE_WAITING,
+                                     BULK_STATE_IN_FLIGHT,
                                      BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT};
     struct record record;
     memset(&record, 0, sizeof record);

@@ -2,8 +2,8 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "queue/backlog/backlog.h"
-#include "queue/snapshot/digest.h"
 #include "queue/message/keys.h"
+#include "queue/snapshot/digest.h"
 #include "rig.h"
 
 #include <check.h>
@@ -86,8 +86,7 @@ struct slice
 rig_file(struct rig *rig, uint64_t segment)
 {
     const struct rig_file *file = *find_file(rig, segment);
-    return file == NULL ? slice_of(NULL, 0)
-                        : slice_of(file->bytes.data, file->bytes.size);
+    return file == NULL ? slice_of(NULL, 0) : slice_of(file->bytes.data, file->bytes.size);
 }
 
 static int
@@ -135,8 +134,7 @@ rig_page_out_random(struct rig *rig, struct queue *q)
     size_t count = 0;
     bool is_keyed = rig_random(rig, 2) == 0;
     const struct tree *ids = rig_random(rig, 4) == 0 ? &q->dead : &q->messages;
-    for (struct tree_node *n = tree_last(ids); n != NULL && count < PAGE_MAX;
-         n = tree_prev(n)) {
+    for (struct tree_node *n = tree_last(ids); n != NULL && count < PAGE_MAX; n = tree_prev(n)) {
         struct message *m = CONTAINER_OF(n, struct message, in_ids);
         if (!backlog_can_page_out(m) || rig_random(rig, 3) == 0)
             continue;
@@ -153,10 +151,7 @@ rig_page_out_random(struct rig *rig, struct queue *q)
 }
 
 void
-rig_page_in(struct rig *rig,
-            const struct backlog_segment *g,
-            uint32_t max,
-            uint64_t one_in)
+rig_page_in(struct rig *rig, const struct backlog_segment *g, uint32_t max, uint64_t one_in)
 {
     struct record record = {.type = RECORD_PAGE_IN, .queue = g->queue};
     struct page_in_builder builder;

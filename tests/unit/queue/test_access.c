@@ -29,8 +29,8 @@ START_TEST(replacing_and_deleting_a_key_are_rolled_back_completely)
     record.access.secrets[0] = slice_from_text("another");
     propose(&rig, &record);
     ck_assert_uint_ne(state_digest(rig.a), before);
-    ck_assert(slice_equal(access_find(rig.a, BILLING)->fields.secrets[0],
-                          slice_from_text("another")));
+    ck_assert(
+        slice_equal(access_find(rig.a, BILLING)->fields.secrets[0], slice_from_text("another")));
     record.type = RECORD_ACCESS_DELETE;
     propose(&rig, &record);
     ck_assert_ptr_null(access_find(rig.a, BILLING));
@@ -55,8 +55,7 @@ copy_through_snapshot(struct state *s)
     struct state *copy = NULL;
     while (!snapshot_is_done(snapshot)) {
         snapshot_step(snapshot, 100);
-        for (struct blob *chunk; (chunk = snapshot_next(snapshot)) != NULL;
-             blob_put(chunk))
+        for (struct blob *chunk; (chunk = snapshot_next(snapshot)) != NULL; blob_put(chunk))
             ck_assert_int_eq(snapshot_loader_feed(loader, blob_slice(chunk)), ST_OK);
     }
     snapshot_end(snapshot);

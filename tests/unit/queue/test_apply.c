@@ -51,8 +51,7 @@ START_TEST(a_published_message_waits_with_its_body_and_key)
     ck_assert_ptr_eq(queue_message(q, &m->id), m);
     ck_assert(slice_equal(message_body(m), slice_from_text("Hello")));
     ck_assert_uint_eq(message_key(m).size, m->fields.key_size);
-    ck_assert_uint_eq(m->ready_ms,
-                      m->fields.received_ms + 1000ull * m->fields.delay_secs);
+    ck_assert_uint_eq(m->ready_ms, m->fields.received_ms + 1000ull * m->fields.delay_secs);
     ck_assert_uint_eq(q->counts.memory_bytes, 256 + m->body->size);
     ck_assert_uint_eq(q->counts.durable, 1);
     rig_check(rig.a);
@@ -234,9 +233,7 @@ START_TEST(the_digest_sees_every_replicated_change)
         else if (step == 5)
             session_save(rig.a, x, 99);
         else
-            session_end(
-                rig.a, x,
-                &(struct requeue){.now_ms = rig.now_ms, .order = q->next_order});
+            session_end(rig.a, x, &(struct requeue){.now_ms = rig.now_ms, .order = q->next_order});
         ck_assert_uint_ne(state_digest(rig.a), last);
         last = state_digest(rig.a);
     }
@@ -299,11 +296,10 @@ END_TEST
 
 /* The example from man/holdfast-files.5 that has an optional field. */
 static const uint8_t urgent[] = {
-    0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x03, 0xe8, 0x70, 0x00, 0x80,
-    0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x01, 0x07, 0x00, 0x00, 0x00, 0x00, 0x00,
-    0x00, 0x00, 0xe8, 0x03, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
-    0x00, 0x01, 0x01, 0x00, 0x01, 0x05, 0x00, 0x00, 0x00, 0x1b, 0x0e, 0xd9, 0x81,
-    0x00, 0xe2, 0x18, 0x73, 0x01, 0x03, 0x48, 0x65, 0x6c, 0x6c, 0x6f};
+    0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x03, 0xe8, 0x70, 0x00, 0x80, 0x00, 0x00, 0x00,
+    0x00, 0x00, 0x00, 0x01, 0x07, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0xe8, 0x03, 0x00, 0x00,
+    0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x01, 0x01, 0x00, 0x01, 0x05, 0x00, 0x00, 0x00,
+    0x1b, 0x0e, 0xd9, 0x81, 0x00, 0xe2, 0x18, 0x73, 0x01, 0x03, 0x48, 0x65, 0x6c, 0x6c, 0x6f};
 
 static struct message *
 publish_with(uint8_t priority, uint64_t ready_in_ms)
@@ -331,8 +327,7 @@ START_TEST(an_optional_field_is_encoded_between_the_header_and_the_key)
     record.publish.fields = message_fields_default();
     record.publish.fields.received_ms = 1000;
     record.publish.fields.priority = 3;
-    record_publish_set_body(&record.publish, slice_of(NULL, 0),
-                            slice_from_text("Hello"));
+    record_publish_set_body(&record.publish, slice_of(NULL, 0), slice_from_text("Hello"));
     entry_begin(&out, 1000);
     entry_add(&out, &record);
     ck_assert_uint_eq(out.size, ENTRY_HEADER_BYTES + 5 + sizeof urgent);
@@ -392,13 +387,12 @@ START_TEST(a_violated_invariant_is_described_with_its_values)
     ck_assert_str_eq(fault, "");
     q->counts.in_flight = 7;
     ck_assert(!state_check(rig.a, fault));
-    ck_assert_ptr_nonnull(strstr(
-        fault, "in-flight messages: the counter is 7, but the actual count is 0"));
+    ck_assert_ptr_nonnull(
+        strstr(fault, "in-flight messages: the counter is 7, but the actual count is 0"));
     q->counts.in_flight = 0;
     q->next_order = m->order;
     ck_assert(!state_check(rig.a, fault));
-    ck_assert_ptr_nonnull(
-        strstr(fault, "an order that the queue has not yet assigned"));
+    ck_assert_ptr_nonnull(strstr(fault, "an order that the queue has not yet assigned"));
     q->next_order = m->order + 1;
 }
 END_TEST
@@ -422,14 +416,10 @@ suite_apply(void)
     tcase_add_test(tc, waiting_order_is_ready_time_then_order);
     tcase_add_test(tc, dropping_durability_0_removes_waiting_and_in_flight_messages);
     tcase_add_test(tc, the_digest_sees_every_replicated_change);
-    tcase_add_test_raise_signal(tc, an_ack_of_an_unknown_message_stops_the_node,
-                                SIGABRT);
-    tcase_add_test_raise_signal(tc, the_end_of_an_unknown_session_stops_the_node,
-                                SIGABRT);
-    tcase_add_test_raise_signal(tc, an_ack_of_a_waiting_message_stops_the_node,
-                                SIGABRT);
-    tcase_add_test_raise_signal(tc, an_entry_that_cannot_be_read_stops_the_node,
-                                SIGABRT);
+    tcase_add_test_raise_signal(tc, an_ack_of_an_unknown_message_stops_the_node, SIGABRT);
+    tcase_add_test_raise_signal(tc, the_end_of_an_unknown_session_stops_the_node, SIGABRT);
+    tcase_add_test_raise_signal(tc, an_ack_of_a_waiting_message_stops_the_node, SIGABRT);
+    tcase_add_test_raise_signal(tc, an_entry_that_cannot_be_read_stops_the_node, SIGABRT);
     tcase_add_test_raise_signal(tc, a_timestamp_that_goes_back_stops_the_node, SIGABRT);
     suite_add_tcase(suite, tc);
     tc = tcase_create("limits");

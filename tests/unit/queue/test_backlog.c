@@ -1,11 +1,11 @@
-/* Tests the backlog manifest, stored messages and the dispatch rule (queue/backlog/backlog.h). The random
- * histories of the undo log and snapshot suites also page messages out and in. */
+/* Tests the backlog manifest, stored messages and the dispatch rule (queue/backlog/backlog.h). The
+ * random histories of the undo log and snapshot suites also page messages out and in. */
 #include "queue/backlog/backlog.h"
 
 #include "base/crc32c.h"
 #include "queue/message/message_history.h"
-#include "queue/record/salvage.h"
 #include "queue/message/waiting.h"
+#include "queue/record/salvage.h"
 #include "rig.h"
 #include "suites.h"
 
@@ -48,11 +48,7 @@ make_queue(const char *name, enum key_mode mode)
 }
 
 static struct message *
-publish(struct queue *q,
-        struct uuid id,
-        const char *key,
-        uint8_t priority,
-        uint32_t delay_secs)
+publish(struct queue *q, struct uuid id, const char *key, uint8_t priority, uint32_t delay_secs)
 {
     struct record record = {.type = RECORD_PUBLISH, .queue = q->number};
     record.publish = (struct record_publish){
@@ -60,8 +56,7 @@ publish(struct queue *q,
     record.publish.fields.received_ms = rig.now_ms;
     record.publish.fields.priority = priority;
     record.publish.fields.delay_secs = delay_secs;
-    record_publish_set_body(&record.publish, slice_from_text(key),
-                            slice_from_text("the body"));
+    record_publish_set_body(&record.publish, slice_from_text(key), slice_from_text("the body"));
     rig_apply(&rig, &record);
     return queue_message(q, &id);
 }
@@ -90,13 +85,11 @@ lease(struct queue *q, const struct uuid *id)
 static void
 settle(struct queue *q, const struct uuid *id, bool is_ack, uint64_t delay_ms)
 {
-    struct record record = {.type = is_ack ? RECORD_ACK : RECORD_RETURN,
-                            .queue = q->number};
+    struct record record = {.type = is_ack ? RECORD_ACK : RECORD_RETURN, .queue = q->number};
     if (is_ack)
         record.message.id = *id;
     else
-        record.back =
-            (struct record_return){*id, rig.now_ms + delay_ms, q->next_order, 0, 0, 0};
+        record.back = (struct record_return){*id, rig.now_ms + delay_ms, q->next_order, 0, 0, 0};
     rig_apply(&rig, &record);
 }
 
@@ -171,11 +164,9 @@ page_in_numbers(struct queue *q, uint64_t id, unsigned wanted)
     struct stored_message stored;
     page_in_begin(&builder, g, UINT64_MAX);
     while (stored_message_next(&rest, id, &stored) == ST_OK)
-        ck_assert(
-            page_in_add(&builder, g, &stored, (wanted >> stored.number & 1) != 0));
-    rig_apply(&rig, &(struct record){.type = RECORD_PAGE_IN,
-                                     .queue = q->number,
-                                     .page_in = builder.page});
+        ck_assert(page_in_add(&builder, g, &stored, (wanted >> stored.number & 1) != 0));
+    rig_apply(&rig, &(struct record){
+                        .type = RECORD_PAGE_IN, .queue = q->number, .page_in = builder.page});
     bytes_fini(&builder.messages);
 }
 
@@ -214,8 +205,8 @@ START_TEST(every_corrupt_bit_of_a_stored_message_is_detected)
         out.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
     for (size_t size = 0; size < out.size; size++)
-        ck_assert_int_eq(
-            stored_message_next(&(struct slice){out.data, size}, 7, &stored), ST_AGAIN);
+        ck_assert_int_eq(stored_message_next(&(struct slice){out.data, size}, 7, &stored),
+                         ST_AGAIN);
     struct slice whole = slice_of(out.data, out.size);
     ck_assert_int_eq(stored_message_next(&whole, 8, &stored), ST_CORRUPT);
     ck_assert_int_eq(stored_message_next(&whole, 7, &stored), ST_OK);
@@ -254,8 +245,7 @@ START_TEST(a_corrupt_body_in_a_page_in_marks_only_that_message)
     corrupt_open_entry();
     state_apply(rig.b, rig.index + 1, slice_of(rig.entry.data, rig.entry.size));
     const struct message *first = waiting_first(state_queue(rig.b, q->number));
-    ck_assert(rig.b->has_damaged && first->is_damaged &&
-              !waiting_next(first)->is_damaged);
+    ck_assert(rig.b->has_damaged && first->is_damaged && !waiting_next(first)->is_damaged);
 }
 END_TEST
 
@@ -369,8 +359,7 @@ static const struct message *
 next_paged(struct queue *paged)
 {
     const struct message *m;
-    while ((m = waiting_ready(paged, rig.now_ms)) == NULL &&
-           paged->segments.count > 0) {
+    while ((m = waiting_ready(paged, rig.now_ms)) == NULL && paged->segments.count > 0) {
         commit();
         rig_page_in(&rig, rig_pick_segment(&rig, paged), 3, 1 + rig_random(&rig, 2));
     }
@@ -420,8 +409,7 @@ START_TEST(paging_keeps_the_order_without_keys_and_within_each_key)
             struct uuid id = rig_id(&rig);
             const char *key = keys[rig_random(&rig, 5)];
             uint8_t priority = (uint8_t)(7 + rig_random(&rig, 3));
-            uint32_t delay_secs =
-                (uint32_t)(rig_random(&rig, 8) / 5 * rig_random(&rig, 3));
+            uint32_t delay_secs = (uint32_t)(rig_random(&rig, 8) / 5 * rig_random(&rig, 3));
             publish(plain, id, key, priority, delay_secs);
             publish(paged, id, key, priority, delay_secs);
         } else if (choice < 15) {
@@ -480,16 +468,13 @@ suite_backlog(void)
     tcase_add_test(tc, a_log_with_a_corrupt_body_can_be_replayed_through_a_page_out);
     tcase_add_test(tc, a_corrupt_body_in_a_page_in_marks_only_that_message);
     tcase_add_test(tc, a_paged_out_copy_of_a_resident_message_is_discarded);
-    tcase_add_test(tc,
-                   a_paged_out_dead_letter_with_the_id_of_another_queues_copy_is_kept);
+    tcase_add_test(tc, a_paged_out_dead_letter_with_the_id_of_another_queues_copy_is_kept);
     tcase_add_test(tc, a_record_that_does_not_match_its_segment_is_recognized);
     tcase_add_test(tc, delayed_messages_are_counted_from_samples);
-    tcase_add_loop_test(tc, paging_keeps_the_order_without_keys_and_within_each_key, 0,
-                        12);
+    tcase_add_loop_test(tc, paging_keeps_the_order_without_keys_and_within_each_key, 0, 12);
     tcase_add_loop_test(tc, a_key_segment_holds_back_only_its_own_key, KEY_MODE_ORDERED,
                         KEY_MODE_FAIR + 1);
-    tcase_add_test(
-        tc, a_retried_message_before_a_shared_segment_is_not_hidden_by_later_keys);
+    tcase_add_test(tc, a_retried_message_before_a_shared_segment_is_not_hidden_by_later_keys);
     suite_add_tcase(suite, tc);
     return suite;
 }

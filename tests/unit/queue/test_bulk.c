@@ -43,8 +43,7 @@ dead_letter_all(void)
             continue;
         if (i % 2 == 0)
             rig_assign(&rig, m[i], rig_session(&rig, q, 1));
-        message_to_dlq(rig.a, m[i], i % 2 == 0 ? DEAD_NACK : DEAD_MOVED,
-                       10000 + (uint64_t)i);
+        message_to_dlq(rig.a, m[i], i % 2 == 0 ? DEAD_NACK : DEAD_MOVED, 10000 + (uint64_t)i);
     }
 }
 
@@ -191,9 +190,8 @@ START_TEST(an_invalid_bulk_record_is_rejected)
 {
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 40, BULK_STATE_DEAD), ST_OK);
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 40, 0), ST_CORRUPT);
-    ck_assert_int_eq(
-        read_bulk_with(RECORD_PURGE, 40, BULK_STATE_DEAD | BULK_STATE_WAITING),
-        ST_CORRUPT);
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 40, BULK_STATE_DEAD | BULK_STATE_WAITING),
+                     ST_CORRUPT);
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 40, BULK_STATE_WAITING), ST_CORRUPT);
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 41, 1u << DEAD_REASONS), ST_CORRUPT);
     /* An invalid count. */
@@ -204,8 +202,7 @@ START_TEST(an_invalid_bulk_record_is_rejected)
     /* An invalid time. */
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 49, 1), ST_CORRUPT);
     ck_assert_int_eq(read_bulk_with(RECORD_REDRIVE, 58, 0x40), ST_CORRUPT);
-    ck_assert_int_eq(read_bulk_with(RECORD_REDRIVE, 40, BULK_STATE_IN_FLIGHT),
-                     ST_CORRUPT);
+    ck_assert_int_eq(read_bulk_with(RECORD_REDRIVE, 40, BULK_STATE_IN_FLIGHT), ST_CORRUPT);
 }
 END_TEST
 

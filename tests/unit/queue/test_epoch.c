@@ -152,8 +152,7 @@ transfer_volatile(struct session *x)
         record.publish.fields = message_fields_default();
         record.publish.fields.received_ms = rig.now_ms;
         record.publish.fields.durability = 0;
-        record_publish_set_body(&record.publish, slice_of(NULL, 0),
-                                slice_from_text("x"));
+        record_publish_set_body(&record.publish, slice_of(NULL, 0), slice_from_text("x"));
         rig_log(&rig, &record);
         if (i == 1)
             continue;
@@ -233,8 +232,7 @@ suite_epoch(void)
     tcase_add_test(tc, the_leaders_messages_of_durability_0_stay_in_flight);
     tcase_add_test(tc, the_timeout_of_a_saved_session_restarts);
     tcase_add_test(tc, the_previous_id_of_a_session_survives_an_epoch);
-    tcase_add_loop_test(
-        tc, transferred_messages_survive_the_epoch_only_on_the_new_leader, 0, 2);
+    tcase_add_loop_test(tc, transferred_messages_survive_the_epoch_only_on_the_new_leader, 0, 2);
     tcase_add_test(tc, any_other_record_drops_transferred_messages);
     tcase_add_test(tc, an_epoch_can_be_rolled_back);
     suite_add_tcase(suite, tc);

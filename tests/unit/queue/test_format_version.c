@@ -34,8 +34,7 @@ load(const struct bytes *snapshot, struct state **ret_state)
     struct snapshot_loader *l = snapshot_loader_new();
     enum status st = snapshot_loader_feed(l, slice_of(snapshot->data, snapshot->size));
     if (st == ST_VERSION)
-        ck_assert_ptr_nonnull(
-            strstr(snapshot_loader_version_error(l), "newer version"));
+        ck_assert_ptr_nonnull(strstr(snapshot_loader_version_error(l), "newer version"));
     return snapshot_loader_finish(l, ret_state);
 }
 
@@ -107,9 +106,8 @@ START_TEST(no_record_is_applied_after_an_unsupported_version)
     ck_assert_uint_eq(s->epoch_leader, 0);
     char text[FORMAT_VERSION_TEXT_BYTES];
     format_version_describe_unsupported(40, text);
-    ck_assert_str_eq(text,
-                     "the data has format version 40, but this program supports only "
-                     "versions up to 1: run a newer version of holdfastd on this node");
+    ck_assert_str_eq(text, "the data has format version 40, but this program supports only "
+                           "versions up to 1: run a newer version of holdfastd on this node");
     state_free(s);
     bytes_fini(&entry);
 }

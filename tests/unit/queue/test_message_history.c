@@ -58,9 +58,8 @@ START_TEST(events_are_recorded_from_the_first_requeue)
     deliver_and_requeue(m);
     message_to_dlq(rig.a, m, DEAD_MOVED, begin_ms + 3000);
     message_release(rig.a, m, q->next_order, begin_ms + 4000);
-    static const uint8_t kinds[] = {MSG_HISTORY_ENDED, MSG_HISTORY_DELIVERED,
-                                    MSG_HISTORY_ENDED, MSG_HISTORY_MOVED,
-                                    MSG_HISTORY_REDRIVEN};
+    static const uint8_t kinds[] = {MSG_HISTORY_ENDED, MSG_HISTORY_DELIVERED, MSG_HISTORY_ENDED,
+                                    MSG_HISTORY_MOVED, MSG_HISTORY_REDRIVEN};
     ck_assert_ptr_nonnull(m->history);
     ck_assert_uint_eq(m->history->count, 5);
     ck_assert_uint_eq(m->history->dropped, 0);
@@ -83,13 +82,11 @@ START_TEST(the_reasons_for_ending_a_delivery_are_distinguished)
     struct session *x = rig_session(&rig, q, 5);
     rig_assign(&rig, m, x);
     session_save(rig.a, x, rig.now_ms);
-    session_end(rig.a, x,
-                &(struct requeue){.now_ms = rig.now_ms, .order = q->next_order});
+    session_end(rig.a, x, &(struct requeue){.now_ms = rig.now_ms, .order = q->next_order});
     ck_assert_uint_eq(m->history->events[0].kind, MSG_HISTORY_EXPIRED);
     x = rig_session(&rig, q, 5);
     rig_assign(&rig, m, x);
-    session_close(rig.a, x,
-                  &(struct requeue){.now_ms = rig.now_ms, .order = q->next_order});
+    session_close(rig.a, x, &(struct requeue){.now_ms = rig.now_ms, .order = q->next_order});
     ck_assert_uint_eq(m->history->events[2].kind, MSG_HISTORY_CLOSED);
     x = rig_session(&rig, q, 5);
     rig_assign(&rig, m, x);

@@ -100,16 +100,14 @@ compare(const struct model *model, const struct state *s, const struct queue *q)
     ck_assert_uint_eq(q->session_order.count, model->session_count);
     for (i = 0; i < model->session_count; i++)
         compare_session(model, q, model->sessions[i]);
-    ck_assert_uint_eq(q->counts.dead,
-                      select_messages(model, MESSAGE_DEAD, 0, expected));
+    ck_assert_uint_eq(q->counts.dead, select_messages(model, MESSAGE_DEAD, 0, expected));
     uint64_t memory_bytes = 0;
     for (i = 0; i < model->message_count; i++) {
         if (model->messages[i].state == MESSAGE_NONE)
             continue;
-        const struct msg_history *history =
-            queue_message(q, &model->messages[i].id)->history;
-        memory_bytes += model->messages[i].size_bytes + 256 +
-                        (history == NULL ? 0 : 48 + 32u * history->count);
+        const struct msg_history *history = queue_message(q, &model->messages[i].id)->history;
+        memory_bytes +=
+            model->messages[i].size_bytes + 256 + (history == NULL ? 0 : 48 + 32u * history->count);
     }
     ck_assert_uint_eq(q->counts.memory_bytes, memory_bytes);
     rig_check(s);
@@ -120,8 +118,7 @@ static struct model_message *
 pick(struct rig *rig, struct model *model, enum message_state state)
 {
     for (int tries = 0; tries < 20 && model->message_count > 0; tries++) {
-        struct model_message *m =
-            &model->messages[rig_random(rig, model->message_count)];
+        struct model_message *m = &model->messages[rig_random(rig, model->message_count)];
         if (m->state == state)
             return m;
     }
@@ -161,8 +158,7 @@ step_assign(struct rig *rig, struct model *model, struct queue *q)
 static void
 step_leave(struct rig *rig, struct model *model, struct queue *q)
 {
-    struct model_message *m =
-        pick(rig, model, (enum message_state)(1 + rig_random(rig, 3)));
+    struct model_message *m = pick(rig, model, (enum message_state)(1 + rig_random(rig, 3)));
     if (m == NULL)
         return;
     struct message *real = queue_message(q, &m->id);
@@ -197,8 +193,7 @@ step_end(struct rig *rig, struct model *model, struct queue *q)
     for (int round = 0; round < 2; round++)
         for (size_t i = 0; i < count; i++) {
             bool is_durable = queue_message(q, &unacked[i].id)->fields.durability > 0;
-            for (size_t j = 0; is_durable == (round == 0) && j < model->message_count;
-                 j++)
+            for (size_t j = 0; is_durable == (round == 0) && j < model->message_count; j++)
                 if (uuid_compare(&model->messages[j].id, &unacked[i].id) == 0) {
                     model->messages[j].order = order++;
                     model->messages[j].ready_ms = rig->now_ms;

@@ -14,12 +14,12 @@
 #include <string.h>
 
 /* The example of man/holdfast-files.5: an entry with one publish, to be synced. */
-static const char example[] = "01010000"         /* sync, version, zero */
-                              "01000000"         /* records */
-                              "7b28f129a2010000" /* timestamp */
-                              "07"               /* publish */
-                              "40000000"         /* size */
-                              "09000000"         /* queue */
+static const char example[] = "01010000"                         /* sync, version, zero */
+                              "01000000"                         /* records */
+                              "7b28f129a2010000"                 /* timestamp */
+                              "07"                               /* publish */
+                              "40000000"                         /* size */
+                              "09000000"                         /* queue */
                               "01a229f1287b7005800000000000004d" /* id */
                               "2a00000000000000"                 /* order */
                               "7b28f129a2010000"                 /* received */
@@ -161,8 +161,7 @@ START_TEST(flipped_bits_never_crash)
     for (size_t bit = 0; bit < out.size * 8; bit++) {
         out.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
         enum status status = read_all(slice_of_bytes(&out), &count);
-        ck_assert(status == ST_NOTFOUND || status == ST_CORRUPT ||
-                  status == ST_VERSION);
+        ck_assert(status == ST_NOTFOUND || status == ST_CORRUPT || status == ST_VERSION);
         out.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
     ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), ST_NOTFOUND);
@@ -269,9 +268,9 @@ START_TEST(values_out_of_range_are_refused)
     ck_assert_int_eq(read_publish_with(40, 2), ST_NOTFOUND); /* binary type: valid */
     ck_assert_int_eq(read_publish_with(40, 0), ST_CORRUPT);  /* type */
     ck_assert_int_eq(read_publish_with(40, BODY_RAW_BINARY + 1), ST_CORRUPT);
-    ck_assert_int_eq(read_publish_with(41, 0), ST_NOTFOUND);  /* durability 0: valid */
-    ck_assert_int_eq(read_publish_with(41, 3), ST_CORRUPT);   /* durability */
-    ck_assert_int_eq(read_publish_with(39, 255), ST_CORRUPT); /* delay over a century */
+    ck_assert_int_eq(read_publish_with(41, 0), ST_NOTFOUND);   /* durability 0: valid */
+    ck_assert_int_eq(read_publish_with(41, 3), ST_CORRUPT);    /* durability */
+    ck_assert_int_eq(read_publish_with(39, 255), ST_CORRUPT);  /* delay over a century */
     ck_assert_int_eq(read_publish_with(27, 0x40), ST_CORRUPT); /* order over 2^62 */
     ck_assert_int_eq(read_publish_with(34, 1), ST_CORRUPT);    /* time over 2^48 */
     ck_assert_int_eq(read_publish_with(43, 1), ST_CORRUPT);    /* zero */
@@ -355,12 +354,10 @@ suite_record(void)
 {
     Suite *suite = suite_create("record");
     TCase *tc = tcase_create("record");
-    tcase_add_loop_test(tc, every_record_type_round_trips, RECORD_NOOP,
-                        RECORD_TYPE_COUNT);
+    tcase_add_loop_test(tc, every_record_type_round_trips, RECORD_NOOP, RECORD_TYPE_COUNT);
     tcase_add_test(tc, the_fields_of_a_publish_round_trip);
     tcase_add_test(tc, the_encoding_matches_the_man_page_example);
-    tcase_add_loop_test(tc, every_truncation_is_refused, RECORD_NOOP,
-                        RECORD_TYPE_COUNT);
+    tcase_add_loop_test(tc, every_truncation_is_refused, RECORD_NOOP, RECORD_TYPE_COUNT);
     tcase_add_loop_test(tc, flipped_bits_never_crash, RECORD_NOOP, RECORD_TYPE_COUNT);
     tcase_add_test(tc, a_publish_distinguishes_header_and_body_corruption);
     tcase_add_test(tc, unknown_versions_and_types_are_version_errors);
@@ -369,8 +366,8 @@ suite_record(void)
     tcase_add_test(tc, values_out_of_range_are_refused);
     tcase_add_test(tc, the_highest_queue_id_is_rejected_for_a_new_queue);
     tcase_add_test(tc, several_records_come_in_order_and_sync_is_kept);
-    tcase_add_test_raise_signal(
-        tc, the_encoder_refuses_a_record_that_the_decoder_would_reject, SIGABRT);
+    tcase_add_test_raise_signal(tc, the_encoder_refuses_a_record_that_the_decoder_would_reject,
+                                SIGABRT);
     tcase_add_loop_test(tc, a_skipped_record_decodes_as_a_noop_and_the_next_one_is_kept,
                         RECORD_NOOP, RECORD_TYPE_COUNT);
     suite_add_tcase(suite, tc);

@@ -168,8 +168,8 @@ START_TEST(later_records_apply_to_a_corrupt_message)
     struct message *m = apply_corrupt();
     uint64_t session = rig_sample(RECORD_SESSION_OPEN).session.session;
     ck_assert_int_eq(m->state, MESSAGE_WAITING);
-    apply_one((struct record){.type = RECORD_ASSIGN,
-                              .message = {.id = ids[0], .session = session}});
+    apply_one(
+        (struct record){.type = RECORD_ASSIGN, .message = {.id = ids[0], .session = session}});
     ck_assert_int_eq(m->state, MESSAGE_UNACKED);
     apply_one((struct record){.type = RECORD_ACK, .message = {.id = ids[0]}});
     ck_assert_ptr_null(queue_message(q, &ids[0]));
@@ -222,9 +222,8 @@ START_TEST(a_snapshot_preserves_corrupt_messages_and_dead_letters)
         rig_check(loaded);
         state_free(loaded);
         if (round == 0)
-            apply_one(
-                (struct record){.type = RECORD_MOVE_TO_DLQ,
-                                .message = {.id = ids[0], .cause = MOVE_DAMAGED}});
+            apply_one((struct record){.type = RECORD_MOVE_TO_DLQ,
+                                      .message = {.id = ids[0], .cause = MOVE_DAMAGED}});
     }
 }
 END_TEST

@@ -18,8 +18,7 @@ START_TEST(every_setting_is_found_by_its_name_and_has_a_range_and_help)
         ck_assert(info->is_writable == (id < SETTING_MAX_TASKS));
         ck_assert(!info->is_writable || info->guard == GUARD_MANAGE);
     }
-    ck_assert_int_eq((int)setting_find(slice_from_text("max-ws-msg-le")),
-                     SETTING_COUNT);
+    ck_assert_int_eq((int)setting_find(slice_from_text("max-ws-msg-le")), SETTING_COUNT);
     ck_assert_int_eq((int)setting_find(slice_from_text("")), SETTING_COUNT);
 }
 END_TEST
@@ -63,9 +62,8 @@ START_TEST(a_new_queue_has_no_limit_on_its_messages)
     for (enum queue_tier tier = TIER_STANDARD; tier <= TIER_DEV; tier++) {
         settings_defaults(tier, 0, v);
         for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
-            ck_assert(
-                setting_is_unlimited(id, v[id]) ==
-                (id == SETTING_MAX_MESSAGES || id == SETTING_MAX_MESSAGES_MEMORY));
+            ck_assert(setting_is_unlimited(id, v[id]) ==
+                      (id == SETTING_MAX_MESSAGES || id == SETTING_MAX_MESSAGES_MEMORY));
             ck_assert(!setting_is_unlimited(id, v[id] / 2));
             ck_assert_uint_lt(setting_hard_max(id), (uint64_t)1 << 53);
         }
@@ -146,8 +144,7 @@ START_TEST(a_value_is_a_name_or_a_number_in_its_range)
             uint64_t value = 99;
             struct slice name = setting_value_name((enum setting_id)id, i);
             if (name.size > 0)
-                ck_assert_int_eq(setting_parse((enum setting_id)id, name, &value),
-                                 ST_OK);
+                ck_assert_int_eq(setting_parse((enum setting_id)id, name, &value), ST_OK);
             ck_assert_uint_eq(value, name.size > 0 ? i : 99);
         }
     }

@@ -83,9 +83,8 @@ START_TEST(a_snapshot_contains_the_state_at_its_start)
             drain(snapshot, &out);
         }
         snapshot_end(snapshot);
-        ck_assert_int_eq(
-            load(slice_of(out.data, out.size), 1 + rig_random(&rig, 5000), &loaded),
-            ST_OK);
+        ck_assert_int_eq(load(slice_of(out.data, out.size), 1 + rig_random(&rig, 5000), &loaded),
+                         ST_OK);
         rig_check(loaded);
         ck_assert_uint_eq(state_digest(loaded), digest);
         ck_assert_uint_eq(loaded->applied, applied);
@@ -193,8 +192,7 @@ START_TEST(a_queue_restored_by_a_rollback_is_not_added_to_a_running_snapshot)
     uint64_t digest = state_digest(rig.a);
     struct snapshot *snapshot = snapshot_begin(rig.a);
     rig_rollback(&rig);
-    message_remove(rig.a, m,
-                   REMOVED_DELETED); /* This must not appear in the snapshot. */
+    message_remove(rig.a, m, REMOVED_DELETED); /* This must not appear in the snapshot. */
     snapshot_step(snapshot, 10);
     drain(snapshot, &out);
     snapshot_end(snapshot);
@@ -414,9 +412,8 @@ START_TEST(thousands_of_messages_are_loaded_and_freed_in_steps)
         snapshot_loader_expect(l, hints[i]);
         for (size_t at = 0; at < out.size; at += 1000)
             ck_assert_int_eq(
-                snapshot_loader_feed(l, slice_of(out.data + at, out.size - at < 1000
-                                                                    ? out.size - at
-                                                                    : 1000)),
+                snapshot_loader_feed(
+                    l, slice_of(out.data + at, out.size - at < 1000 ? out.size - at : 1000)),
                 ST_OK);
         ck_assert_int_eq(snapshot_loader_finish(l, &loaded), ST_OK);
         ck_assert_uint_eq(state_digest(loaded), state_digest(rig.a));
@@ -443,8 +440,7 @@ suite_snapshot(void)
     tcase_add_loop_test(tc, a_follower_continues_from_a_snapshot, 0, 10);
     tcase_add_test(tc, a_snapshot_can_be_aborted_at_any_time);
     tcase_add_test(tc, a_queue_deleted_during_a_snapshot_is_included);
-    tcase_add_test(tc,
-                   a_queue_restored_by_a_rollback_is_not_added_to_a_running_snapshot);
+    tcase_add_test(tc, a_queue_restored_by_a_rollback_is_not_added_to_a_running_snapshot);
     tcase_add_test(tc, large_bodies_span_chunks);
     tcase_add_test(tc, thousands_of_messages_are_loaded_and_freed_in_steps);
     tcase_add_test(tc, an_empty_state_has_a_snapshot);

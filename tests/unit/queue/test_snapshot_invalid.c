@@ -85,8 +85,7 @@ END_TEST
 START_TEST(bytes_after_the_trailer_are_corrupt)
 {
     bytes_put_u8(&snapshot_bytes, 0);
-    ck_assert_int_eq(load(slice_of(snapshot_bytes.data, snapshot_bytes.size)),
-                     ST_CORRUPT);
+    ck_assert_int_eq(load(slice_of(snapshot_bytes.data, snapshot_bytes.size)), ST_CORRUPT);
 }
 END_TEST
 
@@ -103,11 +102,9 @@ may_load(size_t at)
     while (frame + SNAPSHOT_FRAME_HEADER_BYTES <= snapshot_bytes.size) {
         size_t fields = frame + SNAPSHOT_FRAME_HEADER_BYTES;
         size_t order = fields + 6u + snapshot_bytes.data[fields + 5] + 8u;
-        if (snapshot_bytes.data[frame] == SNAPSHOT_QUEUE && at >= order &&
-            at < order + 8)
+        if (snapshot_bytes.data[frame] == SNAPSHOT_QUEUE && at >= order && at < order + 8)
             return true;
-        if (snapshot_bytes.data[frame] == SNAPSHOT_SESSION && at >= fields + 49 &&
-            at < fields + 57)
+        if (snapshot_bytes.data[frame] == SNAPSHOT_SESSION && at >= fields + 49 && at < fields + 57)
             return true; /* saved_ms of a session that is not saved. */
         frame = fields + get_u32(snapshot_bytes.data + frame + 1);
     }
@@ -121,8 +118,7 @@ START_TEST(every_flipped_bit_is_refused)
         snapshot_bytes.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
         enum status status = load(slice_of(snapshot_bytes.data, snapshot_bytes.size));
         snapshot_bytes.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        ck_assert_msg(status != ST_OK || excused, "bit %zu of byte %zu", bit % 8,
-                      bit / 8);
+        ck_assert_msg(status != ST_OK || excused, "bit %zu of byte %zu", bit % 8, bit / 8);
         ck_assert(status == ST_OK || status == ST_CORRUPT || status == ST_VERSION);
     }
 }
@@ -131,8 +127,7 @@ END_TEST
 START_TEST(an_unknown_version_is_a_version_error)
 {
     snapshot_bytes.data[SNAPSHOT_MAGIC_BYTES] = FORMAT_VERSION_CURRENT + 1;
-    ck_assert_int_eq(load(slice_of(snapshot_bytes.data, snapshot_bytes.size)),
-                     ST_VERSION);
+    ck_assert_int_eq(load(slice_of(snapshot_bytes.data, snapshot_bytes.size)), ST_VERSION);
 }
 END_TEST
 
@@ -140,8 +135,7 @@ START_TEST(a_duplicate_frame_is_rejected)
 {
     size_t frame = SNAPSHOT_HEADER_BYTES;
     while (frame < snapshot_bytes.size) {
-        size_t size =
-            SNAPSHOT_FRAME_HEADER_BYTES + get_u32(snapshot_bytes.data + frame + 1);
+        size_t size = SNAPSHOT_FRAME_HEADER_BYTES + get_u32(snapshot_bytes.data + frame + 1);
         struct bytes twice = {0};
         bytes_put(&twice, snapshot_bytes.data, frame + size);
         bytes_put(&twice, snapshot_bytes.data + frame, snapshot_bytes.size - frame);

@@ -9,8 +9,7 @@ static struct stats_history_row
 extreme_row(uint32_t number)
 {
     static const uint64_t values[] = {0, UINT64_MAX, 1, UINT64_C(1) << 63, INT64_MAX};
-    struct stats_history_row row = {.at_secs =
-                                        1796000000 + (uint64_t)number / 2 * 50000};
+    struct stats_history_row row = {.at_secs = 1796000000 + (uint64_t)number / 2 * 50000};
     for (uint32_t i = 0; i < COLUMNS; i++)
         row.columns[i] = values[number * i % 5];
     return row;

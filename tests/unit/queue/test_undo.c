@@ -176,8 +176,7 @@ suite_undo_log(void)
     Suite *suite = suite_create("undo_log");
     TCase *tc = tcase_create("undo_log");
     tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, leader_and_follower_agree_after_every_commit_and_rollback,
-                        0, 40);
+    tcase_add_loop_test(tc, leader_and_follower_agree_after_every_commit_and_rollback, 0, 40);
     tcase_add_test(tc, a_rolled_back_ack_restores_the_messages_position);
     tcase_add_test(tc, a_rolled_back_queue_deletion_restores_all_durable_messages);
     tcase_add_test(tc, a_commit_stops_at_its_mark);

@@ -268,9 +268,8 @@ diskrig_settle(struct diskrig *g)
         rlog_get_status(g->r, &s);
         struct disk_status ds;
         disk_get_status(g->disk, &ds);
-        bool is_quiet = s.stored_index == s.last_index &&
-                        s.applied_index == s.commit_index && ds.waiting_bytes == 0 &&
-                        !rlog_snapshot_is_running(g->r);
+        bool is_quiet = s.stored_index == s.last_index && s.applied_index == s.commit_index &&
+                        ds.waiting_bytes == 0 && !rlog_snapshot_is_running(g->r);
         quiet = is_quiet ? quiet + 1 : 0;
     }
 }
@@ -312,8 +311,7 @@ diskrig_snapshot(struct diskrig *g, size_t size)
         size -= n;
     }
     rlog_snapshot_finish(g->r);
-    for (int i = 0; i < 5000 && rlog_snapshot_is_running(g->r) && g->fatal == ST_OK;
-         i++)
+    for (int i = 0; i < 5000 && rlog_snapshot_is_running(g->r) && g->fatal == ST_OK; i++)
         diskrig_poll(g, 2);
 }
 

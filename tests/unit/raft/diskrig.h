@@ -45,12 +45,12 @@ void diskrig_poll(struct diskrig *g, int wait_ms);
 
 /* Polls until another thread makes the condition true, and fails after ten seconds. The
  * polls are few and long because each advances the rig's clock by 1 ms. */
-#define diskrig_await(g, condition)                                                    \
-    do {                                                                               \
-        for (int polls_ = 0; !(condition); polls_++) {                                 \
-            ck_assert_msg(polls_ < 500, "%s", #condition);                             \
-            diskrig_poll(g, 20);                                                       \
-        }                                                                              \
+#define diskrig_await(g, condition)                                                                \
+    do {                                                                                           \
+        for (int polls_ = 0; !(condition); polls_++) {                                             \
+            ck_assert_msg(polls_ < 500, "%s", #condition);                                         \
+            diskrig_poll(g, 20);                                                                   \
+        }                                                                                          \
     } while (0)
 
 /* Submits an entry of size bytes and returns its index. */

@@ -174,8 +174,7 @@ snapshot_at(struct memdisk *d, uint64_t index)
 }
 
 static enum status
-op_snapshot_read(
-    void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk)
+op_snapshot_read(void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk)
 {
     struct memdisk *d = ctx;
     struct mem_snapshot *m = snapshot_at(d, index);
@@ -320,10 +319,8 @@ memdisk_open(struct memdisk *d)
             continue;
         assert(e->index <= f->first_index + f->count);
         f->count = e->index - f->first_index;
-        f->entries[f->count++] = (struct rlog_found_entry){.term = e->term,
-                                                           .size = e->size,
-                                                           .type = (uint8_t)e->type,
-                                                           .is_sync = e->is_sync};
+        f->entries[f->count++] = (struct rlog_found_entry){
+            .term = e->term, .size = e->size, .type = (uint8_t)e->type, .is_sync = e->is_sync};
     }
     /* Discard a log that does not continue the snapshot (rule R9 in
      * docs/internals/raft.md). */
@@ -418,15 +415,13 @@ deliver_incoming(struct memdisk *d, struct rlog *r, uint64_t now_ms)
 {
     if (d->is_receiving && d->receive_reported < d->receiving.data.size) {
         d->receive_reported = d->receiving.data.size;
-        rlog_on_snapshot(r, RLOG_SNAPSHOT_CHUNK, &d->receiving.meta,
-                         d->receive_reported, now_ms);
+        rlog_on_snapshot(r, RLOG_SNAPSHOT_CHUNK, &d->receiving.meta, d->receive_reported, now_ms);
     }
     if (d->is_receiving && d->is_receive_finished && !d->is_installing) {
         struct rlog_snapshot_meta want = d->receiving.meta;
         d->is_receive_finished = false;
         seal(&d->receiving);
-        if (want.size_bytes == d->receiving.meta.size_bytes &&
-            want.crc == d->receiving.meta.crc) {
+        if (want.size_bytes == d->receiving.meta.size_bytes && want.crc == d->receiving.meta.crc) {
             rlog_on_snapshot(r, RLOG_SNAPSHOT_COMPLETE, &want, 0, now_ms);
         } else {
             d->is_receiving = false;

@@ -82,8 +82,7 @@ send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
     rig->frames_sent[f->kind & 31]++;
     rig->bytes_sent += body.size;
     bytes_fini(&body);
-    if (peer > rig->count || rig->cut[n->id][peer] ||
-        (rig->watch != NULL && !rig->watch(rig, f))) {
+    if (peer > rig->count || rig->cut[n->id][peer] || (rig->watch != NULL && !rig->watch(rig, f))) {
         blob_put(f->body);
         mem_free(f);
         return;
@@ -318,8 +317,7 @@ rig_converge(struct rig *rig, uint64_t index, uint64_t limit_ms)
                 first = n;
             struct rlog_status a = rig_status(first);
             struct rlog_status b = rig_status(n);
-            if (n->applied < index || n->applied != first->applied ||
-                n->applied != b.last_index)
+            if (n->applied < index || n->applied != first->applied || n->applied != b.last_index)
                 same = false;
             else
                 ck_assert(n->state == first->state && a.applied_hash == b.applied_hash);
@@ -333,13 +331,11 @@ rig_converge(struct rig *rig, uint64_t index, uint64_t limit_ms)
             struct rlog_status s = rig_status(&rig->nodes[i]);
             printf("node %u role %d term %llu log %llu..%llu stored %llu commit %llu "
                    "applied %llu snapshot %llu recovering %d fatal %d %s\n",
-                   i, (int)s.role, (unsigned long long)s.term,
-                   (unsigned long long)s.first_index, (unsigned long long)s.last_index,
-                   (unsigned long long)s.stored_index,
-                   (unsigned long long)s.commit_index,
-                   (unsigned long long)s.applied_index,
-                   (unsigned long long)s.snapshot_index, s.is_recovering,
-                   (int)rig->nodes[i].fatal, rig->nodes[i].fatal_text);
+                   i, (int)s.role, (unsigned long long)s.term, (unsigned long long)s.first_index,
+                   (unsigned long long)s.last_index, (unsigned long long)s.stored_index,
+                   (unsigned long long)s.commit_index, (unsigned long long)s.applied_index,
+                   (unsigned long long)s.snapshot_index, s.is_recovering, (int)rig->nodes[i].fatal,
+                   rig->nodes[i].fatal_text);
         }
     ck_abort_msg("no convergence after %llu ms", (unsigned long long)limit_ms);
 }
@@ -390,10 +386,7 @@ rig_status(struct rig_node *n)
 }
 
 enum status
-rig_inject(struct rig_node *n,
-           uint64_t from,
-           enum rlog_frame_kind kind,
-           const struct bytes *body)
+rig_inject(struct rig_node *n, uint64_t from, enum rlog_frame_kind kind, const struct bytes *body)
 {
     struct blob *b = blob_copy(slice_of(body->data, body->size));
     enum status st = rlog_receive(n->r, from, (uint8_t)kind, b, n->rig->now_ms);

@@ -93,8 +93,7 @@ struct rig_node *rig_leader(struct rig *rig, uint64_t limit_ms);
 void rig_converge(struct rig *rig, uint64_t index, uint64_t limit_ms);
 
 /* Submits an entry of size bytes. ret_index may be NULL. */
-enum status
-rig_submit(struct rig_node *n, size_t size, bool is_sync, uint64_t *ret_index);
+enum status rig_submit(struct rig_node *n, size_t size, bool is_sync, uint64_t *ret_index);
 
 /* Writes a snapshot of the node's state, which completes with the next disk
  * completions. */
@@ -110,9 +109,7 @@ struct rlog_status rig_status(struct rig_node *n);
 void rig_drop_frames(struct rig *rig);
 
 /* Delivers a handcrafted frame to a node immediately. */
-enum status rig_inject(struct rig_node *n,
-                       uint64_t from,
-                       enum rlog_frame_kind kind,
-                       const struct bytes *body);
+enum status
+rig_inject(struct rig_node *n, uint64_t from, enum rlog_frame_kind kind, const struct bytes *body);
 
 #endif

@@ -34,8 +34,7 @@ void
 scenario_check(scenario_cb *scenario, enum broken rule)
 {
     ck_assert(scenario());
-    ck_assert_msg(fails_without(scenario, rule),
-                  "the scenario passes with the rule disabled");
+    ck_assert_msg(fails_without(scenario, rule), "the scenario passes with the rule disabled");
 }
 
 static bool
@@ -95,20 +94,16 @@ lone_append(struct lone *l,
     uint8_t *command = mem_calloc(1, l->entry_bytes);
     for (uint32_t i = 0; i < count; i++) {
         bool is_change = prev + 1 + i == change_at;
-        entries[i] = (struct rlog_entry){.term = term,
-                                         .type = is_change ? RLOG_CHANGE : RLOG_COMMAND,
-                                         .is_sync = is_change};
+        entries[i] = (struct rlog_entry){
+            .term = term, .type = is_change ? RLOG_CHANGE : RLOG_COMMAND, .is_sync = is_change};
         entries[i].size = is_change ? (uint32_t)payload.size : l->entry_bytes;
         entries[i].crc = crc32c(0, is_change ? payload.data : command, entries[i].size);
     }
-    struct raft_append_entries m = {.term = term,
-                                    .prev_log_index = prev,
-                                    .prev_log_term = prev_term,
-                                    .leader_commit = commit};
+    struct raft_append_entries m = {
+        .term = term, .prev_log_index = prev, .prev_log_term = prev_term, .leader_commit = commit};
     rlog_wire_put_append(&body, &m, 1, entries, count);
     for (uint32_t i = 0; i < count; i++)
-        bytes_put(&body, entries[i].type == RLOG_CHANGE ? payload.data : command,
-                  entries[i].size);
+        bytes_put(&body, entries[i].type == RLOG_CHANGE ? payload.data : command, entries[i].size);
     ck_assert_int_eq(rig_inject(l->n, peer, RLOG_FRAME_APPEND, &body), ST_OK);
     bytes_fini(&body);
     bytes_fini(&payload);
@@ -126,8 +121,7 @@ lone_follow(struct lone *l, uint64_t term, uint64_t last)
 }
 
 void
-lone_result(
-    struct lone *l, uint64_t peer, uint64_t term, uint64_t rejected, uint64_t last)
+lone_result(struct lone *l, uint64_t peer, uint64_t term, uint64_t rejected, uint64_t last)
 {
     struct bytes body = {0};
     struct raft_append_entries_result m = {

@@ -45,8 +45,7 @@ void lone_append(struct lone *l,
                  uint64_t change_at);
 
 /* Injects an AppendEntries result from peer. */
-void lone_result(
-    struct lone *l, uint64_t peer, uint64_t term, uint64_t rejected, uint64_t last);
+void lone_result(struct lone *l, uint64_t peer, uint64_t term, uint64_t rejected, uint64_t last);
 
 /* Makes the node the leader with the votes of node 2, and returns its term. */
 uint64_t lone_lead(struct lone *l);

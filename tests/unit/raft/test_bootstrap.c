@@ -97,11 +97,10 @@ rejoining_waits(void)
     answer(&l, 2, 2, 5, 3);
     lone_append(&l, 2, 2, 0, 0, 4, 0, 1);
     rig_run(l.rig, LISTEN_MS);
-    bool is_passive =
-        l.sent_count[RLOG_FRAME_APPEND_RESULT] == 0 && l.n->disk.term == 0;
+    bool is_passive = l.sent_count[RLOG_FRAME_APPEND_RESULT] == 0 && l.n->disk.term == 0;
     answer(&l, 3, 7, 9, 3);
-    bool has_term = l.n->disk.term == 7 && l.n->disk.vote == 1 &&
-                    rig_status(l.n).term == 7 && rig_status(l.n).is_rejoining;
+    bool has_term = l.n->disk.term == 7 && l.n->disk.vote == 1 && rig_status(l.n).term == 7 &&
+                    rig_status(l.n).is_rejoining;
     lone_append(&l, 2, 2, 0, 0, 4, 0, 1);
     bool has_rejected = rig_status(l.n).last_index == 0;
     lone_end(&l);
@@ -174,16 +173,13 @@ suite_bootstrap(void)
     Suite *s = suite_create("bootstrap");
     TCase *t = tcase_create("bootstrap");
     tcase_set_timeout(t, 120);
-    tcase_add_test(t,
-                   a_cluster_is_created_only_after_all_initial_members_have_answered);
+    tcase_add_test(t, a_cluster_is_created_only_after_all_initial_members_have_answered);
     tcase_add_test(t, different_initial_members_prevent_a_new_cluster);
     tcase_add_test(t, a_member_that_was_added_later_prevents_a_new_cluster);
-    tcase_add_test(
-        t, a_blank_node_takes_the_highest_term_of_all_members_before_it_acknowledges);
+    tcase_add_test(t, a_blank_node_takes_the_highest_term_of_all_members_before_it_acknowledges);
     tcase_add_test(t, a_blank_node_asks_the_members_of_the_most_recent_log);
     tcase_add_test(t, two_blank_nodes_of_three_wait_for_the_operator);
-    tcase_add_test(
-        t, an_answer_from_before_the_first_election_does_not_report_a_lost_quorum);
+    tcase_add_test(t, an_answer_from_before_the_first_election_does_not_report_a_lost_quorum);
     tcase_add_test(t, a_history_with_entries_but_no_members_is_rejected);
     suite_add_tcase(s, t);
     return s;

@@ -51,8 +51,8 @@ commit_next(uint64_t id, uint64_t match_index)
     for (uint32_t i = 0; i < leader.peer_count; i++)
         is_known = is_known || leader.peers[i].id == id;
     if (!is_known)
-        leader.peers[leader.peer_count++] = (struct rlog_peer_status){
-            .id = id, .is_connected = true, .match_index = match_index};
+        leader.peers[leader.peer_count++] =
+            (struct rlog_peer_status){.id = id, .is_connected = true, .match_index = match_index};
 }
 
 START_TEST(a_node_joins_as_a_standby_and_is_promoted_once_caught_up)
@@ -156,13 +156,11 @@ END_TEST
 
 START_TEST(an_addition_ends_only_when_no_member_lacks_a_segment)
 {
-    struct rlog_change change = {
-        .target = RLOG_TARGET_VOTER, .id = 2, .is_needed = true};
+    struct rlog_change change = {.target = RLOG_TARGET_VOTER, .id = 2, .is_needed = true};
     ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next),
                      RLOG_CHANGE_NEEDED);
     change.target = RLOG_TARGET_STANDBY;
-    ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next),
-                     RLOG_CHANGE_DONE);
+    ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next), RLOG_CHANGE_DONE);
 }
 END_TEST
 

@@ -111,8 +111,7 @@ repair(struct diskrig *rig, const struct disk_repair *m)
     ck_assert_int_eq(disk_repair_apply(&o, m, name, &rig->error), ST_OK);
     ck_assert_int_eq(strncmp(name, "quarantine-2", 12), 0);
     for (int i = 0; i < 2; i++) /* The quarantine has an exact copy of every file. */
-        for (unsigned n = 0; diskrig_name(&g, i == 0 ? "log" : "snapshots", n, file);
-             n++) {
+        for (unsigned n = 0; diskrig_name(&g, i == 0 ? "log" : "snapshots", n, file); n++) {
             size_t size;
             size_t old_size;
             snprintf(path, sizeof path, "%s/%s", name, file);
@@ -166,8 +165,7 @@ locate(uint64_t index, char file[64], size_t *ret_offset)
                record_header_get(data + at, header.salt, &h) && h.index != index)
             at += record_bytes(h.size);
         bool is_here = at + DISK_RECORD_HEADER_BYTES <= size &&
-                       record_header_get(data + at, header.salt, &h) &&
-                       h.index == index;
+                       record_header_get(data + at, header.salt, &h) && h.index == index;
         mem_free(data);
         *ret_offset = at;
         if (is_here)
@@ -226,8 +224,7 @@ START_TEST(a_flipped_bit_is_reported_with_its_file_and_offset)
     static const char *const small[] = {"meta-1", "meta-2", "boot"};
     for (int i = 0; i < 4; i++) {
         copy_begin();
-        flip(&copy, i < 3 ? small[i] : file,
-             i < 3 ? 20 : SNAPSHOT_FILE_HEADER_BYTES + 290000);
+        flip(&copy, i < 3 ? small[i] : file, i < 3 ? 20 : SNAPSHOT_FILE_HEADER_BYTES + 290000);
         ck_assert_int_eq(check(&copy), ST_OK);
         ck_assert_int_eq(verdict.status, i < 3 ? ST_OK : ST_CORRUPT);
         ck_assert_uint_eq(damaged, 1);
@@ -248,8 +245,7 @@ START_TEST(a_torn_tail_is_reported_but_is_not_corruption)
     locate(3, file, &at);
     size_t size;
     uint8_t *data = diskrig_read(&g, file, &size);
-    memset(data + at + DISK_RECORD_HEADER_BYTES + 50, 0,
-           size - at - DISK_RECORD_HEADER_BYTES - 50);
+    memset(data + at + DISK_RECORD_HEADER_BYTES + 50, 0, size - at - DISK_RECORD_HEADER_BYTES - 50);
     diskrig_write(&g, file, data, size);
     mem_free(data);
     ck_assert_int_eq(check(&g), ST_OK);

@@ -54,8 +54,7 @@ kill_after_a_record(char name[64])
     size_t end = SEGMENT_HEADER_BYTES;
     uint8_t *data = diskrig_read(&g, name, &size);
     ck_assert_int_eq(segment_header_get(data, &header), ST_OK);
-    while (record_header_get(data + end, header.salt, &h) &&
-           h.type != RECORD_SYNC_MARKER)
+    while (record_header_get(data + end, header.salt, &h) && h.type != RECORD_SYNC_MARKER)
         end += record_bytes(h.size);
     mem_free(data);
     return end;
@@ -143,15 +142,14 @@ START_TEST(a_flipped_bit_in_a_synced_record_fails_the_open_and_changes_nothing)
             copy_begin();
             data[at] ^= 0x10;
             diskrig_write(&copy, name, data, size);
-            snprintf(copy.boot_id, sizeof copy.boot_id,
-                     at % 2 == 0 ? "boot-1" : "boot-2");
+            snprintf(copy.boot_id, sizeof copy.boot_id, at % 2 == 0 ? "boot-1" : "boot-2");
             enum status st = diskrig_open_disk(&copy);
             /* Flips in padding and in unused header bytes are harmless. */
             if (st == ST_OK)
                 ck_assert_uint_eq(disk_rlog(copy.disk)->found.count, g.applied);
             else
-                ck_assert_msg(st == ST_CORRUPT, "%d at %zu of %s: %s", (int)st, at,
-                              name, copy.error.text);
+                ck_assert_msg(st == ST_CORRUPT, "%d at %zu of %s: %s", (int)st, at, name,
+                              copy.error.text);
             if (st != ST_OK) {
                 size_t size_after;
                 uint8_t *after = diskrig_read(&copy, name, &size_after);
@@ -314,14 +312,13 @@ START_TEST(a_log_left_by_an_interrupted_install_is_discarded)
         meta.term = round == 0 ? term : 1;
         snapshot_header_put(data, &meta, cluster);
         put_u64(data + SNAPSHOT_FILE_HEADER_BYTES + SNAPSHOT_CHUNK_HEADER, meta.index);
-        snapshot_chunk_put(
-            data + SNAPSHOT_FILE_HEADER_BYTES, 0,
-            data + SNAPSHOT_FILE_HEADER_BYTES + SNAPSHOT_CHUNK_HEADER,
-            (uint32_t)(size - SNAPSHOT_FILE_HEADER_BYTES - SNAPSHOT_CHUNK_HEADER));
+        snapshot_chunk_put(data + SNAPSHOT_FILE_HEADER_BYTES, 0,
+                           data + SNAPSHOT_FILE_HEADER_BYTES + SNAPSHOT_CHUNK_HEADER,
+                           (uint32_t)(size - SNAPSHOT_FILE_HEADER_BYTES - SNAPSHOT_CHUNK_HEADER));
         copy_begin();
         diskrig_unlink_all(&copy, "snapshots");
-        snprintf(ahead, sizeof ahead, "snapshots/%016x-%016x.snap",
-                 (unsigned)meta.index, (unsigned)meta.term);
+        snprintf(ahead, sizeof ahead, "snapshots/%016x-%016x.snap", (unsigned)meta.index,
+                 (unsigned)meta.term);
         diskrig_write(&copy, ahead, data, size);
         ck_assert_int_eq(diskrig_open(&copy), ST_OK);
         ck_assert_uint_eq(copy.restored, meta.index);
@@ -344,8 +341,7 @@ suite_disk_corruption(void)
     tcase_add_checked_fixture(t, setup, teardown);
     tcase_add_test(t, a_tail_torn_at_any_byte_is_truncated);
     tcase_add_test(t, a_hole_after_the_last_sync_is_tolerated_only_after_a_crash);
-    tcase_add_test(t,
-                   a_flipped_bit_in_a_synced_record_fails_the_open_and_changes_nothing);
+    tcase_add_test(t, a_flipped_bit_in_a_synced_record_fails_the_open_and_changes_nothing);
     tcase_add_test(t, a_missing_segment_or_an_empty_log_is_refused);
     tcase_add_test(t, a_log_that_is_shorter_than_at_the_clean_stop_is_rejected);
     tcase_add_test(t, one_intact_copy_of_meta_is_necessary_and_sufficient);

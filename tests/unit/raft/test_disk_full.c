@@ -79,8 +79,7 @@ static ssize_t
 my_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 {
     bool is_refused_marker = are_markers_full && count == 1 &&
-                             iov->iov_len == DISK_RECORD_HEADER_BYTES &&
-                             is_named(fd, ".seg");
+                             iov->iov_len == DISK_RECORD_HEADER_BYTES && is_named(fd, ".seg");
     markers_refused += is_refused_marker;
     if (is_refused_marker || !has_capacity_for(fd)) {
         errno = ENOSPC;
@@ -143,8 +142,7 @@ wait_until(bool is_disk_full)
 static void
 wait_for_reserve(void)
 {
-    for (int i = 0;
-         i < 5000 && status().reserve_bytes < RESERVE_FILES * g.segment_bytes; i++)
+    for (int i = 0; i < 5000 && status().reserve_bytes < RESERVE_FILES * g.segment_bytes; i++)
         diskrig_poll(&g, 2);
     ck_assert_uint_eq(reserve_files(), RESERVE_FILES);
 }
@@ -152,8 +150,7 @@ wait_for_reserve(void)
 static void
 setup(void)
 {
-    is_full = is_segment_full = is_snapshot_full = are_markers_full = is_sync_blocked =
-        false;
+    is_full = is_segment_full = is_snapshot_full = are_markers_full = is_sync_blocked = false;
     is_last_refusal = false;
     syncs_blocked = markers_refused = 0;
     reserve_files_kept = 0;

@@ -31,9 +31,8 @@ setup(void)
     diskrig_init(&g);
     dir_remove(g.dir);
     rig_members(3, &members);
-    ck_assert_int_eq(
-        disk_init(g.dir, 1, (const uint8_t *)"0123456789abcdef", &members, &g.error),
-        ST_OK);
+    ck_assert_int_eq(disk_init(g.dir, 1, (const uint8_t *)"0123456789abcdef", &members, &g.error),
+                     ST_OK);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     for (size_t i = 0; i < SNAPSHOT_BYTES; i++)
         snapshot[i] = (uint8_t)(i * 31 / 7);
@@ -57,15 +56,12 @@ inject(enum rlog_frame_kind kind, struct bytes *body)
 }
 
 static void
-append(
-    uint64_t term, uint64_t prev, uint64_t prev_term, uint32_t count, uint64_t commit)
+append(uint64_t term, uint64_t prev, uint64_t prev_term, uint32_t count, uint64_t commit)
 {
     struct bytes body = {0};
     struct rlog_entry entries[64] = {0};
-    struct raft_append_entries m = {.term = term,
-                                    .prev_log_index = prev,
-                                    .prev_log_term = prev_term,
-                                    .leader_commit = commit};
+    struct raft_append_entries m = {
+        .term = term, .prev_log_index = prev, .prev_log_term = prev_term, .leader_commit = commit};
     for (uint32_t i = 0; i < count; i++)
         entries[i] = (struct rlog_entry){
             .term = term, .type = RLOG_COMMAND, .size = 4, .crc = crc32c(0, "data", 4)};

@@ -43,23 +43,19 @@ teardown(void)
 }
 
 static void
-append(
-    uint64_t term, uint64_t prev, uint64_t prev_term, uint32_t count, uint64_t commit)
+append(uint64_t term, uint64_t prev, uint64_t prev_term, uint32_t count, uint64_t commit)
 {
     struct bytes body = {0};
     struct bytes payload = {0};
     struct rlog_members members;
     struct rlog_entry entries[64] = {0};
-    struct raft_append_entries m = {.term = term,
-                                    .prev_log_index = prev,
-                                    .prev_log_term = prev_term,
-                                    .leader_commit = commit};
+    struct raft_append_entries m = {
+        .term = term, .prev_log_index = prev, .prev_log_term = prev_term, .leader_commit = commit};
     rig_members(3, &members);
     rlog_members_encode(&members, &payload);
     for (uint32_t i = 0; i < count; i++) {
         bool is_change = prev + i == 0;
-        struct slice p =
-            is_change ? slice_of(payload.data, payload.size) : slice_of("data", 4);
+        struct slice p = is_change ? slice_of(payload.data, payload.size) : slice_of("data", 4);
         entries[i] = (struct rlog_entry){.term = term,
                                          .type = is_change ? RLOG_CHANGE : RLOG_COMMAND,
                                          .size = (uint32_t)p.size,
@@ -68,8 +64,7 @@ append(
     }
     rlog_wire_put_append(&body, &m, 1, entries, count);
     for (uint32_t i = 0; i < count; i++)
-        bytes_put(&body, prev + i == 0 ? payload.data : (const uint8_t *)"data",
-                  entries[i].size);
+        bytes_put(&body, prev + i == 0 ? payload.data : (const uint8_t *)"data", entries[i].size);
     struct blob *b = blob_copy(slice_of(body.data, body.size));
     ck_assert_int_eq(rlog_receive(g.r, 2, RLOG_FRAME_APPEND, b, ++g.now_ms), ST_OK);
     blob_put(b);
@@ -90,8 +85,7 @@ quarantine(struct diskrig *rig, char name[DISK_QUARANTINE_NAME_BYTES])
 {
     struct disk_options options = {.dir = rig->dir, .node_id = 1, .sys = rig->sys};
     memcpy(options.cluster_id, cluster_id, 16);
-    return disk_quarantine(&options, "log/1.seg: at 64: damaged record", name,
-                           &rig->error);
+    return disk_quarantine(&options, "log/1.seg: at 64: damaged record", name, &rig->error);
 }
 
 static void

@@ -63,8 +63,7 @@ begin(uint64_t index)
     for (size_t at = 0; at < SNAPSHOT_BYTES; at += LIMIT_SNAPSHOT_CHUNK) {
         size_t left = SNAPSHOT_BYTES - at;
         size_t size = left < LIMIT_SNAPSHOT_CHUNK ? left : LIMIT_SNAPSHOT_CHUNK;
-        ck_assert_int_eq(disk_restore_write(s, slice_of(snapshot + at, size), &g.error),
-                         ST_OK);
+        ck_assert_int_eq(disk_restore_write(s, slice_of(snapshot + at, size), &g.error), ST_OK);
     }
     return s;
 }

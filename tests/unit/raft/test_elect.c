@@ -105,8 +105,7 @@ START_TEST(frequently_paused_nodes_still_replace_a_dead_leader)
     const struct rig_node *one = &rig->nodes[dead % 3 + 1];
     const struct rig_node *other = &rig->nodes[(dead + 1) % 3 + 1];
     rig_stop(rig, dead, false, false);
-    for (int i = 0; i < 50 && one->role != RLOG_LEADER && other->role != RLOG_LEADER;
-         i++) {
+    for (int i = 0; i < 50 && one->role != RLOG_LEADER && other->role != RLOG_LEADER; i++) {
         rig->now_ms += 600;
         rig_run(rig, 50);
     }

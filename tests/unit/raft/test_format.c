@@ -23,8 +23,7 @@ check_hex(const void *data, size_t size, const char *hex)
             continue;
         ck_assert_uint_lt(at, size);
         snprintf(text, sizeof text, "%02x", bytes[at++]);
-        ck_assert_msg(memcmp(text, p, 2) == 0, "byte %zu is %s, not %.2s", at - 1, text,
-                      p);
+        ck_assert_msg(memcmp(text, p, 2) == 0, "byte %zu is %s, not %.2s", at - 1, text, p);
         p++;
     }
     ck_assert_uint_eq(at, size);
@@ -33,10 +32,8 @@ check_hex(const void *data, size_t size, const char *hex)
 START_TEST(a_segment_header_matches_the_man_page)
 {
     uint8_t out[SEGMENT_HEADER_BYTES];
-    struct segment_header h = {.number = 7,
-                               .salt = 0x1122334455667788,
-                               .cluster = 0x3736353433323130,
-                               .node_id = 1};
+    struct segment_header h = {
+        .number = 7, .salt = 0x1122334455667788, .cluster = 0x3736353433323130, .node_id = 1};
     struct segment_header back;
     segment_header_put(out, &h);
     check_hex(out, sizeof out,
@@ -72,9 +69,8 @@ START_TEST(a_record_matches_the_man_page)
               "0c 00 00 00 00 00 00 00 0a 00 00 00 00 00 00 00 "
               "03 00 00 00 00 00 00 00 0b 00 00 00 00 00 00 00");
     ck_assert(record_header_get(out, 0x1122334455667788, &back));
-    ck_assert(back.size == 5 && back.number == 12 && back.index == 10 &&
-              back.term == 3 && back.synced == 11 && back.is_sync &&
-              back.type == RLOG_COMMAND);
+    ck_assert(back.size == 5 && back.number == 12 && back.index == 10 && back.term == 3 &&
+              back.synced == 11 && back.is_sync && back.type == RLOG_COMMAND);
     /* The salt of another segment. */
     ck_assert(!record_header_get(out, 0x1122334455667789, &back));
     for (size_t i = 0; i < sizeof out; i++) {
@@ -90,11 +86,8 @@ START_TEST(append_entries_match_the_man_page)
     struct bytes b = {0};
     struct raft_append_entries m = {
         .term = 3, .prev_log_index = 9, .prev_log_term = 2, .leader_commit = 8};
-    struct rlog_entry e = {.term = 3,
-                           .type = RLOG_COMMAND,
-                           .is_sync = true,
-                           .size = 5,
-                           .crc = crc32c(0, "Hello", 5)};
+    struct rlog_entry e = {
+        .term = 3, .type = RLOG_COMMAND, .is_sync = true, .size = 5, .crc = crc32c(0, "Hello", 5)};
     rlog_wire_put_append(&b, &m, 1000, &e, 1);
     bytes_put(&b, "Hello", 5);
     check_hex(b.data, b.size,
@@ -159,8 +152,7 @@ START_TEST(a_snapshot_header_round_trips_and_chunks_cannot_be_reordered)
     ck_assert(!snapshot_chunk_check(header, 3, "abd", 3));
     ck_assert_uint_eq(snapshot_file_bytes(0), SNAPSHOT_FILE_HEADER_BYTES);
     ck_assert_uint_eq(snapshot_file_bytes(1), SNAPSHOT_FILE_HEADER_BYTES + 9);
-    ck_assert_uint_eq(snapshot_file_bytes(SNAPSHOT_CHUNK_BYTES),
-                      snapshot_chunk_offset(1));
+    ck_assert_uint_eq(snapshot_file_bytes(SNAPSHOT_CHUNK_BYTES), snapshot_chunk_offset(1));
 }
 END_TEST
 

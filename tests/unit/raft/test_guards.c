@@ -20,10 +20,9 @@ g1_stale_append(void)
     lone_start(&l);
     lone_follow(&l, 5, 3);
     lone_append(&l, 3, 3, 2, 1, 0, 0, 0);
-    ck_assert_int_eq(
-        rlog_wire_get_append_result(blob_slice(l.sent[RLOG_FRAME_APPEND_RESULT]), &m,
-                                    &timestamp, &(uint8_t){0}),
-        ST_OK);
+    ck_assert_int_eq(rlog_wire_get_append_result(blob_slice(l.sent[RLOG_FRAME_APPEND_RESULT]), &m,
+                                                 &timestamp, &(uint8_t){0}),
+                     ST_OK);
     bool ok = m.rejected == 0 && m.last_log_index == 0 && m.term == 5 && timestamp == 0;
     lone_end(&l);
     return ok;
@@ -41,8 +40,7 @@ START_TEST(g1_an_ack_beyond_the_log_is_refused)
     struct bytes body = {0};
     lone_start(&l);
     uint64_t term = lone_lead(&l);
-    struct raft_append_entries_result m = {
-        .version = 2, .term = term, .last_log_index = 1000};
+    struct raft_append_entries_result m = {.version = 2, .term = term, .last_log_index = 1000};
     rlog_wire_put_append_result(&body, &m, 0, 0);
     ck_assert_int_eq(rig_inject(l.n, 2, RLOG_FRAME_APPEND_RESULT, &body), ST_INVALID);
     bytes_fini(&body);
@@ -103,8 +101,7 @@ g3_change_mid_message(void)
     lone_follow(&l, 2, 1);
     /* Append the entries 2 to 4, of which entry 3 is a membership change. */
     lone_append(&l, 2, 2, 1, 1, 3, 0, 3);
-    bool ok = l.n->r->raft.configuration_uncommitted_index == 3 &&
-              rig_status(l.n).last_index == 4;
+    bool ok = l.n->r->raft.configuration_uncommitted_index == 3 && rig_status(l.n).last_index == 4;
     lone_end(&l);
     return ok;
 }
@@ -189,10 +186,9 @@ g6_below_log(void)
     /* A delayed message that starts at the beginning of the log. */
     lone_append(&l, 2, 2, 0, 0, 3, 900, 0);
     bool ok = rig_status(l.n).last_index == 1000 && l.n->fatal == ST_OK;
-    ck_assert_int_eq(
-        rlog_wire_get_append_result(blob_slice(l.sent[RLOG_FRAME_APPEND_RESULT]), &m,
-                                    &timestamp, &(uint8_t){0}),
-        ST_OK);
+    ck_assert_int_eq(rlog_wire_get_append_result(blob_slice(l.sent[RLOG_FRAME_APPEND_RESULT]), &m,
+                                                 &timestamp, &(uint8_t){0}),
+                     ST_OK);
     ok = ok && m.rejected == 0 && m.last_log_index == 900;
     lone_end(&l);
     return ok;
@@ -261,9 +257,8 @@ g10_refusal(void)
                                         .pre_vote = true};
     rlog_wire_put_vote(&body, &request);
     ck_assert_int_eq(rig_inject(l.n, 3, RLOG_FRAME_VOTE, &body), ST_OK);
-    ck_assert_int_eq(
-        rlog_wire_get_vote_result(blob_slice(l.sent[RLOG_FRAME_VOTE_RESULT]), &m),
-        ST_OK);
+    ck_assert_int_eq(rlog_wire_get_vote_result(blob_slice(l.sent[RLOG_FRAME_VOTE_RESULT]), &m),
+                     ST_OK);
     bool ok = !m.vote_granted && m.pre_vote && m.term == 9;
     bytes_fini(&body);
     lone_end(&l);

@@ -28,8 +28,7 @@ static uint64_t
 learn_commit(uint64_t leader, uint64_t term, uint64_t index)
 {
     unsigned results = l.sent_count[RLOG_FRAME_APPEND_RESULT];
-    rlog_learn_commit(l.n->r, &(struct rlog_commit){leader, term, index},
-                      l.rig->now_ms);
+    rlog_learn_commit(l.n->r, &(struct rlog_commit){leader, term, index}, l.rig->now_ms);
     ck_assert_uint_eq(l.sent_count[RLOG_FRAME_APPEND_RESULT], results);
     return l.n->applied;
 }

@@ -46,8 +46,7 @@ granted(struct lone *l)
 {
     struct raft_request_vote_result m;
     struct blob *b = l->sent[RLOG_FRAME_VOTE_RESULT];
-    return b != NULL && rlog_wire_get_vote_result(blob_slice(b), &m) == ST_OK &&
-           m.vote_granted;
+    return b != NULL && rlog_wire_get_vote_result(blob_slice(b), &m) == ST_OK && m.vote_granted;
 }
 
 static void
@@ -303,8 +302,8 @@ follower_restarts(bool is_empty)
             ck_assert_int_eq(rig_start(rig, n->id, !is_empty), ST_OK);
         recovering_ms += n->r != NULL && rig_status(n).is_recovering;
     }
-    bool ok = leader->role == RLOG_LEADER && leader->term == term &&
-              !rig_status(n).is_recovering && recovering_ms > 0 && recovering_ms < 500;
+    bool ok = leader->role == RLOG_LEADER && leader->term == term && !rig_status(n).is_recovering &&
+              recovering_ms > 0 && recovering_ms < 500;
     if (ok)
         rig_converge(rig, index, 3000);
     rig_free(rig);
@@ -397,8 +396,7 @@ suite_recovery(void)
     tcase_add_test(t, recovery_ends_at_a_synced_commit_of_the_leaders_own_term);
     tcase_add_test(t, recovery_lasts_until_the_leaders_reported_log_end);
     tcase_add_test(t, a_new_leader_must_report_its_own_position);
-    tcase_add_test(t,
-                   a_recovering_node_that_knows_all_positions_votes_for_the_best_log);
+    tcase_add_test(t, a_recovering_node_that_knows_all_positions_votes_for_the_best_log);
     tcase_add_test(t, a_silent_leader_does_not_keep_a_recovering_node_from_voting);
     tcase_add_test(t, a_full_power_failure_recovers_immediately_with_the_best_log);
     tcase_add_test(t, the_grace_period_ends_recovery_if_there_is_no_leader);

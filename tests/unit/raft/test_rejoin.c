@@ -308,9 +308,8 @@ last_prev_index(struct lone *l)
     static struct rlog_entry entries[RLOG_WIRE_ENTRIES_MAX];
     struct raft_append_entries m;
     uint64_t timestamp_ms;
-    ck_assert_int_eq(
-        rlog_wire_get_append(l->sent[RLOG_FRAME_APPEND], &m, &timestamp_ms, entries),
-        ST_OK);
+    ck_assert_int_eq(rlog_wire_get_append(l->sent[RLOG_FRAME_APPEND], &m, &timestamp_ms, entries),
+                     ST_OK);
     return m.prev_log_index;
 }
 
@@ -354,8 +353,7 @@ START_TEST(the_match_index_of_a_recovering_peer_is_reset_once_per_link)
 {
     struct lone l;
     struct bytes body = {0};
-    struct rlog_position recovering = {
-        .last_term = 1, .last_index = 15, .is_recovering = true};
+    struct rlog_position recovering = {.last_term = 1, .last_index = 15, .is_recovering = true};
     lone_start(&l);
     uint64_t term = lone_lead(&l);
     for (int i = 0; i < 20; i++)

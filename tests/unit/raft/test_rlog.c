@@ -44,8 +44,7 @@ START_TEST(the_log_cache_grows_only_while_a_member_lags)
     rig_converge(rig, 2, 1000);
     rig_stop(rig, lagging->id, false, true);
     for (int i = 0; i < 4; i++)
-        ck_assert_int_eq(
-            rig_submit(leader, LIMIT_LOG_CACHE_IDLE_BYTES / 2, true, &index), ST_OK);
+        ck_assert_int_eq(rig_submit(leader, LIMIT_LOG_CACHE_IDLE_BYTES / 2, true, &index), ST_OK);
     rig_converge(rig, index, 1000);
     ck_assert_uint_gt(leader->r->log.cached_bytes, 2 * LIMIT_LOG_CACHE_IDLE_BYTES);
     ck_assert_uint_le(current->r->log.cached_bytes, LIMIT_LOG_CACHE_IDLE_BYTES);
@@ -127,8 +126,7 @@ START_TEST(large_entries_are_split_by_bytes_and_never_shortened)
     rig_converge(rig, 2, 1000);
     rig_stop(rig, id, false, true);
     for (int i = 0; i < 40; i++) {
-        ck_assert_int_eq(
-            rig_submit(leader, i % 7 == 0 ? 8u << 20 : 700000, false, &index), ST_OK);
+        ck_assert_int_eq(rig_submit(leader, i % 7 == 0 ? 8u << 20 : 700000, false, &index), ST_OK);
         rig_run(rig, 2);
     }
     ck_assert_int_eq(rig_start(rig, id, false), ST_OK);

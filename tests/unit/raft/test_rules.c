@@ -55,10 +55,9 @@ acked(struct lone *l)
     uint64_t timestamp;
     if (l->sent[RLOG_FRAME_APPEND_RESULT] == NULL)
         return 0;
-    ck_assert_int_eq(
-        rlog_wire_get_append_result(blob_slice(l->sent[RLOG_FRAME_APPEND_RESULT]), &m,
-                                    &timestamp, &(uint8_t){0}),
-        ST_OK);
+    ck_assert_int_eq(rlog_wire_get_append_result(blob_slice(l->sent[RLOG_FRAME_APPEND_RESULT]), &m,
+                                                 &timestamp, &(uint8_t){0}),
+                     ST_OK);
     return m.rejected == 0 ? m.last_log_index : 0;
 }
 
@@ -173,8 +172,7 @@ watch_rejections(struct rig *rig, struct rig_frame *f)
     uint64_t timestamp;
     (void)rig;
     if (f->kind == RLOG_FRAME_APPEND_RESULT &&
-        rlog_wire_get_append_result(blob_slice(f->body), &m, &timestamp,
-                                    &(uint8_t){0}) == ST_OK)
+        rlog_wire_get_append_result(blob_slice(f->body), &m, &timestamp, &(uint8_t){0}) == ST_OK)
         rejections += m.rejected != 0;
     return true;
 }
@@ -287,8 +285,7 @@ suite_rules(void)
     TCase *t = tcase_create("directed");
     tcase_set_timeout(t, 60);
     tcase_add_test(t, r1_term_and_vote_are_durable_before_any_message);
-    tcase_add_test(t,
-                   r2_a_follower_acks_stored_entries_and_a_leader_sends_before_storing);
+    tcase_add_test(t, r2_a_follower_acks_stored_entries_and_a_leader_sends_before_storing);
     tcase_add_test(t, r3_a_synced_entry_is_not_acknowledged_before_its_sync);
     tcase_add_test(t, r4_completions_of_replaced_entries_are_not_reported);
     tcase_add_test(t, r5_send_cursors_are_reset_in_a_new_term);

@@ -127,8 +127,8 @@ START_TEST(a_snapshot_is_sent_no_faster_than_its_rate)
 {
     struct rig *rig = start_cluster();
     struct rig_node *n = leave_follower_behind(rig, rig_leader(rig, 5000));
-    uint64_t min_ms = (uint64_t)(SNAPSHOT_BYTES - 2 * LIMIT_SNAPSHOT_CHUNK) * 1000 /
-                      LIMIT_SNAPSHOT_RATE;
+    uint64_t min_ms =
+        (uint64_t)(SNAPSHOT_BYTES - 2 * LIMIT_SNAPSHOT_CHUNK) * 1000 / LIMIT_SNAPSHOT_RATE;
     uint64_t begin_ms = rig->now_ms;
     uint64_t chunks = 0;
     ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);

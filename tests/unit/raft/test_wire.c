@@ -90,10 +90,8 @@ START_TEST(a_frame_accepted_despite_a_changed_byte_is_within_bounds)
                 ck_assert((m.prev_log_index == 0) == (m.prev_log_term == 0));
                 uint64_t term = m.prev_log_term;
                 for (uint32_t i = 0; i < m.n_entries; i++) {
-                    ck_assert(out[i].term >= term && out[i].term <= m.term &&
-                              out[i].term > 0);
-                    ck_assert(out[i].size == 0 ||
-                              out[i].offset + out[i].size <= c->size);
+                    ck_assert(out[i].term >= term && out[i].term <= m.term && out[i].term > 0);
+                    ck_assert(out[i].size == 0 || out[i].offset + out[i].size <= c->size);
                     term = out[i].term;
                 }
             }
@@ -145,8 +143,7 @@ START_TEST(entries_that_the_library_would_assert_on_are_refused)
     ck_assert_int_eq(get_one(&body), ST_INVALID);
     /* The payload is not a valid configuration, and the Raft library would read past
      * its end. */
-    e = (struct rlog_entry){
-        .term = 5, .type = RLOG_CHANGE, .is_sync = true, .size = 16};
+    e = (struct rlog_entry){.term = 5, .type = RLOG_CHANGE, .is_sync = true, .size = 16};
     uint8_t bad[16] = {1, 200};
     e.crc = crc32c(0, bad, sizeof bad);
     put_one(&body, &e, bad);
@@ -162,15 +159,13 @@ START_TEST(the_small_frames_round_trip)
     uint8_t disk;
     struct raft_append_entries_result ar = {2, 7, 0, 90, 1, 2}, ar2;
     rlog_wire_put_append_result(&b, &ar, 55, RLOG_WIRE_SLOW);
-    ck_assert_int_eq(
-        rlog_wire_get_append_result(slice_of(b.data, b.size), &ar2, &timestamp, &disk),
-        ST_OK);
-    ck_assert(ar2.term == 7 && ar2.last_log_index == 90 && ar2.features == 1 &&
-              ar2.capacity == 2 && timestamp == 55 && disk == RLOG_WIRE_SLOW);
+    ck_assert_int_eq(rlog_wire_get_append_result(slice_of(b.data, b.size), &ar2, &timestamp, &disk),
+                     ST_OK);
+    ck_assert(ar2.term == 7 && ar2.last_log_index == 90 && ar2.features == 1 && ar2.capacity == 2 &&
+              timestamp == 55 && disk == RLOG_WIRE_SLOW);
     b.data[1] = 4; /* An unknown flag. */
-    ck_assert_int_eq(
-        rlog_wire_get_append_result(slice_of(b.data, b.size), &ar2, &timestamp, &disk),
-        ST_INVALID);
+    ck_assert_int_eq(rlog_wire_get_append_result(slice_of(b.data, b.size), &ar2, &timestamp, &disk),
+                     ST_INVALID);
     bytes_clear(&b);
     struct raft_request_vote v = {2, 7, 3, 90, 6, true, true}, v2;
     rlog_wire_put_vote(&b, &v);
@@ -192,8 +187,7 @@ START_TEST(the_small_frames_round_trip)
     struct rlog_position p = {3, 90, true, false}, p2;
     rlog_wire_put_position(&b, &p);
     ck_assert_int_eq(rlog_wire_get_position(slice_of(b.data, b.size), &p2), ST_OK);
-    ck_assert(p2.last_term == 3 && p2.last_index == 90 && p2.is_recovering &&
-              !p2.is_reply);
+    ck_assert(p2.last_term == 3 && p2.last_index == 90 && p2.is_recovering && !p2.is_reply);
     bytes_clear(&b);
     struct rlog_snapshot_ack a = {90, 3, 1 << 20, RLOG_SNAPSHOT_DONE}, a2;
     rlog_wire_put_snapshot_ack(&b, &a);
@@ -217,12 +211,10 @@ START_TEST(snapshot_frames_round_trip_and_are_checked)
     rig_members(3, &m.members);
     rlog_wire_put_offer(&b, 7, &m);
     ck_assert_int_eq(rlog_wire_get_offer(slice_of(b.data, b.size), &term, &m2), ST_OK);
-    ck_assert(term == 7 && m2.index == 90 && m2.applied_hash == 1234567 &&
-              m2.crc == 42 && m2.size_bytes == 99999 &&
-              rlog_members_equal(&m.members, &m2.members));
+    ck_assert(term == 7 && m2.index == 90 && m2.applied_hash == 1234567 && m2.crc == 42 &&
+              m2.size_bytes == 99999 && rlog_members_equal(&m.members, &m2.members));
     for (size_t size = 0; size < b.size; size++)
-        ck_assert_int_eq(rlog_wire_get_offer(slice_of(b.data, size), &term, &m2),
-                         ST_INVALID);
+        ck_assert_int_eq(rlog_wire_get_offer(slice_of(b.data, size), &term, &m2), ST_INVALID);
     bytes_clear(&b);
     struct rlog_chunk c = {.term = 7, .index = 90, .snapshot_term = 3, .offset = 4};
     c.size = 5;
@@ -259,8 +251,7 @@ START_TEST(members_are_encoded_as_the_library_does)
         ck_assert_int_eq(rlog_members_decode(slice_of(b.data, b.size), &back), ST_OK);
         ck_assert(rlog_members_equal(&m, &back));
         for (size_t size = 0; size < b.size; size++)
-            ck_assert_int_eq(rlog_members_decode(slice_of(b.data, size), &back),
-                             ST_INVALID);
+            ck_assert_int_eq(rlog_members_decode(slice_of(b.data, size), &back), ST_INVALID);
     }
     bytes_fini(&b);
 }

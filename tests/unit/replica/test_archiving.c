@@ -1,7 +1,7 @@
 /* Tests replicas together with their archive stores. */
 #include "base/crc32c.h"
-#include "broker/topic/fanout.h"
 #include "broker/internal.h"
+#include "broker/topic/fanout.h"
 #include "broker/topic/topics.h"
 #include "replica/archiving.h"
 #include "store/frame.h"
@@ -35,8 +35,7 @@ teardown(void)
 static struct queue *
 topic(void)
 {
-    return state_queue_or_topic(replica_state(leader->replica),
-                                slice_from_text("news"));
+    return state_queue_or_topic(replica_state(leader->replica), slice_from_text("news"));
 }
 
 /* Publishes count messages, and creates the topic if necessary. Nothing commits until
@@ -90,8 +89,7 @@ START_TEST(files_follow_the_commit_and_not_the_leaders_state)
     publish(10); /* This trims the first segments. */
     three_run(&t, 4000);
     ck_assert_uint_eq(leader_worker->files.written_bytes, before);
-    ck_assert_uint_eq(storage_status(leader->replica, STORE_ARCHIVE)->report.file_bytes,
-                      before);
+    ck_assert_uint_eq(storage_status(leader->replica, STORE_ARCHIVE)->report.file_bytes, before);
     for (int i = 0; i < NODES; i++)
         t.nodes[i].has_failed = false;
     three_run(&t, 8000);
@@ -163,9 +161,8 @@ START_TEST(a_node_evicts_unreceived_messages_only_if_a_majority_keeps_them)
     three_run(&t, 3 * STORAGE_STALLED_MS);
     ck_assert_uint_eq(topic()->topic->count, 7);
     for (int i = 0; i < NODES; i++)
-        ck_assert_int_eq(
-            storage_status(t.nodes[i].replica, STORE_ARCHIVE)->evicted_total > 0,
-            _i == 1 && i == 0);
+        ck_assert_int_eq(storage_status(t.nodes[i].replica, STORE_ARCHIVE)->evicted_total > 0,
+                         _i == 1 && i == 0);
 }
 END_TEST
 
@@ -175,8 +172,7 @@ START_TEST(a_follower_that_starts_from_a_snapshot_repairs_without_another_entry)
     struct memfiles *files = &workers[follower->id - 1].files;
     publish(3);
     three_run(&t, 2000);
-    replica_request_snapshot(follower->replica,
-                             replica_state(follower->replica)->applied);
+    replica_request_snapshot(follower->replica, replica_state(follower->replica)->applied);
     three_run(&t, 2000);
     bytes_clear(memfiles_bytes(files, (struct segment_name){topic()->number, 0}));
     workers[follower->id - 1].may_be_corrupt = true;
@@ -194,8 +190,7 @@ START_TEST(an_install_repairs_a_segment_that_was_listed_before)
     struct store_job *job = store_job_new(STORE_JOB_LIST);
     publish(3);
     three_run(&t, 2000);
-    (void)archive_listing_make(replica_state(follower->replica), NULL, 0,
-                               &job->listing);
+    (void)archive_listing_make(replica_state(follower->replica), NULL, 0, &job->listing);
     struct bytes *file = memfiles_bytes(&w->files, job->listing.segments[0].name);
     file->data[file->size - 1] ^= 1;
     job->listing.segments[0].crc = crc32c(0, file->data, file->size);
@@ -229,17 +224,15 @@ END_TEST
 START_TEST(a_malformed_frame_is_rejected)
 {
     struct blob *body = blob_copy(slice_from_text("\3 short"));
-    ck_assert_int_eq(
-        replica_receive(t.nodes[0].replica, 2, ARCHIVE_FRAME, body, t.now_ms),
-        ST_INVALID);
+    ck_assert_int_eq(replica_receive(t.nodes[0].replica, 2, ARCHIVE_FRAME, body, t.now_ms),
+                     ST_INVALID);
     blob_put(body);
 }
 END_TEST
 
 START_TEST(a_leader_with_a_broken_archive_transfers_leadership_and_snapshots)
 {
-    bool *is_broken =
-        _i == 0 ? &leader_worker->is_stuck : &leader_worker->files.fails_writes;
+    bool *is_broken = _i == 0 ? &leader_worker->is_stuck : &leader_worker->files.fails_writes;
     *is_broken = true;
     publish(3);
     three_run(&t, 200);
@@ -297,8 +290,7 @@ START_TEST(an_unmounted_archive_causes_no_trimming_while_the_disks_have_space)
     uint64_t batch;
     publish(1);
     ck_assert_int_eq(broker_set_settings(replica_broker(leader->replica),
-                                         slice_from_text("topics/news"), &change,
-                                         &batch),
+                                         slice_from_text("topics/news"), &change, &batch),
                      ST_OK);
     while (topic_archive_bytes(topic()->topic) <= capacity_bytes) {
         publish(1);
@@ -310,9 +302,8 @@ START_TEST(an_unmounted_archive_causes_no_trimming_while_the_disks_have_space)
     struct blob *body = store_frame_encode(&frame);
     for (int i = 0; i < NODES; i++)
         if (workers[i].is_stuck)
-            ck_assert_int_eq(
-                storage_receive(leader->replica, STORE_ARCHIVE, t.nodes[i].id, body),
-                ST_OK);
+            ck_assert_int_eq(storage_receive(leader->replica, STORE_ARCHIVE, t.nodes[i].id, body),
+                             ST_OK);
     blob_put(body);
     three_run(&t, 2000);
     ck_assert_uint_eq(archiving_trimmed_bytes(leader->replica), 0);
@@ -331,21 +322,17 @@ archiving_suite(void)
     tcase_add_test(tc, a_snapshot_waits_for_the_sync_of_the_archives);
     tcase_add_test(tc, P8_a_leader_accepts_no_requests_while_its_store_is_backlogged);
     tcase_add_test(tc, the_leader_trims_segments_that_no_quorum_has_space_for);
-    tcase_add_loop_test(tc,
-                        a_node_evicts_unreceived_messages_only_if_a_majority_keeps_them,
-                        1, NODES + 1);
-    tcase_add_test(
-        tc, a_follower_that_starts_from_a_snapshot_repairs_without_another_entry);
+    tcase_add_loop_test(tc, a_node_evicts_unreceived_messages_only_if_a_majority_keeps_them, 1,
+                        NODES + 1);
+    tcase_add_test(tc, a_follower_that_starts_from_a_snapshot_repairs_without_another_entry);
     tcase_add_test(tc, an_install_repairs_a_segment_that_was_listed_before);
-    tcase_add_loop_test(tc, the_other_nodes_are_needed_while_one_node_lacks_segments, 0,
-                        NODES);
+    tcase_add_loop_test(tc, the_other_nodes_are_needed_while_one_node_lacks_segments, 0, NODES);
     tcase_add_test(tc, a_malformed_frame_is_rejected);
-    tcase_add_loop_test(
-        tc, a_leader_with_a_broken_archive_transfers_leadership_and_snapshots, 0, 2);
+    tcase_add_loop_test(tc, a_leader_with_a_broken_archive_transfers_leadership_and_snapshots, 0,
+                        2);
     tcase_add_loop_test(tc, the_log_is_kept_while_no_majority_has_the_archives, 0, 2);
     tcase_add_test(tc, a_follower_whose_archive_hangs_continues_and_fetches_later);
-    tcase_add_test(tc,
-                   an_unmounted_archive_causes_no_trimming_while_the_disks_have_space);
+    tcase_add_test(tc, an_unmounted_archive_causes_no_trimming_while_the_disks_have_space);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -32,9 +32,8 @@ setup(void)
     lagging = &workers[id % NODES];
     other = &workers[(id + 1) % NODES];
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
-    ck_assert_int_eq(
-        broker_create_queue(replica_broker(leader->node->replica), &spec, &batch),
-        ST_OK);
+    ck_assert_int_eq(broker_create_queue(replica_broker(leader->node->replica), &spec, &batch),
+                     ST_OK);
     three_run(&t, 100);
 }
 
@@ -54,8 +53,7 @@ record_cb(void *ctx, const struct record *record)
 static struct queue *
 queue(void)
 {
-    return state_queue_by_name(replica_state(leader->node->replica),
-                               slice_from_text("jobs"));
+    return state_queue_by_name(replica_state(leader->node->replica), slice_from_text("jobs"));
 }
 
 /* Appends a message to a segment, or drops the segment if body_bytes is 0, and commits that. */
@@ -90,8 +88,7 @@ take_snapshot(struct worker *w)
     /* A node with a full disk retains only the minimum of its log. */
     w->node->disk.health.is_full = true;
     three_run(&t, 150);
-    replica_request_snapshot(w->node->replica,
-                             replica_state(w->node->replica)->applied);
+    replica_request_snapshot(w->node->replica, replica_state(w->node->replica)->applied);
     three_run(&t, 20);
     w->node->disk.health.is_full = false;
     three_run(&t, 200);
@@ -155,8 +152,7 @@ START_TEST(a_snapshot_is_installed_only_after_the_nodes_own_messages_are_synced)
     } else if (_i == 2) {
         struct worker *previous = leader;
         outrun_the_log();
-        ck_assert_int_eq(
-            replica_transfer(leader->node->replica, other->node->id, t.now_ms), ST_OK);
+        ck_assert_int_eq(replica_transfer(leader->node->replica, other->node->id, t.now_ms), ST_OK);
         leader = other;
         other = previous;
     }
@@ -169,8 +165,7 @@ START_TEST(a_snapshot_is_installed_only_after_the_nodes_own_messages_are_synced)
     ck_assert_uint_gt(file_of(leader, 1)->size, 0);
     memfiles_power_cut(&lagging->files, 1);
     ck_assert_uint_eq(file_of(lagging, 1)->size, file_of(leader, 1)->size);
-    ck_assert_mem_eq(file_of(lagging, 1)->data, file_of(leader, 1)->data,
-                     file_of(leader, 1)->size);
+    ck_assert_mem_eq(file_of(lagging, 1)->data, file_of(leader, 1)->data, file_of(leader, 1)->size);
     three_run(&t, 3000);
     workers_assert_complete(workers);
     ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
@@ -190,8 +185,8 @@ START_TEST(a_snapshot_waits_for_the_sync_of_applied_appends)
     await_install(2000);
     memfiles_power_cut(&lagging->files, 1);
     ck_assert_uint_eq(file_of(lagging, 1)->size, file_of(leader, 1)->size);
-    ck_assert_uint_eq(
-        storage_status(lagging->node->replica, STORE_BACKLOG)->fetched_bytes_total, 0);
+    ck_assert_uint_eq(storage_status(lagging->node->replica, STORE_BACKLOG)->fetched_bytes_total,
+                      0);
 }
 END_TEST
 
@@ -278,14 +273,12 @@ START_TEST(an_empty_node_installs_at_once_and_keeps_its_files)
     three_run(&t, 2000);
     ck_assert_uint_eq(file_of(lagging, 1)->size, file_of(leader, 1)->size);
     /* The node has caught up with the log, but a membership change must still wait for it. */
-    const struct storage_lack lack =
-        storage_find_lack(leader->node->replica, STORE_BACKLOG, 0);
+    const struct storage_lack lack = storage_find_lack(leader->node->replica, STORE_BACKLOG, 0);
     ck_assert_uint_eq(lack.node, lagging->node->id);
     ck_assert_uint_eq(lack.segments, 1);
     lagging->files.fails_writes = false;
     three_run(&t, 3000);
-    ck_assert_uint_eq(storage_find_lack(leader->node->replica, STORE_BACKLOG, 0).node,
-                      0);
+    ck_assert_uint_eq(storage_find_lack(leader->node->replica, STORE_BACKLOG, 0).node, 0);
     workers_assert_complete(workers);
 }
 END_TEST
@@ -408,8 +401,7 @@ START_TEST(the_scanner_finds_all_segments_in_chunks_of_any_size)
         uint64_t id_sum = 0;
         for (size_t at = 0; at < all.size; at += size)
             snapshot_scanner_feed(
-                &scanner,
-                slice_of(all.data + at, size < all.size - at ? size : all.size - at),
+                &scanner, slice_of(all.data + at, size < all.size - at ? size : all.size - at),
                 found_cb, &id_sum);
         snapshot_scanner_fini(&scanner);
         ck_assert_uint_eq(id_sum, 111);
@@ -425,24 +417,20 @@ catch_up_suite(void)
     TCase *tc = tcase_create("catch_up");
     tcase_set_timeout(tc, 60);
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(
-        tc, a_snapshot_is_installed_only_after_the_nodes_own_messages_are_synced, 0, 3);
+    tcase_add_loop_test(tc, a_snapshot_is_installed_only_after_the_nodes_own_messages_are_synced, 0,
+                        3);
     tcase_add_test(tc, a_snapshot_waits_for_the_sync_of_applied_appends);
     tcase_add_test(tc, a_segment_that_the_cluster_has_removed_is_not_awaited);
     tcase_add_test(tc, a_restarted_leader_can_supply_all_segments_of_its_snapshot);
-    tcase_add_test(
-        tc, a_node_that_stays_down_delays_deletions_only_until_the_next_snapshot);
+    tcase_add_test(tc, a_node_that_stays_down_delays_deletions_only_until_the_next_snapshot);
     tcase_add_test(tc, a_segment_that_no_node_has_is_not_awaited);
-    tcase_add_test(
-        tc,
-        a_segment_that_an_unreachable_node_may_have_is_awaited_for_the_grace_period);
+    tcase_add_test(tc, a_segment_that_an_unreachable_node_may_have_is_awaited_for_the_grace_period);
     tcase_add_test(tc, an_empty_node_installs_at_once_and_keeps_its_files);
     tcase_add_test(tc, a_second_snapshot_in_a_row_is_installed_at_once);
     tcase_add_test(tc, leadership_moves_only_to_a_node_that_has_all_segments);
-    tcase_add_loop_test(
-        tc, a_pin_keeps_removed_files_until_it_is_narrowed_or_the_disk_is_full, 0, 2);
-    tcase_add_test(tc,
-                   a_full_disk_revokes_the_pin_of_a_dropped_archive_segment_for_good);
+    tcase_add_loop_test(tc, a_pin_keeps_removed_files_until_it_is_narrowed_or_the_disk_is_full, 0,
+                        2);
+    tcase_add_test(tc, a_full_disk_revokes_the_pin_of_a_dropped_archive_segment_for_good);
     tcase_add_test(tc, the_scanner_finds_all_segments_in_chunks_of_any_size);
     suite_add_tcase(suite, tc);
     return suite;

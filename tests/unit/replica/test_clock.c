@@ -28,17 +28,13 @@ start(uint32_t voter_count)
 }
 
 static void
-receive(
-    uint64_t peer, uint64_t wall_ms, uint64_t time_ms, uint64_t term, bool is_leader)
+receive(uint64_t peer, uint64_t wall_ms, uint64_t time_ms, uint64_t term, bool is_leader)
 {
     uint8_t body[CLUSTER_CLOCK_FRAME_BYTES];
-    const struct cluster_clock sender = {.wall = {wall_ms, now_ms},
-                                         .time = {time_ms, now_ms},
-                                         .term = term,
-                                         .is_leader = is_leader};
+    const struct cluster_clock sender = {
+        .wall = {wall_ms, now_ms}, .time = {time_ms, now_ms}, .term = term, .is_leader = is_leader};
     cluster_clock_put(&sender, now_ms, body);
-    ck_assert_int_eq(
-        cluster_clock_receive(&t, peer, slice_of(body, sizeof body), now_ms), ST_OK);
+    ck_assert_int_eq(cluster_clock_receive(&t, peer, slice_of(body, sizeof body), now_ms), ST_OK);
 }
 
 /* Runs for duration_ms with the given offsets of the five clocks from the true time. */
@@ -75,9 +71,9 @@ error_ms(void)
 
 START_TEST(the_frame_has_the_documented_layout)
 {
-    static const uint8_t expected[CLUSTER_CLOCK_FRAME_BYTES] = {
-        1, 1, 0, 0, 0, 0, 0, 0, 8, 7, 6, 5, 4, 3, 0, 0,
-        2, 1, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0};
+    static const uint8_t expected[CLUSTER_CLOCK_FRAME_BYTES] = {1, 1, 0, 0, 0, 0, 0, 0, 8, 7, 6,
+                                                                5, 4, 3, 0, 0, 2, 1, 0, 0, 0, 0,
+                                                                0, 0, 9, 0, 0, 0, 0, 0, 0, 0};
     uint8_t body[CLUSTER_CLOCK_FRAME_BYTES];
     t = (struct cluster_clock){
         .wall = {0x030405060708, 5}, .time = {0x0102, 5}, .term = 9, .is_leader = true};
@@ -95,9 +91,9 @@ START_TEST(a_malformed_frame_is_rejected)
     start(3);
     for (size_t i = 0; i < sizeof checked_bytes / sizeof checked_bytes[0]; i++) {
         body[checked_bytes[i]] ^= 2;
-        ck_assert_int_eq(cluster_clock_receive(
-                             &t, 2, slice_of(body, CLUSTER_CLOCK_FRAME_BYTES), now_ms),
-                         ST_INVALID);
+        ck_assert_int_eq(
+            cluster_clock_receive(&t, 2, slice_of(body, CLUSTER_CLOCK_FRAME_BYTES), now_ms),
+            ST_INVALID);
         body[checked_bytes[i]] ^= 2;
     }
     ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms), 0);
@@ -155,8 +151,7 @@ START_TEST(a_small_step_is_immediate_and_a_large_one_must_last)
     run(100, (const int64_t[5]){CLUSTER_CLOCK_SKEW_MS});
     run(CLUSTER_CLOCK_CONFIRM_MS, (const int64_t[5]){HOUR_MS});
     ck_assert_int_eq(error_ms(), CLUSTER_CLOCK_SKEW_MS);
-    ck_assert_int_eq(cluster_clock_cluster_skew_ms(&t, now_ms),
-                     CLUSTER_CLOCK_SKEW_MS - HOUR_MS);
+    ck_assert_int_eq(cluster_clock_cluster_skew_ms(&t, now_ms), CLUSTER_CLOCK_SKEW_MS - HOUR_MS);
     run(100, (const int64_t[5]){HOUR_MS});
     ck_assert_int_eq(error_ms(), HOUR_MS);
     ck_assert_str_eq(last_event, "clock.stepped");
@@ -249,7 +244,7 @@ START_TEST(a_follower_takes_the_time_of_the_newest_term)
     receive(2, T, T, 7, false);
     receive(3, T, T + 5000, 6, true);  /* Ignored, because the term is older. */
     receive(3, T, T + 5000, 7, false); /* Ignored, because the sender is a follower. */
-    receive(3, T, 0, 9, false); /* Ignored, because the sender has no cluster time. */
+    receive(3, T, 0, 9, false);        /* Ignored, because the sender has no cluster time. */
     ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms + 100), T + 100);
     receive(3, T, T + 300, 7, true);
     ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms), T + 300);
@@ -277,8 +272,7 @@ cluster_clock_suite(void)
     tcase_add_test(tc, a_skewed_clock_is_reported_until_it_is_corrected);
     tcase_add_test(tc, a_first_leader_waits_for_the_clocks_of_a_majority);
     tcase_add_test(tc, a_leader_that_knows_cluster_time_also_waits_for_a_majority);
-    tcase_add_loop_test(tc, a_leader_that_was_suspended_waits_for_a_current_clock_frame,
-                        0, 2);
+    tcase_add_loop_test(tc, a_leader_that_was_suspended_waits_for_a_current_clock_frame, 0, 2);
     tcase_add_test(tc, a_follower_takes_the_time_of_the_newest_term);
     suite_add_tcase(suite, tc);
     return suite;

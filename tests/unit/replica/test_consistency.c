@@ -198,18 +198,15 @@ START_TEST(a_malformed_frame_is_rejected)
     ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, 31)), ST_INVALID);
     for (size_t i = 0; i < 8; i++) {
         body[i] ^= 2;
-        ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)),
-                         ST_INVALID);
+        ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)), ST_INVALID);
         body[i] ^= 2;
     }
     body[24] = 1; /* The verified index exceeds the sender's applied index. */
-    ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)),
-                     ST_INVALID);
+    ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)), ST_INVALID);
     body[8] = 1;
     ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)), ST_OK);
     body[15] = 0x40;
-    ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)),
-                     ST_INVALID);
+    ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)), ST_INVALID);
 }
 END_TEST
 

@@ -26,8 +26,7 @@ setup(void)
     leader_worker = &workers[leader->id - 1];
     follower_worker = &workers[leader->id % NODES];
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
-    ck_assert_int_eq(
-        broker_create_queue(replica_broker(leader->replica), &spec, &batch), ST_OK);
+    ck_assert_int_eq(broker_create_queue(replica_broker(leader->replica), &spec, &batch), ST_OK);
     three_run(&t, 100);
 }
 
@@ -71,8 +70,7 @@ drop(uint64_t segment)
 static void
 request_snapshot(const struct worker *w)
 {
-    replica_request_snapshot(w->node->replica,
-                             replica_state(w->node->replica)->applied);
+    replica_request_snapshot(w->node->replica, replica_state(w->node->replica)->applied);
 }
 
 static struct rlog_status
@@ -100,16 +98,14 @@ START_TEST(files_change_only_when_the_records_commit)
     workers_assert_complete(workers);
     uint64_t before = leader_worker->files.written_bytes;
     ck_assert_uint_eq(
-        storage_report(leader->replica, STORE_BACKLOG, follower_worker->node->id)
-            ->file_bytes,
+        storage_report(leader->replica, STORE_BACKLOG, follower_worker->node->id)->file_bytes,
         before);
     for (int i = 0; i < NODES; i++)
         t.nodes[i].has_failed = &t.nodes[i] != leader;
     page_out(2, 2 * BODY_BYTES);
     drop(1);
     three_run(&t, 4000);
-    ck_assert_uint_eq(storage_status(leader->replica, STORE_BACKLOG)->report.file_bytes,
-                      before);
+    ck_assert_uint_eq(storage_status(leader->replica, STORE_BACKLOG)->report.file_bytes, before);
     for (int i = 0; i < NODES; i++)
         t.nodes[i].has_failed = false;
     three_run(&t, 6000);
@@ -120,8 +116,7 @@ END_TEST
 /* An archive store would rely on its peers in this situation. */
 START_TEST(a_snapshot_waits_for_the_backlog_even_if_the_peers_have_it)
 {
-    bool *is_broken =
-        _i == 0 ? &leader_worker->is_stuck : &leader_worker->files.fails_writes;
+    bool *is_broken = _i == 0 ? &leader_worker->is_stuck : &leader_worker->files.fails_writes;
     *is_broken = true;
     page_out(1, BODY_BYTES);
     three_run(&t, 200);
@@ -221,8 +216,7 @@ paging_suite(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, without_segments_the_store_gets_no_job);
     tcase_add_test(tc, files_change_only_when_the_records_commit);
-    tcase_add_loop_test(tc, a_snapshot_waits_for_the_backlog_even_if_the_peers_have_it,
-                        0, 2);
+    tcase_add_loop_test(tc, a_snapshot_waits_for_the_backlog_even_if_the_peers_have_it, 0, 2);
     tcase_add_test(tc, a_restart_replays_changes_on_top_of_the_snapshot);
     tcase_add_test(tc, a_node_is_needed_until_the_others_have_fetched_their_segments);
     tcase_add_test(tc, the_broker_has_no_disk_space_while_a_majority_is_low);

@@ -138,7 +138,7 @@ time_error_ms(struct three *t)
     return (int64_t)(cluster_time(leader) - three_wall(t));
 }
 
-#define assert_time_error(t, expected_ms, tolerance_ms)                                \
+#define assert_time_error(t, expected_ms, tolerance_ms)                                            \
     ck_assert_int_le(llabs(time_error_ms(t) - (expected_ms)), tolerance_ms)
 
 static void
@@ -293,8 +293,7 @@ END_TEST
 static uint64_t
 messages_at(const struct three_node *n)
 {
-    const struct queue *q =
-        state_queue_by_name(replica_state(n->replica), slice_from_text("q"));
+    const struct queue *q = state_queue_by_name(replica_state(n->replica), slice_from_text("q"));
     return q->counts.messages;
 }
 
@@ -306,8 +305,7 @@ leader_with_message(struct three *t)
     uint64_t batch = 0;
     struct three_node *leader = three_leader(t);
     settings_defaults(TIER_STANDARD, (uint64_t)1 << 30, spec.settings);
-    ck_assert_int_eq(
-        broker_create_queue(replica_broker(leader->replica), &spec, &batch), ST_OK);
+    ck_assert_int_eq(broker_create_queue(replica_broker(leader->replica), &spec, &batch), ST_OK);
     three_run(t, 300);
     struct state *s = replica_state(leader->replica);
     struct record_publish publish = {.id = uuid7_make(WALL_MS, 1, 2),
@@ -315,8 +313,7 @@ leader_with_message(struct three *t)
     publish.fields.received_ms = s->timestamp_ms;
     publish.fields.durability = 0;
     record_publish_set_body(&publish, slice_of(NULL, 0), slice_from_text("x"));
-    queue_publish(s, state_queue_by_name(s, spec.name), &publish,
-                  blob_copy(slice_from_text("x")));
+    queue_publish(s, state_queue_by_name(s, spec.name), &publish, blob_copy(slice_from_text("x")));
     for (int i = 0; i < NODES; i++)
         ck_assert_uint_eq(messages_at(&t->nodes[i]), &t->nodes[i] == leader);
     return leader;
@@ -389,16 +386,14 @@ START_TEST(a_transfer_logs_the_number_of_dropped_messages)
     three_start(&t);
     struct three_node *old = leader_with_message(&t);
     struct state *s = replica_state(old->replica);
-    struct record_publish publish = {.id = uuid7_make(WALL_MS, 1, 3),
-                                     .order = 1,
-                                     .fields = message_fields_default()};
+    struct record_publish publish = {
+        .id = uuid7_make(WALL_MS, 1, 3), .order = 1, .fields = message_fields_default()};
     publish.fields.received_ms = s->timestamp_ms;
     publish.fields.durability = 0;
     publish.fields.body_size = LIMIT_TRANSFER_BYTES;
     queue_publish(s, state_queue_by_name(s, slice_from_text("q")), &publish,
                   blob_new(LIMIT_TRANSFER_BYTES));
-    ck_assert_int_eq(replica_transfer(old->replica, old->id % NODES + 1, t.now_ms),
-                     ST_OK);
+    ck_assert_int_eq(replica_transfer(old->replica, old->id % NODES + 1, t.now_ms), ST_OK);
     ck_assert_pstr_eq(strchr(old->dropped_fields, ' '), " messages=1");
     three_end(&t);
 }
@@ -413,17 +408,16 @@ replica_suite(void)
     tcase_add_test(t, cluster_time_never_runs_ahead_over_elections);
     tcase_add_test(t, a_follower_relates_an_entrys_timestamp_to_its_arrival);
     tcase_add_loop_test(t, cluster_time_advances_during_a_full_outage, 0, 2 * NODES);
-    tcase_add_loop_test(
-        t, cluster_time_recovers_when_a_stale_clock_is_corrected_after_an_outage, 0, 2);
+    tcase_add_loop_test(t, cluster_time_recovers_when_a_stale_clock_is_corrected_after_an_outage, 0,
+                        2);
     tcase_add_test(t, cluster_time_follows_when_all_clocks_step_forward);
     tcase_add_test(t, cluster_time_runs_slower_until_clocks_that_stepped_back_catch_up);
     tcase_add_test(t, full_restarts_accumulate_no_error);
     tcase_add_loop_test(t, two_clocks_that_disagree_do_not_move_cluster_time, 0, 4);
-    tcase_add_loop_test(t, one_wrong_clock_does_not_set_the_time_of_a_new_cluster, 0,
-                        6);
+    tcase_add_loop_test(t, one_wrong_clock_does_not_set_the_time_of_a_new_cluster, 0, 6);
     tcase_add_test(t, a_node_that_was_restarted_knows_the_time_of_a_quiet_cluster);
-    tcase_add_loop_test(
-        t, a_restarted_node_with_a_wrong_clock_learns_the_time_from_its_voters, 0, 4);
+    tcase_add_loop_test(t, a_restarted_node_with_a_wrong_clock_learns_the_time_from_its_voters, 0,
+                        4);
     tcase_add_test(t, durability_0_messages_move_with_a_leadership_transfer);
     tcase_add_test(t, followers_drop_the_messages_of_a_failed_transfer);
     tcase_add_loop_test(t, transferred_messages_are_not_recovered_from_disk, 0, 2);

@@ -108,8 +108,7 @@ three_node_reopen(struct three_node *n)
         if (peer == n->id)
             continue;
         replica_peer_up(n->replica, peer, n->three->now_ms);
-        replica_peer_down(n->three->nodes[peer - 1].replica, n->id, false,
-                          n->three->now_ms);
+        replica_peer_down(n->three->nodes[peer - 1].replica, n->id, false, n->three->now_ms);
         replica_peer_up(n->three->nodes[peer - 1].replica, n->id, n->three->now_ms);
     }
 }
@@ -124,8 +123,8 @@ three_start(struct three *t)
     for (uint32_t i = 0; i < NODES; i++)
         members.members[i] = (struct rlog_member){.id = i + 1, .is_voter = true};
     for (uint32_t i = 0; i < NODES; i++)
-        (void)snprintf(members.members[i].address, sizeof members.members[i].address,
-                       "node%u", i + 1);
+        (void)snprintf(members.members[i].address, sizeof members.members[i].address, "node%u",
+                       i + 1);
     for (uint32_t i = 0; i < NODES; i++) {
         struct three_node *n = &t->nodes[i];
         n->three = t;
@@ -150,9 +149,8 @@ three_deliver(struct three *t)
             t->last = &t->first;
         struct three_node *to = &t->nodes[s->to - 1];
         if (!to->has_failed && !t->nodes[s->from - 1].has_failed) {
-            ck_assert_int_eq(
-                replica_receive(to->replica, s->from, s->kind, s->body, t->now_ms),
-                ST_OK);
+            ck_assert_int_eq(replica_receive(to->replica, s->from, s->kind, s->body, t->now_ms),
+                             ST_OK);
             memdisk_deliver(&to->disk, replica_rlog(to->replica), t->now_ms);
         }
         blob_put(s->body);

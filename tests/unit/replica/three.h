@@ -44,7 +44,7 @@ struct sent {
 struct three {
     uint64_t now_ms;
     uint64_t only_candidate; /* The only node that can be elected, or 0 for any node. */
-    bool drops_timeout_now; /* If set, leadership transfers never reach their target. */
+    bool drops_timeout_now;  /* If set, leadership transfers never reach their target. */
     struct three_node nodes[NODES];
     struct sent *first;
     struct sent **last;

@@ -43,8 +43,7 @@ static void
 event_cb(void *ctx, const char *event, const char *fields)
 {
     const struct worker *w = ctx;
-    ck_assert_msg(w->may_be_corrupt || strstr(event, ".damaged") == NULL, "%s %s",
-                  event, fields);
+    ck_assert_msg(w->may_be_corrupt || strstr(event, ".damaged") == NULL, "%s %s", event, fields);
 }
 
 static void
@@ -63,8 +62,7 @@ worker_restart(struct worker *w)
     replica_close(w->node->replica);
     w->node->replica = NULL;
     stop(w);
-    w->store = segment_store_new(
-        &files, &(struct segment_store_callbacks){return_cb, event_cb, w});
+    w->store = segment_store_new(&files, &(struct segment_store_callbacks){return_cb, event_cb, w});
     w->node->stores[w->files.kind] =
         (struct store_worker){worker_post, take, w, w->files.first != NULL};
     three_node_reopen(w->node);
@@ -92,6 +90,5 @@ void
 workers_assert_complete(struct worker workers[NODES])
 {
     for (struct worker *w = workers; w < workers + NODES; w++)
-        ck_assert_pstr_eq(
-            memfiles_difference(&w->files, replica_state(w->node->replica)), NULL);
+        ck_assert_pstr_eq(memfiles_difference(&w->files, replica_state(w->node->replica)), NULL);
 }

@@ -38,9 +38,8 @@ static const struct {
     uint64_t self;
     bool is_possible;
 } CASES[] = {
-    {1, 0, 1, false}, {2, 0, 1, false}, {3, 0, 2, true},  {4, 0, 1, true},
-    {5, 0, 5, true},  {1, 1, 2, true},  {1, 1, 1, false}, {2, 1, 3, true},
-    {2, 1, 1, false}, {0, 0, 1, false},
+    {1, 0, 1, false}, {2, 0, 1, false}, {3, 0, 2, true}, {4, 0, 1, true},  {5, 0, 5, true},
+    {1, 1, 2, true},  {1, 1, 1, false}, {2, 1, 3, true}, {2, 1, 1, false}, {0, 0, 1, false},
 };
 
 START_TEST(remaining_voters_must_form_a_quorum)
@@ -71,8 +70,7 @@ create_node(uint32_t voters)
     config.file = strdup("/etc/holdfast.conf");
     config.initial_cluster = members(voters, 0);
     config_cluster_id(&config, cluster_id);
-    ck_assert_int_eq(disk_init(data, 1, cluster_id, &config.initial_cluster, &error),
-                     ST_OK);
+    ck_assert_int_eq(disk_init(data, 1, cluster_id, &config.initial_cluster, &error), ST_OK);
     failure.status = ST_CORRUPT;
     (void)snprintf(failure.error.text, sizeof failure.error.text,
                    "%s/log/1.seg: at 64: damaged record", data);
@@ -105,8 +103,7 @@ expect_logged(const char *const *fragments)
     text[n] = '\0';
     ck_assert_ptr_eq(strchr(text, '\n'), text + n - 1);
     for (; *fragments != NULL; fragments++)
-        ck_assert_msg(strstr(text, *fragments) != NULL, "'%s' is not in '%s'",
-                      *fragments, text);
+        ck_assert_msg(strstr(text, *fragments) != NULL, "'%s' is not in '%s'", *fragments, text);
 }
 
 static bool
@@ -114,8 +111,7 @@ is_rejoining(void)
 {
     struct disk *disk;
     struct disk_error error;
-    struct disk_options options = {
-        .dir = config.data_dir, .node_id = 1, .boot_id = "boot"};
+    struct disk_options options = {.dir = config.data_dir, .node_id = 1, .boot_id = "boot"};
     config_cluster_id(&config, options.cluster_id);
     ck_assert_int_eq(disk_open(&options, &disk, &error), ST_OK);
     bool is = disk_is_rejoining(disk);
@@ -127,9 +123,9 @@ START_TEST(corruption_on_one_of_three_nodes_is_quarantined)
 {
     create_node(3);
     ck_assert_int_eq(rejoin_try(&config, &failure), ST_OK);
-    expect_logged((const char *const[]){
-        "level=error", "event=disk.damaged", "file=log/1.seg", "offset=64",
-        "quarantine_dir=quarantine-2", "rejoining", NULL});
+    expect_logged((const char *const[]){"level=error", "event=disk.damaged", "file=log/1.seg",
+                                        "offset=64", "quarantine_dir=quarantine-2", "rejoining",
+                                        NULL});
     ck_assert(is_rejoining());
     end();
 }
@@ -142,9 +138,8 @@ START_TEST(log_conflict_on_one_of_three_nodes_is_quarantined)
     (void)snprintf(failure.error.text, sizeof failure.error.text,
                    "a committed entry conflicts with the leader's log");
     ck_assert_int_eq(rejoin_try(&config, &failure), ST_OK);
-    expect_logged(
-        (const char *const[]){"event=raft.conflict", "a committed entry conflicts",
-                              "quarantine_dir=quarantine-2", "rejoining", NULL});
+    expect_logged((const char *const[]){"event=raft.conflict", "a committed entry conflicts",
+                                        "quarantine_dir=quarantine-2", "rejoining", NULL});
     ck_assert(is_rejoining());
     end();
 }
@@ -159,8 +154,8 @@ START_TEST(single_node_refuses_and_logs_the_repair_commands)
                    "run: holdfastctl data check %s, then: holdfastctl data repair %s "
                    "--config /etc/holdfast.conf",
                    config.data_dir, config.data_dir);
-    expect_logged((const char *const[]){"event=disk.damaged", "quarantine_dir=none",
-                                        command, NULL});
+    expect_logged(
+        (const char *const[]){"event=disk.damaged", "quarantine_dir=none", command, NULL});
     ck_assert(!is_rejoining());
     end();
 }
@@ -181,8 +176,7 @@ START_TEST(lost_metadata_is_refused_in_any_case)
     create_node(3);
     failure.error.is_final = true;
     ck_assert_int_eq(rejoin_try(&config, &failure), ST_DENIED);
-    expect_logged((const char *const[]){"term and vote are lost",
-                                        "holdfastctl data check", NULL});
+    expect_logged((const char *const[]){"term and vote are lost", "holdfastctl data check", NULL});
     ck_assert(!is_rejoining());
     end();
 }

@@ -57,8 +57,7 @@ list_files(struct store_location ctx,
            void (*found_cb)(void *ctx, struct segment_name name),
            void *found_ctx)
 {
-    for (struct memfile *f = ((struct memfiles *)ctx.base)->first; f != NULL;
-         f = f->next)
+    for (struct memfile *f = ((struct memfiles *)ctx.base)->first; f != NULL; f = f->next)
         if (f->bytes.size > 0)
             found_cb(found_ctx, f->name);
 }
@@ -86,8 +85,7 @@ disk_space(struct store_location ctx)
 {
     const struct memfiles *m = ctx.base;
     uint64_t used = m->other_bytes + used_bytes(m);
-    return (struct store_space){m->total_bytes,
-                                m->total_bytes > used ? m->total_bytes - used : 0};
+    return (struct store_space){m->total_bytes, m->total_bytes > used ? m->total_bytes - used : 0};
 }
 
 static enum status
@@ -107,17 +105,13 @@ read_file(struct store_location ctx,
 }
 
 static enum status
-write_file(struct store_location ctx,
-           struct segment_name name,
-           uint32_t offset,
-           struct slice bytes)
+write_file(struct store_location ctx, struct segment_name name, uint32_t offset, struct slice bytes)
 {
     struct memfiles *m = ctx.base;
     struct bytes *b = memfiles_bytes(m, name);
     if (m->fails_writes)
         return ST_IO;
-    if (m->total_bytes != 0 &&
-        offset + bytes.size > b->size + disk_space(ctx).free_bytes)
+    if (m->total_bytes != 0 && offset + bytes.size > b->size + disk_space(ctx).free_bytes)
         return ST_FULL;
     grow(b, offset + bytes.size);
     memcpy(b->data + offset, bytes.data, bytes.size);
@@ -244,8 +238,7 @@ memfiles_difference(struct memfiles *m, const struct state *s)
         const struct bytes *b = memfiles_bytes(m, l.segments[i].name);
         listed_bytes += l.segments[i].size_bytes;
         if (b->size != l.segments[i].size_bytes)
-            difference =
-                b->size == 0 ? "a file is missing" : "a file has the wrong size";
+            difference = b->size == 0 ? "a file is missing" : "a file has the wrong size";
         else if (crc32c(0, b->data, b->size) != l.segments[i].crc)
             difference = "a file has the wrong checksum";
     }

@@ -15,8 +15,7 @@ struct page_writer {
 
 /* Publishes one message and pages it out to the end of the segment with this id. Creates the
  * segment if necessary. */
-void
-page_writer_append(const struct page_writer *w, uint64_t segment, size_t body_bytes);
+void page_writer_append(const struct page_writer *w, uint64_t segment, size_t body_bytes);
 
 /* Drops the segment with this id. */
 void page_writer_drop(const struct page_writer *w, uint64_t segment);

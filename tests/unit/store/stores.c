@@ -48,8 +48,8 @@ store_node_start(struct store_node *n)
 {
     const struct store_files files = memfiles_table(&n->files);
     store_node_stop(n);
-    n->store = segment_store_new(
-        &files, &(struct segment_store_callbacks){job_done_cb, event_cb, n});
+    n->store =
+        segment_store_new(&files, &(struct segment_store_callbacks){job_done_cb, event_cb, n});
     n->files.writes = n->files.written_bytes = n->files.read_bytes = 0;
 }
 
@@ -176,8 +176,7 @@ step(struct store_node *n)
     }
     store_jobs_free(n->inbox.first);
     n->inbox = (struct mail_list){0};
-    while (n->store != NULL &&
-           segment_store_step(n->store, n->all->now_ms) <= n->all->now_ms)
+    while (n->store != NULL && segment_store_step(n->store, n->all->now_ms) <= n->all->now_ms)
         ; /* If the store never becomes idle, the test times out. */
 }
 
@@ -216,8 +215,7 @@ stores_publish(struct stores *t, uint64_t topic, size_t body_bytes)
     struct record record = {.type = RECORD_PUBLISH, .queue = topic};
     struct record_publish *p = &record.publish;
     uint8_t envelope[ENVELOPE_HEADER_BYTES] = {0};
-    uint8_t *body =
-        memset(mem_alloc(body_bytes), 'a' + (int)(t->log_count % 26), body_bytes);
+    uint8_t *body = memset(mem_alloc(body_bytes), 'a' + (int)(t->log_count % 26), body_bytes);
     *p = (struct record_publish){.fields = message_fields_default()};
     record_publish_set_body(p, slice_from_text("key"), slice_of(body, body_bytes));
     put_u64(envelope, q->topic->end.sequence);
@@ -263,9 +261,8 @@ change_cb(void *ctx, const struct backlog_change *change)
 void
 stores_init_backlog(struct stores *t)
 {
-    struct record record = {.type = RECORD_QUEUE_CREATE,
-                            .queue = 1,
-                            .create = {.name = slice_from_text("one")}};
+    struct record record = {
+        .type = RECORD_QUEUE_CREATE, .queue = 1, .create = {.name = slice_from_text("one")}};
     start_all(t, STORE_BACKLOG);
     t->state->backlog_cb = change_cb;
     t->state->backlog_ctx = t;
@@ -276,9 +273,8 @@ stores_init_backlog(struct stores *t)
 struct page_writer
 stores_writer(struct stores *t)
 {
-    return (struct page_writer){.state = t->state,
-                                .queue = state_queue(t->state, 1),
-                                .timestamp_ms = t->now_ms++};
+    return (struct page_writer){
+        .state = t->state, .queue = state_queue(t->state, 1), .timestamp_ms = t->now_ms++};
 }
 
 void
@@ -286,15 +282,13 @@ stores_init(struct stores *t, uint32_t segment_bytes)
 {
     start_all(t, STORE_ARCHIVE);
     for (uint32_t number = 1; number <= 2; number++) {
-        struct record record = {
-            .type = RECORD_QUEUE_CREATE,
-            .queue = number,
-            .create = {.name = slice_from_text(number == 1 ? "one" : "two")}};
+        struct record record = {.type = RECORD_QUEUE_CREATE,
+                                .queue = number,
+                                .create = {.name = slice_from_text(number == 1 ? "one" : "two")}};
         settings_defaults(TIER_STANDARD, 1u << 30, record.create.settings);
         record.create.settings[SETTING_ARCHIVE_MAX_BYTES] = 8 * segment_bytes;
         stores_commit(t, &record);
-        stores_commit(t,
-                      &(struct record){.type = RECORD_TOPIC_CREATE, .queue = number});
+        stores_commit(t, &(struct record){.type = RECORD_TOPIC_CREATE, .queue = number});
     }
 }
 

@@ -64,8 +64,7 @@ void stores_publish(struct stores *t, uint64_t topic, size_t body_bytes);
 void stores_run(struct stores *t, uint64_t ms);
 
 /* Returns segment i of the topic's manifest, where 0 is the oldest. */
-struct listed_segment
-stores_segment(const struct stores *t, uint64_t topic, uint32_t i);
+struct listed_segment stores_segment(const struct stores *t, uint64_t topic, uint32_t i);
 
 /* Starts or restarts the node's store and resets its I/O counters. */
 void store_node_start(struct store_node *n);

@@ -19,8 +19,7 @@ static struct store_node *const a = &t.nodes[0];
 static struct store_node *const b = &t.nodes[1];
 static struct store_node *const c = &t.nodes[2];
 
-#define assert_complete(n)                                                             \
-    ck_assert_pstr_eq(memfiles_difference(&(n)->files, t.state), NULL)
+#define assert_complete(n) ck_assert_pstr_eq(memfiles_difference(&(n)->files, t.state), NULL)
 
 static void
 append(uint64_t id, int count, size_t body_bytes)
@@ -58,8 +57,7 @@ static struct listed_segment
 segment(uint64_t id)
 {
     const struct backlog_segment *g = backlog_find(state_queue(t.state, 1), id);
-    return (struct listed_segment){
-        .name = {1, id}, .size_bytes = g->size_bytes, .crc = g->crc};
+    return (struct listed_segment){.name = {1, id}, .size_bytes = g->size_bytes, .crc = g->crc};
 }
 
 static struct bytes *
@@ -113,8 +111,8 @@ START_TEST(the_files_of_dropped_segments_and_deleted_queues_are_removed)
     drop(SECOND);
     assert_complete(a);
     ck_assert_ptr_null(store_node_read(a, dropped, 0, false));
-    state_apply_record(
-        t.state, &(struct record){.type = RECORD_QUEUE_DELETE, .queue = 1}, t.now_ms);
+    state_apply_record(t.state, &(struct record){.type = RECORD_QUEUE_DELETE, .queue = 1},
+                       t.now_ms);
     stores_run(&t, 1);
     assert_complete(a);
     ck_assert_uint_eq(a->status.report.file_bytes, 0);
@@ -289,8 +287,7 @@ START_TEST(a_flipped_torn_or_missing_file_is_repaired)
     if (_i == FLIPPED_AND_SCRUBBED)
         t.now_ms += DAY_MS;
     else
-        ck_assert_ptr_null(
-            store_node_read(a, segment(FIRST), 0, _i == FLIPPED_AND_READ));
+        ck_assert_ptr_null(store_node_read(a, segment(FIRST), 0, _i == FLIPPED_AND_READ));
     stores_run(&t, 500);
     assert_complete(a);
     ck_assert_uint_eq(a->status.damaged_total, 1);
@@ -383,11 +380,7 @@ START_TEST(a_low_disk_counts_as_full_and_loses_no_file)
     const struct {
         uint64_t free_bytes;
         bool is_full;
-    } steps[] = {{2100000, false},
-                 {1900000, true},
-                 {2100000, true},
-                 {2300000, false},
-                 {0, true}};
+    } steps[] = {{2100000, false}, {1900000, true}, {2100000, true}, {2300000, false}, {0, true}};
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
         set_free_bytes(a, steps[i].free_bytes);
         stores_run(&t, 200);
@@ -405,8 +398,7 @@ END_TEST
 /* With _i == 1, the store learns of the segments from a listing. */
 START_TEST(statistics_alone_do_not_make_a_low_disk_full)
 {
-    const struct record seal = {
-        .type = RECORD_STATS_SEAL, .queue = 1, .stats_segment = 999};
+    const struct record seal = {.type = RECORD_STATS_SEAL, .queue = 1, .stats_segment = 999};
     state_apply_record(t.state, &seal, stores_writer(&t).timestamp_ms);
     drop(FIRST);
     drop(SECOND);
@@ -493,8 +485,7 @@ START_TEST(a_full_node_keeps_a_file_that_is_newer_than_its_view)
     b->index = 1;
     stores_run(&t, 10);
     append(40, 1, 10);
-    const struct store_frame gone = {
-        .type = STORE_FRAME_GONE, .segment = segment(40), .index = 1};
+    const struct store_frame gone = {.type = STORE_FRAME_GONE, .segment = segment(40), .index = 1};
     store_node_receive(a, 2, store_frame_encode(&gone));
     assert_complete(a);
 }
@@ -519,24 +510,20 @@ backlog_store_suite(void)
     tcase_add_loop_test(tc, many_files_are_synced_with_one_call, 0, 2);
     tcase_add_test(tc, an_install_removes_and_fetches_what_the_node_has_missed);
     tcase_add_test(tc, fetched_files_become_durable_without_a_sync_job);
-    tcase_add_loop_test(tc, segments_are_fetched_in_the_order_in_which_they_are_needed,
-                        0, 2);
+    tcase_add_loop_test(tc, segments_are_fetched_in_the_order_in_which_they_are_needed, 0, 2);
     tcase_add_loop_test(tc, a_flipped_torn_or_missing_file_is_repaired, 0, 4);
     tcase_add_test(tc, a_scrub_step_reads_only_one_chunk);
     tcase_add_test(tc, partial_copies_merge_into_an_intact_segment);
-    tcase_add_test(
-        tc, a_suspect_read_returns_corrupt_bytes_only_if_no_node_can_repair_them);
+    tcase_add_test(tc, a_suspect_read_returns_corrupt_bytes_only_if_no_node_can_repair_them);
     tcase_add_test(tc, a_new_node_gets_a_message_whose_body_is_corrupt_everywhere);
-    tcase_add_test(tc,
-                   a_segment_that_is_lost_before_its_fsync_does_not_make_the_disk_full);
+    tcase_add_test(tc, a_segment_that_is_lost_before_its_fsync_does_not_make_the_disk_full);
     tcase_add_test(tc, a_segment_that_no_node_has_reads_as_zeros);
     tcase_add_test(tc, a_low_disk_counts_as_full_and_loses_no_file);
     tcase_add_loop_test(tc, statistics_alone_do_not_make_a_low_disk_full, 0, 2);
-    tcase_add_loop_test(
-        tc, an_append_to_a_full_disk_delays_the_sync_until_a_removal_frees_space, 0, 2);
+    tcase_add_loop_test(tc, an_append_to_a_full_disk_delays_the_sync_until_a_removal_frees_space, 0,
+                        2);
     tcase_add_test(tc, failed_appends_beyond_the_retry_memory_are_fetched_later);
-    tcase_add_test(
-        tc, a_full_node_deletes_a_file_only_if_a_peer_that_is_ahead_has_removed_it);
+    tcase_add_test(tc, a_full_node_deletes_a_file_only_if_a_peer_that_is_ahead_has_removed_it);
     tcase_add_test(tc, a_full_node_keeps_a_file_that_is_newer_than_its_view);
     suite_add_tcase(suite, tc);
     return suite;

@@ -78,8 +78,7 @@ START_TEST(the_backlog_has_its_own_directory_and_detects_gaps)
     ck_assert_int_eq(access("backlog/0000000001-18446744073709551615.seg", F_OK), 0);
     ck_assert(!store_dir_exists(dir, STORE_ARCHIVE));
     ck_assert(backlog.has_gap(backlog.ctx, name));
-    ck_assert_int_eq(backlog.write(backlog.ctx, name, 0, slice_of(bytes, sizeof bytes)),
-                     ST_OK);
+    ck_assert_int_eq(backlog.write(backlog.ctx, name, 0, slice_of(bytes, sizeof bytes)), ST_OK);
     ck_assert(!backlog.has_gap(backlog.ctx, name));
 }
 END_TEST
@@ -106,8 +105,7 @@ START_TEST(the_thread_returns_jobs_and_writes_pending_jobs_on_close)
     struct stores t;
     struct store_thread *thread = NULL;
     stores_init(&t, 1u << 20);
-    ck_assert_int_eq(store_thread_open(dir, STORE_ARCHIVE, wakeup_cb, NULL, &thread),
-                     ST_OK);
+    ck_assert_int_eq(store_thread_open(dir, STORE_ARCHIVE, wakeup_cb, NULL, &thread), ST_OK);
     const struct store_worker w = store_thread_worker(thread);
     ck_assert(!w.has_files);
     for (int i = 0; i < 100; i++) {
@@ -119,8 +117,7 @@ START_TEST(the_thread_returns_jobs_and_writes_pending_jobs_on_close)
         store_jobs_free(back);
     }
     store_thread_close(thread);
-    ck_assert_uint_eq(files.size(files.ctx, first),
-                      stores_segment(&t, 1, 0).size_bytes);
+    ck_assert_uint_eq(files.size(files.ctx, first), stores_segment(&t, 1, 0).size_bytes);
     stores_fini(&t);
 }
 END_TEST

@@ -16,8 +16,7 @@ static struct store_node *const a = &t.nodes[0];
 static struct store_node *const b = &t.nodes[1];
 static struct store_node *const c = &t.nodes[2];
 
-#define assert_complete(n)                                                             \
-    ck_assert_pstr_eq(memfiles_difference(&(n)->files, t.state), NULL)
+#define assert_complete(n) ck_assert_pstr_eq(memfiles_difference(&(n)->files, t.state), NULL)
 
 static void
 publish(int count)
@@ -150,8 +149,7 @@ END_TEST
 START_TEST(files_of_trimmed_segments_and_deleted_topics_are_removed)
 {
     store_node_stop(b);
-    stores_commit(&t,
-                  &(struct record){.type = RECORD_TOPIC_TRIM, .queue = 1, .count = 2});
+    stores_commit(&t, &(struct record){.type = RECORD_TOPIC_TRIM, .queue = 1, .count = 2});
     stores_commit(&t, &(struct record){.type = RECORD_QUEUE_DELETE, .queue = 2});
     store_node_start(b);
     stores_run(&t, 1);
@@ -318,10 +316,9 @@ END_TEST
 START_TEST(a_peer_that_is_silent_or_sends_wrong_data_is_skipped)
 {
     const struct listed_segment first = stores_segment(&t, 2, 0);
-    const struct store_frame forged = {
-        .type = STORE_FRAME_CHUNK,
-        .segment = first,
-        .chunk = slice_of(file(b, 0)->data, first.size_bytes)};
+    const struct store_frame forged = {.type = STORE_FRAME_CHUNK,
+                                       .segment = first,
+                                       .chunk = slice_of(file(b, 0)->data, first.size_bytes)};
     c->drops_frames = true;
     start_empty(a);
     stores_run(&t, 1);
@@ -416,8 +413,7 @@ START_TEST(a_new_node_fetches_the_remains_of_a_lost_segment_once)
     stores_run(&t, 5000);
     ck_assert_uint_eq(a->status.report.lost, 1);
     ck_assert_uint_eq(file(a, 1)->size, segment(1).size_bytes);
-    ck_assert(memcmp(file(a, 1)->data + last, file(b, 1)->data + last, BODY_BYTES) ==
-              0);
+    ck_assert(memcmp(file(a, 1)->data + last, file(b, 1)->data + last, BODY_BYTES) == 0);
     uint64_t writes = a->files.writes;
     stores_run(&t, 30000);
     ck_assert_uint_eq(a->files.writes, writes);
@@ -553,14 +549,12 @@ store_suite(void)
     tcase_add_test(tc, P1_every_node_has_the_segments_in_the_manifest);
     tcase_add_test(tc, entries_are_batched_into_one_write_per_segment);
     tcase_add_test(tc, a_restart_writes_nothing_twice);
-    tcase_add_loop_test(
-        tc, synced_data_and_the_log_restore_the_files_after_a_power_failure, 0, 10);
+    tcase_add_loop_test(tc, synced_data_and_the_log_restore_the_files_after_a_power_failure, 0, 10);
     tcase_add_loop_test(tc, a_sync_waits_until_failed_writes_succeed, 0, 2);
     tcase_add_test(tc, files_of_trimmed_segments_and_deleted_topics_are_removed);
     tcase_add_test(tc, data_of_lost_entries_is_removed_after_log_recovery);
-    tcase_add_loop_test(tc,
-                        data_of_lost_entries_is_replaced_when_a_snapshot_is_installed,
-                        0, sizeof HISTORIES / sizeof HISTORIES[0]);
+    tcase_add_loop_test(tc, data_of_lost_entries_is_replaced_when_a_snapshot_is_installed, 0,
+                        sizeof HISTORIES / sizeof HISTORIES[0]);
     tcase_add_test(tc, a_failed_write_of_a_lost_entry_is_not_retried_after_an_install);
     tcase_add_test(tc, an_install_does_not_read_unchanged_segments);
     tcase_add_test(tc, P8_a_start_reads_only_the_open_segments);
@@ -580,8 +574,7 @@ store_suite(void)
     tcase_add_test(tc, the_largest_topic_is_evicted_first_and_a_small_one_is_spared);
     tcase_add_test(tc, a_full_disk_blocks_snapshots_only_until_the_peers_have_copies);
     tcase_add_test(tc, a_corrupt_body_in_a_salvaged_log_stays_intact_in_the_archive);
-    tcase_add_loop_test(
-        tc, a_file_that_is_deleted_before_its_fsync_does_not_block_the_sync, 0, 2);
+    tcase_add_loop_test(tc, a_file_that_is_deleted_before_its_fsync_does_not_block_the_sync, 0, 2);
     tcase_add_test(tc, a_write_that_failed_on_every_node_is_retried);
     tcase_add_test(tc, a_leader_without_archive_space_keeps_the_segment_being_replayed);
     tcase_add_test(tc, a_silent_peer_does_not_delay_every_segment);

@@ -3,18 +3,18 @@
 #include "broker/admin/audit.h"
 #include "broker/tenant/disk_space.h"
 
-#include "broker/tenant/access.h"
-#include "broker/topic/archive.h"
 #include "broker/admin/events.h"
 #include "broker/admin/operate.h"
 #include "broker/admin/task.h"
+#include "broker/tenant/access.h"
+#include "broker/topic/archive.h"
 #include "broker/topic/topics.h"
 #include "queue/events.h"
 #include "queue/message/ledger.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/support/segment_helpers.h"
-#include "tests/unit/broker/suites.h"
 
 #include <string.h>
 
@@ -82,8 +82,7 @@ expect(const char *text, int times, const char *fragment)
     int found = 0;
     for (const char *at = text; (at = strstr(at, fragment)) != NULL; at++)
         found++;
-    ck_assert_msg(found == times, "found %d occurrences of %s in %.1800s", found,
-                  fragment, text);
+    ck_assert_msg(found == times, "found %d occurrences of %s in %.1800s", found, fragment, text);
 }
 
 /* Fails over to a leader that has loaded its state from a snapshot. */
@@ -119,8 +118,7 @@ static void
 publish(struct world *w)
 {
     const char *to = named(w, "news") != NULL ? "news" : "demo";
-    struct api_request *api_request =
-        api_request_new(API_SEND, 1, slice_from_text(to), 1);
+    struct api_request *api_request = api_request_new(API_SEND, 1, slice_from_text(to), 1);
     fill_send(&api_request->send[0], "a body");
     rpc_free(&execute(w, api_request)->rpc);
 }
@@ -338,9 +336,8 @@ START_TEST(A1_the_deletion_of_one_message_or_dead_letter_is_logged)
     struct request *r = world_request(RPC_ADMIN, 9);
     r->admin->command = _i == 0 ? ADMIN_DELMSG : ADMIN_DELDLQMSG;
     r->admin->has_id = true;
-    r->admin->id = CONTAINER_OF(tree_first(_i == 1 ? &q->dead : &q->messages),
-                                struct message, in_ids)
-                       ->id;
+    r->admin->id =
+        CONTAINER_OF(tree_first(_i == 1 ? &q->dead : &q->messages), struct message, in_ids)->id;
     world_send(&w, r);
     advance(&w, 1);
     expect(audit(&w, &OPERATOR), 1, "'msg.delete','name':'demo'");
@@ -383,8 +380,7 @@ START_TEST(the_reasons_of_removals_survive_a_failover)
     for (uint64_t ms = 0; ms <= 11000; ms += 11000) { /* The second ack is late. */
         struct api_receipt_handle handle = receive(&w);
         advance(&w, ms);
-        ck_assert_uint_eq(
-            settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OLD_HANDLE), 0);
+        ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OLD_HANDLE), 0);
     }
     (void)receive(&w);
     advance(&w, 100000);
@@ -408,8 +404,7 @@ START_TEST(a_late_delete_is_an_ack_even_if_a_session_has_the_message)
     subscribe(&w, 5);
     advance(&w, 11000);
     world_drain(&w);
-    unsigned code =
-        settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OLD_HANDLE);
+    unsigned code = settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OLD_HANDLE);
     ck_assert_uint_eq(code, 0);
     ck_assert_uint_eq(ledger_removed(world_queue(&w), REMOVED_ACKED), 1);
     fixture_end(&w);
@@ -473,8 +468,7 @@ START_TEST(N1_a_trimmed_archive_and_missed_messages_are_notified)
     publish(&w);
     advance(&w, 3600000); /* The next publish starts a new segment. */
     publish(&w);
-    broker_drop_segments(
-        w.b, queue_only_subscription(w.state, world_queue(&w))->topic->number, 2);
+    broker_drop_segments(w.b, queue_only_subscription(w.state, world_queue(&w))->topic->number, 2);
     broker_set_paused(w.b, queue_only_subscription(w.state, world_queue(&w)), false);
     advance(&w, 1);
     advance(&w, 1);
@@ -501,8 +495,7 @@ listen_after(struct world *w, uint64_t conn, uint64_t after, bool wants_pushes)
 {
     struct request *r = world_request(RPC_ADMIN, conn);
     r->admin->command = ADMIN_NOTIFICATIONS;
-    r->admin->events =
-        (struct event_query){EVENTS_NOTIFICATIONS, .count = 1, .after = after};
+    r->admin->events = (struct event_query){EVENTS_NOTIFICATIONS, .count = 1, .after = after};
     r->admin->has_subscribe = true;
     r->admin->flag = wants_pushes;
     world_send(w, r);
@@ -563,15 +556,13 @@ suite_audit(void)
     tcase_add_test(tc, A1_old_events_expire_and_their_ids_are_not_reused);
     tcase_add_test(tc, A1_events_are_filtered_by_name_and_time_and_paginated);
     tcase_add_loop_test(tc, L4_a_topic_manager_sees_tasks_but_not_their_actors, 0, 2);
-    tcase_add_loop_test(
-        tc, N1_dead_letters_are_notified_once_per_interval_across_failovers, 0, 2);
-    tcase_add_loop_test(tc, A1_the_deletion_of_one_message_or_dead_letter_is_logged, 0,
-                        3);
+    tcase_add_loop_test(tc, N1_dead_letters_are_notified_once_per_interval_across_failovers, 0, 2);
+    tcase_add_loop_test(tc, A1_the_deletion_of_one_message_or_dead_letter_is_logged, 0, 3);
     tcase_add_test(tc, A1_a_purge_of_messages_that_are_only_in_the_archive_is_logged);
     tcase_add_loop_test(tc, the_reasons_of_removals_survive_a_failover, 0, 3);
     tcase_add_test(tc, a_late_delete_is_an_ack_even_if_a_session_has_the_message);
-    tcase_add_loop_test(
-        tc, N1_undelivered_expiry_is_notified_once_per_interval_across_failovers, 0, 4);
+    tcase_add_loop_test(tc, N1_undelivered_expiry_is_notified_once_per_interval_across_failovers, 0,
+                        4);
     tcase_add_test(tc, N1_a_trimmed_archive_and_missed_messages_are_notified);
     tcase_add_test(tc, N1_pushes_go_only_to_listeners_that_have_caught_up);
     suite_add_tcase(suite, tc);

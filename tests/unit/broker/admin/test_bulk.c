@@ -6,8 +6,8 @@
 #include "tests/unit/broker/support/world.h"
 
 #include "base/crc32c.h"
-#include "broker/internal.h"
 #include "broker/admin/operate.h"
+#include "broker/internal.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 
@@ -45,8 +45,7 @@ fill(void)
         publish.publish = (struct record_publish){
             .id = id_of(i), .order = q->next_order, .fields = message_fields_default()};
         publish.publish.fields.received_ms = w.state->timestamp_ms;
-        record_publish_set_body(&publish.publish, slice_of(NULL, 0),
-                                slice_from_text("x"));
+        record_publish_set_body(&publish.publish, slice_of(NULL, 0), slice_from_text("x"));
         dead_letter.message.id = publish.publish.id;
         entry_begin(&entry, w.state->timestamp_ms);
         entry_add(&entry, &publish);
@@ -82,8 +81,7 @@ static struct bulk_result
 run(const struct bulk *bulk, bool is_dry)
 {
     struct bulk_result result;
-    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), bulk, is_dry, &result),
-                     ST_OK);
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), bulk, is_dry, &result), ST_OK);
     return result;
 }
 
@@ -203,8 +201,7 @@ dead_letter_again(uint32_t i, uint64_t timestamp_ms)
 START_TEST(dead_letters_expire_behind_many_newer_dead_letters)
 {
     const uint32_t late = LIMIT_BULK_MESSAGES + 100;
-    struct record_settings_set set = {.count = 1,
-                                      .items = {{SETTING_DLQ_RETENTION_SECS, 50}}};
+    struct record_settings_set set = {.count = 1, .items = {{SETTING_DLQ_RETENTION_SECS, 50}}};
     uint64_t batch;
     world_tick(&w, 100000);
     world_commit(&w);
@@ -214,8 +211,7 @@ START_TEST(dead_letters_expire_behind_many_newer_dead_letters)
         dead_letter_again(i, now_ms);
     w.timestamp_at_ms = w.now_ms;
     world_lead(&w);
-    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
-                     ST_OK);
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch), ST_OK);
     for (int secs = 0; secs < 25; secs++)
         world_tick(&w, 1000);
     ck_assert_uint_eq(world_queue(&w)->counts.dead, late);
@@ -243,9 +239,8 @@ START_TEST(connections_of_a_role_are_closed_and_their_sessions_saved)
     struct record_login_set set = {.role = ROLE_SUBSCRIBER};
     uint64_t batch;
     uint32_t closed;
-    ck_assert_int_eq(
-        broker_revoke_login(w.b, slice_from_text("demo"), &set, &batch, &closed),
-        ST_OK);
+    ck_assert_int_eq(broker_revoke_login(w.b, slice_from_text("demo"), &set, &batch, &closed),
+                     ST_OK);
     ck_assert_uint_eq(closed, 1);
     /* The connection is closed only after the commit. */
     ck_assert_ptr_null(world_rpc(&w, &outgoing));
@@ -272,10 +267,9 @@ START_TEST(a_reason_filter_selects_the_same_dead_letters_on_a_follower)
     world_stop(&w);
     for (uint32_t i = 0; i < MESSAGES; i++) {
         struct bytes entry = {0};
-        struct record record = {.type = RECORD_REASON,
-                                .queue = world_queue(&w)->number};
-        record.reason = (struct record_reason){
-            id_of(i), i % 5 < 2 ? text : slice_from_text("timeout 2")};
+        struct record record = {.type = RECORD_REASON, .queue = world_queue(&w)->number};
+        record.reason =
+            (struct record_reason){id_of(i), i % 5 < 2 ? text : slice_from_text("timeout 2")};
         entry_begin(&entry, w.state->timestamp_ms);
         entry_add(&entry, &record);
         apply(&entry);
@@ -290,8 +284,7 @@ START_TEST(a_reason_filter_selects_the_same_dead_letters_on_a_follower)
     ck_assert_uint_eq(q->counts.dead, MESSAGES / 5 * 3);
     ck_assert_uint_eq(q->waiting.count, bulk.is_redrive ? MESSAGES / 5 * 2 : 0);
     for (const struct tree_node *n = tree_first(&q->dead); n != NULL; n = tree_next(n))
-        ck_assert(
-            !msg_history_has_text(CONTAINER_OF(n, struct message, in_ids), &text));
+        ck_assert(!msg_history_has_text(CONTAINER_OF(n, struct message, in_ids), &text));
 }
 END_TEST
 
@@ -309,8 +302,7 @@ suite_bulk(void)
     tcase_add_test(tc, a_full_disk_allows_redrives_and_purges);
     tcase_add_test(tc, dead_letters_expire_behind_many_newer_dead_letters);
     tcase_add_test(tc, connections_of_a_role_are_closed_and_their_sessions_saved);
-    tcase_add_loop_test(tc, a_reason_filter_selects_the_same_dead_letters_on_a_follower,
-                        0, 2);
+    tcase_add_loop_test(tc, a_reason_filter_selects_the_same_dead_letters_on_a_follower, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,8 +1,8 @@
 /* Tests which queues can move to another cluster together (broker/admin/fence.h). */
 #include "broker/admin/fence.h"
 #include "broker/internal.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -139,10 +139,8 @@ suite_fence(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(
-        tc, a_dead_letter_queue_that_was_attached_while_draining_is_reported_as_added,
-        0, 2);
-    tcase_add_loop_test(tc, a_dead_letter_queue_of_another_move_is_reported_as_fenced,
-                        0, 2);
+        tc, a_dead_letter_queue_that_was_attached_while_draining_is_reported_as_added, 0, 2);
+    tcase_add_loop_test(tc, a_dead_letter_queue_of_another_move_is_reported_as_fenced, 0, 2);
     tcase_add_test(tc, a_drained_queue_of_durability_0_can_leave_a_full_disk);
     tcase_add_test(tc, the_largest_group_moves_and_a_larger_one_is_rejected);
     suite_add_tcase(suite, tc);

@@ -5,12 +5,12 @@
 #include "broker/admin/import.h"
 #include "broker/internal.h"
 #include "broker/topic/rewind.h"
-#include "queue/record/format_version.h"
 #include "queue/message/producer.h"
+#include "queue/record/format_version.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -57,10 +57,7 @@ teardown(void)
 
 /* Begins the import of the queue or topic `name`. dead_letter_queue may be empty. */
 static void
-begin_named(struct stream *s,
-            const char *name,
-            const char *dead_letter_queue,
-            uint64_t messages)
+begin_named(struct stream *s, const char *name, const char *dead_letter_queue, uint64_t messages)
 {
     struct import_header header = {.format_version = FORMAT_VERSION_FIRST, .count = 1};
     struct import_queue *q = &header.queues[0];
@@ -75,8 +72,8 @@ begin_named(struct stream *s,
     memcpy(q->create.settings, spec.settings, sizeof spec.settings);
     memcpy(q->create.logins, spec.logins, sizeof spec.logins);
     import_header_put(&out, &header);
-    ck_assert_uint_eq(
-        broker_import_begin(w->b, slice_of(out.data, out.size), NULL, &s->progress), 0);
+    ck_assert_uint_eq(broker_import_begin(w->b, slice_of(out.data, out.size), NULL, &s->progress),
+                      0);
     bytes_fini(&out);
     world_commit(w);
 }
@@ -94,8 +91,7 @@ send_frames(struct stream *s)
 {
     struct uuid task = s->progress.task;
     size_t at = (size_t)s->progress.next_offset;
-    return broker_import_write(w->b, &task, at,
-                               slice_of(s->frames.data + at, s->frames.size - at),
+    return broker_import_write(w->b, &task, at, slice_of(s->frames.data + at, s->frames.size - at),
                                &s->progress);
 }
 
@@ -113,8 +109,7 @@ finish(struct stream *s)
 {
     struct uuid task = s->progress.task;
     flush(s);
-    ck_assert_uint_eq(broker_import_finish(w->b, &task, s->frames.size, &s->progress),
-                      0);
+    ck_assert_uint_eq(broker_import_finish(w->b, &task, s->frames.size, &s->progress), 0);
     world_commit(w);
 }
 
@@ -162,10 +157,10 @@ put_message(struct message m)
 static void
 put_position(uint64_t sequence, uint64_t last_ms)
 {
-    import_frame_put(&topic.frames,
-                     &(struct import_frame){
-                         .type = IMPORT_POSITION,
-                         .position = {sequence, last_ms, min_u64(last_ms, PAST_MS)}});
+    import_frame_put(
+        &topic.frames,
+        &(struct import_frame){.type = IMPORT_POSITION,
+                               .position = {sequence, last_ms, min_u64(last_ms, PAST_MS)}});
 }
 
 static void
@@ -194,12 +189,12 @@ put_archived(uint64_t sequence, uint16_t id_number, uint64_t received_ms)
 static void
 put_binding(uint64_t from_ms)
 {
-    import_frame_put(&queue.frames, &(struct import_frame){
-                                        .type = IMPORT_BINDING,
-                                        .name = slice_from_text(TOPIC),
-                                        .binding = {.queue = slice_from_text("demo"),
-                                                    .id.b[UUID_SIZE - 1] = 1},
-                                        .topic.backup_ms = from_ms});
+    import_frame_put(&queue.frames,
+                     &(struct import_frame){
+                         .type = IMPORT_BINDING,
+                         .name = slice_from_text(TOPIC),
+                         .binding = {.queue = slice_from_text("demo"), .id.b[UUID_SIZE - 1] = 1},
+                         .topic.backup_ms = from_ms});
 }
 
 /* --- Messages --- */
@@ -290,15 +285,14 @@ START_TEST(partial_frames_of_other_imports_are_discarded_at_the_memory_limit)
         (void)snprintf(name, sizeof name, "q%d", i);
         begin_named(&imports[i], name, "", 1);
         struct uuid task = imports[i].progress.task;
-        ck_assert_uint_eq(broker_import_write(w->b, &task, 0, slice_of(part, size),
-                                              &imports[i].progress),
-                          0);
+        ck_assert_uint_eq(
+            broker_import_write(w->b, &task, 0, slice_of(part, size), &imports[i].progress), 0);
         /* An empty write reports the offset at which each import must continue. */
         for (int j = 0; j <= i; j++) {
             struct import_progress *progress = &imports[j].progress;
             task = progress->task;
-            ck_assert_uint_eq(
-                broker_import_write(w->b, &task, size, slice_of(part, 0), progress), 0);
+            ck_assert_uint_eq(broker_import_write(w->b, &task, size, slice_of(part, 0), progress),
+                              0);
             ck_assert_uint_eq(progress->next_offset, i == 4 && j < 4 ? 0 : size);
         }
     }
@@ -333,10 +327,9 @@ START_TEST(imported_producers_stay_within_their_pool)
     w->b->memory.budget_bytes = 32 * 100 * PRODUCER_COST_BYTES;
     begin(&queue, 0);
     for (uint16_t i = 1; i <= 200; i++)
-        import_frame_put(&queue.frames,
-                         &(struct import_frame){
-                             .type = IMPORT_PRODUCER,
-                             .producer = {id_of(i), 1, w->b->clock.time_ms, 4, 0}});
+        import_frame_put(&queue.frames, &(struct import_frame){
+                                            .type = IMPORT_PRODUCER,
+                                            .producer = {id_of(i), 1, w->b->clock.time_ms, 4, 0}});
     ck_assert_uint_eq(send_frames(&queue), 0);
     world_commit(w);
     ck_assert_uint_eq(w->state->producers, 90);
@@ -369,8 +362,7 @@ static bool
 publish_returns_id(uint64_t seq, const char *dedup, struct uuid expected)
 {
     struct request *r = world_request(RPC_PUBLISH, 1);
-    struct publish_parts parts = {.body = slice_from_text("x"),
-                                  .dedup = slice_from_text(dedup)};
+    struct publish_parts parts = {.body = slice_from_text("x"), .dedup = slice_from_text(dedup)};
     r->publish.fields = message_fields_default();
     r->publish.producer.seq = seq;
     ck_assert(publish_set_parts(&r->publish, &parts));
@@ -384,9 +376,7 @@ START_TEST(a_retry_of_an_imported_publish_is_a_duplicate)
     uint64_t now_ms = w->b->clock.time_ms;
     const struct import_frame frames[] = {
         {.type = IMPORT_PUBLISHED,
-         .published = {.id = id_of(1),
-                       .received_ms = now_ms,
-                       .dedup = slice_from_text("once")}},
+         .published = {.id = id_of(1), .received_ms = now_ms, .dedup = slice_from_text("once")}},
         {.type = IMPORT_PRODUCER, .producer = {producer, 1, now_ms, 4, 0}},
         {.type = IMPORT_PUBLISHED,
          .published = {.id = id_of(2),
@@ -491,12 +481,11 @@ import_subscription(struct subscription_position position, const char *grantor)
 /* The subscription lagged from message 2 on when it was rewound to the time of message 3. */
 START_TEST(an_imported_rewind_keeps_the_lag)
 {
-    struct subscription_position position = {
-        .is_paused = true,
-        .is_behind = true,
-        .cursor.sequence = 1,
-        .from_ms = PAST_MS + 3,
-        .rewind = {.is_set = true, .origin.sequence = 2}};
+    struct subscription_position position = {.is_paused = true,
+                                             .is_behind = true,
+                                             .cursor.sequence = 1,
+                                             .from_ms = PAST_MS + 3,
+                                             .rewind = {.is_set = true, .origin.sequence = 2}};
     const struct subscription *sub = import_subscription(position, "");
     if (_i == 1)
         rewind_cancel(w->b, sub);
@@ -509,9 +498,7 @@ END_TEST
 START_TEST(an_export_restarts_the_retention_of_what_a_rewind_repeats)
 {
     struct subscription_position position = {
-        .is_paused = true,
-        .is_behind = true,
-        .rewind = {.is_set = true, .origin.sequence = 2}};
+        .is_paused = true, .is_behind = true, .rewind = {.is_set = true, .origin.sequence = 2}};
     const struct subscription *sub = import_subscription(position, "");
     uint8_t envelope[ENVELOPE_HEADER_BYTES] = {0};
     struct record_publish publish = {.id = id_of(1),
@@ -522,8 +509,7 @@ START_TEST(an_export_restarts_the_retention_of_what_a_rewind_repeats)
     publish.fields.envelope_size = sizeof envelope;
     put_u64(envelope, (uint64_t)_i);
     subscription_put_copy(&out, sub, &publish, false, PAST_MS + HOUR_MS);
-    ck_assert_int_eq(stored_message_decode(slice_of(out.data, out.size), 0, &copy),
-                     ST_OK);
+    ck_assert_int_eq(stored_message_decode(slice_of(out.data, out.size), 0, &copy), ST_OK);
     ck_assert_uint_eq(copy.message.delivery.renewed_secs, _i == 1 ? 3600 : 0);
     bytes_fini(&out);
 }
@@ -532,11 +518,10 @@ END_TEST
 /* The exported subscription was running, suspended, or at the end of a rewind. */
 START_TEST(an_imported_subscription_without_its_key_is_suspended)
 {
-    struct subscription_position position = {
-        .is_paused = _i > 0,
-        .is_suspended = _i == 1,
-        .is_behind = true,
-        .rewind = {.is_set = _i == 2, .has_ended = _i == 2}};
+    struct subscription_position position = {.is_paused = _i > 0,
+                                             .is_suspended = _i == 1,
+                                             .is_behind = true,
+                                             .rewind = {.is_set = _i == 2, .has_ended = _i == 2}};
     const struct subscription *sub = import_subscription(position, "gone");
     rewind_cancel(w->b, sub);
     ck_assert(sub->fields.position.is_suspended);
@@ -663,8 +648,7 @@ import_unread(void)
     for (uint16_t i = 1; i <= 5; i++) {
         uint64_t offset = queue.frames.size;
         if (i < 5)
-            put_message_in(reader_frame(IMPORT_UNREAD, i),
-                           (struct message){.id = id_of(i)});
+            put_message_in(reader_frame(IMPORT_UNREAD, i), (struct message){.id = id_of(i)});
         else
             import_frame_put(&queue.frames, &binding);
         ck_assert_uint_eq(send_frames(&queue), 0);
@@ -743,8 +727,7 @@ START_TEST(an_overflow_is_not_abandoned_before_its_import_ends)
         put_archived(i, i, PAST_MS);
     flush(&topic);
     uint64_t size_bytes = topic_archive_bytes(news_queue(&n, "news")->topic);
-    broker_set_free_space(w->b, STORE_ARCHIVE,
-                          (struct disk_space){2 * (int64_t)size_bytes, 1});
+    broker_set_free_space(w->b, STORE_ARCHIVE, (struct disk_space){2 * (int64_t)size_bytes, 1});
     news_advance(&n, 20);
     ck_assert_uint_eq(broker_trimmed_bytes(w->b), 0);
 }
@@ -757,8 +740,7 @@ START_TEST(unread_messages_that_expire_before_the_binding_arrives_are_not_skippe
     world_tick(w, 7 * DAY_MS - 2 * HOUR_MS);
     begin(&queue, 4);
     for (uint16_t i = 1; i <= 4; i++)
-        put_message_in(reader_frame(IMPORT_UNREAD, i),
-                       (struct message){.id = id_of(i)});
+        put_message_in(reader_frame(IMPORT_UNREAD, i), (struct message){.id = id_of(i)});
     flush(&queue);
     world_tick(w, 2 * HOUR_MS);
     import_frame_put(&queue.frames, &binding);
@@ -796,10 +778,8 @@ suite_import(void)
     tcase_add_test(tc, an_imported_lease_number_can_wrap_around);
     tcase_add_test(tc, dead_letters_with_one_id_from_two_missing_queues_both_return);
     tcase_add_test(tc, many_messages_with_one_id_do_not_get_consecutive_ids);
-    tcase_add_loop_test(
-        tc, the_note_about_an_unusable_dead_letter_queue_gives_the_reason, 0, 4);
-    tcase_add_test(tc,
-                   partial_frames_of_other_imports_are_discarded_at_the_memory_limit);
+    tcase_add_loop_test(tc, the_note_about_an_unusable_dead_letter_queue_gives_the_reason, 0, 4);
+    tcase_add_test(tc, partial_frames_of_other_imports_are_discarded_at_the_memory_limit);
     tcase_add_test(tc, imported_producers_stay_within_their_pool);
     tcase_add_loop_test(tc, an_import_waits_while_the_node_is_full, 0, 2);
     tcase_add_loop_test(tc, a_retry_of_an_imported_publish_is_a_duplicate, 0, 2);
@@ -807,23 +787,17 @@ suite_import(void)
     tcase_add_test(tc, a_position_and_an_archived_message_roll_back_exactly);
     tcase_add_test(tc, an_archive_that_repeats_an_id_delivers_both_messages);
     tcase_add_loop_test(tc, an_imported_rewind_keeps_the_lag, 0, 2);
-    tcase_add_loop_test(tc, an_export_restarts_the_retention_of_what_a_rewind_repeats,
-                        1, 3);
-    tcase_add_loop_test(tc, a_suspended_subscription_whose_rewind_has_ended_is_rejected,
-                        0, 2);
-    tcase_add_loop_test(tc, an_imported_subscription_without_its_key_is_suspended, 0,
-                        3);
+    tcase_add_loop_test(tc, an_export_restarts_the_retention_of_what_a_rewind_repeats, 1, 3);
+    tcase_add_loop_test(tc, a_suspended_subscription_whose_rewind_has_ended_is_rejected, 0, 2);
+    tcase_add_loop_test(tc, an_imported_subscription_without_its_key_is_suspended, 0, 3);
     tcase_add_test(tc, an_archive_with_too_many_small_segments_is_rejected);
     tcase_add_test(tc, an_archive_with_two_years_of_hourly_segments_is_imported);
-    tcase_add_loop_test(tc, a_queue_and_its_topic_can_be_imported_at_the_same_time, 0,
-                        3);
+    tcase_add_loop_test(tc, a_queue_and_its_topic_can_be_imported_at_the_same_time, 0, 3);
     tcase_add_test(tc, unread_messages_arrive_once_despite_failovers);
     tcase_add_test(tc, later_tasks_do_not_evict_a_bookmark);
-    tcase_add_loop_test(
-        tc, an_imported_topic_keeps_the_lag_until_its_subscription_arrives, 0, 2);
+    tcase_add_loop_test(tc, an_imported_topic_keeps_the_lag_until_its_subscription_arrives, 0, 2);
     tcase_add_test(tc, an_overflow_is_not_abandoned_before_its_import_ends);
-    tcase_add_test(
-        tc, unread_messages_that_expire_before_the_binding_arrives_are_not_skipped);
+    tcase_add_test(tc, unread_messages_that_expire_before_the_binding_arrives_are_not_skipped);
     suite_add_tcase(suite, tc);
     return suite;
 }

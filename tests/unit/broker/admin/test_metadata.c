@@ -1,7 +1,7 @@
 /* Tests the tags and stored attributes of queues, the policies that the broker reads, and the
  * scope of deduplication ids. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include "broker/api/access_policy.h"
 #include "queue/tenant/tenant.h"
@@ -32,14 +32,10 @@ request(enum api_operation operation, const char *queue)
 /* Adds a change to the request and returns the request. A name with an upper-case first letter is
  * an attribute, and any other name is a tag. */
 static struct api_request *
-with(struct api_request *r,
-     enum metadata_change change,
-     const char *name,
-     const char *value)
+with(struct api_request *r, enum metadata_change change, const char *name, const char *value)
 {
     metadata_put_change(&r->changes, change,
-                        name[0] >= 'A' && name[0] <= 'Z' ? METADATA_ATTRIBUTE
-                                                         : METADATA_TAG,
+                        name[0] >= 'A' && name[0] <= 'Z' ? METADATA_ATTRIBUTE : METADATA_TAG,
                         slice_from_text(name), slice_from_text(value));
     return r;
 }
@@ -96,9 +92,8 @@ shown(const char *queue)
     size_t size = 0;
     text[0] = '\0';
     while (metadata_next(&entries, &e))
-        size += (size_t)snprintf(text + size, sizeof text - size, "%.*s=%.*s;",
-                                 (int)e.name.size, e.name.data, (int)e.value.size,
-                                 e.value.data);
+        size += (size_t)snprintf(text + size, sizeof text - size, "%.*s=%.*s;", (int)e.name.size,
+                                 e.name.data, (int)e.value.size, e.value.data);
     rpc_free(&r->rpc);
     return text;
 }
@@ -130,16 +125,14 @@ END_TEST
 START_TEST(a_rejected_request_changes_neither_settings_nor_metadata)
 {
     static char large[METADATA_BYTES];
-    struct api_request *r =
-        with_setting(request(API_QUEUE_SET, "demo"), SETTING_LEASE_SECS, 7);
+    struct api_request *r = with_setting(request(API_QUEUE_SET, "demo"), SETTING_LEASE_SECS, 7);
     for (int i = 0; i <= METADATA_TAGS; i++)
         with(r, METADATA_SET, (char[]){'t', (char)('0' + i), 0}, "");
     ck_assert_uint_eq(code_of(r), FAILURE_TAGS);
     r = with_setting(request(API_QUEUE_SET, "demo"), SETTING_LEASE_SECS, UINT32_MAX);
     ck_assert_uint_eq(code_of(with(r, METADATA_SET, "team", "a")), FAILURE_SETTING);
     memset(large, 'x', sizeof large - 1);
-    ck_assert_uint_eq(change_demo(METADATA_SET, "Policy", large),
-                      FAILURE_METADATA_SIZE);
+    ck_assert_uint_eq(change_demo(METADATA_SET, "Policy", large), FAILURE_METADATA_SIZE);
     ck_assert_uint_eq(change_demo(METADATA_SET, "team", large), FAILURE_TAG);
     ck_assert_uint_eq(change_demo(METADATA_SET, "team", "a\033"), FAILURE_TAG);
     ck_assert_uint_eq(change_demo(METADATA_SET, "Policy", "\xff"), FAILURE_ARGUMENT);
@@ -164,8 +157,7 @@ START_TEST(a_repeated_creation_must_agree_with_the_metadata)
     ck_assert_uint_eq(create_jobs(METADATA_RESET, "Absent", "usual"), 0);
     ck_assert_uint_eq(create_jobs(METADATA_REMOVE, "Absent", ""), 0);
     ck_assert_uint_eq(create_jobs(METADATA_SET, "Key", "other"), FAILURE_QUEUE_DIFFERS);
-    ck_assert_uint_eq(create_jobs(METADATA_RESET, "Key", "usual"),
-                      FAILURE_QUEUE_DIFFERS);
+    ck_assert_uint_eq(create_jobs(METADATA_RESET, "Key", "usual"), FAILURE_QUEUE_DIFFERS);
     ck_assert_uint_eq(create_jobs(METADATA_REMOVE, "Key", ""), FAILURE_QUEUE_DIFFERS);
     ck_assert_uint_eq(create_jobs(METADATA_SET, "Absent", "a"), FAILURE_QUEUE_DIFFERS);
     ck_assert_uint_eq(create_jobs(METADATA_SET, "team", "a"), FAILURE_QUEUE_DIFFERS);
@@ -175,22 +167,18 @@ END_TEST
 
 START_TEST(statements_are_added_to_the_policy_and_removed_from_it)
 {
-    ck_assert_uint_eq(change_demo(METADATA_REMOVE_STATEMENT, "A", ""),
-                      FAILURE_NO_STATEMENT);
+    ck_assert_uint_eq(change_demo(METADATA_REMOVE_STATEMENT, "A", ""), FAILURE_NO_STATEMENT);
     ck_assert_uint_eq(
-        change_demo(
-            METADATA_SET, "Policy",
-            "{\"Statement\": {\"C\": {\"Sid\": \"B\"}, \"Sid\": \"A\"}, \"Id\": [1]}"),
+        change_demo(METADATA_SET, "Policy",
+                    "{\"Statement\": {\"C\": {\"Sid\": \"B\"}, \"Sid\": \"A\"}, \"Id\": [1]}"),
         0);
     ck_assert_uint_eq(change_demo(METADATA_ADD_STATEMENT, "A", "{\"Sid\":\"A\"}"),
                       FAILURE_STATEMENT_EXISTS);
     ck_assert_uint_eq(change_demo(METADATA_ADD_STATEMENT, "B", "{\"Sid\":\"B\"}"), 0);
-    ck_assert_str_eq(shown("demo"),
-                     "Policy={\"Id\":[1],\"Statement\":[{\"C\": {\"Sid\": \"B\"}, "
-                     "\"Sid\": \"A\"},{\"Sid\":\"B\"}]};");
+    ck_assert_str_eq(shown("demo"), "Policy={\"Id\":[1],\"Statement\":[{\"C\": {\"Sid\": \"B\"}, "
+                                    "\"Sid\": \"A\"},{\"Sid\":\"B\"}]};");
     ck_assert_uint_eq(change_demo(METADATA_REMOVE_STATEMENT, "A", ""), 0);
-    ck_assert_str_eq(shown("demo"),
-                     "Policy={\"Id\":[1],\"Statement\":[{\"Sid\":\"B\"}]};");
+    ck_assert_str_eq(shown("demo"), "Policy={\"Id\":[1],\"Statement\":[{\"Sid\":\"B\"}]};");
     ck_assert_uint_eq(change_demo(METADATA_REMOVE_STATEMENT, "B", ""), 0);
     ck_assert_str_eq(shown("demo"), "");
 }
@@ -198,14 +186,12 @@ END_TEST
 
 START_TEST(the_redrive_allow_policy_restricts_new_source_queues)
 {
-    ck_assert_uint_eq(code_of(with_target(request(API_QUEUE_CREATE, "old"), "demo")),
-                      0);
+    ck_assert_uint_eq(code_of(with_target(request(API_QUEUE_CREATE, "old"), "demo")), 0);
     ck_assert_uint_eq(change_demo(METADATA_SET, METADATA_REDRIVE_ALLOW,
                                   "{\"sourceQueueArns\":[\"arn:aws:sqs:r:1:jobs\"],"
                                   "\"redrivePermission\":\"byQueue\"}"),
                       0);
-    ck_assert_uint_eq(code_of(with_target(request(API_QUEUE_CREATE, "jobs"), "demo")),
-                      0);
+    ck_assert_uint_eq(code_of(with_target(request(API_QUEUE_CREATE, "jobs"), "demo")), 0);
     ck_assert_uint_eq(code_of(with_target(request(API_QUEUE_CREATE, "obs"), "demo")),
                       FAILURE_REDRIVE_DENIED);
     ck_assert_uint_eq(code_of(with_target(request(API_QUEUE_SET, "old"), "demo")), 0);
@@ -213,10 +199,8 @@ START_TEST(the_redrive_allow_policy_restricts_new_source_queues)
     ck_assert_uint_eq(code_of(with_target(request(API_QUEUE_SET, "old"), "demo")),
                       FAILURE_REDRIVE_DENIED);
     struct slice jobs = slice_from_text("jobs");
-    ck_assert(policy_allows_source(
-        slice_from_text("{\"redrivePermission\":\"allowAll\"}"), jobs));
-    ck_assert(!policy_allows_source(
-        slice_from_text("{\"redrivePermission\":\"denyAll\"}"), jobs));
+    ck_assert(policy_allows_source(slice_from_text("{\"redrivePermission\":\"allowAll\"}"), jobs));
+    ck_assert(!policy_allows_source(slice_from_text("{\"redrivePermission\":\"denyAll\"}"), jobs));
 }
 END_TEST
 
@@ -229,15 +213,16 @@ START_TEST(a_throughput_limit_for_each_group_requires_the_scope_key)
                       FAILURE_THROUGHPUT_LIMIT);
     set_setting(&w, SETTING_DEDUP_SCOPE, DEDUP_SCOPE_KEY);
     ck_assert_uint_eq(change_demo(METADATA_SET, limit, METADATA_PER_GROUP), 0);
-    ck_assert_uint_eq(code_of(with_setting(request(API_QUEUE_SET, "demo"),
-                                           SETTING_DEDUP_SCOPE, DEDUP_SCOPE_QUEUE)),
+    ck_assert_uint_eq(code_of(with_setting(request(API_QUEUE_SET, "demo"), SETTING_DEDUP_SCOPE,
+                                           DEDUP_SCOPE_QUEUE)),
                       FAILURE_THROUGHPUT_LIMIT);
     set_setting(&w, SETTING_DEDUP_SCOPE, DEDUP_SCOPE_QUEUE);
     ck_assert_uint_eq(change_demo(METADATA_SET, "team", "a"), 0);
 }
 END_TEST
 
-/* Sends a message with a one-character key and deduplication id. Returns true if the queue stored it. */
+/* Sends a message with a one-character key and deduplication id. Returns true if the queue stored
+ * it. */
 static bool
 is_stored(char key, char id)
 {
@@ -306,13 +291,11 @@ START_TEST(the_memory_of_all_metadata_is_bounded)
     for (int i = 0; code == 0; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "q%d", i);
-        code = code_of(
-            with(request(API_QUEUE_CREATE, name), METADATA_SET, "Policy", value));
+        code = code_of(with(request(API_QUEUE_CREATE, name), METADATA_SET, "Policy", value));
     }
     ck_assert_uint_eq(code, FAILURE_NO_MEMORY);
     ck_assert_uint_le(w.state->metadata_bytes, (1u << 20) / 8);
-    ck_assert_uint_eq(change_demo(METADATA_SET, "DeliveryPolicy", value),
-                      FAILURE_NO_MEMORY);
+    ck_assert_uint_eq(change_demo(METADATA_SET, "DeliveryPolicy", value), FAILURE_NO_MEMORY);
     /* A change that needs no more memory is allowed at the limit. */
     ck_assert_uint_eq(change_demo(METADATA_SET, "Policy", "{}"), 0);
 }

@@ -1,13 +1,13 @@
 /* Tests how statistics and usage rows are stored, sealed, read and expired. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include "base/mem.h"
-#include "broker/internal.h"
 #include "broker/admin/operate.h"
-#include "broker/backlog/segment_recovery.h"
 #include "broker/admin/stats.h"
 #include "broker/admin/stats_query.h"
+#include "broker/backlog/segment_recovery.h"
+#include "broker/internal.h"
 #include "queue/stats_history.h"
 
 #define PERIOD_MS 300000
@@ -47,8 +47,7 @@ read_today(uint32_t *ret_count)
     uint32_t busy = 0;
     uint64_t today = w.b->clock.time_ms / STATS_DAY_MS;
     uint64_t steps = work_turn_steps(w.b);
-    ck_assert_int_eq(stats_read(w.b, world_queue(&w), false, today, &rows, ret_count),
-                     ST_OK);
+    ck_assert_int_eq(stats_read(w.b, world_queue(&w), false, today, &rows, ret_count), ST_OK);
     ck_assert_uint_ge(work_turn_steps(w.b) - steps, *ret_count * WORK_VISIT_STEPS);
     for (uint32_t i = 0; i < *ret_count; i++) {
         busy += rows[i].columns[0] > 0;
@@ -326,8 +325,7 @@ suite_stats(void)
     tcase_add_test(tc, a_usage_row_does_not_count_as_queue_activity);
     tcase_add_test(tc, busy_and_idle_days_are_read_from_one_file_after_failovers);
     tcase_add_test(tc, each_retention_period_applies_and_expired_files_are_deleted);
-    tcase_add_test(
-        tc, a_queue_that_is_idle_for_longer_than_the_retention_reports_every_period);
+    tcase_add_test(tc, a_queue_that_is_idle_for_longer_than_the_retention_reports_every_period);
     tcase_add_loop_test(tc, a_long_shortage_discards_the_oldest_rows_in_memory, 0, 3);
     tcase_add_test(tc, an_uncommitted_seal_is_rolled_back);
     tcase_add_test(tc, corruption_is_repaired_or_loses_only_its_block);

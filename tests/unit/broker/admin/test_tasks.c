@@ -3,8 +3,8 @@
 #include "broker/admin/task.h"
 
 #include "queue/snapshot/snapshot_write.h"
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 static struct queue *
 named(struct world *w, const char *name)
@@ -113,8 +113,7 @@ START_TEST(a_task_keeps_its_rate_and_can_be_cancelled)
     ck_assert_uint_eq(newest(&w, source(_i))->total, 40);
     struct uuid id = newest(&w, source(_i))->id;
     ck_assert_uint_eq(broker_cancel_task(w.b, named(&w, source(_i)), &id), 0);
-    ck_assert_uint_eq(broker_cancel_task(w.b, named(&w, source(_i)), &id),
-                      FAILURE_NO_TASK);
+    ck_assert_uint_eq(broker_cancel_task(w.b, named(&w, source(_i)), &id), FAILURE_NO_TASK);
     advance(&w, 5, 1000);
     expect(&w, source(_i), TASK_CANCELLED, 30);
     ck_assert_uint_eq(world_queue(&w)->waiting.count, 30);
@@ -374,25 +373,22 @@ suite_tasks(void)
 {
     Suite *suite = suite_create("tasks");
     TCase *tc = tcase_create("tasks");
-    tcase_add_loop_test(tc,
-                        a_long_poll_gets_a_redriven_message_with_a_reset_delivery_count,
+    tcase_add_loop_test(tc, a_long_poll_gets_a_redriven_message_with_a_reset_delivery_count,
                         TASK_REDRIVE, TASK_MOVE + 1);
     tcase_add_loop_test(tc, a_task_keeps_its_rate_and_can_be_cancelled, TASK_REDRIVE,
                         TASK_MOVE + 1);
-    tcase_add_loop_test(tc, the_next_leader_resumes_a_task_and_skips_newer_dead_letters,
-                        0, TASK_MOVE + 1);
+    tcase_add_loop_test(tc, the_next_leader_resumes_a_task_and_skips_newer_dead_letters, 0,
+                        TASK_MOVE + 1);
     tcase_add_test(tc, a_step_waits_for_the_commit_of_the_previous_step);
     tcase_add_test(tc, a_move_keeps_delays_and_counts_what_remains);
-    tcase_add_loop_test(
-        tc, only_an_ordered_queue_restarts_the_retention_of_a_dead_letter, 0, 2);
+    tcase_add_loop_test(tc, only_an_ordered_queue_restarts_the_retention_of_a_dead_letter, 0, 2);
     tcase_add_test(tc, a_redrive_passes_many_other_messages_in_a_shared_queue);
     tcase_add_test(tc, a_redrive_drains_a_queue_that_is_full_of_its_own_dead_letters);
     tcase_add_test(tc, a_task_waits_for_capacity_and_eventually_fails);
     tcase_add_test(tc, a_task_fails_without_a_target_queue);
     tcase_add_test(tc, recent_and_running_tasks_survive_a_snapshot);
     tcase_add_test(tc, api_requests_start_list_and_cancel_moves);
-    tcase_add_loop_test(tc, a_redrive_restarts_the_retention_period, TASK_REDRIVE,
-                        TASK_MOVE + 1);
+    tcase_add_loop_test(tc, a_redrive_restarts_the_retention_period, TASK_REDRIVE, TASK_MOVE + 1);
     suite_add_tcase(suite, tc);
     return suite;
 }

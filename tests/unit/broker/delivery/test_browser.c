@@ -1,7 +1,7 @@
 /* Tests browsers (broker/delivery/browser.h). The tests take the place of the browser's gateway. */
+#include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/support/segment_helpers.h"
-#include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"
 #include "broker/gateways.h"
@@ -182,14 +182,12 @@ START_TEST(a_browser_sees_the_delivery_order_of_resident_and_paged_messages)
     uint64_t seed = (uint64_t)_i;
     uint64_t count = 0;
     for (int i = 0; i < 300; i++) {
-        struct message_fields fields = {.priority =
-                                            (uint8_t)(1 + 5 * seeded_below(&seed, 4))};
+        struct message_fields fields = {.priority = (uint8_t)(1 + 5 * seeded_below(&seed, 4))};
         fields.delay_secs = seeded_below(&seed, 8) == 0 ? 900 : seeded_below(&seed, 2);
         publish(10, fields);
     }
     world_tick(&w, 1000);
-    for (const struct message *m =
-             waiting_due(world_queue(&w), NULL, w.b->clock.time_ms);
+    for (const struct message *m = waiting_due(world_queue(&w), NULL, w.b->clock.time_ms);
          m != NULL; m = waiting_due(world_queue(&w), m, w.b->clock.time_ms))
         if (selector == NULL || message_key(m).data[0] == 'b')
             expected[count++] = m->id;
@@ -231,8 +229,7 @@ START_TEST(a_browser_crosses_scan_windows_and_waits_for_its_connection)
     while ((rpc = world_rpc(&w, &outgoing)) != NULL)
         record_delivery(rpc);
     ck_assert_uint_eq(browser.delivered, LIMIT_LINK_UNSENT_BYTES / 60000 + 1);
-    ck_assert_uint_eq(w.state->accounts.sum.bytes[ACCOUNT_BROWSED],
-                      browser.charged_bytes);
+    ck_assert_uint_eq(w.state->accounts.sum.bytes[ACCOUNT_BROWSED], browser.charged_bytes);
     report_sent();
     ck_assert_uint_eq(await_drained(), 0);
     ck_assert_uint_eq(browser.delivered, 100);
@@ -305,8 +302,7 @@ suite_browser(void)
     Suite *s = suite_create("browser");
     TCase *tc = tcase_create("browser");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(
-        tc, a_browser_sees_the_delivery_order_of_resident_and_paged_messages, 0, 4);
+    tcase_add_loop_test(tc, a_browser_sees_the_delivery_order_of_resident_and_paged_messages, 0, 4);
     tcase_add_test(tc, a_browser_crosses_scan_windows_and_waits_for_its_connection);
     tcase_add_test(tc, a_long_search_of_a_browser_takes_several_iterations);
     tcase_add_test(tc, a_browser_with_credit_receives_later_messages);

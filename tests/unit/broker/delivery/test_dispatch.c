@@ -1,8 +1,8 @@
 /* Tests how the broker treats consumers that crash or hang, and the settings that control
  * dispatch. Model workers run the messages as jobs in virtual time. The first letter of a body
  * selects the job's behavior, and its last letter is its message key. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include "broker/internal.h"
 #include "queue/message/message_history.h"
@@ -167,8 +167,7 @@ static void
 ack(const struct worker *worker, const struct uuid *id)
 {
     struct request *r = world_request(RPC_SETTLE, worker->conn);
-    r->settle =
-        (struct settle_fields){.id = *id, .has_id = true, .outcome = OUTCOME_ACK};
+    r->settle = (struct settle_fields){.id = *id, .has_id = true, .outcome = OUTCOME_ACK};
     world_send(&w, r);
 }
 
@@ -218,8 +217,7 @@ static const struct message *
 expect_dead(const char *text, unsigned count)
 {
     const struct message *m = NULL;
-    for (struct tree_node *n = tree_first(&world_queue(&w)->dead); n != NULL;
-         n = tree_next(n)) {
+    for (struct tree_node *n = tree_first(&world_queue(&w)->dead); n != NULL; n = tree_next(n)) {
         m = CONTAINER_OF(n, struct message, in_ids);
         ck_assert_int_eq(m->body->data[0], text[0]);
     }
@@ -258,11 +256,8 @@ START_TEST(only_crashing_jobs_are_dead_lettered)
     const struct message *m = expect_dead(CRASH, crashing);
     ck_assert_uint_eq(acks, good);
     if (crashing == 1)
-        ck_assert_uint_eq(m->deliveries, max == 0   ? 2 + LIMIT_SOLO_LOSSES
-                                         : max == 1 ? 2
-                                                    : max);
-    ck_assert_int_eq(m->history->events[m->history->count - 2].kind,
-                     MSG_HISTORY_EXPIRED);
+        ck_assert_uint_eq(m->deliveries, max == 0 ? 2 + LIMIT_SOLO_LOSSES : max == 1 ? 2 : max);
+    ck_assert_int_eq(m->history->events[m->history->count - 2].kind, MSG_HISTORY_EXPIRED);
 }
 END_TEST
 
@@ -346,8 +341,8 @@ START_TEST(a_worker_that_collects_a_batch_waits_briefly_after_each_crash)
 }
 END_TEST
 
-/* The cases are a base worker, a library worker, and a base worker with slower jobs, with and without
- * an ack timeout. */
+/* The cases are a base worker, a library worker, and a base worker with slower jobs, with and
+ * without an ack timeout. */
 START_TEST(a_job_that_crashes_at_once_is_found_behind_slow_jobs)
 {
     set_setting(&w, SETTING_MAX_DELIVERIES, 3);
@@ -485,8 +480,7 @@ START_TEST(only_the_job_that_hangs_its_worker_is_dead_lettered)
     start_workers(1, 10, false);
     finish(100);
     const struct message *m = expect_dead(HANG, 1);
-    ck_assert_int_eq(m->history->events[m->history->count - 2].kind,
-                     MSG_HISTORY_TIMED_OUT);
+    ck_assert_int_eq(m->history->events[m->history->count - 2].kind, MSG_HISTORY_TIMED_OUT);
 }
 END_TEST
 
@@ -529,12 +523,10 @@ START_TEST(round_robin_applies_until_it_is_turned_off)
     set_setting(&w, SETTING_DISPATCH, DISPATCH_ROUND_ROBIN);
     start_workers(3, 10, false);
     publish(SLOW, 10);
-    ck_assert(workers[0].received == 4 && workers[1].received == 3 &&
-              workers[2].received == 3);
+    ck_assert(workers[0].received == 4 && workers[1].received == 3 && workers[2].received == 3);
     set_setting(&w, SETTING_DISPATCH, DISPATCH_FIRST_AVAILABLE);
     publish(SLOW, 7);
-    ck_assert(workers[0].received == 10 && workers[1].received == 4 &&
-              workers[2].received == 3);
+    ck_assert(workers[0].received == 10 && workers[1].received == 4 && workers[2].received == 3);
 }
 END_TEST
 
@@ -583,10 +575,8 @@ suite_dispatch(void)
     tcase_add_test(tc, a_logout_or_a_resume_blames_nothing);
     tcase_add_loop_test(tc, a_stalled_consumer_is_passed_over_until_it_responds, 0, 2);
     tcase_add_loop_test(tc, only_the_job_that_hangs_its_worker_is_dead_lettered, 0, 3);
-    tcase_add_loop_test(tc, a_timeout_on_a_working_consumer_is_a_failure_of_the_message,
-                        0, 2);
-    tcase_add_loop_test(tc, the_timeout_of_a_saved_session_continues_after_a_failover,
-                        0, 2);
+    tcase_add_loop_test(tc, a_timeout_on_a_working_consumer_is_a_failure_of_the_message, 0, 2);
+    tcase_add_loop_test(tc, the_timeout_of_a_saved_session_continues_after_a_failover, 0, 2);
     tcase_add_test(tc, round_robin_applies_until_it_is_turned_off);
     tcase_add_test(tc, a_paused_queue_accepts_publishes_and_acks_but_delivers_nothing);
     tcase_add_test(tc, a_worker_that_collects_a_batch_waits_briefly_after_each_crash);

@@ -1,7 +1,7 @@
 /* Tests how key-mode affects the delivery of messages with message keys. Each body is
  * one letter, so a reply is compared as a string of letters. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include "broker/internal.h"
 #include "rpc/api_request.h"
@@ -84,8 +84,7 @@ delete_letter(char letter)
 static void
 requeue(char letter)
 {
-    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handles[(uint8_t)letter], 0, 0),
-                      0);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handles[(uint8_t)letter], 0, 0), 0);
 }
 
 START_TEST(ordered_blocks_a_key_while_an_earlier_message_is_in_flight)
@@ -183,12 +182,10 @@ START_TEST(limit_applies_to_extending_an_expired_lease)
     send_letters("x", "one", 0);
     world_tick(&w, 1000); /* Message a now waits behind b and x. */
     ck_assert_str_eq(receive_letters(10), "b");
-    ck_assert_uint_eq(
-        settle_by_handle(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE),
-        FAILURE_NO_LEASE);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE),
+                      FAILURE_NO_LEASE);
     delete_letter('b');
-    ck_assert_uint_eq(
-        settle_by_handle(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE), 0);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE), 0);
     ck_assert_str_eq(receive_letters(10), "");
 }
 END_TEST
@@ -231,15 +228,12 @@ END_TEST
 START_TEST(the_mode_changes_only_while_the_queue_is_empty)
 {
     uint64_t batch;
-    struct record_settings_set set = {.count = 1,
-                                      .items = {{SETTING_KEY_MODE, KEY_MODE_ORDERED}}};
+    struct record_settings_set set = {.count = 1, .items = {{SETTING_KEY_MODE, KEY_MODE_ORDERED}}};
     send_letters("a", "one", 0);
-    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
-                     ST_EXISTS);
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch), ST_EXISTS);
     /* Setting the mode that the queue already has is allowed. */
     set.items[0].value = KEY_MODE_NONE;
-    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
-                     ST_OK);
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch), ST_OK);
 }
 END_TEST
 

@@ -1,10 +1,10 @@
 /* Tests of deletes that arrive after the visibility timeout. Such a delete removes the
  * message or fails, and FAILURE_GONE means that the message no longer exists. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
-#include "broker/internal.h"
 #include "broker/admin/task.h"
+#include "broker/internal.h"
 
 #include <string.h>
 
@@ -123,8 +123,7 @@ START_TEST(an_earlier_handle_deletes_a_message_that_a_subscriber_has)
     send_text(&w, "job", 0);
     struct api_receipt_handle handle = receive_and_time_out();
     subscribe(&w, 20);
-    ck_assert_int_eq(queue_message(world_queue(&w), &handle.id)->state,
-                     MESSAGE_UNACKED);
+    ck_assert_int_eq(queue_message(world_queue(&w), &handle.id)->state, MESSAGE_UNACKED);
     ck_assert_uint_eq(delete_late(&handle), 0);
     ck_assert_uint_eq(message_count(), 0);
 }
@@ -280,16 +279,13 @@ suite_late_delete(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_loop_test(tc, an_expired_handle_deletes_in_every_key_mode, 0, 4);
     tcase_add_loop_test(tc, an_earlier_handle_deletes_a_redelivered_message, 0, 3);
-    tcase_add_loop_test(tc, an_earlier_handle_deletes_a_message_that_a_subscriber_has,
-                        0, 3);
-    tcase_add_loop_test(tc, an_earlier_handle_does_not_release_a_key_that_is_in_flight,
-                        0, 2);
+    tcase_add_loop_test(tc, an_earlier_handle_deletes_a_message_that_a_subscriber_has, 0, 3);
+    tcase_add_loop_test(tc, an_earlier_handle_does_not_release_a_key_that_is_in_flight, 0, 2);
     tcase_add_test(tc, an_earlier_handle_deletes_after_a_lease_that_reached_no_client);
     tcase_add_test(tc, a_message_without_a_key_has_no_order_to_protect);
     tcase_add_test(tc, a_fifo_queue_rejects_an_expired_handle);
     tcase_add_test(tc, a_handle_that_was_never_issued_is_rejected);
-    tcase_add_loop_test(tc, a_dead_lettered_or_redriven_message_is_not_reported_as_gone,
-                        0, 2);
+    tcase_add_loop_test(tc, a_dead_lettered_or_redriven_message_is_not_reported_as_gone, 0, 2);
     tcase_add_loop_test(tc, a_moved_message_is_not_reported_as_gone, 0, 2);
     tcase_add_test(tc, a_message_past_its_retention_is_really_deleted);
     tcase_add_test(tc, a_message_that_moved_after_a_failover_is_not_reported_as_gone);

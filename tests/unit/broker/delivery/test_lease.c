@@ -1,7 +1,7 @@
 /* Tests leases through API requests: receiving, extending and deleting messages, long
  * polls, and the handling of expired leases. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include "base/mem.h"
 #include "broker/internal.h"
@@ -103,8 +103,7 @@ receive_after_lease(uint32_t number)
 {
     struct uuid id = send_text(&w, "one", 0);
     queue_message(world_queue(&w), &id)->delivery.lease = number;
-    queue_message(state_queue(w.other, world_queue(&w)->number), &id)->delivery.lease =
-        number;
+    queue_message(state_queue(w.other, world_queue(&w)->number), &id)->delivery.lease = number;
     return receive(&w);
 }
 
@@ -128,12 +127,10 @@ START_TEST(an_expired_handle_works_until_the_message_is_redelivered)
     struct api_receipt_handle handle = receive(&w);
     world_tick(&w, 10000);
     ck_assert_uint_eq(delete_message(&w, &handle), FAILURE_NO_LEASE);
-    ck_assert_uint_eq(
-        settle_by_handle(&w, API_EXTEND, &handle, 20, API_ACCEPTS_OVERDUE), 0);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handle, 20, API_ACCEPTS_OVERDUE), 0);
     ck_assert_uint_eq(receive(&w).lease, 0);
     world_tick(&w, 20000);
-    ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OVERDUE),
-                      0);
+    ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OVERDUE), 0);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
 }
 END_TEST
@@ -334,8 +331,7 @@ START_TEST(dead_letters_go_to_the_configured_queue_while_it_exists)
     struct uuid id = send_text(&w, "one", 0);
     exhaust(1);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
-    struct api_request *api_request =
-        api_request_new(API_RECEIVE, 9, slice_from_text("dead"), 1);
+    struct api_request *api_request = api_request_new(API_RECEIVE, 9, slice_from_text("dead"), 1);
     struct api_request *reply = execute(&w, api_request);
     ck_assert_uint_eq(reply->message_count, 1);
     ck_assert_int_eq(uuid_compare(&reply->messages[0].handle.id, &id), 0);
@@ -369,18 +365,15 @@ END_TEST
 START_TEST(the_retry_backoff_restarts_in_the_dead_letter_queue)
 {
     uint64_t batch;
-    struct record_settings_set retries = {.count = 1,
-                                          .items = {{SETTING_RETRY_DELAY_SECS, 5}}};
+    struct record_settings_set retries = {.count = 1, .items = {{SETTING_RETRY_DELAY_SECS, 5}}};
     create_queue(&w, "dead");
     const struct queue *to = state_queue_by_name(w.state, slice_from_text("dead"));
-    ck_assert_int_eq(
-        broker_set_settings(w.b, slice_from_text("dead"), &retries, &batch), ST_OK);
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("dead"), &retries, &batch), ST_OK);
     set_setting(&w, SETTING_MAX_DELIVERIES, 3);
     set_setting(&w, SETTING_DEAD_LETTER_QUEUE, to->number);
     send_text(&w, "one", 0);
     exhaust(3);
-    struct api_request *api_request =
-        api_request_new(API_RECEIVE, 9, slice_from_text("dead"), 1);
+    struct api_request *api_request = api_request_new(API_RECEIVE, 9, slice_from_text("dead"), 1);
     rpc_free(&execute(&w, api_request)->rpc);
     world_tick(&w, 30000);
     ck_assert_uint_eq(to->waiting.count, 1);
@@ -470,8 +463,7 @@ START_TEST(all_queues_share_the_lease_expiry_limit_of_a_tick)
     w.b->work.limits[WORK_TIMERS].class_steps = WORK_TURN_STEPS;
     world_tick(&w, 30000);
     ck_assert_pstr_eq(world_check(&w), NULL);
-    ck_assert_uint_eq(world_queue(&w)->counts.leased + other->counts.leased,
-                      TURN_LEASES);
+    ck_assert_uint_eq(world_queue(&w)->counts.leased + other->counts.leased, TURN_LEASES);
     world_tick(&w, 1);
     ck_assert_uint_eq(world_queue(&w)->counts.leased + other->counts.leased, 0);
 }

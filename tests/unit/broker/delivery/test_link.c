@@ -1,7 +1,7 @@
 /* Tests AMQP links in the broker, and the related features: release with a reason,
  * message TTL, and the automatic creation and deletion of queues. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include "broker/internal.h"
 #include "queue/message/message_history.h"
@@ -120,8 +120,7 @@ static struct request *
 settle_request(char letter, enum outcome outcome, const char *reason)
 {
     struct request *r = world_request(RPC_SETTLE, link_conn(FIRST));
-    r->settle = (struct settle_fields){
-        .id = ids[(int)letter], .has_id = true, .outcome = outcome};
+    r->settle = (struct settle_fields){.id = ids[(int)letter], .has_id = true, .outcome = outcome};
     r->settle.reason = reason == NULL ? NULL : world_body(reason, NULL);
     return r;
 }
@@ -269,8 +268,7 @@ time_out_and_redeliver(void)
 
 START_TEST(a_late_outcome_does_not_end_the_next_delivery)
 {
-    static const enum outcome outcomes[] = {OUTCOME_REJECT, OUTCOME_RELEASE,
-                                            OUTCOME_UNSEEN};
+    static const enum outcome outcomes[] = {OUTCOME_REJECT, OUTCOME_RELEASE, OUTCOME_UNSEEN};
     time_out_and_redeliver();
     settle_delivery('a', outcomes[_i], 1);
     ck_assert_str_eq(drain_output(), "2:301");
@@ -459,8 +457,7 @@ suite_link(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, deliveries_consume_credit_and_settling_does_not_restore_it);
     tcase_add_test(tc, links_are_served_round_robin);
-    tcase_add_test(tc,
-                   a_drain_delivers_waiting_messages_and_cancels_the_remaining_credit);
+    tcase_add_test(tc, a_drain_delivers_waiting_messages_and_cancels_the_remaining_credit);
     tcase_add_test(tc, a_drain_waits_for_a_slow_socket);
     tcase_add_test(tc, detach_requeues_sent_messages_at_the_tail_and_unsent_in_place);
     tcase_add_test(tc, a_new_leader_requeues_the_messages_of_links_immediately);
@@ -471,8 +468,7 @@ suite_link(void)
     tcase_add_test(tc, a_reason_is_replicated_and_rolled_back_with_its_entry);
     tcase_add_test(tc, a_message_past_its_ttl_is_not_delivered);
     tcase_add_test(tc, bulk_expiry_removes_all_expired_messages_except_dead_letters);
-    tcase_add_test(tc,
-                   a_duplicate_publish_returns_the_first_id_even_if_the_queue_is_full);
+    tcase_add_test(tc, a_duplicate_publish_returns_the_first_id_even_if_the_queue_is_full);
     tcase_add_test(tc, each_request_of_a_refused_link_is_answered);
     tcase_add_test(tc, a_queue_is_created_on_use_and_deleted_after_an_idle_day);
     tcase_add_test(tc, an_unused_queue_stays_while_it_has_a_message);

@@ -1,11 +1,11 @@
 /* Tests repeated receive requests, and messages that are dead-lettered at their next delivery. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include "base/mem.h"
+#include "broker/admin/message_history.h"
 #include "broker/api/receive_attempts.h"
 #include "broker/internal.h"
-#include "broker/admin/message_history.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/state.h"
 
@@ -123,8 +123,7 @@ START_TEST(a_changed_lease_ends_the_attempt)
     if (_i / 2 == 0)
         ck_assert_uint_eq(delete_message(&w, &first.handles[0]), 0);
     else if (_i / 2 == 1)
-        ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &first.handles[1], 60, 0),
-                          0);
+        ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &first.handles[1], 60, 0), 0);
     else
         world_tick(&w, LEASE_MS);
     world_commit(&w);
@@ -187,8 +186,7 @@ START_TEST(the_history_shows_an_attempt_as_one_lease)
     struct uuid id = send_text(&w, "job", 0);
     assert_same(attempt(1, 1), attempt(1, 1));
     struct history_report *report = mem_alloc(sizeof *report);
-    message_history_report(world_queue(&w), queue_message(world_queue(&w), &id), 0,
-                           report);
+    message_history_report(world_queue(&w), queue_message(world_queue(&w), &id), 0, report);
     ck_assert_uint_eq(report->count, 2);
     ck_assert_str_eq(report->events[1].name, "delivered");
     ck_assert_uint_eq(report->events[1].session, 0);
@@ -206,8 +204,7 @@ use_up_deliveries(void)
     struct api_receipt_handle handle = receive(&w);
     world_tick(&w, LEASE_MS);
     world_commit(&w);
-    ck_assert_uint_eq(world_queue(&w)->counts.in_flight + world_queue(&w)->counts.dead,
-                      0);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight + world_queue(&w)->counts.dead, 0);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
     return handle;
 }
@@ -236,8 +233,7 @@ START_TEST(an_exhausted_message_is_delivered_while_the_dead_letter_queue_is_full
     create_queue(&w, "dead");
     struct slice name = slice_from_text("dead");
     ck_assert_int_eq(broker_set_settings(w.b, name, &set, &batch), ST_OK);
-    set_setting(&w, SETTING_DEAD_LETTER_QUEUE,
-                state_queue_by_name(w.state, name)->number);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, state_queue_by_name(w.state, name)->number);
     use_up_deliveries();
     send_text(&w, "poison", 0);
     receive(&w); /* This fills the dead-letter queue. */
@@ -266,8 +262,7 @@ END_TEST
 START_TEST(a_slow_consumer_can_delete_an_exhausted_message)
 {
     struct api_receipt_handle handle = use_up_deliveries();
-    ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OVERDUE),
-                      0);
+    ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OVERDUE), 0);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
 }
 END_TEST
@@ -299,8 +294,7 @@ suite_receive(void)
     Suite *suite = suite_create("receive");
     TCase *tc = tcase_create("receive");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(tc, a_repeated_receive_gets_the_same_leases_and_restarts_them,
-                        0, 3);
+    tcase_add_loop_test(tc, a_repeated_receive_gets_the_same_leases_and_restarts_them, 0, 3);
     tcase_add_test(tc, a_new_leader_repeats_a_receive);
     tcase_add_test(tc, a_snapshot_with_an_attempt_can_be_loaded);
     tcase_add_loop_test(tc, a_changed_lease_ends_the_attempt, 0, 6);
@@ -308,10 +302,8 @@ suite_receive(void)
     tcase_add_test(tc, a_waiting_repetition_gets_the_messages_of_the_first_request);
     tcase_add_test(tc, ended_attempts_are_freed);
     tcase_add_test(tc, the_history_shows_an_attempt_as_one_lease);
-    tcase_add_loop_test(tc, an_exhausted_message_is_dead_lettered_by_the_next_receive,
-                        0, 3);
-    tcase_add_test(
-        tc, an_exhausted_message_is_delivered_while_the_dead_letter_queue_is_full);
+    tcase_add_loop_test(tc, an_exhausted_message_is_dead_lettered_by_the_next_receive, 0, 3);
+    tcase_add_test(tc, an_exhausted_message_is_delivered_while_the_dead_letter_queue_is_full);
     tcase_add_test(tc, an_exhausted_message_is_not_delivered_to_a_subscriber);
     tcase_add_test(tc, a_slow_consumer_can_delete_an_exhausted_message);
     tcase_add_test(tc, a_higher_limit_makes_an_exhausted_message_deliverable);

@@ -1,6 +1,7 @@
-/* Tests what happens to a message whose delivery fails: the back-off, max-retries, the nacks that do not count as retries, and the messages that it blocks. */
-#include "tests/unit/broker/support/api_helpers.h"
+/* Tests what happens to a message whose delivery fails: the back-off, max-retries, the nacks that
+ * do not count as retries, and the messages that it blocks. */
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include "broker/api/api.h"
 #include "broker/internal.h"
@@ -176,9 +177,8 @@ START_TEST(paged_out_messages_are_retrying_and_keep_their_counts)
 {
     struct uuid ids[40];
     fixture_end(&w);
-    world_init_paging(&w, &(struct broker_options){.seed = 1,
-                                                   .resident_bytes = 2048,
-                                                   .segment_bytes = 1024});
+    world_init_paging(
+        &w, &(struct broker_options){.seed = 1, .resident_bytes = 2048, .segment_bytes = 1024});
     world_lead(&w);
     create_queue(&w, "demo");
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 600);
@@ -246,8 +246,7 @@ START_TEST(blocked_messages_keep_their_attempts_in_any_order_of_return)
     struct api_receipt_handle handles[3];
     receive_batch(handles);
     for (int i = 0; i < 3; i++) {
-        ck_assert_uint_eq(
-            settle_by_handle(&w, API_EXTEND, &handles[orders[_i][i]], 0, 0), 0);
+        ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handles[orders[_i][i]], 0, 0), 0);
         world_fail_over(&w);
     }
     expect_first_dead(handles);
@@ -272,8 +271,7 @@ attach(uint16_t options)
 {
     struct request *r = world_request(RPC_LOGIN, WORKER);
     r->login->role = ROLE_SUBSCRIBER;
-    r->login->link =
-        (struct link_fields){4, "demo", .key = KEY_ANONYMOUS, .options = options};
+    r->login->link = (struct link_fields){4, "demo", .key = KEY_ANONYMOUS, .options = options};
     world_send(&w, r);
     r = world_request(RPC_CAPACITY, WORKER);
     r->credit.limit = 1000;
@@ -414,8 +412,7 @@ START_TEST(a_reinstated_lease_counts_as_one_delivery)
         world_tick(&w, 10000);
         commit();
         world_fail_over(&w);
-        ck_assert_uint_eq(
-            settle_by_handle(&w, API_EXTEND, &handle, 10, API_ACCEPTS_OVERDUE), 0);
+        ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handle, 10, API_ACCEPTS_OVERDUE), 0);
         ck_assert_uint_eq(message(&id)->deliveries, 2);
     }
 }
@@ -468,8 +465,7 @@ START_TEST(only_a_long_crash_loop_delays_a_transacted_consumer_for_long)
     }
     struct transaction *t = transaction_new();
     for (int i = 0; i < 5; i++) {
-        struct settle_fields ack = {
-            .id = ids[i], .has_id = true, .outcome = OUTCOME_ACK};
+        struct settle_fields ack = {.id = ids[i], .has_id = true, .outcome = OUTCOME_ACK};
         ck_assert_uint_eq(transaction_add_settlement(t, 0, &ack), 0);
     }
     t->credential.key = KEY_ANONYMOUS;
@@ -505,12 +501,10 @@ suite_retry(void)
     tcase_add_test(tc, requeue_and_unseen_are_not_retries);
     tcase_add_test(tc, max_retries_counts_across_a_failover);
     tcase_add_test(tc, max_deliveries_replaces_max_retries);
-    tcase_add_loop_test(
-        tc, a_full_or_deleted_dead_letter_queue_does_not_enable_max_retries, 0, 2);
+    tcase_add_loop_test(tc, a_full_or_deleted_dead_letter_queue_does_not_enable_max_retries, 0, 2);
     tcase_add_test(tc, max_retries_does_not_apply_to_leases);
     tcase_add_test(tc, paged_out_messages_are_retrying_and_keep_their_counts);
-    tcase_add_loop_test(tc, blocked_messages_keep_their_attempts_in_any_order_of_return,
-                        0, 4);
+    tcase_add_loop_test(tc, blocked_messages_keep_their_attempts_in_any_order_of_return, 0, 4);
     tcase_add_test(tc, a_blocked_message_uses_its_attempt_when_it_fails_itself);
     tcase_add_loop_test(tc, max_retries_beats_only_a_default_max_deliveries, 0, 2);
     tcase_add_test(tc, a_plain_link_backs_off_after_one_immediate_retry);
@@ -519,8 +513,7 @@ suite_retry(void)
     tcase_add_test(tc, a_plain_link_that_collects_a_batch_waits_only_briefly);
     tcase_add_test(tc, a_reinstated_lease_counts_as_one_delivery);
     tcase_add_loop_test(tc, a_full_target_uses_up_no_attempts, 0, 2);
-    tcase_add_loop_test(
-        tc, only_a_long_crash_loop_delays_a_transacted_consumer_for_long, 0, 3);
+    tcase_add_loop_test(tc, only_a_long_crash_loop_delays_a_transacted_consumer_for_long, 0, 3);
     suite_add_tcase(suite, tc);
     return suite;
 }

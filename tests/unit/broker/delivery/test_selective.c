@@ -1,11 +1,11 @@
 /* Tests selective consumers: selectors, undeliverable-here and message groups. Each message's body
  * is its serial number, and its attribute "to" is the value that selectors compare. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include "base/mem.h"
-#include "broker/gateways.h"
 #include "broker/delivery/selective_internal.h"
+#include "broker/gateways.h"
 #include "rpc/reattach.h"
 
 #include <stdio.h>
@@ -432,8 +432,7 @@ END_TEST
 
 /* --- Limits and the backlog on disk --- */
 
-#define SMALL_NODE_BYTES                                                               \
-    (1u << 20) /* Such a node keeps about 700 groups and exclusions. */
+#define SMALL_NODE_BYTES (1u << 20) /* Such a node keeps about 700 groups and exclusions. */
 
 START_TEST(the_group_table_is_bounded_but_keeps_groups_in_flight)
 {
@@ -512,8 +511,7 @@ END_TEST
 /* The second run pages the key out to its own segments. */
 START_TEST(a_selector_passes_other_messages_of_its_key_in_a_fair_queue)
 {
-    begin(&(struct broker_options){.seed = 1,
-                                   .resident_bytes = _i == 0 ? 64u << 20 : 64u << 10});
+    begin(&(struct broker_options){.seed = 1, .resident_bytes = _i == 0 ? 64u << 20 : 64u << 10});
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_FAIR);
     for (unsigned i = 0; i < 2; i++) {
         publish("x", "k", 1000);
@@ -521,8 +519,7 @@ START_TEST(a_selector_passes_other_messages_of_its_key_in_a_fair_queue)
     }
     (void)output_after(50);
     const struct queue *q = world_queue(&w);
-    ck_assert_int_eq(backlog_first_due(q, slice_from_text("k"), UINT64_MAX) != NULL,
-                     _i);
+    ck_assert_int_eq(backlog_first_due(q, slice_from_text("k"), UINT64_MAX) != NULL, _i);
     w.b->pager.limits.look_ahead_bytes = 4u << 20;
     attach(2, PLAIN, "to = 'a'", 5);
     ck_assert_str_eq(output_after(200), "2:1000 2:2001");
@@ -578,8 +575,8 @@ act_at_random(uint64_t *state)
     uint32_t action = random_below(state, 10);
     uint32_t link = 2 + random_below(state, 3);
     if (action < 3) {
-        struct request *r = publish_request(random_below(state, 3) == 0 ? "a" : "b",
-                                            keys[random_below(state, 4)]);
+        struct request *r =
+            publish_request(random_below(state, 3) == 0 ? "a" : "b", keys[random_below(state, 4)]);
         r->publish.fields.priority = (uint8_t)(7 + random_below(state, 2));
         r->publish.fields.delay_rest_ms = random_below(state, 5) == 0 ? 10 : 0;
         world_send(&w, r);
@@ -603,8 +600,7 @@ START_TEST(no_search_misses_a_message_in_any_key_mode_with_paging)
 {
     uint64_t state = (uint64_t)_i;
     memset(ids, 0, sizeof ids);
-    begin(&(struct broker_options){
-        .seed = 1, .resident_bytes = 2048, .segment_bytes = 1024});
+    begin(&(struct broker_options){.seed = 1, .resident_bytes = 2048, .segment_bytes = 1024});
     w.b->pager.limits.look_ahead_bytes = 1u << 20;
     set_setting(&w, SETTING_KEY_MODE, (uint64_t)_i % 4);
     attach(2, 0, "to = 'a'", 0);
@@ -650,8 +646,7 @@ suite_selective(void)
     tcase_add_test(tc, a_group_moves_when_its_messages_time_out);
     tcase_add_test(tc, a_message_that_the_owner_excludes_goes_to_another_link);
     tcase_add_test(tc, links_without_the_option_ignore_groups);
-    tcase_add_test(tc,
-                   a_new_leader_keeps_a_group_for_a_link_that_is_not_reattached_yet);
+    tcase_add_test(tc, a_new_leader_keeps_a_group_for_a_link_that_is_not_reattached_yet);
     suite_add_tcase(suite, tc);
     tc = tcase_create("selective-limits");
     tcase_add_checked_fixture(tc, NULL, teardown);
@@ -659,11 +654,9 @@ suite_selective(void)
     tcase_add_test(tc, exclusions_are_bounded);
     tcase_add_test(tc, long_selectors_have_a_memory_limit);
     tcase_add_test(tc, a_selector_finds_a_message_on_disk);
-    tcase_add_loop_test(tc, a_selector_passes_other_messages_of_its_key_in_a_fair_queue,
-                        0, 2);
+    tcase_add_loop_test(tc, a_selector_passes_other_messages_of_its_key_in_a_fair_queue, 0, 2);
     tcase_add_test(tc, a_search_on_disk_stops_at_the_look_ahead_limit_and_reports_that);
-    tcase_add_loop_test(tc, no_search_misses_a_message_in_any_key_mode_with_paging, 0,
-                        16);
+    tcase_add_loop_test(tc, no_search_misses_a_message_in_any_key_mode_with_paging, 0, 16);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -86,11 +86,9 @@ messages(void)
 static void
 set_memory_limit(uint64_t max_bytes)
 {
-    const struct record_settings_set set = {1,
-                                            {{SETTING_MAX_MESSAGES_MEMORY, max_bytes}}};
+    const struct record_settings_set set = {1, {{SETTING_MAX_MESSAGES_MEMORY, max_bytes}}};
     uint64_t batch;
-    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
-                     ST_OK);
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch), ST_OK);
 }
 
 START_TEST(a_full_disk_rejects_requests_that_store_data)
@@ -221,8 +219,7 @@ START_TEST(a_full_disk_accepts_requests_that_free_space)
         ck_assert_uint_eq(code_of(r), 0);
     }
     uint64_t batch;
-    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[1], &batch),
-                     ST_OK);
+    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[1], &batch), ST_OK);
     ck_assert_uint_eq(code_of(command(ADMIN_MOVETODLQ, &ids[1])), 0);
     ck_assert_uint_eq(code_of(command(ADMIN_DELDLQMSG, &ids[1])), 0);
     ck_assert_uint_eq(code_of(command(ADMIN_DELMSG, &ids[2])), 0);
@@ -230,8 +227,7 @@ START_TEST(a_full_disk_accepts_requests_that_free_space)
     ck_assert_uint_eq(code_of(world_request(RPC_LOGOUT, SUBSCRIBER)), 0);
     ck_assert_uint_eq(messages(), 1); /* Only the dead letter remains. */
     broker_set_disk_space(w.b, true);
-    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[3], &batch),
-                     ST_OK);
+    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[3], &batch), ST_OK);
     world_commit(&w);
 }
 END_TEST
@@ -282,8 +278,7 @@ suite_admission(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_full_disk_rejects_requests_that_store_data);
     tcase_add_test(tc, an_unlimited_queue_leaves_memory_for_other_queues);
-    tcase_add_test(tc,
-                   rejected_publishes_are_counted_by_reason_and_collected_for_the_log);
+    tcase_add_test(tc, rejected_publishes_are_counted_by_reason_and_collected_for_the_log);
     tcase_add_test(tc, a_full_queue_is_reported_before_a_full_disk);
     tcase_add_test(tc, a_full_disk_accepts_durability_0);
     tcase_add_test(tc, a_full_disk_accepts_requests_that_free_space);

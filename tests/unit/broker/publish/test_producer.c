@@ -5,8 +5,8 @@
 #include "broker/publish/producer.h"
 #include "queue/message/producer.h"
 #include "rpc/reattach.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 
 #include <stdio.h>
 
@@ -116,8 +116,7 @@ static void
 send_publish(uint64_t conn, uint64_t seq, uint64_t ack, const char *dedup)
 {
     struct request *r = world_request(RPC_PUBLISH, conn);
-    struct publish_parts parts = {.body = slice_from_text("x"),
-                                  .dedup = slice_from_text(dedup)};
+    struct publish_parts parts = {.body = slice_from_text("x"), .dedup = slice_from_text(dedup)};
     r->publish.fields = message_fields_default();
     r->publish.producer = (struct producer_sequence){.seq = seq, .forgotten = ack};
     ck_assert(publish_set_parts(&r->publish, &parts));
@@ -324,8 +323,7 @@ START_TEST(a_new_producer_evicts_the_longest_idle_one)
 {
     uint64_t max = _i == 0 ? PRODUCERS_EXTRA_MAX + 2 : 4;
     set_setting(w, SETTING_MAX_TASKS, 2);
-    if (_i ==
-        1) /* The pool has space for five, of which a tenant may use nine tenths. */
+    if (_i == 1) /* The pool has space for five, of which a tenant may use nine tenths. */
         w->b->memory.budget_bytes = 32 * 5 * PRODUCER_COST_BYTES;
     struct result connected = log_in(1, NULL);
     struct result idle[2];
@@ -406,8 +404,7 @@ START_TEST(dedup_ids_count_against_the_memory_limit_of_the_queue)
     do
         (void)snprintf(id, sizeof id, "%u", (unsigned)accepted);
     while (publish_with_dedup(0, id) == 0 && ++accepted < 5000);
-    ck_assert_uint_eq(accepted,
-                      (1 << 20) / (1 + MESSAGE_COST_BYTES + DEDUP_COST_BYTES));
+    ck_assert_uint_eq(accepted, (1 << 20) / (1 + MESSAGE_COST_BYTES + DEDUP_COST_BYTES));
     advance(WINDOW_MS + 20000);
     ck_assert_uint_eq(publish_with_dedup(0, id), 0);
 }

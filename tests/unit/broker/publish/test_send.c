@@ -1,6 +1,6 @@
 /* Tests API_SEND: message attributes, deduplication and retention. */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -30,8 +30,7 @@ send_with_attributes(const char *text, const char *key, const char *attributes)
     send->publish.fields.type = 1;
     send->publish.fields.key_size = (uint8_t)strlen(key);
     send->publish.fields.attributes_size = (uint32_t)strlen(attributes);
-    send->publish.fields.attributes_kind =
-        attributes[0] != '\0' ? ATTRIBUTES_SQS : ATTRIBUTES_NONE;
+    send->publish.fields.attributes_kind = attributes[0] != '\0' ? ATTRIBUTES_SQS : ATTRIBUTES_NONE;
     struct api_request *reply = execute(&w, api_request);
     ck_assert_uint_eq(reply->code + reply->results[0].code, 0);
     rpc_free(&reply->rpc);
@@ -48,8 +47,7 @@ check_received(const char *text, const char *key, const char *attributes)
     at += m->fields.body_size;
     ck_assert(slice_equal(slice_of(at, m->fields.key_size), slice_from_text(key)));
     at += m->fields.key_size;
-    ck_assert(slice_equal(slice_of(at, m->fields.attributes_size),
-                          slice_from_text(attributes)));
+    ck_assert(slice_equal(slice_of(at, m->fields.attributes_size), slice_from_text(attributes)));
     ck_assert_uint_eq(m->fields.attributes_kind,
                       attributes[0] == '\0' ? ATTRIBUTES_NONE : ATTRIBUTES_SQS);
     rpc_free(&reply->rpc);
@@ -85,8 +83,7 @@ START_TEST(invalid_fields_are_rejected)
         else if (i == 2)
             send->publish.fields.key_size = 4;
         else if (i == 3)
-            send->publish.fields.attributes_size =
-                2; /* The kind of the attributes is not set. */
+            send->publish.fields.attributes_size = 2; /* The kind of the attributes is not set. */
         else
             send->publish.fields.delay_secs = LIMIT_SCHEDULE_SECS + 1;
         send->publish.uses_default_delay = false;

@@ -1,11 +1,11 @@
 /* Tests transactions in the broker: atomic admission, stale deliveries, durability and size. The
  * gateway tests and the simulator cover failovers during a commit. */
-#include "broker/tenant/access.h"
 #include "broker/internal.h"
+#include "broker/tenant/access.h"
 #include "queue/tenant/tenant.h"
 #include "rpc/transaction.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -17,9 +17,8 @@ static struct news n;
 static struct world *const w = &n.w;
 static struct transaction *t; /* The transaction that the test is building. */
 static struct reply last_reply;
-static struct uuid sent_ids[4]; /* The first ids in the last reply. */
-static struct uuid
-    delivered_ids[8]; /* Indexed by the number of the delivery, from 1. */
+static struct uuid sent_ids[4];      /* The first ids in the last reply. */
+static struct uuid delivered_ids[8]; /* Indexed by the number of the delivery, from 1. */
 static uint32_t delivery_count;
 
 static void
@@ -40,8 +39,7 @@ read_output(void)
     while ((rpc = world_rpc(w, &outgoing)) != NULL) {
         const struct request *r = (const void *)rpc;
         if (rpc->kind == RPC_DELIVERY)
-            delivered_ids[++delivery_count] =
-                CONTAINER_OF(rpc, struct delivery, rpc)->id;
+            delivered_ids[++delivery_count] = CONTAINER_OF(rpc, struct delivery, rpc)->id;
         if (rpc->kind == RPC_TRANSACTION) {
             last_reply = r->reply;
             for (uint32_t i = 0; i < r->transaction->send_count && i < 4; i++)
@@ -76,9 +74,8 @@ try_add(const char *name, const struct publish_parts *parts)
     struct publish_fields publish = {.fields = message_fields_default()};
     memcpy(target.name, name, target.name_size);
     publish.counted_bytes = (uint32_t)parts->body.size;
-    return publish_set_parts(&publish, parts)
-               ? transaction_add_send(t, &target, &publish)
-               : FAILURE_NO_MEMORY;
+    return publish_set_parts(&publish, parts) ? transaction_add_send(t, &target, &publish)
+                                              : FAILURE_NO_MEMORY;
 }
 
 /* Adds a small message, and returns its fields for the caller to change. */
@@ -134,12 +131,11 @@ deliver(int count)
 static void
 bind_queue(const char *topic, const char *queue, const char *filter)
 {
-    struct subscription_options options = {
-        .language = filter[0] == '\0' ? FILTER_NONE : FILTER_LABELS,
-        .filter = slice_from_text(filter)};
-    ck_assert_uint_eq(
-        broker_bind(w->b, news_queue(&n, topic), slice_from_text(queue), &options, 0),
-        0);
+    struct subscription_options options = {.language =
+                                               filter[0] == '\0' ? FILTER_NONE : FILTER_LABELS,
+                                           .filter = slice_from_text(filter)};
+    ck_assert_uint_eq(broker_bind(w->b, news_queue(&n, topic), slice_from_text(queue), &options, 0),
+                      0);
 }
 
 /* Creates an access key with one quota, and makes it the credential of the current transaction. */
@@ -154,8 +150,7 @@ use_key(const char *rules, enum quota_id quota, uint64_t value)
     };
     quota_set(&access.quotas, quota, value);
     ck_assert_int_eq(broker_set_access(w->b, &access, &batch), ST_OK);
-    return t->credential =
-               (struct credential){access_find(w->state, access.id)->fields.number, 1};
+    return t->credential = (struct credential){access_find(w->state, access.id)->fields.number, 1};
 }
 
 /* The topic "news" has an archive, and the topic "sport" has none. */
@@ -197,10 +192,8 @@ START_TEST(all_parts_are_in_one_entry_and_no_output_precedes_its_commit)
     ck_assert_ptr_nonnull(world_submit(w, &is_sync));
     ck_assert(is_sync && world_commit_one(w));
     const struct queue *demo = state_queue_by_name(w->other, slice_from_text("demo"));
-    ck_assert_uint_eq(
-        state_queue_by_name(w->other, slice_from_text("out"))->counts.messages, 5001);
-    ck_assert(demo->counts.messages == 2 && demo->counts.dead == 1 &&
-              demo->counts.in_flight == 0);
+    ck_assert_uint_eq(state_queue_by_name(w->other, slice_from_text("out"))->counts.messages, 5001);
+    ck_assert(demo->counts.messages == 2 && demo->counts.dead == 1 && demo->counts.in_flight == 0);
     read_output();
     ck_assert_uint_eq(last_reply.code, 0);
     ck_assert_ptr_nonnull(queue_message(news_queue(&n, "out"), &sent_ids[3]));
@@ -358,8 +351,7 @@ END_TEST
 
 START_TEST(the_storage_quota_applies_to_the_sum_over_all_queues)
 {
-    struct credential key =
-        use_key("*:publish", QUOTA_STORED_BYTES, 10 * (MESSAGE_COST_BYTES + 4));
+    struct credential key = use_key("*:publish", QUOTA_STORED_BYTES, 10 * (MESSAGE_COST_BYTES + 4));
     add_many("out", 5);
     add_many("demo", 6);
     ck_assert_uint_eq(commit(), FAILURE_QUOTA_STORED_BYTES);
@@ -450,9 +442,7 @@ START_TEST(the_builder_limits_targets_and_settlements)
     ck_assert_uint_eq(t->target_count, LIMIT_TRANSACTION_TARGETS);
     add("q0", "", "");
     while (transaction_add_settlement(
-               t, LINK,
-               &(struct settle_fields){.reason = reason_new(slice_from_text("why"))}) ==
-           0)
+               t, LINK, &(struct settle_fields){.reason = reason_new(slice_from_text("why"))}) == 0)
         ;
     ck_assert_uint_eq(t->settlement_count, LIMIT_TRANSACTION_SETTLEMENTS);
 }
@@ -468,8 +458,7 @@ suite_transaction(void)
     tcase_add_test(c, an_uncommitted_transaction_is_rolled_back_completely);
     tcase_add_loop_test(c, a_delivery_that_has_ended_fails_the_whole_transaction, 0, 4);
     tcase_add_loop_test(c, the_limits_of_a_queue_apply_to_the_sum_of_the_sends, 0, 2);
-    tcase_add_loop_test(c, copies_and_direct_sends_share_the_capacity_of_a_bound_queue,
-                        0, 2);
+    tcase_add_loop_test(c, copies_and_direct_sends_share_the_capacity_of_a_bound_queue, 0, 2);
     tcase_add_test(c, a_full_subscription_of_a_topic_with_an_archive_falls_behind);
     tcase_add_test(c, a_duplicate_gets_the_original_id_and_needs_no_capacity);
     tcase_add_test(c, only_a_plain_publish_can_have_durability_0);

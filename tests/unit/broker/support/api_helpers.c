@@ -45,8 +45,7 @@ set_setting(struct world *w, enum setting_id id, uint64_t value)
 {
     uint64_t batch;
     struct record_settings_set change = {.count = 1, .items = {{id, value}}};
-    ck_assert_int_eq(
-        broker_set_settings(w->b, slice_from_text("demo"), &change, &batch), ST_OK);
+    ck_assert_int_eq(broker_set_settings(w->b, slice_from_text("demo"), &change, &batch), ST_OK);
 }
 
 struct api_request *

@@ -21,8 +21,7 @@ void set_setting(struct world *w, enum setting_id id, uint64_t value);
 void subscribe(struct world *w, uint64_t conn);
 
 /* Allocates an API request for "demo". */
-struct api_request *
-demo_request(enum api_operation verb, uint64_t conn, uint8_t entries);
+struct api_request *demo_request(enum api_operation verb, uint64_t conn, uint8_t entries);
 
 /* Sets the body of a send entry to text. */
 void fill_send(struct api_send *send, const char *text);

@@ -47,8 +47,7 @@ model_fini(struct model *m)
 static bool
 has_id(const void *key, const struct map_node *node)
 {
-    return uuid_compare(&CONTAINER_OF(node, struct model_message, in_by_id)->id, key) ==
-           0;
+    return uuid_compare(&CONTAINER_OF(node, struct model_message, in_by_id)->id, key) == 0;
 }
 
 struct model_message *
@@ -70,8 +69,7 @@ model_request(struct model *m, struct model_client *client, enum rpc_kind kind)
 {
     (void)m;
     uint64_t context = client->request_count++;
-    struct request *r =
-        request_new(kind, client->conn, slice_of(&context, sizeof context));
+    struct request *r = request_new(kind, client->conn, slice_of(&context, sizeof context));
     ck_assert_ptr_nonnull(r);
     return r;
 }
@@ -115,9 +113,8 @@ on_success(struct model *m, struct model_client *client, const struct request *r
         ck_assert(!message->is_confirmed);
         message->is_confirmed = true;
         message->durability = r->rpc.kind == RPC_PUBLISH ? r->publish.fields.durability
-                              : r->rpc.kind == RPC_ADMIN
-                                  ? r->admin->publish.fields.durability
-                                  : r->login->publish.fields.durability;
+                              : r->rpc.kind == RPC_ADMIN ? r->admin->publish.fields.durability
+                                                         : r->login->publish.fields.durability;
     }
     if (r->rpc.kind == RPC_SETTLE && r->settle.outcome == OUTCOME_ACK) {
         model_message(m, &r->settle.id)->is_acked = true;
@@ -155,8 +152,7 @@ check_committed(struct model *m, const struct model_message *message)
     const struct queue *leaders = world_queue(&m->world);
     const struct queue *committed = state_queue_by_name(m->world.other, name);
     const struct message *of_leader = queue_message(leaders, &message->id);
-    if (message->may_be_removed || of_leader == NULL ||
-        of_leader->fields.durability == 0)
+    if (message->may_be_removed || of_leader == NULL || of_leader->fields.durability == 0)
         return;
     ck_assert_ptr_nonnull(committed);
     ck_assert_ptr_nonnull(queue_message(committed, &message->id));
@@ -208,8 +204,7 @@ model_settle(struct model *m)
     for (size_t i = 0; i < m->message_count; i++) {
         const struct model_message *message = &m->messages[i];
         bool is_there = queue_message(q, &message->id) != NULL;
-        if (message->is_confirmed && message->durability > 0 &&
-            !message->may_be_removed)
+        if (message->is_confirmed && message->durability > 0 && !message->may_be_removed)
             ck_assert(is_there);
         if (message->is_acked)
             ck_assert(!is_there);

@@ -74,8 +74,7 @@ void model_receive(struct model *m);
 void model_settle(struct model *m);
 
 /* Allocates a request of the client, with a sequence number in its context. */
-struct request *
-model_request(struct model *m, struct model_client *client, enum rpc_kind kind);
+struct request *model_request(struct model *m, struct model_client *client, enum rpc_kind kind);
 
 /* Returns the model's record of a message, and creates it if necessary. */
 struct model_message *model_message(struct model *m, const struct uuid *id);

@@ -13,8 +13,7 @@ pick_client(struct model *m, enum login_role role)
 {
     for (int tries = 0; tries < 8; tries++) {
         struct model_client *client = &m->clients[model_random(m, MODEL_CLIENTS)];
-        if (client->conn != 0 && client->is_open && !client->is_done &&
-            client->role == role)
+        if (client->conn != 0 && client->is_open && !client->is_done && client->role == role)
             return client;
     }
     return NULL;
@@ -23,8 +22,7 @@ pick_client(struct model *m, enum login_role role)
 static void
 fill_publish(struct model *m, struct publish_fields *publish)
 {
-    size_t size =
-        model_random(m, 20) == 0 ? 5000 + model_random(m, 40000) : model_random(m, 100);
+    size_t size = model_random(m, 20) == 0 ? 5000 + model_random(m, 40000) : model_random(m, 100);
     struct message_fields *f = &publish->fields;
     *f = message_fields_default();
     if (model_random(m, 3) == 0)
@@ -43,8 +41,8 @@ fill_login(struct model *m, struct request *r)
     login->queue = world_queue(&m->world)->number;
     login->has_capacity = model_random(m, 3) != 0;
     login->capacity = (uint32_t)(1 + model_random(m, 6));
-    if (login->role == ROLE_SUBSCRIBER && login->type == QUEUE_DISTRIBUTE &&
-        m->session_count > 0 && model_random(m, 2) == 0) {
+    if (login->role == ROLE_SUBSCRIBER && login->type == QUEUE_DISTRIBUTE && m->session_count > 0 &&
+        model_random(m, 2) == 0) {
         login->has_session = login->has_session_id = true;
         login->session = m->sessions[model_random(m, m->session_count)];
         login->replay = model_random(m, 2) == 0;
@@ -64,9 +62,8 @@ log_in(struct model *m)
     struct model_client *client = &m->clients[model_random(m, MODEL_CLIENTS)];
     if (client->conn != 0)
         return;
-    static const enum login_role roles[] = {ROLE_PUBLISHER,  ROLE_PUBLISHER,
-                                            ROLE_SUBSCRIBER, ROLE_SUBSCRIBER,
-                                            ROLE_SUBSCRIBER, ROLE_ADMIN};
+    static const enum login_role roles[] = {ROLE_PUBLISHER,  ROLE_PUBLISHER,  ROLE_SUBSCRIBER,
+                                            ROLE_SUBSCRIBER, ROLE_SUBSCRIBER, ROLE_ADMIN};
     client->conn = m->next_conn++;
     client->role = roles[model_random(m, 6)];
     client->type = model_random(m, 8) == 0 ? QUEUE_COPY : QUEUE_DISTRIBUTE;
@@ -157,10 +154,9 @@ admin_request(struct model *m)
     if (client == NULL)
         return;
     static const enum admin_command commands[] = {
-        ADMIN_DELMSG,     ADMIN_DELMSG,    ADMIN_MOVETODLQ, ADMIN_DELDLQMSG,
-        ADMIN_DELDLQMSG,  ADMIN_ADDMSG,    ADMIN_GETMSG,    ADMIN_GETMSGS,
-        ADMIN_GETDLQMSGS, ADMIN_GETDLQMSG, ADMIN_GETCFG,    ADMIN_GETLIVESTATS,
-        ADMIN_GETSTATS,   ADMIN_GETUSAGE,  ADMIN_SETCFG};
+        ADMIN_DELMSG, ADMIN_DELMSG,       ADMIN_MOVETODLQ, ADMIN_DELDLQMSG,  ADMIN_DELDLQMSG,
+        ADMIN_ADDMSG, ADMIN_GETMSG,       ADMIN_GETMSGS,   ADMIN_GETDLQMSGS, ADMIN_GETDLQMSG,
+        ADMIN_GETCFG, ADMIN_GETLIVESTATS, ADMIN_GETSTATS,  ADMIN_GETUSAGE,   ADMIN_SETCFG};
     struct request *r = model_request(m, client, RPC_ADMIN);
     struct admin_fields *fields = r->admin;
     fields->command = commands[model_random(m, sizeof commands / sizeof commands[0])];
@@ -186,8 +182,7 @@ admin_request(struct model *m)
     if (!is_operator)
         world_send(&m->world, r);
     else
-        ck_assert_int_eq(broker_admin_request(m->world.b, slice_from_text("demo"), r),
-                         ST_OK);
+        ck_assert_int_eq(broker_admin_request(m->world.b, slice_from_text("demo"), r), ST_OK);
 }
 
 /* Closes a connection after a random number of its frames reached the socket. */
@@ -225,8 +220,7 @@ redrive(struct model *m)
         return;
     uint64_t number;
     struct uuid id = CONTAINER_OF(first, struct message, in_ids)->id;
-    enum status status =
-        broker_redrive(m->world.b, slice_from_text("demo"), &id, &number);
+    enum status status = broker_redrive(m->world.b, slice_from_text("demo"), &id, &number);
     ck_assert_int_eq(status, ST_OK);
 }
 
@@ -240,8 +234,8 @@ set_limit(struct model *m)
     set.items[0].value = 8 + model_random(m, 5);
     set.items[1].id = SETTING_MAX_MESSAGES;
     set.items[1].value = 100 + model_random(m, 51);
-    ck_assert_int_eq(
-        broker_set_settings(m->world.b, slice_from_text("demo"), &set, &number), ST_OK);
+    ck_assert_int_eq(broker_set_settings(m->world.b, slice_from_text("demo"), &set, &number),
+                     ST_OK);
 }
 
 static void

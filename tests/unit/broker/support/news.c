@@ -19,10 +19,9 @@ news_set(struct news *n, const char *name, enum setting_id id, uint64_t value)
 {
     uint64_t batch;
     struct record_settings_set change = {.count = 1, .items = {{id, value}}};
-    ck_assert_int_eq(broker_set_settings(n->w.b,
-                                         slice_from_text(news_queue(n, name)->name),
-                                         &change, &batch),
-                     ST_OK);
+    ck_assert_int_eq(
+        broker_set_settings(n->w.b, slice_from_text(news_queue(n, name)->name), &change, &batch),
+        ST_OK);
 }
 
 unsigned
@@ -67,9 +66,8 @@ news_set_filter(struct news *n, struct filter filter)
 unsigned
 news_subscribe(struct news *n, const char *name, struct filter filter, uint64_t from_ms)
 {
-    struct subscription_spec spec = {.topic = slice_from_text("news"),
-                                     .options = options_of(filter),
-                                     .from_ms = from_ms};
+    struct subscription_spec spec = {
+        .topic = slice_from_text("news"), .options = options_of(filter), .from_ms = from_ms};
     world_spec(&spec.queue, name);
     subscription_defaults(spec.queue.settings);
     return broker_create_subscription(n->w.b, &spec);
@@ -81,8 +79,7 @@ news_begin(struct news *n)
     uint64_t batch;
     memset(n, 0, sizeof *n);
     fixture_begin(&n->w);
-    ck_assert_int_eq(broker_delete_queue(n->w.b, slice_from_text("demo"), &batch),
-                     ST_OK);
+    ck_assert_int_eq(broker_delete_queue(n->w.b, slice_from_text("demo"), &batch), ST_OK);
     ck_assert_uint_eq(news_create_topic(n), 0);
     ck_assert_uint_eq(news_subscribe(n, "demo", (struct filter){"", ""}, 0), 0);
     world_commit(&n->w);
@@ -95,15 +92,11 @@ news_publish(struct news *n, const char *kind, const char *path, size_t body_byt
 }
 
 unsigned
-news_publish_to(struct news *n,
-                const char *name,
-                const char *kind,
-                const char *path,
-                size_t body_bytes)
+news_publish_to(
+    struct news *n, const char *name, const char *kind, const char *path, size_t body_bytes)
 {
     static uint8_t zeros[1 << 20];
-    struct api_request *api_request =
-        api_request_new(API_SEND, 1, slice_from_text(name), 1);
+    struct api_request *api_request = api_request_new(API_SEND, 1, slice_from_text(name), 1);
     struct publish_parts parts = {
         .body = slice_of(zeros, body_bytes),
         .key = slice_from_text("story"),
@@ -137,8 +130,7 @@ serve_reads(struct news *n)
         n->suspects += read.is_suspect;
         broker_segment_was_read(
             n->w.b, read.id,
-            n->is_lost ? NULL
-                       : blob_copy(slice_of(n->w.archive.data + at, read.size_bytes)));
+            n->is_lost ? NULL : blob_copy(slice_of(n->w.archive.data + at, read.size_bytes)));
     }
 }
 

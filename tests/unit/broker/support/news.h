@@ -39,10 +39,7 @@ unsigned news_create_topic(struct news *n);
 unsigned news_create_named_topic(struct news *n, const char *name);
 
 /* Creates a subscription of "news" and returns the result code. */
-unsigned news_subscribe(struct news *n,
-                        const char *name,
-                        struct filter filter,
-                        uint64_t from_ms);
+unsigned news_subscribe(struct news *n, const char *name, struct filter filter, uint64_t from_ms);
 
 /* Returns the leader's only subscription of the queue with this name. */
 struct subscription *news_subscription(struct news *n, const char *name);
@@ -51,15 +48,11 @@ struct subscription *news_subscription(struct news *n, const char *name);
 unsigned news_set_filter(struct news *n, struct filter filter);
 
 /* Publishes one message without committing it, and returns the result code. */
-unsigned
-news_publish(struct news *n, const char *kind, const char *path, size_t body_bytes);
+unsigned news_publish(struct news *n, const char *kind, const char *path, size_t body_bytes);
 
 /* Works like news_publish() for the topic or queue with this name. */
-unsigned news_publish_to(struct news *n,
-                         const char *name,
-                         const char *kind,
-                         const char *path,
-                         size_t body_bytes);
+unsigned news_publish_to(
+    struct news *n, const char *name, const char *kind, const char *path, size_t body_bytes);
 
 /* Publishes count messages with the same message key, advances time by 1 ms and commits
  * them. */

@@ -140,8 +140,7 @@ request_messages(struct world *in, enum api_operation operation, uint8_t max)
     await_reply(in, request);
     struct received r = {request->message_count, .waited_ms = in->now_ms - begun_ms};
     for (unsigned i = 0; i < r.count; i++) {
-        r.serials[i] =
-            (uint32_t)strtoul((const char *)request->messages[i].body->data, NULL, 10);
+        r.serials[i] = (uint32_t)strtoul((const char *)request->messages[i].body->data, NULL, 10);
         r.handles[i] = request->messages[i].handle;
     }
     rpc_free(&request->rpc);

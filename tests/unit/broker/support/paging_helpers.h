@@ -1,4 +1,5 @@
-/* The world and the clients of the paging tests. Each message's body starts with its serial number. */
+/* The world and the clients of the paging tests. Each message's body starts with its serial
+ * number. */
 #ifndef HF_TESTS_BROKER_PAGING_HELPERS_H
 #define HF_TESTS_BROKER_PAGING_HELPERS_H
 
@@ -54,13 +55,10 @@ void publish(struct world *in, struct publication p);
 /* Publishes messages with consecutive serial numbers, 50 per millisecond. */
 void publish_many(struct publication first, uint32_t count);
 
-struct received
-request_messages(struct world *in, enum api_operation operation, uint8_t max);
+struct received request_messages(struct world *in, enum api_operation operation, uint8_t max);
 
 /* Deletes a received message, or requeues it if the operation is API_EXTEND. */
-void settle(struct world *in,
-            enum api_operation operation,
-            struct api_receipt_handle handle);
+void settle(struct world *in, enum api_operation operation, struct api_receipt_handle handle);
 
 struct received consume(uint8_t max);
 

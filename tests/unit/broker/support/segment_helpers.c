@@ -14,10 +14,7 @@ seeded_below(uint64_t *seed, uint32_t below)
 }
 
 void
-segments_write(struct world *w,
-               struct queue *q,
-               struct message **messages,
-               size_t count)
+segments_write(struct world *w, struct queue *q, struct message **messages, size_t count)
 {
     struct bytes listed = {0};
     for (size_t i = 0; i < count; i++) {
@@ -50,10 +47,9 @@ segments_page_out(struct world *w, struct queue *q, size_t per_segment, uint64_t
     for (struct tree_node *n = tree_first(&q->dead); n != NULL; n = tree_next(n)) {
         if (seed != NULL && seeded_below(seed, 4) == 0)
             continue;
-        size_t at =
-            seed == NULL
-                ? count
-                : first_dead + seeded_below(seed, (uint32_t)(count - first_dead + 1));
+        size_t at = seed == NULL
+                        ? count
+                        : first_dead + seeded_below(seed, (uint32_t)(count - first_dead + 1));
         all[count++] = all[at];
         all[at] = CONTAINER_OF(n, struct message, in_ids);
     }

@@ -4,22 +4,17 @@
 
 #include "tests/unit/broker/support/world.h"
 
-#define SEGMENTS_MESSAGES_MAX                                                          \
-    12500 /* The maximum number of resident messages in the queue. */
+#define SEGMENTS_MESSAGES_MAX 12500 /* The maximum number of resident messages in the queue. */
 
 /* Advances *seed, and returns a pseudo-random number that is less than `below`. */
 uint32_t seeded_below(uint64_t *seed, uint32_t below);
 
 /* Pages out these messages of one stream to a new segment. */
-void segments_write(struct world *w,
-                    struct queue *q,
-                    struct message **messages,
-                    size_t count);
+void segments_write(struct world *w, struct queue *q, struct message **messages, size_t count);
 
 /* Pages out the queue's waiting messages and dead letters to segments of at most
  * per_segment messages, and commits. If seed is not NULL, a random quarter stays resident and the
  * dead letters are shuffled. */
-void
-segments_page_out(struct world *w, struct queue *q, size_t per_segment, uint64_t *seed);
+void segments_page_out(struct world *w, struct queue *q, size_t per_segment, uint64_t *seed);
 
 #endif

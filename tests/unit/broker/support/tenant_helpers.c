@@ -2,8 +2,8 @@
 #include "tests/unit/broker/support/tenant_helpers.h"
 
 #include "base/mem.h"
-#include "broker/tenant/access.h"
 #include "broker/admin/audit.h"
+#include "broker/tenant/access.h"
 #include "queue/tenant/access.h"
 
 #include <check.h>
@@ -52,15 +52,11 @@ tenant_submit(struct world *w, struct api_request *request)
 }
 
 unsigned
-tenant_send(struct world *w,
-            const char *id,
-            const char *queue,
-            size_t body_bytes,
-            const char *dedup)
+tenant_send(
+    struct world *w, const char *id, const char *queue, size_t body_bytes, const char *dedup)
 {
     char *text = memset(mem_calloc(body_bytes + 1, 1), 'x', body_bytes);
-    struct api_request *request =
-        api_request_new(API_SEND, 1, slice_from_text(queue), 1);
+    struct api_request *request = api_request_new(API_SEND, 1, slice_from_text(queue), 1);
     fill_send(&request->send[0], text);
     mem_free(text);
     request->key = tenant_named(w, id)->key->fields.number;

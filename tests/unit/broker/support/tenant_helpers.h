@@ -19,10 +19,7 @@ void tenant_act_as(struct world *w, const char *id);
 struct api_request *tenant_submit(struct world *w, struct api_request *request);
 
 /* Sends one message with a key and returns the result code. `dedup` may be NULL. */
-unsigned tenant_send(struct world *w,
-                     const char *id,
-                     const char *queue,
-                     size_t body_bytes,
-                     const char *dedup);
+unsigned tenant_send(
+    struct world *w, const char *id, const char *queue, size_t body_bytes, const char *dedup);
 
 #endif

@@ -58,12 +58,10 @@ read_file(struct world *w, const struct segment_read *read)
     if (file == NULL || file->is_unavailable)
         return NULL;
     assert(read->offset + read->size_bytes <= file->bytes.size);
-    struct blob *bytes =
-        blob_copy(slice_of(file->bytes.data + read->offset, read->size_bytes));
+    struct blob *bytes = blob_copy(slice_of(file->bytes.data + read->offset, read->size_bytes));
     if (read->is_suspect)
         file->corrupt_at = 0;
-    if (file->corrupt_at > read->offset &&
-        file->corrupt_at <= read->offset + read->size_bytes)
+    if (file->corrupt_at > read->offset && file->corrupt_at <= read->offset + read->size_bytes)
         bytes->data[file->corrupt_at - 1 - read->offset] ^= 0x10;
     w->read_bytes += read->size_bytes;
     return bytes;
@@ -123,8 +121,7 @@ world_lead(struct world *w)
     uint64_t timestamp_ms = w->state->timestamp_ms;
     uint64_t time_ms = w->wall_ms;
     if (timestamp_ms != 0)
-        time_ms = timestamp_ms +
-                  (w->timestamp_at_ms == 0 ? 0 : w->now_ms - w->timestamp_at_ms);
+        time_ms = timestamp_ms + (w->timestamp_at_ms == 0 ? 0 : w->now_ms - w->timestamp_at_ms);
     entry_begin(&entry, time_ms > timestamp_ms ? time_ms : timestamp_ms + 1);
     struct record record = {.type = RECORD_EPOCH, .leader = 1};
     entry_add(&entry, &record);
@@ -230,8 +227,7 @@ const char *
 world_check(struct world *w)
 {
     const char *fault = broker_check(w->b);
-    if (fault == NULL &&
-        (!state_check(w->state, w->fault) || !state_check(w->other, w->fault)))
+    if (fault == NULL && (!state_check(w->state, w->fault) || !state_check(w->other, w->fault)))
         fault = w->fault;
     bool is_quiet = w->flight_count == 0 && broker_open_bytes(w->b) == 0;
     if (fault == NULL && is_quiet && state_digest(w->state) != state_digest(w->other))

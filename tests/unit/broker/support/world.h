@@ -51,7 +51,7 @@ struct world {
     bool is_paging;           /* True if world_tick() serves segment reads. */
     struct world_file *files; /* The backlog's files, in order of creation. */
     size_t file_count;
-    uint64_t read_bytes; /* The total size of the reads that were served. */
+    uint64_t read_bytes;                  /* The total size of the reads that were served. */
     struct world_conn conns[WORLD_CONNS]; /* Indexed by id modulo WORLD_CONNS. */
     char fault[STATE_FAULT_BYTES];        /* The violation that world_check() found. */
 };

@@ -2,8 +2,8 @@
 #include "broker/tenant/access.h"
 
 #include "broker/admin/operate.h"
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/support/world.h"
 
 #include <stdio.h>
@@ -26,8 +26,7 @@ START_TEST(a_key_is_found_only_by_its_exact_id)
     for (unsigned i = 0; i < 5; i++) {
         const struct access_key *key = access_key_find(set, slice_from_text(ids[i]));
         ck_assert_ptr_nonnull(key);
-        ck_assert(
-            slice_equal(slice_of(key->id, key->id_size), slice_from_text(ids[i])));
+        ck_assert(slice_equal(slice_of(key->id, key->id_size), slice_from_text(ids[i])));
     }
     static const char *const others[] = {"", "abc", "c", "0"};
     for (unsigned i = 0; i < 4; i++)
@@ -67,11 +66,9 @@ END_TEST
 
 START_TEST(a_pattern_can_be_limited_to_queues_or_topics)
 {
-    static const char rules[] =
-        "news:inspect topics/news:publish queues/n*:consume top*:manage";
+    static const char rules[] = "news:inspect topics/news:publish queues/n*:consume top*:manage";
     ck_assert_uint_eq(permissions_on(rules, "news"), ACCESS_INSPECT | ACCESS_CONSUME);
-    ck_assert_uint_eq(permissions_on(rules, "topics/news"),
-                      ACCESS_INSPECT | ACCESS_PUBLISH);
+    ck_assert_uint_eq(permissions_on(rules, "topics/news"), ACCESS_INSPECT | ACCESS_PUBLISH);
     ck_assert_uint_eq(permissions_on(rules, "topics/other"), 0);
     /* Only the pattern * grants permissions on the cluster. */
     ck_assert_uint_eq(permissions_on("queues/*:admin topics/*:admin", "*"), 0);
@@ -85,16 +82,14 @@ START_TEST(rules_are_formatted_in_canonical_form)
     const char *error = NULL;
     struct bytes out = {0};
     ck_assert_int_eq(
-        access_rules_parse(
-            slice_from_text("  a.b_C-9:consume,publish,consume"
-                            "   *:admin topics/*:manage queues/q:inspect "),
-            &key, &error),
+        access_rules_parse(slice_from_text("  a.b_C-9:consume,publish,consume"
+                                           "   *:admin topics/*:manage queues/q:inspect "),
+                           &key, &error),
         ST_OK);
     access_rules_format(&key, &out);
     ck_assert(slice_equal(
         slice_of(out.data, out.size),
-        slice_from_text(
-            "a.b_C-9:publish,consume *:admin topics/*:manage queues/q:inspect")));
+        slice_from_text("a.b_C-9:publish,consume *:admin topics/*:manage queues/q:inspect")));
     bytes_fini(&out);
 }
 END_TEST
@@ -126,8 +121,7 @@ START_TEST(an_invalid_rule_is_reported_and_changes_nothing)
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         struct access_key key = {.rule_count = 7};
         const char *error = NULL;
-        ck_assert_msg(access_rules_parse(slice_from_text(wrong[i]), &key, &error) ==
-                          ST_INVALID,
+        ck_assert_msg(access_rules_parse(slice_from_text(wrong[i]), &key, &error) == ST_INVALID,
                       "\"%s\" was accepted", wrong[i]);
         ck_assert_ptr_nonnull(error);
         ck_assert_uint_eq(key.rule_count, 7);
@@ -142,19 +136,15 @@ START_TEST(patterns_and_rules_have_size_limits)
     const char *error;
     memset(text, 'a', sizeof text);
     memcpy(text + TOPIC_NAME_BYTES, ":admin", 6);
-    ck_assert_int_eq(
-        access_rules_parse(slice_of(text, TOPIC_NAME_BYTES + 6), &key, &error), ST_OK);
+    ck_assert_int_eq(access_rules_parse(slice_of(text, TOPIC_NAME_BYTES + 6), &key, &error), ST_OK);
     memcpy(text + TOPIC_NAME_BYTES, "a:admin", 7);
-    ck_assert_int_eq(
-        access_rules_parse(slice_of(text, TOPIC_NAME_BYTES + 7), &key, &error),
-        ST_INVALID);
+    ck_assert_int_eq(access_rules_parse(slice_of(text, TOPIC_NAME_BYTES + 7), &key, &error),
+                     ST_INVALID);
     memset(text, ' ', sizeof text);
     memcpy(text, "a:admin", 7);
-    ck_assert_int_eq(
-        access_rules_parse(slice_of(text, ACCESS_RULES_BYTES), &key, &error), ST_OK);
-    ck_assert_int_eq(
-        access_rules_parse(slice_of(text, ACCESS_RULES_BYTES + 1), &key, &error),
-        ST_INVALID);
+    ck_assert_int_eq(access_rules_parse(slice_of(text, ACCESS_RULES_BYTES), &key, &error), ST_OK);
+    ck_assert_int_eq(access_rules_parse(slice_of(text, ACCESS_RULES_BYTES + 1), &key, &error),
+                     ST_INVALID);
 }
 END_TEST
 
@@ -186,13 +176,11 @@ START_TEST(a_key_is_created_changed_and_deleted_on_every_node)
     struct access_keys *set = access_keys_of(w.other, 0);
     ck_assert_uint_eq(set->count, 2);
     const struct access_key *key = access_key_find(set, slice_from_text("b"));
-    ck_assert(slice_equal(slice_of(key->secret[0], key->secret_size[0]),
-                          slice_from_text("three")));
+    ck_assert(slice_equal(slice_of(key->secret[0], key->secret_size[0]), slice_from_text("three")));
     ck_assert_uint_eq(access_permissions(key, slice_from_text("x")), ACCESS_INSPECT);
     access_keys_put(set);
     ck_assert_int_eq(broker_delete_access(w.b, slice_from_text("a"), &batch), ST_OK);
-    ck_assert_int_eq(broker_delete_access(w.b, slice_from_text("a"), &batch),
-                     ST_NOTFOUND);
+    ck_assert_int_eq(broker_delete_access(w.b, slice_from_text("a"), &batch), ST_NOTFOUND);
     ck_assert_ptr_null(world_check(&w));
     world_fini(&w);
 }
@@ -238,9 +226,8 @@ START_TEST(a_client_is_closed_when_its_key_loses_the_permission_of_its_role)
     const struct record_login_set set = {.role = ROLE_PUBLISHER};
     uint64_t batch;
     uint32_t closed;
-    ck_assert_int_eq(
-        broker_revoke_login(w.b, slice_from_text("demo"), &set, &batch, &closed),
-        ST_OK);
+    ck_assert_int_eq(broker_revoke_login(w.b, slice_from_text("demo"), &set, &batch, &closed),
+                     ST_OK);
     ck_assert_uint_eq(closed, 0);
     ck_assert_int_eq(set_key(&w, "k", "s", "d*:publish,consume"), ST_OK);
     ck_assert_uint_eq(closed_conns(&w), 0);
@@ -254,12 +241,12 @@ START_TEST(a_client_is_closed_when_its_key_loses_the_permission_of_its_role)
 }
 END_TEST
 
-/* Returns a receive request as a network thread builds it, with the current secret of the key "k". */
+/* Returns a receive request as a network thread builds it, with the current secret of the key
+ * "k". */
 static struct api_request *
 signed_receive(const struct world *w, uint64_t conn)
 {
-    const struct record_access *key =
-        &access_find(w->state, slice_from_text("k"))->fields;
+    const struct record_access *key = &access_find(w->state, slice_from_text("k"))->fields;
     struct api_request *request = demo_request(API_RECEIVE, conn, API_ENTRIES);
     request->key = key->number;
     request->generation = key->generation;
@@ -284,12 +271,11 @@ revoke_consumer(struct world *w, int way)
 {
     uint64_t batch;
     if (way <= 1)
-        ck_assert_int_eq(broker_delete_access(w->b, slice_from_text("k"), &batch),
-                         ST_OK);
+        ck_assert_int_eq(broker_delete_access(w->b, slice_from_text("k"), &batch), ST_OK);
     if (way >= 1)
-        ck_assert_int_eq(set_key(w, "k", way == 2 ? "new" : "s",
-                                 way == 3 ? "demo:publish" : "demo:consume"),
-                         ST_OK);
+        ck_assert_int_eq(
+            set_key(w, "k", way == 2 ? "new" : "s", way == 3 ? "demo:publish" : "demo:consume"),
+            ST_OK);
 }
 
 START_TEST(a_request_that_was_signed_before_a_revocation_is_rejected)
@@ -300,10 +286,8 @@ START_TEST(a_request_that_was_signed_before_a_revocation_is_rejected)
     struct api_request *waiting = signed_receive(&w, 5);
     struct request *link = world_request(RPC_LOGIN, rpc_client_id(6, 1));
     link->login->role = ROLE_SUBSCRIBER;
-    link->login->link = (struct link_fields){.name = "demo",
-                                             .name_size = 4,
-                                             .key = waiting->key,
-                                             .generation = waiting->generation};
+    link->login->link = (struct link_fields){
+        .name = "demo", .name_size = 4, .key = waiting->key, .generation = waiting->generation};
     revoke_consumer(&w, _i);
     ck_assert_uint_eq(code_of(execute(&w, waiting)), FAILURE_DENIED);
     world_send(&w, link);
@@ -348,9 +332,8 @@ START_TEST(a_password_that_is_revoked_during_its_check_is_rejected)
     fixture_begin(&w);
     world_send(&w, world_login(&w, 9, ROLE_PUBLISHER));
     ck_assert(broker_take_verify(w.b, &verify));
-    ck_assert_int_eq(
-        broker_revoke_login(w.b, slice_from_text("demo"), &set, &batch, &closed),
-        ST_OK);
+    ck_assert_int_eq(broker_revoke_login(w.b, slice_from_text("demo"), &set, &batch, &closed),
+                     ST_OK);
     broker_verified(w.b, verify.conn, true);
     ck_assert_uint_eq(broker_logged_in(world_queue(&w), ROLE_PUBLISHER), 0);
     world_commit(&w);
@@ -367,8 +350,7 @@ START_TEST(the_number_of_keys_is_limited)
     world_lead(&w);
     for (unsigned i = 0; i <= LIMIT_ACCESS_KEYS; i++) {
         (void)snprintf(id, sizeof id, "k%u", i);
-        ck_assert_int_eq(set_key(&w, id, "s", "*:admin"),
-                         i < LIMIT_ACCESS_KEYS ? ST_OK : ST_RANGE);
+        ck_assert_int_eq(set_key(&w, id, "s", "*:admin"), i < LIMIT_ACCESS_KEYS ? ST_OK : ST_RANGE);
     }
     ck_assert_int_eq(set_key(&w, "k7", "another", "*:admin"), ST_OK);
     world_fini(&w);
@@ -387,10 +369,8 @@ suite_access(void)
     tcase_add_test(tcase, an_invalid_rule_is_reported_and_changes_nothing);
     tcase_add_test(tcase, patterns_and_rules_have_size_limits);
     tcase_add_test(tcase, a_key_is_created_changed_and_deleted_on_every_node);
-    tcase_add_test(tcase,
-                   a_client_is_closed_when_its_key_loses_the_permission_of_its_role);
-    tcase_add_loop_test(
-        tcase, a_request_that_was_signed_before_a_revocation_is_rejected, 0, 4);
+    tcase_add_test(tcase, a_client_is_closed_when_its_key_loses_the_permission_of_its_role);
+    tcase_add_loop_test(tcase, a_request_that_was_signed_before_a_revocation_is_rejected, 0, 4);
     tcase_add_test(tcase, a_new_leader_ends_the_remaining_leases_of_a_revoked_key);
     tcase_add_test(tcase, a_password_that_is_revoked_during_its_check_is_rejected);
     tcase_add_test(tcase, the_number_of_keys_is_limited);

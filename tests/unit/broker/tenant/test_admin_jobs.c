@@ -1,11 +1,11 @@
 /* Tests the quota and the scheduling of expensive admin work (broker/tenant/admin_jobs.h). */
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
-#include "broker/tenant/admin_jobs.h"
 #include "broker/admin/audit.h"
-#include "broker/internal.h"
 #include "broker/admin/task.h"
+#include "broker/internal.h"
+#include "broker/tenant/admin_jobs.h"
 
 #define MESSAGES    (2 * WINDOW_SLOTS + 1)
 #define FIRST_CONN  100
@@ -117,8 +117,7 @@ START_TEST(a_tenants_searches_leave_scan_windows_for_the_operator)
     search(CLIENTS);
     ck_assert_uint_eq(w.b->scans.window_count, WINDOW_SLOTS / 2);
     broker_set_actor(w.b, &(struct actor){.kind = ACTOR_USER});
-    ck_assert_int_eq(scan_find(w.b, world_queue(&w), &ids[CLIENTS], FIND_LIVE, &m),
-                     ST_AGAIN);
+    ck_assert_int_eq(scan_find(w.b, world_queue(&w), &ids[CLIENTS], FIND_LIVE, &m), ST_AGAIN);
     ck_assert_uint_eq(w.b->scans.window_count, WINDOW_SLOTS / 2 + 1);
     for (unsigned i = 0; i < CLIENTS; i++) {
         struct request *r = CONTAINER_OF(await_rpc(), struct request, rpc);
@@ -131,14 +130,12 @@ END_TEST
 START_TEST(a_running_task_is_an_admin_job)
 {
     const struct credential password = {KEY_NONE, 1};
-    const struct task_spec redrive = {
-        .kind = TASK_REDRIVE, .credential = password, .rate = 1};
+    const struct task_spec redrive = {.kind = TASK_REDRIVE, .credential = password, .rate = 1};
     struct task_spec move = {.kind = TASK_MOVE, .credential = password, .rate = 1};
     struct tenant *t = world_queue(&w)->tenant;
     quota_set(&t->quotas, QUOTA_ADMIN_JOBS, 1);
     ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &redrive), 0);
-    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move),
-                      FAILURE_QUOTA_ADMIN_JOBS);
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move), FAILURE_QUOTA_ADMIN_JOBS);
     move.credential = (struct credential){0}; /* The operator. */
     ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move), 0);
     ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 1);

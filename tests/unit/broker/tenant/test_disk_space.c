@@ -1,10 +1,10 @@
 /* Tests how the broker divides the disk among topics and queues. The topic "news" is quiet, and
  * its subscription "demo" is paused. */
-#include "broker/tenant/disk_space.h"
 #include "broker/internal.h"
+#include "broker/tenant/disk_space.h"
 #include "rpc/error.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 
 #include <stdio.h>
 
@@ -18,9 +18,8 @@ static void
 set_space(int64_t above_margin_bytes)
 {
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(
-            n.w.b, kind,
-            (struct disk_space){MARGIN_BYTES + above_margin_bytes, MARGIN_BYTES});
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){MARGIN_BYTES + above_margin_bytes, MARGIN_BYTES});
     world_tick(&n.w, 1);
     world_commit(&n.w);
 }
@@ -111,8 +110,7 @@ START_TEST(a_flood_is_trimmed_or_rejected_before_the_disk_is_full)
     for (int i = 0; i < FLOODS[_i].topics; i++)
         total_bytes += archive_bytes(names[i]);
     ck_assert_uint_lt(total_bytes, SPACE_BYTES);
-    ck_assert_uint_gt(total_bytes,
-                      FLOODS[_i].is_paused ? SPACE_BYTES / 10 * 9 : SPACE_BYTES / 3);
+    ck_assert_uint_gt(total_bytes, FLOODS[_i].is_paused ? SPACE_BYTES / 10 * 9 : SPACE_BYTES / 3);
     ck_assert_int_eq(rejected > 0, FLOODS[_i].is_paused);
     ck_assert_int_eq(broker_trimmed_bytes(n.w.b) == 0, FLOODS[_i].is_paused);
     assert_quiet_topic_works();
@@ -155,9 +153,8 @@ START_TEST(segments_are_trimmed_only_after_their_subscriptions_have_received_the
     broker_set_disk_space(n.w.b, false);
     ck_assert_str_eq(news_consume(&n), "1 2 3 4");
     broker_set_disk_space(n.w.b, true);
-    ck_assert_uint_eq(news_start(&n, (struct task_spec){.kind = TASK_REPLAY,
-                                                        .from_ms = WORLD_WALL_MS}),
-                      0);
+    ck_assert_uint_eq(
+        news_start(&n, (struct task_spec){.kind = TASK_REPLAY, .from_ms = WORLD_WALL_MS}), 0);
     set_space(-MARGIN_BYTES);
     ck_assert_str_eq(news_consume(&n), "r1 r2 r3 r4");
     set_space(-MARGIN_BYTES);
@@ -176,8 +173,7 @@ suite_disk_space(void)
                         sizeof FLOODS / sizeof FLOODS[0]);
     tcase_add_test(tc, a_flooding_queue_is_rejected_and_displaces_only_a_large_archive);
     tcase_add_test(tc, a_small_topic_keeps_working_while_the_log_uses_the_margin);
-    tcase_add_test(
-        tc, segments_are_trimmed_only_after_their_subscriptions_have_received_them);
+    tcase_add_test(tc, segments_are_trimmed_only_after_their_subscriptions_have_received_them);
     suite_add_tcase(suite, tc);
     return suite;
 }

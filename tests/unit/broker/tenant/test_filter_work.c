@@ -1,8 +1,8 @@
 /* Tests the limits on the work that filters cause on the leader. */
 #include "filter/predicate.h"
 #include "queue/topic/subscription.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 
 static struct news news;
 static struct world *const w = &news.w;
@@ -21,8 +21,7 @@ setup(void)
         .language = FILTER_SNS_BODY,
         .filter = slice_of(policy.data, policy.size),
     };
-    ck_assert_uint_eq(
-        broker_set_subscription(w->b, news_subscription(&news, "demo"), &options), 0);
+    ck_assert_uint_eq(broker_set_subscription(w->b, news_subscription(&news, "demo"), &options), 0);
     bytes_fini(&policy);
     world_tick(w, 1000);
 }
@@ -43,8 +42,7 @@ send_array(const char *name, unsigned first, unsigned zeros)
     for (unsigned i = 0; i < zeros; i++)
         bytes_put_text(&body, ",0");
     bytes_put(&body, "]}", 3);
-    struct api_request *request =
-        api_request_new(API_SEND, 1, slice_from_text(name), 1);
+    struct api_request *request = api_request_new(API_SEND, 1, slice_from_text(name), 1);
     fill_send(&request->send[0], (const char *)body.data);
     bytes_fini(&body);
     request = execute(w, request);
@@ -98,8 +96,7 @@ suite_filter_work(void)
     Suite *suite = suite_create("filter_work");
     TCase *tc = tcase_create("limits");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(
-        tc, a_message_that_exceeds_the_work_limit_is_rejected_and_reaches_no_queue);
+    tcase_add_test(tc, a_message_that_exceeds_the_work_limit_is_rejected_and_reaches_no_queue);
     tcase_add_test(tc, expensive_publishes_are_paced_while_the_topic_has_filters);
     tcase_add_test(tc, a_subscription_catches_up_at_the_pace_and_loses_nothing);
     suite_add_tcase(suite, tc);

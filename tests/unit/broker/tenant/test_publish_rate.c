@@ -1,9 +1,9 @@
 /* Tests the quotas max-publish-rate and max-publish-bytes-rate. */
-#include "broker/tenant/access.h"
 #include "broker/internal.h"
+#include "broker/tenant/access.h"
 #include "broker/tenant/publish_rate.h"
-#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/api_helpers.h"
 
 #include <string.h>
 

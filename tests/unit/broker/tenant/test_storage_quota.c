@@ -2,16 +2,16 @@
  * limits of dead-letter queues. */
 #include "broker/tenant/storage_quota.h"
 
-#include "broker/tenant/access.h"
 #include "broker/admin/audit.h"
 #include "broker/internal.h"
+#include "broker/tenant/access.h"
 #include "broker/topic/topics.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/producer.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
-#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/support/tenant_helpers.h"
 
 #include <stdio.h>
@@ -70,9 +70,8 @@ usage(const char *id)
 {
     world_commit(&n.w);
     uint64_t bytes = tenant_usage(tenant(id), QUOTA_STORED_BYTES);
-    ck_assert_uint_eq(
-        account_stored_bytes(account_find(&n.w.other->accounts, tenant(id)->account)),
-        bytes);
+    ck_assert_uint_eq(account_stored_bytes(account_find(&n.w.other->accounts, tenant(id)->account)),
+                      bytes);
     return bytes;
 }
 
@@ -146,13 +145,11 @@ START_TEST(usage_survives_a_failover_and_the_recreation_of_the_key)
     begin(0);
     set_key("FLOOD", 3 * COST_BYTES);
     send_several("FLOOD", "demo", 3);
-    ck_assert_int_eq(broker_delete_access(n.w.b, slice_from_text("FLOOD"), &batch),
-                     ST_OK);
+    ck_assert_int_eq(broker_delete_access(n.w.b, slice_from_text("FLOOD"), &batch), ST_OK);
     set_key("FLOOD", 3 * COST_BYTES);
     world_fail_over(&n.w);
     ck_assert_uint_eq(send_as("FLOOD", "other", NULL), FAILURE_QUOTA_STORED_BYTES);
-    ck_assert_int_eq(broker_delete_queue(n.w.b, slice_from_text("demo"), &batch),
-                     ST_OK);
+    ck_assert_int_eq(broker_delete_queue(n.w.b, slice_from_text("demo"), &batch), ST_OK);
     ck_assert_uint_eq(usage("FLOOD"), 0);
 }
 END_TEST
@@ -237,9 +234,8 @@ START_TEST(each_copy_that_can_be_paged_out_is_charged_in_full)
     for (unsigned i = 0; i < copies; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "missing%u", i);
-        ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, "news"),
-                                      slice_from_text(name), &options, 0),
-                          0);
+        ck_assert_uint_eq(
+            broker_bind(n.w.b, news_queue(&n, "news"), slice_from_text(name), &options, 0), 0);
     }
     set_key("FLOOD", copies * COST_BYTES / 2);
     ck_assert_uint_eq(send_as("FLOOD", "news", NULL), FAILURE_QUOTA_STORED_BYTES);
@@ -249,10 +245,8 @@ START_TEST(each_copy_that_can_be_paged_out_is_charged_in_full)
     ck_assert_uint_eq(send_as("FLOOD", "news", NULL), FAILURE_QUOTA_STORED_BYTES);
 
     uint64_t batch;
-    ck_assert_int_eq(broker_delete_queue(n.w.b, slice_from_text("demo"), &batch),
-                     ST_OK);
-    ck_assert_uint_eq(usage("FLOOD"),
-                      topic_archive_bytes(news_queue(&n, "news")->topic));
+    ck_assert_int_eq(broker_delete_queue(n.w.b, slice_from_text("demo"), &batch), ST_OK);
+    ck_assert_uint_eq(usage("FLOOD"), topic_archive_bytes(news_queue(&n, "news")->topic));
 }
 END_TEST
 
@@ -260,8 +254,7 @@ START_TEST(a_flood_of_many_queues_leaves_memory_for_other_keys)
 {
     begin(0);
     ck_assert_uint_eq(flood("FLOOD"), FAILURE_MEMORY_SHARE);
-    ck_assert_uint_gt(usage("FLOOD") / COST_BYTES * MAX_COST_BYTES,
-                      MEMORY_BYTES / 4 * 3);
+    ck_assert_uint_gt(usage("FLOOD") / COST_BYTES * MAX_COST_BYTES, MEMORY_BYTES / 4 * 3);
     send_several("QUIET", "quiet", 30);
     send_several("QUIET", "demo", 30);
     ck_assert_uint_eq(send_as("FLOOD", "quiet", NULL), FAILURE_MEMORY_SHARE);
@@ -317,8 +310,7 @@ END_TEST
 static void
 hoard(const char *queue)
 {
-    struct api_request *request =
-        api_request_new(API_RECEIVE, 2, slice_from_text(queue), 1);
+    struct api_request *request = api_request_new(API_RECEIVE, 2, slice_from_text(queue), 1);
     request->has_lease = true;
     request->lease_secs = 3600;
     broker_handle(n.w.b, &request->rpc);
@@ -340,8 +332,7 @@ START_TEST(consumers_that_never_acknowledge_leave_memory_for_other_keys)
         world_tick(&n.w, 100);
     world_commit(&n.w);
     world_drain(&n.w);
-    uint64_t leased =
-        world_queue(&n.w)->counts.leased + news_queue(&n, "other")->counts.leased;
+    uint64_t leased = world_queue(&n.w)->counts.leased + news_queue(&n, "other")->counts.leased;
     ck_assert_uint_gt(leased * MAX_COST_BYTES, MEMORY_BYTES / 4 * 3);
     ck_assert_uint_lt(leased * MAX_COST_BYTES, MEMORY_BYTES / 8 * 7);
     send_several("QUIET", "quiet", 100);
@@ -367,8 +358,7 @@ START_TEST(a_flood_of_producers_evicts_only_its_own)
     for (int i = 0; i < 10; i++)
         leave_producer("quiet");
     /* Each of the flooder's queues has fewer producers than the quiet one. */
-    broker_set_actor(
-        n.w.b, &(struct actor){.kind = ACTOR_KEY, .name_size = 5, .name = "FLOOD"});
+    broker_set_actor(n.w.b, &(struct actor){.kind = ACTOR_KEY, .name_size = 5, .name = "FLOOD"});
     char names[40][8];
     for (int i = 0; i < 40; i++) {
         (void)snprintf(names[i], sizeof names[i], "q%d", i);
@@ -379,8 +369,7 @@ START_TEST(a_flood_of_producers_evicts_only_its_own)
         leave_producer(names[i % 40]);
     ck_assert_uint_eq(news_queue(&n, "quiet")->producers.count, 10);
     ck_assert_uint_lt(n.w.state->producers, 256);
-    ck_assert_uint_eq(usage("FLOOD"),
-                      (n.w.state->producers - 10) * PRODUCER_COST_BYTES);
+    ck_assert_uint_eq(usage("FLOOD"), (n.w.state->producers - 10) * PRODUCER_COST_BYTES);
 }
 END_TEST
 
@@ -389,7 +378,8 @@ END_TEST
 #define DISK_BYTES 200000
 
 /* Starts a leader with two keys, the topic "news" and eight more topics, on a disk that has
- * DISK_BYTES free above its margin. If is_paused is true, each of those has a paused subscription. */
+ * DISK_BYTES free above its margin. If is_paused is true, each of those has a paused
+ * subscription. */
 static void
 begin_with_topics(bool is_paused)
 {
@@ -411,8 +401,7 @@ begin_with_topics(bool is_paused)
         broker_set_paused(n.w.b, news_subscription(&n, sub), true);
     }
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind,
-                              (struct disk_space){2 * DISK_BYTES, DISK_BYTES});
+        broker_set_free_space(n.w.b, kind, (struct disk_space){2 * DISK_BYTES, DISK_BYTES});
 }
 
 /* Publishes twice the size of the disk to the eight topics in turn. Stops at the first rejection
@@ -445,8 +434,7 @@ START_TEST(a_flood_of_many_paused_topics_is_rejected_before_other_keys)
     begin_with_topics(true);
     ck_assert_uint_eq(flood_topics(), FAILURE_NO_DISK_SPACE);
     /* The subscriptions themselves need space in a snapshot. */
-    ck_assert_uint_gt(usage("FLOOD") + n.w.state->subscriptions_bytes,
-                      DISK_BYTES / 10 * 9);
+    ck_assert_uint_gt(usage("FLOOD") + n.w.state->subscriptions_bytes, DISK_BYTES / 10 * 9);
     ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
     send_several("QUIET", "news", 4);
 }
@@ -466,8 +454,8 @@ START_TEST(dead_letters_stay_in_their_queue_while_the_target_is_full)
         news_set(&n, "other", SETTING_MAX_MESSAGES, 2);
     else /* This is below the setting's minimum, which would need many more messages. */
         news_queue(&n, "other")->settings[SETTING_MAX_MESSAGES_MEMORY] =
-            state_queue(n.w.other, target->number)
-                ->settings[SETTING_MAX_MESSAGES_MEMORY] = 3 * COST_BYTES - 1;
+            state_queue(n.w.other, target->number)->settings[SETTING_MAX_MESSAGES_MEMORY] =
+                3 * COST_BYTES - 1;
     /* Followers do not have this message, so it must not affect the outcome. */
     news_set(&n, "other", SETTING_DEFAULT_DURABILITY, 0);
     send_several("QUIET", "other", 1);
@@ -521,10 +509,8 @@ suite_storage_quota(void)
     tcase_add_test(tc, a_flood_of_producers_evicts_only_its_own);
     tcase_add_test(tc, a_flood_of_many_topics_trims_only_the_flooders_archives);
     tcase_add_test(tc, a_flood_of_many_paused_topics_is_rejected_before_other_keys);
-    tcase_add_loop_test(tc, dead_letters_stay_in_their_queue_while_the_target_is_full,
-                        0, 2);
-    tcase_add_test(
-        tc, a_subscription_waits_in_the_archive_while_its_dead_letter_queue_is_full);
+    tcase_add_loop_test(tc, dead_letters_stay_in_their_queue_while_the_target_is_full, 0, 2);
+    tcase_add_test(tc, a_subscription_waits_in_the_archive_while_its_dead_letter_queue_is_full);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -27,10 +27,10 @@ const char *receive_frames(void);
  * frames. */
 bool frames_match(const char *pattern, const char *text);
 
-#define EXPECT_OF(source, pattern)                                                     \
-    do {                                                                               \
-        const char *text_ = source;                                                    \
-        ck_assert_msg(frames_match(pattern, text_), "received: %.900s", text_);        \
+#define EXPECT_OF(source, pattern)                                                                 \
+    do {                                                                                           \
+        const char *text_ = source;                                                                \
+        ck_assert_msg(frames_match(pattern, text_), "received: %.900s", text_);                    \
     } while (0)
 #define EXPECT(pattern) EXPECT_OF(receive_frames(), pattern)
 

@@ -18,8 +18,7 @@ static uint32_t encode_all(const char **at, struct bytes *out);
 static void
 encode_descriptor(const char **at, struct bytes *out)
 {
-    struct slice name =
-        slice_of(*at, **at == '_' ? 0 : strspn(*at, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"));
+    struct slice name = slice_of(*at, **at == '_' ? 0 : strspn(*at, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"));
     for (uint8_t code = 0; code < AMQP_UNKNOWN; code++)
         if (names[code] != NULL && slice_equal(name, slice_from_text(names[code])))
             amqp_put_descriptor(out, code);
@@ -113,8 +112,7 @@ print_one(const struct amqp_value *v, struct bytes *out)
     } else if (v->type == AMQP_UNSIGNED || v->type == AMQP_SIGNED) {
         bytes_printf(out, "%" PRId64, (int64_t)v->number);
     } else if (v->type == AMQP_STRING || v->type == AMQP_SYMBOL) {
-        bytes_printf(out, v->type == AMQP_STRING ? "'%.*s'" : "#%.*s#", size,
-                     v->data.data);
+        bytes_printf(out, v->type == AMQP_STRING ? "'%.*s'" : "#%.*s#", size, v->data.data);
     } else if (v->type == AMQP_BINARY && size < 16) {
         bytes_printf(out, "<%.*s>", size, v->data.data);
     } else {

@@ -3,8 +3,8 @@
 #include "tests/unit/protocol/amqp/rig.h"
 
 #include "base/mem.h"
-#include "broker/tenant/access.h"
 #include "broker/admin/operate.h"
+#include "broker/tenant/access.h"
 #include "tests/unit/gateway/round_trip.h"
 
 #include <assert.h>
@@ -28,8 +28,7 @@ log_in(struct stream *s, struct request *request)
     struct login *login = mem_calloc(1, sizeof *login);
     login->account.rpc.kind = RPC_CLOSED;
     login->account.rpc.conn = request->rpc.conn;
-    list_push_back(&CONTAINER_OF(s, struct rig, sockets.stream)->logins,
-                   &login->in_conn);
+    list_push_back(&CONTAINER_OF(s, struct rig, sockets.stream)->logins, &login->in_conn);
     stream_send_request(s, request, 0, 0);
     return login;
 }
@@ -114,8 +113,7 @@ pass_to_protocol(struct rig *r)
         if (rpc->kind <= RPC_REFUSED &&
             (rpc_client(rpc->conn) > 0 || rpc->kind == RPC_TRANSACTION)) {
             const struct request *request = CONTAINER_OF(rpc, struct request, rpc);
-            stream_count_reply(&r->sockets.stream, request->charged_bytes,
-                               request->expected_bytes);
+            stream_count_reply(&r->sockets.stream, request->charged_bytes, request->expected_bytes);
         }
         sockets_deliver(&r->sockets, rpc);
         has_any = true;
@@ -184,9 +182,7 @@ rig_frame(struct rig *r, uint8_t type, uint16_t channel, struct slice body)
 }
 
 void
-rig_publish(struct rig *r,
-            struct message_fields fields,
-            const struct publish_parts *parts)
+rig_publish(struct rig *r, struct message_fields fields, const struct publish_parts *parts)
 {
     struct request *request = world_request(RPC_ADMIN, 1);
     request->admin->command = ADMIN_ADDMSG;

@@ -54,8 +54,6 @@ void rig_run(struct rig *r);
 void rig_wait(struct rig *r, uint64_t ms);
 
 /* Publishes a message to "demo" as another protocol would. */
-void rig_publish(struct rig *r,
-                 struct message_fields fields,
-                 const struct publish_parts *parts);
+void rig_publish(struct rig *r, struct message_fields fields, const struct publish_parts *parts);
 
 #endif

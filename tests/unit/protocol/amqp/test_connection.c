@@ -76,8 +76,7 @@ START_TEST(D6_dead_letter_receiver_is_detached_without_manage_permission)
     send_frames(PLAIN);
     send_header(0);
     receive_frames();
-    send_frames(
-        "OPEN('c'); BEGIN(_ 0 9 9); ATTACH('r' 1 yes _ _ SOURCE('queues/cms.dlq'))");
+    send_frames("OPEN('c'); BEGIN(_ 0 9 9); ATTACH('r' 1 yes _ _ SOURCE('queues/cms.dlq'))");
     EXPECT("OPEN(*); BEGIN(*); ATTACH(*)");
     rig_set_key(&rig, "secret", "", "*:consume cms:inspect");
     EXPECT("DETACH(1 yes amqp:unauthorized-access)");
@@ -144,10 +143,9 @@ START_TEST(refused_link_is_detached_and_its_handle_is_reusable)
 {
     send_frames("ATTACH('x' 0 %s); FLOW(0 9 0 9 0 0 5)", refusals[_i][0]);
     const char *reply = receive_frames();
-    ck_assert_msg(
-        frames_match("ATTACH('x' 0 * [02] 0 _ _ *); DETACH(0 yes *)", reply) &&
-            frames_match(refusals[_i][1], strchr(reply, ';') + 1),
-        "%s", reply);
+    ck_assert_msg(frames_match("ATTACH('x' 0 * [02] 0 _ _ *); DETACH(0 yes *)", reply) &&
+                      frames_match(refusals[_i][1], strchr(reply, ';') + 1),
+                  "%s", reply);
     send_frames("DETACH(0 yes); " SENDER);
     EXPECT("ATTACH('s' 0 yes 0 0 _ TARGET('queues/demo' 0 _ 0 no _ _) _ _ _ 1048576 "
            "_); FLOW(*)");
@@ -179,8 +177,7 @@ END_TEST
 
 START_TEST(frames_from_attach_to_close_can_be_pipelined)
 {
-    send_frames(RECEIVER
-                "; FLOW(0 9 0 9 1 0 5 _ _ yes); DETACH(1 yes); END(); CLOSE()");
+    send_frames(RECEIVER "; FLOW(0 9 0 9 1 0 5 _ _ yes); DETACH(1 yes); END(); CLOSE()");
     EXPECT("ATTACH('r' *); FLOW(* 1 0 5 _ no); DETACH(1 yes _); END(); CLOSE(_)");
 }
 END_TEST
@@ -218,8 +215,7 @@ START_TEST(frames_respect_the_client_max_frame_size)
     rig_run(&rig);
     ck_assert_uint_gt(rig.received.size, 2000);
     for (size_t at = 0, size; at < rig.received.size; at += size)
-        ck_assert_uint_le(size = __builtin_bswap32(get_u32(rig.received.data + at)),
-                          512);
+        ck_assert_uint_le(size = __builtin_bswap32(get_u32(rig.received.data + at)), 512);
     receive_frames();
     send_frames("ATTACH('%0500d' 2 no)", 0);
     EXPECT("CLOSE(amqp:frame-size-too-small)");
@@ -237,8 +233,7 @@ START_TEST(allocation_failure_leaves_nothing_in_flight)
         mem_fail_at(nth);
         send_frames("BEGIN(_ 0 9 9); " SENDER ";" RECEIVER "; FLOW(0 9 0 9 1 0 5)");
         receive_frames();
-        send_frames(
-            "TRANSFER(0 0) DATA<a>; DISPOSITION(yes 0 _ no REJECTED(ERROR(#a#)))");
+        send_frames("TRANSFER(0 0) DATA<a>; DISPOSITION(yes 0 _ no REJECTED(ERROR(#a#)))");
         receive_frames();
         calls = mem_fail_at(0);
     }
@@ -256,8 +251,7 @@ suite_connection(void)
                         sizeof logins / sizeof logins[0]);
     tcase_add_test(tc, D6_dead_letter_receiver_is_detached_without_manage_permission);
     tcase_add_test(tc, access_key_changes_apply_to_open_connections);
-    tcase_add_loop_test(tc, revoked_receiver_loses_its_consumer_session_after_1_ms, 0,
-                        2);
+    tcase_add_loop_test(tc, revoked_receiver_loses_its_consumer_session_after_1_ms, 0, 2);
     tcase_add_loop_test(tc, refused_link_is_detached_and_its_handle_is_reusable, 0,
                         sizeof refusals / sizeof refusals[0]);
     tcase_add_loop_test(tc, protocol_violation_closes_with_the_matching_error, 0,

@@ -24,8 +24,7 @@ publish(const char *messages, uint32_t ttl_ms)
     while (*messages != '\0') {
         struct bytes b = {0};
         messages = notation_encode(messages, &b);
-        rig_publish(&rig, fields,
-                    &(struct publish_parts){.body = slice_of(b.data, b.size)});
+        rig_publish(&rig, fields, &(struct publish_parts){.body = slice_of(b.data, b.size)});
         bytes_fini(&b);
     }
 }
@@ -41,8 +40,8 @@ setup(void)
 
 START_TEST(all_sections_arrive_as_they_were_sent)
 {
-#define SECTIONS                                                                       \
-    "DELIVERY_ANNOTATIONS{#a# 1} MESSAGE_ANNOTATIONS{#b# 2} PROPERTIES('id') "         \
+#define SECTIONS                                                                                   \
+    "DELIVERY_ANNOTATIONS{#a# 1} MESSAGE_ANNOTATIONS{#b# 2} PROPERTIES('id') "                     \
     "APPLICATION_PROPERTIES{'c' yes} DATA<d> DATA<e> FOOTER{#f# 3}"
     publish("HEADER(yes 200 7 no 99) " SECTIONS, 0);
     send_frames(CREDIT(0, 1));
@@ -52,27 +51,22 @@ END_TEST
 
 START_TEST(a_message_of_another_protocol_is_converted)
 {
-    struct message_fields fields = {.type = BODY_TEXT,
-                                    .durability = 2,
-                                    .priority = 3,
-                                    .attributes_kind = ATTRIBUTES_JSON};
-    const struct publish_parts parts = {
-        .body = slice_from_text("\\u0061"),
-        .key = slice_from_text("k"),
-        .attributes = slice_from_text("{\"b\":\"1\",\"a\":\"\"}")};
+    struct message_fields fields = {
+        .type = BODY_TEXT, .durability = 2, .priority = 3, .attributes_kind = ATTRIBUTES_JSON};
+    const struct publish_parts parts = {.body = slice_from_text("\\u0061"),
+                                        .key = slice_from_text("k"),
+                                        .attributes = slice_from_text("{\"b\":\"1\",\"a\":\"\"}")};
     rig_publish(&rig, fields, &parts);
     fields = (struct message_fields){.type = BODY_BINARY, .priority = 16};
     rig_publish(&rig, fields, &(struct publish_parts){.body = slice_from_text("YWI=")});
     send_frames(CREDIT(0, 2));
-    EXPECT(
-        "* HEADER(yes 9 _ yes 0) PROPERTIES('*' _ _ _ _ _ _ _ _ 1796* 'k') "
-        "APPLICATION_PROPERTIES{'a' '' 'b' '1'} VALUE'a'; * HEADER(no 0 *) DATA<ab>");
+    EXPECT("* HEADER(yes 9 _ yes 0) PROPERTIES('*' _ _ _ _ _ _ _ _ 1796* 'k') "
+           "APPLICATION_PROPERTIES{'a' '' 'b' '1'} VALUE'a'; * HEADER(no 0 *) DATA<ab>");
 }
 END_TEST
 
 static const struct {
-    const char
-        *disposition; /* The settled and state fields of the client's DISPOSITION. */
+    const char *disposition; /* The settled and state fields of the client's DISPOSITION. */
     const char *expected;
     unsigned left;
 } outcomes[] = {
@@ -107,8 +101,7 @@ START_TEST(a_dead_letter_keeps_the_description_as_one_line)
     receive_frames();
     send_frames("DISPOSITION(yes 0 0 yes REJECTED(ERROR(#app:stock# 'no\nstock')))");
     receive_frames();
-    const struct message *m =
-        CONTAINER_OF(tree_first(&demo()->dead), struct message, in_ids);
+    const struct message *m = CONTAINER_OF(tree_first(&demo()->dead), struct message, in_ids);
     ck_assert(slice_equal(blob_slice(m->history->text), slice_from_text("no stock")));
 }
 END_TEST
@@ -116,8 +109,8 @@ END_TEST
 START_TEST(a_range_may_be_wide_and_may_wrap_but_not_run_backwards)
 {
     const struct amqp *a = rig.sockets.stream.state;
-    CONTAINER_OF(a->sessions.first, struct amqp_session, in_connection.node)
-        ->next_delivery = UINT32_MAX - 1;
+    CONTAINER_OF(a->sessions.first, struct amqp_session, in_connection.node)->next_delivery =
+        UINT32_MAX - 1;
     publish("VALUE'a'; VALUE'b'; VALUE'c'; VALUE'd'; VALUE'e'", 0);
     send_frames(CREDIT(0, 4294967295));
     receive_frames();
@@ -158,9 +151,8 @@ START_TEST(a_release_in_transit_at_the_ack_timeout_does_not_end_the_next_deliver
 {
     struct record_settings_set change = {1, {{SETTING_ACK_TIMEOUT_SECS, 5}}};
     uint64_t batch;
-    ck_assert_int_eq(
-        broker_set_settings(rig.world.b, slice_from_text("demo"), &change, &batch),
-        ST_OK);
+    ck_assert_int_eq(broker_set_settings(rig.world.b, slice_from_text("demo"), &change, &batch),
+                     ST_OK);
     publish("VALUE'a'", 0);
     send_frames(CREDIT(0, 10));
     EXPECT(FIRST("a"));
@@ -251,9 +243,8 @@ END_TEST
 START_TEST(a_message_too_long_for_one_receiver_stays_for_another)
 {
     publish("DATA*200*", 0);
-    send_frames(
-        "ATTACH('small' 1 yes _ _ SOURCE('queues/demo') _ _ _ _ 100); FLOW(0 9 0 0 1 0 "
-        "1)");
+    send_frames("ATTACH('small' 1 yes _ _ SOURCE('queues/demo') _ _ _ _ 100); FLOW(0 9 0 0 1 0 "
+                "1)");
     EXPECT("ATTACH(*); DETACH(1 yes amqp:link:message-size-exceeded)");
     send_frames(CREDIT(0, 1));
     EXPECT("TRANSFER(0 0 *) HEADER(* no 1) DATA?200?");
@@ -289,9 +280,8 @@ START_TEST(large_range_is_settled_in_steps_and_excludes_later_deliveries)
     for (int i = 0; i < LINKS * LIMIT_CAPACITY + LATER; i++)
         publish("VALUE'a'", 0);
     for (unsigned h = 1; h <= LINKS; h++)
-        send_frames(
-            "ATTACH('r' %u yes _ _ SOURCE('queues/demo')); FLOW(0 9999 0 0 %u 0 9999)",
-            h, h);
+        send_frames("ATTACH('r' %u yes _ _ SOURCE('queues/demo')); FLOW(0 9999 0 0 %u 0 9999)", h,
+                    h);
     receive_frames();
     send_frames("DISPOSITION(yes 0 4294967295 yes)");
     ck_assert_uint_eq(rig.sockets.stream.pending_requests, LIMIT_PENDING_REQUESTS);
@@ -354,8 +344,7 @@ suite_consumer(void)
     tcase_add_test(tc, a_range_may_be_wide_and_may_wrap_but_not_run_backwards);
     tcase_add_test(tc, revoked_credit_preserves_order_and_delivery_count);
     tcase_add_test(tc, a_release_just_before_a_detach_counts_once);
-    tcase_add_test(
-        tc, a_release_in_transit_at_the_ack_timeout_does_not_end_the_next_delivery);
+    tcase_add_test(tc, a_release_in_transit_at_the_ack_timeout_does_not_end_the_next_delivery);
     tcase_add_test(tc, drain_reply_follows_its_messages_when_the_window_opens);
     tcase_add_test(tc, cancelled_drain_consumes_no_credit);
     tcase_add_test(tc, presettled_messages_wait_for_credit_rather_than_get_lost);

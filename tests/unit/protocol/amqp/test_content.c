@@ -36,10 +36,9 @@ START_TEST(every_body_and_property_has_a_form_for_other_protocols)
     struct content c;
     notation_encode(messages[_i][0], &b);
     struct blob *message = blob_copy(slice_of(b.data, b.size));
-    content_init(
-        &c, &(struct uuid){{0}}, message,
-        &(struct message_fields){.type = BODY_AMQP, .body_size = message->size},
-        ATTRIBUTES_JSON);
+    content_init(&c, &(struct uuid){{0}}, message,
+                 &(struct message_fields){.type = BODY_AMQP, .body_size = message->size},
+                 ATTRIBUTES_JSON);
     bytes_clear(&b);
     bytes_printf(&b, "%d ", c.type);
     bytes_put_slice(&b, c.body);

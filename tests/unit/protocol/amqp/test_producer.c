@@ -22,36 +22,31 @@ setup(void)
 
 START_TEST(messages_are_accepted_when_committed_and_before_the_detach)
 {
-    send_frames(
-        "TRANSFER(0 0) DATA<a>; TRANSFER(0 1) DATA<b>; TRANSFER(0 2 _ _ yes) DATA<c>;"
-        "TRANSFER(0 3) DATA<d>; DETACH(0 no)");
+    send_frames("TRANSFER(0 0) DATA<a>; TRANSFER(0 1) DATA<b>; TRANSFER(0 2 _ _ yes) DATA<c>;"
+                "TRANSFER(0 3) DATA<d>; DETACH(0 no)");
     EXPECT_OF(received_so_far(), "");
-    EXPECT(
-        "DISPOSITION(yes 0 1 yes ACCEPTED()); DISPOSITION(yes 3 3 *); DETACH(0 no _)");
+    EXPECT("DISPOSITION(yes 0 1 yes ACCEPTED()); DISPOSITION(yes 3 3 *); DETACH(0 no _)");
     ck_assert_uint_eq(demo()->counts.messages, 4);
 }
 END_TEST
 
 START_TEST(the_queue_acts_on_header_annotations_and_group)
 {
-    send_frames(
-        "TRANSFER(0 0) HEADER(yes 9 5000) MESSAGE_ANNOTATIONS{#x-opt-delivery-delay# "
-        "1500 "
-        "#x-opt-dedup-id# 'once'} PROPERTIES(_ _ _ _ _ _ _ _ _ _ 'group');"
-        "TRANSFER(0 1) MESSAGE_ANNOTATIONS{#x-opt-dedup-id# 'once'};"
-        "TRANSFER(0 2) MESSAGE_ANNOTATIONS{#x-opt-delivery-time# %" PRIu64 "} "
-        "PROPERTIES(_ _ _ _ _ _ _ _ _ _ '%0200d')",
-        rig.world.wall_ms + 40000000000, 0);
+    send_frames("TRANSFER(0 0) HEADER(yes 9 5000) MESSAGE_ANNOTATIONS{#x-opt-delivery-delay# "
+                "1500 "
+                "#x-opt-dedup-id# 'once'} PROPERTIES(_ _ _ _ _ _ _ _ _ _ 'group');"
+                "TRANSFER(0 1) MESSAGE_ANNOTATIONS{#x-opt-dedup-id# 'once'};"
+                "TRANSFER(0 2) MESSAGE_ANNOTATIONS{#x-opt-delivery-time# %" PRIu64 "} "
+                "PROPERTIES(_ _ _ _ _ _ _ _ _ _ '%0200d')",
+                rig.world.wall_ms + 40000000000, 0);
     EXPECT("DISPOSITION(yes 0 2 yes ACCEPTED())");
     ck_assert_uint_eq(demo()->counts.messages, 2);
     const struct message *m = waiting_first(demo());
-    ck_assert(m->fields.durability == 2 && m->fields.priority == 3 &&
-              m->fields.ttl_ms == 5000);
+    ck_assert(m->fields.durability == 2 && m->fields.priority == 3 && m->fields.ttl_ms == 5000);
     ck_assert_uint_eq(m->ready_ms - m->fields.received_ms, 1500);
     ck_assert(slice_equal(message_key(m), slice_from_text("group")));
     m = waiting_next(m);
-    ck_assert(m->fields.durability == 1 && m->fields.priority == 8 &&
-              m->fields.key_size == 44);
+    ck_assert(m->fields.durability == 1 && m->fields.priority == 8 && m->fields.key_size == 44);
     ck_assert_uint_eq(m->ready_ms - m->fields.received_ms, 40000000000);
 }
 END_TEST
@@ -65,8 +60,7 @@ static const char *const wrong[][2] = {
     {"APPLICATION_PROPERTIES{'a' [ff]}", "*REJECTED(amqp:decode-error))"},
     {"MESSAGE_ANNOTATIONS{#x-opt-dedup-id# *129*}", "*REJECTED(amqp:invalid-field))"},
     {"MESSAGE_ANNOTATIONS{#x-opt-delivery-delay# 'soon'}", "*(amqp:invalid-field))"},
-    {"MESSAGE_ANNOTATIONS{#x-opt-delivery-time# 18446744073709551615}",
-     "*invalid-field))"},
+    {"MESSAGE_ANNOTATIONS{#x-opt-delivery-time# 18446744073709551615}", "*invalid-field))"},
 };
 
 START_TEST(invalid_message_is_rejected_and_the_link_stays_attached)
@@ -81,8 +75,7 @@ END_TEST
 
 START_TEST(failing_link_reports_outcomes_before_it_detaches)
 {
-    send_frames(
-        "TRANSFER(0 0) DATA<a>; TRANSFER(0 1) SEQUENCE(1); TRANSFER(0 2) DATA<c>");
+    send_frames("TRANSFER(0 0) DATA<a>; TRANSFER(0 1) SEQUENCE(1); TRANSFER(0 2) DATA<c>");
     EXPECT("DISPOSITION(yes 1 1 yes REJECTED(*)); DISPOSITION(yes 0 0 yes ACCEPTED()); "
            "DETACH(0 yes amqp:not-implemented)");
     ck_assert_uint_eq(demo()->counts.messages, 1);
@@ -92,10 +85,9 @@ END_TEST
 START_TEST(transfers_of_two_links_can_interleave_and_be_aborted)
 {
     attach(1);
-    send_frames(
-        "TRANSFER(0 0 _ _ _ yes) [005375a002]; TRANSFER(1 1 _ _ _ yes) DATA<x>;"
-        "TRANSFER(0 _ _ _ _ yes) [61]; TRANSFER(1 _ _ _ _ _ _ _ _ yes); TRANSFER(0) "
-        "[62]");
+    send_frames("TRANSFER(0 0 _ _ _ yes) [005375a002]; TRANSFER(1 1 _ _ _ yes) DATA<x>;"
+                "TRANSFER(0 _ _ _ _ yes) [61]; TRANSFER(1 _ _ _ _ _ _ _ _ yes); TRANSFER(0) "
+                "[62]");
     EXPECT("DISPOSITION(yes 0 0 yes ACCEPTED())");
     ck_assert_uint_eq(demo()->counts.messages, 1);
     ck_assert_mem_eq(waiting_first(demo())->body->data, "\0\x53\x75\xa0\2ab", 7);
@@ -142,15 +134,12 @@ START_TEST(full_queue_rejects_and_deleted_queue_detaches)
 {
     const struct record_settings_set one = {1, {{SETTING_MAX_MESSAGES, 1}}};
     uint64_t batch;
-    ck_assert(broker_set_settings(rig.world.b, slice_from_text("demo"), &one, &batch) ==
-              ST_OK);
+    ck_assert(broker_set_settings(rig.world.b, slice_from_text("demo"), &one, &batch) == ST_OK);
     send_frames("TRANSFER(0 0); TRANSFER(0 1)");
     EXPECT("*ACCEPTED()); DISPOSITION(yes 1 1 yes "
            "REJECTED(amqp:resource-limit-exceeded))");
-    ck_assert_uint_eq(world_queue(&rig.world)->totals.rejected[REJECTED_MAX_MESSAGES],
-                      1);
-    ck_assert(broker_delete_queue(rig.world.b, slice_from_text("demo"), &batch) ==
-              ST_OK);
+    ck_assert_uint_eq(world_queue(&rig.world)->totals.rejected[REJECTED_MAX_MESSAGES], 1);
+    ck_assert(broker_delete_queue(rig.world.b, slice_from_text("demo"), &batch) == ST_OK);
     send_frames("TRANSFER(0 2)");
     EXPECT("*REJECTED(amqp:not-found)); DETACH(0 yes amqp:link:detach-forced)");
 }
@@ -158,8 +147,7 @@ END_TEST
 
 START_TEST(resumed_transfer_is_stored_only_if_it_has_a_payload)
 {
-    send_frames(
-        "TRANSFER(0 0 <a> _ _ _ _ _ yes); TRANSFER(0 1 <b> _ _ _ _ _ yes) DATA<b>");
+    send_frames("TRANSFER(0 0 <a> _ _ _ _ _ yes); TRANSFER(0 1 <b> _ _ _ _ _ yes) DATA<b>");
     EXPECT("DISPOSITION(yes 0 0 yes RELEASED()); DISPOSITION(yes 1 1 yes ACCEPTED())");
 }
 END_TEST

@@ -58,9 +58,8 @@ START_TEST(unroutable_message_is_rejected_and_the_link_stays_attached)
 {
     const struct record_settings_set small = {1, {{SETTING_MAX_MESSAGE_BYTES, 4096}}};
     uint64_t batch;
-    ck_assert_int_eq(
-        broker_set_settings(rig.world.b, slice_from_text("demo"), &small, &batch),
-        ST_OK);
+    ck_assert_int_eq(broker_set_settings(rig.world.b, slice_from_text("demo"), &small, &batch),
+                     ST_OK);
     send_frames("TRANSFER(0 0) %s", unroutable[_i][0]);
     EXPECT(unroutable[_i][1]);
     send_frames("TRANSFER(0 0) " TO("demo"));
@@ -81,8 +80,7 @@ END_TEST
 
 START_TEST(unroutable_presettled_message_detaches_the_link)
 {
-    send_frames(
-        "TRANSFER(0 0 _ _ yes) " TO("topics/missing") "; TRANSFER(0 1) " TO("demo"));
+    send_frames("TRANSFER(0 0 _ _ yes) " TO("topics/missing") "; TRANSFER(0 1) " TO("demo"));
     EXPECT("DISPOSITION(yes 1 1 yes ACCEPTED()); DETACH(0 yes amqp:not-found)");
 }
 END_TEST
@@ -125,8 +123,7 @@ START_TEST(transaction_reaches_all_destinations_or_none)
         "ATTACH('c' 1 no _ _ _ COORDINATOR() _ _ 0); TRANSFER(1 0) VALUE DECLARE();"
         "TRANSFER(0 1 _ _ yes _ _ TRANSACTIONAL_STATE(<1>)) " TO(
             "demo") ";"
-                    "TRANSFER(0 2 _ _ yes _ _ TRANSACTIONAL_STATE(<1>)) " TOPIC_MARK TO(
-                        "news"));
+                    "TRANSFER(0 2 _ _ yes _ _ TRANSACTIONAL_STATE(<1>)) " TOPIC_MARK TO("news"));
     EXPECT("ATTACH(*); FLOW(*); DISPOSITION(* DECLARED(<1>))");
     if (_i == 1)
         rig_set_key(&rig, "secret", "", "demo:publish");
@@ -145,8 +142,8 @@ suite_relay(void)
     tcase_add_checked_fixture(tc, setup, client_teardown);
     tcase_add_loop_test(tc, message_goes_to_the_address_in_its_properties, 0,
                         sizeof routes / sizeof routes[0]);
-    tcase_add_loop_test(tc, unroutable_message_is_rejected_and_the_link_stays_attached,
-                        0, sizeof unroutable / sizeof unroutable[0]);
+    tcase_add_loop_test(tc, unroutable_message_is_rejected_and_the_link_stays_attached, 0,
+                        sizeof unroutable / sizeof unroutable[0]);
     tcase_add_test(tc, unroutable_presettled_message_detaches_the_link);
     tcase_add_test(tc, queue_with_the_name_of_a_topic_needs_the_annotation_and_manage);
     tcase_add_test(tc, message_above_the_size_limit_leaves_the_link_attached);

@@ -36,9 +36,8 @@ set(enum setting_id id, uint64_t value)
 {
     struct record_settings_set change = {1, {{id, value}}};
     uint64_t batch;
-    ck_assert_int_eq(
-        broker_set_settings(rig.world.b, slice_from_text("demo"), &change, &batch),
-        ST_OK);
+    ck_assert_int_eq(broker_set_settings(rig.world.b, slice_from_text("demo"), &change, &batch),
+                     ST_OK);
 }
 
 /* Publishes a and b, and delivers a to a receiver with this source. */
@@ -85,8 +84,7 @@ START_TEST(only_failed_deliveries_count_towards_max_deliveries)
     for (unsigned i = 0; i < 6; i++) {
         rig_run(&rig);
         ck_assert_uint_eq(demo()->counts.dead, 0);
-        send_frames("DISPOSITION(yes %u _ yes %s)", i,
-                    i < 4 ? "RELEASED()" : "MODIFIED(yes)");
+        send_frames("DISPOSITION(yes %u _ yes %s)", i, i < 4 ? "RELEASED()" : "MODIFIED(yes)");
     }
     rig_run(&rig);
     ck_assert_uint_eq(demo()->counts.dead, 1);
@@ -111,11 +109,9 @@ START_TEST(rejected_message_is_dead_lettered_with_its_error)
     send_frames("DISPOSITION(yes 0 _ yes REJECTED(ERROR(#app:stock# 'no tea')))");
     EXPECT("");
     ck_assert_uint_eq(demo()->counts.dead, 1);
-    const struct message *m =
-        CONTAINER_OF(tree_first(&demo()->dead), struct message, in_ids);
+    const struct message *m = CONTAINER_OF(tree_first(&demo()->dead), struct message, in_ids);
     ck_assert_uint_eq(m->dead_reason, DEAD_NACK);
-    ck_assert(slice_equal(blob_slice(m->history->text),
-                          slice_from_text("app:stock: no tea")));
+    ck_assert(slice_equal(blob_slice(m->history->text), slice_from_text("app:stock: no tea")));
 }
 END_TEST
 
@@ -165,8 +161,7 @@ START_TEST(shutdown_of_the_node_uses_up_no_attempt)
     receive_first_of_two(_i == 0 ? "'demo'" : "'queues/demo'");
     amqp_protocol()->end(&rig.sockets.stream, CLOSE_REASON_STOPPING);
     rig_disconnect(&rig);
-    const struct message *m =
-        CONTAINER_OF(tree_first(&demo()->messages), struct message, in_ids);
+    const struct message *m = CONTAINER_OF(tree_first(&demo()->messages), struct message, in_ids);
     ck_assert_uint_eq(demo()->counts.dead, 0);
     ck_assert_uint_eq(m->deliveries, 1);
     ck_assert_uint_eq(message_attempts(m), 0);
@@ -179,10 +174,8 @@ START_TEST(settle_modes_are_granted)
     EXPECT("ATTACH('t' 2 yes 0 1 *); FLOW(*)");
     send_frames("TRANSFER(2 0) VALUE'a'; TRANSFER(0 1) VALUE'b'");
     EXPECT("DISPOSITION(yes 0 0 no ACCEPTED()); DISPOSITION(yes 1 1 yes ACCEPTED())");
-    send_frames(
-        "DISPOSITION(no 0 0 yes); ATTACH('r' 1 yes 2 1 SOURCE('demo')); " CREDIT(0, 1));
-    EXPECT("ATTACH('r' 1 no 2 1 SOURCE('demo' * #move# _ MODIFIED(yes) *); " MESSAGE(
-        "yes 0", "a"));
+    send_frames("DISPOSITION(no 0 0 yes); ATTACH('r' 1 yes 2 1 SOURCE('demo')); " CREDIT(0, 1));
+    EXPECT("ATTACH('r' 1 no 2 1 SOURCE('demo' * #move# _ MODIFIED(yes) *); " MESSAGE("yes 0", "a"));
     send_frames("DISPOSITION(yes 0 _ no ACCEPTED())");
     EXPECT("DISPOSITION(no 0 0 yes ACCEPTED())");
 }
@@ -228,9 +221,8 @@ END_TEST
 START_TEST(topic_accepts_any_subject)
 {
     create_news_and_cms();
-    send_frames(
-        "ATTACH('t' 2 no _ _ _ TARGET('news' _ _ _ _ _ #topic#) _ _ 0);" RECEIVER(
-            "'cms'") "; " CREDIT(0, 1));
+    send_frames("ATTACH('t' 2 no _ _ _ TARGET('news' _ _ _ _ _ #topic#) _ _ 0);" RECEIVER(
+        "'cms'") "; " CREDIT(0, 1));
     (void)receive_frames();
     send_frames("TRANSFER(2 0 _ _ yes) PROPERTIES(_ _ _ 'a b') "
                 "APPLICATION_PROPERTIES{'topic' 7}");
@@ -243,11 +235,9 @@ START_TEST(queue_gets_the_name_of_a_topic_only_on_request)
     create_news_and_cms();
     send_frames("ATTACH('t' 2 no _ _ _ TARGET('news') _ _ 0)");
     EXPECT("ATTACH(*); DETACH(2 yes amqp:not-found)");
-    send_frames(
-        "ATTACH('u' 3 no _ _ _ TARGET('news' _ _ _ _ _ [e00801a3057175657565]) _ _ 0)");
+    send_frames("ATTACH('u' 3 no _ _ _ TARGET('news' _ _ _ _ _ [e00801a3057175657565]) _ _ 0)");
     EXPECT("ATTACH(*); FLOW(*)");
-    const struct queue *q =
-        state_queue_by_name(rig.world.state, slice_from_text("news"));
+    const struct queue *q = state_queue_by_name(rig.world.state, slice_from_text("news"));
     ck_assert_uint_eq(q->settings[SETTING_ON_REJECT], POLICY_DEAD_LETTER);
 }
 END_TEST
@@ -268,10 +258,8 @@ END_TEST
 
 START_TEST(unknown_handle_ends_its_session_after_earlier_outcomes)
 {
-    static const char *const frames[] = {"TRANSFER(7 1)", "FLOW(0 9 0 9 7 0 1)",
-                                         "DETACH(7)"};
-    send_frames("TRANSFER(0 0) VALUE'a'; %s; TRANSFER(0 1) VALUE'b'; DETACH(0)",
-                frames[_i]);
+    static const char *const frames[] = {"TRANSFER(7 1)", "FLOW(0 9 0 9 7 0 1)", "DETACH(7)"};
+    send_frames("TRANSFER(0 0) VALUE'a'; %s; TRANSFER(0 1) VALUE'b'; DETACH(0)", frames[_i]);
     EXPECT("DISPOSITION(yes 0 0 yes ACCEPTED()); END(amqp:session:unattached-handle)");
     send_frames("END(); BEGIN(_ 0 9 9); " RECEIVER("'demo'") "; " CREDIT(0, 9));
     EXPECT("BEGIN(*); ATTACH(*); " MESSAGE("yes 0", "a"));
@@ -291,18 +279,15 @@ suite_standard(void)
     tcase_add_loop_test(tc, rejected_message_is_dead_lettered_with_its_error, 0, 2);
     tcase_add_loop_test(tc, unsettled_message_keeps_its_place_when_its_link_ends, 0,
                         sizeof endings / sizeof endings[0]);
-    tcase_add_loop_test(
-        tc, only_the_message_that_crashes_its_receivers_is_dead_lettered, 0, 2);
+    tcase_add_loop_test(tc, only_the_message_that_crashes_its_receivers_is_dead_lettered, 0, 2);
     tcase_add_loop_test(tc, shutdown_of_the_node_uses_up_no_attempt, 0, 2);
     tcase_add_test(tc, settle_modes_are_granted);
     tcase_add_test(tc, sequence_body_arrives_unchanged);
     tcase_add_test(tc, message_expires_at_the_earlier_of_its_two_times);
     tcase_add_test(tc, topic_accepts_any_subject);
     tcase_add_test(tc, queue_gets_the_name_of_a_topic_only_on_request);
-    tcase_add_loop_test(tc, link_may_exceed_the_default_capacity_but_not_a_lower_one, 0,
-                        2);
-    tcase_add_loop_test(tc, unknown_handle_ends_its_session_after_earlier_outcomes, 0,
-                        3);
+    tcase_add_loop_test(tc, link_may_exceed_the_default_capacity_but_not_a_lower_one, 0, 2);
+    tcase_add_loop_test(tc, unknown_handle_ends_its_session_after_earlier_outcomes, 0, 3);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -18,19 +18,16 @@ begin(void)
     (void)receive_frames();
 }
 
-#define SYSTEM_ATTRIBUTES(labels, own)                                                 \
-    "MESSAGE_ANNOTATIONS{#x-opt-sequence-number# *" labels                             \
-    " #x-opt-enqueued-time# *" own "}"
+#define SYSTEM_ATTRIBUTES(labels, own)                                                             \
+    "MESSAGE_ANNOTATIONS{#x-opt-sequence-number# *" labels " #x-opt-enqueued-time# *" own "}"
 
 /* Pairs of a sent message and the sections that the receiver gets after the header. */
 static const char *const messages[][2] = {
     {"HEADER()", SYSTEM_ATTRIBUTES("", "")},
     {"VALUE[40]", SYSTEM_ATTRIBUTES("", "") " VALUE*"},
-    {"PROPERTIES(_ _ _ 'a')",
-     SYSTEM_ATTRIBUTES("#x-opt-kind# 'a'", "") " PROPERTIES(_ _ _ 'a')"},
+    {"PROPERTIES(_ _ _ 'a')", SYSTEM_ATTRIBUTES("#x-opt-kind# 'a'", "") " PROPERTIES(_ _ _ 'a')"},
     {"PROPERTIES(_ _ _ 'a b') APPLICATION_PROPERTIES{'topic' #p# 'kind' 'k'}",
-     SYSTEM_ATTRIBUTES("#x-opt-kind# 'k' #x-opt-topic# 'p'",
-                       "") " PROPERTIES(*) APPLICATION*"},
+     SYSTEM_ATTRIBUTES("#x-opt-kind# 'k' #x-opt-topic# 'p'", "") " PROPERTIES(*) APPLICATION*"},
     {"DATA<a> MESSAGE_ANNOTATIONS{#own# 1 #x-opt-replayed# yes} DELIVERY_ANNOTATIONS{}",
      "DELIVERY_ANNOTATIONS{} " SYSTEM_ATTRIBUTES("", " #own# 1") " DATA<a>"},
 };
@@ -38,8 +35,7 @@ static const char *const messages[][2] = {
 START_TEST(message_gains_system_attributes_and_keeps_its_sections)
 {
     char pattern[512];
-    (void)snprintf(pattern, sizeof pattern, "TRANSFER(1 *) HEADER(*) %s",
-                   messages[_i][1]);
+    (void)snprintf(pattern, sizeof pattern, "TRANSFER(1 *) HEADER(*) %s", messages[_i][1]);
     send_frames("TRANSFER(0 0 _ _ yes) %s", messages[_i][0]);
     EXPECT(pattern);
 }
@@ -72,8 +68,8 @@ suite_topics(void)
     tcase_add_checked_fixture(tc, begin, client_teardown);
     tcase_add_loop_test(tc, message_gains_system_attributes_and_keeps_its_sections, 0,
                         sizeof messages / sizeof messages[0]);
-    tcase_add_loop_test(tc, wrong_addresses_and_labels_are_refused_and_create_nothing,
-                        0, sizeof refusals / sizeof refusals[0]);
+    tcase_add_loop_test(tc, wrong_addresses_and_labels_are_refused_and_create_nothing, 0,
+                        sizeof refusals / sizeof refusals[0]);
     suite_add_tcase(suite, tc);
     return suite;
 }

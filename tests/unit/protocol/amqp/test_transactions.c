@@ -24,8 +24,7 @@ static void
 declare(unsigned id)
 {
     char pattern[64];
-    (void)snprintf(pattern, sizeof pattern, "DISPOSITION(yes 98 98 yes DECLARED(<%u>))",
-                   id);
+    (void)snprintf(pattern, sizeof pattern, "DISPOSITION(yes 98 98 yes DECLARED(<%u>))", id);
     send_frames("TRANSFER(2 98) VALUE DECLARE()");
     EXPECT(pattern);
 }
@@ -38,13 +37,13 @@ setup(void)
     EXPECT("ATTACH(*); FLOW(*)");
     send_frames("ATTACH('r' 1 yes _ _ SOURCE('demo'))");
     EXPECT("ATTACH(*)");
-    send_frames(
-        "ATTACH('c' 2 no _ _ SOURCE() COORDINATOR(#amqp:local-transactions#) _ _ 0)");
+    send_frames("ATTACH('c' 2 no _ _ SOURCE() COORDINATOR(#amqp:local-transactions#) _ _ 0)");
     EXPECT("ATTACH('c' 2 yes * COORDINATOR(?*) *); FLOW(* 2 0 1024 _ no)");
     declare(1);
 }
 
-/* Publishes a and b, and receives them as the deliveries 0 and 1. The receiver keeps some credit. */
+/* Publishes a and b, and receives them as the deliveries 0 and 1. The receiver keeps some
+ * credit. */
 static void
 receive_two(void)
 {
@@ -58,9 +57,8 @@ set(enum setting_id id, uint64_t value)
 {
     struct record_settings_set change = {1, {{id, value}}};
     uint64_t batch;
-    ck_assert_int_eq(
-        broker_set_settings(rig.world.b, slice_from_text("demo"), &change, &batch),
-        ST_OK);
+    ck_assert_int_eq(broker_set_settings(rig.world.b, slice_from_text("demo"), &change, &batch),
+                     ST_OK);
 }
 
 /* Sends a frame on the session with channel 1. */
@@ -109,8 +107,7 @@ END_TEST
 START_TEST(buffered_sends_return_their_credit_and_count_as_memory)
 {
     for (unsigned id = 0; id < 3000; id++)
-        send_frames("TRANSFER(0 %u _ _ yes _ _ TRANSACTIONAL_STATE(<1>)) DATA*100*",
-                    id);
+        send_frames("TRANSFER(0 %u _ _ yes _ _ TRANSACTIONAL_STATE(<1>)) DATA*100*", id);
     EXPECT("FLOW(*); FLOW(*); FLOW(*); FLOW(*); FLOW(* 0 2560 1024 _ no)");
     ck_assert_uint_gt(rig.sockets.stream.stored_bytes, 3000 * 200);
     send_frames(COMMIT(1));
@@ -123,8 +120,7 @@ END_TEST
 START_TEST(commit_applies_outcomes_and_settles_the_unsettled_deliveries)
 {
     receive_two();
-    send_frames(
-        "DISPOSITION(yes 0 _ yes " ACK(1) "); DISPOSITION(yes 1 _ no " ACK(1) ")");
+    send_frames("DISPOSITION(yes 0 _ yes " ACK(1) "); DISPOSITION(yes 1 _ no " ACK(1) ")");
     EXPECT("");
     ck_assert_uint_eq(demo()->counts.messages, 2);
     send_frames(COMMIT(1));
@@ -136,8 +132,7 @@ END_TEST
 START_TEST(rollback_requeues_settled_deliveries_and_keeps_unsettled_ones)
 {
     receive_two();
-    send_frames(
-        "DISPOSITION(yes 0 1 no " ACK(1) "); DISPOSITION(yes 0 _ yes);" ROLLBACK(1));
+    send_frames("DISPOSITION(yes 0 1 no " ACK(1) "); DISPOSITION(yes 0 _ yes);" ROLLBACK(1));
     EXPECT(DISCHARGED "; " AGAIN("a"));
     declare(2);
     send_frames("DISPOSITION(yes 1 _ no " ACK(2) ");" ROLLBACK(2));
@@ -152,8 +147,8 @@ START_TEST(commit_that_the_broker_rejects_changes_nothing)
 {
     receive_two();
     set(SETTING_MAX_MESSAGES, 3);
-    send_frames("DISPOSITION(yes 0 _ yes " ACK(1) "); TRANSFER(0 2 " IN(
-        1) "); TRANSFER(0 3 " IN(1) ")");
+    send_frames(
+        "DISPOSITION(yes 0 _ yes " ACK(1) "); TRANSFER(0 2 " IN(1) "); TRANSFER(0 3 " IN(1) ")");
     EXPECT("DISPOSITION(yes 2 3 yes " ACK(1) ")");
     send_frames(COMMIT(1));
     EXPECT(REFUSED("transaction:rollback"));
@@ -189,8 +184,7 @@ END_TEST
 START_TEST(commit_with_an_incomplete_send_detaches_the_coordinator)
 {
     declare(2);
-    send_frames(
-        "TRANSFER(0 0 _ _ _ yes _ TRANSACTIONAL_STATE(<1>)) DATA<a>;" COMMIT(1));
+    send_frames("TRANSFER(0 0 _ _ _ yes _ TRANSACTIONAL_STATE(<1>)) DATA<a>;" COMMIT(1));
     EXPECT("DETACH(2 yes amqp:transaction:rollback)");
     ck_assert_uint_eq(connection()->transactions.count, 0);
     send_frames("TRANSFER(0)");
@@ -201,8 +195,7 @@ END_TEST
 START_TEST(unknown_transaction_is_an_error_on_the_link_that_names_it)
 {
     receive_two();
-    send_frames(
-        "TRANSFER(0 2 " IN(7) "); TRANSFER(0 3 _ _ yes _ _ TRANSACTIONAL_STATE('1'))");
+    send_frames("TRANSFER(0 2 " IN(7) "); TRANSFER(0 3 _ _ yes _ _ TRANSACTIONAL_STATE('1'))");
     EXPECT("DISPOSITION(yes 2 2 yes REJECTED(amqp:transaction:unknown-id)); "
            "DETACH(0 yes amqp:transaction:unknown-id)");
     send_frames("DISPOSITION(yes 0 1 yes " ACK(7) ")");
@@ -221,10 +214,8 @@ static const char *const bad_commands[][2] = {
     {"TRANSFER(2 99) VALUE'declare'", REFUSED("decode-error")},
     {"TRANSFER(2 99)", REFUSED("decode-error")},
     {"TRANSFER(2 99 _ _ yes) VALUE DECLARE()", "DETACH(2 yes amqp:illegal-state)"},
-    {"TRANSFER(2 99) DATA*5000*",
-     "DISPOSITION(*); DETACH(2 yes amqp:link:message-size-exceeded)"},
-    {"FLOW(0 100000 0 0 1 0 1 _ _ _ {#txn-id# <1>})",
-     "DETACH(1 yes amqp:not-implemented)"},
+    {"TRANSFER(2 99) DATA*5000*", "DISPOSITION(*); DETACH(2 yes amqp:link:message-size-exceeded)"},
+    {"FLOW(0 100000 0 0 1 0 1 _ _ _ {#txn-id# <1>})", "DETACH(1 yes amqp:not-implemented)"},
     {"ATTACH('d' 3 no _ _ SOURCE(_ _ _ _ _ _ _ _ _ #amqp:accepted:list#) COORDINATOR() "
      "_ _ 0);"
      "TRANSFER(3 99) VALUE DISCHARGE(<7>)",
@@ -243,8 +234,7 @@ static void
 send_large(unsigned transaction, unsigned count)
 {
     for (; count > 0; count--)
-        send_frames("TRANSFER(0 0 _ _ yes _ _ TRANSACTIONAL_STATE(<%u>)) DATA*60000*",
-                    transaction);
+        send_frames("TRANSFER(0 0 _ _ yes _ _ TRANSACTIONAL_STATE(<%u>)) DATA*60000*", transaction);
     (void)receive_frames();
 }
 
@@ -255,8 +245,7 @@ START_TEST(oversized_transaction_fails_but_keeps_its_deliveries_until_the_discha
     send_large(1, LIMIT_TRANSACTION_BYTES / 60000 + 1);
     ck_assert_uint_eq(rig.sockets.stream.stored_bytes, 0);
     send_frames("DISPOSITION(yes 1 _ yes " ACK(1) "); TRANSFER(0 5 " IN(1) ")");
-    EXPECT("DISPOSITION(yes 5 5 yes " OUTCOME(
-        1, "REJECTED(amqp:resource-limit-exceeded)") ")");
+    EXPECT("DISPOSITION(yes 5 5 yes " OUTCOME(1, "REJECTED(amqp:resource-limit-exceeded)") ")");
     send_frames(COMMIT(1));
     EXPECT(REFUSED("transaction:rollback") "; " AGAIN("a") "; " AGAIN("b"));
     ck_assert_uint_eq(demo()->counts.messages, 2);
@@ -281,8 +270,7 @@ START_TEST(timeout_starts_with_the_first_part)
     receive_two();
     declare(2);
     rig_wait(&rig, RIG_TRANSACTION_MS);
-    send_frames(
-        "DISPOSITION(yes 0 _ yes " ACK(1) "); DISPOSITION(yes 1 _ yes " ACK(2) ")");
+    send_frames("DISPOSITION(yes 0 _ yes " ACK(1) "); DISPOSITION(yes 1 _ yes " ACK(2) ")");
     rig_wait(&rig, RIG_TRANSACTION_MS - 1);
     EXPECT("");
     rig_wait(&rig, 1);
@@ -316,11 +304,9 @@ START_TEST(links_can_be_closed_before_the_discharge)
         1) ") VALUE'c';"
            "DETACH(0 yes); DETACH(1 yes); ATTACH('r' 1 yes _ _ SOURCE('demo'));"
            "FLOW(0 100000 0 0 1 0 10)");
-    EXPECT("DISPOSITION(*); DETACH(0 yes _); DETACH(1 yes _); ATTACH(*); " MESSAGE(
-        "* 0", "b"));
+    EXPECT("DISPOSITION(*); DETACH(0 yes _); DETACH(1 yes _); ATTACH(*); " MESSAGE("* 0", "b"));
     send_frames(_i == 0 ? COMMIT(1) : ROLLBACK(1));
-    EXPECT(_i == 0 ? DISCHARGED "; " MESSAGE("yes 0", "c")
-                   : DISCHARGED "; " AGAIN("a"));
+    EXPECT(_i == 0 ? DISCHARGED "; " MESSAGE("yes 0", "c") : DISCHARGED "; " AGAIN("a"));
     ck_assert_uint_eq(demo()->counts.messages, 2);
     ck_assert_uint_eq(demo()->session_order.count, 1);
     ck_assert_uint_eq(connection()->held.links.count, 0);
@@ -367,8 +353,7 @@ START_TEST(prefixed_addresses_have_no_transactions)
     send_frames("ATTACH('q' 3 no _ _ _ TARGET('queues/demo') _ _ 0)");
     EXPECT("ATTACH(*); FLOW(*)");
     send_frames("TRANSFER(3 0 " IN(1) ");" COMMIT(1));
-    EXPECT("DISPOSITION(*); DETACH(3 yes amqp:not-implemented); " REFUSED(
-        "transaction:rollback"));
+    EXPECT("DISPOSITION(*); DETACH(3 yes amqp:not-implemented); " REFUSED("transaction:rollback"));
 }
 END_TEST
 
@@ -383,14 +368,12 @@ suite_transactions(void)
     tcase_add_test(tc, commit_applies_outcomes_and_settles_the_unsettled_deliveries);
     tcase_add_test(tc, rollback_requeues_settled_deliveries_and_keeps_unsettled_ones);
     tcase_add_test(tc, commit_that_the_broker_rejects_changes_nothing);
-    tcase_add_loop_test(tc, lost_send_prevents_the_commit, 0,
-                        sizeof faults / sizeof faults[0]);
+    tcase_add_loop_test(tc, lost_send_prevents_the_commit, 0, sizeof faults / sizeof faults[0]);
     tcase_add_test(tc, commit_with_an_incomplete_send_detaches_the_coordinator);
     tcase_add_test(tc, unknown_transaction_is_an_error_on_the_link_that_names_it);
     tcase_add_loop_test(tc, invalid_command_gets_the_error_of_the_standard, 0,
                         sizeof bad_commands / sizeof bad_commands[0]);
-    tcase_add_test(
-        tc, oversized_transaction_fails_but_keeps_its_deliveries_until_the_discharge);
+    tcase_add_test(tc, oversized_transaction_fails_but_keeps_its_deliveries_until_the_discharge);
     tcase_add_test(tc, number_and_total_size_of_transactions_are_limited);
     tcase_add_test(tc, timeout_starts_with_the_first_part);
     tcase_add_loop_test(tc, delivery_that_has_timed_out_prevents_the_commit, 0, 2);

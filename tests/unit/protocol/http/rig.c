@@ -22,8 +22,7 @@ build_request(struct http_exchange *x)
     if (has_prefix(r->path, "/call")) {
         bytes_put_slice(&x->saved_state, r->body);
         bool is_peek = has_prefix(r->path, "/call/peek");
-        return api_request_new(is_peek ? API_PEEK : API_DELETE, x->conn,
-                               slice_of("q", 1), 1);
+        return api_request_new(is_peek ? API_PEEK : API_DELETE, x->conn, slice_of("q", 1), 1);
     }
     x->response.status = 200;
     bytes_put_text(&x->response.headers, "X-Fake: yes\r\n");
@@ -72,10 +71,8 @@ rig_init(struct rig *r)
 {
     *r = (struct rig){0};
     http_context_init(&r->context, handlers, 1, NULL, 7);
-    r->io = (struct http_io){.now_ms = 1000,
-                             .wall_ms = 784111777000,
-                             .out = &r->out,
-                             .to_core = &r->to_core};
+    r->io = (struct http_io){
+        .now_ms = 1000, .wall_ms = 784111777000, .out = &r->out, .to_core = &r->to_core};
     r->conn = http_conn_new(&r->context, 42, false, r->io.now_ms);
     ck_assert_ptr_nonnull(r->conn);
 }

@@ -17,8 +17,8 @@ setup(void)
     http_context_fini(&r.context);
     http_context_init(&r.context, &handler, 1, NULL, 7);
     r.io.keys = keys = access_keys_new(1);
-    keys->keys[0] = (struct access_key){
-        .id = "anna", .id_size = 4, .secret = {"secret"}, .secret_size = {6}};
+    keys->keys[0] =
+        (struct access_key){.id = "anna", .id_size = 4, .secret = {"secret"}, .secret_size = {6}};
 }
 
 static void
@@ -41,8 +41,7 @@ reply(const char *text, bool has_more)
     bytes_put_text(&q->reply, text);
     http_conn_deliver(r.conn, &q->rpc, &r.io);
     const char *written = rig_written(&r);
-    return strncmp(written, "HTTP/1.1 200", 12) == 0 ? strstr(written, "\r\n\r\n") + 4
-                                                     : written;
+    return strncmp(written, "HTTP/1.1 200", 12) == 0 ? strstr(written, "\r\n\r\n") + 4 : written;
 }
 
 START_TEST(next_chunk_is_requested_after_the_previous_chunk_is_sent)

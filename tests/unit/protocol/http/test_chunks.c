@@ -25,8 +25,7 @@ parse(struct slice data, struct bytes *out, size_t *ret_left)
     ck_assert_int_eq(slow_status, status);
     if (status == ST_OK) {
         ck_assert_uint_eq(data.size - used, rest.size);
-        ck_assert_slice_eq(slice_of(again.data, again.size),
-                           slice_of(out->data, out->size));
+        ck_assert_slice_eq(slice_of(again.data, again.size), slice_of(out->data, out->size));
     }
     bytes_fini(&again);
     return status;
@@ -118,8 +117,7 @@ END_TEST
 Suite *
 suite_chunks(void)
 {
-    const TTest *const tests[] = {chunks_are_reassembled,
-                                  ambiguous_encodings_are_refused,
+    const TTest *const tests[] = {chunks_are_reassembled, ambiguous_encodings_are_refused,
                                   bodies_extensions_and_trailers_have_their_limits};
     return suite_of("chunks", tests, COUNT_OF(tests));
 }

@@ -25,8 +25,7 @@ START_TEST(a_date_is_written_and_read)
         uint64_t ms = 1;
         ck_assert_int_eq(http_date_parse(slice_from_text(dates[i].date), &ms), ST_OK);
         ck_assert_uint_eq(ms, dates[i].secs * 1000);
-        ck_assert_int_eq(http_timestamp_parse(slice_from_text(dates[i].timestamp), &ms),
-                         ST_OK);
+        ck_assert_int_eq(http_timestamp_parse(slice_from_text(dates[i].timestamp), &ms), ST_OK);
         ck_assert_uint_eq(ms, dates[i].secs * 1000);
     }
 }
@@ -57,8 +56,7 @@ START_TEST(invalid_dates_are_refused)
     for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         uint64_t ms = 7;
         ck_assert_int_eq(http_date_parse(slice_from_text(wrong[i]), &ms), ST_INVALID);
-        ck_assert_int_eq(http_timestamp_parse(slice_from_text(wrong[i]), &ms),
-                         ST_INVALID);
+        ck_assert_int_eq(http_timestamp_parse(slice_from_text(wrong[i]), &ms), ST_INVALID);
         ck_assert_uint_eq(ms, 7);
     }
 }
@@ -67,7 +65,6 @@ END_TEST
 Suite *
 suite_date(void)
 {
-    const TTest *const tests[] = {a_date_is_written_and_read,
-                                  invalid_dates_are_refused};
+    const TTest *const tests[] = {a_date_is_written_and_read, invalid_dates_are_refused};
     return suite_of("date", tests, COUNT_OF(tests));
 }

@@ -29,8 +29,7 @@ START_TEST(text_is_decoded)
     ck_assert_str_eq(text_of(&out), "a b+");
     static const char *const wrong[] = {"%", "%2", "a%2", "%2g", "%g2", "%%41"};
     for (size_t i = 0; i < COUNT_OF(wrong); i++)
-        ck_assert_int_eq(http_decode(slice_from_text(wrong[i]), true, &out),
-                         ST_INVALID);
+        ck_assert_int_eq(http_decode(slice_from_text(wrong[i]), true, &out), ST_INVALID);
     ck_assert_str_eq(text_of(&out), "a b+");
     bytes_fini(&out);
 }
@@ -39,8 +38,7 @@ END_TEST
 START_TEST(query_parameters_are_returned_in_order)
 {
     struct slice rest = LITERAL("&a=1&&b&=c&d=e=f&");
-    static const char *const wanted[][2] = {
-        {"a", "1"}, {"b", ""}, {"", "c"}, {"d", "e=f"}};
+    static const char *const wanted[][2] = {{"a", "1"}, {"b", ""}, {"", "c"}, {"d", "e=f"}};
     struct slice name;
     struct slice value;
     for (size_t i = 0; i < COUNT_OF(wanted); i++) {

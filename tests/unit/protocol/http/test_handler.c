@@ -29,8 +29,7 @@ tenant_pending_bytes(struct stream *s)
     return CONTAINER_OF(s, struct world, stream)->tenant_pending_bytes;
 }
 
-static const struct stream_ops ops = {.admit = admit,
-                                      .tenant_pending_bytes = tenant_pending_bytes};
+static const struct stream_ops ops = {.admit = admit, .tenant_pending_bytes = tenant_pending_bytes};
 
 static uint64_t
 number(void *context)
@@ -228,8 +227,7 @@ START_TEST(unauthenticated_connection_has_a_request_limit)
             ck_assert_int_eq(w.stream.ending, ENDING_NONE);
             feed(&w, "GET / HTTP/1.1\r\nHost: h\r\n\r\n");
         }
-        ck_assert_int_eq(w.stream.ending,
-                         is_authenticated ? ENDING_NONE : ENDING_CLOSE_HANDSHAKE);
+        ck_assert_int_eq(w.stream.ending, is_authenticated ? ENDING_NONE : ENDING_CLOSE_HANDSHAKE);
         world_fini(&w);
     }
 }

@@ -54,18 +54,15 @@ static const struct {
     {400, false, "GET / HTTP/1.1\r\n" HOST "A: b\rC: d\r\n\r\n"},
     {400, false, "GET / HTTP/1.1\r\n" HOST "A\r\n\r\n"},
     /* Body lengths that two parsers could interpret differently. */
-    {400, false,
-     "POST / HTTP/1.1\r\n" HOST "Content-Length: 1\r\nContent-Length: 1\r\n\r\nx"},
+    {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length: 1\r\nContent-Length: 1\r\n\r\nx"},
     {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length: 1, 1\r\n\r\nx"},
     {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length: +1\r\n\r\nx"},
     {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length: -1\r\n\r\nx"},
     {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length: 0x1\r\n\r\nx"},
     {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length:\r\n\r\nx"},
+    {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length: 18446744073709551617\r\n\r\nx"},
     {400, false,
-     "POST / HTTP/1.1\r\n" HOST "Content-Length: 18446744073709551617\r\n\r\nx"},
-    {400, false,
-     "POST / HTTP/1.1\r\n" HOST
-     "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"},
+     "POST / HTTP/1.1\r\n" HOST "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"},
     {400, false,
      "POST / HTTP/1.1\r\n" HOST
      "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"},
@@ -82,8 +79,7 @@ static const struct {
     {417, true, "POST / HTTP/1.1\r\n" HOST "Expect: money\r\n\r\n"},
     {413, true, "POST / HTTP/1.1\r\n" HOST "Content-Length: 7340033\r\n\r\n"},
     {413, true,
-     "POST / HTTP/1.1\r\n" HOST
-     "Expect: 100-continue\r\nContent-Length: 999999999\r\n\r\n"},
+     "POST / HTTP/1.1\r\n" HOST "Expect: 100-continue\r\nContent-Length: 999999999\r\n\r\n"},
 };
 
 START_TEST(a_refused_request_ends_the_connection_with_its_reason)
@@ -91,15 +87,13 @@ START_TEST(a_refused_request_ends_the_connection_with_its_reason)
     for (size_t i = 0; i < COUNT_OF(refused); i++) {
         bool is_from_handler;
         int status = status_of(slice_from_text(refused[i].request), &is_from_handler);
-        ck_assert_msg(status == refused[i].status &&
-                          is_from_handler == refused[i].is_from_handler,
-                      "%d%s for \"%s\"", status,
-                      is_from_handler ? " from the handler" : "", refused[i].request);
+        ck_assert_msg(status == refused[i].status && is_from_handler == refused[i].is_from_handler,
+                      "%d%s for \"%s\"", status, is_from_handler ? " from the handler" : "",
+                      refused[i].request);
     }
     bool is_from_handler;
     ck_assert_int_eq(
-        status_of(LITERAL("GET / HTTP/1.1\r\n" HOST "A: \0\r\n\r\n"), &is_from_handler),
-        400);
+        status_of(LITERAL("GET / HTTP/1.1\r\n" HOST "A: \0\r\n\r\n"), &is_from_handler), 400);
 }
 END_TEST
 
@@ -108,9 +102,8 @@ START_TEST(header_count_includes_only_parsed_headers)
     static struct http_request request;
     struct http_framing framing;
     memset(&request, 0xff, sizeof request);
-    ck_assert_uint_eq(http_request_read(LITERAL("GET / HTTP/1.1\r\n" HOST "A\r\n"),
-                                        &request, &framing),
-                      400);
+    ck_assert_uint_eq(
+        http_request_read(LITERAL("GET / HTTP/1.1\r\n" HOST "A\r\n"), &request, &framing), 400);
     ck_assert_uint_eq(request.header_count, 1);
 }
 END_TEST
@@ -137,9 +130,8 @@ START_TEST(request_without_a_handler_gets_404)
     struct rig r;
     rig_init(&r);
     rig_send_text(&r, "GET /none HTTP/1.1\r\n" HOST "\r\n");
-    ck_assert_str_eq(rig_written(&r),
-                     "HTTP/1.1 404 Not Found\r\nContent-Type: text/plain\r\n"
-                     "Content-Length: 10\r\n\r\nNot Found\n");
+    ck_assert_str_eq(rig_written(&r), "HTTP/1.1 404 Not Found\r\nContent-Type: text/plain\r\n"
+                                      "Content-Length: 10\r\n\r\nNot Found\n");
     rig_fini(&r);
 }
 END_TEST
@@ -163,16 +155,11 @@ status_of_long(const char *begin, const char *more, size_t count, const char *en
 
 START_TEST(request_line_and_headers_are_limited)
 {
-    ck_assert_int_eq(status_of_long("GET /", "a", 8000, " HTTP/1.1\r\n" HOST "\r\n"),
-                     0);
-    ck_assert_int_eq(status_of_long("GET /", "a", 9000, " HTTP/1.1\r\n" HOST "\r\n"),
-                     414);
-    ck_assert_int_eq(
-        status_of_long("GET / HTTP/1.1\r\n" HOST "A: ", "a", 9000, "\r\n\r\n"), 431);
-    ck_assert_int_eq(status_of_long("GET / HTTP/1.1\r\n" HOST, "A: b\r\n", 63, "\r\n"),
-                     0);
-    ck_assert_int_eq(status_of_long("GET / HTTP/1.1\r\n" HOST, "A: b\r\n", 64, "\r\n"),
-                     431);
+    ck_assert_int_eq(status_of_long("GET /", "a", 8000, " HTTP/1.1\r\n" HOST "\r\n"), 0);
+    ck_assert_int_eq(status_of_long("GET /", "a", 9000, " HTTP/1.1\r\n" HOST "\r\n"), 414);
+    ck_assert_int_eq(status_of_long("GET / HTTP/1.1\r\n" HOST "A: ", "a", 9000, "\r\n\r\n"), 431);
+    ck_assert_int_eq(status_of_long("GET / HTTP/1.1\r\n" HOST, "A: b\r\n", 63, "\r\n"), 0);
+    ck_assert_int_eq(status_of_long("GET / HTTP/1.1\r\n" HOST, "A: b\r\n", 64, "\r\n"), 431);
 }
 END_TEST
 

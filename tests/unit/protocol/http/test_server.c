@@ -2,11 +2,9 @@
  * timeouts. */
 #include "tests/unit/protocol/http/rig.h"
 
-#define HOST "Host: localhost:9493\r\n"
-#define OK(length, body)                                                               \
-    "HTTP/1.1 200 OK\r\nX-Fake: yes\r\nContent-Length: " length "\r\n\r\n" body
-#define REPLIED(length, body)                                                          \
-    "HTTP/1.1 200 OK\r\nContent-Length: " length "\r\n\r\n" body
+#define HOST                  "Host: localhost:9493\r\n"
+#define OK(length, body)      "HTTP/1.1 200 OK\r\nX-Fake: yes\r\nContent-Length: " length "\r\n\r\n" body
+#define REPLIED(length, body) "HTTP/1.1 200 OK\r\nContent-Length: " length "\r\n\r\n" body
 
 static const char mixed[] =
     "GET /a?b HTTP/1.1\r\n" HOST "\r\n"
@@ -14,9 +12,9 @@ static const char mixed[] =
     "PUT /d HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"
     "2\r\nxy\r\n1;e\r\nz\r\n0\r\nA: b\r\n\r\n"
     "POST http://localhost/e?f HTTP/1.1\r\n" HOST "content-length:0\r\n\r\n";
-#define MIXED_REPLIES                                                                  \
-    OK("9", "GET /a?b ")                                                               \
-    OK("11", "POST /c xyz")                                                            \
+#define MIXED_REPLIES                                                                              \
+    OK("9", "GET /a?b ")                                                                           \
+    OK("11", "POST /c xyz")                                                                        \
     OK("10", "PUT /d xyz") OK("26", "POST http://localhost/e?f ")
 
 START_TEST(responses_are_in_order_for_any_input_split)
@@ -125,13 +123,13 @@ START_TEST(expect_100_continue_is_supported)
 {
     struct rig r;
     rig_init(&r);
-    rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST
-                      "Expect: 100-Continue\r\nContent-Length: 2\r\n\r\n");
+    rig_send_text(&r,
+                  "PUT /a HTTP/1.1\r\n" HOST "Expect: 100-Continue\r\nContent-Length: 2\r\n\r\n");
     ck_assert_str_eq(rig_written(&r), "HTTP/1.1 100 Continue\r\n\r\n");
     rig_send_text(&r, "xy");
     ck_assert_str_eq(rig_written(&r), OK("9", "PUT /a xy"));
-    rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST
-                      "Expect: 100-continue\r\nContent-Length: 2\r\n\r\nxy");
+    rig_send_text(&r,
+                  "PUT /a HTTP/1.1\r\n" HOST "Expect: 100-continue\r\nContent-Length: 2\r\n\r\nxy");
     ck_assert_str_eq(rig_written(&r), OK("9", "PUT /a xy"));
     rig_fini(&r);
 }
@@ -145,11 +143,9 @@ START_TEST(keep_alive_follows_the_client_request)
         bool is_over;
     } cases[] = {
         {"GET / HTTP/1.1\r\n" HOST "\r\n", "", false},
-        {"GET / HTTP/1.1\r\n" HOST "Connection: x, Close\r\n\r\n",
-         "Connection: close\r\n", true},
+        {"GET / HTTP/1.1\r\n" HOST "Connection: x, Close\r\n\r\n", "Connection: close\r\n", true},
         {"GET / HTTP/1.0\r\n\r\n", "Connection: close\r\n", true},
-        {"GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n",
-         "Connection: keep-alive\r\n", false},
+        {"GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n", "Connection: keep-alive\r\n", false},
     };
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         struct rig r;
@@ -180,9 +176,8 @@ START_TEST(head_and_options_never_reach_a_handler)
                      "Content-Length: 19\r\n\r\n");
     rig_send_text(&r, "OPTIONS * HTTP/1.1\r\n" HOST "Origin: https://a\r\n"
                       "Access-Control-Request-Headers: authorization\r\n\r\n");
-    ck_assert_str_eq(rig_written(&r),
-                     "HTTP/1.1 204 No Content\r\n"
-                     "Allow: GET, HEAD, POST, PUT, DELETE, OPTIONS\r\n\r\n");
+    ck_assert_str_eq(rig_written(&r), "HTTP/1.1 204 No Content\r\n"
+                                      "Allow: GET, HEAD, POST, PUT, DELETE, OPTIONS\r\n\r\n");
     ck_assert_ptr_null(rig_pop_request(&r));
     rig_fini(&r);
 }
@@ -196,18 +191,16 @@ START_TEST(configured_cors_origin_is_allowed)
     rig_send_text(&r, "OPTIONS /call HTTP/1.1\r\n" HOST "Origin: https://a\r\n"
                       "Access-Control-Request-Headers: authorization, x-amz-date\r\n"
                       "\r\n");
-    ck_assert_str_eq(
-        rig_written(&r),
-        "HTTP/1.1 204 No Content\r\n"
-        "Allow: GET, HEAD, POST, PUT, DELETE, OPTIONS\r\n"
-        "Access-Control-Allow-Methods: GET, HEAD, POST, PUT, DELETE, OPTIONS\r\n"
-        "Access-Control-Max-Age: 600\r\n"
-        "Access-Control-Allow-Headers: authorization, x-amz-date\r\n"
-        "Access-Control-Allow-Origin: https://a\r\n"
-        "Access-Control-Expose-Headers: *\r\n\r\n");
+    ck_assert_str_eq(rig_written(&r),
+                     "HTTP/1.1 204 No Content\r\n"
+                     "Allow: GET, HEAD, POST, PUT, DELETE, OPTIONS\r\n"
+                     "Access-Control-Allow-Methods: GET, HEAD, POST, PUT, DELETE, OPTIONS\r\n"
+                     "Access-Control-Max-Age: 600\r\n"
+                     "Access-Control-Allow-Headers: authorization, x-amz-date\r\n"
+                     "Access-Control-Allow-Origin: https://a\r\n"
+                     "Access-Control-Expose-Headers: *\r\n\r\n");
     rig_send_text(&r, "GET / HTTP/1.1\r\n" HOST "\r\n");
-    ck_assert_ptr_nonnull(
-        strstr(rig_written(&r), "Access-Control-Allow-Origin: https://a\r\n"));
+    ck_assert_ptr_nonnull(strstr(rig_written(&r), "Access-Control-Allow-Origin: https://a\r\n"));
     rig_fini(&r);
 }
 END_TEST

@@ -9,9 +9,8 @@ START_TEST(escaped_text_round_trips)
     struct slice text = LITERAL("a<b> & \"c\"\r\n\t'\xc5\xbe' ]]> &amp;");
     struct bytes out = {0};
     xml_put_element(&out, "Body", text);
-    ck_assert_str_eq(text_of(&out),
-                     "<Body>a&lt;b&gt; &amp; &quot;c&quot;&#13;\n\t'\xc5\xbe"
-                     "' ]]&gt; &amp;amp;</Body>");
+    ck_assert_str_eq(text_of(&out), "<Body>a&lt;b&gt; &amp; &quot;c&quot;&#13;\n\t'\xc5\xbe"
+                                    "' ]]&gt; &amp;amp;</Body>");
     struct xml_document d;
     ck_assert_int_eq(xml_read(slice_of(out.data, out.size), &d), ST_OK);
     ck_assert_uint_eq(d.count, 1);
@@ -52,18 +51,16 @@ END_TEST
 START_TEST(elements_come_in_order_with_their_depth_and_text)
 {
     struct xml_document d;
-    ck_assert_int_eq(
-        xml_read(LITERAL("\xef\xbb\xbf<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
-                         "<!-- hello --><m:Messages xmlns:m='x' a='b'>\n"
-                         " <Message> <Body> a&#x41;&#66;&lt;<![CDATA[<&]]>c </Body>\n"
-                         " <Empty/></Message><Message/></m:Messages>\n"),
-                 &d),
-        ST_OK);
+    ck_assert_int_eq(xml_read(LITERAL("\xef\xbb\xbf<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
+                                      "<!-- hello --><m:Messages xmlns:m='x' a='b'>\n"
+                                      " <Message> <Body> a&#x41;&#66;&lt;<![CDATA[<&]]>c </Body>\n"
+                                      " <Empty/></Message><Message/></m:Messages>\n"),
+                              &d),
+                     ST_OK);
     static const struct {
         uint8_t depth;
         const char *name;
-    } wanted[] = {
-        {0, "Messages"}, {1, "Message"}, {2, "Body"}, {2, "Empty"}, {1, "Message"}};
+    } wanted[] = {{0, "Messages"}, {1, "Message"}, {2, "Body"}, {2, "Empty"}, {1, "Message"}};
     ck_assert_uint_eq(d.count, COUNT_OF(wanted));
     for (size_t i = 0; i < d.count; i++) {
         ck_assert_uint_eq(d.elements[i].depth, wanted[i].depth);
@@ -78,8 +75,7 @@ END_TEST
 
 START_TEST(mixed_content_is_detected)
 {
-    static const char *const mixed[] = {"<a>x<b/></a>", "<a><b/>x</a>",
-                                        "<a> <b/> <b/>x<b/></a>"};
+    static const char *const mixed[] = {"<a>x<b/></a>", "<a><b/>x</a>", "<a> <b/> <b/>x<b/></a>"};
     for (size_t i = 0; i < COUNT_OF(mixed); i++) {
         struct xml_document d;
         ck_assert_int_eq(xml_read(slice_from_text(mixed[i]), &d), ST_OK);
@@ -127,8 +123,8 @@ START_TEST(malformed_xml_and_doctypes_are_refused)
         "<!DOCTYPE a [<!ENTITY b 'bb'><!ENTITY c '&b;&b;&b;'>]><a>&c;</a>",
     };
     for (size_t i = 0; i < COUNT_OF(wrong); i++)
-        ck_assert_msg(status_of(slice_from_text(wrong[i])) == ST_INVALID,
-                      "\"%s\" was accepted", wrong[i]);
+        ck_assert_msg(status_of(slice_from_text(wrong[i])) == ST_INVALID, "\"%s\" was accepted",
+                      wrong[i]);
     ck_assert_int_eq(status_of(LITERAL("<a>\0</a>")), ST_INVALID);
     ck_assert_int_eq(status_of(LITERAL("\xff\xfe<\0a\0/\0>\0")), ST_INVALID);
 }
@@ -169,8 +165,7 @@ START_TEST(attributes_have_their_limit)
             bytes_printf(&text, " b%u=''", i);
         bytes_put_text(&text, "/>");
         mem_fail_at(0);
-        ck_assert_int_eq(status_of(slice_of(text.data, text.size)),
-                         k == 0 ? ST_OK : ST_INVALID);
+        ck_assert_int_eq(status_of(slice_of(text.data, text.size)), k == 0 ? ST_OK : ST_INVALID);
         /* The number of allocations is bounded. */
         ck_assert_uint_lt(mem_fail_at(0), 2 * XML_ATTRIBUTES);
         bytes_fini(&text);

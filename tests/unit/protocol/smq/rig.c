@@ -29,18 +29,14 @@ rig_init(struct rig *r)
     *r = (struct rig){.key = "id1", .secret = "secret1"};
     r->keys = access_keys_new(2);
     set_key(&r->keys->keys[0], "reader", "other", "*:inspect mine*:consume");
-    set_key(&r->keys->keys[1], "id1", "secret1",
-            "*:publish,consume,inspect,manage,admin");
+    set_key(&r->keys->keys[1], "id1", "secret1", "*:publish,consume,inspect,manage,admin");
     r->keys->keys[0].secret_size[1] = 7;
     memcpy(r->keys->keys[0].secret[1], "secret2", 7);
     r->keys->keys[0].until_ms = RIG_MS + 1000;
     access_keys_sort(r->keys);
     http_context_init(&r->context, handlers, 1, NULL, 1);
-    r->io = (struct http_io){.now_ms = 1,
-                             .wall_ms = RIG_MS,
-                             .keys = r->keys,
-                             .out = &r->out,
-                             .to_core = &r->to_core};
+    r->io = (struct http_io){
+        .now_ms = 1, .wall_ms = RIG_MS, .keys = r->keys, .out = &r->out, .to_core = &r->to_core};
     r->conn = http_conn_new(&r->context, 42, false, r->io.now_ms);
     ck_assert_ptr_nonnull(r->conn);
 }
@@ -59,8 +55,7 @@ void
 rig_send(struct rig *r, const char *request)
 {
     bytes_clear(&r->out);
-    ck_assert_uint_eq(http_conn_parse(r->conn, slice_from_text(request), &r->io),
-                      strlen(request));
+    ck_assert_uint_eq(http_conn_parse(r->conn, slice_from_text(request), &r->io), strlen(request));
 }
 
 struct api_request *
@@ -91,20 +86,18 @@ rig_request(struct rig *r, const char *first, const char *headers, const char *b
     int length = snprintf(text, sizeof text, "%s\n\n\n%s\n", method, RIG_DATE);
     for (const char *at = headers; *at != 0; at = strchr(at, '\n') + 1)
         if (strncmp(at, "x-mns-", 6) == 0)
-            length += snprintf(text + length, sizeof text - (size_t)length,
-                               "%.*s:%.*s\n", (int)strcspn(at, ":"), at,
-                               (int)strcspn(at, "\r") - (int)strcspn(at, ":") - 2,
-                               strchr(at, ':') + 2);
+            length += snprintf(
+                text + length, sizeof text - (size_t)length, "%.*s:%.*s\n", (int)strcspn(at, ":"),
+                at, (int)strcspn(at, "\r") - (int)strcspn(at, ":") - 2, strchr(at, ':') + 2);
     snprintf(text + length, sizeof text - (size_t)length, "%s", target);
-    HMAC(EVP_sha1(), r->secret, (int)strlen(r->secret), (const uint8_t *)text,
-         strlen(text), hash, &size);
+    HMAC(EVP_sha1(), r->secret, (int)strlen(r->secret), (const uint8_t *)text, strlen(text), hash,
+         &size);
     base64_encode(slice_of(hash, size), signature);
     struct bytes request = {0};
     bytes_printf(&request,
                  "%s HTTP/1.1\r\nHost: localhost:8100\r\nDate: %s\r\n"
                  "Authorization: MNS %s:%s\r\n%sContent-Length: %zu\r\n\r\n",
-                 first, RIG_DATE, r->key, (const char *)signature, headers,
-                 strlen(body));
+                 first, RIG_DATE, r->key, (const char *)signature, headers, strlen(body));
     bytes_put_text(&request, body);
     rig_send(r, text_of(&request));
     bytes_fini(&request);
@@ -140,8 +133,7 @@ rig_body(struct rig *r)
         body += strlen(XML_LINE);
         char *space = strstr(body, NAMESPACE);
         if (space != NULL) /* An earlier call may have removed the namespace. */
-            memmove(space, space + strlen(NAMESPACE),
-                    strlen(space + strlen(NAMESPACE)) + 1);
+            memmove(space, space + strlen(NAMESPACE), strlen(space + strlen(NAMESPACE)) + 1);
     }
     return body;
 }
@@ -158,8 +150,7 @@ rig_error(struct rig *r, const char *first, const char *headers, const char *bod
     }
     const char *code = strstr(rig_body(r), "<Code>");
     ck_assert_ptr_nonnull(code);
-    snprintf(text, sizeof text, "%u %.*s", rig_status(r), (int)strcspn(code + 6, "<"),
-             code + 6);
+    snprintf(text, sizeof text, "%u %.*s", rig_status(r), (int)strcspn(code + 6, "<"), code + 6);
     return text;
 }
 
@@ -176,8 +167,7 @@ describe_entries(const struct api_request *api_request, struct bytes *out)
             if (s->publish.fields.priority != message_fields_default().priority)
                 bytes_printf(out, " priority %u", s->publish.fields.priority);
         }
-        if (api_request->operation == API_DELETE ||
-            api_request->operation == API_EXTEND)
+        if (api_request->operation == API_DELETE || api_request->operation == API_EXTEND)
             bytes_printf(out, " %02x-%u", api_request->handles[i].id.b[15],
                          api_request->handles[i].lease);
         if (api_request->operation == API_EXTEND)
@@ -193,8 +183,8 @@ rig_describe(const struct api_request *api_request)
                                              "discard", "list",    "sources"};
     static char text[500];
     struct bytes out = {0};
-    bytes_printf(&out, "%s %.*s", operations[api_request->operation],
-                 api_request->queue_size, api_request->queue);
+    bytes_printf(&out, "%s %.*s", operations[api_request->operation], api_request->queue_size,
+                 api_request->queue);
     describe_entries(api_request, &out);
     if (api_request->operation == API_RECEIVE || api_request->operation == API_PEEK)
         bytes_printf(&out, " %u", api_request->entries);
@@ -203,9 +193,8 @@ rig_describe(const struct api_request *api_request)
     for (unsigned i = 0; i < api_request->setting_count; i++)
         bytes_printf(&out, " %u", (unsigned)api_request->settings[i].value);
     if (api_request->operation == API_QUEUE_LIST)
-        bytes_printf(&out, "%u of %.*s* after %.*s", api_request->count,
-                     api_request->prefix_size, api_request->prefix,
-                     api_request->after_size, api_request->after);
+        bytes_printf(&out, "%u of %.*s* after %.*s", api_request->count, api_request->prefix_size,
+                     api_request->prefix, api_request->after_size, api_request->after);
     snprintf(text, sizeof text, "%s", text_of(&out));
     bytes_fini(&out);
     return text;

@@ -63,8 +63,7 @@ const char *rig_body(struct rig *r);
 const char *rig_header(struct rig *r);
 
 /* Sends a request that must fail and returns its error as "STATUS Code". */
-const char *
-rig_error(struct rig *r, const char *first, const char *headers, const char *body);
+const char *rig_error(struct rig *r, const char *first, const char *headers, const char *body);
 
 /* Returns a one-line description of an API request. */
 const char *rig_describe(const struct api_request *api_request);

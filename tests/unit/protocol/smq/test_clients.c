@@ -240,8 +240,7 @@ START_TEST(recorded_requests_are_parsed)
         rig_init(&r);
         rig_send(&r, requests[i].request);
         struct api_request *api_request = rig_pop_request(&r);
-        ck_assert_msg(api_request != NULL, "%s\n%s", requests[i].request,
-                      rig_header(&r));
+        ck_assert_msg(api_request != NULL, "%s\n%s", requests[i].request, rig_header(&r));
         ck_assert_str_eq(rig_describe(api_request), requests[i].expected);
         rpc_free(&api_request->rpc);
         rig_fini(&r);

@@ -7,8 +7,7 @@
 #define SEND     "POST " MESSAGES
 #define HANDLE   "01020304-0000-7000-8000-0000000000ff-7"
 
-static const struct uuid id = {
-    {1, 2, 3, 4, 0, 0, 0x70, 0, 0x80, 0, 0, 0, 0, 0, 0, 0xff}};
+static const struct uuid id = {{1, 2, 3, 4, 0, 0, 0x70, 0, 0x80, 0, 0, 0, 0, 0, 0, 0xff}};
 
 START_TEST(send_preserves_body_delay_and_priority)
 {
@@ -20,19 +19,17 @@ START_TEST(send_preserves_body_delay_and_priority)
                     "<Priority> 16 </Priority>"
                     "<MessageBody> \"a\" &lt;b&gt;\n&#x1F49A;</MessageBody>"
                     "<DelaySeconds>604800</DelaySeconds></Message>");
-    ck_assert_str_eq(rig_describe(api_request),
-                     "send q \" \\\"a\\\" <b>\\n\xf0\x9f\x92\x9a\" "
-                     "delay 604800 priority 16");
+    ck_assert_str_eq(rig_describe(api_request), "send q \" \\\"a\\\" <b>\\n\xf0\x9f\x92\x9a\" "
+                                                "delay 604800 priority 16");
     ck_assert_uint_eq(api_request->send[0].publish.fields.type, 1);
     ck_assert_uint_eq(api_request->send[0].publish.counted_bytes, 13);
     api_request->results[0].id = id;
     rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 201);
-    ck_assert_str_eq(
-        rig_body(&r),
-        "<Message><MessageId>01020304-0000-7000-8000-0000000000ff</MessageId>"
-        "<MessageBodyMD5>AFB09B64FDAAAC1044DEA61F49AF24A8</MessageBodyMD5>"
-        "</Message>\n");
+    ck_assert_str_eq(rig_body(&r),
+                     "<Message><MessageId>01020304-0000-7000-8000-0000000000ff</MessageId>"
+                     "<MessageBodyMD5>AFB09B64FDAAAC1044DEA61F49AF24A8</MessageBodyMD5>"
+                     "</Message>\n");
     rig_fini(&r);
 }
 END_TEST
@@ -56,9 +53,8 @@ START_TEST(a_batch_is_answered_in_its_order)
 {
     struct rig r;
     rig_init(&r);
-    static const char two[] =
-        "<Messages><Message><MessageBody>a</MessageBody></Message>"
-        "<Message><MessageBody/></Message></Messages>";
+    static const char two[] = "<Messages><Message><MessageBody>a</MessageBody></Message>"
+                              "<Message><MessageBody/></Message></Messages>";
     struct api_request *api_request = rig_request(&r, SEND, "", two);
     ck_assert_str_eq(rig_describe(api_request), "send q \"a\" \"\"");
     ck_assert_uint_eq(api_request->flags, API_IS_ATOMIC);
@@ -110,23 +106,21 @@ START_TEST(a_received_message_has_all_its_attributes)
 {
     struct rig r;
     rig_init(&r);
-    struct api_request *api_request =
-        rig_request(&r, "GET " MESSAGES "?waitSeconds=30", "", "");
+    struct api_request *api_request = rig_request(&r, "GET " MESSAGES "?waitSeconds=30", "", "");
     ck_assert_str_eq(rig_describe(api_request), "receive q 1 wait 30");
     add_message(api_request, "<\\u0041 \\\"");
     api_request->messages->first_ms = 1000000000002;
     rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 200);
-    ck_assert_str_eq(
-        rig_body(&r),
-        "<Message><MessageId>01020304-0000-7000-8000-0000000000ff</MessageId>"
-        "<ReceiptHandle>" HANDLE "</ReceiptHandle>"
-        "<NextVisibleTime>1000000000003</NextVisibleTime>"
-        "<MessageBodyMD5>04176A6E1E55BCB33D4A6B2FA4076FE7</MessageBodyMD5>"
-        "<MessageBody>&lt;A &quot;</MessageBody>"
-        "<EnqueueTime>1000000000001</EnqueueTime>"
-        "<FirstDequeueTime>1000000000002</FirstDequeueTime>"
-        "<DequeueCount>2</DequeueCount><Priority>8</Priority></Message>\n");
+    ck_assert_str_eq(rig_body(&r),
+                     "<Message><MessageId>01020304-0000-7000-8000-0000000000ff</MessageId>"
+                     "<ReceiptHandle>" HANDLE "</ReceiptHandle>"
+                     "<NextVisibleTime>1000000000003</NextVisibleTime>"
+                     "<MessageBodyMD5>04176A6E1E55BCB33D4A6B2FA4076FE7</MessageBodyMD5>"
+                     "<MessageBody>&lt;A &quot;</MessageBody>"
+                     "<EnqueueTime>1000000000001</EnqueueTime>"
+                     "<FirstDequeueTime>1000000000002</FirstDequeueTime>"
+                     "<DequeueCount>2</DequeueCount><Priority>8</Priority></Message>\n");
     rig_fini(&r);
 }
 END_TEST
@@ -140,15 +134,14 @@ START_TEST(a_peeked_message_has_no_handle)
     ck_assert_str_eq(rig_describe(api_request), "peek q 16 wait 0");
     add_message(api_request, "");
     rig_reply(&r, api_request);
-    ck_assert_str_eq(
-        rig_body(&r),
-        "<Messages><Message>"
-        "<MessageId>01020304-0000-7000-8000-0000000000ff</MessageId>"
-        "<MessageBodyMD5>D41D8CD98F00B204E9800998ECF8427E</MessageBodyMD5>"
-        "<MessageBody></MessageBody><EnqueueTime>1000000000001</EnqueueTime>"
-        "<FirstDequeueTime>1000000000001</FirstDequeueTime>"
-        "<DequeueCount>2</DequeueCount><Priority>8</Priority>"
-        "</Message></Messages>\n");
+    ck_assert_str_eq(rig_body(&r),
+                     "<Messages><Message>"
+                     "<MessageId>01020304-0000-7000-8000-0000000000ff</MessageId>"
+                     "<MessageBodyMD5>D41D8CD98F00B204E9800998ECF8427E</MessageBodyMD5>"
+                     "<MessageBody></MessageBody><EnqueueTime>1000000000001</EnqueueTime>"
+                     "<FirstDequeueTime>1000000000001</FirstDequeueTime>"
+                     "<DequeueCount>2</DequeueCount><Priority>8</Priority>"
+                     "</Message></Messages>\n");
     rig_fini(&r);
 }
 END_TEST
@@ -191,9 +184,8 @@ START_TEST(empty_receive_returns_message_not_exist)
              "<RequestId>%.24s</RequestId><HostId>http://localhost:8100</HostId>"
              "</Error>\n",
              id_in_header + strlen("x-mns-request-id: "));
-    ck_assert_ptr_nonnull(strstr(rig_header(&r),
-                                 "\r\nx-mns-version: 2015-06-06\r\n"
-                                 "Content-Type: text/xml;charset=utf-8\r\n"));
+    ck_assert_ptr_nonnull(strstr(rig_header(&r), "\r\nx-mns-version: 2015-06-06\r\n"
+                                                 "Content-Type: text/xml;charset=utf-8\r\n"));
     ck_assert_str_eq(rig_body(&r), wanted);
     rig_fini(&r);
 }
@@ -213,19 +205,18 @@ START_TEST(receipt_handle_deletes_and_extends_the_lease)
     api_request->results[0].code = FAILURE_GONE;
     rig_reply(&r, api_request);
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>MessageNotExist</Code>"));
-    api_request = rig_request(
-        &r, "PUT " MESSAGES "?receiptHandle=" HANDLE "&visibilityTimeout=9", "", "");
+    api_request =
+        rig_request(&r, "PUT " MESSAGES "?receiptHandle=" HANDLE "&visibilityTimeout=9", "", "");
     ck_assert_str_eq(rig_describe(api_request), "extend q ff-7 for 9");
     ck_assert_uint_eq(api_request->flags, API_RENEWS);
     api_request->results[0].lease = 8;
     api_request->results[0].until_ms = 1000000000009;
     rig_reply(&r, api_request);
-    ck_assert_str_eq(
-        rig_body(&r),
-        "<ChangeVisibility>"
-        "<ReceiptHandle>01020304-0000-7000-8000-0000000000ff-8</ReceiptHandle>"
-        "<NextVisibleTime>1000000000009</NextVisibleTime>"
-        "</ChangeVisibility>\n");
+    ck_assert_str_eq(rig_body(&r),
+                     "<ChangeVisibility>"
+                     "<ReceiptHandle>01020304-0000-7000-8000-0000000000ff-8</ReceiptHandle>"
+                     "<NextVisibleTime>1000000000009</NextVisibleTime>"
+                     "</ChangeVisibility>\n");
     rig_fini(&r);
 }
 END_TEST
@@ -244,14 +235,13 @@ START_TEST(batch_delete_reports_the_failed_handles)
     api_request->results[2].code = FAILURE_NO_LEASE;
     rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 404);
-    ck_assert_str_eq(
-        rig_body(&r),
-        "<Errors><Error><ErrorCode>ReceiptHandleError</ErrorCode><ErrorMessage>The "
-        "receipt "
-        "handle is malformed.</ErrorMessage><ReceiptHandle>&lt;"
-        "</ReceiptHandle></Error><Error><ErrorCode>MessageNotExist</ErrorCode>"
-        "<ErrorMessage>Message not exist.</ErrorMessage><ReceiptHandle>" HANDLE
-        "</ReceiptHandle></Error></Errors>\n");
+    ck_assert_str_eq(rig_body(&r),
+                     "<Errors><Error><ErrorCode>ReceiptHandleError</ErrorCode><ErrorMessage>The "
+                     "receipt "
+                     "handle is malformed.</ErrorMessage><ReceiptHandle>&lt;"
+                     "</ReceiptHandle></Error><Error><ErrorCode>MessageNotExist</ErrorCode>"
+                     "<ErrorMessage>Message not exist.</ErrorMessage><ReceiptHandle>" HANDLE
+                     "</ReceiptHandle></Error></Errors>\n");
     rig_fini(&r);
 }
 END_TEST
@@ -268,18 +258,14 @@ static const struct {
     {SEND, "<!DOCTYPE a><Message>" ONE "</Message>", "400 MalformedXML"},
     {SEND, "<Queue>" ONE "</Queue>", "400 MalformedXML"},
     {SEND, "<Message/>", "400 InvalidArgument"},
-    {SEND, "<Message><MessageBody>a<b/></MessageBody></Message>",
-     "400 InvalidArgument"},
+    {SEND, "<Message><MessageBody>a<b/></MessageBody></Message>", "400 InvalidArgument"},
     {SEND, "<Message>" ONE "<Priority>0</Priority></Message>", "400 InvalidArgument"},
     {SEND, "<Message>" ONE "<Priority>17</Priority></Message>", "400 InvalidArgument"},
     {SEND, "<Message>" ONE "<Priority/></Message>", "400 InvalidArgument"},
-    {SEND, "<Message>" ONE "<DelaySeconds>-1</DelaySeconds></Message>",
-     "400 InvalidArgument"},
-    {SEND, "<Message>" ONE "<DelaySeconds>604801</DelaySeconds></Message>",
-     "400 InvalidArgument"},
+    {SEND, "<Message>" ONE "<DelaySeconds>-1</DelaySeconds></Message>", "400 InvalidArgument"},
+    {SEND, "<Message>" ONE "<DelaySeconds>604801</DelaySeconds></Message>", "400 InvalidArgument"},
     {SEND, "<Messages/>", "400 InvalidArgument"},
-    {SEND, "<Messages><Message>" ONE "</Message><Message/></Messages>",
-     "400 InvalidArgument"},
+    {SEND, "<Messages><Message>" ONE "</Message><Message/></Messages>", "400 InvalidArgument"},
     {"GET " MESSAGES "?waitseconds=31", "", "400 InvalidArgument"},
     {"GET " MESSAGES "?waitseconds=", "", "400 InvalidArgument"},
     {"GET " MESSAGES "?numOfMessages=0", "", "400 InvalidArgument"},
@@ -292,14 +278,12 @@ static const struct {
     {"DELETE " MESSAGES, "", "400 MissingReceiptHandle"},
     {"DELETE " MESSAGES "?ReceiptHandle=", "", "400 MissingReceiptHandle"},
     {"DELETE " MESSAGES "?ReceiptHandle=" HANDLE "x", "", "400 ReceiptHandleError"},
-    {"DELETE " MESSAGES "?ReceiptHandle=" HANDLE "9999999999", "",
-     "400 ReceiptHandleError"},
+    {"DELETE " MESSAGES "?ReceiptHandle=" HANDLE "9999999999", "", "400 ReceiptHandleError"},
     {"DELETE " MESSAGES, "<ReceiptHandles/>", "400 InvalidArgument"},
     {"DELETE " MESSAGES, "<Message/>", "400 MalformedXML"},
     {"PUT " MESSAGES "?visibilityTimeout=5", "", "400 MissingReceiptHandle"},
     {"PUT " MESSAGES "?receiptHandle=" HANDLE, "", "400 MissingVisibilityTimeout"},
-    {"PUT " MESSAGES "?receiptHandle=" HANDLE "&visibilityTimeout=0", "",
-     "400 InvalidArgument"},
+    {"PUT " MESSAGES "?receiptHandle=" HANDLE "&visibilityTimeout=0", "", "400 InvalidArgument"},
     {"PUT " MESSAGES "?receiptHandle=" HANDLE "&visibilityTimeout=43201", "",
      "400 InvalidArgument"},
 };
@@ -310,8 +294,8 @@ START_TEST(invalid_arguments_are_reported)
     rig_init(&r);
     for (size_t i = 0; i < COUNT_OF(wrong); i++) {
         const char *error = rig_error(&r, wrong[i].request, "", wrong[i].body);
-        ck_assert_msg(strcmp(error, wrong[i].error) == 0, "%s for %s %s", error,
-                      wrong[i].request, wrong[i].body);
+        ck_assert_msg(strcmp(error, wrong[i].error) == 0, "%s for %s %s", error, wrong[i].request,
+                      wrong[i].body);
     }
     char *many = repeat("<Message>" ONE "</Message>", 17);
     char text[2000];
@@ -360,8 +344,7 @@ START_TEST(allocation_failure_fails_only_that_request)
             api_request = rig_request(&r, cases[i].request, "", cases[i].body);
             mem_fail_at(0);
             if (api_request == NULL)
-                ck_assert_ptr_nonnull(
-                    strstr(rig_body(&r), "<Code>InternalError</Code>"));
+                ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>InternalError</Code>"));
         }
         ck_assert_uint_gt(nth, 1);
         rpc_free(&api_request->rpc);

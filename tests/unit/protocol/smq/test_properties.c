@@ -6,11 +6,10 @@
 
 #define MESSAGES "/queues/q/messages"
 #define SEND     "POST " MESSAGES
-#define FIELDS(name, value, type)                                                      \
+#define FIELDS(name, value, type)                                                                  \
     "<Name>" name "</Name><Value>" value "</Value><Type>" type "</Type>"
-#define PROPERTY(name, value, type)                                                    \
-    "<PropertyValue>" FIELDS(name, value, type) "</PropertyValue>"
-#define SYSTEM_PROPERTY(name, value)                                                   \
+#define PROPERTY(name, value, type) "<PropertyValue>" FIELDS(name, value, type) "</PropertyValue>"
+#define SYSTEM_PROPERTY(name, value)                                                               \
     "<SystemPropertyValue>" FIELDS(name, value, "STRING") "</SystemPropertyValue>"
 #define USER(properties)   "<UserProperties>" properties "</UserProperties>"
 #define SYSTEM(properties) "<SystemProperties>" properties "</SystemProperties>"
@@ -55,18 +54,15 @@ deliver(struct rig *r, const char *request, struct api_message m)
 
 START_TEST(properties_and_the_group_survive_a_receive_and_a_peek)
 {
-    static const char xml[] =
-        MESSAGE(EVERY_TYPE "<MessageGroupId>g&amp;</MessageGroupId>");
+    static const char xml[] = MESSAGE(EVERY_TYPE "<MessageGroupId>g&amp;</MessageGroupId>");
     struct rig r;
     rig_init(&r);
     struct api_message m = stored_message(&r, xml);
-    ck_assert_ptr_nonnull(
-        strstr(rig_body(&r), "<MessageGroupId>g&amp;</MessageGroupId>"));
+    ck_assert_ptr_nonnull(strstr(rig_body(&r), "<MessageGroupId>g&amp;</MessageGroupId>"));
     ck_assert_str_eq(deliver(&r, "GET " MESSAGES, m),
-                     "<MessageGroupId>g&amp;</MessageGroupId>" EVERY_TYPE
-                     "</Message>\n");
-    m = stored_message(&r, "<Messages>" MESSAGE(EVERY_TYPE) MESSAGE(
-                               USER(PROPERTY("other", "1", "NUMBER"))) "</Messages>");
+                     "<MessageGroupId>g&amp;</MessageGroupId>" EVERY_TYPE "</Message>\n");
+    m = stored_message(&r, "<Messages>" MESSAGE(EVERY_TYPE)
+                               MESSAGE(USER(PROPERTY("other", "1", "NUMBER"))) "</Messages>");
     ck_assert_str_eq(deliver(&r, "GET " MESSAGES "?peekonly=true&numOfMessages=2", m),
                      EVERY_TYPE "</Message></Messages>\n");
     rig_fini(&r);
@@ -76,23 +72,20 @@ END_TEST
 START_TEST(values_are_normalized_so_that_the_sdks_can_parse_them)
 {
     static const char *const cases[][2] = {
-        {"1.", "NUMBER"}, {"+.5e-7", "NUMBER"}, {"-Infinity", "NUMBER"},
-        {"", "STRING"},   {".", "STRING"},      {"1e", "STRING"},
-        {"1f", "STRING"}, {"inf", "STRING"},
+        {"1.", "NUMBER"}, {"+.5e-7", "NUMBER"}, {"-Infinity", "NUMBER"}, {"", "STRING"},
+        {".", "STRING"},  {"1e", "STRING"},     {"1f", "STRING"},        {"inf", "STRING"},
     };
     char text[300];
     struct rig r;
     rig_init(&r);
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
-        snprintf(text, sizeof text, MESSAGE(USER(PROPERTY("n", "%s", "NUMBER"))),
-                 cases[i][0]);
+        snprintf(text, sizeof text, MESSAGE(USER(PROPERTY("n", "%s", "NUMBER"))), cases[i][0]);
         struct api_message m = stored_message(&r, text);
-        snprintf(text, sizeof text, USER(PROPERTY("n", "%s", "%s")) "</Message>\n",
-                 cases[i][0], cases[i][1]);
+        snprintf(text, sizeof text, USER(PROPERTY("n", "%s", "%s")) "</Message>\n", cases[i][0],
+                 cases[i][1]);
         ck_assert_str_eq(deliver(&r, "GET " MESSAGES, m), text);
     }
-    struct api_message m =
-        stored_message(&r, MESSAGE(USER(PROPERTY("b", "TRUE", "Boolean"))));
+    struct api_message m = stored_message(&r, MESSAGE(USER(PROPERTY("b", "TRUE", "Boolean"))));
     ck_assert_str_eq(deliver(&r, "GET " MESSAGES, m),
                      USER(PROPERTY("b", "true", "BOOLEAN")) "</Message>\n");
     rig_fini(&r);
@@ -112,8 +105,8 @@ START_TEST(invalid_properties_are_rejected_with_the_rule)
         {MESSAGE(USER("<PropertyValue><Name>a</Name></PropertyValue>")),
          "must have a Name, a Value"},
         {MESSAGE(SYSTEM(SYSTEM_PROPERTY("a", "v"))), "or DLQOriginMessageId."},
-        {MESSAGE(SYSTEM("<SystemPropertyValue>" FIELDS(
-             "baggage", "1", "NUMBER") "</SystemPropertyValue>")),
+        {MESSAGE(SYSTEM(
+             "<SystemPropertyValue>" FIELDS("baggage", "1", "NUMBER") "</SystemPropertyValue>")),
          "its Type must be STRING."},
     };
     struct rig r;
@@ -151,8 +144,7 @@ START_TEST(every_message_of_a_batch_can_have_50_properties)
     /* The body, the names and the decoded values count towards MaximumMessageSize. */
     ck_assert_uint_eq(api_request->send[15].publish.counted_bytes, 1 + 50 * (2 + 2));
     rig_reply(&r, api_request);
-    ck_assert_str_eq(rig_error(&r, SEND, "", full_batch(51, &xml)),
-                     "400 InvalidArgument");
+    ck_assert_str_eq(rig_error(&r, SEND, "", full_batch(51, &xml)), "400 InvalidArgument");
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "at most 50 user properties"));
     rig_fini(&r);
     bytes_fini(&xml);
@@ -167,18 +159,16 @@ START_TEST(other_protocols_get_typed_attributes)
     rig_init(&r);
     struct api_message m = stored_message(&r, MESSAGE(EVERY_TYPE));
     content_init(&c, &m.handle.id, m.body, &m.fields, ATTRIBUTES_SQS);
-    for (const struct attribute *a = c.attributes; a < c.attributes + c.attribute_count;
-         a++) {
+    for (const struct attribute *a = c.attributes; a < c.attributes + c.attribute_count; a++) {
         static const char *const types[] = {[ATTRIBUTE_TEXT] = "text",
                                             [ATTRIBUTE_NUMBER] = "number",
                                             [ATTRIBUTE_BOOLEAN] = "boolean",
                                             [ATTRIBUTE_BINARY] = "binary"};
-        bytes_printf(&text, "%.*s:%s:%zu ", (int)a->name.size,
-                     (const char *)a->name.data, types[a->type], a->value.size);
+        bytes_printf(&text, "%.*s:%s:%zu ", (int)a->name.size, (const char *)a->name.data,
+                     types[a->type], a->value.size);
     }
-    ck_assert_str_eq(text_of(&text),
-                     "baggage:text:4 bytes:binary:2 empty:text:0 flag:boolean:5 "
-                     "number:number:8 text:text:4 traceparent:text:2 ");
+    ck_assert_str_eq(text_of(&text), "baggage:text:4 bytes:binary:2 empty:text:0 flag:boolean:5 "
+                                     "number:number:8 text:text:4 traceparent:text:2 ");
     content_fini(&c);
     blob_put(m.body);
     bytes_fini(&text);
@@ -212,10 +202,9 @@ START_TEST(a_partly_failed_batch_reports_no_groups)
 {
     struct rig r;
     rig_init(&r);
-    struct api_request *api_request =
-        rig_request(&r, SEND, "",
-                    "<Messages>" MESSAGE("<MessageGroupId>g</MessageGroupId>")
-                        MESSAGE("") "</Messages>");
+    struct api_request *api_request = rig_request(
+        &r, SEND, "",
+        "<Messages>" MESSAGE("<MessageGroupId>g</MessageGroupId>") MESSAGE("") "</Messages>");
     api_request->results[1].code = FAILURE_NO_MEMORY;
     rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 500);

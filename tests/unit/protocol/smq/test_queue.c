@@ -21,8 +21,7 @@ START_TEST(queue_is_created_with_all_attributes)
     ck_assert_ptr_nonnull(
         strstr(rig_header(&r), "\r\nLocation: http://localhost:8100/queues/a-1\r\n"));
     ck_assert_str_eq(rig_body(&r), "");
-    rig_reply(&r,
-              rig_request(&r, "PUT /queues/a-1", "X-Forwarded-Proto: https\r\n", ""));
+    rig_reply(&r, rig_request(&r, "PUT /queues/a-1", "X-Forwarded-Proto: https\r\n", ""));
     ck_assert_uint_eq(rig_status(&r), 204);
     ck_assert_ptr_nonnull(
         strstr(rig_header(&r), "\r\nLocation: https://localhost:8100/queues/a-1\r\n"));
@@ -56,11 +55,8 @@ START_TEST(queue_attributes_are_returned)
     rig_init(&r);
     struct api_request *api_request = rig_request(&r, "GET /queues/a_b.c", "", "");
     api_request->info = mem_calloc(1, sizeof *api_request->info);
-    *api_request->info = (struct api_queue){.created_ms = 1999,
-                                            .changed_ms = 2000,
-                                            .waiting = 3,
-                                            .delayed = 4,
-                                            .in_flight = 5};
+    *api_request->info = (struct api_queue){
+        .created_ms = 1999, .changed_ms = 2000, .waiting = 3, .delayed = 4, .in_flight = 5};
     api_request->info->settings[SETTING_LEASE_SECS] = 30;
     rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 200);
@@ -98,20 +94,18 @@ START_TEST(queues_are_listed_in_pages)
 {
     struct rig r;
     rig_init(&r);
-    struct api_request *api_request =
-        rig_request(&r, "GET /queues/",
-                    "x-mns-marker: a1\r\nx-mns-prefix: a\r\n"
-                    "x-mns-ret-number: 2\r\n",
-                    "");
+    struct api_request *api_request = rig_request(&r, "GET /queues/",
+                                                  "x-mns-marker: a1\r\nx-mns-prefix: a\r\n"
+                                                  "x-mns-ret-number: 2\r\n",
+                                                  "");
     ck_assert_str_eq(rig_describe(api_request), "list 2 of a* after a1");
     bytes_put_text(&api_request->names, "\2a2\3a34");
     api_request->has_more = true;
     rig_reply(&r, api_request);
-    ck_assert_str_eq(
-        rig_body(&r),
-        "<Queues><Queue><QueueURL>http://localhost:8100/queues/a2</QueueURL></Queue>"
-        "<Queue><QueueURL>http://localhost:8100/queues/a34</QueueURL></Queue>"
-        "<NextMarker>a34</NextMarker></Queues>\n");
+    ck_assert_str_eq(rig_body(&r),
+                     "<Queues><Queue><QueueURL>http://localhost:8100/queues/a2</QueueURL></Queue>"
+                     "<Queue><QueueURL>http://localhost:8100/queues/a34</QueueURL></Queue>"
+                     "<NextMarker>a34</NextMarker></Queues>\n");
     api_request = rig_request(&r, "GET /queues", "", "");
     ck_assert_str_eq(rig_describe(api_request), "list 1000 of * after ");
     rig_reply(&r, api_request);
@@ -169,16 +163,14 @@ START_TEST(invalid_names_paths_and_attributes_are_reported)
         {"PUT /queues/a", "", "<Queue><VisibilityTimeout>0</VisibilityTimeout></Queue>",
          "400 InvalidArgument"},
         {"PUT /queues/a?metaoverride=true", "",
-         "<Queue><MaximumMessageSize>1023</MaximumMessageSize></Queue>",
-         "400 InvalidArgument"},
+         "<Queue><MaximumMessageSize>1023</MaximumMessageSize></Queue>", "400 InvalidArgument"},
     };
     struct rig r;
     rig_init(&r);
     for (size_t i = 0; i < COUNT_OF(wrong); i++) {
-        const char *error =
-            rig_error(&r, wrong[i].request, wrong[i].headers, wrong[i].body);
-        ck_assert_msg(strcmp(error, wrong[i].error) == 0, "%s for %s %s", error,
-                      wrong[i].request, wrong[i].body);
+        const char *error = rig_error(&r, wrong[i].request, wrong[i].headers, wrong[i].body);
+        ck_assert_msg(strcmp(error, wrong[i].error) == 0, "%s for %s %s", error, wrong[i].request,
+                      wrong[i].body);
     }
     char request[200];
     char *name = repeat("a", API_NAME_BYTES + 1);
@@ -207,8 +199,7 @@ START_TEST(http_server_errors_use_the_smq_format)
     http_conn_deliver(r.conn, close, &r.io);
     ck_assert_uint_eq(rig_status(&r), 503);
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>InternalError</Code>"));
-    ck_assert_ptr_nonnull(
-        strstr(rig_body(&r), "<HostId>http://localhost:8100</HostId>"));
+    ck_assert_ptr_nonnull(strstr(rig_body(&r), "<HostId>http://localhost:8100</HostId>"));
     rig_fini(&r);
 }
 END_TEST

@@ -34,18 +34,14 @@ START_TEST(the_signature_covers_headers_and_target)
 {
     struct rig r;
     rig_init(&r);
-    rpc_free(
-        &rig_request(&r, "GET /queues", "x-mns-marker: a\r\nx-mns-prefix: b\r\n", "")
-             ->rpc);
+    rpc_free(&rig_request(&r, "GET /queues", "x-mns-marker: a\r\nx-mns-prefix: b\r\n", "")->rpc);
     rig_fini(&r);
     rig_init(&r);
     /* The signature fails if the signer does not sort the x-mns- headers, or omits an
      * upper-case header. */
-    ck_assert_str_eq(
-        rig_error(&r, "GET /queues", "x-mns-prefix: b\r\nx-mns-marker: a\r\n", ""),
-        "403 SignatureDoesNotMatch");
-    ck_assert_str_eq(rig_error(&r, GET, "X-MNS-Other: a\r\n", ""),
+    ck_assert_str_eq(rig_error(&r, "GET /queues", "x-mns-prefix: b\r\nx-mns-marker: a\r\n", ""),
                      "403 SignatureDoesNotMatch");
+    ck_assert_str_eq(rig_error(&r, GET, "X-MNS-Other: a\r\n", ""), "403 SignatureDoesNotMatch");
     rig_fini(&r);
 }
 END_TEST
@@ -67,8 +63,7 @@ START_TEST(authentication_errors_are_reported_in_order)
         {"Authorization: MNS :abc\r\n" DATE, "InvalidAuthorizationHeader"},
         {"Authorization: MNS id1:\r\n" DATE, "InvalidAuthorizationHeader"},
         {"Authorization: MNS id1:abc\r\nDate: today\r\n", "InvalidDateHeader"},
-        {"Authorization: MNS x:abc\r\nDate: Thu, 17 Dec 2026 12:10:42 GMT\r\n",
-         "TimeExpired"},
+        {"Authorization: MNS x:abc\r\nDate: Thu, 17 Dec 2026 12:10:42 GMT\r\n", "TimeExpired"},
         {"Authorization: MNS x:abc\r\nx-mns-date: Thu, 17 Dec 2026 12:40:44 GMT\r\n",
          "TimeExpired"},
         {"Authorization: MNS x:abc\r\nDate: Thu, 17 Dec 2026 12:10:43 GMT\r\n",
@@ -79,8 +74,7 @@ START_TEST(authentication_errors_are_reported_in_order)
         struct rig r;
         char text[500];
         rig_init(&r);
-        snprintf(text, sizeof text, "GET /queues/q HTTP/1.1\r\n" HOST "%s\r\n",
-                 cases[i].headers);
+        snprintf(text, sizeof text, "GET /queues/q HTTP/1.1\r\n" HOST "%s\r\n", cases[i].headers);
         rig_send(&r, text);
         const char *code = strstr(rig_body(&r), "<Code>");
         ck_assert_ptr_nonnull(code);
@@ -97,8 +91,7 @@ START_TEST(a_digest_of_the_body_is_compared)
     rig_init(&r);
     /* rig_request() does not sign Content-MD5, so the signature check fails before the
      * digest check. */
-    ck_assert_str_eq(rig_error(&r, GET, "Content-MD5: x\r\n", ""),
-                     "403 SignatureDoesNotMatch");
+    ck_assert_str_eq(rig_error(&r, GET, "Content-MD5: x\r\n", ""), "403 SignatureDoesNotMatch");
     rig_send(&r, "PUT /queues/q HTTP/1.1\r\n" HOST DATE
                  "Authorization: MNS id1:T2QkxYEFqfxEIpSFGbg5+eCKw2I=\r\n"
                  "Content-MD5: wJ8JFTdpSCEE8SXup5sRwA==\r\nContent-Length: 8\r\n\r\n"
@@ -131,8 +124,7 @@ START_TEST(access_key_permissions_are_enforced)
         r.key = "reader";
         r.secret = "other";
         struct api_request *api_request = rig_request(&r, cases[i].request, "", "");
-        ck_assert_msg((api_request != NULL) == cases[i].is_allowed, "%s",
-                      cases[i].request);
+        ck_assert_msg((api_request != NULL) == cases[i].is_allowed, "%s", cases[i].request);
         if (api_request == NULL) {
             ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>AccessDenied</Code>"));
         } else if (api_request->operation == API_QUEUE_LIST) {
@@ -149,14 +141,14 @@ END_TEST
 
 /* The version 4 signatures below were computed with an independent implementation. They cover
  * V4_TARGET and V4_HEADERS. */
-#define V4_TARGET  "/queues/q/messages?waitseconds=5&numOfMessages=2"
-#define V4_HEADERS "X-MNS-Version: 2015-06-06\r\nContent-Type: text/xml\r\n"
-#define V4_SCOPE   "/20261217/cn-hangzhou/mns/aliyun_v4_request"
-#define V4_SIGNATURE                                                                   \
-    ",Signature=4ec5e0e4c4bfd880cd22f9bda4791880ba80d2afd1c20287e6dfc33e387ba77e"
-#define V4_VALID "MNS4-HMAC-SHA256 Credential=id1" V4_SCOPE V4_SIGNATURE
+#define V4_TARGET    "/queues/q/messages?waitseconds=5&numOfMessages=2"
+#define V4_HEADERS   "X-MNS-Version: 2015-06-06\r\nContent-Type: text/xml\r\n"
+#define V4_SCOPE     "/20261217/cn-hangzhou/mns/aliyun_v4_request"
+#define V4_SIGNATURE ",Signature=4ec5e0e4c4bfd880cd22f9bda4791880ba80d2afd1c20287e6dfc33e387ba77e"
+#define V4_VALID     "MNS4-HMAC-SHA256 Credential=id1" V4_SCOPE V4_SIGNATURE
 
-/* Sends a GET request and checks its error code. A code of NULL expects the request to be accepted. */
+/* Sends a GET request and checks its error code. A code of NULL expects the request to be
+ * accepted. */
 static void
 check_v4(struct rig *r,
          const char *target,
@@ -165,9 +157,8 @@ check_v4(struct rig *r,
          const char *code)
 {
     char text[1000];
-    snprintf(text, sizeof text,
-             "GET %s HTTP/1.1\r\n" HOST DATE "%sAuthorization: %s\r\n\r\n", target,
-             headers, authorization);
+    snprintf(text, sizeof text, "GET %s HTTP/1.1\r\n" HOST DATE "%sAuthorization: %s\r\n\r\n",
+             target, headers, authorization);
     rig_send(r, text);
     struct api_request *api_request = rig_pop_request(r);
     ck_assert_msg((api_request != NULL) == (code == NULL), "%s", text);
@@ -185,12 +176,10 @@ START_TEST(version_4_covers_the_canonical_target_and_the_headers)
     check_v4(&r, V4_TARGET, V4_HEADERS, V4_VALID, NULL);
     check_v4(&r, "/queues/%71/messages?NUMOFMESSAGES=%32&waitSeconds=5",
              V4_HEADERS "Accept: */*\r\n", V4_VALID, NULL);
-    check_v4(&r, "/queues/p/messages?waitseconds=5&numOfMessages=2", V4_HEADERS,
-             V4_VALID, wrong);
+    check_v4(&r, "/queues/p/messages?waitseconds=5&numOfMessages=2", V4_HEADERS, V4_VALID, wrong);
     check_v4(&r, V4_TARGET "0", V4_HEADERS, V4_VALID, wrong);
     check_v4(&r, V4_TARGET "%", V4_HEADERS, V4_VALID, wrong);
-    check_v4(&r, V4_TARGET "&a&b&c&d&e&f&g&h&i&j&k&l&m&n&o&p", V4_HEADERS, V4_VALID,
-             wrong);
+    check_v4(&r, V4_TARGET "&a&b&c&d&e&f&g&h&i&j&k&l&m&n&o&p", V4_HEADERS, V4_VALID, wrong);
     check_v4(&r, V4_TARGET, V4_HEADERS "x-mns-other: 1\r\n", V4_VALID, wrong);
     check_v4(&r, V4_TARGET, V4_HEADERS "Content-MD5: x\r\n", V4_VALID, wrong);
     r.io.wall_ms += 16 * 60 * 1000;
@@ -215,8 +204,7 @@ START_TEST(version_4_checks_the_credential)
          "78898fbed47b6eb9b6419597cc76892624175241752a16f382724f55f27bdb0b",
          "SignatureDoesNotMatch"},
         {V4_VALID "0", "SignatureDoesNotMatch"},
-        {"MNS4-HMAC-SHA256 Credential=reader" V4_SCOPE V4_SIGNATURE,
-         "SignatureDoesNotMatch"},
+        {"MNS4-HMAC-SHA256 Credential=reader" V4_SCOPE V4_SIGNATURE, "SignatureDoesNotMatch"},
         {"MNS4-HMAC-SHA256 Credential=id2" V4_SCOPE V4_SIGNATURE, "InvalidAccessKeyId"},
         /* The previous secret is accepted, but this key may not receive from the queue. */
         {"MNS4-HMAC-SHA256 Credential=reader" V4_SCOPE ",Signature="
@@ -225,8 +213,7 @@ START_TEST(version_4_checks_the_credential)
         {"MNS4-HMAC-SHA256", "InvalidAuthorizationHeader"},
         {"MNS4-HMAC-SHA256 Credential=id1" V4_SCOPE, "InvalidAuthorizationHeader"},
         {"MNS4-HMAC-SHA256 Credential=id1" V4_SIGNATURE, "InvalidAuthorizationHeader"},
-        {"MNS4-HMAC-SHA256 Credential=id1" V4_SCOPE "/" V4_SIGNATURE,
-         "InvalidAuthorizationHeader"},
+        {"MNS4-HMAC-SHA256 Credential=id1" V4_SCOPE "/" V4_SIGNATURE, "InvalidAuthorizationHeader"},
         {"MNS4-HMAC-SHA256 "
          "Credential=id1/20261217/r/oss/aliyun_v4_request" V4_SIGNATURE,
          "InvalidAuthorizationHeader"},

@@ -74,8 +74,8 @@ find_dedup(const struct core *core, struct core_queue *q, const struct api_send 
 {
     for (size_t i = 0; i < q->dedup_count; i++)
         if (strlen(q->dedups[i].id) == send->publish.dedup_size &&
-            memcmp(q->dedups[i].id, publish_dedup(&send->publish).data,
-                   send->publish.dedup_size) == 0 &&
+            memcmp(q->dedups[i].id, publish_dedup(&send->publish).data, send->publish.dedup_size) ==
+                0 &&
             q->dedups[i].until_ms > core->now_ms)
             return &q->dedups[i];
     return NULL;
@@ -87,17 +87,13 @@ add_dedup(const struct core *core, struct core_queue *q, const struct core_messa
     if (q->dedup_count % STEP == 0)
         q->dedups = mem_realloc(q->dedups, (q->dedup_count + STEP) * sizeof *q->dedups);
     struct core_dedup *d = &q->dedups[q->dedup_count++];
-    *d = (struct core_dedup){.message = m->handle.id,
-                             .sequence = m->sequence,
-                             .until_ms = core->now_ms + DEDUP_MS};
+    *d = (struct core_dedup){
+        .message = m->handle.id, .sequence = m->sequence, .until_ms = core->now_ms + DEDUP_MS};
     memcpy(d->id, publish_dedup(&m->send.publish).data, m->send.publish.dedup_size);
 }
 
 static void
-send_one(struct core *core,
-         struct core_queue *q,
-         struct api_request *api_request,
-         unsigned at)
+send_one(struct core *core, struct core_queue *q, struct api_request *api_request, unsigned at)
 {
     struct api_send *send = &api_request->send[at];
     if (send->publish.counted_bytes > q->info.settings[SETTING_MAX_MESSAGE_BYTES]) {
@@ -108,16 +104,14 @@ send_one(struct core *core,
         api_request->results[at].code = FAILURE_NO_DEDUP;
         return;
     }
-    struct core_dedup *known =
-        send->publish.dedup_size == 0 ? NULL : find_dedup(core, q, send);
+    struct core_dedup *known = send->publish.dedup_size == 0 ? NULL : find_dedup(core, q, send);
     if (known != NULL) {
         api_request->results[at].id = known->message;
         api_request->results[at].sequence = known->sequence;
         return;
     }
-    uint64_t delay = !send->publish.uses_default_delay
-                         ? send->publish.fields.delay_secs
-                         : q->info.settings[SETTING_DELAY_SECS];
+    uint64_t delay = !send->publish.uses_default_delay ? send->publish.fields.delay_secs
+                                                       : q->info.settings[SETTING_DELAY_SECS];
     struct core_message m = {.send = *send,
                              .sequence = ++core->sequence,
                              .received_ms = core->now_ms,
@@ -135,8 +129,8 @@ static struct slice
 key_of(const struct core_message *m)
 {
     const struct publish_fields *p = &m->send.publish;
-    return slice_of(p->body->data + p->body->size -
-                        m->send.publish.fields.attributes_size - p->fields.key_size,
+    return slice_of(p->body->data + p->body->size - m->send.publish.fields.attributes_size -
+                        p->fields.key_size,
                     p->fields.key_size);
 }
 
@@ -164,8 +158,8 @@ expire_leases(struct core *core, struct core_queue *q)
         struct core_message *m = &q->messages[i];
         if (!m->is_in_flight || m->ready_ms > core->now_ms)
             continue;
-        struct core_queue *target = find_queue(core, q->info.dead_letter_queue,
-                                               strlen(q->info.dead_letter_queue));
+        struct core_queue *target =
+            find_queue(core, q->info.dead_letter_queue, strlen(q->info.dead_letter_queue));
         m->is_in_flight = false;
         if (target == NULL || max == 0 || m->deliveries < max)
             continue;
@@ -184,8 +178,8 @@ lease_message(struct core *core,
               struct api_request *api_request)
 {
     const struct publish_fields *p = &m->send.publish;
-    uint64_t secs = api_request->has_lease ? api_request->lease_secs
-                                           : q->info.settings[SETTING_LEASE_SECS];
+    uint64_t secs =
+        api_request->has_lease ? api_request->lease_secs : q->info.settings[SETTING_LEASE_SECS];
     m->is_in_flight = true;
     m->handle.lease++;
     m->deliveries++;
@@ -213,19 +207,17 @@ lease_message(struct core *core,
 static bool
 receive(struct core *core, struct core_queue *q, struct api_request *api_request)
 {
-    uint64_t wait = api_request->has_wait ? api_request->wait_secs
-                                          : q->info.settings[SETTING_WAIT_SECS];
+    uint64_t wait =
+        api_request->has_wait ? api_request->wait_secs : q->info.settings[SETTING_WAIT_SECS];
     size_t count = q->count;
     expire_leases(core, q);
-    api_request->messages =
-        mem_calloc(api_request->entries, sizeof *api_request->messages);
+    api_request->messages = mem_calloc(api_request->entries, sizeof *api_request->messages);
     /* Determine availability before delivering any message. Otherwise a delivered
      * message would block later messages with the same key in this batch. */
     bool *is_free = mem_calloc(count + 1, sizeof *is_free);
     for (size_t i = 0; i < q->count; i++)
         is_free[i] = q->messages[i].ready_ms <= core->now_ms && !is_blocked(core, q, i);
-    for (size_t i = 0;
-         i < q->count && api_request->message_count < api_request->entries; i++)
+    for (size_t i = 0; i < q->count && api_request->message_count < api_request->entries; i++)
         if (is_free[i])
             lease_message(core, q, &q->messages[i], api_request);
     mem_free(is_free);
@@ -295,11 +287,9 @@ apply_settings(struct core *core,
 static void
 create(struct core *core, struct api_request *api_request)
 {
-    struct core_queue *q =
-        find_queue(core, api_request->queue, api_request->queue_size);
+    struct core_queue *q = find_queue(core, api_request->queue, api_request->queue_size);
     if (q != NULL) {
-        api_request->code =
-            apply_settings(core, q, api_request, true) ? 0 : FAILURE_QUEUE_DIFFERS;
+        api_request->code = apply_settings(core, q, api_request, true) ? 0 : FAILURE_QUEUE_DIFFERS;
         return;
     }
     for (q = core->queues; q->name[0] != '\0'; q++)
@@ -342,8 +332,7 @@ list(struct core *core, struct api_request *api_request)
                                 api_request->queue_size) == 0);
             if (fits && strcmp(q->name, last) > 0 &&
                 strncmp(q->name, api_request->prefix, api_request->prefix_size) == 0 &&
-                access_permissions(api_request->viewer, slice_from_text(q->name)) !=
-                    0 &&
+                access_permissions(api_request->viewer, slice_from_text(q->name)) != 0 &&
                 (next == NULL || strcmp(q->name, next) < 0))
                 next = q->name;
         }
@@ -366,8 +355,7 @@ start_task(struct core *core, struct core_queue *q, struct api_request *api_requ
 {
     bool is_target = false;
     for (int i = 0; i < CORE_QUEUES; i++)
-        is_target =
-            is_target || strcmp(core->queues[i].info.dead_letter_queue, q->name) == 0;
+        is_target = is_target || strcmp(core->queues[i].info.dead_letter_queue, q->name) == 0;
     if (!is_target) {
         api_request->code = FAILURE_NO_SOURCE;
         return;
@@ -380,8 +368,7 @@ start_task(struct core *core, struct core_queue *q, struct api_request *api_requ
                                   .rate = api_request->rate,
                                   .total = q->count,
                                   .started_ms = core->now_ms,
-                                  .state = api_request->rate > 0 ? TASK_RUNNING
-                                                                 : TASK_FINISHED};
+                                  .state = api_request->rate > 0 ? TASK_RUNNING : TASK_FINISHED};
     memcpy(q->task.target_name, api_request->target, api_request->target_size);
     while (api_request->rate == 0 && q->count > 0) {
         struct core_message m = q->messages[0];
@@ -404,8 +391,7 @@ handle_task(struct core *core, struct core_queue *q, struct api_request *api_req
     if (api_request->operation == API_MOVE_START)
         start_task(core, q, api_request);
     if (api_request->operation == API_MOVE_CANCEL &&
-        (uuid_compare(&q->task.id, &api_request->task) != 0 ||
-         q->task.state != TASK_RUNNING))
+        (uuid_compare(&q->task.id, &api_request->task) != 0 || q->task.state != TASK_RUNNING))
         api_request->code = FAILURE_NO_TASK;
     if (api_request->code != 0 || q->task.started_ms == 0)
         return;
@@ -430,8 +416,7 @@ purge(struct core *core, struct core_queue *q, struct api_request *api_request)
 static void
 exchange_metadata(struct core_queue *q, struct api_request *api_request)
 {
-    struct reader r =
-        reader_of(slice_of(api_request->changes.data, api_request->changes.size));
+    struct reader r = reader_of(slice_of(api_request->changes.data, api_request->changes.size));
     struct metadata_entry entry;
     enum metadata_change change;
     while (metadata_next_change(&r, &change, &entry))
@@ -444,12 +429,10 @@ exchange_metadata(struct core_queue *q, struct api_request *api_request)
 bool
 core_reply(struct core *core, struct api_request *api_request)
 {
-    struct core_queue *q =
-        find_queue(core, api_request->queue, api_request->queue_size);
+    struct core_queue *q = find_queue(core, api_request->queue, api_request->queue_size);
     api_request->code = core->refuses;
     core->refuses = 0;
-    if (api_request->code == 0 && q == NULL &&
-        api_request->operation != API_QUEUE_CREATE &&
+    if (api_request->code == 0 && q == NULL && api_request->operation != API_QUEUE_CREATE &&
         api_request->operation != API_QUEUE_LIST)
         api_request->code = FAILURE_NO_QUEUE;
     if (api_request->code == 0 && api_request->target_size > 0 &&

@@ -53,8 +53,7 @@ void core_fini(struct core *core);
 
 /* Appends a message as if another protocol had published it, and takes ownership of its
  * body reference. */
-struct core_message *core_add_message(struct core_queue *q,
-                                      const struct core_message *m);
+struct core_message *core_add_message(struct core_queue *q, const struct core_message *m);
 
 /* Fills in the reply, or returns false if the request is a long poll that must wait for
  * messages. */

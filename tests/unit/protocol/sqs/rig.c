@@ -29,14 +29,12 @@ rig_init(struct rig *r)
     memset(r, 0, sizeof *r);
     http_context_init(&r->context, handlers, 1, NULL, 7);
     r->keys = access_keys_new(2);
-    set_key(&r->keys->keys[0], "id1", "secret1",
-            "*:publish,consume,inspect,manage,admin");
+    set_key(&r->keys->keys[0], "id1", "secret1", "*:publish,consume,inspect,manage,admin");
     set_key(&r->keys->keys[1], "few", "secret2", "jobs:publish j*:inspect");
     access_keys_sort(r->keys);
-    r->io = (struct http_io){
-        .now_ms = 1000, .keys = r->keys, .out = &r->out, .to_core = &r->to_core};
-    ck_assert_int_eq(
-        http_timestamp_parse(slice_from_text(RIG_TIMESTAMP), &r->io.wall_ms), ST_OK);
+    r->io =
+        (struct http_io){.now_ms = 1000, .keys = r->keys, .out = &r->out, .to_core = &r->to_core};
+    ck_assert_int_eq(http_timestamp_parse(slice_from_text(RIG_TIMESTAMP), &r->io.wall_ms), ST_OK);
     r->core.now_ms = r->io.wall_ms;
     r->conn = http_conn_new(&r->context, 42, false, r->io.now_ms);
     r->id = "id1";
@@ -114,8 +112,7 @@ static void
 sha(struct slice data, char out[2 * SHA256 + 1])
 {
     uint8_t digest[SHA256];
-    ck_assert_int_eq(EVP_Digest(data.data, data.size, digest, NULL, EVP_sha256(), NULL),
-                     1);
+    ck_assert_int_eq(EVP_Digest(data.data, data.size, digest, NULL, EVP_sha256(), NULL), 1);
     hex(digest, out);
 }
 
@@ -134,13 +131,10 @@ sign(const struct rig *r, struct bytes *canonical, char out[2 * SHA256 + 1])
     char first[128], scope[128], digest[2 * SHA256 + 1], text[512];
     uint8_t key[SHA256];
     sha(slice_of(canonical->data, canonical->size), digest);
-    snprintf(scope, sizeof(scope), "%.8s/%s/sqs/aws4_request", RIG_TIMESTAMP,
-             r->region);
-    snprintf(text, sizeof(text), "AWS4-HMAC-SHA256\n%s\n%s\n%s", RIG_TIMESTAMP, scope,
-             digest);
+    snprintf(scope, sizeof(scope), "%.8s/%s/sqs/aws4_request", RIG_TIMESTAMP, r->region);
+    snprintf(text, sizeof(text), "AWS4-HMAC-SHA256\n%s\n%s\n%s", RIG_TIMESTAMP, scope, digest);
     snprintf(first, sizeof(first), "AWS4%s", r->secret);
-    HMAC(EVP_sha256(), first, (int)strlen(first), (const uint8_t *)RIG_TIMESTAMP, 8,
-         key, NULL);
+    HMAC(EVP_sha256(), first, (int)strlen(first), (const uint8_t *)RIG_TIMESTAMP, 8, key, NULL);
     hmac(key, r->region);
     hmac(key, "sqs");
     hmac(key, "aws4_request");
@@ -153,13 +147,11 @@ rig_sign(const struct rig *r, const char *path, const char *headers, struct slic
 {
     struct bytes canonical = {0}, names = {0}, out = {0};
     char digest[2 * SHA256 + 1];
-    bytes_printf(
-        &out,
-        "POST %s HTTP/1.1\r\nHost: localhost:8100\r\nX-Amz-Date: " RIG_TIMESTAMP
-        "\r\nContent-Length: %zu\r\n%s",
-        path, body.size, headers);
-    bytes_printf(&canonical,
-                 "POST\n%s\n\nhost:localhost:8100\nx-amz-date:" RIG_TIMESTAMP "\n",
+    bytes_printf(&out,
+                 "POST %s HTTP/1.1\r\nHost: localhost:8100\r\nX-Amz-Date: " RIG_TIMESTAMP
+                 "\r\nContent-Length: %zu\r\n%s",
+                 path, body.size, headers);
+    bytes_printf(&canonical, "POST\n%s\n\nhost:localhost:8100\nx-amz-date:" RIG_TIMESTAMP "\n",
                  path);
     bytes_put_text(&names, "host;x-amz-date");
     while (*headers != '\0') {
@@ -172,11 +164,10 @@ rig_sign(const struct rig *r, const char *path, const char *headers, struct slic
     sha(body, digest);
     bytes_printf(&canonical, "\n%s\n%s", text_of(&names), digest);
     sign(r, &canonical, digest);
-    bytes_printf(
-        &out,
-        "Authorization: AWS4-HMAC-SHA256 Credential=%s/%.8s/%s/sqs/aws4_request, "
-        "SignedHeaders=%s, Signature=%s\r\n\r\n",
-        r->id, RIG_TIMESTAMP, r->region, text_of(&names), digest);
+    bytes_printf(&out,
+                 "Authorization: AWS4-HMAC-SHA256 Credential=%s/%.8s/%s/sqs/aws4_request, "
+                 "SignedHeaders=%s, Signature=%s\r\n\r\n",
+                 r->id, RIG_TIMESTAMP, r->region, text_of(&names), digest);
     bytes_put_slice(&out, body);
     bytes_fini(&canonical);
     bytes_fini(&names);
@@ -197,8 +188,7 @@ send_signed(struct rig *r, const char *headers, const char *body)
     char *all = (char *)(uintptr_t)text_of(&r->text);
     char *id = strstr(all, "<RequestId>");
     if (id != NULL)
-        memmove(id + 11, id + 11 + UUID_TEXT_SIZE,
-                strlen(id + 11 + UUID_TEXT_SIZE) + 1);
+        memmove(id + 11, id + 11 + UUID_TEXT_SIZE, strlen(id + 11 + UUID_TEXT_SIZE) + 1);
     return all;
 }
 
@@ -206,10 +196,8 @@ const char *
 rig_json(struct rig *r, const char *action, const char *body)
 {
     char headers[256];
-    snprintf(
-        headers, sizeof(headers),
-        "content-type: application/x-amz-json-1.0\r\nx-amz-target: AmazonSQS.%s\r\n",
-        action);
+    snprintf(headers, sizeof(headers),
+             "content-type: application/x-amz-json-1.0\r\nx-amz-target: AmazonSQS.%s\r\n", action);
     return send_signed(r, headers, body);
 }
 

@@ -59,8 +59,7 @@ rig_sign(const struct rig *r, const char *path, const char *headers, struct slic
 
 /* Returns the part of text between from and to, and fails the test if either is
  * missing. */
-const char *
-rig_between(struct rig *r, const char *text, const char *from, const char *to);
+const char *rig_between(struct rig *r, const char *text, const char *from, const char *to);
 
 extern const char recorded_sdk_js_send[];
 extern const char recorded_sdk_js_receive[];

@@ -26,8 +26,7 @@ START_TEST(json_in_json_out)
     make_queue(&r, "\"");
     const char *sent =
         rig_json(&r, "SendMessage",
-                 "{\"QueueUrl\":\"" URL
-                 "jobs\",\"MessageBody\":\"a\\u0042\\\"\\n\",\"Other\":[{}],"
+                 "{\"QueueUrl\":\"" URL "jobs\",\"MessageBody\":\"a\\u0042\\\"\\n\",\"Other\":[{}],"
                  "\"MessageAttributes\":{\"b\":{\"DataType\":\"Binary\","
                  "\"BinaryValue\":\"AP8K\"},"
                  "\"a\":{\"DataType\":\"String.x\",\"StringValue\":\"\\\\\"}}}");
@@ -41,16 +40,14 @@ START_TEST(json_in_json_out)
                                "{\"QueueUrl\":\"jobs\",\"AttributeNames\":[\"All\"],"
                                "\"MessageAttributeNames\":[\"All\"]}");
     assert_has(got, id);
-    assert_has(got,
-               "\"MD5OfBody\":\"20a3a8432b56c4556235365234332c6b\","
-               "\"Body\":\"a\\u0042\\\"\\n\",\"Attributes\":{\"SenderId\":\"id1\","
-               "\"SentTimestamp\":\"1797510300000\",\"ApproximateReceiveCount\":\"1\","
-               "\"ApproximateFirstReceiveTimestamp\":\"1797510300000\"},"
-               "\"MessageAttributes\":{\"a\":{\"DataType\":\"String.x\","
-               "\"StringValue\":\"\\\\\"},\"b\":{\"DataType\":\"Binary\","
-               "\"BinaryValue\":\"AP8K\"}},\"MD5OfMessageAttributes\":\"");
-    memcpy(md5, rig_between(&r, got, "\"MD5OfMessageAttributes\":\"", "\""),
-           sizeof(md5));
+    assert_has(got, "\"MD5OfBody\":\"20a3a8432b56c4556235365234332c6b\","
+                    "\"Body\":\"a\\u0042\\\"\\n\",\"Attributes\":{\"SenderId\":\"id1\","
+                    "\"SentTimestamp\":\"1797510300000\",\"ApproximateReceiveCount\":\"1\","
+                    "\"ApproximateFirstReceiveTimestamp\":\"1797510300000\"},"
+                    "\"MessageAttributes\":{\"a\":{\"DataType\":\"String.x\","
+                    "\"StringValue\":\"\\\\\"},\"b\":{\"DataType\":\"Binary\","
+                    "\"BinaryValue\":\"AP8K\"}},\"MD5OfMessageAttributes\":\"");
+    memcpy(md5, rig_between(&r, got, "\"MD5OfMessageAttributes\":\"", "\""), sizeof(md5));
     ck_assert_str_eq(md5, "bad507a9c36909f147a48d64545eaab9");
     rig_fini(&r);
 }
@@ -69,21 +66,17 @@ START_TEST(form_in_xml_out)
                      "&SendMessageBatchRequestEntry.3.MessageBody=%3Ca%3E+%26%0D%22%5C"
                      "&SendMessageBatchRequestEntry.9.Id=third"
                      "&SendMessageBatchRequestEntry.9.MessageBody=");
-    assert_has(sent,
-               "200 <?xml version=\"1.0\"?>\n<SendMessageBatchResponse "
-               "xmlns=\"http://queue.amazonaws.com/doc/2012-11-05/\">"
-               "<SendMessageBatchResult><SendMessageBatchResultEntry><Id>first</Id>");
-    assert_has(sent,
-               "<BatchResultErrorEntry><Id>third</Id><Code>MissingParameter</Code>");
-    assert_has(sent,
-               "<SenderFault>true</SenderFault></BatchResultErrorEntry>"
-               "</SendMessageBatchResult><ResponseMetadata><RequestId></RequestId>"
-               "</ResponseMetadata></SendMessageBatchResponse>");
+    assert_has(sent, "200 <?xml version=\"1.0\"?>\n<SendMessageBatchResponse "
+                     "xmlns=\"http://queue.amazonaws.com/doc/2012-11-05/\">"
+                     "<SendMessageBatchResult><SendMessageBatchResultEntry><Id>first</Id>");
+    assert_has(sent, "<BatchResultErrorEntry><Id>third</Id><Code>MissingParameter</Code>");
+    assert_has(sent, "<SenderFault>true</SenderFault></BatchResultErrorEntry>"
+                     "</SendMessageBatchResult><ResponseMetadata><RequestId></RequestId>"
+                     "</ResponseMetadata></SendMessageBatchResponse>");
     const char *got = rig_form(&r, "Action=ReceiveMessage&QueueUrl=jobs"
                                    "&AttributeName.1=ApproximateReceiveCount");
-    assert_has(got,
-               "<Body>&lt;a&gt; &amp;&#13;&quot;\\</Body><Attribute><Name>"
-               "ApproximateReceiveCount</Name><Value>1</Value></Attribute></Message>");
+    assert_has(got, "<Body>&lt;a&gt; &amp;&#13;&quot;\\</Body><Attribute><Name>"
+                    "ApproximateReceiveCount</Name><Value>1</Value></Attribute></Message>");
     char form[256];
     snprintf(form, sizeof(form), "Action=DeleteMessage&QueueUrl=jobs&ReceiptHandle=%s",
              rig_between(&r, got, "<ReceiptHandle>", "<"));
@@ -108,11 +101,9 @@ START_TEST(json_and_form_requests_produce_the_same_message)
     rig_send(&r, slice_from_text(recorded_sdk_js_send));
     const struct core_message *m = r.core.queues[0].messages;
     ck_assert_uint_eq(r.core.queues[0].count, 3);
-    ck_assert_slice_eq(blob_slice(m[0].send.publish.body),
-                       blob_slice(m[2].send.publish.body));
+    ck_assert_slice_eq(blob_slice(m[0].send.publish.body), blob_slice(m[2].send.publish.body));
     ck_assert_uint_eq(m[0].send.publish.fields.delay_secs, 5);
-    ck_assert(!m[0].send.publish.uses_default_delay &&
-              m[1].send.publish.uses_default_delay);
+    ck_assert(!m[0].send.publish.uses_default_delay && m[1].send.publish.uses_default_delay);
     ck_assert_uint_eq(m[0].send.publish.counted_bytes, 23 + 20 + 20 + 17);
     rig_fini(&r);
 }
@@ -127,11 +118,9 @@ START_TEST(invalid_messages_are_refused)
         {"\"MessageBody\":\"\\ud800\"", "InvalidMessageContents"},
         {"\"MessageBody\":\"\xef\xbf\xbf\"", "InvalidMessageContents"},
         {"\"MessageBody\":5", "SerializationException"},
-        {"\"MessageBody\":\"x\",\"DelaySeconds\":901",
-         "InvalidParameterValueException"},
+        {"\"MessageBody\":\"x\",\"DelaySeconds\":901", "InvalidParameterValueException"},
         {"\"MessageBody\":\"x\",\"DelaySeconds\":-1", "InvalidParameterValueException"},
-        {"\"MessageBody\":\"x\",\"DelaySeconds\":1e99",
-         "InvalidParameterValueException"},
+        {"\"MessageBody\":\"x\",\"DelaySeconds\":1e99", "InvalidParameterValueException"},
         {"\"MessageBody\":\"x\",\"DelaySeconds\":\"1\"", "SerializationException"},
         {"\"MessageBody\":\"x\",\"MessageAttributes\":{\"a "
          "b\":{\"DataType\":\"String\","
@@ -147,8 +136,7 @@ START_TEST(invalid_messages_are_refused)
          "\"StringValue\":\"x\"},\"\\u0061\":{\"DataType\":\"String\",\"StringValue\":"
          "\"y\"}}",
          "InvalidParameterValueException"},
-        {"\"MessageBody\":\"x\",\"MessageGroupId\":\"a b\"",
-         "InvalidParameterValueException"},
+        {"\"MessageBody\":\"x\",\"MessageGroupId\":\"a b\"", "InvalidParameterValueException"},
     };
     struct rig r;
     rig_init(&r);
@@ -196,16 +184,14 @@ START_TEST(batches_fail_entirely_or_by_entry)
              long_text);
     const char *reply = rig_json(&r, "SendMessageBatch", request);
     assert_has(reply, "200 {\"Successful\":[{\"Id\":\"ok\",\"MessageId\":");
-    assert_has(reply,
-               "\"Failed\":[{\"Id\":\"bad\",\"Code\":\"InvalidMessageContents\"");
+    assert_has(reply, "\"Failed\":[{\"Id\":\"bad\",\"Code\":\"InvalidMessageContents\"");
     assert_has(reply, "{\"Id\":\"big\",\"Code\":\"InvalidParameterValue\"");
     ck_assert_uint_eq(r.core.queues[0].count, 1);
     /* In this batch, every entry is invalid, so none is passed to the core. */
-    reply = rig_json(
-        &r, "DeleteMessageBatch",
-        "{\"QueueUrl\":\"jobs\",\"Entries\":[{\"Id\":\"a\",\"ReceiptHandle\":\"x\"}]}");
-    assert_has(reply,
-               "200 {\"Failed\":[{\"Id\":\"a\",\"Code\":\"ReceiptHandleIsInvalid\"");
+    reply =
+        rig_json(&r, "DeleteMessageBatch",
+                 "{\"QueueUrl\":\"jobs\",\"Entries\":[{\"Id\":\"a\",\"ReceiptHandle\":\"x\"}]}");
+    assert_has(reply, "200 {\"Failed\":[{\"Id\":\"a\",\"Code\":\"ReceiptHandleIsInvalid\"");
     mem_free(request);
     mem_free(long_text);
     rig_fini(&r);
@@ -226,14 +212,11 @@ START_TEST(receipt_handle_is_bound_to_its_queue_and_delivery)
                                "\"AttributeNames\":[\"SequenceNumber\"]}");
     /* An empty attribute list is omitted. */
     ck_assert_ptr_null(strstr(got, "Attributes"));
-    snprintf(handle, sizeof(handle), "%s",
-             rig_between(&r, got, "ReceiptHandle\":\"", "\""));
-    snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs2\",\"ReceiptHandle\":\"%s\"}",
-             handle);
+    snprintf(handle, sizeof(handle), "%s", rig_between(&r, got, "ReceiptHandle\":\"", "\""));
+    snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs2\",\"ReceiptHandle\":\"%s\"}", handle);
     assert_has(rig_json(&r, "DeleteMessage", body), "ReceiptHandleIsInvalid");
     snprintf(body, sizeof(body),
-             "{\"QueueUrl\":\"jobs\",\"ReceiptHandle\":\"%s\",\"VisibilityTimeout\":0}",
-             handle);
+             "{\"QueueUrl\":\"jobs\",\"ReceiptHandle\":\"%s\",\"VisibilityTimeout\":0}", handle);
     ck_assert_str_eq(rig_json(&r, "ChangeMessageVisibility", body), "200 {}");
     got = rig_json(&r, "ReceiveMessage", "{\"QueueUrl\":\"jobs\"}");
     assert_has(got, "Body");
@@ -241,8 +224,7 @@ START_TEST(receipt_handle_is_bound_to_its_queue_and_delivery)
     assert_has(rig_json(&r, "DeleteMessage", body), "The message was not deleted");
     ck_assert_uint_eq(r.core.queues[0].count, 1);
     assert_has(rig_json(&r, "ChangeMessageVisibility", body), "InvalidParameterValue");
-    ck_assert_str_eq(rig_json(&r, "ReceiveMessage", "{\"QueueUrl\":\"jobs\"}"),
-                     "200 {}");
+    ck_assert_str_eq(rig_json(&r, "ReceiveMessage", "{\"QueueUrl\":\"jobs\"}"), "200 {}");
     rig_fini(&r);
 }
 END_TEST
@@ -252,37 +234,31 @@ START_TEST(fifo_queues_require_group_and_deduplication_ids)
     struct rig r;
     rig_init(&r);
     make_queue(&r, ".fifo\",\"Attributes\":{\"FifoQueue\":\"true\"}");
-    assert_has(rig_json(&r, "SendMessage",
-                        "{\"QueueUrl\":\"jobs.fifo\",\"MessageBody\":\"x\"}"),
+    assert_has(rig_json(&r, "SendMessage", "{\"QueueUrl\":\"jobs.fifo\",\"MessageBody\":\"x\"}"),
                "MissingRequiredParameterException");
-    assert_has(
-        rig_json(
-            &r, "SendMessageBatch",
-            "{\"QueueUrl\":\"jobs.fifo\",\"Entries\":[{\"Id\":\"a\",\"MessageBody\":"
-            "\"x\"}]}"),
-        "400 {\"__type\":\"com.amazonaws.sqs#InvalidParameterValueException\"");
-    assert_has(
-        rig_json(&r, "SendMessage",
-                 "{\"QueueUrl\":\"jobs.fifo\",\"MessageBody\":\"x\",\"MessageGroupId\":"
-                 "\"g\"}"),
-        "ContentBasedDeduplication");
+    assert_has(rig_json(&r, "SendMessageBatch",
+                        "{\"QueueUrl\":\"jobs.fifo\",\"Entries\":[{\"Id\":\"a\",\"MessageBody\":"
+                        "\"x\"}]}"),
+               "400 {\"__type\":\"com.amazonaws.sqs#InvalidParameterValueException\"");
+    assert_has(rig_json(&r, "SendMessage",
+                        "{\"QueueUrl\":\"jobs.fifo\",\"MessageBody\":\"x\",\"MessageGroupId\":"
+                        "\"g\"}"),
+               "ContentBasedDeduplication");
     assert_has(rig_json(&r, "SetQueueAttributes",
                         "{\"QueueUrl\":\"jobs.fifo\",\"Attributes\":{"
                         "\"ContentBasedDeduplication\":\"true\"}}"),
                "200");
-    assert_has(
-        rig_json(&r, "SendMessage",
-                 "{\"QueueUrl\":\"jobs.fifo\",\"MessageBody\":\"x\",\"MessageGroupId\":"
-                 "\"g\",\"DelaySeconds\":0}"),
-        "\"SequenceNumber\":\"00000000000000000001\"}");
+    assert_has(rig_json(&r, "SendMessage",
+                        "{\"QueueUrl\":\"jobs.fifo\",\"MessageBody\":\"x\",\"MessageGroupId\":"
+                        "\"g\",\"DelaySeconds\":0}"),
+               "\"SequenceNumber\":\"00000000000000000001\"}");
     const char *got =
         rig_json(&r, "ReceiveMessage",
                  "{\"QueueUrl\":\"jobs.fifo\",\"MessageSystemAttributeNames\":["
                  "\"MessageGroupId\",\"MessageDeduplicationId\",\"SequenceNumber\"]}");
-    assert_has(got,
-               "\"Attributes\":{\"MessageGroupId\":\"g\",\"MessageDeduplicationId\":"
-               "\"2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881\","
-               "\"SequenceNumber\":\"00000000000000000001\"}");
+    assert_has(got, "\"Attributes\":{\"MessageGroupId\":\"g\",\"MessageDeduplicationId\":"
+                    "\"2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881\","
+                    "\"SequenceNumber\":\"00000000000000000001\"}");
     rig_fini(&r);
 }
 END_TEST
@@ -292,9 +268,8 @@ START_TEST(a_receive_waits_for_the_core)
     struct rig r;
     rig_init(&r);
     make_queue(&r, "\"");
-    ck_assert_str_eq(rig_json(&r, "ReceiveMessage",
-                              "{\"QueueUrl\":\"jobs\",\"WaitTimeSeconds\":20}"),
-                     "");
+    ck_assert_str_eq(
+        rig_json(&r, "ReceiveMessage", "{\"QueueUrl\":\"jobs\",\"WaitTimeSeconds\":20}"), "");
     ck_assert(r.waiting != NULL && r.waiting->has_wait && r.waiting->wait_secs == 20 &&
               !r.waiting->has_lease);
     http_conn_deliver(r.conn, &r.waiting->rpc, &r.io);
@@ -306,11 +281,8 @@ END_TEST
 
 /* Sends a message with one attribute, and returns the reply. */
 static const char *
-send_attribute(struct rig *r,
-               const char *name,
-               const char *type,
-               const char *text,
-               const char *more)
+send_attribute(
+    struct rig *r, const char *name, const char *type, const char *text, const char *more)
 {
     char body[1024];
     snprintf(body, sizeof(body),
@@ -322,14 +294,11 @@ send_attribute(struct rig *r,
 
 START_TEST(message_attributes_follow_the_rules_for_names_and_values)
 {
-    static const char *const bad_names[] = {"aWs.x", "AMAZON.x", ".a",
-                                            "a.",    "a..b",     "a\xc2\xa7"};
-    static const char *const numbers[] = {
-        "-0.0e999", "1e126", "0.001e-125", "9.9e125",
-        "00123456789012345678.9012345678901234567800"};
-    static const char *const bad_numbers[] = {
-        "1.1e126", "1e-129", "1e99999999999999999999",
-        "123456789012345678901234567890123456789"};
+    static const char *const bad_names[] = {"aWs.x", "AMAZON.x", ".a", "a.", "a..b", "a\xc2\xa7"};
+    static const char *const numbers[] = {"-0.0e999", "1e126", "0.001e-125", "9.9e125",
+                                          "00123456789012345678.9012345678901234567800"};
+    static const char *const bad_numbers[] = {"1.1e126", "1e-129", "1e99999999999999999999",
+                                              "123456789012345678901234567890123456789"};
     struct rig r;
     rig_init(&r);
     make_queue(&r, "\"");
@@ -341,16 +310,12 @@ START_TEST(message_attributes_follow_the_rules_for_names_and_values)
     for (size_t i = 0; i < COUNT_OF(numbers); i++)
         assert_has(send_attribute(&r, "n", "Number", numbers[i], ""), "MessageId");
     for (size_t i = 0; i < COUNT_OF(bad_numbers); i++)
-        assert_has(send_attribute(&r, "n", "Number", bad_numbers[i], ""),
-                   "attribute 'n'");
-    assert_has(send_attribute(&r, "\\ud800\\u0001", "String", "x", ""),
-               "attribute '??");
-    assert_has(send_attribute(&r, "awsome.\xc3\xb8", "String", "x",
-                              ",\"StringListValues\":[]"),
+        assert_has(send_attribute(&r, "n", "Number", bad_numbers[i], ""), "attribute 'n'");
+    assert_has(send_attribute(&r, "\\ud800\\u0001", "String", "x", ""), "attribute '??");
+    assert_has(send_attribute(&r, "awsome.\xc3\xb8", "String", "x", ",\"StringListValues\":[]"),
                "MessageId");
-    assert_has(
-        send_attribute(&r, "a", "String", "x", ",\"StringListValues\":[\"y\",{}]"),
-        "UnsupportedOperation");
+    assert_has(send_attribute(&r, "a", "String", "x", ",\"StringListValues\":[\"y\",{}]"),
+               "UnsupportedOperation");
     assert_has(send_attribute(&r, "a", "String", "x", ",\"BinaryValue\":\"AP8K\""),
                "must not have both");
     rig_fini(&r);
@@ -362,22 +327,19 @@ START_TEST(wildcards_select_message_attributes)
     static const struct {
         const char *pattern;
         bool matches;
-    } cases[] = {{"*", true},       {".*", true},       {"ord.*", true},
-                 {"order.*", true}, {"order.id", true}, {"order", false},
-                 {"ord*", false},   {"orders.*", false}};
+    } cases[] = {{"*", true},        {".*", true},     {"ord.*", true}, {"order.*", true},
+                 {"order.id", true}, {"order", false}, {"ord*", false}, {"orders.*", false}};
     struct rig r;
     char body[256];
     rig_init(&r);
     make_queue(&r, "\"");
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         send_attribute(&r, "order.id", "String", "x", "");
-        snprintf(body, sizeof(body),
-                 "{\"QueueUrl\":\"jobs\",\"MessageAttributeNames\":[\"%s\"]}",
+        snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs\",\"MessageAttributeNames\":[\"%s\"]}",
                  cases[i].pattern);
         const char *got = rig_json(&r, "ReceiveMessage", body);
         assert_has(got, "Body");
-        ck_assert_msg((strstr(got, "order.id") != NULL) == cases[i].matches, "%s",
-                      body);
+        ck_assert_msg((strstr(got, "order.id") != NULL) == cases[i].matches, "%s", body);
     }
     rig_fini(&r);
 }
@@ -389,13 +351,11 @@ START_TEST(the_trace_header_applies_to_messages_without_their_own)
     rig_init(&r);
     make_queue(&r, "\"");
     struct bytes request = rig_sign(
-        &r, "/",
-        "x-amz-target: AmazonSQS.SendMessageBatch\r\nx-amzn-trace-id: Root=1\r\n",
-        slice_from_text(
-            "{\"QueueUrl\":\"jobs\",\"Entries\":[{\"Id\":\"a\",\"MessageBody\":\"a\"},"
-            "{\"Id\":\"b\",\"MessageBody\":\"b\",\"MessageSystemAttributes\":{"
-            "\"AWSTraceHeader\":"
-            "{\"DataType\":\"String\",\"StringValue\":\"Root=2\"}}}]}"));
+        &r, "/", "x-amz-target: AmazonSQS.SendMessageBatch\r\nx-amzn-trace-id: Root=1\r\n",
+        slice_from_text("{\"QueueUrl\":\"jobs\",\"Entries\":[{\"Id\":\"a\",\"MessageBody\":\"a\"},"
+                        "{\"Id\":\"b\",\"MessageBody\":\"b\",\"MessageSystemAttributes\":{"
+                        "\"AWSTraceHeader\":"
+                        "{\"DataType\":\"String\",\"StringValue\":\"Root=2\"}}}]}"));
     assert_has(rig_send(&r, slice_of(request.data, request.size)), "Successful");
     bytes_fini(&request);
     const char *got = rig_json(&r, "ReceiveMessage",
@@ -437,8 +397,7 @@ START_TEST(the_query_protocol_distinguishes_queue_urls_from_the_endpoint)
     rig_init(&r);
     make_queue(&r, "\"");
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
-        struct bytes request =
-            rig_sign(&r, cases[i][0], "", slice_from_text(cases[i][1]));
+        struct bytes request = rig_sign(&r, cases[i][0], "", slice_from_text(cases[i][1]));
         assert_has(rig_send(&r, slice_of(request.data, request.size)), cases[i][2]);
         bytes_fini(&request);
     }
@@ -449,19 +408,18 @@ END_TEST
 Suite *
 suite_messages(void)
 {
-    const TTest *const tests[] = {
-        json_in_json_out,
-        form_in_xml_out,
-        json_and_form_requests_produce_the_same_message,
-        invalid_messages_are_refused,
-        batches_fail_entirely_or_by_entry,
-        receipt_handle_is_bound_to_its_queue_and_delivery,
-        fifo_queues_require_group_and_deduplication_ids,
-        a_receive_waits_for_the_core,
-        message_attributes_follow_the_rules_for_names_and_values,
-        wildcards_select_message_attributes,
-        the_trace_header_applies_to_messages_without_their_own,
-        each_failed_entry_has_its_own_error_text,
-        the_query_protocol_distinguishes_queue_urls_from_the_endpoint};
+    const TTest *const tests[] = {json_in_json_out,
+                                  form_in_xml_out,
+                                  json_and_form_requests_produce_the_same_message,
+                                  invalid_messages_are_refused,
+                                  batches_fail_entirely_or_by_entry,
+                                  receipt_handle_is_bound_to_its_queue_and_delivery,
+                                  fifo_queues_require_group_and_deduplication_ids,
+                                  a_receive_waits_for_the_core,
+                                  message_attributes_follow_the_rules_for_names_and_values,
+                                  wildcards_select_message_attributes,
+                                  the_trace_header_applies_to_messages_without_their_own,
+                                  each_failed_entry_has_its_own_error_text,
+                                  the_query_protocol_distinguishes_queue_urls_from_the_endpoint};
     return suite_of("messages", tests, COUNT_OF(tests));
 }

@@ -12,8 +12,7 @@ static void
 create(struct rig *r, const char *name, const char *attributes)
 {
     char body[512];
-    snprintf(body, sizeof(body), "{\"QueueName\":\"%s\",\"Attributes\":{%s}}", name,
-             attributes);
+    snprintf(body, sizeof(body), "{\"QueueName\":\"%s\",\"Attributes\":{%s}}", name, attributes);
     assert_has(rig_json(r, "CreateQueue", body), "200 {");
 }
 
@@ -23,8 +22,7 @@ START_TEST(a_new_queue_has_the_services_defaults)
     rig_init(&r);
     create(&r, "jobs", "");
     ck_assert_str_eq(
-        rig_json(&r, "GetQueueAttributes",
-                 "{\"QueueUrl\":\"jobs\",\"AttributeNames\":[\"All\"]}"),
+        rig_json(&r, "GetQueueAttributes", "{\"QueueUrl\":\"jobs\",\"AttributeNames\":[\"All\"]}"),
         "200 {\"Attributes\":{\"VisibilityTimeout\":\"30\",\"DelaySeconds\":\"0\","
         "\"MessageRetentionPeriod\":\"345600\",\"ReceiveMessageWaitTimeSeconds\":\"0\","
         "\"MaximumMessageSize\":\"1048576\",\"SqsManagedSseEnabled\":\"true\","
@@ -34,11 +32,9 @@ START_TEST(a_new_queue_has_the_services_defaults)
         "\"ApproximateNumberOfMessagesDelayed\":\"0\","
         "\"CreatedTimestamp\":\"1797510300\",\"LastModifiedTimestamp\":\"1797510300\"}"
         "}");
-    ck_assert_str_eq(rig_json(&r, "GetQueueAttributes", "{\"QueueUrl\":\"jobs\"}"),
-                     "200 {}");
-    assert_has(
-        rig_form(&r, "Action=GetQueueAttributes&QueueUrl=jobs&AttributeName.1=Policy"),
-        "<GetQueueAttributesResult/>");
+    ck_assert_str_eq(rig_json(&r, "GetQueueAttributes", "{\"QueueUrl\":\"jobs\"}"), "200 {}");
+    assert_has(rig_form(&r, "Action=GetQueueAttributes&QueueUrl=jobs&AttributeName.1=Policy"),
+               "<GetQueueAttributesResult/>");
     rig_fini(&r);
 }
 END_TEST
@@ -61,8 +57,7 @@ set_attribute(struct rig *r, const char *queue, const char *name, const char *va
 
 START_TEST(an_invalid_attribute_is_named_in_the_error)
 {
-    static const char *const name = "InvalidAttributeName",
-                             *const value = "InvalidAttributeValue",
+    static const char *const name = "InvalidAttributeName", *const value = "InvalidAttributeValue",
                              *const parameter = "InvalidParameterValue";
     const char *const cases[][4] = {
         {"jobs", "VisibilityTimeout", "43201", value},
@@ -86,18 +81,16 @@ START_TEST(an_invalid_attribute_is_named_in_the_error)
         {"jobs", "RedrivePolicy", "{", parameter},
         {"jobs", "RedrivePolicy", "{}", parameter},
         {"jobs", "RedrivePolicy", "{\"maxReceiveCount\":3}", parameter},
-        {"jobs", "RedrivePolicy",
-         "{\"deadLetterTargetArn\":\"dead\",\"maxReceiveCount\":3}", parameter},
+        {"jobs", "RedrivePolicy", "{\"deadLetterTargetArn\":\"dead\",\"maxReceiveCount\":3}",
+         parameter},
         {"jobs", "RedrivePolicy", TARGET("none") "\"maxReceiveCount\":3}", parameter},
         {"jobs", "RedrivePolicy", TARGET("j.fifo") "\"maxReceiveCount\":3}", parameter},
-        {"jobs", "RedrivePolicy", TARGET("dead") "\"maxReceiveCount\":1001}",
-         parameter},
-        {"jobs", "RedrivePolicy", TARGET("dead") "\"maxReceiveCount\":3,\"more\":1}",
-         parameter},
+        {"jobs", "RedrivePolicy", TARGET("dead") "\"maxReceiveCount\":1001}", parameter},
+        {"jobs", "RedrivePolicy", TARGET("dead") "\"maxReceiveCount\":3,\"more\":1}", parameter},
         {"dead", "RedriveAllowPolicy", PERMISSION("some") "}", value},
         {"dead", "RedriveAllowPolicy", PERMISSION("byQueue") "}", value},
-        {"dead", "RedriveAllowPolicy",
-         PERMISSION("byQueue") ",\"sourceQueueArns\":[\"jobs\"]}", value},
+        {"dead", "RedriveAllowPolicy", PERMISSION("byQueue") ",\"sourceQueueArns\":[\"jobs\"]}",
+         value},
         {"dead", "RedriveAllowPolicy",
          PERMISSION("denyAll") ",\"sourceQueueArns\":[" ARN "jobs\"]}", value},
     };
@@ -162,20 +155,16 @@ START_TEST(redrive_policy_sets_the_dead_letter_queue)
     create(&r, "dead", "");
     create(&r, "jobs", policy);
     create(&r, "jobs", policy);
+    assert_has(rig_json(&r, "CreateQueue",
+                        "{\"QueueName\":\"jobs\",\"Attributes\":{\"RedrivePolicy\":\"\"}}"),
+               "#QueueNameExists");
     assert_has(
-        rig_json(&r, "CreateQueue",
-                 "{\"QueueName\":\"jobs\",\"Attributes\":{\"RedrivePolicy\":\"\"}}"),
-        "#QueueNameExists");
-    assert_has(
-        rig_form(
-            &r,
-            "Action=GetQueueAttributes&QueueUrl=jobs&AttributeName.1=RedrivePolicy"),
+        rig_form(&r, "Action=GetQueueAttributes&QueueUrl=jobs&AttributeName.1=RedrivePolicy"),
         "<Value>{&quot;deadLetterTargetArn&quot;:&quot;arn:aws:sqs:us-east-1:"
         "000000000000:"
         "dead&quot;,&quot;maxReceiveCount&quot;:7}</Value>");
-    ck_assert_str_eq(
-        rig_json(&r, "ListDeadLetterSourceQueues", "{\"QueueUrl\":\"dead\"}"),
-        "200 {\"queueUrls\":[\"http://localhost:8100/000000000000/jobs\"]}");
+    ck_assert_str_eq(rig_json(&r, "ListDeadLetterSourceQueues", "{\"QueueUrl\":\"dead\"}"),
+                     "200 {\"queueUrls\":[\"http://localhost:8100/000000000000/jobs\"]}");
     rig_fini(&r);
 }
 END_TEST
@@ -188,11 +177,9 @@ START_TEST(queues_are_listed_by_pages)
     create(&r, "jobs", "");
     create(&r, "jobs2", "");
     create(&r, "june", "");
-    const char *reply =
-        rig_json(&r, "ListQueues", "{\"QueueNamePrefix\":\"j\",\"MaxResults\":2}");
-    assert_has(reply,
-               "/jobs\",\"http://localhost:8100/000000000000/jobs2\"],\"NextToken\":"
-               "\"after.jobs2\"}");
+    const char *reply = rig_json(&r, "ListQueues", "{\"QueueNamePrefix\":\"j\",\"MaxResults\":2}");
+    assert_has(reply, "/jobs\",\"http://localhost:8100/000000000000/jobs2\"],\"NextToken\":"
+                      "\"after.jobs2\"}");
     assert_has(rig_json(&r, "ListQueues",
                         "{\"QueueNamePrefix\":\"j\",\"MaxResults\":2,\"NextToken\":"
                         "\"after.jobs2\"}"),
@@ -234,8 +221,7 @@ START_TEST(access_key_permissions_are_enforced)
     r.secret = "secret2";
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         const char *reply = rig_json(&r, cases[i].action, cases[i].body);
-        ck_assert_msg(strncmp(reply, cases[i].status, 3) == 0, "%s: %s",
-                      cases[i].action, reply);
+        ck_assert_msg(strncmp(reply, cases[i].status, 3) == 0, "%s: %s", cases[i].action, reply);
     }
     rig_fini(&r);
 }
@@ -246,12 +232,11 @@ START_TEST(queue_url_uses_the_host_and_scheme_of_the_request)
     struct rig r;
     rig_init(&r);
     create(&r, "jobs", "");
-    struct bytes request =
-        rig_sign(&r, "/",
-                 "content-type: application/x-amz-json-1.0\r\nx-amz-target: "
-                 "AmazonSQS.GetQueueUrl\r\n"
-                 "x-forwarded-proto: https\r\n",
-                 LITERAL("{\"QueueName\":\"jobs\"}"));
+    struct bytes request = rig_sign(&r, "/",
+                                    "content-type: application/x-amz-json-1.0\r\nx-amz-target: "
+                                    "AmazonSQS.GetQueueUrl\r\n"
+                                    "x-forwarded-proto: https\r\n",
+                                    LITERAL("{\"QueueName\":\"jobs\"}"));
     assert_has(rig_send(&r, slice_of(request.data, request.size)),
                "{\"QueueUrl\":\"https://localhost:8100/000000000000/jobs\"}");
     bytes_fini(&request);
@@ -269,12 +254,10 @@ START_TEST(move_task_can_be_started_listed_and_cancelled)
                "400 {\"__type\":\"com.amazonaws.sqs#InvalidParameterValueException\"");
     assert_has(rig_json(&r, "StartMessageMoveTask", "{\"SourceArn\":\"a:none\"}"),
                "404 {\"__type\":\"com.amazonaws.sqs#ResourceNotFoundException\"");
-    create(
-        &r, "jobs",
-        "\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"arn:aws:sqs:r:1:dead\\\","
-        "\\\"maxReceiveCount\\\":1}\"");
-    ck_assert_str_eq(rig_json(&r, "ListMessageMoveTasks", "{\"SourceArn\":\"a:dead\"}"),
-                     "200 {}");
+    create(&r, "jobs",
+           "\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"arn:aws:sqs:r:1:dead\\\","
+           "\\\"maxReceiveCount\\\":1}\"");
+    ck_assert_str_eq(rig_json(&r, "ListMessageMoveTasks", "{\"SourceArn\":\"a:dead\"}"), "200 {}");
     const char *started = rig_json(&r, "StartMessageMoveTask",
                                    "{\"SourceArn\":\"a:dead\",\"DestinationArn\":\"a:"
                                    "jobs\",\"MaxNumberOfMessagesPerSecond\":9}");
@@ -282,18 +265,16 @@ START_TEST(move_task_can_be_started_listed_and_cancelled)
              rig_between(&r, started, "TaskHandle\":\"", "\""));
     assert_has(rig_json(&r, "StartMessageMoveTask", "{\"SourceArn\":\"a:dead\"}"),
                "#InvalidParameterValueException");
-    assert_has(
-        rig_json(&r, "ListMessageMoveTasks", "{\"SourceArn\":\"a:dead\"}"),
-        "\"Status\":\"RUNNING\",\"SourceArn\":\"arn:aws:sqs:us-east-1:000000000000:"
-        "dead\","
-        "\"DestinationArn\":\"arn:aws:sqs:us-east-1:000000000000:jobs\","
-        "\"MaxNumberOfMessagesPerSecond\":9,\"ApproximateNumberOfMessagesMoved\":0,"
-        "\"ApproximateNumberOfMessagesToMove\":0,\"StartedTimestamp\":1797510300000}]"
-        "}");
+    assert_has(rig_json(&r, "ListMessageMoveTasks", "{\"SourceArn\":\"a:dead\"}"),
+               "\"Status\":\"RUNNING\",\"SourceArn\":\"arn:aws:sqs:us-east-1:000000000000:"
+               "dead\","
+               "\"DestinationArn\":\"arn:aws:sqs:us-east-1:000000000000:jobs\","
+               "\"MaxNumberOfMessagesPerSecond\":9,\"ApproximateNumberOfMessagesMoved\":0,"
+               "\"ApproximateNumberOfMessagesToMove\":0,\"StartedTimestamp\":1797510300000}]"
+               "}");
     ck_assert_str_eq(rig_json(&r, "CancelMessageMoveTask", body),
                      "200 {\"ApproximateNumberOfMessagesMoved\":0}");
-    assert_has(rig_json(&r, "CancelMessageMoveTask", body),
-               "#ResourceNotFoundException");
+    assert_has(rig_json(&r, "CancelMessageMoveTask", body), "#ResourceNotFoundException");
     assert_has(rig_json(&r, "CancelMessageMoveTask", "{\"TaskHandle\":\"x\"}"),
                "#InvalidParameterValueException");
     rig_fini(&r);

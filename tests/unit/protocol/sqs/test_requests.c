@@ -40,8 +40,7 @@ START_TEST(malformed_requests_are_refused)
     assert_has(rig_form(&r, ""), "<Code>InvalidAction</Code>");
     assert_has(rig_form(&r, "Action=ListQueues&QueueNamePrefix=%ff"),
                "<Code>InvalidParameterValue");
-    assert_has(rig_form(&r, "Action=ListQueues&QueueNamePrefix=%"),
-               "<Code>InvalidParameterValue");
+    assert_has(rig_form(&r, "Action=ListQueues&QueueNamePrefix=%"), "<Code>InvalidParameterValue");
     assert_has(rig_form(&r, "Action=ReceiveMessage"), "<Code>MissingParameter</Code>");
     assert_has(rig_form(&r, "Action=ReceiveMessage&QueueUrl=x&MaxNumberOfMessages=ten"),
                "<Code>InvalidParameterValue</Code>");
@@ -54,11 +53,10 @@ START_TEST(nulls_and_unknown_members_are_ignored)
 {
     struct rig r;
     rig_init(&r);
-    ck_assert_str_eq(
-        rig_json(&r, "ListQueues",
-                 " {\"QueueNamePrefix\":null,\"x\":[[{\"y\":1}]],\"Entries\":[],"
-                 "\"\\u004daxResults\":1000.0} "),
-        "200 {}");
+    ck_assert_str_eq(rig_json(&r, "ListQueues",
+                              " {\"QueueNamePrefix\":null,\"x\":[[{\"y\":1}]],\"Entries\":[],"
+                              "\"\\u004daxResults\":1000.0} "),
+                     "200 {}");
     assert_has(rig_json(&r, "ListQueues", "{\"\\u004daxResults\":1001}"),
                "#InvalidParameterValueException");
     rig_fini(&r);
@@ -71,14 +69,12 @@ START_TEST(excess_attributes_entries_and_parameters_are_refused)
     struct bytes body = {0};
     rig_init(&r);
     ck_assert_int_eq(rig_json(&r, "CreateQueue", "{\"QueueName\":\"jobs\"}")[0], '2');
-    bytes_put_text(
-        &body, "{\"QueueUrl\":\"jobs\",\"MessageBody\":\"x\",\"MessageAttributes\":{");
+    bytes_put_text(&body, "{\"QueueUrl\":\"jobs\",\"MessageBody\":\"x\",\"MessageAttributes\":{");
     for (int i = 0; i < 30000; i++)
         bytes_printf(&body, "%s\"a%d\":{\"DataType\":\"String\",\"StringValue\":\"x\"}",
                      i == 0 ? "" : ",", i);
     bytes_put_text(&body, "}}");
-    assert_has(rig_json(&r, "SendMessage", text_of(&body)),
-               "at most 10 MessageAttributes");
+    assert_has(rig_json(&r, "SendMessage", text_of(&body)), "at most 10 MessageAttributes");
     bytes_clear(&body);
     bytes_put_text(&body, "Action=SendMessageBatch&QueueUrl=jobs");
     for (int i = 0; i < 1000; i++)
@@ -104,21 +100,18 @@ START_TEST(core_errors_map_to_sqs_exceptions)
         {FAILURE_PURGED, "403 {\"__type\":\"com.amazonaws.sqs#PurgeQueueInProgress\""},
         {FAILURE_QUEUE_FULL, "403 {\"__type\":\"com.amazonaws.sqs#RequestThrottled\""},
         {FAILURE_PAUSED, "400 {\"__type\":\"com.amazonaws.sqs#UnsupportedOperation\""},
-        {FAILURE_NO_DISK_SPACE,
-         "503 {\"__type\":\"com.amazonaws.sqs#ServiceUnavailable\""},
+        {FAILURE_NO_DISK_SPACE, "503 {\"__type\":\"com.amazonaws.sqs#ServiceUnavailable\""},
     };
     struct rig r;
     rig_init(&r);
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         r.core.refuses = cases[i].code;
-        assert_has(rig_json(&r, "PurgeQueue", "{\"QueueUrl\":\"jobs\"}"),
-                   cases[i].reply);
+        assert_has(rig_json(&r, "PurgeQueue", "{\"QueueUrl\":\"jobs\"}"), cases[i].reply);
     }
     r.core.refuses = FAILURE_NO_QUEUE;
-    assert_has(
-        rig_form(&r, "Action=PurgeQueue&QueueUrl=jobs"),
-        "<Error><Type>Sender</Type><Code>AWS.SimpleQueueService.NonExistentQueue</Code>"
-        "<Message>The specified queue does not exist.</Message><Detail/></Error>");
+    assert_has(rig_form(&r, "Action=PurgeQueue&QueueUrl=jobs"),
+               "<Error><Type>Sender</Type><Code>AWS.SimpleQueueService.NonExistentQueue</Code>"
+               "<Message>The specified queue does not exist.</Message><Detail/></Error>");
     rig_fini(&r);
 }
 END_TEST
@@ -130,8 +123,7 @@ START_TEST(leader_loss_is_reported_in_the_client_protocol)
     struct rig r;
     rig_init(&r);
     ck_assert_int_eq(rig_json(&r, "CreateQueue", "{\"QueueName\":\"jobs\"}")[0], '2');
-    ck_assert_str_eq(
-        rig_form(&r, "Action=ReceiveMessage&QueueUrl=jobs&WaitTimeSeconds=20"), "");
+    ck_assert_str_eq(rig_form(&r, "Action=ReceiveMessage&QueueUrl=jobs&WaitTimeSeconds=20"), "");
     struct rpc_msg *close = mem_calloc(1, sizeof *close);
     close->kind = RPC_CLOSE;
     close->conn = 42;
@@ -148,8 +140,7 @@ START_TEST(allocation_failure_has_no_effect)
     static const char *const cases[][2] = {
         {"SendMessage", "{\"QueueUrl\":\"jobs\",\"MessageBody\":\"x\"}"},
         {"ReceiveMessage", "{\"QueueUrl\":\"jobs\"}"},
-        {"SetQueueAttributes",
-         "{\"QueueUrl\":\"jobs\",\"Attributes\":{\"DelaySeconds\":\"0\"}}"},
+        {"SetQueueAttributes", "{\"QueueUrl\":\"jobs\",\"Attributes\":{\"DelaySeconds\":\"0\"}}"},
         {"ListQueues", "{}"},
     };
     struct rig r;
@@ -163,8 +154,7 @@ START_TEST(allocation_failure_has_no_effect)
             mem_fail_at(nth);
             const char *reply = rig_json(&r, cases[i][0], cases[i][1]);
             has_failed = mem_fail_at(0) >= nth;
-            ck_assert_msg(reply[0] == (has_failed ? '5' : '2'), "%s: %s", cases[i][0],
-                          reply);
+            ck_assert_msg(reply[0] == (has_failed ? '5' : '2'), "%s: %s", cases[i][0], reply);
             ck_assert(!has_failed || r.core.queues[0].count == count);
             ck_assert_uint_lt(nth, 20);
         }

@@ -56,9 +56,7 @@ is_signed(const char *text, const char *at)
 static char
 other(char c)
 {
-    return (char)(c == '1' || c == 'a' || c == 'A' ? c + 1
-                  : c <= '9'                       ? '1'
-                                                   : (c & ' ') + 'A');
+    return (char)(c == '1' || c == 'a' || c == 'A' ? c + 1 : c <= '9' ? '1' : (c & ' ') + 'A');
 }
 
 START_TEST(one_changed_byte_is_refused)
@@ -91,9 +89,8 @@ START_TEST(each_reason_has_its_own_exception)
     struct rig r;
     rig_init(&r);
     r.secret = "secret2";
-    ck_assert_ptr_nonnull(
-        strstr(rig_json(&r, "ListQueues", "{}"),
-               "403 {\"__type\":\"com.amazonaws.sqs#SignatureDoesNotMatch\""));
+    ck_assert_ptr_nonnull(strstr(rig_json(&r, "ListQueues", "{}"),
+                                 "403 {\"__type\":\"com.amazonaws.sqs#SignatureDoesNotMatch\""));
     r.id = "nobody";
     ck_assert_ptr_nonnull(
         strstr(rig_form(&r, "Action=ListQueues"), "<Code>InvalidClientTokenId</Code>"));
@@ -103,9 +100,8 @@ START_TEST(each_reason_has_its_own_exception)
     ck_assert_int_eq(status_of(reply), 403);
     ck_assert_ptr_nonnull(
         strstr(reply, "x-amzn-query-error: MissingAuthenticationToken;Sender\r\n"));
-    reply =
-        rig_send(&r, LITERAL("GET /?Action=ListQueues HTTP/1.1\r\nHost: x\r\n"
-                             "Authorization: AWS4-HMAC-SHA256 Credential=a/b\r\n\r\n"));
+    reply = rig_send(&r, LITERAL("GET /?Action=ListQueues HTTP/1.1\r\nHost: x\r\n"
+                                 "Authorization: AWS4-HMAC-SHA256 Credential=a/b\r\n\r\n"));
     ck_assert_int_eq(status_of(reply), 400);
     ck_assert_ptr_nonnull(strstr(reply, "<Code>IncompleteSignature</Code>"));
     rig_fini(&r);
@@ -124,8 +120,7 @@ START_TEST(signature_is_valid_for_15_minutes)
         r.io.wall_ms += (uint64_t)(cases[i].minutes * 60000);
         const char *reply = rig_json(&r, "ListQueues", "{}");
         ck_assert_msg(strncmp(reply, cases[i].begin, 3) == 0, "%s", reply);
-        ck_assert_int_eq(cases[i].begin[0] == '4',
-                         strstr(reply, "RequestExpired") != NULL);
+        ck_assert_int_eq(cases[i].begin[0] == '4', strstr(reply, "RequestExpired") != NULL);
         rig_fini(&r);
     }
 }
@@ -138,8 +133,7 @@ START_TEST(presigned_url_expires_on_time)
     make_queue(&r);
     /* The URL was signed at 12:30:32 for 60 seconds. */
     rig_wait(&r, 6 * 60000 + 31000);
-    ck_assert_int_eq(status_of(rig_send(&r, slice_from_text(recorded_signed_url))),
-                     200);
+    ck_assert_int_eq(status_of(rig_send(&r, slice_from_text(recorded_signed_url))), 200);
     rig_wait(&r, 3000);
     ck_assert_ptr_nonnull(
         strstr(rig_send(&r, slice_from_text(recorded_signed_url)), "RequestExpired"));
@@ -199,8 +193,7 @@ START_TEST(repeated_signed_header_is_refused)
     request.headers[1] = (struct http_header){LITERAL("a"), {(void *)value, 3000}};
     request.headers[2] = (struct http_header){LITERAL("a"), {(void *)value, 3000}};
     request.header_count = 3;
-    ck_assert_int_eq(canonical_put(&request, LITERAL("a;host"), &canonical).fault,
-                     FAULT_NONE);
+    ck_assert_int_eq(canonical_put(&request, LITERAL("a;host"), &canonical).fault, FAULT_NONE);
     bytes_put_text(&names, "host");
     for (int i = 0; i < 500; i++)
         bytes_put_text(&names, ";a");
@@ -224,8 +217,7 @@ START_TEST(derived_keys_are_cached)
     ck_assert(hasher_init(&hasher));
     signature_checker_init(&checker, &hasher);
     request = (struct http_request){.method = LITERAL("POST"), .path = LITERAL("/")};
-    struct http_exchange x = {
-        .request = &request, .keys = r.keys, .now_ms = r.io.wall_ms};
+    struct http_exchange x = {.request = &request, .keys = r.keys, .now_ms = r.io.wall_ms};
     char region[16];
     for (int i = 0; i < 4000; i++) {
         snprintf(region, sizeof(region), "r-%d", i < 1000 ? 0 : i);
@@ -233,15 +225,11 @@ START_TEST(derived_keys_are_cached)
         struct bytes text = rig_sign(&r, "/", "", slice_of(NULL, 0));
         char *auth = strstr(text_of(&text), "Authorization: ") + 15;
         *strstr(auth, "\r\n") = '\0';
-        request.headers[0] =
-            (struct http_header){LITERAL("host"), LITERAL("localhost:8100")};
-        request.headers[1] =
-            (struct http_header){LITERAL("x-amz-date"), LITERAL(RIG_TIMESTAMP)};
-        request.headers[2] =
-            (struct http_header){LITERAL("authorization"), slice_from_text(auth)};
+        request.headers[0] = (struct http_header){LITERAL("host"), LITERAL("localhost:8100")};
+        request.headers[1] = (struct http_header){LITERAL("x-amz-date"), LITERAL(RIG_TIMESTAMP)};
+        request.headers[2] = (struct http_header){LITERAL("authorization"), slice_from_text(auth)};
         request.header_count = 3;
-        ck_assert_int_eq(signature_check(&checker, &x, "sqs", &signer).fault,
-                         FAULT_NONE);
+        ck_assert_int_eq(signature_check(&checker, &x, "sqs", &signer).fault, FAULT_NONE);
         ck_assert_slice_eq(signer.region, slice_from_text(region));
         if (i == 999)
             ck_assert_uint_eq(checker.derived_count, 1);
@@ -267,8 +255,7 @@ suite_signature(void)
     Suite *suite = suite_of("signature", tests, COUNT_OF(tests));
     TCase *real = tcase_create("recorded");
     tcase_set_timeout(real, 120);
-    tcase_add_loop_test(real, requests_of_real_clients_are_accepted, 0,
-                        COUNT_OF(recorded));
+    tcase_add_loop_test(real, requests_of_real_clients_are_accepted, 0, COUNT_OF(recorded));
     tcase_add_loop_test(real, one_changed_byte_is_refused, 0, COUNT_OF(recorded));
     suite_add_tcase(suite, real);
     return suite;

@@ -25,9 +25,8 @@ parse(const struct request_source *source, bool is_text, struct slice payload)
     if (payload.size > 0)
         memcpy(copy, payload.data, payload.size);
     struct slice copied = slice_of(copy, payload.size);
-    struct request *r =
-        source == NULL ? request_parse_login(parser(), CONN, QUEUE, is_text, copied)
-                       : request_parse(parser(), source, is_text, copied);
+    struct request *r = source == NULL ? request_parse_login(parser(), CONN, QUEUE, is_text, copied)
+                                       : request_parse(parser(), source, is_text, copied);
     mem_free(copy);
     ck_assert_ptr_nonnull(r);
     ck_assert_uint_eq(r->rpc.conn, CONN);
@@ -36,10 +35,7 @@ parse(const struct request_source *source, bool is_text, struct slice payload)
 }
 
 struct request *
-parse_bytes(enum login_role role,
-            enum queue_type type,
-            bool is_text,
-            struct slice payload)
+parse_bytes(enum login_role role, enum queue_type type, bool is_text, struct slice payload)
 {
     struct request_source source = {.conn = CONN, .role = role, .type = type};
     return parse(&source, is_text, payload);
@@ -95,8 +91,8 @@ fill(const char *format, const char *text)
     char *buffer = buffers[next++ % 4];
     const char *placeholder = strstr(format, "%s");
     ck_assert_ptr_nonnull(placeholder);
-    int size = snprintf(buffer, sizeof(buffers[0]), "%.*s%s%s",
-                        (int)(placeholder - format), format, text, placeholder + 2);
+    int size = snprintf(buffer, sizeof(buffers[0]), "%.*s%s%s", (int)(placeholder - format), format,
+                        text, placeholder + 2);
     ck_assert_int_lt(size, (int)sizeof(buffers[0]));
     return buffer;
 }

@@ -6,14 +6,11 @@
 
 /* Parses a message and returns a request that is never NULL and that the caller frees
  * with parse_free(). */
-struct request *parse_bytes(enum login_role role,
-                            enum queue_type type,
-                            bool is_text,
-                            struct slice payload);
+struct request *
+parse_bytes(enum login_role role, enum queue_type type, bool is_text, struct slice payload);
 
 /* Parses a text message like parse_bytes(). */
-struct request *
-parse_text(enum login_role role, enum queue_type type, const char *text);
+struct request *parse_text(enum login_role role, enum queue_type type, const char *text);
 
 /* Parses a login message like parse_bytes(). */
 struct request *parse_login(const char *text);
@@ -34,11 +31,11 @@ struct code_case {
     const char *code;
 };
 
-#define CHECK_CODES(cases, role, type)                                                 \
-    for (size_t i_ = 0; i_ < COUNT_OF(cases); i_++) {                                  \
-        const char *code_ = parse_code((role), (type), (cases)[i_].text);              \
-        ck_assert_msg(strcmp(code_, (cases)[i_].code) == 0, "%.200s: %s, not %s",      \
-                      (cases)[i_].text, code_, (cases)[i_].code);                      \
+#define CHECK_CODES(cases, role, type)                                                             \
+    for (size_t i_ = 0; i_ < COUNT_OF(cases); i_++) {                                              \
+        const char *code_ = parse_code((role), (type), (cases)[i_].text);                          \
+        ck_assert_msg(strcmp(code_, (cases)[i_].code) == 0, "%.200s: %s, not %s",                  \
+                      (cases)[i_].text, code_, (cases)[i_].code);                                  \
     }
 
 /* Substitutes text for the %s in format and returns the result in one of four rotating

@@ -1,5 +1,5 @@
-/* Tests the batch extension on a connection without a socket. tests/e2e/websocket/batch.test.mjs tests it with
- * a cluster. */
+/* Tests the batch extension on a connection without a socket. tests/e2e/websocket/batch.test.mjs
+ * tests it with a cluster. */
 #include "protocol/websocket/batch.h"
 
 #include "base/mem.h"
@@ -10,17 +10,16 @@
 
 #include <string.h>
 
-#define TEXT(literal)                                                                  \
-    {                                                                                  \
-        (const uint8_t *)(literal), sizeof(literal) - 1                                \
+#define TEXT(literal)                                                                              \
+    {                                                                                              \
+        (const uint8_t *)(literal), sizeof(literal) - 1                                            \
     }
 #define ONE_PUBLISH          "\1\1\0\0\0\0\0\0\0\0\0"
 /* The flags and the body size of an entry with an empty body. */
 #define ENTRY(flags)         flags "\0\0\0\0"
 #define DELIVERY_FIXED_BYTES 38
 
-static const struct request_source publisher = {.role = ROLE_PUBLISHER,
-                                                .is_extended = true};
+static const struct request_source publisher = {.role = ROLE_PUBLISHER, .is_extended = true};
 static struct sockets sockets;
 static struct bytes in;
 static struct bytes out;
@@ -70,15 +69,13 @@ static void
 log_in(const char *role)
 {
     ck_assert(sockets_feed(
-        &sockets,
-        slice_from_text("GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\n"
-                        "Connection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
-                        "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")));
-    bytes_printf(
-        &in,
-        "{\"username\":\"u\",\"password\":\"p\",\"role\":\"%s\",\"capacity\":1,"
-        "\"queuetype\":\"distribute\",\"extended\":true,\"batch\":true}",
-        role);
+        &sockets, slice_from_text("GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\n"
+                                  "Connection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
+                                  "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")));
+    bytes_printf(&in,
+                 "{\"username\":\"u\",\"password\":\"p\",\"role\":\"%s\",\"capacity\":1,"
+                 "\"queuetype\":\"distribute\",\"extended\":true,\"batch\":true}",
+                 role);
     send_frame(WS_TEXT, slice_of(in.data, in.size));
     reply();
     read_output();
@@ -99,15 +96,15 @@ publishes(uint16_t count, uint32_t body_bytes)
     return slice_of(in.data, in.size);
 }
 
-/* Returns the error of the whole batch, or else the error that the parser found in its first entry. */
+/* Returns the error of the whole batch, or else the error that the parser found in its first
+ * entry. */
 static unsigned
 code_of(struct slice payload)
 {
     struct mail_list requests;
     ck_assert(ws_batch_parse(&publisher, payload, &requests));
     const struct request *r = CONTAINER_OF(requests.first, struct request, rpc.mail);
-    unsigned code =
-        r->rpc.kind == RPC_BATCH ? r->batch->entries[0].parser_code : r->code;
+    unsigned code = r->rpc.kind == RPC_BATCH ? r->batch->entries[0].parser_code : r->code;
     ck_assert(r->ends == (code == FAILURE_JSON));
     rpc_list_free(&requests);
     return code;
@@ -157,8 +154,7 @@ START_TEST(only_a_single_publish_may_exceed_the_size_of_a_batch)
     ck_assert_uint_eq(code_of(publishes(WS_BATCH_ENTRIES_MAX, 250)), FAILURE_JSON);
     ck_assert_uint_eq(code_of(publishes(WS_BATCH_ENTRIES_MAX + 1, 0)), FAILURE_JSON);
     ck_assert_uint_eq(code_of(publishes(1, LIMIT_MESSAGE_BYTES)), 0);
-    ck_assert_uint_eq(code_of(publishes(1, LIMIT_MESSAGE_BYTES + 1)),
-                      FAILURE_BODY_SIZE);
+    ck_assert_uint_eq(code_of(publishes(1, LIMIT_MESSAGE_BYTES + 1)), FAILURE_BODY_SIZE);
 }
 END_TEST
 
@@ -217,8 +213,7 @@ deliver(uint32_t body_bytes)
 
 START_TEST(deliveries_share_a_frame_and_count_as_sent_at_its_end)
 {
-    const size_t size_bytes =
-        4 + WS_BATCH_HEADER_BYTES + 5 * (DELIVERY_FIXED_BYTES + 1);
+    const size_t size_bytes = 4 + WS_BATCH_HEADER_BYTES + 5 * (DELIVERY_FIXED_BYTES + 1);
     log_in("subscriber");
     for (int i = 0; i < 5; i++)
         deliver(1);
@@ -257,8 +252,7 @@ START_TEST(a_long_raw_body_is_not_copied)
     deliver(1);
     ck_assert_uint_lt(sockets.stream.out.data.size, 1000);
     read_output();
-    ck_assert_uint_eq(out.size, 2 + 10 + 2 +
-                                    3 * (WS_BATCH_HEADER_BYTES + DELIVERY_FIXED_BYTES) +
+    ck_assert_uint_eq(out.size, 2 + 10 + 2 + 3 * (WS_BATCH_HEADER_BYTES + DELIVERY_FIXED_BYTES) +
                                     2 + LIMIT_MESSAGE_BYTES);
 }
 END_TEST
@@ -269,15 +263,13 @@ suite_batch(void)
     Suite *s = suite_create("batch");
     TCase *c = tcase_create("batch");
     tcase_add_checked_fixture(c, set_up, tear_down);
-    tcase_add_loop_test(
-        c, an_invalid_value_fails_its_entry_and_an_invalid_layout_fails_the_batch, 0,
-        sizeof ROWS / sizeof *ROWS);
+    tcase_add_loop_test(c, an_invalid_value_fails_its_entry_and_an_invalid_layout_fails_the_batch,
+                        0, sizeof ROWS / sizeof *ROWS);
     tcase_add_test(c, only_a_single_publish_may_exceed_the_size_of_a_batch);
     tcase_add_test(c, a_failed_allocation_gives_no_request);
     tcase_add_test(c, a_long_batch_has_several_requests_and_one_reply);
     tcase_add_test(c, deliveries_share_a_frame_and_count_as_sent_at_its_end);
-    tcase_add_loop_test(c, a_frame_is_final_after_a_blocked_write_or_other_output, 0,
-                        2);
+    tcase_add_loop_test(c, a_frame_is_final_after_a_blocked_write_or_other_output, 0, 2);
     tcase_add_test(c, a_long_raw_body_is_not_copied);
     suite_add_tcase(s, c);
     return s;

@@ -46,12 +46,11 @@ deliver(const char *id, const char *body, const char *key, uint8_t type, uint64_
 
 START_TEST(a_delivery_has_the_fields_of_the_base_protocol)
 {
-    ck_assert_str_eq(
-        deliver("01a1c09f-5b10-7000-8c4e-93d6f1a42e3f", "Hello", "", 1, 1794231111000),
-        "{\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f\",\"type\":1,"
-        "\"body\":\"Hello\",\"recdat\":1794231111}");
-    ck_assert_str_eq(deliver("01a1c09f-5b27-7000-9f02-4e8ab3c07d19",
-                             "Crate 5678 was sent", "crate-5678", 1, 1794231111999),
+    ck_assert_str_eq(deliver("01a1c09f-5b10-7000-8c4e-93d6f1a42e3f", "Hello", "", 1, 1794231111000),
+                     "{\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f\",\"type\":1,"
+                     "\"body\":\"Hello\",\"recdat\":1794231111}");
+    ck_assert_str_eq(deliver("01a1c09f-5b27-7000-9f02-4e8ab3c07d19", "Crate 5678 was sent",
+                             "crate-5678", 1, 1794231111999),
                      "{\"id\":\"01a1c09f-5b27-7000-9f02-4e8ab3c07d19\","
                      "\"publisherkey\":\"crate-5678\",\"type\":1,"
                      "\"body\":\"Crate 5678 was sent\",\"recdat\":1794231111}");
@@ -75,12 +74,11 @@ START_TEST(topic_message_includes_its_system_attributes)
     };
     struct dead_delivery dead = {d, {"moved", 2500, 0}};
     delivery_format(&dead.delivery, &out);
-    ck_assert_str_eq(
-        text_of(&out),
-        "{\"type\":1,\"body\":\"b\",\"recdat\":1,\"sequence_number\":7,"
-        "\"kind\":\"k\",\"topic\":\"p/q\",\"accepted_at\":1500,"
-        "\"replayed\":true,\"dead_deliveries\":0,\"dead_reason\":\"moved\","
-        "\"dead_at\":2500,\"attributes\":{\"a\":\"1\"}}");
+    ck_assert_str_eq(text_of(&out),
+                     "{\"type\":1,\"body\":\"b\",\"recdat\":1,\"sequence_number\":7,"
+                     "\"kind\":\"k\",\"topic\":\"p/q\",\"accepted_at\":1500,"
+                     "\"replayed\":true,\"dead_deliveries\":0,\"dead_reason\":\"moved\","
+                     "\"dead_at\":2500,\"attributes\":{\"a\":\"1\"}}");
     blob_put(d.body);
     bytes_fini(&out);
 }
@@ -95,22 +93,15 @@ END_TEST
 
 START_TEST(the_size_of_a_frame_is_that_of_its_text)
 {
-    static const uint64_t times[] = {0,
-                                     999,
-                                     9999,
-                                     10000,
-                                     999999999999,
-                                     1000000000000,
-                                     1794231111000,
-                                     9999999999999999,
-                                     UINT64_MAX};
+    static const uint64_t times[] = {
+        0,         999, 9999, 10000, 999999999999, 1000000000000, 1794231111000, 9999999999999999,
+        UINT64_MAX};
     static const char *const keys[] = {"", "k", "crate-5678"};
     for (size_t t = 0; t < COUNT_OF(times); t++)
         for (size_t k = 0; k < COUNT_OF(keys); k++)
             for (size_t size = 0; size < 300; size += 37) {
                 char *body = repeat("b", size);
-                (void)deliver("01a1c09f-5b27-7000-9f02-4e8ab3c07d19", body, keys[k], 1,
-                              times[t]);
+                (void)deliver("01a1c09f-5b27-7000-9f02-4e8ab3c07d19", body, keys[k], 1, times[t]);
                 mem_free(body);
             }
     struct message_view view = {
@@ -140,18 +131,16 @@ START_TEST(a_push_has_cmd_and_csv)
     struct bytes out = {0};
     struct push p = {.live = {19, 2, 3, 4, 5, 6, 7, 8, UINT64_MAX}};
     push_format(&p, &out);
-    ck_assert_str_eq(text_of(&out),
-                     "{\"cmd\":\"getlivestats\","
-                     "\"csv\":\"19,2,3,4,5,6,7,8,18446744073709551615\"}");
+    ck_assert_str_eq(text_of(&out), "{\"cmd\":\"getlivestats\","
+                                    "\"csv\":\"19,2,3,4,5,6,7,8,18446744073709551615\"}");
     bytes_fini(&out);
 }
 END_TEST
 
 START_TEST(a_key_of_another_protocol_is_escaped)
 {
-    ck_assert_str_eq(
-        deliver(NULL, "", "a\"\\", 1, 0),
-        "{\"publisherkey\":\"a\\\"\\\\\",\"type\":1,\"body\":\"\",\"recdat\":0}");
+    ck_assert_str_eq(deliver(NULL, "", "a\"\\", 1, 0),
+                     "{\"publisherkey\":\"a\\\"\\\\\",\"type\":1,\"body\":\"\",\"recdat\":0}");
 }
 END_TEST
 

@@ -28,8 +28,7 @@ START_TEST(the_extended_mode_widens_delays_keys_and_capacities)
     } cases[] = {
         {ROLE_PUBLISHER, "{\"body\":\"\",\"delay\":31536000}", 203, 0},
         {ROLE_PUBLISHER, "{\"body\":\"\",\"delay\":31536001}", 203, 203},
-        {ROLE_PUBLISHER, "{\"body\":\"\",\"publisherkey\":\"a@b \\\"\\u00a0\"}", 205,
-         0},
+        {ROLE_PUBLISHER, "{\"body\":\"\",\"publisherkey\":\"a@b \\\"\\u00a0\"}", 205, 0},
         {ROLE_PUBLISHER, "{\"body\":\"\",\"publisherkey\":\"\"}", 205, 205},
         {ROLE_PUBLISHER, "{\"body\":\"\",\"publisherkey\":\"a\\u001f\"}", 205, 205},
         {ROLE_PUBLISHER, "{\"body\":\"\",\"publisherkey\":\"a\\u007f\"}", 205, 205},
@@ -41,12 +40,10 @@ START_TEST(the_extended_mode_widens_delays_keys_and_capacities)
         {ROLE_SUBSCRIBER, "{" ID ",\"ack\":0,\"retry\":31536001}", 307, 307},
     };
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
-        struct request *base =
-            parse_text(cases[i].role, QUEUE_DISTRIBUTE, cases[i].text);
+        struct request *base = parse_text(cases[i].role, QUEUE_DISTRIBUTE, cases[i].text);
         struct request *extended =
             parse_extended(cases[i].role, true, slice_from_text(cases[i].text));
-        ck_assert_msg(base->code == cases[i].base_code &&
-                          extended->code == cases[i].extended_code,
+        ck_assert_msg(base->code == cases[i].base_code && extended->code == cases[i].extended_code,
                       "%s: %u and %u", cases[i].text, base->code, extended->code);
         parse_free(base);
         parse_free(extended);
@@ -85,8 +82,7 @@ START_TEST(a_message_above_the_highest_limit_is_rejected_without_a_copy)
 {
     static uint8_t body[LIMIT_MESSAGE_BYTES + 1];
     memset(body, 'x', sizeof body);
-    struct request *r =
-        parse_extended(ROLE_PUBLISHER, _i, slice_of(body, sizeof body - 1));
+    struct request *r = parse_extended(ROLE_PUBLISHER, _i, slice_of(body, sizeof body - 1));
     ck_assert(r->code == 0 && r->publish.counted_bytes == LIMIT_MESSAGE_BYTES);
     parse_free(r);
     r = parse_extended(ROLE_PUBLISHER, _i, slice_of(body, sizeof body));
@@ -99,22 +95,19 @@ START_TEST(only_publishers_and_subscribers_can_ask_for_the_extended_mode)
 {
     static const char format[] =
         "{\"username\":\"u\",\"password\":\"p\",\"queuetype\":\"distribute\",%s}";
-    struct request *r = parse_login(fill(
-        format, "\"role\":\"publisher\",\"extended\":true,\"body\":\"x\",\"delay\":1"));
+    struct request *r = parse_login(
+        fill(format, "\"role\":\"publisher\",\"extended\":true,\"body\":\"x\",\"delay\":1"));
     ck_assert(r->code == 0 && r->login->is_extended);
-    ck_assert(r->login->publish.uses_default_durability &&
-              !r->login->publish.uses_default_delay);
+    ck_assert(r->login->publish.uses_default_durability && !r->login->publish.uses_default_delay);
     parse_free(r);
     r = parse_login(fill(format, "\"role\":\"admin\",\"extended\":true"));
     ck_assert(r->code == 0 && !r->login->is_extended);
     parse_free(r);
     ck_assert_str_eq(
-        parse_login_code(
-            fill(format, "\"role\":\"subscriber\",\"capacity\":0,\"extended\":true")),
+        parse_login_code(fill(format, "\"role\":\"subscriber\",\"capacity\":0,\"extended\":true")),
         "0");
     ck_assert_str_eq(
-        parse_login_code(
-            fill(format, "\"role\":\"subscriber\",\"capacity\":0,\"extended\":1")),
+        parse_login_code(fill(format, "\"role\":\"subscriber\",\"capacity\":0,\"extended\":1")),
         "300 ends");
 }
 END_TEST
@@ -126,8 +119,7 @@ suite_extended_mode(void)
     TCase *t = tcase_create("extended_mode");
     tcase_add_test(t, the_extended_mode_widens_delays_keys_and_capacities);
     tcase_add_test(t, a_message_is_counted_with_its_decoded_body_and_attributes);
-    tcase_add_loop_test(t, a_message_above_the_highest_limit_is_rejected_without_a_copy,
-                        0, 2);
+    tcase_add_loop_test(t, a_message_above_the_highest_limit_is_rejected_without_a_copy, 0, 2);
     tcase_add_test(t, only_publishers_and_subscribers_can_ask_for_the_extended_mode);
     suite_add_tcase(s, t);
     return s;

@@ -260,8 +260,7 @@ START_TEST(lengths_must_use_the_shortest_encoding)
     expect_raw(LITERAL("\x81\xfe\x00\x00\1\2\3\4"), "error:1002");
     expect_raw(LITERAL("\x81\xff\0\0\0\0\0\0\xff\xff\1\2\3\4"), "error:1002");
     expect_raw(LITERAL("\x81\xff\x80\0\0\0\0\1\0\0\1\2\3\4"), "error:1002");
-    expect_raw(LITERAL("\x81\xff\xff\xff\xff\xff\xff\xff\xff\xff\1\2\3\4"),
-               "error:1002");
+    expect_raw(LITERAL("\x81\xff\xff\xff\xff\xff\xff\xff\xff\xff\1\2\3\4"), "error:1002");
     expect_raw(LITERAL("\x89\xfe\x00\x05\1\2\3\4"), "error:1002");
     expect_raw(LITERAL("\x89\xff\0\0\0\0\0\0\0\5\1\2\3\4"), "error:1002");
 }

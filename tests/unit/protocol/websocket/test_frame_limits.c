@@ -12,8 +12,7 @@ static struct bytes input;
 static const char *
 decode(size_t max_bytes, bool may_compress)
 {
-    struct transcript_options options = {.may_compress = may_compress,
-                                         .max_bytes = max_bytes};
+    struct transcript_options options = {.may_compress = may_compress, .max_bytes = max_bytes};
     return transcript(slice_of(input.data, input.size), options);
 }
 
@@ -196,8 +195,7 @@ START_TEST(allocation_failure_ends_the_connection)
         put_many(FIN | WS_CONTINUATION, 60000);
         ws_decoder_init(&d, false);
         mem_fail_at(nth);
-        for (size_t at = 0; at < input.size && event.kind == WS_EVENT_NONE;
-             at += used) {
+        for (size_t at = 0; at < input.size && event.kind == WS_EVENT_NONE; at += used) {
             size_t chunk = input.size - at < 1000 ? input.size - at : 1000;
             event = ws_decode(&d, codec, input.data + at, chunk, 65536, &used);
         }

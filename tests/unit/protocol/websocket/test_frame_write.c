@@ -64,8 +64,7 @@ START_TEST(two_step_encoding_equals_single_step_encoding)
             ws_encode_end(&out, at, WS_TEXT);
             ws_encode(&other, WS_TEXT, slice_of(payload, sizes[i]));
         }
-        ck_assert(slice_equal(slice_of(out.data, out.size),
-                              slice_of(other.data, other.size)));
+        ck_assert(slice_equal(slice_of(out.data, out.size), slice_of(other.data, other.size)));
         bytes_fini(&out);
         bytes_fini(&other);
         mem_free(payload);
@@ -109,14 +108,13 @@ START_TEST(compressed_frames_respect_the_window_size)
             size_t at = ws_encode_begin(&out);
             bytes_put(&out, text.data, text.size);
             ws_encode_end_deflate(&out, at, WS_TEXT, codec, bits);
-            struct decoded_frame p =
-                decode_frame(slice_of(out.data + at, out.size - at));
+            struct decoded_frame p = decode_frame(slice_of(out.data + at, out.size - at));
             ck_assert_uint_eq(p.first, text.size < WS_COMPRESS_MIN_BYTES ? 0x81 : 0xc1);
             if (p.first == 0xc1) {
                 ck_assert_uint_lt(p.payload.size, text.size);
                 struct bytes back = decompress(p.payload, bits, text.size);
-                ck_assert(slice_equal(slice_of(back.data, back.size),
-                                      slice_of(text.data, text.size)));
+                ck_assert(
+                    slice_equal(slice_of(back.data, back.size), slice_of(text.data, text.size)));
                 bytes_fini(&back);
             } else {
                 ck_assert_slice_eq(p.payload, slice_of(text.data, text.size));

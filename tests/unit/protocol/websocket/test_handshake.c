@@ -19,8 +19,7 @@ outcome_of(struct slice request)
     uint8_t *copy = mem_alloc(request.size);
     if (request.size > 0)
         memcpy(copy, request.data, request.size);
-    enum http_outcome outcome =
-        http_parse(slice_of(copy, request.size), &upgrade, &used);
+    enum http_outcome outcome = http_parse(slice_of(copy, request.size), &upgrade, &used);
     mem_free(copy);
     return outcome;
 }
@@ -65,9 +64,9 @@ START_TEST(every_prefix_of_a_request_needs_more_input)
 }
 END_TEST
 
-#define REQUEST(text)                                                                  \
-    {                                                                                  \
-        (const uint8_t *)(text), sizeof(text) - 1                                      \
+#define REQUEST(text)                                                                              \
+    {                                                                                              \
+        (const uint8_t *)(text), sizeof(text) - 1                                                  \
     }
 
 static const struct slice refused[] = {
@@ -106,8 +105,7 @@ static const struct slice refused[] = {
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE KEY "\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE KEY "Sec-WebSocket-Version: 12\r\n\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE KEY "Sec-WebSocket-Version: 013\r\n\r\n"),
-    REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE KEY
-            "Sec-WebSocket-Version: 13, 8\r\n\r\n"),
+    REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE KEY "Sec-WebSocket-Version: 13, 8\r\n\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE KEY "Sec-WebSocket-Version:\r\n\r\n"),
     REQUEST(VALID VERSION "\r\n"),
     REQUEST(VALID KEY "\r\n"),
@@ -145,27 +143,25 @@ static const struct slice refused[] = {
 START_TEST(every_other_request_is_refused)
 {
     for (size_t i = 0; i < COUNT_OF(refused); i++)
-        ck_assert_msg(outcome_of(refused[i]) == HTTP_REFUSE, "accepted: %.*s",
-                      (int)refused[i].size, (const char *)refused[i].data);
+        ck_assert_msg(outcome_of(refused[i]) == HTTP_REFUSE, "accepted: %.*s", (int)refused[i].size,
+                      (const char *)refused[i].data);
 }
 END_TEST
 
 START_TEST(harmless_variations_are_accepted)
 {
-    ck_assert_int_eq(outcome_of(LITERAL(VALID "Content-Length: 0\r\n\r\n")),
-                     HTTP_UPGRADE);
+    ck_assert_int_eq(outcome_of(LITERAL(VALID "Content-Length: 0\r\n\r\n")), HTTP_UPGRADE);
     ck_assert_int_eq(outcome_of(LITERAL(VALID "Empty:\r\nTab:\ta\tb\r\n"
                                               "Latin: \xe9\r\n\r\n")),
                      HTTP_UPGRADE);
     ck_assert_int_eq(outcome_of(LITERAL(VALID "Sec-WebSocket-Protocol: mqtt\r\n\r\n")),
                      HTTP_UPGRADE);
     ck_assert_int_eq(
-        outcome_of(LITERAL("GET / HTTP/1.1\r\nHost: [::1]:443\r\n" UPGRADE KEY VERSION
-                           "\r\n")),
+        outcome_of(LITERAL("GET / HTTP/1.1\r\nHost: [::1]:443\r\n" UPGRADE KEY VERSION "\r\n")),
         HTTP_UPGRADE);
-    ck_assert_int_eq(outcome_of(LITERAL(
-                         "GET / HTTP/1.1\r\nHost: a:\r\n" UPGRADE KEY VERSION "\r\n")),
-                     HTTP_UPGRADE);
+    ck_assert_int_eq(
+        outcome_of(LITERAL("GET / HTTP/1.1\r\nHost: a:\r\n" UPGRADE KEY VERSION "\r\n")),
+        HTTP_UPGRADE);
 }
 END_TEST
 
@@ -218,8 +214,7 @@ START_TEST(header_size_and_count_are_limited)
     bytes_clear(&b);
     put_request(&b, 0, LIMIT_HTTP_HEADER_BYTES + 1);
     ck_assert_int_eq(outcome_of(slice_of(b.data, b.size)), HTTP_REFUSE);
-    ck_assert_int_eq(outcome_of(slice_of(b.data, LIMIT_HTTP_HEADER_BYTES)),
-                     HTTP_REFUSE);
+    ck_assert_int_eq(outcome_of(slice_of(b.data, LIMIT_HTTP_HEADER_BYTES)), HTTP_REFUSE);
     bytes_clear(&b);
     put_request(&b, 2000, 0);
     ck_assert_int_eq(outcome_of(slice_of(b.data, b.size)), HTTP_REFUSE);
@@ -246,12 +241,11 @@ START_TEST(response_has_the_accept_value_of_the_rfc)
 {
     struct bytes out = {0};
     accept_text("", &out);
-    ck_assert_str_eq(text_of(&out),
-                     "HTTP/1.1 101 Switching Protocols\r\n"
-                     "Upgrade: websocket\r\n"
-                     "Connection: Upgrade\r\n"
-                     "Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
-                     "\r\n");
+    ck_assert_str_eq(text_of(&out), "HTTP/1.1 101 Switching Protocols\r\n"
+                                    "Upgrade: websocket\r\n"
+                                    "Connection: Upgrade\r\n"
+                                    "Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
+                                    "\r\n");
     bytes_fini(&out);
 }
 END_TEST
@@ -262,10 +256,9 @@ START_TEST(response_negotiates_deflate_without_context_takeover)
     accept_text("Sec-WebSocket-Extensions: permessage-deflate; "
                 "client_max_window_bits\r\n",
                 &out);
-    ck_assert_ptr_nonnull(strstr(text_of(&out),
-                                 "\r\nSec-WebSocket-Extensions: permessage-deflate; "
-                                 "server_no_context_takeover; "
-                                 "client_no_context_takeover\r\n\r\n"));
+    ck_assert_ptr_nonnull(strstr(text_of(&out), "\r\nSec-WebSocket-Extensions: permessage-deflate; "
+                                                "server_no_context_takeover; "
+                                                "client_no_context_takeover\r\n\r\n"));
     bytes_clear(&out);
     accept_text("Sec-WebSocket-Extensions: foo\r\n"
                 "Sec-WebSocket-Extensions: permessage-deflate; "

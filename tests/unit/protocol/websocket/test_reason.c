@@ -64,8 +64,7 @@ START_TEST(invalid_flag_or_count_has_a_specific_reason)
     ck_assert_str_eq(reason(failed(RPC_ADMIN, 412)), "Invalid message count.");
     r = failed(RPC_ADMIN, 412);
     r->reply.number = 1;
-    ck_assert_str_eq(reason(r),
-                     "Count must be a value between 1 and 1600 (both inclusive).");
+    ck_assert_str_eq(reason(r), "Count must be a value between 1 and 1600 (both inclusive).");
 }
 END_TEST
 
@@ -73,8 +72,7 @@ START_TEST(a_setting_is_named_with_its_limits)
 {
     struct request *r = failed(RPC_ADMIN, 414);
     r->reply.setting = SETTING_MAX_WS_MSG_LEN;
-    ck_assert_str_eq(reason(r),
-                     "Invalid max-ws-msg-len. Must be between 1024 and 1048576.");
+    ck_assert_str_eq(reason(r), "Invalid max-ws-msg-len. Must be between 1024 and 1048576.");
     r = failed(RPC_ADMIN, 415);
     r->reply.setting = SETTING_LOG_LEVEL;
     ck_assert_str_eq(reason(r), "Read only parameter log-level specified.");

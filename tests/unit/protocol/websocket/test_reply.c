@@ -44,14 +44,12 @@ format_shape(enum reply_shape shape, const char *context)
 START_TEST(short_replies_match_the_base_protocol)
 {
     ck_assert_str_eq(format_shape(REPLY_STATUS, ""), "{\"status\":\"Success.\"}");
-    ck_assert_str_eq(format_shape(REPLY_ID, ""),
-                     "{\"id\":\"" ID "\",\"status\":\"Success.\"}");
+    ck_assert_str_eq(format_shape(REPLY_ID, ""), "{\"id\":\"" ID "\",\"status\":\"Success.\"}");
     ck_assert_str_eq(format_shape(REPLY_SESSION, ""),
                      "{\"status\":\"Success.\",\"sessionid\":\"" ID "\"}");
     ck_assert_str_eq(format_shape(REPLY_SUBSCRIBERS, ""),
                      "{\"status\":\"Success.\",\"subscribers\":3}");
-    ck_assert_str_eq(format_shape(REPLY_LOGOUT, ""),
-                     "{\"status\":\"Logout Success.\"}");
+    ck_assert_str_eq(format_shape(REPLY_LOGOUT, ""), "{\"status\":\"Logout Success.\"}");
     ck_assert_str_eq(format_shape(REPLY_LIVESTATS, ""),
                      "{\"status\":\"Success.\",\"csv\":\"0,10,20,30,40,50,60,70,80\"}");
 }
@@ -110,9 +108,8 @@ START_TEST(a_list_has_a_line_for_each_message)
     r->reply.rows[1].fields.durability = 2;
     r->reply.rows[1].fields.type = 2;
     r->reply.rows[1].fields.key_size = 10;
-    ck_assert_str_eq(format(r),
-                     "{\"context\":1,\"status\":\"Success.\",\"csv\":\"" ID
-                     ",89,0,1,1,1794231111\\n" ID ",117,172800,2,2,1794231111\\n\"}");
+    ck_assert_str_eq(format(r), "{\"context\":1,\"status\":\"Success.\",\"csv\":\"" ID
+                                ",89,0,1,1,1794231111\\n" ID ",117,172800,2,2,1794231111\\n\"}");
 }
 END_TEST
 
@@ -127,10 +124,9 @@ START_TEST(detailed_list_includes_reason_time_and_continuation)
     r->reply.rows[0].dead_reason = "damaged";
     r->reply.rows[0].dead_ms = 1794233099999;
     r->reply.id = r->reply.rows[0].id;
-    ck_assert_str_eq(format(r),
-                     "{\"status\":\"Success.\",\"csv\":\"" ID
-                     ",89,0,1,1,1794231111,damaged,1794233099\\n\",\"more\":true,"
-                     "\"last\":\"" ID "\"}");
+    ck_assert_str_eq(format(r), "{\"status\":\"Success.\",\"csv\":\"" ID
+                                ",89,0,1,1,1794231111,damaged,1794233099\\n\",\"more\":true,"
+                                "\"last\":\"" ID "\"}");
 }
 END_TEST
 
@@ -204,21 +200,20 @@ START_TEST(the_configuration_has_every_setting)
     for (uint64_t i = 0; i <= SETTING_BASE_COUNT; i++)
         r->reply.config[i] = i + 100;
     r->reply.config[SETTING_LOG_LEVEL] = LOG_INFO;
-    ck_assert_str_eq(format(r),
-                     "{\"status\":\"Success.\",\"max-ws-msg-len\":[\"w\",100],"
-                     "\"max-subscriber-capacity\":[\"w\",101],"
-                     "\"saved-session-timeout-secs\":[\"w\",102],"
-                     "\"no-reply-timeout-secs\":[\"w\",103],"
-                     "\"stats-frequency-secs\":[\"w\",104],"
-                     "\"stats-retention-period-yrs\":[\"w\",105],"
-                     "\"usage-frequency-secs\":[\"w\",106],"
-                     "\"usage-retention-period-yrs\":[\"w\",107],"
-                     "\"max-tasks\":[\"r\",108],\"max-messages\":[\"r\",109],"
-                     "\"max-messages-memory\":[\"r\",110],"
-                     "\"messages-memory-used\":[\"r\",114],"
-                     "\"max-write-queue-bytes\":[\"r\",111],"
-                     "\"message-timeout-secs\":[\"r\",112],"
-                     "\"log-level\":[\"r\",\"info\"]}");
+    ck_assert_str_eq(format(r), "{\"status\":\"Success.\",\"max-ws-msg-len\":[\"w\",100],"
+                                "\"max-subscriber-capacity\":[\"w\",101],"
+                                "\"saved-session-timeout-secs\":[\"w\",102],"
+                                "\"no-reply-timeout-secs\":[\"w\",103],"
+                                "\"stats-frequency-secs\":[\"w\",104],"
+                                "\"stats-retention-period-yrs\":[\"w\",105],"
+                                "\"usage-frequency-secs\":[\"w\",106],"
+                                "\"usage-retention-period-yrs\":[\"w\",107],"
+                                "\"max-tasks\":[\"r\",108],\"max-messages\":[\"r\",109],"
+                                "\"max-messages-memory\":[\"r\",110],"
+                                "\"messages-memory-used\":[\"r\",114],"
+                                "\"max-write-queue-bytes\":[\"r\",111],"
+                                "\"message-timeout-secs\":[\"r\",112],"
+                                "\"log-level\":[\"r\",\"info\"]}");
 }
 END_TEST
 
@@ -242,14 +237,11 @@ format_history(enum reply_shape shape, uint32_t rows, uint64_t value)
 
 START_TEST(history_has_a_line_for_each_record)
 {
-    ck_assert_str_eq(format_history(REPLY_STATS, 0, 0),
-                     "{\"status\":\"Success.\",\"csv\":\"\"}");
-    ck_assert_str_eq(
-        format_history(REPLY_STATS, 2, 0),
-        "{\"status\":\"Success.\",\"csv\":\""
-        "1794182400,0,1,2,3,4,5,6,7,8\\n1794182401,0,1,2,3,4,5,6,7,8\\n\"}");
-    ck_assert_str_eq(format_history(REPLY_USAGE, 0, 0),
-                     "{\"status\":\"Success.\",\"csv\":\"\"}");
+    ck_assert_str_eq(format_history(REPLY_STATS, 0, 0), "{\"status\":\"Success.\",\"csv\":\"\"}");
+    ck_assert_str_eq(format_history(REPLY_STATS, 2, 0),
+                     "{\"status\":\"Success.\",\"csv\":\""
+                     "1794182400,0,1,2,3,4,5,6,7,8\\n1794182401,0,1,2,3,4,5,6,7,8\\n\"}");
+    ck_assert_str_eq(format_history(REPLY_USAGE, 0, 0), "{\"status\":\"Success.\",\"csv\":\"\"}");
     ck_assert_str_eq(format_history(REPLY_USAGE, 2, 0),
                      "{\"status\":\"Success.\",\"csv\":\""
                      "1794182400,0,1,2,3,4,m4.xlarge,us-east-1,1\\n"
@@ -289,10 +281,9 @@ START_TEST(a_history_report_has_a_line_for_each_event)
                    {1794182401000, 3, "returned", "timeout"},
                    {0, 4, "held", ""}},
     };
-    ck_assert_str_eq(format(r),
-                     "{\"status\":\"Success.\",\"id\":\"" ID "\",\"state\":\"held\","
-                     "\"deliveries\":2,\"dropped\":1,\"csv\":\"1794182400123,received,,"
-                     "\\n1794182401000,returned,timeout,3\\n,held,,4\\n\"}");
+    ck_assert_str_eq(format(r), "{\"status\":\"Success.\",\"id\":\"" ID "\",\"state\":\"held\","
+                                "\"deliveries\":2,\"dropped\":1,\"csv\":\"1794182400123,received,,"
+                                "\\n1794182401000,returned,timeout,3\\n,held,,4\\n\"}");
 }
 END_TEST
 

@@ -92,16 +92,13 @@ START_TEST(stats_interval_is_0_or_from_30_to_900)
     static const char *const bad[] = {"29",     "1",    "-1",   "901", "30.5",
                                       "\"30\"", "null", "true", "[]"};
     for (size_t i = 0; i < COUNT_OF(bad); i++)
-        ck_assert_str_eq(code_of("{\"cmd\":\"getlivestats\",\"subscribe\":%s}", bad[i]),
-                         "401");
+        ck_assert_str_eq(code_of("{\"cmd\":\"getlivestats\",\"subscribe\":%s}", bad[i]), "401");
     static const uint32_t valid[] = {0, 30, 900};
     for (size_t i = 0; i < COUNT_OF(valid); i++) {
         char number[20];
         snprintf(number, sizeof(number), "%u", valid[i]);
-        struct request *r =
-            command(fill("{\"cmd\":\"getlivestats\",\"subscribe\":%s}", number));
-        ck_assert(r->code == 0 && r->admin->has_subscribe &&
-                  r->admin->subscribe_secs == valid[i]);
+        struct request *r = command(fill("{\"cmd\":\"getlivestats\",\"subscribe\":%s}", number));
+        ck_assert(r->code == 0 && r->admin->has_subscribe && r->admin->subscribe_secs == valid[i]);
         parse_free(r);
     }
     struct request *r = command("{\"cmd\":\"getlivestats\"}");
@@ -155,11 +152,9 @@ START_TEST(history_date_must_be_a_calendar_date)
         {"\"year\":2026,\"month\":11,\"day\":31", "406"},
     };
     for (size_t i = 0; i < COUNT_OF(bad); i++) {
-        ck_assert_str_eq(
-            code_of("{\"cmd\":\"getstats\",\"average\":false,%s}", bad[i].text),
-            bad[i].code);
-        ck_assert_str_eq(code_of("{\"cmd\":\"getusage\",%s}", bad[i].text),
+        ck_assert_str_eq(code_of("{\"cmd\":\"getstats\",\"average\":false,%s}", bad[i].text),
                          bad[i].code);
+        ck_assert_str_eq(code_of("{\"cmd\":\"getusage\",%s}", bad[i].text), bad[i].code);
     }
 }
 END_TEST
@@ -196,14 +191,11 @@ START_TEST(a_page_begins_after_or_before_an_id)
     ck_assert(r->code == 0 && r->admin->is_before && !r->admin->is_open);
     ck_assert(r->admin->has_id && r->admin->id.b[0] == 1 && r->admin->count == 1600);
     parse_free(r);
-    static const char *const bad[] = {"5",       "null", "true", "\"nonsense\"",
-                                      "[\"x\"]", "\" \""};
+    static const char *const bad[] = {"5", "null", "true", "\"nonsense\"", "[\"x\"]", "\" \""};
     for (size_t i = 0; i < COUNT_OF(bad); i++) {
-        ck_assert_str_eq(
-            code_of("{\"cmd\":\"getmsgs\",\"count\":5,\"before\":%s}", bad[i]), "410");
-        ck_assert_str_eq(
-            code_of("{\"cmd\":\"getdlqmsgs\",\"count\":5,\"after\":%s}", bad[i]),
-            "411");
+        ck_assert_str_eq(code_of("{\"cmd\":\"getmsgs\",\"count\":5,\"before\":%s}", bad[i]), "410");
+        ck_assert_str_eq(code_of("{\"cmd\":\"getdlqmsgs\",\"count\":5,\"after\":%s}", bad[i]),
+                         "411");
     }
     static const struct code_case cases[] = {
         {"{\"cmd\":\"getmsgs\",\"count\":5}", "409"},
@@ -224,23 +216,20 @@ START_TEST(counts_are_from_1_to_1600)
     } bad[] = {{"0", 1},     {"-1", 1},   {"1601", 1}, {"1.5", 1},
                {"\"5\"", 0}, {"null", 0}, {"true", 0}, {"1e99", 1}};
     for (size_t i = 0; i < COUNT_OF(bad); i++) {
-        struct request *r = command(
-            fill("{\"cmd\":\"getmsgs\",\"after\":\"\",\"count\":%s}", bad[i].count));
+        struct request *r =
+            command(fill("{\"cmd\":\"getmsgs\",\"after\":\"\",\"count\":%s}", bad[i].count));
         ck_assert(r->code == 412 && r->reply.number == bad[i].was_number);
         parse_free(r);
     }
-    ck_assert_str_eq(parse_code(ROLE, TYPE, "{\"cmd\":\"getdlqmsgs\",\"before\":\"\"}"),
-                     "412");
+    ck_assert_str_eq(parse_code(ROLE, TYPE, "{\"cmd\":\"getdlqmsgs\",\"before\":\"\"}"), "412");
 }
 END_TEST
 
 START_TEST(invalid_message_id_is_left_to_the_broker)
 {
-    static const char *const names[] = {"getmsg", "getdlqmsg", "delmsg", "movetodlq",
-                                        "deldlqmsg"};
+    static const char *const names[] = {"getmsg", "getdlqmsg", "delmsg", "movetodlq", "deldlqmsg"};
     for (size_t i = 0; i < COUNT_OF(names); i++) {
-        struct request *r =
-            command(fill("{\"cmd\":\"%s\",\"id\":\"" ID "\"}", names[i]));
+        struct request *r = command(fill("{\"cmd\":\"%s\",\"id\":\"" ID "\"}", names[i]));
         ck_assert(r->code == 0 && r->admin->has_id);
         parse_free(r);
         r = command(fill("{\"cmd\":\"%s\",\"id\":\"nonsense\"}", names[i]));
@@ -260,10 +249,8 @@ START_TEST(addmsg_has_the_fields_of_a_publish)
                                 "\"delay\":9,\"context\":3}");
     const struct publish_fields *f = &r->admin->publish;
     ck_assert_uint_eq(r->code, 0);
-    ck_assert_slice_eq(slice_of(f->body->data, f->body->size),
-                       LITERAL("aGVsbG8=adm:1"));
-    ck_assert(f->fields.type == 2 && f->fields.durability == 0 &&
-              f->fields.delay_secs == 9);
+    ck_assert_slice_eq(slice_of(f->body->data, f->body->size), LITERAL("aGVsbG8=adm:1"));
+    ck_assert(f->fields.type == 2 && f->fields.durability == 0 && f->fields.delay_secs == 9);
     parse_free(r);
     static const struct code_case cases[] = {
         {"{\"cmd\":\"addmsg\"}", "206"},
@@ -307,13 +294,11 @@ END_TEST
 
 START_TEST(only_plain_integers_are_settings)
 {
-    static const char *const bad[] = {"\"10\"", "null", "true",         "10.5",
-                                      "10.0",   "1e1",  "-1",           "-0",
-                                      "[10]",   "1e99", "1099511627776"};
+    static const char *const bad[] = {"\"10\"", "null", "true", "10.5", "10.0",         "1e1",
+                                      "-1",     "-0",   "[10]", "1e99", "1099511627776"};
     for (size_t i = 0; i < COUNT_OF(bad); i++)
-        ck_assert_str_eq(
-            code_of("{\"cmd\":\"setcfg\",\"saved-session-timeout-secs\":%s}", bad[i]),
-            "414");
+        ck_assert_str_eq(code_of("{\"cmd\":\"setcfg\",\"saved-session-timeout-secs\":%s}", bad[i]),
+                         "414");
 }
 END_TEST
 
@@ -334,8 +319,7 @@ START_TEST(read_only_settings_are_415)
         ck_assert_int_eq(r->reply.setting, setting_find(slice_from_text(names[i])));
         parse_free(r);
     }
-    ck_assert_str_eq(code_of("{\"cmd\":\"setcfg\",\"log-level\":%s}", "\"debug\""),
-                     "415");
+    ck_assert_str_eq(code_of("{\"cmd\":\"setcfg\",\"log-level\":%s}", "\"debug\""), "415");
 }
 END_TEST
 
@@ -352,9 +336,8 @@ START_TEST(lowest_code_of_several_invalid_settings_is_reported)
         {"{\"cmd\":\"setcfg\",\"max-ws-msg-len\":1,\"context\":true}", "101"},
     };
     CHECK_CODES(cases, ROLE, TYPE);
-    struct request *r =
-        command("{\"cmd\":\"setcfg\",\"max-tasks\":5,\"stats-frequency-secs\":1,"
-                "\"max-ws-msg-len\":1}");
+    struct request *r = command("{\"cmd\":\"setcfg\",\"max-tasks\":5,\"stats-frequency-secs\":1,"
+                                "\"max-ws-msg-len\":1}");
     ck_assert_int_eq(r->reply.setting, SETTING_STATS_FREQUENCY_SECS);
     parse_free(r);
     r = command("{\"cmd\":\"setcfg\",\"saved-session-timeout-secs\":61,"
@@ -368,8 +351,8 @@ END_TEST
 
 START_TEST(redrive_selects_one_message_or_many)
 {
-    struct request *r = command(
-        "{\"cmd\":\"redrive\",\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\"}");
+    struct request *r =
+        command("{\"cmd\":\"redrive\",\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\"}");
     ck_assert(r->code == 0 && r->admin->bulk.is_one && r->admin->has_id);
     parse_free(r);
     /* The parser accepts a malformed id. The broker later rejects it with error 301
@@ -436,8 +419,8 @@ START_TEST(purge_requires_a_state)
     static const char *const states[] = {
         [BULK_WAITING] = "waiting", [BULK_ALL] = "all", [BULK_DLQ] = "dlq"};
     for (size_t i = 0; i < COUNT_OF(states); i++) {
-        struct request *r = command(
-            fill("{\"cmd\":\"purge\",\"state\":\"%s\",\"count\":5}", states[i]));
+        struct request *r =
+            command(fill("{\"cmd\":\"purge\",\"state\":\"%s\",\"count\":5}", states[i]));
         ck_assert(r->code == 0 && r->admin->bulk.scope == (enum bulk_scope)i);
         parse_free(r);
     }
@@ -447,8 +430,7 @@ START_TEST(purge_requires_a_state)
         {"{\"cmd\":\"purge\",\"state\":true}", "412"},
         {"{\"cmd\":\"purge\",\"state\":\"dlq\"}", "412"},
         {"{\"cmd\":\"purge\",\"state\":\"all\",\"count\":1,\"older\":5}", "418"},
-        {"{\"cmd\":\"purge\",\"state\":\"waiting\",\"count\":1,\"reason\":\"nack\"}",
-         "418"},
+        {"{\"cmd\":\"purge\",\"state\":\"waiting\",\"count\":1,\"reason\":\"nack\"}", "418"},
     };
     CHECK_CODES(bad, ROLE, TYPE);
 }

@@ -16,11 +16,11 @@ code_of(const char *format, const char *more)
 
 START_TEST(a_login_has_its_fields)
 {
-    struct request *r = parse_login(
-        "{\"username\":\"n\\u00e4me\",\"password\":\"p\\\"w\","
-        "\"role\":\"sub\\u0073criber\",\"queuetype\":\"distribute\",\"capacity\":10,"
-        "\"sessionid\":\"01A1C09F-64be-7000-99d3-a74b8cef2465\",\"replay\":true,"
-        "\"context\":\"c\"}");
+    struct request *r =
+        parse_login("{\"username\":\"n\\u00e4me\",\"password\":\"p\\\"w\","
+                    "\"role\":\"sub\\u0073criber\",\"queuetype\":\"distribute\",\"capacity\":10,"
+                    "\"sessionid\":\"01A1C09F-64be-7000-99d3-a74b8cef2465\",\"replay\":true,"
+                    "\"context\":\"c\"}");
     const struct login_fields *f = r->login;
     ck_assert_uint_eq(r->code, 0);
     ck_assert(!r->ends);
@@ -79,12 +79,10 @@ START_TEST(names_and_passwords_are_texts_of_1_to_128_bytes)
 {
     static const char *const bad[] = {"7",         "null", "true",       "[\"a\"]",
                                       "{\"a\":1}", "\"\"", "\"\\udfff\""};
-    static const char *const user =
-        "{\"username\":%s,\"password\":\"p\",\"role\":\"admin\","
-        "\"queuetype\":\"distribute\"}";
-    static const char *const password =
-        "{\"username\":\"u\",\"password\":%s,\"role\":\"admin\","
-        "\"queuetype\":\"distribute\"}";
+    static const char *const user = "{\"username\":%s,\"password\":\"p\",\"role\":\"admin\","
+                                    "\"queuetype\":\"distribute\"}";
+    static const char *const password = "{\"username\":\"u\",\"password\":%s,\"role\":\"admin\","
+                                        "\"queuetype\":\"distribute\"}";
     for (size_t i = 0; i < COUNT_OF(bad); i++) {
         ck_assert_str_eq(code_of(user, bad[i]), "103 ends");
         ck_assert_str_eq(code_of(password, bad[i]), "104 ends");
@@ -109,26 +107,17 @@ END_TEST
 
 START_TEST(invalid_roles_and_queue_types_are_refused)
 {
-    static const char *const roles[] = {"\"root\"",
-                                        "\"\"",
-                                        "\"Publisher\"",
-                                        "\"administrator\"",
-                                        "1",
-                                        "null",
-                                        "true",
-                                        "[\"publisher\"]",
-                                        "\"publisher \"",
-                                        "\"publisher\\u0000\""};
-    static const char *const types[] = {
-        "\"fifo\"", "\"\"", "\"Distribute\"", "\"copies\"", "1", "null", "true"};
+    static const char *const roles[] = {
+        "\"root\"", "\"\"", "\"Publisher\"",   "\"administrator\"", "1",
+        "null",     "true", "[\"publisher\"]", "\"publisher \"",    "\"publisher\\u0000\""};
+    static const char *const types[] = {"\"fifo\"", "\"\"", "\"Distribute\"", "\"copies\"", "1",
+                                        "null",     "true"};
     for (size_t i = 0; i < COUNT_OF(roles); i++)
-        ck_assert_str_eq(
-            code_of("{" NAME ",\"role\":%s,\"queuetype\":\"distribute\"}", roles[i]),
-            "105 ends");
+        ck_assert_str_eq(code_of("{" NAME ",\"role\":%s,\"queuetype\":\"distribute\"}", roles[i]),
+                         "105 ends");
     for (size_t i = 0; i < COUNT_OF(types); i++)
-        ck_assert_str_eq(
-            code_of("{" NAME ",\"role\":\"publisher\",\"queuetype\":%s}", types[i]),
-            "106 ends");
+        ck_assert_str_eq(code_of("{" NAME ",\"role\":\"publisher\",\"queuetype\":%s}", types[i]),
+                         "106 ends");
     ck_assert_str_eq(parse_login_code("{" NAME ",\"queuetype\":\"copy\"}"), "105 ends");
     ck_assert_str_eq(parse_login_code("{" NAME ",\"role\":\"admin\"}"), "106 ends");
     ck_assert_str_eq(parse_login_code("{" NAME "}"), "105 ends");
@@ -137,22 +126,19 @@ END_TEST
 
 START_TEST(an_administrator_of_a_copy_queue_is_108)
 {
-    ck_assert_str_eq(
-        parse_login_code("{" NAME ",\"role\":\"admin\",\"queuetype\":\"copy\"}"),
-        "108 ends");
+    ck_assert_str_eq(parse_login_code("{" NAME ",\"role\":\"admin\",\"queuetype\":\"copy\"}"),
+                     "108 ends");
     ck_assert_str_eq(code_of(ADM, ""), "0");
 }
 END_TEST
 
 START_TEST(a_subscriber_needs_a_capacity_or_a_session)
 {
-    static const char *const bad[] = {"0",      "-1",   "1025", "1.5",
-                                      "\"10\"", "null", "true", "[1]"};
+    static const char *const bad[] = {"0", "-1", "1025", "1.5", "\"10\"", "null", "true", "[1]"};
     for (size_t i = 0; i < COUNT_OF(bad); i++) {
         ck_assert_str_eq(code_of(SUB, fill(",\"capacity\":%s", bad[i])), "300 ends");
-        ck_assert_str_eq(
-            code_of(SUB, fill(",\"capacity\":%s,\"sessionid\":\"" ID "\"", bad[i])),
-            "300 ends");
+        ck_assert_str_eq(code_of(SUB, fill(",\"capacity\":%s,\"sessionid\":\"" ID "\"", bad[i])),
+                         "300 ends");
     }
     ck_assert_str_eq(code_of(SUB, ""), "300 ends");
     ck_assert_str_eq(code_of(SUB, ",\"capacity\":1"), "0");
@@ -189,13 +175,10 @@ START_TEST(a_producer_id_is_empty_or_a_uuid)
         ck_assert_str_eq(code_of(format, bad[i]), "111 ends");
     struct request *r =
         parse_login(fill(format, "\"queuetype\":\"distribute\",\"producerid\":\"\""));
-    ck_assert(r->code == 0 && r->login->has_producer &&
-              uuid_is_zero(&r->login->producer_id));
+    ck_assert(r->code == 0 && r->login->has_producer && uuid_is_zero(&r->login->producer_id));
     parse_free(r);
-    r = parse_login(
-        fill(format, "\"queuetype\":\"distribute\",\"producerid\":\"" ID "\""));
-    ck_assert(r->code == 0 && r->login->has_producer &&
-              !uuid_is_zero(&r->login->producer_id));
+    r = parse_login(fill(format, "\"queuetype\":\"distribute\",\"producerid\":\"" ID "\""));
+    ck_assert(r->code == 0 && r->login->has_producer && !uuid_is_zero(&r->login->producer_id));
     parse_free(r);
 }
 END_TEST
@@ -204,9 +187,8 @@ START_TEST(replay_is_a_boolean)
 {
     static const char *const bad[] = {"\"yes\"", "1", "0", "null", "\"true\"", "[]"};
     for (size_t i = 0; i < COUNT_OF(bad); i++)
-        ck_assert_str_eq(
-            code_of(SUB, fill(",\"sessionid\":\"" ID "\",\"replay\":%s", bad[i])),
-            "110 ends");
+        ck_assert_str_eq(code_of(SUB, fill(",\"sessionid\":\"" ID "\",\"replay\":%s", bad[i])),
+                         "110 ends");
     ck_assert_str_eq(code_of(SUB, ",\"replay\":1"), "110 ends");
     struct request *r = parse_login(fill(SUB, ",\"capacity\":1,\"replay\":false"));
     ck_assert(r->code == 0 && !r->login->replay);
@@ -219,9 +201,8 @@ START_TEST(fields_of_other_roles_are_ignored)
     static const char *const more = ",\"capacity\":\"x\",\"sessionid\":5,\"replay\":7";
     ck_assert_str_eq(code_of(PUB, more), "0");
     ck_assert_str_eq(code_of(ADM, more), "0");
-    ck_assert_str_eq(
-        code_of("{" NAME ",\"role\":\"subscriber\",\"queuetype\":\"copy\"%s}", more),
-        "0");
+    ck_assert_str_eq(code_of("{" NAME ",\"role\":\"subscriber\",\"queuetype\":\"copy\"%s}", more),
+                     "0");
     ck_assert_str_eq(code_of(ADM, ",\"body\":5"), "0");
     ck_assert_str_eq(code_of(SUB, ",\"capacity\":1,\"body\":5"), "0");
     ck_assert_str_eq(code_of(PUB, ",\"delay\":-1,\"type\":9"), "0");
@@ -230,14 +211,14 @@ END_TEST
 
 START_TEST(a_publisher_can_publish_in_its_login)
 {
-    struct request *r = parse_login(
-        fill(PUB, ",\"body\":\"AA==\",\"type\":2,\"delay\":100,\"durability\":2,"
-                  "\"publisherkey\":\"in:login\",\"context\":12"));
+    struct request *r =
+        parse_login(fill(PUB, ",\"body\":\"AA==\",\"type\":2,\"delay\":100,\"durability\":2,"
+                              "\"publisherkey\":\"in:login\",\"context\":12"));
     const struct publish_fields *f = &r->login->publish;
     ck_assert_uint_eq(r->code, 0);
     ck_assert_slice_eq(slice_of(f->body->data, f->body->size), LITERAL("AA==in:login"));
-    ck_assert(f->fields.key_size == 8 && f->fields.type == 2 &&
-              f->fields.durability == 2 && f->fields.delay_secs == 100);
+    ck_assert(f->fields.key_size == 8 && f->fields.type == 2 && f->fields.durability == 2 &&
+              f->fields.delay_secs == 100);
     parse_free(r);
     r = parse_login(fill(PUB, ""));
     ck_assert_ptr_null(r->login->publish.body);
@@ -253,8 +234,7 @@ START_TEST(a_publisher_can_publish_in_its_login)
     };
     for (size_t i = 0; i < COUNT_OF(cases); i++)
         ck_assert_str_eq(code_of(PUB, cases[i].text), cases[i].code);
-    ck_assert_str_eq(code_of("{" NAME
-                             ",\"role\":\"publisher\",\"queuetype\":\"copy\"%s}",
+    ck_assert_str_eq(code_of("{" NAME ",\"role\":\"publisher\",\"queuetype\":\"copy\"%s}",
                              ",\"body\":\"x\",\"delay\":1"),
                      "207 ends");
 }
@@ -266,8 +246,7 @@ START_TEST(lowest_code_of_several_invalid_fields_is_reported)
     ck_assert_str_eq(parse_login_code("{\"context\":null}"), "101 ends");
     ck_assert_str_eq(code_of(SUB, ",\"capacity\":0,\"replay\":1"), "110 ends");
     ck_assert_str_eq(code_of(SUB, ",\"capacity\":0,\"context\":[]"), "101 ends");
-    ck_assert_str_eq(parse_login_code("{\"username\":\"\",\"password\":5,\"role\":1}"),
-                     "103 ends");
+    ck_assert_str_eq(parse_login_code("{\"username\":\"\",\"password\":5,\"role\":1}"), "103 ends");
     ck_assert_str_eq(parse_login_code("{\"username\":\"u\",\"password\":5,\"role\":1}"),
                      "104 ends");
 }

@@ -36,9 +36,8 @@ parse_case(size_t i)
     struct request_parser *p = request_parser_new();
     struct request_source source = {.conn = 1, .role = cases[i].role};
     struct slice text = slice_from_text(cases[i].text);
-    struct request *r = cases[i].is_login
-                            ? request_parse_login(p, 1, 1, cases[i].is_text, text)
-                            : request_parse(p, &source, cases[i].is_text, text);
+    struct request *r = cases[i].is_login ? request_parse_login(p, 1, 1, cases[i].is_text, text)
+                                          : request_parse(p, &source, cases[i].is_text, text);
     request_parser_free(p);
     return r;
 }
@@ -51,8 +50,8 @@ START_TEST(every_failed_allocation_returns_null)
             mem_fail_at(nth);
             struct request *r = parse_case(i);
             has_failed = mem_fail_at(0) >= nth;
-            ck_assert_msg((r == NULL) == has_failed, "%s, allocation %llu",
-                          cases[i].text, (unsigned long long)nth);
+            ck_assert_msg((r == NULL) == has_failed, "%s, allocation %llu", cases[i].text,
+                          (unsigned long long)nth);
             if (r != NULL)
                 rpc_free(&r->rpc);
             ck_assert_uint_lt(nth, 20);

@@ -22,8 +22,7 @@ publish_as(enum queue_type type, bool is_text, struct slice payload)
         int body = (int)(b->size - r->publish.fields.key_size);
         snprintf(text, sizeof(text), "%u %u %u %.*s|%.*s", r->publish.fields.type,
                  r->publish.fields.durability, r->publish.fields.delay_secs, body,
-                 (const char *)b->data, r->publish.fields.key_size,
-                 (const char *)b->data + body);
+                 (const char *)b->data, r->publish.fields.key_size, (const char *)b->data + body);
     }
     parse_free(r);
     return text;
@@ -45,16 +44,14 @@ START_TEST(an_object_has_fields_with_defaults)
                      "2 1 0 aGVsbG8=|");
     ck_assert_str_eq(publish("{\"body\":\"\"}"), "1 1 0 |");
     ck_assert_str_eq(publish("{\"body\":\"\",\"type\":2}"), "2 1 0 |");
-    ck_assert_str_eq(publish("{\"\\u0062ody\":\"x\",\"unknown\":[{}],\"Body\":1}"),
-                     "1 1 0 x|");
+    ck_assert_str_eq(publish("{\"\\u0062ody\":\"x\",\"unknown\":[{}],\"Body\":1}"), "1 1 0 x|");
 }
 END_TEST
 
 START_TEST(a_body_stays_in_wire_form)
 {
-    ck_assert_str_eq(
-        publish("{\"body\":\"a\\\"\\\\\\/\\u00e9\\n\\ud83d\\ude00 \xc3\xa9\"}"),
-        "1 1 0 a\\\"\\\\\\/\\u00e9\\n\\ud83d\\ude00 \xc3\xa9|");
+    ck_assert_str_eq(publish("{\"body\":\"a\\\"\\\\\\/\\u00e9\\n\\ud83d\\ude00 \xc3\xa9\"}"),
+                     "1 1 0 a\\\"\\\\\\/\\u00e9\\n\\ud83d\\ude00 \xc3\xa9|");
     ck_assert_str_eq(publish("{\"body\":\"\\u0000\"}"), "1 1 0 \\u0000|");
     ck_assert_str_eq(publish("{\"body\":\"{\\\"a\\\":1}\"}"), "1 1 0 {\\\"a\\\":1}|");
 }
@@ -89,8 +86,7 @@ START_TEST(type_is_the_integer_1_or_2)
     static const char *const bad[] = {"0",    "3",    "-1",  "1.5",  "\"1\"",
                                       "null", "true", "[1]", "1e30", "{}"};
     for (size_t i = 0; i < COUNT_OF(bad); i++)
-        ck_assert_str_eq(publish(fill("{\"body\":\"aGVsbG8=\",\"type\":%s}", bad[i])),
-                         "201");
+        ck_assert_str_eq(publish(fill("{\"body\":\"aGVsbG8=\",\"type\":%s}", bad[i])), "201");
     ck_assert_str_eq(publish("{\"body\":\"AA==\",\"type\":2.0}"), "2 1 0 AA==|");
     ck_assert_str_eq(publish("{\"body\":\"AA==\",\"type\":10e-1}"), "1 1 0 AA==|");
 }
@@ -103,10 +99,8 @@ START_TEST(base64_is_unescaped_before_validation_and_storage)
         "a",           "aGVsbG8", "aGVsbG8=aGVsbG8=", "aGVs bG8=", "aGVs\\nbG8="};
     for (size_t i = 0; i < COUNT_OF(bad); i++)
         ck_assert_str_eq(publish(fill("{\"body\":\"%s\",\"type\":2}", bad[i])), "202");
-    ck_assert_str_eq(publish("{\"body\":\"aGVs\\/A==\",\"type\":2}"),
-                     "2 1 0 aGVs/A==|");
-    ck_assert_str_eq(publish("{\"type\":2,\"body\":\"\\u0041\\u0041==\"}"),
-                     "2 1 0 AA==|");
+    ck_assert_str_eq(publish("{\"body\":\"aGVs\\/A==\",\"type\":2}"), "2 1 0 aGVs/A==|");
+    ck_assert_str_eq(publish("{\"type\":2,\"body\":\"\\u0041\\u0041==\"}"), "2 1 0 AA==|");
     ck_assert_str_eq(publish("{\"body\":\"\\/+8=\",\"type\":2,"
                              "\"publisherkey\":\"a\\/b\"}"),
                      "2 1 0 /+8=|a/b");
@@ -115,9 +109,9 @@ END_TEST
 
 START_TEST(delays_are_from_0_to_two_days)
 {
-    static const char *const bad[] = {
-        "172801", "-1",   "1e9", "1.5", "\"1\"", "\"\"",
-        "null",   "true", "[1]", "{}",  "1e999", "18446744073709551616"};
+    static const char *const bad[] = {"172801", "-1",   "1e9",   "1.5",
+                                      "\"1\"",  "\"\"", "null",  "true",
+                                      "[1]",    "{}",   "1e999", "18446744073709551616"};
     for (size_t i = 0; i < COUNT_OF(bad); i++)
         ck_assert_str_eq(publish(fill("{\"body\":\"x\",\"delay\":%s}", bad[i])), "203");
     ck_assert_str_eq(publish("{\"body\":\"x\",\"delay\":172800}"), "1 1 172800 x|");
@@ -129,11 +123,9 @@ END_TEST
 
 START_TEST(durabilities_are_0_1_and_2)
 {
-    static const char *const bad[] = {"3",    "-1",    "1.5", "\"1\"",
-                                      "null", "false", "[]",  "256"};
+    static const char *const bad[] = {"3", "-1", "1.5", "\"1\"", "null", "false", "[]", "256"};
     for (size_t i = 0; i < COUNT_OF(bad); i++)
-        ck_assert_str_eq(publish(fill("{\"body\":\"x\",\"durability\":%s}", bad[i])),
-                         "204");
+        ck_assert_str_eq(publish(fill("{\"body\":\"x\",\"durability\":%s}", bad[i])), "204");
     ck_assert_str_eq(publish("{\"body\":\"x\",\"durability\":0}"), "1 0 0 x|");
     ck_assert_str_eq(publish("{\"body\":\"x\",\"durability\":2}"), "1 2 0 x|");
 }
@@ -142,19 +134,15 @@ END_TEST
 START_TEST(message_key_has_1_to_128_allowed_characters)
 {
     static const char *const bad[] = {
-        "\"\"",       "\"a b\"",     "\"a,b\"",    "\"\xc3\xa9\"", "\"a\\nb\"",
-        "\"a\\\"b\"", "\"a\\\\b\"",  "7",          "null",         "true",
-        "[\"a\"]",    "\"\\u0000\"", "\"\\ud800\""};
+        "\"\"", "\"a b\"", "\"a,b\"", "\"\xc3\xa9\"", "\"a\\nb\"",   "\"a\\\"b\"", "\"a\\\\b\"",
+        "7",    "null",    "true",    "[\"a\"]",      "\"\\u0000\"", "\"\\ud800\""};
     for (size_t i = 0; i < COUNT_OF(bad); i++)
-        ck_assert_str_eq(publish(fill("{\"body\":\"x\",\"publisherkey\":%s}", bad[i])),
-                         "205");
+        ck_assert_str_eq(publish(fill("{\"body\":\"x\",\"publisherkey\":%s}", bad[i])), "205");
     ck_assert_str_eq(publish("{\"body\":\"x\",\"publisherkey\":\"AZaz09-_.:/+=\"}"),
                      "1 1 0 x|AZaz09-_.:/+=");
-    ck_assert_str_eq(publish("{\"body\":\"x\",\"publisherkey\":\"\\u0061\\/\"}"),
-                     "1 1 0 x|a/");
+    ck_assert_str_eq(publish("{\"body\":\"x\",\"publisherkey\":\"\\u0061\\/\"}"), "1 1 0 x|a/");
     char *key = repeat("k", 129);
-    ck_assert_str_eq(publish(fill("{\"body\":\"x\",\"publisherkey\":\"%s\"}", key)),
-                     "205");
+    ck_assert_str_eq(publish(fill("{\"body\":\"x\",\"publisherkey\":\"%s\"}", key)), "205");
     key[128] = 0;
     struct request *r =
         parse_text(ROLE, TYPE, fill("{\"body\":\"x\",\"publisherkey\":\"%s\"}", key));
@@ -175,8 +163,7 @@ START_TEST(every_character_of_a_message_key_is_validated)
                                (int)c) != NULL;
         if (c >= 0x80 || c < 0x20 || c == '"' || c == '\\')
             continue; /* This byte cannot appear by itself in a JSON string. */
-        const char *got =
-            publish(fill("{\"body\":\"x\",\"publisherkey\":\"%s\"}", key));
+        const char *got = publish(fill("{\"body\":\"x\",\"publisherkey\":\"%s\"}", key));
         ck_assert_str_eq(got, is_valid ? fill("1 1 0 x|%s", key) : "205");
     }
 }
@@ -205,8 +192,7 @@ START_TEST(duplicate_keys_and_deep_nesting_are_100_and_the_connection_stays)
     bytes_printf(&text, "{\"body\":\"x\",\"a\":%s%s}", open, close);
     ck_assert_str_eq(parse_code(ROLE, TYPE, text_of(&text)), "100");
     ck_assert_str_eq(parse_code(ROLE, TYPE, "{\"body\":\"x\",\"body\":\"y\"}"), "100");
-    ck_assert_str_eq(parse_code(ROLE, TYPE, "{\"body\":\"x\",\"\\u0062ody\":1}"),
-                     "100");
+    ck_assert_str_eq(parse_code(ROLE, TYPE, "{\"body\":\"x\",\"\\u0062ody\":1}"), "100");
     bytes_clear(&text);
     bytes_put_text(&text, "{\"body\":\"x\"");
     for (int i = 1; i < JSON_MEMBERS_MAX; i++)
@@ -225,16 +211,14 @@ END_TEST
 START_TEST(text_that_is_not_an_object_becomes_the_body)
 {
     static const char *const texts[] = {
-        "Hello",        "two words",  "[1,2,3]", "[{}]", "42",        "-1.5e3",
-        "null",         "true",       "",        " ",    "{not json", "body=1",
-        "\xe6\x97\xa5", "{'body':1}", "01",      "NaN",  "{",
+        "Hello", "two words", "[1,2,3]", "[{}]",         "42",         "-1.5e3", "null", "true", "",
+        " ",     "{not json", "body=1",  "\xe6\x97\xa5", "{'body':1}", "01",     "NaN",  "{",
     };
     for (size_t i = 0; i < COUNT_OF(texts); i++)
         ck_assert_str_eq(publish(texts[i]), fill("1 1 0 %s|", texts[i]));
     ck_assert_str_eq(publish("\"text\""), "1 1 0 \\\"text\\\"|");
     ck_assert_str_eq(publish("{\"body\":\"x\",}"), "1 1 0 {\\\"body\\\":\\\"x\\\",}|");
-    ck_assert_str_eq(publish("{\"body\":\"x\"} y"),
-                     "1 1 0 {\\\"body\\\":\\\"x\\\"} y|");
+    ck_assert_str_eq(publish("{\"body\":\"x\"} y"), "1 1 0 {\\\"body\\\":\\\"x\\\"} y|");
     ck_assert_str_eq(publish("a\nb\x01\x7f\t"), "1 1 0 a\\nb\\u0001\x7f\\t|");
     ck_assert_str_eq(publish_as(TYPE, true, LITERAL("a\0b")), "1 1 0 a\\u0000b|");
     /* Deep nesting is allowed if the text is not an object. */
@@ -260,8 +244,7 @@ END_TEST
 START_TEST(a_binary_frame_becomes_base64)
 {
     ck_assert_str_eq(publish_as(TYPE, false, LITERAL("hello")), "2 1 0 aGVsbG8=|");
-    ck_assert_str_eq(publish_as(TYPE, false, LITERAL("\0\1\2\377\376")),
-                     "2 1 0 AAEC//4=|");
+    ck_assert_str_eq(publish_as(TYPE, false, LITERAL("\0\1\2\377\376")), "2 1 0 AAEC//4=|");
     ck_assert_str_eq(publish_as(TYPE, false, LITERAL("")), "2 1 0 |");
     ck_assert_str_eq(publish_as(QUEUE_COPY, false, LITERAL("{}")), "2 1 0 e30=|");
 }
@@ -296,8 +279,7 @@ static const char *
 context_of(const char *context)
 {
     static char text[2000];
-    struct request *r =
-        parse_text(ROLE, TYPE, fill("{\"body\":\"x\",\"context\":%s}", context));
+    struct request *r = parse_text(ROLE, TYPE, fill("{\"body\":\"x\",\"context\":%s}", context));
     snprintf(text, sizeof(text), "%.*s", r->context_size, (const char *)r->context);
     ck_assert(r->code == (r->context_size > 0 ? 0 : 101));
     parse_free(r);
@@ -307,21 +289,9 @@ context_of(const char *context)
 START_TEST(contexts_are_copied_verbatim)
 {
     static const char *const valid[] = {
-        "7",
-        "0",
-        "-1",
-        "1.5",
-        "-0.25",
-        "1.50",
-        "1E+2",
-        "-0",
-        "1e999",
-        "12345678901234567890123",
-        "\"a\"",
-        "\"\"",
-        "\"7\"",
-        "\"null\"",
-        "\"quote \\\" \\\\ \\/ / \\t\\u00e9\xc3\xa9\"",
+        "7",           "0",    "-1",    "1.5",      "-0.25",
+        "1.50",        "1E+2", "-0",    "1e999",    "12345678901234567890123",
+        "\"a\"",       "\"\"", "\"7\"", "\"null\"", "\"quote \\\" \\\\ \\/ / \\t\\u00e9\xc3\xa9\"",
         "\"\\u0000\"",
     };
     for (size_t i = 0; i < COUNT_OF(valid); i++)
@@ -359,8 +329,7 @@ END_TEST
 
 START_TEST(a_refused_publish_keeps_its_context)
 {
-    struct request *r =
-        parse_text(ROLE, TYPE, "{\"body\":\"x\",\"delay\":-1,\"context\":9}");
+    struct request *r = parse_text(ROLE, TYPE, "{\"body\":\"x\",\"delay\":-1,\"context\":9}");
     ck_assert_uint_eq(r->code, 203);
     ck_assert_slice_eq(slice_of(r->context, r->context_size), LITERAL("9"));
     parse_free(r);
@@ -369,12 +338,10 @@ END_TEST
 
 START_TEST(attributes_ttl_and_dedupid_are_parsed)
 {
-    struct request *r =
-        parse_text(ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
-                   "{\"body\":\"b\",\"publisherkey\":\"k\",\"ttl\":7,\"dedupid\":"
-                   "\"\\u0064\",\"attributes\":{\"a\": \"\\n\"}}");
-    ck_assert(slice_equal(blob_slice(r->publish.body),
-                          slice_from_text("bk{\"a\": \"\\n\"}")));
+    struct request *r = parse_text(ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
+                                   "{\"body\":\"b\",\"publisherkey\":\"k\",\"ttl\":7,\"dedupid\":"
+                                   "\"\\u0064\",\"attributes\":{\"a\": \"\\n\"}}");
+    ck_assert(slice_equal(blob_slice(r->publish.body), slice_from_text("bk{\"a\": \"\\n\"}")));
     ck_assert(slice_equal(publish_dedup(&r->publish), slice_from_text("d")));
     ck_assert_uint_eq(r->publish.fields.ttl_ms, 7000);
     parse_free(r);
@@ -395,9 +362,9 @@ END_TEST
 
 START_TEST(sequence_numbers_are_parsed)
 {
-    struct request *r = parse_text(
-        ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
-        "{\"body\":\"\",\"producerseq\":9007199254740991,\"producerack\":7}");
+    struct request *r =
+        parse_text(ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
+                   "{\"body\":\"\",\"producerseq\":9007199254740991,\"producerack\":7}");
     ck_assert_uint_eq(r->code, 0);
     ck_assert_uint_eq(r->publish.producer.seq, 9007199254740991);
     ck_assert_uint_eq(r->publish.producer.forgotten, 7);
@@ -418,20 +385,18 @@ END_TEST
 
 START_TEST(labels_are_parsed_and_invalid_labels_are_only_flagged)
 {
-    static const char *const wrong[] = {"7", "null", "\"a b\"", "\"a,b\"",
-                                        "\"\\ud800\""};
-    struct request *r = parse_text(
-        ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
-        "{\"body\":\"b\",\"dedupid\":\"d\",\"kind\":\"\\u006b\",\"topic\":\"a\\/b\"}");
+    static const char *const wrong[] = {"7", "null", "\"a b\"", "\"a,b\"", "\"\\ud800\""};
+    struct request *r =
+        parse_text(ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
+                   "{\"body\":\"b\",\"dedupid\":\"d\",\"kind\":\"\\u006b\",\"topic\":\"a\\/b\"}");
     ck_assert(slice_equal(blob_slice(r->publish.body), slice_from_text("b")));
     ck_assert(slice_equal(publish_labels(&r->publish).kind, slice_from_text("k")));
     ck_assert(slice_equal(publish_labels(&r->publish).subject, slice_from_text("a/b")));
     parse_free(r);
     for (size_t i = 0; i <= COUNT_OF(wrong); i++) {
         bool is_wrong = i < COUNT_OF(wrong);
-        r = parse_text(
-            ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
-            fill("{\"body\":\"\",\"kind\":%s}", is_wrong ? wrong[i] : "\"\""));
+        r = parse_text(ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
+                       fill("{\"body\":\"\",\"kind\":%s}", is_wrong ? wrong[i] : "\"\""));
         ck_assert(r->code == 0 && r->publish.has_bad_labels == is_wrong);
         parse_free(r);
     }

@@ -61,11 +61,9 @@ END_TEST
 
 START_TEST(capacities_are_from_1_to_1024)
 {
-    static const char *const bad[] = {"0",     "-1",   "1025", "1.5",
-                                      "\"2\"", "null", "true", "[2]"};
+    static const char *const bad[] = {"0", "-1", "1025", "1.5", "\"2\"", "null", "true", "[2]"};
     for (size_t i = 0; i < COUNT_OF(bad); i++)
-        ck_assert_str_eq(parse_code(ROLE, TYPE, fill("{\"capacity\":%s}", bad[i])),
-                         "300");
+        ck_assert_str_eq(parse_code(ROLE, TYPE, fill("{\"capacity\":%s}", bad[i])), "300");
     struct request *r = parse_text(ROLE, TYPE, "{\"capacity\":1024}");
     ck_assert_int_eq(r->rpc.kind, RPC_CAPACITY);
     ck_assert(r->code == 0 && r->capacity == 1024);
@@ -80,8 +78,7 @@ START_TEST(logout_must_be_true)
 {
     static const char *const bad[] = {"false", "1", "0", "\"true\"", "null", "{}"};
     for (size_t i = 0; i < COUNT_OF(bad); i++)
-        ck_assert_str_eq(parse_code(ROLE, TYPE, fill("{\"logout\":%s}", bad[i])),
-                         "303");
+        ck_assert_str_eq(parse_code(ROLE, TYPE, fill("{\"logout\":%s}", bad[i])), "303");
     struct request *r = parse_text(ROLE, TYPE, "{\"logout\":true,\"context\":4}");
     ck_assert_int_eq(r->rpc.kind, RPC_LOGOUT);
     ck_assert(r->code == 0 && !r->ends && r->context_size == 1);
@@ -133,15 +130,15 @@ END_TEST
 
 START_TEST(invalid_json_is_100_and_closes)
 {
-    static const char *const texts[] = {
-        "Hello", "", "{\"id\":", "{'a':1}", "{\"a\":1,\"a\":1}", "{} x", "01"};
+    static const char *const texts[] = {"Hello", "",  "{\"id\":", "{'a':1}", "{\"a\":1,\"a\":1}",
+                                        "{} x",  "01"};
     for (size_t i = 0; i < COUNT_OF(texts); i++) {
         ck_assert_str_eq(parse_code(ROLE, TYPE, texts[i]), "100 ends");
         ck_assert_str_eq(parse_code(ROLE, QUEUE_COPY, texts[i]), "100 ends");
     }
     for (int type = 0; type < 2; type++) {
-        struct request *r = parse_bytes(ROLE, (enum queue_type)type, false,
-                                        LITERAL("{\"capacity\":1}"));
+        struct request *r =
+            parse_bytes(ROLE, (enum queue_type)type, false, LITERAL("{\"capacity\":1}"));
         ck_assert_int_eq(r->rpc.kind, RPC_REFUSED);
         ck_assert(r->code == 100 && r->ends);
         parse_free(r);
@@ -173,8 +170,7 @@ START_TEST(nack_accepts_a_retry_delay_and_a_sanitized_reason)
 {
     char text[512];
     (void)snprintf(text, sizeof text,
-                   "{\"ack\":0,\"retry\":3,\"reason\":\"\\u001b\\u009b%0252d\\u00e4\"}",
-                   0);
+                   "{\"ack\":0,\"retry\":3,\"reason\":\"\\u001b\\u009b%0252d\\u00e4\"}", 0);
     struct request *r = parse_text(ROLE_SUBSCRIBER, QUEUE_DISTRIBUTE, text);
     ck_assert(r->settle.outcome == OUTCOME_RELEASE && r->settle.retry_ms == 3000);
     ck_assert_uint_eq(r->settle.reason->size, LIMIT_REASON_BYTES - 1);
@@ -205,8 +201,7 @@ START_TEST(nack_flags_select_the_outcome)
         {"{\"ack\":0,\"requeue\":false,\"unseen\":false}", OUTCOME_REJECT},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct request *r =
-            parse_text(ROLE_SUBSCRIBER, QUEUE_DISTRIBUTE, cases[i].text);
+        struct request *r = parse_text(ROLE_SUBSCRIBER, QUEUE_DISTRIBUTE, cases[i].text);
         ck_assert(r->code == 0 && !r->settle.has_retry);
         ck_assert_int_eq(r->settle.outcome, cases[i].outcome);
         parse_free(r);

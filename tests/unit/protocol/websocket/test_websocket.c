@@ -6,12 +6,12 @@
 
 #include <string.h>
 
-#define UPGRADE                                                                        \
-    "GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: "          \
-    "Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: "                      \
+#define UPGRADE                                                                                    \
+    "GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: "                      \
+    "Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: "                                  \
     "dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
-#define LOGIN                                                                          \
-    "{\"username\":\"u\",\"password\":\"p\",\"role\":\"publisher\","                   \
+#define LOGIN                                                                                      \
+    "{\"username\":\"u\",\"password\":\"p\",\"role\":\"publisher\","                               \
     "\"queuetype\":\"distribute\"}"
 
 static struct sockets sockets;

@@ -56,8 +56,7 @@ feed(struct ws_decoder *d, struct ws_codec *codec, struct slice chunk, size_t ma
     size_t at = 0;
     for (;;) {
         size_t used = SIZE_MAX;
-        struct ws_event event =
-            ws_decode(d, codec, copy + at, chunk.size - at, max_bytes, &used);
+        struct ws_event event = ws_decode(d, codec, copy + at, chunk.size - at, max_bytes, &used);
         ck_assert_uint_le(used, chunk.size - at);
         at += used;
         add_event(&event);
