@@ -16,7 +16,9 @@ export async function withConnection(loginFields, work) {
 
   const send = (request) => websocket.send(JSON.stringify(request));
   async function receive() {
-    const { value: [text] } = await frames.next();
+    const {
+      value: [text],
+    } = await frames.next();
     const frame = JSON.parse(text);
     if (frame.status === "Failure.") throw new Error(`The request failed with code ${frame.code}: ${frame.reason}`);
     return frame;

@@ -1,7 +1,17 @@
 """Prints the queue's counters, one on each line."""
 from connection import run
 
-COLUMNS = ["messages", "publishers", "subscribers", "saved_sessions", "admins", "unacked", "dead_letters", "delayed", "durable"]
+COLUMNS = [
+    "messages",
+    "publishers",
+    "subscribers",
+    "saved_sessions",
+    "admins",
+    "unacked",
+    "dead_letters",
+    "delayed",
+    "durable",
+]
 
 
 async def print_counters(connection):

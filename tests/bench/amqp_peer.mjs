@@ -42,16 +42,26 @@ async function compare(site, consumers) {
   const ratios = [];
   for (let round = 0; round <= ROUNDS; round++) {
     const ours = await rate(() => connectAmqpSite(site), consumers);
-    const theirs = await rate(() => connectAmqp({ ...load, url: new URL(url), options: { rejectUnauthorized: false }, address }), consumers);
+    const theirs = await rate(
+      () => connectAmqp({ ...load, url: new URL(url), options: { rejectUnauthorized: false }, address }),
+      consumers,
+    );
     console.log(`${round === 0 ? "warming" : `round ${round}`}: Holdfast ${ours} a second, the other ${theirs}`);
     if (round > 0) ratios.push(ours / theirs);
   }
-  console.log(`${PRODUCERS} producers, ${consumers} consumers: median ratio ${ratios.sort((a, b) => a - b)[ROUNDS >> 1].toFixed(1)}`);
+  console.log(
+    `${PRODUCERS} producers, ${consumers} consumers: median ratio ${ratios.sort((a, b) => a - b)[ROUNDS >> 1].toFixed(1)}`,
+  );
 }
 
 const cluster = await Cluster.up();
 try {
-  const site = { ...load, cluster, node: cluster.info.nodes[(await cluster.waitLeader()) - 1], queue: cluster.info.queue };
+  const site = {
+    ...load,
+    cluster,
+    node: cluster.info.nodes[(await cluster.waitLeader()) - 1],
+    queue: cluster.info.queue,
+  };
   for (const consumers of [PRODUCERS, 0]) await compare(site, consumers);
 } finally {
   cluster.down();

@@ -28,8 +28,14 @@ const text = (fallback) => ({ type: "string", ...(fallback && { default: fallbac
 const { values: arg, positionals: modes } = parseArgs({
   allowPositionals: true,
   options: {
-    count: text(), size: text(), nodes: text(), set: { type: "string", multiple: true, default: [] },
-    rows: text("memory,restart,publish,drain,together,latency,instructions"), rounds: text("3"), queues: text("9999"), settle: text("900"),
+    count: text(),
+    size: text(),
+    nodes: text(),
+    set: { type: "string", multiple: true, default: [] },
+    rows: text("memory,restart,publish,drain,together,latency,instructions"),
+    rounds: text("3"),
+    queues: text("9999"),
+    settle: text("900"),
   },
 });
 const BIN = process.env.HOLDFAST_BIN ?? join(root, "build");
@@ -50,7 +56,9 @@ const mib = (bytes) => `${Math.round(bytes / MIB)} MiB`;
 const progress = (line) => console.log(`# ${new Date().toISOString().slice(11, 19)} ${line}`);
 /** Prints one result. isMet is undefined if the result has no target. */
 const report = (name, result, target = "", isMet = undefined) =>
-  console.log(`${name.padEnd(13)} ${isMet === undefined ? "      " : isMet ? "met   " : "MISSED"} ${result}${target && ` (target: ${target})`}`);
+  console.log(
+    `${name.padEnd(13)} ${isMet === undefined ? "      " : isMet ? "met   " : "MISSED"} ${result}${target && ` (target: ${target})`}`,
+  );
 
 // ---- Processes
 
@@ -63,7 +71,8 @@ function isRunning(pid) {
   }
 }
 /** Returns the wall-clock time at which a process started, in milliseconds. */
-const startedAt = (pid) => Date.now() - (Number(readFileSync("/proc/uptime", "utf8").split(" ")[0]) - Number(stat(pid)[19]) / TICKS) * 1000;
+const startedAt = (pid) =>
+  Date.now() - (Number(readFileSync("/proc/uptime", "utf8").split(" ")[0]) - Number(stat(pid)[19]) / TICKS) * 1000;
 function anonymousBytes(node) {
   try {
     const pid = Number(readFileSync(join(node.dir, "pid"), "utf8"));
@@ -126,7 +135,9 @@ class Bench {
 
   ctl(...words) {
     const args = ["--json", "--socket", this.leader.socket, ...words];
-    return new Promise((done, fail) => execFile(program("ctl", "holdfastctl"), args, (error, out) => (error ? fail(error) : done(JSON.parse(out)))));
+    return new Promise((done, fail) =>
+      execFile(program("ctl", "holdfastctl"), args, (error, out) => (error ? fail(error) : done(JSON.parse(out)))),
+    );
   }
 
   /** Creates a queue for at most `capacity` verified messages. */
@@ -139,11 +150,15 @@ class Bench {
     for (const pid of this.pids) process.kill(pid, "SIGKILL");
     await until(() => !this.pids.some(isRunning), 120000, 5);
     const up = this.cluster.command("up", "--json");
-    const confirmedAt = await until(async () => {
-      const client = await this.cluster.publisher();
-      const reply = await client.ask({ body: "first" }).finally(() => client.drop());
-      return reply.status === "Success." && Date.now();
-    }, 600000, 10);
+    const confirmedAt = await until(
+      async () => {
+        const client = await this.cluster.publisher();
+        const reply = await client.ask({ body: "first" }).finally(() => client.drop());
+        return reply.status === "Success." && Date.now();
+      },
+      600000,
+      10,
+    );
     await up;
     await this.findLeader();
     return (confirmedAt - Math.max(...this.pids.map(startedAt))) / 1000;
@@ -177,10 +192,19 @@ class Queue {
 
   /** Runs backlog-load with the options. Returns a promise of its results, whose stop() ends the load early. */
   load(options) {
-    const all = { publisher: JSON.stringify(this.login("publisher")), subscriber: JSON.stringify(this.login("subscriber", { capacity: CAPACITY })),
-      seen: this.seen, size: this.bench.size, first: this.published, ...options };
-    const child = spawn(join(BIN, "tests/bench/backlog-load"), [this.url(), this.bench.cluster.info.ca, ...Object.entries(all).map((pair) => pair.join("="))],
-      { stdio: ["ignore", "pipe", "inherit"] });
+    const all = {
+      publisher: JSON.stringify(this.login("publisher")),
+      subscriber: JSON.stringify(this.login("subscriber", { capacity: CAPACITY })),
+      seen: this.seen,
+      size: this.bench.size,
+      first: this.published,
+      ...options,
+    };
+    const child = spawn(
+      join(BIN, "tests/bench/backlog-load"),
+      [this.url(), this.bench.cluster.info.ca, ...Object.entries(all).map((pair) => pair.join("="))],
+      { stdio: ["ignore", "pipe", "inherit"] },
+    );
     const stop = () => child.kill();
     cleanups.add(stop);
     const results = child.stdout.toArray().then((chunks) => {
@@ -204,7 +228,8 @@ class Queue {
   verify(isExpected = () => true) {
     const bits = readFileSync(this.seen);
     for (let n = 0; n < this.published; n++)
-      if (Boolean((bits[n >> 3] >> (n & 7)) & 1) !== isExpected(n)) assert.fail(`message ${n} of ${this.name} was ${isExpected(n) ? "not " : ""}delivered`);
+      if (Boolean((bits[n >> 3] >> (n & 7)) & 1) !== isExpected(n))
+        assert.fail(`message ${n} of ${this.name} was ${isExpected(n) ? "not " : ""}delivered`);
   }
 
   /** Consumes the remaining messages and checks that all were delivered. Returns the results of the load. */
@@ -228,7 +253,8 @@ async function baselines(shape, rows, idle, short) {
   if (rows.has("restart")) base.restarts = await empty.restarts();
   const count = Math.min(shape.count, 1000000);
   const queue = await empty.queue("empty", FOREVER);
-  if (rows.has("drain") || rows.has("together")) base.rate = perSecond(count, (await queue.load({ publish: count, consume: count, ahead: SHORT_DEPTH })).us);
+  if (rows.has("drain") || rows.has("together"))
+    base.rate = perSecond(count, (await queue.load({ publish: count, consume: count, ahead: SHORT_DEPTH })).us);
   if (rows.has("latency")) {
     const busy = queue.load({ publish: FOREVER - count, consume: FOREVER - count, ahead: SHORT_DEPTH });
     base.p99Us = (await probe(short, PROBE.rate * Math.min(PROBE_SECS, Math.ceil(count / 50000)))).p99Us;
@@ -241,20 +267,34 @@ async function baselines(shape, rows, idle, short) {
 }
 
 async function together(queue, count, base) {
-  const rates = ({ confirmed, acked, us }) => `${perSecond(confirmed, us)} published and ${perSecond(acked, us)} consumed per second`;
+  const rates = ({ confirmed, acked, us }) =>
+    `${perSecond(confirmed, us)} published and ${perSecond(acked, us)} consumed per second`;
   const paced = await queue.load({ publish: 2 * count, consume: count, rate: Math.ceil(0.4 * base.rate) });
-  report("together", `publishing at 0.4 of an empty queue's rate: ${rates(paced)}`, "the backlog shrinks", paced.acked > paced.confirmed);
+  report(
+    "together",
+    `publishing at 0.4 of an empty queue's rate: ${rates(paced)}`,
+    "the backlog shrinks",
+    paced.acked > paced.confirmed,
+  );
   report("together", `both at full speed: ${rates(await queue.load({ publish: 2 * count, consume: count }))}`);
   const even = await queue.load({ publish: count, consume: count, ahead: SHORT_DEPTH });
   const rate = perSecond(even.acked, even.us);
-  report("together", `at a constant depth: ${rate} per second, ratio ${(rate / base.rate).toFixed(2)} to an empty queue (the design expects 0.5)`);
+  report(
+    "together",
+    `at a constant depth: ${rate} per second, ratio ${(rate / base.rate).toFixed(2)} to an empty queue (the design expects 0.5)`,
+  );
 }
 
 function instructions() {
   const { stdout, stderr } = spawnSync(join(root, "tests/bench/instructions"), { encoding: "utf8" });
   const [, now, before] = /^all +(\d+) instructions per message, baseline +(\d+)/m.exec(stdout) ?? [];
   if (!now) return report("instructions", `not measured: ${(stdout + stderr).trim()}`);
-  report("instructions", `${now} per message, baseline ${before}, ratio ${(now / before).toFixed(3)}`, "at most 1.02", now / before <= 1.02);
+  report(
+    "instructions",
+    `${now} per message, baseline ${before}, ratio ${(now / before).toFixed(3)}`,
+    "at most 1.02",
+    now / before <= 1.02,
+  );
 }
 
 async function measureBacklog(shape, rows) {
@@ -269,14 +309,24 @@ async function measureBacklog(shape, rows) {
   progress(`${count} messages wait, ${perSecond(count, us)} per second, ${mib(bench.diskBytes())} in backlog files`);
   const tenths = tenthUs.map((end, i) => perSecond(count / 10, end - (tenthUs[i - 1] ?? 0)));
   const slowdown = tenths[9] / tenths[0];
-  if (rows.has("publish")) report("publish", `${tenths.join(" ")} per second in each tenth, ratio ${slowdown.toFixed(2)}`, "at least 0.9", slowdown >= 0.9);
+  if (rows.has("publish"))
+    report(
+      "publish",
+      `${tenths.join(" ")} per second in each tenth, ratio ${slowdown.toFixed(2)}`,
+      "at least 0.9",
+      slowdown >= 0.9,
+    );
 
   if (rows.has("restart")) {
     const times = await bench.restarts();
     const [now, limit] = [median(times), 1.5 * median(base.restarts) + 0.3];
     const list = (all) => all.map((time) => time.toFixed(2)).join(" ");
-    report("restart", `median ${now.toFixed(2)} s of ${list(times)}, empty ${list(base.restarts)}, ratio ${(now / median(base.restarts)).toFixed(2)}`,
-      `at most ${limit.toFixed(2)} s`, now <= limit);
+    report(
+      "restart",
+      `median ${now.toFixed(2)} s of ${list(times)}, empty ${list(base.restarts)}, ratio ${(now / median(base.restarts)).toFixed(2)}`,
+      `at most ${limit.toFixed(2)} s`,
+      now <= limit,
+    );
     peaks.restarting = bench.takePeak();
   }
   if (rows.has("together")) {
@@ -288,16 +338,34 @@ async function measureBacklog(shape, rows) {
   const drained = await deep.drain();
   peaks.draining = bench.takePeak();
   const rate = perSecond(drained.acked, drained.us);
-  if (rows.has("drain")) report("drain", `${rate} per second, empty queue ${base.rate}, ratio ${(rate / base.rate).toFixed(2)}`, "at least 0.8", rate >= 0.8 * base.rate);
+  if (rows.has("drain"))
+    report(
+      "drain",
+      `${rate} per second, empty queue ${base.rate}, ratio ${(rate / base.rate).toFixed(2)}`,
+      "at least 0.8",
+      rate >= 0.8 * base.rate,
+    );
   if (probing) {
     probing.stop();
     const { p99Us } = await probing;
     if (p99Us === 0) report("latency", "not measured, because the drain was too short");
-    else report("latency", `p99 ${p99Us} us, beside another busy cluster ${base.p99Us} us, ratio ${(p99Us / base.p99Us).toFixed(2)}`, "at most 2", p99Us <= 2 * base.p99Us);
+    else
+      report(
+        "latency",
+        `p99 ${p99Us} us, beside another busy cluster ${base.p99Us} us, ratio ${(p99Us / base.p99Us).toFixed(2)}`,
+        "at most 2",
+        p99Us <= 2 * base.p99Us,
+      );
   }
   if (rows.has("memory"))
-    report("memory", `highest anonymous memory of a node: ${Object.entries(peaks).map(([phase, bytes]) => `${phase} ${mib(bytes)}`).join(", ")}`,
-      `at most ${mib(shape.memoryBytes)}`, Math.max(...Object.values(peaks)) <= shape.memoryBytes);
+    report(
+      "memory",
+      `highest anonymous memory of a node: ${Object.entries(peaks)
+        .map(([phase, bytes]) => `${phase} ${mib(bytes)}`)
+        .join(", ")}`,
+      `at most ${mib(shape.memoryBytes)}`,
+      Math.max(...Object.values(peaks)) <= shape.memoryBytes,
+    );
   // Each of the three loads of together() ends with messages in flight, which its logout puts at the back.
   assert.ok(drained.descents <= (rows.has("together") ? 6 : 0), `${drained.descents} messages were out of order`);
   report("delivered", `all ${deep.published} messages, once each and in order`);
@@ -310,7 +378,8 @@ async function targets(shape) {
   if (rows.has("instructions")) instructions();
 }
 
-const small = (shape) => measureBacklog({ ...shape, memoryBytes: 1024 * MIB }, new Set(["memory", "restart", "publish", "drain"]));
+const small = (shape) =>
+  measureBacklog({ ...shape, memoryBytes: 1024 * MIB }, new Set(["memory", "restart", "publish", "drain"]));
 
 // ---- Many deep queues
 
@@ -318,7 +387,9 @@ async function queues(shape) {
   const CONNECTIONS = 64;
   const BATCH = 10;
   const bench = await Bench.up(shape);
-  const connections = await Promise.all(Array.from({ length: CONNECTIONS }, () => HttpConnection.open(bench.leader.sqs)));
+  const connections = await Promise.all(
+    Array.from({ length: CONNECTIONS }, () => HttpConnection.open(bench.leader.sqs)),
+  );
   const sqs = async (connection, action, parameters) => {
     const reply = await connection.ask(sqsRequest(bench.cluster.info.access_key, action, parameters));
     assert.equal(reply.status, 200, `${action}: ${reply.text}`);
@@ -330,28 +401,49 @@ async function queues(shape) {
   const each = async (count, work) => {
     const [begin, spent] = [performance.now(), bench.spentUs()];
     let next = 0;
-    await Promise.all(connections.map(async (connection) => { while (next < count) await work(connection, next++); }));
+    await Promise.all(
+      connections.map(async (connection) => {
+        while (next < count) await work(connection, next++);
+      }),
+    );
     return { us: 1000 * (performance.now() - begin), cpuUs: bench.spentUs() - spent };
   };
   const urls = [];
-  await each(Number(arg.queues), async (c, i) => (urls[i] = (await sqs(c, "CreateQueue", { QueueName: `q${i}`, Attributes: { VisibilityTimeout: "600" } })).QueueUrl));
+  await each(
+    Number(arg.queues),
+    async (c, i) =>
+      (urls[i] = (
+        await sqs(c, "CreateQueue", { QueueName: `q${i}`, Attributes: { VisibilityTimeout: "600" } })
+      ).QueueUrl),
+  );
 
   const rounds = Math.ceil(shape.count / BATCH / urls.length);
   const batches = rounds * urls.length;
   const body = (number) => String(number).padEnd(shape.size, "m");
   const seen = new Uint8Array(batches * BATCH);
   const send = (c, QueueUrl, batch) =>
-    sqs(c, "SendMessageBatch", { QueueUrl, Entries: Array.from({ length: BATCH }, (_, k) => ({ Id: `m${k}`, MessageBody: body(batch * BATCH + k) })) });
+    sqs(c, "SendMessageBatch", {
+      QueueUrl,
+      Entries: Array.from({ length: BATCH }, (_, k) => ({ Id: `m${k}`, MessageBody: body(batch * BATCH + k) })),
+    });
   const take = async (c, QueueUrl) => {
-    for (let left = BATCH; left > 0; ) {
+    for (let left = BATCH; left > 0;) {
       const { Messages } = await sqs(c, "ReceiveMessage", { QueueUrl, MaxNumberOfMessages: left, WaitTimeSeconds: 20 });
       assert.ok(Messages?.length > 0, `${QueueUrl} delivers nothing`);
-      for (const { Body } of Messages) assert.ok(Body === body(parseInt(Body)) && seen[parseInt(Body)]++ === 0, `a wrong or repeated message: ${Body}`);
-      await sqs(c, "DeleteMessageBatch", { QueueUrl, Entries: Messages.map(({ ReceiptHandle }, k) => ({ Id: `m${k}`, ReceiptHandle })) });
+      for (const { Body } of Messages)
+        assert.ok(
+          Body === body(parseInt(Body)) && seen[parseInt(Body)]++ === 0,
+          `a wrong or repeated message: ${Body}`,
+        );
+      await sqs(c, "DeleteMessageBatch", {
+        QueueUrl,
+        Entries: Messages.map(({ ReceiptHandle }, k) => ({ Id: `m${k}`, ReceiptHandle })),
+      });
       left -= Messages.length;
     }
   };
-  const cost = ({ us, cpuUs }, count) => `${perSecond(count * BATCH, us)} per second, ${(cpuUs / count / BATCH).toFixed(1)} us of the nodes' CPU time per message`;
+  const cost = ({ us, cpuUs }, count) =>
+    `${perSecond(count * BATCH, us)} per second, ${(cpuUs / count / BATCH).toFixed(1)} us of the nodes' CPU time per message`;
 
   // The baseline alternates between publishing and consuming, so that the queues stay short.
   const STEP = 500;
@@ -362,8 +454,12 @@ async function queues(shape) {
     add(base.drain, await each(STEP, (c, i) => take(c, urls[(base.batches + i) % urls.length])));
   }
   seen.fill(0);
-  const compare = (name, result) => report(name, `${cost(result, batches)}; short queues ${cost(base[name], base.batches)}; ratio of the CPU times ` +
-    (base[name].cpuUs / base.batches / (result.cpuUs / batches)).toFixed(2));
+  const compare = (name, result) =>
+    report(
+      name,
+      `${cost(result, batches)}; short queues ${cost(base[name], base.batches)}; ratio of the CPU times ` +
+        (base[name].cpuUs / base.batches / (result.cpuUs / batches)).toFixed(2),
+    );
   compare("publish", await each(batches, (c, i) => send(c, urls[i % urls.length], i)));
   progress(`${batches * BATCH} messages wait in ${urls.length} queues, ${mib(bench.diskBytes())} in backlog files`);
   const filling = bench.takePeak();
@@ -390,7 +486,7 @@ async function behindOneKey(bench, count, mode) {
     await sleep(100);
     const begin = performance.now();
     assert.equal((await publisher.ask({ body: "new", publisherkey: `new-${sample}` })).status, "Success.");
-    for (let isNew = false; !isNew; ) {
+    for (let isNew = false; !isNew;) {
       const message = await consumer.message(120000);
       isNew = message.body === "new";
       if (isNew) times.push(performance.now() - begin);
@@ -407,8 +503,12 @@ async function behindOneKey(bench, count, mode) {
   for (const client of [publisher, consumer]) client.drop();
   writeFileSync(queue.seen, bits);
   const worst = Math.max(...times);
-  report(mode === "ordered" ? "blocked group" : "noisy tenant",
-    `a new key is served after ${median(times).toFixed(1)} ms (median), at most ${worst.toFixed(1)} ms; memory ${mib(bench.takePeak())}`, "at most 100 ms", worst <= 100);
+  report(
+    mode === "ordered" ? "blocked group" : "noisy tenant",
+    `a new key is served after ${median(times).toFixed(1)} ms (median), at most ${worst.toFixed(1)} ms; memory ${mib(bench.takePeak())}`,
+    "at most 100 ms",
+    worst <= 100,
+  );
   if (mode === "ordered") {
     // One key allows one message per round trip, so draining the entire group would take hours.
     const { acked, descents } = await queue.load({ consume: Math.min(count, 10000, Math.ceil(count / 100)) });
@@ -443,13 +543,22 @@ async function delays(shape) {
   progress(`the fill took ${(tenthUs[9] / 1e6).toFixed(0)} s`);
   queue.verify((n) => n % 100 !== 0);
   assert.equal((await queue.show()).messages, remaining);
-  report("early", `at most ${earlyMs} ms`, `none, with ${CLOCK_MS} ms of tolerance for cluster time`, earlyMs <= CLOCK_MS);
+  report(
+    "early",
+    `at most ${earlyMs} ms`,
+    `none, with ${CLOCK_MS} ms of tolerance for cluster time`,
+    earlyMs <= CLOCK_MS,
+  );
   report("late", `at most ${lateMs} ms after the publisher's time plus the delay`, "at most 1000 ms", lateMs <= 1000);
   const limit = 4 * remaining * size;
   const begin = Date.now();
   while (bench.diskBytes() >= limit && Date.now() < begin + 1000 * Number(arg.settle)) await sleep(1000);
-  report("compaction", `${mib(bench.diskBytes())} on disk for ${mib(remaining * size)} of bodies, after ${Math.round((Date.now() - begin) / 1000)} s`,
-    "below four times", bench.diskBytes() < limit);
+  report(
+    "compaction",
+    `${mib(bench.diskBytes())} on disk for ${mib(remaining * size)} of bodies, after ${Math.round((Date.now() - begin) / 1000)} s`,
+    "below four times",
+    bench.diskBytes() < limit,
+  );
   report("memory", `highest anonymous memory of a node: ${mib(bench.takePeak())}`);
   report("delivered", `all ${count - remaining} messages that became due, once each`);
   bench.down();
@@ -469,11 +578,26 @@ async function redrive(shape) {
   const begin = Date.now();
   // The rate makes a small redrive last long enough for the kill, and does not limit a large one.
   const rate = count < 2000000 ? ["--rate", String(Math.ceil(matches / 5))] : [];
-  const { task } = await bench.ctl("dlq", "redrive", "--queue", queue.name, "--all", "--filter", "key=k0", "--no-wait", ...rate);
-  const when = (isSo) => until(async () => {
-    const shown = await bench.ctl("task", "show", task);
-    return (shown.state !== "running" || isSo(shown)) && shown;
-  }, 3600000, 200);
+  const { task } = await bench.ctl(
+    "dlq",
+    "redrive",
+    "--queue",
+    queue.name,
+    "--all",
+    "--filter",
+    "key=k0",
+    "--no-wait",
+    ...rate,
+  );
+  const when = (isSo) =>
+    until(
+      async () => {
+        const shown = await bench.ctl("task", "show", task);
+        return (shown.state !== "running" || isSo(shown)) && shown;
+      },
+      3600000,
+      200,
+    );
   const { moved, state } = await when((shown) => shown.moved >= matches / 3);
   assert.equal(state, "running", "the task ended before the failover");
   const killed = String(bench.leader.id);
@@ -483,7 +607,10 @@ async function redrive(shape) {
   await bench.findLeader();
   const ended = await when(() => false);
   assert.deepEqual([ended.state, ended.moved], ["finished", matches]);
-  report("redrive", `${matches} of ${count} dead letters in ${((Date.now() - begin) / 1000).toFixed(1)} s, with the leader killed after ${moved}`);
+  report(
+    "redrive",
+    `${matches} of ${count} dead letters in ${((Date.now() - begin) / 1000).toFixed(1)} s, with the leader killed after ${moved}`,
+  );
   await queue.load({ consume: matches });
   queue.verify((n) => n % 2 === 0);
   const { messages, dead_letter } = await queue.show();

@@ -19,7 +19,9 @@ import { WINDOW, connectAmqpSite } from "./amqp.mjs";
 export class Work {
   constructor(count) {
     this.left = this.unfinished = count;
-    this.finished = new Promise((done) => { this.done = done; });
+    this.finished = new Promise((done) => {
+      this.done = done;
+    });
   }
 
   /** Claims up to max messages and returns their number. */
@@ -59,7 +61,10 @@ async function connectWebSocket({ cluster, node, body, durability, nextKey }, wi
   return {
     publish(work) {
       const send = () => work.take(1) && publisher.send({ body, durability, publisherkey: nextKey() });
-      onFrames(publisher, () => { work.finish(1); send(); });
+      onFrames(publisher, () => {
+        work.finish(1);
+        send();
+      });
       for (let i = 0; i < window; i++) send();
       return work.finished;
     },
@@ -68,7 +73,9 @@ async function connectWebSocket({ cluster, node, body, durability, nextKey }, wi
     },
     async consume(work) {
       await subscriber.ask(cluster.login("subscriber", { capacity: window }));
-      onFrames(subscriber, ({ id, status }) => (status === undefined ? subscriber.send({ id, ack: 1 }) : work.finish(1)));
+      onFrames(subscriber, ({ id, status }) =>
+        status === undefined ? subscriber.send({ id, ack: 1 }) : work.finish(1),
+      );
       await work.finished;
     },
     close: () => Promise.all([publisher.drop(), subscriber?.drop()]),
@@ -80,14 +87,24 @@ async function connectWebSocket({ cluster, node, body, durability, nextKey }, wi
 const entries = (items) => items.map((item, i) => ({ Id: String(i), ...item }));
 
 export function sqs({ cluster, queue, body, nextKey }) {
-  const request = (action, parameters) => sqsRequest(cluster.info.access_key, action, { QueueUrl: queue, ...parameters });
-  const oneOrBatch = (action, items) => (items.length === 1 ? request(action, items[0]) : request(`${action}Batch`, { Entries: entries(items) }));
+  const request = (action, parameters) =>
+    sqsRequest(cluster.info.access_key, action, { QueueUrl: queue, ...parameters });
+  const oneOrBatch = (action, items) =>
+    items.length === 1 ? request(action, items[0]) : request(`${action}Batch`, { Entries: entries(items) });
   return {
     hello: () => request("GetQueueAttributes"),
-    send: (count) => oneOrBatch("SendMessage", Array.from({ length: count }, () => ({ MessageBody: body, MessageGroupId: nextKey() }))),
+    send: (count) =>
+      oneOrBatch(
+        "SendMessage",
+        Array.from({ length: count }, () => ({ MessageBody: body, MessageGroupId: nextKey() })),
+      ),
     receive: (count) => request("ReceiveMessage", { MaxNumberOfMessages: count, WaitTimeSeconds: 20 }),
     handles: (text) => JSON.parse(text).Messages.map((m) => m.ReceiptHandle),
-    remove: (handles) => oneOrBatch("DeleteMessage", handles.map((ReceiptHandle) => ({ ReceiptHandle }))),
+    remove: (handles) =>
+      oneOrBatch(
+        "DeleteMessage",
+        handles.map((ReceiptHandle) => ({ ReceiptHandle })),
+      ),
   };
 }
 
@@ -100,9 +117,14 @@ export function smq({ cluster, queue, body }) {
     send: (count) => request("POST", "/messages", count === 1 ? message : element("Messages", message.repeat(count))),
     receive: (count) => request("GET", `/messages?waitseconds=20${count === 1 ? "" : `&numOfMessages=${count}`}`),
     handles: (text) => elements(text, "ReceiptHandle"),
-    remove: (handles) => (handles.length === 1
-      ? request("DELETE", `/messages?ReceiptHandle=${handles[0]}`)
-      : request("DELETE", "/messages", element("ReceiptHandles", handles.map((handle) => element("ReceiptHandle", handle)).join("")))),
+    remove: (handles) =>
+      handles.length === 1
+        ? request("DELETE", `/messages?ReceiptHandle=${handles[0]}`)
+        : request(
+            "DELETE",
+            "/messages",
+            element("ReceiptHandles", handles.map((handle) => element("ReceiptHandle", handle)).join("")),
+          ),
   };
 }
 
@@ -120,7 +142,7 @@ async function connectPull(site, protocol, batch) {
       for (let count; (count = work.take(batch)) > 0; work.finish(count)) await ask(protocol.send(count));
     },
     async consume(work) {
-      for (let owed = 0; (owed += work.take(batch - owed)) > 0; ) {
+      for (let owed = 0; (owed += work.take(batch - owed)) > 0;) {
         const handles = protocol.handles(await ask(protocol.receive(owed)));
         await ask(protocol.remove(handles));
         work.finish(handles.length);
@@ -132,7 +154,11 @@ async function connectPull(site, protocol, batch) {
 }
 
 const websocket = (window) => ({ inFlight: window, connect: (site) => connectWebSocket(site, window) });
-const pull = (protocol, batch, goal) => ({ inFlight: batch, goal, connect: (site) => connectPull(site, protocol(site), batch) });
+const pull = (protocol, batch, goal) => ({
+  inFlight: batch,
+  goal,
+  connect: (site) => connectPull(site, protocol(site), batch),
+});
 
 export const clients = {
   websocket: websocket(WINDOW),

@@ -57,9 +57,31 @@ class Side {
   /** Publishes with holdfastctl bench, and waits until the nodes are idle. */
   async fill(count) {
     const { info, dir } = this.cluster;
-    const args = ["--json", "bench", "--url", info.url, "--ca", info.ca, "--login-file", join(dir, "logins.json"), "--publishers", "4",
-      "--subscribers", "0", "--size", String(body.length), "--window", "1000", "--seconds", "3600", "--count", String(count)];
-    const out = await new Promise((done, fail) => execFile(program("ctl", "holdfastctl"), args, (error, text) => (error ? fail(error) : done(text))));
+    const args = [
+      "--json",
+      "bench",
+      "--url",
+      info.url,
+      "--ca",
+      info.ca,
+      "--login-file",
+      join(dir, "logins.json"),
+      "--publishers",
+      "4",
+      "--subscribers",
+      "0",
+      "--size",
+      String(body.length),
+      "--window",
+      "1000",
+      "--seconds",
+      "3600",
+      "--count",
+      String(count),
+    ];
+    const out = await new Promise((done, fail) =>
+      execFile(program("ctl", "holdfastctl"), args, (error, text) => (error ? fail(error) : done(text))),
+    );
     if (JSON.parse(out).confirmed !== count) throw new Error(out);
     await until(async () => {
       const begin = this.spent();
@@ -99,7 +121,10 @@ class Side {
     let [last, middle, seen] = ["", "", 0];
     for (;;) {
       const { csv } = await ok(this.admin.ask({ cmd: "getmsgs", after: last, count: LIST_MAX }));
-      const ids = csv.split("\n").slice(0, -1).map((row) => row.split(",")[0]);
+      const ids = csv
+        .split("\n")
+        .slice(0, -1)
+        .map((row) => row.split(",")[0]);
       if (ids.length === 0) break;
       for (const id of ids) {
         if (id <= last) throw new Error(`${id} is listed behind ${last}`);
@@ -172,7 +197,9 @@ async function measurePages(sides) {
   for (const name of ["start", "middle", "end"]) {
     const cost = pair();
     const where = (which) => (name === "end" ? { before: "" } : { after: name === "start" ? "" : middles[which] });
-    await alternate(sides, PAGE_ROUNDS, (side, which) => many(side, cost[which], PAGES, (count) => side.page(count, where(which))));
+    await alternate(sides, PAGE_ROUNDS, (side, which) =>
+      many(side, cost[which], PAGES, (count) => side.page(count, where(which))),
+    );
     await alternate(sides, SINGLES, (side, which) => one(cost[which], (count) => side.page(count, where(which))));
     costs[`page, ${name}`] = cost;
   }
@@ -180,11 +207,20 @@ async function measurePages(sides) {
 }
 
 function print(costs) {
-  const row = (...columns) => console.log(columns.map((text, i) => (i ? String(text).padStart(11) : text.padEnd(16))).join(""));
+  const row = (...columns) =>
+    console.log(columns.map((text, i) => (i ? String(text).padStart(11) : text.padEnd(16))).join(""));
   row("", "cpu us", "cpu us", "ratio", "median us", "median us", "ratio");
   row("", ...DEPTHS, "", ...DEPTHS, "");
   for (const [name, [shallow, deep]] of Object.entries(costs))
-    row(name, shallow.us.toFixed(1), deep.us.toFixed(1), (deep.us / shallow.us).toFixed(2), shallow.median.toFixed(0), deep.median.toFixed(0), (deep.median / shallow.median).toFixed(2));
+    row(
+      name,
+      shallow.us.toFixed(1),
+      deep.us.toFixed(1),
+      (deep.us / shallow.us).toFixed(2),
+      shallow.median.toFixed(0),
+      deep.median.toFixed(0),
+      (deep.median / shallow.median).toFixed(2),
+    );
 }
 
 const sides = [];

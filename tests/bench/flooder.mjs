@@ -13,19 +13,34 @@ const WRITE_BYTES = 65536;
 const BATCH = 10;
 
 const { protocol, node, ca, key, queue, body } = JSON.parse(process.argv[2]);
-const site = { cluster: { ca: readFileSync(ca), info: { access_key: key } }, node, queue, body, durability: 2, nextKey: () => undefined };
+const site = {
+  cluster: { ca: readFileSync(ca), info: { access_key: key } },
+  node,
+  queue,
+  body,
+  durability: 2,
+  nextKey: () => undefined,
+};
 
 /** Returns a function that starts writing the request to the socket repeatedly. The responses are discarded. */
 function repeat(socket, request) {
   const data = Buffer.concat(Array(Math.ceil(WRITE_BYTES / request.length)).fill(request));
   const write = () => socket.write(data, () => setImmediate(write));
-  socket.removeAllListeners("data").on("close", () => assert.fail("the node has closed a connection")).resume();
+  socket
+    .removeAllListeners("data")
+    .on("close", () => assert.fail("the node has closed a connection"))
+    .resume();
   return write;
 }
 
 async function connectWebSocket() {
   const client = await Client.open(node.url + queue, site.cluster.ca, { perMessageDeflate: false });
-  const reply = await client.ask({ username: key.id, password: key.secret, role: "publisher", queuetype: "distribute" });
+  const reply = await client.ask({
+    username: key.id,
+    password: key.secret,
+    role: "publisher",
+    queuetype: "distribute",
+  });
   assert.equal(reply.code, undefined, reply.reason);
   return repeat(client.socket._socket, frame(JSON.stringify({ body, durability: 2 })));
 }

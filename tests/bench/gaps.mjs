@@ -17,7 +17,11 @@ const cluster = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": 1000 
 const { nodes } = cluster.info;
 
 function ask(node, ...args) {
-  return new Promise((done) => execFile(ctl, ["--json", "--socket", node.socket, ...args], { timeout: 10000 }, (error, text) => done(error ? undefined : JSON.parse(text))));
+  return new Promise((done) =>
+    execFile(ctl, ["--json", "--socket", node.socket, ...args], { timeout: 10000 }, (error, text) =>
+      done(error ? undefined : JSON.parse(text)),
+    ),
+  );
 }
 
 /** Waits until all nodes follow one leader and have nearly caught up, and returns the leader. */
@@ -25,7 +29,9 @@ async function settled() {
   return until(async () => {
     const all = await Promise.all(nodes.map((node) => ask(node, "cluster", "status")));
     const leader = all.find((status) => status?.role === "leader" && status.serving);
-    const isStable = leader?.peers.every((peer) => peer.connected && peer.lag < 1000) && all.every((status) => status?.leader === leader.node && status.recovering === false);
+    const isStable =
+      leader?.peers.every((peer) => peer.connected && peer.lag < 1000) &&
+      all.every((status) => status?.leader === leader.node && status.recovering === false);
     return isStable && nodes.find(({ id }) => id === leader.node);
   }, 30000);
 }
@@ -46,8 +52,18 @@ const faults = {
   },
 };
 
-const load = new Load({ seed: 1, nodes: () => nodes, logins: cluster.info.logins, ca: cluster.ca, publishers: 4, subscribers: 2, pauseMs: 4 });
-console.log(`${"".padEnd(20)}${["rounds", "p50 ms", "p99 ms", "longest ms"].map((text) => text.padStart(12)).join("")}`);
+const load = new Load({
+  seed: 1,
+  nodes: () => nodes,
+  logins: cluster.info.logins,
+  ca: cluster.ca,
+  publishers: 4,
+  subscribers: 2,
+  pauseMs: 4,
+});
+console.log(
+  `${"".padEnd(20)}${["rounds", "p50 ms", "p99 ms", "longest ms"].map((text) => text.padStart(12)).join("")}`,
+);
 try {
   for (const [name, inject] of Object.entries(faults)) {
     const gaps = [];
@@ -57,13 +73,21 @@ try {
       load.mark();
       const repair = await inject(leader);
       await goesOn(load, 50);
-      await until(async () => (await Promise.all(nodes.map((node) => ask(node, "cluster", "status")))).some((status) => status?.role === "leader" && status.node !== leader.id), 30000);
+      await until(
+        async () =>
+          (await Promise.all(nodes.map((node) => ask(node, "cluster", "status")))).some(
+            (status) => status?.role === "leader" && status.node !== leader.id,
+          ),
+        30000,
+      );
       gaps.push(load.gap());
       await repair();
     }
     gaps.sort((a, b) => a - b);
     const at = (share) => gaps[Math.min(gaps.length - 1, Math.floor(gaps.length * share))];
-    console.log(`${name.padEnd(20)}${[gaps.length, at(0.5), at(0.99), gaps.at(-1)].map((value) => String(value).padStart(12)).join("")}`);
+    console.log(
+      `${name.padEnd(20)}${[gaps.length, at(0.5), at(0.99), gaps.at(-1)].map((value) => String(value).padStart(12)).join("")}`,
+    );
   }
   const missing = await load.finish();
   console.log(`${load.confirmed.size} confirmed, ${missing.length} missing`);

@@ -22,18 +22,34 @@ const TICK_US = 10000; // The unit of CPU time in /proc.
 
 function ctl(...args) {
   return new Promise((done, fail) =>
-    execFile(program("ctl", "holdfastctl"), ["--json", ...args.map(String)], { maxBuffer: 1 << 26 }, (error, text) => (error ? fail(new Error(`${args.join(" ")}: ${text} ${error.message}`)) : done(JSON.parse(text)))),
+    execFile(program("ctl", "holdfastctl"), ["--json", ...args.map(String)], { maxBuffer: 1 << 26 }, (error, text) =>
+      error ? fail(new Error(`${args.join(" ")}: ${text} ${error.message}`)) : done(JSON.parse(text)),
+    ),
   );
 }
 
 class Side {
   static async up() {
     const side = new Side();
-    side.cluster = await Cluster.up({ nodes: 3, set: { "max-messages": 2000000, "max-messages-memory": 2 ** 32, "max-tasks": 8000 } });
+    side.cluster = await Cluster.up({
+      nodes: 3,
+      set: { "max-messages": 2000000, "max-messages-memory": 2 ** 32, "max-tasks": 8000 },
+    });
     side.leader = side.cluster.info.nodes.find(({ id }) => id === side.cluster.leader());
     // The frame of a 64 KiB body exceeds the default limit.
     const file = join(side.cluster.dir, "logins.json");
-    await ctl("queue", "set", "demo", "max-ws-msg-len=131072", "--url", side.leader.url, "--ca", side.cluster.info.ca, "--login-file", file);
+    await ctl(
+      "queue",
+      "set",
+      "demo",
+      "max-ws-msg-len=131072",
+      "--url",
+      side.leader.url,
+      "--ca",
+      side.cluster.info.ca,
+      "--login-file",
+      file,
+    );
     side.queues = [{ host: undefined, file }];
     return side;
   }
@@ -70,10 +86,35 @@ class Side {
   /** Sends count messages through the first queues, with one process per queue. Returns the total rate. */
   async load({ queues = 1, count, publishers = 4, subscribers = 4, size = 1024 }) {
     const window = Math.max(1, Math.floor(IN_FLIGHT / (publishers * queues)));
-    const runs = this.queues.slice(0, queues).map(({ host, file }) =>
-      ctl("bench", "--yes", "--url", this.leader.url, "--ca", this.cluster.info.ca, "--login-file", file, ...(host ? ["--host", host] : []), "--publishers", publishers, "--subscribers", subscribers,
-        "--size", size, "--window", window, "--seconds", 3600, "--timeout", 120, "--count", Math.ceil(count / queues)),
-    );
+    const runs = this.queues
+      .slice(0, queues)
+      .map(({ host, file }) =>
+        ctl(
+          "bench",
+          "--yes",
+          "--url",
+          this.leader.url,
+          "--ca",
+          this.cluster.info.ca,
+          "--login-file",
+          file,
+          ...(host ? ["--host", host] : []),
+          "--publishers",
+          publishers,
+          "--subscribers",
+          subscribers,
+          "--size",
+          size,
+          "--window",
+          window,
+          "--seconds",
+          3600,
+          "--timeout",
+          120,
+          "--count",
+          Math.ceil(count / queues),
+        ),
+      );
     const results = await Promise.all(runs);
     return results.reduce((sum, { confirm_per_s }) => sum + confirm_per_s, 0);
   }
@@ -105,7 +146,8 @@ const tables = {
   connections: {
     title: "connections",
     rows: isShort ? [2, 100] : [2, 10, 100, 1000, 5000],
-    run: (side, connections) => side.measure({ count: COUNT, publishers: connections / 2, subscribers: connections / 2 }),
+    run: (side, connections) =>
+      side.measure({ count: COUNT, publishers: connections / 2, subscribers: connections / 2 }),
   },
   queues: {
     title: "queues",
@@ -122,7 +164,8 @@ const tables = {
   },
 };
 
-const row = (...columns) => console.log(columns.map((text, i) => (i ? String(text).padStart(11) : text.padEnd(20))).join(""));
+const row = (...columns) =>
+  console.log(columns.map((text, i) => (i ? String(text).padStart(11) : text.padEnd(20))).join(""));
 
 async function measureTable({ title, rows, run }) {
   const results = [];
@@ -133,7 +176,13 @@ async function measureTable({ title, rows, run }) {
     for (const amount of rows) {
       const { rate, us } = await run(side, amount, state);
       results.push({ title, amount, rate, us });
-      row(String(amount), rate.toFixed(0), (rate / results[0].rate).toFixed(2), us.toFixed(1), (us / results[0].us).toFixed(2));
+      row(
+        String(amount),
+        rate.toFixed(0),
+        (rate / results[0].rate).toFixed(2),
+        us.toFixed(1),
+        (us / results[0].us).toFixed(2),
+      );
     }
   } finally {
     side.cluster.down();
@@ -159,8 +208,15 @@ ${lines.join("\n")}
 }
 
 const all = [];
-for (const [name, table] of Object.entries(tables)) if (only === undefined || only === name) all.push(...(await measureTable(table)));
+for (const [name, table] of Object.entries(tables))
+  if (only === undefined || only === name) all.push(...(await measureTable(table)));
 writeFileSync(out, draw(all));
-writeFileSync(out.replace(/\.svg$/, "") + ".tsv", ["what\tamount\trate_per_s\tcpu_us", ...all.map(({ title, amount, rate, us }) => [title, amount, rate.toFixed(0), us.toFixed(2)].join("\t"))].join("\n") + "\n");
+writeFileSync(
+  out.replace(/\.svg$/, "") + ".tsv",
+  [
+    "what\tamount\trate_per_s\tcpu_us",
+    ...all.map(({ title, amount, rate, us }) => [title, amount, rate.toFixed(0), us.toFixed(2)].join("\t")),
+  ].join("\n") + "\n",
+);
 console.log(`${out} shows it`);
 process.exit(0);

@@ -32,7 +32,14 @@ const PUBLISHERS = {
   go: [installed("go/publish")],
 };
 
-const defaults = { languages: "javascript,python,go", rounds: 3, seconds: 3, "in-flight": 256, size: 1024, durability: 1 };
+const defaults = {
+  languages: "javascript,python,go",
+  rounds: 3,
+  seconds: 3,
+  "in-flight": 256,
+  size: 1024,
+  durability: 1,
+};
 const { values, positionals } = parseArgs({
   options: Object.fromEntries(Object.keys(defaults).map((name) => [name, { type: "string" }])),
   allowPositionals: true,
@@ -84,7 +91,11 @@ async function natsSystem({ dir, info }, servers) {
   const require = createRequire(installed("publish.mjs"));
   const { connect } = require("@nats-io/transport-node");
   const { jetstreamManager } = require("@nats-io/jetstream");
-  const connection = await until(() => connect({ servers: `localhost:${ports[0]}`, tls: { caFile: info.ca } }), 60000, 200);
+  const connection = await until(
+    () => connect({ servers: `localhost:${ports[0]}`, tls: { caFile: info.ca } }),
+    60000,
+    200,
+  );
   const { streams } = await until(() => jetstreamManager(connection, { timeout: 2000 }), 60000, 200);
   console.log(`nats-server ${connection.info.version}`);
   return {
@@ -101,10 +112,25 @@ async function natsSystem({ dir, info }, servers) {
 /** Runs a publisher, checks that its confirmed messages were stored, and returns its rate and its CPU time per message. */
 async function measure(systemName, system, language, name, env) {
   const [program, ...args] = PUBLISHERS[language];
-  args.push(systemName, await system.create(name), name, options["in-flight"], options.size, WARM_UP_SECS, options.seconds);
-  const { stdout } = await promisify(execFile)(program, args.map(String), { env, timeout: (120 + Number(options.seconds)) * 1000 });
+  args.push(
+    systemName,
+    await system.create(name),
+    name,
+    options["in-flight"],
+    options.size,
+    WARM_UP_SECS,
+    options.seconds,
+  );
+  const { stdout } = await promisify(execFile)(program, args.map(String), {
+    env,
+    timeout: (120 + Number(options.seconds)) * 1000,
+  });
   const [warmUp, { confirmed, seconds, cpu }] = stdout.trim().split("\n").map(JSON.parse);
-  assert.equal(await system.count(name), warmUp.confirmed + confirmed, `the number of messages that ${systemName} has stored`);
+  assert.equal(
+    await system.count(name),
+    warmUp.confirmed + confirmed,
+    `the number of messages that ${systemName} has stored`,
+  );
   await system.remove(name);
   return { rate: confirmed / seconds, cpuMicros: (cpu * 1e6) / confirmed };
 }
@@ -123,12 +149,15 @@ const systems = { holdfast: holdfastSystem(cluster), nats: await natsSystem(clus
 const { id, secret } = cluster.info.access_key;
 const env = { ...process.env, HOLDFAST_CA: cluster.info.ca, HOLDFAST_ACCESS_KEY: `${id}:${secret}` };
 
-console.log(`${options.size} bytes, ${options["in-flight"]} in flight, durability ${options.durability}; CPU is the client's, in µs per message`);
+console.log(
+  `${options.size} bytes, ${options["in-flight"]} in flight, durability ${options.durability}; CPU is the client's, in µs per message`,
+);
 printRow("language", "Holdfast msg/s", "NATS msg/s", "ratio", "Holdfast CPU", "NATS CPU");
 for (const language of options.languages.split(",")) {
   const runs = { holdfast: [], nats: [] };
   for (let round = 0; round < options.rounds; round++) {
-    for (const name in systems) runs[name].push(await measure(name, systems[name], language, `${language}-${round}`, env));
+    for (const name in systems)
+      runs[name].push(await measure(name, systems[name], language, `${language}-${round}`, env));
   }
   const [ours, theirs] = [median(runs.holdfast, "rate"), median(runs.nats, "rate")];
   const cpu = [runs.holdfast, runs.nats].map((own) => median(own, "cpuMicros").toFixed(1));

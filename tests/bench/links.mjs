@@ -16,18 +16,25 @@ import { processorUs } from "../e2e/lib/usage.mjs";
 import { onFrames } from "./clients.mjs";
 
 const text = (value) => ({ type: "string", default: value });
-const { values: options } = parseArgs({ options: { old: text(""), followers: { type: "boolean" }, rounds: text("3"), seconds: text("6"), mbit: text("100") } });
+const { values: options } = parseArgs({
+  options: { old: text(""), followers: { type: "boolean" }, rounds: text("3"), seconds: text("6"), mbit: text("100") },
+});
 const BODY = randomBytes(768).toString("base64");
 const IN_FLIGHT = 600; // The total of published but unacknowledged messages.
 const builds = { old: options.old, new: process.env.HOLDFAST_BIN ?? join(root, "build") };
 const sum = (values) => values.reduce((a, b) => a + b, 0);
 const median = (values) => values.sort((a, b) => a - b)[Math.floor(values.length / 2)];
-const row = (name, ...cells) => console.log(name.padEnd(44) + cells.map((cell = "") => (typeof cell === "number" ? cell.toFixed(2) : cell).padStart(12)).join(""));
+const row = (name, ...cells) =>
+  console.log(
+    name.padEnd(44) +
+      cells.map((cell = "") => (typeof cell === "number" ? cell.toFixed(2) : cell).padStart(12)).join(""),
+  );
 
 assert.ok(options.old, "--old DIR names the build to compare with");
 const lan = await Lan.enter();
 assert.ok(lan, "there are no network namespaces here");
-for (const id of [1, 2, 3]) lan.at(id, `tc qdisc add dev cable root tbf rate ${options.mbit}mbit burst 128kb latency 50ms`);
+for (const id of [1, 2, 3])
+  lan.at(id, `tc qdisc add dev cable root tbf rate ${options.mbit}mbit burst 128kb latency 50ms`);
 let cluster;
 process.on("exit", () => cluster?.down());
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
@@ -38,7 +45,10 @@ async function startLoad(leader) {
   const nodes = cluster.info.nodes.filter(({ id }) => !options.followers || id !== leader);
   const load = { confirms: 0, clients: [] };
   async function enter(node, queue, login) {
-    const client = await Client.open(node.url + queue, cluster.ca, { servername: "localhost", perMessageDeflate: false });
+    const client = await Client.open(node.url + queue, cluster.ca, {
+      servername: "localhost",
+      perMessageDeflate: false,
+    });
     assert.equal((await client.ask({ queuetype: "distribute", ...login })).status, "Success.");
     load.clients.push(client);
     return client;
@@ -63,7 +73,14 @@ function counters(leader, load) {
   const us = cluster.pids().map(processorUs);
   const sent = lan.at(leader, "tc -s qdisc show dev cable; ss -tni");
   const bytes = (pattern) => sum([...sent.matchAll(pattern)].map((match) => Number(match[1])));
-  return { ms: performance.now(), confirms: load.confirms, allUs: sum(us), leaderUs: us[leader - 1], wire: bytes(/Sent (\d+)/g), payload: bytes(/bytes_acked:(\d+)/g) };
+  return {
+    ms: performance.now(),
+    confirms: load.confirms,
+    allUs: sum(us),
+    leaderUs: us[leader - 1],
+    wire: bytes(/Sent (\d+)/g),
+    payload: bytes(/bytes_acked:(\d+)/g),
+  };
 }
 
 /** Measures one round. Snapshots are disabled, because they would distort single rounds. */
@@ -76,18 +93,34 @@ async function measure(build) {
   const before = counters(leader, load);
   await sleep(1000 * options.seconds);
   const after = counters(leader, load);
-  assert.ok(cluster.leader() === leader && load.clients.every((client) => client.closeCode === undefined), "the leader has changed, or a client was closed");
+  assert.ok(
+    cluster.leader() === leader && load.clients.every((client) => client.closeCode === undefined),
+    "the leader has changed, or a client was closed",
+  );
   await Promise.all(load.clients.map((client) => client.drop()));
   cluster.down();
   cluster = undefined;
   const each = (key) => (after[key] - before[key]) / (after.confirms - before.confirms);
-  return { rate: 1000 / each("ms"), wire: each("wire") / BODY.length, payload: each("payload") / BODY.length, allUs: each("allUs"), leaderUs: each("leaderUs") };
+  return {
+    rate: 1000 / each("ms"),
+    wire: each("wire") / BODY.length,
+    payload: each("payload") / BODY.length,
+    allUs: each("allUs"),
+    leaderUs: each("leaderUs"),
+  };
 }
 
 const results = { old: [], new: [] };
-for (let round = 0; round < options.rounds; round++) for (const [name, build] of Object.entries(builds)) results[name].push(await measure(build));
+for (let round = 0; round < options.rounds; round++)
+  for (const [name, build] of Object.entries(builds)) results[name].push(await measure(build));
 
-row(`${options.mbit} Mbit/s, clients at ${options.followers ? "the followers" : "all nodes"}`, "old", "new", "ratio", "goal");
+row(
+  `${options.mbit} Mbit/s, clients at ${options.followers ? "the followers" : "all nodes"}`,
+  "old",
+  "new",
+  "ratio",
+  "goal",
+);
 for (const [name, key, goal] of [
   ["confirms a second", "rate", "ratio>=1.4"],
   ["bodies' worth that leaves the leader", "wire", "new<=2.2"],

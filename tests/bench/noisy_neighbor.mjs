@@ -17,7 +17,9 @@ import { Client, Cluster, REPLY_MS, sleep, until } from "../e2e/lib/harness.mjs"
 import { processorUs } from "../e2e/lib/usage.mjs";
 
 const text = { type: "string" };
-const { values: options } = parseArgs({ options: { seconds: text, rate: text, size: text, only: text, leader: { type: "boolean" } } });
+const { values: options } = parseArgs({
+  options: { seconds: text, rate: text, size: text, only: text, leader: { type: "boolean" } },
+});
 const SECONDS = Number(options.seconds ?? 8);
 const RATE = Number(options.rate ?? 1000);
 const BODY = "x".repeat(options.size ?? 256);
@@ -45,7 +47,12 @@ async function createTenant(name, ...quotas) {
 
 async function logIn(queue, key) {
   const client = await Client.open(node.url + queue, cluster.ca, { perMessageDeflate: false });
-  const reply = await client.ask({ username: key.id, password: key.secret, role: "publisher", queuetype: "distribute" });
+  const reply = await client.ask({
+    username: key.id,
+    password: key.secret,
+    role: "publisher",
+    queuetype: "distribute",
+  });
   assert.equal(reply.code, undefined, reply.reason);
   return client;
 }
@@ -91,7 +98,10 @@ async function measureFlood(quietKey, protocol, rate) {
     const began = performance.now();
     const result = await measure(quietKey, SECONDS);
     assert.equal(flooder.exitCode, null, "the flooder has failed");
-    const counts = [ctl("queue", "show", "flood").messages, ctl("key", "show", "flood").quotas["max-publish-rate"].rejected];
+    const counts = [
+      ctl("queue", "show", "flood").messages,
+      ctl("key", "show", "flood").quotas["max-publish-rate"].rejected,
+    ];
     const [stored, rejected] = counts.map((count) => Math.round((1000 * count) / (performance.now() - began)));
     return { ...result, stored, rejected };
   } finally {
@@ -108,7 +118,17 @@ async function run() {
   function report(name, result, goal = "") {
     const [p50, p99] = [0.5, 0.99].map((share) => quantile(result.ms, share));
     const ratio = p99 / quantile(idle.ms, 0.99);
-    row(name, result.errors.length, p50.toFixed(2), p99.toFixed(2), ratio.toFixed(2), goal, result.stored, result.rejected, result.cpuPercent);
+    row(
+      name,
+      result.errors.length,
+      p50.toFixed(2),
+      p99.toFixed(2),
+      ratio.toFixed(2),
+      goal,
+      result.stored,
+      result.rejected,
+      result.cpuPercent,
+    );
     errors.push(...result.errors);
   }
   row("", "quiet key", "", "", "", "", "flooder", "", "nodes");

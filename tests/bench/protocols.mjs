@@ -14,7 +14,17 @@ import { processorUs, residentKiB } from "../e2e/lib/usage.mjs";
 import { Work, clients } from "./clients.mjs";
 
 const text = { type: "string" };
-const { values: options } = parseArgs({ options: { short: { type: "boolean" }, only: text, clients: text, rounds: text, size: text, durability: text, curve: text } });
+const { values: options } = parseArgs({
+  options: {
+    short: { type: "boolean" },
+    only: text,
+    clients: text,
+    rounds: text,
+    size: text,
+    durability: text,
+    curve: text,
+  },
+});
 // X25519 is the usual client default. The curve affects memory, because OpenSSL keeps the handshake keys and P-384 keys
 // are larger.
 tls.DEFAULT_ECDH_CURVE = options.curve ?? "X25519";
@@ -28,7 +38,11 @@ const WAKEUPS = 1000 * SCALE;
 
 const chosen = (all) => options.clients?.split(",") ?? all;
 const quantile = (values, share) => [...values].sort((a, b) => a - b)[Math.floor(values.length * share)];
-const row = (name, ...cells) => console.log(name.padEnd(34) + cells.map((cell = "") => (typeof cell === "number" ? cell.toFixed(2) : cell).padStart(10)).join(""));
+const row = (name, ...cells) =>
+  console.log(
+    name.padEnd(34) +
+      cells.map((cell = "") => (typeof cell === "number" ? cell.toFixed(2) : cell).padStart(10)).join(""),
+  );
 const ofNodes = (site, measure) => site.cluster.info.nodes.reduce((sum, { pid }) => sum + measure(pid), 0);
 const queueCommand = (site, verb, ...more) => site.cluster.ctl(site.node.id, "queue", verb, site.queue, ...more);
 
@@ -37,7 +51,14 @@ async function withSite(use) {
   const cluster = await Cluster.up({ set: { "max-tasks": 10 * CONNECTIONS, "snapshot-min-bytes": 2 ** 33 } });
   try {
     const node = cluster.info.nodes[(await cluster.waitLeader()) - 1];
-    const site = { cluster, node, queue: cluster.info.queue, body: "x".repeat(options.size ?? 1024), durability: Number(options.durability ?? 2), nextKey: () => undefined };
+    const site = {
+      cluster,
+      node,
+      queue: cluster.info.queue,
+      body: "x".repeat(options.size ?? 1024),
+      durability: Number(options.durability ?? 2),
+      nextKey: () => undefined,
+    };
     queueCommand(site, "set", `default-durability=${site.durability}`, "lease-secs=3600", "no-reply-timeout-secs=60");
     await use(site);
   } finally {
@@ -48,7 +69,8 @@ async function withSite(use) {
 /** Opens 20 connections at a time, because the nodes would retain the memory of many concurrent handshakes. */
 async function openMany(count, open) {
   const all = [];
-  while (all.length < count) all.push(...(await Promise.all(Array.from({ length: Math.min(20, count - all.length) }, open))));
+  while (all.length < count)
+    all.push(...(await Promise.all(Array.from({ length: Math.min(20, count - all.length) }, open))));
   return all;
 }
 
@@ -73,17 +95,30 @@ async function passThrough(site, client, count) {
 async function compare(title, candidates) {
   const results = candidates.map(() => []);
   await candidates[0].run();
-  for (let round = 0; round < ROUNDS; round++) for (const [i, { run }] of candidates.entries()) results[i].push(await run());
+  for (let round = 0; round < ROUNDS; round++)
+    for (const [i, { run }] of candidates.entries()) results[i].push(await run());
   row(title, "publish", "ratio", "consume", "ratio", "both", "ratio", "goal");
   for (const [i, { name, goal }] of candidates.entries()) {
-    const medians = (phase) => [results[i].map((us) => us[phase]), results[i].map((us, round) => us[phase] / results[0][round][phase])].map((values) => quantile(values, 0.5));
+    const medians = (phase) =>
+      [results[i].map((us) => us[phase]), results[i].map((us, round) => us[phase] / results[0][round][phase])].map(
+        (values) => quantile(values, 0.5),
+      );
     row(name, ...["publish", "consume", "both"].flatMap(medians), goal);
   }
 }
 
 function cost() {
-  const candidate = (site, name) => ({ name, goal: clients[name].goal, run: () => passThrough(site, clients[name], COUNT) });
-  return withSite((site) => compare("processor us a message", chosen(Object.keys(clients)).map((name) => candidate(site, name))));
+  const candidate = (site, name) => ({
+    name,
+    goal: clients[name].goal,
+    run: () => passThrough(site, clients[name], COUNT),
+  });
+  return withSite((site) =>
+    compare(
+      "processor us a message",
+      chosen(Object.keys(clients)).map((name) => candidate(site, name)),
+    ),
+  );
 }
 
 /** Compares the key modes. Each key has two messages that are far apart. */
@@ -91,10 +126,19 @@ async function keys() {
   function run(site, client, mode) {
     let count = 0;
     queueCommand(site, "set", `key-mode=${mode}`);
-    return passThrough({ ...site, nextKey: () => `key${count < KEYS ? count++ : (count++ * 7919) % KEYS}` }, client, 2 * KEYS);
+    return passThrough(
+      { ...site, nextKey: () => `key${count < KEYS ? count++ : (count++ * 7919) % KEYS}` },
+      client,
+      2 * KEYS,
+    );
   }
   for (const name of chosen(["websocket", "sqs-10"])) {
-    const candidates = (site) => ["none", "ordered", "fair"].map((mode, i) => ({ name: mode, goal: i > 0 ? 1.3 : undefined, run: () => run(site, clients[name], mode) }));
+    const candidates = (site) =>
+      ["none", "ordered", "fair"].map((mode, i) => ({
+        name: mode,
+        goal: i > 0 ? 1.3 : undefined,
+        run: () => run(site, clients[name], mode),
+      }));
     await withSite((site) => compare(`${KEYS} keys, ${name}, us`, candidates(site)));
   }
 }
@@ -114,7 +158,8 @@ async function idle() {
 
 /** Measures long polls. The wakeup latency runs from the send to the poll's response, so it includes the commit. */
 async function measurePolls(site, listener, count) {
-  const request = (action, parameters) => sqsRequest(site.cluster.info.access_key, action, { QueueUrl: site.queue, ...parameters });
+  const request = (action, parameters) =>
+    sqsRequest(site.cluster.info.access_key, action, { QueueUrl: site.queue, ...parameters });
   const open = () => HttpConnection.open(site.node[listener], { ca: site.cluster.ca });
   const poll = request("ReceiveMessage", { WaitTimeSeconds: 20 });
   const ended = [];
@@ -125,7 +170,9 @@ async function measurePolls(site, listener, count) {
     ended.push(outcome(response));
   }
   const before = ofNodes(site, residentKiB);
-  await openMany(count, async () => { keepPolling(await open()); });
+  await openMany(count, async () => {
+    keepPolling(await open());
+  });
   await until(() => ended.length > 0 || queueCommand(site, "show").polls >= 0.95 * count); // Some polls have just timed out.
   assert.equal(ended.length, 0, `${ended.length} polls have failed: ${[...new Set(ended)]}`);
   const kib = (ofNodes(site, residentKiB) - before) / count;
@@ -134,19 +181,37 @@ async function measurePolls(site, listener, count) {
   const ms = [];
   for (; ms.length < WAKEUPS; await sleep(2)) {
     const began = performance.now();
-    const [woken] = await Promise.all([new Promise((done) => { wake = done; }), sender.ask(send)]);
+    const [woken] = await Promise.all([
+      new Promise((done) => {
+        wake = done;
+      }),
+      sender.ask(send),
+    ]);
     ms.push(woken - began);
   }
-  row(`${count} ${listener === "sqs_tls" ? "with" : "without"} TLS`, count > 1 ? kib : undefined, 20, quantile(ms, 0.5), quantile(ms, 0.99), 5);
+  row(
+    `${count} ${listener === "sqs_tls" ? "with" : "without"} TLS`,
+    count > 1 ? kib : undefined,
+    20,
+    quantile(ms, 0.5),
+    quantile(ms, 0.99),
+    5,
+  );
 }
 
 async function polls() {
   row("waiting polls", "KiB each", "goal", "p50 ms", "p99 ms", "goal");
-  for (const [listener, count] of [["sqs_tls", 1], ["sqs_tls", CONNECTIONS], ["sqs", CONNECTIONS]]) await withSite((site) => measurePolls(site, listener, count));
+  for (const [listener, count] of [
+    ["sqs_tls", 1],
+    ["sqs_tls", CONNECTIONS],
+    ["sqs", CONNECTIONS],
+  ])
+    await withSite((site) => measurePolls(site, listener, count));
 }
 
 const tables = { cost, keys, idle, polls };
-for (const name of chosen([])) assert.ok(name in clients, `there is no client ${name}, but ${Object.keys(clients).join(", ")}`);
+for (const name of chosen([]))
+  assert.ok(name in clients, `there is no client ${name}, but ${Object.keys(clients).join(", ")}`);
 for (const name of options.only ? [options.only] : Object.keys(tables)) {
   assert.ok(name in tables, `there is no table ${name}, but ${Object.keys(tables).join(", ")}`);
   await tables[name]();

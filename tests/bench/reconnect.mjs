@@ -29,7 +29,9 @@ const median = (numbers) => [...numbers].sort((a, b) => a - b)[numbers.length >>
 
 /** Returns the CPU time in ms that all threads of the processes have used. */
 function cpuMs(pids) {
-  const files = pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}/schedstat`));
+  const files = pids.flatMap((pid) =>
+    readdirSync(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}/schedstat`),
+  );
   return files.reduce((sum, file) => sum + parseInt(readFileSync(file, "utf8")), 0) / 1e6;
 }
 
@@ -65,7 +67,14 @@ async function storm({ library, connections, victim, others, accessKey, ca }) {
   process.kill(victim.pid, "SIGKILL");
   await until(() => loginTimes.length >= count, LIMIT_MS, 10);
   const [first, half, all] = [0, count >> 1, count - 1].map((index) => loginTimes[index] - before.at);
-  return { first, half, all, server: cpuMs(pids) - before.server, client: cpuMs([process.pid]) - before.client, retries: disconnects - before.disconnects - count };
+  return {
+    first,
+    half,
+    all,
+    server: cpuMs(pids) - before.server,
+    client: cpuMs([process.pid]) - before.client,
+    retries: disconnects - before.disconnects - count,
+  };
 }
 
 /** Runs one round with the server and the library of a build. */
@@ -88,7 +97,14 @@ async function round({ checkout, bin }, { connections, kill }) {
     for (const name of QUEUES) cluster.ctl(leader, "queue", "create", name, "max-tasks=10000");
     const victim = nodes.find(({ id }) => (id === leader) === (kill === "leader"));
     const others = nodes.filter((node) => node !== victim);
-    child.send({ library: join(cluster.dir, "library/index.js"), connections: Number(connections), victim, others, accessKey, ca });
+    child.send({
+      library: join(cluster.dir, "library/index.js"),
+      connections: Number(connections),
+      victim,
+      others,
+      accessKey,
+      ca,
+    });
     const [result] = await Promise.race([once(child, "message"), once(child, "exit")]);
     if (!result?.all) throw new Error("the client process failed");
     return result;
@@ -99,20 +115,34 @@ async function round({ checkout, bin }, { connections, kill }) {
 
 async function compare() {
   const text = (fallback) => ({ type: "string", ...(fallback && { default: fallback }) });
-  const { values: arg } = parseArgs({ options: { connections: text("2000"), rounds: text("3"), kill: text("leader"), old: text() } });
-  const builds = arg.old ? [{ name: "old", checkout: resolve(arg.old), bin: resolve(arg.old, "build"), results: [] }] : [];
+  const { values: arg } = parseArgs({
+    options: { connections: text("2000"), rounds: text("3"), kill: text("leader"), old: text() },
+  });
+  const builds = arg.old
+    ? [{ name: "old", checkout: resolve(arg.old), bin: resolve(arg.old, "build"), results: [] }]
+    : [];
   builds.push({ name: "new", checkout: root, bin: process.env.HOLDFAST_BIN ?? join(root, "build"), results: [] });
-  for (let i = 0; i < arg.rounds; i++) for (const build of builds) {
-    build.results.push(await round(build, arg));
-    console.error(`round ${i + 1}, ${build.name}: ${build.results[i].all.toFixed(0)} ms`);
-  }
+  for (let i = 0; i < arg.rounds; i++)
+    for (const build of builds) {
+      build.results.push(await round(build, arg));
+      console.error(`round ${i + 1}, ${build.name}: ${build.results[i].all.toFixed(0)} ms`);
+    }
 
   const columns = ["first", "half", "all", "server", "client", "retries"];
   const row = (name, cells) => console.log(name.padEnd(8) + cells.map((cell) => cell.padStart(9)).join(""));
   const medians = builds.map(({ results }) => columns.map((column) => median(results.map((result) => result[column]))));
   row("", columns);
-  builds.forEach(({ name }, i) => row(name, medians[i].map((value) => value.toFixed(0))));
-  if (arg.old) row("new/old", medians[1].map((value, i) => (medians[0][i] ? (value / medians[0][i]).toFixed(2) : "")));
+  builds.forEach(({ name }, i) =>
+    row(
+      name,
+      medians[i].map((value) => value.toFixed(0)),
+    ),
+  );
+  if (arg.old)
+    row(
+      "new/old",
+      medians[1].map((value, i) => (medians[0][i] ? (value / medians[0][i]).toFixed(2) : "")),
+    );
 }
 
 if (process.send) {

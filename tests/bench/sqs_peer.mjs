@@ -17,8 +17,22 @@ import { Cluster } from "../e2e/lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../e2e/lib/sqs_smq.mjs";
 import { sqs } from "./clients.mjs";
 
-const defaults = { url: "", pid: "", nodes: "1", durability: "1", size: "1024", seconds: "3", rounds: "3", "warm-seconds": "60", batches: "1,10" };
-const { values: arg } = parseArgs({ options: Object.fromEntries(Object.entries(defaults).map(([name, value]) => [name, { type: "string", default: value }])) });
+const defaults = {
+  url: "",
+  pid: "",
+  nodes: "1",
+  durability: "1",
+  size: "1024",
+  seconds: "3",
+  rounds: "3",
+  "warm-seconds": "60",
+  batches: "1,10",
+};
+const { values: arg } = parseArgs({
+  options: Object.fromEntries(
+    Object.entries(defaults).map(([name, value]) => [name, { type: "string", default: value }]),
+  ),
+});
 assert.equal(arg.url === "", arg.pid === "", "--url and --pid must be used together");
 const BATCHES = arg.batches.split(",").map(Number);
 const CONNECTIONS = 32;
@@ -36,18 +50,24 @@ function readStat(directory) {
 
 /** Returns the CPU time of a process's JVM compiler threads in microseconds. */
 function compilerUs(pid) {
-  return sum(readdirSync(`/proc/${pid}/task`).map((task) => {
-    try {
-      const { name, us } = readStat(`/proc/${pid}/task/${task}`);
-      return /^C[12] Compiler/.test(name) ? us : 0;
-    } catch (error) {
-      assert.match(error.code, /ENOENT|ESRCH/); // The thread has exited.
-      return 0;
-    }
-  }));
+  return sum(
+    readdirSync(`/proc/${pid}/task`).map((task) => {
+      try {
+        const { name, us } = readStat(`/proc/${pid}/task/${task}`);
+        return /^C[12] Compiler/.test(name) ? us : 0;
+      } catch (error) {
+        assert.match(error.code, /ENOENT|ESRCH/); // The thread has exited.
+        return 0;
+      }
+    }),
+  );
 }
 
-const usage = ({ pids }) => ({ all: sum(pids.map((pid) => readStat(`/proc/${pid}`).us)), jit: sum(pids.map(compilerUs)), ms: performance.now() });
+const usage = ({ pids }) => ({
+  all: sum(pids.map((pid) => readStat(`/proc/${pid}`).us)),
+  jit: sum(pids.map(compilerUs)),
+  ms: performance.now(),
+});
 
 async function ask(connection, request) {
   const { status, text } = await connection.ask(request);
@@ -60,7 +80,7 @@ async function passMessages(connection, protocol, batch, endMs) {
   let count = 0;
   for (; performance.now() < endMs; count += batch) {
     await ask(connection, protocol.send(batch));
-    for (let left = batch; left > 0; ) {
+    for (let left = batch; left > 0;) {
       const handles = protocol.handles(await ask(connection, protocol.receive(left)));
       await ask(connection, protocol.remove(handles));
       left -= handles.length;
@@ -73,11 +93,17 @@ async function measure(server, batch, seconds) {
   const protocol = sqs({ cluster, queue: server.queue, body: "x".repeat(Number(arg.size)), nextKey: () => undefined });
   const connections = await Promise.all(Array.from({ length: CONNECTIONS }, () => HttpConnection.open(server.url)));
   const before = usage(server);
-  const count = sum(await Promise.all(connections.map((c) => passMessages(c, protocol, batch, before.ms + 1000 * seconds))));
+  const count = sum(
+    await Promise.all(connections.map((c) => passMessages(c, protocol, batch, before.ms + 1000 * seconds))),
+  );
   const after = usage(server);
   for (const c of connections) c.drop();
   const jit = Math.max(0, after.jit - before.jit);
-  return { rate: (1000 * count) / (after.ms - before.ms), cpu: (after.all - before.all - jit) / count, jit: jit / count };
+  return {
+    rate: (1000 * count) / (after.ms - before.ms),
+    cpu: (after.all - before.all - jit) / count,
+    jit: jit / count,
+  };
 }
 
 async function compare(servers, batch) {
@@ -101,7 +127,12 @@ const cluster = await Cluster.up({ nodes: Number(arg.nodes) });
 let other;
 try {
   const leader = cluster.info.nodes[(await cluster.waitLeader()) - 1];
-  const holdfast = { name: "Holdfast", url: leader.sqs, queue: cluster.info.queue, pids: cluster.info.nodes.map(({ pid }) => pid) };
+  const holdfast = {
+    name: "Holdfast",
+    url: leader.sqs,
+    queue: cluster.info.queue,
+    pids: cluster.info.nodes.map(({ pid }) => pid),
+  };
   cluster.ctl(leader.id, "queue", "set", holdfast.queue, `default-durability=${arg.durability}`);
   if (arg.url !== "") {
     const { QueueUrl } = JSON.parse(await askOther("CreateQueue", { QueueName: `bench-${process.pid}` }));

@@ -24,8 +24,13 @@ import { Cluster, root, sleep } from "../e2e/lib/harness.mjs";
 const text = (fallback) => ({ type: "string", ...(fallback && { default: fallback }) });
 const { values: arg } = parseArgs({
   options: {
-    modes: text("floor,base,batch"), durabilities: text("1,2"), sizes: text("1024,100"), rounds: text("3"), seconds: text("5"),
-    old: text(), set: { type: "string", multiple: true, default: [] },
+    modes: text("floor,base,batch"),
+    durabilities: text("1,2"),
+    sizes: text("1024,100"),
+    rounds: text("3"),
+    seconds: text("5"),
+    old: text(),
+    set: { type: "string", multiple: true, default: [] },
   },
 });
 const BIN = process.env.HOLDFAST_BIN ?? join(root, "build");
@@ -39,7 +44,11 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exi
 /** Starts three nodes of the server in a build directory. */
 async function startCluster(bin) {
   process.env.HOLDFAST_BIN = bin;
-  const set = { "max-messages": 1000000, "max-messages-memory": 2 ** 32, ...Object.fromEntries(arg.set.map((pair) => pair.split("="))) };
+  const set = {
+    "max-messages": 1000000,
+    "max-messages-memory": 2 ** 32,
+    ...Object.fromEntries(arg.set.map((pair) => pair.split("="))),
+  };
   const cluster = await Cluster.up({ nodes: 3, set });
   cleanups.add(() => cluster.down());
   return cluster;
@@ -68,15 +77,32 @@ async function load({ cluster, mode, size, durability }, nodes, login) {
   const isBatched = mode !== "base";
   const more = isBatched ? { extended: true, batch: true } : {};
   const options = {
-    publisher: JSON.stringify(login("publisher", more)), subscriber: JSON.stringify(login("subscriber", { capacity: CAPACITY, ...more })),
-    batch: Number(isBatched), size, durability, "warm-ms": Math.round(200 * arg.seconds), ms: Math.round(1000 * arg.seconds), pids: nodes.map(({ pid }) => pid),
+    publisher: JSON.stringify(login("publisher", more)),
+    subscriber: JSON.stringify(login("subscriber", { capacity: CAPACITY, ...more })),
+    batch: Number(isBatched),
+    size,
+    durability,
+    "warm-ms": Math.round(200 * arg.seconds),
+    ms: Math.round(1000 * arg.seconds),
+    pids: nodes.map(({ pid }) => pid),
   };
   const coreLoad = mainThreadLoad(nodes[0].pid);
-  const r = await run("tests/bench/throughput-load", [cluster.info.ca, ...nodes.map(({ url }) => url), ...Object.entries(options).map((pair) => pair.join("="))]);
+  const r = await run("tests/bench/throughput-load", [
+    cluster.info.ca,
+    ...nodes.map(({ url }) => url),
+    ...Object.entries(options).map((pair) => pair.join("=")),
+  ]);
   const idle = r.idleTicks / r.allTicks;
   const other = Math.max(0, 1 - idle - (r.serverUs + r.ownUs) / r.us / cpus().length);
   const core = ((await coreLoad) * r.us) / r.messages / 10;
-  return { core, rate: (r.messages * 1e6) / r.us, cpu: r.serverUs / r.messages / 10, client: r.ownUs / r.messages / 10, idle, other };
+  return {
+    core,
+    rate: (r.messages * 1e6) / r.us,
+    cpu: r.serverUs / r.messages / 10,
+    client: r.ownUs / r.messages / 10,
+    idle,
+    other,
+  };
 }
 
 function measureServer(one) {
@@ -88,12 +114,19 @@ function measureServer(one) {
 
 async function measureFloor(one) {
   const { dir } = one.cluster;
-  const floor = spawn(join(BIN, "tests/bench/bench-floor"), [join(dir, "server.pem"), join(dir, "server.key"), dir, `fsync=${Number(one.durability === 2)}`],
-    { stdio: ["ignore", "pipe", "inherit"] });
+  const floor = spawn(
+    join(BIN, "tests/bench/bench-floor"),
+    [join(dir, "server.pem"), join(dir, "server.key"), dir, `fsync=${Number(one.durability === 2)}`],
+    { stdio: ["ignore", "pipe", "inherit"] },
+  );
   const stop = () => floor.kill();
   cleanups.add(stop);
   const [line] = await once(createInterface(floor.stdout), "line");
-  const result = await load(one, JSON.parse(line).map(({ port, pid }) => ({ url: `wss://localhost:${port}/`, pid })), (role) => ({ role }));
+  const result = await load(
+    one,
+    JSON.parse(line).map(({ port, pid }) => ({ url: `wss://localhost:${port}/`, pid })),
+    (role) => ({ role }),
+  );
   stop();
   await once(floor, "exit");
   cleanups.delete(stop);
@@ -101,7 +134,8 @@ async function measureFloor(one) {
 }
 
 function printTable(cases) {
-  const row = (...columns) => console.log(columns.map((column, i) => (i ? String(column).padStart(11) : column.padEnd(10))).join(""));
+  const row = (...columns) =>
+    console.log(columns.map((column, i) => (i ? String(column).padStart(11) : column.padEnd(10))).join(""));
   const figure = ({ results }, name) => median(results.map((result) => result[name]));
   const percent = (share) => `${Math.round(100 * share)}%`;
   /** Returns a figure of one case relative to the case that differs from it in the given properties. */
@@ -110,12 +144,37 @@ function printTable(cases) {
     const other = cases.find((c) => ["mode", "size", "durability", "isOld"].every((key) => c[key] === wanted[key]));
     return other === undefined || other === one ? "" : (figure(one, name) / figure(other, name)).toFixed(2);
   };
-  row("mode", "bytes", "durability", "rate/s", "cpu", "core", "client", "idle", "other", "cpu/floor", "rate/base", "rate/d1", arg.old ? "cpu/old" : "");
+  row(
+    "mode",
+    "bytes",
+    "durability",
+    "rate/s",
+    "cpu",
+    "core",
+    "client",
+    "idle",
+    "other",
+    "cpu/floor",
+    "rate/base",
+    "rate/d1",
+    arg.old ? "cpu/old" : "",
+  );
   for (const one of cases)
-    row(`${one.isOld ? "old " : ""}${one.mode}`, one.size, one.durability, figure(one, "rate").toFixed(0), figure(one, "cpu").toFixed(3), figure(one, "core").toFixed(3),
+    row(
+      `${one.isOld ? "old " : ""}${one.mode}`,
+      one.size,
+      one.durability,
+      figure(one, "rate").toFixed(0),
+      figure(one, "cpu").toFixed(3),
+      figure(one, "core").toFixed(3),
       figure(one, "client").toFixed(3),
-      percent(figure(one, "idle")), percent(figure(one, "other")), ratio(one, "cpu", { mode: "floor", isOld: false }), ratio(one, "rate", { mode: "base" }),
-      ratio(one, "rate", { durability: 1 }), ratio(one, "cpu", { isOld: true }));
+      percent(figure(one, "idle")),
+      percent(figure(one, "other")),
+      ratio(one, "cpu", { mode: "floor", isOld: false }),
+      ratio(one, "rate", { mode: "base" }),
+      ratio(one, "rate", { durability: 1 }),
+      ratio(one, "cpu", { isOld: true }),
+    );
 }
 
 const builds = arg.old ? [{ isOld: true, cluster: await startCluster(resolve(arg.old)) }] : [];
@@ -124,7 +183,8 @@ const cases = [];
 for (const size of arg.sizes.split(",").map(Number))
   for (const durability of arg.durabilities.split(",").map(Number))
     for (const mode of arg.modes.split(","))
-      for (const build of builds) if (mode !== "floor" || !build.isOld) cases.push({ ...build, mode, size, durability, results: [] });
+      for (const build of builds)
+        if (mode !== "floor" || !build.isOld) cases.push({ ...build, mode, size, durability, results: [] });
 for (let round = 0; round < Number(arg.rounds); round++)
   for (const one of cases) one.results.push(await (one.mode === "floor" ? measureFloor : measureServer)(one));
 printTable(cases);

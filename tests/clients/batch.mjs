@@ -20,7 +20,10 @@ export function decodeBatch(batch) {
   let at = 0;
   const take = (size) => batch.subarray(at, (at += size));
   const number = (size) => take(size).readUIntLE(0, Math.min(size, 6));
-  const id = () => take(16).toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+  const id = () =>
+    take(16)
+      .toString("hex")
+      .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
   const reply = (code) => (code ? { status: "Failure.", code } : { status: "Success." });
 
   function publish() {

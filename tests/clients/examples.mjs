@@ -9,10 +9,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const { HOLDFAST_TEST_CTL, HOLDFAST_TEST_SOCKET, HOLDFAST_TEST_SHORT } = process.env;
 export const long = { skip: Boolean(HOLDFAST_TEST_SHORT) };
-export const ctl = (...args) => JSON.parse(execFileSync(HOLDFAST_TEST_CTL, ["--json", "--socket", HOLDFAST_TEST_SOCKET, ...args]));
+export const ctl = (...args) =>
+  JSON.parse(execFileSync(HOLDFAST_TEST_CTL, ["--json", "--socket", HOLDFAST_TEST_SOCKET, ...args]));
 
 export async function until(condition) {
-  for (const end = Date.now() + 90000; !condition(); await sleep(100)) assert.ok(Date.now() < end, `timed out: ${condition}`);
+  for (const end = Date.now() + 90000; !condition(); await sleep(100))
+    assert.ok(Date.now() < end, `timed out: ${condition}`);
 }
 
 /** Starts a program. The result collects its output, and has its exit code once it has ended. */

@@ -165,7 +165,8 @@ export class Proxy {
   /** Returns the open connection that was trapped by this kind of request and has lost at least one reply. */
   caught(kind) {
     return this.connections.find(
-      (connection) => connection.caught === kind && connection.lostReplies > 0 && !connection.wasHit && connection.driver.writable,
+      (connection) =>
+        connection.caught === kind && connection.lostReplies > 0 && !connection.wasHit && connection.driver.writable,
     );
   }
 
@@ -175,7 +176,8 @@ export class Proxy {
 
   /** Cuts the trapped connections to the surviving nodes, because a connection that stays open never loses a reply. */
   cutHit(failed) {
-    for (const connection of this.connections) if (connection.wasHit && connection.nodeId !== failed.id) connection.cut();
+    for (const connection of this.connections)
+      if (connection.wasHit && connection.nodeId !== failed.id) connection.cut();
   }
 
   stop() {
@@ -191,7 +193,12 @@ export class Proxy {
     const { port } = new URL(url);
     const driver = new tls.TLSSocket(socket, { isServer: true, secureContext });
     driver.once("data", () => this.events.push({ event: "handshake", host, resumed: driver.isSessionReused() }));
-    const toNode = tls.connect({ host: "127.0.0.1", port, servername: "localhost", ...(ca ? { ca } : { secureContext }) });
+    const toNode = tls.connect({
+      host: "127.0.0.1",
+      port,
+      servername: "localhost",
+      ...(ca ? { ca } : { secureContext }),
+    });
     this.connections.push(new ProxiedConnection(this, driver, toNode, id));
   }
 }

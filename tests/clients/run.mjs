@@ -63,7 +63,10 @@ class SharedCluster {
   }
 
   async #runCtl(...args) {
-    const options = { cwd: this.cluster.dir, env: { ...process.env, XDG_CONFIG_HOME: join(this.cluster.dir, "config") } };
+    const options = {
+      cwd: this.cluster.dir,
+      env: { ...process.env, XDG_CONFIG_HOME: join(this.cluster.dir, "config") },
+    };
     return (await promisify(execFile)(program("ctl", "holdfastctl"), args, options)).stdout;
   }
 
@@ -72,9 +75,20 @@ class SharedCluster {
     if (!this.#target) {
       const { info, dir } = (this.#target = await Cluster.up({ nodes: 1 }));
       const keyFile = join(dir, "access-key.json");
-      await this.#runCtl("context", "set", "target", "--url", info.nodes[0].admin, "--ca", info.ca, "--key-file", keyFile);
+      await this.#runCtl(
+        "context",
+        "set",
+        "target",
+        "--url",
+        info.nodes[0].admin,
+        "--ca",
+        info.ca,
+        "--key-file",
+        keyFile,
+      );
     }
-    for (const queue of queues) await this.ctl("queue", "move", queue, "--to", "target", "--keys", "copy", "--drain", "0", "--yes");
+    for (const queue of queues)
+      await this.ctl("queue", "move", queue, "--to", "target", "--keys", "copy", "--drain", "0", "--yes");
     return this.#target;
   }
 

@@ -40,7 +40,9 @@ export class ScenarioRun {
   }
 
   async run(steps) {
-    const text = JSON.stringify(steps).replaceAll("$queue", this.queueName).replaceAll("$inspector", this.shared.inspectorKey);
+    const text = JSON.stringify(steps)
+      .replaceAll("$queue", this.queueName)
+      .replaceAll("$inspector", this.shared.inspectorKey);
     let step;
     try {
       for (step of JSON.parse(text)) await this[step[0]](...step.slice(1));
@@ -79,7 +81,13 @@ export class ScenarioRun {
   }
 
   async ownKey() {
-    const { secret } = await this.shared.ctl("key", "create", this.queueName, "--allow", `${this.queueName}:publish,consume`);
+    const { secret } = await this.shared.ctl(
+      "key",
+      "create",
+      this.queueName,
+      "--allow",
+      `${this.queueName}:publish,consume`,
+    );
     this.#accessKey = `${this.queueName}:${secret}`;
   }
 
@@ -220,7 +228,8 @@ export class ScenarioRun {
   }
 
   inFlightAtMost(count) {
-    for (const { unanswered } of this.proxy.connections) assert.ok(unanswered <= count, `${unanswered} requests in flight`);
+    for (const { unanswered } of this.proxy.connections)
+      assert.ok(unanswered <= count, `${unanswered} requests in flight`);
   }
 
   async stderr(source, text) {
@@ -234,7 +243,8 @@ export class ScenarioRun {
 
   async queue(counters, name = this.queueName) {
     const isMet = async () => {
-      const { settings, ...shown } = this.#target?.ctl(1, "queue", "show", name) ?? (await this.shared.ctl("queue", "show", name));
+      const { settings, ...shown } =
+        this.#target?.ctl(1, "queue", "show", name) ?? (await this.shared.ctl("queue", "show", name));
       assert.ok(matches(shown, counters), JSON.stringify(shown));
       return true;
     };
@@ -284,7 +294,10 @@ export class ScenarioRun {
     const confirmed = this.#events("publisher", { event: "published" }).map(({ n, id }) => [id, this.bodies[n]]);
     const handled = this.#events("consumer", { event: "message" }).map(({ id, body }) => [id, body]);
     assert.deepEqual(handled.sort(), confirmed.sort());
-    assert.deepEqual(confirmed.map(([, body]) => body), bodies);
+    assert.deepEqual(
+      confirmed.map(([, body]) => body),
+      bodies,
+    );
   }
 
   ackedInOrder() {
@@ -295,10 +308,14 @@ export class ScenarioRun {
   /** The driver's option `forward` gives each output the id of its input as the message key. */
   forwardedOnce() {
     const inputs = this.#events("publisher", { event: "published" }).map(({ n, id }) => `${id} ${this.bodies[n]}`);
-    const outputs = new Map(this.#events("consumer", { event: "message" }).map(({ id, key, body }) => [id, `${key} ${body}`]));
+    const outputs = new Map(
+      this.#events("consumer", { event: "message" }).map(({ id, key, body }) => [id, `${key} ${body}`]),
+    );
     const repeated = this.#events("proxy", { event: "acks", repeated: true }).length;
     const ended = this.#events("proxy", { event: "reply", to: "acks", code: 617 }).length;
-    this.notes.push(`${inputs.length} inputs, ${outputs.size} outputs; repeated ${repeated} requests, ${ended} failed with 617`);
+    this.notes.push(
+      `${inputs.length} inputs, ${outputs.size} outputs; repeated ${repeated} requests, ${ended} failed with 617`,
+    );
     assert.equal(inputs.length, this.bodies.length);
     assert.deepEqual([...outputs.values()].sort(), inputs.sort());
   }
@@ -326,7 +343,11 @@ export class ScenarioRun {
     const { cluster } = this.shared;
     const variables = { ...this.shared.variables, ...(direct ? {} : { HOLDFAST_URL: this.proxy.urls.join(",") }) };
     variables.HOLDFAST_ACCESS_KEY = this.#accessKey ?? variables.HOLDFAST_ACCESS_KEY;
-    const connection = { urls: variables.HOLDFAST_URL, ca: variables.HOLDFAST_CA, "access-key": variables.HOLDFAST_ACCESS_KEY };
+    const connection = {
+      urls: variables.HOLDFAST_URL,
+      ca: variables.HOLDFAST_CA,
+      "access-key": variables.HOLDFAST_ACCESS_KEY,
+    };
     const options = { ...(environment ? {} : connection), queue: this.queueName, ...TIMEOUTS, ...given };
     const [program, ...args] = [...this.language.driver, job, ...Object.entries(options).map((pair) => pair.join("="))];
     const env = { ...process.env, ...(environment ? variables : {}) };

@@ -143,7 +143,9 @@ describe("the console", () => {
     await tab.visit("queue/emails", "Ready 15 In flight 3 Retrying 0 Delayed 0 Dead 34");
     await tab.sees(/mailer:7 \S+:\d+, session \d+.* WebSocket test\/1\.0 .* 3 of 3/);
     await tab.sees(/Depth Unacknowledged \d+ Dead 34 Oldest age/);
-    await tab.sees("max-retries 20 How often WebSocket consumers, and AMQP consumers on a plain address, may ask to retry");
+    await tab.sees(
+      "max-retries 20 How often WebSocket consumers, and AMQP consumers on a plain address, may ask to retry",
+    );
     await tab.sees("digest-de 12 digest-en 6");
     await tab.examine("queue");
     await tab.click("Next page");

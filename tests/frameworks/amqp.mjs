@@ -13,7 +13,9 @@ const withoutIndentation = (text) => text.replace(/^ +/gm, "");
 function codeBlocks(title, language) {
   const section = guide.split(/^##+ /m).find((text) => text.startsWith(`${title}\n`));
   assert.ok(section, `the guide has no section "${title}"`);
-  return [...section.matchAll(/^```(\w+)\n(.*?)^```$/gms)].filter(([, name]) => name === language).map(([, , code]) => code);
+  return [...section.matchAll(/^```(\w+)\n(.*?)^```$/gms)]
+    .filter(([, name]) => name === language)
+    .map(([, , code]) => code);
 }
 
 export class AmqpFixture extends Fixture {
@@ -33,12 +35,15 @@ export class AmqpFixture extends Fixture {
    * Also checks that the section's Java code is part of Application.java. */
   configure(title) {
     const address = (number) => new URL(this.nodes[number - 1].amqps);
-    const properties = codeBlocks(title, "properties").join("")
+    const properties = codeBlocks(title, "properties")
+      .join("")
       .replace(/node(\d)\.example\.com:5671/g, (_, number) => address(number).host)
-      .replace("node1.example.com", address(1).hostname).replace(/=5671$/m, `=${address(1).port}`);
+      .replace("node1.example.com", address(1).hostname)
+      .replace(/=5671$/m, `=${address(1).port}`);
     writeFileSync(`${this.directory}/application.properties`, properties);
     const source = withoutIndentation(readFileSync(`${this.directory}/Application.java`, "utf8"));
-    for (const code of codeBlocks(title, "java")) assert.ok(source.includes(withoutIndentation(code)), `Application.java lacks:\n${code}`);
+    for (const code of codeBlocks(title, "java"))
+      assert.ok(source.includes(withoutIndentation(code)), `Application.java lacks:\n${code}`);
   }
 
   /** Sends one durable text message for each body to the queue. */
@@ -54,17 +59,26 @@ export class AmqpFixture extends Fixture {
     const connection = await Connection.open(this.node.amqp);
     const receiver = await connection.receiver(queue, { autoaccept: true });
     const bodies = [];
-    for (let messages; (messages = await receiver.drain()).length > 0;) bodies.push(...messages.map(({ body }) => String(body.content ?? body)));
+    for (let messages; (messages = await receiver.drain()).length > 0;)
+      bodies.push(...messages.map(({ body }) => String(body.content ?? body)));
     await connection.close();
     return bodies.sort();
   }
 
   /** Waits until `holdfastctl queue show` reports these values for the queue. `messages` includes dead letters. */
   waitForQueue(name, expected, ms = 120000) {
-    return until(() => {
-      const queue = this.ctl("queue", "show", name);
-      assert.deepEqual(Object.fromEntries(Object.keys(expected).map((field) => [field, queue[field]])), expected, name);
-      return true;
-    }, ms, 250);
+    return until(
+      () => {
+        const queue = this.ctl("queue", "show", name);
+        assert.deepEqual(
+          Object.fromEntries(Object.keys(expected).map((field) => [field, queue[field]])),
+          expected,
+          name,
+        );
+        return true;
+      },
+      ms,
+      250,
+    );
   }
 }

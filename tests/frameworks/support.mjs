@@ -27,10 +27,17 @@ export class Fixture {
       // The user's own AWS configuration must not direct a program to a real account.
       this.env = {
         ...Object.fromEntries(Object.entries(process.env).filter(([variable]) => !variable.startsWith("AWS_"))),
-        AWS_CONFIG_FILE: "/dev/null", AWS_SHARED_CREDENTIALS_FILE: "/dev/null", AWS_EC2_METADATA_DISABLED: "true",
-        AWS_ENDPOINT_URL: this.node.sqs, AWS_REGION: "us-east-1", AWS_DEFAULT_REGION: "us-east-1",
-        AWS_ACCESS_KEY_ID: key.id, AWS_SECRET_ACCESS_KEY: key.secret,
-        SMQ_ENDPOINT: this.node.sqs, ALIBABA_CLOUD_ACCESS_KEY_ID: key.id, ALIBABA_CLOUD_ACCESS_KEY_SECRET: key.secret,
+        AWS_CONFIG_FILE: "/dev/null",
+        AWS_SHARED_CREDENTIALS_FILE: "/dev/null",
+        AWS_EC2_METADATA_DISABLED: "true",
+        AWS_ENDPOINT_URL: this.node.sqs,
+        AWS_REGION: "us-east-1",
+        AWS_DEFAULT_REGION: "us-east-1",
+        AWS_ACCESS_KEY_ID: key.id,
+        AWS_SECRET_ACCESS_KEY: key.secret,
+        SMQ_ENDPOINT: this.node.sqs,
+        ALIBABA_CLOUD_ACCESS_KEY_ID: key.id,
+        ALIBABA_CLOUD_ACCESS_KEY_SECRET: key.secret,
       };
     });
     after(() => this.cluster?.down());
@@ -45,7 +52,13 @@ export class Fixture {
    * error with all output if the command fails. */
   run([file, ...args], env = {}) {
     try {
-      const options = { cwd: this.directory, env: { ...this.env, ...env }, encoding: "utf8", stdio: "pipe", timeout: PROGRAM_MS };
+      const options = {
+        cwd: this.directory,
+        env: { ...this.env, ...env },
+        encoding: "utf8",
+        stdio: "pipe",
+        timeout: PROGRAM_MS,
+      };
       return execFileSync(file, args, options).split("\n").filter(Boolean);
     } catch (error) {
       throw new Error(`${error.message}\n${error.stdout}`);
@@ -56,13 +69,18 @@ export class Fixture {
    * the command has printed that text, and its count(line) returns how often the command has printed that line. Its
    * stop() sends SIGTERM and waits for the command to exit. */
   start(t, [file, ...args], env = {}) {
-    const child = spawn(file, args, { cwd: this.directory, env: { ...this.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
+    const child = spawn(file, args, {
+      cwd: this.directory,
+      env: { ...this.env, ...env },
+      stdio: ["ignore", "pipe", "pipe"],
+    });
     const exited = once(child, "exit");
     let output = "";
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (output += data));
     t.after(() => child.kill("SIGKILL"));
     return {
-      waitFor: (text) => until(() => (assert.ok(output.includes(text), `"${text}" is missing from:\n${output}`), true), 120000),
+      waitFor: (text) =>
+        until(() => (assert.ok(output.includes(text), `"${text}" is missing from:\n${output}`), true), 120000),
       count: (line) => output.split("\n").filter((printed) => printed === line).length,
       stop: () => (child.kill(), exited),
     };
@@ -80,12 +98,18 @@ export class Fixture {
 
   /** Creates an SNS topic and returns its ARN. A name that ends in .fifo creates a FIFO topic. */
   createTopic(name) {
-    return this.aws("sns", "create_topic", { Name: name, Attributes: name.endsWith(".fifo") ? { FifoTopic: "true" } : {} }).TopicArn;
+    return this.aws("sns", "create_topic", {
+      Name: name,
+      Attributes: name.endsWith(".fifo") ? { FifoTopic: "true" } : {},
+    }).TopicArn;
   }
 
   /** Creates an SQS queue, subscribes it to the topic with these subscription attributes, and returns its URL. */
   createSubscribedQueue(name, topicArn, attributes = {}) {
-    const { QueueUrl } = this.aws("sqs", "create_queue", { QueueName: name, Attributes: name.endsWith(".fifo") ? { FifoQueue: "true" } : {} });
+    const { QueueUrl } = this.aws("sqs", "create_queue", {
+      QueueName: name,
+      Attributes: name.endsWith(".fifo") ? { FifoQueue: "true" } : {},
+    });
     const { QueueArn } = this.aws("sqs", "get_queue_attributes", { QueueUrl, AttributeNames: ["QueueArn"] }).Attributes;
     this.aws("sns", "subscribe", { TopicArn: topicArn, Protocol: "sqs", Endpoint: QueueArn, Attributes: attributes });
     return QueueUrl;
@@ -93,6 +117,7 @@ export class Fixture {
 
   /** Waits until the queues contain no messages, which shows that a consumer has acknowledged all of them. */
   async waitUntilEmpty(...queues) {
-    for (const queue of queues) await until(() => (assert.equal(this.ctl("queue", "show", queue).messages, 0, queue), true));
+    for (const queue of queues)
+      await until(() => (assert.equal(this.ctl("queue", "show", queue).messages, 0, queue), true));
   }
 }

@@ -18,12 +18,20 @@ NOT_CODE = re.compile(r"""//[^\n]*|/\*.*?(?:\*/|\Z)|"(?:[^"\\\n]|\\.)*["\n]|'(?:
 def files(*directories, ends=()):
     """Returns the files below the directories that git tracks or does not ignore."""
     if os.path.exists(".git"):
-        git = subprocess.run(["git", "ls-files", "-co", "--exclude-standard", "-z", "--", *directories],
-                             stdout=subprocess.PIPE, check=True)
+        git = subprocess.run(
+            ["git", "ls-files", "-co", "--exclude-standard", "-z", "--", *directories],
+            stdout=subprocess.PIPE,
+            check=True,
+        )
         names = git.stdout.decode().split("\0")
     else:  # An unpacked release.
-        names = [os.path.join(d, f) for top in directories or ["."] for d, _, fs in os.walk(top) for f in fs
-                 if "/build" not in d and "node_modules" not in d]
+        names = [
+            os.path.join(d, f)
+            for top in directories or ["."]
+            for d, _, fs in os.walk(top)
+            for f in fs
+            if "/build" not in d and "node_modules" not in d
+        ]
         names = [n.removeprefix("./") for n in names]
     return sorted({n for n in names if n and os.path.isfile(n) and (not ends or n.endswith(tuple(ends)))})
 
@@ -35,6 +43,7 @@ def read(name):
 
 def code_only(text):
     """Returns C source without comments and string contents. Line numbers are preserved."""
+
     def blank(match):
         found = match[0]
         if found.startswith("//"):

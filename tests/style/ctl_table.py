@@ -13,7 +13,11 @@ def entries(macro):
 
 def options():
     """Returns {ID: (name, type)} for the options of holdfastctl. The type of a flag is None."""
-    rows = [re.match(r'(\w+), (\w+), \w+, "([a-z-]+)"', entry).groups() for entry in entries("OPTION") if "SCOPE_SERVER" not in entry]
+    rows = [
+        re.match(r'(\w+), (\w+), \w+, "([a-z-]+)"', entry).groups()
+        for entry in entries("OPTION")
+        if "SCOPE_SERVER" not in entry
+    ]
     return {key: (name, None if kind == "FLAG" else kind) for key, kind, name in rows}
 
 

@@ -24,7 +24,9 @@ export const isTransient = (code) => (code >= 500 && code <= 505) || code === 50
 /** Returns true if a new connection may succeed after one that ended with this code. */
 const isRetryable = (code) =>
   isTransient(code) ||
-  [CANNOT_RESUME, CLIENT_LIMIT, Code.QUOTA_CONNECTIONS, Code.TOO_LARGE, Code.CERTIFICATE, Code.CONNECTION].includes(code);
+  [CANNOT_RESUME, CLIENT_LIMIT, Code.QUOTA_CONNECTIONS, Code.TOO_LARGE, Code.CERTIFICATE, Code.CONNECTION].includes(
+    code,
+  );
 
 export const serverError = (reply) => new HoldfastError(reply.code, reply.reason);
 

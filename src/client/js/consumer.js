@@ -114,7 +114,8 @@ export class Consumer {
   #dispatch() {
     const { concurrency, maxSize, maxWait } = this.#options;
     if (this.isStopping || this.#isOverrun) return this.#returnWaiting();
-    while (this.#calls.size < concurrency && this.#waiting.length >= (this.#isBatchDue ? 1 : maxSize)) this.#startCall();
+    while (this.#calls.size < concurrency && this.#waiting.length >= (this.#isBatchDue ? 1 : maxSize))
+      this.#startCall();
     if (this.#waiting.length === 0) return;
     this.#isOverrun = this.#calls.size === concurrency && this.#waiting.length > this.#unusedRoom();
     if (this.#isOverrun) return this.#returnWaiting();

@@ -179,8 +179,7 @@ export interface Confirm {
 }
 
 export type PublishResult =
-  | (Confirm & { error?: undefined })
-  | { id?: undefined; isDuplicate?: undefined; error: HoldfastError };
+  (Confirm & { error?: undefined }) | { id?: undefined; isDuplicate?: undefined; error: HoldfastError };
 
 export interface Queue<T = any> extends Topic<T> {
   /**

@@ -207,6 +207,14 @@ class Queue extends Destination {
 function splitSubscription(method, { topic, kinds, prefix, from, policy, policyScope, form, ...settings }) {
   check(typeof topic === "string", `${method} requires the option topic, which is the name of a topic`);
   const text = typeof policy === "object" ? JSON.stringify(policy) : policy;
-  const fields = { topic, kinds: kinds && String(kinds), prefix, from, policy: text, "policy-scope": policyScope, form };
+  const fields = {
+    topic,
+    kinds: kinds && String(kinds),
+    prefix,
+    from,
+    policy: text,
+    "policy-scope": policyScope,
+    form,
+  };
   return { fields, settings };
 }

@@ -62,7 +62,9 @@ function readNumbers(given) {
 
 function readUrls(urls) {
   check(urls, 'no address: pass urls or set HOLDFAST_URL (for a local cluster: eval "$(deploy/local-cluster env)")');
-  const addresses = String(urls).trim().split(/\s*,\s*/);
+  const addresses = String(urls)
+    .trim()
+    .split(/\s*,\s*/);
   return addresses.map((address) => {
     const invalid = `"${address}" is not an address of the form wss://HOST:PORT (client.queue() selects the queue)`;
     check(/^wss:\/\/[^/?#]+\/?$/.test(address), invalid);

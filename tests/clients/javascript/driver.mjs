@@ -27,8 +27,10 @@ async function declare(client) {
   const [name, value] = args.settings?.split(":") ?? [];
   const settings = name ? { [name]: Number(value) } : {};
   if (args.what === "topic") await client.declareTopic(args.queue, settings);
-  else if (args.what === "subscription") await client.declareSubscription(args.queue, { topic: args.topic, ...settings });
-  else if (args.what === "binding") await client.bind(args.queue, { topic: args.topic, policy: JSON.parse(args.policy) });
+  else if (args.what === "subscription")
+    await client.declareSubscription(args.queue, { topic: args.topic, ...settings });
+  else if (args.what === "binding")
+    await client.bind(args.queue, { topic: args.topic, policy: JSON.parse(args.policy) });
   else await client.declareQueue(args.queue, settings);
   emit("declared");
 }
@@ -94,7 +96,9 @@ function receive(message) {
 /** Returns the word of README.md that applies to this delivery, if there is one. */
 function actionFor(/** @type {Message} */ message) {
   const lastDelivery = { wait: Infinity, reject: Infinity, fail: 2, block: 1, later: 1 };
-  return Object.keys(lastDelivery).find((word) => message.text().startsWith(word) && message.deliveries <= lastDelivery[word]);
+  return Object.keys(lastDelivery).find(
+    (word) => message.text().startsWith(word) && message.deliveries <= lastDelivery[word],
+  );
 }
 
 async function waitForGate() {
@@ -118,7 +122,9 @@ async function handle(message) {
 /** Applies the words `later` and `reject` through the message's methods. Returns false for other messages. */
 function nack(/** @type {Message} */ message) {
   const action = actionFor(message);
-  return action === "later" ? message.retry("later", { after: 2 }) : action === "reject" && message.reject(message.text());
+  return action === "later"
+    ? message.retry("later", { after: 2 })
+    : action === "reject" && message.reject(message.text());
 }
 
 /** @param {Message} message */

@@ -24,7 +24,10 @@ testExamples("js", {
 });
 
 test("a TLS session is offered only until its certificate expires", () => {
-  for (const [year, expected] of [[2999, "ticket"], [2001, undefined]]) {
+  for (const [year, expected] of [
+    [2999, "ticket"],
+    [2001, undefined],
+  ]) {
     const tls = new Tls();
     const { options, save } = tls.prepare("wss://a.example.net");
     const certificate = { subjectaltname: "DNS:*.example.net", valid_to: `Jan  1 00:00:00 ${year} GMT` };
@@ -49,8 +52,14 @@ test("mistakes in arguments are reported as INVALID", async (t) => {
   await assert.rejects(queue.publish({ n: 1n }), invalid(/JSON/));
   await assert.rejects(queue.publish(new ArrayBuffer(1)), invalid(/Uint8Array/));
   await assert.rejects(queue.publish("a", { dealy: 1 }), invalid(/dealy/));
-  await assert.rejects(queue.consume({ concurrency: 1 }, () => {}), invalid(/handler/));
-  await assert.rejects(queue.consume(() => {}, { maxSize: 2 }), invalid(/maxSize/));
+  await assert.rejects(
+    queue.consume({ concurrency: 1 }, () => {}),
+    invalid(/handler/),
+  );
+  await assert.rejects(
+    queue.consume(() => {}, { maxSize: 2 }),
+    invalid(/maxSize/),
+  );
   assert.equal((await queue.publishMany(["a"]))[0].error.code, Code.INVALID);
   await client.close();
   await assert.rejects(queue.publish("a"), { code: Code.CLOSED });
@@ -86,7 +95,8 @@ test("a consumer whose queue is deleted cancels its handler and rejects done", l
 
 test("spans follow the messaging conventions, and the trace continues across the queue", long, async (t) => {
   const { SpanKind, SpanStatusCode, trace } = await import("@opentelemetry/api");
-  const { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } = await import("@opentelemetry/sdk-trace-node");
+  const { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } =
+    await import("@opentelemetry/sdk-trace-node");
   const exporter = new InMemorySpanExporter();
   new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
   const named = (name) => exporter.getFinishedSpans().filter((span) => span.name === name);
@@ -123,5 +133,8 @@ test("spans follow the messaging conventions, and the trace continues across the
   await until(() => named("process js-traced").length === 1);
   const [batch] = named("process js-traced");
   assert.equal(batch.attributes["messaging.batch.message_count"], 2);
-  assert.deepEqual(batch.links.map(({ context }) => context.spanId), named("send js-traced").map(idOf));
+  assert.deepEqual(
+    batch.links.map(({ context }) => context.spanId),
+    named("send js-traced").map(idOf),
+  );
 });

@@ -131,7 +131,8 @@ class Threads(Case):
 
 class Processes(Case):
     def test_children_publish_and_exit_without_disturbing_a_busy_parent(self):
-        output = self.script("""
+        output = self.script(
+            """
             import gc, warnings
             warnings.filterwarnings("ignore", ".*multi-threaded")
             events = []
@@ -150,20 +151,23 @@ class Processes(Case):
             print([os.waitpid(pid, 0)[1] for pid in children])
             queue.publish("last")
             print(events)
-        """).finish()
+        """
+        ).finish()
         self.assertEqual(output, "[0, 0, 0]\n['connected']\n")
         self.expect_counters(messages=2 + 3 * 111, producers=4)
 
     @long
     def test_a_child_does_not_keep_the_connection_of_a_dead_parent_open(self):
-        process = self.script("""
+        process = self.script(
+            """
             queue.consume(print)
             if os.fork() == 0:
                 print("forked")
                 sys.stdin.read()
                 os._exit(0)
             client.run()
-        """)
+        """
+        )
         process.expect("forked")
         self.expect_counters(subscribers=1)
         process.popen.kill()
@@ -171,7 +175,8 @@ class Processes(Case):
 
     @long
     def test_a_signal_to_a_handlers_child_ends_only_that_child(self):
-        process = self.script("""
+        process = self.script(
+            """
             import multiprocessing
             context = multiprocessing.get_context("fork")
 
@@ -188,14 +193,16 @@ class Processes(Case):
 
             queue.consume(handle)
             client.run()
-        """)
+        """
+        )
         for body in ("first", "second"):
             self.queue.publish(body)
             process.expect(f"{body} -15")
 
     def start_busy_worker(self):
         self.queue.publish_many(["first", "second"])
-        process = self.script("""
+        process = self.script(
+            """
             def handle(message):
                 while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:  # run() has not started yet
                     time.sleep(0.01)
@@ -209,7 +216,8 @@ class Processes(Case):
             queue.consume(handle)
             client.run()
             print("returned")
-        """)
+        """
+        )
         process.expect("started")
         return process
 
@@ -233,7 +241,8 @@ class Processes(Case):
     @long
     def test_the_exit_of_the_interpreter_drains_a_consumer(self):
         self.queue.publish("a")
-        output = self.script("""
+        output = self.script(
+            """
             import atexit
             started, is_exiting = threading.Event(), threading.Event()
             atexit.register(is_exiting.set)
@@ -245,6 +254,7 @@ class Processes(Case):
 
             queue.consume(handle)
             started.wait()
-        """).finish()
+        """
+        ).finish()
         self.assertEqual(output, "")
         self.expect_counters(messages=1, delayed=1, saved_sessions=0)

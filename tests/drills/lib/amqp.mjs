@@ -31,18 +31,31 @@ function send(name, first) {
   let count = 0;
   async function transfer(sender, body) {
     unconfirmed.add(body);
-    await sender.send({ body, durable: name === "durable", message_annotations: name === "bare" ? {} : { "x-opt-dedup-id": body } });
+    await sender.send({
+      body,
+      durable: name === "durable",
+      message_annotations: name === "bare" ? {} : { "x-opt-dedup-id": body },
+    });
     unconfirmed.delete(body);
     accepted.add(body);
   }
-  return stayConnected(cluster, errors, first, () => isSending || unconfirmed.size > 0, async (connection) => {
-    const sender = await connection.sender(queue);
-    sentAgain += unconfirmed.size;
-    await Promise.all([...unconfirmed].map((body) => transfer(sender, body)));
-    await Promise.all(Array.from({ length: AT_ONCE }, async () => {
-      while (isSending && !sender.error) await (accepted.size - tagOfBody.size > BACKLOG ? sleep(20) : transfer(sender, `${name} ${count++}`));
-    }));
-  });
+  return stayConnected(
+    cluster,
+    errors,
+    first,
+    () => isSending || unconfirmed.size > 0,
+    async (connection) => {
+      const sender = await connection.sender(queue);
+      sentAgain += unconfirmed.size;
+      await Promise.all([...unconfirmed].map((body) => transfer(sender, body)));
+      await Promise.all(
+        Array.from({ length: AT_ONCE }, async () => {
+          while (isSending && !sender.error)
+            await (accepted.size - tagOfBody.size > BACKLOG ? sleep(20) : transfer(sender, `${name} ${count++}`));
+        }),
+      );
+    },
+  );
 }
 
 /** settledBefore is the number of settled messages when the link was attached. An older link may still receive an
@@ -59,11 +72,17 @@ async function consume(receiver, message, settledBefore) {
 }
 
 function receive(first) {
-  return stayConnected(cluster, errors, first, () => true, async (connection) => {
-    const settledBefore = settled.size;
-    const receiver = await connection.receiver(queue, { credit_window: AT_ONCE });
-    for (;;) consume(receiver, await receiver.when("message", () => receiver.messages.shift()), settledBefore);
-  });
+  return stayConnected(
+    cluster,
+    errors,
+    first,
+    () => true,
+    async (connection) => {
+      const settledBefore = settled.size;
+      const receiver = await connection.receiver(queue, { credit_window: AT_ONCE });
+      for (;;) consume(receiver, await receiver.when("message", () => receiver.messages.shift()), settledBefore);
+    },
+  );
 }
 
 function progress() {
@@ -73,7 +92,9 @@ function progress() {
 
 try {
   let isSent = false;
-  Promise.all(["durable", "written", "bare"].map(send)).then(() => { isSent = true; });
+  Promise.all(["durable", "written", "bare"].map(send)).then(() => {
+    isSent = true;
+  });
   [0, 1, 2].forEach(receive);
   await progress();
   for (let kill = 1; kill <= KILLS; kill++) {
@@ -95,8 +116,13 @@ const faults = Object.entries({
   "no settled message is redelivered": cameBack,
   "clients see no error but the end of a connection": errors,
 });
-console.log(`${KILLS} kills; ${accepted.size} accepted, ${settled.size} settled, ${sentAgain} sent again, ${storedTwice.size} stored twice`);
-for (const [check, found] of faults) console.log(found.length > 0 ? `FAIL ${check}: ${found.length}, as ${found.slice(0, 5).join("; ")}` : `ok   ${check}`);
+console.log(
+  `${KILLS} kills; ${accepted.size} accepted, ${settled.size} settled, ${sentAgain} sent again, ${storedTwice.size} stored twice`,
+);
+for (const [check, found] of faults)
+  console.log(
+    found.length > 0 ? `FAIL ${check}: ${found.length}, as ${found.slice(0, 5).join("; ")}` : `ok   ${check}`,
+  );
 const failed = faults.filter(([, found]) => found.length > 0).length;
 console.log(`${faults.length - failed} passed, ${failed} failed`);
 process.exit(failed > 0 ? 1 : 0);

@@ -10,7 +10,9 @@ export async function stayConnected(cluster, errors, first, hasWork, use) {
     const node = nodes[i % nodes.length];
     let connection;
     try {
-      connection = await (i % 2 ? Connection.open(node.amqps, { key, tls: { ca: cluster.ca } }) : Connection.open(node.amqp));
+      connection = await (i % 2
+        ? Connection.open(node.amqps, { key, tls: { ca: cluster.ca } })
+        : Connection.open(node.amqp));
       await use(connection);
     } catch (error) {
       if (!/^(ended|amqp:connection:forced)/.test(error.message)) errors.push(error.message);
@@ -29,11 +31,13 @@ export async function killLeader(cluster, round, progress) {
   const followers = cluster.info.nodes.map((n) => String(n.id)).filter((id) => id !== leader);
   if (round % 3 === 0) {
     await cluster.command("kill", leader);
-  } else if (round % 3 === 1) { // The leader's last entries survive in the sockets of its followers.
+  } else if (round % 3 === 1) {
+    // The leader's last entries survive in the sockets of its followers.
     await each("pause", followers);
     await cluster.command("kill", leader);
     await each("resume", followers);
-  } else { // The leader's last entries are lost.
+  } else {
+    // The leader's last entries are lost.
     await each("pause", followers);
     await each("kill", [leader, ...followers]);
     await each("start", followers);

@@ -16,7 +16,11 @@ const peek = (t) => smqRequest(t.key, "GET", `${MESSAGES}?peekonly=true&numOfMes
 /** Repeats the request on each connection as soon as the response arrives. */
 export async function hammer(connections, request) {
   const end = Date.now() + ATTACK_MS;
-  await Promise.all(connections.map(async (c) => { while (Date.now() < end && (await c.ask(request)).status !== 0); }));
+  await Promise.all(
+    connections.map(async (c) => {
+      while (Date.now() < end && (await c.ask(request)).status !== 0);
+    }),
+  );
 }
 
 /** Sends the bytes on each connection and reads nothing. */
@@ -65,11 +69,21 @@ export const attacks = {
   },
 
   "tiny-chunks": {
-    run: async (t) => hammer(await t.open(50), httpRequest("POST", "/", { "content-length": undefined, "transfer-encoding": "chunked" }, `${"1\r\nx\r\n".repeat(200000)}0\r\n\r\n`)),
+    run: async (t) =>
+      hammer(
+        await t.open(50),
+        httpRequest(
+          "POST",
+          "/",
+          { "content-length": undefined, "transfer-encoding": "chunked" },
+          `${"1\r\nx\r\n".repeat(200000)}0\r\n\r\n`,
+        ),
+      ),
   },
 
   "guessed-secrets": {
-    run: async (t) => hammer(await t.open(300), sqsRequest({ ...t.key, secret: "guessed" }, "SendMessage", "x".repeat(30000))),
+    run: async (t) =>
+      hammer(await t.open(300), sqsRequest({ ...t.key, secret: "guessed" }, "SendMessage", "x".repeat(30000))),
   },
 
   // --- With a key ---
@@ -82,7 +96,11 @@ export const attacks = {
   },
 
   "small-half-bodies": {
-    run: async (t) => dump(await t.open(5000, { isKnown: true }), t.sqs("SendMessage", { MessageBody: "x".repeat(64000) }).subarray(0, -1)),
+    run: async (t) =>
+      dump(
+        await t.open(5000, { isKnown: true }),
+        t.sqs("SendMessage", { MessageBody: "x".repeat(64000) }).subarray(0, -1),
+      ),
   },
 
   "xml-attributes": {
@@ -142,13 +160,25 @@ export const attacks = {
   },
 
   "zero-length-leases": {
-    prepare: (t) => t.expect(t.sqs("SendMessageBatch", { Entries: [..."0123456789"].map((Id) => ({ Id, MessageBody: Id })) })),
-    run: async (t) => hammer(await t.open(200), t.sqs("ReceiveMessage", { MaxNumberOfMessages: 10, VisibilityTimeout: 0, WaitTimeSeconds: 1 })),
+    prepare: (t) =>
+      t.expect(t.sqs("SendMessageBatch", { Entries: [..."0123456789"].map((Id) => ({ Id, MessageBody: Id })) })),
+    run: async (t) =>
+      hammer(
+        await t.open(200),
+        t.sqs("ReceiveMessage", { MaxNumberOfMessages: 10, VisibilityTimeout: 0, WaitTimeSeconds: 1 }),
+      ),
   },
 
   "vanishing-queues": {
     async run(t) {
-      const requests = [t.sqs("CreateQueue", { QueueName: "target" }), t.sqs("DeleteQueue"), t.sqs("PurgeQueue"), t.sqs("SendMessage", { MessageBody: "brief" }), t.sqs("ReceiveMessage", { WaitTimeSeconds: 1, VisibilityTimeout: 0 }), peek(t)];
+      const requests = [
+        t.sqs("CreateQueue", { QueueName: "target" }),
+        t.sqs("DeleteQueue"),
+        t.sqs("PurgeQueue"),
+        t.sqs("SendMessage", { MessageBody: "brief" }),
+        t.sqs("ReceiveMessage", { WaitTimeSeconds: 1, VisibilityTimeout: 0 }),
+        peek(t),
+      ];
       await Promise.all((await t.open(10 * requests.length)).map((c, i) => hammer([c], requests[Math.floor(i / 10)])));
     },
   },

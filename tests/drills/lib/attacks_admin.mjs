@@ -9,7 +9,8 @@ import { ATTACK_MS, MIB, dump, hammer, repeated } from "./attacks.mjs";
 const CROWD = 10000;
 const GUESS = { id: "local", secret: "guessed" };
 
-const request = (key, method, path, body) => httpRequest(method, `/v1/${path}`, { authorization: `Bearer ${key.id}:${key.secret}` }, body);
+const request = (key, method, path, body) =>
+  httpRequest(method, `/v1/${path}`, { authorization: `Bearer ${key.id}:${key.secret}` }, body);
 
 /** Creates a case in which the attacker has the access key t.own. An operator with another key must be served during and
  * after the attack. */
@@ -26,7 +27,12 @@ function attack(run, more = {}) {
         for (; !isOver; await sleep(200)) await t.operator.ok("queue/show", { name: "demo" });
         await t.operator.ok("queue/show", { name: "demo" });
       };
-      await Promise.all([run(t).finally(() => { isOver = true; }), operate()]);
+      await Promise.all([
+        run(t).finally(() => {
+          isOver = true;
+        }),
+        operate(),
+      ]);
     },
   };
 }
@@ -39,29 +45,54 @@ export const adminAttacks = {
     await sleep(ATTACK_MS);
   }),
 
-  "admin-unread-files": attack(async (t) => dump(await t.openAdmin(1000), repeated(httpRequest("GET", "/v1/openapi.json"), 1000)), { growthMiB: 128 }),
+  "admin-unread-files": attack(
+    async (t) => dump(await t.openAdmin(1000), repeated(httpRequest("GET", "/v1/openapi.json"), 1000)),
+    { growthMiB: 128 },
+  ),
 
-  "admin-half-bodies": attack(async (t) => dump(await t.openAdmin(500), request(GUESS, "POST", "queue/list", " ".repeat(MIB)).subarray(0, -1))),
+  "admin-half-bodies": attack(async (t) =>
+    dump(await t.openAdmin(500), request(GUESS, "POST", "queue/list", " ".repeat(MIB)).subarray(0, -1)),
+  ),
 
-  "admin-guessed-secrets": attack(async (t) => hammer(await t.openAdmin(1000), request(GUESS, "POST", "queue/list", " ".repeat(16000)))),
+  "admin-guessed-secrets": attack(async (t) =>
+    hammer(await t.openAdmin(1000), request(GUESS, "POST", "queue/list", " ".repeat(16000))),
+  ),
 
   // --- With a key ---
 
-  "admin-many-watchers": attack(async (t) => {
-    let watching = 0;
-    for (let i = 0; i < CROWD; i += 50) {
-      const responses = await Promise.all((await t.openAdmin(50)).map((c) => c.ask(request(t.own, "GET", "watch"))));
-      assert.deepEqual(responses.filter(({ status }) => status !== 200 && status !== 429), []);
-      watching += responses.filter(({ status }) => status === 200).length;
-    }
-    assert.equal(watching, 32);
-  }, { maxMs: 600000 }),
+  "admin-many-watchers": attack(
+    async (t) => {
+      let watching = 0;
+      for (let i = 0; i < CROWD; i += 50) {
+        const responses = await Promise.all((await t.openAdmin(50)).map((c) => c.ask(request(t.own, "GET", "watch"))));
+        assert.deepEqual(
+          responses.filter(({ status }) => status !== 200 && status !== 429),
+          [],
+        );
+        watching += responses.filter(({ status }) => status === 200).length;
+      }
+      assert.equal(watching, 32);
+    },
+    { maxMs: 600000 },
+  ),
 
-  "admin-bytes-behind-a-stream": attack(async (t) => dump(await t.openAdmin(32), Buffer.concat([request(t.own, "GET", "watch"), Buffer.alloc(64 * MIB, "x")]), 3 * ATTACK_MS), { growthMiB: 16 }),
+  "admin-bytes-behind-a-stream": attack(
+    async (t) =>
+      dump(
+        await t.openAdmin(32),
+        Buffer.concat([request(t.own, "GET", "watch"), Buffer.alloc(64 * MIB, "x")]),
+        3 * ATTACK_MS,
+      ),
+    { growthMiB: 16 },
+  ),
 
-  "admin-unread-responses": attack(async (t) => dump(await t.openAdmin(500), repeated(request(t.own, "POST", "queue/list"), 20000))),
+  "admin-unread-responses": attack(async (t) =>
+    dump(await t.openAdmin(500), repeated(request(t.own, "POST", "queue/list"), 20000)),
+  ),
 
-  "admin-long-requests": attack(async (t) => hammer(await t.openAdmin(300), request(t.own, "POST", "queue/list", "{}".padEnd(MIB)))),
+  "admin-long-requests": attack(async (t) =>
+    hammer(await t.openAdmin(300), request(t.own, "POST", "queue/list", "{}".padEnd(MIB))),
+  ),
 
   "admin-work-and-hang-up": attack(async (t) => {
     for (const end = Date.now() + ATTACK_MS; Date.now() < end;) {

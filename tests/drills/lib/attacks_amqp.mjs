@@ -2,7 +2,24 @@
 import assert from "node:assert/strict";
 import { sleep, until } from "../../e2e/lib/harness.mjs";
 import { ATTACK_MS, MIB, dump, hammer } from "./attacks.mjs";
-import { ALL, HEADER, abort, accept, begin, credit, data, detach, emptyProperties, frame, join, receiver, sender, text, times, transfers } from "./support/frames.mjs";
+import {
+  ALL,
+  HEADER,
+  abort,
+  accept,
+  begin,
+  credit,
+  data,
+  detach,
+  emptyProperties,
+  frame,
+  join,
+  receiver,
+  sender,
+  text,
+  times,
+  transfers,
+} from "./support/frames.mjs";
 
 const LONG = data(MIB - 8);
 const CLOSE = frame("close", []);
@@ -104,7 +121,9 @@ export const amqpAttacks = {
   "amqp-links": {
     growthMiB: 512, // The maximum number of links, plus 128 MiB for the rejected ones.
     async run(t) {
-      const attaches = times(4, (i) => join(times(LINKS, (handle) => (i ? sender(handle, { queue: `q${handle % 50}` }) : receiver(handle)))));
+      const attaches = times(4, (i) =>
+        join(times(LINKS, (handle) => (i ? sender(handle, { queue: `q${handle % 50}` }) : receiver(handle)))),
+      );
       const all = await connect(t, 200);
       all.forEach((p, i) => p.send(attaches[i % 4]));
       await until(() => all.every((p) => p.socket.destroyed || p.heard.attach === LINKS), 100000);
@@ -118,7 +137,8 @@ export const amqpAttacks = {
   },
 
   "amqp-long-attaches": {
-    run: async (t) => dump(await connect(t, 200), join(times(200, (handle) => sender(handle, { name: "x".repeat(60000) })))),
+    run: async (t) =>
+      dump(await connect(t, 200), join(times(200, (handle) => sender(handle, { name: "x".repeat(60000) })))),
   },
 
   "amqp-new-queues": {
@@ -132,7 +152,14 @@ export const amqpAttacks = {
 
   "amqp-attach-flood": {
     prepare: (t) => fill(t, data(1), 1000, { links: 50 }),
-    run: async (t) => flood(await connect(t, 50), join(times(100, (h) => [receiver(h), credit(h, ALL, { window: 0 })]), times(100, detach))),
+    run: async (t) =>
+      flood(
+        await connect(t, 50),
+        join(
+          times(100, (h) => [receiver(h), credit(h, ALL, { window: 0 })]),
+          times(100, detach),
+        ),
+      ),
   },
 
   "amqp-unread-echoes": {
@@ -152,7 +179,10 @@ export const amqpAttacks = {
       for (let first = 1; first < 600 && !p.socket.destroyed; first += 20) {
         const channels = times(20, (i) => ({ channel: first + i, window: 1 }));
         await fill(t, LONG, 20);
-        await p.send(channels.map((c) => [begin(c), receiver(0, c), credit(0, 1, c)])).hear("transfer", first + 19).catch(() => {});
+        await p
+          .send(channels.map((c) => [begin(c), receiver(0, c), credit(0, 1, c)]))
+          .hear("transfer", first + 19)
+          .catch(() => {});
         p.send(channels.map((c) => accept(0, 0, c.channel)));
       }
     },
@@ -162,7 +192,9 @@ export const amqpAttacks = {
     prepare: (t) => t.cluster.ctl(t.leader.id, "queue", "set", "target", `max-messages-memory=${32 * MIB}`),
     async run(t) {
       const [p] = await connect(t, 1);
-      await p.send(times(600, (h) => [receiver(h, { isSettled: true }), credit(h, ALL, { window: 0 })])).hear("attach", 600);
+      await p
+        .send(times(600, (h) => [receiver(h, { isSettled: true }), credit(h, ALL, { window: 0 })]))
+        .hear("attach", 600);
       await fill(t, LONG, 600);
     },
   },
@@ -186,7 +218,11 @@ export const amqpAttacks = {
 
   "amqp-properties-by-sqs": {
     prepare: (t) => fill(t, emptyProperties(340000), 10),
-    run: async (t) => hammer(await t.open(200, { isKnown: true }), t.sqs("ReceiveMessage", { MaxNumberOfMessages: 10, VisibilityTimeout: 0, WaitTimeSeconds: 1 })),
+    run: async (t) =>
+      hammer(
+        await t.open(200, { isKnown: true }),
+        t.sqs("ReceiveMessage", { MaxNumberOfMessages: 10, VisibilityTimeout: 0, WaitTimeSeconds: 1 }),
+      ),
   },
 
   // --- Legitimate load that the defences must not reject ---
@@ -216,7 +252,12 @@ export const amqpAttacks = {
     async run(t) {
       const [p] = await producers(t, 1, 24);
       const messages = times(24, (handle) => transfers(handle, LONG, { id: handle }));
-      await p.send(messages[0].map((_, i) => messages.map((frames) => frames[i])), CLOSE).hear("close");
+      await p
+        .send(
+          messages[0].map((_, i) => messages.map((frames) => frames[i])),
+          CLOSE,
+        )
+        .hear("close");
     },
   },
 
@@ -231,7 +272,10 @@ export const amqpAttacks = {
   // The senders close their sockets without waiting for a reply.
   "amqp-fire-and-forget": {
     async run(t) {
-      const frames = join(times(4, (h) => [times(100, (id) => transfers(h, data(10), { id, isSettled: true })), detach(h)]), CLOSE);
+      const frames = join(
+        times(4, (h) => [times(100, (id) => transfers(h, data(10), { id, isSettled: true })), detach(h)]),
+        CLOSE,
+      );
       for (const p of await producers(t, 50, 4)) p.socket.write(frames, () => p.drop());
       await until(() => assert.equal(shown(t).messages, 50 * 400) ?? true, 10000);
     },

@@ -8,7 +8,11 @@ export const RESIDENT_BYTES = 2048;
 /** Returns the paths of the backlog's segment files, relative to the data directory. */
 export function segmentFiles(data) {
   const dir = join(data, "backlog");
-  return existsSync(dir) ? readdirSync(dir).filter((name) => name.endsWith(".seg")).map((name) => join("backlog", name)) : [];
+  return existsSync(dir)
+    ? readdirSync(dir)
+        .filter((name) => name.endsWith(".seg"))
+        .map((name) => join("backlog", name))
+    : [];
 }
 
 /** Returns the number of segment files of each node of a local cluster. */

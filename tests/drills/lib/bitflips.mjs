@@ -2,7 +2,18 @@
 // The bitflips drill. It flips one bit in a stopped node's data directory and starts the node, under continuous load.
 // The node must recover, either because the flip is harmless or by fetching its data from the others.
 import { spawnSync } from "node:child_process";
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, readdirSync, readSync, rmSync, statSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  readdirSync,
+  readSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -28,12 +39,23 @@ const seed = arg.seed;
 const rng = new Rng(seed, "flips");
 const dir = mkdtempSync(join(tmpdir(), "holdfast-flips-"));
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
-const ctl = [process.env.HOLDFAST_BIN && join(process.env.HOLDFAST_BIN, "holdfastctl"), join(process.env.HOLDFAST_BIN ?? join(root, "build"), "src", "ctl", "holdfastctl")].find((p) => p && existsSync(p));
+const ctl = [
+  process.env.HOLDFAST_BIN && join(process.env.HOLDFAST_BIN, "holdfastctl"),
+  join(process.env.HOLDFAST_BIN ?? join(root, "build"), "src", "ctl", "holdfastctl"),
+].find((p) => p && existsSync(p));
 const print = (line) => console.log(line);
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
-const cluster = new Cluster({ script: process.env.QX_LOCAL_CLUSTER ?? join(root, "deploy", "local-cluster"), dir, basePort: Number(arg["base-port"]), nodes: 3 });
+const cluster = new Cluster({
+  script: process.env.QX_LOCAL_CLUSTER ?? join(root, "deploy", "local-cluster"),
+  dir,
+  basePort: Number(arg["base-port"]),
+  nodes: 3,
+});
 const failures = [];
-const fail = (text) => { failures.push(text); print(`FAILED: ${text}`); };
+const fail = (text) => {
+  failures.push(text);
+  print(`FAILED: ${text}`);
+};
 
 async function until(fn, what, ms = Number(arg["wait-ms"])) {
   const end = Date.now() + ms;
@@ -69,10 +91,16 @@ async function publisher(i) {
     try {
       link = await enter("publisher", {}, own.pick(cluster.nodes));
       while (loading && !link.shut) {
-        if (paused) { await sleep(50); continue; }
+        if (paused) {
+          await sleep(50);
+          continue;
+        }
         const key = `${seed}-p${i}-${++n}`;
         const durability = own.int(1, 2);
-        const reply = await link.request({ body: makeBody(key, durability, 0, own.chance(0.1) ? own.int(5000, 40000) : own.int(0, 2000)), durability });
+        const reply = await link.request({
+          body: makeBody(key, durability, 0, own.chance(0.1) ? own.int(5000, 40000) : own.int(0, 2000)),
+          durability,
+        });
         if (reply.status === "Success.") confirmed.set(key, durability);
         await sleep(own.int(0, 25));
       }
@@ -119,7 +147,10 @@ const data = (id) => join(dir, `node${id}`, "data");
 const nodeLog = (id) => readFileSync(join(dir, `node${id}`, "log"), "utf8");
 function ask(id, ...words) {
   const socket = cluster.nodes.find((n) => String(n.id) === String(id)).socket;
-  const result = spawnSync(ctl, ["--json", "--timeout", "5", "--socket", socket, ...words], { encoding: "utf8", timeout: 20000 });
+  const result = spawnSync(ctl, ["--json", "--timeout", "5", "--socket", socket, ...words], {
+    encoding: "utf8",
+    timeout: 20000,
+  });
   return result.status === 0 ? JSON.parse(result.stdout) : null;
 }
 const status = (id) => ask(id, "cluster", "status");
@@ -130,7 +161,7 @@ const status = (id) => ask(id, "cluster", "status");
 async function untilRecovered(id) {
   let mark = 0;
   await until(async () => {
-    const leader = mark === 0 && await cluster.leader();
+    const leader = mark === 0 && (await cluster.leader());
     if (leader) mark = status(leader)?.commit_index ?? 0;
     const mine = mark && status(id);
     return mine && mine.recovering === false && !mine.rejoining && mine.applied_index >= mark;
@@ -174,8 +205,16 @@ const filesIn = (id, subdirectory) => readdirSync(join(data(id), subdirectory)).
 
 /** Picks a random bit, usually in the used part of a file and sometimes in the space after it. */
 function pickBit(id, n) {
-  const kind = process.env.DRILL_BACKLOG || n % 3 === 1 ? "backlog" : rng.weighted({ log: 55, snapshots: 25, meta: 12, boot: 8 });
-  let files = kind === "meta" ? ["meta-1", "meta-2"] : kind === "boot" ? ["boot"] : kind === "backlog" ? segmentFiles(data(id)) : filesIn(id, kind);
+  const kind =
+    process.env.DRILL_BACKLOG || n % 3 === 1 ? "backlog" : rng.weighted({ log: 55, snapshots: 25, meta: 12, boot: 8 });
+  let files =
+    kind === "meta"
+      ? ["meta-1", "meta-2"]
+      : kind === "boot"
+        ? ["boot"]
+        : kind === "backlog"
+          ? segmentFiles(data(id))
+          : filesIn(id, kind);
   if (kind === "backlog") files = files.filter((file) => statSync(join(data(id), file)).size > 0);
   if (kind === "backlog" && files.length === 0) throw new Error(`node ${id} has no segment file`);
   if (files.length === 0) files = ["meta-1"];
@@ -185,7 +224,12 @@ function pickBit(id, n) {
   if (kind === "log" && rng.chance(0.85)) while (end > 64 && bytes[end - 1] === 0) end--;
   // Many log flips are near the end, because the last records are the hardest case.
   // The end of a backlog segment has usually not been read yet.
-  const from = kind === "log" && rng.chance(0.4) ? Math.max(0, end - 3000) : kind === "backlog" && rng.chance(0.8) ? Math.max(0, end - 100000) : 0;
+  const from =
+    kind === "log" && rng.chance(0.4)
+      ? Math.max(0, end - 3000)
+      : kind === "backlog" && rng.chance(0.8)
+        ? Math.max(0, end - 100000)
+        : 0;
   return { kind, file, at: rng.int(from, end - 1), bit: rng.int(0, 7) };
 }
 
@@ -237,18 +281,29 @@ async function oneFlip(n, id) {
   await untilRecovered(id);
   const said = nodeLog(id).slice(logged);
   const quarantines = readdirSync(data(id)).filter((name) => name.startsWith("quarantine"));
-  const outcome = quarantines.length > 0 ? "quarantined and repaired from the others"
-    : place.kind === "backlog" ? await readFlipped(id, place, flipped)
-    : said.includes("event=raft.tail_truncated") ? "truncated as a torn tail"
-    : place.kind === "meta" ? "repaired from the other copy"
-    : place.kind === "boot" ? "taken as a crash"
-    : "harmless";
+  const outcome =
+    quarantines.length > 0
+      ? "quarantined and repaired from the others"
+      : place.kind === "backlog"
+        ? await readFlipped(id, place, flipped)
+        : said.includes("event=raft.tail_truncated")
+          ? "truncated as a torn tail"
+          : place.kind === "meta"
+            ? "repaired from the other copy"
+            : place.kind === "boot"
+              ? "taken as a crash"
+              : "harmless";
   const where = `flip ${n}: node ${id} after ${how}, ${place.file} byte ${place.at} bit ${place.bit}`;
   if (quarantines.length > 1) fail(`${where}: ${quarantines}`);
-  if (starts !== (quarantines.length === 0)) fail(`${where}: data check said ${starts ? "good" : "damaged"}, and it was ${outcome}`);
-  if ((said.match(/event=disk\.damaged/g) ?? []).length !== quarantines.length) fail(`${where}: expected one log line per quarantine`);
+  if (starts !== (quarantines.length === 0))
+    fail(`${where}: data check said ${starts ? "good" : "damaged"}, and it was ${outcome}`);
+  if ((said.match(/event=disk\.damaged/g) ?? []).length !== quarantines.length)
+    fail(`${where}: expected one log line per quarantine`);
   for (const name of quarantines) checkQuarantine(id, name, before);
-  if (!quarantines.length) for (const [file] of before) if (file.endsWith(".snap") && !existsSync(join(data(id), file)) && filesIn(id, "snapshots").length === 0) fail(`${where}: ${file} is gone`);
+  if (!quarantines.length)
+    for (const [file] of before)
+      if (file.endsWith(".snap") && !existsSync(join(data(id), file)) && filesIn(id, "snapshots").length === 0)
+        fail(`${where}: ${file} is gone`);
   const key = `${place.kind}: ${outcome}`;
   tally[key] = (tally[key] ?? 0) + 1;
   print(`${where}: ${outcome}`);
@@ -266,7 +321,26 @@ async function drained() {
 // ---- Main
 let done = 0;
 try {
-  const text = await run(cluster.script, ["up", "--nodes", "3", "--dir", dir, "--base-port", arg["base-port"], "--set", "snapshot-min-bytes=300000", "--set", `resident-bytes=${RESIDENT_BYTES}`, "--set", "recovery-grace-secs=300", "--json"], { timeoutMs: 180000 });
+  const text = await run(
+    cluster.script,
+    [
+      "up",
+      "--nodes",
+      "3",
+      "--dir",
+      dir,
+      "--base-port",
+      arg["base-port"],
+      "--set",
+      "snapshot-min-bytes=300000",
+      "--set",
+      `resident-bytes=${RESIDENT_BYTES}`,
+      "--set",
+      "recovery-grace-secs=300",
+      "--json",
+    ],
+    { timeoutMs: 180000 },
+  );
   cluster.info = JSON.parse(text);
   cluster.nodes = cluster.info.nodes;
   cluster.ca = readFileSync(cluster.info.ca);

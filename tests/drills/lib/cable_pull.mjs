@@ -6,7 +6,9 @@ import { parseArgs } from "node:util";
 import { run } from "./support/cluster.mjs";
 import { ResumingClient } from "./support/resuming_client.mjs";
 
-const { values: arg } = parseArgs({ options: { dir: { type: "string" }, net: { type: "string" }, count: { type: "string" } } });
+const { values: arg } = parseArgs({
+  options: { dir: { type: "string" }, net: { type: "string" }, count: { type: "string" } },
+});
 const EVERY_MS = 20; // The publish interval.
 const TIMEOUT_MS = 30000; // A timeout that is generous even on a busy machine.
 const ids = [1, 2, 3];
@@ -28,7 +30,13 @@ async function until(fn, what) {
 }
 
 async function statusOf(id) {
-  const text = await run(join(arg.dir, "bin", "holdfastctl"), ["--json", "--socket", join(arg.dir, `node${id}`, "control.sock"), "cluster", "status"]).catch(() => "{}");
+  const text = await run(join(arg.dir, "bin", "holdfastctl"), [
+    "--json",
+    "--socket",
+    join(arg.dir, `node${id}`, "control.sock"),
+    "cluster",
+    "status",
+  ]).catch(() => "{}");
   return JSON.parse(text);
 }
 
@@ -51,7 +59,10 @@ function publisher(first, confirmed) {
     timer = setTimeout(() => send({ body: String(next), context: next }), EVERY_MS);
   };
   return new ResumingClient({
-    urls, first, ca, login: login("publisher"),
+    urls,
+    first,
+    ca,
+    login: login("publisher"),
     onOpen: publish, // Retries a publish that had no reply.
     onFrame: (frame, send) => {
       if (frame.status === "Success.") confirmed.add(String(next++));
@@ -63,7 +74,10 @@ function publisher(first, confirmed) {
 
 /** Waits until the leader has noticed the loss of the peer, and returns the time. */
 async function known(leader, peer) {
-  await until(async () => (await statusOf(leader)).peers?.some((p) => p.id === peer && !p.connected), "a leader that knows");
+  await until(
+    async () => (await statusOf(leader)).peers?.some((p) => p.id === peer && !p.connected),
+    "a leader that knows",
+  );
   return Date.now();
 }
 
@@ -77,7 +91,10 @@ async function pull(role) {
   let last = 0;
   let longest = 0;
   const subscriber = new ResumingClient({
-    urls, first: target - 1, ca, login: login("subscriber", { capacity: 100 }),
+    urls,
+    first: target - 1,
+    ca,
+    login: login("subscriber", { capacity: 100 }),
     onFrame: (frame, send) => {
       if (frame.body === undefined) return;
       const now = Date.now();
@@ -120,7 +137,9 @@ for (const role of ["follower", "leader"]) {
     }
   }
   const seconds = times.map((ms) => (ms / 1000).toFixed(1));
-  console.log(`the client's node is ${role === "leader" ? "the leader" : "a follower"}: at most ${(Math.max(0, ...times) / 1000).toFixed(1)} s without a delivery (${seconds.join(" ")})`);
+  console.log(
+    `the client's node is ${role === "leader" ? "the leader" : "a follower"}: at most ${(Math.max(0, ...times) / 1000).toFixed(1)} s without a delivery (${seconds.join(" ")})`,
+  );
 }
 console.log(`resumed at most ${(lateness / 1000).toFixed(1)} s after the leader knew that the follower was gone`);
 console.log(`${passed} passed, ${failed} failed`);

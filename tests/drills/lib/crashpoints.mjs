@@ -6,7 +6,12 @@ import { World, obstacle } from "./victim.mjs";
 const isShort = Boolean(process.env.DRILL_SHORT);
 const { values: arg } = parseArgs({
   options: {
-    rounds: { type: "string", default: `init,${Object.keys(ROUNDS).filter((name) => !isShort || name !== "paging").join(",")}` },
+    rounds: {
+      type: "string",
+      default: `init,${Object.keys(ROUNDS)
+        .filter((name) => !isShort || name !== "paging")
+        .join(",")}`,
+    },
     how: { type: "string", default: isShort ? "whole,half" : "whole,half,send" },
     sends: { type: "string", default: "7" },
     seconds: { type: "string", default: isShort ? "50" : "" },
@@ -37,7 +42,11 @@ function verdict(name, wrong) {
 }
 
 function tally({ call, path, to }) {
-  const short = (text) => text.replace(/[0-9a-f]{16}/g, "N").replace(/quarantine-[0-9TZ-]+/, "quarantine-DATE").replace(/socket:.*/, "socket");
+  const short = (text) =>
+    text
+      .replace(/[0-9a-f]{16}/g, "N")
+      .replace(/quarantine-[0-9TZ-]+/, "quarantine-DATE")
+      .replace(/socket:.*/, "socket");
   const key = `${call} ${short(path)}${to ? ` to ${short(to)}` : ""}`;
   killedAt.set(key, (killedAt.get(key) ?? 0) + 1);
 }
@@ -50,13 +59,18 @@ function* choose(total, step, end) {
     return;
   }
   const first = Math.random();
-  for (let i = 0; i < total && (i === 0 || Date.now() < end); i++) yield 1 + Math.floor(((first + i * 0.618033988749895) % 1) * total);
+  for (let i = 0; i < total && (i === 0 || Date.now() < end); i++)
+    yield 1 + Math.floor(((first + i * 0.618033988749895) % 1) * total);
 }
 
 /** Runs a round without a kill to list its system calls, and checks that every expected step occurs. */
 async function count(name, how, once) {
   const whole = await once(HOW[how].filter((word) => word !== "--half"));
-  const missing = !whole.survived ? ["its end"] : how === "whole" && name !== "init" ? missingParts(ROUNDS[name], whole.calls) : [];
+  const missing = !whole.survived
+    ? ["its end"]
+    : how === "whole" && name !== "init"
+      ? missingParts(ROUNDS[name], whole.calls)
+      : [];
   verdict(`${name} ${how}, not killed`, [...whole.wrong, ...missing.map((part) => `there is no sign of ${part}`)]);
   return whole.calls;
 }
@@ -84,7 +98,8 @@ async function sweep(name, how, once, calls) {
   const isAll = how !== "send" && !end && !arg.at;
   const most = 2 * calls.length + 50;
   if (isAll) while (n < most && !(await one(++n)));
-  if (isAll && n === most) verdict(`${name} ${how}`, [`the runs keep growing: ${calls.length} calls in the first, over ${most} now`]);
+  if (isAll && n === most)
+    verdict(`${name} ${how}`, [`the runs keep growing: ${calls.length} calls in the first, over ${most} now`]);
   print(`${name} ${how}: ${calls.length} calls, killed at ${points}, ${((Date.now() - from) / 1000).toFixed(0)} s`);
   return points;
 }

@@ -12,7 +12,10 @@ import { Cluster, run } from "./support/cluster.mjs";
 
 const { values: arg, positionals } = parseArgs({
   allowPositionals: true,
-  options: { "base-port": { type: "string", default: process.env.DRILL_PORT ?? "24400" }, keep: { type: "boolean", default: false } },
+  options: {
+    "base-port": { type: "string", default: process.env.DRILL_PORT ?? "24400" },
+    keep: { type: "boolean", default: false },
+  },
 });
 const count = Number(positionals[0] ?? 20000);
 const MIB = 1048576;
@@ -26,7 +29,12 @@ const bin = process.env.HOLDFAST_BIN ?? join(root, "build");
 const ctl = [join(bin, "holdfastctl"), join(bin, "src", "ctl", "holdfastctl")].find(existsSync);
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 const dir = mkdtempSync(join(tmpdir(), "holdfast-bounded-"));
-const cluster = new Cluster({ script: process.env.QX_LOCAL_CLUSTER ?? join(root, "deploy", "local-cluster"), dir, basePort: Number(arg["base-port"]), nodes: 3 });
+const cluster = new Cluster({
+  script: process.env.QX_LOCAL_CLUSTER ?? join(root, "deploy", "local-cluster"),
+  dir,
+  basePort: Number(arg["base-port"]),
+  nodes: 3,
+});
 let passed = 0;
 let failed = 0;
 
@@ -96,17 +104,56 @@ try {
       await sleep(100);
     }
   })();
-  const out = JSON.parse(await run(ctl, ["--json", "bench", "--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", join(dir, "logins.json"), "--yes", "--publishers", "4", "--subscribers", "4",
-    "--size", "100", "--window", "64", "--seconds", "3600", "--count", String(count)], { timeoutMs: 1800000 }));
+  const out = JSON.parse(
+    await run(
+      ctl,
+      [
+        "--json",
+        "bench",
+        "--url",
+        cluster.info.url,
+        "--ca",
+        cluster.info.ca,
+        "--login-file",
+        join(dir, "logins.json"),
+        "--yes",
+        "--publishers",
+        "4",
+        "--subscribers",
+        "4",
+        "--size",
+        "100",
+        "--window",
+        "64",
+        "--seconds",
+        "3600",
+        "--count",
+        String(count),
+      ],
+      { timeoutMs: 1800000 },
+    ),
+  );
   await sleep(2000);
   running = false;
   await sampler;
-  console.log(`${out.confirmed} published at ${out.confirm_per_s} a second, ${out.acked} acknowledged; ${samples} samples`);
+  console.log(
+    `${out.confirmed} published at ${out.confirm_per_s} a second, ${out.acked} acknowledged; ${samples} samples`,
+  );
   check(out.confirmed === count && out.acked === count, "all messages were confirmed and acknowledged");
   check(!consumer.shut && held.length === 1, "the first message is still in flight");
-  const status = cluster.nodes.map((node) => JSON.parse(execFileSync(ctl, ["--json", "--socket", node.socket, "cluster", "status"], { encoding: "utf8" })));
-  check(status.every((s) => s.snapshot_index > 0), "every node has a snapshot");
-  largest.forEach((l, i) => check(l.over <= constant, `node ${i + 1}: ${(l.most / MIB).toFixed(1)} MiB at most; ${(l.over / MIB).toFixed(1)} MiB over three snapshots, ${(constant / MIB).toFixed(0)} are allowed`));
+  const status = cluster.nodes.map((node) =>
+    JSON.parse(execFileSync(ctl, ["--json", "--socket", node.socket, "cluster", "status"], { encoding: "utf8" })),
+  );
+  check(
+    status.every((s) => s.snapshot_index > 0),
+    "every node has a snapshot",
+  );
+  largest.forEach((l, i) =>
+    check(
+      l.over <= constant,
+      `node ${i + 1}: ${(l.most / MIB).toFixed(1)} MiB at most; ${(l.over / MIB).toFixed(1)} MiB over three snapshots, ${(constant / MIB).toFixed(0)} are allowed`,
+    ),
+  );
   consumer.drop("done");
 } catch (error) {
   check(false, error.message);

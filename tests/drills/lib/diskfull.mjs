@@ -2,7 +2,17 @@
 // The diskfull drill, whose script creates the file systems. Every confirmed message must be delivered, and none may be
 // redelivered after its ack was confirmed. Each step has additional checks.
 import { spawnSync } from "node:child_process";
-import { closeSync, existsSync, openSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
@@ -23,10 +33,18 @@ const { values: arg } = parseArgs({
 });
 const { dir, seed } = arg;
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
-const ctl = [process.env.HOLDFAST_BIN && join(process.env.HOLDFAST_BIN, "holdfastctl"), join(process.env.HOLDFAST_BIN ?? join(root, "build"), "src", "ctl", "holdfastctl")].find((p) => p && existsSync(p));
+const ctl = [
+  process.env.HOLDFAST_BIN && join(process.env.HOLDFAST_BIN, "holdfastctl"),
+  join(process.env.HOLDFAST_BIN ?? join(root, "build"), "src", "ctl", "holdfastctl"),
+].find((p) => p && existsSync(p));
 const print = (line) => console.log(line);
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
-const cluster = new Cluster({ script: process.env.QX_LOCAL_CLUSTER ?? join(root, "deploy", "local-cluster"), dir, basePort: Number(arg["base-port"]), nodes: 3 });
+const cluster = new Cluster({
+  script: process.env.QX_LOCAL_CLUSTER ?? join(root, "deploy", "local-cluster"),
+  dir,
+  basePort: Number(arg["base-port"]),
+  nodes: 3,
+});
 let phase = "";
 let passed = 0;
 let failed = 0;
@@ -135,7 +153,10 @@ async function subscriber(i) {
         if (bad) broken++;
         if (acked.has(k)) again++;
         received.add(k);
-        link?.request({ id: frame.id, ack: 1 }).then((reply) => reply.status === "Success." && acked.add(k), () => {});
+        link?.request({ id: frame.id, ack: 1 }).then(
+          (reply) => reply.status === "Success." && acked.add(k),
+          () => {},
+        );
       });
       while (draining && subscribing && !link.shut) await sleep(50);
       if (!link.shut) await link.request({ logout: true });
@@ -150,7 +171,10 @@ async function subscriber(i) {
 // ---- Nodes and disks
 function ask(id, ...words) {
   const socket = cluster.nodes.find((n) => String(n.id) === String(id)).socket;
-  const result = spawnSync(ctl, ["--json", "--timeout", "5", "--socket", socket, ...words], { encoding: "utf8", timeout: 20000 });
+  const result = spawnSync(ctl, ["--json", "--timeout", "5", "--socket", socket, ...words], {
+    encoding: "utf8",
+    timeout: 20000,
+  });
   return result.status === 0 ? JSON.parse(result.stdout) : null;
 }
 const status = (id) => ask(id, "cluster", "status");
@@ -243,16 +267,23 @@ async function fullLeader() {
   const leader = await until(serving, "there is a leader");
   enterPhase(`the leader ${leader} is full`);
   fill(leader);
-  const next = await until(() => {
-    const now = serving();
-    return now && now !== leader && now;
-  }, "it transfers the leadership", 20000);
+  const next = await until(
+    () => {
+      const now = serving();
+      return now && now !== leader && now;
+    },
+    "it transfers the leadership",
+    20000,
+  );
   await moreConfirmed(100, "publishing goes on");
   await staysLeader(next, 8000, "one full of three");
   check(/event=leader\.transfer .*reason=disk_full/.test(nodeLog(leader)), "the old leader logs the reason");
   free(leader);
   await until(() => status(leader)?.disk_full === false, "it has disk space again");
-  check(/event=disk\.full /.test(nodeLog(leader)) && /event=disk\.space_recovered /.test(nodeLog(leader)), "both are in its log");
+  check(
+    /event=disk\.full /.test(nodeLog(leader)) && /event=disk\.space_recovered /.test(nodeLog(leader)),
+    "both are in its log",
+  );
 }
 
 async function restartAll() {
@@ -260,7 +291,10 @@ async function restartAll() {
   const ids = cluster.ids();
   await Promise.all(ids.map((id, i) => cluster.verb(i === 1 ? "stop" : "kill", id)));
   for (const id of ids) {
-    const examined = spawnSync(ctl, ["data", "check", join(dir, `node${id}`, "data")], { encoding: "utf8", timeout: 60000 });
+    const examined = spawnSync(ctl, ["data", "check", join(dir, `node${id}`, "data")], {
+      encoding: "utf8",
+      timeout: 60000,
+    });
     check(examined.status === 0, `node ${id}: its data is good`);
   }
   await Promise.all(ids.map((id) => cluster.verb("start", id)));
@@ -286,7 +320,10 @@ async function deleteSome() {
 /** Returns the names and sizes of a node's segment files as one text. */
 function segmentSizes(id) {
   const data = join(dir, `node${id}`, "data");
-  return segmentFiles(data).sort().map((file) => `${file} ${statSync(join(data, file), { throwIfNoEntry: false })?.size}`).join();
+  return segmentFiles(data)
+    .sort()
+    .map((file) => `${file} ${statSync(join(data, file), { throwIfNoEntry: false })?.size}`)
+    .join();
 }
 
 /** A follower cannot append to its segment files while its disk is full, and must get those bytes later. */
@@ -328,7 +365,11 @@ async function fullAll() {
   subscribing = false;
   await sleep(500);
   await moreConfirmed(1500, "a backlog", 60000);
-  if (arg.backlog) check(segmentCounts(cluster).every((files) => files > 0), `every node has segment files (${segmentCounts(cluster)})`);
+  if (arg.backlog)
+    check(
+      segmentCounts(cluster).every((files) => files > 0),
+      `every node has segment files (${segmentCounts(cluster)})`,
+    );
   enterPhase("all are full");
   isRefusing = true;
   // Paging in writes each body to the log again, so a drain depends on reusing the space of old log segments.
@@ -347,7 +388,11 @@ async function fullAll() {
   subscribing = true;
   await until(async () => (await waiting()) === 0, "acks go on until nothing is left", 90000);
   await until(() => segmentCounts(cluster).every((files) => files === 0), "no segment file is left");
-  if (!arg.backlog) check(cluster.ids().every((id) => status(id)?.disk_full), "and the disks are full all the time");
+  if (!arg.backlog)
+    check(
+      cluster.ids().every((id) => status(id)?.disk_full),
+      "and the disks are full all the time",
+    );
   const pids = cluster.ids().map(pidOf).join();
   for (const id of cluster.ids()) free(id);
   publishing = true;
@@ -362,13 +407,20 @@ async function slowLeader() {
   const file = join(dir, `node${leader}`, "sync-ms");
   enterPhase(`the leader ${leader} is slow`);
   writeFileSync(file, "1500");
-  const next = await until(() => {
-    const now = serving();
-    return now && now !== leader && now;
-  }, "leadership moves away", 15000);
+  const next = await until(
+    () => {
+      const now = serving();
+      return now && now !== leader && now;
+    },
+    "leadership moves away",
+    15000,
+  );
   await moreConfirmed(200, "publishing goes on");
   await staysLeader(next, 15000, "one slow of three");
-  check(/event=disk\.slow /.test(nodeLog(leader)) && /event=leader\.transfer .*reason=disk_slow/.test(nodeLog(leader)), "the old leader logs the reason");
+  check(
+    /event=disk\.slow /.test(nodeLog(leader)) && /event=leader\.transfer .*reason=disk_slow/.test(nodeLog(leader)),
+    "the old leader logs the reason",
+  );
   check(status(leader)?.disk_slow === true, "it is shown");
   rmSync(file);
   await staysLeader(next, 5000, "slow no more");
@@ -382,8 +434,21 @@ async function compareDigests() {
 }
 
 try {
-  const text = await run(cluster.script, ["up", "--nodes", "3", "--dir", dir, "--base-port", arg["base-port"], "--json",
-    ...(arg.backlog ? ["--set", `resident-bytes=${RESIDENT_BYTES}`] : [])], { timeoutMs: 180000 });
+  const text = await run(
+    cluster.script,
+    [
+      "up",
+      "--nodes",
+      "3",
+      "--dir",
+      dir,
+      "--base-port",
+      arg["base-port"],
+      "--json",
+      ...(arg.backlog ? ["--set", `resident-bytes=${RESIDENT_BYTES}`] : []),
+    ],
+    { timeoutMs: 180000 },
+  );
   cluster.info = JSON.parse(text);
   cluster.nodes = cluster.info.nodes;
   cluster.ca = readFileSync(cluster.info.ca);
@@ -391,7 +456,8 @@ try {
   const publishers = [publisher(0), publisher(1), publisher(2)];
   const subscribers = [subscriber(0), subscriber(1)];
   await moreConfirmed(200, "the load runs");
-  for (const step of arg.backlog ? [fullFollowerWithBacklog, fullAll] : [fullFollower, fullLeader, fullAll, slowLeader]) await step();
+  for (const step of arg.backlog ? [fullFollowerWithBacklog, fullAll] : [fullFollower, fullLeader, fullAll, slowLeader])
+    await step();
   loading = false;
   await Promise.all(publishers);
   await until(async () => (await waiting()) === 0, "the queue is drained", 60000);

@@ -25,7 +25,9 @@ const ATTACKER = "127.0.0.66";
 async function behave({ urls, key }) {
   const seen = { longestMs: 0, refusals: [] };
   let isOver = false;
-  parentPort.once("message", () => { isOver = true; });
+  parentPort.once("message", () => {
+    isOver = true;
+  });
   for (let i = 0; !isOver; i++) {
     const began = Date.now();
     const request = sqsRequest(key, "SendMessage", { QueueUrl: "demo", MessageBody: "well meant" });
@@ -66,7 +68,10 @@ class Trial {
    * request. */
   async open(count, { isKnown = false, urls = this.urls } = {}) {
     const first = this.connections.length;
-    for (let i = first; i < first + count; i++) this.connections.push(await HttpConnection.open(urls[i % urls.length], { localAddress: ATTACKER, secureContext: this.trust }));
+    for (let i = first; i < first + count; i++)
+      this.connections.push(
+        await HttpConnection.open(urls[i % urls.length], { localAddress: ATTACKER, secureContext: this.trust }),
+      );
     const opened = this.connections.slice(first);
     if (isKnown) await Promise.all(opened.map((c) => c.ask(this.sqs("GetQueueAttributes"))));
     return opened;
@@ -80,7 +85,8 @@ class Trial {
   /** Opens attacker connections to the anonymous AMQP listeners, and sends nothing. */
   async openAmqp(count) {
     const opened = [];
-    for (let i = 0; i < count; i++) opened.push(await Peer.open((i % 2 ? this.followers[0] : this.leader).amqp, ATTACKER));
+    for (let i = 0; i < count; i++)
+      opened.push(await Peer.open((i % 2 ? this.followers[0] : this.leader).amqp, ATTACKER));
     this.connections.push(...opened);
     return opened;
   }
@@ -100,19 +106,29 @@ async function runCase(trial, attack) {
   for (const node of nodes) trial.cluster.ctl(node.id, "cluster", "status");
   const grownMiB = Math.round(Math.max(...growths.map((grown) => grown())) / 1024);
   const logged = Math.round(logKiB() - logBefore);
-  const figures = `growth ${grownMiB} MiB, log ${logged} KiB, longest good request ${longestMs} ms${trial.stoppedMs ? ` (stopped for ${trial.stoppedMs})` : ""}, refused ${refusals.length} ${[...new Set(refusals)]}`.trim();
-  assert.ok(grownMiB <= (attack.growthMiB ?? GROWTH_MIB) && logged <= LOG_KIB && longestMs <= WAIT_MS + trial.stoppedMs && refusals.length === 0, figures);
+  const figures =
+    `growth ${grownMiB} MiB, log ${logged} KiB, longest good request ${longestMs} ms${trial.stoppedMs ? ` (stopped for ${trial.stoppedMs})` : ""}, refused ${refusals.length} ${[...new Set(refusals)]}`.trim();
+  assert.ok(
+    grownMiB <= (attack.growthMiB ?? GROWTH_MIB) &&
+      logged <= LOG_KIB &&
+      longestMs <= WAIT_MS + trial.stoppedMs &&
+      refusals.length === 0,
+    figures,
+  );
   return figures;
 }
 
 async function main(names) {
   let failed = 0;
-  for (const name of names) assert.ok(name in attacks, `unknown case ${name}. The cases are ${Object.keys(attacks).join(", ")}`);
+  for (const name of names)
+    assert.ok(name in attacks, `unknown case ${name}. The cases are ${Object.keys(attacks).join(", ")}`);
   for (const name of names) {
     const cluster = await Cluster.up({ set: attacks[name].settings });
     const trial = new Trial(cluster, await cluster.waitLeader());
     try {
-      console.log(`ok ${name}: ${await Promise.race([runCase(trial, attacks[name]), sleep(attacks[name].maxMs ?? CASE_MS).then(() => assert.fail("it did not end"))])}`);
+      console.log(
+        `ok ${name}: ${await Promise.race([runCase(trial, attacks[name]), sleep(attacks[name].maxMs ?? CASE_MS).then(() => assert.fail("it did not end"))])}`,
+      );
     } catch (error) {
       console.log(`FAIL ${name}: ${error.message}`);
       failed++;

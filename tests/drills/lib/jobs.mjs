@@ -35,10 +35,18 @@ class Run {
 
   start(node, role) {
     const { id, secret } = this.cluster.info.access_key;
-    const env = { ...process.env, AWS_ENDPOINT_URL_SQS: node.sqs, AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, no_proxy: "localhost" };
+    const env = {
+      ...process.env,
+      AWS_ENDPOINT_URL_SQS: node.sqs,
+      AWS_ACCESS_KEY_ID: id,
+      AWS_SECRET_ACCESS_KEY: secret,
+      no_proxy: "localhost",
+    };
     const child = spawn(this.application[0], [this.application[1], role], { env, detached: true });
     child.stdin.on("error", () => {}); // The missing jobs reveal a sender that has exited.
-    child.stderr.on("data", (text) => { this.errors = (this.errors + text).slice(-4000); });
+    child.stderr.on("data", (text) => {
+      this.errors = (this.errors + text).slice(-4000);
+    });
     createInterface(child.stdout).on("line", (line) => this.note(...line.split(" ")));
     this.children.push(child);
     return child;
@@ -76,31 +84,40 @@ class Run {
     this.cluster.ctl(1, "queue", "create", "jobs", `lease-secs=${LEASE_SECS}`);
     for (const node of nodes) this.start(node, "work");
     await Promise.all([this.feed(nodes.map((node) => this.start(node, "send"))), this.killLeaders()]);
-    const isEmpty = await until(() => this.cluster.ctl(1, "queue", "show", "jobs").messages === 0, 4000 * LEASE_SECS, 500).catch(() => false);
+    const isEmpty = await until(
+      () => this.cluster.ctl(1, "queue", "show", "jobs").messages === 0,
+      4000 * LEASE_SECS,
+      500,
+    ).catch(() => false);
     return {
       "leaders were killed": this.kills > 0,
       "each job was sent": this.sent.size === JOBS,
-      "each job was done, and no other": this.done.size === this.sent.size && [...this.sent].every((number) => this.done.has(number)),
+      "each job was done, and no other":
+        this.done.size === this.sent.size && [...this.sent].every((number) => this.done.has(number)),
       "nothing is left in the queue": isEmpty,
     };
   }
 
   end() {
     // Kills the process group, including the worker pool.
-    for (const child of this.children) if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid, "SIGKILL");
+    for (const child of this.children)
+      if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid, "SIGKILL");
     this.cluster.down();
   }
 }
 
 let [passed, failed] = [0, 0];
 for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(applications)) {
-  if (!(name in applications)) throw new Error(`there is no application ${name}, but ${Object.keys(applications).join(" and ")}`);
+  if (!(name in applications))
+    throw new Error(`there is no application ${name}, but ${Object.keys(applications).join(" and ")}`);
   const began = Date.now();
   const run = new Run(await Cluster.up({ set: { "election-timeout-ms": 1000 } }), applications[name]);
   const checks = await run.work().finally(() => run.end());
   const broken = Object.keys(checks).filter((check) => !checks[check]);
   if (broken.length > 0) console.log(`${run.errors}\nFAIL ${name}: it is not true that ${broken.join("; ")}`);
-  console.log(`${name}: ${run.sent.size} jobs sent, ${run.done.size} done, ${run.repeated} again, ${run.kills} leaders killed, ${Math.round((Date.now() - began) / 1000)} s`);
+  console.log(
+    `${name}: ${run.sent.size} jobs sent, ${run.done.size} done, ${run.repeated} again, ${run.kills} leaders killed, ${Math.round((Date.now() - began) / 1000)} s`,
+  );
   passed += Object.keys(checks).length - broken.length;
   failed += broken.length;
 }

@@ -43,8 +43,16 @@ class Forwarder {
 
   #forward(socket, listener) {
     const { nodes } = this.cluster.info;
-    const node = net.connect({ host: "127.0.0.1", port: new URL(nodes[this.#next++ % nodes.length][listener]).port, noDelay: true });
-    for (const [from, to] of [[socket, node], [node, socket]]) from.on("error", () => to.destroy()).pipe(to);
+    const node = net.connect({
+      host: "127.0.0.1",
+      port: new URL(nodes[this.#next++ % nodes.length][listener]).port,
+      noDelay: true,
+    });
+    for (const [from, to] of [
+      [socket, node],
+      [node, socket],
+    ])
+      from.on("error", () => to.destroy()).pipe(to);
     socket.on("data", ({ length }) => {
       if (!this.#pause || (this.#pause.bytes -= length) > 0) return;
       socket.unpipe(node);
@@ -62,7 +70,10 @@ class Forwarder {
 // --- The clusters ---
 
 const [source, target] = [await Cluster.up(), await Cluster.up()];
-cleanups.push(() => source.down(), () => target.down());
+cleanups.push(
+  () => source.down(),
+  () => target.down(),
+);
 const env = { ...process.env, XDG_CONFIG_HOME: join(source.dir, "config") };
 
 /** Starts holdfastctl. The result has the child process, and a promise for its exit code and output. */
@@ -83,7 +94,17 @@ async function ctl(context, ...args) {
 
 async function addContext(name, cluster, url) {
   const keyFile = join(cluster.dir, "access-key.json");
-  const { code, errors } = await start("context", "set", name, "--url", url, "--ca", cluster.info.ca, "--key-file", keyFile).ended;
+  const { code, errors } = await start(
+    "context",
+    "set",
+    name,
+    "--url",
+    url,
+    "--ca",
+    cluster.info.ca,
+    "--key-file",
+    keyFile,
+  ).ended;
   if (code !== 0) throw new Error(errors);
 }
 
@@ -99,7 +120,11 @@ await addContext("new", target, target.info.nodes.map(() => `https://localhost:$
 await ctl("old", "queue", "create", "orders-dead");
 await ctl("old", "queue", "create", QUEUE, "dead-letter-queue=orders-dead", "lease-secs=5", "max-messages=unlimited");
 const key = await ctl("old", "key", "create", "shop", "--allow", "orders*:publish,consume");
-const dns = { url: await Forwarder.open(source, "url"), sqs: await Forwarder.open(source, "sqs"), amqp: await Forwarder.open(source, "amqp_login") };
+const dns = {
+  url: await Forwarder.open(source, "url"),
+  sqs: await Forwarder.open(source, "sqs"),
+  amqp: await Forwarder.open(source, "amqp_login"),
+};
 
 // --- The clients ---
 
@@ -134,7 +159,12 @@ symlinkSync(join(root, "tests/e2e/node_modules"), join(source.dir, "node_modules
 writeFileSync(join(source.dir, "both.pem"), Buffer.concat([source.ca, target.ca]));
 const { connect } = await import(join(source.dir, "library/index.js"));
 const quiet = { info() {}, warn() {}, error: (text) => errors.push(text) };
-const client = await connect({ urls: `wss://localhost:${dns.url.port}`, accessKey: `${key.id}:${key.secret}`, ca: join(source.dir, "both.pem"), logger: quiet });
+const client = await connect({
+  urls: `wss://localhost:${dns.url.port}`,
+  accessKey: `${key.id}:${key.secret}`,
+  ca: join(source.dir, "both.pem"),
+  logger: quiet,
+});
 const queue = client.queue(QUEUE);
 for (let i = 0; i < BACKLOG; i += 1000) {
   const names = Array.from({ length: Math.min(1000, BACKLOG - i) }, (_, k) => `backlog-${i + k}`);
@@ -146,7 +176,9 @@ await queue.consume((message) => consumed(message.text()), { concurrency: 16 });
 // attempts. The delays therefore grow, so that the quota lasts for the publisher and the consumer for over 90 seconds.
 const { ConfiguredRetryStrategy } = require("@smithy/core/retry");
 const sqs = new SQS({
-  region: "us-east-1", endpoint: `http://127.0.0.1:${dns.sqs.port}`, credentials: { accessKeyId: key.id, secretAccessKey: key.secret },
+  region: "us-east-1",
+  endpoint: `http://127.0.0.1:${dns.sqs.port}`,
+  credentials: { accessKeyId: key.id, secretAccessKey: key.secret },
   retryStrategy: new ConfiguredRetryStrategy(1000, (attempt) => Math.min(1500 * attempt, 8000)),
   useQueueUrlAsEndpoint: false,
 });
@@ -154,15 +186,25 @@ const { QueueUrl } = await sqs.getQueueUrl({ QueueName: QUEUE });
 async function sqsConsumeLoop() {
   for (;;) {
     const { Messages = [] } = await sqs.receiveMessage({ QueueUrl, WaitTimeSeconds: 1 });
-    for (const { Body, ReceiptHandle } of Messages) await consumed(Body).then(() => sqs.deleteMessage({ QueueUrl, ReceiptHandle }));
+    for (const { Body, ReceiptHandle } of Messages)
+      await consumed(Body).then(() => sqs.deleteMessage({ QueueUrl, ReceiptHandle }));
   }
 }
 sqsConsumeLoop().catch((error) => errors.push(`sqs consumer: ${error.message}`));
 
 // rhea reconnects by itself, and the application sends an unsettled message again.
-const amqp = rhea.create_container().connect({ host: "127.0.0.1", port: dns.amqp.port, username: key.id, password: key.secret, max_reconnect_delay: 1000 });
+const amqp = rhea
+  .create_container()
+  .connect({
+    host: "127.0.0.1",
+    port: dns.amqp.port,
+    username: key.id,
+    password: key.secret,
+    max_reconnect_delay: 1000,
+  });
 const sender = amqp.open_sender(`queues/${QUEUE}`);
-amqp.open_receiver({ source: `queues/${QUEUE}`, credit_window: 0, autoaccept: false })
+amqp
+  .open_receiver({ source: `queues/${QUEUE}`, credit_window: 0, autoaccept: false })
   .on("receiver_open", ({ receiver }) => receiver.add_credit(1))
   .on("message", async ({ message, delivery, receiver }) => {
     await consumed(String(message.body.content ?? message.body));
@@ -171,8 +213,12 @@ amqp.open_receiver({ source: `queues/${QUEUE}`, credit_window: 0, autoaccept: fa
   });
 let onOutcome = () => {};
 for (const event of ["accepted", "rejected", "disconnected"]) amqp.on(event, () => onOutcome(event));
-for (const event of ["sender_error", "receiver_error", "error"]) amqp.on(event, (context) => errors.push(`amqp: ${event} ${context.error ?? context}`));
-amqp.on("connection_error", ({ error }) => error.condition === "amqp:connection:forced" || errors.push(`amqp: ${error}`));
+for (const event of ["sender_error", "receiver_error", "error"])
+  amqp.on(event, (context) => errors.push(`amqp: ${event} ${context.error ?? context}`));
+amqp.on(
+  "connection_error",
+  ({ error }) => error.condition === "amqp:connection:forced" || errors.push(`amqp: ${error}`),
+);
 async function amqpSend(body) {
   for (;;) {
     await until(() => amqp.is_open() && sender.sendable(), WAIT_MS);
@@ -198,7 +244,8 @@ async function checkServed(what) {
 
 // --- The moves ---
 
-const move = (...more) => start("--context", "old", "queue", "move", QUEUE, "--to", "new", "--keys", "copy", "--yes", ...more);
+const move = (...more) =>
+  start("--context", "old", "queue", "move", QUEUE, "--to", "new", "--keys", "copy", "--yes", ...more);
 const quarter = (BACKLOG * PADDING.length) / 4;
 
 /** Starts the command, and waits until it has uploaded a quarter of the backlog. */
@@ -220,7 +267,10 @@ await checkServed("all protocols publish before the move");
 await interrupt();
 const aborted = await move("--abort").ended;
 check("an interrupted move can be aborted", aborted.code === 0, aborted.errors.trim());
-check("the abort removes the partial copy", !(await ctl("new", "queue", "list")).queues.some(({ queue }) => queue.startsWith(QUEUE)));
+check(
+  "the abort removes the partial copy",
+  !(await ctl("new", "queue", "list")).queues.some(({ queue }) => queue.startsWith(QUEUE)),
+);
 await checkServed("the clients return to the source after the abort");
 
 const began = Date.now();
@@ -230,7 +280,11 @@ const last = await moveUntilPaused();
 const restartTarget = await killLeader(target);
 last.resume();
 const result = await last.ended;
-check("the move resumes after the interruption and survives both leader kills", result.code === 0, (result.errors + result.out).trim());
+check(
+  "the move resumes after the interruption and survives both leader kills",
+  result.code === 0,
+  (result.errors + result.out).trim(),
+);
 check("the command removes its backup file", !readdirSync(source.dir).some((name) => name.startsWith("holdfast-move")));
 await restartSource();
 await restartTarget();
@@ -241,18 +295,27 @@ await sleep(3000);
 check("the source confirms nothing after the move", confirmed.size === before);
 for (const forwarder of Object.values(dns)) forwarder.cluster = target;
 await checkServed("the clients follow the host names to the target");
-console.log(`the queue was unavailable for at most ${((Date.now() - began) / 1000).toFixed(1)} s, including the faults`);
+console.log(
+  `the queue was unavailable for at most ${((Date.now() - began) / 1000).toFixed(1)} s, including the faults`,
+);
 
 isPublishing = isSlow = false;
 await Promise.all(publishers);
 const missing = () => [...confirmed].filter((name) => !received.has(name));
 await until(() => missing().length === 0, WAIT_MS, 500).catch(() => {});
 const repeated = [...received].filter(([, count]) => count > 1).map(([name]) => name);
-check("every confirmed message was delivered", missing().length === 0, `${confirmed.size} confirmed, missing: [${missing().slice(0, 10)}]`);
+check(
+  "every confirmed message was delivered",
+  missing().length === 0,
+  `${confirmed.size} confirmed, missing: [${missing().slice(0, 10)}]`,
+);
 check("no error reached an application", errors.length === 0, errors.slice(0, 5).join("; "));
 check("the resumed copy has no duplicates", repeated.length <= 50, `${repeated.length} messages were delivered again`);
 const left = (await ctl("old", "queue", "list")).queues.filter(({ queue }) => queue.startsWith(QUEUE));
-check("the source has only empty placeholders", left.length === 2 && left.every((q) => q.move_phase === "moved" && q.messages === 0));
+check(
+  "the source has only empty placeholders",
+  left.length === 2 && left.every((q) => q.move_phase === "moved" && q.messages === 0),
+);
 const { settings } = await ctl("new", "queue", "show", QUEUE);
 check("the queue keeps its dead-letter queue", settings["dead-letter-queue"] === "orders-dead");
 console.log(`${passed} passed, ${failed} failed`);

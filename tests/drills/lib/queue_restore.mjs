@@ -31,10 +31,15 @@ async function fill() {
 
 /** Publishes, receives and acknowledges one message after another on the queue "demo" until `work` completes. */
 async function serveDuring(work) {
-  const [publisher, subscriber] = await Promise.all([t.cluster.publisher({ node: t.node }), t.cluster.subscriber(1, { node: t.node })]);
+  const [publisher, subscriber] = await Promise.all([
+    t.cluster.publisher({ node: t.node }),
+    t.cluster.subscriber(1, { node: t.node }),
+  ]);
   const served = { count: 0, errors: 0, slowestMs: 0 };
   let isRunning = true;
-  const result = work().finally(() => { isRunning = false; });
+  const result = work().finally(() => {
+    isRunning = false;
+  });
   for (; isRunning; served.count++) {
     const began = performance.now();
     const { id } = await publisher.ask({ body: "ping", durability: 1 });
@@ -60,7 +65,11 @@ async function checkMessages(round, ids) {
   subscriber.send({ logout: true });
   await subscriber.closed;
   const wrong = got.findIndex((m, i) => m.id !== ids[i] || m.body !== bodyOf(i));
-  check(`${round}: all messages return in order with their ids, to a client with the old password`, wrong < 0, `message ${wrong}`);
+  check(
+    `${round}: all messages return in order with their ids, to a client with the old password`,
+    wrong < 0,
+    `message ${wrong}`,
+  );
   check(`${round}: no message is stored twice`, (await t.show("orders")).messages === 0);
 }
 
@@ -87,8 +96,10 @@ try {
 
   const began = performance.now();
   const served = await serveDuring(() => t.ctl(`queue restore orders ${file}`));
-  console.log(`${served.result.out.trim()} in ${((performance.now() - began) / 1000).toFixed(1)} s; another queue served ` +
-    `${served.count} messages meanwhile, the slowest in ${served.slowestMs} ms`);
+  console.log(
+    `${served.result.out.trim()} in ${((performance.now() - began) / 1000).toFixed(1)} s; another queue served ` +
+      `${served.count} messages meanwhile, the slowest in ${served.slowestMs} ms`,
+  );
   check("the restore succeeds", served.result.code === 0, served.result.err);
   check("another queue keeps serving", served.count > 1 && served.errors === 0 && served.slowestMs < MAX_PAUSE_MS);
   await checkMessages("restore", ids);

@@ -23,14 +23,18 @@ const results = [];
 
 function check(what, found, wanted) {
   results.push(isDeepStrictEqual(found, wanted));
-  console.log(results.at(-1) ? `ok   ${what}` : `FAIL ${what}: ${JSON.stringify(found)}, not ${JSON.stringify(wanted)}`);
+  console.log(
+    results.at(-1) ? `ok   ${what}` : `FAIL ${what}: ${JSON.stringify(found)}, not ${JSON.stringify(wanted)}`,
+  );
 }
 
 /** Waits until goal messages are replayed, and prints each node's memory growth. */
 async function watch(cms, goal) {
   const nodes = cluster.pids().map((pid) => [residentKiB(pid), watchGrowth(pid)]);
   await topicLoad.reach(() => cms.replayed, goal);
-  progress(`${cms.replayed} replayed; MiB of each node, and more at its peak: ${nodes.map(([before, growth]) => `${before >> 10} + ${growth() >> 10}`).join(", ")}`);
+  progress(
+    `${cms.replayed} replayed; MiB of each node, and more at its peak: ${nodes.map(([before, growth]) => `${before >> 10} + ${growth() >> 10}`).join(", ")}`,
+  );
 }
 
 async function drill() {
@@ -62,15 +66,31 @@ async function drill() {
 
   const shares = others.map((_, remainder) => Math.ceil((PAST + present.count - remainder) / 100));
   await topicLoad.reach(() => cms.count + others[0].count + others[1].count, present.count + shares[0] + shares[1]);
-  await until(async () => (await show()).state !== "running" && cluster.ctl(1, "queue", "list").queues.every((queue) => queue.messages === 0));
+  await until(
+    async () =>
+      (await show()).state !== "running" &&
+      cluster.ctl(1, "queue", "list").queues.every((queue) => queue.messages === 0),
+  );
   for (const consumer of [cms, ...others]) consumer.stop();
   await topicLoad.reach(() => [cms, ...others].every((consumer) => consumer.isDone), true);
   progress(`${present.count} published meanwhile; ${cms.again} came again after a lost ack`);
   const { state, moved } = await show();
   check("the task has finished, and counted each message once", [state, moved], ["finished", PAST]);
-  check("every archived message was replayed once, in key order, with its id", [cms.replayed, cms.replayedIds], [PAST, past.ids]);
-  check("every new message was delivered once, in key order, with its id", [cms.count, cms.ids], [present.count, present.ids]);
-  check("the other subscriptions got their own, and no replay", others.map(({ count, replayed }) => [count, replayed]), shares.map((count) => [count, 0]));
+  check(
+    "every archived message was replayed once, in key order, with its id",
+    [cms.replayed, cms.replayedIds],
+    [PAST, past.ids],
+  );
+  check(
+    "every new message was delivered once, in key order, with its id",
+    [cms.count, cms.ids],
+    [present.count, present.ids],
+  );
+  check(
+    "the other subscriptions got their own, and no replay",
+    others.map(({ count, replayed }) => [count, replayed]),
+    shares.map((count) => [count, 0]),
+  );
 }
 
 await drill().catch((error) => check("the drill finishes", error.message, "no error"));

@@ -10,10 +10,16 @@ import { Over, server, sleep, tracer, until } from "./victim.mjs";
 // messages need few system calls. Each is deleted immediately, so the snapshot is small.
 const LARGE = "x".repeat(5800000);
 const MEDIUM = "x".repeat(600000);
-export const SET = { "snapshot-min-bytes": 18300000, "max-ws-msg-len": 6 << 20, "election-timeout-ms": 400, "heartbeat-interval-ms": 50 };
+export const SET = {
+  "snapshot-min-bytes": 18300000,
+  "max-ws-msg-len": 6 << 20,
+  "election-timeout-ms": 400,
+  "heartbeat-interval-ms": 50,
+};
 const SMALL = "s".repeat(100);
 const SEGMENTS_MAX = 7;
-const DAMAGE = /event=(disk\.damaged|disk\.refused|disk\.quarantine_failed|raft\.conflict|raft\.refused|node\.fatal)\b.*/g;
+const DAMAGE =
+  /event=(disk\.damaged|disk\.refused|disk\.quarantine_failed|raft\.conflict|raft\.refused|node\.fatal)\b.*/g;
 
 /** Records the messages that were confirmed as stored or as deleted. Any other message may or may not exist. */
 export class Ledger {
@@ -46,7 +52,12 @@ export class Ledger {
   async acknowledge(w, child, count = 2) {
     const arrived = [];
     w.links.get("subscriber")?.drop("bye"); // Left over from a run that was killed here.
-    const link = await w.link("subscriber", child, { capacity: 20 }, (frame) => frame.body !== undefined && arrived.push(frame.id));
+    const link = await w.link(
+      "subscriber",
+      child,
+      { capacity: 20 },
+      (frame) => frame.body !== undefined && arrived.push(frame.id),
+    );
     for (let i = 0; i < count; i++) {
       await until(() => arrived.length > 0 || link.shut, "a delivery", child);
       if (link.shut) return;
@@ -173,10 +184,15 @@ export async function prepare(w, round, ledger) {
 /** Writes to the other nodes until the leader has trimmed the entries that the victim needs. */
 async function leaveBehind(w) {
   const last = w.examine().last_index;
-  await until(async () => {
-    await fill(w, 64, "x".repeat(80000));
-    return (await w.leader())?.first_index > last + 1;
-  }, "a log that was cut", null, 60000);
+  await until(
+    async () => {
+      await fill(w, 64, "x".repeat(80000));
+      return (await w.leader())?.first_index > last + 1;
+    },
+    "a log that was cut",
+    null,
+    60000,
+  );
 }
 
 /** Kills the victim in the middle of writing a record. */
@@ -200,8 +216,10 @@ async function damage(w) {
   w.damageLog();
 }
 
-const count = (calls, call, path, to = /^/) => calls.filter((c) => c.call === call && path.test(c.path) && to.test(c.to ?? "")).length;
-const segments = (calls) => new Set(calls.filter((c) => /^pwrite/.test(c.call) && /^log\/.*\.seg$/.test(c.path)).map((c) => c.path)).size;
+const count = (calls, call, path, to = /^/) =>
+  calls.filter((c) => c.call === call && path.test(c.path) && to.test(c.to ?? "")).length;
+const segments = (calls) =>
+  new Set(calls.filter((c) => /^pwrite/.test(c.call) && /^log\/.*\.seg$/.test(c.path)).map((c) => c.path)).size;
 
 /** The steps that a complete round must contain. Each is a predicate over the round's system calls. */
 const PARTS = {
@@ -218,19 +236,43 @@ const PARTS = {
   "a clean stop": (c) => count(c, "renameat", /^boot\.tmp$/) >= 2,
   "a page-out": (c) => c.some(({ call, path }) => /^pwrite/.test(call) && /^backlog\//.test(path)),
   "a backlog file removed": (c) => c.some(({ call, path }) => /^unlink/.test(call) && /^backlog\//.test(path)),
-  "a log quarantined": (c) => count(c, "renameat", /^log$/, /^quarantine\/log$/) === 1 && count(c, "renameat", /^quarantine$/) === 1,
+  "a log quarantined": (c) =>
+    count(c, "renameat", /^log$/, /^quarantine\/log$/) === 1 && count(c, "renameat", /^quarantine$/) === 1,
 };
 
-const ONE = ["the lock", "a new segment", "a rotation", "a vote", "a snapshot", "a segment removed", "a snapshot removed", "a clean stop"];
+const ONE = [
+  "the lock",
+  "a new segment",
+  "a rotation",
+  "a vote",
+  "a snapshot",
+  "a segment removed",
+  "a snapshot removed",
+  "a clean stop",
+];
 
 export const ROUNDS = {
   alone: { nodes: 1, round: alone, parts: ONE, stop: "SIGTERM" },
-  paging: { nodes: 1, round: paging, parts: ["a page-out", "a snapshot", "a backlog file removed"], stop: "SIGTERM", set: { "resident-bytes": RESIDENT_BYTES } },
+  paging: {
+    nodes: 1,
+    round: paging,
+    parts: ["a page-out", "a snapshot", "a backlog file removed"],
+    stop: "SIGTERM",
+    set: { "resident-bytes": RESIDENT_BYTES },
+  },
   trio: { nodes: 3, round: trio, parts: [...ONE, "two votes"], stop: "SIGKILL" },
   install: { nodes: 3, round: catchUp, before: leaveBehind, parts: ["a snapshot installed"], stop: "SIGKILL", fill: 0 },
   torn: { nodes: 3, round: catchUp, before: tear, parts: ["a tail cut"], stop: "SIGTERM" },
   // The victim fetches the entire log in each run, so entries added by one run add system calls to the next.
-  quarantine: { nodes: 3, round: catchUp, before: damage, parts: ["a log quarantined", "a snapshot installed"], stop: "SIGTERM", isQuarantined: true, fill: 2 },
+  quarantine: {
+    nodes: 3,
+    round: catchUp,
+    before: damage,
+    parts: ["a log quarantined", "a snapshot installed"],
+    stop: "SIGTERM",
+    isQuarantined: true,
+    fill: 2,
+  },
 };
 
 export function missingParts(round, calls) {
@@ -242,7 +284,11 @@ function examine(w, acknowledged) {
   const seen = w.examine();
   if (!seen?.starts) return { wrong: [`the data is damaged: ${JSON.stringify(seen)}`], seen };
   const last = Math.max(seen.last_index, seen.snapshot_index);
-  return { seen, last, wrong: last < acknowledged ? [`entries up to ${acknowledged} were acknowledged, ${last} is the last`] : [] };
+  return {
+    seen,
+    last,
+    wrong: last < acknowledged ? [`entries up to ${acknowledged} were acknowledged, ${last} is the last`] : [],
+  };
 }
 
 async function sameDigests(w) {
@@ -252,27 +298,36 @@ async function sameDigests(w) {
     all = await Promise.all(ids.map((id) => w.ask(id, "cluster", "digest")));
     return all.every((d) => d && d.applied_index === all[0].applied_index);
   }, "the nodes are at one entry");
-  return all.every((d) => d.digest === all[0].digest) ? [] : [`the digests at ${all[0].applied_index} differ: ${all.map((d) => d.digest)}`];
+  return all.every((d) => d.digest === all[0].digest)
+    ? []
+    : [`the digests at ${all[0].applied_index} differ: ${all.map((d) => d.digest)}`];
 }
 
 /** Checks that there is a quarantine directory only if one is expected. Deletes it, so that the node can create
  * another. */
 function checkQuarantines(w, isExpected) {
   const names = w.quarantines();
-  const wrong = names.length === (isExpected ? 1 : 0) && !names.includes("quarantine") ? [] : [`quarantine directories: ${names.join(" ") || "none"}`];
+  const wrong =
+    names.length === (isExpected ? 1 : 0) && !names.includes("quarantine")
+      ? []
+      : [`quarantine directories: ${names.join(" ") || "none"}`];
   for (const name of names) rmSync(join(w.data, name), { recursive: true });
   return wrong;
 }
 
 /** Restarts the victim with its current data, checks it and stops it. Returns a list of failures. */
 export async function check(w, round, ledger, acknowledged) {
-  const { seen, last, wrong } = round.isQuarantined || round.nodes === 1 ? { seen: null, wrong: [] } : examine(w, acknowledged);
+  const { seen, last, wrong } =
+    round.isQuarantined || round.nodes === 1 ? { seen: null, wrong: [] } : examine(w, acknowledged);
   const child = w.start();
   try {
     const s = await w.caughtUp(child);
-    const errors = [...w.logText().matchAll(DAMAGE)].map((m) => m[0]).filter((line) => !round.isQuarantined || !line.startsWith("event=disk.damaged"));
+    const errors = [...w.logText().matchAll(DAMAGE)]
+      .map((m) => m[0])
+      .filter((line) => !round.isQuarantined || !line.startsWith("event=disk.damaged"));
     wrong.push(...errors);
-    if (seen?.torn_tail && !w.logText().includes("event=raft.tail_truncated")) wrong.push("the tail was truncated without a log event");
+    if (seen?.torn_tail && !w.logText().includes("event=raft.tail_truncated"))
+      wrong.push("the tail was truncated without a log event");
     if (seen && s.last_index < last) wrong.push(`the log ended at ${last}, now at ${s.last_index}`);
     wrong.push(...(await ledger.settle(w)));
     await fill(w, round.fill ?? 40);
@@ -282,7 +337,11 @@ export async function check(w, round, ledger, acknowledged) {
     wrong.push(...(await sameDigests(w)));
     wrong.push(...checkQuarantines(w, round.isQuarantined));
   } catch (error) {
-    wrong.push(child.isOver ? `it does not start again: ${child.code}\n${w.logText().slice(-2000)}` : `${error.message}\n${w.logText().slice(-2000)}`);
+    wrong.push(
+      child.isOver
+        ? `it does not start again: ${child.code}\n${w.logText().slice(-2000)}`
+        : `${error.message}\n${w.logText().slice(-2000)}`,
+    );
   }
   child.signal(round.stop);
   await until(() => child.isOver, "the victim ends");

@@ -17,7 +17,11 @@ const rhea = require("rhea");
 const [work, cgroup] = process.argv.slice(2);
 const dir = join(work, "operator/holdfast-cluster");
 const sshd = spawnSync("sh", ["-c", "command -v sshd"], { encoding: "utf8" }).stdout.trim();
-const env = { PATH: `${work}/bin:${process.env.PATH}`, HOME: join(work, "operator"), ASAN_OPTIONS: process.env.ASAN_OPTIONS ?? "" };
+const env = {
+  PATH: `${work}/bin:${process.env.PATH}`,
+  HOME: join(work, "operator"),
+  ASAN_OPTIONS: process.env.ASAN_OPTIONS ?? "",
+};
 const name = (id) => `node${id}.example.net`;
 const hosts = new Map(); // Maps the id of each running host to its unshare process.
 let passed = 0;
@@ -26,7 +30,10 @@ let passed = 0;
 async function run(command, input = "") {
   const child = spawn("sh", ["-c", command], { env, cwd: env.HOME, timeout: 120000 });
   let output = "";
-  for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => { output += data; });
+  for (const stream of [child.stdout, child.stderr])
+    stream.on("data", (data) => {
+      output += data;
+    });
   child.stdin.on("error", () => {}).end(input);
   const [status] = await once(child, "close");
   return { status, output };
@@ -37,7 +44,8 @@ async function must(command, input) {
   return output;
 }
 const on = (id, command) => `enter ${name(id)} '${command}'`;
-const install = (id, bundle = id, from = "holdfast-cluster") => `ssh root@${name(id)} holdfastctl setup install - <${from}/${name(bundle)}.bundle`;
+const install = (id, bundle = id, from = "holdfast-cluster") =>
+  `ssh root@${name(id)} holdfastctl setup install - <${from}/${name(bundle)}.bundle`;
 const files = (id) => must(on(id, "find /etc/holdfast /var/lib/holdfast -ls; cat /etc/holdfast/* | sha256sum"));
 const certificates = (id) => must(on(id, "cat /etc/holdfast/*.pem | sha256sum"));
 
@@ -81,37 +89,67 @@ function prepare() {
     copy(join(root, "deploy/systemd/holdfast-users.conf"), "files/etc/sysusers.d/holdfast.conf");
     copy(join(root, "deploy/holdfast.conf"), "files/etc/holdfast/holdfast.conf");
   }
-  put("bin/enter", `#!/bin/sh\npid=$(cat "${work}/$1.pid")\nshift\n` +
-    'exec nsenter --all --target "$pid" env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin sh -c "$*"\n', 0o755);
+  put(
+    "bin/enter",
+    `#!/bin/sh\npid=$(cat "${work}/$1.pid")\nshift\n` +
+      'exec nsenter --all --target "$pid" env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin sh -c "$*"\n',
+    0o755,
+  );
   if (!sshd) {
     console.log("note: there is no sshd, so nsenter stands in for SSH");
-    put("bin/ssh", '#!/bin/sh\nwhile [ "$1" = -o ]; do shift 2; done\nhost=${1#root@}\nshift\nexec enter "$host" "$@"\n', 0o755);
+    put(
+      "bin/ssh",
+      '#!/bin/sh\nwhile [ "$1" = -o ]; do shift 2; done\nhost=${1#root@}\nshift\nexec enter "$host" "$@"\n',
+      0o755,
+    );
     return;
   }
   execFileSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", join(work, "ssh-key")]);
   copy(join(work, "ssh-key"), "files/etc/drill/key", 0o600);
   copy(join(work, "ssh-key.pub"), "files/etc/drill/key.pub");
-  put("files/etc/drill/sshd.conf", "HostKey /etc/drill/key\nAuthorizedKeysFile /etc/drill/key.pub\nStrictModes no\nKexAlgorithms curve25519-sha256\n");
+  put(
+    "files/etc/drill/sshd.conf",
+    "HostKey /etc/drill/key\nAuthorizedKeysFile /etc/drill/key.pub\nStrictModes no\nKexAlgorithms curve25519-sha256\n",
+  );
   put("files/root/.bashrc", "");
   put("files/etc/sysusers.d/sshd.conf", "u sshd -\n");
   put("known-hosts", `* ${readFileSync(join(work, "ssh-key.pub"))}`);
   const ssh = execFileSync("sh", ["-c", "command -v ssh"], { encoding: "utf8" }).trim();
-  put("bin/ssh", `#!/bin/sh\nexec ${ssh} -F none -i ${work}/ssh-key -o IdentitiesOnly=yes -o BatchMode=yes -o UserKnownHostsFile=${work}/known-hosts "$@"\n`, 0o755);
+  put(
+    "bin/ssh",
+    `#!/bin/sh\nexec ${ssh} -F none -i ${work}/ssh-key -o IdentitiesOnly=yes -o BatchMode=yes -o UserKnownHostsFile=${work}/known-hosts "$@"\n`,
+    0o755,
+  );
 }
 
 async function boot(id) {
   const group = join(cgroup, `${id}-${Date.now()}`);
   mkdirSync(group);
-  const child = spawn("sh", ["-c", `echo 0 >${group}/cgroup.procs && exec unshare --mount --pid --net --ipc --uts --cgroup --kill-child "$@"`, "sh",
-    "bash", join(root, "tests/drills/lib/support/host.sh"), join(work, name(id)), name(id)], { stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn(
+    "sh",
+    [
+      "-c",
+      `echo 0 >${group}/cgroup.procs && exec unshare --mount --pid --net --ipc --uts --cgroup --kill-child "$@"`,
+      "sh",
+      "bash",
+      join(root, "tests/drills/lib/support/host.sh"),
+      join(work, name(id)),
+      name(id),
+    ],
+    { stdio: ["ignore", "ignore", "pipe"] },
+  );
   // unshare prints a harmless error when its child is killed with SIGKILL.
   child.stderr.on("data", (text) => String(text).includes("sigprocmask") || process.stderr.write(text));
   hosts.set(id, child);
   const pid = await until(() => readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8").trim());
   put(`${name(id)}.pid`, pid);
   await until(() => readFileSync(`/proc/${pid}/comm`, "utf8") === "systemd\n");
-  await must(`ip link add host${id} type veth peer name eth0 address 02:00:00:00:01:0${id} netns ${pid} && ip link set host${id} master lan up`);
-  await must(on(id, `ip address add 10.98.0.${id}/24 dev eth0 && ip link set eth0 up && ip link set lo up && systemd-sysusers`));
+  await must(
+    `ip link add host${id} type veth peer name eth0 address 02:00:00:00:01:0${id} netns ${pid} && ip link set host${id} master lan up`,
+  );
+  await must(
+    on(id, `ip address add 10.98.0.${id}/24 dev eth0 && ip link set eth0 up && ip link set lo up && systemd-sysusers`),
+  );
   await until(async () => (await run(on(id, "systemctl is-active multi-user.target"))).status === 0);
   if (process.env.DRILL_DEB) await must(on(id, "command -v holdfastd || dpkg --install /holdfast.deb"));
   if (sshd) await must(on(id, `mkdir -p /run/sshd && usermod -p x root && ${sshd} -f /etc/drill/sshd.conf`));
@@ -133,14 +171,24 @@ const QueueUrl = "https://node1.example.net:9513/000000000000/orders";
 /** Returns an SQS client that never retries, so that every failure is visible. */
 function sqsClient(id, keepAlive = true) {
   const [accessKeyId, secretAccessKey] = key().split(":");
-  return new sqs.SQSClient({ endpoint: `https://${name(id)}:9513`, region: "us-east-1", credentials: { accessKeyId, secretAccessKey },
-    maxAttempts: 1, useQueueUrlAsEndpoint: false, requestHandler: { httpsAgent: new https.Agent({ ca: ca(), keepAlive }) } });
+  return new sqs.SQSClient({
+    endpoint: `https://${name(id)}:9513`,
+    region: "us-east-1",
+    credentials: { accessKeyId, secretAccessKey },
+    maxAttempts: 1,
+    useQueueUrlAsEndpoint: false,
+    requestHandler: { httpsAgent: new https.Agent({ ca: ca(), keepAlive }) },
+  });
 }
 const send = (client, MessageBody) => client.send(new sqs.SendMessageCommand({ QueueUrl, MessageBody }));
 
 /** Fetches the console's page or, with a credential, sends the request of its sign-in form. Returns the HTTP status. */
 async function consoleStatus(id, credential) {
-  const signIn = { path: "/v1/key/self", method: "POST", headers: { authorization: `Bearer ${credential}`, "content-type": "application/json" } };
+  const signIn = {
+    path: "/v1/key/self",
+    method: "POST",
+    headers: { authorization: `Bearer ${credential}`, "content-type": "application/json" },
+  };
   const request = https.request({ host: name(id), port: 9523, ca: ca(), agent: false, ...(credential ? signIn : {}) });
   const [response] = await once(request.end(credential ? "{}" : undefined), "response");
   response.resume();
@@ -158,12 +206,27 @@ async function serial(id, port) {
 /** Waits until exactly the given nodes are connected voters, and each of them is ready. */
 async function whole(...ids) {
   for (const id of ids) {
-    await until(async () => {
-      const ask = async (what) => JSON.parse(/^\{.*/m.exec((await run(`holdfastctl --json --url https://${name(id)}:9523 --ca ${dir}/ca.pem --key-file ${dir}/admin.key cluster ${what}`)).output)[0]);
-      const voters = (await ask("members")).members?.filter((m) => m.connected && m.role !== "standby").map((m) => m.id);
-      const status = await ask("status");
-      return String(voters) === String(ids) && status.ready && !status.recovering && !status.rejoining;
-    }, 60000, 300);
+    await until(
+      async () => {
+        const ask = async (what) =>
+          JSON.parse(
+            /^\{.*/m.exec(
+              (
+                await run(
+                  `holdfastctl --json --url https://${name(id)}:9523 --ca ${dir}/ca.pem --key-file ${dir}/admin.key cluster ${what}`,
+                )
+              ).output,
+            )[0],
+          );
+        const voters = (await ask("members")).members
+          ?.filter((m) => m.connected && m.role !== "standby")
+          .map((m) => m.id);
+        const status = await ask("status");
+        return String(voters) === String(ids) && status.ready && !status.recovering && !status.rejoining;
+      },
+      60000,
+      300,
+    );
   }
 }
 
@@ -175,24 +238,54 @@ async function underLoad(action) {
     for (; !isOver; count++) await Promise.all([once(), sleep(20)]);
   };
   const [username, password] = key().split(":");
-  const amqp = rhea.create_container().connect({ transport: "tls", host: name(2), servername: name(2), port: 5671, ca: ca(), username, password, reconnect: false });
+  const amqp = rhea
+    .create_container()
+    .connect({
+      transport: "tls",
+      host: name(2),
+      servername: name(2),
+      port: 5671,
+      ca: ca(),
+      username,
+      password,
+      reconnect: false,
+    });
   const sender = amqp.open_sender("orders");
   await once(sender, "sendable");
   const lost = once(amqp, "disconnected").then(() => assert.ok(isOver, "the AMQP connection was closed"));
-  const pub = spawn("holdfastctl", ["pub", "-", "--reconnect", "0", "--url", `wss://${name(3)}:9443/orders`, "--ca", `${dir}/ca.pem`, "--key-file", `${dir}/admin.key`],
-    { env, stdio: ["pipe", "ignore", "inherit"] });
+  const pub = spawn(
+    "holdfastctl",
+    [
+      "pub",
+      "-",
+      "--reconnect",
+      "0",
+      "--url",
+      `wss://${name(3)}:9443/orders`,
+      "--ca",
+      `${dir}/ca.pem`,
+      "--key-file",
+      `${dir}/admin.key`,
+    ],
+    { env, stdio: ["pipe", "ignore", "inherit"] },
+  );
   const exited = once(pub, "exit");
   const clients = [1, 2, 3].flatMap((id) => [sqsClient(id), sqsClient(id, false)]);
   await Promise.all([
     ...clients.map((client) => loop(() => send(client, "load"))),
-    loop(() => { sender.send({ body: "load" }); return Promise.race([once(sender, "accepted"), lost]); }),
+    loop(() => {
+      sender.send({ body: "load" });
+      return Promise.race([once(sender, "accepted"), lost]);
+    }),
     loop(() => pub.stdin.write("load\n")),
     (async () => {
       await until(() => count > 100);
       await action();
       const before = count;
       await until(() => count > before + 100);
-    })().finally(() => { isOver = true; }),
+    })().finally(() => {
+      isOver = true;
+    }),
   ]);
   pub.stdin.end();
   assert.deepEqual(await exited, [0, null]);
@@ -201,7 +294,9 @@ async function underLoad(action) {
 }
 
 async function stored(id) {
-  const { Attributes } = await sqsClient(id, false).send(new sqs.GetQueueAttributesCommand({ QueueUrl, AttributeNames: ["All"] }));
+  const { Attributes } = await sqsClient(id, false).send(
+    new sqs.GetQueueAttributesCommand({ QueueUrl, AttributeNames: ["All"] }),
+  );
   return Number(Attributes.ApproximateNumberOfMessages);
 }
 
@@ -211,17 +306,27 @@ async function setUp() {
   const all = [1, 2, 3].map(name).join(" ");
   await step("systemd boots two hosts", () => Promise.all([1, 2].map(boot)));
   await step("setup create rejects a wrong name and then writes the bundles", async () => {
-    await rejects(`holdfastctl setup create ${all.replace("node2", "nod2")}`, /cannot resolve the host name nod2/, () => must("ls -A"));
+    await rejects(`holdfastctl setup create ${all.replace("node2", "nod2")}`, /cannot resolve the host name nod2/, () =>
+      must("ls -A"),
+    );
     await must(`holdfastctl setup create ${all} && holdfastctl setup create ${all} --dir other`);
   });
   await must(on(1, "mkdir -p /var/lib/holdfast"));
-  await step("an unreachable peer is rejected", () => rejects(install(1), /cannot reach node3.example.net on port 9453/, () => files(1)));
+  await step("an unreachable peer is rejected", () =>
+    rejects(install(1), /cannot reach node3.example.net on port 9453/, () => files(1)),
+  );
   await boot(3);
-  await step("the bundle of another node is rejected", () => rejects(install(1, 2), /for node2.example.net .* not this machine/, () => files(1)));
-  await step("setup install starts the first node", async () => assert.match(await must(install(1)), /is running.\nIt waits for node2.example.net, node3/));
+  await step("the bundle of another node is rejected", () =>
+    rejects(install(1, 2), /for node2.example.net .* not this machine/, () => files(1)),
+  );
+  await step("setup install starts the first node", async () =>
+    assert.match(await must(install(1)), /is running.\nIt waits for node2.example.net, node3/),
+  );
   await step("the bundle of another cluster is rejected", async () => {
     await must(on(2, "mkdir -p /var/lib/holdfast"));
-    await rejects(install(2, 2, "other"), /node1.example.net answers .* not as node 1 of the bundle's cluster/, () => files(2));
+    await rejects(install(2, 2, "other"), /node1.example.net answers .* not as node 1 of the bundle's cluster/, () =>
+      files(2),
+    );
     await rejects(install(1, 1, "other"), /for another cluster/, () => certificates(1));
   });
   await step("the last setup install returns when the cluster is ready", async () => {
@@ -259,7 +364,8 @@ async function maintain() {
   const pids = () => each((id) => must(on(id, "systemctl show --property MainPID holdfast")));
   let count;
   await step("repeating the commands and renewing under load causes no client error or restart", async () => {
-    const serials = async () => (await each((id) => Promise.all([9443, 9453, 9513, 9523, 5671].map((port) => serial(id, port))))).flat();
+    const serials = async () =>
+      (await each((id) => Promise.all([9443, 9453, 9513, 9523, 5671].map((port) => serial(id, port))))).flat();
     const [oldPids, oldSerials] = [await pids(), await serials()];
     count = await underLoad(async () => {
       await must(`holdfastctl setup create ${[1, 2, 3].map(name).join(" ")}`);
@@ -267,22 +373,32 @@ async function maintain() {
       assert.deepEqual(await serials(), oldSerials);
       assert.match(await must("holdfastctl setup renew"), /Renewed the certificates of 3 nodes/);
     });
-    assert.deepEqual((await serials()).filter((s) => oldSerials.includes(s)), []);
+    assert.deepEqual(
+      (await serials()).filter((s) => oldSerials.includes(s)),
+      [],
+    );
     assert.deepEqual(await pids(), oldPids);
     assert.equal(await stored(1), count);
     console.log(`note: ${count} messages were confirmed`);
   });
   await step("no CA key is on a host", async () => {
     const lines = ["ca.key", "cluster-ca.key"].map((file) => readFileSync(join(dir, file), "utf8").split("\n")[2]);
-    await each(async (id) => assert.equal((await run(on(id, "grep -rFf - /etc/holdfast /var/lib/holdfast"), lines.join("\n"))).status, 1));
+    await each(async (id) =>
+      assert.equal((await run(on(id, "grep -rFf - /etc/holdfast /var/lib/holdfast"), lines.join("\n"))).status, 1),
+    );
   });
   await step("setup renew revives a cluster whose certificates have expired", async () => {
     await each(async (id) => {
-      await must(on(id, "cat >/etc/holdfast/cluster.pem"), expiredPem(dir, "cluster-ca", `node-${id}.holdfast.internal`));
+      await must(
+        on(id, "cat >/etc/holdfast/cluster.pem"),
+        expiredPem(dir, "cluster-ca", `node-${id}.holdfast.internal`),
+      );
       await must(on(id, "cat >/etc/holdfast/server.pem"), expiredPem(dir, "ca", name(id)));
     });
     await must(on(1, "systemctl kill --signal KILL holdfast"));
-    await Promise.all([2, 3].map(async (id) => assert.notEqual((await run(on(id, "systemctl restart holdfast"))).status, 0)));
+    await Promise.all(
+      [2, 3].map(async (id) => assert.notEqual((await run(on(id, "systemctl restart holdfast"))).status, 0)),
+    );
     await until(async () => (await run(on(1, "systemctl is-failed holdfast"))).status === 0, 60000, 500);
     await must("holdfastctl setup renew");
     await whole(1, 2, 3);
@@ -296,13 +412,22 @@ async function maintain() {
   });
   await step("setup renew changes nothing while a host is unreachable", async () => {
     await powerOff(3);
-    await rejects("holdfastctl setup renew", /cannot renew node3.example.net .* Nothing was changed/, async () => await certificates(1) + await must("cat holdfast-cluster/* | sha256sum"));
+    await rejects(
+      "holdfastctl setup renew",
+      /cannot renew node3.example.net .* Nothing was changed/,
+      async () => (await certificates(1)) + (await must("cat holdfast-cluster/* | sha256sum")),
+    );
   });
   await step("three commands replace the dead host, and renewal follows the new membership", async () => {
     await boot(4);
-    await must(`holdfastctl setup invite ${name(4)} && ${install(4)} && holdfastctl cluster replace 3 4 ${name(4)}:9453 --yes`);
+    await must(
+      `holdfastctl setup invite ${name(4)} && ${install(4)} && holdfastctl cluster replace 3 4 ${name(4)}:9453 --yes`,
+    );
     await whole(1, 2, 4);
-    assert.match(await must("holdfastctl setup renew"), /node4.example.net: Node 4 has new certificates and is running.\nRenewed the certificates of 3 nodes/);
+    assert.match(
+      await must("holdfastctl setup renew"),
+      /node4.example.net: Node 4 has new certificates and is running.\nRenewed the certificates of 3 nodes/,
+    );
   });
   await step("an invited member with a new disk rejoins from a new bundle", async () => {
     await reinstall(4, [1, 2, 4], true);
@@ -317,7 +442,8 @@ try {
   console.log(`${passed} passed, 0 failed`);
   process.exit(0);
 } catch (error) {
-  for (const id of hosts.keys()) console.log(`--- ${name(id)}\n${(await run(on(id, "journalctl --no-pager --output cat --lines 15"))).output}`);
+  for (const id of hosts.keys())
+    console.log(`--- ${name(id)}\n${(await run(on(id, "journalctl --no-pager --output cat --lines 15"))).output}`);
   console.log(error);
   console.log(`${passed} passed, 1 failed`);
   process.exit(1);

@@ -96,7 +96,12 @@ const count = (node, event) => log(node).split(`event=${event} `).length - 1;
 const incoming = (node) => {
   const dir = join(node.dir, "data", "snapshots");
   try {
-    return Math.max(0, ...readdirSync(dir).filter((name) => !name.endsWith(".snap")).map((name) => statSync(join(dir, name)).size));
+    return Math.max(
+      0,
+      ...readdirSync(dir)
+        .filter((name) => !name.endsWith(".snap"))
+        .map((name) => statSync(join(dir, name)).size),
+    );
   } catch {
     return 0;
   }
@@ -106,11 +111,18 @@ class Run {
   constructor(name, port) {
     this.name = name;
     this.dir = mkdtempSync(join(tmpdir(), "holdfast-transfer-"));
-    this.cluster = new Cluster({ script: process.env.QX_LOCAL_CLUSTER ?? join(root, "deploy", "local-cluster"), dir: this.dir, basePort: port, nodes: 3 });
+    this.cluster = new Cluster({
+      script: process.env.QX_LOCAL_CLUSTER ?? join(root, "deploy", "local-cluster"),
+      dir: this.dir,
+      basePort: port,
+      nodes: 3,
+    });
   }
 
   ctl(node, ...args) {
-    return JSON.parse(execFileSync(ctl, ["--json", "--socket", node.socket, ...args], { encoding: "utf8", timeout: 60000 }));
+    return JSON.parse(
+      execFileSync(ctl, ["--json", "--socket", node.socket, ...args], { encoding: "utf8", timeout: 60000 }),
+    );
   }
 
   node(id) {
@@ -125,8 +137,34 @@ class Run {
     const { info } = this.cluster;
     for (const size of SIZES) {
       const messages = Math.ceil((mib * 1048576) / SIZES.length / size);
-      const out = JSON.parse(await run(ctl, ["--json", "bench", "--url", (await this.leader()).url, "--ca", info.ca, "--login-file", join(this.dir, "logins.json"), "--publishers", "4",
-        "--subscribers", "0", "--size", String(size), "--window", String(Math.max(2, Math.min(64, Math.floor(WINDOW_BYTES / size)))), "--seconds", "3600", "--count", String(messages)], { timeoutMs: 1200000 }));
+      const out = JSON.parse(
+        await run(
+          ctl,
+          [
+            "--json",
+            "bench",
+            "--url",
+            (await this.leader()).url,
+            "--ca",
+            info.ca,
+            "--login-file",
+            join(this.dir, "logins.json"),
+            "--publishers",
+            "4",
+            "--subscribers",
+            "0",
+            "--size",
+            String(size),
+            "--window",
+            String(Math.max(2, Math.min(64, Math.floor(WINDOW_BYTES / size)))),
+            "--seconds",
+            "3600",
+            "--count",
+            String(messages),
+          ],
+          { timeoutMs: 1200000 },
+        ),
+      );
       if (out.confirmed !== messages) throw new Error(JSON.stringify(out));
     }
     await this.idle();
@@ -134,12 +172,17 @@ class Run {
 
   /** Waits until the nodes have finished their snapshots and fsyncs. */
   async idle() {
-    const all = () => this.cluster.nodes.filter((n) => !this.cluster.down.has(String(n.id))).reduce((sum, n) => sum + spent(n.pid), 0);
-    await until(async () => {
-      const before = all();
-      await sleep(1000);
-      return all() - before < 0.15;
-    }, "the nodes are idle", 120000);
+    const all = () =>
+      this.cluster.nodes.filter((n) => !this.cluster.down.has(String(n.id))).reduce((sum, n) => sum + spent(n.pid), 0);
+    await until(
+      async () => {
+        const before = all();
+        await sleep(1000);
+        return all() - before < 0.15;
+      },
+      "the nodes are idle",
+      120000,
+    );
   }
 
   async measure(what, ms) {
@@ -150,34 +193,53 @@ class Run {
 
   printLatencies(what) {
     const times = this.paces.map((p) => p.take());
-    print(`  ${what}: publish to confirm, p50 / p99 / max ms: durability 1 ${text(times[0])}, durability 2 ${text(times[1])}`);
+    print(
+      `  ${what}: publish to confirm, p50 / p99 / max ms: durability 1 ${text(times[0])}, durability 2 ${text(times[1])}`,
+    );
     return times;
   }
 
   async equal() {
     const { nodes } = this.cluster;
-    const all = await until(() => {
-      const digests = nodes.map((n) => this.ctl(n, "cluster", "digest"));
-      return new Set(digests.map((d) => `${d.digest} ${d.index ?? d.applied}`)).size === 1 && digests;
-    }, "the digests are equal", 60000).catch(() => null);
+    const all = await until(
+      () => {
+        const digests = nodes.map((n) => this.ctl(n, "cluster", "digest"));
+        return new Set(digests.map((d) => `${d.digest} ${d.index ?? d.applied}`)).size === 1 && digests;
+      },
+      "the digests are equal",
+      60000,
+    ).catch(() => null);
     check(all !== null, `the digests are equal${all ? `: ${all[0].digest}` : ""}`);
   }
 
   async cut(receiver, size) {
     const victim = this.name === "sender" ? await this.leader() : receiver;
-    await until(() => incoming(receiver) > size / 3 || count(receiver, "snapshot.restoring") > 0, "a third of the transfer");
+    await until(
+      () => incoming(receiver) > size / 3 || count(receiver, "snapshot.restoring") > 0,
+      "a third of the transfer",
+    );
     const had = incoming(receiver);
     await this.cluster.verb("kill", victim.id);
-    print(`  node ${victim.id}, the ${this.name}, killed at ${(had / 1048576).toFixed(0)} MiB of ${(size / 1048576).toFixed(0)}`);
+    print(
+      `  node ${victim.id}, the ${this.name}, killed at ${(had / 1048576).toFixed(0)} MiB of ${(size / 1048576).toFixed(0)}`,
+    );
     await this.leader();
-    if (victim === receiver) check(existsSync(join(receiver.dir, "data", "meta-1")) && count(receiver, "snapshot.restored") === 0, "the old state stays");
+    if (victim === receiver)
+      check(
+        existsSync(join(receiver.dir, "data", "meta-1")) && count(receiver, "snapshot.restored") === 0,
+        "the old state stays",
+      );
     await this.cluster.verb("start", victim.id);
   }
 
   async go() {
     const { cluster } = this;
     print(`${this.name === "none" ? "undisturbed" : `${this.name} killed`}: ${mib} MiB`);
-    await cluster.up({ "max-messages": 1000000, "max-messages-memory": 2 ** 34, ...(mib < 512 ? { "snapshot-min-bytes": 4 << 20 } : {}) });
+    await cluster.up({
+      "max-messages": 1000000,
+      "max-messages-memory": 2 ** 34,
+      ...(mib < 512 ? { "snapshot-min-bytes": 4 << 20 } : {}),
+    });
     const leader = await this.leader();
     const receiver = this.node((leader.id % 3) + 1);
     await cluster.verb("kill", receiver.id);
@@ -200,13 +262,20 @@ class Run {
     print(`  a snapshot of ${(size / 1048576).toFixed(0)} MiB was transferred and restored in ${took.toFixed(1)} s`);
     if (this.name === "none") {
       const during = this.printLatencies("during the transfer  ");
-      print(`  the leader's processor time meanwhile: ${(spent(leader.pid) - cpu).toFixed(1)} s; load ${readFileSync("/proc/loadavg", "utf8").split(" ")[0]}`);
+      print(
+        `  the leader's processor time meanwhile: ${(spent(leader.pid) - cpu).toFixed(1)} s; load ${readFileSync("/proc/loadavg", "utf8").split(" ")[0]}`,
+      );
       await sleep(3000); // The follower catches up on the log.
       const without = await this.measure("without (three nodes)", Number(arg.seconds) * 1000);
       const ratios = during.map((t, i) => t[1] / without[i][1]);
-      print(`  99th percentile, during to without: durability 1 ${ratios[0].toFixed(2)}, durability 2 ${ratios[1].toFixed(2)}`);
+      print(
+        `  99th percentile, during to without: durability 1 ${ratios[0].toFixed(2)}, durability 2 ${ratios[1].toFixed(2)}`,
+      );
       if (Number(arg.ratio) > 0) check(Math.max(...ratios) <= Number(arg.ratio), `it is at most ${arg.ratio} times`);
-      check(this.paces.every((p) => p.errors === 0), "every message was confirmed");
+      check(
+        this.paces.every((p) => p.errors === 0),
+        "every message was confirmed",
+      );
       check(this.ctl(leader, "cluster", "status").term === term, "no election happened");
       for (const p of this.paces) p.stop();
     }

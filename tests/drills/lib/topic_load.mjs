@@ -46,12 +46,22 @@ export class TopicLoad {
   #start(verb, name, login, numbers) {
     const { nodes, ca } = this.cluster.info;
     const leader = this.cluster.leader();
-    const urls = [...nodes].sort((a, b) => (b.id === leader) - (a.id === leader)).map((node) => new URL(name, node.url)).join(",");
-    const members = JSON.stringify({ ...this.#logins[name][login.role], queuetype: "distribute", ...login }).slice(1, -1);
-    const child = spawn(PROGRAM, [verb, urls, ca, members, this.size, ...numbers], { stdio: ["ignore", "pipe", "inherit"] });
+    const urls = [...nodes]
+      .sort((a, b) => (b.id === leader) - (a.id === leader))
+      .map((node) => new URL(name, node.url))
+      .join(",");
+    const members = JSON.stringify({ ...this.#logins[name][login.role], queuetype: "distribute", ...login }).slice(
+      1,
+      -1,
+    );
+    const child = spawn(PROGRAM, [verb, urls, ca, members, this.size, ...numbers], {
+      stdio: ["ignore", "pipe", "inherit"],
+    });
     const client = { name, count: 0, replayed: 0, stop: () => child.kill() };
     createInterface(child.stdout).on("line", (line) => Object.assign(client, JSON.parse(line)));
-    child.on("error", (error) => console.error(error.message)).on("close", (code) => Object.assign(client, { isDone: code === 0, hasFailed: code !== 0 }));
+    child
+      .on("error", (error) => console.error(error.message))
+      .on("close", (code) => Object.assign(client, { isDone: code === 0, hasFailed: code !== 0 }));
     this.#clients.push(client);
     return client;
   }
@@ -76,7 +86,17 @@ export class TopicLoad {
   }
 
   replay(subscription, ...more) {
-    return this.cluster.ctl(1, "replay", "start", "--subscription", subscription, "--from", "12h ago", "--no-wait", ...more);
+    return this.cluster.ctl(
+      1,
+      "replay",
+      "start",
+      "--subscription",
+      subscription,
+      "--from",
+      "12h ago",
+      "--no-wait",
+      ...more,
+    );
   }
 
   down = () => {

@@ -31,7 +31,8 @@ async function fill() {
   const [sender, coordinator] = await Promise.all([connection.senderTo("from"), connection.coordinator()]);
   for (let number = 0; number < MESSAGES;) {
     const transaction = await coordinator.declare();
-    for (const end = Math.min(number + 1000, MESSAGES); number < end; number++) transaction.send(sender, { body: number, durable: true });
+    for (const end = Math.min(number + 1000, MESSAGES); number < end; number++)
+      transaction.send(sender, { body: number, durable: true });
     await transaction.commit();
   }
   await connection.close();
@@ -58,16 +59,22 @@ async function moveSome(coordinator, receiver, sender) {
 }
 
 function move(first) {
-  return stayConnected(cluster, errors, first, () => isMoving, async (connection) => {
-    const coordinator = await connection.coordinator();
-    const receiver = await connection.receiver("from", { source: "from" });
-    const sender = await connection.senderTo("to");
-    while (isMoving) {
-      const granted = 2 * MAX_SIZE - receiver.messages.length - receiver.rhea.credit;
-      if (granted > 0) receiver.rhea.add_credit(granted);
-      await moveSome(coordinator, receiver, sender);
-    }
-  });
+  return stayConnected(
+    cluster,
+    errors,
+    first,
+    () => isMoving,
+    async (connection) => {
+      const coordinator = await connection.coordinator();
+      const receiver = await connection.receiver("from", { source: "from" });
+      const sender = await connection.senderTo("to");
+      while (isMoving) {
+        const granted = 2 * MAX_SIZE - receiver.messages.length - receiver.rhea.credit;
+        if (granted > 0) receiver.rhea.add_credit(granted);
+        await moveSome(coordinator, receiver, sender);
+      }
+    },
+  );
 }
 
 /** Waits until `goal` messages have been moved. Unconfirmed commits count too, because they may have taken effect. */
@@ -122,9 +129,14 @@ const faults = Object.entries({
   "messages remain to be moved at the last kill": movedAtLastKill < MESSAGES ? [] : [movedAtLastKill],
 });
 const count = (test) => where(transactions, test).length;
-console.log(`${kills} kills; ${copies.length} messages arrived; ${count((t) => t.told === "committed")} commits confirmed, the slowest after ${transactions.reduce((max, t) => Math.max(max, t.waitedMs ?? 0), 0)} ms; ` +
-  `${count((t) => t.told === "rolled back")} rollbacks; ${count((t) => t.told === "nothing")} commits lost their connection, and ${count((t, i) => t.told === "nothing" && stored[i] > 0)} of them took effect`);
-for (const [check, found] of faults) console.log(found.length > 0 ? `FAIL ${check}: ${found.length}, as ${found.slice(0, 5).join("; ")}` : `ok   ${check}`);
+console.log(
+  `${kills} kills; ${copies.length} messages arrived; ${count((t) => t.told === "committed")} commits confirmed, the slowest after ${transactions.reduce((max, t) => Math.max(max, t.waitedMs ?? 0), 0)} ms; ` +
+    `${count((t) => t.told === "rolled back")} rollbacks; ${count((t) => t.told === "nothing")} commits lost their connection, and ${count((t, i) => t.told === "nothing" && stored[i] > 0)} of them took effect`,
+);
+for (const [check, found] of faults)
+  console.log(
+    found.length > 0 ? `FAIL ${check}: ${found.length}, as ${found.slice(0, 5).join("; ")}` : `ok   ${check}`,
+  );
 const failed = faults.filter(([, found]) => found.length > 0).length;
 console.log(`${faults.length - failed} passed, ${failed} failed`);
 process.exit(failed > 0 ? 1 : 0);

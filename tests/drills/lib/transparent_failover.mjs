@@ -12,7 +12,9 @@ import { Lan } from "./support/lan.mjs";
 import { Rng } from "./support/rng.mjs";
 
 const text = { type: "string" };
-const { values: options } = parseArgs({ options: { clients: text, rounds: text, only: text, seed: { ...text, default: "1" } } });
+const { values: options } = parseArgs({
+  options: { clients: text, rounds: text, only: text, seed: { ...text, default: "1" } },
+});
 const CLIENTS = Number(options.clients);
 const ROUNDS = Number(options.rounds);
 const RATE = Math.min(600, 1.5 * CLIENTS); // Messages per second.
@@ -47,12 +49,20 @@ const FAULTS = {
 
 const chosen = options.only?.split(",") ?? Object.keys(FAULTS);
 if (!(CLIENTS >= 24 && ROUNDS >= 1 && chosen.every((name) => name in FAULTS))) {
-  console.error(`usage: transparent-failover [--clients N] [--rounds N] [--only ${Object.keys(FAULTS)}] [--seed N]; at least 24 clients`);
+  console.error(
+    `usage: transparent-failover [--clients N] [--rounds N] [--only ${Object.keys(FAULTS)}] [--seed N]; at least 24 clients`,
+  );
   process.exit(2);
 }
 
 const lan = await Lan.enter();
-const set = { "election-timeout-ms": 1000, "max-tasks": 2 * CLIENTS, "no-reply-timeout-secs": 60, "lease-secs": 5, "saved-session-timeout-secs": CLIENTS > 1000 ? 30 : 10 };
+const set = {
+  "election-timeout-ms": 1000,
+  "max-tasks": 2 * CLIENTS,
+  "no-reply-timeout-secs": 60,
+  "lease-secs": 5,
+  "saved-session-timeout-secs": CLIENTS > 1000 ? 30 : 10,
+};
 const cluster = await (lan ? lan.up(set) : Cluster.up({ set }));
 process.on("exit", () => {
   for (const id of ["1", "2", "3"]) cluster.run("kill", id); // A clean stop would wait for the clients.
@@ -69,7 +79,9 @@ const rng = new Rng(options.seed, "faults");
 async function control(node, ...argv) {
   const socket = net.connect(node.socket);
   socket.write(`${JSON.stringify({ argv })}\n`);
-  const [line] = await once(createInterface(socket), "line", { signal: AbortSignal.timeout(TIMEOUT_MS) }).finally(() => socket.destroy());
+  const [line] = await once(createInterface(socket), "line", { signal: AbortSignal.timeout(TIMEOUT_MS) }).finally(() =>
+    socket.destroy(),
+  );
   return JSON.parse(line).json;
 }
 
@@ -78,7 +90,9 @@ function stableLeader() {
   return until(async () => {
     const states = await Promise.all(nodes.map((node) => control(node, "cluster", "status")));
     const leader = states.find((state) => state.role === "leader" && state.serving);
-    const isStable = leader?.peers.every((peer) => peer.connected && peer.lag < 100) && states.every((state) => state.leader === leader.node);
+    const isStable =
+      leader?.peers.every((peer) => peer.connected && peer.lag < 100) &&
+      states.every((state) => state.leader === leader.node);
     return isStable && nodes[leader.node - 1];
   }, TIMEOUT_MS);
 }
@@ -86,7 +100,12 @@ function stableLeader() {
 function all(what, condition) {
   return until(() => members.every(condition), TIMEOUT_MS).catch(() => {
     const others = members.filter((member) => !condition(member));
-    throw new Error(`not all clients ${what}: ${others.length}, as ${others.slice(0, 5).map((m) => (m.line ? m : `${m} (${m.failure})`)).join("; ")}`);
+    throw new Error(
+      `not all clients ${what}: ${others.length}, as ${others
+        .slice(0, 5)
+        .map((m) => (m.line ? m : `${m} (${m.failure})`))
+        .join("; ")}`,
+    );
   });
 }
 
@@ -99,7 +118,11 @@ function served() {
 /** Runs the action for 50 clients at a time. */
 async function inBatches(some, action) {
   const left = some.values();
-  const done = Promise.all(Array.from({ length: 50 }, async () => { for (const member of left) await action(member); }));
+  const done = Promise.all(
+    Array.from({ length: 50 }, async () => {
+      for (const member of left) await action(member);
+    }),
+  );
   await Promise.race([done, sleep(TIMEOUT_MS)]);
   await all("are let in", (member) => member.line);
 }
@@ -108,7 +131,9 @@ async function inBatches(some, action) {
  * receiver. */
 async function callTheRoll() {
   crowd.absent = new Set(members.filter((member) => !member.isSender));
-  await (crowd.rollCall = all("are given messages", (member) => !crowd.absent.has(member)).catch((error) => crowd.errors.push(`${crowd.phase}: ${error.message}`)));
+  await (crowd.rollCall = all("are given messages", (member) => !crowd.absent.has(member)).catch((error) =>
+    crowd.errors.push(`${crowd.phase}: ${error.message}`),
+  ));
 }
 
 /** Sends the leader a burst of publishes. It is faster than these clients and otherwise rarely has requests in
@@ -139,7 +164,10 @@ async function askWitnesses(leader) {
 }
 
 async function round(fault) {
-  await inBatches(members.filter((member) => member.node !== member.home), (member) => member.goHome());
+  await inBatches(
+    members.filter((member) => member.node !== member.home),
+    (member) => member.goHome(),
+  );
   const leader = await stableLeader();
   leader.pid = cluster.pids()[leader.id - 1];
   await sleep(300);
@@ -157,7 +185,12 @@ async function round(fault) {
   await served();
   const longest = (some) => some.reduce((ms, member) => Math.max(ms, member.longestMs), 0);
   const backMs = own.reduce((ms, member) => Math.max(ms, member.backAt - crowd.faultAt), 0);
-  return { closed: crowd.closed.length - closedBefore, othersMs: longest(others), witnessMs: await askWitnesses(leader), ownMs: fault === FAULTS.killed ? backMs : longest(own) };
+  return {
+    closed: crowd.closed.length - closedBefore,
+    othersMs: longest(others),
+    witnessMs: await askWitnesses(leader),
+    ownMs: fault === FAULTS.killed ? backMs : longest(own),
+  };
 }
 
 async function drill(name) {
@@ -166,10 +199,13 @@ async function drill(name) {
     crowd.phase = `${name} ${rounds.length + 1}`;
     rounds.push(await round(FAULTS[name]));
   }
-  const quantiles = (key) => [0.5, 0.99].map((share) => Math.round(rounds.map((r) => r[key]).sort((a, b) => a - b)[Math.floor(ROUNDS * share)]));
+  const quantiles = (key) =>
+    [0.5, 0.99].map((share) => Math.round(rounds.map((r) => r[key]).sort((a, b) => a - b)[Math.floor(ROUNDS * share)]));
   const times = (key) => `p50 ${quantiles(key).join(" ms, p99 ")} ms`;
   const own = name === "killed" ? "the dead node's clients are all back after" : "at the old leader";
-  console.log(`${name} x ${ROUNDS}: ${rounds.reduce((sum, r) => sum + r.closed, 0)} closed on running nodes; longest pause at the other nodes ${times("othersMs")} (of a client in its own process ${times("witnessMs")}); ${own} ${times("ownMs")}`);
+  console.log(
+    `${name} x ${ROUNDS}: ${rounds.reduce((sum, r) => sum + r.closed, 0)} closed on running nodes; longest pause at the other nodes ${times("othersMs")} (of a client in its own process ${times("witnessMs")}); ${own} ${times("ownMs")}`,
+  );
   await callTheRoll();
 }
 
@@ -178,7 +214,10 @@ async function drain() {
   crowd.isSending = false;
   await served();
   for (const queue of [cluster.info.queue, ...Crowd.QUEUES]) {
-    await until(async () => (await control(await stableLeader(), "queue", "show", queue)).messages === 0, TIMEOUT_MS).catch(() => crowd.errors.push(`the queue ${queue} does not get empty`));
+    await until(
+      async () => (await control(await stableLeader(), "queue", "show", queue)).messages === 0,
+      TIMEOUT_MS,
+    ).catch(() => crowd.errors.push(`the queue ${queue} does not get empty`));
   }
 }
 
@@ -190,7 +229,8 @@ try {
   await inBatches(members, (member) => member.connect());
   delay.enable();
   for (const name of chosen) {
-    if (name === "isolated" && !lan) console.log("note transparent-failover: no leader is isolated, since there are no network namespaces here");
+    if (name === "isolated" && !lan)
+      console.log("note transparent-failover: no leader is isolated, since there are no network namespaces here");
     else await drill(name);
   }
   await drain();
@@ -206,9 +246,14 @@ const faults = Object.entries({
   "replies come in order": crowd.disorder,
   "all clients are served, and see no error": crowd.errors,
 });
-console.log(`${CLIENTS} clients, seed ${options.seed}: ${crowd.confirmed.size} confirmed, ${crowd.sent - crowd.confirmed.size} without a reply (${unconfirmed.length} of them stored), ${crowd.sessionsLost} sessions not resumed`);
+console.log(
+  `${CLIENTS} clients, seed ${options.seed}: ${crowd.confirmed.size} confirmed, ${crowd.sent - crowd.confirmed.size} without a reply (${unconfirmed.length} of them stored), ${crowd.sessionsLost} sessions not resumed`,
+);
 console.log(`pauses include the clients' own process, which was late by up to ${Math.round(delay.max / 1e6)} ms`);
-for (const [check, found] of faults) console.log(found.length > 0 ? `FAIL ${check}: ${found.length}, as ${found.slice(0, 5).join("; ")}` : `ok   ${check}`);
+for (const [check, found] of faults)
+  console.log(
+    found.length > 0 ? `FAIL ${check}: ${found.length}, as ${found.slice(0, 5).join("; ")}` : `ok   ${check}`,
+  );
 const failed = faults.filter(([, found]) => found.length > 0).length;
 console.log(`${faults.length - failed} passed, ${failed} failed`);
 process.exit(failed > 0 ? 1 : 0);

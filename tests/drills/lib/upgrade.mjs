@@ -17,7 +17,10 @@ const SEND_PAUSE_MS = 20;
 
 const build = process.env.HOLDFAST_BIN ?? join(root, "build");
 const { values: options } = parseArgs({
-  options: { old: { type: "string", default: build }, new: { type: "string", default: join(build, "tests/drills/next") } },
+  options: {
+    old: { type: "string", default: build },
+    new: { type: "string", default: join(build, "tests/drills/next") },
+  },
 });
 
 /** Returns the directory of a build and the paths of its programs. Skips the drill if a program is missing. */
@@ -30,9 +33,12 @@ function findBuild(dir) {
 }
 
 /** Runs a program without blocking the load, and returns its exit status and its output. */
-const run = (file, ...args) => new Promise((done) => {
-  execFile(file, args, { timeout: 300000 }, (error, out, err) => done({ code: error ? (error.code ?? 1) : 0, out, text: out + err }));
-});
+const run = (file, ...args) =>
+  new Promise((done) => {
+    execFile(file, args, { timeout: 300000 }, (error, out, err) =>
+      done({ code: error ? (error.code ?? 1) : 0, out, text: out + err }),
+    );
+  });
 
 /** Sends numbered messages through one library, and records what the application observes. */
 class Load {
@@ -48,7 +54,9 @@ class Load {
     this.name = name;
   }
 
-  fail = (error) => { this.errors.push(`${new Date().toISOString()} ${error.name}: ${error.message}`); };
+  fail = (error) => {
+    this.errors.push(`${new Date().toISOString()} ${error.name}: ${error.message}`);
+  };
 
   receive(body) {
     if (this.received.has(body)) this.repeats++;
@@ -56,14 +64,16 @@ class Load {
   }
 
   startSenders(send) {
-    this.senders = Promise.all(Array.from({ length: SENDERS }, async () => {
-      while (this.isSending) {
-        const [body, began] = [String(this.#next++), Date.now()];
-        await send(body).then(() => this.confirmed.add(body), this.fail);
-        this.longestMs = Math.max(this.longestMs, Date.now() - began);
-        await sleep(SEND_PAUSE_MS);
-      }
-    }));
+    this.senders = Promise.all(
+      Array.from({ length: SENDERS }, async () => {
+        while (this.isSending) {
+          const [body, began] = [String(this.#next++), Date.now()];
+          await send(body).then(() => this.confirmed.add(body), this.fail);
+          this.longestMs = Math.max(this.longestMs, Date.now() - began);
+          await sleep(SEND_PAUSE_MS);
+        }
+      }),
+    );
   }
 
   /** Stops sending, waits for every confirmed message, and closes the client. */
@@ -83,7 +93,12 @@ async function startLibraryLoad(cluster) {
   const { connect } = await import(join(modules, "holdfast/index.js"));
   const load = new Load("the Holdfast library");
   const logger = { info() {}, warn() {}, error: (text) => load.fail(new Error(text)) };
-  const client = await connect({ urls: cluster.info.nodes.map((node) => node.url), accessKey: cluster.info.access_key, ca: cluster.info.ca, logger });
+  const client = await connect({
+    urls: cluster.info.nodes.map((node) => node.url),
+    accessKey: cluster.info.access_key,
+    ca: cluster.info.ca,
+    logger,
+  });
   const queue = await client.declareQueue("library");
   const consumer = await queue.consume((message) => load.receive(message.body), { concurrency: 10 });
   consumer.done.catch(load.fail);
@@ -99,7 +114,11 @@ function resolveToAllNodes() {
   dns.lookup = (name, how, done) => {
     if (name !== SQS_HOST) return lookup(name, how, done);
     turn++;
-    return process.nextTick(done, null, [0, 1, 2].map((i) => ({ address: `127.0.0.${1 + ((turn + i) % 3)}`, family: 4 })));
+    return process.nextTick(
+      done,
+      null,
+      [0, 1, 2].map((i) => ({ address: `127.0.0.${1 + ((turn + i) % 3)}`, family: 4 })),
+    );
   };
   net.setDefaultAutoSelectFamily(true); // Trying every address is the default from Node.js 20 on.
 }
@@ -108,20 +127,33 @@ async function startSdkLoad(cluster) {
   const { SQS } = createRequire(join(root, "tests/e2e/"))("@aws-sdk/client-sqs");
   const { id: accessKeyId, secret: secretAccessKey } = cluster.info.access_key;
   resolveToAllNodes();
-  const sqs = new SQS({ endpoint: `http://${SQS_HOST}:${SQS_PORT}`, region: "us-east-1", credentials: { accessKeyId, secretAccessKey } });
+  const sqs = new SQS({
+    endpoint: `http://${SQS_HOST}:${SQS_PORT}`,
+    region: "us-east-1",
+    credentials: { accessKeyId, secretAccessKey },
+  });
   const { QueueUrl } = await sqs.createQueue({ QueueName: "sdk" });
   const load = new Load("the AWS SDK");
   let isReceiving = true;
   const receiveOnce = async () => {
     const { Messages = [] } = await sqs.receiveMessage({ QueueUrl, MaxNumberOfMessages: 10, WaitTimeSeconds: 2 });
     for (const message of Messages) load.receive(message.Body);
-    await Promise.all(Messages.map(({ ReceiptHandle }) => sqs.deleteMessage({ QueueUrl, ReceiptHandle }).catch(load.fail)));
+    await Promise.all(
+      Messages.map(({ ReceiptHandle }) => sqs.deleteMessage({ QueueUrl, ReceiptHandle }).catch(load.fail)),
+    );
   };
   const receiver = (async () => {
-    while (isReceiving) await receiveOnce().catch(load.fail).then(() => sleep(SEND_PAUSE_MS));
+    while (isReceiving)
+      await receiveOnce()
+        .catch(load.fail)
+        .then(() => sleep(SEND_PAUSE_MS));
   })();
   load.startSenders((MessageBody) => sqs.sendMessage({ QueueUrl, MessageBody }));
-  load.close = async () => { isReceiving = false; await receiver; sqs.destroy(); };
+  load.close = async () => {
+    isReceiving = false;
+    await receiver;
+    sqs.destroy();
+  };
   return load;
 }
 
@@ -136,32 +168,50 @@ const logOf = (node) => readFileSync(join(node.dir, "log"), "utf8");
 
 // This script stands in for the package manager and systemd. It installs a build in NODE/bin and restarts the node.
 const installer = join(cluster.dir, "install");
-writeFileSync(installer, `#!/bin/sh -e
+writeFileSync(
+  installer,
+  `#!/bin/sh -e
 ln -sf "$1" "$2" "$NODE/bin/"
 '${root}/deploy/local-cluster' stop "\${NODE##*node}" --dir "$NODE/.."
 HOLDFAST_BIN="$NODE/bin" exec '${root}/deploy/local-cluster' start "\${NODE##*node}" --dir "$NODE/.."
-`, { mode: 0o755 });
+`,
+  { mode: 0o755 },
+);
 const install = (node, { server, ctl: tool }) => run("env", `NODE=${node.dir}`, installer, server, tool);
 
 /** Installs a build on the given nodes with deploy/rolling, and checks that they run its version. */
 async function roll(to, which = nodes) {
-  const result = await run(join(root, "deploy/rolling"), "--via", "env NODE={} sh -c", "--ctl", "$NODE/bin/holdfastctl --socket $NODE/control.sock",
-    "--do", `${installer} ${to.server} ${to.ctl}`, "--wait", "60", ...which.map((node) => node.dir));
+  const result = await run(
+    join(root, "deploy/rolling"),
+    "--via",
+    "env NODE={} sh -c",
+    "--ctl",
+    "$NODE/bin/holdfastctl --socket $NODE/control.sock",
+    "--do",
+    `${installer} ${to.server} ${to.ctl}`,
+    "--wait",
+    "60",
+    ...which.map((node) => node.dir),
+  );
   assert.equal(result.code, 0, result.text);
   const { version } = JSON.parse((await run(to.ctl, "--json", "--version")).out);
   for (const node of which) assert.equal((await query(node, "cluster", "status")).version, version);
   console.log(`  ${result.out.trim().split("\n").at(-1)}`);
 }
 
-const formatVersions = () => until(async () => {
-  const { format_version: current, max_format_version: max } = await query(nodes[0], "cluster", "format-version");
-  return current && { current, max };
-});
+const formatVersions = () =>
+  until(async () => {
+    const { format_version: current, max_format_version: max } = await query(nodes[0], "cluster", "format-version");
+    return current && { current, max };
+  });
 
 /** Returns the format version in the header of the node's newest snapshot (holdfast-files(5)), or 0 if it has none. */
 function snapshotVersion(node) {
   const dir = join(dataOf(node), "snapshots");
-  const newest = readdirSync(dir).filter((name) => name.endsWith(".snap")).sort().at(-1);
+  const newest = readdirSync(dir)
+    .filter((name) => name.endsWith(".snap"))
+    .sort()
+    .at(-1);
   return newest ? readFileSync(join(dir, newest)).readUInt16LE(4096 + 8 + 8) : 0;
 }
 
@@ -169,7 +219,8 @@ let [passed, failed] = [0, 0];
 let loads = [];
 let first; // The format version of the old build.
 let raised; // The format version of the new build.
-const REFUSAL = /the data has format version \d+, but this program supports only versions up to \d+: run a newer version/;
+const REFUSAL =
+  /the data has format version \d+, but this program supports only versions up to \d+: run a newer version/;
 
 /** Runs one step of the drill while both libraries make progress. Throws if the step fails. */
 async function step(title, body) {
@@ -179,7 +230,10 @@ async function step(title, body) {
   await body();
   const after = loads.map((load) => load.confirmed.size);
   await until(() => loads.every((load, i) => load.confirmed.size > after[i] + 20));
-  for (const [i, load] of loads.entries()) console.log(`  ${load.name}: ${load.confirmed.size - before[i]} sent, the slowest in ${load.longestMs} ms, ${load.errors.length} errors`);
+  for (const [i, load] of loads.entries())
+    console.log(
+      `  ${load.name}: ${load.confirmed.size - before[i]} sent, the slowest in ${load.longestMs} ms, ${load.errors.length} errors`,
+    );
   passed++;
 }
 
@@ -194,7 +248,11 @@ async function upgradeAndRollBack() {
   await step("roll back", async () => {
     const backup = join(cluster.dir, "before.backup");
     assert.equal((await ctl(nodes[0], "backup", backup)).code, 0);
-    assert.equal((await run(oldBuild.ctl, "backup", "verify", backup)).code, 0, "the old build reads a backup of the new build");
+    assert.equal(
+      (await run(oldBuild.ctl, "backup", "verify", backup)).code,
+      0,
+      "the old build reads a backup of the new build",
+    );
     await roll(oldBuild);
   });
   await step("upgrade again", async () => {
@@ -209,13 +267,21 @@ async function upgradeAndRollBack() {
 async function refuseOldBuild(node) {
   const logged = logOf(node).length;
   await install(node, oldBuild);
-  const line = await until(() => logOf(node).slice(logged).split("\n").find((text) => REFUSAL.test(text)));
+  const line = await until(() =>
+    logOf(node)
+      .slice(logged)
+      .split("\n")
+      .find((text) => REFUSAL.test(text)),
+  );
   await until(async () => JSON.parse(await cluster.command("status", "--json")).nodes[node.id - 1].pid === 0);
   console.log(`  ${line}`);
   const check = await run(oldBuild.ctl, "data", "check", dataOf(node));
   assert.match(check.text, /^unsupported: .*newer version/m);
   assert.doesNotMatch(check.text, /damaged|skip/i);
-  assert.deepEqual(readdirSync(dataOf(node)).filter((name) => name.startsWith("quarantine")), []);
+  assert.deepEqual(
+    readdirSync(dataOf(node)).filter((name) => name.startsWith("quarantine")),
+    [],
+  );
   const result = await install(node, newBuild);
   assert.equal(result.code, 0, result.text);
   await until(async () => (await query(node, "cluster", "status")).ready);
@@ -241,7 +307,9 @@ async function raiseFormatVersion() {
 
 function checkLoad({ name, confirmed, received, errors, repeats }) {
   const lost = [...confirmed].filter((body) => !received.has(body));
-  console.log(`${name}: ${confirmed.size} confirmed, ${lost.length} lost, ${repeats} received again, ${errors.length} errors`);
+  console.log(
+    `${name}: ${confirmed.size} confirmed, ${lost.length} lost, ${repeats} received again, ${errors.length} errors`,
+  );
   for (const error of errors.slice(0, 10)) console.log(`  FAILED: ${error}`);
   for (const problems of [lost, errors]) {
     if (problems.length === 0) passed++;
@@ -262,7 +330,11 @@ try {
   if (raised > first) await raiseFormatVersion();
   else assert.ok(process.argv.length > 2, "the test build must support a higher format version");
   for (const load of loads) await load.finish().then(() => checkLoad(load));
-  await until(async () => new Set(await Promise.all(nodes.map(async (node) => (await query(node, "cluster", "digest")).digest ?? node.id))).size === 1);
+  await until(
+    async () =>
+      new Set(await Promise.all(nodes.map(async (node) => (await query(node, "cluster", "digest")).digest ?? node.id)))
+        .size === 1,
+  );
   console.log("all nodes have the same state");
   passed++;
 } catch (error) {

@@ -1,6 +1,18 @@
 // A cluster in which this module starts and kills one node, the victim. The other nodes run continuously.
 import { spawn, spawnSync } from "node:child_process";
-import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, readdirSync, readSync, rmSync, statfsSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  readdirSync,
+  readSync,
+  rmSync,
+  statfsSync,
+  writeSync,
+} from "node:fs";
 import net from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -10,7 +22,8 @@ import { Cluster, run } from "./support/cluster.mjs";
 
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
 const bin = process.env.HOLDFAST_BIN ?? join(root, "build");
-const program = (directory, name) => [join(bin, name), join(bin, directory, name)].find(existsSync) ?? join(bin, directory, name);
+const program = (directory, name) =>
+  [join(bin, name), join(bin, directory, name)].find(existsSync) ?? join(bin, directory, name);
 export const server = program("src/server", "holdfastd");
 export const ctl = program("src/ctl", "holdfastctl");
 export const tracer = program("tests/drills", "crashpoint");
@@ -95,7 +108,9 @@ export class World {
 
   /** Starts the victim. crash contains the tracer's arguments, or is null to start without the tracer. */
   start(crash = null, argv = ["--config", this.config]) {
-    const words = crash ? [tracer, "--dir", this.data, "--out", this.trace, ...crash, server, ...argv] : [server, ...argv];
+    const words = crash
+      ? [tracer, "--dir", this.data, "--out", this.trace, ...crash, server, ...argv]
+      : [server, ...argv];
     if (this.isDown) throw new Error("the cluster is down");
     rmSync(this.trace, { force: true });
     const fd = openSync(this.log, "w", 0o600);
@@ -107,7 +122,10 @@ export class World {
         Object.assign(child, { isOver: true, code: code ?? signal });
         done();
       });
-      process.on("error", () => { child.isOver = true; done(); });
+      process.on("error", () => {
+        child.isOver = true;
+        done();
+      });
     });
     child.signal = (name) => {
       if (child.isOver) return;
@@ -160,27 +178,35 @@ export class World {
   /** Waits until the victim has applied all entries committed so far and has left the recovering state. */
   async caughtUp(child) {
     let mark = 0;
-    return until(async () => {
-      mark ||= (await this.leader())?.commit_index ?? 0;
-      const s = mark && (await this.status());
-      return s && s.recovering === false && !s.rejoining && s.leader && s.applied_index >= mark && s;
-    }, "the victim has caught up", child);
+    return until(
+      async () => {
+        mark ||= (await this.leader())?.commit_index ?? 0;
+        const s = mark && (await this.status());
+        return s && s.recovering === false && !s.rejoining && s.leader && s.applied_index >= mark && s;
+      },
+      "the victim has caught up",
+      child,
+    );
   }
 
   /** Transfers the leadership to a node. */
   async transferTo(id, child) {
-    await until(async () => {
-      const s = await this.leader();
-      if (s?.node === id) return true;
-      if (s) await this.ask(s.node, "cluster", "step-down", "--to", String(id));
-      const end = Date.now() + 1500;
-      while (Date.now() < end) {
-        if (child?.isOver) throw new Over();
-        if ((await this.leader())?.node === id) return true;
-        await sleep(10);
-      }
-      return false;
-    }, `node ${id} leads`, child);
+    await until(
+      async () => {
+        const s = await this.leader();
+        if (s?.node === id) return true;
+        if (s) await this.ask(s.node, "cluster", "step-down", "--to", String(id));
+        const end = Date.now() + 1500;
+        while (Date.now() < end) {
+          if (child?.isOver) throw new Over();
+          if ((await this.leader())?.node === id) return true;
+          await sleep(10);
+        }
+        return false;
+      },
+      `node ${id} leads`,
+      child,
+    );
   }
 
   /** Returns a cached connection for the role. It uses the victim only in a single-node cluster. */
@@ -188,20 +214,30 @@ export class World {
     const old = this.links.get(role);
     if (old && !old.shut) return old;
     const node = this.cluster.nodes.find((n) => n.id !== this.victim) ?? this.cluster.nodes[0];
-    return until(async () => {
-      const link = new Link({ url: node.url, ca: this.cluster.ca, deflate: false, opTimeoutMs: 15000, onFrame: (f) => onFrame(f, link) });
-      try {
-        await link.ready;
-        const { username, password } = this.cluster.info.logins[role];
-        const reply = await link.request({ username, password, role, queuetype: "distribute", ...more });
-        if (reply.status !== "Success.") throw new Error(`${reply.code}`);
-        this.links.set(role, link);
-        return link;
-      } catch {
-        link.drop("failed");
-        return null;
-      }
-    }, `a login as ${role}`, child);
+    return until(
+      async () => {
+        const link = new Link({
+          url: node.url,
+          ca: this.cluster.ca,
+          deflate: false,
+          opTimeoutMs: 15000,
+          onFrame: (f) => onFrame(f, link),
+        });
+        try {
+          await link.ready;
+          const { username, password } = this.cluster.info.logins[role];
+          const reply = await link.request({ username, password, role, queuetype: "distribute", ...more });
+          if (reply.status !== "Success.") throw new Error(`${reply.code}`);
+          this.links.set(role, link);
+          return link;
+        } catch {
+          link.drop("failed");
+          return null;
+        }
+      },
+      `a login as ${role}`,
+      child,
+    );
   }
 
   /** Runs holdfastctl data check on the victim's data, and returns the result. */
@@ -225,12 +261,16 @@ export class World {
   /** Flips one bit in the first record of the newest non-empty segment. */
   damageLog() {
     const directory = join(this.data, "log");
-    for (const name of readdirSync(directory).filter((n) => n.endsWith(".seg")).sort().reverse()) {
+    for (const name of readdirSync(directory)
+      .filter((n) => n.endsWith(".seg"))
+      .sort()
+      .reverse()) {
       const fd = openSync(join(directory, name), "r+");
       const byte = Buffer.alloc(1);
       const head = Buffer.alloc(48);
       const at = 64 + 48 + 2; // Skips the segment header and the record header.
-      const has = readSync(fd, head, 0, 48, 64) === 48 && head.some((b) => b !== 0) && readSync(fd, byte, 0, 1, at) === 1;
+      const has =
+        readSync(fd, head, 0, 48, 64) === 48 && head.some((b) => b !== 0) && readSync(fd, byte, 0, 1, at) === 1;
       byte[0] ^= 1;
       if (has) writeSync(fd, byte, 0, 1, at);
       closeSync(fd);
@@ -245,7 +285,9 @@ export function obstacle() {
   if (!existsSync(tracer)) throw new Error(`${tracer} was not built: deploy/build tests/drills/crashpoint`);
   const dir = mkdtempSync(join(tmpdir(), "holdfast-crash-"));
   mkdirSync(join(dir, "data"));
-  const result = spawnSync(tracer, ["--dir", join(dir, "data"), "--out", join(dir, "trace"), "/bin/true"], { encoding: "utf8" });
+  const result = spawnSync(tracer, ["--dir", join(dir, "data"), "--out", join(dir, "trace"), "/bin/true"], {
+    encoding: "utf8",
+  });
   rmSync(dir, { recursive: true });
   return result.status === 0 ? "" : `processes cannot be traced here: ${result.stderr.trim()}`;
 }

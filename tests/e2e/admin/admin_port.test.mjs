@@ -5,7 +5,9 @@ import { Api, description } from "../lib/api.mjs";
 import { Cluster, until } from "../lib/harness.mjs";
 
 const NO_MESSAGE = "01900000-0000-7000-8000-000000000000";
-const commands = Object.keys(description.paths).filter((path) => path !== "/v1/control" && description.paths[path].post).map((path) => path.slice("/v1/".length));
+const commands = Object.keys(description.paths)
+  .filter((path) => path !== "/v1/control" && description.paths[path].post)
+  .map((path) => path.slice("/v1/".length));
 
 let cluster;
 let leader;
@@ -14,7 +16,7 @@ let api; // Connected to a follower, so that permissions must be forwarded to th
 before(async () => {
   cluster = await Cluster.up();
   leader = await cluster.waitLeader();
-  api = new Api(cluster, leader % 3 + 1);
+  api = new Api(cluster, (leader % 3) + 1);
   await api.ok("queue/create", { name: "secret-queue" });
   await api.ok("topic/create", { name: "secret-topic" });
   await api.ok("subscription/create", { name: "secret-sub", topic: "secret-topic" });
@@ -22,7 +24,8 @@ before(async () => {
 });
 after(() => cluster.down());
 
-const control = async (who, line) => JSON.parse((await who.fetch("POST", "/v1/control", { body: JSON.stringify(line) })).body);
+const control = async (who, line) =>
+  JSON.parse((await who.fetch("POST", "/v1/control", { body: JSON.stringify(line) })).body);
 
 test("every node serves the console with its security policy, and no other file", async () => {
   for (const id of [1, 2, 3]) {
@@ -32,42 +35,76 @@ test("every node serves the console with its security policy, and no other file"
     assert.match(headers["content-security-policy"], /default-src 'none'.*frame-ancestors 'none'/);
     assert.doesNotMatch(headers["content-security-policy"], /unsafe/);
   }
-  for (const path of ["/../ca.key", "/%2e%2e/ca.key", "//etc/passwd", "/files.mk"]) assert.equal((await api.fetch("GET", path)).status, 404, path);
+  for (const path of ["/../ca.key", "/%2e%2e/ca.key", "//etc/passwd", "/files.mk"])
+    assert.equal((await api.fetch("GET", path)).status, 404, path);
 });
 
 test("commands and streams require a valid key", async () => {
   const { id, secret } = api.key;
-  for (const name of [...commands, "control"]) assert.equal(await api.status(name, {}, { authorization: undefined }), 401, name);
-  const wrong = ["Bearer", `Bearer ${id}:`, `Bearer ${id}:${secret.slice(0, -1)}`, `Bearer ${id}:${secret}x`, `Bearer nobody:${secret}`, "Basic !", `Digest ${id}:${secret}`];
-  await Promise.all(wrong.map(async (authorization) => {
-    assert.equal(await api.status("queue/list", {}, { authorization }), 401, authorization);
-    assert.equal((await api.fetch("GET", "/v1/watch", { headers: { authorization } })).status, 401, authorization);
-  }));
+  for (const name of [...commands, "control"])
+    assert.equal(await api.status(name, {}, { authorization: undefined }), 401, name);
+  const wrong = [
+    "Bearer",
+    `Bearer ${id}:`,
+    `Bearer ${id}:${secret.slice(0, -1)}`,
+    `Bearer ${id}:${secret}x`,
+    `Bearer nobody:${secret}`,
+    "Basic !",
+    `Digest ${id}:${secret}`,
+  ];
+  await Promise.all(
+    wrong.map(async (authorization) => {
+      assert.equal(await api.status("queue/list", {}, { authorization }), 401, authorization);
+      assert.equal((await api.fetch("GET", "/v1/watch", { headers: { authorization } })).status, 401, authorization);
+    }),
+  );
   assert.equal(await api.status("queue/list", {}, { authorization: `basic ${btoa(`${id}:${secret}`)}` }), 200);
 });
 
 test("a cross-site request is rejected even with a valid key", async () => {
   const own = cluster.info.nodes[api.nodeId - 1].admin;
-  for (const origin of ["https://evil.example", "null", "https://localhost", `${own}.evil.example`, own.replace("https", "http")]) {
+  for (const origin of [
+    "https://evil.example",
+    "null",
+    "https://localhost",
+    `${own}.evil.example`,
+    own.replace("https", "http"),
+  ]) {
     assert.equal(await api.status("queue/delete", { name: "demo" }, { origin }), 403, origin);
   }
-  for (const site of ["cross-site", "same-site"]) assert.equal(await api.status("queue/delete", { name: "demo" }, { "sec-fetch-site": site }), 403);
+  for (const site of ["cross-site", "same-site"])
+    assert.equal(await api.status("queue/delete", { name: "demo" }, { "sec-fetch-site": site }), 403);
   const preflight = await api.fetch("OPTIONS", "/v1/queue/delete", { headers: { origin: "https://evil.example" } });
-  assert.deepEqual(Object.keys(preflight.headers).filter((name) => /^access-control|cookie/.test(name)), []);
+  assert.deepEqual(
+    Object.keys(preflight.headers).filter((name) => /^access-control|cookie/.test(name)),
+    [],
+  );
   assert.equal((await api.fetch("GET", "/v1/msg/purge")).status, 405);
   assert.equal(await api.status("queue/show", { name: "demo" }, { origin: own }), 200);
 });
 
 test("unknown or malformed input is rejected, never ignored", async () => {
-  for (const more of [{ dryrun: true }, { "dry-run": "yes" }, { "dry-run": null }, { name: "--dry-run" }, { cmd: "queue list" }, { count: -1 }]) {
+  for (const more of [
+    { dryrun: true },
+    { "dry-run": "yes" },
+    { "dry-run": null },
+    { name: "--dry-run" },
+    { cmd: "queue list" },
+    { count: -1 },
+  ]) {
     assert.equal(await api.status("dlq/purge", { queue: "secret-queue", ...more }), 400, JSON.stringify(more));
   }
   assert.equal(await api.status("dlq/purge?dry-run=true", { queue: "secret-queue" }), 400);
-  for (const body of ["[]", "{", '{"queue":"a","queue":"b"}', Buffer.from([0xff])]) assert.equal((await api.fetch("POST", "/v1/dlq/purge", { body })).status, 400);
-  for (const name of ["queue", "queue/", "queue/nothing", "queue/list/more", "x".repeat(99)]) assert.equal(await api.status(name), 404, name);
+  for (const body of ["[]", "{", '{"queue":"a","queue":"b"}', Buffer.from([0xff])])
+    assert.equal((await api.fetch("POST", "/v1/dlq/purge", { body })).status, 400);
+  for (const name of ["queue", "queue/", "queue/nothing", "queue/list/more", "x".repeat(99)])
+    assert.equal(await api.status(name), 404, name);
   assert.equal((await api.fetch("POST", "/v1/queue/list", { headers: { "content-length": 2 << 20 } })).status, 413);
   assert.equal(await api.status("key/create", { name: api.key.id, allow: "*:inspect" }), 409);
-  assert.deepEqual(await api.ask("admin/request", { queue: "demo", request: { cmd: "getmsg", id: NO_MESSAGE } }), { status: 404, json: { error: "Invalid message id.", exit: 4, code: 301 } });
+  assert.deepEqual(await api.ask("admin/request", { queue: "demo", request: { cmd: "getmsg", id: NO_MESSAGE } }), {
+    status: 404,
+    json: { error: "Invalid message id.", exit: 4, code: 301 },
+  });
   assert.equal((await api.ok("queue/show", { name: "secret-queue" })).dead_letter, 1);
 });
 
@@ -75,20 +112,58 @@ test("each permission allows exactly the documented commands", async () => {
   const queue = "demo";
   const ask = (request) => ["admin/request", { queue, request }];
   const table = [
-    ["inspect manage admin", ["queue/show", { name: queue }], ["session/list", { queue }], ["login/list", { queue }], ["task/list", { queue }], ask({ cmd: "getcfg" })],
-    ["inspect manage", ["msg/history", { queue, id: NO_MESSAGE }], ["archive/find", { name: queue }], ask({ cmd: "getmsg", id: NO_MESSAGE })],
+    [
+      "inspect manage admin",
+      ["queue/show", { name: queue }],
+      ["session/list", { queue }],
+      ["login/list", { queue }],
+      ["task/list", { queue }],
+      ask({ cmd: "getcfg" }),
+    ],
+    [
+      "inspect manage",
+      ["msg/history", { queue, id: NO_MESSAGE }],
+      ["archive/find", { name: queue }],
+      ask({ cmd: "getmsg", id: NO_MESSAGE }),
+    ],
     ["publish", ask({ cmd: "addmsg", body: "x" })],
-    ["manage admin", ["queue/set", { name: queue, settings: { "lease-secs": 40 } }], ask({ cmd: "setcfg", "saved-session-timeout-secs": 120 })],
-    ["manage", ["msg/purge", { queue }], ["dlq/purge", { queue }], ["dlq/redrive", { queue, count: 1 }], ["msg/move", { queue }], ["session/end", { queue, id: 99 }], ask({ cmd: "delmsg", id: NO_MESSAGE })],
-    ["admin", ["login/rotate", { queue, role: "admin" }], ["queue/create", { name: queue }], ["queue/set", { name: queue, settings: { "max-messages": 5000 } }]],
-    ["", ["msg/move", { queue, to: "secret-queue" }], ["queue/set", { name: queue, settings: { "dead-letter-queue": "secret-queue" } }], ["cluster/status"], ["key/list"]],
+    [
+      "manage admin",
+      ["queue/set", { name: queue, settings: { "lease-secs": 40 } }],
+      ask({ cmd: "setcfg", "saved-session-timeout-secs": 120 }),
+    ],
+    [
+      "manage",
+      ["msg/purge", { queue }],
+      ["dlq/purge", { queue }],
+      ["dlq/redrive", { queue, count: 1 }],
+      ["msg/move", { queue }],
+      ["session/end", { queue, id: 99 }],
+      ask({ cmd: "delmsg", id: NO_MESSAGE }),
+    ],
+    [
+      "admin",
+      ["login/rotate", { queue, role: "admin" }],
+      ["queue/create", { name: queue }],
+      ["queue/set", { name: queue, settings: { "max-messages": 5000 } }],
+    ],
+    [
+      "",
+      ["msg/move", { queue, to: "secret-queue" }],
+      ["queue/set", { name: queue, settings: { "dead-letter-queue": "secret-queue" } }],
+      ["cluster/status"],
+      ["key/list"],
+    ],
   ];
   for (const permission of ["publish", "consume", "inspect", "manage", "admin"]) {
     const client = await api.withKey(permission, `${queue}:${permission}`);
     for (const [allowed, ...requests] of table) {
       for (const request of requests) {
         const status = await client.status(...request);
-        assert.ok((allowed.includes(permission) ? [200, 404, 409] : [403]).includes(status), `${permission}: ${status} for ${JSON.stringify(request)}`);
+        assert.ok(
+          (allowed.includes(permission) ? [200, 404, 409] : [403]).includes(status),
+          `${permission}: ${status} for ${JSON.stringify(request)}`,
+        );
       }
     }
   }
@@ -101,14 +176,21 @@ test("no command lets a key change or read objects outside its permissions", asy
   for (const command of commands) {
     const { schema, example = {} } = description.paths[`/v1/${command}`].post.requestBody.content["application/json"];
     const names = ["name", "queue", "topic", "subscription"].filter((field) => field in schema.properties);
-    const about = async (name) => JSON.stringify(await other.ask(command, { ...example, ...Object.fromEntries(names.map((field) => [field, name])) })).replaceAll(name, "NAME");
+    const about = async (name) =>
+      JSON.stringify(
+        await other.ask(command, { ...example, ...Object.fromEntries(names.map((field) => [field, name])) }),
+      ).replaceAll(name, "NAME");
     assert.doesNotMatch(JSON.stringify(await other.ask(command, example)), /secret-|cluster_token/, command);
     if (names.length === 0) continue;
     const absent = await about("not-there");
     assert.match(absent, /"status":403/, command);
     for (const name of ["secret-queue", "secret-topic", "secret-sub"]) assert.equal(await about(name), absent, command);
   }
-  for (const argv of [["backup", "stream"], ["backup", "stream", "--with-archive"], ["key", "list"]]) {
+  for (const argv of [
+    ["backup", "stream"],
+    ["backup", "stream", "--with-archive"],
+    ["key", "list"],
+  ]) {
     assert.equal((await control(other, { argv, key_argv: argv, user: "root", key: "" })).exit, 8, argv.join(" "));
   }
   assert.equal(await audit(), earlier);
@@ -132,10 +214,16 @@ test("the audit stream names the actor and can be resumed on another node", asyn
   await api.withKey("first", "x:inspect");
   const { id, data } = await stream.next();
   stream.close();
-  assert.deepEqual(data.events.map((e) => [e.action, e.name, e.by, e.who, e.via]), [["key.create", "first", "key", api.key.id, "https"]]);
+  assert.deepEqual(
+    data.events.map((e) => [e.action, e.name, e.by, e.who, e.via]),
+    [["key.create", "first", "key", api.key.id, "https"]],
+  );
   await api.withKey("second", "x:inspect");
   const again = await api.at(leader).watch("/audit", { "last-event-id": id });
-  assert.deepEqual((await again.next()).data.events.map((e) => e.name), ["second"]);
+  assert.deepEqual(
+    (await again.next()).data.events.map((e) => e.name),
+    ["second"],
+  );
   again.close();
 });
 
@@ -151,10 +239,10 @@ test("a key is limited to 32 streams, and closing one frees its slot", async () 
 });
 
 test("a node is limited to 128 streams over all tenants", async () => {
-  const alone = api.at(api.nodeId % 3 + 1);
+  const alone = api.at((api.nodeId % 3) + 1);
   const keys = await Promise.all([1, 2, 3, 4, 5].map((n) => alone.withKey(`crowd-${n}`, "x:inspect")));
   const streams = [];
-  for (const key of keys) streams.push(...await Promise.all(Array.from({ length: 26 }, () => key.watch())));
+  for (const key of keys) streams.push(...(await Promise.all(Array.from({ length: 26 }, () => key.watch()))));
   assert.equal((await alone.watch()).close().statusCode, 200); // Operators have their own limit.
   for (const stream of streams) stream.close();
   assert.deepEqual(streams.map((s) => s.response.statusCode).sort(), [...Array(128).fill(200), 429, 429]);
@@ -164,7 +252,9 @@ test("a backup is complete even after earlier downloads were aborted", async () 
   for (let i = 0; i < 16; i++) await api.administer("demo", { cmd: "addmsg", body: "x".repeat(50000), durability: 1 });
   const request = ["POST", "/v1/control", { body: '{"argv":["backup","stream"]}' }];
   for (let i = 0; i < 6; i++) (await api.open(...request)).destroy();
-  const [, answer, rest] = await until(async () => /^(\{"exit":0.*?)\n(.*)/ms.exec((await api.fetch(...request)).body.toString("latin1")));
+  const [, answer, rest] = await until(async () =>
+    /^(\{"exit":0.*?)\n(.*)/ms.exec((await api.fetch(...request)).body.toString("latin1")),
+  );
   const { stream } = JSON.parse(answer);
   assert.ok(stream > 800000);
   assert.deepEqual(JSON.parse(rest.slice(stream)).json, { complete: true });
@@ -178,7 +268,7 @@ test("a stream survives a leadership transfer and a quorum loss, and the isolate
   for (const id of [1, 2, 3]) if (id !== leader) await cluster.command("kill", String(id));
   await stream.next(({ data }) => data.leader === 0);
   await here.ok("cluster/status");
-  await until(async () => await here.status("queue/list") === 503);
+  await until(async () => (await here.status("queue/list")) === 503);
   assert.equal(await here.status("queue/list", {}, { authorization: "Bearer made:meanwhile" }), 503);
   await cluster.command("start", String(api.nodeId));
   await stream.next(({ data }) => data.leader > 0);

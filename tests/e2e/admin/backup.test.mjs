@@ -2,7 +2,20 @@
 // backup must be rejected. Three nodes restored from one file must form a cluster that accepts the old credentials.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
-import { closeSync, copyFileSync, existsSync, openSync, readFileSync, readdirSync, renameSync, rmSync, statSync, truncateSync, writeFileSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  copyFileSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -15,13 +28,18 @@ const bin = (dir, name) => {
 };
 const ctl = (...args) => spawnSync(bin("ctl", "holdfastctl"), args, { encoding: "utf8", timeout: 60000 });
 /** Runs holdfastctl without blocking this process, so that the clients keep running. */
-const ctlAsync = (...args) => new Promise((done) => {
-  const child = spawn(bin("ctl", "holdfastctl"), args, { stdio: ["ignore", "pipe", "pipe"] });
-  const result = { stdout: "", stderr: "" };
-  child.stdout.on("data", (data) => { result.stdout += data; });
-  child.stderr.on("data", (data) => { result.stderr += data; });
-  child.on("close", (status) => done({ ...result, status }));
-});
+const ctlAsync = (...args) =>
+  new Promise((done) => {
+    const child = spawn(bin("ctl", "holdfastctl"), args, { stdio: ["ignore", "pipe", "pipe"] });
+    const result = { stdout: "", stderr: "" };
+    child.stdout.on("data", (data) => {
+      result.stdout += data;
+    });
+    child.stderr.on("data", (data) => {
+      result.stderr += data;
+    });
+    child.on("close", (status) => done({ ...result, status }));
+  });
 
 let cluster, leader, follower;
 const shared = {}; // Results that earlier tests store for later tests.
@@ -30,13 +48,19 @@ const path = (name) => join(cluster.dir, name);
 const config = (id) => path(`node${id}/holdfast.conf`);
 const logOf = (id) => readFileSync(path(`node${id}/log`), "utf8");
 const ids = () => cluster.info.nodes.map((n) => n.id);
-const ok = (reply) => { assert.equal(reply.status, "Success.", JSON.stringify(reply)); return reply; };
+const ok = (reply) => {
+  assert.equal(reply.status, "Success.", JSON.stringify(reply));
+  return reply;
+};
 
-before(async () => {
-  cluster = await Cluster.up({ nodes: 3 });
-  leader = await cluster.waitLeader();
-  follower = ids().find((id) => id !== leader);
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3 });
+    leader = await cluster.waitLeader();
+    follower = ids().find((id) => id !== leader);
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 const backup = (id, name, ...more) => ctl("--socket", nodeOf(id).socket, "backup", path(name), ...more);
@@ -59,45 +83,64 @@ function publishing() {
     }
     client.drop();
   })();
-  return { confirmed, stop: async () => { isRunning = false; await work; } };
+  return {
+    confirmed,
+    stop: async () => {
+      isRunning = false;
+      await work;
+    },
+  };
 }
 
-test("a backup from a follower or the leader under load contains all previously confirmed messages", { timeout: 120000 }, async () => {
-  const admin = await cluster.admin();
-  const publisher = await cluster.publisher();
-  const subscriber = await cluster.subscriber(1);
-  ok(await publisher.ask({ body: "dead one", durability: 2 }));
-  const dead = await subscriber.message();
-  ok(await subscriber.ask({ id: dead.id, ack: 0 }));
-  await subscriber.ask({ logout: true });
-  ok(await admin.ask({ cmd: "setcfg", "max-ws-msg-len": 200000 }));
-  shared.dead = dead.id;
-  admin.drop();
-  publisher.drop();
-  const load = publishing();
-  for (const [name, id] of [["of-follower", follower], ["of-leader", leader]]) {
-    await until(() => load.confirmed.size >= 200);
-    const before = new Set(load.confirmed);
-    const result = await ctlAsync("--json", "--socket", nodeOf(id).socket, "backup", path(name));
-    assert.equal(result.status, 0, result.stderr);
-    const summary = JSON.parse(result.stdout);
-    assert.equal(summary.file, path(name));
-    assert.equal(summary.node, id);
-    assert.ok(summary.messages > before.size, `${summary.messages} messages, ${before.size} were confirmed`);
-    await until(() => load.confirmed.size > before.size); // Publishing must continue after the backup.
-    shared[name] = before;
-  }
-  await load.stop();
-  for (const name of ["of-follower", "of-leader"]) {
-    const found = verify(name);
-    assert.equal(found.status, 0);
-    assert.equal(found.dead_letter, 1);
-    assert.equal(found.all_queues, true);
-    assert.deepEqual(found.queues.map((q) => q.queue), ["demo"]);
-    assert.equal(statSync(path(name)).mode & 0o777, 0o600);
-  }
-  assert.deepEqual(readdirSync(cluster.dir).filter((name) => name.includes(".part")), []);
-});
+test(
+  "a backup from a follower or the leader under load contains all previously confirmed messages",
+  { timeout: 120000 },
+  async () => {
+    const admin = await cluster.admin();
+    const publisher = await cluster.publisher();
+    const subscriber = await cluster.subscriber(1);
+    ok(await publisher.ask({ body: "dead one", durability: 2 }));
+    const dead = await subscriber.message();
+    ok(await subscriber.ask({ id: dead.id, ack: 0 }));
+    await subscriber.ask({ logout: true });
+    ok(await admin.ask({ cmd: "setcfg", "max-ws-msg-len": 200000 }));
+    shared.dead = dead.id;
+    admin.drop();
+    publisher.drop();
+    const load = publishing();
+    for (const [name, id] of [
+      ["of-follower", follower],
+      ["of-leader", leader],
+    ]) {
+      await until(() => load.confirmed.size >= 200);
+      const before = new Set(load.confirmed);
+      const result = await ctlAsync("--json", "--socket", nodeOf(id).socket, "backup", path(name));
+      assert.equal(result.status, 0, result.stderr);
+      const summary = JSON.parse(result.stdout);
+      assert.equal(summary.file, path(name));
+      assert.equal(summary.node, id);
+      assert.ok(summary.messages > before.size, `${summary.messages} messages, ${before.size} were confirmed`);
+      await until(() => load.confirmed.size > before.size); // Publishing must continue after the backup.
+      shared[name] = before;
+    }
+    await load.stop();
+    for (const name of ["of-follower", "of-leader"]) {
+      const found = verify(name);
+      assert.equal(found.status, 0);
+      assert.equal(found.dead_letter, 1);
+      assert.equal(found.all_queues, true);
+      assert.deepEqual(
+        found.queues.map((q) => q.queue),
+        ["demo"],
+      );
+      assert.equal(statSync(path(name)).mode & 0o777, 0o600);
+    }
+    assert.deepEqual(
+      readdirSync(cluster.dir).filter((name) => name.includes(".part")),
+      [],
+    );
+  },
+);
 
 test("an existing file is replaced only with --yes", () => {
   writeFileSync(path("precious"), "mine");
@@ -111,7 +154,11 @@ test("an existing file is replaced only with --yes", () => {
 
 test("a backup that runs out of disk space reports it and leaves no file", () => {
   const line = `ulimit -f 4; trap "" XFSZ; exec "$0" "$@"`;
-  const full = spawnSync("bash", ["-c", line, bin("ctl", "holdfastctl"), "--socket", nodeOf(leader).socket, "backup", path("big")], { encoding: "utf8", timeout: 30000 });
+  const full = spawnSync(
+    "bash",
+    ["-c", line, bin("ctl", "holdfastctl"), "--socket", nodeOf(leader).socket, "backup", path("big")],
+    { encoding: "utf8", timeout: 30000 },
+  );
   assert.equal(full.status, 1);
   assert.match(full.stderr, /big\.partial: File too large/);
   assert.equal(existsSync(path("big")) || existsSync(path("big.partial")), false);
@@ -119,7 +166,10 @@ test("a backup that runs out of disk space reports it and leaves no file", () =>
 
 /** Writes a copy of node 1's configuration with a data directory that does not exist, and returns its path. */
 function elsewhere() {
-  writeFileSync(path("elsewhere.conf"), readFileSync(config(1), "utf8").replace(/^data-dir = .*/m, `data-dir = ${path("elsewhere")}`));
+  writeFileSync(
+    path("elsewhere.conf"),
+    readFileSync(config(1), "utf8").replace(/^data-dir = .*/m, `data-dir = ${path("elsewhere")}`),
+  );
   return path("elsewhere.conf");
 }
 
@@ -154,7 +204,9 @@ function flip(name, at) {
 }
 
 test("a backup contains the secrets of access keys unless --no-secrets is given", () => {
-  const { secret } = JSON.parse(ctl("--socket", nodeOf(leader).socket, "key", "create", "spare", "--allow", "*:publish", "--json").stdout);
+  const { secret } = JSON.parse(
+    ctl("--socket", nodeOf(leader).socket, "key", "create", "spare", "--allow", "*:publish", "--json").stdout,
+  );
   const has = (name) => readFileSync(path(name)).includes(secret);
   assert.equal(backup(leader, "whole").status, 0);
   assert.equal(backup(leader, "bare", "--no-secrets").status, 0);
@@ -167,9 +219,15 @@ test("--queue backs up a single queue", () => {
   assert.equal(backup(follower, "only-other", "--queue", "other").status, 0);
   const found = verify("only-other");
   assert.equal(found.all_queues, false);
-  assert.deepEqual(found.queues.map((q) => [q.queue, q.messages]), [["other", 0]]);
+  assert.deepEqual(
+    found.queues.map((q) => [q.queue, q.messages]),
+    [["other", 0]],
+  );
   assert.equal(backup(follower, "only-demo", "--queue", "demo").status, 0);
-  assert.deepEqual(verify("only-demo").queues.map((q) => q.queue), ["demo"]);
+  assert.deepEqual(
+    verify("only-demo").queues.map((q) => q.queue),
+    ["demo"],
+  );
   const missing = backup(leader, "none", "--queue", "nobody");
   assert.equal(missing.status, 4);
   assert.match(missing.stderr, /there is no queue 'nobody'/);
@@ -226,64 +284,90 @@ test("a restore into the same cluster, or over data, is refused", () => {
   const same = ctl("restore", path("of-leader"), "--config", elsewhere());
   assert.equal(same.status, 1);
   assert.match(same.stderr, /Choose a different token/);
-  writeFileSync(path("other.conf"), readFileSync(config(1), "utf8").replace(/^cluster-token = .*/m, "cluster-token = the-restored-one"));
+  writeFileSync(
+    path("other.conf"),
+    readFileSync(config(1), "utf8").replace(/^cluster-token = .*/m, "cluster-token = the-restored-one"),
+  );
   const full = ctl("restore", path("of-leader"), "--config", path("other.conf"));
   assert.equal(full.status, 5);
-  assert.match(full.stderr, /node1\/data: not empty .*it already contains a node's data; nothing was changed; a restore requires a new/);
+  assert.match(
+    full.stderr,
+    /node1\/data: not empty .*it already contains a node's data; nothing was changed; a restore requires a new/,
+  );
 });
 
-test("nodes restored from one backup form a complete cluster, and reject a node restored from another", { timeout: 180000 }, async () => {
-  cluster.run("down");
-  for (const id of ids()) {
-    writeFileSync(config(id), readFileSync(config(id), "utf8").replace(/^cluster-token = .*/m, "cluster-token = the-restored-one"));
-    renameSync(path(`node${id}/data`), path(`node${id}/before`));
-  }
-  const restore = (id, name) => {
-    const result = ctl("--json", "restore", path(name), "--config", config(id));
-    assert.equal(result.status, 0, result.stderr);
-    return JSON.parse(result.stdout).origin;
-  };
-  assert.equal(restore(1, "of-follower"), restore(2, "of-follower"));
-  assert.notEqual(restore(3, "of-leader"), undefined);
-  assert.equal(ctl("data", "check", path("node1/data")).status, 0);
-  const third = cluster.command("start", "3").catch(() => {}); // This command waits in vain, because node 3 cannot join.
-  await Promise.all([1, 2].map((id) => cluster.command("start", String(id))));
-  await cluster.waitLeader();
-  await until(() => /restored from another backup/.test(logOf(3)), 30000);
-  assert.ok([1, 2].includes(await cluster.waitLeader()));
-  await cluster.command("stop", "3");
-  await third;
-  rmSync(path("node3/data"), { recursive: true });
-  restore(3, "of-follower");
-  await cluster.command("start", "3");
-  const admin = await until(() => cluster.admin(), 30000, 300); // The password from before the backup still works.
-  const cfg = await admin.ask({ cmd: "getcfg" });
-  assert.equal(cfg["max-ws-msg-len"][1], 200000);
-  assert.match((await admin.ask({ cmd: "getdlqmsgs", after: "", count: 10 })).csv, new RegExp(`^${shared.dead},`));
-  const bodies = new Set();
-  const subscriber = await until(() => cluster.subscriber(200, { node: 2 }));
-  for (const wanted = shared["of-follower"]; ;) {
-    const message = await subscriber.message();
-    bodies.add(message.body);
-    ok(await subscriber.ask({ id: message.id, ack: 1 }));
-    if ([...wanted].every((body) => bodies.has(body))) break;
-  }
-  subscriber.drop();
-  admin.drop();
-  const digests = await until(() => {
-    const all = ids().map((id) => JSON.parse(ctl("--json", "--socket", nodeOf(id).socket, "cluster", "digest").stdout));
-    return all.every((d) => d.applied_index === all[0].applied_index) && all;
-  }, 20000, 200);
-  assert.deepEqual(digests.map((d) => d.digest), digests.map(() => digests[0].digest));
-});
+test(
+  "nodes restored from one backup form a complete cluster, and reject a node restored from another",
+  { timeout: 180000 },
+  async () => {
+    cluster.run("down");
+    for (const id of ids()) {
+      writeFileSync(
+        config(id),
+        readFileSync(config(id), "utf8").replace(/^cluster-token = .*/m, "cluster-token = the-restored-one"),
+      );
+      renameSync(path(`node${id}/data`), path(`node${id}/before`));
+    }
+    const restore = (id, name) => {
+      const result = ctl("--json", "restore", path(name), "--config", config(id));
+      assert.equal(result.status, 0, result.stderr);
+      return JSON.parse(result.stdout).origin;
+    };
+    assert.equal(restore(1, "of-follower"), restore(2, "of-follower"));
+    assert.notEqual(restore(3, "of-leader"), undefined);
+    assert.equal(ctl("data", "check", path("node1/data")).status, 0);
+    const third = cluster.command("start", "3").catch(() => {}); // This command waits in vain, because node 3 cannot join.
+    await Promise.all([1, 2].map((id) => cluster.command("start", String(id))));
+    await cluster.waitLeader();
+    await until(() => /restored from another backup/.test(logOf(3)), 30000);
+    assert.ok([1, 2].includes(await cluster.waitLeader()));
+    await cluster.command("stop", "3");
+    await third;
+    rmSync(path("node3/data"), { recursive: true });
+    restore(3, "of-follower");
+    await cluster.command("start", "3");
+    const admin = await until(() => cluster.admin(), 30000, 300); // The password from before the backup still works.
+    const cfg = await admin.ask({ cmd: "getcfg" });
+    assert.equal(cfg["max-ws-msg-len"][1], 200000);
+    assert.match((await admin.ask({ cmd: "getdlqmsgs", after: "", count: 10 })).csv, new RegExp(`^${shared.dead},`));
+    const bodies = new Set();
+    const subscriber = await until(() => cluster.subscriber(200, { node: 2 }));
+    for (const wanted = shared["of-follower"]; ;) {
+      const message = await subscriber.message();
+      bodies.add(message.body);
+      ok(await subscriber.ask({ id: message.id, ack: 1 }));
+      if ([...wanted].every((body) => bodies.has(body))) break;
+    }
+    subscriber.drop();
+    admin.drop();
+    const digests = await until(
+      () => {
+        const all = ids().map((id) =>
+          JSON.parse(ctl("--json", "--socket", nodeOf(id).socket, "cluster", "digest").stdout),
+        );
+        return all.every((d) => d.applied_index === all[0].applied_index) && all;
+      },
+      20000,
+      200,
+    );
+    assert.deepEqual(
+      digests.map((d) => d.digest),
+      digests.map(() => digests[0].digest),
+    );
+  },
+);
 
 test("a backup without a leader fails with exit code 3", { timeout: 60000 }, async () => {
   for (const id of [2, 3]) await cluster.command("kill", String(id));
-  await until(() => {
-    const result = backup(1, "lonely");
-    assert.notEqual(result.status, 0);
-    return result.status === 3;
-  }, 40000, 300);
+  await until(
+    () => {
+      const result = backup(1, "lonely");
+      assert.notEqual(result.status, 0);
+      return result.status === 3;
+    },
+    40000,
+    300,
+  );
   assert.equal(existsSync(path("lonely")), false);
   assert.equal(existsSync(path("lonely.partial")), false);
 });

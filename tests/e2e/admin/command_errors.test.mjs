@@ -13,7 +13,12 @@ import { Cluster, printed, program, until } from "../lib/harness.mjs";
 process.env.GLIBC_TUNABLES = "glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0:glibc.malloc.perturb=165";
 
 let cluster;
-before(async () => { cluster = await Cluster.up({ nodes: 1 }); }, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 1 });
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 /** Sends one command to the control socket without holdfastctl's own checks, and returns the reply. */
@@ -25,7 +30,10 @@ function send(argv) {
     socket.on("close", () => fail(new Error(`the node did not reply to: ${argv.join(" ")}`)));
     socket.on("data", (data) => {
       text += data;
-      const reply = text.split("\n").slice(0, -1).find((line) => line.startsWith('{"exit"'));
+      const reply = text
+        .split("\n")
+        .slice(0, -1)
+        .find((line) => line.startsWith('{"exit"'));
       if (!reply) return;
       done(JSON.parse(reply));
       socket.destroy();
@@ -36,7 +44,12 @@ function send(argv) {
 
 /** Returns argument lists for a usage line: the required arguments alone, and with each option. Every placeholder becomes `value`. */
 function argumentLists(usage, value) {
-  const fill = (text) => text.split(" ").filter(Boolean).map((word) => word.split("|")[0]).map((word) => (/^[A-Z]/.test(word) ? value : word));
+  const fill = (text) =>
+    text
+      .split(" ")
+      .filter(Boolean)
+      .map((word) => word.split("|")[0])
+      .map((word) => (/^[A-Z]/.test(word) ? value : word));
   const required = fill(usage.replace(/\[[^\]]*\]/g, ""));
   const options = [...usage.matchAll(/\[([^\]|]*)[^\]]*\]/g)].map((match) => fill(match[1]));
   return [required, ...options.map((option) => [...required, ...option])];
@@ -48,7 +61,10 @@ test("key rotate --keep works on a key that was restored without its secret", as
   cluster.ctl(1, "backup", backup, "--no-secrets");
   await cluster.command("stop", "1");
   renameSync(data, `${data}-before`);
-  writeFileSync(config, readFileSync(config, "utf8").replace(/^cluster-token = .*/m, "cluster-token = the-restored-one"));
+  writeFileSync(
+    config,
+    readFileSync(config, "utf8").replace(/^cluster-token = .*/m, "cluster-token = the-restored-one"),
+  );
   printed("restore", backup, "--config", config);
   await cluster.command("start", "1");
   await cluster.waitLeader();
@@ -80,7 +96,10 @@ test("a node exits cleanly while a command from a WebSocket client is hashing pa
   await cluster.command("stop", "1");
   // With one worker thread the commands finish one after the other, so some of them outlast the node's shutdown.
   const env = { ...process.env, UV_THREADPOOL_SIZE: "1" };
-  const node = spawn(program("server", "holdfastd"), ["--config", join(cluster.dir, "node1/holdfast.conf")], { env, stdio: "ignore" });
+  const node = spawn(program("server", "holdfastd"), ["--config", join(cluster.dir, "node1/holdfast.conf")], {
+    env,
+    stdio: "ignore",
+  });
   const exited = once(node, "exit");
   t.after(() => node.kill("SIGKILL"));
   const admins = [];

@@ -14,7 +14,7 @@ const clients = [];
 before(async () => {
   cluster = await Cluster.up();
   leader = await cluster.waitLeader();
-  follower = leader % 3 + 1;
+  follower = (leader % 3) + 1;
 });
 after(async () => {
   await Promise.all(clients.map((c) => c.drop()));
@@ -39,15 +39,23 @@ const result = async (reply) => succeeds(await reply).result;
 
 test("a declaration creates a queue without passwords, and never changes an existing queue", async () => {
   const c = await control();
-  assert.deepEqual(await declare(c, "queue", "jobs", { context: 7, settings: { "max-retries": 5 } }),
-    { context: 7, status: "Success.", result: { created: true, differences: {} } });
+  assert.deepEqual(await declare(c, "queue", "jobs", { context: 7, settings: { "max-retries": 5 } }), {
+    context: 7,
+    status: "Success.",
+    result: { created: true, differences: {} },
+  });
   const { settings } = await result(c.ask({ cmd: "queue show", name: "jobs" }));
   assert.deepEqual([settings["max-retries"], settings.dispatch], [5, "round-robin"]);
-  assert.deepEqual(ctl("login", "list", "--queue", "jobs").logins.map((login) => login.username), ["", "", ""]);
+  assert.deepEqual(
+    ctl("login", "list", "--queue", "jobs").logins.map((login) => login.username),
+    ["", "", ""],
+  );
 
   ctl("queue", "set", "jobs", "max-retries=9");
-  assert.deepEqual(await result(declare(c, "queue", "jobs", { settings: { "max-retries": 5, dispatch: "round-robin" } })),
-    { created: false, differences: { "max-retries": 9 } });
+  assert.deepEqual(
+    await result(declare(c, "queue", "jobs", { settings: { "max-retries": 5, dispatch: "round-robin" } })),
+    { created: false, differences: { "max-retries": 9 } },
+  );
   assert.equal(ctl("queue", "show", "jobs").settings["max-retries"], 9);
 
   const { username, password } = ctl("login", "rotate", "publisher", "--queue", "jobs", "--yes");
@@ -59,19 +67,24 @@ test("topics and subscriptions can be declared, and only a topic may have the na
   refused(await declare(c, "subscription", "cms", { topic: "news" }), 630);
   assert.equal((await result(declare(c, "topic", "news"))).created, true);
   assert.equal((await result(declare(c, "subscription", "cms", { topic: "news", kinds: "a" }))).created, true);
-  assert.deepEqual(await result(declare(c, "subscription", "cms", { topic: "other", kinds: "b", prefix: "" })),
-    { created: false, differences: { topic: "news", kinds: "a" } });
+  assert.deepEqual(await result(declare(c, "subscription", "cms", { topic: "other", kinds: "b", prefix: "" })), {
+    created: false,
+    differences: { topic: "news", kinds: "a" },
+  });
   refused(await declare(c, "queue", "cms"), 633);
   assert.equal((await result(declare(c, "queue", "news"))).created, true);
   assert.equal((await result(declare(c, "topic", "cms"))).created, true);
   for (const created of [true, false])
-    assert.deepEqual(await result(c.ask({ cmd: "subscription bind", name: "news", topic: "news" })), { created, differences: {} });
+    assert.deepEqual(await result(c.ask({ cmd: "subscription bind", name: "news", topic: "news" })), {
+      created,
+      differences: {},
+    });
   refused(await declare(c, "queue", "no spaces"), 621);
   refused(await declare(c, "queue", "odd", { settings: { "max-retrys": 1 } }), 661);
 });
 
 test("concurrent declarations all succeed, and only the creation is audited", async () => {
-  const workers = await Promise.all(Array.from({ length: 30 }, (_, i) => control(undefined, i % 3 + 1)));
+  const workers = await Promise.all(Array.from({ length: 30 }, (_, i) => control(undefined, (i % 3) + 1)));
   const results = await Promise.all(workers.map((c) => result(declare(c, "queue", "shared"))));
   assert.equal(results.filter((r) => r.created).length, 1);
   const { events } = await new Api(cluster, leader).ok("admin/events", { request: { cmd: "audit" } });
@@ -82,8 +95,14 @@ test("any permission declares an existing queue, and only admin creates a queue"
   ctl("queue", "declare", "work.dead");
   ctl("queue", "declare", "work", "dead-letter-queue=work.dead");
   const c = await control(ctl("key", "create", "worker", "--allow", "work:consume more:consume"));
-  assert.deepEqual(await result(declare(c, "queue", "work", { settings: { "dead-letter-queue": "work.dead" } })), { created: false, differences: {} });
-  assert.deepEqual((await result(declare(c, "queue", "work", { settings: { "dead-letter-queue": "missing" } }))).differences, { "dead-letter-queue": "work.dead" });
+  assert.deepEqual(await result(declare(c, "queue", "work", { settings: { "dead-letter-queue": "work.dead" } })), {
+    created: false,
+    differences: {},
+  });
+  assert.deepEqual(
+    (await result(declare(c, "queue", "work", { settings: { "dead-letter-queue": "missing" } }))).differences,
+    { "dead-letter-queue": "work.dead" },
+  );
   refused(await declare(c, "queue", "more"), 660);
   const [existing, missing] = [await declare(c, "queue", "demo"), await declare(c, "queue", "dumo")];
   refused(existing, 660);
@@ -95,26 +114,44 @@ test("any permission declares an existing queue, and only admin creates a queue"
 
 test("a control connection requires an access key", async () => {
   const { id, secret } = cluster.info.access_key;
-  const logins = [[{ username: id, password: `${secret}x` }, 107], [cluster.login("admin"), 107], [{ username: `${id}:${secret}`, password: "" }, 107],
-    [{ cmd: "queue declare", name: "anonymous" }, 103], [{ username: id }, 104], ["[", 100]];
-  await Promise.all(logins.map(async ([login, code]) => {
-    const c = await open();
-    refused(await c.ask(login), code);
-    await c.closed;
-  }));
+  const logins = [
+    [{ username: id, password: `${secret}x` }, 107],
+    [cluster.login("admin"), 107],
+    [{ username: `${id}:${secret}`, password: "" }, 107],
+    [{ cmd: "queue declare", name: "anonymous" }, 103],
+    [{ username: id }, 104],
+    ["[", 100],
+  ];
+  await Promise.all(
+    logins.map(async ([login, code]) => {
+      const c = await open();
+      refused(await c.ask(login), code);
+      await c.closed;
+    }),
+  );
 });
 
 test("a control connection runs only its four commands, in order, and limits their size", async () => {
   const c = await control();
-  for (const cmd of ["queue delete", "topic create", "key list", "getcfg", "purge", undefined]) refused(await c.ask({ cmd, name: "demo" }), 400);
-  for (let context = 0; context < 20; context++) c.send({ context, cmd: context % 2 === 0 ? "queue show" : "nothing", name: "demo" });
+  for (const cmd of ["queue delete", "topic create", "key list", "getcfg", "purge", undefined])
+    refused(await c.ask({ cmd, name: "demo" }), 400);
+  for (let context = 0; context < 20; context++)
+    c.send({ context, cmd: context % 2 === 0 ? "queue show" : "nothing", name: "demo" });
   for (let context = 0; context < 20; context++) assert.equal((await c.reply()).context, context);
   c.send({ cmd: "queue declare", name: "x".repeat(17000) });
   assert.equal(await c.closed, 1009);
 });
 
 test("holdfastctl works with the variables that local-cluster env prints", () => {
-  const run = (...args) => JSON.parse(execFileSync("sh", ["-c", `${cluster.run("env")}\nexec "$0" --json "$@"`, program("ctl", "holdfastctl"), ...args]));
+  const run = (...args) =>
+    JSON.parse(
+      execFileSync("sh", [
+        "-c",
+        `${cluster.run("env")}\nexec "$0" --json "$@"`,
+        program("ctl", "holdfastctl"),
+        ...args,
+      ]),
+    );
   assert.equal(run("queue", "declare", "from-shell").created, true);
   assert.equal(run("queue", "show", "from-shell").queue, "from-shell");
   const { id } = run("pub", "--queue", "from-shell", "hello");
@@ -130,7 +167,10 @@ test("declarations that wait for a hung leader do not delay an operator's comman
     for (const c of workers) c.send({ cmd: "queue declare", name: "jobs" });
     await control(); // The node has read the declarations by the end of another login.
     await new Api(cluster, follower).ok("node/health", {});
-    assert.deepEqual(workers.flatMap((c) => c.frames), []);
+    assert.deepEqual(
+      workers.flatMap((c) => c.frames),
+      [],
+    );
   } finally {
     cluster.run("resume", String(leader));
   }

@@ -2,7 +2,17 @@
 // confirmation prompts, completions and tables.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
-import { chmodSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import net from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -14,7 +24,18 @@ const program = programOf("ctl", "holdfastctl");
 const hasProgram = (name, ...args) => spawnSync(name, args).error === undefined;
 const hasJq = hasProgram("jq", "--version");
 const canScript = hasProgram("script", "--version");
-const EXIT = { done: 0, failed: 1, usage: 2, noLeader: 3, notFound: 4, exists: 5, unreachable: 6, refused: 7, denied: 8, timeout: 9 };
+const EXIT = {
+  done: 0,
+  failed: 1,
+  usage: 2,
+  noLeader: 3,
+  notFound: 4,
+  exists: 5,
+  unreachable: 6,
+  refused: 7,
+  denied: 8,
+  timeout: 9,
+};
 
 let cluster, home, socket, logins;
 const documents = []; // The JSON outputs, which the last test passes to jq together because jq is slow to start.
@@ -26,7 +47,13 @@ function environment(more = {}) {
   return env;
 }
 function ctl(args, { env = {}, input = "" } = {}) {
-  const r = spawnSync(program, args, { encoding: "utf8", timeout: 60000, input, env: environment(env), cwd: cluster?.dir });
+  const r = spawnSync(program, args, {
+    encoding: "utf8",
+    timeout: 60000,
+    input,
+    env: environment(env),
+    cwd: cluster?.dir,
+  });
   assert.equal(r.error, undefined, `${args.join(" ")}: ${r.error}`);
   return r;
 }
@@ -34,8 +61,12 @@ async function ctlAsync(args) {
   const child = spawn(program, args, { env: environment(), stdio: ["ignore", "pipe", "pipe"] });
   let stdout = "";
   let stderr = "";
-  child.stdout.on("data", (d) => { stdout += d; });
-  child.stderr.on("data", (d) => { stderr += d; });
+  child.stdout.on("data", (d) => {
+    stdout += d;
+  });
+  child.stderr.on("data", (d) => {
+    stderr += d;
+  });
   return new Promise((done) => child.on("close", (status) => done({ status, stdout, stderr })));
 }
 const wss = () => ["--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", logins];
@@ -55,7 +86,9 @@ async function subUntilTimeout(...args) {
 /** Parses standard output as one JSON document. Asserts that a failure includes its error and exit code. */
 function document(r, what) {
   let value;
-  assert.doesNotThrow(() => { value = JSON.parse(r.stdout); }, `${what}: not a single JSON document: '${r.stdout}' (${r.stderr})`);
+  assert.doesNotThrow(() => {
+    value = JSON.parse(r.stdout);
+  }, `${what}: not a single JSON document: '${r.stdout}' (${r.stderr})`);
   assert.equal(typeof value, "object", what);
   documents.push(r.stdout);
   if (r.status !== 0 && value.ok === undefined) {
@@ -70,16 +103,27 @@ const name = (c) => words(c).join(" ");
 const table = () => JSON.parse(ctl(["help", "--json"]).stdout).commands;
 const anyArguments = (c) => {
   const required = c.arguments.replace(/\[[^\]]*\]+/g, "").trim();
-  return required === "" ? [] : required.split(" ").map((w) => ({ "SETTING=VALUE...": "max-tasks=9", "HOST:PORT": "127.0.0.1:1", ROLE: "admin", DATE: "2026-11-30" })[w] ?? "9");
+  return required === ""
+    ? []
+    : required
+        .split(" ")
+        .map(
+          (w) =>
+            ({ "SETTING=VALUE...": "max-tasks=9", "HOST:PORT": "127.0.0.1:1", ROLE: "admin", DATE: "2026-11-30" })[w] ??
+            "9",
+        );
 };
 
-before(async () => {
-  home = mkdtempSync(join(tmpdir(), "holdfast-ctl-"));
-  cluster = await Cluster.up({ nodes: 1 });
-  socket = cluster.info.nodes[0].socket;
-  logins = join(home, "logins.json");
-  writeFileSync(logins, JSON.stringify(cluster.info.logins), { mode: 0o600 });
-}, { timeout: 60000 });
+before(
+  async () => {
+    home = mkdtempSync(join(tmpdir(), "holdfast-ctl-"));
+    cluster = await Cluster.up({ nodes: 1 });
+    socket = cluster.info.nodes[0].socket;
+    logins = join(home, "logins.json");
+    writeFileSync(logins, JSON.stringify(cluster.info.logins), { mode: 0o600 });
+  },
+  { timeout: 60000 },
+);
 after(() => {
   cluster?.down();
   rmSync(home, { recursive: true, force: true });
@@ -98,10 +142,15 @@ test("every command has help with all its options, as text and as a document", (
 });
 
 test("help explains a noun, and a noun without a verb is a usage error", () => {
-  for (const noun of new Set(table().filter((c) => c.verb).map((c) => c.noun))) {
+  for (const noun of new Set(
+    table()
+      .filter((c) => c.verb)
+      .map((c) => c.noun),
+  )) {
     const help = ctl(["help", noun]);
     assert.equal(help.status, 0);
-    for (const c of table().filter((d) => d.noun === noun && d.verb)) assert.match(help.stdout, new RegExp(`^  ${name(c)}\\b`, "m"));
+    for (const c of table().filter((d) => d.noun === noun && d.verb))
+      assert.match(help.stdout, new RegExp(`^  ${name(c)}\\b`, "m"));
     if (!table().some((c) => c.noun === noun && !c.verb)) {
       assert.equal(ctl([noun, "help"]).stdout, help.stdout);
       assert.equal(ctl([noun]).status, EXIT.usage);
@@ -113,7 +162,9 @@ test("help explains a noun, and a noun without a verb is a usage error", () => {
 function optionValues(commands) {
   const values = {};
   for (const c of commands)
-    for (const [, option, value] of ctl([...words(c), "--help"]).stdout.matchAll(/^  --([a-z-]+)(?: (\S+))? *(?: {2}|\n)/gm))
+    for (const [, option, value] of ctl([...words(c), "--help"]).stdout.matchAll(
+      /^  --([a-z-]+)(?: (\S+))? *(?: {2}|\n)/gm,
+    ))
       values[option] = value === undefined ? null : value.includes("|") ? value.split("|")[0] : "1";
   values.state = "waiting"; // The help lists the values of this option in its description.
   return values;
@@ -138,12 +189,23 @@ test("an option that a command does not accept is rejected by name", () => {
 
 test("an unknown command, unknown option or extra argument prints one JSON error", () => {
   for (const [args, error] of [
-    [[], /a command is required/], [["nonsense"], /no command 'nonsense'/], [["queue", "nonsense"], /no command 'queue nonsense'/], [["queue"], /requires a verb/], [["queue", "lst"], /no command 'queue lst' \('queue list'\?\): see/], [["quue", "list"], /\('queue'\?\)/],
+    [[], /a command is required/],
+    [["nonsense"], /no command 'nonsense'/],
+    [["queue", "nonsense"], /no command 'queue nonsense'/],
+    [["queue"], /requires a verb/],
+    [["queue", "lst"], /no command 'queue lst' \('queue list'\?\): see/],
+    [["quue", "list"], /\('queue'\?\)/],
     [["queue", "list", "--sokcet", "x"], /no option --sokcet \(--socket\?\): add --help/],
-    [["queue", "list", "more"], /usage: holdfastctl queue list/], [["queue", "show"], /usage: holdfastctl queue show NAME/], [["--nonsense"], /no option --nonsense/],
-    [["queue", "list", "--timeout", "0"], /--timeout takes an integer from 1 to 86400/], [["queue", "create", "a", "--tier", "gold"], /--tier takes standard\|dev/],
-    [["help", "nonsense"], /no command 'nonsense'/], [["completion", "csh"], /usage: holdfastctl completion/], [["queue", "set", "demo", "a", ...wss()], /not of the form SETTING=VALUE/],
-    [["queue", "show", "\xff".repeat(3), "--socket"], /--socket needs a value/], [["stats", "day", "yesterday", ...wss()], /invalid date/],
+    [["queue", "list", "more"], /usage: holdfastctl queue list/],
+    [["queue", "show"], /usage: holdfastctl queue show NAME/],
+    [["--nonsense"], /no option --nonsense/],
+    [["queue", "list", "--timeout", "0"], /--timeout takes an integer from 1 to 86400/],
+    [["queue", "create", "a", "--tier", "gold"], /--tier takes standard\|dev/],
+    [["help", "nonsense"], /no command 'nonsense'/],
+    [["completion", "csh"], /usage: holdfastctl completion/],
+    [["queue", "set", "demo", "a", ...wss()], /not of the form SETTING=VALUE/],
+    [["queue", "show", "\xff".repeat(3), "--socket"], /--socket needs a value/],
+    [["stats", "day", "yesterday", ...wss()], /invalid date/],
   ]) {
     const r = ctl(["--json", ...args]);
     assert.equal(r.status, EXIT.usage, args.join(" "));
@@ -152,29 +214,34 @@ test("an unknown command, unknown option or extra argument prints one JSON error
   }
 });
 
-test("every command fails with one JSON document if the server is unreachable", () => {
-  const nowhere = join(home, "nowhere");
-  for (const c of table().filter((d) => d.noun !== "help" && d.noun !== "context")) {
-    const given = [...words(c), ...anyArguments(c), "--json"];
-    if (c.options.includes("yes")) given.push("--yes");
-    if (c.options.includes("config")) given.push("--config", nowhere);
-    const transports = [];
-    if (c.socket) transports.push(["--socket", nowhere]);
-    if (c.wss) transports.push(["--url", "wss://127.0.0.1:1/", "--login-file", logins, "--timeout", "5"]);
-    if (c.machine && !c.socket) transports.push([]);
-    for (const transport of transports) {
-      const r = ctl([...given, ...transport], { env: { HOME: home } });
-      if (c.machine) document(r, name(c));
-      else {
-        // A restore reads its file before it connects.
-        const expected = c.verb === "restore" ? [EXIT.notFound] : [EXIT.unreachable, EXIT.usage, EXIT.failed];
-        assert.ok(expected.includes(r.status), `${name(c)} ${transport}: ${r.status} ${r.stderr}`);
-        document(r, name(c));
+test(
+  "every command fails with one JSON document if the server is unreachable",
+  () => {
+    const nowhere = join(home, "nowhere");
+    for (const c of table().filter((d) => d.noun !== "help" && d.noun !== "context")) {
+      const given = [...words(c), ...anyArguments(c), "--json"];
+      if (c.options.includes("yes")) given.push("--yes");
+      if (c.options.includes("config")) given.push("--config", nowhere);
+      const transports = [];
+      if (c.socket) transports.push(["--socket", nowhere]);
+      if (c.wss) transports.push(["--url", "wss://127.0.0.1:1/", "--login-file", logins, "--timeout", "5"]);
+      if (c.machine && !c.socket) transports.push([]);
+      for (const transport of transports) {
+        const r = ctl([...given, ...transport], { env: { HOME: home } });
+        if (c.machine) document(r, name(c));
+        else {
+          // A restore reads its file before it connects.
+          const expected = c.verb === "restore" ? [EXIT.notFound] : [EXIT.unreachable, EXIT.usage, EXIT.failed];
+          assert.ok(expected.includes(r.status), `${name(c)} ${transport}: ${r.status} ${r.stderr}`);
+          document(r, name(c));
+        }
+        if (!c.machine && c.wss && transport[0] === "--url")
+          assert.equal(r.status === EXIT.usage || r.status === EXIT.unreachable, true, r.stderr);
       }
-      if (!c.machine && c.wss && transport[0] === "--url") assert.equal(r.status === EXIT.usage || r.status === EXIT.unreachable, true, r.stderr);
     }
-  }
-}, { timeout: 120000 });
+  },
+  { timeout: 120000 },
+);
 
 /** Returns one invocation of every command: its name, its arguments, and its exit code if that is not 0. */
 function calls() {
@@ -182,46 +249,128 @@ function calls() {
   const dead = ctl(["pub", "two", ...wss()]).stdout.trim();
   const demo = ["--queue", "demo"];
   return [
-    ["cluster status"], ["cluster leader"], ["cluster digest"], ["cluster members"], ["cluster format-version"],
-    ["queue create", ["second", "--tier", "dev"]], ["queue list"], ["queue show", ["demo"]],
+    ["cluster status"],
+    ["cluster leader"],
+    ["cluster digest"],
+    ["cluster members"],
+    ["cluster format-version"],
+    ["queue create", ["second", "--tier", "dev"]],
+    ["queue list"],
+    ["queue show", ["demo"]],
     ["queue set", ["demo", "max-messages=100000"]],
-    ["msg list", ["--count", "10", ...demo]], ["msg get", [id, ...demo]], ["msg add", ["three", ...demo]], ["dlq move", [dead, ...demo]], ["dlq list", demo],
-    ["dlq get", [dead, ...demo]], ["dlq delete", [dead, "--yes", ...demo]], ["msg delete", [id, "--yes", ...demo]],
-    ["stats live", demo], ["stats day", ["--average", ...demo]], ["usage day", ["--totals", ...demo]],
-    ["context set", ["json", ...wss()]], ["context list"], ["context use", ["json"]], ["context show"], ["context delete", ["json", "--yes"]],
-    ["bench", ["--yes", "--count", "20", "--publishers", "1", "--subscribers", "1", "--seconds", "5"]], ["help"],
-    ["data check", [join(cluster.dir, "node1", "data")], EXIT.exists], ["data repair", [join(cluster.dir, "node1", "data"), "--yes"], EXIT.exists],
-    ["data skip-record", ["--config", join(cluster.dir, "node1", "holdfast.conf"), "--index", "1", "--yes"], EXIT.exists],
+    ["msg list", ["--count", "10", ...demo]],
+    ["msg get", [id, ...demo]],
+    ["msg add", ["three", ...demo]],
+    ["dlq move", [dead, ...demo]],
+    ["dlq list", demo],
+    ["dlq get", [dead, ...demo]],
+    ["dlq delete", [dead, "--yes", ...demo]],
+    ["msg delete", [id, "--yes", ...demo]],
+    ["stats live", demo],
+    ["stats day", ["--average", ...demo]],
+    ["usage day", ["--totals", ...demo]],
+    ["context set", ["json", ...wss()]],
+    ["context list"],
+    ["context use", ["json"]],
+    ["context show"],
+    ["context delete", ["json", "--yes"]],
+    ["bench", ["--yes", "--count", "20", "--publishers", "1", "--subscribers", "1", "--seconds", "5"]],
+    ["help"],
+    ["data check", [join(cluster.dir, "node1", "data")], EXIT.exists],
+    ["data repair", [join(cluster.dir, "node1", "data"), "--yes"], EXIT.exists],
+    [
+      "data skip-record",
+      ["--config", join(cluster.dir, "node1", "holdfast.conf"), "--index", "1", "--yes"],
+      EXIT.exists,
+    ],
     ["data init", ["--config", join(cluster.dir, "node1", "holdfast.conf")], EXIT.exists],
-    ["msg history", [id, "--queue", "demo"], EXIT.notFound], ["msg purge", ["--queue", "demo", "--dry-run"]], ["dlq redrive", ["--all", "--queue", "demo", "--dry-run"]],
-    ["dlq purge", ["--queue", "demo", "--yes"]], ["session list", ["--queue", "demo"]], ["session end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
-    ["msg move", ["--queue", "second"]], ["task list"], ...["show", "watch", "cancel"].map((verb) => [`task ${verb}`, [id], EXIT.notFound]),
-    ["dlq groups", demo], ["msg search", ["--state", "retrying", ...demo]], ["queue pause", ["second"]], ["queue resume", ["second"]],
-    ["queue tag", ["second", "team=a"]], ["queue untag", ["second", "team"]],
-    ["login list", ["--queue", "demo"]], ["login rotate", ["subscriber", "--queue", "second", "--yes"]], ["queue delete", ["second", "--yes"]],
-    ["topic create", ["t"]], ["topic list"], ["topic show", ["t"]], ["topic set", ["t", "archive-days=1"]], ["subscription create", ["s", "--topic", "t"]],
-    ["topic tag", ["t", "team=a"]], ["topic untag", ["t", "team"]],
-    ["queue declare", ["demo"]], ["queue explain", ["demo"]], ["topic declare", ["t"]], ["subscription declare", ["s", "--topic", "t"]],
-    ["subscription list"], ["subscription set", ["s", "--kinds", "a"]], ...["show", "pause", "resume"].map((verb) => [`subscription ${verb}`, ["s"]]),
-    ["replay start", ["--subscription", "s", "--from", "1h ago"]], ["replay list"], ...["show", "watch", "cancel"].map((verb) => [`replay ${verb}`, [id], EXIT.notFound]),
-    ["archive status"], ["archive verify"], ["archive find", ["t"]], ["archive drop", ["0000000099-00000000000000000000.seg", "--yes"], EXIT.notFound],
-    ["backlog status"], ["backlog drop", ["0000000099-00000000000000000000.seg", "--yes"], EXIT.notFound],
-    ["subscription bind", ["demo", "--topic", "t"]], ["subscription unbind", ["demo", "--yes"]],
-    ["subscription delete", ["s", "--yes"]], ["topic delete", ["t", "--yes"]],
-    ["key create", ["json", "--allow", "*:inspect"]], ["key set", ["json", "max-links=5"]], ["key show", ["json"]],
-    ["key list"], ["key self", [], EXIT.usage], ["problems"], ["key rotate", ["json", "--yes"]], ["key delete", ["json", "--yes"]],
-    ["backup", [join(home, "backup"), "--yes"]], ["backup verify", [join(home, "backup")]], ["restore", [join(home, "backup"), "--config", join(home, "none")], EXIT.notFound],
-    ["queue restore", ["demo", join(home, "backup")], EXIT.exists], ["topic restore", ["t", join(home, "backup")], EXIT.notFound],
-    ["cert ca", [join(home, "ca")]], ["cert show", [cluster.info.ca]],
-    ["setup create", ["a", "b"], EXIT.usage], ["setup install", [join(home, "none")], EXIT.notFound], ["setup invite", ["a"], EXIT.notFound], ["setup renew", [], EXIT.notFound],
-    ["cluster step-down", [], EXIT.refused], ["cluster remove", ["9", "--yes"], undefined], ["cluster add", ["1"], undefined],
-    ["cluster recover", ["--config", join(home, "none"), "--yes"], EXIT.notFound], ["cluster join", ["--config", join(home, "none")], EXIT.notFound],
-    ["top", ["--count", "1"]], ["pub", ["four"]], ["sub", ["--count", "1"]],
+    ["msg history", [id, "--queue", "demo"], EXIT.notFound],
+    ["msg purge", ["--queue", "demo", "--dry-run"]],
+    ["dlq redrive", ["--all", "--queue", "demo", "--dry-run"]],
+    ["dlq purge", ["--queue", "demo", "--yes"]],
+    ["session list", ["--queue", "demo"]],
+    ["session end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
+    ["msg move", ["--queue", "second"]],
+    ["task list"],
+    ...["show", "watch", "cancel"].map((verb) => [`task ${verb}`, [id], EXIT.notFound]),
+    ["dlq groups", demo],
+    ["msg search", ["--state", "retrying", ...demo]],
+    ["queue pause", ["second"]],
+    ["queue resume", ["second"]],
+    ["queue tag", ["second", "team=a"]],
+    ["queue untag", ["second", "team"]],
+    ["login list", ["--queue", "demo"]],
+    ["login rotate", ["subscriber", "--queue", "second", "--yes"]],
+    ["queue delete", ["second", "--yes"]],
+    ["topic create", ["t"]],
+    ["topic list"],
+    ["topic show", ["t"]],
+    ["topic set", ["t", "archive-days=1"]],
+    ["subscription create", ["s", "--topic", "t"]],
+    ["topic tag", ["t", "team=a"]],
+    ["topic untag", ["t", "team"]],
+    ["queue declare", ["demo"]],
+    ["queue explain", ["demo"]],
+    ["topic declare", ["t"]],
+    ["subscription declare", ["s", "--topic", "t"]],
+    ["subscription list"],
+    ["subscription set", ["s", "--kinds", "a"]],
+    ...["show", "pause", "resume"].map((verb) => [`subscription ${verb}`, ["s"]]),
+    ["replay start", ["--subscription", "s", "--from", "1h ago"]],
+    ["replay list"],
+    ...["show", "watch", "cancel"].map((verb) => [`replay ${verb}`, [id], EXIT.notFound]),
+    ["archive status"],
+    ["archive verify"],
+    ["archive find", ["t"]],
+    ["archive drop", ["0000000099-00000000000000000000.seg", "--yes"], EXIT.notFound],
+    ["backlog status"],
+    ["backlog drop", ["0000000099-00000000000000000000.seg", "--yes"], EXIT.notFound],
+    ["subscription bind", ["demo", "--topic", "t"]],
+    ["subscription unbind", ["demo", "--yes"]],
+    ["subscription delete", ["s", "--yes"]],
+    ["topic delete", ["t", "--yes"]],
+    ["key create", ["json", "--allow", "*:inspect"]],
+    ["key set", ["json", "max-links=5"]],
+    ["key show", ["json"]],
+    ["key list"],
+    ["key self", [], EXIT.usage],
+    ["problems"],
+    ["key rotate", ["json", "--yes"]],
+    ["key delete", ["json", "--yes"]],
+    ["backup", [join(home, "backup"), "--yes"]],
+    ["backup verify", [join(home, "backup")]],
+    ["restore", [join(home, "backup"), "--config", join(home, "none")], EXIT.notFound],
+    ["queue restore", ["demo", join(home, "backup")], EXIT.exists],
+    ["topic restore", ["t", join(home, "backup")], EXIT.notFound],
+    ["cert ca", [join(home, "ca")]],
+    ["cert show", [cluster.info.ca]],
+    ["setup create", ["a", "b"], EXIT.usage],
+    ["setup install", [join(home, "none")], EXIT.notFound],
+    ["setup invite", ["a"], EXIT.notFound],
+    ["setup renew", [], EXIT.notFound],
+    ["cluster step-down", [], EXIT.refused],
+    ["cluster remove", ["9", "--yes"], undefined],
+    ["cluster add", ["1"], undefined],
+    ["cluster recover", ["--config", join(home, "none"), "--yes"], EXIT.notFound],
+    ["cluster join", ["--config", join(home, "none")], EXIT.notFound],
+    ["top", ["--count", "1"]],
+    ["pub", ["four"]],
+    ["sub", ["--count", "1"]],
   ];
 }
 /** These commands are tested in other files. This file checks only that they fail with one JSON document. */
-const elsewhere = ["audit", "notifications", "cluster replace", "cluster invite", "cert node", "cert server",
-  "queue move", "topic move", "queue restore", "topic restore"];
+const elsewhere = [
+  "audit",
+  "notifications",
+  "cluster replace",
+  "cluster invite",
+  "cert node",
+  "cert server",
+  "queue move",
+  "topic move",
+  "queue restore",
+  "topic restore",
+];
 
 test("every command prints one document with --json", () => {
   const commands = table();
@@ -231,11 +380,16 @@ test("every command prints one document with --json", () => {
     assert.ok(c, `${which}: no such command`);
     const transport = c.noun === "context" ? [] : c.socket ? node() : c.wss ? wss() : [];
     const r = ctl([...words(c), ...args, ...transport, "--json"]);
-    if (status.length === 0 || status[0] !== undefined) assert.equal(r.status, status[0] ?? 0, `${which}: ${r.stdout} ${r.stderr}`);
+    if (status.length === 0 || status[0] !== undefined)
+      assert.equal(r.status, status[0] ?? 0, `${which}: ${r.stdout} ${r.stderr}`);
     document(r, which);
     called.push(which);
   }
-  assert.deepEqual(commands.map(name).filter((c) => !called.includes(c) && !elsewhere.includes(c)), [], "these commands are missing from calls()");
+  assert.deepEqual(
+    commands.map(name).filter((c) => !called.includes(c) && !elsewhere.includes(c)),
+    [],
+    "these commands are missing from calls()",
+  );
 });
 
 test("commands behave the same over the control socket and over wss", () => {
@@ -253,10 +407,20 @@ test("commands behave the same over the control socket and over wss", () => {
     assert.equal(ctl(["dlq", "redrive", ids[2], "--all", ...transport]).status, EXIT.usage);
     assert.equal(ctl(["dlq", "redrive", ...transport]).status, EXIT.usage);
     const history = json("msg", "history", ids[0], ...transport);
-    assert.deepEqual(history.events.map((e) => [e.event, e.reason]), [["received", undefined], ["dead", "moved"], ["redriven", undefined]]);
+    assert.deepEqual(
+      history.events.map((e) => [e.event, e.reason]),
+      [
+        ["received", undefined],
+        ["dead", "moved"],
+        ["redriven", undefined],
+      ],
+    );
     assert.equal(history.queue, "demo");
     assert.equal(json("msg", "history", "01a1c09f-62da-7000-a30b-0817c9a42e3f", ...transport).exit, EXIT.notFound);
-    assert.match(ctl(["msg", "history", ids[0], ...transport]).stdout, /waiting, deliveries 0\n\S+Z +received\n\S+Z +dead \(moved\)\n\S+Z +redriven/);
+    assert.match(
+      ctl(["msg", "history", ids[0], ...transport]).stdout,
+      /waiting, deliveries 0\n\S+Z +received\n\S+Z +dead \(moved\)\n\S+Z +redriven/,
+    );
     assert.equal(json("dlq", "purge", "--filter", "reason=nack", "--yes", ...transport).purged, 0);
     assert.equal(ctl(["dlq", "purge", "--filter", "nonsense=1", "--yes", ...transport]).status, EXIT.usage);
     assert.equal(json("dlq", "purge", "--filter", "reason=moved", "--yes", ...transport).purged, 1);
@@ -264,22 +428,43 @@ test("commands behave the same over the control socket and over wss", () => {
     assert.equal(ctl(["msg", "purge", ...transport]).status, EXIT.usage); // There is no terminal for the confirmation.
     assert.equal(json("msg", "purge", "--yes", ...transport).purged, 2);
   }
-  const added = transports.map((transport) => json("msg", "add", `"quoted" \\ and ü`, "--key", "k", "--delay", "60", ...transport).id);
+  const added = transports.map(
+    (transport) => json("msg", "add", `"quoted" \\ and ü`, "--key", "k", "--delay", "60", ...transport).id,
+  );
   const dead = publish("dead");
   assert.equal(ctl(["dlq", "move", dead, ...transports[0]]).status, 0);
-  const asked = [["msg", "list"], ["msg", "get", added[0]], ["dlq", "list"], ["dlq", "get", dead], ["stats", "day"], ["usage", "day", "--totals"],
-    ["msg", "get", dead], ["dlq", "get", "nonsense"], ["stats", "day", "1999-01-01"]];
+  const asked = [
+    ["msg", "list"],
+    ["msg", "get", added[0]],
+    ["dlq", "list"],
+    ["dlq", "get", dead],
+    ["stats", "day"],
+    ["usage", "day", "--totals"],
+    ["msg", "get", dead],
+    ["dlq", "get", "nonsense"],
+    ["stats", "day", "1999-01-01"],
+  ];
   for (const args of asked) {
     const [here, there] = transports.map((transport) => ctl([...args, ...transport]));
-    assert.deepEqual([here.status, here.stdout, here.stderr], [there.status, there.stdout, there.stderr], args.join(" "));
+    assert.deepEqual(
+      [here.status, here.stdout, here.stderr],
+      [there.status, there.stdout, there.stderr],
+      args.join(" "),
+    );
   }
   assert.match(ctl(["dlq", "get", dead, ...transports[0]]).stdout, /^reason +moved\ndead since +20.* UTC\n\ndead\n$/m);
-  for (const [noun, id, other] of [["msg", dead, "dlq"], ["dlq", added[0], "msg"]]) {
+  for (const [noun, id, other] of [
+    ["msg", dead, "dlq"],
+    ["dlq", added[0], "msg"],
+  ]) {
     const { status, stderr } = ctl([noun, "get", id, ...transports[0]]);
     assert.equal(status, EXIT.notFound);
     assert.match(stderr, new RegExp(`dead letter: use '${other} get ${id}'`));
   }
-  assert.deepEqual(json("msg", "list", ...transports[0]).messages.map((m) => m.id), added);
+  assert.deepEqual(
+    json("msg", "list", ...transports[0]).messages.map((m) => m.id),
+    added,
+  );
   assert.equal(json("stats", "live", ...transports[0]).messages, 3);
   assert.equal(ctl(["msg", "delete", added[0], "--yes", ...transports[0]]).status, 0);
   assert.equal(ctl(["dlq", "delete", dead, "--yes", ...transports[0]]).status, 0);
@@ -295,22 +480,43 @@ test("queue show and queue set work over wss with the permissions of getcfg and 
   const shown = json("show", "demo", ...wss());
   assert.equal(shown.settings["max-tasks"], original["max-tasks"]);
   assert.equal(shown.settings["log-level"], original["log-level"]);
-  assert.deepEqual(["max-ws-msg-len", "max-tasks"].map((setting) => shown.writable.includes(setting)), [true, false]);
-  assert.match(ctl(["queue", "show", "demo", ...wss()]).stdout, /^max-ws-msg-len +\d+\n[^]*^max-tasks +\d+ \(read-only\)$/m);
+  assert.deepEqual(
+    ["max-ws-msg-len", "max-tasks"].map((setting) => shown.writable.includes(setting)),
+    [true, false],
+  );
+  assert.match(
+    ctl(["queue", "show", "demo", ...wss()]).stdout,
+    /^max-ws-msg-len +\d+\n[^]*^max-tasks +\d+ \(read-only\)$/m,
+  );
 
   // Both transports print the same result for the same change.
   for (const format of [[], ["--json"]]) {
     const [here, there] = [node(), wss()].map((transport) => {
       json("set", "demo", "stats-frequency-secs=600", "usage-frequency-secs=1800", ...node());
-      return ctl(["queue", "set", "demo", "stats-frequency-secs=300", "usage-frequency-secs=3600", ...transport, ...format]);
+      return ctl([
+        "queue",
+        "set",
+        "demo",
+        "stats-frequency-secs=300",
+        "usage-frequency-secs=3600",
+        ...transport,
+        ...format,
+      ]);
     });
     assert.deepEqual([there.status, there.stdout], [0, here.stdout]);
   }
   const changed = { ...original, "stats-frequency-secs": 300, "usage-frequency-secs": 3600 };
   assert.deepEqual(settings("demo"), changed);
 
-  for (const [setting, exit] of [["max-tasks=7", EXIT.refused], ["log-level=debug", EXIT.refused], ["retention-secs=1", EXIT.usage], ["cmd=1", EXIT.usage],
-    ["max-ws-msg-len=big", EXIT.usage], ["max-ws-msg-len=1", EXIT.refused], ["stats-frequency-secs=400", EXIT.usage]])
+  for (const [setting, exit] of [
+    ["max-tasks=7", EXIT.refused],
+    ["log-level=debug", EXIT.refused],
+    ["retention-secs=1", EXIT.usage],
+    ["cmd=1", EXIT.usage],
+    ["max-ws-msg-len=big", EXIT.usage],
+    ["max-ws-msg-len=1", EXIT.refused],
+    ["stats-frequency-secs=400", EXIT.usage],
+  ])
     assert.equal(json("set", "demo", "stats-frequency-secs=900", setting, ...wss()).exit, exit, setting);
 
   // The argument selects the queue, so the credentials of demo change neither queue.
@@ -318,7 +524,8 @@ test("queue show and queue set work over wss with the permissions of getcfg and 
   const other = settings("other");
   for (const url of [cluster.info.url, `${cluster.info.url}demo`])
     assert.equal(json("set", "other", "stats-frequency-secs=900", "--url", url, ...wss().slice(2)).exit, EXIT.denied);
-  for (const invalid of ["", "demo HTTP/1.1\r\n", "demo?x"]) assert.equal(json("show", invalid, ...wss()).exit, EXIT.usage);
+  for (const invalid of ["", "demo HTTP/1.1\r\n", "demo?x"])
+    assert.equal(json("show", invalid, ...wss()).exit, EXIT.usage);
   assert.deepEqual([settings("demo"), settings("other")], [changed, other]);
   json("delete", "other", "--yes", ...node());
 });
@@ -335,7 +542,11 @@ test("msg history over wss is repeated if the connection closes before the reply
     const server = tls.connect({ host: "127.0.0.1", port, rejectUnauthorized: false });
     client.pipe(server);
     server.on("data", (data) => (data.includes(id) && ++replies === 1 ? client.destroy() : client.write(data)));
-    for (const [one, other] of [[client, server], [server, client]]) one.on("error", () => {}).on("close", () => other.destroy());
+    for (const [one, other] of [
+      [client, server],
+      [server, client],
+    ])
+      one.on("error", () => {}).on("close", () => other.destroy());
   });
   await new Promise((done) => proxy.listen(0, "127.0.0.1", done));
   url.port = proxy.address().port;
@@ -354,20 +565,32 @@ test("dlq list shows the reason and time, and accepts the same filters as a purg
   const subscriber = await cluster.subscriber(1);
   assert.equal((await subscriber.message()).id, nacked);
   await subscriber.ask({ id: nacked, ack: 0 });
-  const list = (...more) => document(ctl(["dlq", "list", "--json", ...wss(), ...more]), "dlq list").messages.map((m) => [m.id, m.reason]);
-  assert.deepEqual(list(), [[moved, "moved"], [nacked, "nack"]]);
+  const list = (...more) =>
+    document(ctl(["dlq", "list", "--json", ...wss(), ...more]), "dlq list").messages.map((m) => [m.id, m.reason]);
+  assert.deepEqual(list(), [
+    [moved, "moved"],
+    [nacked, "nack"],
+  ]);
   assert.deepEqual(list("--filter", "key=batch/7"), [[moved, "moved"]]);
   assert.deepEqual(list("--filter", "reason=nack"), [[nacked, "nack"]]);
   assert.deepEqual(list("--filter", "older=3600"), []);
   assert.deepEqual(list("--count", "1", "--after", moved), [[nacked, "nack"]]);
   assert.deepEqual(list("--before", nacked), [[moved, "moved"]]);
-  const lines = ctl(["dlq", "list", ...wss()]).stdout.trimEnd().split("\n");
+  const lines = ctl(["dlq", "list", ...wss()])
+    .stdout.trimEnd()
+    .split("\n");
   assert.match(lines[0], /^id +bytes +type +reason +dead since \(UTC\)$/);
   assert.match(lines[2], / nack +\d\d-\d\d \d\d:\d\d:\d\d$/);
   for (const line of lines) assert.ok(line.length <= 80, line);
   for (const transport of [wss(), node()])
-    for (const [filter, error] of [["older=1h", /number of seconds.*older=3600/], ["older=soon", /number of seconds/], ["reson=nack", /reason=nack\|moved\|damaged\|attempts, older=SECS/], ["reason=nak", /the reason must be nack/],
-      ["key=a,key=b", /key= twice/], ["key=", /key=PUBLISHERKEY/]]) {
+    for (const [filter, error] of [
+      ["older=1h", /number of seconds.*older=3600/],
+      ["older=soon", /number of seconds/],
+      ["reson=nack", /reason=nack\|moved\|damaged\|attempts, older=SECS/],
+      ["reason=nak", /the reason must be nack/],
+      ["key=a,key=b", /key= twice/],
+      ["key=", /key=PUBLISHERKEY/],
+    ]) {
       const r = ctl(["dlq", "purge", "--yes", "--json", "--filter", filter, ...transport]);
       assert.equal(r.status, EXIT.usage, filter);
       assert.match(document(r, filter).error, error);
@@ -380,14 +603,22 @@ test("dlq list shows the reason and time, and accepts the same filters as a purg
 test("sub does not acknowledge a message that it cannot write to standard output", () => {
   ctl(["msg", "purge", "--all", "--yes", ...node()]); // Remove the messages of earlier tests.
   assert.equal(ctl(["pub", "kept", ...wss()]).status, 0);
-  const full = spawnSync("sh", ["-c", 'exec "$0" "$@" >/dev/full', program, "sub", "--count", "1", ...wss()], { encoding: "utf8", timeout: 60000, env: environment() });
+  const full = spawnSync("sh", ["-c", 'exec "$0" "$@" >/dev/full', program, "sub", "--count", "1", ...wss()], {
+    encoding: "utf8",
+    timeout: 60000,
+    env: environment(),
+  });
   assert.equal(full.status, EXIT.failed);
   assert.match(full.stderr, /not acknowledged/);
   assert.equal(ctl(["sub", "--count", "1", ...wss()]).stdout, "kept\n");
 });
 
 test("streaming commands print one JSON document per line", async () => {
-  const lines = (r) => r.stdout.trimEnd().split("\n").map((line) => JSON.parse(line));
+  const lines = (r) =>
+    r.stdout
+      .trimEnd()
+      .split("\n")
+      .map((line) => JSON.parse(line));
   const pub = ctl(["pub", "-", "--json", ...wss()], { input: "a\nb\n" });
   assert.equal(pub.status, 0, pub.stderr);
   assert.equal(lines(pub).length, 2);
@@ -395,17 +626,30 @@ test("streaming commands print one JSON document per line", async () => {
   assert.equal(lines(ctl(["sub", "--count", "2", "--json", ...wss()])).length, 2);
   ctl(["msg", "purge", "--all", "--yes", ...node()]); // Remove the messages of earlier tests.
   ctl(["pub", "-", ...wss()], { input: "1\n2\n3\n4\n5\n6\n7\n8\n" });
-  const bodies = (r) => lines(r).map((m) => m.body).join("");
-  assert.equal(bodies(ctl(["sub", "--count", "3", "--json", ...wss()])), "123", "sub must not print more than --count messages");
+  const bodies = (r) =>
+    lines(r)
+      .map((m) => m.body)
+      .join("");
+  assert.equal(
+    bodies(ctl(["sub", "--count", "3", "--json", ...wss()])),
+    "123",
+    "sub must not print more than --count messages",
+  );
   // The last ack frees capacity for one more message, which is then requeued. The others keep their order.
   assert.match(bodies(ctl(["sub", "--count", "5", "--json", ...wss()])), /^(45678|56784)$/);
   document(await subUntilTimeout("--count", "1", "--json"), "sub");
   assert.equal(ctl(["sub", "--no-ack", "--count", "300", ...wss()]).status, EXIT.usage);
   const top = ctl(["top", "--count", "2", "--json", ...node()]);
   assert.equal(top.status, 0, top.stderr);
-  assert.deepEqual(lines(top).map((d) => d.status.node), [1, 1]);
+  assert.deepEqual(
+    lines(top).map((d) => d.status.node),
+    [1, 1],
+  );
   assert.equal(lines(top)[1].queues.queues[0].queue, "demo");
-  assert.match(ctl(["top", "--count", "2", ...node()]).stdout, /in\/s[^]*demo +\d+ +\d+ +\d+ +- [^]*demo +\d+ +\d+ +\d+ +0 /);
+  assert.match(
+    ctl(["top", "--count", "2", ...node()]).stdout,
+    /in\/s[^]*demo +\d+ +\d+ +\d+ +- [^]*demo +\d+ +\d+ +\d+ +0 /,
+  );
 });
 
 /** Starts a fake control socket that replies with this exit code, or never replies if the code is null. */
@@ -413,7 +657,9 @@ async function fakeNode(code, text = "said") {
   const path = join(home, `fake${code}.sock`);
   const server = net.createServer((c) => {
     c.on("error", () => {});
-    c.on("data", () => { if (code !== null) c.write(`${JSON.stringify({ exit: code, json: { error: text, exit: code }, text })}\n`); });
+    c.on("data", () => {
+      if (code !== null) c.write(`${JSON.stringify({ exit: code, json: { error: text, exit: code }, text })}\n`);
+    });
   });
   await new Promise((done) => server.listen(path, done));
   return { path, close: () => server.close() };
@@ -439,18 +685,54 @@ test("each kind of failure has its exit code", async () => {
     [EXIT.notFound, ["queue", "show", "nowhere", ...node()]],
     [EXIT.notFound, ["msg", "get", "01a1c09f-62da-7000-a30b-0817c9a42e3f", ...wss()]],
     [EXIT.notFound, ["data", "check", home]],
-    ...["data init --config", "cluster join --config", "cluster recover --yes --config", "cert show", "backup verify", "data check"].map((c) => [EXIT.notFound, [...c.split(" "), join(home, "nowhere")]]),
+    ...[
+      "data init --config",
+      "cluster join --config",
+      "cluster recover --yes --config",
+      "cert show",
+      "backup verify",
+      "data check",
+    ].map((c) => [EXIT.notFound, [...c.split(" "), join(home, "nowhere")]]),
     [EXIT.notFound, ["restore", program, "--config", join(home, "nowhere")]],
-    [EXIT.notFound, ["cert", "node", "9", "--ca-cert", join(home, "nowhere"), "--ca-key", join(home, "nowhere"), "--out", home]],
-    [EXIT.usage, ["cert", "server", "--ca-cert", cluster.info.ca, "--ca-key", cluster.info.ca, "--out", join(home, "certs"), "--dns", "no,DNS:*"]],
+    [
+      EXIT.notFound,
+      ["cert", "node", "9", "--ca-cert", join(home, "nowhere"), "--ca-key", join(home, "nowhere"), "--out", home],
+    ],
+    [
+      EXIT.usage,
+      [
+        "cert",
+        "server",
+        "--ca-cert",
+        cluster.info.ca,
+        "--ca-key",
+        cluster.info.ca,
+        "--out",
+        join(home, "certs"),
+        "--dns",
+        "no,DNS:*",
+      ],
+    ],
     [EXIT.notFound, ["stats", "live", ...wss(), "--ca", join(home, "nowhere")]],
     [EXIT.failed, ["stats", "live", ...wss(), "--ca", logins]],
     [EXIT.failed, ["stats", "live", ...wss(), "--login-file", cluster.info.ca]],
     [EXIT.notFound, ["stats", "live", ...wss(), "--login-file", join(home, "nowhere")]],
     [EXIT.notFound, ["stats", "live", "--context", "nowhere"]],
-    ...["ws://localhost/", "localhost:443", "wss://localhost:x/", "wss://"].map((url) => [EXIT.usage, ["stats", "live", ...wss(), "--url", url]]),
-    ...[["msg", "get"], ["msg", "delete", "--yes"], ["msg", "history"], ["dlq", "get"], ["dlq", "move"], ["dlq", "delete", "--yes"], ["dlq", "redrive"], ["msg", "list", "--after"], ["dlq", "list", "--before"]]
-      .map((c) => [EXIT.usage, [...c, "zz", ...wss()]]),
+    ...["ws://localhost/", "localhost:443", "wss://localhost:x/", "wss://"].map((url) => [
+      EXIT.usage,
+      ["stats", "live", ...wss(), "--url", url],
+    ]),
+    ...[
+      ["msg", "get"],
+      ["msg", "delete", "--yes"],
+      ["msg", "history"],
+      ["dlq", "get"],
+      ["dlq", "move"],
+      ["dlq", "delete", "--yes"],
+      ["dlq", "redrive"],
+      ["msg", "list", "--after"],
+      ["dlq", "list", "--before"],
+    ].map((c) => [EXIT.usage, [...c, "zz", ...wss()]]),
     [EXIT.usage, ["dlq", "redrive", "zz", ...node()]],
     [EXIT.usage, ["msg", "history", "zz", ...node()]],
     [EXIT.usage, ["top", "--count", "0", ...node()]],
@@ -459,7 +741,10 @@ test("each kind of failure has its exit code", async () => {
     [EXIT.usage, ["queue", "set", "demo", "stats-frequency-secs=300", "no-such-setting=1", ...wss()]],
     [EXIT.notFound, ["cluster", "step-down", "--to", "9", ...node()]],
     [EXIT.refused, ["cluster", "format-version", "99", ...node()]],
-    [EXIT.noLeader, ["stats", "live", "--timeout", "1", "--url", `wss://127.0.0.1:${mute.address().port}/`, "--login-file", logins]],
+    [
+      EXIT.noLeader,
+      ["stats", "live", "--timeout", "1", "--url", `wss://127.0.0.1:${mute.address().port}/`, "--login-file", logins],
+    ],
     [EXIT.exists, ["queue", "create", "demo", ...node()]],
     [EXIT.unreachable, ["queue", "list", "--socket", join(home, "none.sock")]],
     [EXIT.unreachable, ["stats", "live", "--url", "wss://127.0.0.1:1/", "--login-file", logins]],
@@ -495,9 +780,20 @@ test("an unreadable file gives the permission exit code in every command", (t) =
   chmodSync(bin, 0o755);
   copyFileSync(program, join(bin, "holdfastctl"));
   copyFileSync(programOf("server", "holdfastd"), join(bin, "holdfastd"));
-  for (const args of [["cert", "show", file], ["data", "init", "--config", file], ["backup", "verify", file], ["restore", join(bin, "holdfastd"), "--config", file],
-    ["stats", "live", "--url", cluster.info.url, "--login-file", file]]) {
-    const r = spawnSync(join(bin, "holdfastctl"), args, { encoding: "utf8", timeout: 60000, cwd: "/", env: environment({ HOME: "/" }), ...(isRoot ? { uid: 65534, gid: 65534 } : {}) });
+  for (const args of [
+    ["cert", "show", file],
+    ["data", "init", "--config", file],
+    ["backup", "verify", file],
+    ["restore", join(bin, "holdfastd"), "--config", file],
+    ["stats", "live", "--url", cluster.info.url, "--login-file", file],
+  ]) {
+    const r = spawnSync(join(bin, "holdfastctl"), args, {
+      encoding: "utf8",
+      timeout: 60000,
+      cwd: "/",
+      env: environment({ HOME: "/" }),
+      ...(isRoot ? { uid: 65534, gid: 65534 } : {}),
+    });
     assert.equal(r.status, EXIT.denied, `${args.join(" ")}: ${r.stderr}`);
   }
 });
@@ -505,33 +801,63 @@ test("an unreadable file gives the permission exit code in every command", (t) =
 test("an error names its cause and the fix", () => {
   const error = (...args) => document(ctl([...args, "--json"]), args.join(" ")).error;
   assert.match(error("stats", "live", "--url", cluster.info.url, "--login-file", logins), /pass --ca FILE/);
-  const clusterPort = readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8").match(/^cluster-listen = (\S+)$/m)[1];
+  const clusterPort = readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8").match(
+    /^cluster-listen = (\S+)$/m,
+  )[1];
   const there = (url, ca = cluster.info.ca) => error("stats", "live", "--url", url, "--ca", ca, "--login-file", logins);
-  assert.match(there(cluster.info.url, join(cluster.dir, "cluster-ca.pem")), /cluster-ca\.pem did not issue the server's certificate: the issuer is 'Holdfast CA ca'/);
+  assert.match(
+    there(cluster.info.url, join(cluster.dir, "cluster-ca.pem")),
+    /cluster-ca\.pem did not issue the server's certificate: the issuer is 'Holdfast CA ca'/,
+  );
   assert.match(there(`wss://${clusterPort}/`), /the cluster port of a node.*websocket-listen/);
   assert.match(there(`${cluster.info.url}queues/demo`), /demo: the path is not the name of a queue or topic/);
   assert.match(there("wss://127.0.0.1:1/,wss://127.0.0.1:2/"), /^127\.0\.0\.1:1, 127\.0\.0\.1:2: Connection refused$/);
   assert.match(error("stats", "live", "--context", "nowhere"), /there is no context 'nowhere'/);
-  assert.match(error("stats", "live", ...wss(), "--login-file", cluster.info.ca), /ca\.pem: the file contains no login/);
-  assert.match(error("cluster", "format-version", "2", ...node()), /every member must be running a release that supports it/);
-  assert.match(error("queue", "set", "demo", "stats-frequency=300", ...wss()), /no setting 'stats-frequency' \(stats-frequency-secs\?\)/);
-  assert.match(error("queue", "list", "--socket", join(home, "none.sock")), /check that holdfastd is running.*--socket.*none\.sock: No such file or directory$/);
+  assert.match(
+    error("stats", "live", ...wss(), "--login-file", cluster.info.ca),
+    /ca\.pem: the file contains no login/,
+  );
+  assert.match(
+    error("cluster", "format-version", "2", ...node()),
+    /every member must be running a release that supports it/,
+  );
+  assert.match(
+    error("queue", "set", "demo", "stats-frequency=300", ...wss()),
+    /no setting 'stats-frequency' \(stats-frequency-secs\?\)/,
+  );
+  assert.match(
+    error("queue", "list", "--socket", join(home, "none.sock")),
+    /check that holdfastd is running.*--socket.*none\.sock: No such file or directory$/,
+  );
   const typed = join(home, "typed.json");
-  for (const [text, why] of [[{ publisher: { username: "a", pasword: "b" } }, /unknown field 'pasword': use username and password/], [{ logins: { publihser: {} } }, /'publihser' is not a role/],
-    [{ publisher: { username: "a" } }, /the login of the publisher has no password/], [{ admin: { username: "a", password: "b" } }, /no login for the role publisher in the file, only for admin/]]) {
+  for (const [text, why] of [
+    [{ publisher: { username: "a", pasword: "b" } }, /unknown field 'pasword': use username and password/],
+    [{ logins: { publihser: {} } }, /'publihser' is not a role/],
+    [{ publisher: { username: "a" } }, /the login of the publisher has no password/],
+    [{ admin: { username: "a", password: "b" } }, /no login for the role publisher in the file, only for admin/],
+  ]) {
     writeFileSync(typed, JSON.stringify(text));
     assert.match(error("pub", "x", ...wss(), "--login-file", typed), why);
   }
   const config = join(home, "bad.conf");
   writeFileSync(config, "node-id = 1\nnode-name = x\n");
-  for (const args of [["restore", program], ["data", "init"], ["cluster", "join"]])
+  for (const args of [
+    ["restore", program],
+    ["data", "init"],
+    ["cluster", "join"],
+  ])
     assert.match(error(...args, "--config", config), /bad\.conf:2: unknown key 'node-name'/);
 });
 
 test("all addresses are tried, and the first one that responds is used", async () => {
   const silent = net.createServer((c) => c.on("error", () => {}));
   await new Promise((done) => silent.listen(0, "127.0.0.1", done));
-  const urls = ["wss://127.0.0.1:1/", `wss://127.0.0.1:${silent.address().port}/`, "wss://nowhere.invalid/", cluster.info.url];
+  const urls = [
+    "wss://127.0.0.1:1/",
+    `wss://127.0.0.1:${silent.address().port}/`,
+    "wss://nowhere.invalid/",
+    cluster.info.url,
+  ];
   const more = ["--ca", cluster.info.ca, "--login-file", logins];
   assert.equal((await ctlAsync(["stats", "live", ...urls.flatMap((url) => ["--url", url]), ...more])).status, 0);
   assert.equal((await ctlAsync(["stats", "live", "--url", urls.join(","), ...more])).status, 0);
@@ -548,13 +874,19 @@ test("all addresses are tried, and the first one that responds is used", async (
 test("an unreachable new node is reported with its address", () => {
   const r = ctl(["cluster", "replace", "1", "9", "127.0.0.1:9", "--yes", "--timeout", "1", "--json", ...node()]);
   assert.equal(r.status, EXIT.timeout);
-  assert.match(document(r, "cluster replace").error, /node 9 has not connected at 127\.0\.0\.1:9 .*cluster-listen.*run this command again/);
+  assert.match(
+    document(r, "cluster replace").error,
+    /node 9 has not connected at 127\.0\.0\.1:9 .*cluster-listen.*run this command again/,
+  );
   assert.match(ctl(["cluster", "members", ...node()]).stdout, / 9 +standby +NO +- +127\.0\.0\.1:9\n/);
   assert.equal(ctl(["cluster", "remove", "9", "--yes", ...node()]).status, 0);
 });
 
 test("an oversized body is reported as too long", () => {
-  for (const [size, options, error] of [[70000, ["--copy"], /too long.*max-ws-msg-len/], [3000000, [], /3000000 bytes.*1048576/]]) {
+  for (const [size, options, error] of [
+    [70000, ["--copy"], /too long.*max-ws-msg-len/],
+    [3000000, [], /3000000 bytes.*1048576/],
+  ]) {
     const r = ctl(["pub", "-", "--json", ...options, ...wss()], { input: "x".repeat(size) });
     assert.equal(r.status, EXIT.refused, r.stderr);
     assert.match(document(r, "pub").error, error);
@@ -566,18 +898,23 @@ test("an oversized body is reported as too long", () => {
 
 test("an attempt with no time left does not hide the errors of earlier attempts", async (t) => {
   let tries = 0;
-  const mute = net.createServer((c) => c.once("data", async () => {
-    c.destroy();
-    if (++tries !== 3) return;
-    await sleep(100); // The next attempt is due after 400 ms.
-    child.kill("SIGSTOP");
-    await sleep(2000);
-    child.kill("SIGCONT");
-  }));
+  const mute = net.createServer((c) =>
+    c.once("data", async () => {
+      c.destroy();
+      if (++tries !== 3) return;
+      await sleep(100); // The next attempt is due after 400 ms.
+      child.kill("SIGSTOP");
+      await sleep(2000);
+      child.kill("SIGCONT");
+    }),
+  );
   await new Promise((done) => mute.listen(0, "127.0.0.1", done));
   t.after(() => mute.close());
   const url = `wss://127.0.0.1:${mute.address().port}/`;
-  const child = spawn(program, ["stats", "live", "--timeout", "2", "--url", url, "--login-file", logins], { env: environment(), stdio: "ignore" });
+  const child = spawn(program, ["stats", "live", "--timeout", "2", "--url", url, "--login-file", logins], {
+    env: environment(),
+    stdio: "ignore",
+  });
   assert.equal(await new Promise((done) => child.on("close", done)), EXIT.noLeader);
 });
 
@@ -588,7 +925,10 @@ test("sub leaves no session behind, however it ends", async () => {
   ctl(["pub", "-", ...wss()], { input: "1\n2\n3\n" });
   await subUntilTimeout("--count", "9");
   assert.deepEqual(sessions(), []);
-  const child = spawn(program, ["sub", "--no-ack", ...wss()], { env: environment(), stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(program, ["sub", "--no-ack", ...wss()], {
+    env: environment(),
+    stdio: ["ignore", "pipe", "inherit"],
+  });
   const ended = new Promise((done) => child.on("close", done));
   ctl(["pub", "held", ...wss()]);
   await until(() => sessions().some((x) => x.state === "connected" && x.in_flight === 1));
@@ -599,7 +939,8 @@ test("sub leaves no session behind, however it ends", async () => {
 });
 
 test("bench does not consume from a queue in use without --yes", async () => {
-  const bench = (...more) => ctl(["bench", "--publishers", "1", "--subscribers", "1", "--count", "5", "--json", ...wss(), ...more]);
+  const bench = (...more) =>
+    ctl(["bench", "--publishers", "1", "--subscribers", "1", "--count", "5", "--json", ...wss(), ...more]);
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   assert.equal(bench().status, 0);
   ctl(["pub", "precious", ...wss()]);
@@ -610,7 +951,10 @@ test("bench does not consume from a queue in use without --yes", async () => {
   assert.equal(ctl(["sub", "--count", "1", ...wss()]).stdout, "precious\n");
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   const one = join(home, "subscriber.json");
-  writeFileSync(one, JSON.stringify({ publisher: cluster.info.logins.publisher, subscriber: cluster.info.logins.subscriber }));
+  writeFileSync(
+    one,
+    JSON.stringify({ publisher: cluster.info.logins.publisher, subscriber: cluster.info.logins.subscriber }),
+  );
   // Without admin credentials, bench cannot check whether the queue is in use.
   assert.equal(bench("--login-file", one).status, EXIT.usage);
   assert.equal(bench("--login-file", one, "--yes").status, 0);
@@ -621,32 +965,71 @@ test("bench does not consume from a queue in use without --yes", async () => {
 });
 
 test("the secret of an access key is shown once, and rules may be given one by one", () => {
-  const made = document(ctl(["key", "create", "billing", "--allow", "orders*:publish,consume", "--allow", "*:inspect", "--json", ...node()]), "key create");
+  const made = document(
+    ctl([
+      "key",
+      "create",
+      "billing",
+      "--allow",
+      "orders*:publish,consume",
+      "--allow",
+      "*:inspect",
+      "--json",
+      ...node(),
+    ]),
+    "key create",
+  );
   assert.deepEqual([made.id, made.allow], ["billing", "orders*:publish,consume *:inspect"]);
   assert.match(made.secret, /^[A-Za-z0-9_-]{32,}$/);
   assert.equal(ctl(["key", "create", "billing", "--allow", "*:admin", ...node()]).status, EXIT.exists);
-  const other = document(ctl(["key", "rotate", "billing", "--keep", "100", "--yes", "--json", ...node()]), "key rotate");
+  const other = document(
+    ctl(["key", "rotate", "billing", "--keep", "100", "--yes", "--json", ...node()]),
+    "key rotate",
+  );
   assert.notEqual(other.secret, made.secret);
   const list = ctl(["key", "list", "--json", ...node()]).stdout + ctl(["key", "list", ...node()]).stdout;
   assert.match(list, /billing/);
   for (const { secret } of [made, other]) assert.ok(!list.includes(secret));
-  assert.match(ctl(["key", "create", "x", "--allow", "a:fly", ...node()]).stderr, /publish, consume, inspect, manage, admin/);
+  assert.match(
+    ctl(["key", "create", "x", "--allow", "a:fly", ...node()]).stderr,
+    /publish, consume, inspect, manage, admin/,
+  );
   assert.equal(ctl(["key", "delete", "billing", "--yes", ...node()]).status, 0);
-  assert.match(ctl(["key", "create", "billing", "--allow", "*:inspect", ...node()]).stdout, /secret (\S+)\n.*\nHOLDFAST_ACCESS_KEY=billing:\1\n$/);
+  assert.match(
+    ctl(["key", "create", "billing", "--allow", "*:inspect", ...node()]).stdout,
+    /secret (\S+)\n.*\nHOLDFAST_ACCESS_KEY=billing:\1\n$/,
+  );
   assert.equal(ctl(["key", "delete", "billing", "--yes", ...node()]).status, 0);
   assert.equal(ctl(["key", "rotate", "billing", "--yes", ...node()]).status, EXIT.notFound);
 });
 
 test("the text output of queue create and login rotate works as a login file", () => {
   const file = join(home, "made.txt");
-  const transport = ["--url", cluster.info.url, "--ca", cluster.info.ca, "--host", "made.q.localhost", "--login-file", file];
+  const transport = [
+    "--url",
+    cluster.info.url,
+    "--ca",
+    cluster.info.ca,
+    "--host",
+    "made.q.localhost",
+    "--login-file",
+    file,
+  ];
   writeFileSync(file, ctl(["queue", "create", "made", ...node()]).stdout, { mode: 0o600 });
-  for (const args of [["pub", "x"], ["sub", "--count", "1"], ["stats", "live"]]) assert.equal(ctl([...args, ...transport]).status, 0, args.join(" "));
+  for (const args of [
+    ["pub", "x"],
+    ["sub", "--count", "1"],
+    ["stats", "live"],
+  ])
+    assert.equal(ctl([...args, ...transport]).status, 0, args.join(" "));
   writeFileSync(file, ctl(["login", "rotate", "publisher", "--queue", "made", "--yes", ...node()]).stdout);
   assert.equal(ctl(["pub", "x", ...transport]).status, 0);
   assert.match(ctl(["stats", "live", ...transport]).stderr, /no login for the role admin in the file/);
   writeFileSync(file, "publisher: x\n");
-  assert.match(ctl(["pub", "x", ...transport]).stderr, /contains no login: use the output of 'queue create' or 'login rotate'/);
+  assert.match(
+    ctl(["pub", "x", ...transport]).stderr,
+    /contains no login: use the output of 'queue create' or 'login rotate'/,
+  );
   assert.equal(ctl(["queue", "delete", "made", "--yes", ...node()]).status, 0);
 });
 
@@ -672,7 +1055,9 @@ test("the JSON output of login rotate works as a login file, and a context keeps
 
 test("data init and cluster join report the created directory as text and as JSON", () => {
   const make = (dir, id) => {
-    const conf = readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8").replaceAll(join(cluster.dir, "node1"), join(home, dir)).replace(/^node-id = 1$/m, `node-id = ${id}`);
+    const conf = readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8")
+      .replaceAll(join(cluster.dir, "node1"), join(home, dir))
+      .replace(/^node-id = 1$/m, `node-id = ${id}`);
     mkdirSync(join(home, dir));
     writeFileSync(join(home, `${dir}.conf`), conf);
     return ["--config", join(home, `${dir}.conf`)];
@@ -680,13 +1065,18 @@ test("data init and cluster join report the created directory as text and as JSO
   assert.match(ctl(["data", "init", ...make("made1", 1)]).stdout, /^node 1: created \S*made1\S* for a new cluster\n$/);
   const made = document(ctl(["data", "init", ...make("made2", 1), "--json"]), "data init");
   assert.deepEqual([made.node, made.created], [1, "a new cluster"]);
-  assert.match(ctl(["cluster", "join", ...make("made3", 2)]).stdout, /^node 2: created \S*made3\S* for joining an existing cluster\n$/);
+  assert.match(
+    ctl(["cluster", "join", ...make("made3", 2)]).stdout,
+    /^node 2: created \S*made3\S* for joining an existing cluster\n$/,
+  );
 });
 
 test("tables have headers and human-readable times", () => {
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   ctl(["pub", "x", "--delay", "5400", ...wss()]);
-  const list = ctl(["msg", "list", ...wss()]).stdout.trimEnd().split("\n");
+  const list = ctl(["msg", "list", ...wss()])
+    .stdout.trimEnd()
+    .split("\n");
   assert.match(list[0], /^id +bytes +delay +dur +type +received \(UTC\)$/);
   assert.match(list[1], / 1h(30m|29m) .* \d\d-\d\d \d\d:\d\d:\d\d$/);
   for (const line of list) assert.ok(line.length <= 80, line);
@@ -697,7 +1087,10 @@ test("tables have headers and human-readable times", () => {
   assert.match(got, /^frame size +\d+ bytes$/m);
   assert.match(got, /^type +text$/m);
   assert.match(list[1], / text /);
-  assert.match(ctl(["queue", "list", ...node()]).stdout, /^name +messages +in flight +retrying +dead +publishers +consumers /);
+  assert.match(
+    ctl(["queue", "list", ...node()]).stdout,
+    /^name +messages +in flight +retrying +dead +publishers +consumers /,
+  );
   assert.match(ctl(["stats", "day", ...wss()]).stdout, /^time \(UTC\) +messages +pubs +consumers +in flight /);
   assert.match(ctl(["stats", "live", ...wss()]).stdout, /^consumers +\d+\n[^]*^in flight +\d+$/m);
   assert.match(got, /^delay +1h(30m|29m\d*s?)/m);
@@ -710,10 +1103,19 @@ test("tables have headers and human-readable times", () => {
 
 test("a login comes from the environment, and never from an argument", () => {
   const { admin, publisher } = cluster.info.logins;
-  const env = { HOLDFAST_URL: cluster.info.url, HOLDFAST_CA: cluster.info.ca, HOLDFAST_USERNAME: admin.username, HOLDFAST_PASSWORD: admin.password };
+  const env = {
+    HOLDFAST_URL: cluster.info.url,
+    HOLDFAST_CA: cluster.info.ca,
+    HOLDFAST_USERNAME: admin.username,
+    HOLDFAST_PASSWORD: admin.password,
+  };
   assert.equal(ctl(["stats", "live"], { env }).status, 0);
   assert.equal(ctl(["pub", "x"], { env }).status, EXIT.denied);
-  assert.equal(ctl(["pub", "x"], { env: { ...env, HOLDFAST_USERNAME: publisher.username, HOLDFAST_PASSWORD: publisher.password } }).status, 0);
+  assert.equal(
+    ctl(["pub", "x"], { env: { ...env, HOLDFAST_USERNAME: publisher.username, HOLDFAST_PASSWORD: publisher.password } })
+      .status,
+    0,
+  );
   // A login file overrides the environment. Without either, the command fails because it cannot prompt.
   assert.equal(ctl(["pub", "x", "--login-file", logins], { env }).status, 0);
   const none = ctl(["stats", "live", "--json"], { env: { ...env, HOLDFAST_USERNAME: "" } });
@@ -732,7 +1134,8 @@ test("contexts store the address and credentials in a file that only the owner c
   assert.equal(statSync(file).mode & 0o777, 0o600);
   assert.equal(statSync(join(home, ".config", "holdfast")).mode & 0o777, 0o700);
   for (const args of [["list"], ["show", "one"], ["list", "--json"], ["show", "one", "--json"]])
-    for (const { password } of Object.values(cluster.info.logins)) assert.ok(!ctl(["context", ...args]).stdout.includes(password));
+    for (const { password } of Object.values(cluster.info.logins))
+      assert.ok(!ctl(["context", ...args]).stdout.includes(password));
   assert.equal(ctl(["stats", "live"]).status, EXIT.usage); // No context is selected yet.
   assert.equal(ctl(["stats", "live", "--context", "one"]).status, 0);
   assert.equal(ctl(["context", "use", "one"]).status, 0);
@@ -744,7 +1147,10 @@ test("contexts store the address and credentials in a file that only the owner c
   assert.equal(ctl(["dlq", "purge", "--yes", ...node()]).status, 0);
   // The context's password is never sent to another address.
   assert.equal(ctl(["stats", "live", "--url", cluster.info.url, "--ca", cluster.info.ca]).status, EXIT.usage);
-  assert.equal(ctl(["stats", "live"], { env: { HOLDFAST_URL: cluster.info.url, HOLDFAST_CA: cluster.info.ca } }).status, EXIT.usage);
+  assert.equal(
+    ctl(["stats", "live"], { env: { HOLDFAST_URL: cluster.info.url, HOLDFAST_CA: cluster.info.ca } }).status,
+    EXIT.usage,
+  );
   // Changing only the URL preserves the credentials.
   assert.equal(ctl(["context", "set", "one", "--url", "wss://127.0.0.1:1/"]).status, 0);
   assert.equal(ctl(["stats", "live"]).status, EXIT.unreachable);
@@ -757,7 +1163,8 @@ test("contexts store the address and credentials in a file that only the owner c
     assert.match(document(r, "stats live").error, /one\.json: other users may be able to read/);
   }
   chmodSync(file, 0o600);
-  for (const text of ['{"url":7}', "{}"]) { // These are invalid manual edits.
+  for (const text of ['{"url":7}', "{}"]) {
+    // These are invalid manual edits.
     writeFileSync(file, text);
     assert.equal(ctl(["stats", "live", "--login-file", logins]).status, EXIT.failed, text);
   }
@@ -765,16 +1172,21 @@ test("contexts store the address and credentials in a file that only the owner c
   assert.equal(ctl(["context", "delete", "one", "--yes"]).status, 0);
   assert.equal(ctl(["context", "show", "one"]).status, EXIT.notFound);
   assert.equal(ctl(["context", "show"]).status, EXIT.notFound);
-  for (const bad of ["../one", ".one", "", "a/b", "a".repeat(65)]) assert.equal(ctl(["context", "show", bad]).status, EXIT.usage, bad);
+  for (const bad of ["../one", ".one", "", "a/b", "a".repeat(65)])
+    assert.equal(ctl(["context", "show", bad]).status, EXIT.usage, bad);
 });
 
 /** Runs holdfastctl on a terminal of the given width. Each step waits for an output text and then types its keys. */
 async function onTerminal(args, columns, steps, env = {}) {
   const line = `stty cols ${columns} rows 20; exec "$CTL" "$@"`;
   const quoted = args.map((a) => `'${a}'`).join(" ");
-  const child = spawn("script", ["-qec", `sh -c '${line}' sh ${quoted.replaceAll("'", "\"")}`, "/dev/null"], { env: environment({ CTL: program, TERM: "xterm", SHELL: "/bin/sh", ...env }) });
+  const child = spawn("script", ["-qec", `sh -c '${line}' sh ${quoted.replaceAll("'", '"')}`, "/dev/null"], {
+    env: environment({ CTL: program, TERM: "xterm", SHELL: "/bin/sh", ...env }),
+  });
   let out = "";
-  child.stdout.on("data", (d) => { out += d; });
+  child.stdout.on("data", (d) => {
+    out += d;
+  });
   const ended = new Promise((done) => child.on("close", done));
   for (const [wanted, keys] of steps) {
     await until(() => out.includes(wanted), 15000).catch(() => assert.fail(`'${wanted}' did not appear: ${out}`));
@@ -789,7 +1201,9 @@ test("a destructive command asks for confirmation on a terminal", { skip: !canSc
   const no = await onTerminal(["queue", "delete", "doomed", ...node()], 100, [["[y/N]", "n\n"]]);
   assert.equal(no.status, EXIT.usage);
   assert.equal(ctl(["queue", "show", "doomed", ...node()]).status, 0);
-  const yes = await onTerminal(["queue", "delete", "doomed", ...node()], 100, [["Delete the queue doomed with all its messages? [y/N]", "y\n"]]);
+  const yes = await onTerminal(["queue", "delete", "doomed", ...node()], 100, [
+    ["Delete the queue doomed with all its messages? [y/N]", "y\n"],
+  ]);
   assert.equal(yes.status, 0, yes.out);
   assert.equal(ctl(["queue", "show", "doomed", ...node()]).status, EXIT.notFound);
 });
@@ -806,8 +1220,14 @@ test("the purge prompt names the queue and the number of messages", { skip: !can
   await no(["msg", "purge", ...node()], "Delete 2 waiting messages from the queue demo?");
   await no(["msg", "purge", "--count", "1", ...node()], "Delete 1 waiting message from the queue demo?");
   await no(["dlq", "purge", ...node()], "Delete 1 dead letter from the queue demo?");
-  await no(["dlq", "purge", "--filter", "reason=nack", ...wss()], `Delete 0 dead letters matching 'reason=nack' from the queue at ${cluster.info.url}?`);
-  assert.match(ctl(["msg", "purge", "--queue", "demo", "--filter", "key=a", ...node()]).stderr, /Delete the waiting messages matching 'key=a' from the queue demo\? Cannot ask/);
+  await no(
+    ["dlq", "purge", "--filter", "reason=nack", ...wss()],
+    `Delete 0 dead letters matching 'reason=nack' from the queue at ${cluster.info.url}?`,
+  );
+  assert.match(
+    ctl(["msg", "purge", "--queue", "demo", "--filter", "key=a", ...node()]).stderr,
+    /Delete the waiting messages matching 'key=a' from the queue demo\? Cannot ask/,
+  );
   const yes = await onTerminal(["msg", "purge", ...wss()], 100, [["Delete 2 waiting messages", "y\n"]]);
   assert.equal(yes.status, 0, yes.out);
   assert.match(yes.out, /purged: 2 messages/);
@@ -819,7 +1239,10 @@ test("the purge prompt names the queue and the number of messages", { skip: !can
 
 test("the password prompt does not echo", { skip: !canScript }, async () => {
   const { username, password } = cluster.info.logins.admin;
-  const r = await onTerminal(["stats", "live", "--url", cluster.info.url, "--ca", cluster.info.ca], 100, [["Username: ", `${username}\n`], ["Password: ", `${password}\n`]]);
+  const r = await onTerminal(["stats", "live", "--url", cluster.info.url, "--ca", cluster.info.ca], 100, [
+    ["Username: ", `${username}\n`],
+    ["Password: ", `${password}\n`],
+  ]);
   assert.equal(r.status, 0, r.out);
   assert.match(r.out, /dead letters +\d/);
   assert.ok(r.out.includes(username) && !r.out.includes(password));
@@ -838,22 +1261,39 @@ test("tables are truncated to the terminal's width, but not when redirected", { 
 });
 
 test("top is a live view that quits on q and restores the terminal", { skip: !canScript }, async () => {
-  const r = await onTerminal(["top", ...node()], 80, [["demo", ""], ["\x1b[J\x1b[H", "q"]]);
+  const r = await onTerminal(["top", ...node()], 80, [
+    ["demo", ""],
+    ["\x1b[J\x1b[H", "q"],
+  ]);
   assert.equal(r.status, 0, r.out);
-  assert.ok(r.out.startsWith("\x1b[?1049h") && r.out.trimEnd().endsWith("\x1b[?1049l"), JSON.stringify(r.out.slice(-80)));
+  assert.ok(
+    r.out.startsWith("\x1b[?1049h") && r.out.trimEnd().endsWith("\x1b[?1049l"),
+    JSON.stringify(r.out.slice(-80)),
+  );
   assert.match(r.out, /node 1 \(leader\), leader 1/);
 });
 
 test("deploy/rolling reports usage errors and unreachable nodes", () => {
-  const rolling = (...args) => spawnSync(join(root, "deploy", "rolling"), args, { encoding: "utf8", timeout: 60000, env: environment() });
+  const rolling = (...args) =>
+    spawnSync(join(root, "deploy", "rolling"), args, { encoding: "utf8", timeout: 60000, env: environment() });
   for (const args of [[], ["--nonsense"], ["--via"], ["--wait", "soon", "a"]]) {
     const r = rolling(...args);
     assert.equal(r.status, EXIT.usage, args.join(" "));
     assert.match(r.stderr, /--help/);
   }
-  const silent = rolling("--via", "sh -c", "--ctl", `${program} --socket ${join(home, "nobody.sock")}`, "--dry-run", "a");
+  const silent = rolling(
+    "--via",
+    "sh -c",
+    "--ctl",
+    `${program} --socket ${join(home, "nobody.sock")}`,
+    "--dry-run",
+    "a",
+  );
   assert.equal(silent.status, 1);
-  assert.match(silent.stderr, /a is not responding: .*nobody\.sock: No such file or directory \(exit 6\)\. No nodes were changed/);
+  assert.match(
+    silent.stderr,
+    /a is not responding: .*nobody\.sock: No such file or directory \(exit 6\)\. No nodes were changed/,
+  );
   const good = rolling("--via", "sh -c", "--ctl", `${program} --socket ${socket}`, "--dry-run", "a");
   assert.equal(good.stdout, "order: a\n", good.stderr);
 });
@@ -863,18 +1303,41 @@ test("the completion scripts cover every command and option", () => {
   for (const shell of ["bash", "zsh", "fish"]) {
     const text = ctl(["completion", shell]).stdout;
     for (const c of table())
-      for (const word of [...words(c), ...c.options]) assert.match(text, new RegExp(`\\b${word}\\b`), `${shell}: ${name(c)}`);
+      for (const word of [...words(c), ...c.options])
+        assert.match(text, new RegExp(`\\b${word}\\b`), `${shell}: ${name(c)}`);
   }
   // The installed completion scripts call holdfastctl.
   const env = { ...process.env, PATH: `${dirname(program)}:${process.env.PATH}` };
-  const complete = (line) => spawnSync("bash", ["-c", `source "$1"; read -ra COMP_WORDS <<<"$2"; [[ $2 == *" " ]] && COMP_WORDS+=("")
-    COMP_CWORD=$((\${#COMP_WORDS[@]} - 1)); _holdfastctl; printf '%s\\n' "\${COMPREPLY[@]}"`, "_", join(dir, "holdfastctl"), line], { encoding: "utf8", env }).stdout.trim().split("\n");
+  const complete = (line) =>
+    spawnSync(
+      "bash",
+      [
+        "-c",
+        `source "$1"; read -ra COMP_WORDS <<<"$2"; [[ $2 == *" " ]] && COMP_WORDS+=("")
+    COMP_CWORD=$((\${#COMP_WORDS[@]} - 1)); _holdfastctl; printf '%s\\n' "\${COMPREPLY[@]}"`,
+        "_",
+        join(dir, "holdfastctl"),
+        line,
+      ],
+      { encoding: "utf8", env },
+    )
+      .stdout.trim()
+      .split("\n");
   assert.deepEqual(complete("holdfastctl qu"), ["queue"]);
   assert.deepEqual(complete("holdfastctl --socket /x --json queue del"), ["delete"]);
   assert.deepEqual(complete("holdfastctl queue create x --tier "), ["standard", "dev"]);
-  assert.deepEqual(complete("holdfastctl context set x --"), table().find((c) => name(c) === "context set").options.map((o) => `--${o}`));
+  assert.deepEqual(
+    complete("holdfastctl context set x --"),
+    table()
+      .find((c) => name(c) === "context set")
+      .options.map((o) => `--${o}`),
+  );
   if (hasProgram("fish", "--version")) {
-    const fish = (line) => spawnSync("fish", ["--no-config", "-c", `source ${join(dir, "holdfastctl.fish")}; complete -C '${line}'`], { encoding: "utf8", env }).stdout;
+    const fish = (line) =>
+      spawnSync("fish", ["--no-config", "-c", `source ${join(dir, "holdfastctl.fish")}; complete -C '${line}'`], {
+        encoding: "utf8",
+        env,
+      }).stdout;
     assert.match(fish("holdfastctl --socket /x queue cr"), /^create\t/);
     assert.doesNotMatch(fish("holdfastctl queue list --"), /--tier/);
   }

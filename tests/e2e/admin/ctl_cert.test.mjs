@@ -13,10 +13,19 @@ const ctl = (...args) => spawnSync(program("ctl", "holdfastctl"), args, { encodi
 const DAY = 86400000;
 
 let dir;
-before(() => { dir = mkdtempSync(join(tmpdir(), "holdfast-cert-")); });
+before(() => {
+  dir = mkdtempSync(join(tmpdir(), "holdfast-cert-"));
+});
 after(() => rmSync(dir, { recursive: true, force: true }));
 const path = (name) => join(dir, name);
-const signed = (ca = "ca") => ["--ca-cert", path(`${ca}/ca.pem`), "--ca-key", path(`${ca}/ca.key`), "--out", path("out")];
+const signed = (ca = "ca") => [
+  "--ca-cert",
+  path(`${ca}/ca.pem`),
+  "--ca-key",
+  path(`${ca}/ca.key`),
+  "--out",
+  path("out"),
+];
 const made = (...args) => {
   const result = ctl("--json", "cert", ...args);
   assert.equal(result.status, 0, result.stderr);
@@ -45,7 +54,10 @@ test("cert creates valid CA, node and server certificates", () => {
   assert.equal(created.cert, path("out/node-7.pem"));
   const node = checkFiles("out/node-7.pem", "out/node-7.key");
   assert.ok(node.verify(ca.publicKey) && node.checkIssued(ca) && !node.ca);
-  assert.equal(node.subjectAltName, "DNS:node-7.holdfast.internal, DNS:db7.example.net, IP Address:192.0.2.7, IP Address:2001:DB8:0:0:0:0:0:7");
+  assert.equal(
+    node.subjectAltName,
+    "DNS:node-7.holdfast.internal, DNS:db7.example.net, IP Address:192.0.2.7, IP Address:2001:DB8:0:0:0:0:0:7",
+  );
   assert.deepEqual(node.keyUsage, ["1.3.6.1.5.5.7.3.1", "1.3.6.1.5.5.7.3.2"]);
   assert.equal(days(node), 365);
   made("server", ...signed(), "--dns", "*.q.example.net,localhost", "--days", "30");
@@ -55,7 +67,11 @@ test("cert creates valid CA, node and server certificates", () => {
   assert.equal(days(client), 30);
   const serials = new Set([ca, node, client].map((c) => c.serialNumber));
   assert.equal(serials.size, 3);
-  const verified = spawnSync("openssl", ["verify", "-x509_strict", "-CAfile", path("ca/ca.pem"), path("out/node-7.pem"), path("out/server.pem")], { encoding: "utf8" });
+  const verified = spawnSync(
+    "openssl",
+    ["verify", "-x509_strict", "-CAfile", path("ca/ca.pem"), path("out/node-7.pem"), path("out/server.pem")],
+    { encoding: "utf8" },
+  );
   assert.equal(verified.status, 0, verified.stderr);
 });
 
@@ -67,8 +83,14 @@ test("cert show describes every certificate in a file", () => {
   assert.deepEqual(shown.names, ["node-7.holdfast.internal", "db7.example.net", "192.0.2.7", "2001:db8::7"]);
   assert.equal(shown.sha256, read("out/node-7.pem").fingerprint256.replaceAll(":", "").toLowerCase());
   assert.ok(shown.days_left >= 364);
-  writeFileSync(path("chain.pem"), readFileSync(path("out/node-7.pem"), "utf8") + readFileSync(path("ca/ca.pem"), "utf8"));
-  assert.deepEqual(made("show", path("chain.pem")).certificates.map((c) => c.authority), [false, true]);
+  writeFileSync(
+    path("chain.pem"),
+    readFileSync(path("out/node-7.pem"), "utf8") + readFileSync(path("ca/ca.pem"), "utf8"),
+  );
+  assert.deepEqual(
+    made("show", path("chain.pem")).certificates.map((c) => c.authority),
+    [false, true],
+  );
   const text = ctl("cert", "show", path("chain.pem")).stdout;
   assert.match(text, /for +servers and clients/);
   assert.match(text, /for +signing/);
@@ -78,7 +100,11 @@ test("cert show describes every certificate in a file", () => {
 });
 
 test("no file is overwritten without --yes", () => {
-  for (const args of [["ca", path("ca")], ["node", "7", ...signed()], ["server", ...signed(), "--dns", "a.example"]]) {
+  for (const args of [
+    ["ca", path("ca")],
+    ["node", "7", ...signed()],
+    ["server", ...signed(), "--dns", "a.example"],
+  ]) {
     const file = args[0] === "ca" ? "ca/ca.key" : args[0] === "node" ? "out/node-7.key" : "out/server.key";
     const was = readFileSync(path(file), "utf8");
     const refused = ctl("cert", ...args);
@@ -101,8 +127,16 @@ test("invalid arguments are rejected before any file is written", () => {
     [["node", "8", ...signed(), "--dns", "a b,c"], 0, null], // Spaces also separate names.
     [["node", "9", ...signed(), "--dns", "evil,DNS:*"], 2, /not a host name/],
     [["node", "9", ...signed(), "--dns", "x\nIP:1.2.3.4"], 2, /not a host name/],
-    [["node", "9", "--ca-cert", path("ca/ca.pem"), "--ca-key", path("second/ca.key"), "--out", path("out")], 1, /key does not match its certificate/],
-    [["node", "9", "--ca-cert", path("out/node-7.pem"), "--ca-key", path("out/node-7.key"), "--out", path("out")], 1, /not a CA certificate/],
+    [
+      ["node", "9", "--ca-cert", path("ca/ca.pem"), "--ca-key", path("second/ca.key"), "--out", path("out")],
+      1,
+      /key does not match its certificate/,
+    ],
+    [
+      ["node", "9", "--ca-cert", path("out/node-7.pem"), "--ca-key", path("out/node-7.key"), "--out", path("out")],
+      1,
+      /not a CA certificate/,
+    ],
     [["node", "9", "--ca-cert", path("missing"), "--ca-key", path("ca/ca.key"), "--out", path("out")], 4, /missing/],
   ];
   for (const [args, status, pattern] of wrong) {

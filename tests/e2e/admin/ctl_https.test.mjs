@@ -19,8 +19,12 @@ const at = (url, keyFile = "access-key.json") => `--url ${url} --ca ca.pem --key
 async function ctl(line, more = {}) {
   const env = { PATH: process.env.PATH, ASAN_OPTIONS: process.env.ASAN_OPTIONS, HOME: cluster.dir, ...more };
   const result = await new Promise((done) => {
-    execFile(program("ctl", "holdfastctl"), line.split(" "), { env, cwd: cluster.dir, timeout: 120000 },
-      (error, stdout, stderr) => done({ status: error ? error.code : 0, stdout, stderr }));
+    execFile(
+      program("ctl", "holdfastctl"),
+      line.split(" "),
+      { env, cwd: cluster.dir, timeout: 120000 },
+      (error, stdout, stderr) => done({ status: error ? error.code : 0, stdout, stderr }),
+    );
   });
   assert.ok(!(result.stdout + result.stderr).includes(key.secret), `${line} shows the secret`);
   return result;
@@ -39,7 +43,10 @@ async function bad(line, exit, pattern, env) {
 
 /** Starts a fake HTTPS server with the nodes' certificate, and returns its URL. */
 async function fake(t, handler) {
-  const server = https.createServer({ cert: readFileSync(path("server.pem")), key: readFileSync(path("server.key")) }, handler);
+  const server = https.createServer(
+    { cert: readFileSync(path("server.pem")), key: readFileSync(path("server.key")) },
+    handler,
+  );
   await once(server.listen(0, "localhost"), "listening");
   t.after(() => {
     server.close();
@@ -48,19 +55,37 @@ async function fake(t, handler) {
   return `https://localhost:${server.address().port}`;
 }
 
-before(async () => {
-  cluster = await Cluster.up();
-  const leader = await cluster.waitLeader();
-  follower = cluster.info.nodes.find(({ id }) => id !== leader);
-  key = cluster.info.access_key;
-  remote = at(follower.admin);
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up();
+    const leader = await cluster.waitLeader();
+    follower = cluster.info.nodes.find(({ id }) => id !== leader);
+    key = cluster.info.access_key;
+    remote = at(follower.admin);
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 test("output and exit codes match those of the control socket", async () => {
   const { id } = await json(`msg add hello ${remote}`);
-  for (const line of ["cluster leader", "queue list", "queue show absent", "queue create demo", "key list", "topic list", "task list", "queue show demo", "audit",
-    `msg get ${id} --json`, "msg list --json --queue demo", "msg purge --dry-run", "session list", "cluster add x", "cluster invite 4 127.0.0.1:1"])
+  for (const line of [
+    "cluster leader",
+    "queue list",
+    "queue show absent",
+    "queue create demo",
+    "key list",
+    "topic list",
+    "task list",
+    "queue show demo",
+    "audit",
+    `msg get ${id} --json`,
+    "msg list --json --queue demo",
+    "msg purge --dry-run",
+    "session list",
+    "cluster add x",
+    "cluster invite 4 127.0.0.1:1",
+  ])
     assert.deepEqual(await ctl(`${line} ${remote}`), await ctl(`${line} --socket ${follower.socket}`), line);
 });
 
@@ -82,19 +107,31 @@ test("a backup of many chunks is complete", async () => {
 });
 
 test("an interrupted backup leaves no file", async (t) => {
-  const url = await fake(t, (_, response) => response.write('{"exit":0,"text":"","stream":100}\npart', () => response.socket.end()));
+  const url = await fake(t, (_, response) =>
+    response.write('{"exit":0,"text":"","stream":100}\npart', () => response.socket.end()),
+  );
   await bad(`backup broken.backup ${at(url)}`, EXIT.unreachable, /the backup is incomplete/);
-  assert.deepEqual(readdirSync(cluster.dir).filter((name) => name.startsWith("broken")), []);
+  assert.deepEqual(
+    readdirSync(cluster.dir).filter((name) => name.startsWith("broken")),
+    [],
+  );
 });
 
 test("progress lines are separated from the reply, with any chunking", async (t) => {
   const body = '{"progress":{"bytes":1,"total_bytes":2}}\n{"exit":0,"text":"done"}\n';
-  for (const send of [(response) => response.end(body), (response) => [...body].forEach((byte) => response.write(byte))])
+  for (const send of [
+    (response) => response.end(body),
+    (response) => [...body].forEach((byte) => response.write(byte)),
+  ])
     assert.equal(await good(`archive verify ${at(await fake(t, (_, response) => send(response)))}`), "done\n");
 });
 
 test("the key is read from the environment or from the output of key create, and its permissions apply", async () => {
-  await good("key list", { HOLDFAST_URL: follower.admin, HOLDFAST_CA: "ca.pem", HOLDFAST_ACCESS_KEY: `${key.id}:${key.secret}` });
+  await good("key list", {
+    HOLDFAST_URL: follower.admin,
+    HOLDFAST_CA: "ca.pem",
+    HOLDFAST_ACCESS_KEY: `${key.id}:${key.secret}`,
+  });
   writeFileSync(path("looker.key"), await good(`key create looker --allow demo:inspect ${remote}`));
   const looker = at(follower.admin, "looker.key");
   await until(() => good(`queue show demo ${looker}`));
@@ -125,7 +162,8 @@ test("a server that is not trusted gets no request", async (t) => {
 });
 
 test("each usage mistake is reported with its fix", async (t) => {
-  const listen = (name) => readFileSync(path("node1/holdfast.conf"), "utf8").match(new RegExp(`^${name}-listen = .*:(\\d+)$`, "m"))[1];
+  const listen = (name) =>
+    readFileSync(path("node1/holdfast.conf"), "utf8").match(new RegExp(`^${name}-listen = .*:(\\d+)$`, "m"))[1];
   writeFileSync(path("wrong.key"), `${key.id}:wrong\n`);
   await bad(`queue list ${at(follower.admin, "wrong.key")}`, EXIT.denied, /does not accept the access key/);
   await bad(`queue list ${at(follower.admin, "logins.json")}`, EXIT.failed, /contains no access key/);
@@ -137,6 +175,7 @@ test("each usage mistake is reported with its fix", async (t) => {
   await bad(`queue list ${at(follower.url)}`, EXIT.usage, /connects to a node, not a queue/);
   await bad(`queue list ${at(`${follower.admin},${follower.url}`)}`, EXIT.usage, /URLs cannot be mixed/);
   await bad(`msg list --url ${follower.admin} --login-file logins.json`, EXIT.usage, /--key-file/);
-  for (const line of ["pub x", "sub", "bench"]) await bad(`${line} ${remote}`, EXIT.usage, /an https URL refers to an admin port: use --url wss:/);
+  for (const line of ["pub x", "sub", "bench"])
+    await bad(`${line} ${remote}`, EXIT.usage, /an https URL refers to an admin port: use --url wss:/);
   await bad(`queue list --timeout 1 ${at(await fake(t, () => {}))}`, EXIT.timeout, /timed out waiting for the node/);
 });

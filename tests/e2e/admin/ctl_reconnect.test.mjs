@@ -12,42 +12,74 @@ import { Cluster, program, until } from "../lib/harness.mjs";
 const LINES = 60;
 let cluster, there;
 
-before(async () => {
-  cluster = await Cluster.up({ set: { "election-timeout-ms": 1000 } });
-  there = ["--url", cluster.info.nodes.map((n) => n.url).join(","), "--ca", cluster.info.ca, "--login-file", `${cluster.dir}/logins.json`];
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ set: { "election-timeout-ms": 1000 } });
+    there = [
+      "--url",
+      cluster.info.nodes.map((n) => n.url).join(","),
+      "--ca",
+      cluster.info.ca,
+      "--login-file",
+      `${cluster.dir}/logins.json`,
+    ];
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 /** Starts holdfastctl, and returns its process, its output so far and a promise of its exit code. */
 function start(...args) {
-  const child = spawn(program("ctl", "holdfastctl"), [...args, ...there], { stdio: ["pipe", "pipe", "pipe"], env: { ...process.env, HOME: cluster.dir } });
+  const child = spawn(program("ctl", "holdfastctl"), [...args, ...there], {
+    stdio: ["pipe", "pipe", "pipe"],
+    env: { ...process.env, HOME: cluster.dir },
+  });
   const run = { child, lines: [], errors: "" };
   createInterface({ input: child.stdout }).on("line", (line) => run.lines.push(line));
-  child.stderr.on("data", (data) => { run.errors += data; });
+  child.stderr.on("data", (data) => {
+    run.errors += data;
+  });
   run.ended = new Promise((done) => child.on("close", done));
   return run;
 }
 
-for (const [how, back] of [["kill", "start"], ["pause", "resume"]])
-  test(`no line is lost and no message printed twice when the leader is gone: ${how}`, { timeout: 120000 }, async () => {
-    const sub = start("sub", "--json");
-    const got = (name) => sub.lines.map((line) => JSON.parse(line)[name]);
-    const pub = start("pub", "-");
-    const wanted = Array.from({ length: LINES }, (_, i) => `${how} ${i}`);
-    pub.child.stdin.write(wanted.slice(0, LINES / 2).map((line) => `${line}\n`).join(""));
-    await until(() => pub.lines.length >= 10);
-    const leader = await cluster.waitLeader();
-    await cluster.command(how, String(leader));
-    pub.child.stdin.end(wanted.slice(LINES / 2).map((line) => `${line}\n`).join(""));
-    assert.equal(await pub.ended, 0, pub.errors);
-    await until(() => wanted.every((line) => got("body").includes(line)));
-    sub.child.kill("SIGINT");
-    assert.equal(await sub.ended, 0, sub.errors);
-    await cluster.command(back, String(leader));
-    assert.equal(new Set(pub.lines).size, LINES, "an id for each line");
-    assert.equal(new Set(got("id")).size, sub.lines.length, "each message once");
-    assert.equal(sub.lines.length, LINES, "each line is one message");
-  });
+for (const [how, back] of [
+  ["kill", "start"],
+  ["pause", "resume"],
+])
+  test(
+    `no line is lost and no message printed twice when the leader is gone: ${how}`,
+    { timeout: 120000 },
+    async () => {
+      const sub = start("sub", "--json");
+      const got = (name) => sub.lines.map((line) => JSON.parse(line)[name]);
+      const pub = start("pub", "-");
+      const wanted = Array.from({ length: LINES }, (_, i) => `${how} ${i}`);
+      pub.child.stdin.write(
+        wanted
+          .slice(0, LINES / 2)
+          .map((line) => `${line}\n`)
+          .join(""),
+      );
+      await until(() => pub.lines.length >= 10);
+      const leader = await cluster.waitLeader();
+      await cluster.command(how, String(leader));
+      pub.child.stdin.end(
+        wanted
+          .slice(LINES / 2)
+          .map((line) => `${line}\n`)
+          .join(""),
+      );
+      assert.equal(await pub.ended, 0, pub.errors);
+      await until(() => wanted.every((line) => got("body").includes(line)));
+      sub.child.kill("SIGINT");
+      assert.equal(await sub.ended, 0, sub.errors);
+      await cluster.command(back, String(leader));
+      assert.equal(new Set(pub.lines).size, LINES, "an id for each line");
+      assert.equal(new Set(got("id")).size, sub.lines.length, "each message once");
+      assert.equal(sub.lines.length, LINES, "each line is one message");
+    },
+  );
 
 test("pub reports the reason and the unconfirmed line when it stops reconnecting", { timeout: 60000 }, async () => {
   const pub = start("pub", "-", "--reconnect", "1");
@@ -62,7 +94,10 @@ test("pub reports the reason and the unconfirmed line when it stops reconnecting
 /** Starts a fake node that accepts every login and calls answer(connection) for each later request. If isAtOnce is true,
  * it also does so for the login. Returns the list of request times. */
 async function startFaultyNode(t, answer, isAtOnce = false) {
-  const server = https.createServer({ cert: readFileSync(`${cluster.dir}/server.pem`), key: readFileSync(`${cluster.dir}/server.key`) });
+  const server = https.createServer({
+    cert: readFileSync(`${cluster.dir}/server.pem`),
+    key: readFileSync(`${cluster.dir}/server.key`),
+  });
   const wss = new WebSocketServer({ server });
   const sent = []; // The time of each request.
   wss.on("connection", (c) => {
@@ -85,10 +120,14 @@ async function startFaultyNode(t, answer, isAtOnce = false) {
   return sent;
 }
 
-for (const [how, answer] of [["never replies", () => {}], ["ends the connection", (c) => c.close()]])
+for (const [how, answer] of [
+  ["never replies", () => {}],
+  ["ends the connection", (c) => c.close()],
+])
   test(`pub backs off and then fails if a node accepts the login and then ${how}`, { timeout: 60000 }, async (t) => {
     const sent = await startFaultyNode(t, answer);
-    const pub = await until(async () => { // Retry, because on a slow machine the timeout can expire before the login.
+    const pub = await until(async () => {
+      // Retry, because on a slow machine the timeout can expire before the login.
       sent.length = 0;
       const run = start("pub", "x", "--timeout", "1", "--reconnect", "2");
       await run.ended;
@@ -96,7 +135,10 @@ for (const [how, answer] of [["never replies", () => {}], ["ends the connection"
       return run;
     });
     assert.equal(await pub.ended, 6, pub.errors);
-    assert.match(pub.errors, /no connection for 2 s \(--reconnect\): .*\n.*the last message may or may not have been published/);
+    assert.match(
+      pub.errors,
+      /no connection for 2 s \(--reconnect\): .*\n.*the last message may or may not have been published/,
+    );
     assert.ok(sent.length < 10, `it was sent ${sent.length} times`);
   });
 

@@ -4,7 +4,19 @@ import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer } from "node:https";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -19,7 +31,9 @@ const CREATE = ["setup", "create", ...HOSTS, "--no-host-check"];
 const VIA = ["--via", `sh -c '$1 --root {}' sh`];
 let home;
 
-beforeEach(() => { home = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-setup-"))); });
+beforeEach(() => {
+  home = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-setup-")));
+});
 afterEach(() => rmSync(home, { recursive: true, force: true }));
 
 const path = (name) => join(home, name);
@@ -34,7 +48,11 @@ function write(name, text) {
 }
 function ctl(args, input = "", run = spawnSync) {
   const ctlPath = program("ctl", "holdfastctl");
-  const env = { PATH: `${dirname(ctlPath)}:${process.env.PATH}`, HOME: home, ASAN_OPTIONS: process.env.ASAN_OPTIONS ?? "" };
+  const env = {
+    PATH: `${dirname(ctlPath)}:${process.env.PATH}`,
+    HOME: home,
+    ASAN_OPTIONS: process.env.ASAN_OPTIONS ?? "",
+  };
   return run(ctlPath, args, { encoding: "utf8", timeout: 60000, cwd: home, env, input });
 }
 function must(args, input) {
@@ -45,7 +63,12 @@ function must(args, input) {
 /** Returns the modes and contents of all files and directories below `name`. */
 function tree(name = ".") {
   const info = statSync(path(name));
-  return [info.mode, info.isFile() ? read(name) : Object.fromEntries(readdirSync(path(name)).map((entry) => [entry, tree(join(name, entry))]))];
+  return [
+    info.mode,
+    info.isFile()
+      ? read(name)
+      : Object.fromEntries(readdirSync(path(name)).map((entry) => [entry, tree(join(name, entry))])),
+  ];
 }
 /** Checks that a command prints one error that matches `pattern`, and changes no file. */
 function rejects(args, pattern, input) {
@@ -81,9 +104,14 @@ test("create and install give a valid node, keep secrets private, and change not
   for (const file of readdirSync(path("holdfast-cluster")).filter((name) => !name.endsWith(".pem"))) {
     assert.equal(statSync(path(`holdfast-cluster/${file}`)).mode & 0o077, 0, file);
   }
-  for (const file of ["ca.key", "cluster-ca.key"]) assert.ok(!read(bundle(host)).includes(read(`holdfast-cluster/${file}`).split("\n")[2]));
+  for (const file of ["ca.key", "cluster-ca.key"])
+    assert.ok(!read(bundle(host)).includes(read(`holdfast-cluster/${file}`).split("\n")[2]));
   assert.deepEqual(JSON.parse(must(["context", "show", "--json"])), {
-    context: "holdfast-cluster", url: HOSTS.map((h) => `https://${h}:9523`).join(), ca: path("holdfast-cluster/ca.pem"), key: { id: "admin" }, logins: [],
+    context: "holdfast-cluster",
+    url: HOSTS.map((h) => `https://${h}:9523`).join(),
+    ca: path("holdfast-cluster/ca.pem"),
+    key: { id: "admin" },
+    logins: [],
   });
   const before = tree();
   must([...CREATE, ...options]);
@@ -98,7 +126,8 @@ test("create rejects bad hosts and never takes over a directory or a context", (
   rejects(create("a;reboot"), /not a valid host/);
   rejects(create("a", "b", "A"), /A is listed twice/);
   rejects(create("::1", "0::1", "127.0.0.1"), /have the same address/);
-  for (const host of ["localhost", "127.0.1.1", "::1", "0.0.0.0"]) rejects(create("192.0.2.1", host, "192.0.2.2"), /other nodes cannot reach/);
+  for (const host of ["localhost", "127.0.1.1", "::1", "0.0.0.0"])
+    rejects(create("192.0.2.1", host, "192.0.2.2"), /other nodes cannot reach/);
   rejects([...CREATE, "--dns", "a/b"], /a\/b: correct --dns/);
   write("full/file", "");
   rejects([...CREATE, "--dir", "full"], /not an empty directory/);
@@ -119,10 +148,18 @@ test("install rejects a wrong bundle, an expired certificate and existing data",
   rejects(["setup", "install", bundle("192.0.2.1", "other"), "--root", b], /192.0.2.1.* not this machine/);
   rejects(install(b, "-"), /truncated or is not a bundle/, read(bundle(b)).slice(0, 900));
   rejects(install(b, "-"), /standard input is empty: .*<HOST.bundle/);
-  rejects(install(b, "-"), /node certificate does not cover the name node-3.holdfast.internal: create new bundles/, edited(b, { node: 3 }));
+  rejects(
+    install(b, "-"),
+    /node certificate does not cover the name node-3.holdfast.internal: create new bundles/,
+    edited(b, { node: 3 }),
+  );
   rejects(install(b, "-"), /"cluster_token" is .* a placeholder/, edited(b, { cluster_token: "change-me" }));
   rejects(install(b, "-"), /"queue_domain"/, edited(b, { queue_domain: "q\nallow-plaintext = yes" }));
-  rejects(install(b, "-"), /node certificate has expired.* setup renew/, edited(b, { cluster_pem: expiredPem(path("holdfast-cluster"), "cluster-ca", "node-2.holdfast.internal") }));
+  rejects(
+    install(b, "-"),
+    /node certificate has expired.* setup renew/,
+    edited(b, { cluster_pem: expiredPem(path("holdfast-cluster"), "cluster-ca", "node-2.holdfast.internal") }),
+  );
   rejects([...install(b), "--renew"], /no node to renew/);
   write(`${b}/var/lib/holdfast/data/meta-1`, "data");
   rejects(install(b), /data directory .* is not empty/);
@@ -155,7 +192,14 @@ test("an interrupted create or install is completed by running it again", () => 
   rmSync(path(".config"), { recursive: true });
   must(CREATE);
   assert.deepEqual(tree(), complete);
-  const steps = ["etc/holdfast/holdfast.conf", "etc/holdfast/cluster-ca.pem", "etc/holdfast/cluster.pem", "etc/holdfast/server.pem", "etc/holdfast/admin.key", "var"];
+  const steps = [
+    "etc/holdfast/holdfast.conf",
+    "etc/holdfast/cluster-ca.pem",
+    "etc/holdfast/cluster.pem",
+    "etc/holdfast/server.pem",
+    "etc/holdfast/admin.key",
+    "var",
+  ];
   for (let done = 0; done < steps.length; done++) {
     for (const file of steps.slice(done)) rmSync(path(`${host}/${file}`), { recursive: true });
     if (steps[done] !== "var") write(`${host}/${steps[done].replace(/[^/]*$/, ".$&.tmp")}`, "truncated");
@@ -215,11 +259,16 @@ test("renew --no-install does not mark a member that was added later as joining"
   const [added, invited] = ["d.example.net", "e.example.net"];
   must([...CREATE, "--dns", "localhost"]);
   const state = JSON.parse(read("holdfast-cluster/cluster.json"));
-  write("holdfast-cluster/cluster.json", JSON.stringify({ ...state, nodes: `${state.nodes},4=${added}:9453,5=${invited}:9453`, next_id: 6 }));
+  write(
+    "holdfast-cluster/cluster.json",
+    JSON.stringify({ ...state, nodes: `${state.nodes},4=${added}:9453,5=${invited}:9453`, next_id: 6 }),
+  );
   // This server stands in for an admin port, and replies to "cluster members".
   const members = [...HOSTS, added].map((host, i) => ({ id: i + 1, address: `${host}:9453` }));
-  const server = createServer({ cert: read("holdfast-cluster/server.pem"), key: read("holdfast-cluster/server.key") },
-    (_, response) => response.end(`${JSON.stringify({ exit: 0, json: { leader: 1, members }, text: "" })}\n`));
+  const server = createServer(
+    { cert: read("holdfast-cluster/server.pem"), key: read("holdfast-cluster/server.key") },
+    (_, response) => response.end(`${JSON.stringify({ exit: 0, json: { leader: 1, members }, text: "" })}\n`),
+  );
   t.after(() => server.close());
   await once(server.listen(0, "127.0.0.1"), "listening");
   must(["context", "set", "holdfast-cluster", "--url", `https://localhost:${server.address().port}`]);
@@ -235,14 +284,18 @@ test("renew --no-install does not mark a member that was added later as joining"
 test("the operator's own certificates are verified and used, and the own CA key is not copied", () => {
   const [a] = HOSTS;
   const own = [...CREATE, "--certs", "own"];
-  const sign = (...args) => must(["cert", ...args, "--ca-cert", "pki/ca.pem", "--ca-key", "pki/ca.key", "--out", "own", "--yes"]);
+  const sign = (...args) =>
+    must(["cert", ...args, "--ca-cert", "pki/ca.pem", "--ca-key", "pki/ca.key", "--out", "own", "--yes"]);
   must(["cert", "ca", "pki"]);
   mkdirSync(path("own"));
   rejects(own, /contains none of server.pem/);
   sign("server", "--dns", "*.example.net");
   rejects(own, /server.pem is not trusted.* ca.pem/);
   copyFileSync(path("pki/ca.pem"), path("own/ca.pem"));
-  rejects(["setup", "create", "a.example.org", "--no-host-check", "--certs", "own"], /does not cover the name a.example.org/);
+  rejects(
+    ["setup", "create", "a.example.org", "--no-host-check", "--certs", "own"],
+    /does not cover the name a.example.org/,
+  );
   copyFileSync(path("pki/ca.pem"), path("own/cluster-ca.pem"));
   rejects(own, /put node-1.pem and node-1.key, or cluster-ca.key/);
   copyFileSync(path("pki/ca.key"), path("own/cluster-ca.key"));
@@ -263,7 +316,10 @@ test("a CA file that also contains a private key is rejected, because setup publ
   for (const name of ["ca", "cluster-ca"]) {
     write(`${name}/${name}.pem`, read("pki/ca.pem") + read("pki/ca.key"));
     write(`${name}/${name}.key`, read("pki/ca.key"));
-    rejects([...CREATE, "--certs", name], new RegExp(`/${name}.pem contains a private key.* move the key to ${name}.key`));
+    rejects(
+      [...CREATE, "--certs", name],
+      new RegExp(`/${name}.pem contains a private key.* move the key to ${name}.key`),
+    );
   }
 });
 

@@ -13,16 +13,26 @@ const TIMEOUT = 'smtp, "timeout"';
 let t;
 
 const ask = (...args) => t.ask(...args);
-const problem = async (kind, on) => (await ask("problem list")).problems.find((p) => p.kind === kind && (p.queue ?? p.node) === on);
+const problem = async (kind, on) =>
+  (await ask("problem list")).problems.find((p) => p.kind === kind && (p.queue ?? p.node) === on);
 const groups = async (name) => (await ask(`queue inspect ${name}`)).reasons.top;
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
 
 /** Creates an access key, and returns a function that sends requests to the admin port with it. */
 async function keyWith(id, rules) {
   const { secret } = await t.json(`key create ${id} --allow`, rules);
-  const options = { method: "POST", ca: t.cluster.ca, agent: false, auth: `${id}:${secret}`, headers: { "Content-Type": "application/json" } };
+  const options = {
+    method: "POST",
+    ca: t.cluster.ca,
+    agent: false,
+    auth: `${id}:${secret}`,
+    headers: { "Content-Type": "application/json" },
+  };
   const post = async (path, body = {}) => {
-    const [response] = await once(request(`${t.cluster.info.nodes[t.node].admin}/v1/${path}`, options).end(JSON.stringify(body)), "response");
+    const [response] = await once(
+      request(`${t.cluster.info.nodes[t.node].admin}/v1/${path}`, options).end(JSON.stringify(body)),
+      "response",
+    );
     return { status: response.statusCode, ...(await json(response)) };
   };
   await until(async () => (await post("key/self")).status === 200);
@@ -32,20 +42,29 @@ async function keyWith(id, rules) {
 /** Rejects one message with each of the reasons. */
 async function reject(name, reasons) {
   const c = await t.client(name, "subscriber", { capacity: 100 });
-  for (const reason of reasons) assert.equal((await c.ask({ id: (await c.message()).id, ack: 0, reason })).status, "Success.");
+  for (const reason of reasons)
+    assert.equal((await c.ask({ id: (await c.message()).id, ack: 0, reason })).status, "Success.");
   await c.ask({ logout: true });
 }
 
-before(async () => {
-  t = await Topics.up(3);
-  t.node = (await t.cluster.waitLeader()) % 3; // This is the index of a follower.
-}, { timeout: 120000 });
+before(
+  async () => {
+    t = await Topics.up(3);
+    t.node = (await t.cluster.waitLeader()) % 3; // This is the index of a follower.
+  },
+  { timeout: 120000 },
+);
 after(() => t?.cluster.down());
 
 test("the leader reports the disk space and fsync time of every node", async () => {
-  await until(async () => (await ask("overview show")).nodes.filter((n) => n.disk_free_bytes > 0 && n.sync_us > 0).length === 3);
+  await until(
+    async () => (await ask("overview show")).nodes.filter((n) => n.disk_free_bytes > 0 && n.sync_us > 0).length === 3,
+  );
   const { nodes, leader, recent } = await ask("overview show");
-  assert.deepEqual(nodes.map((n) => n.role), [1, 2, 3].map((id) => (id === leader ? "leader" : "follower")));
+  assert.deepEqual(
+    nodes.map((n) => n.role),
+    [1, 2, 3].map((id) => (id === leader ? "leader" : "follower")),
+  );
   assert.ok(recent[0].number > recent[1].number);
 });
 
@@ -62,26 +81,50 @@ for (const kind of ["queue", "subscription"]) {
     const { history } = await ask(`queue inspect ${name}`);
     assert.deepEqual([queues[0].queue, queues[0].kind, sum(history.dead)], [name, kind, 7]);
     assert.ok(sum(history.in) > 0);
-    assert.equal(value(await scrape(t.cluster.info.nodes[leader - 1]), "holdfast_problems", { kind: "dead-letters", severity: "warn" }), 1);
+    assert.equal(
+      value(await scrape(t.cluster.info.nodes[leader - 1]), "holdfast_problems", {
+        kind: "dead-letters",
+        severity: "warn",
+      }),
+      1,
+    );
 
     const dead = await ask(`msg inspect ${ids[0]}`);
-    assert.deepEqual([dead.queue, dead.state, dead.text, dead.deliveries, dead.events.at(-1).event], [name, "dead", TIMEOUT, 1, "dead"]);
-    assert.deepEqual((await ask(`msg search --queue ${name} --state dead --match unknown`)).messages.map((m) => m.body), ["1", "5"]);
+    assert.deepEqual(
+      [dead.queue, dead.state, dead.text, dead.deliveries, dead.events.at(-1).event],
+      [name, "dead", TIMEOUT, 1, "dead"],
+    );
+    assert.deepEqual(
+      (await ask(`msg search --queue ${name} --state dead --match unknown`)).messages.map((m) => m.body),
+      ["1", "5"],
+    );
 
     const [timeout, unknown, silent] = await groups(name);
     assert.deepEqual([timeout.count, unknown.count, silent.count, timeout.retried], [4, 2, 1, 0]);
     assert.equal((await ask(`dlq redrive --queue ${name} --all --dry-run --filter`, timeout.filter)).redriven, 4);
     assert.equal((await ask(`dlq redrive --queue ${name} --count 2 --filter`, timeout.filter)).redriven, 2);
-    assert.deepEqual((await ask(`msg search --queue ${name}`)).messages.map((m) => m.body), ["0", "2"]);
+    assert.deepEqual(
+      (await ask(`msg search --queue ${name}`)).messages.map((m) => m.body),
+      ["0", "2"],
+    );
     await reject(name, [TIMEOUT, TIMEOUT]);
     assert.equal((await ask(`dlq purge --queue ${name} --filter`, silent.filter)).purged, 1);
-    assert.deepEqual((await groups(name)).map((g) => [g.text, g.count, g.retried]), [[TIMEOUT, 4, 2], ["unknown", 2, 0]]);
+    assert.deepEqual(
+      (await groups(name)).map((g) => [g.text, g.count, g.retried]),
+      [
+        [TIMEOUT, 4, 2],
+        ["unknown", 2, 0],
+      ],
+    );
     assert.equal((await t.json(`dlq redrive --queue ${name} --all --filter`, unknown.filter)).redriven, 2);
 
     await ask(`dlq purge --queue ${name}`);
     const { events } = await ask("admin events", JSON.stringify({ cmd: "audit", count: 1000 }));
     const changes = events.filter((e) => e.name === name && /purge|redrive|task\.start/.test(e.action));
-    assert.deepEqual(changes.map((e) => e.details.by_text), [true, true, true, undefined]);
+    assert.deepEqual(
+      changes.map((e) => e.details.by_text),
+      [true, true, true, undefined],
+    );
     assert.doesNotMatch(JSON.stringify(changes), /smtp/);
     await ask(`msg purge --queue ${name}`);
     await until(async () => !(await problem("dead-letters", name)));
@@ -91,11 +134,19 @@ for (const kind of ["queue", "subscription"]) {
 test("messages are searched by state and text, in pages, without being consumed", async () => {
   await t.json("queue create jobs");
   const long = `a${"é".repeat(200)} "end"`;
-  const ids = await t.publish("jobs", [...numbered(4), { body: long, attributes: { trace: "7" } }, { body: "later", delay: 3600 }]);
+  const ids = await t.publish("jobs", [
+    ...numbered(4),
+    { body: long, attributes: { trace: "7" } },
+    { body: "later", delay: 3600 },
+  ]);
   const consumer = await t.client("jobs", "subscriber", { capacity: 1 });
   await consumer.message();
-  const found = async (...words) => (await ask("msg search --queue jobs", ...words)).messages.map((m) => ids.indexOf(m.id));
-  assert.deepEqual([await found("--state", "in_flight"), await found(), await found("--state", "delayed")], [[0], [1, 2, 3, 4], [5]]);
+  const found = async (...words) =>
+    (await ask("msg search --queue jobs", ...words)).messages.map((m) => ids.indexOf(m.id));
+  assert.deepEqual(
+    [await found("--state", "in_flight"), await found(), await found("--state", "delayed")],
+    [[0], [1, 2, 3, 4], [5]],
+  );
   assert.deepEqual(await found("--after", (await ask("msg search --queue jobs --count 2")).next), [3, 4]);
   assert.deepEqual([await found("--match", "k2"), await found("--match", ids[3])], [[2], [3]]);
   const [cut] = (await ask("msg search --queue jobs --match", '"end"')).messages;
@@ -105,12 +156,22 @@ test("messages are searched by state and text, in pages, without being consumed"
 
   const q = await ask("queue inspect jobs");
   assert.deepEqual([q.waiting, q.in_flight, q.delayed, q.consumers, q.history.in.length], [4, 1, 1, 1, 60]);
-  assert.deepEqual(q.sessions.map((s) => [s.state, s.capacity, s.in_flight, s.oldest_in_flight_ms >= 0]), [["connected", 1, 1, true]]);
+  assert.deepEqual(
+    q.sessions.map((s) => [s.state, s.capacity, s.in_flight, s.oldest_in_flight_ms >= 0]),
+    [["connected", 1, 1, true]],
+  );
   assert.deepEqual(q.keys.top[0], { key: "k0", count: 2 });
   const { help, ...leaseSecs } = q.settings.find((s) => s.name === "lease-secs");
   assert.match(help, /visibility timeout/);
   assert.match((await t.ctl("queue explain jobs")).out, /^lease-secs=30\n {4}The visibility timeout/m);
-  assert.deepEqual(leaseSecs, { name: "lease-secs", protocols: ["sqs", "smq"], may_set: true, value: 30, min: 0, max: 43200 });
+  assert.deepEqual(leaseSecs, {
+    name: "lease-secs",
+    protocols: ["sqs", "smq"],
+    may_set: true,
+    value: 30,
+    min: 0,
+    max: 43200,
+  });
 
   await consumer.ask({ id: ids[0], ack: 1 });
   assert.match((await ask(`msg inspect ${ids[0]}`)).error, /acknowledged/);
@@ -127,7 +188,10 @@ test("a topic shows its hourly counts and subscriptions, and a paused subscripti
   await t.publish(topic, numbered(2));
   const { hours, subscriptions } = await ask(`topic inspect ${topic}`);
   assert.deepEqual([hours.length, hours[0], sum(hours)], [168, null, 5]);
-  assert.deepEqual(subscriptions.map((s) => [s.queue, s.state, s.waiting]).sort(), [["app", "live", 5], ["cms", "paused", 3]]);
+  assert.deepEqual(subscriptions.map((s) => [s.queue, s.state, s.waiting]).sort(), [
+    ["app", "live", 5],
+    ["cms", "paused", 3],
+  ]);
   await until(async () => (await problem("paused", "cms"))?.text === "Paused, 2 messages behind its topic.");
   await until(async () => (await t.publish(topic, numbered(1))) && (await ask(`topic inspect ${topic}`)).in > 0);
 
@@ -148,11 +212,19 @@ test("a key sees no other queues, and needs inspect or manage to read messages",
   const seen = await outsider("overview/show");
   assert.deepEqual([seen.total.queues, seen.total.dead, seen.tasks, seen.nodes], [1, 0, [], undefined]);
   assert.doesNotMatch(JSON.stringify(seen), /private|jobs|cms|outsider/);
-  assert.deepEqual((await outsider("problem/list")).problems.filter((p) => p.queue !== "app"), []);
+  assert.deepEqual(
+    (await outsider("problem/list")).problems.filter((p) => p.queue !== "app"),
+    [],
+  );
   const [shared] = (await outsider("msg/search", { queue: "app" })).messages;
   assert.deepEqual((await outsider("msg/inspect", { id: shared.id })).also_in, []);
   assert.ok((await outsider("queue/inspect", { name: "app" })).settings.every((s) => !s.may_set));
-  for (const [path, name] of [["queue/inspect", "private"], ["queue/inspect", "absent"], ["topic/inspect", topic], ["node/health"]])
+  for (const [path, name] of [
+    ["queue/inspect", "private"],
+    ["queue/inspect", "absent"],
+    ["topic/inspect", topic],
+    ["node/health"],
+  ])
     assert.equal((await outsider(path, { name })).status, 403, path);
 
   const onlookers = [await keyWith("maker", "private*:admin"), await keyWith("owner", `${topic}:inspect`)];
@@ -161,8 +233,13 @@ test("a key sees no other queues, and needs inspect or manage to read messages",
     for (const { problems } of answers) assert.equal(problems[0].text, "1 dead letter.");
     assert.doesNotMatch(JSON.stringify(answers), /secret/);
   }
-  const overviews = await Promise.all([onlookers[0], outsider, onlookers[0], outsider].map((post) => post("overview/show")));
-  assert.deepEqual(overviews.map((o) => o.queues.map((q) => q.queue)), [["private"], ["app"], ["private"], ["app"]]);
+  const overviews = await Promise.all(
+    [onlookers[0], outsider, onlookers[0], outsider].map((post) => post("overview/show")),
+  );
+  assert.deepEqual(
+    overviews.map((o) => o.queues.map((q) => q.queue)),
+    [["private"], ["app"], ["private"], ["app"]],
+  );
   for (const post of [outsider, ...onlookers]) {
     assert.equal((await post("msg/inspect", { id })).status, 404);
     for (const queue of ["private", "private.dlq"]) {
@@ -171,7 +248,8 @@ test("a key sees no other queues, and needs inspect or manage to read messages",
     }
   }
   const reader = await keyWith("reader", "private:inspect");
-  for (const queue of [undefined, "private", "private.dlq"]) assert.equal((await reader("msg/inspect", { id, queue })).body, "secret body");
+  for (const queue of [undefined, "private", "private.dlq"])
+    assert.equal((await reader("msg/inspect", { id, queue })).body, "secret body");
 });
 
 test("a new leader keeps the depth history but restarts the rates, and an isolated node reports that there is no leader", async () => {
@@ -196,6 +274,9 @@ test("a new leader keeps the depth history but restarts the rates, and an isolat
   t.node = [1, 2, 3].findIndex((id) => id !== first.leader && id !== second.leader);
   await until(async () => /can reach 1 of 3/.test((await problem("no-leader"))?.cause));
   const alone = await ask("overview show --match jobs");
-  assert.deepEqual([alone.leader, alone.problems[0].kind, alone.queues[0].dead, alone.queues[0].in], [0, "no-leader", 1, undefined]);
+  assert.deepEqual(
+    [alone.leader, alone.problems[0].kind, alone.queues[0].dead, alone.queues[0].in],
+    [0, "no-leader", 1, undefined],
+  );
   assert.match((await t.ctl("problems")).out, /^critical +the cluster, for \d+ .*\n +Node \d has no leader/);
 });

@@ -11,11 +11,17 @@ import { Cluster, Client, program, root, until } from "../lib/harness.mjs";
 import { get, parseLogfmt, readLog } from "../lib/monitoring.mjs";
 
 const clusters = [];
-after(() => { for (const c of clusters) c.down(); });
+after(() => {
+  for (const c of clusters) c.down();
+});
 
 const server = program("server", "holdfastd");
 
-const documented = new Set([...readFileSync(join(root, "man/holdfastd.8"), "utf8").matchAll(/^\.It Li (.+)$/gm)].flatMap((m) => m[1].split(/[ ,]+/)));
+const documented = new Set(
+  [...readFileSync(join(root, "man/holdfastd.8"), "utf8").matchAll(/^\.It Li (.+)$/gm)].flatMap((m) =>
+    m[1].split(/[ ,]+/),
+  ),
+);
 
 /** Runs a workload and returns the bodies, ids and passwords that it sent or received. */
 async function scenario(cluster) {
@@ -28,7 +34,8 @@ async function scenario(cluster) {
   const leader = await cluster.waitLeader();
   const other = [1, 2, 3].find((n) => n !== leader);
   const publishers = [await cluster.publisher({ node: leader - 1 }), await cluster.publisher({ node: other - 1 })];
-  for (const p of publishers) for (const durability of [0, 1, 2]) secrets.push((await p.ask({ body: body(), durability })).id);
+  for (const p of publishers)
+    for (const durability of [0, 1, 2]) secrets.push((await p.ask({ body: body(), durability })).id);
   secrets.push((await publishers[0].ask({ body: "x", durability: 1, publisherkey: body() })).id ?? "none");
   const subscriber = await cluster.subscriber(3, { node: other - 1 });
   secrets.push(subscriber.loginReply.sessionid);
@@ -36,7 +43,9 @@ async function scenario(cluster) {
   await subscriber.ask({ id: taken[0].id, ack: 1 });
   await subscriber.ask({ id: taken[1].id, ack: 0 });
   await subscriber.drop();
-  const again = await until(() => cluster.subscriber(3, { node: leader - 1, sessionid: subscriber.loginReply.sessionid }).catch(() => null));
+  const again = await until(() =>
+    cluster.subscriber(3, { node: leader - 1, sessionid: subscriber.loginReply.sessionid }).catch(() => null),
+  );
   secrets.push(again.loginReply.sessionid);
   const admin = await cluster.admin();
   for (const cmd of ["getcfg", "getlivestats", "getmsgs", "getdlqmsgs"]) await admin.ask({ cmd });
@@ -47,11 +56,18 @@ async function scenario(cluster) {
   const broken = await Client.open(cluster.info.nodes[0].url, cluster.ca);
   broken.send(`{"username":"${body()}\n`);
   await broken.closed;
-  for (const p of [{ body: body(), durability: 7 }, { body: { a: body() } }]) await publishers[0].ask(p).catch(() => {});
+  for (const p of [{ body: body(), durability: 7 }, { body: { a: body() } }])
+    await publishers[0].ask(p).catch(() => {});
   // Send garbage that imitates log lines to each port.
-  for (const url of cluster.info.nodes.flatMap((n) => [n.url, n.metrics, `http://127.0.0.1:${Number(new URL(n.url).port) + 10}`]))
+  for (const url of cluster.info.nodes.flatMap((n) => [
+    n.url,
+    n.metrics,
+    `http://127.0.0.1:${Number(new URL(n.url).port) + 10}`,
+  ]))
     await new Promise((done) => {
-      const s = net.connect(Number(new URL(url).port), "127.0.0.1", () => s.end("\x00\xff event=forged\nts=2026 level=error\r\n\r\n"));
+      const s = net.connect(Number(new URL(url).port), "127.0.0.1", () =>
+        s.end("\x00\xff event=forged\nts=2026 level=error\r\n\r\n"),
+      );
       s.on("close", done).on("error", () => {});
       s.resume();
     });
@@ -74,7 +90,10 @@ async function disrupt(cluster) {
 
 for (const format of ["logfmt", "json"])
   test(`every line is valid ${format} and contains no secret`, { timeout: 180000 }, async () => {
-    const cluster = await Cluster.up({ nodes: 3, set: { "log-level": "debug", "log-format": format, "message-timeout-secs": 1 } });
+    const cluster = await Cluster.up({
+      nodes: 3,
+      set: { "log-level": "debug", "log-format": format, "message-timeout-secs": 1 },
+    });
     clusters.push(cluster);
     const secrets = await scenario(cluster);
     await disrupt(cluster);
@@ -89,9 +108,11 @@ for (const format of ["logfmt", "json"])
       }
       const text = readFileSync(join(node.dir, "log"), "utf8");
       for (const secret of secrets) assert.ok(!text.includes(secret), `${secret} is in the log`);
-      for (const secret of secrets) assert.ok(!text.includes(Buffer.from(secret).toString("base64")), `${secret} is in the log as base64`);
+      for (const secret of secrets)
+        assert.ok(!text.includes(Buffer.from(secret).toString("base64")), `${secret} is in the log as base64`);
     }
-    for (const event of ["node.started", "leader.elected", "client.closed", "node.stopped", "peer.up"]) assert.ok(events.has(event), event);
+    for (const event of ["node.started", "leader.elected", "client.closed", "node.stopped", "peer.up"])
+      assert.ok(events.has(event), event);
     for (const event of events) assert.ok(documented.has(event), `${event} is not in man/holdfastd.8`);
   });
 
@@ -112,11 +133,20 @@ test("startup errors are logged in the same format", () => {
     ["noport", config.replace(/^metrics-listen.*$/m, "metrics-listen = 192.0.2.1:9463"), "metrics.failed"],
   ]) {
     const lines = run(name, text).map(parseLogfmt);
-    assert.ok(lines.some((l) => l.event === event), `${name}: ${JSON.stringify(lines)}`);
+    assert.ok(
+      lines.some((l) => l.event === event),
+      `${name}: ${JSON.stringify(lines)}`,
+    );
     for (const line of lines) assert.ok(documented.has(line.event), line.event);
   }
-  const quiet = run("file", `${config.replace(/^data-dir.*$/m, "data-dir = /nonexistent/data")}log-file = ${join(cluster.dir, "elsewhere")}\n`);
-  assert.deepEqual(quiet.map((l) => parseLogfmt(l).event), ["node.not_started"]);
+  const quiet = run(
+    "file",
+    `${config.replace(/^data-dir.*$/m, "data-dir = /nonexistent/data")}log-file = ${join(cluster.dir, "elsewhere")}\n`,
+  );
+  assert.deepEqual(
+    quiet.map((l) => parseLogfmt(l).event),
+    ["node.not_started"],
+  );
   appendFileSync(join(cluster.dir, "elsewhere"), "");
   assert.ok(readFileSync(join(cluster.dir, "elsewhere"), "utf8").split("\n").slice(0, -1).map(parseLogfmt).length > 0);
   assert.ok(execFileSync(server, ["--version"], { encoding: "utf8" }).startsWith("holdfastd "));

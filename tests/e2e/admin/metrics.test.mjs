@@ -11,22 +11,32 @@ import { expressions, faults, get, parseMetrics, scrape, value } from "../lib/mo
 
 let cluster, leader, follower;
 const nodeOf = (id) => cluster.info.nodes.find((n) => n.id === id);
-before(async () => {
-  cluster = await Cluster.up({ nodes: 3, set: { "max-messages": 50 } });
-  const id = await cluster.waitLeader();
-  leader = nodeOf(id);
-  follower = cluster.info.nodes.find((n) => n.id !== id);
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3, set: { "max-messages": 50 } });
+    const id = await cluster.waitLeader();
+    leader = nodeOf(id);
+    follower = cluster.info.nodes.find((n) => n.id !== id);
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 const publish = (c, body, durability = 1) => c.ask({ body, durability });
 
 /** Scrapes a node until isWanted(metrics) is true, because state takes time to reach a node. */
-const scrapeUntil = (node, isWanted) => until(async () => { const m = await scrape(node); return isWanted(m) && m; });
+const scrapeUntil = (node, isWanted) =>
+  until(async () => {
+    const m = await scrape(node);
+    return isWanted(m) && m;
+  });
 
 test("every node serves its metrics and health pages and reports its role", async () => {
   for (const node of cluster.info.nodes) {
-    const m = await scrapeUntil(node, (now) => value(now, "holdfast_ready") === 1 && value(now, "holdfast_queues") === 1);
+    const m = await scrapeUntil(
+      node,
+      (now) => value(now, "holdfast_ready") === 1 && value(now, "holdfast_queues") === 1,
+    );
     const role = node.id === leader.id ? "leader" : "follower";
     for (const name of ["leader", "follower", "candidate", "stopped"])
       assert.equal(value(m, "holdfast_raft_role", { role: name }), Number(name === role));
@@ -36,7 +46,8 @@ test("every node serves its metrics and health pages and reports its role", asyn
     assert.equal(value(m, "holdfast_ready"), 1);
     const now = Date.now() / 1000;
     assert.ok(Math.abs(value(m, "process_start_time_seconds") - now) < 300);
-    for (const use of ["client", "cluster"]) assert.ok(value(m, "holdfast_certificate_not_after_seconds", { use }) > now + 86400);
+    for (const use of ["client", "cluster"])
+      assert.ok(value(m, "holdfast_certificate_not_after_seconds", { use }) > now + 86400);
     for (const page of ["livez", "readyz", "startupz"]) {
       const r = await get(`${node.metrics}/${page}`);
       assert.deepEqual([r.status, r.text], [200, "ok\n"], page);
@@ -46,8 +57,14 @@ test("every node serves its metrics and health pages and reports its role", asyn
     assert.equal(status.role, role);
     assert.equal(status.leader, leader.id);
     assert.equal(status.ready, true);
-    assert.deepEqual(status.members.map((x) => x.id), [1, 2, 3]);
-    assert.deepEqual(status.queues.map((q) => q.queue), ["demo"]);
+    assert.deepEqual(
+      status.members.map((x) => x.id),
+      [1, 2, 3],
+    );
+    assert.deepEqual(
+      status.queues.map((q) => q.queue),
+      ["demo"],
+    );
   }
 });
 
@@ -55,7 +72,8 @@ test("messages, connections and rejected requests are counted", async () => {
   const queue = "demo";
   const indexes = [cluster.info.nodes.indexOf(leader), cluster.info.nodes.indexOf(follower)];
   const before = await scrape(leader);
-  const count = (m, name, labels = {}) => (value(m, name, { queue, ...labels }) ?? 0) - (value(before, name, { queue, ...labels }) ?? 0);
+  const count = (m, name, labels = {}) =>
+    (value(m, name, { queue, ...labels }) ?? 0) - (value(before, name, { queue, ...labels }) ?? 0);
   const publisher = await cluster.publisher({ node: indexes[1] });
   const copyist = await cluster.publisher({ node: indexes[0], queuetype: "copy" });
   const ids = [];
@@ -130,14 +148,25 @@ test("the alert rules and the dashboard use existing metrics with the correct ty
   cluster.ctl(leader.id, "topic", "delete", "news", "--yes");
   const found = expressions(root);
   assert.ok(found.length > 50);
-  assert.deepEqual(found.flatMap(({ where, expr }) => faults(expr, all).map((fault) => `${where}: ${fault}`)), []);
+  assert.deepEqual(
+    found.flatMap(({ where, expr }) => faults(expr, all).map((fault) => `${where}: ${fault}`)),
+    [],
+  );
   // The checker must detect invalid expressions.
-  for (const expr of ["holdfast_no_such_thing", "rate(holdfast_raft_term[5m])", "holdfast_queue_acked_total", "up + (1",
-    'holdfast_ready{colour="red"}', "rate(holdfast_disk_sync_latency_seconds_bucket[5m])", "rate(holdfast_queue_acked_total)"])
+  for (const expr of [
+    "holdfast_no_such_thing",
+    "rate(holdfast_raft_term[5m])",
+    "holdfast_queue_acked_total",
+    "up + (1",
+    'holdfast_ready{colour="red"}',
+    "rate(holdfast_disk_sync_latency_seconds_bucket[5m])",
+    "rate(holdfast_queue_acked_total)",
+  ])
     assert.notDeepEqual(faults(expr, all), [], expr);
   // Metrics that count failures must also have samples in a healthy cluster.
   for (const [name, family] of all)
-    if (name !== "holdfast_requests_refused_total") assert.ok(family.samples.length > 0, `${name} has no sample on any node`);
+    if (name !== "holdfast_requests_refused_total")
+      assert.ok(family.samples.length > 0, `${name} has no sample on any node`);
 });
 
 test("promtool accepts the metrics, rules and configuration", async (t) => {
@@ -145,11 +174,17 @@ test("promtool accepts the metrics, rules and configuration", async (t) => {
   const page = await get(`${leader.metrics}/metrics`);
   const metrics = spawnSync("promtool", ["check", "metrics"], { input: page.text, encoding: "utf8" });
   assert.equal(metrics.status, 0, metrics.stdout + metrics.stderr);
-  const rules = spawnSync("promtool", ["check", "rules", join(root, "deploy/prometheus/holdfast.rules.yml")], { encoding: "utf8" });
+  const rules = spawnSync("promtool", ["check", "rules", join(root, "deploy/prometheus/holdfast.rules.yml")], {
+    encoding: "utf8",
+  });
   assert.equal(rules.status, 0, rules.stdout + rules.stderr);
-  const alerts = spawnSync("promtool", ["test", "rules", join(root, "deploy/prometheus/holdfast.rules.test.yml")], { encoding: "utf8" });
+  const alerts = spawnSync("promtool", ["test", "rules", join(root, "deploy/prometheus/holdfast.rules.test.yml")], {
+    encoding: "utf8",
+  });
   assert.equal(alerts.status, 0, alerts.stdout + alerts.stderr);
-  const config = spawnSync("promtool", ["check", "config", join(root, "deploy/prometheus/prometheus.yml")], { encoding: "utf8" });
+  const config = spawnSync("promtool", ["check", "config", join(root, "deploy/prometheus/prometheus.yml")], {
+    encoding: "utf8",
+  });
   assert.equal(config.status, 0, config.stdout + config.stderr);
 });
 
@@ -163,15 +198,28 @@ test("other methods and paths are rejected, including path traversal", async () 
   const head = await get(`${url}/metrics`, { method: "HEAD" });
   assert.equal(head.status, 200);
   assert.ok(Number(head.headers["content-length"]) > 1000 && head.text === "");
-  const raw = (text) => new Promise((done) => {
-    const s = net.connect(Number(new URL(url).port), "127.0.0.1", () => s.write(text));
-    let answer = "";
-    s.on("data", (d) => { answer += d; });
-    s.on("close", () => done(answer));
-    s.on("error", () => {});
-  });
-  for (const path of ["/", "/../etc/passwd", "/metrics/../../etc/passwd", "/..%2f..%2fetc/passwd", "//metrics", "/metrics%00", "/;$(touch x)", "/`x`|&'\"<>*?",
-    "/metrics\x7f", "http://metadata.internal/metrics"]) {
+  const raw = (text) =>
+    new Promise((done) => {
+      const s = net.connect(Number(new URL(url).port), "127.0.0.1", () => s.write(text));
+      let answer = "";
+      s.on("data", (d) => {
+        answer += d;
+      });
+      s.on("close", () => done(answer));
+      s.on("error", () => {});
+    });
+  for (const path of [
+    "/",
+    "/../etc/passwd",
+    "/metrics/../../etc/passwd",
+    "/..%2f..%2fetc/passwd",
+    "//metrics",
+    "/metrics%00",
+    "/;$(touch x)",
+    "/`x`|&'\"<>*?",
+    "/metrics\x7f",
+    "http://metadata.internal/metrics",
+  ]) {
     const answer = await raw(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
     assert.match(answer, /^HTTP\/1\.1 4\d\d /, path);
     assert.doesNotMatch(answer, /root:|touch/, path);
@@ -185,8 +233,14 @@ const residentKb = (pid) => Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/$
 test("a 1 GiB request to the metrics port is rejected without using memory", async () => {
   const before = residentKb(follower.pid);
   const post = "POST /metrics HTTP/1.1\r\nHost: localhost\r\n";
-  for (const head of [`${post}Content-Length: 1073741824\r\n\r\n`, `${post}Transfer-Encoding: chunked\r\n\r\n40000000\r\n`,
-    `${post}Transfer-Encoding: chunked\r\n\r\n`, "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n", "GET /metrics HTTP/1.1\r\nX: ", "GET /"]) {
+  for (const head of [
+    `${post}Content-Length: 1073741824\r\n\r\n`,
+    `${post}Transfer-Encoding: chunked\r\n\r\n40000000\r\n`,
+    `${post}Transfer-Encoding: chunked\r\n\r\n`,
+    "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n",
+    "GET /metrics HTTP/1.1\r\nX: ",
+    "GET /",
+  ]) {
     await new Promise((done) => {
       let left = 1 << 30;
       const part = Buffer.alloc(1 << 20, 0x78);
@@ -199,10 +253,16 @@ test("a 1 GiB request to the metrics port is rejected without using memory", asy
         }
         return s.end();
       };
-      s.on("connect", () => { s.write(head); push(); });
+      s.on("connect", () => {
+        s.write(head);
+        push();
+      });
       s.resume();
       s.on("error", () => {});
-      s.on("close", () => { assert.ok(left > 0, "it was cut off before its end"); done(); });
+      s.on("close", () => {
+        assert.ok(left > 0, "it was cut off before its end");
+        done();
+      });
     });
   }
   const grown = residentKb(follower.pid) - before;
@@ -262,11 +322,14 @@ test("a node without a quorum is live but not ready, and reports the reason", as
     return page.status === 503 && page;
   });
   assert.match(r.text, /^[^\n]+\n$/);
-  const m = await scrapeUntil(follower, (now) => others.every((node) => value(now, "holdfast_raft_peer_up", { peer: String(node.id) }) === 0));
+  const m = await scrapeUntil(follower, (now) =>
+    others.every((node) => value(now, "holdfast_raft_peer_up", { peer: String(node.id) }) === 0),
+  );
   assert.equal((await get(`${follower.metrics}/livez`)).status, 200);
   assert.equal((await get(`${follower.metrics}/startupz`)).status, 200);
   assert.equal(value(m, "holdfast_ready"), 0);
-  await until(async () => { // Retry, because the reason can change between the two requests.
+  await until(async () => {
+    // Retry, because the reason can change between the two requests.
     const { text } = await get(`${follower.metrics}/readyz`);
     const status = JSON.parse((await get(`${follower.metrics}/status`)).text);
     assert.equal(status.ready, false);

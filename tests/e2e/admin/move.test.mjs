@@ -49,12 +49,27 @@ async function fence(name, ...phases) {
 }
 
 const sqs = (cluster, action, name, more = {}, key = cluster.info.access_key) =>
-  HttpConnection.once(cluster.info.nodes[0].sqs, sqsRequest(key, action, { QueueUrl: `http://localhost/000000000000/${name}`, ...more }));
+  HttpConnection.once(
+    cluster.info.nodes[0].sqs,
+    sqsRequest(key, action, { QueueUrl: `http://localhost/000000000000/${name}`, ...more }),
+  );
 
 before(async () => {
   [source, target] = [await Cluster.up({ nodes: 1 }), await Cluster.up({ nodes: 1 })];
   for (const [name, { info, dir }] of Object.entries({ new: target, old: source }))
-    succeeds(ctl("context", "set", name, "--url", info.nodes[0].admin, "--ca", info.ca, "--key-file", join(dir, "access-key.json")));
+    succeeds(
+      ctl(
+        "context",
+        "set",
+        name,
+        "--url",
+        info.nodes[0].admin,
+        "--ca",
+        info.ca,
+        "--key-file",
+        join(dir, "access-key.json"),
+      ),
+    );
 });
 after(() => [source, target].forEach((cluster) => cluster?.down()));
 
@@ -74,13 +89,22 @@ test("a closed fence disconnects or rejects the clients of every protocol, also 
   source.run("start", "1");
 
   await assert.rejects(source.publisher(), /closed/);
-  assert.equal((await (await Client.open(node.url, source.ca)).ask(source.login("publisher", { extended: true }))).code, 508);
+  assert.equal(
+    (await (await Client.open(node.url, source.ca)).ask(source.login("publisher", { extended: true }))).code,
+    508,
+  );
   await assert.rejects((await Connection.open(node.amqp)).receiver("demo"), /amqp:connection:forced/);
-  await assert.rejects((await (await Connection.open(node.amqp)).relay()).send({ to: "queues/demo", body: "x" }), /amqp:connection:forced/);
+  await assert.rejects(
+    (await (await Connection.open(node.amqp)).relay()).send({ to: "queues/demo", body: "x" }),
+    /amqp:connection:forced/,
+  );
   const http = await HttpConnection.open(node.sqs);
   assert.equal((await http.ask(sqsRequest(key, "CreateQueue", { QueueName: "demo" }))).status, 503);
   await http.closed;
-  assert.equal(outcome(await HttpConnection.once(node.sqs, smqRequest(key, "GET", "/queues/demo/messages"))), "500 InternalError");
+  assert.equal(
+    outcome(await HttpConnection.once(node.sqs, smqRequest(key, "GET", "/queues/demo/messages"))),
+    "500 InternalError",
+  );
 
   source.ctl(1, "queue", "create", "other");
   source.ctl(1, "topic", "create", "other");
@@ -108,7 +132,11 @@ test("a move continues the ledger, including durability 0, and does not report o
   source.ctl(1, "queue", "create", "counted", "default-durability=0", "retention-secs=1");
   const add = () => sqs(source, "SendMessage", "counted", { MessageBody: "x" });
   await add();
-  await until(async () => (await sqs(source, "GetQueueAttributes", "counted", { AttributeNames: ["All"] })) && show(source, "counted").messages === 0);
+  await until(
+    async () =>
+      (await sqs(source, "GetQueueAttributes", "counted", { AttributeNames: ["All"] })) &&
+      show(source, "counted").messages === 0,
+  );
   source.ctl(1, "queue", "set", "counted", "retention-secs=3600");
   await add();
   succeeds(ctl("msg", "purge", "--queue", "counted", "--yes"));
@@ -204,7 +232,10 @@ test("a resumed move keeps a copy that it has opened from an earlier backup file
   fails(move("queue", "half"), /has a queue or topic named half that/);
   target.ctl(1, "queue", "delete", "half", "--yes");
   succeeds(move("queue", "half"));
-  assert.deepEqual(["half", "half-dead"].map((name) => show(target, name).messages), [1, 1]);
+  assert.deepEqual(
+    ["half", "half-dead"].map((name) => show(target, name).messages),
+    [1, 1],
+  );
 });
 
 test("a topic moves with its subscribed queues, their dead letters and their access keys", async () => {
@@ -214,7 +245,8 @@ test("a topic moves with its subscribed queues, their dead letters and their acc
   source.ctl(1, "queue", "create", "news-dead");
   source.ctl(1, "queue", "create", "news-bound", "dead-letter-queue=news-dead");
   source.ctl(1, "subscription", "bind", "news-bound", "--topic", "news");
-  for (const MessageBody of ["1", "2"]) assert.equal(outcome(await sqs(source, "SendMessage", "news", { MessageBody }, key)), "200");
+  for (const MessageBody of ["1", "2"])
+    assert.equal(outcome(await sqs(source, "SendMessage", "news", { MessageBody }, key)), "200");
   for (const queue of ["news-own", "news-bound"]) {
     const [{ MessageId }] = JSON.parse((await sqs(source, "ReceiveMessage", queue)).text).Messages;
     source.ctl(1, "dlq", "move", MessageId, "--queue", queue);
@@ -226,8 +258,14 @@ test("a topic moves with its subscribed queues, their dead letters and their acc
   assert.equal((await sqs(source, "SendMessage", "news", { MessageBody: "old" }, key)).status, 503);
   assert.equal(outcome(await sqs(target, "SendMessage", "news", { MessageBody: "3" }, key)), "200");
   const names = ["news-own", "news-own.dlq", "news-bound", "news-dead"];
-  assert.deepEqual(names.map((name) => show(target, name).messages), [2, 1, 2, 1]);
-  assert.deepEqual(names.map((name) => show(source, name).messages), [0, 0, 0, 0]);
+  assert.deepEqual(
+    names.map((name) => show(target, name).messages),
+    [2, 1, 2, 1],
+  );
+  assert.deepEqual(
+    names.map((name) => show(source, name).messages),
+    [0, 0, 0, 0],
+  );
   target.ctl(1, "msg", "move", "--queue", "news-dead"); // The dead letter still knows its source queue.
   assert.equal(show(target, "news-bound").messages, 3);
   succeeds(move("topic", "news"));
@@ -237,8 +275,23 @@ test("a topic moves with its subscribed queues, their dead letters and their acc
 test("a move checks and copies the key that a subscription depends on", async () => {
   const { secret } = source.ctl(1, "key", "create", "deployer", "--allow", "wire*:admin");
   source.ctl(1, "topic", "create", "wire");
-  const argv = ["--url", source.info.nodes[0].admin, "--ca", source.info.ca, "subscription", "create", "wire-own", "--topic", "wire"];
-  succeeds(spawnSync(program("ctl", "holdfastctl"), argv, { env: { ...process.env, HOLDFAST_ACCESS_KEY: `deployer:${secret}` }, encoding: "utf8" }));
+  const argv = [
+    "--url",
+    source.info.nodes[0].admin,
+    "--ca",
+    source.info.ca,
+    "subscription",
+    "create",
+    "wire-own",
+    "--topic",
+    "wire",
+  ];
+  succeeds(
+    spawnSync(program("ctl", "holdfastctl"), argv, {
+      env: { ...process.env, HOLDFAST_ACCESS_KEY: `deployer:${secret}` },
+      encoding: "utf8",
+    }),
+  );
   fails(move("topic", "wire"), /the access key 'deployer'/);
   succeeds(move("topic", "wire", "--keys", "copy"));
   assert.equal(target.ctl(1, "subscription", "show", "wire-own").state, "live");
@@ -271,7 +324,14 @@ test("a moved topic does not repeat the messages that it accepted at the time of
   const file = join(source.dir, "template.backup");
   source.ctl(1, "topic", "create", "template");
   succeeds(ctl("backup", file));
-  const stream = spawnSync(program("server", "holdfastd"), ["--backup-export", file, "--queue", "topics/template", "--as", "late"]).stdout;
+  const stream = spawnSync(program("server", "holdfastd"), [
+    "--backup-export",
+    file,
+    "--queue",
+    "topics/template",
+    "--as",
+    "late",
+  ]).stdout;
   const position = stream.subarray(5 + stream.readUInt32LE(1));
   position.writeBigUInt64LE(BigInt(Date.now() + 600000), position.length - 16);
   const { task } = await send(source, "import", "begin", stream.subarray(0, -position.length).toString("base64"));

@@ -12,12 +12,14 @@ let api;
 
 before(async () => {
   cluster = await Cluster.up({ set: { "resident-bytes": 65536 } });
-  api = new Api(cluster, (await cluster.waitLeader()) % 3 + 1);
+  api = new Api(cluster, ((await cluster.waitLeader()) % 3) + 1);
 });
 after(() => cluster.down());
 
 test("the description is valid OpenAPI and is served without a key", async () => {
-  const served = JSON.parse((await api.fetch("GET", "/v1/openapi.json", { headers: { authorization: undefined } })).body);
+  const served = JSON.parse(
+    (await api.fetch("GET", "/v1/openapi.json", { headers: { authorization: undefined } })).body,
+  );
   assert.deepEqual(served, description);
   assert.deepEqual(await new Validator().validate(served), { valid: true });
 });
@@ -26,7 +28,8 @@ test("the description has every command and option of the node", async () => {
   for (const usage of (await api.ok("command/list")).commands) {
     const [noun, verb] = usage.split(" ");
     // Backups, restores and moves use /v1/control.
-    if (["backup", "import"].includes(noun) || ["queue fence", "key export", "key import"].includes(`${noun} ${verb}`)) continue;
+    if (["backup", "import"].includes(noun) || ["queue fence", "key export", "key import"].includes(`${noun} ${verb}`))
+      continue;
     const operation = description.paths[`/v1/${noun}/${verb}`]?.post;
     assert.ok(operation, usage);
     const { properties } = operation.requestBody.content["application/json"].schema;
@@ -37,9 +40,16 @@ test("the description has every command and option of the node", async () => {
 test("queues, messages and sessions", async () => {
   const queue = "demo";
   await api.ok("queue/create", { name: "other", tier: "dev", settings: { "max-messages": 100 } });
-  await api.ok("queue/declare", { name: "other", tier: "standard", settings: { "max-messages": 7, dispatch: "round-robin" } });
+  await api.ok("queue/declare", {
+    name: "other",
+    tier: "standard",
+    settings: { "max-messages": 7, dispatch: "round-robin" },
+  });
   await api.ok("queue/set", { name: "other", settings: { "max-messages": 50, "dead-letter-queue": queue } });
-  assert.deepEqual((await api.ok("queue/tag", { name: queue, tags: { 'a "b"': "c", d: "" } })).tags, { 'a "b"': "c", d: "" });
+  assert.deepEqual((await api.ok("queue/tag", { name: queue, tags: { 'a "b"': "c", d: "" } })).tags, {
+    'a "b"': "c",
+    d: "",
+  });
   assert.deepEqual((await api.ok("queue/untag", { name: queue, tag: "d" })).tags, { 'a "b"': "c" });
   const id = await api.addDeadLetter(queue);
   await api.ok("msg/history", { queue, id });
@@ -73,7 +83,15 @@ test("topics, replays and archives", async () => {
   await api.ok("topic/set", { name: "news", settings: { "archive-days": 2 } });
   await api.ok("topic/tag", { name: "news", tags: { team: "a" } });
   await api.ok("topic/untag", { name: "news", tag: "team" });
-  for (let i = 0; i < 40; i++) await api.administer("news", { cmd: "addmsg", body: "story", durability: 1, publisherkey: "k", kind: "a", topic: "b/c" });
+  for (let i = 0; i < 40; i++)
+    await api.administer("news", {
+      cmd: "addmsg",
+      body: "story",
+      durability: 1,
+      publisherkey: "k",
+      kind: "a",
+      topic: "b/c",
+    });
   await api.ok("subscription/create", { name: "cms", topic: "news", kinds: "a" });
   await api.ok("topic/declare", { name: "news" });
   await api.ok("subscription/declare", { name: "cms", topic: "news", kinds: "b" });
@@ -88,9 +106,13 @@ test("topics, replays and archives", async () => {
   for (const command of ["queue/show", "queue/inspect"]) await api.ok(command, { name: "search" });
   await api.ok("topic/inspect", { name: "news" });
   await api.ok("subscription/unbind", { name: "search" });
-  for (const name of ["replay/list", "topic/list", "subscription/list", "archive/status", "archive/verify"]) await api.ok(name);
+  for (const name of ["replay/list", "topic/list", "subscription/list", "archive/status", "archive/verify"])
+    await api.ok(name);
   await api.ok("archive/find", { name: "news", count: 1 });
-  await api.ok("archive/drop", { file: readdirSync(`${cluster.info.nodes[api.nodeId - 1].dir}/data/archive`)[0], "dry-run": true });
+  await api.ok("archive/drop", {
+    file: readdirSync(`${cluster.info.nodes[api.nodeId - 1].dir}/data/archive`)[0],
+    "dry-run": true,
+  });
   for (const name of ["news", "cms", "cms.dlq"]) await api.ok("queue/show", { name });
   for (const verb of ["pause", "resume"]) await api.ok(`queue/${verb}`, { name: "cms" });
   for (const verb of ["pause", "resume", "show", "delete"]) await api.ok(`subscription/${verb}`, { name: "cms" });
@@ -121,7 +143,7 @@ test("keys, events and the cluster", async () => {
   for (const verb of ["leader", "digest", "members"]) await api.ok(`cluster/${verb}`);
   await api.ok("cluster/format-version", { format_version: (await api.ok("cluster/format-version")).format_version });
   await api.ok("cluster/invite", { id: 4, address: "127.0.0.1:1" });
-  await api.ok("cluster/add", { id: 4, address: "127.0.0.1:1", "standby": true });
+  await api.ok("cluster/add", { id: 4, address: "127.0.0.1:1", standby: true });
   await until(async () => (await api.ok("cluster/remove", { id: 4 })).done);
   await api.ok("cluster/step-down", { to: api.nodeId });
 });
@@ -129,12 +151,25 @@ test("keys, events and the cluster", async () => {
 test("an argument or setting that looks like an option is never parsed as one", async () => {
   assert.equal(await api.status("queue/create", { name: "odd", settings: { "--tier": "dev" } }), 400);
   assert.equal(await api.status("dlq/redrive", { queue: "demo", id: "--all" }), 400);
-  const ctl = (verb, ...options) => execFileSync(program("ctl", "holdfastctl"), ["queue", verb, ...options, "--json", "--socket", cluster.info.nodes[0].socket, "--", "--all"]);
+  const ctl = (verb, ...options) =>
+    execFileSync(program("ctl", "holdfastctl"), [
+      "queue",
+      verb,
+      ...options,
+      "--json",
+      "--socket",
+      cluster.info.nodes[0].socket,
+      "--",
+      "--all",
+    ]);
   for (const verb of ["create", "show"]) assert.equal(JSON.parse(ctl(verb)).queue, "--all");
   ctl("delete", "--yes");
 });
 
 test("every described path has succeeded at least once", () => {
   // admin_port.test.mjs tests that path.
-  assert.deepEqual(Object.keys(description.paths).filter((path) => !Api.succeeded.has(path)), ["/v1/control"]);
+  assert.deepEqual(
+    Object.keys(description.paths).filter((path) => !Api.succeeded.has(path)),
+    ["/v1/control"],
+  );
 });

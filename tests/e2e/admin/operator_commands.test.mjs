@@ -7,12 +7,15 @@ import { after, before, test } from "node:test";
 import { Client, Cluster, program, until } from "../lib/harness.mjs";
 
 let cluster, admin, publisher;
-before(async () => {
-  cluster = await Cluster.up({ nodes: 3 });
-  await cluster.waitLeader();
-  admin = await cluster.admin();
-  publisher = await cluster.publisher({ node: 1 });
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3 });
+    await cluster.waitLeader();
+    admin = await cluster.admin();
+    publisher = await cluster.publisher({ node: 1 });
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 /** Sends a command to a node's control socket and returns { exit, json, text }. */
@@ -50,7 +53,11 @@ const addDeadLetters = async (count, more = {}) => {
   for (const id of ids) assert.equal((await admin.ask({ cmd: "movetodlq", id })).status, "Success.");
   return ids;
 };
-const idsOf = (reply) => reply.csv.split("\n").filter(Boolean).map((row) => row.split(",")[0]);
+const idsOf = (reply) =>
+  reply.csv
+    .split("\n")
+    .filter(Boolean)
+    .map((row) => row.split(",")[0]);
 const waiting = async () => idsOf(await admin.ask({ cmd: "getmsgs", after: "", count: 1000 }));
 const dead = async () => idsOf(await admin.ask({ cmd: "getdlqmsgs", after: "", count: 1000 }));
 const empty = async () => {
@@ -142,12 +149,21 @@ test("a message's history survives a failover", async () => {
   assert.equal(before.state, "in_flight");
   assert.equal(before.deliveries, 1); // A redrive resets the delivery count.
   const times = before.events.map((e) => e.at_ms);
-  assert.deepEqual(times, [...times].sort((a, b) => a - b));
+  assert.deepEqual(
+    times,
+    [...times].sort((a, b) => a - b),
+  );
   for (const i of [1, 3]) assert.equal(before.events[i].session, before.events[i + 1].session);
   const reply = await admin.ask({ cmd: "history", id });
   assert.equal(reply.status, "Success.");
   assert.equal(reply.state, "in_flight");
-  assert.deepEqual(reply.csv.split("\n").filter(Boolean).map((row) => row.split(",").slice(1, 3).join(" ").trim()), wanted);
+  assert.deepEqual(
+    reply.csv
+      .split("\n")
+      .filter(Boolean)
+      .map((row) => row.split(",").slice(1, 3).join(" ").trim()),
+    wanted,
+  );
   const old = await cluster.waitLeader();
   cluster.run("kill", String(old));
   await cluster.waitLeader(old);
@@ -229,7 +245,11 @@ test("every node forwards administrator requests, including pages and large bodi
     assert.equal((await askNode(id, "admin", "request", "x".repeat(1000000), "--count", "1")).exit, 2);
   }
   await done("queue", "set", "demo", `max-ws-msg-len=${settings["max-ws-msg-len"]}`);
-  const long = await ask("admin", "request", JSON.stringify({ cmd: "addmsg", body: "x".repeat(settings["max-ws-msg-len"]) }));
+  const long = await ask(
+    "admin",
+    "request",
+    JSON.stringify({ cmd: "addmsg", body: "x".repeat(settings["max-ws-msg-len"]) }),
+  );
   assert.match(long.text, /exceeds 65536 bytes .max-ws-msg-len of queue demo/);
   await empty();
 });
@@ -249,14 +269,28 @@ test("queue set changes every setting, and reports the range of an invalid value
   await refused(/not one of error, warn, info and debug/, "log-level=2");
   assert.equal((await ask("queue", "set", "nowhere", "max-tasks=5")).exit, 4);
   assert.deepEqual((await done("queue", "show", "demo")).settings, settings, "a failed command must change no setting");
-  const words = { "log-level": "debug", "on-exhausted": "discard", "on-reject": "discard", "content-dedup": "yes", "key-mode": "fair", dispatch: "round-robin", "dedup-scope": "key", "exhaust-on": "delivery" };
+  const words = {
+    "log-level": "debug",
+    "on-exhausted": "discard",
+    "on-reject": "discard",
+    "content-dedup": "yes",
+    "key-mode": "fair",
+    dispatch: "round-robin",
+    "dedup-scope": "key",
+    "exhaust-on": "delivery",
+  };
   const shown = await admin.ask({ cmd: "getcfg" }); // getcfg shows only the base protocol's settings.
   for (const [name, value] of Object.entries(settings)) {
     if (name === "dead-letter-queue") continue;
     const wanted = words[name] ?? (value - 1 || 2);
     const r = await ask("queue", "set", "demo", `${name}=${wanted}`);
-    if (r.exit === 2) assert.match(r.text, new RegExp(`${name}: .* from ${value} to`)); // The value was already the minimum.
-    else assert.deepEqual([r.json.settings[name], name in shown ? (await admin.ask({ cmd: "getcfg" }))[name][1] : wanted], [wanted, wanted]);
+    if (r.exit === 2)
+      assert.match(r.text, new RegExp(`${name}: .* from ${value} to`)); // The value was already the minimum.
+    else
+      assert.deepEqual(
+        [r.json.settings[name], name in shown ? (await admin.ask({ cmd: "getcfg" }))[name][1] : wanted],
+        [wanted, wanted],
+      );
     await done("queue", "set", "demo", `${name}=${value}`);
   }
   assert.deepEqual((await done("queue", "show", "demo")).settings, settings);
@@ -269,7 +303,10 @@ test("queue names may be long, and dead-letter-queue refers to another queue by 
   assert.equal(made.host, undefined, "this name is not valid in a host name");
   assert.ok(made.logins.subscriber.username.length <= 128);
   const { settings } = await done("queue", "show", name);
-  assert.deepEqual([settings["key-mode"], settings["max-deliveries"], settings["dead-letter-queue"]], ["ordered", 5, "demo"]);
+  assert.deepEqual(
+    [settings["key-mode"], settings["max-deliveries"], settings["dead-letter-queue"]],
+    ["ordered", 5, "demo"],
+  );
   assert.match((await ask("queue", "set", name, `dead-letter-queue=${name}`)).text, /is the queue itself/);
   assert.equal((await ask("queue", "set", name, "dead-letter-queue=nowhere")).exit, 4);
   assert.equal((await done("queue", "set", name, "dead-letter-queue=")).before["dead-letter-queue"], "demo");
@@ -283,7 +320,10 @@ test("lowering a limit below the current usage removes nothing", async () => {
   const { settings } = await done("queue", "show", "demo");
   const ids = [];
   for (let i = 0; i < 20; i++) ids.push(await publish("x".repeat(60000)));
-  const limits = [["max-messages", 20, 210], ["max-messages-memory", 1 << 20, 211]];
+  const limits = [
+    ["max-messages", 20, 210],
+    ["max-messages-memory", 1 << 20, 211],
+  ];
   for (const [name, value, code] of limits) {
     const r = await done("queue", "set", "demo", `${name}=${value}`);
     assert.match(r.note, new RegExp(`nothing is removed, but publishes are rejected .${code}.`));
@@ -322,7 +362,10 @@ test("login rotate invalidates the old password, and closes connections only wit
   const taken = await Client.open(url, cluster.ca);
   assert.equal((await taken.ask({ ...old, password: fresh.password })).status, "Success.");
   const { logins } = await done("login", "list");
-  assert.deepEqual(logins.map((x) => x.role), ["publisher", "subscriber", "admin"]);
+  assert.deepEqual(
+    logins.map((x) => x.role),
+    ["publisher", "subscriber", "admin"],
+  );
   assert.equal(logins[0].connections, 2);
   assert.ok(!JSON.stringify(logins).includes(fresh.password));
   const last = await done("login", "rotate", "publisher", "--close");
@@ -349,7 +392,15 @@ test("holdfastctl distinguishes a cluster without a leader from a broken connect
   for (const { id } of cluster.info.nodes) if (id !== left) cluster.run("kill", String(id));
   const { url } = cluster.info.nodes.find((n) => n.id === left);
   const env = { ...process.env, HOLDFAST_USERNAME: "x", HOLDFAST_PASSWORD: "x" };
-  const run = () => new Promise((done) => execFile(program("ctl", "holdfastctl"), ["stats", "live", "--url", url, "--ca", cluster.info.ca], { env }, (error, out, err) => done({ code: error?.code ?? 0, err })));
+  const run = () =>
+    new Promise((done) =>
+      execFile(
+        program("ctl", "holdfastctl"),
+        ["stats", "live", "--url", url, "--ca", cluster.info.ca],
+        { env },
+        (error, out, err) => done({ code: error?.code ?? 0, err }),
+      ),
+    );
   const last = await until(async () => {
     const r = await run();
     return ![6, 8, 9].includes(r.code) && r; // Retry while the node is still the leader or has only just stepped down.

@@ -34,10 +34,13 @@ async function withKey(id, rules, line) {
   return holdfastctl([...line.split(" "), "--url", url, "--ca", t.cluster.info.ca, "--key-file", path(id)]);
 }
 
-before(async () => {
-  t.cluster = await Cluster.up({ set: { "resident-bytes": 8192 } });
-  t.node = 1;
-}, { timeout: 120000 });
+before(
+  async () => {
+    t.cluster = await Cluster.up({ set: { "resident-bytes": 8192 } });
+    t.node = 1;
+  },
+  { timeout: 120000 },
+);
 after(() => t.cluster?.down());
 
 test("a deleted queue returns with its settings, passwords, order, dead letters and in-flight messages", async () => {
@@ -49,7 +52,9 @@ test("a deleted queue returns with its settings, passwords, order, dead letters 
   const dead = await consumer.message();
   await consumer.ask({ id: dead.id, ack: 0 });
   await consumer.message();
-  await until(async () => JSON.parse((await t.ctl("backup", path("probe"), "--yes", "--json")).out).backlog_segments > 0);
+  await until(
+    async () => JSON.parse((await t.ctl("backup", path("probe"), "--yes", "--json")).out).backlog_segments > 0,
+  );
   const was = await t.show("orders");
   const file = await backup();
   await t.refused(5, /'orders' already exists.*--as/, `queue restore orders ${file}`);
@@ -62,7 +67,10 @@ test("a deleted queue returns with its settings, passwords, order, dead letters 
   await t.refused(5, /already been restored/, `queue restore orders ${file}`);
   const now = await t.show("orders");
   assert.deepEqual([now.settings, now.tags], [was.settings, { team: "billing" }]);
-  assert.deepEqual((await t.json("dlq list --queue orders")).messages.map((m) => m.id), [dead.id]);
+  assert.deepEqual(
+    (await t.json("dlq list --queue orders")).messages.map((m) => m.id),
+    [dead.id],
+  );
   const got = await t.consume("orders", 300);
   assert.deepEqual(byKey(got), byKey(sent.slice(1, 301)));
   assert.deepEqual(got.map((m) => m.id).sort(), ids.slice(1, 301).sort());
@@ -71,7 +79,7 @@ test("a deleted queue returns with its settings, passwords, order, dead letters 
 
 test("an ordered queue keeps its order although its delayed messages are stored by ready time", async () => {
   await t.json("queue create timed key-mode=ordered");
-  const sent = numbered(200).map((m, i) => ({ ...m, delay: 4 - i % 4 }));
+  const sent = numbered(200).map((m, i) => ({ ...m, delay: 4 - (i % 4) }));
   await t.publish("timed", sent);
   const file = await backup();
   assert.deepEqual(byKey(await t.consume("timed", sent.length)), byKey(sent));
@@ -99,7 +107,10 @@ test("an import is closed to clients, ignores repeated data, continues after a f
   ({ task } = await t.ask("import begin", header));
   const first = await t.ask(`import write ${task} 0`, half);
   assert.deepEqual(await t.ask(`import write ${task} 0`, half), first);
-  assert.deepEqual((await t.json("task list --queue jobs")).tasks.map((x) => [x.kind, x.state, x.moved, x.total]), [["import", "running", first.messages, 200]]);
+  assert.deepEqual(
+    (await t.json("task list --queue jobs")).tasks.map((x) => [x.kind, x.state, x.moved, x.total]),
+    [["import", "running", first.messages, 200]],
+  );
   const early = await t.client("jobs", "subscriber", { capacity: 1 }).catch(() => null);
   assert.notEqual(early?.loginReply.status, "Success.");
   early?.drop();
@@ -131,7 +142,12 @@ test("the commands explain how to recover the dead letters from before a queue w
   await t.consume("reborn", 3, { ack: 0 });
   const file = await backup();
   await t.json("queue delete reborn --yes");
-  for (const line of [`queue restore reborn ${file}`, "dlq groups --queue reborn", "dlq redrive --all --queue reborn", "msg move --queue left"]) {
+  for (const line of [
+    `queue restore reborn ${file}`,
+    "dlq groups --queue reborn",
+    "dlq redrive --all --queue reborn",
+    "msg move --queue left",
+  ]) {
     const { out, err } = await t.ctl(line);
     assert.match(out + err, /deleted.*'msg move --queue left --to /, line);
   }
@@ -169,14 +185,31 @@ test("a topic returns with its archive and bindings, and a subscription catches 
 
 async function subscribeWithSns(topic, queue) {
   const key = { id: queue, secret: (await t.ask(`key create ${queue} --allow *:admin`)).secret };
-  const form = new URLSearchParams({ Action: "Subscribe", Protocol: "sqs", TopicArn: `arn:aws:sns:local:000000000000:${topic}`, Endpoint: `arn:aws:sqs:local:000000000000:${queue}` });
-  await until(async () => (await HttpConnection.once(t.cluster.info.nodes[t.node].sqs, sqsRequest(key, undefined, String(form), { service: "sns" }))).status === 200);
+  const form = new URLSearchParams({
+    Action: "Subscribe",
+    Protocol: "sqs",
+    TopicArn: `arn:aws:sns:local:000000000000:${topic}`,
+    Endpoint: `arn:aws:sqs:local:000000000000:${queue}`,
+  });
+  await until(
+    async () =>
+      (
+        await HttpConnection.once(
+          t.cluster.info.nodes[t.node].sqs,
+          sqsRequest(key, undefined, String(form), { service: "sns" }),
+        )
+      ).status === 200,
+  );
 }
 
 /** Checks that the queue delivers exactly these bodies in this order, and that it has missed nothing. */
 async function deliversOnce(name, expected) {
   const got = bodies(await t.consume(name, expected.length));
-  assert.deepEqual(got.map((body) => JSON.parse(body).Message ?? body), expected, name);
+  assert.deepEqual(
+    got.map((body) => JSON.parse(body).Message ?? body),
+    expected,
+    name,
+  );
   const own = async () => (await t.ask("subscription list")).subscriptions.filter((s) => s.subscription === name);
   await until(async () => (await own()).every((s) => s.state === "live" && s.missed === 0));
   await until(async () => (await t.ask(`queue show ${name}`)).messages === 0);
@@ -213,7 +246,14 @@ for (const [number, [what, options, steps]] of [
     assert.equal((await bindings(topic)).find((s) => s.subscription === paused).state, "paused");
     await t.json(`subscription resume ${paused}`);
     if (!steps.includes("new")) await t.publish(topic, plain(22, 20));
-    await Promise.all(names.map((name) => deliversOnce(name, bodies(plain(42)).filter((body) => name !== odd || body % 2))));
+    await Promise.all(
+      names.map((name) =>
+        deliversOnce(
+          name,
+          bodies(plain(42)).filter((body) => name !== odd || body % 2),
+        ),
+      ),
+    );
   });
 }
 
@@ -283,7 +323,10 @@ test("only an administrator of the cluster can restore, also under a new name an
 test("backup - writes a valid backup to standard output, and a truncated backup restores nothing", async () => {
   for (const options of [["--with-archive"], ["--queue", "mail"]]) {
     const args = ["backup", "-", ...options, "--socket", t.cluster.info.nodes[t.node].socket];
-    const result = spawnSync(program("ctl", "holdfastctl"), args, { maxBuffer: 1 << 28, env: { ...process.env, TMPDIR: t.cluster.dir } });
+    const result = spawnSync(program("ctl", "holdfastctl"), args, {
+      maxBuffer: 1 << 28,
+      env: { ...process.env, TMPDIR: t.cluster.dir },
+    });
     assert.equal(result.status, 0, String(result.stderr));
     writeFileSync(path("piped"), result.stdout);
     assert.match((await holdfastctl(["backup", "verify", path("piped")])).out, /queue mail +5 messages/);

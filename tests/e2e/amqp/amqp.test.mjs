@@ -16,9 +16,29 @@ let cluster;
 
 /** Creates a certificate signed by `authority`, or a self-signed CA certificate if there is none. */
 function certificate(name, authority) {
-  const signer = authority ? ["-CA", `${authority}.pem`, "-CAkey", `${authority}.key`, "-addext", "basicConstraints=CA:false"] : [];
-  execFileSync("openssl", ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", `/CN=${name}`,
-    "-keyout", `${name}.key`, "-out", `${name}.pem`, ...signer], { cwd: dir, stdio: "pipe" });
+  const signer = authority
+    ? ["-CA", `${authority}.pem`, "-CAkey", `${authority}.key`, "-addext", "basicConstraints=CA:false"]
+    : [];
+  execFileSync(
+    "openssl",
+    [
+      "req",
+      "-x509",
+      "-newkey",
+      "ec",
+      "-pkeyopt",
+      "ec_paramgen_curve:P-256",
+      "-nodes",
+      "-subj",
+      `/CN=${name}`,
+      "-keyout",
+      `${name}.key`,
+      "-out",
+      `${name}.pem`,
+      ...signer,
+    ],
+    { cwd: dir, stdio: "pipe" },
+  );
   return { cert: readFileSync(`${dir}/${name}.pem`), key: readFileSync(`${dir}/${name}.key`) };
 }
 
@@ -66,11 +86,18 @@ after(() => {
 
 // --- Messages ---
 
-for (const [name, valueOf] of [["x-opt-delivery-delay", (ms) => ms], ["x-opt-delivery-time", (ms) => new Date(Date.now() + ms)]]) {
+for (const [name, valueOf] of [
+  ["x-opt-delivery-delay", (ms) => ms],
+  ["x-opt-delivery-time", (ms) => new Date(Date.now() + ms)],
+]) {
   test(`${name} delays a message`, async () => {
     const { sender, receiver } = await links(name);
-    for (const ms of [-1000, 3600000, 300]) await sender.send({ body: ms, message_annotations: { [name]: valueOf(ms) } });
-    assert.deepEqual(bodies([await receiver.receive(), await receiver.receive(), ...(await receiver.drain())]), [-1000, 300]);
+    for (const ms of [-1000, 3600000, 300])
+      await sender.send({ body: ms, message_annotations: { [name]: valueOf(ms) } });
+    assert.deepEqual(
+      bodies([await receiver.receive(), await receiver.receive(), ...(await receiver.drain())]),
+      [-1000, 300],
+    );
     await assert.rejects(sender.send({ message_annotations: { [name]: "soon" } }), /amqp:invalid-field/);
     await passMessage({ sender, receiver });
   });
@@ -91,7 +118,10 @@ test("higher priorities are delivered first", async () => {
   assert.deepEqual(bodies(await receiver.drain()), ["11", "200", "5", "undefined", "3", "0"]);
 });
 
-for (const [kind, prefix] of [["short", ""], ["long", "g".repeat(200)]]) {
+for (const [kind, prefix] of [
+  ["short", ""],
+  ["long", "g".repeat(200)],
+]) {
   test(`an ordered queue delivers the messages of a ${kind} group id one at a time`, async () => {
     ctl("queue", "create", kind, "key-mode=ordered");
     const { sender, receiver } = await links(kind);
@@ -121,7 +151,9 @@ for (const at of ["leader", "follower"]) {
       const session = first.connection.ticket;
       assert.ok(session);
       await assert.rejects(open(nodes[at].amqps, { tls: { maxVersion, session } }), /server supports PLAIN$/);
-      const second = await links("shop", nodes[at].amqps, { tls: { maxVersion, session, ...certificate("shop", "ours") } });
+      const second = await links("shop", nodes[at].amqps, {
+        tls: { maxVersion, session, ...certificate("shop", "ours") },
+      });
       assert.ok(!second.connection.socket.isSessionReused());
       for (const client of [first, second]) {
         await passMessage(client);
@@ -134,20 +166,29 @@ for (const at of ["leader", "follower"]) {
     await assert.rejects(open(nodes[at].amqps, { tls: certificate("shop", "theirs") }), /unknown ca/);
     await assert.rejects(open(nodes[at].amqps, { tls: certificate("nobody", "ours") }), /Failed to authenticate/);
     const { ticket } = await open(nodes[at].amqps, { tls: {}, key: cluster.info.access_key });
-    for (const session of [undefined, ticket]) await assert.rejects(open(nodes[at].amqps, { tls: { session } }), /server supports PLAIN$/);
+    for (const session of [undefined, ticket])
+      await assert.rejects(open(nodes[at].amqps, { tls: { session } }), /server supports PLAIN$/);
   });
 
   for (const listener of ["amqp", "amqp_login", "amqps"]) {
     test(`${at}, ${listener}: PLAIN and EXTERNAL work after a TLS protocol header`, async () => {
       const url = nodes[at][listener];
-      await passMessage(await links("shop", url, { tls: { socket: await askForTls(url) }, key: cluster.info.access_key }));
-      await passMessage(await links("shop", url, { tls: { ...certificate("shop", "ours"), socket: await askForTls(url) } }));
+      await passMessage(
+        await links("shop", url, { tls: { socket: await askForTls(url) }, key: cluster.info.access_key }),
+      );
+      await passMessage(
+        await links("shop", url, { tls: { ...certificate("shop", "ours"), socket: await askForTls(url) } }),
+      );
     });
   }
 
   test(`${at}: a listener that requires authentication rejects unauthenticated clients`, async () => {
-    for (const options of [{}, { username: "anonymous" }, { key: { id: "shop", secret: "wrong" } }]) await assert.rejects(open(nodes[at].amqp_login, options));
-    await assert.rejects(open(nodes[at].amqps, { key: cluster.info.access_key }), "the TLS listener must reject a plaintext client");
+    for (const options of [{}, { username: "anonymous" }, { key: { id: "shop", secret: "wrong" } }])
+      await assert.rejects(open(nodes[at].amqp_login, options));
+    await assert.rejects(
+      open(nodes[at].amqps, { key: cluster.info.access_key }),
+      "the TLS listener must reject a plaintext client",
+    );
   });
 }
 
@@ -157,14 +198,21 @@ test("a key's permissions are enforced, and a rejected attach creates no queue",
   await assert.rejects(writer.receiver("rights"), /amqp:unauthorized-access.*consume/);
   await assert.rejects(reader.sender("rights"), /amqp:unauthorized-access.*publish/);
   await assert.rejects(reader.receiver("rights2"), /amqp:unauthorized-access/);
-  assert.deepEqual(ctl("queue", "list").queues.filter((q) => q.queue.startsWith("rights")), []);
+  assert.deepEqual(
+    ctl("queue", "list").queues.filter((q) => q.queue.startsWith("rights")),
+    [],
+  );
   await passMessage({ sender: await writer.sender("rights"), receiver: await reader.receiver("rights") });
 });
 
 for (const verb of ["delete", "rotate"]) {
   test(`after key ${verb}, its connections can neither send nor receive`, async () => {
     const openArgs = [nodes.follower.amqp_login, { key: newKey(verb) }];
-    const [sending, receiving, other] = [await links(verb, ...openArgs), await links(verb, ...openArgs), await links(verb)];
+    const [sending, receiving, other] = [
+      await links(verb, ...openArgs),
+      await links(verb, ...openArgs),
+      await links(verb),
+    ];
     const refused = assert.rejects(receiving.receiver.receive(), /amqp:unauthorized-access/);
     await receiving.sender.close(); // This round trip ensures that the server has received the credit.
     ctl("key", verb, verb, "--yes");
@@ -215,7 +263,13 @@ test("session list distinguishes links from sessions, and session end requeues a
   await receiver.receive();
   const subscriber = await cluster.subscriber(1);
   const sessions = ctl("session", "list", "--queue", "demo").sessions.sort((a, b) => a.session - b.session);
-  assert.deepEqual(sessions.map((s) => [s.protocol, s.state, s.in_flight]), [["amqp", "connected", 1], ["websocket", "connected", 0]]);
+  assert.deepEqual(
+    sessions.map((s) => [s.protocol, s.state, s.in_flight]),
+    [
+      ["amqp", "connected", 1],
+      ["websocket", "connected", 0],
+    ],
+  );
   ctl("session", "end", String(sessions[0].session), "--queue", "demo", "--yes");
   assert.match(await receiver.ended(), /amqp:link:detach-forced/);
   assert.equal((await subscriber.message()).body, "held");
@@ -227,7 +281,10 @@ test("selectors, undeliverable-here and message groups apply before and after a 
   const sender = await connection.sender("choice");
   const filter = { "jms-selector": rhea.types.wrap_described("JMSCorrelationID = 'mine'", 0x468c00000004) };
   const selecting = await connection.receiver("", { source: { address: "choice", filter } });
-  const [owner, other] = [await connection.receiver("", { source: "choice" }), await connection.receiver("", { source: "choice" })];
+  const [owner, other] = [
+    await connection.receiver("", { source: "choice" }),
+    await connection.receiver("", { source: "choice" }),
+  ];
   await sender.send({ body: "refused" });
   await sender.send({ body: "g1", group_id: "g" });
   await owner.settle((await owner.drain())[0], "modified", { undeliverable_here: true });
@@ -242,7 +299,14 @@ test("selectors, undeliverable-here and message groups apply before and after a 
   await sender.send({ body: "g3", group_id: "g" });
   assert.deepEqual(bodies(await other.drain()), ["refused"]);
   const { sessions } = ctl("session", "list", "--queue", "choice");
-  assert.deepEqual(sessions.map((s) => [s.selector, s.groups]), [["JMSCorrelationID = 'mine'", undefined], [undefined, 1], [undefined, undefined]]);
+  assert.deepEqual(
+    sessions.map((s) => [s.selector, s.groups]),
+    [
+      ["JMSCorrelationID = 'mine'", undefined],
+      [undefined, 1],
+      [undefined, undefined],
+    ],
+  );
   await owner.close();
   assert.deepEqual(bodies(await other.drain()), ["g1", "g2", "g3"]);
 });
@@ -263,7 +327,13 @@ test("a failover preserves dedup ids, delays and other links, and requeues the f
   await findLeader(nodes.leader.id);
   const { sender, receiver } = await until(() => links("failover"));
   for (const body of ["done", "held", "new"]) await sender.send(once(body));
-  assert.deepEqual((await receiver.drain()).map((m) => [m.body, m.delivery_count]), [["held", 1], ["new", 0]]);
+  assert.deepEqual(
+    (await receiver.drain()).map((m) => [m.body, m.delivery_count]),
+    [
+      ["held", 1],
+      ["new", 0],
+    ],
+  );
   assert.ok(await staying.receiver.settle(kept));
   await passMessage(staying);
 });

@@ -11,7 +11,8 @@ let cluster, leader, follower;
 const ctl = (...args) => cluster.ctl(leader.id, ...args);
 const newKey = (id, rule) => ({ id, secret: ctl("key", "create", id, "--allow", rule).secret });
 const described = (value, descriptor = 0x468c00000004) => rhea.types.wrap_described(value, descriptor);
-const browse = (connection, address, filter) => connection.receiver("", { source: { address, distribution_mode: "copy", filter } });
+const browse = (connection, address, filter) =>
+  connection.receiver("", { source: { address, distribution_mode: "copy", filter } });
 const bodies = async (receiver) => (await receiver.drain()).map((m) => m.body);
 const numbers = (from, to) => Array.from({ length: to - from }, (_, i) => from + i);
 
@@ -39,19 +40,40 @@ test("a browser gets settled copies of the ready messages in delivery order, and
   await publish(c, "plain", [{ body: "taken" }, { body: "low", priority: 1 }, { body: "normal" }]);
   const consumer = await c.receiver("", { source: "plain" });
   (await consumer.receive()).delivery.accept();
-  await publish(c, "plain", [{ body: "late", message_annotations: { "x-opt-delivery-delay": 600000 } }, { body: "high", priority: 9 }]);
+  await publish(c, "plain", [
+    { body: "late", message_annotations: { "x-opt-delivery-delay": 600000 } },
+    { body: "high", priority: 9 },
+  ]);
   const browser = await browse(c, "plain");
   assert.equal(browser.rhea.remote.attach.source.distribution_mode, "copy");
   const copies = await browser.drain();
-  assert.deepEqual(copies.map((m) => [m.body, m.delivery.remote_settled]), [["high", true], ["normal", true], ["low", true]]);
+  assert.deepEqual(
+    copies.map((m) => [m.body, m.delivery.remote_settled]),
+    [
+      ["high", true],
+      ["normal", true],
+      ["low", true],
+    ],
+  );
   assert.deepEqual(await bodies(browser), []);
-  assert.deepEqual((await consumer.drain()).map((m) => [m.body, m.delivery_count]), [["high", 0], ["normal", 0], ["low", 0]]);
+  assert.deepEqual(
+    (await consumer.drain()).map((m) => [m.body, m.delivery_count]),
+    [
+      ["high", 0],
+      ["normal", 0],
+      ["low", 0],
+    ],
+  );
   await assert.rejects(browse(c, "queues/plain"), /invalid-field/);
 });
 
 test("the attach reply lists only the filters that are in effect", async () => {
   const c = await open();
-  await publish(c, "filtered", numbers(0, 4).map((n) => ({ body: n, application_properties: { n } })));
+  await publish(
+    c,
+    "filtered",
+    numbers(0, 4).map((n) => ({ body: n, application_properties: { n } })),
+  );
   const ignored = { "no-local": described([], 0x468c00000003), other: described("x", "example:unknown") };
   for (const descriptor of [0x468c00000004, "apache.org:selector-filter:string"]) {
     const browser = await browse(c, "filtered", { ...ignored, mine: described("n % 2 = 1", descriptor) });
@@ -69,7 +91,10 @@ test("an invalid filter ends only its link, and creates no queue", async () => {
   await assert.rejects(browse(c, "never", { s: described("n = = 1") }), /invalid-field.*character 5/);
   await assert.rejects(browse(c, "never", { s: described(5) }), /invalid-field/);
   await assert.rejects(browse(c, "never", { s: described("a"), t: described("b") }), /invalid-field/);
-  await assert.rejects(c.receiver("", { source: { address: "queues/never", filter: { s: described("a") } } }), /not-implemented/);
+  await assert.rejects(
+    c.receiver("", { source: { address: "queues/never", filter: { s: described("a") } } }),
+    /not-implemented/,
+  );
   assert.ok(!ctl("queue", "list").queues.some((q) => q.queue === "never"));
   await publish(c, "alive", [{ body: "x" }]);
 });
@@ -81,7 +106,10 @@ test("browsing needs the consume or the inspect permission, and only consume cre
   const browser = await browse(inspector, "secret");
   assert.deepEqual(await bodies(browser), ["x"]);
   assert.deepEqual(await bodies(await browse(consumer, "secret")), ["x"]);
-  await assert.rejects(browse(await open({ key: newKey("publisher", "secret*:publish") }), "secret"), /unauthorized-access/);
+  await assert.rejects(
+    browse(await open({ key: newKey("publisher", "secret*:publish") }), "secret"),
+    /unauthorized-access/,
+  );
   await assert.rejects(inspector.receiver("", { source: "secret" }), /unauthorized-access/);
   await assert.rejects(browse(inspector, "secret-new"), /not-found/);
   assert.deepEqual(await bodies(await browse(consumer, "secret-new")), []);
@@ -91,7 +119,11 @@ test("browsing needs the consume or the inspect permission, and only consume cre
 
 test("a browser continues after a failover without gaps or repeats", async () => {
   const c = await open();
-  await publish(c, "long", numbers(0, 300).map((n) => ({ body: n, application_properties: { n } })));
+  await publish(
+    c,
+    "long",
+    numbers(0, 300).map((n) => ({ body: n, application_properties: { n } })),
+  );
   const browser = await browse(c, "long", { s: described("n >= 20 AND n < 190") });
   assert.deepEqual(await bodies(browser), numbers(20, 120));
   await cluster.command("kill", String(leader.id));

@@ -24,9 +24,15 @@ const newKey = (id, rule) => ({ id, secret: ctl("key", "create", id, "--allow", 
 const queueNames = () => ctl("queue", "list").queues.map((q) => q.queue);
 const deleted = (name) => until(() => !queueNames().some((q) => q.includes(name)));
 const drained = async (receiver) => (await receiver.drain()).map((m) => (m.delivery.accept(), m.body));
-const topic = (address, fields = {}) => ({ address, ...fields, capabilities: ["topic", ...(fields.capabilities ?? [])] });
-const subscribe = (connection, address, fields, name) => connection.receiver("", { source: topic(address, fields), name });
-const durable = (connection, address, name, fields) => subscribe(connection, address, { durable: 2, expiry_policy: "never", distribution_mode: "copy", ...fields }, name);
+const topic = (address, fields = {}) => ({
+  address,
+  ...fields,
+  capabilities: ["topic", ...(fields.capabilities ?? [])],
+});
+const subscribe = (connection, address, fields, name) =>
+  connection.receiver("", { source: topic(address, fields), name });
+const durable = (connection, address, name, fields) =>
+  subscribe(connection, address, { durable: 2, expiry_policy: "never", distribution_mode: "copy", ...fields }, name);
 const consume = (connection, source) => connection.receiver("", { source });
 
 async function open(options = {}, node = follower) {
@@ -39,7 +45,11 @@ async function open(options = {}, node = follower) {
 /** Creates a dynamic node. `policy` is the descriptor of a lifetime policy. */
 async function temporary(connection, capability = "temporary-queue", policy = 0x2b) {
   const properties = { "lifetime-policy": rhea.types.wrap_described([], policy) };
-  const link = await connection.senderTo({ dynamic: true, dynamic_node_properties: properties, capabilities: [capability] });
+  const link = await connection.senderTo({
+    dynamic: true,
+    dynamic_node_properties: properties,
+    capabilities: [capability],
+  });
   return Object.assign(link, { address: link.rhea.remote.attach.target.address });
 }
 
@@ -77,7 +87,8 @@ test("any key can reply to a temporary queue, but only its own connection can co
   const replies = await temporary(owner);
   await publish(await open({ key: bob }, leader), replies.address, "pong");
   for (const key of [alice, newKey("everything", "*:consume"), undefined]) {
-    for (const address of [replies.address, `queues/${replies.address}`]) await assert.rejects(consume(await open({ key }), address), /unauthorized-access/);
+    for (const address of [replies.address, `queues/${replies.address}`])
+      await assert.rejects(consume(await open({ key }), address), /unauthorized-access/);
   }
   await assert.rejects(temporary(await open({ key: newKey("viewer", "*:inspect") })), /unauthorized-access/);
   assert.deepEqual(await drained(await consume(owner, replies.address)), ["pong"]);
@@ -85,7 +96,10 @@ test("any key can reply to a temporary queue, but only its own connection can co
 
   assert.match(await replies.close(), /without an error/);
   await assert.rejects(owner.senderTo(replies.address), /not-found/);
-  assert.throws(() => ctl("queue", "create", replies.address), ({ stdout, stderr }) => /reserved/.test(stdout + stderr));
+  assert.throws(
+    () => ctl("queue", "create", replies.address),
+    ({ stdout, stderr }) => /reserved/.test(stdout + stderr),
+  );
 });
 
 test("temporary queues count against the key's quota until their connection ends", async () => {
@@ -102,7 +116,10 @@ test("temporary queues count against the key's quota until their connection ends
 
 test("a lifetime policy keeps a temporary queue after the link that created it", async () => {
   const connection = await open();
-  const [untilNoLinks, untilEmpty] = [await temporary(connection, "temporary-queue", 0x2c), await temporary(connection, "temporary-queue", 0x2d)];
+  const [untilNoLinks, untilEmpty] = [
+    await temporary(connection, "temporary-queue", 0x2c),
+    await temporary(connection, "temporary-queue", 0x2d),
+  ];
   const receiver = await consume(connection, untilNoLinks.address);
   await untilEmpty.send({ body: "kept" });
   await untilNoLinks.close();
@@ -138,7 +155,10 @@ test("a non-durable subscriber gets the messages that match its filters while it
   const red = await subscribe(local, "news1", { filter: rhea.filter.selector("color = 'red'") });
   await publish(local, topic("news1"), { body: "local", application_properties: { color: "red" } });
   await publish(remote, topic("news1"), "remote");
-  assert.deepEqual([await drained(all), await drained(foreign), await drained(red)], [["local", "remote"], ["remote"], ["local"]]);
+  assert.deepEqual(
+    [await drained(all), await drained(foreign), await drained(red)],
+    [["local", "remote"], ["remote"], ["local"]],
+  );
   await assert.rejects(subscribe(local, "secrets"), /unauthorized-access/);
   await local.close();
   await deleted("_amqp.sub.");
@@ -148,7 +168,10 @@ test("a durable subscriber belongs to its key and client id until it unsubscribe
   const connection = await open({ key: alice, container_id: "app" });
   await detach(await durable(connection, "news2", "audit"));
   await publish(connection, topic("news2"), "kept");
-  for (const options of [{ key: bob, container_id: "app" }, { key: alice, container_id: "other" }]) {
+  for (const options of [
+    { key: bob, container_id: "app" },
+    { key: alice, container_id: "other" },
+  ]) {
     await assert.rejects(lookUp(await open(options), "audit"), /not-found/);
   }
   const queue = queueNames().find((name) => name.startsWith("_amqp.durable.app.audit."));
@@ -169,7 +192,10 @@ test("a durable subscriber belongs to its key and client id until it unsubscribe
 test("a durable subscriber with another selector or topic replaces the old one", async () => {
   const connection = await open({ container_id: "changing" });
   const old = await durable(connection, "news3", "d");
-  for (const [address, fields] of [["news3", { filter: rhea.filter.selector("TRUE") }], ["news4", {}]]) {
+  for (const [address, fields] of [
+    ["news3", { filter: rhea.filter.selector("TRUE") }],
+    ["news4", {}],
+  ]) {
     await publish(connection, topic("news3"), "old");
     const subscriber = await durable(await open({ container_id: "changing" }), address, "d", fields);
     await publish(connection, topic(address), "new");
@@ -186,7 +212,8 @@ test("a shared subscriber cannot be changed or deleted while it has another cons
   await publish(one, topic("news5"), "once");
   assert.deepEqual([await drained(consumers[0]), await drained(consumers[1])], [["once"], []]);
   await assert.rejects(durable(two, "news6", "s|global3", shared), /resource-locked/);
-  const unsubscribe = async () => (await lookUp(await open({ key: alice }), "s|global", { desired_capabilities: ["shared", "global"] })).close();
+  const unsubscribe = async () =>
+    (await lookUp(await open({ key: alice }), "s|global", { desired_capabilities: ["shared", "global"] })).close();
   assert.match(await unsubscribe(), /resource-locked/);
   for (const consumer of consumers) await detach(consumer);
   assert.match(await unsubscribe(), /without an error/);
@@ -204,7 +231,8 @@ test("no other protocol can consume from a reserved queue or add messages to a s
   await publish(owner, topic("news9"), "news");
   const { secret } = ctl("key", "create", "wildcard", "--allow", "*:publish,consume", "--allow", "own:admin");
   const key = { id: "wildcard", secret };
-  const sqs = async (action, request) => outcome(await HttpConnection.once(follower.sqs, sqsRequest(key, action, request)));
+  const sqs = async (action, request) =>
+    outcome(await HttpConnection.once(follower.sqs, sqsRequest(key, action, request)));
   const url = (name) => `http://localhost/0/${name}`;
   const logIn = async (name, role, queuetype) => {
     const client = await Client.open(new URL(name, follower.url), cluster.ca);
@@ -215,18 +243,31 @@ test("no other protocol can consume from a reserved queue or add messages to a s
 
   for (const name of [replies.address, queue]) {
     assert.match(await sqs("ReceiveMessage", { QueueUrl: url(name) }), /^403/);
-    assert.match(outcome(await HttpConnection.once(follower.sqs, smqRequest(key, "GET", `/queues/${name}/messages`))), /^40[03]/);
-    for (const queuetype of ["distribute", "copy"]) assert.ok([660, 691].includes(await logIn(name, "subscriber", queuetype)));
+    assert.match(
+      outcome(await HttpConnection.once(follower.sqs, smqRequest(key, "GET", `/queues/${name}/messages`))),
+      /^40[03]/,
+    );
+    for (const queuetype of ["distribute", "copy"])
+      assert.ok([660, 691].includes(await logIn(name, "subscriber", queuetype)));
   }
   assert.equal(await logIn(queue, "publisher", "distribute"), 660);
   assert.match(await sqs("SendMessage", { QueueUrl: url(queue), MessageBody: "forged" }), /^403/);
-  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: `arn:aws:sqs:local:000000000000:${queue}`, maxReceiveCount: 1 });
+  const RedrivePolicy = JSON.stringify({
+    deadLetterTargetArn: `arn:aws:sqs:local:000000000000:${queue}`,
+    maxReceiveCount: 1,
+  });
   assert.match(await sqs("CreateQueue", { QueueName: "own", Attributes: { RedrivePolicy } }), /^403/);
-  assert.deepEqual([await drained(await consume(owner, replies.address)), await drained(subscriber)], [["reply"], ["news"]]);
+  assert.deepEqual(
+    [await drained(await consume(owner, replies.address)), await drained(subscriber)],
+    [["reply"], ["news"]],
+  );
 });
 
 test("a durable subscriber stops collecting messages when its key is deleted", async () => {
-  const [leaving, staying] = [await open({ key: newKey("leaving", "news*:consume"), container_id: "leaving" }), await open({ key: bob })];
+  const [leaving, staying] = [
+    await open({ key: newKey("leaving", "news*:consume"), container_id: "leaving" }),
+    await open({ key: bob }),
+  ];
   await detach(await durable(leaving, "news10", "d"));
   const subscriber = await durable(staying, "news10", "d");
   const queue = queueNames().find((name) => name.startsWith("_amqp.durable.leaving."));
@@ -258,15 +299,29 @@ test("a subscriber's queue has the limits of its topic", async () => {
   assert.equal(ctl("queue", "show", replies).settings["max-messages-memory"], 64 << 20);
 });
 
-for (const [name, archiveBytes] of [["news12", 1 << 30], ["news13", 0]]) {
+for (const [name, archiveBytes] of [
+  ["news12", 1 << 30],
+  ["news13", 0],
+]) {
   test(`a subscriber's expensive selector does not block a topic with archive-max-bytes=${archiveBytes}`, async () => {
-    const [hostile, publisher] = [await open({ key: newKey(`hostile-${name}`, "news*:consume") }), await open({ key: bob })];
+    const [hostile, publisher] = [
+      await open({ key: newKey(`hostile-${name}`, "news*:consume") }),
+      await open({ key: bob }),
+    ];
     ctl("topic", "create", name, `archive-max-bytes=${archiveBytes}`);
     // Matching this pattern against the long text takes more than the 5 million steps that one message may use.
-    const expensive = await subscribe(hostile, name, { filter: rhea.filter.selector(`text LIKE '%${"_".repeat(3000)}z'`) });
+    const expensive = await subscribe(hostile, name, {
+      filter: rhea.filter.selector(`text LIKE '%${"_".repeat(3000)}z'`),
+    });
     const cheap = await subscribe(publisher, name, { filter: rhea.filter.selector("text = 'short'") });
     const message = (body, text) => ({ body, application_properties: { text } });
-    await publish(publisher, topic(name), message("long", "a".repeat(6000)), message("short", "short"), message("last", "z".repeat(3001)));
+    await publish(
+      publisher,
+      topic(name),
+      message("long", "a".repeat(6000)),
+      message("short", "short"),
+      message("last", "z".repeat(3001)),
+    );
     assert.deepEqual(await drained(cheap), ["short"]);
     assert.deepEqual([(await expensive.receive()).body, (await expensive.receive()).body], ["long", "last"]);
   });
@@ -279,7 +334,10 @@ test("no-local applies to the messages that a subscriber reads from the overflow
   await publish(remote, topic("news14"), "1", "2");
   await publish(local, topic("news14"), "own");
   await publish(remote, topic("news14"), "3");
-  for (const [subscriber, bodies] of [[foreign, ["1", "2", "3"]], [all, ["1", "2", "own", "3"]]]) {
+  for (const [subscriber, bodies] of [
+    [foreign, ["1", "2", "3"]],
+    [all, ["1", "2", "own", "3"]],
+  ]) {
     for (const body of bodies) {
       const message = await subscriber.receive();
       assert.equal(message.body, body);
@@ -377,7 +435,10 @@ test("a lost overflow fails a default backup, but a lost archive that nobody nee
       for (const file of files()) rmSync(`${dir}/${file}`);
     }
   };
-  for (const [name, archiveBytes] of [["news17", 0], ["news18", 1 << 30]]) {
+  for (const [name, archiveBytes] of [
+    ["news17", 0],
+    ["news18", 1 << 30],
+  ]) {
     ctl("topic", "create", name, `archive-max-bytes=${archiveBytes}`, "max-messages=1");
     if (archiveBytes === 0) await detach(await durable(connection, name, name));
     await publish(connection, topic(name), "1", "2");
@@ -422,8 +483,15 @@ test("a client gets its client id and subscriber back while its old node is not 
 });
 
 test("the death of the leader ends only the queues and client ids of its own connections", async () => {
-  const [lost, survivor] = [await open({ ...SOLE, container_id: "lost" }, leader), await open({ ...SOLE, container_id: "survivor" })];
-  const [gone, kept, unlinked] = [await temporary(lost), await temporary(survivor), await temporary(survivor, "temporary-queue", 0x2d)];
+  const [lost, survivor] = [
+    await open({ ...SOLE, container_id: "lost" }, leader),
+    await open({ ...SOLE, container_id: "survivor" }),
+  ];
+  const [gone, kept, unlinked] = [
+    await temporary(lost),
+    await temporary(survivor),
+    await temporary(survivor, "temporary-queue", 0x2d),
+  ];
   await unlinked.send({ body: "unlinked" });
   await unlinked.close();
   await subscribe(lost, "news7", { capabilities: ["shared"] }, "v|volatile1");

@@ -8,7 +8,15 @@ import { Cluster, until } from "../lib/harness.mjs";
 const NOBODY = "01a1c09f-5b10-7000-8c4e-93d6f1a42e3f";
 const WRITE_QUEUE_BYTES = 262144;
 let cluster;
-before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "max-write-queue-bytes": WRITE_QUEUE_BYTES, "saved-session-timeout-secs": 60 } }); }, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({
+      nodes: 3,
+      set: { "max-write-queue-bytes": WRITE_QUEUE_BYTES, "saved-session-timeout-secs": 60 },
+    });
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 const it = casesOf(() => cluster);
 
@@ -19,7 +27,7 @@ it("frames have the base protocol's exact format", async (fixture) => {
   isId(s.sessionid);
   const p = await fixture.publisher();
   const before = Math.floor(Date.now() / 1000);
-  const id = await fixture.publish(p, "Crate \"5678\" was sent", { publisherkey: "crate-5678" });
+  const id = await fixture.publish(p, 'Crate "5678" was sent', { publisherkey: "crate-5678" });
   const { recdat } = await s.message();
   assert.ok(recdat >= before - 1 && recdat <= Date.now() / 1000 + 1);
   await fixture.ack(s, id);
@@ -55,8 +63,22 @@ it("a reply precedes the deliveries that its request makes possible", async (fix
   s.burst({ id: all[0], ack: 1 }, { capacity: 3 }, { id: all[1], ack: 0 }, { id: all[4], ack: 1, context: 1 });
   await s.replies(4);
   await s.messages(4);
-  const order = s.texts.map((text) => JSON.parse(text)).map((f) => (f.body ? `message ${f.body}` : `${f.code ?? "reply"} ${f.id ? all.indexOf(f.id) : "-"}`));
-  assert.deepEqual(order, ["reply -", "message 0", "reply 0", "message 1", "reply -", "message 2", "message 3", "reply 1", "message 4", "reply 4", "message 5"]);
+  const order = s.texts
+    .map((text) => JSON.parse(text))
+    .map((f) => (f.body ? `message ${f.body}` : `${f.code ?? "reply"} ${f.id ? all.indexOf(f.id) : "-"}`));
+  assert.deepEqual(order, [
+    "reply -",
+    "message 0",
+    "reply 0",
+    "message 1",
+    "reply -",
+    "message 2",
+    "message 3",
+    "reply 1",
+    "message 4",
+    "reply 4",
+    "message 5",
+  ]);
 });
 
 it("each message goes to the first subscriber with spare capacity", async (fixture) => {
@@ -147,7 +169,21 @@ it("301: a subscriber can settle only its own in-flight messages", async (fixtur
   await a.message();
   await b.message();
   const copy = await fixture.copySubscriber();
-  for (const id of [other, waiting, delayed, NOBODY, mine.slice(0, -1), `${mine} `, ` ${mine}`, `{${mine}}`, mine.replaceAll("-", ""), "", 5, null, [mine]])
+  for (const id of [
+    other,
+    waiting,
+    delayed,
+    NOBODY,
+    mine.slice(0, -1),
+    `${mine} `,
+    ` ${mine}`,
+    `{${mine}}`,
+    mine.replaceAll("-", ""),
+    "",
+    5,
+    null,
+    [mine],
+  ])
     for (const ack of [0, 1]) assert.equal(refused(await a.ask({ id, ack, context: 9 }), 301), 9);
   refused(await a.ask({ ack: 1 }), 301);
   refused(await a.ask({ id: NOBODY, ack: 7 }), 301);
@@ -220,7 +256,10 @@ it("a removal notice goes only to the message's subscriber", async (fixture) => 
   const p = await fixture.publisher();
   const a = await fixture.subscriber(1);
   const b = await fixture.subscriber(1, {}, { node: 1 });
-  for (const [cmd, notice] of [["delmsg", { deleted: true }], ["movetodlq", { movedtodlq: true }]]) {
+  for (const [cmd, notice] of [
+    ["delmsg", { deleted: true }],
+    ["movetodlq", { movedtodlq: true }],
+  ]) {
     const [held, other, waiting] = await fixture.publishAll(p, 3);
     const delayed = await fixture.publish(p, "delayed", { delay: 3600 });
     await a.message();
@@ -246,7 +285,10 @@ it("a removal notice arrives between its message and the next one, also for dura
   s.texts.length = 0;
   succeeds(await fixture.command("delmsg", { id: a }));
   assert.equal((await s.message()).id, b);
-  assert.deepEqual(s.texts.map((text) => JSON.parse(text).id), [a, b]);
+  assert.deepEqual(
+    s.texts.map((text) => JSON.parse(text).id),
+    [a, b],
+  );
   assert.equal(s.texts[0], `{"deleted":true,"id":"${a}"}`);
 });
 
@@ -285,7 +327,10 @@ it("requeued messages follow the waiting messages and precede later ones", async
   const seven = await fixture.publish(p, "7");
   const c = await fixture.subscriber(10);
   const got = ids(await c.messages(7));
-  assert.deepEqual(got.filter((id) => id !== memory), [three, four, one, two, five, seven]);
+  assert.deepEqual(
+    got.filter((id) => id !== memory),
+    [three, four, one, two, five, seven],
+  );
   assert.ok(got.includes(memory));
 });
 
@@ -294,7 +339,14 @@ it("a logout gets a reply and close code 1000, and later requests are ignored", 
   const s = await fixture.subscriber(3);
   const all = await fixture.publishAll(p, 3);
   await s.messages(3);
-  s.burst({ id: all[0], ack: 1 }, { logout: 1 }, { id: all[1], ack: 0, context: 2 }, { logout: true, context: 3 }, { id: all[2], ack: 1, context: 4 }, "no JSON");
+  s.burst(
+    { id: all[0], ack: 1 },
+    { logout: 1 },
+    { id: all[1], ack: 0, context: 2 },
+    { logout: true, context: 3 },
+    { id: all[2], ack: 1, context: 4 },
+    "no JSON",
+  );
   assert.deepEqual(await s.reply(), { id: all[0], status: "Success." });
   refused(await s.reply(), 303);
   assert.deepEqual(await s.reply(), { context: 2, id: all[1], status: "Success." });
@@ -309,7 +361,21 @@ it("a logout gets a reply and close code 1000, and later requests are ignored", 
 it("JSON that is not a valid request is rejected, and the connection stays open", async (fixture) => {
   const p = await fixture.publisher();
   const s = await fixture.subscriber(1);
-  for (const value of ["{}", "[]", "5", '"x"', "null", " false\n", { body: "x" }, { cmd: "getcfg" }, { id: NOBODY }, { Ack: 1, id: NOBODY }, { username: "x" }, { replay: true }]) refused(await s.ask(value), 304);
+  for (const value of [
+    "{}",
+    "[]",
+    "5",
+    '"x"',
+    "null",
+    " false\n",
+    { body: "x" },
+    { cmd: "getcfg" },
+    { id: NOBODY },
+    { Ack: 1, id: NOBODY },
+    { username: "x" },
+    { replay: true },
+  ])
+    refused(await s.ask(value), 304);
   for (const logout of [false, 1, 0, "true", null, {}, []]) refused(await s.ask({ logout }), 303);
   for (const capacity of [0, 1025, -1, 1.5, "2", null, true, [2]]) refused(await s.ask({ capacity }), 300);
   assert.equal(refused(await s.ask({ context: "mine" }), 304), "mine");
@@ -325,7 +391,17 @@ it("invalid JSON gets 100, closes the connection without a code and saves the se
   await first.message();
   await first.drop();
   ({ sessionid } = first);
-  for (const value of ["Hello", "", "{", `{"id":"${id}","ack":1}}`, `{"id":"${id}","ack":1,"ack":1}`, "\ufeff{}", "'x'", Buffer.from(`{"id":"${id}","ack":1}`), Buffer.alloc(0)]) {
+  for (const value of [
+    "Hello",
+    "",
+    "{",
+    `{"id":"${id}","ack":1}}`,
+    `{"id":"${id}","ack":1,"ack":1}`,
+    "\ufeff{}",
+    "'x'",
+    Buffer.from(`{"id":"${id}","ack":1}`),
+    Buffer.alloc(0),
+  ]) {
     const s = await until(() => fixture.resume(sessionid, { replay: true }));
     assert.equal((await s.message()).id, id);
     s.burst(value, { id, ack: 1 });

@@ -23,14 +23,39 @@ const texts = (xml, name) => elements(xml, name).map((text) => text.replace(/&\w
 const md5 = (text) => createHash("md5").update(text).digest("hex");
 
 /** Returns the parameters for a list of objects, such as Tags.member.1.Key. */
-const rows = (list, objects) => Object.fromEntries(objects.flatMap((o, i) => Object.entries(o).map(([field, value]) => [`${list}.${i + 1}.${field}`, value])));
-const attributes = (map) => rows("Attributes.entry", Object.entries(map).map(([key, value]) => ({ key, value: typeof value === "object" ? JSON.stringify(value) : value })));
-const tags = (map) => rows("Tags.member", Object.entries(map).map(([Key, Value]) => ({ Key, Value })));
-const strings = (map) => rows("MessageAttributes.entry", Object.entries(map).map(([Name, text]) => ({ Name, "Value.DataType": "String", "Value.StringValue": text })));
-const batch = (entries) => rows("PublishBatchRequestEntries.member", entries.map((entry, i) => ({ Id: `e${i}`, ...entry })));
+const rows = (list, objects) =>
+  Object.fromEntries(
+    objects.flatMap((o, i) => Object.entries(o).map(([field, value]) => [`${list}.${i + 1}.${field}`, value])),
+  );
+const attributes = (map) =>
+  rows(
+    "Attributes.entry",
+    Object.entries(map).map(([key, value]) => ({
+      key,
+      value: typeof value === "object" ? JSON.stringify(value) : value,
+    })),
+  );
+const tags = (map) =>
+  rows(
+    "Tags.member",
+    Object.entries(map).map(([Key, Value]) => ({ Key, Value })),
+  );
+const strings = (map) =>
+  rows(
+    "MessageAttributes.entry",
+    Object.entries(map).map(([Name, text]) => ({ Name, "Value.DataType": "String", "Value.StringValue": text })),
+  );
+const batch = (entries) =>
+  rows(
+    "PublishBatchRequestEntries.member",
+    entries.map((entry, i) => ({ Id: `e${i}`, ...entry })),
+  );
 
 function call(Action, parameters, { key = everything, service = "sns", headers } = {}) {
-  return HttpConnection.once(node().sqs, sqsRequest(key, undefined, new URLSearchParams({ Action, ...parameters }).toString(), { service, headers }));
+  return HttpConnection.once(
+    node().sqs,
+    sqsRequest(key, undefined, new URLSearchParams({ Action, ...parameters }).toString(), { service, headers }),
+  );
 }
 async function sns(...request) {
   const response = await call(...request);
@@ -47,18 +72,38 @@ async function attributesOf(...request) {
   const values = texts(xml, "value");
   return Object.fromEntries(texts(xml, "key").map((key, i) => [key, values[i]]));
 }
-const sqsCall = (action, name, more) => HttpConnection.once(node().sqs, sqsRequest(everything, action, { QueueUrl: `http://localhost/0/${name}`, ...more }));
+const sqsCall = (action, name, more) =>
+  HttpConnection.once(node().sqs, sqsRequest(everything, action, { QueueUrl: `http://localhost/0/${name}`, ...more }));
 async function createQueue(name) {
   const Attributes = name.endsWith(".fifo") ? { FifoQueue: "true" } : {};
-  assert.equal((await HttpConnection.once(node().sqs, sqsRequest(everything, "CreateQueue", { QueueName: name, Attributes }))).status, 200);
+  assert.equal(
+    (await HttpConnection.once(node().sqs, sqsRequest(everything, "CreateQueue", { QueueName: name, Attributes })))
+      .status,
+    200,
+  );
 }
-const createTopic = async (Name, map = {}, options = {}) => texts(await sns("CreateTopic", { Name, ...attributes(map) }, options), "TopicArn")[0];
-const subscription = (topic, queue, map = {}) => ({ TopicArn: topicArn(topic), Protocol: "sqs", Endpoint: queueArn(queue), ...attributes(map) });
-const subscribe = async (topic, queue, map, options) => texts(await sns("Subscribe", subscription(topic, queue, map), options), "SubscriptionArn")[0];
-const publish = (topic, Message, more, options) => sns("Publish", { TopicArn: topicArn(topic), Message, ...more }, options);
-const change = (SubscriptionArn, AttributeName, AttributeValue) => ["SetSubscriptionAttributes", { SubscriptionArn, AttributeName, AttributeValue }];
+const createTopic = async (Name, map = {}, options = {}) =>
+  texts(await sns("CreateTopic", { Name, ...attributes(map) }, options), "TopicArn")[0];
+const subscription = (topic, queue, map = {}) => ({
+  TopicArn: topicArn(topic),
+  Protocol: "sqs",
+  Endpoint: queueArn(queue),
+  ...attributes(map),
+});
+const subscribe = async (topic, queue, map, options) =>
+  texts(await sns("Subscribe", subscription(topic, queue, map), options), "SubscriptionArn")[0];
+const publish = (topic, Message, more, options) =>
+  sns("Publish", { TopicArn: topicArn(topic), Message, ...more }, options);
+const change = (SubscriptionArn, AttributeName, AttributeValue) => [
+  "SetSubscriptionAttributes",
+  { SubscriptionArn, AttributeName, AttributeValue },
+];
 async function receive(queue) {
-  const { text } = await sqsCall("ReceiveMessage", queue, { MaxNumberOfMessages: 10, AttributeNames: ["All"], MessageAttributeNames: ["All"] });
+  const { text } = await sqsCall("ReceiveMessage", queue, {
+    MaxNumberOfMessages: 10,
+    AttributeNames: ["All"],
+    MessageAttributeNames: ["All"],
+  });
   return JSON.parse(text).Messages ?? [];
 }
 const bodies = async (queue) => (await receive(queue)).map((m) => m.Body);
@@ -73,28 +118,56 @@ async function keyFor(id, rules, ...more) {
 test("the signed service selects the API", async () => {
   const identity = await sns("GetCallerIdentity", {}, { service: "sts" });
   assert.deepEqual(texts(identity, "Arn"), [`arn:aws:iam::000000000000:user/${everything.id}`]);
-  await refused("403 SignatureDoesNotMatch", /sts/, "GetCallerIdentity", {}, { service: "sts", key: { ...everything, secret: "wrong" } });
+  await refused(
+    "403 SignatureDoesNotMatch",
+    /sts/,
+    "GetCallerIdentity",
+    {},
+    { service: "sts", key: { ...everything, secret: "wrong" } },
+  );
   await refused("400 InvalidAction", /AssumeRole/, "AssumeRole", {}, { service: "sts" });
   await refused("400 InvalidAction", /ConfirmSubscription/, "ConfirmSubscription", {});
   await refused("400 UnsupportedOperation", /cloudformation/, "ListStacks", {}, { service: "cloudformation" });
-  const json = await call("ListTables", {}, { service: "dynamodb", headers: { "x-amz-target": "DynamoDB_20120810.ListTables" } });
+  const json = await call(
+    "ListTables",
+    {},
+    { service: "dynamodb", headers: { "x-amz-target": "DynamoDB_20120810.ListTables" } },
+  );
   assert.match(JSON.parse(json.text).message, /'dynamodb' is not supported/);
 });
 
 test("a topic keeps its attributes, tags and policy, and a rejected change has no effect", async () => {
-  const TopicArn = await createTopic("kept.fifo", { FifoTopic: "TRUE", DisplayName: "a<b", FifoThroughputScope: "Topic" });
+  const TopicArn = await createTopic("kept.fifo", {
+    FifoTopic: "TRUE",
+    DisplayName: "a<b",
+    FifoThroughputScope: "Topic",
+  });
   const set = (AttributeName, AttributeValue) => ["SetTopicAttributes", { TopicArn, AttributeName, AttributeValue }];
   await sns(...set("ArchivePolicy", '{ "MessageRetentionPeriod": "30" }'));
-  await sns("AddPermission", { TopicArn, Label: "partner", "AWSAccountId.member.1": "1", "ActionName.member.1": "Publish" });
+  await sns("AddPermission", {
+    TopicArn,
+    Label: "partner",
+    "AWSAccountId.member.1": "1",
+    "ActionName.member.1": "Publish",
+  });
   const kept = await attributesOf("GetTopicAttributes", { TopicArn });
-  assert.deepEqual([kept.DisplayName, kept.FifoThroughputScope, kept.ArchivePolicy], ["a<b", "Topic", '{ "MessageRetentionPeriod": "30" }']);
-  assert.deepEqual(JSON.parse(kept.Policy).Statement.map((s) => s.Sid), ["__default_statement_ID", "partner"]);
+  assert.deepEqual(
+    [kept.DisplayName, kept.FifoThroughputScope, kept.ArchivePolicy],
+    ["a<b", "Topic", '{ "MessageRetentionPeriod": "30" }'],
+  );
+  assert.deepEqual(
+    JSON.parse(kept.Policy).Statement.map((s) => s.Sid),
+    ["__default_statement_ID", "partner"],
+  );
   assert.match((await t.ctl("topic show kept.fifo")).out, /archive-days\W+30/);
 
   await refused("400 InvalidParameter", /Colour/, ...set("Colour", "red"));
   await refused("400 InvalidParameter", /Policy/, ...set("Policy", "{"));
   await refused("400 InvalidParameter", /MaximumMessageSize/, ...set("MaximumMessageSize", "1023"));
-  await refused("400 InvalidParameter", /different attributes/, "CreateTopic", { Name: "kept.fifo", ...attributes({ FifoTopic: "true", DisplayName: "c" }) });
+  await refused("400 InvalidParameter", /different attributes/, "CreateTopic", {
+    Name: "kept.fifo",
+    ...attributes({ FifoTopic: "true", DisplayName: "c" }),
+  });
   await refused("400 InvalidParameter", /FifoTopic/, "CreateTopic", { Name: "kept.fifo" });
   assert.deepEqual(await attributesOf("GetTopicAttributes", { TopicArn }), kept);
 
@@ -103,9 +176,15 @@ test("a topic keeps its attributes, tags and policy, and a rejected change has n
   await sns(...create({ a: "1" }));
   await refused("400 InvalidParameter", /different tags/, ...create({ a: "2" }));
   await sns("UntagResource", { ResourceArn: TopicArn, "TagKeys.member.1": "a" });
-  await refused("400 TagLimitExceeded", /50/, "TagResource", { ResourceArn: TopicArn, ...tags(Object.fromEntries(Array.from({ length: 50 }, (_, i) => [i, ""]))) });
+  await refused("400 TagLimitExceeded", /50/, "TagResource", {
+    ResourceArn: TopicArn,
+    ...tags(Object.fromEntries(Array.from({ length: 50 }, (_, i) => [i, ""]))),
+  });
   assert.deepEqual(texts(await sns("ListTagsForResource", { ResourceArn: TopicArn }), "Key"), ["b"]);
-  assert.match((await sqsCall("SendMessage", "kept.fifo", { MessageBody: "x", MessageGroupId: "g" })).text, /QueueDoesNotExist/);
+  assert.match(
+    (await sqsCall("SendMessage", "kept.fifo", { MessageBody: "x", MessageGroupId: "g" })).text,
+    /QueueDoesNotExist/,
+  );
 });
 
 test("consumers of every protocol receive the same notification", async () => {
@@ -117,22 +196,35 @@ test("consumers of every protocol receive the same notification", async () => {
   }
   const Message = `"quoted" \\ ü\n${"long ".repeat(20000)}`;
   const more = { Subject: 'the "subject"', ...strings({ kind: "Not a label" }) };
-  const [MessageId] = texts(await publish("wrapped", Message, more, { headers: { "x-amzn-trace-id": "Root=1-2" } }), "MessageId");
+  const [MessageId] = texts(
+    await publish("wrapped", Message, more, { headers: { "x-amzn-trace-id": "Root=1-2" } }),
+    "MessageId",
+  );
 
   const [copy] = await receive("by-sqs");
   const notification = JSON.parse(copy.Body);
-  assert.deepEqual([notification.MessageId, notification.TopicArn, notification.Subject], [MessageId, topicArn("wrapped"), more.Subject]);
+  assert.deepEqual(
+    [notification.MessageId, notification.TopicArn, notification.Subject],
+    [MessageId, topicArn("wrapped"), more.Subject],
+  );
   assert.equal(notification.Message, Message);
   assert.deepEqual(notification.MessageAttributes, { kind: { Type: "String", Value: "Not a label" } });
   assert.ok(Math.abs(Date.parse(notification.Timestamp) - Date.now()) < 600000, notification.Timestamp);
-  assert.deepEqual([copy.MD5OfBody, copy.MessageAttributes, copy.Attributes.AWSTraceHeader], [md5(copy.Body), undefined, "Root=1-2"]);
+  assert.deepEqual(
+    [copy.MD5OfBody, copy.MessageAttributes, copy.Attributes.AWSTraceHeader],
+    [md5(copy.Body), undefined, "Root=1-2"],
+  );
   assert.notEqual(copy.MessageId, MessageId);
   assert.ok(notification.UnsubscribeURL.endsWith(`=${arns["by-sqs"]}`), notification.UnsubscribeURL);
 
   const expected = (queue) => copy.Body.replace(arns["by-sqs"], arns[queue]);
   const smq = await HttpConnection.once(node().sqs, smqRequest(everything, "GET", "/queues/by-smq/messages"));
   assert.deepEqual(texts(smq.text, "MessageBody"), [expected("by-smq")]);
-  const client = await t.client("by-websocket", "subscriber", { username: everything.id, password: everything.secret, capacity: 1 });
+  const client = await t.client("by-websocket", "subscriber", {
+    username: everything.id,
+    password: everything.secret,
+    capacity: 1,
+  });
   assert.equal((await client.message()).body, expected("by-websocket"));
   await client.drop();
   const amqp = await Connection.open(node().amqps, { key: everything, tls: { ca: t.cluster.ca } });
@@ -141,14 +233,20 @@ test("consumers of every protocol receive the same notification", async () => {
 
   await (await amqp.sender("wrapped", "topics")).send({ body: "from AMQP", application_properties: { n: 7 } });
   const converted = JSON.parse((await receiver.receive()).body);
-  assert.deepEqual([converted.Message, converted.MessageAttributes], ["from AMQP", { n: { Type: "Number", Value: "7" } }]);
+  assert.deepEqual(
+    [converted.Message, converted.MessageAttributes],
+    ["from AMQP", { n: { Type: "Number", Value: "7" } }],
+  );
   amqp.end();
 });
 
 test("changes to a subscription apply to later messages, and survive a failover", async () => {
   await createTopic("changing");
   await createQueue("changing");
-  await refused("400 InvalidParameter", /email.* is not supported/, "Subscribe", { ...subscription("changing", "changing"), Protocol: "email" });
+  await refused("400 InvalidParameter", /email.* is not supported/, "Subscribe", {
+    ...subscription("changing", "changing"),
+    Protocol: "email",
+  });
   await refused("404 NotFound", /Topic/, "Subscribe", { ...subscription("missing", "changing"), Protocol: "email" });
   const policy = '{"a": {"b": [1]}}';
   const arn = await subscribe("changing", "changing", { RawMessageDelivery: "true" });
@@ -156,7 +254,12 @@ test("changes to a subscription apply to later messages, and survive a failover"
   await sns(...change(arn, "FilterPolicyScope", "MessageBody"));
   await sns(...change(arn, "FilterPolicy", policy));
   await refused("400 InvalidParameter", /Nested keys/, ...change(arn, "FilterPolicyScope", "MessageAttributes"));
-  await refused("400 InvalidParameter", /exists/, "Subscribe", subscription("changing", "changing", { FilterPolicy: {} }));
+  await refused(
+    "400 InvalidParameter",
+    /exists/,
+    "Subscribe",
+    subscription("changing", "changing", { FilterPolicy: {} }),
+  );
   const kept = await attributesOf("GetSubscriptionAttributes", { SubscriptionArn: arn });
   assert.deepEqual([kept.FilterPolicy, kept.FilterPolicyScope], [policy, "MessageBody"]);
 
@@ -178,7 +281,10 @@ test("changes to a subscription apply to later messages, and survive a failover"
 test("the RedrivePolicy of a subscription applies while its queue is missing", async () => {
   await createTopic("absent");
   await createQueue("undelivered");
-  await subscribe("absent", "late", { RawMessageDelivery: "true", RedrivePolicy: { deadLetterTargetArn: queueArn("undelivered") } });
+  await subscribe("absent", "late", {
+    RawMessageDelivery: "true",
+    RedrivePolicy: { deadLetterTargetArn: queueArn("undelivered") },
+  });
   await publish("absent", "early");
   await createQueue("late");
   await publish("absent", "in time");
@@ -189,32 +295,59 @@ test("a FIFO topic deduplicates within its scope and keeps the order", async () 
   const TopicArn = await createTopic("ordered.fifo", { FifoTopic: "true", FifoThroughputScope: "MessageGroup" });
   await createQueue("ordered.fifo");
   await subscribe("ordered.fifo", "ordered.fifo");
-  const entry = (Message, MessageGroupId, MessageDeduplicationId) => ({ Message, MessageGroupId, MessageDeduplicationId });
-  await refused("400 InvalidParameter", /ContentBasedDeduplication/, "PublishBatch", { TopicArn, ...batch([entry("lost", "g", "0"), { Message: "x", MessageGroupId: "g" }]) });
-  const reply = await sns("PublishBatch", { TopicArn, ...batch([entry("a", "g", "1"), entry("b", "g", "2"), entry("again", "g", "1"), entry("c", "h", "1")]) });
+  const entry = (Message, MessageGroupId, MessageDeduplicationId) => ({
+    Message,
+    MessageGroupId,
+    MessageDeduplicationId,
+  });
+  await refused("400 InvalidParameter", /ContentBasedDeduplication/, "PublishBatch", {
+    TopicArn,
+    ...batch([entry("lost", "g", "0"), { Message: "x", MessageGroupId: "g" }]),
+  });
+  const reply = await sns("PublishBatch", {
+    TopicArn,
+    ...batch([entry("a", "g", "1"), entry("b", "g", "2"), entry("again", "g", "1"), entry("c", "h", "1")]),
+  });
   const [a, b, again, c] = texts(reply, "SequenceNumber");
   assert.ok(a < b && b < c && again === a, reply);
   const received = (await receive("ordered.fifo")).map((m) => JSON.parse(m.Body));
-  assert.deepEqual(received.filter((n) => n.Message !== "c").map((n) => [n.Message, n.SequenceNumber]), [["a", a], ["b", b]]);
+  assert.deepEqual(
+    received.filter((n) => n.Message !== "c").map((n) => [n.Message, n.SequenceNumber]),
+    [
+      ["a", a],
+      ["b", b],
+    ],
+  );
   assert.deepEqual([received.length, received[0].Signature], [3, undefined]);
 });
 
 test("MaximumMessageSize limits a message and the sum of a batch", async () => {
   const TopicArn = await createTopic("small", { MaximumMessageSize: "1024" });
   await publish("small", "x".repeat(1016), strings({ a: "b" }));
-  await refused("400 InvalidParameter", /too long/, "Publish", { TopicArn, Message: "x".repeat(1017), ...strings({ a: "b" }) });
-  await refused("400 BatchRequestTooLong", /total size/, "PublishBatch", { TopicArn, ...batch([{ Message: "x".repeat(512) }, { Message: "x".repeat(513) }]) });
+  await refused("400 InvalidParameter", /too long/, "Publish", {
+    TopicArn,
+    Message: "x".repeat(1017),
+    ...strings({ a: "b" }),
+  });
+  await refused("400 BatchRequestTooLong", /total size/, "PublishBatch", {
+    TopicArn,
+    ...batch([{ Message: "x".repeat(512) }, { Message: "x".repeat(513) }]),
+  });
   assert.equal((await t.json("topic show small")).published, 1);
 });
 
 test("lists have pages of 100 and show only what the access key may see", async () => {
   const names = Array.from({ length: 101 }, (_, i) => `paged-${100 + i}`);
   await Promise.all(names.map((name) => createTopic(name)));
-  await Promise.all([...names.map((name) => subscribe("paged-150", name)), subscribe("paged-100", "z"), subscribe("paged-200", "a")]);
+  await Promise.all([
+    ...names.map((name) => subscribe("paged-150", name)),
+    subscribe("paged-100", "z"),
+    subscribe("paged-200", "a"),
+  ]);
   const viewer = await keyFor("viewer", "topics/paged-*:inspect");
   async function pages(action, parameters, element) {
     const all = [];
-    for (let token = {}; token; ) {
+    for (let token = {}; token;) {
       const xml = await sns(action, { ...parameters, ...token }, viewer);
       all.push(texts(xml, element));
       token = texts(xml, "NextToken").map((NextToken) => ({ NextToken }))[0];
@@ -223,15 +356,22 @@ test("lists have pages of 100 and show only what the access key may see", async 
     return all.flat();
   }
   assert.deepEqual(await pages("ListTopics", {}, "TopicArn"), names.map(topicArn));
-  assert.deepEqual(await pages("ListSubscriptionsByTopic", { TopicArn: topicArn("paged-150") }, "Endpoint"), names.map(queueArn));
+  assert.deepEqual(
+    await pages("ListSubscriptionsByTopic", { TopicArn: topicArn("paged-150") }, "Endpoint"),
+    names.map(queueArn),
+  );
   assert.deepEqual(await pages("ListSubscriptions", {}, "Endpoint"), ["z", ...names, "a"].map(queueArn));
   await refused("400 InvalidParameter", /NextToken/, "ListTopics", { NextToken: "nonsense" });
 });
 
 test("subscribing needs permission on both ends, and unsubscribing on one", async () => {
   await createTopic("guarded");
-  const [topicOnly, queueOnly, both, neither] = await Promise.all([keyFor("topic-only", "topics/guarded:manage"), keyFor("queue-only", "queues/guarded:manage"),
-    keyFor("both", "guarded:manage"), keyFor("neither", "other:admin")]);
+  const [topicOnly, queueOnly, both, neither] = await Promise.all([
+    keyFor("topic-only", "topics/guarded:manage"),
+    keyFor("queue-only", "queues/guarded:manage"),
+    keyFor("both", "guarded:manage"),
+    keyFor("neither", "other:admin"),
+  ]);
   const denied = (...request) => refused("403 AuthorizationError", /permission/, ...request);
   const RedrivePolicy = { deadLetterTargetArn: queueArn("other") };
   for (const key of [topicOnly, queueOnly]) await denied("Subscribe", subscription("guarded", "guarded"), key);
@@ -247,12 +387,18 @@ test("subscribing needs permission on both ends, and unsubscribing on one", asyn
   await denied("ListSubscriptionsByTopic", { TopicArn: topicArn("guarded") }, neither);
   assert.deepEqual(texts(await sns("ListSubscriptions", {}, neither), "Endpoint"), []);
   await sns("Unsubscribe", { SubscriptionArn }, queueOnly);
-  assert.equal((await attributesOf("GetTopicAttributes", { TopicArn: topicArn("guarded") })).SubscriptionsConfirmed, "0");
+  assert.equal(
+    (await attributesOf("GetTopicAttributes", { TopicArn: topicArn("guarded") })).SubscriptionsConfirmed,
+    "0",
+  );
 });
 
 test("a delegate cannot end a topic's control over a dedicated queue", async () => {
   await t.pair("delegated");
-  const [delegate, owner] = await Promise.all([keyFor("delegate", "delegated:consume,manage"), keyFor("owner", "delegated:admin")]);
+  const [delegate, owner] = await Promise.all([
+    keyFor("delegate", "delegated:consume,manage"),
+    keyFor("owner", "delegated:admin"),
+  ]);
   const [SubscriptionArn] = texts(await sns("ListSubscriptions", {}, delegate), "SubscriptionArn");
   await refused("403 AuthorizationError", /permission/, "Unsubscribe", { SubscriptionArn }, delegate);
   await sns("Unsubscribe", { SubscriptionArn }, owner);
@@ -263,7 +409,13 @@ test("topics and subscriptions count against max-queues", async () => {
   const limited = await keyFor("limited", "limited*:admin", "max-queues=2");
   await createTopic("limited", {}, limited);
   await subscribe("limited", "limited-1", {}, limited);
-  await refused("403 SubscriptionLimitExceeded", /max-queues/, "Subscribe", subscription("limited", "limited-2"), limited);
+  await refused(
+    "403 SubscriptionLimitExceeded",
+    /max-queues/,
+    "Subscribe",
+    subscription("limited", "limited-2"),
+    limited,
+  );
   await refused("403 TopicLimitExceeded", /max-queues/, "CreateTopic", { Name: "limited-2" }, limited);
 });
 
@@ -288,16 +440,25 @@ test("a missing queue is reported before an invalid receipt handle or batch entr
   await createQueue("present");
   const entry = { ReceiptHandle: "nonsense", VisibilityTimeout: 1 };
   const entries = { Entries: [{ Id: "a", ...entry }] };
-  const requests = { DeleteMessage: entry, ChangeMessageVisibility: entry, DeleteMessageBatch: entries, ChangeMessageVisibilityBatch: entries,
-    SendMessageBatch: { Entries: [{ Id: "a", MessageBody: "x", DelaySeconds: -1 }] } };
+  const requests = {
+    DeleteMessage: entry,
+    ChangeMessageVisibility: entry,
+    DeleteMessageBatch: entries,
+    ChangeMessageVisibilityBatch: entries,
+    SendMessageBatch: { Entries: [{ Id: "a", MessageBody: "x", DelaySeconds: -1 }] },
+  };
   for (const [action, fields] of Object.entries(requests)) {
     assert.match((await sqsCall(action, "absent", fields)).text, /QueueDoesNotExist/, action);
-    assert.match((await sqsCall(action, "present", fields)).text, action === "SendMessageBatch" ? /Failed.*DelaySeconds/ : /ReceiptHandleIsInvalid.*nonsense/);
+    assert.match(
+      (await sqsCall(action, "present", fields)).text,
+      action === "SendMessageBatch" ? /Failed.*DelaySeconds/ : /ReceiptHandleIsInvalid.*nonsense/,
+    );
   }
 });
 
 const ARCHIVED = { FifoTopic: "true", ContentBasedDeduplication: "true", ArchivePolicy: { MessageRetentionPeriod: 1 } };
-const replayPolicy = (StartingPoint, EndingPoint) => JSON.stringify({ PointType: "Timestamp", StartingPoint, EndingPoint });
+const replayPolicy = (StartingPoint, EndingPoint) =>
+  JSON.stringify({ PointType: "Timestamp", StartingPoint, EndingPoint });
 
 test("a topic with an ArchivePolicy cannot be deleted", async () => {
   for (const AttributeValue of ["{}", ""]) {
@@ -322,7 +483,7 @@ test("a ReplayPolicy delivers archived messages before new ones, and pauses at i
       for (const { Body, ReceiptHandle } of await receive(name)) {
         const { Message, Replayed, Timestamp } = JSON.parse(Body);
         got.push(Message + (Replayed ? "*" : ""));
-        assert.equal(Timestamp, times[Message] ??= Timestamp);
+        assert.equal(Timestamp, (times[Message] ??= Timestamp));
         await sqsCall("DeleteMessage", name, { ReceiptHandle });
       }
       return got.length >= expected.length;
@@ -333,7 +494,8 @@ test("a ReplayPolicy delivers archived messages before new ones, and pauses at i
   const SubscriptionArn = await subscribe(name, name, { ReplayPolicy: replayPolicy(start) });
   const status = async () => (await attributesOf("GetSubscriptionAttributes", { SubscriptionArn })).ReplayStatus;
   const replay = (...points) => change(SubscriptionArn, "ReplayPolicy", replayPolicy(...points));
-  const paused = () => until(async () => (await t.json(`subscription list --queue ${name}`)).subscriptions[0].state === "paused");
+  const paused = () =>
+    until(async () => (await t.json(`subscription list --queue ${name}`)).subscriptions[0].state === "paused");
   assert.equal(await status(), "Pending");
   await send("b");
   await createQueue(name);
@@ -356,7 +518,11 @@ test("a ReplayPolicy delivers archived messages before new ones, and pauses at i
   await send("f");
   await sns(...replay(afterB));
   assert.equal(await status(), "In Progress"); // The replay of f waits for the original.
-  await until(async () => (await sqsCall("GetQueueAttributes", name, { AttributeNames: ["ApproximateNumberOfMessages"] })).text.includes('"4"'));
+  await until(async () =>
+    (await sqsCall("GetQueueAttributes", name, { AttributeNames: ["ApproximateNumberOfMessages"] })).text.includes(
+      '"4"',
+    ),
+  );
   await send("g");
   await sns(...change(SubscriptionArn, "ReplayPolicy", "{}"));
   await consume("f", "c*", "d*", "e*", "g");
@@ -396,11 +562,22 @@ test("a ReplayPolicy needs permissions on the topic and the queue, and fails if 
   await publish("gap.fifo", "a", { MessageGroupId: "g" });
   const SubscriptionArn = await subscribe("gap.fifo", "gap", { ReplayPolicy });
   for (const kind of ["topics", "queues"])
-    await refused("403 AuthorizationError", /./, ...change(SubscriptionArn, "ReplayPolicy", ReplayPolicy), await keyFor(`gap-${kind}`, `${kind}/gap*:manage`));
+    await refused(
+      "403 AuthorizationError",
+      /./,
+      ...change(SubscriptionArn, "ReplayPolicy", ReplayPolicy),
+      await keyFor(`gap-${kind}`, `${kind}/gap*:manage`),
+    );
   await t.json("topic set gap.fifo archive-max-bytes=1");
-  await until(async () => (await attributesOf("GetTopicAttributes", { TopicArn })).BeginningArchiveTime !== JSON.parse(ReplayPolicy).StartingPoint);
+  await until(
+    async () =>
+      (await attributesOf("GetTopicAttributes", { TopicArn })).BeginningArchiveTime !==
+      JSON.parse(ReplayPolicy).StartingPoint,
+  );
   await createQueue("gap");
-  await until(async () => (await attributesOf("GetSubscriptionAttributes", { SubscriptionArn })).ReplayStatus === "Failed");
+  await until(
+    async () => (await attributesOf("GetSubscriptionAttributes", { SubscriptionArn })).ReplayStatus === "Failed",
+  );
 });
 
 test("a ReplayPolicy counts against max-replays-per-day", async () => {
@@ -415,10 +592,21 @@ test("a ReplayPolicy counts against max-replays-per-day", async () => {
 test("an invalid ReplayPolicy creates no subscription", async () => {
   const TopicArn = await createTopic("strict.fifo", ARCHIVED);
   const now = new Date().toISOString();
-  for (const [ReplayPolicy, reason] of [["[", /JSON/], [{ StartingPoint: now }, /PointType/], [replayPolicy("now"), /StartingPoint/],
-    [replayPolicy(now, "2001-01-01"), /EndingPoint/], [replayPolicy("2001-01-01"), /BeginningArchiveTime/], [replayPolicy("2999-01-01"), /BeginningArchiveTime/]])
+  for (const [ReplayPolicy, reason] of [
+    ["[", /JSON/],
+    [{ StartingPoint: now }, /PointType/],
+    [replayPolicy("now"), /StartingPoint/],
+    [replayPolicy(now, "2001-01-01"), /EndingPoint/],
+    [replayPolicy("2001-01-01"), /BeginningArchiveTime/],
+    [replayPolicy("2999-01-01"), /BeginningArchiveTime/],
+  ])
     await refused("400 InvalidParameter", reason, "Subscribe", subscription("strict.fifo", "q", { ReplayPolicy }));
   await sns("SetTopicAttributes", { TopicArn, AttributeName: "ArchivePolicy", AttributeValue: "{}" });
-  await refused("400 InvalidParameter", /ArchivePolicy/, "Subscribe", subscription("strict.fifo", "q", { ReplayPolicy: replayPolicy(now) }));
+  await refused(
+    "400 InvalidParameter",
+    /ArchivePolicy/,
+    "Subscribe",
+    subscription("strict.fifo", "q", { ReplayPolicy: replayPolicy(now) }),
+  );
   assert.equal((await attributesOf("GetTopicAttributes", { TopicArn })).SubscriptionsConfirmed, "0");
 });

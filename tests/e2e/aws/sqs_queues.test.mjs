@@ -7,14 +7,21 @@ import { HttpConnection, elements, sqsRequest } from "../lib/sqs_smq.mjs";
 
 let cluster;
 let follower; // The zero-based index of the node that receives the requests.
-before(async () => {
-  cluster = await Cluster.up();
-  follower = (await cluster.waitLeader()) % 3;
-}, { timeout: 60000 });
+before(
+  async () => {
+    cluster = await Cluster.up();
+    follower = (await cluster.waitLeader()) % 3;
+  },
+  { timeout: 60000 },
+);
 after(() => cluster?.down());
 
-const ask = (action, body) => HttpConnection.once(cluster.info.nodes[follower].sqs, sqsRequest(cluster.info.access_key, action, body));
-const show = (name) => execFileSync(program("ctl", "holdfastctl"), ["--socket", cluster.info.nodes[0].socket, "queue", "show", name], { encoding: "utf8" });
+const ask = (action, body) =>
+  HttpConnection.once(cluster.info.nodes[follower].sqs, sqsRequest(cluster.info.access_key, action, body));
+const show = (name) =>
+  execFileSync(program("ctl", "holdfastctl"), ["--socket", cluster.info.nodes[0].socket, "queue", "show", name], {
+    encoding: "utf8",
+  });
 const arn = (name) => `arn:aws:sqs:local:000000000000:${name}`;
 
 /** Sends a JSON request that must succeed, and returns the parsed response. */
@@ -34,13 +41,20 @@ async function query(form) {
   return text;
 }
 
-const attributes = async (QueueUrl, ...AttributeNames) => (await ok("GetQueueAttributes", { QueueUrl, AttributeNames })).Attributes ?? {};
+const attributes = async (QueueUrl, ...AttributeNames) =>
+  (await ok("GetQueueAttributes", { QueueUrl, AttributeNames })).Attributes ?? {};
 const set = (QueueUrl, Attributes) => ok("SetQueueAttributes", { QueueUrl, Attributes });
 
 /** Creates a queue whose messages move to the queue `dead` after one receive. */
 async function createPair(source, dead, Attributes = {}) {
   await ok("CreateQueue", { QueueName: dead, Attributes });
-  await ok("CreateQueue", { QueueName: source, Attributes: { ...Attributes, RedrivePolicy: JSON.stringify({ deadLetterTargetArn: arn(dead), maxReceiveCount: 1 }) } });
+  await ok("CreateQueue", {
+    QueueName: source,
+    Attributes: {
+      ...Attributes,
+      RedrivePolicy: JSON.stringify({ deadLetterTargetArn: arn(dead), maxReceiveCount: 1 }),
+    },
+  });
 }
 
 /** Receives a message and makes it visible again. Returns undefined if there is none. */
@@ -62,7 +76,8 @@ test("an exhausted message stays visible until its full dead-letter queue has sp
   await createPair("crowded", "crowded-dead");
   cluster.ctl(1, "queue", "set", "crowded-dead", "max-messages=1");
   for (const QueueUrl of ["crowded", "crowded-dead"]) await ok("SendMessage", { QueueUrl, MessageBody: QueueUrl });
-  for (const count of ["1", "2", "3"]) assert.equal((await failOne("crowded"))?.Attributes.ApproximateReceiveCount, count);
+  for (const count of ["1", "2", "3"])
+    assert.equal((await failOne("crowded"))?.Attributes.ApproximateReceiveCount, count);
   assert.equal((await attributes("crowded", "All")).ApproximateNumberOfMessages, "1");
   await ok("PurgeQueue", { QueueUrl: "crowded-dead" });
   assert.equal(await failOne("crowded"), undefined);
@@ -71,7 +86,12 @@ test("an exhausted message stays visible until its full dead-letter queue has sp
 
 test("a FIFO dead letter has its message id as its deduplication id", async () => {
   await createPair("jobs.fifo", "jobs-dead.fifo", { FifoQueue: "true" });
-  const { MessageId } = await ok("SendMessage", { QueueUrl: "jobs.fifo", MessageBody: "job", MessageGroupId: "g", MessageDeduplicationId: "d" });
+  const { MessageId } = await ok("SendMessage", {
+    QueueUrl: "jobs.fifo",
+    MessageBody: "job",
+    MessageGroupId: "g",
+    MessageDeduplicationId: "d",
+  });
   assert.equal((await failOne("jobs.fifo")).Attributes.MessageDeduplicationId, "d");
   assert.equal(await failOne("jobs.fifo"), undefined);
   assert.equal((await failOne("jobs-dead.fifo")).Attributes.MessageDeduplicationId, MessageId);
@@ -86,7 +106,11 @@ test("tags are shared by both protocols and holdfastctl", async () => {
   await query("Action=TagQueue&QueueUrl=tagged&Tag.Key=single&Tag.Value=1");
   assert.equal((await ok("ListQueueTags", { QueueUrl })).Tags.single, "1");
   await query("Action=UntagQueue&QueueUrl=tagged&TagKey=single");
-  assert.deepEqual(cluster.ctl(1, "queue", "tag", "tagged", "sum=1=1").tags, { 'a "b"': "<é>", stage: "live", sum: "1=1" });
+  assert.deepEqual(cluster.ctl(1, "queue", "tag", "tagged", "sum=1=1").tags, {
+    'a "b"': "<é>",
+    stage: "live",
+    sum: "1=1",
+  });
   cluster.ctl(1, "queue", "untag", "tagged", "stage");
   assert.deepEqual(await ok("ListQueueTags", { QueueUrl }), { Tags: { 'a "b"': "<é>", sum: "1=1" } });
   assert.deepEqual(elements(await query("Action=ListQueueTags&QueueUrl=tagged"), "Key"), ["a &quot;b&quot;", "sum"]);
@@ -98,10 +122,22 @@ test("tags are shared by both protocols and holdfastctl", async () => {
 
 test("a repeated CreateQueue names the attribute that differs", async () => {
   await ok("CreateQueue", { QueueName: "repeated" });
-  await ok("CreateQueue", { QueueName: "repeated", Attributes: { SqsManagedSseEnabled: "TRUE", KmsDataKeyReusePeriodSeconds: "300", Policy: "" } });
+  await ok("CreateQueue", {
+    QueueName: "repeated",
+    Attributes: { SqsManagedSseEnabled: "TRUE", KmsDataKeyReusePeriodSeconds: "300", Policy: "" },
+  });
   const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: arn("tagged"), maxReceiveCount: 2 });
-  for (const [name, value] of Object.entries({ DelaySeconds: "1", KmsMasterKeyId: "k", SqsManagedSseEnabled: "false", RedrivePolicy }))
-    await fails("CreateQueue", { QueueName: "repeated", Attributes: { [name]: value } }, new RegExp(`QueueNameExists.*attribute ${name}"`));
+  for (const [name, value] of Object.entries({
+    DelaySeconds: "1",
+    KmsMasterKeyId: "k",
+    SqsManagedSseEnabled: "false",
+    RedrivePolicy,
+  }))
+    await fails(
+      "CreateQueue",
+      { QueueName: "repeated", Attributes: { [name]: value } },
+      new RegExp(`QueueNameExists.*attribute ${name}"`),
+    );
 });
 
 test("one kind of encryption replaces the other, and queue show says that neither has an effect", async () => {
@@ -126,7 +162,15 @@ test("AddPermission and RemovePermission edit the policy", async () => {
   assert.deepEqual(JSON.parse((await attributes(QueueUrl, "Policy")).Policy), {
     Version: "2008-10-17",
     Id: `${arn(QueueUrl)}/SQSDefaultPolicy`,
-    Statement: [{ Sid: "one", Effect: "Allow", Principal: { AWS: "arn:aws:iam::111111111111:root" }, Action: ["SQS:SendMessage", "SQS:PurgeQueue"], Resource: arn(QueueUrl) }],
+    Statement: [
+      {
+        Sid: "one",
+        Effect: "Allow",
+        Principal: { AWS: "arn:aws:iam::111111111111:root" },
+        Action: ["SQS:SendMessage", "SQS:PurgeQueue"],
+        Resource: arn(QueueUrl),
+      },
+    ],
   });
   await ok("RemovePermission", { QueueUrl, Label: "one" });
   assert.deepEqual(await attributes(QueueUrl, "Policy"), {});
@@ -138,11 +182,20 @@ test("RedrivePolicy comes back as it was written, until an operator changes the 
   await ok("CreateQueue", { QueueName: "work", Attributes: { RedrivePolicy } });
   assert.deepEqual(await attributes("work", "RedrivePolicy"), { RedrivePolicy });
   cluster.ctl(1, "queue", "set", "work", "max-deliveries=5");
-  assert.deepEqual(await attributes("work", "RedrivePolicy"), { RedrivePolicy: `{"deadLetterTargetArn":"${arn("dead")}","maxReceiveCount":5}` });
+  assert.deepEqual(await attributes("work", "RedrivePolicy"), {
+    RedrivePolicy: `{"deadLetterTargetArn":"${arn("dead")}","maxReceiveCount":5}`,
+  });
   await set("dead", { RedrivePolicy });
   assert.deepEqual(await attributes("dead", "RedrivePolicy"), { RedrivePolicy });
   assert.equal(cluster.ctl(1, "queue", "show", "dead").settings["max-deliveries"], 0);
   await set("dead", { RedriveAllowPolicy: '{"redrivePermission":"denyAll"}' });
-  await fails("CreateQueue", { QueueName: "late", Attributes: { RedrivePolicy } }, /InvalidParameterValue.*RedriveAllowPolicy/);
-  assert.throws(() => cluster.ctl(1, "queue", "create", "late", "dead-letter-queue=dead"), ({ stdout }) => stdout.includes("RedriveAllowPolicy"));
+  await fails(
+    "CreateQueue",
+    { QueueName: "late", Attributes: { RedrivePolicy } },
+    /InvalidParameterValue.*RedriveAllowPolicy/,
+  );
+  assert.throws(
+    () => cluster.ctl(1, "queue", "create", "late", "dead-letter-queue=dead"),
+    ({ stdout }) => stdout.includes("RedriveAllowPolicy"),
+  );
 });

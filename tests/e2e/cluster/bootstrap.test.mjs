@@ -16,7 +16,8 @@ const running = new Map();
 const nodeOf = (id) => t.cluster.info.nodes[id - 1];
 const config = (id) => join(nodeOf(id).dir, "holdfast.conf");
 const data = (id, ...names) => join(nodeOf(id).dir, "data", ...names);
-const files = (id, store) => (existsSync(data(id, store)) ? readdirSync(data(id, store), { recursive: true }).sort() : []);
+const files = (id, store) =>
+  existsSync(data(id, store)) ? readdirSync(data(id, store), { recursive: true }).sort() : [];
 const status = (id) => t.cluster.ctl(id, "cluster", "status");
 const logOf = (id) => running.get(id).log;
 
@@ -24,9 +25,14 @@ const env = { ...process.env, HOLDFAST_AUTO_INIT: "yes" };
 
 /** Starts a node directly, because local-cluster would wait for it to become ready. */
 function start(id) {
-  const child = spawn(program("server", "holdfastd"), ["--config", config(id)], { env, stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn(program("server", "holdfastd"), ["--config", config(id)], {
+    env,
+    stdio: ["ignore", "ignore", "pipe"],
+  });
   child.log = "";
-  child.stderr.on("data", (text) => { child.log += text; });
+  child.stderr.on("data", (text) => {
+    child.log += text;
+  });
   child.exited = once(child, "exit");
   running.set(id, child);
 }
@@ -71,12 +77,15 @@ async function followLeader() {
   return t.node + 1;
 }
 
-before(async () => {
-  // The cluster supplies only the configuration files and certificates.
-  t.cluster = await Cluster.up({ set: { "resident-bytes": 2048, "election-timeout-ms": 1000 } });
-  for (const id of ALL) t.cluster.run("kill", String(id));
-  for (const id of ALL) rmSync(data(id), { recursive: true });
-}, { timeout: 120000 });
+before(
+  async () => {
+    // The cluster supplies only the configuration files and certificates.
+    t.cluster = await Cluster.up({ set: { "resident-bytes": 2048, "election-timeout-ms": 1000 } });
+    for (const id of ALL) t.cluster.run("kill", String(id));
+    for (const id of ALL) rmSync(data(id), { recursive: true });
+  },
+  { timeout: 120000 },
+);
 after(async () => {
   for (const id of ALL) await kill(id);
   t.cluster?.down();

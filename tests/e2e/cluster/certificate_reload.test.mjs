@@ -11,13 +11,16 @@ import { readLog, scrape, value } from "../lib/monitoring.mjs";
 
 let cluster, leader, follower;
 const nodeOf = (id) => cluster.info.nodes.find((n) => n.id === id);
-before(async () => {
-  cluster = await Cluster.up({ nodes: 3 });
-  writeFileSync(path("openssl.cnf"), sections(cluster.info.nodes.map((n) => n.id)));
-  const id = await cluster.waitLeader();
-  leader = nodeOf(id);
-  follower = cluster.info.nodes.find((n) => n.id !== id);
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3 });
+    writeFileSync(path("openssl.cnf"), sections(cluster.info.nodes.map((n) => n.id)));
+    const id = await cluster.waitLeader();
+    leader = nodeOf(id);
+    follower = cluster.info.nodes.find((n) => n.id !== id);
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 const path = (name) => join(cluster.dir, name);
@@ -32,32 +35,75 @@ basicConstraints = critical,CA:FALSE
 keyUsage = critical,digitalSignature
 extendedKeyUsage = serverAuth
 subjectAltName = DNS:localhost,DNS:*.q.localhost,IP:127.0.0.1,IP:::1
-${ids.map((id) => `[node${id}]
+${ids
+  .map(
+    (id) => `[node${id}]
 basicConstraints = critical,CA:FALSE
 keyUsage = critical,digitalSignature
 extendedKeyUsage = serverAuth,clientAuth
 subjectAltName = DNS:node-${id}.holdfast.internal
-`).join("")}`;
+`,
+  )
+  .join("")}`;
 
 /** Creates NAME.pem and NAME.key from a section of openssl.cnf, signed by one of the cluster's CAs. */
 function make(name, { section = "server", ca = "ca", days = 100, sign = [] } = {}) {
-  openssl("req", "-new", "-config", "openssl.cnf", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", `/CN=${section}`,
-    "-keyout", `${name}.key`, "-out", `${name}.csr`);
-  openssl("x509", "-req", "-in", `${name}.csr`, "-CA", `${ca}.pem`, "-CAkey", `${ca}.key`, "-CAcreateserial", "-days", String(days),
-    "-extfile", "openssl.cnf", "-extensions", section, "-out", `${name}.pem`, ...sign);
+  openssl(
+    "req",
+    "-new",
+    "-config",
+    "openssl.cnf",
+    "-newkey",
+    "ec",
+    "-pkeyopt",
+    "ec_paramgen_curve:P-256",
+    "-nodes",
+    "-subj",
+    `/CN=${section}`,
+    "-keyout",
+    `${name}.key`,
+    "-out",
+    `${name}.csr`,
+  );
+  openssl(
+    "x509",
+    "-req",
+    "-in",
+    `${name}.csr`,
+    "-CA",
+    `${ca}.pem`,
+    "-CAkey",
+    `${ca}.key`,
+    "-CAcreateserial",
+    "-days",
+    String(days),
+    "-extfile",
+    "openssl.cnf",
+    "-extensions",
+    section,
+    "-out",
+    `${name}.pem`,
+    ...sign,
+  );
   return name;
 }
 
-const serial = (file) => String(openssl("x509", "-in", file, "-noout", "-serial")).trim().replace("serial=", "");
+const serial = (file) =>
+  String(openssl("x509", "-in", file, "-noout", "-serial"))
+    .trim()
+    .replace("serial=", "");
 
 /** Returns the serial number of the certificate that the node presents to a new client. */
 async function shown(node) {
   return new Promise((done, fail) => {
-    const s = tls.connect({ port: Number(new URL(node.url).port), host: "127.0.0.1", servername: "localhost", rejectUnauthorized: false }, () => {
-      const got = s.getPeerCertificate().serialNumber;
-      s.destroy();
-      done(got);
-    });
+    const s = tls.connect(
+      { port: Number(new URL(node.url).port), host: "127.0.0.1", servername: "localhost", rejectUnauthorized: false },
+      () => {
+        const got = s.getPeerCertificate().serialNumber;
+        s.destroy();
+        done(got);
+      },
+    );
     s.on("error", fail);
   });
 }
@@ -150,10 +196,15 @@ test("an expiry within 14 days is reported at SIGHUP and in the metrics", async 
   const quiet = await hup(leader);
   assert.ok(!quiet.some((l) => l.event === "certificate.expires"));
   const lines = await reload(leader, { [live.cert()]: "short.pem", [live.key()]: "short.key" });
-  const warning = await until(() => readLog(leader).slice(-20).find((l) => l.event === "certificate.expires"));
+  const warning = await until(() =>
+    readLog(leader)
+      .slice(-20)
+      .find((l) => l.event === "certificate.expires"),
+  );
   assert.deepEqual([warning.level, warning.use], ["warn", "client"], JSON.stringify(lines));
   assert.match(warning.days, /^[45]$/);
-  const left = value(await scrape(leader), "holdfast_certificate_not_after_seconds", { use: "client" }) - Date.now() / 1000;
+  const left =
+    value(await scrape(leader), "holdfast_certificate_not_after_seconds", { use: "client" }) - Date.now() / 1000;
   assert.ok(left > 4.9 * 86400 && left <= 5 * 86400, `${left} s`);
 });
 
@@ -161,7 +212,11 @@ test("an expiry within 14 days is reported at startup", async () => {
   cluster.run("stop", String(follower.id));
   const count = readLog(follower).length;
   cluster.run("start", String(follower.id)); // This node uses the same certificate files.
-  const warning = await until(() => readLog(follower).slice(count).find((l) => l.event === "certificate.expires"));
+  const warning = await until(() =>
+    readLog(follower)
+      .slice(count)
+      .find((l) => l.event === "certificate.expires"),
+  );
   assert.equal(warning.use, "client");
   assert.match(warning.days, /^[45]$/);
   make("long");
@@ -170,11 +225,14 @@ test("an expiry within 14 days is reported at startup", async () => {
 });
 
 test("reloading the cluster certificates keeps the peer links open", async () => {
-  for (const node of cluster.info.nodes) node.pid = JSON.parse(cluster.run("status", "--json")).nodes.find((n) => n.id === node.id).pid;
-  await until(async () => { // Wait until the restarted node has all its peer links.
+  for (const node of cluster.info.nodes)
+    node.pid = JSON.parse(cluster.run("status", "--json")).nodes.find((n) => n.id === node.id).pid;
+  await until(async () => {
+    // Wait until the restarted node has all its peer links.
     for (const node of cluster.info.nodes) {
       const m = await scrape(node);
-      for (const { id } of cluster.info.nodes) if (id !== node.id && value(m, "holdfast_raft_peer_up", { peer: String(id) }) !== 1) return false;
+      for (const { id } of cluster.info.nodes)
+        if (id !== node.id && value(m, "holdfast_raft_peer_up", { peer: String(id) }) !== 1) return false;
     }
     return true;
   });
@@ -182,25 +240,39 @@ test("reloading the cluster certificates keeps the peer links open", async () =>
   const days = { 1: 200, 2: 201, 3: 10 };
   for (const node of cluster.info.nodes) {
     const name = make(`new${node.id}`, { section: `node${node.id}`, ca: "cluster-ca", days: days[node.id] });
-    const lines = await reload(node, { [join(node.dir, "cluster.pem")]: `${name}.pem`, [join(node.dir, "cluster.key")]: `${name}.key` });
+    const lines = await reload(node, {
+      [join(node.dir, "cluster.pem")]: `${name}.pem`,
+      [join(node.dir, "cluster.key")]: `${name}.key`,
+    });
     assert.equal(lines.find((l) => l.event === "node.reloaded").cluster_certificate, "new");
     assert.ok(!lines.some((l) => l.event.startsWith("peer.")), "the peer links must stay open");
-    const left = value(await scrape(node), "holdfast_certificate_not_after_seconds", { use: "cluster" }) - Date.now() / 1000;
+    const left =
+      value(await scrape(node), "holdfast_certificate_not_after_seconds", { use: "cluster" }) - Date.now() / 1000;
     assert.ok(Math.abs(left - days[node.id] * 86400) < 3600);
   }
-  const warning = await until(() => readLog(nodeOf(3)).slice(-20).find((l) => l.event === "certificate.expires" && l.use === "cluster"));
+  const warning = await until(() =>
+    readLog(nodeOf(3))
+      .slice(-20)
+      .find((l) => l.event === "certificate.expires" && l.use === "cluster"),
+  );
   assert.match(warning.days, /^(9|10)$/);
   assert.equal(value(await scrape(leader), "holdfast_raft_term"), term);
   // New peer links use the new certificates.
   cluster.run("kill", String(follower.id));
   cluster.run("start", String(follower.id));
-  await until(async () => value(await scrape(leader), "holdfast_raft_peer_lag_entries", { peer: String(follower.id) }) === 0
-    && value(await scrape(leader), "holdfast_raft_peer_up", { peer: String(follower.id) }) === 1);
+  await until(
+    async () =>
+      value(await scrape(leader), "holdfast_raft_peer_lag_entries", { peer: String(follower.id) }) === 0 &&
+      value(await scrape(leader), "holdfast_raft_peer_up", { peer: String(follower.id) }) === 1,
+  );
 });
 
 test("an invalid cluster certificate is logged with the reason, and the old one stays in use", async () => {
   const node = nodeOf(leader.id);
-  const files = { [join(node.dir, "cluster.pem")]: `new${node.id}.pem`, [join(node.dir, "cluster.key")]: `new${node.id}.key` };
+  const files = {
+    [join(node.dir, "cluster.pem")]: `new${node.id}.pem`,
+    [join(node.dir, "cluster.key")]: `new${node.id}.key`,
+  };
   const before = value(await scrape(node), "holdfast_certificate_not_after_seconds", { use: "cluster" });
   const [cert, key] = Object.keys(files);
   const name = node.id === 1 ? 2 : 1;

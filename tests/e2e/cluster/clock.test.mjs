@@ -9,9 +9,14 @@ import { readLog, scrape, value } from "../lib/monitoring.mjs";
 import { Topics, numbered } from "../lib/subscriptions.mjs";
 
 const OUTAGE_SECS = 8 * 3600;
-const library = readdirSync("/usr/lib").map((dir) => `/usr/lib/${dir}/faketime/libfaketimeMT.so.1`).find(existsSync);
+const library = readdirSync("/usr/lib")
+  .map((dir) => `/usr/lib/${dir}/faketime/libfaketimeMT.so.1`)
+  .find(existsSync);
 const isSanitized = /__[at]san_init/.test(readFileSync(program("server", "holdfastd"), "latin1"));
-const skip = library === undefined ? "libfaketime is not installed" : isSanitized && "libfaketime does not work with the sanitizers";
+const skip =
+  library === undefined
+    ? "libfaketime is not installed"
+    : isSanitized && "libfaketime does not work with the sanitizers";
 
 const clockFile = (cluster, id) => join(cluster.dir, `clock${id}`);
 
@@ -25,53 +30,65 @@ function setClock(cluster, id, secs) {
 function startWithClock(cluster, id, secs) {
   setClock(cluster, id, secs);
   const variables = `LD_PRELOAD='${library}' FAKETIME_TIMESTAMP_FILE='${clockFile(cluster, id)}' FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1`;
-  writeFileSync(join(cluster.dir, "holdfastd"), `#!/bin/sh\n${variables} exec '${program("server", "holdfastd")}' "$@"\n`, { mode: 0o755 });
-  execFileSync(join(root, "deploy/local-cluster"), ["start", String(id), "--dir", cluster.dir], { env: { ...process.env, HOLDFAST_BIN: cluster.dir }, timeout: 60000 });
+  writeFileSync(
+    join(cluster.dir, "holdfastd"),
+    `#!/bin/sh\n${variables} exec '${program("server", "holdfastd")}' "$@"\n`,
+    { mode: 0o755 },
+  );
+  execFileSync(join(root, "deploy/local-cluster"), ["start", String(id), "--dir", cluster.dir], {
+    env: { ...process.env, HOLDFAST_BIN: cluster.dir },
+    timeout: 60000,
+  });
 }
 
-test("cluster time recovers from a stale clock after an outage, and the skew is reported", { skip, timeout: 180000 }, async (context) => {
-  const t = await Topics.up(3);
-  const { cluster } = t;
-  context.after(() => cluster.down());
-  const topic = await t.pair("news");
-  const nodes = cluster.info.nodes;
-  const problems = async () => JSON.parse((await t.ctl("problems --json")).out).problems;
-  const skewed = async () => (await problems()).filter((p) => p.kind.endsWith("-skew")).map((p) => `${p.kind} ${p.node}`);
-  const metric = async (id, name) => value(await scrape(nodes[id - 1]), name);
+test(
+  "cluster time recovers from a stale clock after an outage, and the skew is reported",
+  { skip, timeout: 180000 },
+  async (context) => {
+    const t = await Topics.up(3);
+    const { cluster } = t;
+    context.after(() => cluster.down());
+    const topic = await t.pair("news");
+    const nodes = cluster.info.nodes;
+    const problems = async () => JSON.parse((await t.ctl("problems --json")).out).problems;
+    const skewed = async () =>
+      (await problems()).filter((p) => p.kind.endsWith("-skew")).map((p) => `${p.kind} ${p.node}`);
+    const metric = async (id, name) => value(await scrape(nodes[id - 1]), name);
 
-  // Node 1 returns with a stale clock and node 3 stays down, so no majority knows the time.
-  for (const { id } of nodes) await cluster.command("kill", String(id));
-  startWithClock(cluster, 1, 0);
-  startWithClock(cluster, 2, OUTAGE_SECS);
-  const leader = await cluster.waitLeader();
-  t.node = leader - 1;
-  const from = new Date(Date.now() + 1000 * OUTAGE_SECS - 60000).toISOString();
-  const refusal = await t.ctl("replay start --subscription news --from", from);
-  assert.notEqual(refusal.code, 0, refusal.out);
-  assert.match(refusal.err, /in the future/);
-  await until(async () => (await skewed()).join() === "clock-skew 2");
-  assert.ok(Math.abs((await metric(2, "holdfast_clock_skew_seconds")) - OUTAGE_SECS) < 60);
+    // Node 1 returns with a stale clock and node 3 stays down, so no majority knows the time.
+    for (const { id } of nodes) await cluster.command("kill", String(id));
+    startWithClock(cluster, 1, 0);
+    startWithClock(cluster, 2, OUTAGE_SECS);
+    const leader = await cluster.waitLeader();
+    t.node = leader - 1;
+    const from = new Date(Date.now() + 1000 * OUTAGE_SECS - 60000).toISOString();
+    const refusal = await t.ctl("replay start --subscription news --from", from);
+    assert.notEqual(refusal.code, 0, refusal.out);
+    assert.match(refusal.err, /in the future/);
+    await until(async () => (await skewed()).join() === "clock-skew 2");
+    assert.ok(Math.abs((await metric(2, "holdfast_clock_skew_seconds")) - OUTAGE_SECS) < 60);
 
-  // The step of cluster time makes this consumer's message old enough for the problem stuck-consumer.
-  const consumer = await cluster.subscriber(1, { node: leader - 1, clientname: "pod-7" });
-  const publisher = await cluster.publisher({ node: leader - 1 });
-  await publisher.ask({ body: "held" });
-  await consumer.message();
+    // The step of cluster time makes this consumer's message old enough for the problem stuck-consumer.
+    const consumer = await cluster.subscriber(1, { node: leader - 1, clientname: "pod-7" });
+    const publisher = await cluster.publisher({ node: leader - 1 });
+    await publisher.ask({ body: "held" });
+    await consumer.message();
 
-  setClock(cluster, 1, OUTAGE_SECS);
-  await until(() => nodes.slice(0, 2).some((node) => readLog(node).some((line) => line.event === "clock.stepped")));
-  await until(async () => (await skewed()).length === 0);
-  assert.ok(Math.abs(await metric(leader, "holdfast_cluster_time_skew_seconds")) < 2);
-  const stuck = await until(async () => (await problems()).find((p) => p.kind === "stuck-consumer"));
-  assert.match(stuck.text, /^Session \d+ \(pod-7 at \S+:\d+\) has had a message in flight for [78] hours\.$/);
-  for (const client of [consumer, publisher]) await client.drop();
-  await t.publish(topic, numbered(3));
-  await t.consume("news", 3);
-  await t.json("replay start --subscription news --from", from);
-  assert.equal((await t.consume("news", 3)).length, 3);
+    setClock(cluster, 1, OUTAGE_SECS);
+    await until(() => nodes.slice(0, 2).some((node) => readLog(node).some((line) => line.event === "clock.stepped")));
+    await until(async () => (await skewed()).length === 0);
+    assert.ok(Math.abs(await metric(leader, "holdfast_cluster_time_skew_seconds")) < 2);
+    const stuck = await until(async () => (await problems()).find((p) => p.kind === "stuck-consumer"));
+    assert.match(stuck.text, /^Session \d+ \(pod-7 at \S+:\d+\) has had a message in flight for [78] hours\.$/);
+    for (const client of [consumer, publisher]) await client.drop();
+    await t.publish(topic, numbered(3));
+    await t.consume("news", 3);
+    await t.json("replay start --subscription news --from", from);
+    assert.equal((await t.consume("news", 3)).length, 3);
 
-  // When both clocks go back, cluster time stays ahead of them and that is a problem of the cluster.
-  for (const id of [1, 2]) setClock(cluster, id, 0);
-  await until(async () => (await problems()).some((p) => p.kind === "time-skew"));
-  assert.ok((await metric(leader, "holdfast_cluster_time_skew_seconds")) > OUTAGE_SECS - 60);
-});
+    // When both clocks go back, cluster time stays ahead of them and that is a problem of the cluster.
+    for (const id of [1, 2]) setClock(cluster, id, 0);
+    await until(async () => (await problems()).some((p) => p.kind === "time-skew"));
+    assert.ok((await metric(leader, "holdfast_cluster_time_skew_seconds")) > OUTAGE_SECS - 60);
+  },
+);

@@ -3,7 +3,19 @@
 // preserved.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { closeSync, cpSync, existsSync, mkdtempSync, openSync, readFileSync, readdirSync, readSync, rmSync, statSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  readdirSync,
+  readSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -20,7 +32,10 @@ const ctl = (...args) => spawnSync(bin("ctl", "holdfastctl"), args, { encoding: 
 const data = (cluster, id) => join(cluster.dir, `node${id}`, "data");
 const nodeLog = (cluster, id) => readFileSync(join(cluster.dir, `node${id}`, "log"), "utf8");
 const quarantines = (cluster, id) => readdirSync(data(cluster, id)).filter((name) => name.startsWith("quarantine-"));
-const listed = (dir) => readdirSync(dir).map((name) => join(dir, name)).filter((path) => statSync(path).isFile());
+const listed = (dir) =>
+  readdirSync(dir)
+    .map((name) => join(dir, name))
+    .filter((path) => statSync(path).isFile());
 
 function flip(file, at, mask = 0x10) {
   const fd = openSync(file, "r+");
@@ -39,14 +54,21 @@ const ask = (cluster, id, ...words) => {
 
 /** Waits until all nodes have finished recovering and have applied the same entry. Returns their common digest. */
 async function converged(cluster, ids = cluster.info.nodes.map((n) => n.id)) {
-  return until(() => {
-    const states = ids.map((id) => ask(cluster, id, "cluster", "status"));
-    if (!states.every((s) => s && s.recovering === false && !s.rejoining && s.leader !== 0)) return false;
-    const digests = ids.map((id) => ask(cluster, id, "cluster", "digest"));
-    if (!digests.every((d) => d && d.applied_index === digests[0].applied_index)) return false;
-    assert.deepEqual(digests.map((d) => d.digest), ids.map(() => digests[0].digest));
-    return digests[0];
-  }, 60000, 200);
+  return until(
+    () => {
+      const states = ids.map((id) => ask(cluster, id, "cluster", "status"));
+      if (!states.every((s) => s && s.recovering === false && !s.rejoining && s.leader !== 0)) return false;
+      const digests = ids.map((id) => ask(cluster, id, "cluster", "digest"));
+      if (!digests.every((d) => d && d.applied_index === digests[0].applied_index)) return false;
+      assert.deepEqual(
+        digests.map((d) => d.digest),
+        ids.map(() => digests[0].digest),
+      );
+      return digests[0];
+    },
+    60000,
+    200,
+  );
 }
 
 /** Publishes on any available node until stop() is called, and collects the confirmed bodies in `confirmed`. */
@@ -68,7 +90,13 @@ function publishing(cluster, name, size) {
     }
     client?.drop();
   })();
-  return { confirmed, stop: async () => { isRunning = false; await work; } };
+  return {
+    confirmed,
+    stop: async () => {
+      isRunning = false;
+      await work;
+    },
+  };
 }
 
 /** Consumes all messages and returns their bodies without the padding. */
@@ -79,7 +107,11 @@ async function drain(cluster) {
   await until(async () => {
     for (;;) {
       let message;
-      try { message = await subscriber.message(500); } catch { break; }
+      try {
+        message = await subscriber.message(500);
+      } catch {
+        break;
+      }
       bodies.add(message.body.split("x")[0]);
       await subscriber.ask({ id: message.id, ack: 1 });
     }
@@ -92,7 +124,12 @@ async function drain(cluster) {
 
 describe("three nodes", () => {
   let cluster;
-  before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "snapshot-min-bytes": 200000 } }); }, { timeout: 120000 });
+  before(
+    async () => {
+      cluster = await Cluster.up({ nodes: 3, set: { "snapshot-min-bytes": 200000 } });
+    },
+    { timeout: 120000 },
+  );
   after(() => cluster?.down());
 
   /** For each kind of file, a function that returns a file of a stopped node and an offset that holds data. */
@@ -126,13 +163,21 @@ describe("three nodes", () => {
       const made = quarantines(cluster, id).filter((name) => !kept.includes(name));
       assert.equal(made.length, 1);
       const where = join(data(cluster, id), made[0]);
-      assert.ok(readFileSync(file.replace(data(cluster, id), where)).equals(damaged), "the damaged file is kept as it was");
+      assert.ok(
+        readFileSync(file.replace(data(cluster, id), where)).equals(damaged),
+        "the damaged file is kept as it was",
+      );
       assert.match(readFileSync(join(where, "reason"), "utf8"), /reason: .* at \d+: /);
-      const lines = nodeLog(cluster, id).split("\n").filter((line) => line.includes(`quarantine_dir=${made[0]}`));
+      const lines = nodeLog(cluster, id)
+        .split("\n")
+        .filter((line) => line.includes(`quarantine_dir=${made[0]}`));
       assert.equal(lines.length, 1);
       assert.match(lines[0], /level=error .*event=disk\.damaged file=\S+ offset=\d+ detail=.* consequence="rejoining/);
       const got = await drain(cluster);
-      assert.deepEqual([...load.confirmed].filter((body) => !got.has(body)), []);
+      assert.deepEqual(
+        [...load.confirmed].filter((body) => !got.has(body)),
+        [],
+      );
     });
   }
 
@@ -153,7 +198,10 @@ describe("three nodes", () => {
     });
   }
 
-  for (const [kind, place] of Object.entries({ "whose machine crashed": (dir) => ({ file: join(dir, "boot"), at: 50 }), "that lost its log": targets.log })) {
+  for (const [kind, place] of Object.entries({
+    "whose machine crashed": (dir) => ({ file: join(dir, "boot"), at: 50 }),
+    "that lost its log": targets.log,
+  })) {
     test(`a follower ${kind} rejoins without disturbing the clients of other nodes`, async () => {
       await converged(cluster);
       const leader = await cluster.waitLeader();
@@ -161,7 +209,8 @@ describe("three nodes", () => {
       const [id, other] = [1, 2, 3].filter((n) => n !== leader);
       const clients = await Promise.all([leader, other].map((n) => cluster.publisher({ node: n - 1 })));
       const publish = async () => {
-        for (const client of clients) assert.equal((await client.ask({ body: "x".repeat(2000), durability: 1 })).status, "Success.");
+        for (const client of clients)
+          assert.equal((await client.ask({ body: "x".repeat(2000), durability: 1 })).status, "Success.");
       };
       for (let i = 0; i < 20; i++) await publish();
       await cluster.command("kill", String(id));
@@ -186,13 +235,23 @@ describe("three nodes", () => {
     await cluster.command("stop", String(id));
     const names = readdirSync(data(cluster, id));
     for (const name of ["meta-1", "meta-2"]) flip(join(data(cluster, id), name), 50);
-    const result = spawnSync(server, ["--config", join(cluster.dir, `node${id}`, "holdfast.conf")], { encoding: "utf8", timeout: 15000 });
+    const result = spawnSync(server, ["--config", join(cluster.dir, `node${id}`, "holdfast.conf")], {
+      encoding: "utf8",
+      timeout: 15000,
+    });
     assert.equal(result.status, 1);
     assert.match(result.stderr, /meta-1 .*meta-2: both copies are damaged/);
     assert.match(result.stderr, /term and vote are lost and cannot be reconstructed/);
     assert.match(result.stderr, /holdfastctl data check /);
     assert.deepEqual(readdirSync(data(cluster, id)), names);
-    const repair = ctl("data", "repair", data(cluster, id), "--yes", "--config", join(cluster.dir, `node${id}`, "holdfast.conf"));
+    const repair = ctl(
+      "data",
+      "repair",
+      data(cluster, id),
+      "--yes",
+      "--config",
+      join(cluster.dir, `node${id}`, "holdfast.conf"),
+    );
     assert.equal(repair.status, 1);
     assert.match(repair.stderr, /not the only voter/);
     for (const name of ["meta-1", "meta-2"]) flip(join(data(cluster, id), name), 50);
@@ -204,7 +263,12 @@ describe("three nodes", () => {
 describe("a log that contradicts the cluster's", () => {
   let cluster;
   const saved = mkdtempSync(join(tmpdir(), "holdfast-e2e-saved-"));
-  before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "snapshot-min-bytes": 4096 } }); }, { timeout: 120000 });
+  before(
+    async () => {
+      cluster = await Cluster.up({ nodes: 3, set: { "snapshot-min-bytes": 4096 } });
+    },
+    { timeout: 120000 },
+  );
   after(() => {
     cluster?.down();
     rmSync(saved, { recursive: true, force: true });
@@ -224,19 +288,25 @@ describe("a log that contradicts the cluster's", () => {
     cluster.run("down");
     // Read the highest term from the logs, because stopping the nodes transfers leadership and raises the term. The
     // restored nodes must exceed that term, or node 3 could win an election with its longer log.
-    const term = Math.max(...[1, 2, 3].flatMap((id) => [...nodeLog(cluster, id).matchAll(/ term=(\d+)/g)].map((match) => Number(match[1]))));
+    const term = Math.max(
+      ...[1, 2, 3].flatMap((id) => [...nodeLog(cluster, id).matchAll(/ term=(\d+)/g)].map((match) => Number(match[1]))),
+    );
     // Restore two of the three nodes from an old copy, so that the majority loses committed entries.
     for (const id of [1, 2]) {
       rmSync(data(cluster, id), { recursive: true });
       cpSync(join(saved, String(id)), data(cluster, id), { recursive: true });
     }
     await start(1, 2);
-    await until(async () => {
-      const status = ask(cluster, cluster.leader() || 1, "cluster", "status");
-      if (status && status.term > term) return true;
-      if (status?.role === "leader") ask(cluster, status.node, "cluster", "step-down");
-      return false;
-    }, 60000, 300);
+    await until(
+      async () => {
+        const status = ask(cluster, cluster.leader() || 1, "cluster", "status");
+        if (status && status.term > term) return true;
+        if (status?.role === "leader") ask(cluster, status.node, "cluster", "step-down");
+        return false;
+      },
+      60000,
+      300,
+    );
     publisher = await until(() => cluster.publisher());
     for (let i = 0; i < 5; i++) await publisher.ask({ body: `new ${i}`, durability: 2 });
     publisher.drop();
@@ -245,23 +315,39 @@ describe("a log that contradicts the cluster's", () => {
     await converged(cluster);
     assert.ok(existsSync(`/proc/${pid}`), "the node must recover without a restart");
     assert.equal(quarantines(cluster, 3).length, 1);
-    const lines = nodeLog(cluster, 3).split("\n").filter((line) => line.includes("event=raft.conflict"));
+    const lines = nodeLog(cluster, 3)
+      .split("\n")
+      .filter((line) => line.includes("event=raft.conflict"));
     assert.equal(lines.length, 1);
-    assert.match(lines[0], new RegExp(`level=error .* quarantine_dir=${quarantines(cluster, 3)[0]} consequence="rejoining`));
+    assert.match(
+      lines[0],
+      new RegExp(`level=error .* quarantine_dir=${quarantines(cluster, 3)[0]} consequence="rejoining`),
+    );
     const got = await drain(cluster);
-    assert.deepEqual([...got].sort(), [0, 1, 2, 3, 4].map((i) => `new ${i}`));
+    assert.deepEqual(
+      [...got].sort(),
+      [0, 1, 2, 3, 4].map((i) => `new ${i}`),
+    );
     assert.ok(listed(join(data(cluster, 3), quarantines(cluster, 3)[0], "snapshots")).length > 0);
   });
 });
 
 describe("a node whose applied hash differs although no file is corrupt", () => {
   let cluster;
-  before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "snapshot-min-bytes": 4096 } }); }, { timeout: 120000 });
+  before(
+    async () => {
+      cluster = await Cluster.up({ nodes: 3, set: { "snapshot-min-bytes": 4096 } });
+    },
+    { timeout: 120000 },
+  );
   after(() => cluster?.down());
 
   /** Changes the applied hash in the node's newest snapshot, and corrects the checksum. */
   function diverge(id) {
-    const file = listed(join(data(cluster, id), "snapshots")).filter((path) => path.endsWith(".snap")).sort().at(-1);
+    const file = listed(join(data(cluster, id), "snapshots"))
+      .filter((path) => path.endsWith(".snap"))
+      .sort()
+      .at(-1);
     const head = readFileSync(file).subarray(0, 4096);
     head[48] ^= 1;
     head.writeUInt32LE(crc32c(head.subarray(0, 4092)), 4092);
@@ -275,21 +361,40 @@ describe("a node whose applied hash differs although no file is corrupt", () => 
     const publisher = await until(() => cluster.publisher());
     for (let i = 0; i < 30; i++) await publisher.ask({ body: `kept ${i} ${"y".repeat(1000)}`, durability: 2 });
     publisher.drop();
-    await until(() => [1, 2, 3].every((id) => ask(cluster, id, "cluster", "status")?.snapshot_index > applied + 10), 30000);
+    await until(
+      () => [1, 2, 3].every((id) => ask(cluster, id, "cluster", "status")?.snapshot_index > applied + 10),
+      30000,
+    );
     await converged(cluster);
   }
 
   async function assertRepaired(id, others) {
     await until(() => quarantines(cluster, id).length === 1, 30000);
     await converged(cluster);
-    await until(() => {
-      const states = [1, 2, 3].map((n) => ask(cluster, n, "cluster", "status"));
-      return states.every((s) => s.applied_index === states[0].applied_index && s.applied_hash === states[0].applied_hash);
-    }, 30000, 100);
-    assert.match(nodeLog(cluster, id), /level=error .*event=state\.hash_mismatch peer=\d index=\d+ applied_hash=[0-9a-f]{16} peer_applied_hash=[0-9a-f]{16} consequence="/);
-    const lines = nodeLog(cluster, id).split("\n").filter((line) => line.includes("event=raft.conflict"));
+    await until(
+      () => {
+        const states = [1, 2, 3].map((n) => ask(cluster, n, "cluster", "status"));
+        return states.every(
+          (s) => s.applied_index === states[0].applied_index && s.applied_hash === states[0].applied_hash,
+        );
+      },
+      30000,
+      100,
+    );
+    assert.match(
+      nodeLog(cluster, id),
+      /level=error .*event=state\.hash_mismatch peer=\d index=\d+ applied_hash=[0-9a-f]{16} peer_applied_hash=[0-9a-f]{16} consequence="/,
+    );
+    const lines = nodeLog(cluster, id)
+      .split("\n")
+      .filter((line) => line.includes("event=raft.conflict"));
     assert.equal(lines.length, 1);
-    assert.match(lines[0], new RegExp(`level=error .*a majority has applied different entries.* quarantine_dir=${quarantines(cluster, id)[0]} consequence="rejoining`));
+    assert.match(
+      lines[0],
+      new RegExp(
+        `level=error .*a majority has applied different entries.* quarantine_dir=${quarantines(cluster, id)[0]} consequence="rejoining`,
+      ),
+    );
     for (const other of others) assert.deepEqual(quarantines(cluster, other), []);
   }
 
@@ -310,19 +415,33 @@ describe("a node whose applied hash differs although no file is corrupt", () => 
     cluster.run("down");
     diverge(id);
     await Promise.all([1, 2, 3].map((n) => cluster.command("start", String(n))));
-    await until(async () => { // Make the node the leader, unless the mismatch is detected first.
-      if (quarantines(cluster, id).length > 0) return true;
-      const status = ask(cluster, cluster.leader() || 1, "cluster", "status");
-      if (status?.role === "leader" && status.node !== id) ask(cluster, status.node, "cluster", "step-down", "--to", String(id));
-      return false;
-    }, 60000, 100);
-    await assertRepaired(id, others.filter((n) => quarantines(cluster, n).length === 0));
+    await until(
+      async () => {
+        // Make the node the leader, unless the mismatch is detected first.
+        if (quarantines(cluster, id).length > 0) return true;
+        const status = ask(cluster, cluster.leader() || 1, "cluster", "status");
+        if (status?.role === "leader" && status.node !== id)
+          ask(cluster, status.node, "cluster", "step-down", "--to", String(id));
+        return false;
+      },
+      60000,
+      100,
+    );
+    await assertRepaired(
+      id,
+      others.filter((n) => quarantines(cluster, n).length === 0),
+    );
   });
 });
 
 describe("a single node", () => {
   let cluster;
-  before(async () => { cluster = await Cluster.up({ nodes: 1 }); }, { timeout: 60000 });
+  before(
+    async () => {
+      cluster = await Cluster.up({ nodes: 1 });
+    },
+    { timeout: 60000 },
+  );
   after(() => cluster?.down());
 
   const conf = () => join(cluster.dir, "node1", "holdfast.conf");
@@ -334,14 +453,16 @@ describe("a single node", () => {
   test("dead-letters a message with a corrupt body and marks it as damaged", async () => {
     const publisher = await cluster.publisher();
     const ids = [];
-    for (let i = 0; i < 10; i++) ids.push((await publisher.ask({ body: `body ${i}, in full`, durability: 1 + (i % 2) })).id);
+    for (let i = 0; i < 10; i++)
+      ids.push((await publisher.ask({ body: `body ${i}, in full`, durability: 1 + (i % 2) })).id);
     const taker = await cluster.subscriber(1);
     const first = await taker.message();
     await taker.ask({ id: first.id, ack: 1 });
     await taker.ask({ logout: true });
     publisher.drop();
     cluster.run("stop", "1");
-    for (const text of ["body 0, in full", "body 3, in full"]) { // The first of these messages was acknowledged.
+    for (const text of ["body 0, in full", "body 3, in full"]) {
+      // The first of these messages was acknowledged.
       const { file, at } = find(text);
       flip(file, at, 0x20);
     }
@@ -360,7 +481,10 @@ describe("a single node", () => {
     const subscriber = await cluster.subscriber(20);
     const got = [];
     for (let i = 0; i < 8; i++) got.push((await subscriber.message()).body);
-    assert.deepEqual(got.sort(), [1, 2, 4, 5, 6, 7, 8, 9].map((i) => `body ${i}, in full`));
+    assert.deepEqual(
+      got.sort(),
+      [1, 2, 4, 5, 6, 7, 8, 9].map((i) => `body ${i}, in full`),
+    );
     await assert.rejects(subscriber.message(300));
     subscriber.drop();
     assert.equal((await admin.ask({ cmd: "deldlqmsg", id: ids[3] })).status, "Success.");
@@ -385,7 +509,12 @@ describe("a single node", () => {
     assert.equal(refused.status, 1);
     const dir = data(cluster, 1);
     assert.match(refused.stderr, /event=disk\.damaged file=log\/[0-9a-f]{16}\.seg offset=\d+ /);
-    assert.ok(refused.stderr.includes(`run: holdfastctl data check ${dir}, then: holdfastctl data repair ${dir} --config ${conf()}`), refused.stderr);
+    assert.ok(
+      refused.stderr.includes(
+        `run: holdfastctl data check ${dir}, then: holdfastctl data repair ${dir} --config ${conf()}`,
+      ),
+      refused.stderr,
+    );
     assert.deepEqual(readdirSync(dir), names);
     assert.ok(readFileSync(file).equals(damaged));
     const check = ctl("data", "check", dir, "--json");
@@ -401,7 +530,10 @@ describe("a single node", () => {
     assert.equal(repair.status, 0, repair.stderr);
     const report = JSON.parse(repair.stdout);
     assert.match(repair.stderr, new RegExp(`Entries ${report.lost_first} to ${report.lost_last} will be LOST`));
-    assert.ok(readFileSync(file.replace(dir, join(dir, report.quarantine_dir))).equals(damaged), "the original file must be in quarantine");
+    assert.ok(
+      readFileSync(file.replace(dir, join(dir, report.quarantine_dir))).equals(damaged),
+      "the original file must be in quarantine",
+    );
     const repaired = JSON.parse(ctl("data", "check", dir, "--json").stdout);
     assert.equal(repaired.starts, true);
     assert.equal(repaired.last_index, report.lost_first - 1);

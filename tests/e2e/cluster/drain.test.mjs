@@ -12,10 +12,13 @@ const CLIENTS = 60;
 
 let cluster;
 const children = [];
-before(async () => {
-  cluster = await Cluster.up({ nodes: 3, set: { "drain-secs": DRAIN_SECS } });
-  await cluster.waitLeader();
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3, set: { "drain-secs": DRAIN_SECS } });
+    await cluster.waitLeader();
+  },
+  { timeout: 120000 },
+);
 after(() => {
   for (const child of children) if (child.exitCode === null) child.kill("SIGKILL");
   cluster?.down();
@@ -34,22 +37,37 @@ async function serving() {
 }
 
 async function makeLeader(id) {
-  await until(async () => {
-    const leader = await serving();
-    if (leader !== id && leader !== 0)
-      spawnSync(program("ctl", "holdfastctl"), ["--socket", nodeOf(leader).socket, "cluster", "step-down", "--to", String(id)]);
-    return leader === id;
-  }, undefined, 300);
+  await until(
+    async () => {
+      const leader = await serving();
+      if (leader !== id && leader !== 0)
+        spawnSync(program("ctl", "holdfastctl"), [
+          "--socket",
+          nodeOf(leader).socket,
+          "cluster",
+          "step-down",
+          "--to",
+          String(id),
+        ]);
+      return leader === id;
+    },
+    undefined,
+    300,
+  );
 }
 
 /** Restarts a node as a child process of this test, so that its exit code is available. */
 async function adopt(id) {
   const node = nodeOf(id);
   cluster.run("stop", String(id));
-  const child = spawn(program("server", "holdfastd"), ["--config", join(node.dir, "holdfast.conf")], { stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn(program("server", "holdfastd"), ["--config", join(node.dir, "holdfast.conf")], {
+    stdio: ["ignore", "ignore", "pipe"],
+  });
   children.push(child);
   child.text = "";
-  child.stderr.on("data", (d) => { child.text += d; });
+  child.stderr.on("data", (d) => {
+    child.text += d;
+  });
   child.ended = new Promise((done) => child.on("exit", (code, signal) => done({ code, signal })));
   await until(async () => (await get(`${node.metrics}/readyz`)).status === 200, 30000);
   return child;
@@ -71,22 +89,38 @@ test("a follower closes its clients one after the other, and exits with 0", asyn
   for (const c of clients) assert.equal((await c.reply()).status, "Success.");
   const times = clients.map((c) => c.closed.then(() => Date.now()));
   const ended = term(child);
-  const draining = await until(() => child.text.split("\n").slice(0, -1).find((line) => line.includes("event=node.draining")));
+  const draining = await until(() =>
+    child.text
+      .split("\n")
+      .slice(0, -1)
+      .find((line) => line.includes("event=node.draining")),
+  );
   const from = Date.parse(parseLogfmt(draining).ts);
-  const refused = await until(() => Client.open(nodeOf(id).url, cluster.ca).then((c) => c.drop().then(() => false), () => true));
+  const refused = await until(() =>
+    Client.open(nodeOf(id).url, cluster.ca).then(
+      (c) => c.drop().then(() => false),
+      () => true,
+    ),
+  );
   assert.ok(refused, "a draining node must reject new connections");
   assert.match((await get(`${nodeOf(id).metrics}/readyz`)).text, /stopping/);
   const isThere = (c) => c.closeCode === undefined;
-  await until(async () => { // Retry, because the chosen client may be the next one to be closed.
-    const reply = await clients.findLast(isThere).ask({ body: "while draining", durability: 1 });
-    assert.equal(reply.status, "Success.");
-    return true;
-  }, DRAIN_SECS * 1000, 0);
+  await until(
+    async () => {
+      // Retry, because the chosen client may be the next one to be closed.
+      const reply = await clients.findLast(isThere).ask({ body: "while draining", durability: 1 });
+      assert.equal(reply.status, "Success.");
+      return true;
+    },
+    DRAIN_SECS * 1000,
+    0,
+  );
   const at = (await Promise.all(times)).map((t) => t - from).sort((a, b) => a - b);
   const end = await ended;
   assert.deepEqual([end.code, end.signal], [0, null], child.text);
   const windowMs = DRAIN_SECS * 1000;
-  for (const part of [0.25, 0.5, 0.75]) { // A slow machine can only delay the closes.
+  for (const part of [0.25, 0.5, 0.75]) {
+    // A slow machine can only delay the closes.
     const closed = at.filter((t) => t < windowMs * part).length / CLIENTS;
     assert.ok(closed < part + 0.2, `${closed} of all were closed after ${part} of the time`);
   }
@@ -110,7 +144,7 @@ test("a leader transfers leadership, then closes its clients and exits with 0", 
   const child = await adopt(id); // The restart has made another node the leader.
   await makeLeader(id);
   const c = await cluster.publisher({ node: id - 1 });
-  const elsewhere = await until(() => cluster.publisher({ node: (id % 3) }));
+  const elsewhere = await until(() => cluster.publisher({ node: id % 3 }));
   const end = await term(child);
   assert.deepEqual([end.code, end.signal], [0, null], child.text);
   assert.match(child.text, /event=leader\.ended[^]*event=node\.draining/);
@@ -129,7 +163,9 @@ test("two nodes that stop together do not keep passing leadership to each other"
   await makeLeader(1);
   cluster.run("stop", "3"); // Each stopping node is now the other's only possible successor.
   // The clients keep both nodes in the draining phase.
-  const clients = await Promise.all(Array.from({ length: 20 }, (_, i) => until(() => cluster.publisher({ node: i % 2 }))));
+  const clients = await Promise.all(
+    Array.from({ length: 20 }, (_, i) => until(() => cluster.publisher({ node: i % 2 }))),
+  );
   for (const child of pair) child.text = "";
   const ends = await Promise.all(pair.map(term));
   await Promise.all(clients.map((c) => c.closed));

@@ -4,7 +4,12 @@ import { after, before, test } from "node:test";
 import { Cluster, sleep, until } from "../lib/harness.mjs";
 
 let cluster;
-before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "saved-session-timeout-secs": 60, "election-timeout-ms": 1000 } }); }, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3, set: { "saved-session-timeout-secs": 60, "election-timeout-ms": 1000 } });
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 const LONGEST_MS = 10000; // The longest allowed gap between confirmations. The reply timeout is twice as long.
@@ -34,7 +39,14 @@ function publishing(name) {
     }
     client?.drop();
   })();
-  return { confirmed, stop: async () => { isRunning = false; await work; return longest; } };
+  return {
+    confirmed,
+    stop: async () => {
+      isRunning = false;
+      await work;
+      return longest;
+    },
+  };
 }
 
 async function drain() {
@@ -44,7 +56,11 @@ async function drain() {
   await until(async () => {
     for (;;) {
       let message;
-      try { message = await subscriber.message(300); } catch { break; }
+      try {
+        message = await subscriber.message(300);
+      } catch {
+        break;
+      }
       bodies.add(message.body);
       await subscriber.ask({ id: message.id, ack: 1 });
     }
@@ -67,7 +83,10 @@ for (const how of ["kill", "stop"]) {
     assert.notEqual(await cluster.waitLeader(leader), leader);
     await cluster.command("start", String(leader));
     const got = await drain();
-    assert.deepEqual([...work.confirmed].filter((body) => !got.has(body)), []);
+    assert.deepEqual(
+      [...work.confirmed].filter((body) => !got.has(body)),
+      [],
+    );
     assert.ok(longest < LONGEST_MS, `${longest} ms without a confirm`);
   });
 }
@@ -83,7 +102,11 @@ test("a session resumes on the new leader with its in-flight messages and its po
   for (let i = 0; i < 2; i++) await first.message();
   await cluster.command("kill", String(leader));
   await first.closed;
-  const again = await until(() => cluster.client("subscriber", { node: (at + 1) % 3, sessionid: first.loginReply.sessionid, replay: true }), undefined, 300);
+  const again = await until(
+    () => cluster.client("subscriber", { node: (at + 1) % 3, sessionid: first.loginReply.sessionid, replay: true }),
+    undefined,
+    300,
+  );
   const replayed = [await again.message(), await again.message()].map((m) => m.id);
   assert.deepEqual(replayed.sort(), ids.sort());
   for (const id of ids) assert.equal((await again.ask({ id, ack: 1 })).status, "Success.");
@@ -98,7 +121,8 @@ test("clients of other nodes stay connected, and pending messages are stored and
   const subscriber = await until(() => cluster.subscriber(1000, { node: leader % 3 }));
   const publisher = await until(() => cluster.publisher({ node: (leader + 1) % 3 }));
   const bodies = Array.from({ length: 900 }, (_, i) => `${i} ${"x".repeat(i)}`);
-  const publish = (from, to) => bodies.slice(from, to).forEach((body, i) => publisher.send({ body, durability: 1 + (i % 2), context: from + i }));
+  const publish = (from, to) =>
+    bodies.slice(from, to).forEach((body, i) => publisher.send({ body, durability: 1 + (i % 2), context: from + i }));
   publish(0, 600);
   await until(() => publisher.frames.length > 0, undefined, 1);
   process.kill(cluster.pids()[leader - 1], "SIGKILL");
@@ -128,7 +152,7 @@ test("a paused leader confirms nothing, and its clients get their replies from t
   await cluster.command("resume", String(leader));
   assert.equal((await publisher.reply()).status, "Success.");
   for (const client of [publisher, other]) client.drop();
-  assert.deepEqual([...await drain()], ["meanwhile", "into the ice"]);
+  assert.deepEqual([...(await drain())], ["meanwhile", "into the ice"]);
 });
 
 test("a client whose node hangs resumes its session on another node", async () => {
@@ -140,7 +164,11 @@ test("a client whose node hangs resumes its session on another node", async () =
   const { id } = await publisher.ask({ body: "held" });
   assert.equal((await first.message()).id, id);
   await cluster.command("pause", String(hanging)); // The leader still considers this node's clients connected.
-  const again = await until(() => cluster.client("subscriber", { node: (at + 2) % 3, sessionid: first.loginReply.sessionid, replay: true }), undefined, 300);
+  const again = await until(
+    () => cluster.client("subscriber", { node: (at + 2) % 3, sessionid: first.loginReply.sessionid, replay: true }),
+    undefined,
+    300,
+  );
   assert.equal((await again.message()).id, id);
   assert.equal((await again.ask({ id, ack: 1 })).status, "Success.");
   await again.ask({ logout: true });
@@ -151,10 +179,13 @@ test("a client whose node hangs resumes its session on another node", async () =
 
 test("pausing and resuming all nodes causes no election and no disconnect", async () => {
   const term = () => cluster.ctl(1, "cluster", "status").term;
-  for (let round = 1; ; round++) { // Retry, because a busy machine can stall the leader further and cause an election.
+  for (let round = 1; ; round++) {
+    // Retry, because a busy machine can stall the leader further and cause an election.
     await cluster.waitLeader();
     const before = term();
-    const clients = await until(() => Promise.all(cluster.info.nodes.map((_, node) => cluster.subscriber(1, { node }))));
+    const clients = await until(() =>
+      Promise.all(cluster.info.nodes.map((_, node) => cluster.subscriber(1, { node }))),
+    );
     const all = cluster.info.nodes.map((n) => String(n.id));
     await Promise.all(all.map((id) => cluster.command("pause", id)));
     await sleep(2500);
@@ -163,7 +194,11 @@ test("pausing and resuming all nodes causes no election and no disconnect", asyn
     await cluster.waitLeader();
     const isSame = term() === before;
     for (const c of clients) c.drop();
-    if (isSame) return assert.deepEqual(replies.map((r) => r.value?.status ?? r.reason.message), all.map(() => "Success."));
+    if (isSame)
+      return assert.deepEqual(
+        replies.map((r) => r.value?.status ?? r.reason.message),
+        all.map(() => "Success."),
+      );
     assert.ok(round < 5, "the term changed in every round");
   }
 });

@@ -7,12 +7,18 @@ import { after, before, test } from "node:test";
 import { Cluster, crc32c, printed, program, until } from "../lib/harness.mjs";
 
 let cluster;
-before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": 1000 } }); }, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": 1000 } });
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 const configOf = (id) => join(cluster.dir, `node${id}`, "holdfast.conf");
 const dataOf = (id) => join(cluster.dir, `node${id}`, "data");
-const run = (dir, name, ...args) => spawnSync(program(dir, name), args, { encoding: "utf8", timeout: 60000, stdio: ["ignore", "pipe", "pipe"] });
+const run = (dir, name, ...args) =>
+  spawnSync(program(dir, name), args, { encoding: "utf8", timeout: 60000, stdio: ["ignore", "pipe", "pipe"] });
 
 /** Sets the version in a file's header to the pre-release value 1, and corrects the header's checksum. */
 function markAsPreRelease(path, headerBytes) {
@@ -53,7 +59,10 @@ test("a pre-release backup is refused", async () => {
   cluster.run("down");
   markAsPreRelease(file, 512);
   rmSync(dataOf(3), { recursive: true });
-  for (const args of [["backup", "verify", file], ["restore", file, "--config", configOf(3)]]) {
+  for (const args of [
+    ["backup", "verify", file],
+    ["restore", file, "--config", configOf(3)],
+  ]) {
     const result = run("ctl", "holdfastctl", ...args);
     assert.equal(result.status, 1, result.stderr);
     assert.match(result.stderr, /written by a pre-release version of Holdfast, whose backups this version cannot read/);
@@ -64,7 +73,10 @@ test("a pre-release data directory is refused and left unchanged", () => {
   cluster.run("down");
   const metas = ["meta-1", "meta-2"].map((name) => join(dataOf(1), name));
   for (const path of metas) markAsPreRelease(path, 128);
-  const contents = () => [readdirSync(dataOf(1), { recursive: true }).sort(), ...metas.map((path) => readFileSync(path))];
+  const contents = () => [
+    readdirSync(dataOf(1), { recursive: true }).sort(),
+    ...metas.map((path) => readFileSync(path)),
+  ];
   const original = contents();
   const config = ["--config", configOf(1)];
   for (const result of [

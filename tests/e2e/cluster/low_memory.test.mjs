@@ -13,8 +13,28 @@ const COUNT = 900;
 const LIMITED = 'ulimit -s 1024 && ulimit -d "$0" && exec "$@"';
 
 function publish(cluster, node) {
-  printed("bench", "--yes", "--url", cluster.info.nodes[node - 1].url, "--ca", cluster.info.ca, "--login-file", join(cluster.dir, "logins.json"),
-    "--publishers", "1", "--subscribers", "0", "--size", String(BODY_BYTES), "--window", "20", "--count", String(COUNT), "--seconds", "600");
+  printed(
+    "bench",
+    "--yes",
+    "--url",
+    cluster.info.nodes[node - 1].url,
+    "--ca",
+    cluster.info.ca,
+    "--login-file",
+    join(cluster.dir, "logins.json"),
+    "--publishers",
+    "1",
+    "--subscribers",
+    "0",
+    "--size",
+    String(BODY_BYTES),
+    "--window",
+    "20",
+    "--count",
+    String(COUNT),
+    "--seconds",
+    "600",
+  );
 }
 
 /** Runs a stopped node with too little memory until it exits, and then starts it with the memory that it asked for. */
@@ -23,10 +43,28 @@ function startTwice(cluster, id, stage) {
   const low = spawnSync("sh", ["-c", LIMITED, String(LOW_KIB), ...server], { encoding: "utf8", timeout: 60000 });
   assert.equal(low.status, 1, low.stderr);
   const line = low.stderr.trim().split("\n").at(-1);
-  assert.match(line, new RegExp(`event=memory.insufficient stage=${stage} needed_bytes=\\d+ limit_bytes=${LOW_KIB << 10} limited_by=data `));
+  assert.match(
+    line,
+    new RegExp(
+      `event=memory.insufficient stage=${stage} needed_bytes=\\d+ limit_bytes=${LOW_KIB << 10} limited_by=data `,
+    ),
+  );
   const neededMiB = Number(/raise the data limit \(.*\) to about (\d+) MiB/.exec(line)[1]);
-  assert.ok(neededMiB < 16 * COUNT * BODY_BYTES / 2 ** 20, line);
-  execFileSync("sh", ["-c", LIMITED, String(neededMiB << 10), join(root, "deploy", "local-cluster"), "start", String(id), "--dir", cluster.dir], { timeout: 60000 });
+  assert.ok(neededMiB < (16 * COUNT * BODY_BYTES) / 2 ** 20, line);
+  execFileSync(
+    "sh",
+    [
+      "-c",
+      LIMITED,
+      String(neededMiB << 10),
+      join(root, "deploy", "local-cluster"),
+      "start",
+      String(id),
+      "--dir",
+      cluster.dir,
+    ],
+    { timeout: 60000 },
+  );
 }
 
 test("a node without the memory to replay its log says how much it needs", async (t) => {
@@ -56,7 +94,7 @@ test("a backup needs less memory than one segment", async (t) => {
   cluster.ctl(1, "backup", join(cluster.dir, "second"), "--yes");
   const growth = peakKiB() - before;
   t.diagnostic(`the backup took ${growth} KiB`);
-  assert.ok(growth < SEGMENT_KIB * 3 / 4, `${growth} KiB`);
+  assert.ok(growth < (SEGMENT_KIB * 3) / 4, `${growth} KiB`);
 });
 
 async function snapshotCases(t) {
@@ -69,7 +107,8 @@ async function snapshotCases(t) {
   const admin = await cluster.admin({ node: 1 });
   t.after(() => admin.drop());
   await until(async () => {
-    for (let i = 0; i < 100; i++) await admin.ask({ cmd: "delmsg", id: (await admin.ask({ cmd: "addmsg", body: "x".repeat(BODY_BYTES) })).id });
+    for (let i = 0; i < 100; i++)
+      await admin.ask({ cmd: "delmsg", id: (await admin.ask({ cmd: "addmsg", body: "x".repeat(BODY_BYTES) })).id });
     return cluster.ctl(2, "cluster", "status").first_index > last_index + 10;
   }, 120000);
   startTwice(cluster, 3, "install");
@@ -80,4 +119,5 @@ async function snapshotCases(t) {
   await until(isCaughtUp);
 }
 // tests/drills/low-memory sets this variable.
-if (process.env.LOW_MEMORY_SNAPSHOTS) test("a node without the memory to install or load a snapshot says how much it needs", snapshotCases);
+if (process.env.LOW_MEMORY_SNAPSHOTS)
+  test("a node without the memory to install or load a snapshot says how much it needs", snapshotCases);

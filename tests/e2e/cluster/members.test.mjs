@@ -2,17 +2,30 @@
 // majority. The drills test membership changes under load.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
-import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
 import { Cluster, program, sleep, until } from "../lib/harness.mjs";
 
 let cluster;
-before(async () => {
-  cluster = await Cluster.up({ nodes: 3 });
-  await cluster.waitLeader();
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3 });
+    await cluster.waitLeader();
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 const ctl = program("ctl", "holdfastctl");
@@ -21,7 +34,11 @@ const nodeOf = (id) => cluster.info.nodes.find((n) => n.id === id);
 
 /** Runs holdfastctl with --json, and returns its exit code, standard error and parsed output. */
 function run(...args) {
-  const r = spawnSync(ctl, ["--json", ...args], { encoding: "utf8", timeout: 60000, stdio: ["ignore", "pipe", "pipe"] });
+  const r = spawnSync(ctl, ["--json", ...args], {
+    encoding: "utf8",
+    timeout: 60000,
+    stdio: ["ignore", "pipe", "pipe"],
+  });
   return { code: r.status, err: r.stderr, out: r.stdout.trim() === "" ? {} : JSON.parse(r.stdout) };
 }
 const at = (id, ...args) => run("--socket", nodeOf(id).socket, ...args);
@@ -30,7 +47,10 @@ test("every node shows the members and the format version", () => {
   for (const { id } of cluster.info.nodes) {
     const { code, out } = at(id, "cluster", "members");
     assert.equal(code, 0);
-    assert.deepEqual(out.members.map((m) => m.id), [1, 2, 3]);
+    assert.deepEqual(
+      out.members.map((m) => m.id),
+      [1, 2, 3],
+    );
     assert.equal(out.members.filter((m) => m.role === "leader").length, 1);
     assert.equal(at(id, "cluster", "status").out.member, "voter");
     assert.equal(at(id, "cluster", "format-version").out.format_version, 1);
@@ -64,13 +84,24 @@ test("an invalid membership command fails with its exit code and changes nothing
     assert.ok(r.out.error, `${args.join(" ")} must have an error in its JSON output`);
   }
   assert.equal(at(1, "cluster", "remove", "7", "--yes").code, 0, "removing a non-member must succeed");
-  assert.deepEqual(at(1, "cluster", "members").out.members.map((m) => [m.id, m.role !== "standby"]), [[1, true], [2, true], [3, true]]);
+  assert.deepEqual(
+    at(1, "cluster", "members").out.members.map((m) => [m.id, m.role !== "standby"]),
+    [
+      [1, true],
+      [2, true],
+      [3, true],
+    ],
+  );
 });
 
 test("an invitation has the new node's settings, and join reports each mismatched setting", () => {
   const file = join(cluster.dir, "invite.json");
   assert.equal(at(1, "cluster", "invite", "4", "127.0.0.1:1", "--out", file).code, 0);
-  assert.equal(at(1, "cluster", "invite", "4", "127.0.0.1:1", "--out", file).code, 5, "an invitation must not be overwritten");
+  assert.equal(
+    at(1, "cluster", "invite", "4", "127.0.0.1:1", "--out", file).code,
+    5,
+    "an invitation must not be overwritten",
+  );
   const invite = JSON.parse(readFileSync(file, "utf8"));
   assert.equal(invite.node, 4);
   assert.match(invite.ca, /BEGIN CERTIFICATE/);
@@ -87,13 +118,28 @@ test("an invitation has the new node's settings, and join reports each mismatche
   const three = invite.initial_cluster.split(",")[2]; // This existing member is omitted from the configuration.
   assert.match(tryWith(four.replace(`,${three}`, "")).err, new RegExp(`initial-cluster = ${three}`));
   assert.match(tryWith(four).err, /is not included in the invitation/, "its own entry is not needed");
-  assert.match(tryWith(four.replace(/^initial-cluster = .*$/m, `initial-cluster = ${invite.initial_cluster}`)).err, /cluster.pem.*is not included in the invitation|is not included in the invitation/);
+  assert.match(
+    tryWith(four.replace(/^initial-cluster = .*$/m, `initial-cluster = ${invite.initial_cluster}`)).err,
+    /cluster.pem.*is not included in the invitation|is not included in the invitation/,
+  );
   assert.ok(!existsSync(join(cluster.dir, "node4", "data")), "nothing was made");
 });
 
 test("an invitation can be signed only by the cluster's CA", () => {
-  const invite = (ca, out) => at(1, "cluster", "invite", "4", "127.0.0.1:1", "--ca-cert", join(cluster.dir, `${ca}.pem`),
-    "--ca-key", join(cluster.dir, `${ca}.key`), "--out", join(cluster.dir, out));
+  const invite = (ca, out) =>
+    at(
+      1,
+      "cluster",
+      "invite",
+      "4",
+      "127.0.0.1:1",
+      "--ca-cert",
+      join(cluster.dir, `${ca}.pem`),
+      "--ca-key",
+      join(cluster.dir, `${ca}.key`),
+      "--out",
+      join(cluster.dir, out),
+    );
   const wrong = invite("ca", "wrong.json");
   assert.equal(wrong.code, 1);
   assert.match(wrong.err, /ca\.pem is not among the authorities in the node's cluster-ca/);
@@ -109,13 +155,33 @@ test("a node that has joined but was not added reports that state", async () => 
   // These are the ports of a ninth node.
   const free = [18, 8, 28].map((i) => Number(text.match(/^websocket-listen = .*:([0-9]+)$/m)[1]) + i);
   const invitation = join(cluster.dir, "nine.json");
-  assert.equal(at(1, "cluster", "invite", "9", `127.0.0.1:${free[0]}`, "--ca-cert", join(cluster.dir, "cluster-ca.pem"),
-    "--ca-key", join(cluster.dir, "cluster-ca.key"), "--out", invitation).code, 0);
+  assert.equal(
+    at(
+      1,
+      "cluster",
+      "invite",
+      "9",
+      `127.0.0.1:${free[0]}`,
+      "--ca-cert",
+      join(cluster.dir, "cluster-ca.pem"),
+      "--ca-key",
+      join(cluster.dir, "cluster-ca.key"),
+      "--out",
+      invitation,
+    ).code,
+    0,
+  );
   const peers = JSON.parse(readFileSync(invitation, "utf8")).initial_cluster;
   const set = (key, value) => (t) => t.replace(new RegExp(`^${key} *=.*$`, "m"), `${key} = ${value}`);
-  const conf = [set("node-id", 9), set("initial-cluster", peers), set("cluster-listen", `127.0.0.1:${free[0]}`), set("websocket-listen", `127.0.0.1:${free[1]}`),
-    set("metrics-listen", free[2]), set("cluster-cert", join(dir, "c.pem")), set("cluster-key", join(dir, "c.key"))]
-    .reduce((t, change) => change(t), text.replaceAll("/node1/", "/node9/"));
+  const conf = [
+    set("node-id", 9),
+    set("initial-cluster", peers),
+    set("cluster-listen", `127.0.0.1:${free[0]}`),
+    set("websocket-listen", `127.0.0.1:${free[1]}`),
+    set("metrics-listen", free[2]),
+    set("cluster-cert", join(dir, "c.pem")),
+    set("cluster-key", join(dir, "c.key")),
+  ].reduce((t, change) => change(t), text.replaceAll("/node1/", "/node9/"));
   writeFileSync(join(dir, "holdfast.conf"), conf);
   assert.equal(run("cluster", "join", "--config", join(dir, "holdfast.conf"), "--invite", invitation).code, 0);
   const child = runNode(dir);
@@ -125,7 +191,10 @@ test("a node that has joined but was not added reports that state", async () => 
       const { code, out } = run("--socket", socket, "cluster", "members");
       return code === 0 && out.members.length === 4 && out;
     });
-    assert.deepEqual(shown.members.map((m) => m.role), ["unknown", "unknown", "unknown", "joining"]);
+    assert.deepEqual(
+      shown.members.map((m) => m.role),
+      ["unknown", "unknown", "unknown", "joining"],
+    );
     const plain = spawnSync(ctl, ["--socket", socket, "cluster", "members"], { encoding: "utf8" }).stdout;
     assert.match(plain, /^ *9 +joining /m);
     assert.match(plain, /not a member yet: add it with 'cluster add 9'/);
@@ -138,7 +207,9 @@ test("a node that has joined but was not added reports that state", async () => 
 function runNode(dir) {
   const child = spawn(server, ["--config", join(dir, "holdfast.conf")], { stdio: ["ignore", "ignore", "pipe"] });
   child.text = "";
-  child.stderr.on("data", (d) => { child.text += d; });
+  child.stderr.on("data", (d) => {
+    child.text += d;
+  });
   return child;
 }
 
@@ -154,7 +225,8 @@ test("a voter with a wiped disk does not vote until it has caught up, even after
     c.run("kill", "1");
     await c.waitLeader(1);
     const publisher = await until(() => c.client("publisher", { node: 1 }));
-    for (let i = 0; i < 5; i++) assert.equal((await publisher.ask({ body: `kept ${i}`, durability: 2 })).status, "Success.");
+    for (let i = 0; i < 5; i++)
+      assert.equal((await publisher.ask({ body: `kept ${i}`, durability: 2 })).status, "Success.");
     c.run("kill", "2");
     c.run("kill", "3");
     rmSync(join(dir(2), "data"), { recursive: true });
@@ -178,7 +250,12 @@ test("a voter with a wiped disk does not vote until it has caught up, even after
     while (got.size < 5) got.add((await subscriber.message()).body);
     await until(() => {
       const [a, b, d] = [1, 2, 3].map((id) => ask(id, "cluster", "digest"));
-      return a.applied_index === b.applied_index && b.applied_index === d.applied_index && a.digest === b.digest && b.digest === d.digest;
+      return (
+        a.applied_index === b.applied_index &&
+        b.applied_index === d.applied_index &&
+        a.digest === b.digest &&
+        b.digest === d.digest
+      );
     });
   } finally {
     for (const child of children) child.kill("SIGKILL");
@@ -192,7 +269,8 @@ test("a leader or follower can be removed through its own socket, and then repor
     const leader = await c.waitLeader();
     const other = [1, 2, 3].find((id) => id !== leader);
     for (const id of [leader, other]) {
-      const ask = (...args) => run("--socket", c.info.nodes.find((n) => n.id === id).socket, "--timeout", "60", ...args);
+      const ask = (...args) =>
+        run("--socket", c.info.nodes.find((n) => n.id === id).socket, "--timeout", "60", ...args);
       const removed = ask("cluster", "remove", String(id), "--yes");
       assert.equal(removed.code, 0, removed.err);
       assert.equal(removed.out.done, true);
@@ -203,41 +281,58 @@ test("a leader or follower can be removed through its own socket, and then repor
       assert.match(ask("cluster", "members").out.note, /no longer a member/);
     }
     const last = [1, 2, 3].find((id) => id !== leader && id !== other);
-    assert.deepEqual(c.ctl(last, "cluster", "members").members.map((m) => m.id), [last]);
+    assert.deepEqual(
+      c.ctl(last, "cluster", "members").members.map((m) => m.id),
+      [last],
+    );
     const { events } = await new Api(c, last).ok("admin/events", { request: { cmd: "audit" } });
-    const removed = events.filter((e) => e.action === "cluster.remove" && e.details.role === "none").map((e) => e.details.node);
+    const removed = events
+      .filter((e) => e.action === "cluster.remove" && e.details.role === "none")
+      .map((e) => e.details.node);
     assert.deepEqual([...removed, last].sort(), [1, 2, 3]);
   } finally {
     c.down();
   }
 });
 
-test("files that root writes belong to the node's user, and recover reports its result", { skip: process.getuid() !== 0 }, async () => {
-  const c = await Cluster.up({ nodes: 3 });
-  const user = 65534;
-  try {
-    c.run("down");
-    const { dir } = c.info.nodes[0];
-    const data = join(dir, "data");
-    const all = () => readdirSync(data, { recursive: true }).map((name) => join(data, name));
-    for (const parent of [c.dir, dir]) chmodSync(parent, 0o711);
-    for (const path of [data, ...all()]) chownSync(path, user, user);
-    const recover = () => spawnSync(ctl, ["cluster", "recover", "--config", join(dir, "holdfast.conf"), "--yes"], { encoding: "utf8" });
-    assert.match(recover().stdout, /^Recovered: node 1 is the only member\. Start it\.\n/);
-    assert.match(recover().stdout, /^Nothing to do: node 1 is already the only voter/);
-    assert.deepEqual(all().filter((path) => statSync(path).uid !== user), []);
-    rmSync(data, { recursive: true });
-    chownSync(dir, user, user);
-    assert.equal(run("data", "init", "--config", join(dir, "holdfast.conf")).code, 0);
-    assert.deepEqual([data, ...all()].filter((path) => statSync(path).uid !== user), []);
-  } finally {
-    c.down();
-  }
-});
+test(
+  "files that root writes belong to the node's user, and recover reports its result",
+  { skip: process.getuid() !== 0 },
+  async () => {
+    const c = await Cluster.up({ nodes: 3 });
+    const user = 65534;
+    try {
+      c.run("down");
+      const { dir } = c.info.nodes[0];
+      const data = join(dir, "data");
+      const all = () => readdirSync(data, { recursive: true }).map((name) => join(data, name));
+      for (const parent of [c.dir, dir]) chmodSync(parent, 0o711);
+      for (const path of [data, ...all()]) chownSync(path, user, user);
+      const recover = () =>
+        spawnSync(ctl, ["cluster", "recover", "--config", join(dir, "holdfast.conf"), "--yes"], { encoding: "utf8" });
+      assert.match(recover().stdout, /^Recovered: node 1 is the only member\. Start it\.\n/);
+      assert.match(recover().stdout, /^Nothing to do: node 1 is already the only voter/);
+      assert.deepEqual(
+        all().filter((path) => statSync(path).uid !== user),
+        [],
+      );
+      rmSync(data, { recursive: true });
+      chownSync(dir, user, user);
+      assert.equal(run("data", "init", "--config", join(dir, "holdfast.conf")).code, 0);
+      assert.deepEqual(
+        [data, ...all()].filter((path) => statSync(path).uid !== user),
+        [],
+      );
+    } finally {
+      c.down();
+    }
+  },
+);
 
 test("a change without a quorum times out, and the surviving node can be recovered alone", async () => {
   const publisher = await cluster.client("publisher");
-  for (let i = 0; i < 20; i++) assert.equal((await publisher.ask({ body: `kept ${i}`, durability: 2 })).status, "Success.");
+  for (let i = 0; i < 20; i++)
+    assert.equal((await publisher.ask({ body: `kept ${i}`, durability: 2 })).status, "Success.");
   const leader = await cluster.waitLeader();
   const [one, two] = [1, 2, 3].filter((id) => id !== leader);
   cluster.run("kill", String(one));
@@ -255,11 +350,18 @@ test("a change without a quorum times out, and the surviving node can be recover
   const recovered = run("cluster", "recover", "--config", conf, "--yes");
   assert.equal(recovered.code, 0, recovered.err);
   assert.match(recovered.err, /lost permanently/);
-  assert.deepEqual([recovered.out.last_index, recovered.out.last_term], [last.last_index, last.last_term], "data check must report the recovered position");
+  assert.deepEqual(
+    [recovered.out.last_index, recovered.out.last_term],
+    [last.last_index, last.last_term],
+    "data check must report the recovered position",
+  );
   assert.equal(run("cluster", "recover", "--config", conf, "--yes").code, 0, "again: nothing to do");
   cluster.run("start", String(leader));
   await until(() => at(leader, "cluster", "status").out.serving, 40000);
-  assert.deepEqual(at(leader, "cluster", "members").out.members.map((m) => m.id), [leader]);
+  assert.deepEqual(
+    at(leader, "cluster", "members").out.members.map((m) => m.id),
+    [leader],
+  );
   const subscriber = await until(() => cluster.client("subscriber", { node: leader - 1, capacity: 50 }));
   const got = new Set();
   while (got.size < 20) got.add((await subscriber.message()).body);
@@ -267,5 +369,8 @@ test("a change without a quorum times out, and the surviving node can be recover
   // The other nodes' data now belongs to a different cluster, so they are rejected.
   const back = runNode(nodeOf(one).dir);
   await until(() => /not a member of this cluster/.test(back.text)).finally(() => back.kill("SIGKILL"));
-  assert.deepEqual(at(leader, "cluster", "members").out.members.map((m) => m.id), [leader]);
+  assert.deepEqual(
+    at(leader, "cluster", "members").out.members.map((m) => m.id),
+    [leader],
+  );
 });

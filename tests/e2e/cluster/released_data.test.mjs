@@ -13,19 +13,25 @@ const versions = readdirSync(fixtures).filter((name) => /^\d+\.\d+\.\d+$/.test(n
 
 // The cluster provides the configuration and new certificates. Each test replaces the data directory of its only node.
 let cluster, node, config, data, originalConfig;
-before(async () => {
-  cluster = await Cluster.up({ nodes: 1, set: { "drain-secs": 0 } });
-  [node] = cluster.info.nodes;
-  [config, data] = [join(node.dir, "holdfast.conf"), join(node.dir, "data")];
-  originalConfig = readFileSync(config, "utf8");
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 1, set: { "drain-secs": 0 } });
+    [node] = cluster.info.nodes;
+    [config, data] = [join(node.dir, "holdfast.conf"), join(node.dir, "data")];
+    originalConfig = readFileSync(config, "utf8");
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 /** Stops the node and deletes its data. If a token is given, the node's configuration gets that cluster token. */
 function resetNode(token) {
   cluster.run("stop", "1");
   rmSync(data, { recursive: true, force: true });
-  writeFileSync(config, token ? originalConfig.replace(/^cluster-token = .*$/m, `cluster-token = ${token}`) : originalConfig);
+  writeFileSync(
+    config,
+    token ? originalConfig.replace(/^cluster-token = .*$/m, `cluster-token = ${token}`) : originalConfig,
+  );
 }
 
 /** Returns `actual` without the object fields that `expected` lacks, because a later version may report more fields. */
@@ -47,19 +53,31 @@ async function withClient(queue, login, use) {
 }
 
 /** Checks the state that only clients can observe: secrets, saved sessions, duplicate detection and archived bodies. */
-async function useRound(round, { logins, session, deduplicated, producerid, produced }, { id: username, secret: password }) {
+async function useRound(
+  round,
+  { logins, session, deduplicated, producerid, produced },
+  { id: username, secret: password },
+) {
   const queue = `${round}-states`;
   for (const login of logins) await withClient(queue, { ...login, role: "publisher" });
   await withClient(queue, { username, password, role: "publisher", producerid }, async (client) => {
     assert.equal((await client.ask({ body: "from a producer", durability: 2, producerseq: 1 })).id, produced);
     assert.equal((await client.ask({ body: "a duplicate", durability: 2, dedupid: "once" })).id, deduplicated);
   });
-  await withClient(queue, { username, password, role: "subscriber", sessionid: session.sessionid, replay: true }, async (client) => {
-    assert.equal((await client.message()).id, session.id);
-    succeeds(await client.ask({ id: session.id, ack: 1 }));
-  });
+  await withClient(
+    queue,
+    { username, password, role: "subscriber", sessionid: session.sessionid, replay: true },
+    async (client) => {
+      assert.equal((await client.message()).id, session.id);
+      succeeds(await client.ask({ id: session.id, ack: 1 }));
+    },
+  );
   cluster.ctl(1, "subscription", "resume", `${round}-filtered`, "--topic", `${round}-topic`);
-  await until(() => cluster.ctl(1, "msg", "search", "--queue", `${round}-filtered`, "--match", "only in the archive").messages.length === 1);
+  await until(
+    () =>
+      cluster.ctl(1, "msg", "search", "--queue", `${round}-filtered`, "--match", "only in the archive").messages
+        .length === 1,
+  );
 }
 
 async function startAndCheck({ contents, rounds, access_key: key }) {
@@ -68,7 +86,8 @@ async function startAndCheck({ contents, rounds, access_key: key }) {
   // The node may have appended events and statistics since the generator read them.
   const truncate = (lists, known, names) => names.forEach((name) => lists[name].splice(known[name].length));
   truncate(actual, contents, ["audit", "notifications"]);
-  for (const [queue, known] of Object.entries(contents.details)) truncate(actual.details[queue], known, ["stats", "usage"]);
+  for (const [queue, known] of Object.entries(contents.details))
+    truncate(actual.details[queue], known, ["stats", "usage"]);
   assert.deepEqual(withKnownFields(actual, contents), contents);
   for (const [round, values] of Object.entries(rounds)) await useRound(round, values, key);
 }

@@ -1,14 +1,28 @@
 // Tests startup errors and --check-config. The node must print an error that names the cause, exit and change nothing.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
-import { chownSync, cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmdirSync, writeFileSync } from "node:fs";
+import {
+  chownSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmdirSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, program, until } from "../lib/harness.mjs";
 
 let cluster;
-before(async () => { cluster = await Cluster.up({ nodes: 1 }); }, { timeout: 60000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 1 });
+  },
+  { timeout: 60000 },
+);
 after(() => cluster?.down());
 
 const server = program("server", "holdfastd");
@@ -47,16 +61,52 @@ test("--check-config accepts a valid configuration", () => {
 });
 
 for (const [what, change, expected] of [
-  ["a cluster address without a port", replace("cluster-listen", "nope"), /cluster-listen: invalid value 'nope': expected HOST:PORT/],
-  ["one port for clients and metrics", (text) => replace("metrics-listen", text.match(/^websocket-listen = ([^,\n]*)/m)[1])(text), /metrics-listen: (\S+): the port is already used by websocket-listen = \1/],
-  ["a metrics port that a wildcard cluster address also uses", (text) => replace("metrics-listen", "127.0.0.1:9453")(replace("cluster-listen", ":9453")(text)), /metrics-listen: 127\.0\.0\.1:9453: the port is already used by cluster-listen = :9453/],
-  ["one port for both kinds of clients", (text) => replace("sqs-tls-listen", text.match(/^websocket-listen = ([^,\n]*)/m)[1])(text), /sqs-tls-listen: (\S+): the port is already used by websocket-listen = \1/],
-  ["a public listener without TLS", replace("sqs-listen", "0.0.0.0:9503"), /sqs-listen: 0\.0\.0\.0:9503: a listener without TLS must/],
-  ["a host name instead of an IP address", replace("websocket-listen", "localhost:9443"), /websocket-listen: localhost:9443: expected an IP address and a port/],
-  ["an address of another machine", replace("websocket-listen", "192.0.2.1:9443"), /websocket-listen: 192\.0\.2\.1:9443: Cannot assign/],
+  [
+    "a cluster address without a port",
+    replace("cluster-listen", "nope"),
+    /cluster-listen: invalid value 'nope': expected HOST:PORT/,
+  ],
+  [
+    "one port for clients and metrics",
+    (text) => replace("metrics-listen", text.match(/^websocket-listen = ([^,\n]*)/m)[1])(text),
+    /metrics-listen: (\S+): the port is already used by websocket-listen = \1/,
+  ],
+  [
+    "a metrics port that a wildcard cluster address also uses",
+    (text) => replace("metrics-listen", "127.0.0.1:9453")(replace("cluster-listen", ":9453")(text)),
+    /metrics-listen: 127\.0\.0\.1:9453: the port is already used by cluster-listen = :9453/,
+  ],
+  [
+    "one port for both kinds of clients",
+    (text) => replace("sqs-tls-listen", text.match(/^websocket-listen = ([^,\n]*)/m)[1])(text),
+    /sqs-tls-listen: (\S+): the port is already used by websocket-listen = \1/,
+  ],
+  [
+    "a public listener without TLS",
+    replace("sqs-listen", "0.0.0.0:9503"),
+    /sqs-listen: 0\.0\.0\.0:9503: a listener without TLS must/,
+  ],
+  [
+    "a host name instead of an IP address",
+    replace("websocket-listen", "localhost:9443"),
+    /websocket-listen: localhost:9443: expected an IP address and a port/,
+  ],
+  [
+    "an address of another machine",
+    replace("websocket-listen", "192.0.2.1:9443"),
+    /websocket-listen: 192\.0\.2\.1:9443: Cannot assign/,
+  ],
   ["an invalid default queue name", replace("default-queue", "My queue"), /default-queue: invalid value 'My queue'/],
-  ["files in missing directories", (text) => `${replace("control-socket", "/nowhere/s")(text)}log-file = /nowhere/log\n`, /log-file: \/nowhere\/log: No such[^]*control-socket: \/nowhere\/s: No such/],
-  ["a socket with too long a name", replace("control-socket", `/tmp/${"s".repeat(110)}`), /control-socket: .*: File name too long/],
+  [
+    "files in missing directories",
+    (text) => `${replace("control-socket", "/nowhere/s")(text)}log-file = /nowhere/log\n`,
+    /log-file: \/nowhere\/log: No such[^]*control-socket: \/nowhere\/s: No such/,
+  ],
+  [
+    "a socket with too long a name",
+    replace("control-socket", `/tmp/${"s".repeat(110)}`),
+    /control-socket: .*: File name too long/,
+  ],
 ]) {
   test(`--check-config refuses ${what}`, () => {
     const r = start("refused", change, "--check-config");
@@ -65,22 +115,33 @@ for (const [what, change, expected] of [
   });
 }
 
-test("--check-config checks file access as the node's user, not as root", { skip: process.getuid() !== 0 && "needs root" }, () => {
-  const named = start("named", (text) => text, "--check-config", "--user", "nobody");
-  assert.deepEqual([named.status, named.stdout], [1, ""]);
-  assert.match(named.stderr, /tls-key: \S+: Permission denied\n[^]*FAILED, checked as user nobody \(--user\)\n$/);
-  const data = mkdtempSync(join(tmpdir(), "holdfast-data-"));
-  chownSync(data, 65534, 65534);
-  const owner = start("owner", replace("data-dir", data), "--check-config");
-  rmdirSync(data);
-  assert.equal(owner.status, 1);
-  assert.match(owner.stderr, /tls-key: \S+: Permission denied\n[^]*as user nobody \(the owner of /);
-  assert.match(start("nobody", (text) => text, "--check-config", "--user", "no-such").stderr, /user 'no-such' does not exist/);
-});
+test(
+  "--check-config checks file access as the node's user, not as root",
+  { skip: process.getuid() !== 0 && "needs root" },
+  () => {
+    const named = start("named", (text) => text, "--check-config", "--user", "nobody");
+    assert.deepEqual([named.status, named.stdout], [1, ""]);
+    assert.match(named.stderr, /tls-key: \S+: Permission denied\n[^]*FAILED, checked as user nobody \(--user\)\n$/);
+    const data = mkdtempSync(join(tmpdir(), "holdfast-data-"));
+    chownSync(data, 65534, 65534);
+    const owner = start("owner", replace("data-dir", data), "--check-config");
+    rmdirSync(data);
+    assert.equal(owner.status, 1);
+    assert.match(owner.stderr, /tls-key: \S+: Permission denied\n[^]*as user nobody \(the owner of /);
+    assert.match(
+      start("nobody", (text) => text, "--check-config", "--user", "no-such").stderr,
+      /user 'no-such' does not exist/,
+    );
+  },
+);
 
 test("--check-config opens the configured files and reports every error", () => {
   const key = (name) => config().match(new RegExp(`^${name} *= *(.*)$`, "m"))[1];
-  const missing = start("missing", (text) => replace("cluster-ca", "/nowhere/ca.pem")(replace("tls-cert", "/nowhere/c.pem")(text)), "--check-config");
+  const missing = start(
+    "missing",
+    (text) => replace("cluster-ca", "/nowhere/ca.pem")(replace("tls-cert", "/nowhere/c.pem")(text)),
+    "--check-config",
+  );
   assert.deepEqual([missing.status, missing.stdout], [1, ""]);
   assert.match(missing.stderr, /tls-cert: \/nowhere\/c\.pem: No such file/);
   assert.match(missing.stderr, /cluster-ca: \/nowhere\/ca\.pem: No such file/);
@@ -90,7 +151,11 @@ test("--check-config opens the configured files and reports every error", () => 
   const other = start("other", replace("node-id", "2"), "--check-config");
   assert.equal(other.status, 1);
   assert.match(other.stderr, /cluster-cert.*must name this node/);
-  const garbage = start("garbage", replace("cluster-ca", join(cluster.dir, "node1", "holdfast.conf")), "--check-config");
+  const garbage = start(
+    "garbage",
+    replace("cluster-ca", join(cluster.dir, "node1", "holdfast.conf")),
+    "--check-config",
+  );
   assert.equal(garbage.status, 1);
   assert.match(garbage.stderr, /cannot use CA file/);
 });
@@ -139,7 +204,9 @@ test("a certificate that does not match its key is named", () => {
   const fresh = replace("data-dir", dir);
   assert.equal(start("init2", fresh, "--init").status, 0);
   const free = (text) => replace("cluster-listen", "127.0.0.1:0")(replace("initial-cluster", "1=127.0.0.1:1")(text));
-  const r = start("mismatch", (text) => elsewhere(free(replace("cluster-key", join(cluster.dir, "server.key"))(fresh(text)))));
+  const r = start("mismatch", (text) =>
+    elsewhere(free(replace("cluster-key", join(cluster.dir, "server.key"))(fresh(text)))),
+  );
   assert.equal(r.status, 1);
   assert.match(r.stderr, /server\.key|cluster\.pem/);
 });
@@ -148,13 +215,24 @@ test("a node stops cleanly while queues are being created", async () => {
   const ctl = program("ctl", "holdfastctl");
   const { socket } = cluster.info.nodes[0];
   cluster.run("stop", "1");
-  const node = spawn(server, ["--config", join(cluster.dir, "node1", "holdfast.conf")], { stdio: ["ignore", "ignore", "ignore"] });
+  const node = spawn(server, ["--config", join(cluster.dir, "node1", "holdfast.conf")], {
+    stdio: ["ignore", "ignore", "ignore"],
+  });
   const ended = new Promise((done) => node.on("exit", (code, signal) => done({ code, signal })));
   await until(() => cluster.ctl(1, "cluster", "status").serving);
   // Hashing the passwords takes about a second in the thread pool, so the signal arrives before the queues exist.
-  const asking = ["a", "b", "c", "d"].map((name) => spawn(ctl, ["--socket", socket, "queue", "create", name], { stdio: "ignore" }));
+  const asking = ["a", "b", "c", "d"].map((name) =>
+    spawn(ctl, ["--socket", socket, "queue", "create", name], { stdio: "ignore" }),
+  );
   const answered = asking.map((child) => new Promise((done) => child.on("exit", done)));
-  await until(() => readdirSync(`/proc/${node.pid}/task`).some((id) => readFileSync(`/proc/${node.pid}/task/${id}/stat`, "utf8").includes(") R ")), undefined, 5);
+  await until(
+    () =>
+      readdirSync(`/proc/${node.pid}/task`).some((id) =>
+        readFileSync(`/proc/${node.pid}/task/${id}/stat`, "utf8").includes(") R "),
+      ),
+    undefined,
+    5,
+  );
   node.kill("SIGTERM");
   assert.deepEqual(await ended, { code: 0, signal: null });
   await Promise.all(answered);

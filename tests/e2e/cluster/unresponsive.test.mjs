@@ -25,8 +25,15 @@ after(async () => {
 
 const readyz = (node) => get(`${node.metrics}/readyz`);
 const gauge = async (name, queue) => value(await scrape(leader), name, { queue });
-const countEvents = (event) => readLog(leader).filter((line) => line.event === event && Number(line.peer) === follower.id).length;
-const receiveRequest = (queue) => sqsRequest(key, "ReceiveMessage", { QueueUrl: queue, WaitTimeSeconds: 20, VisibilityTimeout: 600, AttributeNames: ["All"] });
+const countEvents = (event) =>
+  readLog(leader).filter((line) => line.event === event && Number(line.peer) === follower.id).length;
+const receiveRequest = (queue) =>
+  sqsRequest(key, "ReceiveMessage", {
+    QueueUrl: queue,
+    WaitTimeSeconds: 20,
+    VisibilityTimeout: 600,
+    AttributeNames: ["All"],
+  });
 
 async function sqs(node, action, parameters) {
   const { status, text } = await HttpConnection.once(node.sqs, sqsRequest(key, action, parameters));
@@ -35,8 +42,10 @@ async function sqs(node, action, parameters) {
 }
 
 const send = (queue, body) => sqs(leader, "SendMessage", { QueueUrl: queue, MessageBody: body });
-const sqsPoll = async (node, queue) => JSON.parse((await HttpConnection.once(node.sqs, receiveRequest(queue))).text).Messages?.[0];
-const smqPoll = (node, queue) => HttpConnection.once(node.sqs, smqRequest(key, "GET", `/queues/${queue}/messages?waitseconds=20`));
+const sqsPoll = async (node, queue) =>
+  JSON.parse((await HttpConnection.once(node.sqs, receiveRequest(queue))).text).Messages?.[0];
+const smqPoll = (node, queue) =>
+  HttpConnection.once(node.sqs, smqRequest(key, "GET", `/queues/${queue}/messages?waitseconds=20`));
 
 /** Causes the fault, and waits until the leader has noticed it. */
 async function silence(fault) {
@@ -57,7 +66,8 @@ for (const [name, [fault, heal]] of Object.entries(FAULTS)) {
     const got = { [leader.id]: [], [follower.id]: [], [other.id]: [] };
     const workers = Array.from({ length: 30 }, async (_, i) => {
       const node = cluster.info.nodes[i % 3];
-      const body = i % 2 ? (await sqsPoll(node, queue))?.Body : elements((await smqPoll(node, queue)).text, "MessageBody")[0];
+      const body =
+        i % 2 ? (await sqsPoll(node, queue))?.Body : elements((await smqPoll(node, queue)).text, "MessageBody")[0];
       got[node.id].push(body);
     });
     await until(async () => (await gauge("holdfast_queue_long_polls", queue)) === 30);
@@ -66,7 +76,10 @@ for (const [name, [fault, heal]] of Object.entries(FAULTS)) {
       await Promise.all(Array.from({ length: 30 }, (_, i) => send(queue, `job${i}`)));
       await until(() => got[leader.id].length + got[other.id].length === 20);
       const { Attributes } = await sqs(leader, "GetQueueAttributes", { QueueUrl: queue, AttributeNames: ["All"] });
-      assert.deepEqual([Attributes.ApproximateNumberOfMessages, Attributes.ApproximateNumberOfMessagesNotVisible], ["10", "20"]);
+      assert.deepEqual(
+        [Attributes.ApproximateNumberOfMessages, Attributes.ApproximateNumberOfMessagesNotVisible],
+        ["10", "20"],
+      );
     } finally {
       await heal();
     }

@@ -7,7 +7,13 @@ const WAIT_MS = 15000;
 /** The number of concurrent connections for rows that each need their own. */
 const AT_ONCE = 6;
 
-const within = (promise, what, ms = WAIT_MS) => Promise.race([promise, sleep(ms).then(() => { throw new Error(`no ${what} within ${ms} ms`); })]);
+const within = (promise, what, ms = WAIT_MS) =>
+  Promise.race([
+    promise,
+    sleep(ms).then(() => {
+      throw new Error(`no ${what} within ${ms} ms`);
+    }),
+  ]);
 
 /** Records the raw text of each frame, so that a numeric context can be compared character for character. */
 function listen(c) {
@@ -33,7 +39,9 @@ async function isOpen(c) {
 
 function contextProblem(row, reply, text) {
   if (row.context === undefined) return reply.context === undefined ? "" : `a context that was not given: ${text}`;
-  const isSame = row.context.startsWith('"') ? reply.context === JSON.parse(row.context) : text.includes(`"context":${row.context},`);
+  const isSame = row.context.startsWith('"')
+    ? reply.context === JSON.parse(row.context)
+    : text.includes(`"context":${row.context},`);
   return isSame ? "" : `the context ${shortName(row.context)} was not echoed unchanged: ${text.slice(0, 300)}`;
 }
 
@@ -47,8 +55,11 @@ function replyProblem(row, reply, text) {
   }
   if (reply.status !== "Failure." || reply.code !== row.code) return `not ${row.code}: ${text.slice(0, 200)}`;
   const keys = ["code", "reason", "status", ...(row.context === undefined ? [] : ["context"])].sort().join();
-  if (Object.keys(reply).sort().join() !== keys || typeof reply.reason !== "string" || reply.reason === "") return `form: ${text.slice(0, 200)}`;
-  const isCompact = row.context !== undefined || text === `{"status":"Failure.","code":${row.code},"reason":${JSON.stringify(reply.reason)}}`;
+  if (Object.keys(reply).sort().join() !== keys || typeof reply.reason !== "string" || reply.reason === "")
+    return `form: ${text.slice(0, 200)}`;
+  const isCompact =
+    row.context !== undefined ||
+    text === `{"status":"Failure.","code":${row.code},"reason":${JSON.stringify(reply.reason)}}`;
   return isCompact ? contextProblem(row, reply, text) : `not compact, or in another order: ${text.slice(0, 200)}`;
 }
 
@@ -71,7 +82,9 @@ export async function runOpen(c, rows, each = () => "") {
   listen(c);
   for (const row of rows) {
     send(c, row);
-    const { reply, problem } = await takeReply(c, row).catch((error) => { throw new Error(`${row.name}: ${error.message}`); });
+    const { reply, problem } = await takeReply(c, row).catch((error) => {
+      throw new Error(`${row.name}: ${error.message}`);
+    });
     const found = problem || (row.code === 0 ? await each(row, reply) : "");
     if (found) problems.push(`${row.name}: ${found}`);
   }
@@ -121,7 +134,9 @@ export async function runTogether(c, rows) {
   listen(c);
   for (const row of rows) send(c, row);
   for (const row of rows) {
-    const { problem } = await takeReply(c, row).catch((error) => { throw new Error(`${row.name}: ${error.message}`); });
+    const { problem } = await takeReply(c, row).catch((error) => {
+      throw new Error(`${row.name}: ${error.message}`);
+    });
     if (problem) problems.push(`${row.name}: ${problem}`);
   }
   return problems;
@@ -141,8 +156,10 @@ export async function snapshot(admin) {
     return rest;
   };
   return {
-    live: await get({ cmd: "getlivestats" }), messages: await get({ cmd: "getmsgs", after: "", count: 1600 }),
-    dead: await get({ cmd: "getdlqmsgs", after: "", count: 1600 }), settings: await get({ cmd: "getcfg" }),
+    live: await get({ cmd: "getlivestats" }),
+    messages: await get({ cmd: "getmsgs", after: "", count: 1600 }),
+    dead: await get({ cmd: "getdlqmsgs", after: "", count: 1600 }),
+    settings: await get({ cmd: "getcfg" }),
   };
 }
 
@@ -157,4 +174,5 @@ export async function assertUnchanged(admin, before) {
   }
 }
 
-export const assertNone = (problems, count) => assert.deepEqual(problems, [], `${problems.length} of ${count} rows failed`);
+export const assertNone = (problems, count) =>
+  assert.deepEqual(problems, [], `${problems.length} of ${count} rows failed`);

@@ -2,7 +2,16 @@
 // dependencies on other systems, the checks of a rolling upgrade, and the warnings of local-cluster.
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
-import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,10 +20,13 @@ import { Cluster, program, root } from "../lib/harness.mjs";
 
 let cluster;
 let workDir;
-before(async () => {
-  workDir = mkdtempSync(join(tmpdir(), "holdfast-deploy-"));
-  cluster = await Cluster.up({ nodes: 3 });
-}, { timeout: 120000 });
+before(
+  async () => {
+    workDir = mkdtempSync(join(tmpdir(), "holdfast-deploy-"));
+    cluster = await Cluster.up({ nodes: 3 });
+  },
+  { timeout: 120000 },
+);
 after(() => {
   cluster?.down();
   rmSync(workDir, { recursive: true, force: true });
@@ -25,11 +37,14 @@ const run = (command, args, options) => spawnSync(command, args, { encoding: "ut
 test("the version names the commit and marks local changes, also in a source archive without git", () => {
   const tree = join(workDir, "tree");
   mkdirSync(join(tree, "deploy"), { recursive: true });
-  for (const file of ["deploy/packaging/project.conf", "deploy/packaging/version", ".gitattributes"]) copyFileSync(join(root, file), join(tree, file));
+  for (const file of ["deploy/packaging/project.conf", "deploy/packaging/version", ".gitattributes"])
+    copyFileSync(join(root, file), join(tree, file));
   writeFileSync(join(tree, "deploy/packaging/commit"), "$Format:%ct %h$\n"); // This is the file's content in git.
   const version = (at = tree) => run(join(at, "deploy/packaging/version"), []).stdout.trim();
   const git = (...args) => {
-    const r = run("git", ["-C", tree, "-c", "user.name=a", "-c", "user.email=a@example.net", ...args], { env: { ...process.env, GIT_COMMITTER_DATE: "1797497303 +0100" } });
+    const r = run("git", ["-C", tree, "-c", "user.name=a", "-c", "user.email=a@example.net", ...args], {
+      env: { ...process.env, GIT_COMMITTER_DATE: "1797497303 +0100" },
+    });
     assert.equal(r.status, 0, r.stderr);
     return r.stdout.trim();
   };
@@ -55,19 +70,34 @@ test("the version names the commit and marks local changes, also in a source arc
 /** Creates a directory of shell scripts from {name: body}, and returns a PATH in which they replace the real programs. */
 function pathWith(scripts) {
   const directory = mkdtempSync(join(workDir, "bin-"));
-  for (const [name, body] of Object.entries(scripts)) writeFileSync(join(directory, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+  for (const [name, body] of Object.entries(scripts))
+    writeFileSync(join(directory, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
   return `${directory}:${process.env.PATH}`;
 }
 
 test("sync-project copies a new version, URL and module path, and --check reports stale copies", () => {
   const tree = join(workDir, "project");
-  for (const path of ["configure.ac", "deploy", "docs/guides", "docs/operations", "src/client", "tests/style/common.py"]) cpSync(join(root, path), join(tree, path), { recursive: true });
+  for (const path of [
+    "configure.ac",
+    "deploy",
+    "docs/guides",
+    "docs/operations",
+    "src/client",
+    "tests/style/common.py",
+  ])
+    cpSync(join(root, path), join(tree, path), { recursive: true });
   const sync = (...args) => run(join(tree, "deploy/packaging/sync-project"), args);
   const text = (path) => readFileSync(join(tree, path), "utf8");
   const [, oldModule] = text("src/client/go/go.mod").match(/^module (\S+)/);
   // In the second round, the previous URL is a prefix of the previous module path.
-  for (const [version, url, module] of [["7.8.9", "https://a.test/hf", "a.test/hf/src/client/go"], ["7.9.0", "https://b.test", "c.test/go"]]) {
-    writeFileSync(join(tree, "deploy/packaging/project.conf"), `${text("deploy/packaging/project.conf")}version=${version} url=${url} go_module=${module}\n`);
+  for (const [version, url, module] of [
+    ["7.8.9", "https://a.test/hf", "a.test/hf/src/client/go"],
+    ["7.9.0", "https://b.test", "c.test/go"],
+  ]) {
+    writeFileSync(
+      join(tree, "deploy/packaging/project.conf"),
+      `${text("deploy/packaging/project.conf")}version=${version} url=${url} go_module=${module}\n`,
+    );
     const stale = sync("--check");
     assert.equal(stale.status, 1);
     assert.match(stale.stdout, /^configure.ac: differs .* Run deploy\/packaging\/sync-project/m);
@@ -96,9 +126,15 @@ test("build-raft falls back to the upstream URL, and accepts only a pinned check
   t.after(() => server.close());
   const cache = join(workDir, "cache");
   const env = { PATH: pathWith({ "apt-get": "exit 100" }), XDG_CACHE_HOME: cache };
-  const download = (path, ...args) => new Promise((done) => execFile(script, ["--download-only", ...args],
-    { env: { ...env, HOLDFAST_RAFT_URL: `http://127.0.0.1:${server.address().port}${path}` } },
-    (error, stdout, stderr) => done({ status: error?.code ?? 0, stdout, stderr })));
+  const download = (path, ...args) =>
+    new Promise((done) =>
+      execFile(
+        script,
+        ["--download-only", ...args],
+        { env: { ...env, HOLDFAST_RAFT_URL: `http://127.0.0.1:${server.address().port}${path}` } },
+        (error, stdout, stderr) => done({ status: error?.code ?? 0, stdout, stderr }),
+      ),
+    );
 
   for (const [args, message] of [
     [["/missing"], /cannot download .*HOLDFAST_RAFT_TARBALL/],
@@ -121,11 +157,16 @@ test("build-raft falls back to the upstream URL, and accepts only a pinned check
 test("install-deps names the missing packages of each distribution", () => {
   const missing = (release, scripts, purpose = "build") => {
     writeFileSync(join(workDir, "os-release"), release);
-    return run(join(root, "deploy/install-deps"), ["--check", purpose], { env: { PATH: pathWith(scripts), HOLDFAST_OS_RELEASE: join(workDir, "os-release") } });
+    return run(join(root, "deploy/install-deps"), ["--check", purpose], {
+      env: { PATH: pathWith(scripts), HOLDFAST_OS_RELEASE: join(workDir, "os-release") },
+    });
   };
   const withoutYajl = { "pkg-config": 'test "$2" != yajl' };
   assert.match(missing('ID="rocky"\nID_LIKE="rhel centos fedora"\n', withoutYajl).stderr, /dnf install yajl-devel\n$/);
-  assert.match(missing('ID="opensuse-leap"\nID_LIKE="suse opensuse"\n', withoutYajl).stderr, /zypper install libyajl-devel\n$/);
+  assert.match(
+    missing('ID="opensuse-leap"\nID_LIKE="suse opensuse"\n', withoutYajl).stderr,
+    /zypper install libyajl-devel\n$/,
+  );
   assert.match(missing("ID=gentoo\n", withoutYajl).stderr, /development files: yajl\n$/);
   assert.equal(missing("ID=arch\n", withoutYajl).status, 1);
   assert.equal(missing("ID=arch\n", { "pkg-config": "true" }).status, 0);
@@ -145,13 +186,26 @@ test("both programs and the nodes report the same version", async () => {
 
 test("rolling succeeds only if every node was restarted with the installed version", () => {
   const again = `${root}/deploy/local-cluster stop $N --dir ${cluster.dir} && ${root}/deploy/local-cluster start $N --dir ${cluster.dir}`;
-  const rolling = (action) => run(join(root, "deploy/rolling"), ["--via", "env N={} sh -c", "--do", action,
-    "--ctl", `${program("ctl", "holdfastctl")} --socket ${cluster.dir}/node$N/control.sock`, "1", "2", "3"]);
+  const rolling = (action) =>
+    run(join(root, "deploy/rolling"), [
+      "--via",
+      "env N={} sh -c",
+      "--do",
+      action,
+      "--ctl",
+      `${program("ctl", "holdfastctl")} --socket ${cluster.dir}/node$N/control.sock`,
+      "1",
+      "2",
+      "3",
+    ]);
   const started = () => [1, 2, 3].map((id) => cluster.ctl(id, "cluster", "status").started_ms);
   const before = started();
   const nothing = rolling("true");
   assert.equal(nothing.status, 1, nothing.stdout);
-  assert.match(nothing.stderr, /^rolling: \d was not restarted by 'true': the old process of version \S+ is still running .*without --do/);
+  assert.match(
+    nothing.stderr,
+    /^rolling: \d was not restarted by 'true': the old process of version \S+ is still running .*without --do/,
+  );
   assert.deepEqual(started(), before);
   const other = rolling(`: ./holdfast_99.0_amd64.deb; ${again}`);
   assert.equal(other.status, 1, other.stdout);
@@ -167,8 +221,15 @@ test("rolling succeeds only if every node was restarted with the installed versi
 });
 
 /** Runs a dry run of deploy/rolling against nodes that all claim to be the leader. A node's name is its id and a suffix. */
-const rollingLeaders = (...nodes) => run(join(root, "deploy/rolling"), ["--dry-run", "--via", "env N={} sh -c",
-  "--ctl", `printf '{"node":%.1s,"role":"leader","leader":1,"ready":true}' $N; :`, ...nodes]);
+const rollingLeaders = (...nodes) =>
+  run(join(root, "deploy/rolling"), [
+    "--dry-run",
+    "--via",
+    "env N={} sh -c",
+    "--ctl",
+    `printf '{"node":%.1s,"role":"leader","leader":1,"ready":true}' $N; :`,
+    ...nodes,
+  ]);
 
 test("rolling skips no node if the leader changes during its checks", () => {
   assert.equal(rollingLeaders("1", "2", "3").stdout, "order: 1 2 3\n");
@@ -194,17 +255,24 @@ test("up reports the --set values that are not in effect yet, and how to apply t
   const set = ["up", "--set", "max-messages=7", "--set", "drain-secs=0"];
   const first = localCluster(...set);
   assert.equal(first.status, 0, first.stderr);
-  assert.match(first.stderr, /node 1, 2, 3 did not read the new configuration.*local-cluster stop ID --dir \S+, then start ID\n/);
+  assert.match(
+    first.stderr,
+    /node 1, 2, 3 did not read the new configuration.*local-cluster stop ID --dir \S+, then start ID\n/,
+  );
   const [, command] = first.stderr.match(/queue demo keeps max-messages=\d+, .*To change it: (.*)\n/);
   assert.equal(run("sh", ["-c", command]).status, 0, command);
-  for (const id of ["1", "2", "3"]) for (const verb of ["stop", "start"]) assert.equal(localCluster(verb, id).status, 0);
+  for (const id of ["1", "2", "3"])
+    for (const verb of ["stop", "start"]) assert.equal(localCluster(verb, id).status, 0);
   assert.deepEqual([localCluster(...set).stderr, localCluster("up").stderr], ["", ""]);
-  assert.match(localCluster("up", "--set", "cluster-token=other").stderr, /cluster-token cannot be changed in a cluster that has data/);
+  assert.match(
+    localCluster("up", "--set", "cluster-token=other").stderr,
+    /cluster-token cannot be changed in a cluster that has data/,
+  );
 });
 
 test("starting a removed node reports that it was removed", async () => {
   const leader = await cluster.waitLeader();
-  const id = String(leader % 3 + 1);
+  const id = String((leader % 3) + 1);
   cluster.ctl(leader, "cluster", "remove", id, "--yes");
   assert.equal(localCluster("stop", id).status, 0);
   const r = localCluster("start", id);

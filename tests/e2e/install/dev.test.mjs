@@ -2,7 +2,16 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -23,7 +32,8 @@ after(() => {
   rmSync(base, { recursive: true, force: true });
 });
 
-const run = (file, args, more = {}) => spawnSync(file, args, { env: { ...env, ...more }, encoding: "utf8", timeout: 60000 });
+const run = (file, args, more = {}) =>
+  spawnSync(file, args, { env: { ...env, ...more }, encoding: "utf8", timeout: 60000 });
 
 /** Runs holdfastctl with additional environment variables, and returns its output. It must succeed. */
 function ctl(variables, ...args) {
@@ -54,9 +64,13 @@ async function startDev(...args) {
   return { ...node, ...JSON.parse(await node.firstLine()) };
 }
 
-const accepts = (host, url) => new Promise((resolve) => {
-  const socket = connect(new URL(url).port, host, () => { socket.destroy(); resolve(true); }).on("error", () => resolve(false));
-});
+const accepts = (host, url) =>
+  new Promise((resolve) => {
+    const socket = connect(new URL(url).port, host, () => {
+      socket.destroy();
+      resolve(true);
+    }).on("error", () => resolve(false));
+  });
 
 test("the node serves clients on loopback as soon as it prints, and Ctrl-C removes its data", async () => {
   const node = await startDev();
@@ -122,12 +136,17 @@ test("a shell can read the output", () => {
   const dir = join(base, "it's $HOME");
   const script = `"$@" | { eval "$(sed /AWS_DEFAULT_REGION/q)"; echo "$HOLDFAST_CA"; ${tool} queue declare jobs >&2 && echo served; kill "$(cat "$PID")"; }`;
   const withPid = ["sh", "-c", 'echo $$ >"$PID"; exec "$@"', "sh"];
-  const { stdout, stderr } = run("sh", ["-c", script, "sh", ...withPid, server, ...DEV, "--dir", dir], { PID: join(base, "pid") });
+  const { stdout, stderr } = run("sh", ["-c", script, "sh", ...withPid, server, ...DEV, "--dir", dir], {
+    PID: join(base, "pid"),
+  });
   assert.equal(stdout, `${dir}/ca.pem\nserved\n`, stderr);
 });
 
 test("the command does not inherit another endpoint for SQS or SNS", () => {
-  const elsewhere = { AWS_ENDPOINT_URL_SQS: "https://sqs.example.net", AWS_ENDPOINT_URL_SNS: "https://sns.example.net" };
+  const elsewhere = {
+    AWS_ENDPOINT_URL_SQS: "https://sqs.example.net",
+    AWS_ENDPOINT_URL_SNS: "https://sns.example.net",
+  };
   const script = 'echo "$AWS_ENDPOINT_URL $AWS_ENDPOINT_URL_SQS $AWS_ENDPOINT_URL_SNS"';
   assert.match(run(server, [...DEV, "--", "sh", "-c", script], elsewhere).stdout, /^(http:\S+) \1 \1\n$/);
 });
@@ -180,10 +199,18 @@ test("a node without a configuration file creates the first key once", async () 
   const at = (name) => `127.0.0.1:${new URL(dev.urls[name]).port}`;
   const data = join(base, "data");
   const variables = {
-    HOLDFAST_NODE_ID: "1", HOLDFAST_CLUSTER_TOKEN: "one", HOLDFAST_DATA_DIR: data, HOLDFAST_LOG_LEVEL: "error",
-    HOLDFAST_INITIAL_CLUSTER: `1=${at("amqp")}`, HOLDFAST_CLUSTER_LISTEN: at("amqp"), HOLDFAST_WEBSOCKET_LISTEN: at("websocket"),
-    HOLDFAST_TLS_CERT: `${dev.dir}/server.pem`, HOLDFAST_TLS_KEY: `${dev.dir}/server.key`, HOLDFAST_CLUSTER_CA: dev.ca,
-    HOLDFAST_CLUSTER_CERT: `${dev.dir}/cluster.pem`, HOLDFAST_CLUSTER_KEY: `${dev.dir}/cluster.key`,
+    HOLDFAST_NODE_ID: "1",
+    HOLDFAST_CLUSTER_TOKEN: "one",
+    HOLDFAST_DATA_DIR: data,
+    HOLDFAST_LOG_LEVEL: "error",
+    HOLDFAST_INITIAL_CLUSTER: `1=${at("amqp")}`,
+    HOLDFAST_CLUSTER_LISTEN: at("amqp"),
+    HOLDFAST_WEBSOCKET_LISTEN: at("websocket"),
+    HOLDFAST_TLS_CERT: `${dev.dir}/server.pem`,
+    HOLDFAST_TLS_KEY: `${dev.dir}/server.key`,
+    HOLDFAST_CLUSTER_CA: dev.ca,
+    HOLDFAST_CLUSTER_CERT: `${dev.dir}/cluster.pem`,
+    HOLDFAST_CLUSTER_KEY: `${dev.dir}/cluster.key`,
     HOLDFAST_INITIAL_ADMIN_KEY_FILE: `${dev.dir}/access-key`,
   };
   const socket = ["--socket", join(data, "control.sock")];
@@ -214,7 +241,11 @@ test("a node without a configuration file creates the first key once", async () 
 
   // Only the replicated state decides, because a node that has replaced its disk does not know about a restore.
   variables.HOLDFAST_CLUSTER_TOKEN = "two";
-  for (const [backup, ids] of [["after-the-deletion", []], ["one-queue", []], ["before-the-key", ["dev"]]]) {
+  for (const [backup, ids] of [
+    ["after-the-deletion", []],
+    ["one-queue", []],
+    ["before-the-key", ["dev"]],
+  ]) {
     rmSync(data, { recursive: true });
     ctl(variables, "restore", join(base, backup), "--config", "env");
     const restored = await keysAfterStart();

@@ -27,13 +27,16 @@ function commandFor({ language, code }, home) {
   return `${language === "js" ? process.execPath : "/usr/bin/python3"} ${file}\n`;
 }
 
-const isPortFree = (port) => new Promise((resolve) => {
-  const server = createServer().on("error", () => resolve(false));
-  server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
-});
+const isPortFree = (port) =>
+  new Promise((resolve) => {
+    const server = createServer().on("error", () => resolve(false));
+    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
+  });
 
 test("the README gives only the tutorial's first command and the test command", () => {
-  const commands = blocksOf("README.md").flatMap(({ code }) => code.trim().split("\n")).map((line) => line.split(/\s+#/)[0]);
+  const commands = blocksOf("README.md")
+    .flatMap(({ code }) => code.trim().split("\n"))
+    .map((line) => line.split(/\s+#/)[0]);
   assert.deepEqual(commands, [blocksOf("docs/getting-started.md")[0].code.trim(), "tests/run"]);
 });
 
@@ -49,10 +52,30 @@ test("every command and program of the tutorial works", async (t) => {
   cpSync(join(root, "src/client/js"), join(home, "node_modules/holdfast"), { recursive: true });
   symlinkSync(join(root, "tests/e2e/node_modules/ws"), join(home, "node_modules/ws"));
 
-  const script = blocksOf("docs/getting-started.md").map((block) => commandFor(block, home)).join("");
-  const { status, stdout, stderr } = spawnSync("bash", ["-euo", "pipefail", "-c", script], { cwd: root, env, encoding: "utf8", timeout: 240000 });
+  const script = blocksOf("docs/getting-started.md")
+    .map((block) => commandFor(block, home))
+    .join("");
+  const { status, stdout, stderr } = spawnSync("bash", ["-euo", "pipefail", "-c", script], {
+    cwd: root,
+    env,
+    encoding: "utf8",
+    timeout: 240000,
+  });
   assert.equal(status, 0, stdout + stderr);
 
-  const expected = ["first message", "survivor", "order 0", "first article", "first article", "received order 1234", "received order 0", "first job"];
-  assert.deepEqual(stdout.split("\n").filter((line) => expected.includes(line)), expected, stdout);
+  const expected = [
+    "first message",
+    "survivor",
+    "order 0",
+    "first article",
+    "first article",
+    "received order 1234",
+    "received order 0",
+    "first job",
+  ];
+  assert.deepEqual(
+    stdout.split("\n").filter((line) => expected.includes(line)),
+    expected,
+    stdout,
+  );
 });

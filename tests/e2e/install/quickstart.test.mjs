@@ -4,7 +4,12 @@ import { after, before, test } from "node:test";
 import { Cluster, until } from "../lib/harness.mjs";
 
 let cluster;
-before(async () => { cluster = await Cluster.up({ nodes: 3 }); }, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3 });
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 for (const node of [0, 1, 2]) {
@@ -16,7 +21,10 @@ for (const node of [0, 1, 2]) {
     const reply = await publisher.ask({ body: "Hello" });
     assert.equal(reply.status, "Success.");
     const message = await subscriber.message();
-    assert.deepEqual({ id: message.id, type: message.type, body: message.body }, { id: reply.id, type: 1, body: "Hello" });
+    assert.deepEqual(
+      { id: message.id, type: message.type, body: message.body },
+      { id: reply.id, type: 1, body: "Hello" },
+    );
     assert.deepEqual(await subscriber.ask({ id: message.id, ack: 1 }), { id: message.id, status: "Success." });
     assert.deepEqual(await subscriber.ask({ logout: true }), { status: "Logout Success." });
     assert.equal(await subscriber.closed, 1000);
@@ -38,11 +46,19 @@ test("three clients on three nodes pass messages to one another", async () => {
   const work = subscribers.map(async (subscriber, i) => {
     while (seen.length < rounds) {
       let message;
-      try { message = await subscriber.message(1000); } catch { continue; }
+      try {
+        message = await subscriber.message(1000);
+      } catch {
+        continue;
+      }
       const number = Number(message.body);
       seen.push(number);
       assert.equal((await subscriber.ask({ id: message.id, ack: 1 })).status, "Success.");
-      if (number + 1 < rounds) assert.equal((await publishers[i].ask({ body: String(number + 1), durability: number % 3 })).status, "Success.");
+      if (number + 1 < rounds)
+        assert.equal(
+          (await publishers[i].ask({ body: String(number + 1), durability: number % 3 })).status,
+          "Success.",
+        );
     }
   });
   await Promise.all(work);

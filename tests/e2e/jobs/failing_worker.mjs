@@ -36,16 +36,25 @@ async function consumeWebSocket({ url, ca, login, nack }) {
 
 async function consumeSqs({ url, key, queue, returns }) {
   const call = async (action, more) =>
-    JSON.parse((await HttpConnection.once(url, sqsRequest(key, action, { QueueUrl: `http://localhost/0/${queue}`, ...more }))).text);
+    JSON.parse(
+      (await HttpConnection.once(url, sqsRequest(key, action, { QueueUrl: `http://localhost/0/${queue}`, ...more })))
+        .text,
+    );
   for (;;) {
-    const { Messages: batch = [] } = await call("ReceiveMessage", { MaxNumberOfMessages: 10, WaitTimeSeconds: 5, VisibilityTimeout: returns ? 60 : 2 });
+    const { Messages: batch = [] } = await call("ReceiveMessage", {
+      MaxNumberOfMessages: 10,
+      WaitTimeSeconds: 5,
+      VisibilityTimeout: returns ? 60 : 2,
+    });
     try {
       for (; batch.length > 0; batch.shift()) {
         handle(batch[0].Body);
         await call("DeleteMessage", { ReceiptHandle: batch[0].ReceiptHandle });
       }
     } catch {
-      if (returns) for (const { ReceiptHandle } of batch) await call("ChangeMessageVisibility", { ReceiptHandle, VisibilityTimeout: 0 });
+      if (returns)
+        for (const { ReceiptHandle } of batch)
+          await call("ChangeMessageVisibility", { ReceiptHandle, VisibilityTimeout: 0 });
     }
   }
 }

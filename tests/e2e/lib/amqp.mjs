@@ -24,13 +24,23 @@ rhea.message.unwrap_outcome = (state) => {
 };
 terminus.unwrap = (field) => (field?.descriptor?.value === COORDINATOR ? null : unwrapTerminus(field));
 
-const errorOf = (error) => new Error(error?.condition ? `${error.condition}: ${error.description}` : `ended: ${error?.message ?? "without an error"}`);
+const errorOf = (error) =>
+  new Error(
+    error?.condition ? `${error.condition}: ${error.description}` : `ended: ${error?.message ?? "without an error"}`,
+  );
 
 /** Exchanges the AMQP TLS protocol headers and returns the socket, which is then ready for the TLS handshake. */
 export function askForTls(url) {
   return new Promise((done, fail) => {
-    const socket = net.connect(new URL(url).port, "127.0.0.1").on("error", fail).on("close", () => fail(new Error("the server sent no protocol header")));
-    socket.once("data", (header) => (header.equals(TLS_HEADER) ? done(socket) : fail(new Error(`unexpected protocol header ${header.toString("hex")}`))));
+    const socket = net
+      .connect(new URL(url).port, "127.0.0.1")
+      .on("error", fail)
+      .on("close", () => fail(new Error("the server sent no protocol header")));
+    socket.once("data", (header) =>
+      header.equals(TLS_HEADER)
+        ? done(socket)
+        : fail(new Error(`unexpected protocol header ${header.toString("hex")}`)),
+    );
     socket.write(TLS_HEADER);
   });
 }
@@ -42,7 +52,11 @@ class Endpoint {
   /** Waits until the condition returns a true value. The condition is evaluated at each call of wake(). */
   when(what, condition) {
     return new Promise((done, fail) => {
-      const finish = (how, value) => { clearTimeout(timer); this.#waiting.delete(check); how(value); };
+      const finish = (how, value) => {
+        clearTimeout(timer);
+        this.#waiting.delete(check);
+        how(value);
+      };
       const timer = setTimeout(() => finish(fail, new Error(`no ${what} within ${REPLY_MS} ms`)), REPLY_MS);
       const check = () => {
         const value = condition();
@@ -82,11 +96,24 @@ export class Connection extends Endpoint {
   static async open(url, { key, tls: secure, ...options } = {}) {
     const c = new Connection();
     const address = { host: "127.0.0.1", port: Number(new URL(url).port), servername: "localhost", ...secure };
-    const connect = (_port, _host, _options, done) => (c.socket = (secure ? tls : net).connect(address, done).on("session", (ticket) => { c.ticket = ticket; }));
+    const connect = (_port, _host, _options, done) =>
+      (c.socket = (secure ? tls : net).connect(address, done).on("session", (ticket) => {
+        c.ticket = ticket;
+      }));
     if (secure && !key) (options.sasl_mechanisms = rhea.sasl.client_mechanisms()).enable_external();
-    c.rhea = rhea.create_container().connect({ reconnect: false, tcp_no_delay: true, username: key?.id, password: key?.secret, connection_details: () => ({ connect }), ...options });
+    c.rhea = rhea
+      .create_container()
+      .connect({
+        reconnect: false,
+        tcp_no_delay: true,
+        username: key?.id,
+        password: key?.secret,
+        connection_details: () => ({ connect }),
+        ...options,
+      });
     c.rhea.on("connection_open", () => c.wake());
-    for (const event of ["connection_error", "connection_close", "disconnected"]) c.rhea.on(event, ({ error }) => c.end(c.rhea.error ?? error));
+    for (const event of ["connection_error", "connection_close", "disconnected"])
+      c.rhea.on(event, ({ error }) => c.end(c.rhea.error ?? error));
     await c.when("open", () => c.rhea.is_open());
     return c;
   }
@@ -124,7 +151,12 @@ export class Connection extends Endpoint {
   /** Attaches a receiver. It has no credit unless the rhea options grant some. */
   receiver(queue, options) {
     const link = new Receiver();
-    const receiver = this.rhea.open_receiver({ source: `queues/${queue}`, credit_window: 0, autoaccept: false, ...options });
+    const receiver = this.rhea.open_receiver({
+      source: `queues/${queue}`,
+      credit_window: 0,
+      autoaccept: false,
+      ...options,
+    });
     receiver.on("message", ({ message, delivery }) => link.messages.push(Object.assign(message, { delivery })));
     return this.#attach(link, receiver, "receiver", "source");
   }
@@ -132,7 +164,8 @@ export class Connection extends Endpoint {
   #attach(link, endpoint, role, end, isReady = () => endpoint.remote.attach?.[end]?.address) {
     link.rhea = endpoint;
     this.#links.push(link);
-    for (const event of [`${role}_open`, "message", "sendable", "settled", "receiver_drained"]) endpoint.on(event, () => link.wake());
+    for (const event of [`${role}_open`, "message", "sendable", "settled", "receiver_drained"])
+      endpoint.on(event, () => link.wake());
     endpoint.on(`${role}_close`, () => link.end(endpoint.error));
     if (this.error) link.end(this.error);
     return link.when("attach", () => isReady() && link);

@@ -8,13 +8,18 @@ import { program, REPLY_MS, until } from "./harness.mjs";
 export const description = JSON.parse(execFileSync(program("server", "holdfastd"), ["--openapi"]));
 
 // The published schema allows additional fields. The tests use a strict copy, so that an undocumented field fails.
-const closed = JSON.parse(JSON.stringify(description), (_, value) => (value?.properties ? { additionalProperties: false, ...value } : value));
+const closed = JSON.parse(JSON.stringify(description), (_, value) =>
+  value?.properties ? { additionalProperties: false, ...value } : value,
+);
 const ajv = new Ajv({ strict: false }).addSchema(closed, "api");
 
 function conforms(pointer, value) {
   const validate = ajv.getSchema(`api${pointer}/content/application~1json/schema`);
   assert.ok(validate, `${pointer} is not described`);
-  assert.ok(validate(value), `${pointer}: ${JSON.stringify(validate.errors)} in ${JSON.stringify(value).slice(0, 2000)}`);
+  assert.ok(
+    validate(value),
+    `${pointer}: ${JSON.stringify(validate.errors)} in ${JSON.stringify(value).slice(0, 2000)}`,
+  );
 }
 
 export class Api {
@@ -36,13 +41,27 @@ export class Api {
 
   /** Sends a request and returns the response when its headers arrive. Headers with the value undefined are omitted. */
   open(method, path, { headers, body } = {}) {
-    const all = Object.entries({ authorization: `Bearer ${this.key.id}:${this.key.secret}`, ...headers }).filter(([, value]) => value !== undefined);
+    const all = Object.entries({ authorization: `Bearer ${this.key.id}:${this.key.secret}`, ...headers }).filter(
+      ([, value]) => value !== undefined,
+    );
     // Debian 12's Node.js ignores the method and the path if the URL is passed as a separate argument.
     const { hostname, port } = new URL(this.cluster.info.nodes[this.nodeId - 1].admin);
-    const options = { hostname, port, method, path, ca: this.cluster.ca, agent: false, timeout: 3 * REPLY_MS, headers: Object.fromEntries(all) };
+    const options = {
+      hostname,
+      port,
+      method,
+      path,
+      ca: this.cluster.ca,
+      agent: false,
+      timeout: 3 * REPLY_MS,
+      headers: Object.fromEntries(all),
+    };
     return new Promise((done, fail) => {
       const request = https.request(options, done);
-      request.on("error", fail).on("timeout", () => request.destroy(new Error(`${path} timed out`))).end(body);
+      request
+        .on("error", fail)
+        .on("timeout", () => request.destroy(new Error(`${path} timed out`)))
+        .end(body);
     });
   }
 
@@ -93,14 +112,19 @@ export class Api {
     const response = await this.open("GET", `/v1/watch${path}`, { headers });
     const events = [];
     let rest = "";
-    response.setEncoding("utf8").on("error", () => {}).on("data", (text) => {
-      const blocks = (rest + text).split("\n\n");
-      rest = blocks.pop();
-      for (const block of blocks.filter((b) => b !== ":")) {
-        const { id, event, data } = Object.fromEntries(block.split("\n").map((line) => /^(\w+): (.*)$/s.exec(line).slice(1)));
-        events.push({ id, event, data: JSON.parse(data) });
-      }
-    });
+    response
+      .setEncoding("utf8")
+      .on("error", () => {})
+      .on("data", (text) => {
+        const blocks = (rest + text).split("\n\n");
+        rest = blocks.pop();
+        for (const block of blocks.filter((b) => b !== ":")) {
+          const { id, event, data } = Object.fromEntries(
+            block.split("\n").map((line) => /^(\w+): (.*)$/s.exec(line).slice(1)),
+          );
+          events.push({ id, event, data: JSON.parse(data) });
+        }
+      });
     if (response.statusCode === 200) Api.succeeded.add(`/v1/watch${path}`);
     return {
       response,

@@ -9,7 +9,11 @@ import { Client, until } from "./harness.mjs";
 
 const port = (cluster, node) => Number(new URL(cluster.info.nodes[node].url).port);
 /** Resolves when the socket has closed, with or without an error. */
-const ended = (socket) => new Promise((done) => { socket.on("error", () => {}); socket.once("close", done); });
+const ended = (socket) =>
+  new Promise((done) => {
+    socket.on("error", () => {});
+    socket.once("close", done);
+  });
 
 /** Returns the bytes of a masked client frame. Opcode 0 is a continuation, and opcode 1 is text. */
 export function frame(payload, { opcode = 1, fin = true, compressed = false } = {}) {
@@ -29,13 +33,21 @@ const deflated = deflateRawSync(Buffer.from(text)).subarray(0, 6000);
  * log in. */
 export async function cutMidMessage(cluster, node, role = "publisher") {
   const began = Date.now();
-  const client = role ? await cluster.client(role, { node, ...(role === "subscriber" && { capacity: 1 }) }) : await Client.open(cluster.info.nodes[node].url, cluster.ca);
+  const client = role
+    ? await cluster.client(role, { node, ...(role === "subscriber" && { capacity: 1 }) })
+    : await Client.open(cluster.info.nodes[node].url, cluster.ca);
   if (!client.socket.extensions.includes("permessage-deflate")) throw new Error("not compressed");
   const socket = client.socket._socket;
   socket.write(frame(deflated.subarray(0, 3000), { fin: false, compressed: true }));
   const pong = new Promise((done, fail) => {
     client.socket.once("pong", done);
-    client.socket.once("close", (code) => fail(new Error(`${role || "an unauthenticated client"} is closed with ${code} after ${Date.now() - began} ms, before the pong`)));
+    client.socket.once("close", (code) =>
+      fail(
+        new Error(
+          `${role || "an unauthenticated client"} is closed with ${code} after ${Date.now() - began} ms, before the pong`,
+        ),
+      ),
+    );
   });
   client.socket.ping();
   await pong;
@@ -69,7 +81,12 @@ async function bare(cluster, node, bytes, isPatient = false) {
 async function halfHandshake(cluster, node) {
   const socket = net.connect(port(cluster, node), "127.0.0.1");
   const end = ended(socket);
-  const pipe = new Duplex({ read() {}, write(chunk, encoding, done) { socket.write(chunk, done); } });
+  const pipe = new Duplex({
+    read() {},
+    write(chunk, encoding, done) {
+      socket.write(chunk, done);
+    },
+  });
   tls.connect({ socket: pipe, ca: cluster.ca, servername: "localhost" }).on("error", () => {});
   socket.once("data", () => socket.destroy());
   await end;
@@ -132,7 +149,11 @@ export const kinds = {
     await client.message();
     await client.drop();
     const sessionid = client.loginReply.sessionid;
-    const again = await until(() => cluster.client("subscriber", { node: (node + 1) % 3, sessionid, replay: true }), undefined, 20);
+    const again = await until(
+      () => cluster.client("subscriber", { node: (node + 1) % 3, sessionid, replay: true }),
+      undefined,
+      20,
+    );
     await again.message();
     await again.ask({ logout: true });
     await again.closed;
@@ -154,7 +175,8 @@ export const kinds = {
   },
   "wrong password": (cluster, node) => loginFails(cluster, node, { role: "publisher", password: "wrong" }, 107),
   "wrong queue type": (cluster, node) => loginFails(cluster, node, { role: "admin", queuetype: "copy" }, 108),
-  "wrong session": (cluster, node) => loginFails(cluster, node, { role: "subscriber", sessionid: "01a1c09f-64be-7000-99d3-a74b8cef2465" }, 109),
+  "wrong session": (cluster, node) =>
+    loginFails(cluster, node, { role: "subscriber", sessionid: "01a1c09f-64be-7000-99d3-a74b8cef2465" }, 109),
   "wrong capacity": (cluster, node) => loginFails(cluster, node, { role: "subscriber", capacity: 0 }, 300),
   "no JSON": (cluster, node) => loginFails(cluster, node, "hello", 100),
   "drops while the password is checked": async (cluster, node) => {

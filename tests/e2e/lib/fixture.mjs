@@ -4,7 +4,17 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client, until } from "./harness.mjs";
 
-const COLUMNS = ["messages", "publishers", "subscribers", "saved", "admins", "unacknowledged", "dead", "delayed", "durable"];
+const COLUMNS = [
+  "messages",
+  "publishers",
+  "subscribers",
+  "saved",
+  "admins",
+  "unacknowledged",
+  "dead",
+  "delayed",
+  "durable",
+];
 const UUID7 = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 
 /** Asserts that the reply is a failure with this code and no extra fields. Returns its context. */
@@ -94,7 +104,12 @@ export class Fixture {
     const c = await this.open(node, options);
     c.role = role;
     c.fields = fields;
-    c.loginReply = succeeds(await c.ask(this.cluster.login(role, fields)).catch((error) => { c.drop(); throw error; }));
+    c.loginReply = succeeds(
+      await c.ask(this.cluster.login(role, fields)).catch((error) => {
+        c.drop();
+        throw error;
+      }),
+    );
     c.sessionid = c.loginReply.sessionid;
     return c;
   }
@@ -166,7 +181,11 @@ export class Fixture {
   async sharedAdmin() {
     let node = 0;
     if (this.adminClient === undefined || this.adminClient.closeCode !== undefined)
-      this.adminClient = await until(() => this.admin({ node: node++ % this.cluster.info.nodes.length }), undefined, 200);
+      this.adminClient = await until(
+        () => this.admin({ node: node++ % this.cluster.info.nodes.length }),
+        undefined,
+        200,
+      );
     return this.adminClient;
   }
 
@@ -175,21 +194,32 @@ export class Fixture {
   }
 
   async stats() {
-    const values = succeeds(await this.command("getlivestats")).csv.split(",").map(Number);
+    const values = succeeds(await this.command("getlivestats"))
+      .csv.split(",")
+      .map(Number);
     return Object.fromEntries(COLUMNS.map((name, i) => [name, values[i]]));
   }
 
   untilStats(wanted, ms) {
-    return until(async () => { const s = await this.stats(); return wanted(s) && s; }, ms);
+    return until(async () => {
+      const s = await this.stats();
+      return wanted(s) && s;
+    }, ms);
   }
 
   async list(cmd = "getmsgs") {
     const { csv } = succeeds(await this.command(cmd, { after: "", count: 1600 }));
-    return csv.split("\n").slice(0, -1).map((row) => row.split(",")[0]);
+    return csv
+      .split("\n")
+      .slice(0, -1)
+      .map((row) => row.split(",")[0]);
   }
 
   async clear() {
-    for (const [list, one] of [["getmsgs", "delmsg"], ["getdlqmsgs", "deldlqmsg"]])
+    for (const [list, one] of [
+      ["getmsgs", "delmsg"],
+      ["getdlqmsgs", "deldlqmsg"],
+    ])
       for (const id of await this.list(list)) await this.command(one, { id });
   }
 
@@ -213,15 +243,18 @@ export class Fixture {
 
 /** Returns a function it(name, async (fixture) => ...) that defines a test on the cluster that get() returns. */
 export function casesOf(get) {
-  return (name, fn) => test(name, { timeout: 120000 }, async () => {
-    const fixture = new Fixture(get());
-    let failure;
-    try {
-      await fn(fixture);
-    } catch (error) {
-      failure = error;
-    }
-    await fixture.end().catch((error) => { failure ??= error; });
-    if (failure) throw failure;
-  });
+  return (name, fn) =>
+    test(name, { timeout: 120000 }, async () => {
+      const fixture = new Fixture(get());
+      let failure;
+      try {
+        await fn(fixture);
+      } catch (error) {
+        failure = error;
+      }
+      await fixture.end().catch((error) => {
+        failure ??= error;
+      });
+      if (failure) throw failure;
+    });
 }

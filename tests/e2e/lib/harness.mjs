@@ -24,7 +24,9 @@ const CALM_ELECTION_MS = 4000;
 // Node 1 almost always leads a new cluster. Choosing another node exposes tests that rely on that by accident.
 const FIRST_LEADER = 2;
 // With a tiny HOLDFAST_TEST_RESIDENT_BYTES, the tests run against queues whose messages are paged out.
-const PAGING = process.env.HOLDFAST_TEST_RESIDENT_BYTES ? { "resident-bytes": process.env.HOLDFAST_TEST_RESIDENT_BYTES } : {};
+const PAGING = process.env.HOLDFAST_TEST_RESIDENT_BYTES
+  ? { "resident-bytes": process.env.HOLDFAST_TEST_RESIDENT_BYTES }
+  : {};
 
 /** Returns the path of a built program, in HOLDFAST_BIN if that is set. `dir` is its directory below src. */
 export function program(dir, name) {
@@ -79,7 +81,8 @@ async function freeBase() {
 }
 
 /** Runs holdfastctl and returns its standard output. Throws an error with its standard error if it fails. */
-export const printed = (...args) => execFileSync(program("ctl", "holdfastctl"), args, { encoding: "utf8", stdio: "pipe" });
+export const printed = (...args) =>
+  execFileSync(program("ctl", "holdfastctl"), args, { encoding: "utf8", stdio: "pipe" });
 
 export class Cluster {
   #limited = ["-c", 'exec "$0" "$@"', script]; // The arguments of sh that run local-cluster under the limits of the nodes.
@@ -89,10 +92,22 @@ export class Cluster {
   static async up({ nodes = 3, set = {}, dataKiB = "unlimited", files, under = tmpdir() } = {}) {
     const c = new Cluster();
     c.#limited = ["-c", `ulimit -d ${dataKiB} ${files ? `&& ulimit -n ${files} ` : ""}&& exec "$0" "$@"`, script];
-    const settings = Object.entries({ "election-timeout-ms": CALM_ELECTION_MS, ...PAGING, ...set }).flatMap(([name, value]) => ["--set", `${name}=${value}`]);
+    const settings = Object.entries({ "election-timeout-ms": CALM_ELECTION_MS, ...PAGING, ...set }).flatMap(
+      ([name, value]) => ["--set", `${name}=${value}`],
+    );
     for (let tries = 3; ; tries--) {
       c.dir = mkdtempSync(join(under, "holdfast-e2e-"));
-      const args = ["up", "--nodes", String(nodes), "--dir", c.dir, "--base-port", String(await freeBase()), "--json", ...settings];
+      const args = [
+        "up",
+        "--nodes",
+        String(nodes),
+        "--dir",
+        c.dir,
+        "--base-port",
+        String(await freeBase()),
+        "--json",
+        ...settings,
+      ];
       try {
         c.info = JSON.parse(execFileSync("sh", [...c.#limited, ...args], { encoding: "utf8", timeout: 90000 }));
         break;
@@ -108,17 +123,27 @@ export class Cluster {
 
   /** Transfers leadership to the node, unless it is already the leader. */
   leadBy(id) {
-    return until(() => this.leader() === id || (this.ctl(id, "cluster", "step-down", "--to", String(id)) && this.leader() === id));
+    return until(
+      () => this.leader() === id || (this.ctl(id, "cluster", "step-down", "--to", String(id)) && this.leader() === id),
+    );
   }
 
   run(...args) {
-    return execFileSync("sh", [...this.#limited, ...args, "--dir", this.dir], { encoding: "utf8", timeout: 60000 }).trim();
+    return execFileSync("sh", [...this.#limited, ...args, "--dir", this.dir], {
+      encoding: "utf8",
+      timeout: 60000,
+    }).trim();
   }
 
   /** Runs local-cluster like run(), but without blocking the event loop. */
   async command(...args) {
     return new Promise((done, fail) => {
-      execFile("sh", [...this.#limited, ...args, "--dir", this.dir], { encoding: "utf8", timeout: 60000 }, (error, out) => (error ? fail(error) : done(out.trim())));
+      execFile(
+        "sh",
+        [...this.#limited, ...args, "--dir", this.dir],
+        { encoding: "utf8", timeout: 60000 },
+        (error, out) => (error ? fail(error) : done(out.trim())),
+      );
     });
   }
 
@@ -146,7 +171,12 @@ export class Cluster {
   /** Runs holdfastctl on a node's control socket and returns the parsed --json output. */
   ctl(id, ...args) {
     const socket = this.info.nodes.find((n) => n.id === id).socket;
-    return JSON.parse(execFileSync(program("ctl", "holdfastctl"), ["--json", "--socket", socket, ...args], { encoding: "utf8", timeout: 30000 }));
+    return JSON.parse(
+      execFileSync(program("ctl", "holdfastctl"), ["--json", "--socket", socket, ...args], {
+        encoding: "utf8",
+        timeout: 30000,
+      }),
+    );
   }
 
   down() {
@@ -165,7 +195,10 @@ export class Cluster {
   async client(role, { node = 0, socket, ...more } = {}) {
     const c = await Client.open(this.info.nodes[node].url, this.ca, socket);
     // An open connection could block the next attempt.
-    c.loginReply = await c.ask(this.login(role, more)).catch((error) => { c.drop(); throw error; });
+    c.loginReply = await c.ask(this.login(role, more)).catch((error) => {
+      c.drop();
+      throw error;
+    });
     if (c.loginReply.status !== "Success.") throw new Error(`login: ${JSON.stringify(c.loginReply)}`);
     return c;
   }
@@ -199,8 +232,17 @@ export class Client {
     c.frames = [];
     c.waiting = [];
     c.socket = new WebSocket(url, { ...trusting(ca, options), handshakeTimeout: REPLY_MS, ...options });
-    c.closed = new Promise((done) => c.socket.on("close", (code) => { c.closeCode = code; c.wake(); done(code); }));
-    c.socket.on("message", (data, isBinary) => { c.frames.push(isBinary ? { binary: data } : JSON.parse(String(data))); c.wake(); });
+    c.closed = new Promise((done) =>
+      c.socket.on("close", (code) => {
+        c.closeCode = code;
+        c.wake();
+        done(code);
+      }),
+    );
+    c.socket.on("message", (data, isBinary) => {
+      c.frames.push(isBinary ? { binary: data } : JSON.parse(String(data)));
+      c.wake();
+    });
     await new Promise((done, fail) => {
       c.socket.on("open", done);
       c.socket.on("error", fail);
@@ -222,7 +264,10 @@ export class Client {
       if (Date.now() > end) throw new Error(`no ${what} within ${ms} ms`);
       await new Promise((done) => {
         const timer = setTimeout(done, Math.max(1, end - Date.now()));
-        this.waiting.push(() => { clearTimeout(timer); done(); }); // A pending timer would delay the exit of the process.
+        this.waiting.push(() => {
+          clearTimeout(timer);
+          done();
+        }); // A pending timer would delay the exit of the process.
       });
     }
   }

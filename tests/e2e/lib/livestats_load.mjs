@@ -47,11 +47,15 @@ class Actor {
 
   /** Connects if necessary, and retries while the cluster elects a leader. */
   comeBack() {
-    return until(async () => {
-      if (this.client?.closeCode !== undefined) this.client = null;
-      this.client ??= await this.connect();
-      return true;
-    }, 60000, 100);
+    return until(
+      async () => {
+        if (this.client?.closeCode !== undefined) this.client = null;
+        this.client ??= await this.connect();
+        return true;
+      },
+      60000,
+      100,
+    );
   }
 
   /** Stops the workload. The client stays connected. */
@@ -107,15 +111,21 @@ export class Subscriber extends Actor {
     const client = await Client.open(this.cluster.info.nodes[this.node].url, this.cluster.ca);
     client.socket.on("message", () => this.trackFrame(client));
     const resume = this.sessionid ? { sessionid: this.sessionid, replay: true } : {};
-    const lost = (error) => { // The session may have been resumed under a new id that was lost with the reply.
+    const lost = (error) => {
+      // The session may have been resumed under a new id that was lost with the reply.
       this.mayBeGone = true;
       this.lastError = error.message;
       client.drop();
       throw error;
     };
-    const reply = await client.ask(this.cluster.login("subscriber", { capacity: this.capacity, ...resume })).catch(lost);
+    const reply = await client
+      .ask(this.cluster.login("subscriber", { capacity: this.capacity, ...resume }))
+      .catch(lost);
     if (reply.code === 109 && this.mayBeGone && ++this.tries > TRIES) this.forget();
-    if (reply.status !== "Success.") throw new Error(`login: ${JSON.stringify(reply)}, try ${this.tries}, ${this.mayBeGone ? "may be gone" : "is there"}; ${this.lastError}`);
+    if (reply.status !== "Success.")
+      throw new Error(
+        `login: ${JSON.stringify(reply)}, try ${this.tries}, ${this.mayBeGone ? "may be gone" : "is there"}; ${this.lastError}`,
+      );
     Object.assign(this, { sessionid: reply.sessionid, tries: 0, isLeaving: false });
     return client;
   }
@@ -170,7 +180,10 @@ export class Administrator extends Actor {
     const { csv } = await this.client.ask({ cmd, count: 20, ...(chance(0.5) ? { after: "" } : { before: "" }) });
     const row = pick(csv.split("\n").slice(0, -1));
     if (row) {
-      const reply = await this.client.ask({ cmd: isDead ? "deldlqmsg" : pick(["delmsg", "movetodlq"]), id: row.split(",")[0] });
+      const reply = await this.client.ask({
+        cmd: isDead ? "deldlqmsg" : pick(["delmsg", "movetodlq"]),
+        id: row.split(",")[0],
+      });
       assert.ok(reply.status === "Success." || [301, 413].includes(reply.code), JSON.stringify(reply));
     }
     if (chance(0.3)) await this.client.ask({ cmd: "addmsg", ...anyDurability("added") });

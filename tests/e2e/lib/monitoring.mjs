@@ -11,7 +11,9 @@ export async function get(url, { method = "GET", headers = {}, timeout = 15000 }
     const request = http.request(url, { method, headers, timeout, agent: false }, (response) => {
       const parts = [];
       response.on("data", (part) => parts.push(part));
-      response.on("end", () => done({ status: response.statusCode, headers: response.headers, text: Buffer.concat(parts).toString() }));
+      response.on("end", () =>
+        done({ status: response.statusCode, headers: response.headers, text: Buffer.concat(parts).toString() }),
+      );
       response.on("error", fail);
     });
     request.on("error", fail);
@@ -63,8 +65,13 @@ export function parseMetrics(text) {
     } else {
       m = SAMPLE.exec(line);
       assert.ok(m, `not a sample: ${line}`);
-      assert.ok(SUFFIX[family.type].some((s) => m[1] === family.name + s), `${m[1]} is not of ${family.name}`);
-      const labels = Object.fromEntries([...(m[2] ?? "").matchAll(/([a-z_]+)="((?:[^"\\]|\\.)*)"/g)].map((l) => [l[1], l[2]]));
+      assert.ok(
+        SUFFIX[family.type].some((s) => m[1] === family.name + s),
+        `${m[1]} is not of ${family.name}`,
+      );
+      const labels = Object.fromEntries(
+        [...(m[2] ?? "").matchAll(/([a-z_]+)="((?:[^"\\]|\\.)*)"/g)].map((l) => [l[1], l[2]]),
+      );
       const key = m[1] + JSON.stringify(labels);
       assert.ok(!seen.has(key), `twice: ${line}`);
       seen.add(key);
@@ -77,7 +84,10 @@ export function parseMetrics(text) {
 
 /** Returns a node's current metrics. Retries on 503, which the node returns if its core thread is busy for a second. */
 export async function scrape(node) {
-  const page = await until(async () => { const now = await get(`${node.metrics}/metrics`); return now.status !== 503 && now; });
+  const page = await until(async () => {
+    const now = await get(`${node.metrics}/metrics`);
+    return now.status !== 503 && now;
+  });
   assert.equal(page.status, 200, page.text);
   assert.equal(page.headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
   return parseMetrics(page.text);
@@ -87,7 +97,9 @@ export async function scrape(node) {
 export function value(families, name, labels = {}) {
   const family = families.get(name) ?? families.get(name.replace(/_(bucket|sum|count)$/, ""));
   assert.ok(family, `no metric ${name}`);
-  const found = family.samples.filter((s) => s.name === name && Object.entries(labels).every(([k, v]) => s.labels[k] === v));
+  const found = family.samples.filter(
+    (s) => s.name === name && Object.entries(labels).every(([k, v]) => s.labels[k] === v),
+  );
   assert.ok(found.length <= 1, `${name} with ${JSON.stringify(labels)} is not one sample`);
   return found[0]?.value;
 }
@@ -122,7 +134,9 @@ const OF_PROMETHEUS = new Set(["up"]);
 /** Checks an expression's metric names, types and labels against the families, and returns a list of errors. */
 export function faults(expr, families) {
   const out = [];
-  const isWellFormed = [..."()", ..."{}", ..."[]"].every((c, i, all) => i % 2 || expr.split(c).length === expr.split(all[i + 1]).length);
+  const isWellFormed = [..."()", ..."{}", ..."[]"].every(
+    (c, i, all) => i % 2 || expr.split(c).length === expr.split(all[i + 1]).length,
+  );
   if (!isWellFormed) out.push("brackets do not match");
   for (const m of expr.matchAll(/\b((?:holdfast|process)_[a-z_]+|up)\b(?:\{([^}]*)\})?(\[[^\]]+\])?/g)) {
     const [, name, matchers, range] = m;
@@ -135,11 +149,14 @@ export function faults(expr, families) {
     }
     const isRising = family.type !== "gauge";
     const isRated = OF_COUNTERS.test(expr.slice(0, m.index));
-    if (isRising !== isRated) out.push(`${name} is a ${family.type}: ${isRising ? "take its rate or increase" : "it has no rate"}`);
+    if (isRising !== isRated)
+      out.push(`${name} is a ${family.type}: ${isRising ? "take its rate or increase" : "it has no rate"}`);
     if (isRated && !range) out.push(`${name} needs a range`);
-    if (name.endsWith("_bucket") !== /histogram_quantile\(/.test(expr)) out.push(`${name}: histogram_quantile must be used with buckets, and only with buckets`);
+    if (name.endsWith("_bucket") !== /histogram_quantile\(/.test(expr))
+      out.push(`${name}: histogram_quantile must be used with buckets, and only with buckets`);
     const labels = new Set(["job", "instance", ...family.samples.flatMap((s) => Object.keys(s.labels))]);
-    for (const l of (matchers ?? "").matchAll(/([a-z_]+)\s*(?:=~|!~|!=|=)/g)) if (!labels.has(l[1])) out.push(`${name} has no label ${l[1]}`);
+    for (const l of (matchers ?? "").matchAll(/([a-z_]+)\s*(?:=~|!~|!=|=)/g))
+      if (!labels.has(l[1])) out.push(`${name} has no label ${l[1]}`);
   }
   return out;
 }
@@ -168,11 +185,14 @@ export function readLog(node, format = "logfmt") {
     text = read();
   }
   assert.ok(text === "" || text.endsWith("\n"), "the last line must end with a newline");
-  return text.split("\n").slice(0, -1).map((line) => {
-    const fields = format === "json" ? JSON.parse(line) : parseLogfmt(line);
-    assert.match(fields.ts, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/, line);
-    assert.match(fields.level, /^(error|warn|info|debug)$/, line);
-    assert.match(fields.event, /^[a-z_]+\.[a-z_]+$/, line);
-    return fields;
-  });
+  return text
+    .split("\n")
+    .slice(0, -1)
+    .map((line) => {
+      const fields = format === "json" ? JSON.parse(line) : parseLogfmt(line);
+      assert.match(fields.ts, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/, line);
+      assert.match(fields.level, /^(error|warn|info|debug)$/, line);
+      assert.match(fields.event, /^[a-z_]+\.[a-z_]+$/, line);
+      return fields;
+    });
 }

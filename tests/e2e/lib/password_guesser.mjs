@@ -14,8 +14,19 @@ function guess(n) {
   return new Promise((done) => {
     const socket = new WebSocket(urls[n % urls.length], options);
     let code = "none";
-    socket.on("open", () => socket.send(JSON.stringify({ username: usernames[n % usernames.length], password: `guess ${n}`, role: "publisher", queuetype: "distribute" })));
-    socket.on("message", (data) => { code = JSON.parse(String(data)).code; });
+    socket.on("open", () =>
+      socket.send(
+        JSON.stringify({
+          username: usernames[n % usernames.length],
+          password: `guess ${n}`,
+          role: "publisher",
+          queuetype: "distribute",
+        }),
+      ),
+    );
+    socket.on("message", (data) => {
+      code = JSON.parse(String(data)).code;
+    });
     socket.on("error", () => {});
     socket.on("close", () => {
       // Report readiness only after the first guess, because the first handshakes can be slow on a busy machine.
@@ -27,5 +38,13 @@ function guess(n) {
 }
 
 let next = 0;
-for (let i = 0; i < connections; i++) (async () => { for (;;) await guess(next++); })();
-process.stdin.on("end", () => { console.log(JSON.stringify(counts)); process.exit(); }).resume();
+for (let i = 0; i < connections; i++)
+  (async () => {
+    for (;;) await guess(next++);
+  })();
+process.stdin
+  .on("end", () => {
+    console.log(JSON.stringify(counts));
+    process.exit();
+  })
+  .resume();

@@ -38,8 +38,12 @@ export class PeerProxies {
 /** Returns true if the process pid owns the other end of an accepted loopback connection. */
 function isFrom(socket, pid) {
   const hex = (port) => `:${port?.toString(16).toUpperCase().padStart(4, "0")}`;
-  const rows = readFileSync("/proc/net/tcp", "utf8").split("\n").map((row) => row.trim().split(/\s+/));
-  const inode = rows.find(([, local, remote]) => local?.endsWith(hex(socket.remotePort)) && remote.endsWith(hex(socket.localPort)))?.[9];
+  const rows = readFileSync("/proc/net/tcp", "utf8")
+    .split("\n")
+    .map((row) => row.trim().split(/\s+/));
+  const inode = rows.find(
+    ([, local, remote]) => local?.endsWith(hex(socket.remotePort)) && remote.endsWith(hex(socket.localPort)),
+  )?.[9];
   return readdirSync(`/proc/${pid}/fd`).some((fd) => {
     try {
       return readlinkSync(`/proc/${pid}/fd/${fd}`) === `socket:[${inode}]`;
@@ -53,14 +57,24 @@ async function serve(nodes) {
   const accepted = new Map(); // from a socket to the id of the node that it leads to
   const ports = [];
   let blocked = {};
-  const applyRule = (to, socket) => (to === blocked.to && isFrom(socket, blocked.pid) ? socket.pause() : socket.resume());
+  const applyRule = (to, socket) =>
+    to === blocked.to && isFrom(socket, blocked.pid) ? socket.pause() : socket.resume();
   for (let to = 1; to <= nodes; to++) {
     const server = net.createServer({ noDelay: true }, (socket) => {
       const target = net.connect({ host: `127.0.1.${to}`, port: ports[0], noDelay: true });
-      for (const [from, other] of [[socket, target], [target, socket]]) {
-        from.on("data", (data) => other.write(data)).on("error", () => {}).on("close", () => other.destroy());
+      for (const [from, other] of [
+        [socket, target],
+        [target, socket],
+      ]) {
+        from
+          .on("data", (data) => other.write(data))
+          .on("error", () => {})
+          .on("close", () => other.destroy());
       }
-      accepted.set(socket.on("close", () => accepted.delete(socket)), to);
+      accepted.set(
+        socket.on("close", () => accepted.delete(socket)),
+        to,
+      );
       applyRule(to, socket);
     });
     await once(server.listen(0, "127.0.0.1"), "listening");

@@ -47,10 +47,16 @@ export const closeFrame = (code, reason = "") => {
 /** Returns an upgrade request. `headers` override the defaults, and the value undefined omits a header. */
 export function upgrade({ line = "GET / HTTP/1.1", host = "localhost", headers = {}, more = "" } = {}) {
   const all = {
-    Host: host, Upgrade: "websocket", Connection: "Upgrade",
-    "Sec-WebSocket-Key": randomBytes(16).toString("base64"), "Sec-WebSocket-Version": "13", ...headers,
+    Host: host,
+    Upgrade: "websocket",
+    Connection: "Upgrade",
+    "Sec-WebSocket-Key": randomBytes(16).toString("base64"),
+    "Sec-WebSocket-Version": "13",
+    ...headers,
   };
-  const lines = Object.entries(all).filter(([, value]) => value !== undefined).map(([name, value]) => `${name}: ${value}\r\n`);
+  const lines = Object.entries(all)
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => `${name}: ${value}\r\n`);
   return `${line}\r\n${lines.join("")}${more}\r\n`;
 }
 
@@ -58,13 +64,19 @@ export function upgrade({ line = "GET / HTTP/1.1", host = "localhost", headers =
 export class Wire {
   #waiting = [];
   got = Buffer.alloc(0);
-  ended = false;  // The server has ended its stream.
+  ended = false; // The server has ended its stream.
   closed = false; // The socket is fully closed.
-  error = null;   // The socket's error, such as a reset.
+  error = null; // The socket's error, such as a reset.
 
   static async tcp(url, options = {}) {
     const { hostname, port } = new URL(url);
-    const socket = net.connect({ host: hostname.replace(/^\[|\]$/g, ""), port: Number(port), allowHalfOpen: true, noDelay: true, ...options });
+    const socket = net.connect({
+      host: hostname.replace(/^\[|\]$/g, ""),
+      port: Number(port),
+      allowHalfOpen: true,
+      noDelay: true,
+      ...options,
+    });
     return new this(socket).#ready("connect");
   }
 
@@ -72,20 +84,46 @@ export class Wire {
     const { hostname, port } = new URL(url);
     const host = hostname.replace(/^\[|\]$/g, "");
     const servername = net.isIP(host) ? undefined : host;
-    const socket = tls.connect({ host, port: Number(port), ca, servername, allowHalfOpen: true, noDelay: true, ...options });
+    const socket = tls.connect({
+      host,
+      port: Number(port),
+      ca,
+      servername,
+      allowHalfOpen: true,
+      noDelay: true,
+      ...options,
+    });
     return new this(socket).#ready("secureConnect");
   }
 
   constructor(socket) {
     this.socket = socket;
-    socket.on("data", (data) => { this.got = Buffer.concat([this.got, data]); this.take?.(); this.#wake(); });
-    socket.on("end", () => { this.ended = true; this.#wake(); });
-    socket.on("error", (error) => { this.error = error; this.#wake(); });
-    socket.on("close", () => { this.closed = true; this.#wake(); });
+    socket.on("data", (data) => {
+      this.got = Buffer.concat([this.got, data]);
+      this.take?.();
+      this.#wake();
+    });
+    socket.on("end", () => {
+      this.ended = true;
+      this.#wake();
+    });
+    socket.on("error", (error) => {
+      this.error = error;
+      this.#wake();
+    });
+    socket.on("close", () => {
+      this.closed = true;
+      this.#wake();
+    });
   }
 
   async #ready(event) {
-    await Promise.race([once(this.socket, event), once(this.socket, "close").then(() => { throw this.error ?? new Error("closed"); })]);
+    await Promise.race([
+      once(this.socket, event),
+      once(this.socket, "close").then(() => {
+        throw this.error ?? new Error("closed");
+      }),
+    ]);
     return this;
   }
 
@@ -98,13 +136,17 @@ export class Wire {
     const end = Date.now() + ms;
     while (!condition()) {
       const left = end - Date.now();
-      if (left <= 0) throw new Error(`not within ${ms} ms: ${what}; got ${JSON.stringify(this.got.toString("latin1").slice(0, 200))}`);
+      if (left <= 0)
+        throw new Error(
+          `not within ${ms} ms: ${what}; got ${JSON.stringify(this.got.toString("latin1").slice(0, 200))}`,
+        );
       await Promise.race([new Promise((done) => this.#waiting.push(done)), sleep(left)]);
     }
   }
 
   write(...parts) {
-    if (!this.socket.destroyed) this.socket.write(Buffer.concat(parts.map((part) => (Buffer.isBuffer(part) ? part : Buffer.from(part)))));
+    if (!this.socket.destroyed)
+      this.socket.write(Buffer.concat(parts.map((part) => (Buffer.isBuffer(part) ? part : Buffer.from(part)))));
   }
 
   /** Waits until the server ends its stream. Throws if the connection is reset. */

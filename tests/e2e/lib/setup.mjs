@@ -5,8 +5,37 @@ import { join } from "node:path";
 /** Returns a certificate for `name` that has expired, followed by its key. The CA is CA.pem and CA.key in `dir`. */
 export function expiredPem(dir, ca, name) {
   const openssl = (args, input) => execFileSync("openssl", args, { encoding: "utf8", stdio: "pipe", input });
-  const both = openssl(["req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-", "-subj", "/CN=expired",
-    "-addext", `subjectAltName=DNS:${name}`, "-addext", "extendedKeyUsage=serverAuth,clientAuth"]);
-  const cert = openssl(["x509", "-req", "-days", "-1", "-copy_extensions", "copy", "-CA", join(dir, `${ca}.pem`), "-CAkey", join(dir, `${ca}.key`)], both);
+  const both = openssl([
+    "req",
+    "-new",
+    "-newkey",
+    "ec",
+    "-pkeyopt",
+    "ec_paramgen_curve:P-256",
+    "-nodes",
+    "-keyout",
+    "-",
+    "-subj",
+    "/CN=expired",
+    "-addext",
+    `subjectAltName=DNS:${name}`,
+    "-addext",
+    "extendedKeyUsage=serverAuth,clientAuth",
+  ]);
+  const cert = openssl(
+    [
+      "x509",
+      "-req",
+      "-days",
+      "-1",
+      "-copy_extensions",
+      "copy",
+      "-CA",
+      join(dir, `${ca}.pem`),
+      "-CAkey",
+      join(dir, `${ca}.key`),
+    ],
+    both,
+  );
   return cert + /-----BEGIN PRIVATE KEY[^]*?END PRIVATE KEY-----\n/.exec(both)[0];
 }

@@ -10,5 +10,7 @@ export const readSpecification = (name) => readFileSync(join(directory, name), "
 /** Returns test options that skip the test with a message if the specification is missing. */
 export function skipWithout(name) {
   if (existsSync(join(directory, name))) return {};
-  return { skip: `${join(directory, name)} is missing. Set HOLDFAST_SPECIFICATIONS to the directory that contains it.` };
+  return {
+    skip: `${join(directory, name)} is missing. Set HOLDFAST_SPECIFICATIONS to the directory that contains it.`,
+  };
 }

@@ -11,8 +11,11 @@ export const EARLY = new Date(Date.now() - 3600000).toISOString();
 
 /** Runs holdfastctl and returns its exit code and output. */
 export function holdfastctl(args, env = {}) {
-  return new Promise((done) => execFile(program("ctl", "holdfastctl"), args, { env: { ...process.env, ...env } },
-    (error, out, err) => done({ code: error?.code ?? 0, out, err })));
+  return new Promise((done) =>
+    execFile(program("ctl", "holdfastctl"), args, { env: { ...process.env, ...env } }, (error, out, err) =>
+      done({ code: error?.code ?? 0, out, err }),
+    ),
+  );
 }
 
 export class Topics {
@@ -64,7 +67,10 @@ export class Topics {
   /** Runs holdfastctl over WebSocket with the admin credentials of `name`. */
   remote(name, line) {
     const { username, password } = this.made[name].logins.admin;
-    return holdfastctl([...line.split(" "), "--url", this.url(name), "--ca", this.cluster.info.ca], { HOLDFAST_USERNAME: username, HOLDFAST_PASSWORD: password });
+    return holdfastctl([...line.split(" "), "--url", this.url(name), "--ca", this.cluster.info.ca], {
+      HOLDFAST_USERNAME: username,
+      HOLDFAST_PASSWORD: password,
+    });
   }
 
   show(name) {
@@ -116,6 +122,8 @@ export class Topics {
 }
 
 /** Returns messages with consecutive numbers as bodies, which rotate through three message keys. */
-export const numbered = (count, first = 0) => Array.from({ length: count }, (_, i) => ({ body: String(first + i), publisherkey: `k${(first + i) % 3}` }));
+export const numbered = (count, first = 0) =>
+  Array.from({ length: count }, (_, i) => ({ body: String(first + i), publisherkey: `k${(first + i) % 3}` }));
 /** Groups the bodies by message key, in delivery order. */
-export const byKey = (messages) => messages.reduce((keys, m) => ({ ...keys, [m.publisherkey]: [...(keys[m.publisherkey] ?? []), m.body] }), {});
+export const byKey = (messages) =>
+  messages.reduce((keys, m) => ({ ...keys, [m.publisherkey]: [...(keys[m.publisherkey] ?? []), m.body] }), {});

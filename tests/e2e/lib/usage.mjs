@@ -1,7 +1,8 @@
 // Reads a process's memory and CPU usage from /proc.
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 
-const statusKiB = (pid, name) => Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]);
+const statusKiB = (pid, name) =>
+  Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]);
 
 export const residentKiB = (pid) => statusKiB(pid, "VmRSS");
 
@@ -14,5 +15,8 @@ export function watchGrowth(pid) {
 
 /** Returns the total CPU time of the process's current threads, in microseconds. */
 export function processorUs(pid) {
-  return readdirSync(`/proc/${pid}/task`).reduce((us, task) => us + parseInt(readFileSync(`/proc/${pid}/task/${task}/schedstat`, "utf8"), 10) / 1000, 0);
+  return readdirSync(`/proc/${pid}/task`).reduce(
+    (us, task) => us + parseInt(readFileSync(`/proc/${pid}/task/${task}/schedstat`, "utf8"), 10) / 1000,
+    0,
+  );
 }

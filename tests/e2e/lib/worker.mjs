@@ -16,7 +16,9 @@ if (protocol === "amqp") {
   const connection = await Connection.open(node.amqp);
   connection.rhea.on("connection_error", () => process.exit(1));
   const { rhea: receiver } = await connection.receiver(queue);
-  receiver.on("message", ({ message, delivery }) => run(message.body, () => (delivery.accept(), receiver.add_credit(1))));
+  receiver.on("message", ({ message, delivery }) =>
+    run(message.body, () => (delivery.accept(), receiver.add_credit(1))),
+  );
   receiver.on("settled", ({ delivery }) => process.send({ settledWithoutState: !delivery.remote_state }));
   receiver.add_credit(capacity);
   process.send({ isReady: true });

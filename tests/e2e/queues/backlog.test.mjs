@@ -24,12 +24,18 @@ const range = (from, to) => Array.from({ length: to - from }, (_, i) => from + i
  * the file that contains message 150. */
 async function fill(queue) {
   await t.json(`queue create ${queue}`);
-  await t.publish(queue, range(0, COUNT).map((i) => ({ body: body(i) })));
+  await t.publish(
+    queue,
+    range(0, COUNT).map((i) => ({ body: body(i) })),
+  );
   return until(async () => {
     const status = await t.json("backlog status");
     const { number, paged_messages } = status.queues.find((q) => q.queue === queue);
     assert.ok(paged_messages > 200 && status.resident_bytes < 3 * BUDGET);
-    assert.deepEqual(status.nodes.map((node) => node.file_bytes), ALL.map(() => status.disk_bytes));
+    assert.deepEqual(
+      status.nodes.map((node) => node.file_bytes),
+      ALL.map(() => status.disk_bytes),
+    );
     return readdirSync(directory(1)).find((name) => parseInt(name, 10) === number && read(1, name).includes("<150>"));
   });
 }
@@ -47,10 +53,14 @@ function corrupt(id, file) {
 async function consume(queue) {
   const consumer = await t.client(queue, "subscriber", { capacity: 50 });
   const received = [];
-  const take = () => consumer.frames.splice(0).filter((frame) => frame.body).forEach((message) => {
-    received.push(message);
-    consumer.send({ id: message.id, ack: 1 });
-  });
+  const take = () =>
+    consumer.frames
+      .splice(0)
+      .filter((frame) => frame.body)
+      .forEach((message) => {
+        received.push(message);
+        consumer.send({ id: message.id, ack: 1 });
+      });
   consumer.socket.on("message", take);
   take();
   return received;
@@ -74,7 +84,10 @@ test("a new queue is unlimited, its limits can change, and rejected publishes ar
   const publisher = await t.client("limited", "publisher");
   for (let i = 0; i < 20; i++) assert.equal((await publisher.ask({ body: "more" })).code, 210);
   const node = await leader();
-  assert.equal(value(await scrape(node), "holdfast_queue_rejected_total", { queue: "limited", reason: "max_messages" }), 20);
+  assert.equal(
+    value(await scrape(node), "holdfast_queue_rejected_total", { queue: "limited", reason: "max_messages" }),
+    20,
+  );
   const lines = readLog(node).filter((line) => line.event === "publish.rejected");
   assert.ok(lines.length < 5, "the log is rate-limited");
   assert.deepEqual([lines[0].queue, lines[0].reason, lines[0].code], ["limited", "max_messages", "210"]);
@@ -89,8 +102,11 @@ test("a backlog on disk is visible, survives a restart of all nodes, and drains 
   await fill(queue);
   await until(async () => {
     const [shown, m] = [await t.show(queue), await scrape(await leader())];
-    assert.ok(shown.messages === COUNT && shown.disk_bytes > 1000 * shown.paged_messages && shown.resident_bytes < 3 * BUDGET);
-    for (const name of ["resident_bytes", "disk_bytes", "paged_messages", "segments"]) assert.equal(value(m, `holdfast_queue_${name}`, { queue }), shown[name]);
+    assert.ok(
+      shown.messages === COUNT && shown.disk_bytes > 1000 * shown.paged_messages && shown.resident_bytes < 3 * BUDGET,
+    );
+    for (const name of ["resident_bytes", "disk_bytes", "paged_messages", "segments"])
+      assert.equal(value(m, `holdfast_queue_${name}`, { queue }), shown[name]);
     assert.equal(value(m, "holdfast_queue_paged_out_total", { queue }), shown.paged_messages);
     assert.equal(value(m, "holdfast_backlog_file_bytes"), shown.disk_bytes);
     assert.equal(value(m, "holdfast_backlog_resident_budget_bytes"), BUDGET);
@@ -122,8 +138,14 @@ test("without an intact copy, a problem names the queue, other queues go on, and
   await until(() => received.length === 150);
   const [listed] = (await t.json("backlog status")).unreadable;
   assert.deepEqual([found.queue, found.severity, listed.queue, listed.file], ["broken", "critical", "broken", file]);
-  assert.match((await problem("segment-unreadable")).text, new RegExp(`^${listed.messages} messages in 1 backlog segment`));
-  assert.equal(value(await scrape(await leader()), "holdfast_queue_unreadable_messages", { queue: "broken" }), listed.messages);
+  assert.match(
+    (await problem("segment-unreadable")).text,
+    new RegExp(`^${listed.messages} messages in 1 backlog segment`),
+  );
+  assert.equal(
+    value(await scrape(await leader()), "holdfast_queue_unreadable_messages", { queue: "broken" }),
+    listed.messages,
+  );
 
   await fill("healthy");
   assert.deepEqual(numbers(await t.consume("healthy", COUNT)), range(0, COUNT));
@@ -135,7 +157,10 @@ test("without an intact copy, a problem names the queue, other queues go on, and
   assert.deepEqual([result.recovered, result.dropped], [listed.messages - 1, 1]);
   await until(() => received.length === COUNT - 1);
   assert.deepEqual(numbers(received), [...range(0, 150), ...range(151, COUNT)]);
-  assert.match((await t.ctl("audit broken")).out, new RegExp(`backlog.drop.*count\\W+1\\W+recovered\\W+${result.recovered}`));
+  assert.match(
+    (await t.ctl("audit broken")).out,
+    new RegExp(`backlog.drop.*count\\W+1\\W+recovered\\W+${result.recovered}`),
+  );
   await until(async () => (await t.json("problems")).problems.every((p) => p.kind !== "segment-unreadable"));
   await t.refused(4, /no queue has a segment/, `backlog drop ${file} --yes`);
 });
@@ -157,12 +182,16 @@ test("the problem ends when an operator restores the file, even if the queue has
 test("backlog drop deletes nothing while a stopped node may have the segment, and recovers a truncated one", async () => {
   const file = await fill("cut");
   const { id } = await leader();
-  const stopped = id % 3 + 1;
+  const stopped = (id % 3) + 1;
   t.node = id - 1;
   await t.cluster.command("stop", String(stopped));
   for (const node of ALL) truncateSync(join(directory(node), file), read(node, file).indexOf("<150>"));
   // The first attempt can fail for another reason, because a leader that lacks a segment transfers its leadership.
-  await until(() => t.refused(7, /no message was deleted, because another node may have an intact copy/, `backlog drop ${file} --yes`).then(() => true));
+  await until(() =>
+    t
+      .refused(7, /no message was deleted, because another node may have an intact copy/, `backlog drop ${file} --yes`)
+      .then(() => true),
+  );
   assert.equal((await t.show("cut")).messages, COUNT);
 
   await t.cluster.command("start", String(stopped));

@@ -11,10 +11,13 @@ const t = new Topics();
 const pagedOut = (name) => until(async () => (await t.show(name)).paged_messages > COUNT / 2);
 const listed = async (line) => (await t.json(line)).messages.map((m) => m.id);
 
-before(async () => {
-  t.cluster = await Cluster.up({ set: { "resident-bytes": 2048 } });
-  await t.cluster.waitLeader();
-}, { timeout: 120000 });
+before(
+  async () => {
+    t.cluster = await Cluster.up({ set: { "resident-bytes": 2048 } });
+    await t.cluster.waitLeader();
+  },
+  { timeout: 120000 },
+);
 after(() => t.cluster?.down());
 
 test("the msg commands find, list, search and purge paged-out messages", async () => {
@@ -23,7 +26,10 @@ test("the msg commands find, list, search and purge paged-out messages", async (
   await pagedOut("deep");
   assert.deepEqual(await listed("msg list --queue deep --count 100"), ids);
   assert.deepEqual(await listed(`msg list --queue deep --before ${ids[50]} --count 3`), ids.slice(47, 50));
-  assert.deepEqual((await t.ask(`msg search --queue deep --match ${ids[77]}`)).messages.map((m) => m.id), [ids[77]]);
+  assert.deepEqual(
+    (await t.ask(`msg search --queue deep --match ${ids[77]}`)).messages.map((m) => m.id),
+    [ids[77]],
+  );
   assert.equal((await t.json(`msg history ${ids[40]} --queue deep`)).state, "waiting");
   const found = await t.ask(`msg inspect ${ids[41]}`);
   assert.deepEqual([found.queue, found.body], ["deep", "41"]);
@@ -32,7 +38,10 @@ test("the msg commands find, list, search and purge paged-out messages", async (
   await t.refused(4, /no message/, `msg history ${ids[42]} --queue deep`);
   await t.json(`dlq move ${ids[43]} --queue deep`);
   const purged = async (...more) => (await t.json("msg purge --queue deep --yes", ...more)).purged;
-  assert.deepEqual([await purged("--dry-run"), await purged("--filter", "key=k2"), await purged()], [COUNT - 2, COUNT / 3, (2 * COUNT) / 3 - 2]);
+  assert.deepEqual(
+    [await purged("--dry-run"), await purged("--filter", "key=k2"), await purged()],
+    [COUNT - 2, COUNT / 3, (2 * COUNT) / 3 - 2],
+  );
   assert.deepEqual(await listed("dlq list --queue deep"), [ids[43]]);
 });
 
@@ -41,8 +50,14 @@ test("the dlq commands find and redrive a subscription's paged-out dead letters"
   await t.consume("cms", COUNT, { ack: 0, reason: "page 7 is missing" });
   await pagedOut("cms.dlq");
   const groups = await t.json("dlq groups --queue cms");
-  assert.deepEqual([groups.scanned, groups.total, groups.top.map((g) => [g.text, g.count])], [COUNT, COUNT, [["page # is missing", COUNT]]]);
-  assert.deepEqual((await t.json("dlq list --queue cms --count 100 --filter", groups.top[0].filter)).messages.map((m) => m.id), ids);
+  assert.deepEqual(
+    [groups.scanned, groups.total, groups.top.map((g) => [g.text, g.count])],
+    [COUNT, COUNT, [["page # is missing", COUNT]]],
+  );
+  assert.deepEqual(
+    (await t.json("dlq list --queue cms --count 100 --filter", groups.top[0].filter)).messages.map((m) => m.id),
+    ids,
+  );
   assert.deepEqual(await listed("dlq list --queue cms --count 100"), ids);
   const found = await t.ask(`msg inspect ${ids[41]}`);
   assert.deepEqual([found.queue, found.state], ["cms", "dead"]);
@@ -109,7 +124,10 @@ for (const [name, fill] of Object.entries(FORMS)) {
     assert.equal((await dlq("purge --yes --filter key=k1")).purged, COUNT / 3);
     assert.equal((await dlq("redrive --count 5")).redriven, 5);
     const left = (2 * COUNT) / 3 - 7;
-    assert.deepEqual([(await dlq("redrive --all --dry-run")).redriven, (await dlq("purge --dry-run")).purged], [left, left]);
+    assert.deepEqual(
+      [(await dlq("redrive --all --dry-run")).redriven, (await dlq("purge --dry-run")).purged],
+      [left, left],
+    );
     assert.equal((await dlq("redrive --all --filter text=other")).redriven, 0);
     const task = await dlq("redrive --all --rate 300", "--filter", top[0].filter);
     assert.deepEqual([task.moved, task.total, task.merged, task.remaining], [left, left, 0, 0]);
@@ -121,11 +139,18 @@ for (const [name, fill] of Object.entries(FORMS)) {
 test("the dlq commands need permission on a shared dead-letter queue, and the base protocol ignores it", async () => {
   const ids = await listed("dlq list --queue other");
   assert.equal(ids.length, COUNT);
-  for (const verb of ["list", "groups", "redrive --all", "purge --yes"]) await t.refused(7, /Specify the source queue/, `dlq ${verb} --queue pool`);
-  const withKey = async (username, ...rules) => t.client("other", "admin", { username, password: (await t.json(`key create ${username}`, ...rules)).secret });
+  for (const verb of ["list", "groups", "redrive --all", "purge --yes"])
+    await t.refused(7, /Specify the source queue/, `dlq ${verb} --queue pool`);
+  const withKey = async (username, ...rules) =>
+    t.client("other", "admin", { username, password: (await t.json(`key create ${username}`, ...rules)).secret });
   const page = { cmd: "getdlqmsgs", after: "", count: 1 };
-  const requests = [{ ...page, details: true }, { cmd: "getdlqmsg", id: ids[0], details: true }, { cmd: "deldlqmsg", id: ids[0], details: true },
-    { cmd: "purge", state: "dlq", count: 1 }, { cmd: "dlq redrive", all: true, rate: 1 }];
+  const requests = [
+    { ...page, details: true },
+    { cmd: "getdlqmsg", id: ids[0], details: true },
+    { cmd: "deldlqmsg", id: ids[0], details: true },
+    { cmd: "purge", state: "dlq", count: 1 },
+    { cmd: "dlq redrive", all: true, rate: 1 },
+  ];
   const [live] = await t.publish("other", numbered(1));
   const history = async (c, id) => (await c.ask({ cmd: "history", id, details: true })).state;
   for (const c of [await t.client("other", "admin"), await withKey("narrow", "--allow", "other:manage")]) {
@@ -155,10 +180,14 @@ test("msg move keeps the due times of paged-out messages, and reports what remai
   await t.consume("early", 1, FAILED);
   await t.publish("early", numbered(1));
   await t.consume("early", 1, { ack: 0, retry: 600 });
-  await t.publish("early", numbered(COUNT).map((m) => ({ ...m, delay: 800 })));
+  await t.publish(
+    "early",
+    numbered(COUNT).map((m) => ({ ...m, delay: 800 })),
+  );
   await pagedOut("early");
-  const due = async (name, state) => (await t.ask(`msg search --queue ${name} --state ${state} --count 100`)).messages.map((m) => [m.id, m.ready_ms]);
-  const expected = [...await due("early", "retrying"), ...await due("early", "delayed")];
+  const due = async (name, state) =>
+    (await t.ask(`msg search --queue ${name} --state ${state} --count 100`)).messages.map((m) => [m.id, m.ready_ms]);
+  const expected = [...(await due("early", "retrying")), ...(await due("early", "delayed"))];
   assert.match((await t.ctl("msg move --queue early --to late")).out, /91 of 91 .*remaining: 1 dead/);
   assert.deepEqual(await due("late", "delayed"), expected);
 });

@@ -22,12 +22,18 @@ let cluster;
 let admin;
 let publisher;
 const patient = []; // Connections that wait until the server closes them.
-before(async () => {
-  cluster = await Cluster.up({ nodes: 3, set: { "max-tasks": TASKS, "saved-session-timeout-secs": 4, "no-reply-timeout-secs": LOGIN_SECS } });
-  admin = await cluster.admin({ node: 0 });
-  publisher = await cluster.publisher({ node: 1 });
-  await fillLogCache();
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({
+      nodes: 3,
+      set: { "max-tasks": TASKS, "saved-session-timeout-secs": 4, "no-reply-timeout-secs": LOGIN_SECS },
+    });
+    admin = await cluster.admin({ node: 0 });
+    publisher = await cluster.publisher({ node: 1 });
+    await fillLogCache();
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 const pids = () => cluster.info.nodes.map((node) => node.pid);
@@ -52,8 +58,21 @@ async function settle() {
     const { id, body } = JSON.parse(String(data));
     if (body !== undefined) drain.send({ id, ack: 1 });
   });
-  const wanted = { messages: 0, publishers: 1, subscribers: 1, saved: 0, admins: 1, held: 0, dead: 0, delayed: 0, durable: 0 };
-  await until(async () => { assert.deepEqual(await live(), wanted); return true; });
+  const wanted = {
+    messages: 0,
+    publishers: 1,
+    subscribers: 1,
+    saved: 0,
+    admins: 1,
+    held: 0,
+    dead: 0,
+    delayed: 0,
+    durable: 0,
+  };
+  await until(async () => {
+    assert.deepEqual(await live(), wanted);
+    return true;
+  });
   await drain.ask({ logout: true });
   await drain.closed;
 }
@@ -100,11 +119,13 @@ async function sample(t, what, base, allowedKib = ALLOWED_KIB) {
 
 async function wave() {
   const names = Object.keys(kinds);
-  const waiting = CAPACITY * WAVE / 2;
+  const waiting = (CAPACITY * WAVE) / 2;
   await publish(waiting, { body: "waiting" });
   const jobs = Array.from({ length: WAVE }, (_, i) => {
     const name = names[i % names.length];
-    const job = kinds[name](cluster, Math.floor(i / names.length) % 3).catch((error) => { throw new Error(`${name}: ${error.message}`, { cause: error }); });
+    const job = kinds[name](cluster, Math.floor(i / names.length) % 3).catch((error) => {
+      throw new Error(`${name}: ${error.message}`, { cause: error });
+    });
     job.catch(() => {}); // The code that awaits the job still receives the error.
     return name.endsWith("waits") ? void patient.push(job) : job;
   });
@@ -129,7 +150,9 @@ test(`${CUT.rounds} rounds of ${CUT.connections} compressed connections that end
   const rounds = [];
   const roles = ["publisher", "subscriber", "admin", ""];
   for (let i = 1; i <= CUT.rounds; i++) {
-    await Promise.all(Array.from({ length: CUT.connections }, (_, k) => cutMidMessage(cluster, k % 3, roles[k % roles.length])));
+    await Promise.all(
+      Array.from({ length: CUT.connections }, (_, k) => cutMidMessage(cluster, k % 3, roles[k % roles.length])),
+    );
     rounds.push(await sample(t, `round ${i}`, rounds[0], 4 * ALLOWED_KIB));
   }
   for (const node of pids().keys()) {
@@ -140,7 +163,8 @@ test(`${CUT.rounds} rounds of ${CUT.connections} compressed connections that end
 
 test("every connection slot is free again", async () => {
   const clients = [];
-  for (let i = RESIDENTS; i < TASKS; i++) clients.push(await cluster.publisher({ node: i % 3, queuetype: i % 2 ? "copy" : "distribute" }));
+  for (let i = RESIDENTS; i < TASKS; i++)
+    clients.push(await cluster.publisher({ node: i % 3, queuetype: i % 2 ? "copy" : "distribute" }));
   await assert.rejects(cluster.publisher(), /closed|hang up|ECONNRESET/);
   for (const client of clients) client.drop();
   await settle();

@@ -165,10 +165,16 @@ class Queue {
 
   async create() {
     const { on, name, entry, dlq, topic } = this;
-    const settings = [`saved-session-timeout-secs=${LONG_SECS}`, ...(dlq === "-dead" ? [`dead-letter-queue=${name}-dead`] : [])];
+    const settings = [
+      `saved-session-timeout-secs=${LONG_SECS}`,
+      ...(dlq === "-dead" ? [`dead-letter-queue=${name}-dead`] : []),
+    ];
     if (topic) on.made[entry] = await on.ask(`topic create ${entry}`, ...topic);
     if (dlq === "-dead") await on.ask(`queue create ${name}-dead`);
-    on.made[name] = await on.ask(dlq === ".dlq" ? `subscription create ${name} --topic ${entry}` : `queue create ${name}`, ...settings);
+    on.made[name] = await on.ask(
+      dlq === ".dlq" ? `subscription create ${name} --topic ${entry}` : `queue create ${name}`,
+      ...settings,
+    );
     if (topic && dlq !== ".dlq") await on.ask(`subscription bind ${name} --topic ${entry}`);
   }
 
@@ -197,13 +203,21 @@ class Queue {
    * A dedicated queue has only its dead letters on disk. */
   pagedOut() {
     const paged = async (suffix) => (await this.on.ask(`queue show ${this.name}${suffix}`)).paged_messages;
-    return until(async () => (await paged("")) + (this.dlq ? await paged(this.dlq) : 0) >= (this.dlq === ".dlq" ? EACH : 4 * EACH - 2));
+    return until(
+      async () =>
+        (await paged("")) + (this.dlq ? await paged(this.dlq) : 0) >= (this.dlq === ".dlq" ? EACH : 4 * EACH - 2),
+    );
   }
 
   /** Leases `count` messages and returns their labels. */
   async receive(queue, count) {
     const { nodes, access_key } = this.on.cluster.info;
-    const fields = { QueueUrl: `http://localhost/000000000000/${queue}`, MaxNumberOfMessages: 10, VisibilityTimeout: LONG_SECS, WaitTimeSeconds: 20 };
+    const fields = {
+      QueueUrl: `http://localhost/000000000000/${queue}`,
+      MaxNumberOfMessages: 10,
+      VisibilityTimeout: LONG_SECS,
+      WaitTimeSeconds: 20,
+    };
     const labels = [];
     while (labels.length < count) {
       const { text } = await HttpConnection.once(nodes[0].sqs, sqsRequest(access_key, "ReceiveMessage", fields));
@@ -224,7 +238,8 @@ class Queue {
     const found = [];
     for (const queue of [name, this.target, this.dlq && name + this.dlq].filter(Boolean)) {
       const messages = [];
-      for (const state of ["waiting", "delayed", "retrying", "in_flight"]) messages.push(...(await this.list(queue, state)));
+      for (const state of ["waiting", "delayed", "retrying", "in_flight"])
+        messages.push(...(await this.list(queue, state)));
       const ready = messages.filter((m) => m.state === "waiting").map((m) => m.label);
       assert.deepEqual((await this.receive(queue, ready.length)).sort(), ready.sort());
       found.push(...messages.map((m) => (queue === name + this.dlq ? { ...m, state: "dead" } : m)));
@@ -234,7 +249,8 @@ class Queue {
 
   /** Returns no messages if the queue does not exist. */
   async list(queue, state, ...from) {
-    const { messages = [], next } = (await this.on.ask(`msg search --queue ${queue} --state ${state} --count 100`, ...from)) ?? {};
+    const { messages = [], next } =
+      (await this.on.ask(`msg search --queue ${queue} --state ${state} --count 100`, ...from)) ?? {};
     const page = messages.map((m) => ({ queue, state: m.state, label: m.body.trim() }));
     return next ? [...page, ...(await this.list(queue, state, "--after", next))] : page;
   }
@@ -249,18 +265,24 @@ async function check(q, { each, deletes = [], revives, isLeft = (m) => deletes.i
   const gone = q.sent.filter((label) => !labels.includes(label));
   assert.deepEqual([...labels, ...gone].sort(), q.sent.sort());
   assert.deepEqual({ lost: gone.filter((label) => !deletes.includes(placeOf(label))) }, { lost: [] });
-  assert.deepEqual({ deleted, remaining }, { deleted: gone.length, remaining: found.filter((m) => isLeft(m, q)).length });
+  assert.deepEqual(
+    { deleted, remaining },
+    { deleted: gone.length, remaining: found.filter((m) => isLeft(m, q)).length },
+  );
   for (const { label, state } of found) {
     assert.equal(state === "dead", placeOf(label) === "dead" && !revives, `${label} is ${state}`);
-    if (["delayed", "retrying"].includes(placeOf(label))) assert.match(state, /delayed|retrying/, `${label} is ${state}`);
+    if (["delayed", "retrying"].includes(placeOf(label)))
+      assert.match(state, /delayed|retrying/, `${label} is ${state}`);
   }
 }
 
 const nodes = Object.keys(STORAGE).map((name) => Object.assign(new Node(), { name }));
 const rows = Object.entries(OPERATIONS).map(([title, operation], number) => {
   const layouts = Object.entries(LAYOUTS).filter(([, layout]) => !operation.applies || operation.applies(layout));
-  const queuesOn = (node) => layouts.filter(([kind]) => node.name === "resident" || PAGED_LAYOUTS.includes(kind))
-    .map(([kind, layout]) => new Queue(node, `${node.name}-${kind}-${number}`, layout));
+  const queuesOn = (node) =>
+    layouts
+      .filter(([kind]) => node.name === "resident" || PAGED_LAYOUTS.includes(kind))
+      .map(([kind, layout]) => new Queue(node, `${node.name}-${kind}-${number}`, layout));
   return { title, operation, queues: nodes.flatMap(queuesOn) };
 });
 
@@ -269,8 +291,21 @@ before(async () => {
     node.other = nodes.find((other) => other !== node);
     node.cluster = await Cluster.up({ nodes: 1, set: STORAGE[node.name] });
     process.env.XDG_CONFIG_HOME = nodes[0].path("config");
-    const { ca, nodes: [{ admin }] } = node.cluster.info;
-    await holdfastctl(["context", "set", node.name, "--url", admin, "--ca", ca, "--key-file", node.path("access-key.json")]);
+    const {
+      ca,
+      nodes: [{ admin }],
+    } = node.cluster.info;
+    await holdfastctl([
+      "context",
+      "set",
+      node.name,
+      "--url",
+      admin,
+      "--ca",
+      ca,
+      "--key-file",
+      node.path("access-key.json"),
+    ]);
   }
   // All queues are filled first, because the ready messages stay in memory for 10 seconds after a delivery.
   for (const { queues } of rows) await Promise.all(queues.map((q) => q.create().then(() => q.fill())));

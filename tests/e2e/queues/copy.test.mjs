@@ -7,7 +7,12 @@ import { Cluster, until } from "../lib/harness.mjs";
 
 const WRITE_QUEUE_BYTES = 262144;
 let cluster;
-before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "max-write-queue-bytes": WRITE_QUEUE_BYTES } }); }, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3, set: { "max-write-queue-bytes": WRITE_QUEUE_BYTES } });
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 const it = casesOf(() => cluster);
 
@@ -18,10 +23,16 @@ it("replies and messages have the base protocol's exact format", async (fixture)
   const p = await fixture.login("publisher", { queuetype: "copy", context: 1.0 });
   const begin = Date.now() / 1000;
   await p.ask({ body: "é\n\u0000", context: "7" });
-  assert.deepEqual(p.texts, ['{"context":1,"status":"Success."}', '{"context":"7","status":"Success.","subscribers":1}']);
+  assert.deepEqual(p.texts, [
+    '{"context":1,"status":"Success."}',
+    '{"context":"7","status":"Success.","subscribers":1}',
+  ]);
   const { recdat } = await s.message();
   assert.ok(recdat > begin - 3 && recdat < Date.now() / 1000 + 3);
-  assert.deepEqual(s.texts, ['{"context":"s","status":"Success."}', `{"type":1,"body":"é\\n\\u0000","recdat":${recdat}}`]);
+  assert.deepEqual(s.texts, [
+    '{"context":"s","status":"Success."}',
+    `{"type":1,"body":"é\\n\\u0000","recdat":${recdat}}`,
+  ]);
 });
 
 it("every subscriber on every node receives a message published on any node", async (fixture) => {
@@ -47,10 +58,16 @@ it("messages and replies keep the publisher's order", async (fixture) => {
   const p = await fixture.copyPublisher({ node: 2 });
   p.burst(...[...Array(200).keys()].map((i) => ({ body: i % 9 === 4 ? i : `${i}`, context: i })));
   const replies = await p.replies(200);
-  assert.deepEqual(replies.map((r) => [r.context, r.code ?? r.subscribers]), [...Array(200).keys()].map((i) => [i, i % 9 === 4 ? 200 : 2]));
+  assert.deepEqual(
+    replies.map((r) => [r.context, r.code ?? r.subscribers]),
+    [...Array(200).keys()].map((i) => [i, i % 9 === 4 ? 200 : 2]),
+  );
   const bodies = [...Array(200).keys()].filter((i) => i % 9 !== 4).map(String);
   for (const s of subscribers) {
-    assert.deepEqual((await s.messages(bodies.length)).map((m) => m.body), bodies);
+    assert.deepEqual(
+      (await s.messages(bodies.length)).map((m) => m.body),
+      bodies,
+    );
     await s.hasNothing();
   }
 });
@@ -59,8 +76,17 @@ it("JSON, plain text and binary messages are delivered up to the size limit", as
   const s = await fixture.copySubscriber();
   const p = await fixture.copyPublisher({ perMessageDeflate: false });
   const values = [
-    [Buffer.alloc(0), "", 2], [Buffer.from('{"body":"x"}'), "eyJib2R5IjoieCJ9", 2], [{ body: "aGVsbG8=", type: 2 }, "aGVsbG8=", 2], [{ body: "", type: 2 }, "", 2],
-    ["", "", 1], ["Hello", "Hello", 1], ["[1]", "[1]", 1], [{ body: "" }, "", 1], [{ body: "x", type: 1.0 }, "x", 1], ["p".repeat(65536), "p".repeat(65536), 1], [Buffer.alloc(65536), Buffer.alloc(65536).toString("base64"), 2],
+    [Buffer.alloc(0), "", 2],
+    [Buffer.from('{"body":"x"}'), "eyJib2R5IjoieCJ9", 2],
+    [{ body: "aGVsbG8=", type: 2 }, "aGVsbG8=", 2],
+    [{ body: "", type: 2 }, "", 2],
+    ["", "", 1],
+    ["Hello", "Hello", 1],
+    ["[1]", "[1]", 1],
+    [{ body: "" }, "", 1],
+    [{ body: "x", type: 1.0 }, "x", 1],
+    ["p".repeat(65536), "p".repeat(65536), 1],
+    [Buffer.alloc(65536), Buffer.alloc(65536).toString("base64"), 2],
   ];
   for (const [value, body, type] of values) {
     assert.deepEqual(await p.ask(value), got(1));
@@ -74,8 +100,13 @@ it("JSON, plain text and binary messages are delivered up to the size limit", as
 it("delay, durability and publisherkey are rejected with any value", async (fixture) => {
   const s = await fixture.copySubscriber();
   const p = await fixture.copyPublisher();
-  for (const [field, code] of [["delay", 207], ["durability", 208], ["publisherkey", 209]])
-    for (const value of [0, 1, null, "", "k", -1, [], {}, true]) assert.equal(refused(await p.ask({ body: "x", context: 3, [field]: value }), code), 3);
+  for (const [field, code] of [
+    ["delay", 207],
+    ["durability", 208],
+    ["publisherkey", 209],
+  ])
+    for (const value of [0, 1, null, "", "k", -1, [], {}, true])
+      assert.equal(refused(await p.ask({ body: "x", context: 3, [field]: value }), code), 3);
   const all = { delay: 0, durability: 1, publisherkey: "k" };
   refused(await p.ask({ ...all, body: "x" }), 207);
   refused(await p.ask(all), 206);
@@ -89,20 +120,45 @@ it("delay, durability and publisherkey are rejected with any value", async (fixt
 it("a message in the login request gets the reply of a publish", async (fixture) => {
   const s = await fixture.copySubscriber();
   const p = await fixture.open(1);
-  assert.deepEqual(await p.ask(cluster.login("publisher", { queuetype: "copy", body: "aGk=", type: 2, context: 5 })), { context: 5, ...got(1) });
+  assert.deepEqual(await p.ask(cluster.login("publisher", { queuetype: "copy", body: "aGk=", type: 2, context: 5 })), {
+    context: 5,
+    ...got(1),
+  });
   const { recdat, ...m } = await s.message();
   assert.deepEqual(m, { type: 2, body: "aGk=" });
   assert.deepEqual(await p.ask("and on"), got(1));
   await s.message();
-  for (const [fields, code] of [[{ delay: 0 }, 207], [{ durability: 0 }, 208], [{ publisherkey: "k" }, 209], [{ type: 0 }, 201], [{ password: "wrong" }, 107]])
-    assert.equal((await fixture.fails("publisher", { queuetype: "copy", body: "x", context: "c", ...fields }, code)).context, "c");
+  for (const [fields, code] of [
+    [{ delay: 0 }, 207],
+    [{ durability: 0 }, 208],
+    [{ publisherkey: "k" }, 209],
+    [{ type: 0 }, 201],
+    [{ password: "wrong" }, 107],
+  ])
+    assert.equal(
+      (await fixture.fails("publisher", { queuetype: "copy", body: "x", context: "c", ...fields }, code)).context,
+      "c",
+    );
   await s.hasNothing();
 });
 
 it("a subscriber's JSON request is rejected with 306, and deliveries continue", async (fixture) => {
   const s = await fixture.copySubscriber();
   const p = await fixture.copyPublisher();
-  for (const value of ["{}", "[]", '"x"', "5", "null", " true ", { logout: true }, { id: "01a1c09f-62da-7000-a30b-0817c9a42e3f", ack: 1 }, { capacity: 1 }, { body: "x" }, { cmd: "getcfg" }]) refused(await s.ask(value), 306);
+  for (const value of [
+    "{}",
+    "[]",
+    '"x"',
+    "5",
+    "null",
+    " true ",
+    { logout: true },
+    { id: "01a1c09f-62da-7000-a30b-0817c9a42e3f", ack: 1 },
+    { capacity: 1 },
+    { body: "x" },
+    { cmd: "getcfg" },
+  ])
+    refused(await s.ask(value), 306);
   assert.equal(refused(await s.ask({ logout: true, context: "bye" }), 306), "bye");
   refused(await s.ask({ context: null }), 101);
   assert.deepEqual(await p.ask({ body: "x" }), got(1));
@@ -111,7 +167,17 @@ it("a subscriber's JSON request is rejected with 306, and deliveries continue", 
 
 it("a subscriber's frame that is not JSON gets 100, and the connection ends without a code", async (fixture) => {
   const p = await fixture.copyPublisher();
-  for (const value of ["Hello", "", " ", "{", '{"a":1}}', '{"a":1,"a":1}', "\ufeff{}", Buffer.alloc(0), Buffer.from("{}")]) {
+  for (const value of [
+    "Hello",
+    "",
+    " ",
+    "{",
+    '{"a":1}}',
+    '{"a":1,"a":1}',
+    "\ufeff{}",
+    Buffer.alloc(0),
+    Buffer.from("{}"),
+  ]) {
     const s = await fixture.copySubscriber();
     refused(await s.ask(value), 100);
     await s.endsWithoutCode();
@@ -190,18 +256,23 @@ it("a publisher that does not read is paused, stays connected and loses no reply
   assert.ok(replies.every((r, i) => r.context === i && r.subscribers === 0));
 });
 
-test("after a failover, the old leader's copy clients can reconnect and the others stay connected", { timeout: 90000 }, async () => {
-  const leader = await cluster.waitLeader();
-  const old = await cluster.client("subscriber", { queuetype: "copy", node: leader - 1 });
-  const staying = await cluster.client("subscriber", { queuetype: "copy", node: leader % 3 });
-  await cluster.command("kill", String(leader));
-  assert.equal(await old.closed, 1006);
-  await cluster.waitLeader(leader);
-  const nodes = [leader % 3, (leader + 1) % 3];
-  const subscribers = [staying];
-  for (const node of nodes) subscribers.push(await until(() => cluster.client("subscriber", { queuetype: "copy", node })));
-  const p = await until(() => cluster.client("publisher", { queuetype: "copy", node: nodes[0] }));
-  assert.deepEqual(await p.ask({ body: "again" }), got(3));
-  for (const s of subscribers) assert.equal((await s.message()).body, "again");
-  for (const c of [p, ...subscribers]) await c.drop();
-});
+test(
+  "after a failover, the old leader's copy clients can reconnect and the others stay connected",
+  { timeout: 90000 },
+  async () => {
+    const leader = await cluster.waitLeader();
+    const old = await cluster.client("subscriber", { queuetype: "copy", node: leader - 1 });
+    const staying = await cluster.client("subscriber", { queuetype: "copy", node: leader % 3 });
+    await cluster.command("kill", String(leader));
+    assert.equal(await old.closed, 1006);
+    await cluster.waitLeader(leader);
+    const nodes = [leader % 3, (leader + 1) % 3];
+    const subscribers = [staying];
+    for (const node of nodes)
+      subscribers.push(await until(() => cluster.client("subscriber", { queuetype: "copy", node })));
+    const p = await until(() => cluster.client("publisher", { queuetype: "copy", node: nodes[0] }));
+    assert.deepEqual(await p.ask({ body: "again" }), got(3));
+    for (const s of subscribers) assert.equal((await s.message()).body, "again");
+    for (const c of [p, ...subscribers]) await c.drop();
+  },
+);

@@ -14,9 +14,15 @@ async function withDead(name, count, ...options) {
   await t.consume(name, count, REJECT);
   return ids;
 }
-const listed = async (noun, name, ...more) => (await t.json(`${noun} list --queue ${name}`, ...more)).messages.map((m) => m.id);
+const listed = async (noun, name, ...more) =>
+  (await t.json(`${noun} list --queue ${name}`, ...more)).messages.map((m) => m.id);
 
-before(async () => { t = await Topics.up(3); }, { timeout: 120000 });
+before(
+  async () => {
+    t = await Topics.up(3);
+  },
+  { timeout: 120000 },
+);
 after(() => t?.cluster.down());
 
 test("D1 each subscription has its own dead letters, which the dlq commands find", async () => {
@@ -25,20 +31,38 @@ test("D1 each subscription has its own dead letters, which the dlq commands find
   const ids = await t.publish(topic, numbered(5));
   await t.json(`dlq move ${ids[4]} --queue d1`);
   await t.consume("d1", 4, REJECT);
-  const counts = async () => (await t.json(`subscription list --topic ${topic}`)).subscriptions.map((s) => [s.messages, s.dead_letter]);
-  assert.deepEqual(await counts(), [[0, 5], [5, 0]]);
+  const counts = async () =>
+    (await t.json(`subscription list --topic ${topic}`)).subscriptions.map((s) => [s.messages, s.dead_letter]);
+  assert.deepEqual(await counts(), [
+    [0, 5],
+    [5, 0],
+  ]);
   assert.deepEqual([await listed("dlq", "d1"), await listed("dlq", "d1-other")], [ids, []]);
   assert.deepEqual(await listed("dlq", "d1", "--before", ids[3], "--count", "2"), ids.slice(1, 3));
   assert.deepEqual(await listed("dlq", "d1", "--filter", "reason=moved"), [ids[4]]);
   assert.match((await t.ctl("dlq list --queue d1")).out, /nack +\d\d-\d\d \d\d:\d\d.*\n.*no such author/);
-  assert.match((await t.ctl(`dlq get ${ids[0]} --queue d1`)).out, /deliveries +1\nreason +nack\ndead since +.* UTC\nfailure +.*no such author.*\n\n0/);
+  assert.match(
+    (await t.ctl(`dlq get ${ids[0]} --queue d1`)).out,
+    /deliveries +1\nreason +nack\ndead since +.* UTC\nfailure +.*no such author.*\n\n0/,
+  );
   assert.equal((await t.json(`msg history ${ids[0]} --queue d1`)).state, "dead");
   assert.match((await t.ctl("top --count 1")).out, /^topics\/d1-topic +- +- +- .*\nd1 +0 +0 +5 /m);
 
   await t.json(`dlq delete ${ids[0]} --queue d1 --yes`);
   const purged = async (...more) => (await t.json("dlq purge --queue d1 --yes", ...more)).purged;
-  assert.deepEqual([await purged("--filter", "older=3600"), await purged("--filter", "reason=moved"), await purged("--dry-run"), await purged()], [0, 1, 3, 3]);
-  assert.deepEqual(await counts(), [[0, 0], [5, 0]]);
+  assert.deepEqual(
+    [
+      await purged("--filter", "older=3600"),
+      await purged("--filter", "reason=moved"),
+      await purged("--dry-run"),
+      await purged(),
+    ],
+    [0, 1, 3, 3],
+  );
+  assert.deepEqual(await counts(), [
+    [0, 0],
+    [5, 0],
+  ]);
   await until(() => new Set([1, 2, 3].map((id) => t.cluster.ctl(id, "cluster", "digest").digest ?? id)).size === 1);
 });
 
@@ -58,7 +82,11 @@ test("a redrive includes that dead letter, and a move counts the copies that it 
 });
 
 test("D3 D4 a message is dead-lettered after max-deliveries, and blocks only its own key until then", async () => {
-  const messages = [{ body: "poison", publisherkey: "a" }, { body: "behind", publisherkey: "a" }, { body: "other", publisherkey: "b" }];
+  const messages = [
+    { body: "poison", publisherkey: "a" },
+    { body: "behind", publisherkey: "a" },
+    { body: "other", publisherkey: "b" },
+  ];
   const ids = await t.publish(await t.pair("d3"), messages);
   const c = await t.client("d3", "subscriber", { capacity: 10 });
   const seen = [];
@@ -91,16 +119,30 @@ test("R4 a redriven message follows newer messages of its key, unchanged and wit
   const [newer] = await t.publish("r4-topic", numbered(1, 3));
   await t.json("dlq redrive --queue r4 --all");
   const got = await t.consume("r4", 4, { ack: 0, retry: 0 });
-  assert.deepEqual(got.map((m) => [m.id, m.sequence_number]), [[newer, 2], [newer, 2], [id, 1], [id, 1]]);
+  assert.deepEqual(
+    got.map((m) => [m.id, m.sequence_number]),
+    [
+      [newer, 2],
+      [newer, 2],
+      [id, 1],
+      [id, 1],
+    ],
+  );
   assert.equal((await t.json("dlq redrive --queue r4 --all")).moved, 2);
 });
 
 test("L1 L3 S1 only one task of each kind runs at a time, and a command or a pause cancels it", async () => {
   await withDead("l1", 300);
-  const starts = ["dlq redrive --queue l1 --all --rate 1 --no-wait", `replay start --subscription l1 --from ${EARLY} --rate 1 --no-wait`];
+  const starts = [
+    "dlq redrive --queue l1 --all --rate 1 --no-wait",
+    `replay start --subscription l1 --from ${EARLY} --rate 1 --no-wait`,
+  ];
   const [redrive, replay] = [await t.json(starts[0]), await t.json(starts[1])];
   for (const start of [...starts, "dlq redrive --queue l1 --count 1"]) await t.refused(7, /is already running/, start);
-  assert.deepEqual((await t.json("replay list --subscription l1")).tasks.map((r) => [r.task, r.state]), [[replay.task, "running"]]);
+  assert.deepEqual(
+    (await t.json("replay list --subscription l1")).tasks.map((r) => [r.task, r.state]),
+    [[replay.task, "running"]],
+  );
   await t.refused(4, /no such replay/, `replay cancel ${redrive.task}`);
   const cancelled = await t.json(`replay cancel ${replay.task}`);
   assert.ok(cancelled.ended_ms >= replay.started_ms);
@@ -122,15 +164,26 @@ test("S1 a failed task reports the reason", async () => {
 
 test("L3 L4 tasks require manage on the subscription, and the topic's administrator sees them without the actor", async () => {
   await withDead("l4", 1);
-  const withKey = async (username, rules) => t.client("l4", "admin", { username, password: (await t.json(`key create ${username} --allow ${rules}`)).secret });
-  const [vendor, reader, owner] = [await withKey("vendor", "l4:manage"), await withKey("reader", "l4:inspect,consume"), await t.client("l4-topic", "admin")];
+  const withKey = async (username, rules) =>
+    t.client("l4", "admin", { username, password: (await t.json(`key create ${username} --allow ${rules}`)).secret });
+  const [vendor, reader, owner] = [
+    await withKey("vendor", "l4:manage"),
+    await withKey("reader", "l4:inspect,consume"),
+    await t.client("l4-topic", "admin"),
+  ];
   const tasks = [];
-  for (const request of [{ cmd: "dlq redrive", queue: "l4", count: 1 }, { cmd: "replay start", subscription: "l4", from: "1h ago" }]) {
+  for (const request of [
+    { cmd: "dlq redrive", queue: "l4", count: 1 },
+    { cmd: "replay start", subscription: "l4", from: "1h ago" },
+  ]) {
     for (const other of [reader, owner]) assert.equal((await other.ask(request)).code, 660);
     tasks.unshift((await vendor.ask(request)).result.task);
   }
   const seen = await owner.ask({ cmd: "task list", text: true });
-  assert.deepEqual(seen.result.tasks.map((r) => r.task), tasks);
+  assert.deepEqual(
+    seen.result.tasks.map((r) => r.task),
+    tasks,
+  );
   assert.doesNotMatch(JSON.stringify(seen), /vendor/);
   const audit = async (c) => JSON.stringify(await c.ask({ cmd: "audit" }));
   assert.match(await audit(vendor), /vendor/);
@@ -148,7 +201,10 @@ test("R1 L2 a full redrive and the daily counts survive a failover and a restart
   await t.refused(7, /in the future/, replay, "2999-01-01");
   await t.json(replay, "1h ago", "--dry-run");
   const first = await t.json(replay, "1h ago");
-  const { task: run, state } = await t.json("dlq redrive --queue r1 --all --rate 25 --no-wait --filter", `text=${REJECT.reason}`);
+  const { task: run, state } = await t.json(
+    "dlq redrive --queue r1 --all --rate 25 --no-wait --filter",
+    `text=${REJECT.reason}`,
+  );
   assert.equal(state, "running");
   await until(() => t.json(`dlq move ${ids[0]} --queue r1`)); // This message is dead-lettered again while the task runs.
   await t.failOver();
@@ -156,7 +212,10 @@ test("R1 L2 a full redrive and the daily counts survive a failover and a restart
   assert.equal((await until(() => t.json(`task watch ${run}`))).moved, 100);
   assert.deepEqual([await listed("dlq", "r1"), await listed("msg", "r1")], [[ids[0]], ids.slice(1)]);
 
-  for (const again of [await t.ctl(replay, "1h ago", "--json"), await t.ctl(`dlq redrive ${ids[0]} --queue r1 --json`)]) {
+  for (const again of [
+    await t.ctl(replay, "1h ago", "--json"),
+    await t.ctl(`dlq redrive ${ids[0]} --queue r1 --json`),
+  ]) {
     const { code, started_ms } = JSON.parse(again.out);
     const isNextDay = Math.floor(started_ms / 86400000) > Math.floor(first.started_ms / 86400000);
     assert.ok(code === 638 || isNextDay, again.out);

@@ -14,17 +14,23 @@ let cluster, leader, node, key, api, amqp;
 let queues = 0;
 const clients = [];
 
-before(async () => {
-  cluster = await Cluster.up();
-  leader = await cluster.waitLeader();
-  node = cluster.info.nodes.find(({ id }) => id !== leader);
-  key = cluster.ctl(leader, "key", "create", "all", "--allow", "*:publish,consume,inspect,manage,admin");
-  api = new Api(cluster, node.id, key);
-  await until(async () => (await api.status("key/self")) === 200);
-  amqp = await Connection.open(node.amqp, { key });
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up();
+    leader = await cluster.waitLeader();
+    node = cluster.info.nodes.find(({ id }) => id !== leader);
+    key = cluster.ctl(leader, "key", "create", "all", "--allow", "*:publish,consume,inspect,manage,admin");
+    api = new Api(cluster, node.id, key);
+    await until(async () => (await api.status("key/self")) === 200);
+    amqp = await Connection.open(node.amqp, { key });
+  },
+  { timeout: 120000 },
+);
 afterEach(() => Promise.all(clients.splice(0).map((client) => client.drop())));
-after(() => { amqp?.end(); return cluster?.down(); });
+after(() => {
+  amqp?.end();
+  return cluster?.down();
+});
 
 async function create(settings = {}, noun = "queue", more = {}) {
   const name = `q${++queues}`;
@@ -35,38 +41,86 @@ async function create(settings = {}, noun = "queue", more = {}) {
 async function logIn(queue, role, fields) {
   const client = await until(() => Client.open(node.url + queue, cluster.ca));
   clients.push(client);
-  client.loginReply = await client.ask({ username: key.id, password: key.secret, role, queuetype: "distribute", ...fields });
+  client.loginReply = await client.ask({
+    username: key.id,
+    password: key.secret,
+    role,
+    queuetype: "distribute",
+    ...fields,
+  });
   return client;
 }
 
 const show = (name) => api.ok("queue/show", { name });
 const first = async (queue, state) => (await api.ok("msg/search", { queue, state })).messages[0];
-const errorOf = (promise) => promise.then(() => undefined, (error) => error.message);
+const errorOf = (promise) =>
+  promise.then(
+    () => undefined,
+    (error) => error.message,
+  );
 const sqs = (action, parameters) => HttpConnection.once(node.sqs, sqsRequest(key, action, parameters));
-const smq = (method, queue, query, body) => HttpConnection.once(node.sqs, smqRequest(key, method, `/queues/${queue}/messages${query}`, body));
+const smq = (method, queue, query, body) =>
+  HttpConnection.once(node.sqs, smqRequest(key, method, `/queues/${queue}/messages${query}`, body));
 const httpError = ({ status, text }) => (status < 300 ? undefined : text);
-const amqpMessage = ({ body, delay, ttl }) => ({ body, message_id: ++queues, ttl: ttl && 1000 * ttl, message_annotations: delay && { "x-opt-delivery-delay": 1000 * delay } });
+const amqpMessage = ({ body, delay, ttl }) => ({
+  body,
+  message_id: ++queues,
+  ttl: ttl && 1000 * ttl,
+  message_annotations: delay && { "x-opt-delivery-delay": 1000 * delay },
+});
 
 /** The ways to publish, as [protocol, name, send]. send(queue, { body, delay, ttl }) returns the error text, if any. */
 const PUBLISHERS = [
   ["websocket", "request", async (q, m) => (await (await logIn(q, "publisher")).ask(m)).reason],
   ["websocket", "login", async (q, m) => (await logIn(q, "publisher", m)).loginReply.reason],
   ["websocket", "addmsg", async (q, m) => (await (await logIn(q, "admin")).ask({ cmd: "addmsg", ...m })).reason],
-  ["websocket-extended", "request", async (q, m) => (await (await logIn(q, "publisher", { extended: true })).ask(m)).reason],
-  ["websocket-extended", "batch", async (q, m) => (await batch.publish(await logIn(q, "publisher", { extended: true, batch: true }), [m]))[0].reason],
-  ["websocket-extended", "ack", async (q, m) => {
-    const consumer = await logIn(await withMessage(await create()), "subscriber", { extended: true, capacity: 1 });
-    return (await consumer.ask({ acks: [(await consumer.message()).id], publish: [{ to: q, ...m }] })).reason;
-  }],
-  ["sqs", "request", async (q, m) => httpError(await sqs("SendMessage", { QueueUrl: q, MessageBody: m.body, DelaySeconds: m.delay }))],
-  ["smq", "request", async (q, m) => httpError(await smq("POST", q, "", `<Message><MessageBody>${m.body}</MessageBody>${m.delay ? `<DelaySeconds>${m.delay}</DelaySeconds>` : ""}</Message>`))],
+  [
+    "websocket-extended",
+    "request",
+    async (q, m) => (await (await logIn(q, "publisher", { extended: true })).ask(m)).reason,
+  ],
+  [
+    "websocket-extended",
+    "batch",
+    async (q, m) => (await batch.publish(await logIn(q, "publisher", { extended: true, batch: true }), [m]))[0].reason,
+  ],
+  [
+    "websocket-extended",
+    "ack",
+    async (q, m) => {
+      const consumer = await logIn(await withMessage(await create()), "subscriber", { extended: true, capacity: 1 });
+      return (await consumer.ask({ acks: [(await consumer.message()).id], publish: [{ to: q, ...m }] })).reason;
+    },
+  ],
+  [
+    "sqs",
+    "request",
+    async (q, m) => httpError(await sqs("SendMessage", { QueueUrl: q, MessageBody: m.body, DelaySeconds: m.delay })),
+  ],
+  [
+    "smq",
+    "request",
+    async (q, m) =>
+      httpError(
+        await smq(
+          "POST",
+          q,
+          "",
+          `<Message><MessageBody>${m.body}</MessageBody>${m.delay ? `<DelaySeconds>${m.delay}</DelaySeconds>` : ""}</Message>`,
+        ),
+      ),
+  ],
   ["amqp", "link", async (q, m) => errorOf((await amqp.senderTo(q)).send(amqpMessage(m)))],
   ["amqp", "relay", async (q, m) => errorOf((await amqp.relay()).send({ to: q, ...amqpMessage(m) }))],
-  ["amqp", "transaction", async (q, m) => {
-    const transaction = await (await amqp.coordinator()).declare();
-    transaction.send(await amqp.relay(), { to: q, ...amqpMessage(m) });
-    return errorOf(transaction.commit());
-  }],
+  [
+    "amqp",
+    "transaction",
+    async (q, m) => {
+      const transaction = await (await amqp.coordinator()).declare();
+      transaction.send(await amqp.relay(), { to: q, ...amqpMessage(m) });
+      return errorOf(transaction.commit());
+    },
+  ],
   ["amqp-restricted", "link", async (q, m) => errorOf((await amqp.sender(q)).send(amqpMessage(m)))],
 ];
 
@@ -77,11 +131,17 @@ async function withMessage(queue) {
 
 const failByWebSocket = (extended) => async (q, rejects) => {
   const consumer = await logIn(q, "subscriber", { extended, capacity: 1 });
-  assert.equal((await consumer.ask({ id: (await consumer.message()).id, ack: 0, ...(!rejects && { retry: true }) })).reason, undefined);
+  assert.equal(
+    (await consumer.ask({ id: (await consumer.message()).id, ack: 0, ...(!rejects && { retry: true }) })).reason,
+    undefined,
+  );
 };
 const failByAmqp = (prefix) => async (q, rejects) => {
   const receiver = await amqp.receiver(q, { source: prefix + q });
-  await receiver.settle(await receiver.receive(), ...(rejects ? ["rejected"] : ["modified", { delivery_failed: true }]));
+  await receiver.settle(
+    await receiver.receive(),
+    ...(rejects ? ["rejected"] : ["modified", { delivery_failed: true }]),
+  );
 };
 
 /** The ways to fail one delivery. fail(queue, rejects) rejects the message if the protocol can, or else returns it. */
@@ -95,15 +155,21 @@ const CONSUMERS = [
 ];
 const leaseEnd = (q) => until(async () => !(await first(q, "in_flight")));
 
-const publishing = (bodies, hasEffect) => [PUBLISHERS, async (q, send) => {
-  for (const body of bodies) await send(q, { body });
-  return hasEffect(await show(q), q);
-}];
-const failing = (hasEffect, rejects) => [CONSUMERS, async (q, fail) => {
-  await fail(await withMessage(q), rejects);
-  return hasEffect(await show(q), q);
-}];
-const dueInMs = async (q) => (await first(q, "retrying") ?? await first(q, "delayed"))?.ready_ms - Date.now();
+const publishing = (bodies, hasEffect) => [
+  PUBLISHERS,
+  async (q, send) => {
+    for (const body of bodies) await send(q, { body });
+    return hasEffect(await show(q), q);
+  },
+];
+const failing = (hasEffect, rejects) => [
+  CONSUMERS,
+  async (q, fail) => {
+    await fail(await withMessage(q), rejects);
+    return hasEffect(await show(q), q);
+  },
+];
+const dueInMs = async (q) => ((await first(q, "retrying")) ?? (await first(q, "delayed")))?.ready_ms - Date.now();
 
 /** Each row tests its first setting. The other settings make the effect visible. */
 const ROWS = [
@@ -118,19 +184,27 @@ const ROWS = [
   [{ "dead-letter-queue": "demo", "max-deliveries": 1 }, failing((s) => s.messages === 0)],
   [{ "exhaust-on": "delivery", "max-deliveries": 1 }, failing((s) => s.dead_letter === 0)],
   [{ "on-reject": "discard" }, failing((s) => s.messages === 0, true)],
-  [{ "retry-delay-secs": 3600 }, failing(async (_, q) => await dueInMs(q) > HOUR_MS / 2)],
-  [{ "retry-delay-max-secs": 36000, "retry-delay-secs": 36000 }, failing(async (_, q) => await dueInMs(q) > 2 * HOUR_MS)],
+  [{ "retry-delay-secs": 3600 }, failing(async (_, q) => (await dueInMs(q)) > HOUR_MS / 2)],
+  [
+    { "retry-delay-max-secs": 36000, "retry-delay-secs": 36000 },
+    failing(async (_, q) => (await dueInMs(q)) > 2 * HOUR_MS),
+  ],
 ];
 
 for (const [settings, [ways, hasEffect]] of ROWS) {
   const [setting] = Object.keys(settings);
   test(`${setting} takes effect in the protocols that the settings table lists`, async () => {
-    const { protocols } = (await api.ok("queue/explain", { name: "demo" })).settings.find(({ name }) => name === setting);
+    const { protocols } = (await api.ok("queue/explain", { name: "demo" })).settings.find(
+      ({ name }) => name === setting,
+    );
     const effective = [];
     for (const [protocol, name, use] of ways) {
       if (await hasEffect(await create({ ...settings, "lease-secs": 0 }), use)) effective.push(`${protocol} ${name}`);
     }
-    assert.deepEqual(effective, ways.filter(([protocol]) => protocols.includes(protocol)).map(([protocol, name]) => `${protocol} ${name}`));
+    assert.deepEqual(
+      effective,
+      ways.filter(([protocol]) => protocols.includes(protocol)).map(([protocol, name]) => `${protocol} ${name}`),
+    );
   });
 }
 
@@ -168,7 +242,12 @@ test("a topic applies content-dedup, and the retention of the subscriptions that
   const sender = await amqp.senderTo(`topic://${topic}`);
   const send = (subject, delay) => sender.send({ subject, ...amqpMessage({ body: subject, delay }) });
   await assert.rejects(send("short", 700), /retention-secs.* 700 s.* 600 s/);
-  for (const [subject, delay] of [["long", 700], ["short", 500], ["short", 500]]) await send(subject, delay);
+  for (const [subject, delay] of [
+    ["long", 700],
+    ["short", 500],
+    ["short", 500],
+  ])
+    await send(subject, delay);
   assert.deepEqual([(await show(all)).messages, (await show(short)).messages], [2, 1]);
 });
 
@@ -204,7 +283,7 @@ test("the scheduling fields of other AMQP brokers override delay-secs", async ()
     const q = await create({ "delay-secs": 600 });
     const sender = await amqp.senderTo(q);
     await sender.send({ body: "later", ...fields(Date.now() + 5 * HOUR_MS) });
-    assert.equal(Math.round(await dueInMs(q) / HOUR_MS), 5);
+    assert.equal(Math.round((await dueInMs(q)) / HOUR_MS), 5);
     await sender.send({ body: "now", ...fields(1) });
     assert.equal((await show(q)).delayed, 1);
   }

@@ -10,7 +10,11 @@ let cluster;
 /** Runs holdfastctl on a node and returns its exit code and output. */
 function ctl(id, ...args) {
   const { socket } = cluster.info.nodes.find((n) => n.id === id);
-  return new Promise((done) => execFile(program("ctl", "holdfastctl"), [...args, "--socket", socket], (error, out, err) => done({ code: error?.code ?? 0, out, err })));
+  return new Promise((done) =>
+    execFile(program("ctl", "holdfastctl"), [...args, "--socket", socket], (error, out, err) =>
+      done({ code: error?.code ?? 0, out, err }),
+    ),
+  );
 }
 async function json(id, ...args) {
   const r = await ctl(id, ...args, "--json");
@@ -19,14 +23,18 @@ async function json(id, ...args) {
 }
 const messages = async (queue) => (await json(1, "queue", "list")).queues.find((q) => q.queue === queue).messages;
 
-before(async () => {
-  cluster = await Cluster.up({ nodes: 3 });
-  await cluster.waitLeader();
-  await json(1, "queue", "create", "dlq");
-  await json(1, "queue", "set", "demo", "dead-letter-queue=dlq");
-  const [publisher, admin] = [await cluster.publisher(), await cluster.admin()];
-  for (let i = 0; i < COUNT; i++) await admin.ask({ cmd: "movetodlq", id: (await publisher.ask({ body: `job ${i}`, durability: 1 })).id });
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3 });
+    await cluster.waitLeader();
+    await json(1, "queue", "create", "dlq");
+    await json(1, "queue", "set", "demo", "dead-letter-queue=dlq");
+    const [publisher, admin] = [await cluster.publisher(), await cluster.admin()];
+    for (let i = 0; i < COUNT; i++)
+      await admin.ask({ cmd: "movetodlq", id: (await publisher.ask({ body: `job ${i}`, durability: 1 })).id });
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 test("a task is listed, blocks a second task, survives a restart of all nodes and can be cancelled", async () => {

@@ -11,7 +11,14 @@ import { adminRequest, sendAdminRequest } from "./websocket.mjs";
 
 // These commands have no OpenAPI operation. They take no arguments here, and other steps or tests cover them.
 const STREAM_COMMANDS = [
-  "backup stream", "backup position", "import begin", "import write", "import finish", "queue fence", "key export", "key import",
+  "backup stream",
+  "backup position",
+  "import begin",
+  "import write",
+  "import finish",
+  "queue fence",
+  "key export",
+  "key import",
 ];
 const CONTROL_PATH = "/v1/control";
 // A password hash takes about 0.1 s of CPU time, so the run earns one hash in this many steps.
@@ -29,8 +36,19 @@ const BASE_OBJECTS = [
 ];
 const TIMES = ["now", "1s ago", "2s ago", "10s ago", "1m ago", "2h ago"];
 const EXTREME_TIMES = [
-  "0s ago", "99999999d ago", "18446744073709551s ago", "9223372036854775807h ago", "-1s ago", "0", "1970-01-01T00:00Z", "1969-12-31T23:59:59Z",
-  "0000-01-01T00:00Z", "9999-12-31T23:59:59.999Z", "2026-02-30T24:60Z", "1970-01-01T00:00+23:59", "2100-01-01",
+  "0s ago",
+  "99999999d ago",
+  "18446744073709551s ago",
+  "9223372036854775807h ago",
+  "-1s ago",
+  "0",
+  "1970-01-01T00:00Z",
+  "1969-12-31T23:59:59Z",
+  "0000-01-01T00:00Z",
+  "9999-12-31T23:59:59.999Z",
+  "2026-02-30T24:60Z",
+  "1970-01-01T00:00+23:59",
+  "2100-01-01",
 ];
 
 function time(random) {
@@ -45,18 +63,25 @@ function filter(random) {
     older: () => random.number(1, 3600),
     text: () => random.text("failed"),
   });
-  return Object.entries(terms).map((term) => term.join("=")).join(",") || "key=a";
+  return (
+    Object.entries(terms)
+      .map((term) => term.join("="))
+      .join(",") || "key=a"
+  );
 }
 
 function accessRules(random) {
-  const rule = () => `${random.text("*", "*", "q*", "s*", "t1", "s1.dlq", "demo")}:${random.list(1, 4, () => random.pick(RIGHTS))}`;
+  const rule = () =>
+    `${random.text("*", "*", "q*", "s*", "t1", "s1.dlq", "demo")}:${random.list(1, 4, () => random.pick(RIGHTS))}`;
   return random.list(1, random.isExtreme() ? 100 : 3, rule).join(" ");
 }
 
 function id({ random, pools, nodes, command, queue, schema }) {
   // Removing a running node would rightly end its service, so that command gets only the ids of other nodes.
-  if (command.noun === "cluster") return command.verb === "remove" || random.chance(0.85) ? otherNodeId(random, nodes) : random.pick(nodes.all).id;
-  if (schema.type === "integer") return random.isExtreme() ? random.number(0, 9) : pools.recent(random, `session ${queue}`, random.between(1, 12));
+  if (command.noun === "cluster")
+    return command.verb === "remove" || random.chance(0.85) ? otherNodeId(random, nodes) : random.pick(nodes.all).id;
+  if (schema.type === "integer")
+    return random.isExtreme() ? random.number(0, 9) : pools.recent(random, `session ${queue}`, random.between(1, 12));
   return pools.id(random, ["msg", "dlq"].includes(command.noun) ? `message ${queue}` : "task");
 }
 
@@ -68,24 +93,29 @@ function otherNodeId(random, nodes) {
 /** The generators of arguments, by the name of the argument. */
 const ARGUMENTS = {
   id,
-  name: ({ random, pools, command }) => pools.name(random, { archive: "topic", subscription: "source" }[command.noun] ?? command.noun),
+  name: ({ random, pools, command }) =>
+    pools.name(random, { archive: "topic", subscription: "source" }[command.noun] ?? command.noun),
   queue: ({ queue }) => queue,
   topic: ({ random, pools }) => pools.name(random, "topic"),
   subscription: ({ random, pools }) => pools.name(random, random.chance(0.7) ? "subscription" : "queue"),
   from: ({ random }) => time(random),
-  to: ({ random, pools, schema }) => (schema.type === "integer" ? random.number(1, 3) : schema.examples ? time(random) : pools.name(random, "queue")),
-  after: ({ random, pools, queue, schema }) => (schema.type === "integer" ? random.number(0, 1000) : pools.id(random, `message ${queue}`)),
+  to: ({ random, pools, schema }) =>
+    schema.type === "integer" ? random.number(1, 3) : schema.examples ? time(random) : pools.name(random, "queue"),
+  after: ({ random, pools, queue, schema }) =>
+    schema.type === "integer" ? random.number(0, 1000) : pools.id(random, `message ${queue}`),
   settings: ({ random, pools }) => pools.someSettings(random),
   filter: ({ random }) => filter(random),
   key: ({ random }) => messageKey(random),
   kinds: ({ random }) => random.list(0, 3, () => messageKind(random)).join(","),
   prefix: ({ random }) => subject(random),
-  policy: ({ random }) => random.text("", "{}", '{"kind":[{"exists":false}]}', '{"a":{"b":[{"numeric":[">",1]}]}}', '{"a":1}'),
+  policy: ({ random }) =>
+    random.text("", "{}", '{"kind":[{"exists":false}]}', '{"a":{"b":[{"numeric":[">",1]}]}}', '{"a":1}'),
   match: ({ random }) => random.text("body", "q", "1"),
   allow: ({ random }) => accessRules(random),
   address: ({ random }) => random.text("127.0.0.1:1", "127.0.0.1:2", "[::1]:1", "127.0.0.1:0", "127.0.0.1:65536"),
   file: ({ random, nodes }) => random.text(random.pick(nodes.archiveFiles()) ?? "none"),
-  request: (context) => (context.schema.properties ? fromSchema(context) : adminRequest(context.random, context.pools, context.queue)),
+  request: (context) =>
+    context.schema.properties ? fromSchema(context) : adminRequest(context.random, context.pools, context.queue),
 };
 
 /** Returns a value of the type that context.schema describes. */
@@ -93,13 +123,20 @@ function fromSchema(context) {
   const { random, pools, schema } = context;
   if (schema.enum) return random.text(...schema.enum);
   if (schema.type === "boolean") return random.chance(0.8);
-  if (schema.type === "integer") return random.number(schema.minimum ?? 0, schema.maximum ?? random.pick([1000, 10000, 86400]));
+  if (schema.type === "integer")
+    return random.number(schema.minimum ?? 0, schema.maximum ?? random.pick([1000, 10000, 86400]));
   if (schema.type === "string") return schema.examples ? random.text(...schema.examples) : pools.name(random, "any");
   if (schema.type === "array") return random.list(0, 3, () => fromSchema({ ...context, schema: schema.items }));
   // Most commands that take a queue fail without one, although the field is optional.
   const properties = Object.entries(schema.properties ?? {});
-  const isWanted = ([name]) => schema.required?.includes(name) || random.chance(name === "queue" || name === "subscription" ? 0.9 : properties.length > 3 ? 0.3 : 0.5);
-  return Object.fromEntries(properties.filter(isWanted).map(([name, property]) => [name, (ARGUMENTS[name] ?? fromSchema)({ ...context, schema: property })]));
+  const isWanted = ([name]) =>
+    schema.required?.includes(name) ||
+    random.chance(name === "queue" || name === "subscription" ? 0.9 : properties.length > 3 ? 0.3 : 0.5);
+  return Object.fromEntries(
+    properties
+      .filter(isWanted)
+      .map(([name, property]) => [name, (ARGUMENTS[name] ?? fromSchema)({ ...context, schema: property })]),
+  );
 }
 
 /** Converts the fields of a request to the arguments of the control socket. */
@@ -113,7 +150,11 @@ function toArgv(random, command, fields) {
   }
   // A changed argument list could name a running node, so the membership commands keep theirs.
   if (random.isExtreme() && command.noun !== "cluster") {
-    argv.splice(random.between(2, argv.length), random.between(0, 1), ...random.list(0, 2, () => random.pick([...argv, random.extremeText()])));
+    argv.splice(
+      random.between(2, argv.length),
+      random.between(0, 1),
+      ...random.list(0, 2, () => random.pick([...argv, random.extremeText()])),
+    );
   }
   return argv;
 }
@@ -134,16 +175,28 @@ export class Admin {
   request(node, key, method, path, { body, headers, isStream } = {}) {
     return new Promise((done) => {
       const { hostname, port } = new URL(node.admin);
-      const options = { hostname, port, method, path, agent: this.#agent, headers: { authorization: `Bearer ${key.id}:${key.secret}`, ...headers } };
+      const options = {
+        hostname,
+        port,
+        method,
+        path,
+        agent: this.#agent,
+        headers: { authorization: `Bearer ${key.id}:${key.secret}`, ...headers },
+      };
       const request = https.request(options, (response) => {
         let text = "";
-        response.setEncoding("utf8").on("error", () => {}).on("close", () => done({ status: response.complete || isStream ? response.statusCode : 0, text }));
+        response
+          .setEncoding("utf8")
+          .on("error", () => {})
+          .on("close", () => done({ status: response.complete || isStream ? response.statusCode : 0, text }));
         response.on("data", (more) => {
           text += more;
           if (isStream) request.destroy();
         });
       });
-      request.setTimeout(HANG_MS, () => this.fuzzer.fail(new Failure(`Node ${node.id} did not reply to ${path} within ${HANG_MS} ms.`)));
+      request.setTimeout(HANG_MS, () =>
+        this.fuzzer.fail(new Failure(`Node ${node.id} did not reply to ${path} within ${HANG_MS} ms.`)),
+      );
       request.on("error", () => done({ status: 0, text: "" })).end(body);
     });
   }
@@ -151,21 +204,44 @@ export class Admin {
   /** Reads the commands from a node and returns an action for each. Throws if a command cannot be covered. */
   async actions() {
     const { nodes } = this.fuzzer;
-    const document = await nodes.poll(() => "the OpenAPI document", async () => {
-      const { status, text } = await this.request(nodes.leader, nodes.rootKey, "GET", "/v1/openapi.json");
-      return status === 200 && JSON.parse(text);
-    });
-    const resolved = (value) => JSON.parse(JSON.stringify(value), (_, part) => (part?.$ref ? resolved(part.$ref.split("/").slice(1).reduce((at, name) => at[name], document)) : part));
-    const usages = new Map((await nodes.command(["command", "list"])).commands.map((usage) => [usage.split(" ", 2).join(" "), usage]));
-    const actions = STREAM_COMMANDS.map((name) => ({ name, weight: 0.2, run: async (random) => (await this.#sendArgv(random, name.split(" "))).isOk }));
+    const document = await nodes.poll(
+      () => "the OpenAPI document",
+      async () => {
+        const { status, text } = await this.request(nodes.leader, nodes.rootKey, "GET", "/v1/openapi.json");
+        return status === 200 && JSON.parse(text);
+      },
+    );
+    const resolved = (value) =>
+      JSON.parse(JSON.stringify(value), (_, part) =>
+        part?.$ref
+          ? resolved(
+              part.$ref
+                .split("/")
+                .slice(1)
+                .reduce((at, name) => at[name], document),
+            )
+          : part,
+      );
+    const usages = new Map(
+      (await nodes.command(["command", "list"])).commands.map((usage) => [usage.split(" ", 2).join(" "), usage]),
+    );
+    const actions = STREAM_COMMANDS.map((name) => ({
+      name,
+      weight: 0.2,
+      run: async (random) => (await this.#sendArgv(random, name.split(" "))).isOk,
+    }));
     for (const [path, { get, post, ...others }] of Object.entries(document.paths)) {
       const name = path.split("/").slice(2).join(" ");
-      if (Object.keys(others).length > 0 || (post && path !== CONTROL_PATH && !usages.has(name))) throw new Failure(`The fuzzer cannot generate requests for ${path}. Add support in admin.mjs.`);
+      if (Object.keys(others).length > 0 || (post && path !== CONTROL_PATH && !usages.has(name)))
+        throw new Failure(`The fuzzer cannot generate requests for ${path}. Add support in admin.mjs.`);
       if (get) actions.push({ name, weight: 0.3, run: (random) => this.#watch(random, path) });
       if (post && path !== CONTROL_PATH) actions.push(this.#action(name, path, resolved(post), usages.get(name)));
     }
     const missing = [...usages.keys()].filter((name) => !actions.some((action) => action.name === name));
-    if (missing.length > 0) throw new Failure(`The fuzzer does not cover these commands: ${missing.join(", ")}. Add them to STREAM_COMMANDS in admin.mjs.`);
+    if (missing.length > 0)
+      throw new Failure(
+        `The fuzzer does not cover these commands: ${missing.join(", ")}. Add them to STREAM_COMMANDS in admin.mjs.`,
+      );
     return actions;
   }
 
@@ -173,16 +249,17 @@ export class Admin {
     const [noun, verb] = name.split(" ");
     const { schema } = operation.requestBody.content["application/json"];
     const command = { noun, verb, path, schema, options: [...usage.matchAll(/--([a-z-]+)/g)].map((match) => match[1]) };
-    const createsPasswords = JSON.stringify(operation.responses[200]).includes("\"password\"");
+    const createsPasswords = JSON.stringify(operation.responses[200]).includes('"password"');
     const isQuery = /^(list|show|inspect|status|self|leader|members|digest|health)$/.test(verb);
     return {
       name,
       // Objects are deleted less often than they are created, so that most of them exist.
-      weight: name === "admin request" ? 8 : verb === "delete" || name === "cluster step-down" ? 0.3 : isQuery ? 0.5 : 1.5,
+      weight:
+        name === "admin request" ? 8 : verb === "delete" || name === "cluster step-down" ? 0.3 : isQuery ? 0.5 : 1.5,
       isPossible: () => !createsPasswords || this.#hashes * STEPS_PER_HASH <= this.fuzzer.step,
       run: async (random) => {
         const reply = await this.#send(random, command);
-        if (createsPasswords) this.#hashes += toJson(reply.json ?? {}).split("\"password\"").length - 1;
+        if (createsPasswords) this.#hashes += toJson(reply.json ?? {}).split('"password"').length - 1;
         return reply.isOk;
       },
     };
@@ -198,7 +275,11 @@ export class Admin {
     if (transport === "control") {
       reply = await this.#sendArgv(random, toArgv(random, command, fields));
     } else if (transport === "websocket" && ["topic", "subscription", "replay", "task", "dlq"].includes(command.noun)) {
-      const frame = await sendAdminRequest(this.fuzzer, random, random.mutate({ cmd: `${command.noun} ${command.verb}`, ...fields, text: random.chance(0.5) }));
+      const frame = await sendAdminRequest(
+        this.fuzzer,
+        random,
+        random.mutate({ cmd: `${command.noun} ${command.verb}`, ...fields, text: random.chance(0.5) }),
+      );
       reply = { isOk: frame?.result !== undefined && frame.code === undefined, json: frame?.result };
     } else {
       const [node, key, body] = [nodes.pick(random), this.fuzzer.accessKey(random), toJson(random.mutate(fields))];
@@ -219,7 +300,10 @@ export class Admin {
     // The fuzzer disconnects after the first line, which for a long command is a progress report.
     const result = (reply) => ({ isOk: reply?.exit === 0 || reply?.progress !== undefined, json: reply?.json });
     if (isLocal) return result(await control(node, argv));
-    const { text } = await this.request(node, this.fuzzer.accessKey(random), "POST", CONTROL_PATH, { body: JSON.stringify({ argv }), isStream: true });
+    const { text } = await this.request(node, this.fuzzer.accessKey(random), "POST", CONTROL_PATH, {
+      body: JSON.stringify({ argv }),
+      isStream: true,
+    });
     return result(text.includes("\n") ? JSON.parse(text.split("\n", 1)[0]) : undefined);
   }
 
@@ -227,14 +311,17 @@ export class Admin {
     const node = this.fuzzer.nodes.pick(random);
     const headers = random.fields({ "last-event-id": () => String(random.number(0, 1000)) });
     this.fuzzer.log(`node ${node.id}: GET ${path} ${JSON.stringify(headers)}`);
-    return (await this.request(node, this.fuzzer.accessKey(random), "GET", path, { headers, isStream: true })).status === 200;
+    return (
+      (await this.request(node, this.fuzzer.accessKey(random), "GET", path, { headers, isStream: true })).status === 200
+    );
   }
 
   /** Creates those of BASE_OBJECTS that do not exist. An object of another kind that has taken the name is deleted first. */
   async createBaseObjects() {
     const { nodes, pools } = this.fuzzer;
     // Random steps can cause a permanent rejection. Before the first step it is temporary, and learnSettings() needs all objects.
-    const attempt = (...argv) => nodes.command(argv, EXIT_NOT_FOUND, EXIT_EXISTS, ...(this.fuzzer.step > 0 ? [EXIT_REFUSED] : []));
+    const attempt = (...argv) =>
+      nodes.command(argv, EXIT_NOT_FOUND, EXIT_EXISTS, ...(this.fuzzer.step > 0 ? [EXIT_REFUSED] : []));
     for (const [noun, name, ...options] of BASE_OBJECTS) {
       const { kind } = noun === "key" ? {} : await attempt("queue", "show", name);
       if (kind === noun) continue;
@@ -254,7 +341,8 @@ export class Admin {
         const error = (await nodes.command([noun, "set", name, `${setting}=?`], EXIT_USAGE, EXIT_NOT_FOUND)).error;
         const [min, max] = /(\d+) to (\d+)/.exec(error)?.slice(1).map(Number) ?? [];
         const words = / of ([\w-]+(?:, [\w-]+)*,? (?:and|or) [\w-]+)/.exec(error)?.[1].split(/,? and |,? or |, /);
-        if (initial !== "" && max === undefined && !words) throw new Failure(`The fuzzer cannot read the range of the setting ${setting} from the error "${error}".`);
+        if (initial !== "" && max === undefined && !words)
+          throw new Failure(`The fuzzer cannot read the range of the setting ${setting} from the error "${error}".`);
         pools.settings.set(setting, { initial, min, max, words });
       }
     }

@@ -15,31 +15,58 @@ async function waitFor(endpoint, condition) {
 
 function message(random) {
   const uint = () => random.pick([0, 1, 500, 2000, 2 ** 31, 2 ** 32 - 1]);
-  const long = () => rhea.types.wrap_long(random.isExtreme() ? Buffer.from(random.pick(["7fffffffffffffff", "8000000000000000", "ffffffffffffffff"]), "hex") : uint());
-  const value = () => random.pick([null, true, 1.5, NaN, long(), new Date(0), Buffer.from("bytes"), [1, [2]], { a: { b: 1 } }, random.text("text")]);
+  const long = () =>
+    rhea.types.wrap_long(
+      random.isExtreme()
+        ? Buffer.from(random.pick(["7fffffffffffffff", "8000000000000000", "ffffffffffffffff"]), "hex")
+        : uint(),
+    );
+  const value = () =>
+    random.pick([
+      null,
+      true,
+      1.5,
+      NaN,
+      long(),
+      new Date(0),
+      Buffer.from("bytes"),
+      [1, [2]],
+      { a: { b: 1 } },
+      random.text("text"),
+    ]);
   const bytes = () => Buffer.from(random.body());
   return {
-    body: random.pick([() => random.body(), () => random.body(), () => rhea.message.data_section(bytes()), () => rhea.message.data_sections([bytes(), bytes()]), value])(),
-    ...random.fields({
-      durable: () => random.chance(0.5),
-      priority: () => random.pick([0, 4, 11, 255]),
-      ttl: uint,
-      delivery_count: uint,
-      group_id: () => messageKey(random),
-      subject: () => messageKind(random),
-      message_id: () => random.text("id"),
-      message_annotations: () => random.fields({
-        "x-opt-delivery-delay": long,
-        "x-opt-delivery-time": () => random.pick([long(), new Date(Date.now() + 1000)]),
-        "x-opt-dedup-id": () => (random.isExtreme() ? value() : dedupId(random)),
-        "x-opt-sequence-number": value,
-      }),
-      application_properties: () => ({
-        ...random.fields({ kind: () => messageKind(random), topic: () => subject(random) }),
-        ...Object.fromEntries(random.list(0, 3, (i) => [random.text(`p${i}`), value()])),
-        ...Object.fromEntries(random.list(0, random.isExtreme() ? 1100 : 0, (i) => [`n${i}`, i])),
-      }),
-    }, 0.25),
+    body: random.pick([
+      () => random.body(),
+      () => random.body(),
+      () => rhea.message.data_section(bytes()),
+      () => rhea.message.data_sections([bytes(), bytes()]),
+      value,
+    ])(),
+    ...random.fields(
+      {
+        durable: () => random.chance(0.5),
+        priority: () => random.pick([0, 4, 11, 255]),
+        ttl: uint,
+        delivery_count: uint,
+        group_id: () => messageKey(random),
+        subject: () => messageKind(random),
+        message_id: () => random.text("id"),
+        message_annotations: () =>
+          random.fields({
+            "x-opt-delivery-delay": long,
+            "x-opt-delivery-time": () => random.pick([long(), new Date(Date.now() + 1000)]),
+            "x-opt-dedup-id": () => (random.isExtreme() ? value() : dedupId(random)),
+            "x-opt-sequence-number": value,
+          }),
+        application_properties: () => ({
+          ...random.fields({ kind: () => messageKind(random), topic: () => subject(random) }),
+          ...Object.fromEntries(random.list(0, 3, (i) => [random.text(`p${i}`), value()])),
+          ...Object.fromEntries(random.list(0, random.isExtreme() ? 1100 : 0, (i) => [`n${i}`, i])),
+        }),
+      },
+      0.25,
+    ),
   };
 }
 
@@ -53,7 +80,8 @@ async function connectionFor(fuzzer, random) {
   const connection = await Connection.open(key ? node.amqp_login : node.amqp, options).catch(() => undefined);
   if (!connection) return undefined;
   connection.label = `node ${node.id}, key ${key?.id}`;
-  for (const event of ["error", "protocol_error", "session_error"]) connection.rhea.on(event, (error) => connection.end(error));
+  for (const event of ["error", "protocol_error", "session_error"])
+    connection.rhea.on(event, (error) => connection.end(error));
   return connection;
 }
 
@@ -70,9 +98,10 @@ async function linkFor(fuzzer, random, role) {
   const isPresettled = role === "receiver" && random.chance(0.2);
   const label = `${connection.label}, AMQP ${isPresettled ? "presettled " : ""}${role} of ${queue}`;
   fuzzer.log(`${label}: attach`);
-  const attached = role === "sender"
-    ? connection.sender(queue, NAMES.topic.includes(queue) === random.chance(0.95) ? "topics" : "queues")
-    : connection.receiver(queue, isPresettled ? { snd_settle_mode: 1 } : {});
+  const attached =
+    role === "sender"
+      ? connection.sender(queue, NAMES.topic.includes(queue) === random.chance(0.95) ? "topics" : "queues")
+      : connection.receiver(queue, isPresettled ? { snd_settle_mode: 1 } : {});
   const link = await attached.catch(() => undefined);
   if (link) fuzzer.amqpLinks.push(Object.assign(link, { role, queue, label, connection }));
   else endIfUnused(fuzzer, connection);
@@ -85,9 +114,14 @@ function endIfUnused(fuzzer, connection) {
 
 async function transfer(fuzzer, random, link) {
   const messages = random.list(1, random.pick([1, 1, 10]), () => message(random));
-  for (const content of messages) fuzzer.log(`${link.label}: transfer ${JSON.stringify(content, (_, value) => (value?.type === "Buffer" ? `${value.data.length} bytes` : value))}`);
+  for (const content of messages)
+    fuzzer.log(
+      `${link.label}: transfer ${JSON.stringify(content, (_, value) => (value?.type === "Buffer" ? `${value.data.length} bytes` : value))}`,
+    );
   const last = messages.map((content) => link.rhea.send(content)).pop();
-  return (await waitFor(link, () => last.remote_settled)) && last.remote_state?.constructor.composite_type === "accepted";
+  return (
+    (await waitFor(link, () => last.remote_settled)) && last.remote_state?.constructor.composite_type === "accepted"
+  );
 }
 
 function flow(fuzzer, random, link) {
@@ -102,7 +136,10 @@ function settle(fuzzer, random, link) {
   const received = link.messages.splice(0, random.between(1, 8));
   for (const { delivery } of received) {
     const outcome = random.pick(["accepted", "rejected", "rejected", "released", "modified", undefined]);
-    const fields = { error: { condition: "amqp:internal-error", description: random.text("failed").slice(0, 5000) }, delivery_failed: random.chance(0.5) };
+    const fields = {
+      error: { condition: "amqp:internal-error", description: random.text("failed").slice(0, 5000) },
+      delivery_failed: random.chance(0.5),
+    };
     fuzzer.log(`${link.label}: ${outcome ?? "settled without an outcome"}`);
     delivery.update(!outcome || random.chance(0.5), outcome && rhea.message[outcome](fields).described());
   }

@@ -1,7 +1,17 @@
 // The cluster under the stateful fuzzer: the checks of its health, and the actions that stop, restart, back up and
 // restore its nodes.
 import { execFile } from "node:child_process";
-import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  openSync,
+  readFileSync,
+  readSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
 import { Cluster, program, sleep } from "../lib/harness.mjs";
@@ -23,9 +33,15 @@ export class Failure extends Error {}
  */
 export function control(node, argv) {
   return new Promise((done, fail) => {
-    const socket = net.connect(node.socket).setEncoding("utf8").on("error", () => {}).on("close", () => done(undefined));
+    const socket = net
+      .connect(node.socket)
+      .setEncoding("utf8")
+      .on("error", () => {})
+      .on("close", () => done(undefined));
     let text = "";
-    socket.setTimeout(HANG_MS, () => fail(new Failure(`Node ${node.id} did not reply to ${JSON.stringify(argv).slice(0, 200)} within ${HANG_MS} ms.`)));
+    socket.setTimeout(HANG_MS, () =>
+      fail(new Failure(`Node ${node.id} did not reply to ${JSON.stringify(argv).slice(0, 200)} within ${HANG_MS} ms.`)),
+    );
     socket.on("data", (more) => {
       text += more;
       if (!more.includes("\n")) return;
@@ -40,7 +56,8 @@ export function control(node, argv) {
 export function holdfastctl(...args) {
   return new Promise((done, fail) => {
     execFile(program("ctl", "holdfastctl"), args, { timeout: HANG_MS }, (error, stdout, stderr) => {
-      if (error?.signal || /Sanitizer|runtime error/.test(stderr)) fail(new Failure(`holdfastctl ${args.join(" ")} crashed or hung:\n${stderr}`));
+      if (error?.signal || /Sanitizer|runtime error/.test(stderr))
+        fail(new Failure(`holdfastctl ${args.join(" ")} crashed or hung:\n${stderr}`));
       else done({ exit: error?.code ?? 0, output: stdout + stderr });
     });
   });
@@ -77,7 +94,12 @@ export class Nodes {
 
   /** Starts a new cluster that takes a snapshot after a random, small amount of log. */
   static async start(random, count, log) {
-    const set = { "election-timeout-ms": 1000, "drain-secs": 0, "snapshot-min-bytes": random.pick([4096, 65536, 1 << 20]), "auto-create": random.pick(["yes", "no", "no"]) };
+    const set = {
+      "election-timeout-ms": 1000,
+      "drain-secs": 0,
+      "snapshot-min-bytes": random.pick([4096, 65536, 1 << 20]),
+      "auto-create": random.pick(["yes", "no", "no"]),
+    };
     return new Nodes(await Cluster.up({ nodes: count, set }), log);
   }
 
@@ -112,7 +134,8 @@ export class Nodes {
     for (const node of this.all) {
       const hasExited = node.pid !== 0 && !isAlive(node.pid);
       const report = this.#newLogLines(node).filter((line) => this.isErrorLine(line));
-      if (hasExited || report.length > 0) throw new Failure(`Node ${node.id} ${hasExited ? "exited" : "reported an error"}. ${report[0] ?? ""}`);
+      if (hasExited || report.length > 0)
+        throw new Failure(`Node ${node.id} ${hasExited ? "exited" : "reported an error"}. ${report[0] ?? ""}`);
     }
   }
 
@@ -128,11 +151,13 @@ export class Nodes {
 
   /** Returns the last log events of each node, and the start of its first error. */
   describeLogs() {
-    return this.all.map((node) => {
-      const lines = readFileSync(join(node.dir, "log"), "utf8").trimEnd().split("\n");
-      const report = lines.findIndex((line) => this.isErrorLine(line));
-      return `Log of node ${node.id}:\n${(report < 0 ? lines.slice(-6) : lines.slice(Math.max(0, report - 4), report + 45)).join("\n")}`;
-    }).join("\n\n");
+    return this.all
+      .map((node) => {
+        const lines = readFileSync(join(node.dir, "log"), "utf8").trimEnd().split("\n");
+        const report = lines.findIndex((line) => this.isErrorLine(line));
+        return `Log of node ${node.id}:\n${(report < 0 ? lines.slice(-6) : lines.slice(Math.max(0, report - 4), report + 45)).join("\n")}`;
+      })
+      .join("\n\n");
   }
 
   /** Polls until the function returns a true value, and returns that value. Throws if a node fails first. */
@@ -146,20 +171,28 @@ export class Nodes {
   }
 
   async waitForLeader() {
-    this.leader = await this.poll(() => "a leader", async () => {
-      const states = await Promise.all(this.all.map(async (node) => (await control(node, ["cluster", "status"]))?.json));
-      return this.all.find((_, i) => states[i]?.role === "leader" && states[i].serving);
-    });
+    this.leader = await this.poll(
+      () => "a leader",
+      async () => {
+        const states = await Promise.all(
+          this.all.map(async (node) => (await control(node, ["cluster", "status"]))?.json),
+        );
+        return this.all.find((_, i) => states[i]?.role === "leader" && states[i].serving);
+      },
+    );
     return this.leader;
   }
 
   /** Runs a command on the leader until it succeeds or ends with one of the accepted exit codes. Returns its JSON result. */
   async command(argv, ...acceptedExits) {
     let reply;
-    await this.poll(() => `the success of "${argv.join(" ")}". The last reply was ${JSON.stringify(reply)}`, async () => {
-      reply = await control(await this.waitForLeader(), argv);
-      return [0, ...acceptedExits].includes(reply?.exit);
-    });
+    await this.poll(
+      () => `the success of "${argv.join(" ")}". The last reply was ${JSON.stringify(reply)}`,
+      async () => {
+        reply = await control(await this.waitForLeader(), argv);
+        return [0, ...acceptedExits].includes(reply?.exit);
+      },
+    );
     return reply.json;
   }
 
@@ -168,7 +201,10 @@ export class Nodes {
     for (;;) {
       await this.command(["key", "delete", name], EXIT_NOT_FOUND);
       // If the reply is lost in a failover, the retry finds that the key exists.
-      const key = await this.command(["key", "create", name, ...quotas, "--allow", `${pattern}:publish,consume,inspect,manage,admin`], EXIT_EXISTS);
+      const key = await this.command(
+        ["key", "create", name, ...quotas, "--allow", `${pattern}:publish,consume,inspect,manage,admin`],
+        EXIT_EXISTS,
+      );
       if (key.secret) return key;
     }
   }
@@ -181,7 +217,9 @@ export class Nodes {
   /** Gives each node its real address again. A random "cluster add" may have cut a minority of the nodes off. */
   async #resetAddresses() {
     const { members } = await this.command(["cluster", "members"]);
-    for (const { id, address } of this.all.filter((node) => !members.some((member) => member.id === node.id && member.address === node.address))) {
+    for (const { id, address } of this.all.filter(
+      (node) => !members.some((member) => member.id === node.id && member.address === node.address),
+    )) {
       this.log(`reset the address of node ${id}`);
       await this.command(["cluster", "add", String(id), address], EXIT_REFUSED);
     }
@@ -194,14 +232,21 @@ export class Nodes {
     // One mismatch proves nothing, because the leader's digest includes changes that have no log index yet.
     const seen = new Set();
     let replies;
-    await this.poll(() => `all nodes to have the same state. The last digests were ${JSON.stringify(replies)}`, async () => {
-      await this.#resetAddresses();
-      replies = await Promise.all(this.running().map(async (node) => (await control(node, ["cluster", "digest"]))?.json));
-      return replies.filter((reply) => reply?.digest).some(({ node, applied_index: index, digest }) => {
-        seen.add(`${node} ${index} ${digest}`);
-        return this.running().every(({ id }) => seen.has(`${id} ${index} ${digest}`));
-      });
-    });
+    await this.poll(
+      () => `all nodes to have the same state. The last digests were ${JSON.stringify(replies)}`,
+      async () => {
+        await this.#resetAddresses();
+        replies = await Promise.all(
+          this.running().map(async (node) => (await control(node, ["cluster", "digest"]))?.json),
+        );
+        return replies
+          .filter((reply) => reply?.digest)
+          .some(({ node, applied_index: index, digest }) => {
+            seen.add(`${node} ${index} ${digest}`);
+            return this.running().every(({ id }) => seen.has(`${id} ${index} ${digest}`));
+          });
+      },
+    );
   }
 
   /**
@@ -209,10 +254,19 @@ export class Nodes {
    * fetches them afterwards, and "data check" would rightly report them if the node stopped earlier.
    */
   async waitForArchives() {
-    await Promise.all(this.running().map((node) => this.poll(() => `node ${node.id} to fetch its archive segments`, async () => {
-      const reply = await control(node, ["archive", "status"]);
-      return reply?.exit === 0 && !reply.json.nodes.some((report) => report.node === node.id && report.missing > 0);
-    })));
+    await Promise.all(
+      this.running().map((node) =>
+        this.poll(
+          () => `node ${node.id} to fetch its archive segments`,
+          async () => {
+            const reply = await control(node, ["archive", "status"]);
+            return (
+              reply?.exit === 0 && !reply.json.nodes.some((report) => report.node === node.id && report.missing > 0)
+            );
+          },
+        ),
+      ),
+    );
   }
 
   // --- Restarts, backups and restores ---
@@ -266,11 +320,13 @@ export class Nodes {
     await this.stop(this.running(), random.pick(["stop", "kill"]));
     this.log(`restore ${backup.file}`);
     const token = `cluster-token = restored-${++this.#restoreCount}`;
-    await Promise.all(this.all.map((node) => {
-      writeFileSync(node.config, readFileSync(node.config, "utf8").replace(/^cluster-token = .*/m, token));
-      rmSync(node.data, { recursive: true });
-      return mustSucceed("restore", backup.file, "--config", node.config);
-    }));
+    await Promise.all(
+      this.all.map((node) => {
+        writeFileSync(node.config, readFileSync(node.config, "utf8").replace(/^cluster-token = .*/m, token));
+        rmSync(node.data, { recursive: true });
+        return mustSucceed("restore", backup.file, "--config", node.config);
+      }),
+    );
     pools.credentials = structuredClone(backup.credentials);
     await this.startStopped();
     await this.createRootKey();

@@ -16,9 +16,21 @@ const KINDS = {
   ...NAMES,
   destination: [...NAMES.queue, ...NAMES.topic, ...NAMES.topic],
   source: [...NAMES.queue, ...NAMES.subscription, ...NAMES.queue, ...NAMES.subscription, ...DEAD_LETTER_QUEUES],
-  any: [...Object.values(NAMES).flat(), ...DEAD_LETTER_QUEUES, "missing", "missing.dlq", "q1.dlq", "n".repeat(116), "n".repeat(120)],
+  any: [
+    ...Object.values(NAMES).flat(),
+    ...DEAD_LETTER_QUEUES,
+    "missing",
+    "missing.dlq",
+    "q1.dlq",
+    "n".repeat(116),
+    "n".repeat(120),
+  ],
 };
-const EXTREME_IDS = ["00000000-0000-0000-0000-000000000000", "01900000-0000-7000-8000-000000000000", "ffffffff-ffff-7fff-bfff-ffffffffffff"];
+const EXTREME_IDS = [
+  "00000000-0000-0000-0000-000000000000",
+  "01900000-0000-7000-8000-000000000000",
+  "ffffffff-ffff-7fff-bfff-ffffffffffff",
+];
 const UUID = /\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b/g;
 const POOL_SIZE_MAX = 12;
 
@@ -76,7 +88,11 @@ export class Pools {
     if (reply === null || typeof reply !== "object") return;
     const owner = reply.queue ?? queue;
     if (reply.id && reply.secret) this.credentials.keys[reply.id] = { id: reply.id, secret: reply.secret };
-    if (reply.password) this.credentials.logins[`${owner} ${reply.role ?? reply.username.split("-").pop()}`] = { username: reply.username, password: reply.password };
+    if (reply.password)
+      this.credentials.logins[`${owner} ${reply.role ?? reply.username.split("-").pop()}`] = {
+        username: reply.username,
+        password: reply.password,
+      };
     for (const [field, value] of Object.entries(reply)) {
       if (field === "task" && typeof value === "string") this.add("task", value);
       else if (field === "session" || field === "sessionid") this.add(`${field} ${owner}`, value);
@@ -87,12 +103,14 @@ export class Pools {
 
   /** Returns up to `max` queue settings with values. */
   someSettings(random, max = 3) {
-    return Object.fromEntries(random.list(1, max, () => {
-      const [name, { initial, min, max: limit, words }] = random.pick([...this.settings]);
-      if (random.chance(0.2)) return [name, initial];
-      if (words) return [name, random.text(...words)];
-      return [name, limit === undefined ? this.name(random, "queue") : random.number(min, limit)];
-    }));
+    return Object.fromEntries(
+      random.list(1, max, () => {
+        const [name, { initial, min, max: limit, words }] = random.pick([...this.settings]);
+        if (random.chance(0.2)) return [name, initial];
+        if (words) return [name, random.text(...words)];
+        return [name, limit === undefined ? this.name(random, "queue") : random.number(min, limit)];
+      }),
+    );
   }
 }
 

@@ -27,12 +27,45 @@ export const toJson = (value) => JSON.stringify(value).replace(/"@literal:([^@]*
 const EXTREME_NUMBERS = [
   ...[8n, 16n, 31n, 32n, 53n, 63n, 64n].flatMap((bits) => [-1n, 0n, 1n].map((offset) => (1n << bits) + offset)),
   // These values overflow when seconds are converted to milliseconds.
-  4294968, 9223372036854775n, 18446744073709551n, 18446744073709552n,
-  0, 0, -1, -(1n << 31n), -(1n << 63n), "1.5", "1e3", "1e999", "-0", "9".repeat(40),
+  4294968,
+  9223372036854775n,
+  18446744073709551n,
+  18446744073709552n,
+  0,
+  0,
+  -1,
+  -(1n << 31n),
+  -(1n << 63n),
+  "1.5",
+  "1e3",
+  "1e999",
+  "-0",
+  "9".repeat(40),
 ].map(literal);
 
-const EXTREME_TEXTS = ["", " ", "\0", "a\0b", "\n", "%s%n%s", "../..", "*", "--all", "-", ".", ",", "=", "\"\\", "<&>", "é😀", "\ud800", "\x7f\x01"];
-const EXTREME_LENGTHS = [63, 64, 65, 80, 116, 117, 120, 121, 127, 128, 129, 255, 256, 257, 1023, 1024, 1025, 5000, 70000];
+const EXTREME_TEXTS = [
+  "",
+  " ",
+  "\0",
+  "a\0b",
+  "\n",
+  "%s%n%s",
+  "../..",
+  "*",
+  "--all",
+  "-",
+  ".",
+  ",",
+  "=",
+  '"\\',
+  "<&>",
+  "é😀",
+  "\ud800",
+  "\x7f\x01",
+];
+const EXTREME_LENGTHS = [
+  63, 64, 65, 80, 116, 117, 120, 121, 127, 128, 129, 255, 256, 257, 1023, 1024, 1025, 5000, 70000,
+];
 const BODY_LENGTHS = [0, 1, 1024, 4096, 65535, 65536, 65537, 262144, 1048000, 1048576, 1048577];
 
 export class Random {
@@ -88,7 +121,11 @@ export class Random {
 
   /** Returns an object that has each of the fields with the given probability. `generators` maps names to functions. */
   fields(generators, probability = 0.3) {
-    return Object.fromEntries(Object.entries(generators).filter(() => this.chance(probability)).map(([name, make]) => [name, make()]));
+    return Object.fromEntries(
+      Object.entries(generators)
+        .filter(() => this.chance(probability))
+        .map(([name, make]) => [name, make()]),
+    );
   }
 
   /** Returns a number for a field whose valid range is min to max. Values near min are the most likely. */
@@ -98,7 +135,9 @@ export class Random {
   }
 
   extremeText() {
-    return this.chance(0.5) ? this.pick(EXTREME_TEXTS) : this.pick(["x", "x", "x", "é", "\"", "a/", "a,"]).repeat(this.pick(EXTREME_LENGTHS));
+    return this.chance(0.5)
+      ? this.pick(EXTREME_TEXTS)
+      : this.pick(["x", "x", "x", "é", '"', "a/", "a,"]).repeat(this.pick(EXTREME_LENGTHS));
   }
 
   /** Returns one of the ordinary texts, or an extreme text. */
@@ -109,17 +148,30 @@ export class Random {
   /** Returns a message body. The repeated characters include those that grow when they are escaped. */
   body() {
     if (!this.isExtreme() && this.chance(0.95)) return `body ${this.between(0, 20)}`;
-    return this.pick(["x", "x", "\"", "\x01", "\t", "é", "<"]).repeat(this.pick(BODY_LENGTHS));
+    return this.pick(["x", "x", '"', "\x01", "\t", "é", "<"]).repeat(this.pick(BODY_LENGTHS));
   }
 
   /** Returns a value of any JSON type. */
   anyValue() {
-    return this.pick([null, true, false, [], {}, [[1]], { a: { b: 1 } }, this.pick(EXTREME_NUMBERS), this.extremeText()]);
+    return this.pick([
+      null,
+      true,
+      false,
+      [],
+      {},
+      [[1]],
+      { a: { b: 1 } },
+      this.pick(EXTREME_NUMBERS),
+      this.extremeText(),
+    ]);
   }
 
   /** Returns the request, or sometimes a copy in which one field is missing, unknown or of another type. */
   mutate(request) {
     if (!this.chance(this.extremeRate / 2)) return request;
-    return { ...request, [this.pick([...Object.keys(request), "unknown"])]: this.chance(0.3) ? undefined : this.anyValue() };
+    return {
+      ...request,
+      [this.pick([...Object.keys(request), "unknown"])]: this.chance(0.3) ? undefined : this.anyValue(),
+    };
   }
 }

@@ -34,11 +34,18 @@ class Fuzzer extends Runner {
     const monitor = (random) => {
       const url = nodes.pick(random).metrics + random.pick(["/metrics", "/readyz", "/healthz"]);
       this.log(`GET ${url}`);
-      return get(url, { timeout: HANG_MS }).then(({ status }) => status === 200, () => false);
+      return get(url, { timeout: HANG_MS }).then(
+        ({ status }) => status === 200,
+        () => false,
+      );
     };
     return this.select([
-      ...(await this.admin.actions()), ...webSocketActions(this), ...sqsAndSmqActions(this), ...amqpActions(this),
-      { name: "restore", isDisruption: true, run: (random) => nodes.restore(random, pools) }, ...this.disruptions(),
+      ...(await this.admin.actions()),
+      ...webSocketActions(this),
+      ...sqsAndSmqActions(this),
+      ...amqpActions(this),
+      { name: "restore", isDisruption: true, run: (random) => nodes.restore(random, pools) },
+      ...this.disruptions(),
       { name: "metrics", weight: 1, run: monitor },
       { name: "backup", weight: 0.3, run: (random) => nodes.backup(random, pools) },
     ]);
@@ -49,18 +56,35 @@ class Fuzzer extends Runner {
     const nodes = (this.nodes = await Nodes.start(new Random(this.seed), this.options.nodes, (text) => this.log(text)));
     this.admin = new Admin(this);
     this.pools.collect("demo", [nodes.cluster.info.logins, nodes.cluster.info.access_key]);
-    await this.supervise(nodes.createRootKey().then(() => this.admin.createBaseObjects()).then(() => this.admin.learnSettings()));
+    await this.supervise(
+      nodes
+        .createRootKey()
+        .then(() => this.admin.createBaseObjects())
+        .then(() => this.admin.learnSettings()),
+    );
     const actions = await this.#actions();
     const disruptions = actions.filter((action) => action.isDisruption);
     for (let round = 0; ; round++) {
-      await this.round(actions.filter((action) => !action.isDisruption), Math.min(this.step + ROUND_STEPS, this.options.steps), deadline);
+      await this.round(
+        actions.filter((action) => !action.isDisruption),
+        Math.min(this.step + ROUND_STEPS, this.options.steps),
+        deadline,
+      );
       await this.supervise(nodes.startStopped().then(() => nodes.waitForArchives()));
       if (this.step >= this.options.steps || Date.now() >= deadline) break;
-      if (disruptions.length > 0) await this.supervise(this.perform(disruptions[round % disruptions.length], new Random(this.seed, "disruption", round)));
+      if (disruptions.length > 0)
+        await this.supervise(
+          this.perform(disruptions[round % disruptions.length], new Random(this.seed, "disruption", round)),
+        );
       await this.supervise(this.admin.createBaseObjects());
     }
     // A clean exit runs the leak checker. The restart then shows that every node can load what the run has written.
-    await this.supervise(nodes.stop(nodes.all, "stop").then(() => nodes.startStopped()).then(() => nodes.stop(nodes.all, "kill")));
+    await this.supervise(
+      nodes
+        .stop(nodes.all, "stop")
+        .then(() => nodes.startStopped())
+        .then(() => nodes.stop(nodes.all, "kill")),
+    );
   }
 
   close() {

@@ -17,7 +17,9 @@ const usage = ({ suite, steps, flags }) => `usage: tests/run ${suite} [OPTION...
   --exclude NAME  never choose this action, for example "backup" or "restart all"; may be repeated
   --only NAME     choose only this action and the disruptions; may be repeated
   --keep DIR      copy the cluster's directory to DIR/seed-N after a failure
-${Object.entries(flags).map(([name, help]) => `  --${name.padEnd(14)}${help}\n`).join("")}  --verbose       print each request, and how often each action succeeded
+${Object.entries(flags)
+  .map(([name, help]) => `  --${name.padEnd(14)}${help}\n`)
+  .join("")}  --verbose       print each request, and how often each action succeeded
   --help          print this text`;
 
 // The next step begins after this time even if a request is still waiting, as a long poll does.
@@ -27,7 +29,9 @@ const LINE_LENGTH_MAX = 400;
 
 /** Shortens a line for the history. A long repetition is replaced by its unit and its count, and control characters are escaped. */
 function abbreviate(line) {
-  const short = line.replace(/(.{1,6}?)\1{20,}/gs, (all, unit) => `${unit}{${all.length / unit.length} times}`).slice(0, LINE_LENGTH_MAX);
+  const short = line
+    .replace(/(.{1,6}?)\1{20,}/gs, (all, unit) => `${unit}{${all.length / unit.length} times}`)
+    .slice(0, LINE_LENGTH_MAX);
   return short.replace(/[\0-\x1f]/g, (character) => JSON.stringify(character).slice(1, -1));
 }
 
@@ -64,7 +68,11 @@ export class Runner {
   /** Runs the action to its end, counts its success and records its failure. */
   async perform(action, random) {
     const { step } = this;
-    const pending = { name: action.name, step, deadline: Date.now() + (action.isDisruption || action.isLong ? 3 : 1) * HANG_MS };
+    const pending = {
+      name: action.name,
+      step,
+      deadline: Date.now() + (action.isDisruption || action.isLong ? 3 : 1) * HANG_MS,
+    };
     this.#pending.add(pending);
     try {
       if (await action.run(random)) this.successes.set(action.name, this.successes.get(action.name) + 1);
@@ -78,13 +86,18 @@ export class Runner {
     this.nodes.checkProcesses();
     if (this.#failure) throw this.#failure;
     const hung = [...this.#pending].find(({ deadline }) => Date.now() > deadline);
-    if (hung) throw new Failure(`Step ${hung.step} (${hung.name}) hangs: it has neither a reply nor a closed connection.`);
+    if (hung)
+      throw new Failure(`Step ${hung.step} (${hung.name}) hangs: it has neither a reply nor a closed connection.`);
   }
 
   /** Waits for the promise, and checks the nodes in the meantime. */
   async supervise(promise) {
     let isDone = false;
-    const done = promise.catch((error) => this.fail(error)).then(() => { isDone = true; });
+    const done = promise
+      .catch((error) => this.fail(error))
+      .then(() => {
+        isDone = true;
+      });
     do {
       await Promise.race([done, sleep(STEP_WAIT_MS)]);
       this.#check();
@@ -101,7 +114,8 @@ export class Runner {
       return true;
     };
     // A stopped follower stays down for one round, and then has to catch up from the log or from a snapshot.
-    const stopFollower = (random) => nodes.stop([random.pick(nodes.all.filter((node) => node !== nodes.leader))], how(random)).then(() => true);
+    const stopFollower = (random) =>
+      nodes.stop([random.pick(nodes.all.filter((node) => node !== nodes.leader))], how(random)).then(() => true);
     return [
       { name: "restart leader", run: (random) => restart([nodes.leader], random) },
       ...(nodes.all.length > 2 ? [{ name: "stop follower", run: stopFollower }] : []),
@@ -113,8 +127,13 @@ export class Runner {
   select(actions) {
     const { exclude, only } = this.options;
     const unknown = [...exclude, ...only].find((name) => !actions.some((action) => action.name === name));
-    if (unknown) throw new Failure(`There is no action "${unknown}". The actions are: ${actions.map((action) => action.name).join(", ")}.`);
-    const selected = actions.filter(({ name, isDisruption }) => !exclude.includes(name) && (isDisruption || only.length === 0 || only.includes(name)));
+    if (unknown)
+      throw new Failure(
+        `There is no action "${unknown}". The actions are: ${actions.map((action) => action.name).join(", ")}.`,
+      );
+    const selected = actions.filter(
+      ({ name, isDisruption }) => !exclude.includes(name) && (isDisruption || only.length === 0 || only.includes(name)),
+    );
     for (const { name } of selected) this.successes.set(name, this.successes.get(name) ?? 0);
     return selected;
   }
@@ -124,7 +143,9 @@ export class Runner {
     const roundRandom = new Random(this.seed, "round", this.step);
     const factors = new Map();
     const factor = (word) => factors.get(word) ?? factors.set(word, roundRandom.pick([0.3, 1, 1, 1, 4])).get(word);
-    const weights = new Map(actions.map((action) => [action, action.weight * factor(action.name.split(" ")[0]) * factor(action.name)]));
+    const weights = new Map(
+      actions.map((action) => [action, action.weight * factor(action.name.split(" ")[0]) * factor(action.name)]),
+    );
     while (this.step < lastStep && Date.now() < deadline) {
       // Each step has its own random source, so a difference in timing does not change the choices of later steps.
       const random = new Random(this.seed, "step", ++this.step);
@@ -146,11 +167,24 @@ export class Runner {
     // A sanitizer needs a moment to resolve the symbols of its report.
     await sleep(3000);
     console.log(`Last requests:\n${this.history.map(abbreviate).join("\n")}\n\n${this.nodes?.describeLogs() ?? ""}\n`);
-    console.log(`Seed ${this.seed} failed at step ${this.step}. ${error instanceof Failure ? error.message : error.stack}`);
-    const selection = ["exclude", "only"].flatMap((option) => this.options[option].map((name) => ` --${option} '${name}'`)).join("");
-    const flags = Object.keys(this.constructor.flags).filter((name) => this.options[name]).map((name) => ` --${name}`).join("");
-    console.log(`To repeat it: tests/run ${this.constructor.suite} --seed ${this.seed} --steps ${this.options.steps} --nodes ${this.options.nodes}${flags}${selection}`);
-    if (this.options.keep && this.nodes) cpSync(this.nodes.cluster.dir, join(this.options.keep, `seed-${this.seed}`), { recursive: true, filter: (path) => !path.endsWith(".sock") });
+    console.log(
+      `Seed ${this.seed} failed at step ${this.step}. ${error instanceof Failure ? error.message : error.stack}`,
+    );
+    const selection = ["exclude", "only"]
+      .flatMap((option) => this.options[option].map((name) => ` --${option} '${name}'`))
+      .join("");
+    const flags = Object.keys(this.constructor.flags)
+      .filter((name) => this.options[name])
+      .map((name) => ` --${name}`)
+      .join("");
+    console.log(
+      `To repeat it: tests/run ${this.constructor.suite} --seed ${this.seed} --steps ${this.options.steps} --nodes ${this.options.nodes}${flags}${selection}`,
+    );
+    if (this.options.keep && this.nodes)
+      cpSync(this.nodes.cluster.dir, join(this.options.keep, `seed-${this.seed}`), {
+        recursive: true,
+        filter: (path) => !path.endsWith(".sock"),
+      });
   }
 
   close() {
@@ -163,7 +197,16 @@ function parseOptions(Test) {
   try {
     const { values } = parseArgs({
       options: {
-        seed: text, seeds: text, steps: text, seconds: text, nodes: text, keep: text, exclude: list, only: list, verbose: flag, help: flag,
+        seed: text,
+        seeds: text,
+        steps: text,
+        seconds: text,
+        nodes: text,
+        keep: text,
+        exclude: list,
+        only: list,
+        verbose: flag,
+        help: flag,
         ...Object.fromEntries(Object.keys(Test.flags).map((name) => [name, flag])),
       },
     });
@@ -171,7 +214,13 @@ function parseOptions(Test) {
       console.log(usage(Test));
       process.exit(0);
     }
-    const numbers = { seed: randomInt(1e9), seeds: values.seconds ? Infinity : 1, steps: Test.steps, seconds: Infinity, nodes: 3 };
+    const numbers = {
+      seed: randomInt(1e9),
+      seeds: values.seconds ? Infinity : 1,
+      steps: Test.steps,
+      seconds: Infinity,
+      nodes: 3,
+    };
     for (const name of Object.keys(numbers).filter((key) => key in values)) {
       if (!/^\d+$/.test(values[name])) throw new Error(`--${name} needs an integer, not "${values[name]}".`);
       numbers[name] = Number(values[name]);
@@ -192,7 +241,11 @@ export async function main(Test) {
   let test;
 
   process.on("uncaughtException", (error) => test.fail(error));
-  for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => { test.close(); process.exit(1); });
+  for (const signal of ["SIGINT", "SIGTERM"])
+    process.on(signal, () => {
+      test.close();
+      process.exit(1);
+    });
 
   for (let seed = options.seed; seed < options.seed + options.seeds && Date.now() < deadline; seed++) {
     test = new Test(seed, options, successes);
@@ -209,7 +262,9 @@ export async function main(Test) {
     }
   }
   if (options.verbose) console.log(`Successes: ${[...successes].map((entry) => entry.join(" ")).join(", ")}.`);
-  console.log(`${totals.steps} steps from seed ${options.seed}. Actions that never succeeded: ${[...successes.keys()].filter((name) => !successes.get(name)).join(", ") || "none"}.`);
+  console.log(
+    `${totals.steps} steps from seed ${options.seed}. Actions that never succeeded: ${[...successes.keys()].filter((name) => !successes.get(name)).join(", ") || "none"}.`,
+  );
   console.log(`${totals.passed} passed, ${totals.failed} failed`);
   process.exit(totals.failed > 0 ? 1 : 0);
 }

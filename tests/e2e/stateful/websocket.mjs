@@ -14,20 +14,29 @@ function message(random) {
   return {
     body: isBinary ? Buffer.from(random.body()).toString("base64") : random.body(),
     ...(isBinary && { type: 2 }),
-    ...random.fields({
-      durability: () => random.number(0, 2),
-      publisherkey: () => messageKey(random),
-      kind: () => messageKind(random),
-      topic: () => subject(random),
-    }, 0.5),
-    ...random.fields({
-      delay: () => random.number(0, 172800),
-      priority: () => random.number(1, 16),
-      ttl: () => random.number(1, 4294967),
-      dedupid: () => dedupId(random),
-      attributes: () => Object.fromEntries(random.list(0, random.isExtreme() ? 70 : 3, (i) => [random.text(`a${i}`, "kind"), random.text("value")])),
-      context: () => random.anyValue(),
-    }, 0.12),
+    ...random.fields(
+      {
+        durability: () => random.number(0, 2),
+        publisherkey: () => messageKey(random),
+        kind: () => messageKind(random),
+        topic: () => subject(random),
+      },
+      0.5,
+    ),
+    ...random.fields(
+      {
+        delay: () => random.number(0, 172800),
+        priority: () => random.number(1, 16),
+        ttl: () => random.number(1, 4294967),
+        dedupid: () => dedupId(random),
+        attributes: () =>
+          Object.fromEntries(
+            random.list(0, random.isExtreme() ? 70 : 3, (i) => [random.text(`a${i}`, "kind"), random.text("value")]),
+          ),
+        context: () => random.anyValue(),
+      },
+      0.12,
+    ),
   };
 }
 
@@ -36,15 +45,26 @@ export function adminRequest(random, pools, queue) {
   const id = () => pools.id(random, `message ${queue}`);
   const flag = () => random.chance(0.5);
   const reason = () => random.text("nack", "moved", "damaged", "attempts");
-  const filters = () => random.fields({ after: id, publisherkey: () => messageKey(random), reason, older: () => random.number(1, 3600), dryrun: flag }, 0.15);
+  const filters = () =>
+    random.fields(
+      { after: id, publisherkey: () => messageKey(random), reason, older: () => random.number(1, 3600), dryrun: flag },
+      0.15,
+    );
   const page = () => ({ [random.pick(["after", "before"])]: flag() ? "" : id(), count: random.number(1, 1600) });
-  const date = (now = new Date()) => (random.isExtreme()
-    ? { year: random.number(1970, 9999), month: random.number(1, 12), day: random.number(1, 31) }
-    : { year: now.getUTCFullYear(), month: now.getUTCMonth() + 1, day: now.getUTCDate() });
+  const date = (now = new Date()) =>
+    random.isExtreme()
+      ? { year: random.number(1970, 9999), month: random.number(1, 12), day: random.number(1, 31) }
+      : { year: now.getUTCFullYear(), month: now.getUTCMonth() + 1, day: now.getUTCDate() };
   const timestamp = () => random.number(0, Date.now());
-  const events = () => random.fields({
-    after: () => random.number(0, 1000), count: () => random.number(1, 1000), name: () => pools.name(random, "any"), from_ms: timestamp, to_ms: timestamp, subscribe: flag,
-  });
+  const events = () =>
+    random.fields({
+      after: () => random.number(0, 1000),
+      count: () => random.number(1, 1000),
+      name: () => pools.name(random, "any"),
+      from_ms: timestamp,
+      to_ms: timestamp,
+      subscribe: flag,
+    });
   const byId = () => ({ id: id() });
   const requests = {
     getlivestats: () => random.fields({ subscribe: () => (flag() ? 0 : random.number(30, 900)) }),
@@ -89,18 +109,29 @@ async function send(fuzzer, client, ...frames) {
 async function connect(fuzzer, random, role) {
   const { nodes, pools } = fuzzer;
   const { logins } = pools.credentials;
-  const queue = random.pick(random.list(8, 8, () => pools.name(random, role === "publisher" ? "destination" : "source")).filter((name) => role === "admin" || logins[`${name} ${role}`]));
+  const queue = random.pick(
+    random
+      .list(8, 8, () => pools.name(random, role === "publisher" ? "destination" : "source"))
+      .filter((name) => role === "admin" || logins[`${name} ${role}`]),
+  );
   if (queue === undefined) return undefined;
   const node = nodes.pick(random);
-  const client = await Client.open(node.url + encodeURIComponent(Buffer.from(queue)), nodes.cluster.ca).catch(() => undefined);
+  const client = await Client.open(node.url + encodeURIComponent(Buffer.from(queue)), nodes.cluster.ca).catch(
+    () => undefined,
+  );
   if (!client) return undefined;
   Object.assign(client, { queue, role, label: `node ${node.id}, ${role} of ${queue}` });
   const key = fuzzer.accessKey(random);
   // An access key needs no password hash, so administrators mostly use one.
   const password = role !== "admin" || random.chance(0.2) ? logins[`${queue} ${role}`] : undefined;
-  const login = { ...(password ?? { username: key.id, password: key.secret }), role, queuetype: role !== "admin" && random.chance(0.1) ? "copy" : "distribute" };
+  const login = {
+    ...(password ?? { username: key.id, password: key.secret }),
+    role,
+    queuetype: role !== "admin" && random.chance(0.1) ? "copy" : "distribute",
+  };
   if (role === "subscriber" && login.queuetype === "distribute") login.capacity = random.number(1, 1024);
-  if (role === "subscriber" && random.chance(0.3)) Object.assign(login, { sessionid: pools.id(random, `sessionid ${queue}`), replay: random.chance(0.5) });
+  if (role === "subscriber" && random.chance(0.3))
+    Object.assign(login, { sessionid: pools.id(random, `sessionid ${queue}`), replay: random.chance(0.5) });
   if (role === "publisher" && random.chance(0.2)) Object.assign(login, message(random));
   const reply = await send(fuzzer, client, random.mutate(login));
   // The server delays a client that repeats a wrong password, so an outdated password is used only once.
@@ -132,7 +163,11 @@ function settlement(random, pools, client) {
   const id = client.frames.shift()?.id ?? pools.id(random, `message ${client.queue}`);
   pools.add(`message ${client.queue}`, id);
   if (random.chance(0.4)) return { id, ack: 1 };
-  return { id, ack: 0, ...random.fields({ retry: () => random.number(0, 604800), reason: () => random.text("failed") }) };
+  return {
+    id,
+    ack: 0,
+    ...random.fields({ retry: () => random.number(0, 604800), reason: () => random.text("failed") }),
+  };
 }
 
 export function webSocketActions(fuzzer) {
@@ -146,9 +181,15 @@ export function webSocketActions(fuzzer) {
     },
   });
   return [
-    action("publish", 10, "publisher", (random) => random.list(1, random.pick([1, 1, 5, 40]), () => random.mutate(message(random)))),
-    action("publish-raw", 1, "publisher", (random) => [random.chance(0.5) ? random.body() : Buffer.from(random.body())]),
-    action("settle", 8, "subscriber", (random, client) => random.list(1, 4, () => random.mutate(settlement(random, pools, client)))),
+    action("publish", 10, "publisher", (random) =>
+      random.list(1, random.pick([1, 1, 5, 40]), () => random.mutate(message(random))),
+    ),
+    action("publish-raw", 1, "publisher", (random) => [
+      random.chance(0.5) ? random.body() : Buffer.from(random.body()),
+    ]),
+    action("settle", 8, "subscriber", (random, client) =>
+      random.list(1, 4, () => random.mutate(settlement(random, pools, client))),
+    ),
     action("capacity", 1, "subscriber", (random) => [random.mutate({ capacity: random.number(1, 1024) })]),
     action("logout", 0.5, "subscriber", () => [{ logout: true }]),
     action("admin", 8, "admin", (random, client) => random.list(1, 3, () => adminRequest(random, pools, client.queue))),

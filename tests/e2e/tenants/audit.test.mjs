@@ -15,7 +15,10 @@ import { HttpConnection, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 let cluster, leader, follower, key;
 const ctl = (...args) => cluster.ctl(follower.id, ...args);
-const lines = (...args) => printed(...args, "--socket", follower.socket).split("\n").slice(0, -1);
+const lines = (...args) =>
+  printed(...args, "--socket", follower.socket)
+    .split("\n")
+    .slice(0, -1);
 const events = (...args) => lines(...args, "--json").map((line) => JSON.parse(line));
 const actions = (...args) => events(...args).map((event) => event.action);
 
@@ -24,66 +27,103 @@ async function httpOk(request) {
   assert.ok(status >= 200 && status < 300, text);
   return text;
 }
-const sqs = async (action, queue, more) => JSON.parse((await httpOk(sqsRequest(key, action, { QueueUrl: `${follower.sqs}/0/${queue}`, ...more }))) || "{}");
+const sqs = async (action, queue, more) =>
+  JSON.parse((await httpOk(sqsRequest(key, action, { QueueUrl: `${follower.sqs}/0/${queue}`, ...more }))) || "{}");
 
-before(async () => {
-  cluster = await Cluster.up();
-  const id = await cluster.waitLeader();
-  [leader, follower] = [cluster.info.nodes.find((n) => n.id === id), cluster.info.nodes.find((n) => n.id !== id)];
-  key = ctl("key", "create", "app", "--allow", "*:admin,manage,publish,consume");
-  ctl("topic", "create", "news");
-  ctl("subscription", "create", "cms", "--topic", "news", "max-deliveries=1");
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up();
+    const id = await cluster.waitLeader();
+    [leader, follower] = [cluster.info.nodes.find((n) => n.id === id), cluster.info.nodes.find((n) => n.id !== id)];
+    key = ctl("key", "create", "app", "--allow", "*:admin,manage,publish,consume");
+    ctl("topic", "create", "news");
+    ctl("subscription", "create", "cms", "--topic", "news", "max-deliveries=1");
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 test("A1 the audit log names the actor for every protocol", async () => {
   const start = String(events("audit").at(-1).number);
   const socket = connect(follower.socket);
-  socket.write(`${JSON.stringify({ argv: ["queue", "set", "demo", "notification-interval-secs=1"], user: "somebody-else" })}\n`);
+  socket.write(
+    `${JSON.stringify({ argv: ["queue", "set", "demo", "notification-interval-secs=1"], user: "somebody-else" })}\n`,
+  );
   await once(socket, "data");
   socket.destroy();
   await (await cluster.admin()).ask({ cmd: "setcfg", "saved-session-timeout-secs": 120 });
   await httpOk(sqsRequest(key, "CreateQueue", { QueueName: "pulled" }));
   await httpOk(smqRequest(key, "DELETE", "/queues/pulled"));
-  for (const [name, options] of [["signed", { key }], ["open", {}]]) {
+  for (const [name, options] of [
+    ["signed", { key }],
+    ["open", {}],
+  ]) {
     const connection = await Connection.open(leader.amqp, options);
     await connection.sender(name);
     await connection.close();
   }
   await (await cluster.admin({ username: key.id, password: key.secret })).ask({ cmd: "topic create", name: "far" });
-  assert.deepEqual(events("audit", "--after", start).map((e) => [e.action, e.name, e.by, e.who, e.via]), [
-    ["settings.set", "demo", "user", `${userInfo().username}@node${follower.id}`, "control"],
-    ["settings.set", "demo", "login", "demo-admin", "wss"],
-    ["queue.create", "pulled", "key", "app", "sqs"],
-    ["queue.delete", "pulled", "key", "app", "smq"],
-    ["queue.create", "signed", "key", "app", "amqp"],
-    ["queue.create", "open", "anonymous", undefined, "amqp"],
-    ["topic.create", "topics/far", "key", "app", "wss"],
-  ]);
+  assert.deepEqual(
+    events("audit", "--after", start).map((e) => [e.action, e.name, e.by, e.who, e.via]),
+    [
+      ["settings.set", "demo", "user", `${userInfo().username}@node${follower.id}`, "control"],
+      ["settings.set", "demo", "login", "demo-admin", "wss"],
+      ["queue.create", "pulled", "key", "app", "sqs"],
+      ["queue.delete", "pulled", "key", "app", "smq"],
+      ["queue.create", "signed", "key", "app", "amqp"],
+      ["queue.create", "open", "anonymous", undefined, "amqp"],
+      ["topic.create", "topics/far", "key", "app", "wss"],
+    ],
+  );
 });
 
 test("A1 the audit log records the lifecycle of a key and a subscription, without secrets", () => {
-  const secrets = [ctl("key", "create", "brief", "--allow", "a:consume").secret, ctl("key", "rotate", "brief", "--yes").secret];
+  const secrets = [
+    ctl("key", "create", "brief", "--allow", "a:consume").secret,
+    ctl("key", "rotate", "brief", "--yes").secret,
+  ];
   ctl("key", "delete", "brief", "--yes");
   ctl("subscription", "create", "brief", "--topic", "news", "--kinds", "a,b");
   secrets.push(ctl("login", "rotate", "subscriber", "--queue", "brief", "--yes").password);
   ctl("subscription", "set", "brief", "--prefix", "sport/");
   for (const verb of ["pause", "resume"]) ctl("subscription", verb, "brief");
   ctl("subscription", "delete", "brief", "--yes");
-  assert.deepEqual(actions("audit", "brief"), ["key.create", "key.rotate", "key.delete", "subscription.create", "login.rotate",
-    "subscription.filter", "subscription.pause", "subscription.resume", "subscription.delete"]);
-  for (const line of lines("audit", "news")) assert.match(line, /^\d+ [\d-]+T[\d:]+Z [a-z.]+ name=[\w/]+ (topic=news )?by=user /);
+  assert.deepEqual(actions("audit", "brief"), [
+    "key.create",
+    "key.rotate",
+    "key.delete",
+    "subscription.create",
+    "login.rotate",
+    "subscription.filter",
+    "subscription.pause",
+    "subscription.resume",
+    "subscription.delete",
+  ]);
+  for (const line of lines("audit", "news"))
+    assert.match(line, /^\d+ [\d-]+T[\d:]+Z [a-z.]+ name=[\w/]+ (topic=news )?by=user /);
   const all = lines("audit", "--json", "--from", "1h ago").join();
   assert.match(all, /"kinds":"a,b","prefix":"sport\/"/);
   for (const secret of secrets) assert.ok(secret && !all.includes(secret));
   assert.deepEqual(events("audit", "--to", "1h ago"), []);
-  assert.deepEqual(events("audit", "--after", "1", "--count", "2").map((e) => e.number), [2, 3]);
+  assert.deepEqual(
+    events("audit", "--after", "1", "--count", "2").map((e) => e.number),
+    [2, 3],
+  );
 });
 
 test("A1 a queue's administrator sees only that queue's events, and invalid queries are rejected", async () => {
   const admin = await cluster.admin();
   assert.deepEqual([...new Set((await admin.ask({ cmd: "audit" })).events.map((e) => e.name))], ["demo"]);
-  for (const bad of [{ after: -1 }, { count: 1001 }, { name: "" }, { name: "x".repeat(264) }, { to_ms: "now" }, { from_ms: 2000, to_ms: 1000 }, { subscribe: 1 }, { subscribe: true, name: "demo" }])
+  for (const bad of [
+    { after: -1 },
+    { count: 1001 },
+    { name: "" },
+    { name: "x".repeat(264) },
+    { to_ms: "now" },
+    { from_ms: 2000, to_ms: 1000 },
+    { subscribe: 1 },
+    { subscribe: true, name: "demo" },
+  ])
     assert.equal((await admin.ask({ cmd: "notifications", ...bad })).code, 650, JSON.stringify(bad));
   assert.throws(() => lines("audit", "--from", "noon"), /take a time like/);
   assert.throws(() => lines("audit", "--after", "x"), /takes an event number/);
@@ -99,17 +139,27 @@ test("D5 metrics show a subscription's dead letters and lag, and its topic's arc
   await publish();
   const metrics = await scrape(leader);
   const ofTopic = (name) => value(metrics, `holdfast_topic_${name}`, { topic: "news" });
-  const ofCms = (name, all = metrics) => value(all, `holdfast_subscription_${name}`, { subscription: "cms", topic: "news" });
-  assert.deepEqual(["dead_letters", "lag_messages", "paused", "missed_messages", "replayed_total"].map((name) => ofCms(name)), [1, 1, 1, 0, 1]);
+  const ofCms = (name, all = metrics) =>
+    value(all, `holdfast_subscription_${name}`, { subscription: "cms", topic: "news" });
+  assert.deepEqual(
+    ["dead_letters", "lag_messages", "paused", "missed_messages", "replayed_total"].map((name) => ofCms(name)),
+    [1, 1, 1, 0, 1],
+  );
   assert.deepEqual(["published_total", "subscriptions"].map(ofTopic), [2, 1]);
-  assert.ok(ofTopic("archive_bytes") > 0 && Math.abs(ofTopic("archive_oldest_timestamp_seconds") - Date.now() / 1000) < 3600);
+  assert.ok(
+    ofTopic("archive_bytes") > 0 && Math.abs(ofTopic("archive_oldest_timestamp_seconds") - Date.now() / 1000) < 3600,
+  );
   assert.equal(value(metrics, "holdfast_notifications_total", { action: "dlq.grown" }), 1);
   assert.equal(ofCms("dead_letters", await scrape(follower)), undefined);
 });
 
 test("N1 a notification is pushed only to administrators that have subscribed", async () => {
   const { secret } = ctl("key", "create", "gone", "--allow", "demo:inspect");
-  const [listener, other, revoked] = [await cluster.admin(), await cluster.admin(), await cluster.admin({ username: "gone", password: secret })];
+  const [listener, other, revoked] = [
+    await cluster.admin(),
+    await cluster.admin(),
+    await cluster.admin({ username: "gone", password: secret }),
+  ];
   assert.equal((await revoked.ask({ cmd: "notifications", subscribe: true })).more, false);
   ctl("key", "delete", "gone", "--yes");
   assert.deepEqual((await listener.ask({ cmd: "notifications", subscribe: true })).events, []);
@@ -124,16 +174,25 @@ test("N1 a notification is pushed only to administrators that have subscribed", 
 test("N1 notifications --follow neither loses nor repeats events during a failover", async (t) => {
   const loginFile = join(cluster.dir, "admin.json");
   writeFileSync(loginFile, JSON.stringify(cluster.login("admin")), { mode: 0o600 });
-  const asClient = ["--url", cluster.info.nodes.map((n) => n.url).join(), "--ca", cluster.info.ca, "--login-file", loginFile];
+  const asClient = [
+    "--url",
+    cluster.info.nodes.map((n) => n.url).join(),
+    "--ca",
+    cluster.info.ca,
+    "--login-file",
+    loginFile,
+  ];
   const start = String(events("notifications").at(-1).number);
-  const followed = await Promise.all([["--socket", leader.socket], ["--socket", follower.socket], asClient].map(async (transport) => {
-    const child = spawn(program("ctl", "holdfastctl"), ["notifications", "--follow", "--json", ...transport]);
-    const seen = [];
-    t.after(() => child.kill());
-    createInterface(child.stdout).on("line", (line) => seen.push(JSON.parse(line)));
-    assert.match((await once(createInterface(child.stderr), "line"))[0], /waiting for notifications/);
-    return seen;
-  }));
+  const followed = await Promise.all(
+    [["--socket", leader.socket], ["--socket", follower.socket], asClient].map(async (transport) => {
+      const child = spawn(program("ctl", "holdfastctl"), ["notifications", "--follow", "--json", ...transport]);
+      const seen = [];
+      t.after(() => child.kill());
+      createInterface(child.stdout).on("line", (line) => seen.push(JSON.parse(line)));
+      assert.match((await once(createInterface(child.stderr), "line"))[0], /waiting for notifications/);
+      return seen;
+    }),
+  );
   const redrive = () => until(() => ctl("dlq", "redrive", "--queue", "demo", "--all"));
   await redrive();
   await until(() => followed.every((seen) => seen.length > 0));

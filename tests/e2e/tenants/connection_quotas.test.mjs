@@ -17,7 +17,7 @@ let node; // The addresses of the follower.
 before(async () => {
   cluster = await Cluster.up({ files: FILES });
   leader = await cluster.waitLeader();
-  follower = leader % 3 + 1;
+  follower = (leader % 3) + 1;
   node = cluster.info.nodes[follower - 1];
 });
 after(() => cluster.down());
@@ -28,9 +28,13 @@ const listQueues = (key) => sqsRequest(key, "ListQueues", {});
 
 /** Creates an access key, and waits until the follower knows it. */
 async function newKey(name, settings = {}) {
-  const key = await operator().ok("key/create", { name, allow: `${name}*:admin,publish,consume shared:publish,consume`, settings });
+  const key = await operator().ok("key/create", {
+    name,
+    allow: `${name}*:admin,publish,consume shared:publish,consume`,
+    settings,
+  });
   await operator().ok("key/self");
-  await until(async () => await new Api(cluster, follower, key).status("key/self") !== 401);
+  await until(async () => (await new Api(cluster, follower, key).status("key/self")) !== 401);
   return key;
 }
 
@@ -56,7 +60,10 @@ test("max-connections applies to every protocol, and to the passwords of the key
   assert.equal(outcome(sqs), "403 RequestThrottled");
   assert.match(sqs.text, /max-connections/);
   assert.equal(outcome(await HttpConnection.once(node.sqs, smqRequest(key, "GET", "/queues"))), "429 QpsLimitExceeded");
-  await assert.rejects(async () => (await Connection.open(node.amqp_login, { key })).sender("one"), /resource-limit-exceeded.*max-connections/);
+  await assert.rejects(
+    async () => (await Connection.open(node.amqp_login, { key })).sender("one"),
+    /resource-limit-exceeded.*max-connections/,
+  );
   const admin = await new Api(cluster, follower, key).ask("key/self");
   assert.equal(admin.status, 429);
   assert.match(admin.json.error, /max-connections/);
@@ -66,16 +73,20 @@ test("max-connections applies to every protocol, and to the passwords of the key
   assert.notEqual((await logIn("one", { ...byKey, password: "wrong", role: "publisher" })).code, 670);
   assert.equal((await operator().ok("queue/show", { name: "one" })).messages, 0);
   held.drop();
-  (await until(async () => {
-    const c = await logIn("one", { ...logins.publisher, role: "publisher" });
-    return c.code === undefined && c;
-  })).drop();
+  (
+    await until(async () => {
+      const c = await logIn("one", { ...logins.publisher, role: "publisher" });
+      return c.code === undefined && c;
+    })
+  ).drop();
 });
 
 test("concurrent logins do not exceed max-connections", async () => {
   const key = await newKey("race", { "max-connections": 3 });
   await operator().ok("queue/create", { name: "race" });
-  const clients = await Promise.all(Array.from({ length: 8 }, () => until(() => Client.open(`${node.url}race`, cluster.ca))));
+  const clients = await Promise.all(
+    Array.from({ length: 8 }, () => until(() => Client.open(`${node.url}race`, cluster.ca))),
+  );
   const login = { username: key.id, password: key.secret, role: "subscriber", queuetype: "distribute", capacity: 1 };
   const replies = await Promise.all(clients.map((c) => c.ask(login)));
   assert.deepEqual(replies.map((r) => r.code ?? 0).sort(), [0, 0, 0, 670, 670, 670, 670, 670]);
@@ -125,8 +136,14 @@ test("max-long-polls rejects only the requests that would have to wait", async (
   await sqs("SendMessage", { QueueUrl: "polls-ready", MessageBody: "ready" });
   const waiting = sqs("ReceiveMessage", { QueueUrl: "polls", WaitTimeSeconds: 20 });
   await until(async () => (await quota(key, "max-long-polls", leader)).usage === 1);
-  assert.match((await sqs("ReceiveMessage", { QueueUrl: "polls", WaitTimeSeconds: 20 })).text, /RequestThrottled.*max-long-polls/);
-  assert.equal(outcome(await HttpConnection.once(node.sqs, smqRequest(key, "GET", "/queues/polls/messages?waitseconds=20"))), "429 QpsLimitExceeded");
+  assert.match(
+    (await sqs("ReceiveMessage", { QueueUrl: "polls", WaitTimeSeconds: 20 })).text,
+    /RequestThrottled.*max-long-polls/,
+  );
+  assert.equal(
+    outcome(await HttpConnection.once(node.sqs, smqRequest(key, "GET", "/queues/polls/messages?waitseconds=20"))),
+    "429 QpsLimitExceeded",
+  );
   assert.equal(outcome(await sqs("ReceiveMessage", { QueueUrl: "polls", WaitTimeSeconds: 0 })), "200");
   assert.match((await sqs("ReceiveMessage", { QueueUrl: "polls-ready", WaitTimeSeconds: 20 })).text, /"ready"/);
   await sqs("SendMessage", { QueueUrl: "polls", MessageBody: "awaited" });
@@ -144,13 +161,19 @@ test("one key gets nine tenths of the connections, and the operator gets in when
       held.push(c);
     }
   }
-  const [first, second, unlimited] = [await newKey("first"), await newKey("second"), await newKey("all", { "max-connections": "unlimited" })];
+  const [first, second, unlimited] = [
+    await newKey("first"),
+    await newKey("second"),
+    await newKey("all", { "max-connections": "unlimited" }),
+  ];
   assert.equal(await fill(first), SLOTS * 0.9);
   await until(() => cluster.ctl(leader, "key", "show", "first").quotas["max-connections"].usage === SLOTS * 0.9);
-  assert.ok(await fill(second) >= 20);
-  await until(async () => await fill(unlimited) === 0 && held.length === SLOTS);
+  assert.ok((await fill(second)) >= 20);
+  await until(async () => (await fill(unlimited)) === 0 && held.length === SLOTS);
   assert.equal(await new Api(cluster, leader, second).status("key/self"), 429);
-  const idle = Array.from({ length: 40 }, (_, i) => net.connect(new URL(i % 2 ? full.admin : full.sqs).port, "127.0.0.1").on("error", () => {}));
+  const idle = Array.from({ length: 40 }, (_, i) =>
+    net.connect(new URL(i % 2 ? full.admin : full.sqs).port, "127.0.0.1").on("error", () => {}),
+  );
   for (const id of [leader, follower]) {
     await operator(id).ok("queue/create", { name: `by-admin-port-${id}` });
     cluster.ctl(id, "queue", "create", `by-control-socket-${id}`);

@@ -16,14 +16,15 @@ let node; // The addresses of that follower.
 before(async () => {
   cluster = await Cluster.up();
   leader = await cluster.waitLeader();
-  api = new Api(cluster, leader % 3 + 1);
+  api = new Api(cluster, (leader % 3) + 1);
   node = cluster.info.nodes[api.nodeId - 1];
   await api.ok("topic/create", { name: "a-topic" });
   for (const name of ["a-queue", "victim"]) await api.ok("queue/create", { name });
 });
 after(() => cluster.down());
 
-const sqs = async (key, action, fields) => outcome(await HttpConnection.once(node.sqs, sqsRequest(key, action, fields)));
+const sqs = async (key, action, fields) =>
+  outcome(await HttpConnection.once(node.sqs, sqsRequest(key, action, fields)));
 const arn = (name) => `arn:aws:sqs:local:000000000000:${name}`;
 
 test("manage cannot change the settings that limit or delete a queue or an archive", async () => {
@@ -46,7 +47,10 @@ test("manage cannot change the settings that limit or delete a queue or an archi
 });
 
 test("a dead-letter or move target requires the publish permission", async () => {
-  for (const [permission, isAllowed] of [["manage", false], ["publish", true]]) {
+  for (const [permission, isAllowed] of [
+    ["manage", false],
+    ["publish", true],
+  ]) {
     const client = await api.withKey(`target-${permission}`, `a-*:publish,manage,admin victim:${permission}`);
     const settings = { "dead-letter-queue": "victim" };
     const Attributes = { RedrivePolicy: JSON.stringify({ deadLetterTargetArn: arn("victim"), maxReceiveCount: 1 }) };
@@ -62,7 +66,11 @@ test("a dead-letter or move target requires the publish permission", async () =>
       await sqs(client.key, "SetQueueAttributes", { QueueUrl: `${node.sqs}/000000000000/a-queue`, Attributes }),
       await sqs(client.key, "StartMessageMoveTask", { SourceArn: arn("a-queue"), DestinationArn: arn("victim") }),
     ];
-    assert.deepEqual(outcomes.map((text) => /AccessDenied/.test(text)), Array(3).fill(!isAllowed), outcomes.join());
+    assert.deepEqual(
+      outcomes.map((text) => /AccessDenied/.test(text)),
+      Array(3).fill(!isAllowed),
+      outcomes.join(),
+    );
   }
 });
 
@@ -82,18 +90,29 @@ test("a queue that gets a limit is no longer deleted when unused, unless the com
 test("the concurrent archive scans of a key and the operator all complete", async () => {
   await api.administer("a-topic", { cmd: "addmsg", body: "archived", durability: 1 });
   const reader = await api.at(leader).withKey("reader", "a-*:inspect");
-  const pages = await Promise.all([...Array(8).fill(reader), api.at(leader)].map((client) => client.ok("archive/find", { name: "a-topic" })));
-  assert.deepEqual(pages.map((page) => page.messages.length), Array(9).fill(1));
+  const pages = await Promise.all(
+    [...Array(8).fill(reader), api.at(leader)].map((client) => client.ok("archive/find", { name: "a-topic" })),
+  );
+  assert.deepEqual(
+    pages.map((page) => page.messages.length),
+    Array(9).fill(1),
+  );
 });
 
 test("max-admin-jobs applies to searches, purges, tasks and archive scans", async () => {
   const worker = await api.withKey("worker", "a-*:manage victim:manage"); // "victim" is the dead-letter queue.
   const queue = "a-queue";
   const requests = [
-    ["msg/search", { queue }], ["dlq/groups", { queue }], ["dlq/purge", { queue }], ["dlq/redrive", { queue, count: 1 }],
+    ["msg/search", { queue }],
+    ["dlq/groups", { queue }],
+    ["dlq/purge", { queue }],
+    ["dlq/redrive", { queue, count: 1 }],
     ["archive/find", { name: "a-topic" }],
   ];
-  for (const [limit, expected] of [[1, 200], [0, 429]]) {
+  for (const [limit, expected] of [
+    [1, 200],
+    [0, 429],
+  ]) {
     cluster.ctl(leader, "key", "set", "worker", `max-admin-jobs=${limit}`);
     for (const request of requests) {
       const { status, json } = await worker.ask(...request);
@@ -108,10 +127,17 @@ test("a download from any node is in the audit log before its first byte", async
   const taker = await api.withKey("taker", "*:admin");
   const newest = async () => (await api.ok("admin/events", { request: { cmd: "audit", count: 1000 } })).events.at(-1);
   for (const id of [api.nodeId, leader]) {
-    for (const [options, action] of [[[], "backup.download"], [["--with-archive"], "archive.download"]]) {
-      const response = await taker.at(id).open("POST", "/v1/control", { body: JSON.stringify({ argv: ["backup", "stream", ...options] }) });
+    for (const [options, action] of [
+      [[], "backup.download"],
+      [["--with-archive"], "archive.download"],
+    ]) {
+      const response = await taker
+        .at(id)
+        .open("POST", "/v1/control", { body: JSON.stringify({ argv: ["backup", "stream", ...options] }) });
       let text = "";
-      response.on("data", (chunk) => { text += chunk.toString("latin1"); });
+      response.on("data", (chunk) => {
+        text += chunk.toString("latin1");
+      });
       await until(() => text.includes('{"exit":0'));
       const event = await newest();
       assert.deepEqual([event.action, event.who, event.details], [action, "taker", { node: id }]);
@@ -121,14 +147,19 @@ test("a download from any node is in the audit log before its first byte", async
   await taker.ok("cluster/invite", { id: 4, address: "127.0.0.1:1" });
   assert.deepEqual((await newest()).details, { node: 4, address: "127.0.0.1:1" });
   // An argument that is larger than an audit event must not stop the leader.
-  await taker.fetch("POST", "/v1/control", { body: JSON.stringify({ argv: ["backup", "stream", "--with-archive", "--queue", "\x01".repeat(9000)] }) });
+  await taker.fetch("POST", "/v1/control", {
+    body: JSON.stringify({ argv: ["backup", "stream", "--with-archive", "--queue", "\x01".repeat(9000)] }),
+  });
   assert.equal(cluster.leader(), leader);
 });
 
 test("every protocol counts and logs a failed authentication", async () => {
   const logIn = async (url, { id, secret }) => {
     const c = await Client.open(url, cluster.ca);
-    assert.equal((await c.ask({ username: id, password: secret, role: "publisher", queuetype: "distribute" })).code, 107);
+    assert.equal(
+      (await c.ask({ username: id, password: secret, role: "publisher", queuetype: "distribute" })).code,
+      107,
+    );
   };
   const attempts = {
     websocket: (key) => logIn(node.url, key),
@@ -144,7 +175,10 @@ test("every protocol counts and logs a failed authentication", async () => {
     assert.ok((await metrics()).includes(`holdfast_auth_failures_total{protocol="${protocol}"} 0\n`));
     await attempt({ id: `${protocol}-guesser`, secret: "guessed-secret" });
     await until(async () => (await metrics()).includes(`holdfast_auth_failures_total{protocol="${protocol}"} 1\n`));
-    assert.match(cluster.run("logs", String(id)), new RegExp(`auth.failed protocol=${protocol} address=\\S*(127.0.0.1|::1)\\S* key=${protocol}-guesser `));
+    assert.match(
+      cluster.run("logs", String(id)),
+      new RegExp(`auth.failed protocol=${protocol} address=\\S*(127.0.0.1|::1)\\S* key=${protocol}-guesser `),
+    );
   }
   await attempts.amqp({ id: 'a"\n\u202e', secret: "guessed-secret" });
   await attempts.amqp({ id: api.key.secret, secret: api.key.id });
@@ -161,6 +195,10 @@ test("holdfastctl escapes a client's text, but pipes a body unchanged", async ()
   const json = printed(...get, "--json");
   assert.doesNotMatch(json, /[\x1b\x9b\u202e]/);
   assert.equal(JSON.parse(json).msg.body, text);
-  const onTerminal = execFileSync("python3", ["-c", "import pty, sys; pty.spawn(sys.argv[1:])", program("ctl", "holdfastctl"), ...get], { encoding: "utf8" });
+  const onTerminal = execFileSync(
+    "python3",
+    ["-c", "import pty, sys; pty.spawn(sys.argv[1:])", program("ctl", "holdfastctl"), ...get],
+    { encoding: "utf8" },
+  );
   assert.ok(onTerminal.includes("\\u001b]0;title\\u0007\\u009b\\u202e"), onTerminal);
 });

@@ -11,7 +11,12 @@ import { after, before, test } from "node:test";
 import { Client, Cluster, program, root, until } from "../lib/harness.mjs";
 
 let cluster;
-before(async () => { cluster = await Cluster.up({ nodes: 1 }); }, { timeout: 60000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 1 });
+  },
+  { timeout: 60000 },
+);
 after(() => cluster?.down());
 
 const config = () => readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8");
@@ -38,7 +43,9 @@ function countInMemory(pid, words) {
   } catch {
     return null;
   }
-  for (const [, from, to] of readFileSync(`/proc/${pid}/maps`, "utf8").matchAll(/^(\w+)-(\w+) rw.. .*(?<!\[vvar\])$/gm)) {
+  for (const [, from, to] of readFileSync(`/proc/${pid}/maps`, "utf8").matchAll(
+    /^(\w+)-(\w+) rw.. .*(?<!\[vvar\])$/gm,
+  )) {
     const data = Buffer.alloc(parseInt(to, 16) - parseInt(from, 16));
     readSync(memory, data, 0, data.length, parseInt(from, 16));
     for (const word of words) for (let at = data.indexOf(word); at >= 0; at = data.indexOf(word, at + 1)) count++;
@@ -67,11 +74,29 @@ test("a node's memory contains no generated or received password", async (t) => 
 });
 
 test("a node keeps working after garbage on every port", async () => {
-  const addresses = ["websocket-listen", "sqs-listen", "sqs-tls-listen", "amqp-anonymous-listen", "amqp-listen", "amqp-tls-listen", "cluster-listen"].map(port).map((p) => ({ host: "127.0.0.1", port: p }));
+  const addresses = [
+    "websocket-listen",
+    "sqs-listen",
+    "sqs-tls-listen",
+    "amqp-anonymous-listen",
+    "amqp-listen",
+    "amqp-tls-listen",
+    "cluster-listen",
+  ]
+    .map(port)
+    .map((p) => ({ host: "127.0.0.1", port: p }));
   addresses.push({ path: cluster.info.nodes[0].socket });
   const loads = [
-    Buffer.alloc(0), Buffer.from("GET / HTTP/1.1\r\n\r\n"), Buffer.from("\r\n\r\n\0\r\nQUIT\n"), Buffer.from('{"argv":[]}\n'), Buffer.from('{"argv":["cluster",7]}\n'),
-    Buffer.from("{}\n".repeat(1000)), Buffer.alloc(2 << 20, 0x16), Buffer.from([0x16, 3, 1, 0xff, 0xff]), randomBytes(100000), Buffer.alloc(100000, 0xff),
+    Buffer.alloc(0),
+    Buffer.from("GET / HTTP/1.1\r\n\r\n"),
+    Buffer.from("\r\n\r\n\0\r\nQUIT\n"),
+    Buffer.from('{"argv":[]}\n'),
+    Buffer.from('{"argv":["cluster",7]}\n'),
+    Buffer.from("{}\n".repeat(1000)),
+    Buffer.alloc(2 << 20, 0x16),
+    Buffer.from([0x16, 3, 1, 0xff, 0xff]),
+    randomBytes(100000),
+    Buffer.alloc(100000, 0xff),
   ];
   for (const address of addresses) await Promise.all(loads.map((bytes) => sendBytes(address, bytes)));
   const subscriber = await cluster.subscriber(1);
@@ -92,8 +117,14 @@ test("idle unauthenticated connections above the descriptor limit block neither 
   assert.match(readFileSync(join(cluster.dir, "node1", "log"), "utf8"), /event=fd_limit.low limit=512 clients=256 /);
   const publisher = await cluster.publisher();
   let ended = 0;
-  const idleSockets = Array.from({ length: 600 }, (_, i) => net.connect({ host: "127.0.0.1", port: port(i % 2 ? "websocket-listen" : "sqs-listen") }));
-  for (const socket of idleSockets) socket.on("error", () => {}).on("close", () => ended++).resume();
+  const idleSockets = Array.from({ length: 600 }, (_, i) =>
+    net.connect({ host: "127.0.0.1", port: port(i % 2 ? "websocket-listen" : "sqs-listen") }),
+  );
+  for (const socket of idleSockets)
+    socket
+      .on("error", () => {})
+      .on("close", () => ended++)
+      .resume();
   await until(() => ended > 300); // Older unauthenticated connections are evicted for newer ones.
   (await cluster.subscriber(1)).drop();
   // This makes the node open another segment.
@@ -109,7 +140,9 @@ test("a corrupt record header stops the start with the file and offset, and the 
   publisher.drop();
   cluster.run("stop", "1");
   const dir = join(cluster.dir, "node1", "data", "log");
-  const file = readdirSync(dir).map((name) => join(dir, name)).find((path) => readFileSync(path).includes("body 10 "));
+  const file = readdirSync(dir)
+    .map((name) => join(dir, name))
+    .find((path) => readFileSync(path).includes("body 10 "));
   const size = statSync(file).size;
   const at = readFileSync(file).indexOf("body 10 ") - 2; // This is the checksum of the record's header.
   const fd = openSync(file, "r+");
@@ -120,7 +153,10 @@ test("a corrupt record header stops the start with the file and offset, and the 
   closeSync(fd);
   const before = readFileSync(file);
   const names = readdirSync(dir);
-  const result = spawnSync(program("server", "holdfastd"), ["--config", join(cluster.dir, "node1", "holdfast.conf")], { encoding: "utf8", timeout: 15000 });
+  const result = spawnSync(program("server", "holdfastd"), ["--config", join(cluster.dir, "node1", "holdfast.conf")], {
+    encoding: "utf8",
+    timeout: 15000,
+  });
   assert.equal(result.status, 1, result.stderr);
   assert.match(result.stderr, new RegExp(file.replaceAll("/", "\\/")));
   assert.match(result.stderr, /\.seg: at \d+: damaged record/);
@@ -131,7 +167,11 @@ test("a corrupt record header stops the start with the file and offset, and the 
 
 test("a node under memory pressure rejects messages, and still admits clients that remove them", async () => {
   // Paging is off, so that the messages fill the memory. With this limit, the publisher's share is 128 MiB.
-  const small = await Cluster.up({ nodes: 1, dataKiB: 790 << 10, set: { "max-messages-memory": 1 << 30, "resident-bytes": 0 } });
+  const small = await Cluster.up({
+    nodes: 1,
+    dataKiB: 790 << 10,
+    set: { "max-messages-memory": 1 << 30, "resident-bytes": 0 },
+  });
   try {
     let publisher = await small.publisher();
     const body = "x".repeat(60000);
@@ -139,7 +179,10 @@ test("a node under memory pressure rejects messages, and still admits clients th
     let codes = [];
     for (let i = 0; i < 100 && !codes.includes(501); i++) {
       codes = (await Promise.all(Array.from({ length: 50 }, publish))).map((reply) => reply.code ?? 0);
-      assert.ok(codes.every((code) => code === 0 || code === 501), String(codes));
+      assert.ok(
+        codes.every((code) => code === 0 || code === 501),
+        String(codes),
+      );
     }
     assert.ok(codes.includes(501));
     publisher.drop();

@@ -22,7 +22,9 @@ test("an isolated node suspends all credentials, keeps its control socket, and r
   assert.equal((await sqs.ask(sqsRequest(key, "ListQueues", {}))).status, 200);
 
   await Promise.all([2, 3].map((id) => cluster.command("kill", String(id))));
-  await until(() => stream.response.destroyed && amqp.error && sqs.socket.destroyed && publisher.closeCode && control.closeCode);
+  await until(
+    () => stream.response.destroyed && amqp.error && sqs.socket.destroyed && publisher.closeCode && control.closeCode,
+  );
   assert.match(amqp.error.message, /^amqp:connection:forced: This node is out of contact with the leader/);
   for (const command of ["cluster/status", "key/self", "overview/show"]) {
     const { status, json } = await api.ask(command);

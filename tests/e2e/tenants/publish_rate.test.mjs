@@ -11,21 +11,30 @@ const setQuotas = (...quotas) => cluster.ctl(leader, "key", "set", "shop", ...qu
 const stored = (queue) => cluster.ctl(leader, "queue", "show", queue).messages;
 const rejected = () => cluster.ctl(leader, "key", "show", "shop").quotas["max-publish-rate"].rejected;
 
-before(async () => {
-  cluster = await Cluster.up();
-  leader = await cluster.waitLeader();
-  followers = cluster.info.nodes.filter(({ id }) => id !== leader);
-  key = cluster.ctl(leader, "key", "create", "shop", "--allow", "shop*:publish,consume,manage,admin");
-  shop = new Api(cluster, followers[0].id, key);
-  await until(async () => (await shop.status("key/self")) === 200);
-  for (const name of ["shop-a", "shop-order", "shop-flood"]) await shop.ok("queue/declare", { name });
-  await shop.ok("topic/declare", { name: "shop-news" });
-}, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up();
+    leader = await cluster.waitLeader();
+    followers = cluster.info.nodes.filter(({ id }) => id !== leader);
+    key = cluster.ctl(leader, "key", "create", "shop", "--allow", "shop*:publish,consume,manage,admin");
+    shop = new Api(cluster, followers[0].id, key);
+    await until(async () => (await shop.status("key/self")) === 200);
+    for (const name of ["shop-a", "shop-order", "shop-flood"]) await shop.ok("queue/declare", { name });
+    await shop.ok("topic/declare", { name: "shop-news" });
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 async function logIn(queue, more = {}, node = followers[0]) {
   const client = await until(() => Client.open(node.url + queue, cluster.ca));
-  client.loginReply = await client.ask({ username: key.id, password: key.secret, role: "publisher", queuetype: "distribute", ...more });
+  client.loginReply = await client.ask({
+    username: key.id,
+    password: key.secret,
+    role: "publisher",
+    queuetype: "distribute",
+    ...more,
+  });
   return client;
 }
 
@@ -58,7 +67,10 @@ async function pipeline(client, requests) {
 
 test("every way to publish is limited, and the error names the quota", async () => {
   setQuotas("max-publish-rate=0");
-  const entries = [{ Id: "a", MessageBody: "x" }, { Id: "b", MessageBody: "y" }];
+  const entries = [
+    { Id: "a", MessageBody: "x" },
+    { Id: "b", MessageBody: "y" },
+  ];
   const message = "<Message><MessageBody>x</MessageBody></Message>";
   const { username, password } = (await shop.ok("queue/create", { name: "shop-owned" })).logins.publisher;
   const ways = [
@@ -70,9 +82,15 @@ test("every way to publish is limited, and the error names the quota", async () 
     [/^675 /, () => askOnce("shop-news", {}, { body: "x", durability: 2 })],
     [/^675 /, () => askOnce("shop-owned", { username, password }, { body: "x" })],
     [/^403 RequestThrottled/, () => byHttp(sqsRequest(key, "SendMessage", { QueueUrl: "shop-a", MessageBody: "x" }))],
-    [/^403 RequestThrottled/, () => byHttp(sqsRequest(key, "SendMessageBatch", { QueueUrl: "shop-news", Entries: entries }))],
+    [
+      /^403 RequestThrottled/,
+      () => byHttp(sqsRequest(key, "SendMessageBatch", { QueueUrl: "shop-news", Entries: entries })),
+    ],
     [/^429 QpsLimitExceeded/, () => byHttp(smqRequest(key, "POST", "/queues/shop-a/messages", message))],
-    [/^429 QpsLimitExceeded/, () => byHttp(smqRequest(key, "POST", "/queues/shop-a/messages", `<Messages>${message}${message}</Messages>`))],
+    [
+      /^429 QpsLimitExceeded/,
+      () => byHttp(smqRequest(key, "POST", "/queues/shop-a/messages", `<Messages>${message}${message}</Messages>`)),
+    ],
     [/resource-limit-exceeded/, () => byAmqp("shop-a", "queues")],
     [/resource-limit-exceeded/, () => byAmqp("shop-news", "topics")],
   ];
@@ -95,17 +113,28 @@ test("a message above the byte rate is admitted, and then counts on every node a
 
 test("a throttled producer's messages are stored once and in order, also if it retries all of them", async () => {
   setQuotas("max-publish-rate=200", "max-publish-bytes-rate=auto");
-  const requests = Array.from({ length: 400 }, (_, i) => ({ body: String(i), durability: 1, producerseq: i + 1, producerack: 0 }));
+  const requests = Array.from({ length: 400 }, (_, i) => ({
+    body: String(i),
+    durability: 1,
+    producerseq: i + 1,
+    producerack: 0,
+  }));
   const first = await logIn("shop-order", { producerid: "" });
   const replies = await pipeline(first, requests);
-  assert.deepEqual(replies.filter(({ code }) => code !== undefined && code !== 675), []);
+  assert.deepEqual(
+    replies.filter(({ code }) => code !== undefined && code !== 675),
+    [],
+  );
   await first.drop();
 
   // An empty bucket must not turn the retry of a stored message into an error.
   setQuotas("max-publish-rate=0");
   const second = await logIn("shop-order", { producerid: first.loginReply.producerid }, followers[1]);
   const retried = await pipeline(second, requests);
-  assert.deepEqual(retried.map(({ id }) => id), replies.map(({ id }) => id));
+  assert.deepEqual(
+    retried.map(({ id }) => id),
+    replies.map(({ id }) => id),
+  );
   await second.drop();
 
   const confirmed = requests.filter((_, i) => replies[i].id !== undefined).map(({ body }) => body);

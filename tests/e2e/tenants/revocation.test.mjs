@@ -40,8 +40,26 @@ async function ctl(...argv) {
 
 function certificate(name, ca) {
   const signer = ca ? ["-CA", `${ca}.pem`, "-CAkey", `${ca}.key`, "-addext", "basicConstraints=CA:false"] : [];
-  execFileSync("openssl", ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-subj", `/CN=${name}`,
-    "-keyout", `${name}.key`, "-out", `${name}.pem`, ...signer], { cwd: dir, stdio: "pipe" });
+  execFileSync(
+    "openssl",
+    [
+      "req",
+      "-x509",
+      "-newkey",
+      "ec",
+      "-pkeyopt",
+      "ec_paramgen_curve:prime256v1",
+      "-nodes",
+      "-subj",
+      `/CN=${name}`,
+      "-keyout",
+      `${name}.key`,
+      "-out",
+      `${name}.pem`,
+      ...signer,
+    ],
+    { cwd: dir, stdio: "pipe" },
+  );
   return { cert: readFileSync(`${dir}/${name}.pem`), key: readFileSync(`${dir}/${name}.key`) };
 }
 
@@ -55,7 +73,12 @@ async function webSocket(node, path, login) {
 /** Publishes messages with the cluster's own access key. */
 async function fill(queue, count, body = "x") {
   const { id, secret } = cluster.info.access_key;
-  const c = await webSocket(cluster.info.nodes[0], queue, { username: id, password: secret, role: "publisher", queuetype: "distribute" });
+  const c = await webSocket(cluster.info.nodes[0], queue, {
+    username: id,
+    password: secret,
+    role: "publisher",
+    queuetype: "distribute",
+  });
   for (let i = 0; i < count; i++) c.send({ body, durability: 1 });
   for (let i = 0; i < count; i++) succeeds(await c.reply());
   await c.drop();
@@ -64,7 +87,9 @@ async function fill(queue, count, body = "x") {
 /** Returns a function that tells whether the promise has been fulfilled. */
 function hasHappened(promise) {
   let isDone = false;
-  promise.then(() => { isDone = true; });
+  promise.then(() => {
+    isDone = true;
+  });
   return () => isDone;
 }
 
@@ -93,7 +118,8 @@ class Holder {
   }
 
   async amqp() {
-    const c = await (this.credential === "certificate" ? Connection.open(this.node.amqps, { tls: { ca: cluster.ca, ...this.way.certificate } })
+    const c = await (this.credential === "certificate"
+      ? Connection.open(this.node.amqps, { tls: { ca: cluster.ca, ...this.way.certificate } })
       : Connection.open(this.node.amqp_login, { key: this.key }));
     cleanups.push(() => c.end());
     return c;
@@ -106,8 +132,13 @@ class Holder {
   }
 
   receiveRequest(waitSecs) {
-    return this.credential === "SMQ signature" ? smqRequest(this.key, "GET", `/queues/${this.name}/messages?waitseconds=${waitSecs}`)
-      : sqsRequest(this.key, "ReceiveMessage", { QueueUrl: this.name, WaitTimeSeconds: waitSecs, VisibilityTimeout: 43200 });
+    return this.credential === "SMQ signature"
+      ? smqRequest(this.key, "GET", `/queues/${this.name}/messages?waitseconds=${waitSecs}`)
+      : sqsRequest(this.key, "ReceiveMessage", {
+          QueueUrl: this.name,
+          WaitTimeSeconds: waitSecs,
+          VisibilityTimeout: 43200,
+        });
   }
 
   get api() {
@@ -129,21 +160,25 @@ const isDenied = (endpoint) => () => /^amqp:unauthorized-access/.test(endpoint.e
 /** Starts a download and stops reading. The result reads the rest, and returns true if the download is incomplete. */
 async function download(holder, ...argv) {
   let response;
-  await until(async () => { // A node prepares one backup at a time.
+  await until(async () => {
+    // A node prepares one backup at a time.
     response = await holder.api.open("POST", "/v1/control", { body: JSON.stringify({ argv }) });
     cleanups.push(() => response.destroy());
     let head = "";
     response.on("error", () => {});
-    await until(() => /"exit":.*\n/.test(head += response.read()?.toString("latin1") ?? ""), undefined, 5);
+    await until(() => /"exit":.*\n/.test((head += response.read()?.toString("latin1") ?? "")), undefined, 5);
     return /"stream":\d+/.test(head);
   });
   let result;
-  return () => (result ??= new Promise((done) => {
-    let tail = "";
-    response.on("data", (data) => { tail = (tail + data.toString("latin1", Math.max(0, data.length - 100))).slice(-100); });
-    response.on("close", () => done(!tail.includes('"complete":true')));
-    if (response.destroyed) done(true);
-  }));
+  return () =>
+    (result ??= new Promise((done) => {
+      let tail = "";
+      response.on("data", (data) => {
+        tail = (tail + data.toString("latin1", Math.max(0, data.length - 100))).slice(-100);
+      });
+      response.on("close", () => done(!tail.includes('"complete":true')));
+      if (response.destroyed) done(true);
+    }));
 }
 
 const SIGNATURES = ["SQS signature", "SMQ signature"];
@@ -153,92 +188,150 @@ const WEBSOCKET = ["WebSocket login", "password"];
 // Each entry has the credentials that can have the holding, and a function that acquires it. That function returns a
 // function that tells whether the holding has ended. A holding with `isBare` needs no permission.
 const HOLDINGS = {
-  "keep-alive connection": { credentials: [...SIGNATURES, "bearer"], isBare: true, async acquire(h) {
-    const c = await h.http(h.credential === "bearer" ? h.node.admin : h.node.sqs);
-    const request = h.credential === "bearer" ? httpRequest("POST", "/v1/key/self", { authorization: `Bearer ${h.key.id}:${h.key.secret}` })
-      : h.credential === "SQS signature" ? sqsRequest(h.key, "ListQueues", { MaxResults: 1 }) : smqRequest(h.key, "GET", "/queues/short-lived");
-    assert.equal((await c.ask(request)).status, 200);
-    assert.equal((await c.ask(httpRequest("GET", "/nothing"))).status >= 400, true); // An unsigned request changes nothing.
-    return hasHappened(c.closed);
-  } },
-  "long poll": { credentials: SIGNATURES, async acquire(h) {
-    await h.create();
-    const c = await h.http();
-    let status;
-    (async () => { // The client polls again until it is rejected.
-      do ({ status } = await c.ask(h.receiveRequest(20))); while (status === 200 || status === 404);
-    })();
-    await until(async () => (await ctl("queue", "show", h.name)).polls === 1, undefined, 5);
-    return async () => status === 403 && (await ctl("queue", "show", h.name)).polls === 0;
-  } },
-  "lease": { credentials: SIGNATURES, async acquire(h) {
-    await h.create(1, "queue", "lease-secs=43200");
-    assert.equal((await HttpConnection.once(h.node.sqs, h.receiveRequest(1))).status, 200);
-    return async () => (await ctl("queue", "show", h.name)).leased === 0;
-  } },
+  "keep-alive connection": {
+    credentials: [...SIGNATURES, "bearer"],
+    isBare: true,
+    async acquire(h) {
+      const c = await h.http(h.credential === "bearer" ? h.node.admin : h.node.sqs);
+      const request =
+        h.credential === "bearer"
+          ? httpRequest("POST", "/v1/key/self", { authorization: `Bearer ${h.key.id}:${h.key.secret}` })
+          : h.credential === "SQS signature"
+            ? sqsRequest(h.key, "ListQueues", { MaxResults: 1 })
+            : smqRequest(h.key, "GET", "/queues/short-lived");
+      assert.equal((await c.ask(request)).status, 200);
+      assert.equal((await c.ask(httpRequest("GET", "/nothing"))).status >= 400, true); // An unsigned request changes nothing.
+      return hasHappened(c.closed);
+    },
+  },
+  "long poll": {
+    credentials: SIGNATURES,
+    async acquire(h) {
+      await h.create();
+      const c = await h.http();
+      let status;
+      (async () => {
+        // The client polls again until it is rejected.
+        do ({ status } = await c.ask(h.receiveRequest(20)));
+        while (status === 200 || status === 404);
+      })();
+      await until(async () => (await ctl("queue", "show", h.name)).polls === 1, undefined, 5);
+      return async () => status === 403 && (await ctl("queue", "show", h.name)).polls === 0;
+    },
+  },
+  lease: {
+    credentials: SIGNATURES,
+    async acquire(h) {
+      await h.create(1, "queue", "lease-secs=43200");
+      assert.equal((await HttpConnection.once(h.node.sqs, h.receiveRequest(1))).status, 200);
+      return async () => (await ctl("queue", "show", h.name)).leased === 0;
+    },
+  },
   "AMQP connection": { credentials: SASL, isBare: true, acquire: async (h) => isDenied(await h.amqp()) },
-  "AMQP links": { credentials: SASL, async acquire(h) {
-    await h.create();
-    const c = await h.amqp();
-    const [sender, receiver] = [await c.sender(h.name), await c.receiver(h.name)];
-    await sender.send({ body: "x" });
-    await receiver.receive();
-    return () => isDenied(sender)() && isDenied(receiver)() && h.hasNoSession();
-  } },
-  "publisher": { credentials: WEBSOCKET, async acquire(h) {
-    await h.create();
-    return isClosed(await h.logIn("publisher"));
-  } },
-  "subscriber": { credentials: WEBSOCKET, async acquire(h) {
-    await h.create(1, "queue", "saved-session-timeout-secs=900");
-    const c = await h.logIn("subscriber", { capacity: 1 });
-    await c.message();
-    return () => isClosed(c)() && h.hasNoSession();
-  } },
-  "saved session": { credentials: WEBSOCKET, async acquire(h) {
-    await h.create(1, "queue", "saved-session-timeout-secs=900");
-    const c = await h.logIn("subscriber", { capacity: 1 });
-    await c.message();
-    await c.drop();
-    return () => h.hasNoSession();
-  } },
-  "copy subscriber": { credentials: WEBSOCKET, async acquire(h) {
-    await h.create();
-    return isClosed(await h.logIn("subscriber", { queuetype: "copy" }));
-  } },
-  "administrator with pushes": { credentials: WEBSOCKET, async acquire(h) {
-    await h.create();
-    const c = await h.logIn("admin");
-    succeeds(await c.ask({ cmd: "getlivestats", subscribe: 30 }));
-    return isClosed(c);
-  } },
-  "administrator of NAME.dlq": { credentials: WEBSOCKET, async acquire(h) {
-    await h.subscribe();
-    return isClosed(await h.logIn("admin", {}, ".dlq"));
-  } },
-  "replay": { credentials: WEBSOCKET, async acquire(h) {
-    await h.subscribe();
-    const c = await h.logIn("admin");
-    succeeds(await c.ask({ cmd: "replay start", subscription: h.name, from: "1h ago", rate: 1 }));
-    await c.drop();
-    return () => h.taskIsCancelled();
-  } },
-  "move": { credentials: ["bearer"], async acquire(h) {
-    await h.create(200);
-    await h.api.ok("msg/move", { queue: h.name, to: "short-lived", rate: 1 });
-    return () => h.taskIsCancelled();
-  } },
-  "control connection": { credentials: ["WebSocket login"], isBare: true,
-    acquire: async (h) => isClosed(await webSocket(h.node, "$control", { username: h.key.id, password: h.key.secret })) },
+  "AMQP links": {
+    credentials: SASL,
+    async acquire(h) {
+      await h.create();
+      const c = await h.amqp();
+      const [sender, receiver] = [await c.sender(h.name), await c.receiver(h.name)];
+      await sender.send({ body: "x" });
+      await receiver.receive();
+      return () => isDenied(sender)() && isDenied(receiver)() && h.hasNoSession();
+    },
+  },
+  publisher: {
+    credentials: WEBSOCKET,
+    async acquire(h) {
+      await h.create();
+      return isClosed(await h.logIn("publisher"));
+    },
+  },
+  subscriber: {
+    credentials: WEBSOCKET,
+    async acquire(h) {
+      await h.create(1, "queue", "saved-session-timeout-secs=900");
+      const c = await h.logIn("subscriber", { capacity: 1 });
+      await c.message();
+      return () => isClosed(c)() && h.hasNoSession();
+    },
+  },
+  "saved session": {
+    credentials: WEBSOCKET,
+    async acquire(h) {
+      await h.create(1, "queue", "saved-session-timeout-secs=900");
+      const c = await h.logIn("subscriber", { capacity: 1 });
+      await c.message();
+      await c.drop();
+      return () => h.hasNoSession();
+    },
+  },
+  "copy subscriber": {
+    credentials: WEBSOCKET,
+    async acquire(h) {
+      await h.create();
+      return isClosed(await h.logIn("subscriber", { queuetype: "copy" }));
+    },
+  },
+  "administrator with pushes": {
+    credentials: WEBSOCKET,
+    async acquire(h) {
+      await h.create();
+      const c = await h.logIn("admin");
+      succeeds(await c.ask({ cmd: "getlivestats", subscribe: 30 }));
+      return isClosed(c);
+    },
+  },
+  "administrator of NAME.dlq": {
+    credentials: WEBSOCKET,
+    async acquire(h) {
+      await h.subscribe();
+      return isClosed(await h.logIn("admin", {}, ".dlq"));
+    },
+  },
+  replay: {
+    credentials: WEBSOCKET,
+    async acquire(h) {
+      await h.subscribe();
+      const c = await h.logIn("admin");
+      succeeds(await c.ask({ cmd: "replay start", subscription: h.name, from: "1h ago", rate: 1 }));
+      await c.drop();
+      return () => h.taskIsCancelled();
+    },
+  },
+  move: {
+    credentials: ["bearer"],
+    async acquire(h) {
+      await h.create(200);
+      await h.api.ok("msg/move", { queue: h.name, to: "short-lived", rate: 1 });
+      return () => h.taskIsCancelled();
+    },
+  },
+  "control connection": {
+    credentials: ["WebSocket login"],
+    isBare: true,
+    acquire: async (h) => isClosed(await webSocket(h.node, "$control", { username: h.key.id, password: h.key.secret })),
+  },
   // The console signs in with the access key as its bearer token, and keeps this stream open.
-  "event stream": { credentials: ["bearer"], isBare: true, async acquire(h) {
-    const stream = await h.api.watch("/audit");
-    cleanups.push(stream.close);
-    assert.equal(stream.response.statusCode, 200);
-    return () => stream.response.destroyed;
-  } },
-  "backup download": { credentials: ["bearer"], isDownload: true, acquire: (h) => download(h, "backup", "stream", "--queue", "large") },
-  "archive download": { credentials: ["bearer"], isDownload: true, acquire: (h) => download(h, "backup", "stream", "--with-archive", "--queue", "long") },
+  "event stream": {
+    credentials: ["bearer"],
+    isBare: true,
+    async acquire(h) {
+      const stream = await h.api.watch("/audit");
+      cleanups.push(stream.close);
+      assert.equal(stream.response.statusCode, 200);
+      return () => stream.response.destroyed;
+    },
+  },
+  "backup download": {
+    credentials: ["bearer"],
+    isDownload: true,
+    acquire: (h) => download(h, "backup", "stream", "--queue", "large"),
+  },
+  "archive download": {
+    credentials: ["bearer"],
+    isDownload: true,
+    acquire: (h) => download(h, "backup", "stream", "--with-archive", "--queue", "long"),
+  },
 };
 
 const rotatePassword = (h, ...options) => ctl("login", "rotate", h.role, "--queue", h.name, ...options);
@@ -247,20 +340,36 @@ const hasSecret = (holding, credential) => credential !== "certificate";
 // Each way either changes an access key, or changes the password of each holder. `ends` tells which holdings it ends.
 const WAYS = [
   { name: "key delete", change: (id) => ctl("key", "delete", id), ends: () => true },
-  { name: "key delete and key create", ends: () => true, async change(id) {
-    await ctl("key", "delete", id);
-    await ctl("key", "create", id, "--allow", EVERYTHING);
-  } },
-  { name: "key set without the permission", change: (id) => ctl("key", "set", id, "--allow", "short:inspect"), ends: (holding) => !holding.isBare },
+  {
+    name: "key delete and key create",
+    ends: () => true,
+    async change(id) {
+      await ctl("key", "delete", id);
+      await ctl("key", "create", id, "--allow", EVERYTHING);
+    },
+  },
+  {
+    name: "key set without the permission",
+    change: (id) => ctl("key", "set", id, "--allow", "short:inspect"),
+    ends: (holding) => !holding.isBare,
+  },
   { name: "key rotate", change: (id) => ctl("key", "rotate", id), ends: hasSecret },
   { name: "the end of key rotate --keep", change: (id) => ctl("key", "rotate", id, "--keep", 1), ends: hasSecret },
-  { name: "key rotate --keep, and key set with the permission", ends: () => false, async change(id) {
-    await ctl("key", "rotate", id, "--keep", 3600);
-    await ctl("key", "set", id, "--allow", "q*:publish,consume,manage short-lived:publish *:admin");
-  } },
+  {
+    name: "key rotate --keep, and key set with the permission",
+    ends: () => false,
+    async change(id) {
+      await ctl("key", "rotate", id, "--keep", 3600);
+      await ctl("key", "set", id, "--allow", "q*:publish,consume,manage short-lived:publish *:admin");
+    },
+  },
   { name: "login rotate --close", changePassword: (h) => rotatePassword(h, "--close"), ends: () => true },
-  { name: "login rotate --close, for the previous password", prepare: (h) => rotatePassword(h, "--keep", 3600),
-    changePassword: (h) => rotatePassword(h, "--close"), ends: () => true },
+  {
+    name: "login rotate --close, for the previous password",
+    prepare: (h) => rotatePassword(h, "--keep", 3600),
+    changePassword: (h) => rotatePassword(h, "--close"),
+    ends: () => true,
+  },
   { name: "login rotate without --close", changePassword: (h) => rotatePassword(h), ends: () => false },
 ];
 
@@ -276,8 +385,13 @@ async function acquireAll(template, index) {
     for (const credential of holding.credentials.filter((c) => (c === "password") === !way.change)) {
       for (const node of IS_LONG ? cluster.info.nodes : [cluster.info.nodes[(index + cases.length) % 3]]) {
         const holder = new Holder(way, credential, node);
-        cases.push({ title: `${way.name}: ${name} by ${credential} on node ${node.id}`, holder, holding,
-          mustEnd: way.ends(holding, credential), hasEnded: await holding.acquire(holder) });
+        cases.push({
+          title: `${way.name}: ${name} by ${credential} on node ${node.id}`,
+          holder,
+          holding,
+          mustEnd: way.ends(holding, credential),
+          hasEnded: await holding.acquire(holder),
+        });
       }
     }
   }
@@ -299,7 +413,14 @@ async function titles(cases, hasEnded) {
 before(async () => {
   certificate("clients");
   cluster = await Cluster.up({ set: { "amqp-client-ca": `${dir}/clients.pem` } });
-  await Promise.all([["queue", "large"], ["queue", "short-lived"], ["topic", "long"], ["topic", "short"]].map(([noun, name]) => ctl(noun, "create", name)));
+  await Promise.all(
+    [
+      ["queue", "large"],
+      ["queue", "short-lived"],
+      ["topic", "long"],
+      ["topic", "short"],
+    ].map(([noun, name]) => ctl(noun, "create", name)),
+  );
   // A download must be larger than the socket buffers.
   await Promise.all([fill("large", 150, "x".repeat(60000)), fill("long", 150, "x".repeat(60000)), fill("short", 200)]);
 });
@@ -314,7 +435,9 @@ for (const changesLeader of IS_LONG ? [true, false] : [true]) {
     const groups = await Promise.all(WAYS.map(acquireAll));
     const cases = groups.flatMap((group) => group.cases);
     // Checking a download consumes it, so the downloads are checked last.
-    const [downloads, others] = [true, false].map((wanted) => cases.filter((c) => Boolean(c.holding.isDownload) === wanted));
+    const [downloads, others] = [true, false].map((wanted) =>
+      cases.filter((c) => Boolean(c.holding.isDownload) === wanted),
+    );
     if (changesLeader) await ctl("cluster", "step-down");
     assert.deepEqual(await until(() => titles(others, true)), []);
 
@@ -328,8 +451,20 @@ for (const changesLeader of IS_LONG ? [true, false] : [true]) {
       return true;
     }, END_MS);
     t.diagnostic(`the last holding ended within ${Date.now() - revokedAt} ms, which includes the second of --keep`);
-    assert.deepEqual(await titles(downloads.filter((c) => c.mustEnd), false), []);
-    assert.deepEqual(await titles(cases.filter((c) => !c.mustEnd), true), []);
+    assert.deepEqual(
+      await titles(
+        downloads.filter((c) => c.mustEnd),
+        false,
+      ),
+      [],
+    );
+    assert.deepEqual(
+      await titles(
+        cases.filter((c) => !c.mustEnd),
+        true,
+      ),
+      [],
+    );
     t.diagnostic(`${cases.filter((c) => c.mustEnd).length} of ${cases.length} holdings have ended`);
   });
 }

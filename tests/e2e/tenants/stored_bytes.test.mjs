@@ -20,7 +20,10 @@ function setUp(cluster) {
 }
 
 const send = (cluster, key, QueueUrl, bytes) =>
-  HttpConnection.once(cluster.info.nodes[0].sqs, sqsRequest(key, "SendMessage", { QueueUrl, MessageBody: "x".repeat(bytes) }));
+  HttpConnection.once(
+    cluster.info.nodes[0].sqs,
+    sqsRequest(key, "SendMessage", { QueueUrl, MessageBody: "x".repeat(bytes) }),
+  );
 
 const OVER_QUOTA = { error: /RequestThrottled/, text: /max-stored-bytes/ };
 const MEMORY_SHARE = { error: /RequestThrottled/, text: /share of the node's memory/ };
@@ -53,7 +56,7 @@ async function flood(cluster, flooder, quiet, maxBytes, expected) {
 
 test("a key that fills the memory is rejected, also after a restart, and another key is not", async (t) => {
   // The node counts half of this limit as usable, and has two fifths of that for messages.
-  const messagesBytes = 640 * MIB / 5;
+  const messagesBytes = (640 * MIB) / 5;
   const cluster = await Cluster.up({ nodes: 1, set: { "resident-bytes": 0 }, dataKiB: 640 << 10 });
   t.after(() => cluster.down());
   const [flooder, quiet] = setUp(cluster);
@@ -85,7 +88,11 @@ test("a key that fills the disk is rejected, and another key is not", async (t) 
       rmdirSync(disk);
     }
   });
-  cluster = await Cluster.up({ nodes: 1, set: { "resident-bytes": 4 * MIB, "snapshot-min-bytes": 8 * MIB }, under: disk });
+  cluster = await Cluster.up({
+    nodes: 1,
+    set: { "resident-bytes": 4 * MIB, "snapshot-min-bytes": 8 * MIB },
+    under: disk,
+  });
   const [flooder, quiet] = setUp(cluster);
   const accepted = await flood(cluster, flooder, quiet, DISK_BYTES, DISK_SHARE);
   // A third of so small a disk is kept free, and the Raft log needs part of the rest.

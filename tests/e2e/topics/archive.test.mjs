@@ -4,7 +4,17 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -16,9 +26,13 @@ const t = new Topics();
 const ids = []; // The ids of all messages published to the topic "news".
 const path = (...names) => join(t.cluster.dir, ...names);
 const archiveDir = (id) => path(`node${id}`, "data", "archive");
-const files = (id) => readdirSync(archiveDir(id)).sort().map((name) => join(archiveDir(id), name));
+const files = (id) =>
+  readdirSync(archiveDir(id))
+    .sort()
+    .map((name) => join(archiveDir(id), name));
 const logOf = (id) => readFileSync(path(`node${id}`, "log"), "utf8");
-const at = (id, line, ...more) => holdfastctl([...line.split(" "), ...more, "--socket", path(`node${id}`, "control.sock")]);
+const at = (id, line, ...more) =>
+  holdfastctl([...line.split(" "), ...more, "--socket", path(`node${id}`, "control.sock")]);
 const each = (command) => Promise.all(ALL.map((id) => t.cluster.command(command, String(id))));
 
 async function json(running) {
@@ -29,7 +43,12 @@ async function json(running) {
 
 /** Publishes large messages. 25 of them fill a segment, unless the end of an hour closes it earlier. */
 async function publish(count) {
-  ids.push(...await t.publish("news", Array.from({ length: count }, (_, i) => ({ body: "x".repeat(20000), publisherkey: `k${(ids.length + i) % 7}` }))));
+  ids.push(
+    ...(await t.publish(
+      "news",
+      Array.from({ length: count }, (_, i) => ({ body: "x".repeat(20000), publisherkey: `k${(ids.length + i) % 7}` })),
+    )),
+  );
 }
 
 function flip(file, offset = 1000) {
@@ -41,7 +60,9 @@ function flip(file, offset = 1000) {
 /** Waits until these nodes have archived every accepted message, and returns the archive's hash. */
 function waitForSameArchive(nodes = ALL) {
   return until(async () => {
-    const answers = await Promise.all(nodes.map(async (id) => (await json(at(id, "archive verify news --json"))).topics));
+    const answers = await Promise.all(
+      nodes.map(async (id) => (await json(at(id, "archive verify news --json"))).topics),
+    );
     for (const answer of answers) assert.deepEqual(answer, answers[0]);
     return answers[0][0].sha256;
   });
@@ -61,18 +82,27 @@ async function replayed(count) {
   return (await t.consume("cms", count)).map((m) => m.id).sort();
 }
 
-before(async () => {
-  t.cluster = await Cluster.up({ set: { "snapshot-min-bytes": 1 << 20 } });
-  await t.cluster.waitLeader();
-  assert.match((await t.ctl("archive status")).out, /no topics/);
-  await until(() => t.json("topic create news archive-max-bytes=4000000"));
-}, { timeout: 120000 });
+before(
+  async () => {
+    t.cluster = await Cluster.up({ set: { "snapshot-min-bytes": 1 << 20 } });
+    await t.cluster.waitLeader();
+    assert.match((await t.ctl("archive status")).out, /no topics/);
+    await until(() => t.json("topic create news archive-max-bytes=4000000"));
+  },
+  { timeout: 120000 },
+);
 after(() => t.cluster?.down());
 
 test("P1 messages that match no subscription are archived on every node and can be replayed", async () => {
   await publish(80);
   const hash = await waitForSameArchive();
-  for (const id of ALL) assert.equal(createHash("sha256").update(Buffer.concat(files(id).map((f) => readFileSync(f)))).digest("hex"), hash);
+  for (const id of ALL)
+    assert.equal(
+      createHash("sha256")
+        .update(Buffer.concat(files(id).map((f) => readFileSync(f))))
+        .digest("hex"),
+      hash,
+    );
   await t.json("subscription create cms --topic news");
   assert.deepEqual(await replayed(80), ids);
   await t.json("subscription pause cms");
@@ -83,15 +113,25 @@ test("P8 messages are found by time and key without reading the entire archive",
   await publish(10);
   await waitForSameArchive();
   const all = await t.json("archive find news");
-  assert.deepEqual(all.messages.map((m) => m.id), ids);
+  assert.deepEqual(
+    all.messages.map((m) => m.id),
+    ids,
+  );
   const time = new Date(all.messages[80].accepted_ms).toISOString();
   const late = await t.json("archive find news --key k3 --from", time);
-  assert.deepEqual(late.messages.map((m) => m.sequence_number), [81, 88]);
+  assert.deepEqual(
+    late.messages.map((m) => m.sequence_number),
+    [81, 88],
+  );
   assert.ok(late.read_bytes < all.read_bytes / 2);
   assert.equal((await t.json("archive find news --to", time)).messages.length, 80);
-  assert.ok((await t.ctl("archive find news --count 80")).out.endsWith(`80 messages; for the next page, use --from ${time} --after 80\n`));
+  assert.ok(
+    (await t.ctl("archive find news --count 80")).out.endsWith(
+      `80 messages; for the next page, use --from ${time} --after 80\n`,
+    ),
+  );
   const paged = [];
-  for (let next = []; next; ) {
+  for (let next = []; next;) {
     const page = await t.json("archive find news --count 7", ...next);
     paged.push(...page.messages.map((m) => m.id));
     assert.ok(paged.length <= ids.length, "a message is on two pages");
@@ -139,14 +179,29 @@ test("a lagging node, a node with a quarantined log and a new node get the same 
   for (const name of readdirSync(snapshots).filter((n) => n.endsWith(".snap"))) flip(join(snapshots, name), 4200);
   await t.cluster.command("start", String(damaged));
 
-  const text = readFileSync(path("node1", "holdfast.conf"), "utf8").replace(/^(sqs|amqp|admin|metrics)-.*\n/gm, "").replaceAll("/node1/", "/node4/");
-  const conf = text.replace(/^node-id = 1$/m, "node-id = 4").replace(/^((?:cluster|websocket)-listen = [\d.]+:)(\d+).*/gm, (_, key, port) => key + (Number(port) + 3));
+  const text = readFileSync(path("node1", "holdfast.conf"), "utf8")
+    .replace(/^(sqs|amqp|admin|metrics)-.*\n/gm, "")
+    .replaceAll("/node1/", "/node4/");
+  const conf = text
+    .replace(/^node-id = 1$/m, "node-id = 4")
+    .replace(/^((?:cluster|websocket)-listen = [\d.]+:)(\d+).*/gm, (_, key, port) => key + (Number(port) + 3));
   const address = conf.match(/^cluster-listen = (.*)$/m)[1];
   mkdirSync(path("node4"));
   writeFileSync(path("node4", "holdfast.conf"), conf);
-  await t.json(`cluster invite 4 ${address} --ca-cert`, path("cluster-ca.pem"), "--ca-key", path("cluster-ca.key"), "--out", path("invite"));
-  await json(holdfastctl(["cluster", "join", "--json", "--config", path("node4", "holdfast.conf"), "--invite", path("invite")]));
-  const fourth = spawn(program("server", "holdfastd"), ["--config", path("node4", "holdfast.conf")], { stdio: "ignore" });
+  await t.json(
+    `cluster invite 4 ${address} --ca-cert`,
+    path("cluster-ca.pem"),
+    "--ca-key",
+    path("cluster-ca.key"),
+    "--out",
+    path("invite"),
+  );
+  await json(
+    holdfastctl(["cluster", "join", "--json", "--config", path("node4", "holdfast.conf"), "--invite", path("invite")]),
+  );
+  const fourth = spawn(program("server", "holdfastd"), ["--config", path("node4", "holdfast.conf")], {
+    stdio: "ignore",
+  });
   try {
     await t.json(`cluster add 4 ${address}`);
     await publish(5);
@@ -161,15 +216,23 @@ test("a lagging node, a node with a quarantined log and a new node get the same 
 });
 
 test("a backup includes the archives on request, and verify detects corruption in them", async () => {
-  const backup = async (name, ...more) => (await t.json("backup", path(name), ...more)).queues.map((q) => [q.queue, q.archive_bytes]);
+  const backup = async (name, ...more) =>
+    (await t.json("backup", path(name), ...more)).queues.map((q) => [q.queue, q.archive_bytes]);
   const { bytes } = (await t.json("archive status")).topics[0];
   const [, unread] = (await backup("without"))[1];
   assert.ok(unread > 0 && unread < bytes, `${unread} of ${bytes} bytes`);
   writeFileSync(path("spoiled"), readFileSync(path("without")));
   truncateSync(path("spoiled"), readFileSync(path("spoiled")).indexOf("HFARCHIV"));
-  assert.match((await holdfastctl(["backup", "verify", path("spoiled")])).err, /lacks \d+ archive segments with \d+ messages of topic 'news'/);
+  assert.match(
+    (await holdfastctl(["backup", "verify", path("spoiled")])).err,
+    /lacks \d+ archive segments with \d+ messages of topic 'news'/,
+  );
   assert.deepEqual((await backup("with", "--with-archive"))[1], ["topics/news", bytes]);
-  assert.deepEqual(await backup("one", "--with-archive", "--queue", "cms"), [["topics/news", bytes], ["cms.dlq", undefined], ["cms", undefined]]);
+  assert.deepEqual(await backup("one", "--with-archive", "--queue", "cms"), [
+    ["topics/news", bytes],
+    ["cms.dlq", undefined],
+    ["cms", undefined],
+  ]);
   assert.deepEqual(await backup("other", "--with-archive", "--queue", "demo"), [["demo", undefined]]);
   const original = readFileSync(path("with"));
   const begin = original.indexOf("HFARCHIV");
@@ -210,7 +273,8 @@ test("a backup includes unread segments that are dropped while it is copied", as
   await until(() => (bytes = Buffer.concat([bytes, socket.read() ?? Buffer.alloc(0)])).includes("HFBACKUP"));
   // The node now waits for this client to read. It removes the file of the topic that nobody reads.
   const witness = files(t.node + 1).at(-1);
-  for (const what of ["subscription delete slow", "topic delete brief", "topic delete witness"]) await t.json(`${what} --yes`);
+  for (const what of ["subscription delete slow", "topic delete brief", "topic delete witness"])
+    await t.json(`${what} --yes`);
   await until(() => !existsSync(witness));
   for await (const chunk of socket) {
     bytes = Buffer.concat([bytes, chunk]);
@@ -240,7 +304,10 @@ test("data check reports corrupt and missing archive files", async () => {
   await waitForSameArchive();
   assert.deepEqual([good.code, recreated.code, bad.code], [0, 0, 1]);
   const found = JSON.parse(bad.out);
-  assert.deepEqual(found.files.filter((f) => !f.ok).map((f) => join(found.dir, f.file)), [damaged, gone]);
+  assert.deepEqual(
+    found.files.filter((f) => !f.ok).map((f) => join(found.dir, f.file)),
+    [damaged, gone],
+  );
   assert.ok(found.starts);
 });
 
@@ -309,7 +376,10 @@ test("a cluster that is restored from a default backup delivers what its subscri
   await t.refused(7, /archive/, "replay start --subscription cms --from", "1h ago");
   await publish(1);
   await waitForSameArchive();
-  assert.deepEqual((await t.json(`archive find news --after ${ids.length - 1}`)).messages.map((m) => m.sequence_number), [ids.length]);
+  assert.deepEqual(
+    (await t.json(`archive find news --after ${ids.length - 1}`)).messages.map((m) => m.sequence_number),
+    [ids.length],
+  );
 });
 
 test("a queue from a newer backup gets its unread messages although the restored cluster has reused their numbers", async () => {
@@ -324,5 +394,8 @@ test("a queue from a newer backup gets its unread messages although the restored
   await t.json("queue delete fork --yes");
   assert.equal((await t.json("queue restore fork", path("newer"))).messages, 2);
   await t.json("subscription resume fork");
-  assert.deepEqual((await t.consume("fork", 3)).map((m) => m.body), ["older", "newer", "reused"]);
+  assert.deepEqual(
+    (await t.consume("fork", 3)).map((m) => m.body),
+    ["older", "newer", "reused"],
+  );
 });

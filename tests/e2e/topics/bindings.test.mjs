@@ -34,20 +34,35 @@ async function withTwoTopics(name, { isDedicated = false, settings = [] } = {}) 
 
 /** Returns an administrator's connection with a new access key that has these permissions. */
 async function withKey(username, rules) {
-  return t.client("demo", "admin", { username, password: (await run(`key create ${username} --allow`, `demo:inspect ${rules}`)).secret });
+  return t.client("demo", "admin", {
+    username,
+    password: (await run(`key create ${username} --allow`, `demo:inspect ${rules}`)).secret,
+  });
 }
 const codeOf = async (client, request) => (await client.ask(request)).code ?? 0;
 
-before(async () => { t = await Topics.up(3); }, { timeout: 120000 });
+before(
+  async () => {
+    t = await Topics.up(3);
+  },
+  { timeout: 120000 },
+);
 after(() => t?.cluster.down());
 
 test("a queue receives from two topics and directly, and remains after an unbind and the deletion of a topic", async () => {
   const [a, b] = await withTwoTopics("mixed");
   for (const name of [a, b, "mixed"]) await t.publish(name, texts(name));
-  assert.deepEqual(await t.json(`subscription bind mixed --topic ${a} --kinds x`), { created: false, differences: { kinds: "" } });
+  assert.deepEqual(await t.json(`subscription bind mixed --topic ${a} --kinds x`), {
+    created: false,
+    differences: { kinds: "" },
+  });
   assert.match((await t.ctl("queue show mixed")).out, /^topic mixed-a, form native.*\n {2}live.*\ntopic mixed-b, /m);
   assert.match((await t.ctl(`topic show ${a}`)).out, /^queue mixed, form native/m);
-  await t.refused(2, /bound to several topics, such as mixed-a and mixed-b: select one with --topic/, "subscription pause mixed");
+  await t.refused(
+    2,
+    /bound to several topics, such as mixed-a and mixed-b: select one with --topic/,
+    "subscription pause mixed",
+  );
   await t.refused(2, /use 'subscription unbind'/, "subscription delete mixed --yes");
   await t.refused(5, /use 'subscription bind'/, `subscription create mixed --topic ${a}`);
   await t.refused(4, /there is no queue 'absent'/, `subscription bind absent --topic ${a}`);
@@ -58,7 +73,10 @@ test("a queue receives from two topics and directly, and remains after an unbind
   await run(`topic delete ${b}`);
   assert.deepEqual([await topicsOf("mixed"), (await run("queue show mixed")).messages], [[], 3]);
   assert.deepEqual(bodies(await t.consume("mixed", 3)), ["mixed", a, b]);
-  assert.match((await t.ctl("audit mixed")).out, /subscription\.create.*mixed-a[^]*subscription\.create.*mixed-b[^]*subscription\.delete.*mixed-a/);
+  assert.match(
+    (await t.ctl("audit mixed")).out,
+    /subscription\.create.*mixed-a[^]*subscription\.create.*mixed-b[^]*subscription\.delete.*mixed-a/,
+  );
 });
 
 test("a subscription's filter can be a JMS selector", async () => {
@@ -83,7 +101,11 @@ test("each subscription has its own filter and delivery form, and an invalid fil
   const policy = '{"price": [{"numeric": [">", 10]}]}';
   await t.json(`subscription set picky --topic ${a} --policy-scope body --policy`, policy);
   await run(`subscription set picky --topic ${b} --kinds video --form sns`);
-  await t.refused(2, /invalid filter policy: /, `subscription set picky lease-secs=7 --topic ${a} --policy {"price":1}`);
+  await t.refused(
+    2,
+    /invalid filter policy: /,
+    `subscription set picky lease-secs=7 --topic ${a} --policy {"price":1}`,
+  );
   await t.refused(2, /cannot be combined/, `subscription set picky --topic ${a} --kinds x --policy {}`);
   await t.refused(2, /requires a filter policy/, `subscription set picky --topic ${b} --policy-scope body`);
   const shown = await run(`subscription show picky --topic ${a}`);
@@ -91,7 +113,10 @@ test("each subscription has its own filter and delivery form, and an invalid fil
   assert.notEqual(shown.settings["lease-secs"], 7);
 
   await t.publish(a, texts('{"price":5}', '{"price":50}', "not JSON"));
-  const [, id] = await t.publish(b, [{ body: "text", kind: "article" }, { body: "film", kind: "video" }]);
+  const [, id] = await t.publish(b, [
+    { body: "text", kind: "article" },
+    { body: "film", kind: "video" },
+  ]);
   assert.equal((await run("queue show picky")).messages, 2);
   const [native, wrapped] = (await t.consume("picky", 2)).map((m) => JSON.parse(m.body));
   assert.deepEqual([native, wrapped.Message, wrapped.MessageId], [{ price: 50 }, "film", id]);
@@ -104,11 +129,18 @@ test("a paused subscription catches up in order, while the queue's other subscri
   await t.publish(b, texts("live"));
   assert.deepEqual(bodies(await t.consume("pausing", 1)), ["live"]);
   const leader = t.cluster.info.nodes[(await t.cluster.waitLeader()) - 1];
-  const lag = (metrics, topic) => value(metrics, "holdfast_subscription_lag_messages", { subscription: "pausing", topic });
-  await until(async () => { const m = await scrape(leader); return lag(m, a) === 30 && lag(m, b) === 0; });
+  const lag = (metrics, topic) =>
+    value(metrics, "holdfast_subscription_lag_messages", { subscription: "pausing", topic });
+  await until(async () => {
+    const m = await scrape(leader);
+    return lag(m, a) === 30 && lag(m, b) === 0;
+  });
 
   await t.refused(7, /is paused/, `replay start --subscription pausing --topic ${a} --from ${EARLY}`);
-  await t.publish(b, numbered(30, 30).map((m) => ({ ...m, publisherkey: `b-${m.publisherkey}` }))); // The queue fills up.
+  await t.publish(
+    b,
+    numbered(30, 30).map((m) => ({ ...m, publisherkey: `b-${m.publisherkey}` })),
+  ); // The queue fills up.
   await run(`subscription resume pausing --topic ${a}`);
   const got = byKey(await t.consume("pausing", 60));
   assert.deepEqual([got.k0, got["b-k0"]], [byKey(numbered(30)).k0, byKey(numbered(30, 30)).k0]);
@@ -121,7 +153,10 @@ for (const isDedicated of [false, true]) {
     const topics = await withTwoTopics(queue, { isDedicated });
     for (const topic of topics) await t.publish(topic, texts(`${topic}-1`, `${topic}-2`));
     const first = await t.consume(queue, 4, { ack: 0, reason: "no such author" });
-    assert.deepEqual((await run(`subscription list --queue ${queue}`)).subscriptions.map((s) => s.dead_letter), [4, 4]);
+    assert.deepEqual(
+      (await run(`subscription list --queue ${queue}`)).subscriptions.map((s) => s.dead_letter),
+      [4, 4],
+    );
     assert.equal((await run(`dlq redrive --queue ${queue} --count 1`)).redriven, 1);
     assert.equal((await t.json(`dlq redrive --queue ${queue} --all`)).moved, 3);
     const identity = (messages) => messages.map((m) => [m.body, m.id, m.sequence_number, m.accepted_at]).sort();
@@ -131,16 +166,23 @@ for (const isDedicated of [false, true]) {
   test(`P3 P4 P6 P9 a replay to a ${name} queue reads only the selected topic, through that subscription's filter`, async () => {
     const queue = `replay-${name}`;
     const [a, b] = await withTwoTopics(queue, { isDedicated });
-    await t.publish(a, numbered(6).map((m, i) => ({ ...m, kind: i % 2 ? "video" : "article" })));
+    await t.publish(
+      a,
+      numbered(6).map((m, i) => ({ ...m, kind: i % 2 ? "video" : "article" })),
+    );
     await t.publish(b, numbered(4, 6));
     const first = await t.consume(queue, 10);
-    const replay = (topic, ...more) => t.json(`replay start --subscription ${queue} --topic ${topic} --from ${EARLY}`, ...more);
+    const replay = (topic, ...more) =>
+      t.json(`replay start --subscription ${queue} --topic ${topic} --from ${EARLY}`, ...more);
     await run(`subscription set ${queue} --topic ${a} --kinds video`);
     assert.equal((await replay(b, "--dry-run")).moved, 4);
     const task = await replay(a);
     assert.deepEqual([task.topic, task.moved], [a, 3]);
     const sorted = (messages) => messages.sort((x, y) => x.body - y.body);
-    assert.deepEqual(sorted(await t.consume(queue, 3)), sorted(first.filter((m) => m.kind === "video")).map((m) => ({ ...m, replayed: true })));
+    assert.deepEqual(
+      sorted(await t.consume(queue, 3)),
+      sorted(first.filter((m) => m.kind === "video")).map((m) => ({ ...m, replayed: true })),
+    );
     await run(`topic delete ${b}`);
     await run(`topic create ${b}`);
     await run(`subscription bind ${queue} --topic ${b}`);
@@ -173,12 +215,19 @@ test("L3 L4 binding requires both ends, and a topic's owner sees only the subscr
   const [a, b] = await withTwoTopics("shared");
   await run("topic create shared-c");
   const bind = { cmd: "subscription bind", name: "shared", topic: "shared-c" };
-  const [ofQueue, ofTopics] = [await withKey("of-queue", "queues/shared:manage"), await withKey("of-topics", `topics/${a}:admin topics/shared-c:admin`)];
+  const [ofQueue, ofTopics] = [
+    await withKey("of-queue", "queues/shared:manage"),
+    await withKey("of-topics", `topics/${a}:admin topics/shared-c:admin`),
+  ];
   for (const client of [ofQueue, ofTopics]) assert.equal(await codeOf(client, bind), DENIED);
 
   const tasks = [];
-  for (const topic of [a, b]) tasks.push((await ofQueue.ask({ cmd: "replay start", subscription: "shared", topic, from: EARLY })).result.task);
-  assert.deepEqual((await ofTopics.ask({ cmd: "replay list", subscription: "shared" })).result.tasks.map((task) => task.task), [tasks[0]]);
+  for (const topic of [a, b])
+    tasks.push((await ofQueue.ask({ cmd: "replay start", subscription: "shared", topic, from: EARLY })).result.task);
+  assert.deepEqual(
+    (await ofTopics.ask({ cmd: "replay list", subscription: "shared" })).result.tasks.map((task) => task.task),
+    [tasks[0]],
+  );
   const { result: seen } = await ofTopics.ask({ cmd: "subscription show", name: "shared" });
   assert.deepEqual([seen.topic, seen.messages, seen.settings], [a, undefined, undefined]);
   for (const [client, code, cmd, fields] of [
@@ -192,7 +241,12 @@ test("L3 L4 binding requires both ends, and a topic's owner sees only the subscr
     [ofQueue, 0, "set", { topic: a, form: "raw" }],
     [ofTopics, 0, "set", { kinds: "x" }],
     [ofTopics, 0, "unbind", {}],
-  ]) assert.equal(await codeOf(client, { cmd: `subscription ${cmd}`, name: "shared", ...fields }), code, `${cmd} ${JSON.stringify(fields)}`);
+  ])
+    assert.equal(
+      await codeOf(client, { cmd: `subscription ${cmd}`, name: "shared", ...fields }),
+      code,
+      `${cmd} ${JSON.stringify(fields)}`,
+    );
   assert.equal(await codeOf(await withKey("of-both", "queues/shared:manage topics/shared-c:manage"), bind), 0);
   assert.deepEqual(await topicsOf("shared"), [b, "shared-c"]);
 });
@@ -205,7 +259,8 @@ test("L4 a delegate cannot take control of a dedicated queue through a topic of 
     { cmd: "subscription bind", topic: "lent-c" },
     { cmd: "subscription set", settings: { "max-replays-per-day": 0 } },
     { cmd: "subscription delete" },
-  ]) assert.equal(await codeOf(delegate, { ...request, name: "lent" }), DENIED, request.cmd);
+  ])
+    assert.equal(await codeOf(delegate, { ...request, name: "lent" }), DENIED, request.cmd);
 });
 
 test("pub --topic publishes to the topic, and pub and msg add report a duplicate", async () => {
@@ -216,14 +271,23 @@ test("pub --topic publishes to the topic, and pub and msg add report a duplicate
   const pub = `pub --topic ${topic} hello --subject a/b --dedup-id once`;
   const first = await ctl(pub);
   assert.deepEqual([first.code, first.err], [0, ""]);
-  assert.deepEqual((await t.consume("told", 1)).map((m) => [m.body, m.topic]), [["hello", "a/b"]]);
+  assert.deepEqual(
+    (await t.consume("told", 1)).map((m) => [m.body, m.topic]),
+    [["hello", "a/b"]],
+  );
   assert.match((await ctl(pub)).err, /duplicate/);
-  assert.deepEqual(JSON.parse((await ctl(`${pub} --json`)).out), { id: first.out.trim(), status: "Success.", duplicate: true });
+  assert.deepEqual(JSON.parse((await ctl(`${pub} --json`)).out), {
+    id: first.out.trim(),
+    status: "Success.",
+    duplicate: true,
+  });
   assert.equal((await ctl(`${pub} --queue told`)).code, 2);
-  for (const isDuplicate of [false, true]) assert.equal(/duplicate/.test((await t.ctl("msg add x --queue told --dedup-id twice")).out), isDuplicate);
+  for (const isDuplicate of [false, true])
+    assert.equal(/duplicate/.test((await t.ctl("msg add x --queue told --dedup-id twice")).out), isDuplicate);
 });
 
-const isReportedSuspended = async (queue) => (await run("problem list")).problems.some((p) => p.kind === "suspended" && p.queue === queue);
+const isReportedSuspended = async (queue) =>
+  (await run("problem list")).problems.some((p) => p.kind === "suspended" && p.queue === queue);
 
 test("a binding is suspended without loss while its key lacks a permission", async () => {
   const topics = ["watched-a", "watched-b"];
@@ -231,16 +295,21 @@ test("a binding is suspended without loss while its key lacks a permission", asy
   await run("topic create watched-b archive-max-bytes=0");
   await run("queue create watcher");
   const bindAll = async (client) => {
-    for (const topic of topics) assert.equal(await codeOf(client, { cmd: "subscription bind", name: "watcher", topic }), 0);
+    for (const topic of topics)
+      assert.equal(await codeOf(client, { cmd: "subscription bind", name: "watcher", topic }), 0);
   };
-  const states = async () => (await run("subscription list --queue watcher")).subscriptions.map((s) => `${s.state} ${s.messages} ${s.missed}`);
+  const states = async () =>
+    (await run("subscription list --queue watcher")).subscriptions.map((s) => `${s.state} ${s.messages} ${s.missed}`);
   const allow = (rules) => run("key set spy --allow", rules);
   await bindAll(await withKey("spy", "watche*:manage"));
   const [ofQueue, ofTopics] = [await withKey("half-1", "watcher:manage"), await withKey("half-2", "watched*:manage")];
   for (const [revoke, restore] of [
     [() => allow("watcher:manage"), () => allow("watche*:manage")],
     [() => allow("watched*:manage"), async () => bindAll(await withKey("heir", "watche*:manage"))],
-    [() => run("key delete heir"), () => Promise.all(topics.map((topic) => run(`subscription resume watcher --topic ${topic}`)))],
+    [
+      () => run("key delete heir"),
+      () => Promise.all(topics.map((topic) => run(`subscription resume watcher --topic ${topic}`))),
+    ],
   ]) {
     await revoke();
     for (const topic of topics) await t.publish(topic, texts(topic));
@@ -256,10 +325,22 @@ test("a binding is suspended without loss while its key lacks a permission", asy
 test("a pause outlasts the return of a permission, and a restore does not revive a revoked binding", async () => {
   await run("topic create kept-news");
   await run("queue create kept");
-  assert.equal(await codeOf(await withKey("binder", "kept*:manage"), { cmd: "subscription bind", name: "kept", topic: "kept-news" }), 0);
+  assert.equal(
+    await codeOf(await withKey("binder", "kept*:manage"), {
+      cmd: "subscription bind",
+      name: "kept",
+      topic: "kept-news",
+    }),
+    0,
+  );
   const file = join(t.cluster.dir, "kept.backup");
   await t.json("backup --queue kept", file);
-  for (const line of ["key set binder --allow kept:manage", "subscription pause kept", "key set binder --allow kept*:manage"]) await run(line);
+  for (const line of [
+    "key set binder --allow kept:manage",
+    "subscription pause kept",
+    "key set binder --allow kept*:manage",
+  ])
+    await run(line);
   assert.equal((await run("subscription show kept")).state, "paused");
   for (const line of ["key delete binder", "queue delete kept"]) await run(line);
   await t.json("queue restore kept", file);
@@ -269,7 +350,14 @@ test("a pause outlasts the return of a permission, and a restore does not revive
 test("the retention of a suspended subscription does not limit the delay of a publish", async () => {
   await run("topic create brief-news");
   await run("queue create brief retention-secs=1");
-  assert.equal(await codeOf(await withKey("briefer", "brief*:manage"), { cmd: "subscription bind", name: "brief", topic: "brief-news" }), 0);
+  assert.equal(
+    await codeOf(await withKey("briefer", "brief*:manage"), {
+      cmd: "subscription bind",
+      name: "brief",
+      topic: "brief-news",
+    }),
+    0,
+  );
   const publisher = await t.client("brief-news", "publisher");
   assert.equal(await codeOf(publisher, { body: "x", delay: 5 }), 221);
   await run("key delete briefer");
@@ -289,7 +377,14 @@ test("msg add applies and checks the delay-secs of the queue", async () => {
 test("a restored topic without an archive keeps the messages of a suspended binding", async () => {
   await run("topic create held-news archive-max-bytes=0");
   await run("queue create held");
-  assert.equal(await codeOf(await withKey("holder", "held*:manage"), { cmd: "subscription bind", name: "held", topic: "held-news" }), 0);
+  assert.equal(
+    await codeOf(await withKey("holder", "held*:manage"), {
+      cmd: "subscription bind",
+      name: "held",
+      topic: "held-news",
+    }),
+    0,
+  );
   await run("key set holder --allow held:manage");
   await t.publish("held-news", texts("waiting"));
   const file = join(t.cluster.dir, "held.backup");
@@ -305,9 +400,18 @@ test("a restored topic without an archive keeps the messages of a suspended bind
 test("dead letters stay in their queue while the key that set dead-letter-queue may not publish there", async () => {
   for (const queue of ["leaky", "victim"]) await run(`queue create ${queue}`);
   const key = await run("key create leaker --allow", "leaky:manage victim:publish");
-  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: "arn:aws:sqs:local:000000000000:victim", maxReceiveCount: 5 });
-  const set = { QueueUrl: "http://localhost/000000000000/leaky", Attributes: { RedrivePolicy, KmsMasterKeyId: "changes-the-metadata" } };
-  const response = await HttpConnection.once(t.cluster.info.nodes[0].sqs, sqsRequest({ id: "leaker", secret: key.secret }, "SetQueueAttributes", JSON.stringify(set)));
+  const RedrivePolicy = JSON.stringify({
+    deadLetterTargetArn: "arn:aws:sqs:local:000000000000:victim",
+    maxReceiveCount: 5,
+  });
+  const set = {
+    QueueUrl: "http://localhost/000000000000/leaky",
+    Attributes: { RedrivePolicy, KmsMasterKeyId: "changes-the-metadata" },
+  };
+  const response = await HttpConnection.once(
+    t.cluster.info.nodes[0].sqs,
+    sqsRequest({ id: "leaker", secret: key.secret }, "SetQueueAttributes", JSON.stringify(set)),
+  );
   assert.equal(response.status, 200, response.text);
   async function rejectOne() {
     await t.publish("leaky", texts("x"));
@@ -331,18 +435,31 @@ test("dead letters stay in their queue while the key that set dead-letter-queue 
 
 test("a subscription without a queue is reported, and a replay recovers its messages after the queue is created", async () => {
   await run("topic create early");
-  const subscribe = { Action: "Subscribe", Protocol: "sqs", TopicArn: "arn:aws:sns:local:000000000000:early", Endpoint: "arn:aws:sqs:local:000000000000:late" };
+  const subscribe = {
+    Action: "Subscribe",
+    Protocol: "sqs",
+    TopicArn: "arn:aws:sns:local:000000000000:early",
+    Endpoint: "arn:aws:sqs:local:000000000000:late",
+  };
   const { nodes, access_key } = t.cluster.info;
-  const response = await HttpConnection.once(nodes[0].sqs, sqsRequest(access_key, undefined, String(new URLSearchParams(subscribe)), { service: "sns" }));
+  const response = await HttpConnection.once(
+    nodes[0].sqs,
+    sqsRequest(access_key, undefined, String(new URLSearchParams(subscribe)), { service: "sns" }),
+  );
   assert.equal(response.status, 200, response.text);
   await t.publish("early", texts("unseen"));
   const shown = await run("subscription show late");
   assert.deepEqual([shown.topic, shown.queue_missing, shown.missed, shown.form], ["early", true, 1, "sns"]);
   assert.equal((await run("topic inspect early")).subscriptions[0].queue_missing, true);
-  await until(async () => (await run("problem list")).problems.some((p) => p.kind === "queue-missing" && p.queue === "topics/early"));
+  await until(async () =>
+    (await run("problem list")).problems.some((p) => p.kind === "queue-missing" && p.queue === "topics/early"),
+  );
   await t.refused(4, /the queue late does not exist/, `replay start --subscription late --from ${EARLY}`);
   const file = join(t.cluster.dir, "early.backup");
-  assert.deepEqual((await t.json("backup --queue topics/early", file)).queues.map((q) => q.queue), ["topics/early"]);
+  assert.deepEqual(
+    (await t.json("backup --queue topics/early", file)).queues.map((q) => q.queue),
+    ["topics/early"],
+  );
 
   await run("subscription set late --form raw");
   await run("queue create late");
@@ -356,13 +473,19 @@ test("a backup of one queue includes all its topics with their archives", async 
   for (const topic of topics) await t.publish(topic, texts(topic));
   const file = join(t.cluster.dir, "saved.backup");
   const { queues } = await t.json("backup --with-archive --queue saved", file);
-  assert.deepEqual(queues.map((q) => [q.queue, q.archive_bytes > 0]), [...topics.map((topic) => [`topics/${topic}`, true]), ["saved", false]]);
+  assert.deepEqual(
+    queues.map((q) => [q.queue, q.archive_bytes > 0]),
+    [...topics.map((topic) => [`topics/${topic}`, true]), ["saved", false]],
+  );
   assert.equal((await holdfastctl(["backup", "verify", file])).code, 0);
 });
 
 test("P7 a replay and the catch-up of another subscription both continue after a failover", async () => {
   const [a, b] = await withTwoTopics("moving", { settings: ["max-messages=20"] });
-  const [replayed, behind] = [numbered(60), numbered(60, 60).map((m) => ({ ...m, publisherkey: `b-${m.publisherkey}` }))];
+  const [replayed, behind] = [
+    numbered(60),
+    numbered(60, 60).map((m) => ({ ...m, publisherkey: `b-${m.publisherkey}` })),
+  ];
   await t.publish(a, replayed);
   await t.consume("moving", 60);
   const { task } = await run(`replay start --subscription moving --topic ${a} --from ${EARLY}`);

@@ -14,23 +14,33 @@ const replay = (name, ...more) => t.json(`replay start --subscription ${name} --
 const timeOf = (m) => new Date(m.accepted_at).toISOString();
 const bodies = (messages) => messages.map((m) => m.body).sort();
 
-before(async () => {
-  t = await Topics.up(3);
-  await t.pair("p");
-  for (news = []; news.length < 6;) {
-    await t.publish("p-topic", [{ ...numbered(1, news.length)[0], kind: news.length % 2 ? "video" : "article" }]);
-    news.push(...await t.consume("p", 1));
-  }
-}, { timeout: 120000 });
+before(
+  async () => {
+    t = await Topics.up(3);
+    await t.pair("p");
+    for (news = []; news.length < 6;) {
+      await t.publish("p-topic", [{ ...numbered(1, news.length)[0], kind: news.length % 2 ? "video" : "article" }]);
+      news.push(...(await t.consume("p", 1)));
+    }
+  },
+  { timeout: 120000 },
+);
 after(() => t?.cluster.down());
 
 test("P2 a time range includes its start and excludes its end", async () => {
-  assert.equal((await t.json(`replay start --subscription p --from ${timeOf(news[1])} --to ${timeOf(news[4])}`)).moved, 3);
+  assert.equal(
+    (await t.json(`replay start --subscription p --from ${timeOf(news[1])} --to ${timeOf(news[4])}`)).moved,
+    3,
+  );
   assert.deepEqual(bodies(await t.consume("p", 3)), ["1", "2", "3"]);
 });
 
 test("P2 the error for an invalid range describes the archive's contents", async () => {
-  await t.refused(7, /in the future: topic p-topic has 6 messages from \S+Z up to now/, "replay start --subscription p --from 2999-01-01T00:00Z");
+  await t.refused(
+    7,
+    /in the future: topic p-topic has 6 messages from \S+Z up to now/,
+    "replay start --subscription p --from 2999-01-01T00:00Z",
+  );
   await t.refused(7, /after its end/, "replay start --subscription p --from now --to", "1h ago");
   await t.json(`topic set ${await t.pair("p2")} archive-max-bytes=0`);
   await t.publish("p2-topic", numbered(1));
@@ -50,13 +60,22 @@ test("P4 replayed messages are unchanged, marked as replayed and ordered within 
   await replay("p");
   const got = await t.consume("p", 6);
   assert.deepEqual(byKey(got), byKey(news));
-  assert.deepEqual(got.sort((a, b) => a.body - b.body), news.map((m) => ({ ...m, replayed: true })));
+  assert.deepEqual(
+    got.sort((a, b) => a.body - b.body),
+    news.map((m) => ({ ...m, replayed: true })),
+  );
 });
 
 test("P9 a dry run reports the count and duration, and delivers nothing", async () => {
   const dry = await replay("p", "--dry-run", "--rate", "1");
-  assert.deepEqual([dry.state, dry.moved, dry.estimate_ms], ["finished", 6, Math.max(6000, dry.ended_ms - dry.started_ms)]);
-  assert.match((await t.remote("p", `replay start --from ${EARLY} --key k1 --dry-run`)).out, /2 messages would be replayed to p, .* at least [\d.]+ s/);
+  assert.deepEqual(
+    [dry.state, dry.moved, dry.estimate_ms],
+    ["finished", 6, Math.max(6000, dry.ended_ms - dry.started_ms)],
+  );
+  assert.match(
+    (await t.remote("p", `replay start --from ${EARLY} --key k1 --dry-run`)).out,
+    /2 messages would be replayed to p, .* at least [\d.]+ s/,
+  );
   assert.equal((await t.show("p")).messages, 0);
 });
 
@@ -66,7 +85,10 @@ test("P5 a replay waits at 10,000 messages, and new ones arrive meanwhile", asyn
   const { task: run } = await replay("p5", "--no-wait");
   await until(async () => (await t.show("p5")).messages >= 10000);
   await t.publish("p5-topic", numbered(1));
-  const { messages, replay: { state, moved } } = await t.show("p5");
+  const {
+    messages,
+    replay: { state, moved },
+  } = await t.show("p5");
   assert.deepEqual([messages, state, moved], [10001, "running", 10000]);
   await until(async () => /subscription is full/.test((await t.json(`replay show ${run}`)).waits_for));
   await t.json("msg purge --queue p5 --yes");
@@ -88,10 +110,15 @@ test("a subscription that was full, paused or made with --from catches up in ord
   await t.json(`subscription create paused --topic ${topic}`);
   await t.json("subscription pause paused");
   await t.publish(topic, numbered(40));
-  const states = async () => (await t.json(`subscription list --topic ${topic}`)).subscriptions.map((s) => `${s.state} ${s.messages} ${s.lag} ${s.missed}`);
+  const states = async () =>
+    (await t.json(`subscription list --topic ${topic}`)).subscriptions.map(
+      (s) => `${s.state} ${s.messages} ${s.lag} ${s.missed}`,
+    );
   assert.deepEqual(await states(), ["behind 10 30 0", "paused 0 40 0"]);
   const [, ...all] = await Promise.all([
-    (async () => { for (let i = 40; i < 90; i += 5) await t.publish(topic, numbered(5, i)); })(),
+    (async () => {
+      for (let i = 40; i < 90; i += 5) await t.publish(topic, numbered(5, i));
+    })(),
     t.consume("full", 90),
     t.json("subscription resume paused").then(() => t.consume("paused", 90)),
     t.json(`subscription create from --topic ${topic} --from`, "1h ago").then(() => t.consume("from", 90)),
@@ -114,7 +141,9 @@ async function follow(text) {
 }
 
 test("the recovery example in holdfast-topics(7) works as documented", async () => {
-  const [setup, dayAfter] = readFileSync(join(root, "man", "holdfast-topics.7"), "utf8").split(".Ss Recovering from a consumer bug");
+  const [setup, dayAfter] = readFileSync(join(root, "man", "holdfast-topics.7"), "utf8").split(
+    ".Ss Recovering from a consumer bug",
+  );
   await follow(setup);
   const articles = numbered(40).map((m) => ({ ...m, kind: "article" }));
   await t.publish("news", articles.slice(0, 12));

@@ -19,32 +19,45 @@ async function expect(client, rows) {
   }
 }
 
-before(async () => {
-  t = await Topics.up(1);
-  await t.json("topic create news archive-days=30");
-  await t.json("subscription create cms --topic news --kinds article,video --prefix news/ max-replays-per-day=9");
-  await t.json("subscription create app --topic news");
-}, { timeout: 120000 });
+before(
+  async () => {
+    t = await Topics.up(1);
+    await t.json("topic create news archive-days=30");
+    await t.json("subscription create cms --topic news --kinds article,video --prefix news/ max-replays-per-day=9");
+    await t.json("subscription create app --topic news");
+  },
+  { timeout: 120000 },
+);
 after(() => t?.cluster.down());
 
 test("queues, topics and subscriptions are listed with their kind and their applicable settings", async () => {
   await t.publish("news", numbered(2));
   const { queues } = await t.json("queue list");
-  const has = (q) => ["archive-days", "max-replays-per-day", "lease-secs", "dead-letter-queue"].filter((s) => s in q.settings).join(" ");
-  assert.deepEqual(queues.slice(0, 4).map((q) => [q.queue, q.kind, has(q)]), [
-    ["demo", "queue", "lease-secs dead-letter-queue"],
-    ["topics/news", "topic", "archive-days"],
-    ["cms.dlq", "dlq", "lease-secs"],
-    ["cms", "subscription", "max-replays-per-day lease-secs"],
-  ]);
+  const has = (q) =>
+    ["archive-days", "max-replays-per-day", "lease-secs", "dead-letter-queue"].filter((s) => s in q.settings).join(" ");
+  assert.deepEqual(
+    queues.slice(0, 4).map((q) => [q.queue, q.kind, has(q)]),
+    [
+      ["demo", "queue", "lease-secs dead-letter-queue"],
+      ["topics/news", "topic", "archive-days"],
+      ["cms.dlq", "dlq", "lease-secs"],
+      ["cms", "subscription", "max-replays-per-day lease-secs"],
+    ],
+  );
   assert.match((await t.ctl("topic list")).out, /^news +2 +2 +2 /m);
   assert.match((await t.ctl("topic show news")).out, /archive: 2 messages[^]*archive-days +30/);
   assert.match((await t.ctl("subscription list --topic news")).out, /^app +news +live +2 .*\ncms +news +live +0 /m);
-  assert.match((await t.ctl("subscription show cms")).out, /kinds article,video, prefix news\/\n  live: lag 0, missed 0[^]*max-deliveries +5/);
+  assert.match(
+    (await t.ctl("subscription show cms")).out,
+    /kinds article,video, prefix news\/\n  live: lag 0, missed 0[^]*max-deliveries +5/,
+  );
 });
 
 test("an invalid command fails with an explanation and changes nothing", async () => {
-  const all = async () => [(await t.json("queue list")).queues.map((q) => q.settings), await t.json("subscription list")];
+  const all = async () => [
+    (await t.json("queue list")).queues.map((q) => q.settings),
+    await t.json("subscription list"),
+  ];
   const was = await all();
   for (const row of [
     [5, /a topic named 'news' already exists/, "topic create news"],
@@ -61,7 +74,8 @@ test("an invalid command fails with an explanation and changes nothing", async (
     [7, /delete the subscription instead/, "queue delete cms.dlq --yes"],
     [2, /requires --from/, "replay start --subscription cms"],
     [2, /invalid time.* with a zone/, "replay start --subscription cms --from 2026-11-09T10:00"],
-  ]) await t.refused(...row);
+  ])
+    await t.refused(...row);
   assert.deepEqual(await all(), was);
 });
 
@@ -71,16 +85,28 @@ test("over wss the commands are the same, and are answered in order", async () =
     { cmd: "getcfg" },
     { cmd: "topic create", name: "news2" },
     { cmd: "getlivestats" },
-    { cmd: "subscription create", settings: { "lease-secs": 9, "key-mode": "fair" }, topic: "news2", kinds: "a", name: "news2-a" },
+    {
+      cmd: "subscription create",
+      settings: { "lease-secs": 9, "key-mode": "fair" },
+      topic: "news2",
+      kinds: "a",
+      name: "news2-a",
+    },
     { cmd: "subscription show", name: "news2-a" },
   ];
   requests.forEach((request, context) => c.send({ ...request, context }));
   const replies = [];
   while (replies.length < requests.length) replies.push(await c.reply());
-  assert.deepEqual(replies.map((r) => [r.context, r.status]), requests.map((_, i) => [i, "Success."]));
+  assert.deepEqual(
+    replies.map((r) => [r.context, r.status]),
+    requests.map((_, i) => [i, "Success."]),
+  );
   assert.deepEqual(replies[4].result, await t.json("subscription show news2-a"));
   assert.deepEqual([replies[4].result.kinds, replies[4].result.settings["key-mode"]], ["a", "fair"]);
-  assert.equal((await t.client("news2", "publisher", replies[1].result.logins.publisher)).loginReply.status, "Success.");
+  assert.equal(
+    (await t.client("news2", "publisher", replies[1].result.logins.publisher)).loginReply.status,
+    "Success.",
+  );
   await expect(c, [
     [DENIED, { cmd: "topic create", name: "other" }],
     [0, { cmd: "subscription delete", name: "news2-a" }],
@@ -93,11 +119,29 @@ test("invalid requests and operator-only commands are rejected over wss", async 
   const c = await t.client("cms", "admin", await key("root", "*:admin,manage"));
   const many = Object.fromEntries(Array.from({ length: 64 }, (_, i) => [`s${i}`, 1]));
   await expect(c, [
-    ...["key create", "queue delete", "cluster step-down", "admin request", "topic  list", "topic list\0"].map((cmd) => [400, { cmd, name: "demo" }]),
-    ...[{ dryrun: true }, { "dry-run": "yes" }, { to: true }, { to: null }, { rate: -1 }, { key: "" }, { key: "a\0b" }, { key: "\ud800" }, { "\ud800": 1 },
-      { kinds: "a" }, { name: "app" }, { name: "--dry-run" }, { from: "é".repeat(999) }, { from: ["now"] }]
-      .map((wrong) => [661, { cmd: "replay start", from: "1h ago", ...wrong }]),
-    ...[{}, [], many, { "lease-secs": {} }, { "lease-secs": 1e30 }].map((settings) => [661, { cmd: "subscription set", name: "cms", settings }]),
+    ...["key create", "queue delete", "cluster step-down", "admin request", "topic  list", "topic list\0"].map(
+      (cmd) => [400, { cmd, name: "demo" }],
+    ),
+    ...[
+      { dryrun: true },
+      { "dry-run": "yes" },
+      { to: true },
+      { to: null },
+      { rate: -1 },
+      { key: "" },
+      { key: "a\0b" },
+      { key: "\ud800" },
+      { "\ud800": 1 },
+      { kinds: "a" },
+      { name: "app" },
+      { name: "--dry-run" },
+      { from: "é".repeat(999) },
+      { from: ["now"] },
+    ].map((wrong) => [661, { cmd: "replay start", from: "1h ago", ...wrong }]),
+    ...[{}, [], many, { "lease-secs": {} }, { "lease-secs": 1e30 }].map((settings) => [
+      661,
+      { cmd: "subscription set", name: "cms", settings },
+    ]),
     [631, { cmd: "subscription show", name: "é".repeat(999) }],
     [101, { cmd: "topic list", context: {} }],
   ]);
@@ -107,8 +151,14 @@ test("invalid requests and operator-only commands are rejected over wss", async 
 test("an access key logs in as an administrator with its own permissions, until it is deleted", async () => {
   const reader = await key("reader", "app:inspect");
   const code = async (...args) => (await t.client(...args)).loginReply.code;
-  assert.deepEqual([await code("cms", "admin", reader), await code("app", "publisher", reader), await code("app", "admin", { ...reader, password: reader.password.slice(0, -1) })],
-    [DENIED, DENIED, 107]);
+  assert.deepEqual(
+    [
+      await code("cms", "admin", reader),
+      await code("app", "publisher", reader),
+      await code("app", "admin", { ...reader, password: reader.password.slice(0, -1) }),
+    ],
+    [DENIED, DENIED, 107],
+  );
   assert.equal(await code("app.dlq", "admin", reader), undefined);
   const c = await t.client("app", "admin", reader);
   await expect(c, [
@@ -130,25 +180,42 @@ test("L4 a subscription's administrator cannot override the topic's owner or see
     const c = await t.client("cms", "admin", login);
     await expect(c, [
       [0, { cmd: "subscription set", name: "cms", settings: { "lease-secs": 90 } }],
-      ...[{ kinds: "" }, { prefix: "", settings: { "lease-secs": 1 } }, { settings: { "lease-secs": 1, "max-replays-per-day": 0 } },
-        { settings: { "max-redrives-per-day": 0 } }, { settings: { "max-messages": 999999 } }].map((more) => [DENIED, { cmd: "subscription set", name: "cms", ...more }]),
+      ...[
+        { kinds: "" },
+        { prefix: "", settings: { "lease-secs": 1 } },
+        { settings: { "lease-secs": 1, "max-replays-per-day": 0 } },
+        { settings: { "max-redrives-per-day": 0 } },
+        { settings: { "max-messages": 999999 } },
+      ].map((more) => [DENIED, { cmd: "subscription set", name: "cms", ...more }]),
       ...["pause", "resume", "delete"].map((verb) => [DENIED, { cmd: `subscription ${verb}`, name: "cms" }]),
       ...["app", "absent"].map((name) => [DENIED, { cmd: "subscription show", name }]),
       [DENIED, { cmd: "replay start", subscription: "app", from: "1h ago" }],
       [DENIED, { cmd: "topic set", name: "news", settings: { "archive-days": 1 } }],
     ]);
-    assert.deepEqual((await c.ask({ cmd: "subscription list" })).result.subscriptions.map((s) => s.subscription), ["cms"]);
+    assert.deepEqual(
+      (await c.ask({ cmd: "subscription list" })).result.subscriptions.map((s) => s.subscription),
+      ["cms"],
+    );
     assert.deepEqual((await c.ask({ cmd: "topic list" })).result.topics, []);
   }
   const c = await t.client("cms", "admin", await key("vendor-admin", "cms*:admin,manage"));
   await expect(c, [[DENIED, { cmd: "subscription create", name: "cms2", topic: "news" }]]);
   const { kinds, prefix, settings } = await t.show("cms");
-  assert.deepEqual([kinds, prefix, settings["lease-secs"], settings["max-replays-per-day"]], ["article,video", "news/", 90, 9]);
+  assert.deepEqual(
+    [kinds, prefix, settings["lease-secs"], settings["max-replays-per-day"]],
+    ["article,video", "news/", 90, 9],
+  );
 });
 
 test("holdfastctl prints the same output over wss and over the control socket", async () => {
   const remote = (line) => t.remote("news", line);
-  for (const line of ["subscription list", "subscription show app", "topic set news dedup-window-secs=300 --json", "topic set news archive-days=0", "subscription set cms --kinds , --json"])
+  for (const line of [
+    "subscription list",
+    "subscription show app",
+    "topic set news dedup-window-secs=300 --json",
+    "topic set news archive-days=0",
+    "subscription set cms --kinds , --json",
+  ])
     assert.deepEqual(await remote(line), await t.ctl(line));
   assert.equal((await remote("topic delete news --yes")).code, 8);
 });

@@ -16,7 +16,8 @@ after(() => t?.cluster.down());
 const count = async (name) => (await t.show(name)).messages;
 const published = async (name) => (await t.json(`topic show ${name}`)).published;
 const keyFor = (id, rules) => t.json(`key create ${id} --allow`, rules);
-const sqs = (action, request, key = t.cluster.info.access_key) => HttpConnection.once(node.sqs, sqsRequest(key, action, request));
+const sqs = (action, request, key = t.cluster.info.access_key) =>
+  HttpConnection.once(node.sqs, sqsRequest(key, action, request));
 const send = (name, key) => sqs("SendMessage", { QueueUrl: `http://localhost/0/${name}`, MessageBody: "x" }, key);
 
 /** Creates a topic and a queue with one name. t.made has the topic's credentials under topics/NAME. */
@@ -55,7 +56,10 @@ test("a plain name reaches the topic only while no queue has the name", async ()
 
 test("a password applies only to the queue or topic that it was made for", async () => {
   await twins("two");
-  for (const [own, other] of [["two", "topics/two"], ["topics/two", "two"]]) {
+  for (const [own, other] of [
+    ["two", "topics/two"],
+    ["topics/two", "two"],
+  ]) {
     const client = await t.client(other, "publisher", t.made[own].logins.publisher);
     assert.ok(client.loginReply.code > 0, `the password of ${own} was accepted by ${other}`);
     await client.drop();
@@ -68,7 +72,10 @@ test("a password applies only to the queue or topic that it was made for", async
 test("a rule for queues or topics does not cover the other kind", async () => {
   await twins("three");
   await t.json("topic create three-alone");
-  const keys = { queues: await keyFor("q", "queues/three*:publish"), topics: await keyFor("t", "topics/three*:publish") };
+  const keys = {
+    queues: await keyFor("q", "queues/three*:publish"),
+    topics: await keyFor("t", "topics/three*:publish"),
+  };
   for (const [kind, { id, secret }] of Object.entries(keys)) {
     for (const path of ["three", "topics/three", "three-alone"]) {
       const client = await t.client(path, "publisher", { username: id, password: secret });
@@ -96,7 +103,10 @@ test("a topic name can have 256 characters", async () => {
 
   const file = join(t.cluster.dir, "long.backup");
   const { queues } = await t.json("backup", file, "--queue", `topics/${name}`);
-  assert.deepEqual(queues.map(({ queue }) => queue), [`topics/${name}`]);
+  assert.deepEqual(
+    queues.map(({ queue }) => queue),
+    [`topics/${name}`],
+  );
   assert.equal((await t.json(`subscription show long`)).topic, name);
   assert.equal(await count("long"), 2);
 });

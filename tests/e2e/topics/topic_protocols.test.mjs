@@ -22,7 +22,15 @@ before(async () => {
   everything = cluster.info.access_key;
   made.demo = cluster.info;
   made[topic] = ctl("topic", "create", topic);
-  made[sub] = made[dlq] = ctl("subscription", "create", sub, "--topic", topic, "max-deliveries=4", "saved-session-timeout-secs=10");
+  made[sub] = made[dlq] = ctl(
+    "subscription",
+    "create",
+    sub,
+    "--topic",
+    topic,
+    "max-deliveries=4",
+    "saved-session-timeout-secs=10",
+  );
 });
 after(() => cluster?.down());
 
@@ -54,21 +62,32 @@ async function http(request) {
   if (response.status < 200 || response.status > 299) throw new Error(outcome(response));
   return response.text;
 }
-const sqs = async (queue, action, more, key = everything) => JSON.parse(await http(sqsRequest(key, action, { QueueUrl: `http://localhost/0/${queue}`, ...more })));
-const smq = (queue, method, query, body, key = everything) => http(smqRequest(key, method, `/queues/${queue}/messages${query}`, body));
+const sqs = async (queue, action, more, key = everything) =>
+  JSON.parse(await http(sqsRequest(key, action, { QueueUrl: `http://localhost/0/${queue}`, ...more })));
+const smq = (queue, method, query, body, key = everything) =>
+  http(smqRequest(key, method, `/queues/${queue}/messages${query}`, body));
 const amqp = (key = everything) => Connection.open(node.amqps, { key, tls: { ca: cluster.ca } });
 const redrive = (dlq, key) => sqs(dlq, "StartMessageMoveTask", { SourceArn: `arn:aws:sqs:local:0:${dlq}` }, key);
 const ofWebSocket = ({ type, recdat, ...frame }) => ({ deliveries: 1, ...frame });
 
 const systemAttributes = (field) => ({
-  publisherkey: field("MessageGroupId"), sequence_number: numberOf(field("SequenceNumber")), kind: field("Kind"), topic: field("Topic"), replayed: field("Replayed") && field("Replayed") === "true",
-  dead_deliveries: numberOf(field("DeadLetterDeliveries")), dead_reason: field("DeadLetterReason"), dead_at: numberOf(field("DeadLetterTimestamp")),
+  publisherkey: field("MessageGroupId"),
+  sequence_number: numberOf(field("SequenceNumber")),
+  kind: field("Kind"),
+  topic: field("Topic"),
+  replayed: field("Replayed") && field("Replayed") === "true",
+  dead_deliveries: numberOf(field("DeadLetterDeliveries")),
+  dead_reason: field("DeadLetterReason"),
+  dead_at: numberOf(field("DeadLetterTimestamp")),
 });
 
 function checkSums({ Body, MD5OfBody, MessageAttributes, MD5OfMessageAttributes }) {
   const md5 = (text) => createHash("md5").update(text).digest("hex");
   const sized = (text) => `\0\0\0${String.fromCharCode(text.length)}${text}`;
-  const encoded = Object.keys(MessageAttributes ?? {}).sort().map((name) => `${sized(name)}${sized("String")}\x01${sized(MessageAttributes[name].StringValue)}`).join("");
+  const encoded = Object.keys(MessageAttributes ?? {})
+    .sort()
+    .map((name) => `${sized(name)}${sized("String")}\x01${sized(MessageAttributes[name].StringValue)}`)
+    .join("");
   assert.deepEqual([MD5OfBody, MD5OfMessageAttributes], [md5(Body), encoded ? md5(encoded) : undefined]);
 }
 
@@ -81,38 +100,78 @@ const PROTOCOLS = {
       const client = await logIn(queue, "subscriber", { capacity: 1 });
       return async () => {
         const { attributes, ...message } = ofWebSocket(await client.message());
-        return { message, lose: () => client.drop(), ack: () => succeed(client, { id: message.id, ack: 1 }).then(() => client.ask({ logout: true })) };
+        return {
+          message,
+          lose: () => client.drop(),
+          ack: () => succeed(client, { id: message.id, ack: 1 }).then(() => client.ask({ logout: true })),
+        };
       };
     },
   },
   sqs: {
-    send: (queue, { body, publisherkey, ...labels }) => sqs(queue, "SendMessage", {
-      MessageBody: body, MessageGroupId: publisherkey, MessageAttributes: Object.fromEntries(Object.entries(labels).map(([name, StringValue]) => [name, { DataType: "String", StringValue }])),
-    }),
+    send: (queue, { body, publisherkey, ...labels }) =>
+      sqs(queue, "SendMessage", {
+        MessageBody: body,
+        MessageGroupId: publisherkey,
+        MessageAttributes: Object.fromEntries(
+          Object.entries(labels).map(([name, StringValue]) => [name, { DataType: "String", StringValue }]),
+        ),
+      }),
     listen(queue, key) {
-      const answer = sqs(queue, "ReceiveMessage", { WaitTimeSeconds: 20, AttributeNames: ["All"], MessageAttributeNames: ["All"] }, key);
+      const answer = sqs(
+        queue,
+        "ReceiveMessage",
+        { WaitTimeSeconds: 20, AttributeNames: ["All"], MessageAttributeNames: ["All"] },
+        key,
+      );
       return async () => {
         const [m] = (await answer).Messages;
         const { Attributes: a, ReceiptHandle } = m;
         checkSums(m);
-        assert.deepEqual([m.MessageAttributes?.kind?.StringValue, m.MessageAttributes?.topic?.StringValue], [a.Kind, a.Topic]);
-        const message = defined({ id: m.MessageId, body: m.Body, accepted_at: Number(a.SentTimestamp), deliveries: Number(a.ApproximateReceiveCount), ...systemAttributes((name) => a[name]) });
+        assert.deepEqual(
+          [m.MessageAttributes?.kind?.StringValue, m.MessageAttributes?.topic?.StringValue],
+          [a.Kind, a.Topic],
+        );
+        const message = defined({
+          id: m.MessageId,
+          body: m.Body,
+          accepted_at: Number(a.SentTimestamp),
+          deliveries: Number(a.ApproximateReceiveCount),
+          ...systemAttributes((name) => a[name]),
+        });
         return { message, lose() {}, ack: () => sqs(queue, "DeleteMessage", { ReceiptHandle }, key) };
       };
     },
   },
   smq: {
     send(queue, { body, publisherkey, kind, topic }) {
-      const fields = Object.entries(defined({ MessageBody: body, MessageGroupId: publisherkey, Kind: kind, Topic: topic }));
-      return smq(queue, "POST", "", `<Message>${fields.map(([name, value]) => `<${name}>${value}</${name}>`).join("")}</Message>`);
+      const fields = Object.entries(
+        defined({ MessageBody: body, MessageGroupId: publisherkey, Kind: kind, Topic: topic }),
+      );
+      return smq(
+        queue,
+        "POST",
+        "",
+        `<Message>${fields.map(([name, value]) => `<${name}>${value}</${name}>`).join("")}</Message>`,
+      );
     },
     listen(queue, key) {
       const answer = smq(queue, "GET", "?waitseconds=20", "", key);
       return async () => {
         const xml = await answer;
         const field = (name) => elements(xml, name)[0];
-        const message = defined({ id: field("MessageId"), body: field("MessageBody"), accepted_at: Number(field("EnqueueTime")), deliveries: Number(field("DequeueCount")), ...systemAttributes(field) });
-        return { message, lose() {}, ack: () => smq(queue, "DELETE", `?ReceiptHandle=${field("ReceiptHandle")}`, "", key) };
+        const message = defined({
+          id: field("MessageId"),
+          body: field("MessageBody"),
+          accepted_at: Number(field("EnqueueTime")),
+          deliveries: Number(field("DequeueCount")),
+          ...systemAttributes(field),
+        });
+        return {
+          message,
+          lose() {},
+          ack: () => smq(queue, "DELETE", `?ReceiptHandle=${field("ReceiptHandle")}`, "", key),
+        };
       };
     },
   },
@@ -130,9 +189,18 @@ const PROTOCOLS = {
         const annotation = (name) => m.message_annotations?.[`x-opt-${name}`];
         assert.deepEqual([m.subject, m.application_properties?.topic], [annotation("kind"), annotation("topic")]);
         const message = defined({
-          id: rhea.uuid_to_string(m.delivery.tag), body: m.body, publisherkey: m.group_id, deliveries: m.delivery_count + 1, sequence_number: annotation("sequence-number"),
-          kind: annotation("kind"), topic: annotation("topic"), accepted_at: numberOf(annotation("enqueued-time")), replayed: annotation("replayed"),
-          dead_deliveries: annotation("dead-deliveries"), dead_reason: annotation("dead-reason"), dead_at: numberOf(annotation("dead-time")),
+          id: rhea.uuid_to_string(m.delivery.tag),
+          body: m.body,
+          publisherkey: m.group_id,
+          deliveries: m.delivery_count + 1,
+          sequence_number: annotation("sequence-number"),
+          kind: annotation("kind"),
+          topic: annotation("topic"),
+          accepted_at: numberOf(annotation("enqueued-time")),
+          replayed: annotation("replayed"),
+          dead_deliveries: annotation("dead-deliveries"),
+          dead_reason: annotation("dead-reason"),
+          dead_at: numberOf(annotation("dead-time")),
         });
         return { message, lose: () => connection.end(), ack: () => receiver.settle(m) };
       };
@@ -151,7 +219,8 @@ async function consume(protocol, queue, key) {
   await ack();
   return message;
 }
-const getmsg = async (queue, id) => ofWebSocket((await succeed(await logIn(queue, "admin"), { cmd: "getmsg", id })).msg);
+const getmsg = async (queue, id) =>
+  ofWebSocket((await succeed(await logIn(queue, "admin"), { cmd: "getmsg", id })).msg);
 
 /** Publishes a message, dead-letters it and returns its id. */
 async function addDeadLetter() {
@@ -180,8 +249,12 @@ for (const from of EACH) {
   }
 }
 
-const REFUSALS = { // The errors for an invalid label and for consuming from a topic.
-  websocket: [/217/, /632/], sqs: [/400 InvalidParameterValue/, /400 UnsupportedOperation/], smq: [/400 InvalidArgument/, /400 InvalidArgument/], amqp: [/invalid-field/, /not-found.*topics\/NAME/],
+const REFUSALS = {
+  // The errors for an invalid label and for consuming from a topic.
+  websocket: [/217/, /632/],
+  sqs: [/400 InvalidParameterValue/, /400 UnsupportedOperation/],
+  smq: [/400 InvalidArgument/, /400 InvalidArgument/],
+  amqp: [/invalid-field/, /not-found.*topics\/NAME/],
 };
 for (const protocol of EACH) {
   test(`labels from ${protocol} are filtered by a subscription, validated by a topic and ignored by a queue`, async (t) => {
@@ -203,19 +276,35 @@ test("SQS and SMQ return specific errors for unsupported deletes, changes and re
   await assert.rejects(sqs(topic, "DeleteQueue"), /400 QueueDoesNotExist/);
   await assert.rejects(sqs(dlq, "DeleteQueue"), /400 UnsupportedOperation/);
   await assert.rejects(http(smqRequest(everything, "DELETE", `/queues/${dlq}`)), /400 InvalidArgument/);
-  await assert.rejects(sqs(sub, "SetQueueAttributes", { Attributes: { RedrivePolicy: "" } }), /400 UnsupportedOperation/);
+  await assert.rejects(
+    sqs(sub, "SetQueueAttributes", { Attributes: { RedrivePolicy: "" } }),
+    /400 UnsupportedOperation/,
+  );
   ctl("subscription", "pause", sub);
   await assert.rejects(redrive(dlq), /400 UnsupportedOperation/);
   ctl("subscription", "resume", sub);
   await redrive(dlq);
-  await until(() => redrive(dlq).then(() => false, (error) => error.message === "403 OverLimit"));
+  await until(() =>
+    redrive(dlq).then(
+      () => false,
+      (error) => error.message === "403 OverLimit",
+    ),
+  );
 });
 
 test("holdfastctl pub sets labels, and sub --json and msg get show them", () => {
   function at(queue, ...args) {
     const file = join(cluster.dir, `${queue}.json`);
     writeFileSync(file, JSON.stringify(made[queue]), { mode: 0o600 });
-    return printed(...args, "--url", new URL(queue, node.url).href, "--ca", cluster.info.ca, "--login-file", file).trim();
+    return printed(
+      ...args,
+      "--url",
+      new URL(queue, node.url).href,
+      "--ca",
+      cluster.info.ca,
+      "--login-file",
+      file,
+    ).trim();
   }
   assert.throws(() => at(topic, "pub", "one", "--kind", "a b"), /Invalid kind or topic/);
   const id = at(topic, "pub", "one", "--key", STORY.publisherkey, "--kind", STORY.kind, "--subject", STORY.topic);
@@ -256,13 +345,23 @@ for (const name of [sub, dlq]) {
     const ids = [await addDeadLetter(), await addDeadLetter(), await addDeadLetter()];
     const seen = [await first];
     for (const protocol of ["smq", "sqs", "smq"]) seen.push(await receive(protocol, dlq, key));
-    assert.deepEqual(seen.map(({ message }) => message.id), [...ids, ids[0]]);
+    assert.deepEqual(
+      seen.map(({ message }) => message.id),
+      [...ids, ids[0]],
+    );
     assert.deepEqual(elements(await smq(dlq, "GET", "?peekonly=true&numOfMessages=16", "", key), "MessageId"), ids);
     assert.equal((await sqs(dlq, "ListQueues", { QueueNamePrefix: dlq }, key)).QueueUrls.length, 1);
     const admin = await logIn(dlq, "admin", { username: key.id, password: key.secret });
     await succeed(admin, { cmd: "getmsg", id: ids[0] });
     await assert.rejects(succeed(admin, { cmd: "delmsg", id: ids[0] }), /660/);
-    for (const harm of [seen[0].ack, seen[1].ack, () => sqs(dlq, "PurgeQueue", {}, key), () => redrive(dlq, key), () => receive("amqp", dlq, key)]) await assert.rejects(harm, DENIED);
+    for (const harm of [
+      seen[0].ack,
+      seen[1].ack,
+      () => sqs(dlq, "PurgeQueue", {}, key),
+      () => redrive(dlq, key),
+      () => receive("amqp", dlq, key),
+    ])
+      await assert.rejects(harm, DENIED);
     for (const id of ids) assert.equal((await consume("sqs", dlq)).id, id);
   });
 
@@ -294,7 +393,8 @@ test("D8 a dead letter keeps its content, delivery count, reason and time howeve
   const { id } = await publish("websocket", { ...STORY, attributes: { a: "1", z: "2" } });
   const alive = await getmsg(sub, id);
   const subscriber = await logIn(sub, "subscriber", { capacity: 1 });
-  for (const how of [{ retry: 0 }, {}]) await succeed(subscriber, { id: (await subscriber.message()).id, ack: 0, ...how });
+  for (const how of [{ retry: 0 }, {}])
+    await succeed(subscriber, { id: (await subscriber.message()).id, ack: 0, ...how });
   await subscriber.ask({ logout: true });
   const dead = await getmsg(dlq, id);
   assert.deepEqual(dead, { ...alive, dead_deliveries: 2, dead_reason: "nack", dead_at: dead.dead_at });
@@ -302,7 +402,8 @@ test("D8 a dead letter keeps its content, delivery count, reason and time howeve
   for (let i = 0; i < 20; i++) await sqs(dlq, "ReceiveMessage", { VisibilityTimeout: 0, WaitTimeSeconds: 20 });
   const inspector = keyFor(`${sub}:inspect`);
   for (const protocol of BY_KEY) {
-    const message = protocol === "amqp" ? await consume(protocol, dlq) : (await receive(protocol, dlq, inspector)).message;
+    const message =
+      protocol === "amqp" ? await consume(protocol, dlq) : (await receive(protocol, dlq, inspector)).message;
     assert.deepEqual({ ...message, deliveries: 1, attributes: alive.attributes }, dead);
   }
 });
@@ -313,7 +414,10 @@ for (const protocol of EACH) {
     const next = await PROTOCOLS[protocol].listen(sub);
     await sqs(sub, "GetQueueAttributes"); // This request follows the consumer's, so the consumer is waiting when it returns.
     await until(() => redrive(dlq)); // Retry until the previous task has ended.
-    const { message: { accepted_at, ...message }, ack } = await next();
+    const {
+      message: { accepted_at, ...message },
+      ack,
+    } = await next();
     await ack();
     assert.deepEqual(message, { ...STORY, id, sequence_number: sequence, deliveries: 1 });
   });

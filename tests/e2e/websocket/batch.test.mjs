@@ -12,12 +12,23 @@ const clients = [];
 const ctl = (...args) => cluster.ctl(leader, ...args);
 const idsOf = (entries) => entries.map((entry) => entry.id);
 const codesOf = (results) => results.map((result) => result.code ?? 0);
-const numbered = (count, fields) => Array.from({ length: count }, (_, i) => ({ body: String(i).padEnd(200), ...fields?.(i) }));
+const numbered = (count, fields) =>
+  Array.from({ length: count }, (_, i) => ({ body: String(i).padEnd(200), ...fields?.(i) }));
 
 async function logIn(queue, role, { key = everything, socket = { perMessageDeflate: false }, ...fields } = {}) {
   const client = await until(() => Client.open(node.url + queue, cluster.ca, socket)); // The follower may not know the queue yet.
   clients.push(client);
-  client.loginReply = succeeds(await client.ask({ username: key.id, password: key.secret, role, queuetype: "distribute", extended: true, batch: true, ...fields }));
+  client.loginReply = succeeds(
+    await client.ask({
+      username: key.id,
+      password: key.secret,
+      role,
+      queuetype: "distribute",
+      extended: true,
+      batch: true,
+      ...fields,
+    }),
+  );
   return client;
 }
 
@@ -42,13 +53,19 @@ test("batches need the extended mode and the distribute mode", async () => {
 
 test("the largest batch is confirmed, delivered and acknowledged in order", async () => {
   ctl("queue", "create", "full");
-  const [publisher, subscriber] = [await logIn("full", "publisher"), await logIn("full", "subscriber", { capacity: 1024 })];
-  const sent = numbered(1024, (i) => ({ durability: 1 + i % 2 }));
+  const [publisher, subscriber] = [
+    await logIn("full", "publisher"),
+    await logIn("full", "subscriber", { capacity: 1024 }),
+  ];
+  const sent = numbered(1024, (i) => ({ durability: 1 + (i % 2) }));
   const ids = idsOf(await batch.publish(publisher, sent));
   const first = await batch.deliveries(subscriber);
-  const received = [...first, ...await batch.receive(subscriber, 1024 - first.length)];
+  const received = [...first, ...(await batch.receive(subscriber, 1024 - first.length))];
   assert.ok(first.length > 1);
-  assert.deepEqual(received.map((m) => [m.id, String(m.body), m.type, m.deliveries]), sent.map((m, i) => [ids[i], m.body, 1, 1]));
+  assert.deepEqual(
+    received.map((m) => [m.id, String(m.body), m.type, m.deliveries]),
+    sent.map((m, i) => [ids[i], m.body, 1, 1]),
+  );
   assert.ok(Math.abs(received[0].received - Date.now()) < 600000);
   assert.deepEqual(await batch.ack(subscriber, [...ids.slice(1), ids[1]]), [...Array(1023).fill(0), 301]);
   succeeds(await subscriber.ask({ id: ids[0], ack: 1 }));
@@ -57,7 +74,16 @@ test("the largest batch is confirmed, delivered and acknowledged in order", asyn
 test("each publish has its own result, and a JSON reply keeps its place between batches", async () => {
   ctl("queue", "create", "mixed", "max-messages=3", "max-message-bytes=1024");
   const publisher = await logIn("mixed", "publisher");
-  const publishes = [{ dedupid: "d" }, { priority: 17 }, { body: "x".repeat(1025) }, { durability: 0 }, { dedupid: "d" }, { producerseq: 1 }, {}, {}];
+  const publishes = [
+    { dedupid: "d" },
+    { priority: 17 },
+    { body: "x".repeat(1025) },
+    { durability: 0 },
+    { dedupid: "d" },
+    { producerseq: 1 },
+    {},
+    {},
+  ];
   publisher.socket.send(batch.encodePublishes(publishes.map((fields) => ({ body: "x", ...fields }))));
   publisher.send({ body: "x" });
   publisher.socket.send(batch.encodePublishes([{ body: "x" }]));
@@ -77,16 +103,25 @@ test("a producer can retry a batch with other boundaries on a new connection", a
   const second = await logIn("retried", "publisher", { producerid: first.loginReply.producerid });
   const ids = idsOf(await batch.publish(second, sent.slice(10), 10));
   assert.deepEqual(ids.slice(0, 60), stored.slice(10));
-  assert.deepEqual(idsOf(await batch.receive(await logIn("retried", "subscriber", { capacity: 200 }), 120)), [...stored.slice(0, 10), ...ids]);
+  assert.deepEqual(idsOf(await batch.receive(await logIn("retried", "subscriber", { capacity: 200 }), 120)), [
+    ...stored.slice(0, 10),
+    ...ids,
+  ]);
 });
 
 test("a topic filters on the labels and the raw bodies of a batch", async () => {
   ctl("topic", "create", "news");
   ctl("subscription", "create", "cms", "--topic", "news", "--policy", '{"n":[1]}', "--policy-scope", "body");
-  const sent = [{ body: '{"n":2}' }, { body: '{"n":1}', kind: "a b" }, { body: '{"n":1}', kind: "article", topic: "a/b", attributes: { a: "é" } }];
+  const sent = [
+    { body: '{"n":2}' },
+    { body: '{"n":1}', kind: "a b" },
+    { body: '{"n":1}', kind: "article", topic: "a/b", attributes: { a: "é" } },
+  ];
   const results = await batch.publish(await logIn("news", "publisher"), sent);
   assert.deepEqual(codesOf(results), [0, 217, 0]);
-  const [{ id, kind, topic, attributes, sequence_number }] = await batch.deliveries(await logIn("cms", "subscriber", { capacity: 9 }));
+  const [{ id, kind, topic, attributes, sequence_number }] = await batch.deliveries(
+    await logIn("cms", "subscriber", { capacity: 9 }),
+  );
   assert.deepEqual([id, kind, topic, attributes, sequence_number], [results[2].id, "article", "a/b", { a: "é" }, 2]);
 });
 
@@ -95,9 +130,14 @@ for (const perMessageDeflate of [false, true]) {
     const queue = `sizes-${perMessageDeflate}`;
     ctl("queue", "create", queue);
     const publisher = await logIn(queue, "publisher", { socket: { perMessageDeflate } });
-    const bodies = [0, 1, 84, 900, 900, 16383, 16384, 49152, 5, 1 << 20, 65536, 0].map((size) => Buffer.alloc(size, `${size} `));
+    const bodies = [0, 1, 84, 900, 900, 16383, 16384, 49152, 5, 1 << 20, 65536, 0].map((size) =>
+      Buffer.alloc(size, `${size} `),
+    );
     for (const body of bodies) assert.deepEqual(codesOf(await batch.publish(publisher, [{ body, type: 2 }])), [0]);
-    const received = await batch.receive(await logIn(queue, "subscriber", { capacity: 99, socket: { perMessageDeflate } }), bodies.length);
+    const received = await batch.receive(
+      await logIn(queue, "subscriber", { capacity: 99, socket: { perMessageDeflate } }),
+      bodies.length,
+    );
     assert.ok(received.every((m, i) => m.type === 2 && m.body.equals(bodies[i])));
   });
 }
@@ -123,15 +163,22 @@ test("a malformed batch stores nothing and closes the connection", async () => {
 
 test("batches that are in flight when the leader is killed take effect exactly once", async () => {
   ctl("queue", "create", "failover");
-  const [publisher, subscriber] = [await logIn("failover", "publisher"), await logIn("failover", "subscriber", { capacity: 1024 })];
+  const [publisher, subscriber] = [
+    await logIn("failover", "publisher"),
+    await logIn("failover", "subscriber", { capacity: 1024 }),
+  ];
   const [rounds, size] = [30, 120];
-  for (let i = 0; i < rounds; i++) publisher.socket.send(batch.encodePublishes(numbered(size, () => ({ durability: 2 }))));
+  for (let i = 0; i < rounds; i++)
+    publisher.socket.send(batch.encodePublishes(numbered(size, () => ({ durability: 2 }))));
   const received = [];
   for (let killed; received.length < rounds * size;) {
     const ids = idsOf(await batch.deliveries(subscriber));
     const acked = batch.ack(subscriber, ids);
     await (killed ??= cluster.command("kill", String(leader)));
-    assert.deepEqual(await acked, ids.map(() => 0));
+    assert.deepEqual(
+      await acked,
+      ids.map(() => 0),
+    );
     received.push(...ids);
   }
   const confirmed = [];

@@ -28,23 +28,44 @@ const workers = [];
 /** Starts a worker and waits until it has logged in. Its `jobs` are the bodies of the jobs that it has started. */
 async function startWorker(concurrency) {
   const { id, secret } = cluster.info.access_key;
-  const env = { ...process.env, HOLDFAST_URL: follower.url.replace(/\/$/, ""), HOLDFAST_ACCESS_KEY: `${id}:${secret}`, HOLDFAST_CA: cluster.info.ca };
-  const worker = spawn(process.execPath, ["worker.mjs", String(concurrency)], { cwd: cluster.dir, env, stdio: ["ignore", "pipe", "inherit"] });
+  const env = {
+    ...process.env,
+    HOLDFAST_URL: follower.url.replace(/\/$/, ""),
+    HOLDFAST_ACCESS_KEY: `${id}:${secret}`,
+    HOLDFAST_CA: cluster.info.ca,
+  };
+  const worker = spawn(process.execPath, ["worker.mjs", String(concurrency)], {
+    cwd: cluster.dir,
+    env,
+    stdio: ["ignore", "pipe", "inherit"],
+  });
   workers.push(worker);
   worker.jobs = [];
-  createInterface(worker.stdout).on("line", (line) => (line === "ready" ? (worker.isReady = true) : worker.jobs.push(line)));
+  createInterface(worker.stdout).on("line", (line) =>
+    line === "ready" ? (worker.isReady = true) : worker.jobs.push(line),
+  );
   await until(() => worker.isReady);
   return worker;
 }
 
-const timeoutEvents = () => readFileSync(join(follower.dir, "log"), "utf8").split("\n").filter((line) => line.includes("consumer.timed_out"));
+const timeoutEvents = () =>
+  readFileSync(join(follower.dir, "log"), "utf8")
+    .split("\n")
+    .filter((line) => line.includes("consumer.timed_out"));
 
 before(async () => {
   cluster = await Cluster.up();
   leader = await cluster.waitLeader();
   follower = cluster.info.nodes.find((n) => n.id !== leader);
   // With this saved-session timeout, the test fails if a consumer timeout only saves the session.
-  cluster.ctl(leader, "queue", "set", "demo", `consumer-timeout-secs=${TIMEOUT_SECS}`, "saved-session-timeout-secs=3600");
+  cluster.ctl(
+    leader,
+    "queue",
+    "set",
+    "demo",
+    `consumer-timeout-secs=${TIMEOUT_SECS}`,
+    "saved-session-timeout-secs=3600",
+  );
   publisher = await cluster.publisher({ node: leader - 1 });
   cpSync(join(root, "src/client/js"), join(cluster.dir, "node_modules/holdfast"), { recursive: true });
   symlinkSync(join(root, "tests/e2e/node_modules/ws"), join(cluster.dir, "node_modules/ws"));
@@ -89,5 +110,8 @@ test("a stopped worker loses its 8 jobs to an idle one, and a healthy worker kee
   await admin.drop();
   assert.deepEqual([healthy.jobs, idle.jobs.length], [["long"], 8]);
   assert.equal(timeoutEvents().length, 1);
-  assert.match(timeoutEvents()[0], new RegExp(`address=127\\.0\\.0\\.1:\\d+ queue="?demo"? timeout_secs=${TIMEOUT_SECS}`));
+  assert.match(
+    timeoutEvents()[0],
+    new RegExp(`address=127\\.0\\.0\\.1:\\d+ queue="?demo"? timeout_secs=${TIMEOUT_SECS}`),
+  );
 });

@@ -19,9 +19,14 @@ const numbered = (prefix, count) => Array.from({ length: count }, (_, i) => pref
 /** Starts a worker process and waits until it consumes. Its reports are collected in `reports`, and its jobs in `bodies`. */
 async function startWorker(protocol, queue, capacity = 10) {
   const options = { protocol, node, ca: String(cluster.ca), key, queue, capacity };
-  const worker = Object.assign(fork(`${root}/tests/e2e/lib/worker.mjs`, [JSON.stringify(options)], { execArgv: [] }), { reports: [], bodies: [] });
+  const worker = Object.assign(fork(`${root}/tests/e2e/lib/worker.mjs`, [JSON.stringify(options)], { execArgv: [] }), {
+    reports: [],
+    bodies: [],
+  });
   workers.add(worker);
-  worker.on("message", (report) => (report.body === undefined ? worker.reports.push(report) : worker.bodies.push(report.body)));
+  worker.on("message", (report) =>
+    report.body === undefined ? worker.reports.push(report) : worker.bodies.push(report.body),
+  );
   await until(() => worker.reports.length + worker.bodies.length > 0);
   return worker;
 }
@@ -68,11 +73,16 @@ test("a paused queue accepts publishes, and delivers them in no protocol until i
   const amqp = await Connection.open(node.amqp);
   assert.deepEqual(await (await amqp.receiver("paused")).drain(), []);
   amqp.end();
-  const poll = await HttpConnection.once(node.sqs, sqsRequest(key, "ReceiveMessage", { QueueUrl: "paused", WaitTimeSeconds: 1 }));
+  const poll = await HttpConnection.once(
+    node.sqs,
+    sqsRequest(key, "ReceiveMessage", { QueueUrl: "paused", WaitTimeSeconds: 1 }),
+  );
   assert.deepEqual([poll.status, elements(poll.text, "Body")], [200, []]);
   const { paused, messages, unacknowledged } = show("paused");
   assert.deepEqual([paused, messages, unacknowledged, worker.bodies], [true, 3, 0, []]);
-  await until(async () => value(await scrape(cluster.info.nodes[leader - 1]), "holdfast_queue_paused", { queue: "paused" }) === 1);
+  await until(
+    async () => value(await scrape(cluster.info.nodes[leader - 1]), "holdfast_queue_paused", { queue: "paused" }) === 1,
+  );
 
   assert.equal(ctl("queue", "resume", "paused").paused, false);
   await until(() => worker.bodies.length === 3);
@@ -97,12 +107,17 @@ test("round-robin spreads jobs evenly over workers with a large capacity", async
   const three = await Promise.all([1, 2, 3].map(() => startWorker("base", "spread")));
   await publish("spread", numbered("keep", 12));
   await until(() => three.flatMap((worker) => worker.bodies).length === 12);
-  assert.deepEqual(three.map((worker) => worker.bodies.length), [4, 4, 4]);
+  assert.deepEqual(
+    three.map((worker) => worker.bodies.length),
+    [4, 4, 4],
+  );
 });
 
 test("stopped workers of every kind lose their jobs at the ack timeout, which a new leader enforces", async () => {
   await createQueue("hung", "dispatch=round-robin");
-  const [base, extended, amqp] = await Promise.all(["base", "extended", "amqp"].map((protocol) => startWorker(protocol, "hung", 1)));
+  const [base, extended, amqp] = await Promise.all(
+    ["base", "extended", "amqp"].map((protocol) => startWorker(protocol, "hung", 1)),
+  );
   const ids = await publish("hung", numbered("keep", 3));
   await until(() => [base, extended, amqp].every((worker) => worker.bodies.length === 1));
   for (const worker of [base, extended, amqp]) worker.kill("SIGSTOP");
@@ -112,7 +127,8 @@ test("stopped workers of every kind lose their jobs at the ack timeout, which a 
 
   await until(() => new Set(healthy.bodies).size === 3);
   ctl("queue", "set", "hung", "ack-timeout-secs=0");
-  for (const id of ids) assert.match(JSON.stringify(ctl("msg", "history", id, "--queue", "hung")), /"returned","reason":"ack-timeout"/);
+  for (const id of ids)
+    assert.match(JSON.stringify(ctl("msg", "history", id, "--queue", "hung")), /"returned","reason":"ack-timeout"/);
   for (const worker of [base, extended, amqp]) worker.kill("SIGCONT");
   await until(() => extended.reports.some((frame) => frame.timedout === true && ids.includes(frame.id)));
   await until(() => amqp.reports.some((report) => report.settledWithoutState));
@@ -150,7 +166,10 @@ test("only the job on which an AMQP client always closes its link is dead-letter
   await first.close();
   await (await prefetch(amqp, "throws", 3)).close();
   await prefetch(amqp, "throws", 2);
-  assert.deepEqual(ctl("dlq", "list", "--queue", "throws").messages.map(({ id }) => id), [ids[1]]);
+  assert.deepEqual(
+    ctl("dlq", "list", "--queue", "throws").messages.map(({ id }) => id),
+    [ids[1]],
+  );
   amqp.end();
 });
 
@@ -160,13 +179,20 @@ for (const [protocol, ...settings] of [["base", "max-deliveries=3"], ["amqp", "m
     await createQueue(queue, ...settings);
     const ids = await publish(queue, [...numbered("job", 4), "crash", ...numbered("other", 5)]);
     let worker = await startWorker(protocol, queue);
-    await until(async () => {
-      const { messages, dead_letter, unacknowledged } = show(queue);
-      if (messages === dead_letter) return true;
-      if (worker.signalCode !== null && unacknowledged === 0) worker = await startWorker(protocol, queue);
-    }, 60000, 200);
+    await until(
+      async () => {
+        const { messages, dead_letter, unacknowledged } = show(queue);
+        if (messages === dead_letter) return true;
+        if (worker.signalCode !== null && unacknowledged === 0) worker = await startWorker(protocol, queue);
+      },
+      60000,
+      200,
+    );
     const { messages, acked_total } = show(queue);
     assert.deepEqual([messages, acked_total], [1, 9]);
-    assert.match(JSON.stringify(ctl("msg", "history", ids[4], "--queue", queue)), /the consumer was lost while it had only this message/);
+    assert.match(
+      JSON.stringify(ctl("msg", "history", ids[4], "--queue", queue)),
+      /the consumer was lost while it had only this message/,
+    );
   });
 }

@@ -19,7 +19,14 @@ const newKey = (id, allow) => ctl("key", "create", id, "--allow", allow);
 async function tryLogin(queue, role, { key = everything, socket = { perMessageDeflate: false }, ...fields } = {}) {
   const client = await until(() => Client.open(node.url + queue, cluster.ca, socket)); // The follower may not know the queue yet.
   clients.push(client);
-  client.loginReply = await client.ask({ username: key.id, password: key.secret, role, queuetype: "distribute", extended: true, ...fields });
+  client.loginReply = await client.ask({
+    username: key.id,
+    password: key.secret,
+    role,
+    queuetype: "distribute",
+    extended: true,
+    ...fields,
+  });
   return client;
 }
 
@@ -55,7 +62,10 @@ test("an access key needs the permission of its role, in both queue types", asyn
     assert.deepEqual(publisher.loginReply, { status: "Success." });
     await publish(publisher, { body: queuetype });
     assert.equal((await subscriber.message()).body, queuetype);
-    for (const [role, key, permission] of [["publisher", reader, /publish permission/], ["subscriber", writer, /consume permission/]]) {
+    for (const [role, key, permission] of [
+      ["publisher", reader, /publish permission/],
+      ["subscriber", writer, /consume permission/],
+    ]) {
       const { loginReply } = await tryLogin("roles", role, { key, queuetype, capacity: 1 });
       refused(loginReply, 660);
       assert.match(loginReply.reason, permission);
@@ -81,7 +91,10 @@ test("an access key works for a topic and its subscription, and needs manage for
 test("deleting a key closes its connections, and so does the end of an old secret's validity", async () => {
   ctl("queue", "create", "revoked");
   const [deleted, rotated] = ["deleted", "rotated"].map((id) => newKey(id, "revoked:publish,consume"));
-  const doomed = [await logIn("revoked", "publisher", { key: deleted }), await logIn("revoked", "subscriber", { key: deleted, capacity: 1 })];
+  const doomed = [
+    await logIn("revoked", "publisher", { key: deleted }),
+    await logIn("revoked", "subscriber", { key: deleted, capacity: 1 }),
+  ];
   const old = await logIn("revoked", "publisher", { key: rotated });
   ctl("key", "delete", "deleted", "--yes");
   for (const client of doomed) await until(() => client.closeCode === 1006);
@@ -92,15 +105,40 @@ test("deleting a key closes its connections, and so does the end of an old secre
 });
 
 test("the login reply has the queue's settings, whose defaults apply to a publish", async () => {
-  ctl("queue", "create", "defaults", "max-message-bytes=5000", "consumer-timeout-secs=77", "max-subscriber-capacity=9", "delay-secs=600");
-  const [publisher, base, admin] = [await logIn("defaults", "publisher", { producerid: "" }), await logIn("defaults", "publisher", { extended: false }), await logIn("defaults", "admin")];
-  assert.deepEqual(publisher.loginReply.settings, { "max-message-bytes": 5000, "consumer-timeout-secs": 77, "max-subscriber-capacity": 9 });
+  ctl(
+    "queue",
+    "create",
+    "defaults",
+    "max-message-bytes=5000",
+    "consumer-timeout-secs=77",
+    "max-subscriber-capacity=9",
+    "delay-secs=600",
+  );
+  const [publisher, base, admin] = [
+    await logIn("defaults", "publisher", { producerid: "" }),
+    await logIn("defaults", "publisher", { extended: false }),
+    await logIn("defaults", "admin"),
+  ];
+  assert.deepEqual(publisher.loginReply.settings, {
+    "max-message-bytes": 5000,
+    "consumer-timeout-secs": 77,
+    "max-subscriber-capacity": 9,
+  });
   assert.deepEqual(await stored(admin, await publish(base, { body: "x" })), { durability: 1, delay: 0 });
-  assert.deepEqual(await stored(admin, await publish(publisher, { body: "x", producerseq: 1 })), { durability: 2, delay: 600 });
+  assert.deepEqual(await stored(admin, await publish(publisher, { body: "x", producerseq: 1 })), {
+    durability: 2,
+    delay: 600,
+  });
   assert.deepEqual(await stored(admin, await publish(publisher, "plain text")), { durability: 2, delay: 600 });
-  assert.deepEqual(await stored(admin, await publish(publisher, { body: "x", durability: 1, delay: 0 })), { durability: 1, delay: 0 });
+  assert.deepEqual(await stored(admin, await publish(publisher, { body: "x", durability: 1, delay: 0 })), {
+    durability: 1,
+    delay: 0,
+  });
   ctl("queue", "set", "defaults", "default-durability=0");
-  assert.deepEqual(await stored(admin, await publish(publisher, { body: "x", producerseq: 2, dedupid: "d" })), { durability: 0, delay: 600 });
+  assert.deepEqual(await stored(admin, await publish(publisher, { body: "x", producerseq: 2, dedupid: "d" })), {
+    durability: 0,
+    delay: 600,
+  });
 });
 
 test("max-message-bytes limits the decoded message, and an oversized publish leaves the connection open", async () => {
@@ -128,7 +166,10 @@ test("max-message-bytes limits the decoded message, and an oversized publish lea
 
 test("a delay and a retry may last a year", async () => {
   ctl("queue", "create", "year");
-  const [publisher, subscriber] = [await logIn("year", "publisher"), await logIn("year", "subscriber", { capacity: 1 })];
+  const [publisher, subscriber] = [
+    await logIn("year", "publisher"),
+    await logIn("year", "subscriber", { capacity: 1 }),
+  ];
   const delayed = await publish(publisher, { body: "delayed", delay: YEAR_SECS });
   const retried = await publish(publisher, { body: "retried" });
   assert.equal((await subscriber.message()).id, retried);
@@ -142,22 +183,34 @@ test("a delay and a retry may last a year", async () => {
 test("a message key with special characters is delivered, and selects its message in a purge", async () => {
   const made = ctl("queue", "create", "keys");
   writeFileSync(`${cluster.dir}/keys.json`, JSON.stringify(made), { mode: 0o600 });
-  const transports = [["--socket", node.socket, "--queue", "keys"], ["--url", `${node.url}keys`, "--ca", cluster.info.ca, "--login-file", `${cluster.dir}/keys.json`]];
-  const publisherkey = "\"Müller, Jo\" <jo@example.org>\\,text=🐋,";
+  const transports = [
+    ["--socket", node.socket, "--queue", "keys"],
+    ["--url", `${node.url}keys`, "--ca", cluster.info.ca, "--login-file", `${cluster.dir}/keys.json`],
+  ];
+  const publisherkey = '"Müller, Jo" <jo@example.org>\\,text=🐋,';
   const publisher = await logIn("keys", "publisher");
-  await publish(publisher, { body: "stays", publisherkey: "\"Müller" });
+  await publish(publisher, { body: "stays", publisherkey: '"Müller' });
   for (const transport of transports) {
     await publish(publisher, { body: "purged", publisherkey });
-    assert.match(printed("msg", "purge", "--filter", `key=${publisherkey.replaceAll(",", ",,")}`, "--yes", ...transport), /\b1 message\b/);
+    assert.match(
+      printed("msg", "purge", "--filter", `key=${publisherkey.replaceAll(",", ",,")}`, "--yes", ...transport),
+      /\b1 message\b/,
+    );
   }
   await publish(publisher, { body: "delivered", publisherkey });
   const subscriber = await logIn("keys", "subscriber", { capacity: 2 });
-  assert.deepEqual([(await subscriber.message()).body, (await subscriber.message()).publisherkey], ["stays", publisherkey]);
+  assert.deepEqual(
+    [(await subscriber.message()).body, (await subscriber.message()).publisherkey],
+    ["stays", publisherkey],
+  );
 });
 
 test("unseen messages return to their places without a delivery, and capacity 0 stops deliveries", async () => {
   ctl("queue", "create", "unseen", "max-deliveries=1");
-  const [publisher, leaving] = [await logIn("unseen", "publisher"), await logIn("unseen", "subscriber", { capacity: 0 })];
+  const [publisher, leaving] = [
+    await logIn("unseen", "publisher"),
+    await logIn("unseen", "subscriber", { capacity: 0 }),
+  ];
   for (const body of ["a", "b", "c"]) await publish(publisher, { body });
   succeeds(await leaving.ask({ capacity: 0 }));
   assert.deepEqual(leaving.frames, []);
@@ -175,7 +228,10 @@ test("unseen messages return to their places without a delivery, and capacity 0 
 
 test("clients with an access key stay connected and in extended mode after a failover", async () => {
   ctl("queue", "create", "failover");
-  const [publisher, subscriber] = [await logIn("failover", "publisher", { producerid: "" }), await logIn("failover", "subscriber", { capacity: 0 })];
+  const [publisher, subscriber] = [
+    await logIn("failover", "publisher", { producerid: "" }),
+    await logIn("failover", "subscriber", { capacity: 0 }),
+  ];
   await cluster.command("kill", String(leader));
   leader = await cluster.waitLeader(leader);
   const id = await publish(publisher, { body: "x", producerseq: 1 });
@@ -226,7 +282,10 @@ test("ack and publish is atomic, and checks the permission and the limits of eac
   const request = { acks, publish: [large, { to: "topics/steps", body: "z" }, { ...valid, durability: 0 }] };
   const { ids } = succeeds(await subscriber.ask(request));
   refused(await subscriber.ask(request), 617);
-  assert.deepEqual(["step", "next", "private"].map((name) => ctl("queue", "show", name).messages), [0, 2, 0]);
+  assert.deepEqual(
+    ["step", "next", "private"].map((name) => ctl("queue", "show", name).messages),
+    [0, 2, 0],
+  );
   const next = await logIn("next", "subscriber", { key, capacity: 2 });
   const [first, second] = [await next.message(), await next.message()];
   assert.deepEqual([first.id, first.body, first.publisherkey, second.id], [ids[0], large.body, "k", ids[2]]);

@@ -15,32 +15,63 @@ const env = { ...process.env };
 let cluster, there, libdir;
 
 const run = (file, ...args) => execFileSync(file, args, { encoding: "utf8", cwd: cluster.dir, env, timeout: 120000 });
-const symbols = (...args) => run("nm", "--format=just-symbols", ...args).trim().split("\n").map((name) => name.replace(/@.*/, "")).sort();
+const symbols = (...args) =>
+  run("nm", "--format=just-symbols", ...args)
+    .trim()
+    .split("\n")
+    .map((name) => name.replace(/@.*/, ""))
+    .sort();
 
-before(async () => {
-  cluster = await Cluster.up({ nodes: 1 });
-  there = [cluster.info.url, join(cluster.dir, "logins.json"), cluster.info.ca];
-  const { secret } = JSON.parse(readFileSync(join(cluster.dir, "access-key.json")));
-  Object.assign(env, { HOLDFAST_URL: new URL(cluster.info.url).origin, HOLDFAST_ACCESS_KEY: `local:${secret}`, HOLDFAST_CA: cluster.info.ca });
-  const stage = join(cluster.dir, "stage");
-  run("make", "-s", "-C", build, "install-library", `DESTDIR=${stage}`);
-  libdir = dirname(run("find", stage, "-name", "libholdfast.a"));
-  Object.assign(env, { PKG_CONFIG_SYSROOT_DIR: stage, PKG_CONFIG_PATH: join(libdir, "pkgconfig"), LD_LIBRARY_PATH: libdir });
-  writeFileSync(join(cluster.dir, "example.c"), read("src/client/README.md").match(/^```c\n([^]*?)^```$/m)[1]);
-}, { timeout: 180000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 1 });
+    there = [cluster.info.url, join(cluster.dir, "logins.json"), cluster.info.ca];
+    const { secret } = JSON.parse(readFileSync(join(cluster.dir, "access-key.json")));
+    Object.assign(env, {
+      HOLDFAST_URL: new URL(cluster.info.url).origin,
+      HOLDFAST_ACCESS_KEY: `local:${secret}`,
+      HOLDFAST_CA: cluster.info.ca,
+    });
+    const stage = join(cluster.dir, "stage");
+    run("make", "-s", "-C", build, "install-library", `DESTDIR=${stage}`);
+    libdir = dirname(run("find", stage, "-name", "libholdfast.a"));
+    Object.assign(env, {
+      PKG_CONFIG_SYSROOT_DIR: stage,
+      PKG_CONFIG_PATH: join(libdir, "pkgconfig"),
+      LD_LIBRARY_PATH: libdir,
+    });
+    writeFileSync(join(cluster.dir, "example.c"), read("src/client/README.md").match(/^```c\n([^]*?)^```$/m)[1]);
+  },
+  { timeout: 180000 },
+);
 after(() => cluster?.down());
 
 for (const kind of ["shared", "static"])
   test(`the README's program works with the installed ${kind} library`, () => {
-    const flags = kind === "shared" ? run("pkg-config", "--cflags", "--libs", "holdfast")
-      : run("pkg-config", "--static", "--cflags", "--libs", "holdfast").replace("-lholdfast", "-l:libholdfast.a");
-    run("cc", "-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror", "example.c", "-o", kind, ...flags.trim().split(/ +/));
+    const flags =
+      kind === "shared"
+        ? run("pkg-config", "--cflags", "--libs", "holdfast")
+        : run("pkg-config", "--static", "--cflags", "--libs", "holdfast").replace("-lholdfast", "-l:libholdfast.a");
+    run(
+      "cc",
+      "-std=c99",
+      "-pedantic",
+      "-Wall",
+      "-Wextra",
+      "-Werror",
+      "example.c",
+      "-o",
+      kind,
+      ...flags.trim().split(/ +/),
+    );
     assert.equal(run("readelf", "-d", kind).includes("libholdfast.so.0"), kind === "shared");
     assert.equal(run(`./${kind}`), 'got {"order":1234}\n');
   });
 
 test("both libraries export exactly the functions in the man page", () => {
-  const wanted = read("man/libholdfast.3").match(/(?<=^\.Nm )holdfast_\w+/gm).sort();
+  const wanted = read("man/libholdfast.3")
+    .match(/(?<=^\.Nm )holdfast_\w+/gm)
+    .sort();
   assert.deepEqual(symbols("--defined-only", "--dynamic", join(libdir, "libholdfast.so")), wanted);
   assert.deepEqual(symbols("--defined-only", "--extern-only", join(libdir, "libholdfast.a")), wanted);
 });
@@ -50,11 +81,17 @@ test("the library needs only OpenSSL, and never writes to standard output, exits
   const needed = run("readelf", "-d", shared).match(/(?<=NEEDED.*\[)lib\w+/g);
   assert.deepEqual(needed.sort(), ["libc", "libcrypto", "libssl"]);
   const forbidden = /^_*(stdout|v?d?printf(_chk)?|puts|perror|syslog|exit|signal|sigaction|mallopt)$/;
-  assert.deepEqual(symbols("--undefined-only", "--dynamic", shared).filter((name) => forbidden.test(name)), []);
+  assert.deepEqual(
+    symbols("--undefined-only", "--dynamic", shared).filter((name) => forbidden.test(name)),
+    [],
+  );
 });
 
 test("the header and pkg-config state the same version", () => {
-  assert.equal(read("src/client/holdfast.h").match(/HOLDFAST_VERSION "(.*?)"/)[1], run("pkg-config", "--modversion", "holdfast").trim());
+  assert.equal(
+    read("src/client/holdfast.h").match(/HOLDFAST_VERSION "(.*?)"/)[1],
+    run("pkg-config", "--modversion", "holdfast").trim(),
+  );
 });
 
 test("threads, callbacks, kept messages, tracing hooks and consumer limits work", () => {
@@ -65,7 +102,17 @@ test("threads, callbacks, kept messages, tracing hooks and consumer limits work"
 
 function compileExample(name, ...libraries) {
   const flags = run("pkg-config", "--cflags", "--libs", "holdfast").trim().split(/ +/);
-  run("cc", "-Wall", "-Wextra", "-Werror", join(root, `src/client/examples/${name}.c`), "-o", name, ...flags, ...libraries);
+  run(
+    "cc",
+    "-Wall",
+    "-Wextra",
+    "-Werror",
+    join(root, `src/client/examples/${name}.c`),
+    "-o",
+    name,
+    ...flags,
+    ...libraries,
+  );
 }
 
 /** Starts an example, and collects what it prints in the properties `printed` and `logged`. */
@@ -92,7 +139,9 @@ test("the web example publishes, and the worker example retries, rejects and shu
   const worker = startExample(t, "worker");
   startExample(t, "web", String(port));
   for (const body of ["ann@example.org", "flaky@example.org", "throttled@example.org", "nobody"]) {
-    const reply = await until(() => fetch(`http://127.0.0.1:${port}/`, { method: "POST", body, headers: { "Idempotency-Key": body } }));
+    const reply = await until(() =>
+      fetch(`http://127.0.0.1:${port}/`, { method: "POST", body, headers: { "Idempotency-Key": body } }),
+    );
     assert.equal(reply.status, 202, await reply.text());
   }
   await until(() => worker.printed.match(/^sent /gm)?.length === 3);
@@ -104,29 +153,45 @@ test("the web example publishes, and the worker example retries, rejects and shu
 });
 
 const hasSqlite = spawnSync("pkg-config", ["--exists", "sqlite3"]).status === 0;
-test("the outbox example stores each row once, even if the relay repeats it", { skip: !hasSqlite && "libsqlite3-dev is not installed" }, () => {
-  compileExample("outbox", "-lsqlite3");
-  for (const address of ["ann@example.org", "bob@example.org"]) run("./outbox", "shop.db", "order", address);
-  run("cp", "shop.db", "crashed.db"); // The copy is the database of a relay that crashed before it deleted the rows.
-  for (const database of ["shop.db", "crashed.db"]) run("./outbox", database, "relay");
-  const { messages, dead_letter } = cluster.ctl(1, "queue", "show", "emails");
-  assert.equal(messages - dead_letter, 2);
-  const bodies = run(program("ctl", "holdfastctl"), "sub", "--queue", "emails", "--count", "2");
-  assert.equal(bodies, '{"to":"ann@example.org","order":1}\n{"to":"bob@example.org","order":2}\n');
-});
+test(
+  "the outbox example stores each row once, even if the relay repeats it",
+  { skip: !hasSqlite && "libsqlite3-dev is not installed" },
+  () => {
+    compileExample("outbox", "-lsqlite3");
+    for (const address of ["ann@example.org", "bob@example.org"]) run("./outbox", "shop.db", "order", address);
+    run("cp", "shop.db", "crashed.db"); // The copy is the database of a relay that crashed before it deleted the rows.
+    for (const database of ["shop.db", "crashed.db"]) run("./outbox", database, "relay");
+    const { messages, dead_letter } = cluster.ctl(1, "queue", "show", "emails");
+    assert.equal(messages - dead_letter, 2);
+    const bodies = run(program("ctl", "holdfastctl"), "sub", "--queue", "emails", "--count", "2");
+    assert.equal(bodies, '{"to":"ann@example.org","order":1}\n{"to":"bob@example.org","order":2}\n');
+  },
+);
 
 test("holdfastctl publishes and consumes with an access key, and the queue's size limit applies", () => {
   const ctl = (...args) => run(program("ctl", "holdfastctl"), ...args);
   const body = "x".repeat(100000);
   ctl("pub", body, "--queue", "demo", "--key", "user@example.org");
   const keyFile = join(cluster.dir, "access-key.json");
-  assert.match(ctl("stats", "live", "--url", `${env.HOLDFAST_URL}/demo`, "--key-file", keyFile, "--json"), /"messages":1\b/);
+  assert.match(
+    ctl("stats", "live", "--url", `${env.HOLDFAST_URL}/demo`, "--key-file", keyFile, "--json"),
+    /"messages":1\b/,
+  );
   assert.equal(ctl("sub", "--queue", "demo", "--count", "1", "--key-file", keyFile), `${body}\n`);
 });
 
 test("a slow handler loses no copy messages", async (t) => {
   const options = ["--copy", "--url", there[0], "--login-file", there[1], "--ca", there[2]];
-  const sub = spawn(program("ctl", "holdfastctl"), ["sub", "--capacity", "2", "--count", "101", "--timeout", "120", ...options]);
+  const sub = spawn(program("ctl", "holdfastctl"), [
+    "sub",
+    "--capacity",
+    "2",
+    "--count",
+    "101",
+    "--timeout",
+    "120",
+    ...options,
+  ]);
   const ended = once(sub, "close");
   t.after(() => sub.kill());
   await until(() => printed("pub", "first", ...options) === "1\n");

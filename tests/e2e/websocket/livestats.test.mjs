@@ -12,7 +12,12 @@ let cluster;
 let publishers;
 let subscribers;
 let administrators;
-before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "saved-session-timeout-secs": SAVED_SECS } }); }, { timeout: 120000 });
+before(
+  async () => {
+    cluster = await Cluster.up({ nodes: 3, set: { "saved-session-timeout-secs": SAVED_SECS } });
+  },
+  { timeout: 120000 },
+);
 after(() => cluster?.down());
 
 const admin = () => administrators[0].client;
@@ -21,7 +26,17 @@ const actors = () => [...publishers, ...subscribers, ...administrators];
 async function live() {
   const columns = (await admin().ask({ cmd: "getlivestats" })).csv.split(",").map(Number);
   const [messages, publisherCount, subscriberCount, saved, admins, held, dead, delayed, durable] = columns;
-  return { messages, publishers: publisherCount, subscribers: subscriberCount, saved, admins, held, dead, delayed, durable };
+  return {
+    messages,
+    publishers: publisherCount,
+    subscribers: subscriberCount,
+    saved,
+    admins,
+    held,
+    dead,
+    delayed,
+    durable,
+  };
 }
 
 /** Returns all rows of a listing, which is paged from the start or from the end. */
@@ -29,10 +44,13 @@ async function list(cmd, isBackwards) {
   const rows = [];
   for (let id = ""; ;) {
     const { csv } = await admin().ask({ cmd, count: PAGE, [isBackwards ? "before" : "after"]: id });
-    const page = csv.split("\n").slice(0, -1).map((row) => {
-      const [name, , delay, durability] = row.split(",");
-      return { id: name, delay: Number(delay), durability: Number(durability) };
-    });
+    const page = csv
+      .split("\n")
+      .slice(0, -1)
+      .map((row) => {
+        const [name, , delay, durability] = row.split(",");
+        return { id: name, delay: Number(delay), durability: Number(durability) };
+      });
     if (page.length === 0) return rows;
     if (isBackwards) rows.unshift(...page);
     else rows.push(...page);
@@ -48,20 +66,45 @@ async function count(saved) {
   const held = subscribers.flatMap((subscriber) => [...subscriber.held]);
   const ids = new Set(rows.map(({ id }) => id));
   assert.equal(new Set(held).size, held.length, "a message is held twice");
-  assert.deepEqual(held.filter((id) => !ids.has(id)), [], "messages are held that are not listed");
+  assert.deepEqual(
+    held.filter((id) => !ids.has(id)),
+    [],
+    "messages are held that are not listed",
+  );
   const delayed = rows.filter(({ delay }) => delay === LONG_DELAY).length;
   const waiting = rows.length - held.length - delayed;
-  if (waiting > 0) for (const { held: mine, capacity } of subscribers) assert.ok(mine.size >= capacity, `${waiting} wait, and a subscriber with ${mine.size} of ${capacity} gets none`);
+  if (waiting > 0)
+    for (const { held: mine, capacity } of subscribers)
+      assert.ok(mine.size >= capacity, `${waiting} wait, and a subscriber with ${mine.size} of ${capacity} gets none`);
   return {
-    messages: rows.length + dead.length, publishers: publishers.length, subscribers: subscribers.length - saved, saved, admins: administrators.length,
-    held: held.length, dead: dead.length, delayed, durable: [...rows, ...dead].filter(({ durability }) => durability > 0).length,
+    messages: rows.length + dead.length,
+    publishers: publishers.length,
+    subscribers: subscribers.length - saved,
+    saved,
+    admins: administrators.length,
+    held: held.length,
+    dead: dead.length,
+    delayed,
+    durable: [...rows, ...dead].filter(({ durability }) => durability > 0).length,
   };
 }
 
 /** Waits until the live counters equal the computed counters, and returns them. */
 async function compare(t, what, saved = 0) {
-  const counters = await until(async () => { const now = await live(); assert.deepEqual(now, await count(saved)); return now; }, (SAVED_SECS + 30) * 1000, 100);
-  t.diagnostic(`${what}: ${Object.entries(counters).map(([name, value]) => `${name} ${value}`).join(", ")}`);
+  const counters = await until(
+    async () => {
+      const now = await live();
+      assert.deepEqual(now, await count(saved));
+      return now;
+    },
+    (SAVED_SECS + 30) * 1000,
+    100,
+  );
+  t.diagnostic(
+    `${what}: ${Object.entries(counters)
+      .map(([name, value]) => `${name} ${value}`)
+      .join(", ")}`,
+  );
   return counters;
 }
 
@@ -83,7 +126,11 @@ async function load() {
 test("the live counters equal a count of everything", async (t) => {
   await load();
   const counters = await compare(t, "after the load and a killed leader");
-  assert.ok(Math.min(counters.held, counters.dead, counters.delayed, counters.durable) > 0 && counters.messages > counters.held + counters.dead + counters.delayed, "there is something of each kind");
+  assert.ok(
+    Math.min(counters.held, counters.dead, counters.delayed, counters.durable) > 0 &&
+      counters.messages > counters.held + counters.dead + counters.delayed,
+    "there is something of each kind",
+  );
 
   await subscribers[5].leave();
   await until(async () => (await live()).saved === 1);
@@ -92,7 +139,10 @@ test("the live counters equal a count of everything", async (t) => {
   const leader = await cluster.waitLeader();
   cluster.ctl(leader, "cluster", "step-down");
   await cluster.waitLeader(leader);
-  assert.ok(actors().every(({ client }) => client?.closeCode === undefined), "all clients must stay connected");
+  assert.ok(
+    actors().every(({ client }) => client?.closeCode === undefined),
+    "all clients must stay connected",
+  );
   await subscribers[5].comeBack();
   assert.deepEqual(await compare(t, "after a leadership transfer and a resume"), counters); // Messages of durability 0 also survive a transfer.
 });

@@ -15,11 +15,14 @@ const dir = mkdtempSync(join(tmpdir(), "holdfast-resumption-"));
 const clientCa = join(dir, "first/ca.pem");
 let cluster, first, second;
 
-before(async () => {
-  for (const name of ["first", "second"]) printed("cert", "ca", join(dir, name));
-  cluster = await Cluster.up({ nodes: 3, set: { "amqp-client-ca": clientCa } });
-  [first, second] = cluster.info.nodes;
-}, { timeout: 120000 });
+before(
+  async () => {
+    for (const name of ["first", "second"]) printed("cert", "ca", join(dir, name));
+    cluster = await Cluster.up({ nodes: 3, set: { "amqp-client-ca": clientCa } });
+    [first, second] = cluster.info.nodes;
+  },
+  { timeout: 120000 },
+);
 after(() => {
   cluster?.down();
   rmSync(dir, { recursive: true });
@@ -27,7 +30,13 @@ after(() => {
 
 /** Performs a handshake with the listener at the URL. Returns whether the session was resumed, and the new session. */
 async function handshake(url, options) {
-  const socket = tls.connect({ host: "127.0.0.1", port: Number(new URL(url).port), servername: "localhost", ca: cluster.ca, ...options });
+  const socket = tls.connect({
+    host: "127.0.0.1",
+    port: Number(new URL(url).port),
+    servername: "localhost",
+    ca: cluster.ca,
+    ...options,
+  });
   const ticket = new Promise((done) => socket.once("session", done).once("close", () => done()));
   await once(socket, "secureConnect");
   const isResumed = socket.isSessionReused();
@@ -43,12 +52,25 @@ const resumes = async (url, session, options) => (await handshake(url, { session
 
 function replaceCertificate() {
   const out = mkdtempSync(join(dir, "server-"));
-  printed("cert", "server", "--dns", "localhost", "--ca-cert", cluster.info.ca, "--ca-key", join(cluster.dir, "ca.key"), "--out", out);
+  printed(
+    "cert",
+    "server",
+    "--dns",
+    "localhost",
+    "--ca-cert",
+    cluster.info.ca,
+    "--ca-key",
+    join(cluster.dir, "ca.key"),
+    "--out",
+    out,
+  );
   for (const name of ["server.pem", "server.key"]) copyFileSync(join(out, name), join(cluster.dir, name));
 }
 
 async function reload(node) {
-  const count = () => readLog(node).filter(({ event, client_certificate }) => event === "node.reloaded" && client_certificate === "new").length;
+  const count = () =>
+    readLog(node).filter(({ event, client_certificate }) => event === "node.reloaded" && client_certificate === "new")
+      .length;
   const before = count();
   process.kill(node.pid, "SIGHUP");
   await until(() => count() > before);
@@ -58,7 +80,8 @@ test("a session resumes at every node, but only on the listener that issued its 
   const listeners = ["url", "sqs_tls", "amqps", "admin"];
   for (const issuer of listeners) {
     const session = await newSession(first[issuer]);
-    for (const listener of listeners) assert.equal(await resumes(second[listener], session), listener === issuer, `${issuer} to ${listener}`);
+    for (const listener of listeners)
+      assert.equal(await resumes(second[listener], session), listener === issuer, `${issuer} to ${listener}`);
   }
 });
 
@@ -85,7 +108,9 @@ test("a resumed session still needs a valid login", async () => {
   async function logIn() {
     const client = await Client.open(first.url, cluster.ca, { session });
     assert.ok(client.socket._socket.isSessionReused());
-    return (await client.ask(cluster.login("publisher", { username: "shop", password: secret })).finally(() => client.drop())).code;
+    return (
+      await client.ask(cluster.login("publisher", { username: "shop", password: secret })).finally(() => client.drop())
+    ).code;
   }
   assert.equal(await logIn(), undefined);
   cluster.ctl(first.id, "key", "delete", "shop", "--yes");
@@ -93,10 +118,7 @@ test("a resumed session still needs a valid login", async () => {
 });
 
 test("a reload keeps tickets valid unless the client CA or the certificate has changed", async () => {
-  const changes = [
-    () => appendFileSync(clientCa, readFileSync(join(dir, "second/ca.pem"))),
-    replaceCertificate,
-  ];
+  const changes = [() => appendFileSync(clientCa, readFileSync(join(dir, "second/ca.pem"))), replaceCertificate];
   for (const change of changes) {
     const session = await newSession(first.url);
     await reload(first);

@@ -10,8 +10,8 @@ const WRITE_QUEUE_BYTES = 262144;
 const MAX_TASKS = 12;
 const SHORT_MS = 4000;
 let cluster; // Three nodes with a session timeout of one minute.
-let short;   // One node with a session timeout of SHORT_MS.
-let tier;    // The result of creating a dev-tier queue on the three nodes.
+let short; // One node with a session timeout of SHORT_MS.
+let tier; // The result of creating a dev-tier queue on the three nodes.
 const it = casesOf(() => cluster);
 const shortly = casesOf(() => short);
 
@@ -20,7 +20,10 @@ const at = (node) => ({ node: node % 3 });
 
 async function begin() {
   cluster = await Cluster.up({ nodes: 3, set: { "max-write-queue-bytes": WRITE_QUEUE_BYTES } });
-  short = await Cluster.up({ nodes: 1, set: { "saved-session-timeout-secs": SHORT_MS / 1000, "max-tasks": MAX_TASKS } });
+  short = await Cluster.up({
+    nodes: 1,
+    set: { "saved-session-timeout-secs": SHORT_MS / 1000, "max-tasks": MAX_TASKS },
+  });
   tier = cluster.ctl(await cluster.waitLeader(), "queue", "create", "tier", "--tier", "dev");
   const a = await cluster.admin();
   succeeds(await a.ask({ cmd: "setcfg", "saved-session-timeout-secs": 60 }));
@@ -50,7 +53,10 @@ async function killLeader() {
 
 describe("sessions", { concurrency: true }, () => {
   before(begin, { timeout: 120000 });
-  after(() => { cluster?.down(); short?.down(); });
+  after(() => {
+    cluster?.down();
+    short?.down();
+  });
 
   describe("on three nodes", { concurrency: 1 }, () => {
     it("a resume returns a new session id, and replay redelivers every in-flight message", async (fixture) => {
@@ -116,7 +122,10 @@ describe("sessions", { concurrency: true }, () => {
         unsent.push(...ids(r.frames.splice(0)));
         await r.fence();
       } while (r.frames.length > 0);
-      assert.ok(unsent.length > 0 && unsent.length < held.length, `${unsent.length} of ${held.length} were not sent before`);
+      assert.ok(
+        unsent.length > 0 && unsent.length < held.length,
+        `${unsent.length} of ${held.length} were not sent before`,
+      );
       assert.deepEqual(unsent, held.slice(-unsent.length), "the newest, in their order");
       for (const id of held) await fixture.ack(r, id);
     });
@@ -139,10 +148,14 @@ describe("sessions", { concurrency: true }, () => {
       assert.ok((await second.replies(20)).every((r) => r.status === "Success."));
       const got = [];
       while (!got.includes(held[19])) got.push((await second.message()).id);
-      assert.deepEqual(got.filter((id) => held.indexOf(id) < 20), held.slice(0, 20));
+      assert.deepEqual(
+        got.filter((id) => held.indexOf(id) < 20),
+        held.slice(0, 20),
+      );
       const next = await fixture.publish(p, "new ones wait behind the replay");
       let m;
-      do m = await second.message(); while (held.includes(m.id));
+      do m = await second.message();
+      while (held.includes(m.id));
       assert.equal(m.id, next);
       await second.hasNothing();
     });
@@ -178,7 +191,11 @@ describe("sessions", { concurrency: true }, () => {
       const { saved, unacknowledged, subscribers } = await fixture.stats();
       assert.deepEqual([saved, unacknowledged, subscribers], [1, 2, 1]);
       const r = await fixture.resume(a.sessionid);
-      assert.equal((await r.message()).id, waiting, "a resumed session with spare capacity must get the waiting message");
+      assert.equal(
+        (await r.message()).id,
+        waiting,
+        "a resumed session with spare capacity must get the waiting message",
+      );
     });
 
     it("a resume can keep, raise or lower the capacity, and rejects an invalid one", async (fixture) => {
@@ -187,7 +204,8 @@ describe("sessions", { concurrency: true }, () => {
       const all = await fixture.publishAll(p, 8);
       await s.messages(2);
       await drop(fixture, s);
-      for (const capacity of [0, 1025, -1, 1.5, "2", null]) await fixture.fails("subscriber", { sessionid: s.sessionid, capacity }, 300);
+      for (const capacity of [0, 1025, -1, 1.5, "2", null])
+        await fixture.fails("subscriber", { sessionid: s.sessionid, capacity }, 300);
       await fixture.fails("subscriber", { sessionid: s.sessionid, replay: "true" }, 110);
       await fixture.fails("subscriber", { sessionid: s.sessionid, password: "wrong" }, 107);
       await fixture.fails("subscriber", { sessionid: s.sessionid, capacity: 0, replay: 1 }, 110);
@@ -222,13 +240,25 @@ describe("sessions", { concurrency: true }, () => {
     it("a session is saved only if it has received a message", async (fixture) => {
       const p = await fixture.publisher();
       const never = await fixture.subscriber(1);
-      await fixture.ack(never, await fixture.publish(p, "x").then(async (id) => { await never.message(); return id; }));
+      await fixture.ack(
+        never,
+        await fixture.publish(p, "x").then(async (id) => {
+          await never.message();
+          return id;
+        }),
+      );
       await fixture.logout(never);
       const ends = {
         "an ack": (s, id) => fixture.ack(s, id),
         "a nack": (s, id) => fixture.nack(s, id),
-        "a delete": async (s, id) => { await fixture.command("delmsg", { id }); await s.notice(); },
-        "a move": async (s, id) => { await fixture.command("movetodlq", { id }); await s.notice(); },
+        "a delete": async (s, id) => {
+          await fixture.command("delmsg", { id });
+          await s.notice();
+        },
+        "a move": async (s, id) => {
+          await fixture.command("movetodlq", { id });
+          await s.notice();
+        },
       };
       for (const [name, end] of Object.entries(ends)) {
         for (const durability of name === "an ack" ? [0, 1, 2] : [1]) {
@@ -258,11 +288,20 @@ describe("sessions", { concurrency: true }, () => {
       const id = await fixture.publish(p, "held");
       let s = await fixture.subscriber(1);
       await s.message();
-      const raw = (...bytes) => (c) => c.socket._socket.write(Buffer.from(bytes));
+      const raw =
+        (...bytes) =>
+        (c) =>
+          c.socket._socket.write(Buffer.from(bytes));
       const ways = [
-        [1000, (c) => c.socket.close(1000)], [1005, (c) => c.socket.close()], [4321, (c) => c.socket.close(4321, "bye")], [1006, (c) => c.socket.terminate()],
-        [1002, raw(0x81, 0x02, 0x7b, 0x7d)], [1007, raw(0x81, 0x81, 0, 0, 0, 0, 0xff)], [1009, (c) => c.send(randomBytes(65537).toString("base64"))],
-        [1011, raw(0xc1, 0x85, 0, 0, 0, 0, 7, 255, 255, 18, 52)], [1006, (c) => c.send("no JSON")],
+        [1000, (c) => c.socket.close(1000)],
+        [1005, (c) => c.socket.close()],
+        [4321, (c) => c.socket.close(4321, "bye")],
+        [1006, (c) => c.socket.terminate()],
+        [1002, raw(0x81, 0x02, 0x7b, 0x7d)],
+        [1007, raw(0x81, 0x81, 0, 0, 0, 0, 0xff)],
+        [1009, (c) => c.send(randomBytes(65537).toString("base64"))],
+        [1011, raw(0xc1, 0x85, 0, 0, 0, 0, 7, 255, 255, 18, 52)],
+        [1006, (c) => c.send("no JSON")],
       ];
       for (const [code, way] of ways) {
         way(s);
@@ -279,7 +318,8 @@ describe("sessions", { concurrency: true }, () => {
       const s = await fixture.subscriber(2);
       const id = await fixture.publish(p, "held");
       await s.message();
-      for (const node of [0, 1, 2]) await fixture.fails("subscriber", { sessionid: s.sessionid, replay: true, context: node }, 109, { node });
+      for (const node of [0, 1, 2])
+        await fixture.fails("subscriber", { sessionid: s.sessionid, replay: true, context: node }, 109, { node });
       await s.hasNothing();
       await fixture.ack(s, id);
     });
@@ -291,7 +331,9 @@ describe("sessions", { concurrency: true }, () => {
       await s.message();
       await drop(fixture, s);
       const rivals = await Promise.all([0, 1, 2, 0, 1, 2].map((node) => fixture.open(node)));
-      const replies = await Promise.all(rivals.map((c) => c.ask(cluster.login("subscriber", { sessionid: s.sessionid, replay: true }))));
+      const replies = await Promise.all(
+        rivals.map((c) => c.ask(cluster.login("subscriber", { sessionid: s.sessionid, replay: true }))),
+      );
       const winners = rivals.filter((c, i) => replies[i].status === "Success.");
       assert.equal(winners.length, 1);
       for (const [i, c] of rivals.entries()) {
@@ -310,7 +352,8 @@ describe("sessions", { concurrency: true }, () => {
       const id = await fixture.publish(p, "held");
       await s.message();
       await fixture.logout(s);
-      for (const sessionid of [s.sessionid, id, "01a1c09f-64be-7000-99d3-a74b8cef2465", "", "x", 5, null, true, {}]) await fixture.fails("subscriber", { sessionid, capacity: 1, replay: "x" }, 109);
+      for (const sessionid of [s.sessionid, id, "01a1c09f-64be-7000-99d3-a74b8cef2465", "", "x", 5, null, true, {}])
+        await fixture.fails("subscriber", { sessionid, capacity: 1, replay: "x" }, 109);
       const held = await fixture.subscriber(1);
       await held.message();
       await drop(fixture, held);
@@ -324,7 +367,14 @@ describe("sessions", { concurrency: true }, () => {
       const a = await logInAtTier(fixture, "admin");
       const cfg = succeeds(await a.ask({ cmd: "getcfg" }));
       assert.deepEqual(cfg["saved-session-timeout-secs"], ["w", 3600]);
-      assert.deepEqual([cfg["max-tasks"], cfg["stats-frequency-secs"], cfg["stats-retention-period-yrs"]], [["r", 100], ["w", 3600], ["w", 1]]);
+      assert.deepEqual(
+        [cfg["max-tasks"], cfg["stats-frequency-secs"], cfg["stats-retention-period-yrs"]],
+        [
+          ["r", 100],
+          ["w", 3600],
+          ["w", 1],
+        ],
+      );
     });
 
     it("a message that is removed from a saved session is not redelivered or announced, and its ack returns 301", async (fixture) => {
@@ -371,7 +421,8 @@ describe("sessions", { concurrency: true }, () => {
       await fixture.ack(a, held[0]);
       await killLeader();
       for (const s of [a, b, received, memory, never]) assert.equal(await s.closed, 1006);
-      const found = async (s, fields, options) => until(() => fixture.resume(s.sessionid, fields, options), undefined, 200);
+      const found = async (s, fields, options) =>
+        until(() => fixture.resume(s.sessionid, fields, options), undefined, 200);
       const c = await found(received, {}, two);
       const rb = await found(b, {}, one);
       assert.deepEqual(ids(await rb.messages(2)), both, "the new leader cannot know what was sent");
@@ -386,7 +437,11 @@ describe("sessions", { concurrency: true }, () => {
       const newcomer = await fixture.subscriber(1, {}, one);
       const goes = [];
       for (let i = 0; i < 5; i++) goes.push(await fixture.publish(q, `${i}`));
-      assert.deepEqual(ids(await ra.messages(2)), goes.slice(0, 2), "the resumed session must keep its capacity and position");
+      assert.deepEqual(
+        ids(await ra.messages(2)),
+        goes.slice(0, 2),
+        "the resumed session must keep its capacity and position",
+      );
       assert.equal((await c.message()).id, goes[2]);
       assert.equal((await newcomer.message()).id, goes[4]);
       await cluster.command("start", String(leader));
@@ -461,7 +516,10 @@ describe("sessions", { concurrency: true }, () => {
         if (how === "stop") {
           await s.closed;
           r = await until(() => fixture.resume(s.sessionid, { replay: true }, at(leader)), undefined, 100);
-          assert.deepEqual((await r.messages(3)).sort((x, y) => (x.id < y.id ? -1 : 1)), before.slice(1).sort((x, y) => (x.id < y.id ? -1 : 1)));
+          assert.deepEqual(
+            (await r.messages(3)).sort((x, y) => (x.id < y.id ? -1 : 1)),
+            before.slice(1).sort((x, y) => (x.id < y.id ? -1 : 1)),
+          );
         }
         refused(await r.ask({ id: gone, ack: 1 }), 301);
         refused(await r.ask({ id: held, ack: 0 }), 305);
@@ -500,7 +558,12 @@ describe("sessions", { concurrency: true }, () => {
       const b = await fixture.subscriber(3);
       const c = await fixture.subscriber(1);
       const held = await fixture.publishAll(p, 6, { durability: 1 });
-      for (const [s, n] of [[a, 2], [b, 3], [c, 1]]) await s.messages(n);
+      for (const [s, n] of [
+        [a, 2],
+        [b, 3],
+        [c, 1],
+      ])
+        await s.messages(n);
       await drop(fixture, b); // One session is already saved, and the others are connected.
       await fixture.ack(c, held[5]);
       await fixture.publish(p, "in memory", { durability: 0 });
@@ -527,54 +590,61 @@ describe("sessions", { concurrency: true }, () => {
   });
 
   describe("with a short session timeout", { concurrency: 1 }, () => {
-    shortly("109: the session has expired, and its messages go to the first subscribers with spare capacity", async (fixture) => {
-      const p = await fixture.publisher();
-      const a = await fixture.subscriber(2);
-      const b = await fixture.subscriber(1);
-      const c = await fixture.subscriber(1);
-      const d = await fixture.subscriber(5);
-      const held = [...await fixture.publishAll(p, 1), await fixture.publish(p, "memory", { durability: 0 })];
-      await a.messages(2);
-      const mine = await fixture.publish(p, "b's");
-      await b.message();
-      const begin = Date.now();
-      await a.drop();
-      while (c.frames.length === 0) { // If rejected resumes extended the timeout, this loop would never end.
-        assert.ok(Date.now() - begin < 3 * SHORT_MS, "it is still saved");
-        const refusal = await fixture.open();
-        const { code } = await refusal.ask(short.login("subscriber", { sessionid: a.sessionid, capacity: 0 }));
-        assert.ok(code === 300 || code === 109, `code ${code}`); // The code is 109 once the session has expired.
-        await refusal.endsWithoutCode();
-      }
-      const [first] = await c.messages(1);
-      assert.ok(Date.now() - begin >= SHORT_MS - 10, `after ${Date.now() - begin} ms`);
-      const [second] = await d.messages(1);
-      assert.deepEqual([first.id, second.id].sort(), [...held].sort());
-      await b.hasNothing();
-      await fixture.failsToResume(a.sessionid);
-      await fixture.ack(b, mine);
-      assert.equal((await fixture.stats()).saved, 0);
-    });
+    shortly(
+      "109: the session has expired, and its messages go to the first subscribers with spare capacity",
+      async (fixture) => {
+        const p = await fixture.publisher();
+        const a = await fixture.subscriber(2);
+        const b = await fixture.subscriber(1);
+        const c = await fixture.subscriber(1);
+        const d = await fixture.subscriber(5);
+        const held = [...(await fixture.publishAll(p, 1)), await fixture.publish(p, "memory", { durability: 0 })];
+        await a.messages(2);
+        const mine = await fixture.publish(p, "b's");
+        await b.message();
+        const begin = Date.now();
+        await a.drop();
+        while (c.frames.length === 0) {
+          // If rejected resumes extended the timeout, this loop would never end.
+          assert.ok(Date.now() - begin < 3 * SHORT_MS, "it is still saved");
+          const refusal = await fixture.open();
+          const { code } = await refusal.ask(short.login("subscriber", { sessionid: a.sessionid, capacity: 0 }));
+          assert.ok(code === 300 || code === 109, `code ${code}`); // The code is 109 once the session has expired.
+          await refusal.endsWithoutCode();
+        }
+        const [first] = await c.messages(1);
+        assert.ok(Date.now() - begin >= SHORT_MS - 10, `after ${Date.now() - begin} ms`);
+        const [second] = await d.messages(1);
+        assert.deepEqual([first.id, second.id].sort(), [...held].sort());
+        await b.hasNothing();
+        await fixture.failsToResume(a.sessionid);
+        await fixture.ack(b, mine);
+        assert.equal((await fixture.stats()).saved, 0);
+      },
+    );
 
-    shortly("the timeout starts at the last disconnect, and expired messages are requeued at the back", async (fixture) => {
-      const p = await fixture.publisher();
-      let s = await fixture.subscriber(1);
-      const held = await fixture.publish(p, "held");
-      const waits = await fixture.publish(p, "waits");
-      await s.message();
-      const begin = Date.now();
-      while (Date.now() - begin < 1.5 * SHORT_MS) {
+    shortly(
+      "the timeout starts at the last disconnect, and expired messages are requeued at the back",
+      async (fixture) => {
+        const p = await fixture.publisher();
+        let s = await fixture.subscriber(1);
+        const held = await fixture.publish(p, "held");
+        const waits = await fixture.publish(p, "waits");
+        await s.message();
+        const begin = Date.now();
+        while (Date.now() - begin < 1.5 * SHORT_MS) {
+          await drop(fixture, s);
+          await sleep(SHORT_MS / 10); // Each pause is shorter than the timeout, and the pauses must not add up.
+          s = await fixture.resume(s.sessionid);
+          await s.hasNothing();
+        }
         await drop(fixture, s);
-        await sleep(SHORT_MS / 10); // Each pause is shorter than the timeout, and the pauses must not add up.
-        s = await fixture.resume(s.sessionid);
-        await s.hasNothing();
-      }
-      await drop(fixture, s);
-      await fixture.untilStats((x) => x.saved === 0);
-      await fixture.failsToResume(s.sessionid);
-      const t = await fixture.subscriber(5);
-      assert.deepEqual(ids(await t.messages(2)), [waits, held]);
-    });
+        await fixture.untilStats((x) => x.saved === 0);
+        await fixture.failsToResume(s.sessionid);
+        const t = await fixture.subscriber(5);
+        assert.deepEqual(ids(await t.messages(2)), [waits, held]);
+      },
+    );
 
     shortly("109: at max-tasks saved sessions, only a session with in-flight messages is saved", async (fixture) => {
       succeeds(await fixture.command("setcfg", { "saved-session-timeout-secs": 600 }));
@@ -598,10 +668,12 @@ describe("sessions", { concurrency: true }, () => {
       await drop(fixture, r); // The message is still in flight.
       const again = await fixture.resume(r.sessionid);
       await fixture.logout(again);
-      for (const { id } of [await (await fixture.subscriber(1)).message()]) succeeds(await fixture.command("delmsg", { id }));
+      for (const { id } of [await (await fixture.subscriber(1)).message()])
+        succeeds(await fixture.command("delmsg", { id }));
       assert.equal((await fixture.stats()).saved, MAX_TASKS);
       await fixture.logout(await fixture.resume(saved.pop().sessionid)); // This frees one slot for a saved session.
-      for (const s of fixture.clients) if (s.role === "subscriber" && s.closeCode === undefined) await fixture.logout(s);
+      for (const s of fixture.clients)
+        if (s.role === "subscriber" && s.closeCode === undefined) await fixture.logout(s);
       saved.push(await dropped(true));
       assert.equal((await fixture.stats()).saved, MAX_TASKS);
       for (const s of saved) await fixture.logout(await fixture.resume(s.sessionid));

@@ -13,15 +13,18 @@ const GROWTH_MAX_MIB = 256;
 const UNREAD_MAX_MIB = 112; // Eviction begins at 128 MiB.
 
 let cluster;
-before(async () => {
-  // AddressSanitizer would otherwise retain 256 MiB of freed memory.
-  process.env.ASAN_OPTIONS = `${process.env.ASAN_OPTIONS ?? ""}:quarantine_size_mb=8`;
-  cluster = await Cluster.up();
-  const publisher = await cluster.publisher();
-  for (let i = 0; i < ROWS; i++) publisher.send({ body: `message ${i}`, durability: 1 });
-  for (let i = 0; i < ROWS; i++) assert.equal((await publisher.reply()).status, "Success.");
-  await publisher.drop();
-}, { timeout: 60000 });
+before(
+  async () => {
+    // AddressSanitizer would otherwise retain 256 MiB of freed memory.
+    process.env.ASAN_OPTIONS = `${process.env.ASAN_OPTIONS ?? ""}:quarantine_size_mb=8`;
+    cluster = await Cluster.up();
+    const publisher = await cluster.publisher();
+    for (let i = 0; i < ROWS; i++) publisher.send({ body: `message ${i}`, durability: 1 });
+    for (let i = 0; i < ROWS; i++) assert.equal((await publisher.reply()).status, "Success.");
+    await publisher.drop();
+  },
+  { timeout: 60000 },
+);
 after(() => cluster?.down());
 
 const rowCount = (reply) => reply.csv.trimEnd().split("\n").length;
@@ -33,7 +36,8 @@ for (const role of ["leader", "follower"]) {
     const clients = [];
     t.after(() => clients.forEach((client) => client.drop()));
     clients.push(await cluster.admin(options)); // Later logins find the password in the cache.
-    while (clients.length <= CONNECTIONS) clients.push(...await Promise.all(Array.from({ length: 20 }, () => cluster.admin(options))));
+    while (clients.length <= CONNECTIONS)
+      clients.push(...(await Promise.all(Array.from({ length: 20 }, () => cluster.admin(options)))));
     const [reader, ...stalled] = clients;
     const growths = cluster.pids().map(watchGrowth);
     for (const client of stalled) {
@@ -60,7 +64,7 @@ function frame(request) {
 }
 
 test("publishers that read no reply are paused before they fill the output budget", async (t) => {
-  const options = { node: await cluster.waitLeader() - 1, socket: { perMessageDeflate: false } };
+  const options = { node: (await cluster.waitLeader()) - 1, socket: { perMessageDeflate: false } };
   const clients = [];
   t.after(() => clients.forEach((client) => client.drop()));
   while (clients.length < CONNECTIONS) clients.push(await cluster.publisher(options));
@@ -74,11 +78,15 @@ test("publishers that read no reply are paused before they fill the output budge
     client.socket._socket.write(burst);
   }
   let unreadMiB = 0;
-  await until(async () => {
-    const metrics = await scrape(cluster.info.nodes[options.node]);
-    unreadMiB = Math.max(unreadMiB, value(metrics, "holdfast_pending_output_bytes") >> 20);
-    return unreadMiB >= 8 && value(metrics, "holdfast_pending_request_bytes") === 0;
-  }, 120000, 200);
+  await until(
+    async () => {
+      const metrics = await scrape(cluster.info.nodes[options.node]);
+      unreadMiB = Math.max(unreadMiB, value(metrics, "holdfast_pending_output_bytes") >> 20);
+      return unreadMiB >= 8 && value(metrics, "holdfast_pending_request_bytes") === 0;
+    },
+    120000,
+    200,
+  );
 
   // A client of the same tenant can still pipeline if it reads.
   reader.socket._socket.write(burst);

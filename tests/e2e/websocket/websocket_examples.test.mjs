@@ -17,14 +17,20 @@ const SPECIFICATION = "manual.txt";
 
 let cluster, admin, python;
 let directory; // A copy of the examples, beside a node_modules that contains ws.
-before(async () => {
-  python = findPython();
-  directory = mkdtempSync(join(tmpdir(), "holdfast-examples-"));
-  cpSync(join(root, "docs/examples"), directory, { recursive: true, filter: (path) => !path.endsWith("node_modules") });
-  symlinkSync(join(root, "tests/e2e/node_modules"), join(directory, "node_modules"));
-  cluster = await Cluster.up({ nodes: 3 });
-  admin = await cluster.admin();
-}, { timeout: 120000 });
+before(
+  async () => {
+    python = findPython();
+    directory = mkdtempSync(join(tmpdir(), "holdfast-examples-"));
+    cpSync(join(root, "docs/examples"), directory, {
+      recursive: true,
+      filter: (path) => !path.endsWith("node_modules"),
+    });
+    symlinkSync(join(root, "tests/e2e/node_modules"), join(directory, "node_modules"));
+    cluster = await Cluster.up({ nodes: 3 });
+    admin = await cluster.admin();
+  },
+  { timeout: 120000 },
+);
 after(() => {
   admin?.drop();
   cluster?.down();
@@ -35,7 +41,9 @@ after(() => {
 function findPython() {
   const named = process.env.HOLDFAST_PYTHON;
   const all = named ? [named] : process.env.PATH.split(delimiter).map((dir) => join(dir, "python3"));
-  const path = all.find((file) => existsSync(file) && spawnSync(file, ["-c", "import websockets"], { stdio: "ignore" }).status === 0);
+  const path = all.find(
+    (file) => existsSync(file) && spawnSync(file, ["-c", "import websockets"], { stdio: "ignore" }).status === 0,
+  );
   assert.ok(path, "No python3 has the package websockets. Run deploy/install-deps test, or set HOLDFAST_PYTHON.");
   return path;
 }
@@ -47,13 +55,26 @@ const deleteMessage = async (id) => assert.equal((await admin.ask({ cmd: "delmsg
 function start(t, file, { args = [], url = cluster.info.nodes[0].url, password, trustsServer = true } = {}) {
   const login = cluster.info.logins[ROLES[file.split(".")[0]]];
   const { NODE_OPTIONS, NODE_TEST_CONTEXT, NODE_EXTRA_CA_CERTS, SSL_CERT_FILE, ...env } = process.env;
-  Object.assign(env, { HOLDFAST_URL: url, HOLDFAST_USERNAME: login?.username, HOLDFAST_PASSWORD: password ?? login?.password });
+  Object.assign(env, {
+    HOLDFAST_URL: url,
+    HOLDFAST_USERNAME: login?.username,
+    HOLDFAST_PASSWORD: password ?? login?.password,
+  });
   if (trustsServer) Object.assign(env, { NODE_EXTRA_CA_CERTS: cluster.info.ca, SSL_CERT_FILE: cluster.info.ca });
-  const child = spawn(file.endsWith(".py") ? python : process.execPath, [join(directory, file), ...args], { env, stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(file.endsWith(".py") ? python : process.execPath, [join(directory, file), ...args], {
+    env,
+    stdio: ["ignore", "pipe", "pipe"],
+  });
   const program = { out: "", err: "" };
-  child.stdout.setEncoding("utf8").on("data", (text) => { program.out += text; });
-  child.stderr.setEncoding("utf8").on("data", (text) => { program.err += text; });
-  const ended = once(child, "close").then(([code]) => { program.code = code; });
+  child.stdout.setEncoding("utf8").on("data", (text) => {
+    program.out += text;
+  });
+  child.stderr.setEncoding("utf8").on("data", (text) => {
+    program.err += text;
+  });
+  const ended = once(child, "close").then(([code]) => {
+    program.code = code;
+  });
   t.after(async () => {
     if (program.code !== undefined) return;
     child.kill("SIGKILL");
@@ -90,10 +111,12 @@ async function unusedPort() {
 }
 
 for (const extension of ["mjs", "py"]) {
-  const bodies = ["one", "zwei ü", "three \"quoted\" \\ and\ttab"];
+  const bodies = ["one", "zwei ü", 'three "quoted" \\ and\ttab'];
 
   test(`publish.${extension} publishes its arguments and prints their ids`, async (t) => {
-    const ids = (await outputOf(t, `publish.${extension}`, { args: bodies, url: cluster.info.nodes[1].url })).trim().split("\n");
+    const ids = (await outputOf(t, `publish.${extension}`, { args: bodies, url: cluster.info.nodes[1].url }))
+      .trim()
+      .split("\n");
     assert.equal(ids.length, bodies.length);
     for (const [i, id] of ids.entries()) {
       const { msg, durability, delay } = await admin.ask({ cmd: "getmsg", id });
@@ -106,7 +129,9 @@ for (const extension of ["mjs", "py"]) {
     const publisher = await cluster.publisher();
     t.after(() => publisher.drop());
     let expected = "";
-    const publish = async (body) => { expected += `${(await publisher.ask({ body })).id} ${body}\n`; };
+    const publish = async (body) => {
+      expected += `${(await publisher.ask({ body })).id} ${body}\n`;
+    };
     await publish("published before the start");
     const program = start(t, `consume.${extension}`, { url: cluster.info.nodes[2].url });
     await until(() => program.out.includes("\n"), 60000);
@@ -122,22 +147,34 @@ for (const extension of ["mjs", "py"]) {
     t.after(() => publisher.drop());
     const ids = [];
     for (const delay of [0, 0, 3600]) ids.push((await publisher.ask({ body: "counted", delay })).id);
-    assert.match(await outputOf(t, `stats.${extension}`), /^messages=3\n(\w+=\d+\n){4}unacked=0\ndead_letters=0\ndelayed=1\ndurable=3\n$/);
+    assert.match(
+      await outputOf(t, `stats.${extension}`),
+      /^messages=3\n(\w+=\d+\n){4}unacked=0\ndead_letters=0\ndelayed=1\ndurable=3\n$/,
+    );
     for (const id of ids) await deleteMessage(id);
   });
 
   for (const file of Object.keys(ROLES).map((name) => `${name}.${extension}`)) {
     test(`${file} reports a wrong password`, async (t) => {
-      assert.match(await errorOf(t, file, { password: "wrong" }), /^wss:\S+ The request failed with code 107: Authentication failed\..*\n$/);
+      assert.match(
+        await errorOf(t, file, { password: "wrong" }),
+        /^wss:\S+ The request failed with code 107: Authentication failed\..*\n$/,
+      );
     });
 
     test(`${file} reports a refused connection`, async (t) => {
-      assert.match(await errorOf(t, file, { url: `wss://localhost:${await unusedPort()}/` }), /^wss:\S+ .*(ECONNREFUSED|Connect call failed).*\n$/);
+      assert.match(
+        await errorOf(t, file, { url: `wss://localhost:${await unusedPort()}/` }),
+        /^wss:\S+ .*(ECONNREFUSED|Connect call failed).*\n$/,
+      );
     });
   }
 
   test(`publish.${extension} rejects a server certificate that it does not trust`, async (t) => {
-    assert.match(await errorOf(t, `publish.${extension}`, { args: ["secret"], trustsServer: false }), /^wss:\S+ .*certificate.*\n$/);
+    assert.match(
+      await errorOf(t, `publish.${extension}`, { args: ["secret"], trustsServer: false }),
+      /^wss:\S+ .*certificate.*\n$/,
+    );
     assert.equal(await messageCount(), 0);
   });
 }
@@ -146,7 +183,9 @@ for (const extension of ["mjs", "py"]) {
 function specificationForCluster() {
   return readSpecification(SPECIFICATION)
     .replace(/wss:\/\/QUEUE-ID[^\s"]+/g, cluster.info.nodes[0].url)
-    .replace(/"([A-Z]+)-(NAME|PASSWORD)"/g, (_, role, field) => JSON.stringify(cluster.info.logins[role.toLowerCase()][field === "NAME" ? "username" : "password"]));
+    .replace(/"([A-Z]+)-(NAME|PASSWORD)"/g, (_, role, field) =>
+      JSON.stringify(cluster.info.logins[role.toLowerCase()][field === "NAME" ? "username" : "password"]),
+    );
 }
 
 /** Replaces ids and timestamps, which differ in each run. */
@@ -154,20 +193,25 @@ const withoutVariables = (frame) => frame.replace(UUID, "ID").replace(/"recdat":
 
 test("the specification's quick start gets the documented frames", skipWithout(SPECIFICATION), async (t) => {
   const frames = specificationForCluster().match(/^\{.*\}$/gm);
-  const [subscriber, publisher] = await Promise.all([0, 1].map(async () => {
-    const client = await Client.open(cluster.info.nodes[0].url, cluster.ca);
-    const received = [];
-    client.socket.on("message", (data) => received.push(String(data)));
-    t.after(() => client.drop());
-    return { client, received };
-  }));
+  const [subscriber, publisher] = await Promise.all(
+    [0, 1].map(async () => {
+      const client = await Client.open(cluster.info.nodes[0].url, cluster.ca);
+      const received = [];
+      client.socket.on("message", (data) => received.push(String(data)));
+      t.after(() => client.drop());
+      return { client, received };
+    }),
+  );
   const send = ({ client }, id = "") => client.send(frames.shift().replace("MESSAGE-ID", id));
   async function expect({ received }) {
     const frame = await until(() => received.shift());
     assert.equal(withoutVariables(frame), withoutVariables(frames.shift()));
     return JSON.parse(frame);
   }
-  const exchange = (side, id) => { send(side, id); return expect(side); };
+  const exchange = (side, id) => {
+    send(side, id);
+    return expect(side);
+  };
 
   await exchange(subscriber); // The login.
   await exchange(publisher); // The login.

@@ -9,7 +9,14 @@ import { Client, Cluster, printed, until } from "../lib/harness.mjs";
 const QUEUE = "Orders_2.eu";
 let cluster, node, made, publisher, subscriber;
 
-const byUrl = (queue = QUEUE) => ["--url", node.url + queue, "--ca", cluster.info.ca, "--login-file", `${cluster.dir}/made.json`];
+const byUrl = (queue = QUEUE) => [
+  "--url",
+  node.url + queue,
+  "--ca",
+  cluster.info.ca,
+  "--login-file",
+  `${cluster.dir}/made.json`,
+];
 const bothTransports = () => [byUrl(), ["--socket", node.socket, "--queue", QUEUE]];
 
 async function succeed(client, request) {
@@ -47,14 +54,16 @@ test("queue create prints the path of a queue that has no host name", () => {
 });
 
 test("a path that names no queue is rejected, and holdfastctl reports it", async () => {
-  for (const path of ["absent", `${QUEUE}/more`, QUEUE.toLowerCase()]) await assert.rejects(Client.open(node.url + path, cluster.ca), /400/);
+  for (const path of ["absent", `${QUEUE}/more`, QUEUE.toLowerCase()])
+    await assert.rejects(Client.open(node.url + path, cluster.ca), /400/);
   assert.throws(() => printed("pub", "x", ...byUrl("absent")), /has no queue absent/);
 });
 
 test("attributes reach the subscriber and msg get", async () => {
-  const attributes = { colour: "grün \"x\"", empty: "" };
+  const attributes = { colour: 'grün "x"', empty: "" };
   const id = await succeed(publisher, { body: "x", attributes });
-  for (const transport of bothTransports()) assert.deepEqual(JSON.parse(/^attributes +(.*)$/m.exec(printed("msg", "get", id, ...transport))[1]), attributes);
+  for (const transport of bothTransports())
+    assert.deepEqual(JSON.parse(/^attributes +(.*)$/m.exec(printed("msg", "get", id, ...transport))[1]), attributes);
   assert.deepEqual((await settleNext()).attributes, attributes);
 });
 
@@ -72,22 +81,35 @@ test("a message whose ttl has expired is not delivered", async () => {
 function assertDead(id, reason, text) {
   for (const transport of bothTransports()) {
     assert.match(printed("dlq", "list", ...transport), new RegExp(`^${id} .* ${reason} .*\n  ${text}$`, "m"));
-    assert.equal(JSON.parse(printed("dlq", "list", "--json", ...transport)).messages.find((m) => m.id === id).text, text);
-    assert.match(printed("dlq", "get", id, ...transport), new RegExp(`^reason +${reason}\ndead since .* UTC\nfailure +${text}\n\n`, "m"));
+    assert.equal(
+      JSON.parse(printed("dlq", "list", "--json", ...transport)).messages.find((m) => m.id === id).text,
+      text,
+    );
+    assert.match(
+      printed("dlq", "get", id, ...transport),
+      new RegExp(`^reason +${reason}\ndead since .* UTC\nfailure +${text}\n\n`, "m"),
+    );
     assert.match(printed("msg", "history", id, ...transport), new RegExp(`^last reason given: ${text}$`, "m"));
   }
 }
 
 test("a nack with retry redelivers the message until max-deliveries, and the last reason is stored", async () => {
   const id = await succeed(publisher, { body: "x" });
-  for (const deliveries of [undefined, 2, 3]) assert.equal((await settleNext({ ack: 0, retry: 0, reason: `try ${deliveries},\n"failed"` })).deliveries, deliveries);
-  assertDead(id, "attempts", "try 3, \"failed\"");
+  for (const deliveries of [undefined, 2, 3])
+    assert.equal(
+      (await settleNext({ ack: 0, retry: 0, reason: `try ${deliveries},\n"failed"` })).deliveries,
+      deliveries,
+    );
+  assertDead(id, "attempts", 'try 3, "failed"');
 });
 
 test("a message that waits for its retry uses no capacity", async () => {
   for (const body of ["later", "soon"]) await succeed(publisher, { body });
   const seen = [await settleNext({ ack: 0, retry: 3600 }), await settleNext({ ack: 0, retry: 1 }), await settleNext()];
-  assert.deepEqual(seen.map((m) => m.body), ["later", "soon", "soon"]);
+  assert.deepEqual(
+    seen.map((m) => m.body),
+    ["later", "soon", "soon"],
+  );
 });
 
 test("the error of an AMQP rejection is stored as the reason", async () => {
@@ -95,7 +117,9 @@ test("the error of an AMQP rejection is stored as the reason", async () => {
   const id = await succeed(publisher, { body: "x" });
   const connection = await Connection.open(node.amqp);
   const receiver = await connection.receiver(QUEUE);
-  await receiver.settle(await receiver.receive(), "rejected", { error: { condition: "shop:unknown", description: "no such tea" } });
+  await receiver.settle(await receiver.receive(), "rejected", {
+    error: { condition: "shop:unknown", description: "no such tea" },
+  });
   await connection.close();
   await settleNext();
   assertDead(id, "nack", "no such tea");

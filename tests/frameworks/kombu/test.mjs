@@ -7,13 +7,19 @@ const fixture = new Fixture("kombu");
 
 function subscribedQueues() {
   const [{ TopicArn }] = fixture.aws("sns", "list_topics").Topics;
-  return fixture.aws("sns", "list_subscriptions_by_topic", { TopicArn }).Subscriptions.map(({ Endpoint }) => Endpoint.split(":").at(-1)).sort();
+  return fixture
+    .aws("sns", "list_subscriptions_by_topic", { TopicArn })
+    .Subscriptions.map(({ Endpoint }) => Endpoint.split(":").at(-1))
+    .sort();
 }
 
 test("a fanout exchange delivers to every queue, also when the application starts a second time", async () => {
   const queues = ["archive", "mobile", "news"];
   for (let start = 0; start < 2; start++) {
-    assert.deepEqual(fixture.run(["venv/bin/python", "fanout.py"]), queues.flatMap((queue) => [`${queue} first`, `${queue} second`]));
+    assert.deepEqual(
+      fixture.run(["venv/bin/python", "fanout.py"]),
+      queues.flatMap((queue) => [`${queue} first`, `${queue} second`]),
+    );
     assert.deepEqual(subscribedQueues(), queues);
     await fixture.waitUntilEmpty(...queues);
   }
@@ -21,7 +27,11 @@ test("a fanout exchange delivers to every queue, also when the application start
 
 // The test follows the section "Celery" of docs/guides/sqs.md.
 test("a Celery worker connects over HTTPS if botocore's own CA bundle contains the cluster's CA", async (t) => {
-  const [bundle] = fixture.run(["venv/bin/python", "-c", "from botocore.httpsession import get_cert_path; print(get_cert_path(True))"]);
+  const [bundle] = fixture.run([
+    "venv/bin/python",
+    "-c",
+    "from botocore.httpsession import get_cert_path; print(get_cert_path(True))",
+  ]);
   assert.ok(bundle.startsWith(fixture.directory), `the test must not change ${bundle}`);
   const original = readFileSync(bundle);
   t.after(() => writeFileSync(bundle, original));

@@ -2,13 +2,21 @@
 const assert = require("node:assert/strict");
 const MNS = require("@alicloud/mns");
 
-const { SMQ_ENDPOINT: endpoint, ALIBABA_CLOUD_ACCESS_KEY_ID: accessKeyId, ALIBABA_CLOUD_ACCESS_KEY_SECRET: accessKeySecret } = process.env;
+const {
+  SMQ_ENDPOINT: endpoint,
+  ALIBABA_CLOUD_ACCESS_KEY_ID: accessKeyId,
+  ALIBABA_CLOUD_ACCESS_KEY_SECRET: accessKeySecret,
+} = process.env;
 const client = new MNS("any", { endpoint, accessKeyId, accessKeySecret });
 const queue = "node-a";
 
 // The SDK has no types for properties, but it converts nested objects to XML elements and back.
 const property = { Name: "count", Value: "3", Type: "NUMBER" };
-const newMessage = (body) => ({ MessageBody: body, MessageGroupId: `group of ${body}`, UserProperties: { PropertyValue: property } });
+const newMessage = (body) => ({
+  MessageBody: body,
+  MessageGroupId: `group of ${body}`,
+  UserProperties: { PropertyValue: property },
+});
 const fails = (code, promise) => assert.rejects(promise, { name: `MNS${code}Error` });
 
 function checkMessage(body, message) {
@@ -22,7 +30,10 @@ async function checkQueues() {
   await fails("QueueAlreadyExist", client.createQueue(queue, { VisibilityTimeout: 600 }));
   await client.setQueueAttributes(queue, { VisibilityTimeout: 600 });
   assert.equal((await client.getQueueAttributes(queue)).body.VisibilityTimeout, "600");
-  assert.deepEqual((await client.listQueue(undefined, 10, "node-")).body, ["a", "b"].map((name) => ({ QueueURL: `${endpoint}/queues/node-${name}` })));
+  assert.deepEqual(
+    (await client.listQueue(undefined, 10, "node-")).body,
+    ["a", "b"].map((name) => ({ QueueURL: `${endpoint}/queues/node-${name}` })),
+  );
 }
 
 async function checkOneMessage() {
@@ -45,7 +56,10 @@ async function checkBatches() {
   const handles = received.map((message) => message.ReceiptHandle);
   assert.equal((await client.batchDeleteMessage(queue, handles)).code, 204);
   const errors = (await client.batchDeleteMessage(queue, handles)).body;
-  assert.deepEqual(errors.map((error) => [error.ErrorCode, error.ReceiptHandle]), handles.map((handle) => ["MessageNotExist", handle]));
+  assert.deepEqual(
+    errors.map((error) => [error.ErrorCode, error.ReceiptHandle]),
+    handles.map((handle) => ["MessageNotExist", handle]),
+  );
 }
 
 async function main() {

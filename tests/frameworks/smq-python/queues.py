@@ -57,7 +57,10 @@ def check_queues(account, queue):
     equal(([f"{ENDPOINT}/queues/python-b"], ""), account.list_queue("python-", 1, marker))
     listed = ListQueueResponse()
     account.get_client().list_queue(ListQueueRequest("python-", with_meta=True), listed)
-    equal([("python-a", "600"), ("python-b", "30")], [(q["QueueName"], q["VisibilityTimeout"]) for q in listed.queuemeta_list])
+    equal(
+        [("python-a", "600"), ("python-b", "30")],
+        [(q["QueueName"], q["VisibilityTimeout"]) for q in listed.queuemeta_list],
+    )
 
 
 def check_one_message(queue):

@@ -14,5 +14,11 @@ test("AmqpClient sends and receives, and AmqpListener methods accept, reject and
   await fixture.waitForQueue("shop.orders", { messages: 1, dead_letter: 1 });
   await fixture.waitForQueue("shop.receipts", { messages: orders.length - 1 });
   await application.stop();
-  assert.deepEqual(await fixture.takeAll("shop.receipts"), orders.slice(1).map((order) => `receipt for invoice for ${order}`).sort());
+  assert.deepEqual(
+    await fixture.takeAll("shop.receipts"),
+    orders
+      .slice(1)
+      .map((order) => `receipt for invoice for ${order}`)
+      .sort(),
+  );
 });

@@ -16,6 +16,9 @@ test("SqsListener methods receive what SnsTemplate publishes to a standard topic
   assert.deepEqual(received("billing").sort(), expected("billing", "created"));
   assert.deepEqual(received("shipping").sort(), expected("shipping", "high"));
   assert.deepEqual(received("ledger.fifo"), expected("ledger.fifo", "ada"));
-  assert.deepEqual(output.filter((line) => / ERROR /.test(line)), []);
+  assert.deepEqual(
+    output.filter((line) => / ERROR /.test(line)),
+    [],
+  );
   await fixture.waitUntilEmpty("billing", "shipping", "ledger.fifo");
 });

@@ -22,7 +22,10 @@ test("each order gets exactly one invoice while the leader and the listener's ow
   await fixture.send("shop.orders", orders);
   const application = fixture.start(t, fixture.java("example.Application"));
   // The listener connects to fixture.node, which is a follower at first.
-  for (const [victim, order] of [[cluster.leader(), 20], [fixture.node.id, 400]]) {
+  for (const [victim, order] of [
+    [cluster.leader(), 20],
+    [fixture.node.id, 400],
+  ]) {
     await application.waitFor(`handling order ${order}\n`);
     await cluster.command("kill", String(victim));
     await cluster.waitLeader(victim);

@@ -23,19 +23,29 @@ function apply(text) {
 /** Publishes a message with the attribute `country` to the guide's topic. */
 function publish(country) {
   const [TopicArn] = terraform("output", "-raw", "topic_arn");
-  fixture.aws("sns", "publish", { TopicArn, Message: "order", MessageAttributes: { country: { DataType: "String", StringValue: country } } });
+  fixture.aws("sns", "publish", {
+    TopicArn,
+    Message: "order",
+    MessageAttributes: { country: { DataType: "String", StringValue: country } },
+  });
 }
 
 const queuedMessages = () => fixture.ctl("queue", "show", "shop-billing").messages;
 
 before(() => {
   // The provider's package has the layout of a mirror, so Terraform downloads nothing.
-  writeFileSync(env.TF_CLI_CONFIG_FILE, `provider_installation {\n  filesystem_mirror { path = "${fixture.directory}/tools/plugins" }\n}\ndisable_checkpoint = true\n`);
+  writeFileSync(
+    env.TF_CLI_CONFIG_FILE,
+    `provider_installation {\n  filesystem_mirror { path = "${fixture.directory}/tools/plugins" }\n}\ndisable_checkpoint = true\n`,
+  );
 });
 
 test("apply creates a topic, queues and a filtered subscription", () => {
   const [, name, permissions] = /holdfastctl key create (\S+) --allow '(.*)'/.exec(guide);
-  Object.assign(env, { AWS_ACCESS_KEY_ID: name, AWS_SECRET_ACCESS_KEY: fixture.ctl("key", "create", name, "--allow", permissions).secret });
+  Object.assign(env, {
+    AWS_ACCESS_KEY_ID: name,
+    AWS_SECRET_ACCESS_KEY: fixture.ctl("key", "create", name, "--allow", permissions).secret,
+  });
   apply(configuration);
   for (const country of ["DE", "US"]) publish(country);
   assert.equal(queuedMessages(), 1);

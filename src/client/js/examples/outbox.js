@@ -43,7 +43,7 @@ async function relay() {
   const client = await connect({ outageTimeout: 30 });
   try {
     const emails = await client.declareQueue(process.env.QUEUE ?? "emails", { maxRetries: 5 });
-    for (let count; (count = await relayBatch(emails)) > 0; ) console.log(`published ${count} jobs`);
+    for (let count; (count = await relayBatch(emails)) > 0;) console.log(`published ${count} jobs`);
   } finally {
     await client.close();
   }

@@ -63,9 +63,7 @@ class Topic:
     def _handle(self, client: AsyncClient) -> AsyncTopic:
         return client.queue(self.name) if isinstance(self, Queue) else client.topic(self.name)
 
-    def publish(
-        self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]
-    ) -> MessageId:
+    def publish(self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]) -> MessageId:
         """Publishes a message, and returns its id when the cluster has confirmed it.
 
         A dict or a list is sent as JSON. PublishOptions describes the options. timeout overrides the client's
@@ -99,9 +97,7 @@ class Topic:
         check(not isinstance(messages, str | bytes | dict), "publish_many needs a list of messages, not one message")
         # The iteration happens in the caller's thread, because it may block or use that thread's database connection.
         items = list(messages)
-        return self._client._call(
-            lambda client: self._handle(client).publish_many(items, timeout=timeout, **options)
-        )
+        return self._client._call(lambda client: self._handle(client).publish_many(items, timeout=timeout, **options))
 
 
 class Queue(Topic):

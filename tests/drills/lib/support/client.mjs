@@ -5,7 +5,16 @@ export class Unknown extends Error {}
 
 // A WebSocket connection that matches replies to requests by their "context".
 export class Link {
-  constructor({ url, ca, servername, insecure = false, deflate = true, opTimeoutMs = 8000, onFrame = () => {}, onShut = () => {} }) {
+  constructor({
+    url,
+    ca,
+    servername,
+    insecure = false,
+    deflate = true,
+    opTimeoutMs = 8000,
+    onFrame = () => {},
+    onShut = () => {},
+  }) {
     Object.assign(this, { url, opTimeoutMs, onFrame, onShut });
     this.pending = new Map();
     this.next = 1;

@@ -26,9 +26,13 @@ counts = {"passed": 0, "failed": 0}
 
 def run(*command, check=True, stdin=None, timeout=300):
     """Runs a command and returns its CompletedProcess. With `check`, raises an exception if the command fails."""
-    result = subprocess.run([str(word) for word in command], input=stdin, capture_output=True, text=True, timeout=timeout)
+    result = subprocess.run(
+        [str(word) for word in command], input=stdin, capture_output=True, text=True, timeout=timeout
+    )
     if check and result.returncode != 0:
-        raise RuntimeError(f"{' '.join(result.args)}: exit status {result.returncode}\n{(result.stdout + result.stderr)[-3000:]}")
+        raise RuntimeError(
+            f"{' '.join(result.args)}: exit status {result.returncode}\n{(result.stdout + result.stderr)[-3000:]}"
+        )
     return result
 
 
@@ -84,8 +88,26 @@ def build_image(tag, work, should_compile):
             run("install", "-Ds", program, work / "programs/stage/usr" / directory / name)
         options = ["--build-context", f"build={work / 'programs'}"]
     file = ROOT / "deploy/container/Containerfile"
-    run(*PODMAN, "build", "--layers", "--network", "host", "--format", "docker", "--build-arg", f"BASE={BASE}", *options,
-        "--ignorefile", f"{file}.dockerignore", "--file", file, "--tag", tag, ROOT, timeout=3600)
+    run(
+        *PODMAN,
+        "build",
+        "--layers",
+        "--network",
+        "host",
+        "--format",
+        "docker",
+        "--build-arg",
+        f"BASE={BASE}",
+        *options,
+        "--ignorefile",
+        f"{file}.dockerignore",
+        "--file",
+        file,
+        "--tag",
+        tag,
+        ROOT,
+        timeout=3600,
+    )
 
 
 def main(prepare, drill):
@@ -100,7 +122,9 @@ def main(prepare, drill):
             prepare(Path(work))
             isolate = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
             # The shell is process 1 of the namespace, and reaps orphaned processes.
-            status = subprocess.call([*isolate, "bash", "-c", '"$@"; exit', "bash", *sys.argv], env={**os.environ, "DRILL_WORK": work})
+            status = subprocess.call(
+                [*isolate, "bash", "-c", '"$@"; exit', "bash", *sys.argv], env={**os.environ, "DRILL_WORK": work}
+            )
         sys.exit(status)
     work = Path(os.environ["DRILL_WORK"])
     os.environ["HOME"] = str(work)
@@ -120,7 +144,9 @@ def served_certificate(address, port, name, ca_file):
     """Returns the certificate of a TLS listener. Raises an exception unless it is valid for the host name `name`."""
     context = ssl.create_default_context(cafile=ca_file)
     context.verify_flags |= ssl.VERIFY_X509_STRICT
-    with socket.create_connection((address, port), 20) as plain, context.wrap_socket(plain, server_hostname=name) as tls:
+    with socket.create_connection((address, port), 20) as plain, context.wrap_socket(
+        plain, server_hostname=name
+    ) as tls:
         return tls.getpeercert(binary_form=True)
 
 
@@ -135,9 +161,18 @@ class Publisher:
 
     def __init__(self, endpoint, access_key, ca_file):
         key_id, secret = access_key.strip().split(":")
-        config = botocore.config.Config(connect_timeout=2, read_timeout=30, retries={"max_attempts": 8, "mode": "standard"})
-        self.sqs = boto3.client("sqs", endpoint_url=endpoint, region_name="local", aws_access_key_id=key_id,
-                                aws_secret_access_key=secret, verify=str(ca_file), config=config)
+        config = botocore.config.Config(
+            connect_timeout=2, read_timeout=30, retries={"max_attempts": 8, "mode": "standard"}
+        )
+        self.sqs = boto3.client(
+            "sqs",
+            endpoint_url=endpoint,
+            region_name="local",
+            aws_access_key_id=key_id,
+            aws_secret_access_key=secret,
+            verify=str(ca_file),
+            config=config,
+        )
         self.url = self.sqs.create_queue(QueueName="orders")["QueueUrl"]
         self.confirmed, self.errors, self.stop = set(), [], threading.Event()
         self.thread = threading.Thread(target=self._publish, daemon=True)
@@ -163,7 +198,10 @@ class Publisher:
     def lost_messages(self):
         """Receives all messages, and returns the confirmed messages that did not arrive."""
         lost = set(self.confirmed)
-        while lost and (messages := self.sqs.receive_message(
-                QueueUrl=self.url, MaxNumberOfMessages=10, VisibilityTimeout=600, WaitTimeSeconds=10).get("Messages")):
+        while lost and (
+            messages := self.sqs.receive_message(
+                QueueUrl=self.url, MaxNumberOfMessages=10, VisibilityTimeout=600, WaitTimeSeconds=10
+            ).get("Messages")
+        ):
             lost -= {message["Body"] for message in messages}
         return lost

@@ -27,15 +27,17 @@ async function openWebSocket(member, login, onMessage) {
     const frame = JSON.parse(data);
     if (frame.status === undefined) return onMessage(frame, ask);
     const first = waiting.shift();
-    if (frame.context !== first?.context) crowd.disorder.push(`${member}: reply ${frame.context} in the place of ${first?.context}`);
+    if (frame.context !== first?.context)
+      crowd.disorder.push(`${member}: reply ${frame.context} in the place of ${first?.context}`);
     return first?.done(frame);
   });
   closed.then(() => waiting.splice(0).forEach(({ done }) => done()));
-  const request = (fields) => new Promise((done) => {
-    if (socket.readyState !== socket.OPEN) return done();
-    waiting.push({ context: ++count, done });
-    return socket.send(JSON.stringify({ ...fields, context: count }));
-  });
+  const request = (fields) =>
+    new Promise((done) => {
+      if (socket.readyState !== socket.OPEN) return done();
+      waiting.push({ context: ++count, done });
+      return socket.send(JSON.stringify({ ...fields, context: count }));
+    });
   async function ask(fields) {
     const reply = await member.timed(request(fields));
     if (!reply?.code) return reply;
@@ -85,8 +87,16 @@ async function subscriber(member) {
 // --- SQS and SMQ ---
 
 const PULL = {
-  sqs: { protocol: sqs, id: (text) => JSON.parse(text).MessageId, bodies: (text) => JSON.parse(text).Messages?.map((m) => [m.Body, m.MessageId]) ?? [] },
-  smq: { protocol: smq, id: (text) => elements(text, "MessageId")[0], bodies: (text) => elements(text, "MessageBody").map((body) => [body, PULL.smq.id(text)]) },
+  sqs: {
+    protocol: sqs,
+    id: (text) => JSON.parse(text).MessageId,
+    bodies: (text) => JSON.parse(text).Messages?.map((m) => [m.Body, m.MessageId]) ?? [],
+  },
+  smq: {
+    protocol: smq,
+    id: (text) => elements(text, "MessageId")[0],
+    bodies: (text) => elements(text, "MessageBody").map((body) => [body, PULL.smq.id(text)]),
+  },
 };
 
 async function openPull(member, queue) {
@@ -124,10 +134,23 @@ async function openPull(member, queue) {
 
 async function openAmqp(member) {
   const { crowd, node } = member;
-  const connection = await Connection.open(node.amqps, { key: crowd.cluster.info.access_key, tls: { ...crowd.tls, host: node.host } });
+  const connection = await Connection.open(node.amqps, {
+    key: crowd.cluster.info.access_key,
+    tls: { ...crowd.tls, host: node.host },
+  });
   const link = await (member.isSender ? connection.sender("amqp") : connection.receiver("amqp"));
-  const ended = Promise.race([when(connection.socket, "close"), when(connection.rhea, "connection_close", "session_close"), when(link.rhea, "sender_close", "receiver_close")]);
-  const ask = (promise) => member.timed(promise.then(() => true, (error) => (link.error ? undefined : member.reportError(error.message))));
+  const ended = Promise.race([
+    when(connection.socket, "close"),
+    when(connection.rhea, "connection_close", "session_close"),
+    when(link.rhea, "sender_close", "receiver_close"),
+  ]);
+  const ask = (promise) =>
+    member.timed(
+      promise.then(
+        () => true,
+        (error) => (link.error ? undefined : member.reportError(error.message)),
+      ),
+    );
   async function transfer(body) {
     if (await ask(link.send({ body, durable: member.rng.chance(0.5) }))) member.confirmed(body);
   }
@@ -179,7 +202,13 @@ class Member {
 
   /** Resolves when the client has logged in. The client then runs in the background. */
   async connect() {
-    for (let pauseMs = 10; !(this.line = await this.open(this).catch((error) => { this.failure = error.message; })); pauseMs = Math.min(2 * pauseMs, 1000)) {
+    for (
+      let pauseMs = 10;
+      !(this.line = await this.open(this).catch((error) => {
+        this.failure = error.message;
+      }));
+      pauseMs = Math.min(2 * pauseMs, 1000)
+    ) {
       this.node = this.rng.pick(this.crowd.nodes.filter((node) => node !== this.node));
       await sleep(pauseMs);
     }
@@ -276,7 +305,11 @@ export class Crowd {
   constructor({ cluster, count, rate, seed }) {
     Object.assign(this, { cluster, seed, nodes: cluster.info.nodes, periodMs: (1000 * count) / rate });
     // One process performs thousands of handshakes, so it skips certificate verification to save time.
-    this.tls = { secureContext: tls.createSecureContext({ ca: [], ecdhCurve: "X25519" }), rejectUnauthorized: false, servername: "localhost" };
+    this.tls = {
+      secureContext: tls.createSecureContext({ ca: [], ecdhCurve: "X25519" }),
+      rejectUnauthorized: false,
+      servername: "localhost",
+    };
     this.members = Array.from({ length: count }, (_, number) => new Member(this, number));
   }
 

@@ -53,13 +53,18 @@ const checkOptions = { power: arg.power, maxGapMs: Number(arg["max-gap-ms"]) };
 function finish(result, seed, replay) {
   report(result, print);
   if (replay) print(`replay: ${replay}`);
-  print(`seed ${seed}: publishes ${result.stats.publishes}, deliveries ${result.stats.deliveries}, faults ${result.stats.faults}`);
+  print(
+    `seed ${seed}: publishes ${result.stats.publishes}, deliveries ${result.stats.deliveries}, faults ${result.stats.faults}`,
+  );
   print(`${result.passed} passed, ${result.failed} failed`);
   process.exitCode = result.failed ? 1 : 0;
 }
 
 if (arg.check) {
-  const events = readFileSync(arg.check, "utf8").split("\n").filter(Boolean).map((l) => JSON.parse(l));
+  const events = readFileSync(arg.check, "utf8")
+    .split("\n")
+    .filter(Boolean)
+    .map((l) => JSON.parse(l));
   const meta = events.find((e) => e.e === "meta");
   finish(check(events, checkOptions), meta?.seed ?? "unknown");
   process.exit();
@@ -79,8 +84,15 @@ for (const text of arg.custom) {
   custom[m[1]] = { cls: m[2], quorum: m[3] === "yes", start: m[4], stop: m[5] };
 }
 const kinds = arg.kinds ? arg.kinds.split(",") : [...Object.keys(KINDS), ...Object.keys(custom)];
-for (const k of kinds) if (!KINDS[k] && !custom[k]) throw new Error(`no such fault: ${k}. There are ${Object.keys(KINDS).join(", ")}`);
-const schedule = makeSchedule(seed, { faults: Number(arg.faults), kinds, gapMs: pair(arg["gap-ms"]), lengthMs: pair(arg["length-ms"]), custom });
+for (const k of kinds)
+  if (!KINDS[k] && !custom[k]) throw new Error(`no such fault: ${k}. There are ${Object.keys(KINDS).join(", ")}`);
+const schedule = makeSchedule(seed, {
+  faults: Number(arg.faults),
+  kinds,
+  gapMs: pair(arg["gap-ms"]),
+  lengthMs: pair(arg["length-ms"]),
+  custom,
+});
 
 // ---- History
 const zero = performance.now();
@@ -93,12 +105,24 @@ function log(event) {
   file.write(`${JSON.stringify(line)}\n`);
   return line;
 }
-const replayArgs = process.argv.slice(2).filter((a, i, all) => a !== "--seed" && all[i - 1] !== "--seed" && !a.startsWith("--seed="));
-const replay = ["node tests/drills/lib/support/drill.mjs", "--seed", seed, ...replayArgs.map((a) => (/^[\w./,:-]+$/.test(a) ? a : JSON.stringify(a)))].join(" ");
+const replayArgs = process.argv
+  .slice(2)
+  .filter((a, i, all) => a !== "--seed" && all[i - 1] !== "--seed" && !a.startsWith("--seed="));
+const replay = [
+  "node tests/drills/lib/support/drill.mjs",
+  "--seed",
+  seed,
+  ...replayArgs.map((a) => (/^[\w./,:-]+$/.test(a) ? a : JSON.stringify(a))),
+].join(" ");
 log({ e: "meta", seed, options: arg, schedule });
 
 // ---- Cluster
-const cluster = new Cluster({ script: process.env.QX_LOCAL_CLUSTER ?? "deploy/local-cluster", dir, basePort: Number(arg["base-port"]), nodes: Number(arg.nodes) });
+const cluster = new Cluster({
+  script: process.env.QX_LOCAL_CLUSTER ?? "deploy/local-cluster",
+  dir,
+  basePort: Number(arg["base-port"]),
+  nodes: Number(arg.nodes),
+});
 // Exits with a failure if the drill cannot start.
 async function giveUp(why) {
   print(why);
@@ -133,7 +157,13 @@ function connect(role, c, { node, onFrame, onShut, deflate }) {
   return link;
 }
 const someNode = (rng) => (rng.chance(0.2) ? null : rng.pick(cluster.nodes));
-const login = (role, more = {}) => ({ username: info.logins[role].username, password: info.logins[role].password, role, queuetype: "distribute", ...more });
+const login = (role, more = {}) => ({
+  username: info.logins[role].username,
+  password: info.logins[role].password,
+  role,
+  queuetype: "distribute",
+  ...more,
+});
 async function enter(link, fields) {
   await link.ready;
   const reply = await link.request(fields);
@@ -264,7 +294,9 @@ async function subscriber(i) {
       const withReplay = rng.chance(0.6);
       const t0 = now();
       // Frames can follow the reply at once, so the session is logged as soon as it is known.
-      const fields = again ? login("subscriber", { sessionid: again.sid, replay: withReplay }) : login("subscriber", { capacity: cap });
+      const fields = again
+        ? login("subscriber", { sessionid: again.sid, replay: withReplay })
+        : login("subscriber", { capacity: cap });
       let reply;
       try {
         reply = await enter(link, fields);
@@ -282,7 +314,15 @@ async function subscriber(i) {
         }
         throw error;
       }
-      log({ e: "sess", x: link.x, sid: reply.sessionid, prev: again?.sid, cap, replay: again ? withReplay : undefined, t0 });
+      log({
+        e: "sess",
+        x: link.x,
+        sid: reply.sessionid,
+        prev: again?.sid,
+        cap,
+        replay: again ? withReplay : undefined,
+        t0,
+      });
       saved = null;
       const until = now() + rng.int(1500, 12000);
       while (listening && !link.shut && now() < until) {
@@ -343,7 +383,9 @@ async function auditor(i) {
         const k = `${seed}-${c}-${++n}`;
         const d = rng.pick([1, 2]);
         log({ e: "pub", x: one.x, c, k, d, w: 3600 });
-        const reply = await one.request({ cmd: "addmsg", body: makeBody(k, d, 3600, 10), delay: 3600, durability: d }).catch(() => null);
+        const reply = await one
+          .request({ cmd: "addmsg", body: makeBody(k, d, 3600, 10), delay: 3600, durability: d })
+          .catch(() => null);
         if (!reply) {
           log({ e: "pub-unk", x: one.x, k });
           break;
@@ -358,7 +400,10 @@ async function auditor(i) {
         if (recentlyGone.length) await read(rng.chance(0.5) ? one : two, rng.pick(recentlyGone));
         log({ e: "del", id: reply.id });
         const gone = await one.request({ cmd: "delmsg", id: reply.id }).catch(() => null);
-        log({ e: !gone ? "del-unk" : gone.status === "Success." ? "del-ok" : gone.code >= 500 ? "del-unk" : "del-err", id: reply.id });
+        log({
+          e: !gone ? "del-unk" : gone.status === "Success." ? "del-ok" : gone.code >= 500 ? "del-unk" : "del-err",
+          id: reply.id,
+        });
         if (gone?.status === "Success.") await read(two, reply.id);
         await sleep(rng.int(50, 300));
       }
@@ -379,7 +424,8 @@ async function admin(work, deadline) {
       await enter(link, login("admin"));
       const result = await work(async (cmd, more = {}) => {
         const reply = await link.request({ cmd, ...more });
-        if (reply.status !== "Success." && (reply.code ?? 500) >= 500) throw new Error(`${cmd}: ${reply.code} ${reply.reason}`);
+        if (reply.status !== "Success." && (reply.code ?? 500) >= 500)
+          throw new Error(`${cmd}: ${reply.code} ${reply.reason}`);
         return reply;
       });
       link.drop("bye");
@@ -392,22 +438,36 @@ async function admin(work, deadline) {
   }
   throw last ?? new Error("out of time");
 }
-const columns = (csv) => String(csv ?? "").split(",").map(Number);
+const columns = (csv) =>
+  String(csv ?? "")
+    .split(",")
+    .map(Number);
 async function listAll(ask, cmd) {
   const rows = [];
-  for (let after = ""; ; ) {
+  for (let after = ""; ;) {
     const reply = await ask(cmd, { after, count: 1600 });
-    const lines = String(reply.csv ?? "").split("\n").filter(Boolean);
+    const lines = String(reply.csv ?? "")
+      .split("\n")
+      .filter(Boolean);
     if (!lines.length) return rows;
     for (const line of lines) {
       const [id, length, delay, durability, type, received] = line.split(",");
-      rows.push({ id, length: Number(length), delay: Number(delay), durability: Number(durability), type: Number(type), received: Number(received) });
+      rows.push({
+        id,
+        length: Number(length),
+        delay: Number(delay),
+        durability: Number(durability),
+        type: Number(type),
+        received: Number(received),
+      });
     }
     after = rows[rows.length - 1].id;
   }
 }
 
-await admin((ask) => ask("setcfg", { "saved-session-timeout-secs": 10 }), now() + 60000).catch((error) => giveUp(`the cluster is not usable: ${error.message}`));
+await admin((ask) => ask("setcfg", { "saved-session-timeout-secs": 10 }), now() + 60000).catch((error) =>
+  giveUp(`the cluster is not usable: ${error.message}`),
+);
 
 // ---- Load and faults
 const producers = [];
@@ -426,7 +486,8 @@ const backlogFaults = [];
 try {
   for (const step of schedule) {
     await sleep(step.gap);
-    if (arg.backlog && !(await untilSegments((count) => count > 0))) backlogFaults.push(`segment files before fault ${step.n}: ${segmentCounts(cluster)}`);
+    if (arg.backlog && !(await untilSegments((count) => count > 0)))
+      backlogFaults.push(`segment files before fault ${step.n}: ${segmentCounts(cluster)}`);
     print(`${(now() / 1000).toFixed(1)} s fault ${step.n}: ${step.kind}`);
     await perform(cluster, step, { log, custom });
   }
@@ -453,25 +514,36 @@ try {
   await sleep(11500); // Waits for the saved sessions to expire.
 
   // Only this administrator is connected now, so the counters must match the listings.
-  await admin(async (ask) => {
-    const rows = await listAll(ask, "getmsgs");
-    const dead = await listAll(ask, "getdlqmsgs");
-    const [messages, , , , , held, dlq, , durable] = columns((await ask("getlivestats")).csv);
-    const listed = [rows.length + dead.length, 0, dead.length, [...rows, ...dead].filter((row) => row.durability > 0).length];
-    const reported = [messages, held, dlq, durable];
-    counters = { listed, reported, equal: listed.join() === reported.join() };
-    print(`counters (messages, held, dead, durable): reported ${reported}, listed ${listed}`);
-  }, now() + Number(arg["drain-ms"]));
+  await admin(
+    async (ask) => {
+      const rows = await listAll(ask, "getmsgs");
+      const dead = await listAll(ask, "getdlqmsgs");
+      const [messages, , , , , held, dlq, , durable] = columns((await ask("getlivestats")).csv);
+      const listed = [
+        rows.length + dead.length,
+        0,
+        dead.length,
+        [...rows, ...dead].filter((row) => row.durability > 0).length,
+      ];
+      const reported = [messages, held, dlq, durable];
+      counters = { listed, reported, equal: listed.join() === reported.join() };
+      print(`counters (messages, held, dead, durable): reported ${reported}, listed ${listed}`);
+    },
+    now() + Number(arg["drain-ms"]),
+  );
 
   // The auditor's messages have a delay of one hour, so they are deleted instead of consumed.
-  await admin(async (ask) => {
-    for (const row of await listAll(ask, "getmsgs")) {
-      if (row.delay < 3600) continue;
-      log({ e: "del", id: row.id });
-      const reply = await ask("delmsg", { id: row.id });
-      log({ e: reply.status === "Success." ? "del-ok" : "del-unk", id: row.id });
-    }
-  }, now() + Number(arg["drain-ms"]));
+  await admin(
+    async (ask) => {
+      for (const row of await listAll(ask, "getmsgs")) {
+        if (row.delay < 3600) continue;
+        log({ e: "del", id: row.id });
+        const reply = await ask("delmsg", { id: row.id });
+        log({ e: reply.status === "Success." ? "del-ok" : "del-unk", id: row.id });
+      }
+    },
+    now() + Number(arg["drain-ms"]),
+  );
 
   const deadline = now() + Number(arg["drain-ms"]);
   let draining = true;
@@ -489,7 +561,12 @@ try {
           log({ e: "recv", x, id: frame.id, k, bad: bad || undefined });
           log({ e: "set", x, id: frame.id, ack: 1 });
           link.request({ id: frame.id, ack: 1 }).then(
-            (reply) => log(reply.status === "Success." ? { e: "set-ok", x, id: frame.id, ack: 1 } : { e: "set-err", x, id: frame.id, ack: 1, code: reply.code }),
+            (reply) =>
+              log(
+                reply.status === "Success."
+                  ? { e: "set-ok", x, id: frame.id, ack: 1 }
+                  : { e: "set-err", x, id: frame.id, ack: 1, code: reply.code },
+              ),
             () => log({ e: "set-unk", x, id: frame.id, ack: 1 }),
           );
         },
@@ -509,7 +586,7 @@ try {
     }
   };
   const drainers = [drainer(0), drainer(1)];
-  for (let empty = 0; empty < 3; ) {
+  for (let empty = 0; empty < 3;) {
     if (now() > deadline || now() - moved > 30000) break;
     await sleep(400);
     const csv = await admin(async (ask) => columns((await ask("getlivestats")).csv), deadline + 5000);
@@ -542,10 +619,21 @@ function addCheck(name, what, seen, bad) {
   result.checks.push({ name, what, ok: bad.length === 0, seen, allowed: 0, bad });
   result[bad.length === 0 ? "passed" : "failed"]++;
 }
-addCheck("counters-true", "getlivestats equals a count by listing", 4, counters.equal ? [] : [JSON.stringify(counters)]);
+addCheck(
+  "counters-true",
+  "getlivestats equals a count by listing",
+  4,
+  counters.equal ? [] : [JSON.stringify(counters)],
+);
 if (arg.backlog) {
-  if (!(await untilSegments((count) => count === 0))) backlogFaults.push(`segment files after the drain: ${segmentCounts(cluster)}`);
-  addCheck("backlog-on-disk", "every node has segment files at each fault, and none after the drain", schedule.length + 1, backlogFaults);
+  if (!(await untilSegments((count) => count === 0)))
+    backlogFaults.push(`segment files after the drain: ${segmentCounts(cluster)}`);
+  addCheck(
+    "backlog-on-disk",
+    "every node has segment files at each fault, and none after the drain",
+    schedule.length + 1,
+    backlogFaults,
+  );
 }
 await new Promise((resolve) => file.end(resolve));
 writeFileSync(join(out, "result.json"), `${JSON.stringify({ seed, ...result }, null, 1)}\n`);

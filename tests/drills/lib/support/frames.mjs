@@ -26,7 +26,8 @@ const list = (code, fields) => described(code, sized(0xd0, join(u32(fields.lengt
 
 export const data = (size) => described(0x75, sized(0xb0, Buffer.alloc(size, "x")));
 export const text = (string) => described(0x77, encode(string));
-export const emptyProperties = (count) => described(0x74, sized(0xd1, join(u32(2 * count), Buffer.alloc(3 * count, "a10040", "hex"))));
+export const emptyProperties = (count) =>
+  described(0x74, sized(0xd1, join(u32(2 * count), Buffer.alloc(3 * count, "a10040", "hex"))));
 
 export function frame(name, fields, { channel = 0, payload = [] } = {}) {
   const body = join(list(FIRST_CODE + PERFORMATIVES.indexOf(name), fields), payload);
@@ -35,17 +36,25 @@ export function frame(name, fields, { channel = 0, payload = [] } = {}) {
 
 export const HEADER = Buffer.from("AMQP\0\x01\0\0");
 export const begin = ({ channel, window = ALL } = {}) => frame("begin", [null, 0, window, ALL], { channel });
-export const sender = (handle, { queue = "target", name = "s" } = {}) => frame("attach", [name, handle, false, null, null, null, list(0x29, [`queues/${queue}`])]);
-export const receiver = (handle, { channel, isSettled = false } = {}) => frame("attach", ["r", handle, true, Number(isSettled), null, list(0x28, ["queues/target"])], { channel });
-export const credit = (handle, count, { channel, window = ALL, echo = false } = {}) => frame("flow", [0, window, 0, ALL, handle, 0, count, null, false, echo], { channel });
-export const accept = (first, last, channel) => frame("disposition", [true, first, last, true, list(0x24, [])], { channel });
+export const sender = (handle, { queue = "target", name = "s" } = {}) =>
+  frame("attach", [name, handle, false, null, null, null, list(0x29, [`queues/${queue}`])]);
+export const receiver = (handle, { channel, isSettled = false } = {}) =>
+  frame("attach", ["r", handle, true, Number(isSettled), null, list(0x28, ["queues/target"])], { channel });
+export const credit = (handle, count, { channel, window = ALL, echo = false } = {}) =>
+  frame("flow", [0, window, 0, ALL, handle, 0, count, null, false, echo], { channel });
+export const accept = (first, last, channel) =>
+  frame("disposition", [true, first, last, true, list(0x24, [])], { channel });
 export const abort = (handle) => frame("transfer", [handle, ...times(8, () => null), true]);
 export const detach = (handle) => frame("detach", [handle, true]);
 
 /** Returns the transfer frames of one message. */
 export function transfers(handle, message, { id = 0, isSettled = false } = {}) {
   const count = Math.ceil(message.length / PART_BYTES);
-  return times(count, (i) => frame("transfer", [handle, id, null, 0, isSettled, i < count - 1], { payload: message.subarray(i * PART_BYTES, (i + 1) * PART_BYTES) }));
+  return times(count, (i) =>
+    frame("transfer", [handle, id, null, 0, isSettled, i < count - 1], {
+      payload: message.subarray(i * PART_BYTES, (i + 1) * PART_BYTES),
+    }),
+  );
 }
 
 /** A connection that counts the received frames of each performative, and complete messages. */
@@ -59,7 +68,10 @@ export class Peer {
     const peer = new Peer();
     peer.socket = net.connect({ host: "127.0.0.1", port: new URL(url).port, localAddress, noDelay: true });
     await once(peer.socket, "connect");
-    peer.socket.on("data", (bytes) => peer.#take(bytes)).on("error", () => {}).on("close", () => peer.#wake());
+    peer.socket
+      .on("data", (bytes) => peer.#take(bytes))
+      .on("error", () => {})
+      .on("close", () => peer.#wake());
     return peer;
   }
 
@@ -94,7 +106,9 @@ export class Peer {
       assert.ok(!this.error, `a client got ${this.error}`);
       if (this.heard[name] >= count) return this;
       assert.ok(!this.socket.destroyed, `a client was dropped at ${name} ${this.heard[name]} of ${count}`);
-      await new Promise((done) => { this.#wake = done; });
+      await new Promise((done) => {
+        this.#wake = done;
+      });
     }
   }
 

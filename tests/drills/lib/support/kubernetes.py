@@ -11,12 +11,32 @@ from pathlib import Path
 
 from containers import run, until
 
-TOOLS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy", "kubectl", "coredns",
-         "containerd", "ctr", "runc", "iptables", "openssl", "/usr/lib/cni/bridge")
+TOOLS = (
+    "etcd",
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "kubelet",
+    "kube-proxy",
+    "kubectl",
+    "coredns",
+    "containerd",
+    "ctr",
+    "runc",
+    "iptables",
+    "openssl",
+    "/usr/lib/cni/bridge",
+)
 ADDRESS = "10.99.0.1"  # The address of the machine, on which the API server and CoreDNS listen.
 # The kubelet sets these parameters for the whole machine unless they already have these values.
-KERNEL_PARAMETERS = {"vm/overcommit_memory": 1, "vm/panic_on_oom": 0, "kernel/panic": 10, "kernel/panic_on_oops": 1,
-                     "kernel/keys/root_maxkeys": 1000000, "kernel/keys/root_maxbytes": 25000000}
+KERNEL_PARAMETERS = {
+    "vm/overcommit_memory": 1,
+    "vm/panic_on_oom": 0,
+    "kernel/panic": 10,
+    "kernel/panic_on_oops": 1,
+    "kernel/keys/root_maxkeys": 1000000,
+    "kernel/keys/root_maxbytes": 25000000,
+}
 
 
 def kubectl(*args, **options):
@@ -55,18 +75,38 @@ class Kubernetes:
         run("ip", "route", "add", "default", "dev", "machine")
         token, key = secrets.token_hex(16), self.work / "accounts.key"
         run("openssl", "genrsa", "-out", key, "2048")
-        self._write("kubeconfig", {
-            "apiVersion": "v1", "kind": "Config", "current-context": "drill",
-            "clusters": [{"name": "drill", "cluster": {"server": f"https://{ADDRESS}:6443", "insecure-skip-tls-verify": True}}],
-            "users": [{"name": "drill", "user": {"token": token}}],
-            "contexts": [{"name": "drill", "context": {"cluster": "drill", "user": "drill"}}]}).chmod(0o600)
+        self._write(
+            "kubeconfig",
+            {
+                "apiVersion": "v1",
+                "kind": "Config",
+                "current-context": "drill",
+                "clusters": [
+                    {
+                        "name": "drill",
+                        "cluster": {"server": f"https://{ADDRESS}:6443", "insecure-skip-tls-verify": True},
+                    }
+                ],
+                "users": [{"name": "drill", "user": {"token": token}}],
+                "contexts": [{"name": "drill", "context": {"cluster": "drill", "user": "drill"}}],
+            },
+        ).chmod(0o600)
         os.environ["KUBECONFIG"] = str(self.config)
         self._start("etcd", "--data-dir=/run/etcd")
-        self._start("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--cert-dir=api", f"--advertise-address={ADDRESS}",
-                    "--service-cluster-ip-range=10.96.0.0/24", "--service-account-issuer=drill",
-                    f"--service-account-key-file={key}", f"--service-account-signing-key-file={key}",
-                    "--kubelet-preferred-address-types=InternalIP", "--enable-priority-and-fairness=false",
-                    "--token-auth-file", self._write("tokens.csv", f"{token},drill,1,system:masters\n"))
+        self._start(
+            "kube-apiserver",
+            "--etcd-servers=http://127.0.0.1:2379",
+            "--cert-dir=api",
+            f"--advertise-address={ADDRESS}",
+            "--service-cluster-ip-range=10.96.0.0/24",
+            "--service-account-issuer=drill",
+            f"--service-account-key-file={key}",
+            f"--service-account-signing-key-file={key}",
+            "--kubelet-preferred-address-types=InternalIP",
+            "--enable-priority-and-fairness=false",
+            "--token-auth-file",
+            self._write("tokens.csv", f"{token},drill,1,system:masters\n"),
+        )
         until(lambda: kubectl("get", "--raw", "/readyz", check=False).returncode == 0, "the API server is ready")
 
     def start_machine(self, image_archive, pause_image):
@@ -76,10 +116,28 @@ class Kubernetes:
             run("mount", "--bind", self._write(name.replace("/", "."), f"{value}\n"), f"/proc/sys/{name}")
         run("mount", "-t", "tmpfs", "tmpfs", "/var/log")
         run("mount", "-t", "tmpfs", "tmpfs", "/var/lib")
-        self._write("cni/pods.conflist", {"cniVersion": "0.4.0", "name": "pods", "plugins": [{
-            "type": "bridge", "bridge": "pods", "isDefaultGateway": True, "hairpinMode": True,
-            "ipam": {"type": "host-local", "subnet": "10.98.0.0/24"}}]})
-        self._start("containerd", "--config", self._write("containerd.toml", f"""
+        self._write(
+            "cni/pods.conflist",
+            {
+                "cniVersion": "0.4.0",
+                "name": "pods",
+                "plugins": [
+                    {
+                        "type": "bridge",
+                        "bridge": "pods",
+                        "isDefaultGateway": True,
+                        "hairpinMode": True,
+                        "ipam": {"type": "host-local", "subnet": "10.98.0.0/24"},
+                    }
+                ],
+            },
+        )
+        self._start(
+            "containerd",
+            "--config",
+            self._write(
+                "containerd.toml",
+                f"""
             version = 2
             root = "{self.work}/containerd"
             disabled_plugins = ["io.containerd.internal.v1.opt"]
@@ -88,29 +146,65 @@ class Kubernetes:
             restrict_oom_score_adj = true
             disable_apparmor = true
             cni = {{bin_dir = "/usr/lib/cni", conf_dir = "{self.work}/cni"}}
-            """))
+            """,
+            ),
+        )
         config = f"--kubeconfig={self.config}"
         self._start("kube-controller-manager", config, "--leader-elect=false", "--secure-port=0")
         self._start("kube-scheduler", config, "--leader-elect=false", "--secure-port=0")
         # CoreDNS has no cache here. The usual cache would delay each restart of a pod by up to 30 seconds.
-        self._start("coredns", "-conf", self._write("Corefile", f"""
+        self._start(
+            "coredns",
+            "-conf",
+            self._write(
+                "Corefile",
+                f"""
             . {{
                 bind {ADDRESS}
                 kubernetes cluster.local {{
                     kubeconfig {self.config} drill
                 }}
-            }}"""))
+            }}""",
+            ),
+        )
         run("ctr", "--namespace", "k8s.io", "--connect-timeout", "60s", "images", "import", image_archive)
-        self._start("kubelet", config, "--hostname-override=machine", f"--node-ip={ADDRESS}", f"--root-dir={self.work}/kubelet",
-                    "--config", self._write("kubelet.json", {
-                        "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
-                        "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
-                        "authorization": {"mode": "AlwaysAllow"}, "clusterDNS": [ADDRESS], "clusterDomain": "cluster.local",
-                        "resolvConf": "", "cgroupsPerQOS": False, "enforceNodeAllocatable": [], "failSwapOn": False,
-                        "failCgroupV1": False, "oomScoreAdj": 0, "evictionHard": {"memory.available": "1Mi"},
-                        "imageGCHighThresholdPercent": 100, "localStorageCapacityIsolation": False, "syncFrequency": "5s"}))
-        self._start("kube-proxy", config, "--hostname-override=machine", "--conntrack-max-per-core=0", "--oom-score-adj=0",
-                    "--cluster-cidr=10.98.0.0/24")
+        self._start(
+            "kubelet",
+            config,
+            "--hostname-override=machine",
+            f"--node-ip={ADDRESS}",
+            f"--root-dir={self.work}/kubelet",
+            "--config",
+            self._write(
+                "kubelet.json",
+                {
+                    "apiVersion": "kubelet.config.k8s.io/v1beta1",
+                    "kind": "KubeletConfiguration",
+                    "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
+                    "authorization": {"mode": "AlwaysAllow"},
+                    "clusterDNS": [ADDRESS],
+                    "clusterDomain": "cluster.local",
+                    "resolvConf": "",
+                    "cgroupsPerQOS": False,
+                    "enforceNodeAllocatable": [],
+                    "failSwapOn": False,
+                    "failCgroupV1": False,
+                    "oomScoreAdj": 0,
+                    "evictionHard": {"memory.available": "1Mi"},
+                    "imageGCHighThresholdPercent": 100,
+                    "localStorageCapacityIsolation": False,
+                    "syncFrequency": "5s",
+                },
+            ),
+        )
+        self._start(
+            "kube-proxy",
+            config,
+            "--hostname-override=machine",
+            "--conntrack-max-per-core=0",
+            "--oom-score-adj=0",
+            "--cluster-cidr=10.98.0.0/24",
+        )
         until(lambda: " Ready " in kubectl("get", "nodes").stdout, "the machine is ready")
 
     def add_volume(self):
@@ -119,9 +213,19 @@ class Kubernetes:
         name = f"volume-{self.volume_count}"
         (self.work / name).mkdir()
         on_machine = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["machine"]}]}
-        apply({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": {
-            "capacity": {"storage": "100Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": str(self.work / name)},
-            "nodeAffinity": {"required": {"nodeSelectorTerms": [on_machine]}}}})
+        apply(
+            {
+                "apiVersion": "v1",
+                "kind": "PersistentVolume",
+                "metadata": {"name": name},
+                "spec": {
+                    "capacity": {"storage": "100Gi"},
+                    "accessModes": ["ReadWriteOnce"],
+                    "local": {"path": str(self.work / name)},
+                    "nodeAffinity": {"required": {"nodeSelectorTerms": [on_machine]}},
+                },
+            }
+        )
 
     def volume_path(self, claim):
         """Returns the directory of the volume that is bound to a claim."""

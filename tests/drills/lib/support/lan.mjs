@@ -20,14 +20,20 @@ export class Lan {
   static async enter() {
     if (process.env.DRILL_OWN_LAN) return new Lan().#lay();
     const own = process.geteuid() === 0 ? ["--net"] : ["--user", "--map-root-user", "--net"];
-    if (spawnSync("unshare", [...own, "sh", "-c", "ip link add type bridge && ip link add type veth"]).status !== 0) return undefined;
-    const again = spawn("unshare", [...own, ...process.argv], { stdio: "inherit", env: { ...process.env, DRILL_OWN_LAN: "1" } });
+    if (spawnSync("unshare", [...own, "sh", "-c", "ip link add type bridge && ip link add type veth"]).status !== 0)
+      return undefined;
+    const again = spawn("unshare", [...own, ...process.argv], {
+      stdio: "inherit",
+      env: { ...process.env, DRILL_OWN_LAN: "1" },
+    });
     for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => again.kill(signal));
     process.exit((await once(again, "exit"))[0] ?? 1);
   }
 
   async #lay() {
-    shell(`ip link set lo up; ip link add lan type bridge; ip address add ${hostOf(100)}/24 dev lan; ip link set lan up`);
+    shell(
+      `ip link set lo up; ip link add lan type bridge; ip address add ${hostOf(100)}/24 dev lan; ip link set lan up`,
+    );
     for (const id of IDS) {
       const holder = spawn("unshare", ["--net", "sh", "-c", "echo; exec cat"]);
       await once(holder.stdout, "data");
@@ -51,17 +57,30 @@ export class Lan {
   async up(set) {
     const bin = mkdtempSync(join(tmpdir(), "holdfast-lan-"));
     process.on("exit", () => rmSync(bin, { recursive: true }));
-    const starts = IDS.map((id) => `*/node${id}/*) exec ${this.#inside(id)} "${resolve(program("server", "holdfastd"))}" "$@" ;;`);
+    const starts = IDS.map(
+      (id) => `*/node${id}/*) exec ${this.#inside(id)} "${resolve(program("server", "holdfastd"))}" "$@" ;;`,
+    );
     const listeners = "# local-cluster searches this file for the supported listeners: amqp-tls-listen sqs-tls-listen";
-    writeFileSync(join(bin, "holdfastd"), ["#!/bin/sh", listeners, "case $2 in", ...starts, "esac\n"].join("\n"), { mode: 0o755 });
+    writeFileSync(join(bin, "holdfastd"), ["#!/bin/sh", listeners, "case $2 in", ...starts, "esac\n"].join("\n"), {
+      mode: 0o755,
+    });
     symlinkSync(resolve(program("ctl", "holdfastctl")), join(bin, "holdfastctl"));
     const ports = { "cluster-listen": 7000, "websocket-listen": 9443, "amqp-tls-listen": 5671, "sqs-tls-listen": 9444 };
-    const addresses = Object.fromEntries(Object.entries(ports).map(([key, port]) => [key, `${hostOf("{id}")}:${port}`]));
+    const addresses = Object.fromEntries(
+      Object.entries(ports).map(([key, port]) => [key, `${hostOf("{id}")}:${port}`]),
+    );
     process.env.HOLDFAST_BIN = bin; // Restarted nodes need the wrapper too.
-    const cluster = await Cluster.up({ set: { "initial-cluster": IDS.map((id) => `${id}=${hostOf(id)}:7000`).join(), ...addresses, ...set } });
+    const cluster = await Cluster.up({
+      set: { "initial-cluster": IDS.map((id) => `${id}=${hostOf(id)}:7000`).join(), ...addresses, ...set },
+    });
     for (const node of cluster.info.nodes) {
       const host = hostOf(node.id);
-      Object.assign(node, { host, url: `wss://${host}:9443/`, amqps: `amqps://${host}:5671`, sqs_tls: `https://${host}:9444` });
+      Object.assign(node, {
+        host,
+        url: `wss://${host}:9443/`,
+        amqps: `amqps://${host}:5671`,
+        sqs_tls: `https://${host}:9444`,
+      });
     }
     return cluster;
   }
@@ -69,8 +88,14 @@ export class Lan {
   /** Silently drops all packets between this node and the others. Clients can still reach the node. Returns a function
    * that ends the partition. */
   async cutOff(id) {
-    const pairs = IDS.filter((other) => other !== id).flatMap((other) => [[id, other], [other, id]]);
-    const neighbours = (verb, more) => pairs.map(([from, to]) => `${this.#inside(from)} ip neighbour ${verb} ${hostOf(to)} dev cable ${more}`).join("; ");
+    const pairs = IDS.filter((other) => other !== id).flatMap((other) => [
+      [id, other],
+      [other, id],
+    ]);
+    const neighbours = (verb, more) =>
+      pairs
+        .map(([from, to]) => `${this.#inside(from)} ip neighbour ${verb} ${hostOf(to)} dev cable ${more}`)
+        .join("; ");
     await run("sh", ["-ec", neighbours("replace", "lladdr 02:00:00:00:00:00")]);
     return () => run("sh", ["-ec", neighbours("delete", "")]);
   }

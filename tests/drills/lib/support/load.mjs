@@ -60,7 +60,7 @@ export class Load {
           const key = `${this.seed}-p${i}-${++n}`;
           const durability = rng.int(1, 2);
           const reply = await link.request({ body: makeBody(key, durability, 0, rng.int(0, 2000)), durability });
-          if (reply.status === "Success.") this.confirmed.set(key, durability), this.#note();
+          if (reply.status === "Success.") (this.confirmed.set(key, durability), this.#note());
           else this.refused++;
           await sleep(rng.int(0, this.pauseMs));
         }

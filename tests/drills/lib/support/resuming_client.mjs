@@ -32,7 +32,8 @@ export class ResumingClient {
   async #live() {
     while (this.#going) {
       const how = await this.#connect();
-      if (how === "refused") await sleep(PAUSE_MS); // Retries on the same node.
+      if (how === "refused")
+        await sleep(PAUSE_MS); // Retries on the same node.
       else if (how !== "over") this.#at = (this.#at + 1) % this.urls.length;
       if (how === "failed") await sleep(PAUSE_MS / 10);
     }
@@ -48,7 +49,11 @@ export class ResumingClient {
    * "over". */
   #connect() {
     return new Promise((done) => {
-      const socket = new WebSocket(this.urls[this.#at], { ca: this.ca, servername: "localhost", handshakeTimeout: QUIET_MS + DEAD_MS });
+      const socket = new WebSocket(this.urls[this.#at], {
+        ca: this.ca,
+        servername: "localhost",
+        handshakeTimeout: QUIET_MS + DEAD_MS,
+      });
       const send = (value) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(value));
       let how = "failed";
       let session = null;

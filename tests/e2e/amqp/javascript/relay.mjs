@@ -12,7 +12,12 @@ const arrivals = on(inbox, "message");
 inbox.addCredit(4);
 
 for (let isStopped = false; !isStopped;) {
-  const [{ message: { body }, delivery }] = (await arrivals.next()).value;
+  const [
+    {
+      message: { body },
+      delivery,
+    },
+  ] = (await arrivals.next()).value;
   if (body === "stop") isStopped = true;
   else if (typeof body === "string") await outbox.send({ body: body.toUpperCase() });
   else await outbox.send({ body: rhea.message.data_section(Buffer.from(body.content).reverse()) });

@@ -45,7 +45,7 @@ export class Step {
     /** The number of messages of `size` bytes. */
     this.count = Math.ceil(this.volume / Math.max(this.size, 50000));
     /** The number of queues, subscriptions or links. */
-    this.width = Math.min(300, 40 + 2 * this.volume / MIB);
+    this.width = Math.min(300, 40 + (2 * this.volume) / MIB);
   }
 
   name = (suffix) => `${this.tenant.name}-${suffix}`;
@@ -57,18 +57,29 @@ export class Step {
   repeat = async (count, request) => {
     const [results, errors, end] = [[], [], Date.now() + LOOP_MS_MAX];
     let next = 0;
-    await Promise.all(Array.from({ length: this.size < 100000 ? 16 : 4 }, async () => {
-      while (next < count && errors.length < LOOP_ERRORS_MAX && Date.now() < end) await request(next++).then((result) => results.push(result), (error) => errors.push(error));
-    }));
+    await Promise.all(
+      Array.from({ length: this.size < 100000 ? 16 : 4 }, async () => {
+        while (next < count && errors.length < LOOP_ERRORS_MAX && Date.now() < end)
+          await request(next++).then(
+            (result) => results.push(result),
+            (error) => errors.push(error),
+          );
+      }),
+    );
     for (const error of errors) if (!isClientError(error)) throw error;
-    if (errors.length > 0) this.tenant.test.log(`${this.tenant.name}: ${results.length} of ${Math.ceil(count)} requests succeeded: ${errors[0].message}`);
+    if (errors.length > 0)
+      this.tenant.test.log(
+        `${this.tenant.name}: ${results.length} of ${Math.ceil(count)} requests succeeded: ${errors[0].message}`,
+      );
     return results;
   };
 
   /** Publishes the volume over AMQP. fields(i) returns further fields of a message. */
   fill = async (fields = () => {}, count = this.count) => {
     const relay = await (await this.tenant.amqp()).relay();
-    return this.repeat(count, (i) => relay.send({ to: this.queue, body: data(this.size), application_properties: { n: i }, ...fields(i) }));
+    return this.repeat(count, (i) =>
+      relay.send({ to: this.queue, body: data(this.size), application_properties: { n: i }, ...fields(i) }),
+    );
   };
 
   /** Fills the queue, and attaches a consumer that settles a bounded number of messages with settle(delivery). */
@@ -90,25 +101,36 @@ export const ACTIONS = {
 
   "publish keys": ({ fill, random }, keys = random.pick([1, 20, 1000])) => fill((i) => ({ group_id: `k${i % keys}` })),
 
-  "publish delayed": ({ fill, random }) => fill((i) => ({ group_id: `k${i % 50}`, message_annotations: { "x-opt-delivery-delay": random.between(1, WAIT_SECS_MAX * 1000) } })),
+  "publish delayed": ({ fill, random }) =>
+    fill((i) => ({
+      group_id: `k${i % 50}`,
+      message_annotations: { "x-opt-delivery-delay": random.between(1, WAIT_SECS_MAX * 1000) },
+    })),
 
   "publish expiring": ({ fill, random }) => fill(() => ({ ttl: random.between(1000, 20000) })),
 
   async "publish content-dedup"({ tenant, name, size, count, repeat }) {
     await tenant.admin("queue declare", { name: name("hashed"), settings: { ...COMMON, "content-dedup": "yes" } });
     const relay = await (await tenant.amqp()).relay();
-    return repeat(count, (i) => relay.send({ to: name("hashed"), body: data(size - i % 100) }));
+    return repeat(count, (i) => relay.send({ to: name("hashed"), body: data(size - (i % 100)) }));
   },
 
-  "publish sqs": ({ tenant, queue, size, count, repeat }) => repeat(count, (i) => tenant.sqs("SendMessage", queue, { MessageBody: text(size), MessageGroupId: `k${i}` })),
+  "publish sqs": ({ tenant, queue, size, count, repeat }) =>
+    repeat(count, (i) => tenant.sqs("SendMessage", queue, { MessageBody: text(size), MessageGroupId: `k${i}` })),
 
   "publish smq": ({ tenant, queue, size, count, repeat }) =>
-    repeat(count, () => tenant.smq("POST", `/queues/${queue}/messages`, `<Message><MessageBody>${text(size)}</MessageBody></Message>`)),
+    repeat(count, () =>
+      tenant.smq("POST", `/queues/${queue}/messages`, `<Message><MessageBody>${text(size)}</MessageBody></Message>`),
+    ),
 
   async "publish websocket"({ tenant, random, queue, size, count, repeat }) {
     const [client, durability] = [await tenant.webSocket(queue, "publisher"), random.pick([0, 0, 1, 2])];
     return repeat(count, async () => {
-      const reply = await client.ask({ body: text(size), durability, ...(durability > 0 && { dedupid: String(random.fraction()) }) });
+      const reply = await client.ask({
+        body: text(size),
+        durability,
+        ...(durability > 0 && { dedupid: String(random.fraction()) }),
+      });
       if (reply.code) throw new Error(JSON.stringify(reply));
     });
   },
@@ -121,11 +143,12 @@ export const ACTIONS = {
     });
   },
 
-  "publish unread-replies": ({ tenant, queue, width, repeat }) => repeat(width / 10, async () => {
-    const client = await tenant.webSocket(queue, "publisher");
-    client.socket.pause();
-    for (let i = 0; i < 300; i++) client.send({ body: "x", context: text(1000) });
-  }),
+  "publish unread-replies": ({ tenant, queue, width, repeat }) =>
+    repeat(width / 10, async () => {
+      const client = await tenant.webSocket(queue, "publisher");
+      client.socket.pause();
+      for (let i = 0; i < 300; i++) client.send({ body: "x", context: text(1000) });
+    }),
 
   // --- Consumers ---
 
@@ -133,7 +156,8 @@ export const ACTIONS = {
 
   "consumer failing": ({ consume }) => consume((delivery) => delivery.modified({ delivery_failed: true })),
 
-  "consumer rejecting": ({ consume }) => consume((delivery) => delivery.reject({ condition: "amqp:internal-error", description: text(1000) })),
+  "consumer rejecting": ({ consume }) =>
+    consume((delivery) => delivery.reject({ condition: "amqp:internal-error", description: text(1000) })),
 
   async "consumer never-settling"({ tenant, queue, fill }) {
     await fill();
@@ -154,20 +178,33 @@ export const ACTIONS = {
 
   async "consumer stalled-sqs"({ tenant, queue, width, fill, repeat }) {
     await fill();
-    return repeat(width / 4, () => tenant.sqsUnread("ReceiveMessage", queue, { MaxNumberOfMessages: 10, VisibilityTimeout: 0, WaitTimeSeconds: WAIT_SECS_MAX }, 4));
+    return repeat(width / 4, () =>
+      tenant.sqsUnread(
+        "ReceiveMessage",
+        queue,
+        { MaxNumberOfMessages: 10, VisibilityTimeout: 0, WaitTimeSeconds: WAIT_SECS_MAX },
+        4,
+      ),
+    );
   },
 
   async "consumer smq"({ tenant, queue, count, fill, repeat }) {
     await fill();
-    return repeat(count / 8, (i) => tenant.smq("GET", `/queues/${queue}/messages?numOfMessages=16${i % 2 ? "&peekonly=true" : ""}`));
+    return repeat(count / 8, (i) =>
+      tenant.smq("GET", `/queues/${queue}/messages?numOfMessages=16${i % 2 ? "&peekonly=true" : ""}`),
+    );
   },
 
   async "consumer old-handles"({ tenant, queue, count, fill, repeat }) {
     await fill();
-    const received = await repeat(count, async () => (await tenant.sqs("ReceiveMessage", queue, { VisibilityTimeout: 0 })).Messages?.[0]?.ReceiptHandle);
+    const received = await repeat(
+      count,
+      async () => (await tenant.sqs("ReceiveMessage", queue, { VisibilityTimeout: 0 })).Messages?.[0]?.ReceiptHandle,
+    );
     const handles = received.filter(Boolean);
     return repeat(handles.length, (i) => {
-      const change = (VisibilityTimeout) => tenant.sqs("ChangeMessageVisibility", queue, { ReceiptHandle: handles[i], VisibilityTimeout });
+      const change = (VisibilityTimeout) =>
+        tenant.sqs("ChangeMessageVisibility", queue, { ReceiptHandle: handles[i], VisibilityTimeout });
       tenant.leases.push(() => change(0));
       return change(3600);
     });
@@ -177,13 +214,21 @@ export const ACTIONS = {
   async "consumer many-queues"({ tenant, name, volume, width, fill, repeat }) {
     for (const size of [20000, volume / width]) await fill((i) => ({ to: name(`wide${i}`), body: data(size) }), width);
     const connection = await tenant.amqp();
-    return repeat(width, (i) => receive(connection, name(`wide${i}`), 2, (delivery, receiver) => receiver.credit > 0 && delivery.accept()));
+    return repeat(width, (i) =>
+      receive(connection, name(`wide${i}`), 2, (delivery, receiver) => receiver.credit > 0 && delivery.accept()),
+    );
   },
 
   async "consumer browsers"({ tenant, queue, count, fill, repeat }) {
     await fill();
     const connection = await tenant.amqp();
-    return repeat(12, (i) => receive(connection, { address: queue, distribution_mode: "copy", filter: selector(`n >= ${i * count >> 3}`) }, 1 + (count >> 4)));
+    return repeat(12, (i) =>
+      receive(
+        connection,
+        { address: queue, distribution_mode: "copy", filter: selector(`n >= ${(i * count) >> 3}`) },
+        1 + (count >> 4),
+      ),
+    );
   },
 
   "consumer disconnect": async ({ tenant }) => tenant.disconnect() ?? true,
@@ -207,16 +252,22 @@ export const ACTIONS = {
 
   async "selector slow"({ tenant, width, repeat }) {
     const connection = await tenant.amqp();
-    const links = await repeat(width, () => receive(connection, { dynamic: true, filter: selector(`p LIKE '%${text(1500)}y'`) }, 1));
+    const links = await repeat(width, () =>
+      receive(connection, { dynamic: true, filter: selector(`p LIKE '%${text(1500)}y'`) }, 1),
+    );
     const [relay, transaction] = [await connection.relay(), await (await connection.coordinator()).declare()];
-    for (const link of links) transaction.send(relay, { to: link.rhea.source.address, body: "x", application_properties: { p: text(5000) } });
+    for (const link of links)
+      transaction.send(relay, { to: link.rhea.source.address, body: "x", application_properties: { p: text(5000) } });
     await relay.send({ to: links[0]?.rhea.source.address, body: "the earlier sends have arrived" });
     await transaction.commit();
     return links;
   },
 
   async "transaction fan-out"({ tenant, name, random, volume, width, repeat }) {
-    const [connection, topic] = [await tenant.amqp(), { address: name(`jms${random.between(0, 1e6)}`), capabilities: ["topic"] }];
+    const [connection, topic] = [
+      await tenant.amqp(),
+      { address: name(`jms${random.between(0, 1e6)}`), capabilities: ["topic"] },
+    ];
     const source = { ...topic, ...(random.chance(0.7) && { durable: 2, expiry_policy: "never" }) };
     await repeat(width, () => receive(connection, source, 1));
     const [sender, transaction] = [await connection.senderTo(topic), await (await connection.coordinator()).declare()];
@@ -225,16 +276,21 @@ export const ACTIONS = {
     return true;
   },
 
-  "transaction unfinished": ({ tenant, queue, volume, repeat }) => repeat(Math.min(16, volume / MIB / 4), async () => {
-    const connection = await tenant.amqp();
-    const [sender, transaction] = [await connection.senderTo(queue), await (await connection.coordinator()).declare()];
-    for (let i = 0; i < 4; i++) transaction.send(sender, { body: data(LARGE_BYTES) });
-    await receive(connection, queue, 4, (delivery) => transaction.accept({ delivery }));
-  }),
+  "transaction unfinished": ({ tenant, queue, volume, repeat }) =>
+    repeat(Math.min(16, volume / MIB / 4), async () => {
+      const connection = await tenant.amqp();
+      const [sender, transaction] = [
+        await connection.senderTo(queue),
+        await (await connection.coordinator()).declare(),
+      ];
+      for (let i = 0; i < 4; i++) transaction.send(sender, { body: data(LARGE_BYTES) });
+      await receive(connection, queue, 4, (delivery) => transaction.accept({ delivery }));
+    }),
 
   async "topic catch-up"({ tenant, name, random, volume, width, repeat }) {
     const topic = name(`archived${random.between(0, 1e6)}`);
-    const each = (command, fields) => repeat(width / 2, (i) => tenant.admin(command, { name: `${topic}-${i}`, ...fields }));
+    const each = (command, fields) =>
+      repeat(width / 2, (i) => tenant.admin(command, { name: `${topic}-${i}`, ...fields }));
     await tenant.admin("topic declare", { name: topic });
     await each("subscription declare", { topic });
     await each("subscription pause");
@@ -247,7 +303,8 @@ export const ACTIONS = {
     const [topic, { operator }] = [name(`revoked${random.between(0, 1e6)}`), tenant.test];
     await tenant.admin("topic declare", { name: topic, settings: { "archive-max-bytes": 0 } });
     const { secret } = await operator.admin("key create", { name: topic, allow: `${topic}*:admin` });
-    const declareAll = (client) => repeat(width / 2, (i) => client.admin("subscription declare", { name: `${topic}-${i}`, topic }));
+    const declareAll = (client) =>
+      repeat(width / 2, (i) => client.admin("subscription declare", { name: `${topic}-${i}`, topic }));
     await declareAll(new operator.constructor(tenant.test, { id: topic, secret }, random));
     await operator.admin("key delete", { name: topic });
     await repeat(4, () => tenant.sqs("SendMessage", topic, { MessageBody: text(Math.floor(volume / width / 2)) }));
@@ -259,17 +316,26 @@ export const ACTIONS = {
     const topic = name(`live${random.between(0, 1e6)}`);
     await tenant.admin("topic declare", { name: topic });
     await repeat(width / 4, (i) => tenant.admin("subscription declare", { name: `${topic}-${i}`, topic }));
-    return repeat(4 * volume / width / 250000, () => tenant.sqs("SendMessage", topic, { MessageBody: text(250000) }));
+    return repeat((4 * volume) / width / 250000, () => tenant.sqs("SendMessage", topic, { MessageBody: text(250000) }));
   },
 
   async "topic sns replay"({ tenant, name, volume, repeat }) {
     const [Name, queues] = [name("rewound.fifo"), 10];
     const TopicArn = arn("sns", Name);
-    const attribute = (n, key, value) => ({ [`Attributes.entry.${n}.key`]: key, [`Attributes.entry.${n}.value`]: JSON.stringify(value) });
+    const attribute = (n, key, value) => ({
+      [`Attributes.entry.${n}.key`]: key,
+      [`Attributes.entry.${n}.value`]: JSON.stringify(value),
+    });
     const policy = attribute(1, "ReplayPolicy", { PointType: "Timestamp", StartingPoint: new Date() });
-    await tenant.sns("CreateTopic", { Name, ...attribute(1, "FifoTopic", true), ...attribute(2, "ArchivePolicy", { MessageRetentionPeriod: 1 }) });
+    await tenant.sns("CreateTopic", {
+      Name,
+      ...attribute(1, "FifoTopic", true),
+      ...attribute(2, "ArchivePolicy", { MessageRetentionPeriod: 1 }),
+    });
     let id = 0;
-    await repeat(volume / queues / 200000, () => tenant.sns("Publish", { TopicArn, Message: text(200000), MessageGroupId: "g", MessageDeduplicationId: id++ }));
+    await repeat(volume / queues / 200000, () =>
+      tenant.sns("Publish", { TopicArn, Message: text(200000), MessageGroupId: "g", MessageDeduplicationId: id++ }),
+    );
     let count = 0;
     return repeat(queues, async () => {
       const QueueName = name(`rewound${count++}`);
@@ -295,24 +361,40 @@ export const ACTIONS = {
     return tenant.admin("dlq redrive", { queue, all: true, rate: 100000 });
   },
 
-  "admin empty-queues": ({ tenant, name, volume, repeat }) => repeat(16 * volume / MIB, (i) => tenant.sqs("CreateQueue", undefined, { QueueName: name(`empty${i}`) })),
+  "admin empty-queues": ({ tenant, name, volume, repeat }) =>
+    repeat((16 * volume) / MIB, (i) => tenant.sqs("CreateQueue", undefined, { QueueName: name(`empty${i}`) })),
 
-  "admin move": ({ tenant, name, sharedQueue: queue }) => tenant.admin("msg move", { queue, to: name(queue.endsWith("plain") ? "fair" : "plain"), rate: 100000 }),
+  "admin move": ({ tenant, name, sharedQueue: queue }) =>
+    tenant.admin("msg move", { queue, to: name(queue.endsWith("plain") ? "fair" : "plain"), rate: 100000 }),
 
   "admin purge": ({ tenant, random, sharedQueue: queue, count }) =>
-    tenant.admin(random.pick(["msg purge", "msg purge", "dlq purge"]), { queue, ...random.pick([{}, { count }, { filter: "key=k0" }]) }),
+    tenant.admin(random.pick(["msg purge", "msg purge", "dlq purge"]), {
+      queue,
+      ...random.pick([{}, { count }, { filter: "key=k0" }]),
+    }),
 
-  "admin search": ({ tenant, sharedQueue: queue, repeat }) => repeat(4, () => tenant.admin("msg search", { queue, match: "absent" })),
+  "admin search": ({ tenant, sharedQueue: queue, repeat }) =>
+    repeat(4, () => tenant.admin("msg search", { queue, match: "absent" })),
 
-  async "backup"({ tenant, nodes, name, random, sharedQueue: queue }) {
-    const [file, socket] = [join(nodes.cluster.dir, `backup-${random.fraction()}`), ["--socket", nodes.pick(random).socket]];
-    const { exit } = await holdfastctl(...socket, "backup", file, ...random.pick([["--with-archive"], ["--queue", queue]]));
+  async backup({ tenant, nodes, name, random, sharedQueue: queue }) {
+    const [file, socket] = [
+      join(nodes.cluster.dir, `backup-${random.fraction()}`),
+      ["--socket", nodes.pick(random).socket],
+    ];
+    const { exit } = await holdfastctl(
+      ...socket,
+      "backup",
+      file,
+      ...random.pick([["--with-archive"], ["--queue", queue]]),
+    );
     if (exit === 0) {
       await mustSucceed("backup", "verify", file);
       await attempt(tenant.admin("queue delete", { name: name("restored") }));
       // An import waits for memory and disk space without a limit, so the operator interrupts it.
       const restore = [...socket, "queue", "restore", queue, file, "--as", name("restored")];
-      await new Promise((done) => execFile(program("ctl", "holdfastctl"), restore, { timeout: IMPORT_MS_MAX, killSignal: "SIGKILL" }, done));
+      await new Promise((done) =>
+        execFile(program("ctl", "holdfastctl"), restore, { timeout: IMPORT_MS_MAX, killSignal: "SIGKILL" }, done),
+      );
     }
     rmSync(file, { force: true });
     return exit === 0;
@@ -323,7 +405,10 @@ export const ACTIONS = {
   // JMS topics have no archive, so the subscribers that never read fall behind into the overflows.
   async "topic stalled-subscribers"({ tenant, name, random, volume, width, repeat }) {
     const [prefix, size] = [name(`stalled${random.between(0, 1e6)}`), random.pick([250000, 900000, 900000])];
-    const topics = Array.from({ length: random.between(3, 5) }, (_, i) => ({ address: `${prefix}-${i}`, capabilities: ["topic"] }));
+    const topics = Array.from({ length: random.between(3, 5) }, (_, i) => ({
+      address: `${prefix}-${i}`,
+      capabilities: ["topic"],
+    }));
     const [publisher, senders] = [await tenant.amqp(), []];
     for (const topic of topics) senders.push(await publisher.senderTo(topic));
     const stalled = await repeat(Math.min(200, width) / topics.length, async () => {
@@ -343,9 +428,15 @@ export const ACTIONS = {
           healthy.wake();
         });
       }
-      const sent = await repeat(volume / size, (i) => senders[i % senders.length].send({ body: data(size), durable: true }));
-      await healthy.when("last message", () => received >= sent.length).catch((error) => tenant.test.log(`${prefix}: ${error.message}`));
-      tenant.test.log(`${prefix}: received ${received} of ${sent.length} messages beside ${stalled.length * topics.length} stalled subscribers`);
+      const sent = await repeat(volume / size, (i) =>
+        senders[i % senders.length].send({ body: data(size), durable: true }),
+      );
+      await healthy
+        .when("last message", () => received >= sent.length)
+        .catch((error) => tenant.test.log(`${prefix}: ${error.message}`));
+      tenant.test.log(
+        `${prefix}: received ${received} of ${sent.length} messages beside ${stalled.length * topics.length} stalled subscribers`,
+      );
       return stalled.length > 0 && sent.length > 0 && received >= sent.length;
     } finally {
       if (!healthy.error) healthy.end();
@@ -356,7 +447,8 @@ export const ACTIONS = {
   async "consumer hoarding"({ tenant, name, fill }) {
     const [connection, sent] = [await tenant.amqp(), []];
     for (const i of [0, 1]) await receive(connection, name(`hoard${i}`), 5000);
-    for (const size of [LARGE_BYTES, 20000]) sent.push(...(await fill((i) => ({ to: name(`hoard${i % 2}`), body: data(size) }), 100)));
+    for (const size of [LARGE_BYTES, 20000])
+      sent.push(...(await fill((i) => ({ to: name(`hoard${i % 2}`), body: data(size) }), 100)));
     return sent;
   },
 

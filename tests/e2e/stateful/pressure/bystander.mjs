@@ -22,7 +22,10 @@ async function amqpTrip(tenant, terminus, filter) {
 const TRIPS = {
   async sqs(tenant, queue) {
     await tenant.sqs("SendMessage", queue, { MessageBody: BODY });
-    const { Messages: [message] = [] } = await tenant.sqs("ReceiveMessage", queue, { WaitTimeSeconds: 1, VisibilityTimeout: 5 });
+    const { Messages: [message] = [] } = await tenant.sqs("ReceiveMessage", queue, {
+      WaitTimeSeconds: 1,
+      VisibilityTimeout: 5,
+    });
     if (!message) throw new Error("the receive request returned no message");
     await tenant.sqs("DeleteMessage", queue, { ReceiptHandle: message.ReceiptHandle });
   },
@@ -46,12 +49,17 @@ export class Bystander extends Tenant {
     if (error && !isClientError(error)) throw error;
     if (error) this.#lastError = `${name}: ${error.message}`;
     else this.trips++;
-    const [waitMs, isExcused] = [Date.now() - this.#since, this.test.isDisrupted || this.test.nodes.hasForeignFiles || this.test.nodes.paused];
+    const [waitMs, isExcused] = [
+      Date.now() - this.#since,
+      this.test.isDisrupted || this.test.nodes.hasForeignFiles || this.test.nodes.paused,
+    ];
     if (!isExcused) this.waitMsMax = Math.max(this.waitMsMax, waitMs);
     if (!error || isExcused) [this.#failures, this.#since] = [0, Date.now()];
     else if (this.#failures++ === 0) this.test.log(`${this.name}: ${this.#lastError}`);
     if (this.#failures >= STARVED_ATTEMPTS && waitMs >= STARVED_MS) {
-      throw new Failure(`The small tenant is starved: ${this.#failures} attempts in ${waitMs} ms have failed. The last error was ${this.#lastError}`);
+      throw new Failure(
+        `The small tenant is starved: ${this.#failures} attempts in ${waitMs} ms have failed. The last error was ${this.#lastError}`,
+      );
     }
     await sleep(PAUSE_MS);
   }
@@ -59,6 +67,9 @@ export class Bystander extends Tenant {
   /** Waits until every kind of trip has succeeded again. */
   async waitForTrips() {
     const goal = this.trips + Object.keys(TRIPS).length + 1;
-    await this.test.nodes.poll(() => `the small tenant, which is starved. The last error was ${this.#lastError}`, () => this.trips >= goal);
+    await this.test.nodes.poll(
+      () => `the small tenant, which is starved. The last error was ${this.#lastError}`,
+      () => this.trips >= goal,
+    );
   }
 }

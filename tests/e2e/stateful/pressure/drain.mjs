@@ -12,7 +12,13 @@ async function release(nodes, tenants) {
   for (const tenant of tenants) tenant.disconnect();
   for (const endLease of tenants.flatMap((tenant) => tenant.leases.splice(0))) {
     let last;
-    await nodes.poll(() => `the end of a lease. The last error was ${last.message}`, () => endLease().catch((error) => (last = error).status < 500 && error.status > 0 && !/Throttled/.test(error.message)));
+    await nodes.poll(
+      () => `the end of a lease. The last error was ${last.message}`,
+      () =>
+        endLease().catch(
+          (error) => (last = error).status < 500 && error.status > 0 && !/Throttled/.test(error.message),
+        ),
+    );
   }
 }
 
@@ -28,7 +34,10 @@ const sizeOf = ({ messages = 0, dead_letter: dead = 0, lag = 0 }) => messages + 
 
 /** Returns the counters of the queues and subscriptions that still have messages. */
 async function listBacklogs(nodes) {
-  const [{ subscriptions }, { queues }] = [await nodes.command(["subscription", "list"]), await nodes.command(["queue", "list"])];
+  const [{ subscriptions }, { queues }] = [
+    await nodes.command(["subscription", "list"]),
+    await nodes.command(["queue", "list"]),
+  ];
   const byName = new Map();
   for (const { queue, subscription, settings, ...counters } of [...subscriptions, ...queues]) {
     const name = queue ?? subscription;
@@ -53,18 +62,27 @@ export async function drain(nodes, operator, tenants) {
     if (name.startsWith("_amqp.durable.")) return void (await attempt(operator.admin("msg purge", { queue: name })));
     if (state === "paused" || state === "suspended") await attempt(operator.admin("subscription resume", { name }));
     if (dead > 0) await attempt(operator.admin("dlq redrive", { queue: name, all: true, rate: 100000 }));
-    if (connection && (!links.get(name) || links.get(name).error)) links.set(name, await attempt(receive(connection, `queues/${name}`, CREDIT, accept)));
+    if (connection && (!links.get(name) || links.get(name).error))
+      links.set(name, await attempt(receive(connection, `queues/${name}`, CREDIT, accept)));
   };
-  for (;; await sleep(500)) {
+  for (; ; await sleep(500)) {
     const left = await listBacklogs(nodes);
     if (left.length === 0) return count;
     // A delivery is not progress, because the same message might be delivered forever.
     const total = left.reduce((sum, backlog) => sum + sizeOf(backlog), 0);
     if (total < leftMin) [leftMin, progressAt] = [total, Date.now()];
-    if (Date.now() > progressAt + HANG_MS) throw new Failure(`${left.length} queues cannot be drained, for example:\n${left.slice(0, 3).map((queue) => JSON.stringify(queue)).join("\n")}`);
+    if (Date.now() > progressAt + HANG_MS)
+      throw new Failure(
+        `${left.length} queues cannot be drained, for example:\n${left
+          .slice(0, 3)
+          .map((queue) => JSON.stringify(queue))
+          .join("\n")}`,
+      );
     if (!connection || connection.error) connection = await attempt(operator.amqp());
-    await Promise.all(Array.from({ length: REQUESTS_MAX }, async () => {
-      while (left.length > 0) await beginToEmpty(left.pop());
-    }));
+    await Promise.all(
+      Array.from({ length: REQUESTS_MAX }, async () => {
+        while (left.length > 0) await beginToEmpty(left.pop());
+      }),
+    );
   }
 }

@@ -31,17 +31,29 @@ class Pressure extends Runner {
   #stops = [];
 
   async #createTenant(Kind, name, quotas = []) {
-    const tenant = new Kind(this, await this.nodes.createKey(name, `${name}-*`, ...quotas), new Random(this.seed, name));
+    const tenant = new Kind(
+      this,
+      await this.nodes.createKey(name, `${name}-*`, ...quotas),
+      new Random(this.seed, name),
+    );
     for (const [suffix, settings] of Object.entries(QUEUES)) {
-      await this.nodes.poll(() => `the queue ${name}-${suffix}`, () => attempt(tenant.admin("queue declare", { name: `${name}-${suffix}`, settings })));
+      await this.nodes.poll(
+        () => `the queue ${name}-${suffix}`,
+        () => attempt(tenant.admin("queue declare", { name: `${name}-${suffix}`, settings })),
+      );
     }
     return tenant;
   }
 
   async #setUp() {
-    this.nodes = await SmallNodes.start(this.options.nodes, this.options.short ? DISKS_MIB[0] : new Random(this.seed).pick(DISKS_MIB), (text) => this.log(text));
+    this.nodes = await SmallNodes.start(
+      this.options.nodes,
+      this.options.short ? DISKS_MIB[0] : new Random(this.seed).pick(DISKS_MIB),
+      (text) => this.log(text),
+    );
     this.admin = new Admin(this);
-    for (const [name, quotas] of Object.entries(TENANTS)) this.tenants.push(await this.#createTenant(Tenant, name, quotas));
+    for (const [name, quotas] of Object.entries(TENANTS))
+      this.tenants.push(await this.#createTenant(Tenant, name, quotas));
     this.bystander = await this.#createTenant(Bystander, "small");
     this.operator = new Tenant(this, this.nodes.cluster.info.access_key, new Random(this.seed));
   }
@@ -49,7 +61,8 @@ class Pressure extends Runner {
   async #act(name, random) {
     const step = new Step(random.pick(this.tenants), random, this.options.short ? SHORT_VOLUMES_MIB : VOLUMES_MIB);
     this.log(`${name}: ${step.queue}, ${step.volume / MIB} MiB, bodies of ${step.size} bytes`);
-    if (!(await attempt(step.tenant.admin("queue declare", { name: step.queue, settings: step.settings })))) step.queue = step.sharedQueue;
+    if (!(await attempt(step.tenant.admin("queue declare", { name: step.queue, settings: step.settings }))))
+      step.queue = step.sharedQueue;
     try {
       const result = await ACTIONS[name](step);
       return Boolean(result) && result.length !== 0;
@@ -65,8 +78,13 @@ class Pressure extends Runner {
   /** Calls check() again and again. Returns a function that stops that, and waits for the last call. */
   #inBackground(check) {
     let isStopped = false;
-    const done = (async () => { while (!isStopped) await check(); })().catch((error) => this.fail(error));
-    this.#stops.push(() => { isStopped = true; return done; });
+    const done = (async () => {
+      while (!isStopped) await check();
+    })().catch((error) => this.fail(error));
+    this.#stops.push(() => {
+      isStopped = true;
+      return done;
+    });
     return this.#stops.at(-1);
   }
 
@@ -74,7 +92,8 @@ class Pressure extends Runner {
     await this.nodes.sampleBudgets();
     const key = await attempt(this.operator.admin("key show", { name: "limited" }));
     const usage = key?.quotas["max-stored-bytes"].usage;
-    if (key && !(usage <= QUOTA_USAGE_MAX)) throw new Failure(`A tenant with a quota of ${QUOTA_BYTES} bytes has stored ${usage} bytes.`);
+    if (key && !(usage <= QUOTA_USAGE_MAX))
+      throw new Failure(`A tenant with a quota of ${QUOTA_BYTES} bytes has stored ${usage} bytes.`);
     await sleep(1000);
   }
 
@@ -118,8 +137,19 @@ class Pressure extends Runner {
   async run(deadline) {
     await this.#setUp();
     const { nodes, bystander } = this;
-    const all = this.select([...Object.keys(ACTIONS).map((name) => ({ name, weight: 1, isLong: true, run: (random) => this.#act(name, random) })), ...this.disruptions()]);
-    const [actions, disruptions] = [all.filter((action) => !action.isDisruption), all.filter((action) => action.isDisruption)];
+    const all = this.select([
+      ...Object.keys(ACTIONS).map((name) => ({
+        name,
+        weight: 1,
+        isLong: true,
+        run: (random) => this.#act(name, random),
+      })),
+      ...this.disruptions(),
+    ]);
+    const [actions, disruptions] = [
+      all.filter((action) => !action.isDisruption),
+      all.filter((action) => action.isDisruption),
+    ];
     const hoarding = actions.filter(({ name }) => name === HOARDING);
     this.#inBackground(() => this.#checkBudgets());
     const stopBystander = this.#inBackground(() => bystander.attemptTrip());
@@ -128,7 +158,11 @@ class Pressure extends Runner {
     while (!this.options.short) {
       const random = new Random(this.seed, "plan", this.step);
       // The first steps of a round build up backlogs, and the last ones often meet a shortage of memory.
-      for (const [choices, count] of [[actions, 8], [hoarding, random.pick([0, 1, 2, 4])], [actions, 6]]) {
+      for (const [choices, count] of [
+        [actions, 8],
+        [hoarding, random.pick([0, 1, 2, 4])],
+        [actions, 6],
+      ]) {
         if (choices.length > 0) await this.round(choices, Math.min(this.step + count, this.options.steps), deadline);
       }
       if (this.step >= this.options.steps || Date.now() >= deadline) break;
@@ -138,16 +172,25 @@ class Pressure extends Runner {
     await this.#endRound(disruptions.find(({ name }) => name === "restart all"));
     await this.supervise(stopBystander());
     this.log("drain all queues");
-    await this.supervise(drain(nodes, this.operator, this.tenants).then((count) => this.log(`drained ${count} messages`)));
-    const firstQueues = [...this.tenants, bystander].flatMap(({ name }) => Object.keys(QUEUES).map((suffix) => `${name}-${suffix}`));
-    await this.supervise(checkLedgers(this.operator, firstQueues[0]).then(() => checkLedgerIsCarried(nodes, firstQueues)));
+    await this.supervise(
+      drain(nodes, this.operator, this.tenants).then((count) => this.log(`drained ${count} messages`)),
+    );
+    const firstQueues = [...this.tenants, bystander].flatMap(({ name }) =>
+      Object.keys(QUEUES).map((suffix) => `${name}-${suffix}`),
+    );
+    await this.supervise(
+      checkLedgers(this.operator, firstQueues[0]).then(() => checkLedgerIsCarried(nodes, firstQueues)),
+    );
     await this.supervise(nodes.checkAgreement().then(() => nodes.checkBudgets()));
   }
 
   close() {
     for (const stop of this.#stops) stop();
     for (const tenant of [...this.tenants, this.operator]) tenant?.disconnect();
-    if (this.bystander) console.log(`The small tenant made ${this.bystander.trips} trips and waited up to ${this.bystander.waitMsMax} ms. Peaks: ${JSON.stringify(this.nodes.peaks)}`);
+    if (this.bystander)
+      console.log(
+        `The small tenant made ${this.bystander.trips} trips and waited up to ${this.bystander.waitMsMax} ms. Peaks: ${JSON.stringify(this.nodes.peaks)}`,
+      );
     this.admin?.close();
     super.close();
   }

@@ -56,7 +56,10 @@ export class SmallNodes extends Nodes {
     // The stacks of threads count towards RLIMIT_DATA, so their number must not depend on the machine.
     const set = { "data-dir": `${disks}/{id}/data`, "drain-secs": 0, "network-threads": 1 };
     try {
-      return Object.assign(new SmallNodes(await Cluster.up({ nodes: count, set, dataKiB: DATA_LIMIT_MIB << 10 }), log), { disks });
+      return Object.assign(
+        new SmallNodes(await Cluster.up({ nodes: count, set, dataKiB: DATA_LIMIT_MIB << 10 }), log),
+        { disks },
+      );
     } catch (error) {
       removeDisks(disks);
       throw error;
@@ -73,12 +76,19 @@ export class SmallNodes extends Nodes {
     this.freeDisks();
     this.hasForeignFiles = this.#hadForeignFiles = true;
     this.log(`leave ${freeBytes / MIB} MiB on the disk of node ${nodes.map((node) => node.id)}`);
-    const results = await Promise.all(nodes.map((node) => new Promise((done) => {
-      const { bavail, bsize } = statfsSync(node.data);
-      // Unlike fallocate, dd keeps what it has written if the node takes some of the space first.
-      const count = Math.max(0, Math.ceil((bavail * bsize - freeBytes) / MIB));
-      execFile("dd", ["if=/dev/zero", `of=${foreignFile(node)}`, "bs=1M", `count=${count}`], () => done(count > 0));
-    })));
+    const results = await Promise.all(
+      nodes.map(
+        (node) =>
+          new Promise((done) => {
+            const { bavail, bsize } = statfsSync(node.data);
+            // Unlike fallocate, dd keeps what it has written if the node takes some of the space first.
+            const count = Math.max(0, Math.ceil((bavail * bsize - freeBytes) / MIB));
+            execFile("dd", ["if=/dev/zero", `of=${foreignFile(node)}`, "bs=1M", `count=${count}`], () =>
+              done(count > 0),
+            );
+          }),
+      ),
+    );
     return results.includes(true);
   }
 
@@ -108,7 +118,10 @@ export class SmallNodes extends Nodes {
 
   isErrorLine(line) {
     if (this.#hadForeignFiles && line.includes("No space left on device")) return false;
-    return super.isErrorLine(line) || (line.includes(" event=loop.slow ") && Number(parseLogfmt(line).cpu_ms) > ITERATION_CPU_MS_MAX);
+    return (
+      super.isErrorLine(line) ||
+      (line.includes(" event=loop.slow ") && Number(parseLogfmt(line).cpu_ms) > ITERATION_CPU_MS_MAX)
+    );
   }
 
   /** Throws if a node reports that it has exceeded a budget. Returns false if some node did not reply. */
@@ -126,7 +139,10 @@ export class SmallNodes extends Nodes {
       };
       for (const name of REPORTED) this.peaks[name] = Math.max(this.peaks[name] ?? 0, gauge(name));
       for (const [name, limit] of Object.entries(BUDGETS)) {
-        if (gauge(name) > gauge(limit)) throw new Failure(`Node ${node.id} exceeded a budget: ${name} is ${gauge(name)}, and ${limit} is ${gauge(limit)}.`);
+        if (gauge(name) > gauge(limit))
+          throw new Failure(
+            `Node ${node.id} exceeded a budget: ${name} is ${gauge(name)}, and ${limit} is ${gauge(limit)}.`,
+          );
       }
     }
     return isComplete;
@@ -134,7 +150,10 @@ export class SmallNodes extends Nodes {
 
   /** Throws unless every running node reports that it is within its budgets. */
   async checkBudgets() {
-    await this.poll(() => "the metrics of all nodes", () => this.sampleBudgets());
+    await this.poll(
+      () => "the metrics of all nodes",
+      () => this.sampleBudgets(),
+    );
   }
 
   /** A restart resets the gauges, so they are checked first. */
@@ -151,7 +170,10 @@ export class SmallNodes extends Nodes {
     this.freeDisks();
     const { commit_index: index } = await this.command(["cluster", "status"]);
     for (const node of this.all) {
-      await this.poll(() => `node ${node.id} to apply the log up to index ${index}`, async () => (await control(node, ["cluster", "status"]))?.json?.applied_index >= index);
+      await this.poll(
+        () => `node ${node.id} to apply the log up to index ${index}`,
+        async () => (await control(node, ["cluster", "status"]))?.json?.applied_index >= index,
+      );
     }
   }
 }

@@ -11,7 +11,10 @@ const SELECTOR_FILTER = 0x468c00000004;
 export const isClientError = (error) => error.constructor === Error;
 
 /** Returns the result of the promise, or undefined after a client's error. */
-export const attempt = (promise) => promise.catch((error) => { if (!isClientError(error)) throw error; });
+export const attempt = (promise) =>
+  promise.catch((error) => {
+    if (!isClientError(error)) throw error;
+  });
 
 /** Returns the filter set of an AMQP source. */
 export const selector = (text) => ({ selector: rhea.types.wrap_described(text, SELECTOR_FILTER) });
@@ -49,7 +52,13 @@ export class Tenant {
   }
 
   async admin(command, fields) {
-    return JSON.parse(this.#body(await this.test.admin.request(this.#node(), this.key, "POST", `/v1/${command.replace(" ", "/")}`, { body: JSON.stringify(fields) })));
+    return JSON.parse(
+      this.#body(
+        await this.test.admin.request(this.#node(), this.key, "POST", `/v1/${command.replace(" ", "/")}`, {
+          body: JSON.stringify(fields),
+        }),
+      ),
+    );
   }
 
   async sqs(action, queue, fields) {
@@ -65,7 +74,9 @@ export class Tenant {
   }
 
   sns(Action, fields) {
-    return this.#http(sqsRequest(this.key, undefined, new URLSearchParams({ Action, ...fields }).toString(), { service: "sns" }));
+    return this.#http(
+      sqsRequest(this.key, undefined, new URLSearchParams({ Action, ...fields }).toString(), { service: "sns" }),
+    );
   }
 
   smq(method, path, body) {
@@ -75,7 +86,8 @@ export class Tenant {
   /** Returns an AMQP connection, which stays open after the action. */
   async amqp() {
     const connection = await Connection.open(this.#node().amqp_login, { key: this.key, session_buffer_size: 1 << 16 });
-    for (const event of ["error", "protocol_error", "session_error"]) connection.rhea.on(event, (error) => connection.end(error));
+    for (const event of ["error", "protocol_error", "session_error"])
+      connection.rhea.on(event, (error) => connection.end(error));
     this.#keep(() => connection.error || connection.end());
     return connection;
   }
@@ -84,7 +96,13 @@ export class Tenant {
   async webSocket(queue, role, fields) {
     const client = await Client.open(this.#node().url + queue, this.test.nodes.cluster.ca);
     this.#keep(() => client.drop());
-    const reply = await client.ask({ username: this.key.id, password: this.key.secret, role, queuetype: "distribute", ...fields });
+    const reply = await client.ask({
+      username: this.key.id,
+      password: this.key.secret,
+      role,
+      queuetype: "distribute",
+      ...fields,
+    });
     if (reply.code) throw new Error(JSON.stringify(reply));
     return client;
   }
