@@ -1,4 +1,4 @@
-// Encodes and decodes the binary messages of the batch extension (BATCHES in holdfast-protocol(7)) for a Client of lib.mjs.
+// Encodes and decodes the binary messages of the batch extension (BATCHES in holdfast-protocol(7)) for a Client of harness.mjs.
 // Publishes and deliveries have the field names of their JSON forms, but each body is a Buffer.
 import assert from "node:assert/strict";
 

@@ -1,7 +1,7 @@
 // TCP proxies in front of the nodes' peer listeners, which can block the traffic of one node to another.
 //
 // A node sends only on connections that it has dialled, so blocking those is a one-way loss. The proxies run in a worker
-// thread, because the helpers of lib.mjs block the main thread while they wait for the cluster.
+// thread, because the helpers of harness.mjs block the main thread while they wait for the cluster.
 import { once } from "node:events";
 import { readFileSync, readdirSync, readlinkSync } from "node:fs";
 import net from "node:net";
