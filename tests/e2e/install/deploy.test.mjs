@@ -36,7 +36,7 @@ const run = (command, args, options) => spawnSync(command, args, { encoding: "ut
 
 test("the version names the commit and marks local changes, also in a source archive without git", () => {
   const tree = join(workDir, "tree");
-  mkdirSync(join(tree, "deploy"), { recursive: true });
+  mkdirSync(join(tree, "deploy/packaging"), { recursive: true });
   for (const file of ["deploy/packaging/project.conf", "deploy/packaging/version", ".gitattributes"])
     copyFileSync(join(root, file), join(tree, file));
   writeFileSync(join(tree, "deploy/packaging/commit"), "$Format:%ct %h$\n"); // This is the file's content in git.
