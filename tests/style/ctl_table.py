@@ -1,4 +1,5 @@
 """Reads the commands and options of holdfastctl from src/command/commands.def."""
+import functools
 import re
 
 from common import read
@@ -6,6 +7,7 @@ from common import read
 DEFINITIONS = "src/command/commands.def"
 
 
+@functools.cache
 def entries(macro):
     """Returns the argument text of each use of a macro. A use continues on indented lines."""
     return re.findall(rf"^{macro}\((.*(?:\n .*)*)", read(DEFINITIONS), re.M)
@@ -33,6 +35,7 @@ class Command:
         self.own = set(re.findall(r"\bOPT\((\w+)", entry)) & set(options())
 
 
+@functools.cache
 def all_commands():
     """Returns every command, including those that only the API offers."""
     return [Command(entry) for entry in entries("COMMAND")]

@@ -153,6 +153,14 @@ client_send(struct client *c, const void *data, size_t size)
     return true;
 }
 
+/* ThreadSanitizer would check each byte of these private buffers, which is slow. */
+__attribute__((no_sanitize("thread"))) static void
+copy_masked(uint8_t *to, const uint8_t *from, size_t size, const uint8_t mask[4])
+{
+    for (size_t i = 0; i < size; i++)
+        to[i] = from[i] ^ mask[i % 4];
+}
+
 void
 client_put_frame(struct bytes *out, uint8_t first, const void *data, size_t size)
 {
@@ -168,8 +176,8 @@ client_put_frame(struct bytes *out, uint8_t first, const void *data, size_t size
         bytes_put_u64be(out, size);
     }
     bytes_put(out, mask, sizeof(mask));
-    for (size_t i = 0; i < size; i++)
-        bytes_put_u8(out, ((const uint8_t *)data)[i] ^ mask[i % 4]);
+    if (size > 0)
+        copy_masked(bytes_extend(out, size), data, size, mask);
 }
 
 bool

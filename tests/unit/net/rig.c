@@ -317,20 +317,16 @@ rig_hold_logins(struct rig *r)
     pthread_mutex_unlock(&r->lock);
 }
 
-uint8_t
-rig_body_byte(size_t i)
-{
-    uint32_t x = (uint32_t)i * 2654435761u;
-    x = (x ^ x >> 15) * 2246822519u;
-    return (uint8_t)('a' + (x ^ x >> 13) % 26); /* The pattern compresses poorly. */
-}
-
-static struct blob *
-make_body(size_t size)
+/* ThreadSanitizer would check each byte of the new body, which is slow. */
+__attribute__((no_sanitize("thread"))) struct blob *
+rig_body_new(size_t size)
 {
     struct blob *body = blob_new(size);
-    for (size_t i = 0; i < size; i++)
-        body->data[i] = rig_body_byte(i);
+    for (size_t i = 0; i < size; i++) {
+        uint32_t x = (uint32_t)i * 2654435761u;
+        x = (x ^ x >> 15) * 2246822519u;
+        body->data[i] = (uint8_t)('a' + (x ^ x >> 13) % 26); /* The pattern compresses poorly. */
+    }
     return body;
 }
 
@@ -364,7 +360,7 @@ rig_deliver(struct rig *r, uint64_t conn, size_t count, size_t size)
 void
 rig_deliver_body(struct rig *r, const uint64_t *conns, size_t count, size_t size, bool is_copy)
 {
-    struct blob *body = make_body(size);
+    struct blob *body = rig_body_new(size);
     pthread_mutex_lock(&r->lock);
     for (size_t i = 0; i < count; i++)
         send_body(r, conns[i], body, is_copy);

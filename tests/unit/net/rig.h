@@ -97,8 +97,8 @@ void rig_deliver(struct rig *r, uint64_t conn, size_t count, size_t size);
 void
 rig_deliver_body(struct rig *r, const uint64_t *conns, size_t count, size_t size, bool is_copy);
 
-/* Returns byte i of the body that rig_deliver_body() sends. */
-uint8_t rig_body_byte(size_t i);
+/* Returns the body that rig_deliver_body() sends. The caller owns the reference. */
+struct blob *rig_body_new(size_t size);
 
 /* Sends an RPC message without a payload, either RPC_CLOSE or RPC_PROBE. */
 void rig_send_bare(struct rig *r, uint64_t conn, enum rpc_kind kind);

@@ -77,9 +77,9 @@ expect_delivery(struct client *c, struct ws_codec *codec, size_t size)
     ck_assert_ptr_nonnull(at);
     at += sizeof(body) - 1;
     ck_assert_uint_gt((size_t)(text.data + text.size - at), size);
-    for (size_t i = 0; i < size; i++)
-        if (at[i] != rig_body_byte(i))
-            ck_abort_msg("byte %zu of %zu is wrong", i, size);
+    struct blob *expected = rig_body_new(size);
+    ck_assert_msg(memcmp(at, expected->data, size) == 0, "the body of %zu bytes is wrong", size);
+    blob_put(expected);
     ck_assert_int_eq(memcmp(at + size, "\",\"recdat\":", 11), 0);
 }
 
