@@ -80,6 +80,13 @@ AS_CASE([" $CFLAGS $CPPFLAGS "], [*NDEBUG*],
   [AS_CASE([" $CFLAGS $CPPFLAGS "], [*-UNDEBUG*], [],
     [AC_MSG_ERROR([assertions stay on in Holdfast: take NDEBUG out of CFLAGS and CPPFLAGS])])])
 
+# The unit test cases compile twice as fast with these flags. Without full optimization, three of gcc's warnings have
+# false positives. An unoptimized build keeps its flags, so that it can be debugged.
+HF_TEST_CFLAGS=
+AS_CASE([" $CFLAGS "], [*" -O0 "*], [], [*" -O"*],
+  [hf_TRY_CFLAG([-Og -g1 -Wno-maybe-uninitialized -Wno-format-truncation -Wno-format-overflow], [HF_TEST_CFLAGS])])
+
+AC_SUBST([HF_TEST_CFLAGS])
 AC_SUBST([HF_CFLAGS])
 AC_SUBST([HF_HARDEN])
 AC_SUBST([HF_SANITIZE])

@@ -5,6 +5,12 @@ check_LIBRARIES += tests/unit/libunit.a
 tests_unit_libunit_a_SOURCES = tests/unit/temp_dir.c tests/unit/temp_dir.h tests/unit/marks.c
 UNIT_LIBS = tests/unit/libunit.a $(CHECK_LIBS)
 
+# Optimizing the test cases takes longer than running them. The support code keeps the normal flags.
+tests/unit/%.o: CFLAGS += $(if $(filter test_%,$(@F)),$(HF_TEST_CFLAGS))
+
+.PHONY: unit-programs
+unit-programs: $(filter tests/unit/% tests/trace/%,$(check_PROGRAMS))
+
 include $(srcdir)/tests/unit/base.mk
 include $(srcdir)/tests/unit/filter.mk
 include $(srcdir)/tests/unit/queue.mk
