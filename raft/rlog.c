@@ -408,32 +408,31 @@ fill_peers(const struct rlog *r, struct rlog_status *s)
 void
 rlog_get_status(const struct rlog *r, struct rlog_status *ret_status)
 {
-    struct rlog_status s;
-    memset(&s, 0, sizeof s);
-    s.role = r->raft.state == RAFT_LEADER      ? RLOG_LEADER
-             : r->raft.state == RAFT_CANDIDATE ? RLOG_CANDIDATE
-                                               : RLOG_FOLLOWER;
+    struct rlog_status *s = ret_status;
+    memset(s, 0, sizeof *s);
+    s->role = r->raft.state == RAFT_LEADER      ? RLOG_LEADER
+              : r->raft.state == RAFT_CANDIDATE ? RLOG_CANDIDATE
+                                                : RLOG_FOLLOWER;
     if (r->is_stopped)
-        s.role = RLOG_STOPPED;
-    s.id = r->options.id;
-    s.term = raft_current_term(&r->raft);
-    s.leader = r->is_stopped ? 0 : rlog_known_leader(r);
-    s.first_index = r->log.first;
-    s.last_index = r->log.last;
-    s.stored_index = r->stored;
-    s.commit_index = r->commit;
-    s.applied_index = r->applied;
-    s.snapshot_index = r->snapshot.index;
-    s.applied_hash = r->applied_hash;
-    s.is_recovering = r->recovery.is_active;
-    s.is_rejoining = r->recovery.is_active && r->recovery.is_strict;
-    s.is_transferring = r->transfer != RLOG_TRANSFER_NONE;
-    s.is_full = r->is_full;
-    s.is_slow = rlog_is_slow(r);
-    s.has_capacity = rlog_has_capacity(r);
-    s.majority_heard_ms = s.role == RLOG_LEADER ? majority_heard(r) : 0;
-    fill_peers(r, &s);
-    *ret_status = s;
+        s->role = RLOG_STOPPED;
+    s->id = r->options.id;
+    s->term = raft_current_term(&r->raft);
+    s->leader = r->is_stopped ? 0 : rlog_known_leader(r);
+    s->first_index = r->log.first;
+    s->last_index = r->log.last;
+    s->stored_index = r->stored;
+    s->commit_index = r->commit;
+    s->applied_index = r->applied;
+    s->snapshot_index = r->snapshot.index;
+    s->applied_hash = r->applied_hash;
+    s->is_recovering = r->recovery.is_active;
+    s->is_rejoining = r->recovery.is_active && r->recovery.is_strict;
+    s->is_transferring = r->transfer != RLOG_TRANSFER_NONE;
+    s->is_full = r->is_full;
+    s->is_slow = rlog_is_slow(r);
+    s->has_capacity = rlog_has_capacity(r);
+    s->majority_heard_ms = s->role == RLOG_LEADER ? majority_heard(r) : 0;
+    fill_peers(r, s);
 }
 
 void
