@@ -4,7 +4,9 @@
 
 #include "base/json/json.h"
 #include "base/mem.h"
+#include "base/mem_retention.h"
 #include "queue/backlog/backlog.h"
+#include "queue/message/ledger.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -81,15 +83,35 @@ read_file(const struct backup_options *o,
     return EXIT_DONE;
 }
 
+/* A ledger contains only statistics, so a miscount must not make a backup unusable. */
+static void
+balance_ledgers(const struct backup_options *o, struct state *s)
+{
+    LIST_FOREACH (node, &s->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (ledger_is_balanced(q))
+            continue;
+        uint64_t known = ledger_sum(q->ledger.removed) + q->counts.durable;
+        (void)fprintf(stderr,
+                      "holdfastd: %s: warning: the queue '%s' counts %llu messages as entered, but "
+                      "%llu as held or removed: a restore corrects the first number\n",
+                      backup_name(o), q->name, (unsigned long long)q->ledger.entered,
+                      (unsigned long long)known);
+        q->ledger.entered = known;
+    }
+}
+
 static int
 check_state(const struct backup_options *o, const struct loaded_backup *l)
 {
     char fault[STATE_FAULT_BYTES];
+    uint64_t digest = state_digest(l->state);
+    balance_ledgers(o, l->state);
     bool is_valid = state_check(l->state, fault) && state_check_ranges(l->state, fault);
     const char *wrong = is_valid ? NULL : fault;
     if (wrong == NULL && l->state->applied > l->info.index)
         wrong = "the header's log index is lower than the state's applied index";
-    if (wrong == NULL && l->counts.digest != state_digest(l->state))
+    if (wrong == NULL && l->counts.digest != digest)
         wrong = "the digest in the end record does not match the state";
     if (wrong == NULL && l->counts.queues != l->state->queue_count)
         wrong = "the queue count in the end record does not match the state";
@@ -106,6 +128,7 @@ backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
     if (l.file == NULL)
         return backup_fail(o, errno == ENOENT ? EXIT_NOT_FOUND : EXIT_FAILED, "%s: %s",
                            backup_name(o), strerror(errno));
+    mem_limit_retention(UINT64_MAX);
     mem_load_begin();
     struct snapshot_loader *loader = snapshot_loader_new();
     struct backup_reader *r = backup_reader_new(feed_cb, loader);

@@ -2,11 +2,15 @@
  * must reject a file that was modified, truncated or extended. */
 #include "backup/format.h"
 
+#include "backup/load.h"
 #include "base/crc32c.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "queue/admin.h"
+#include "queue/message/ledger.h"
 #include "suites.h"
 
+#include <malloc.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -28,16 +32,14 @@ static const struct backup_info INFO = {
     .version = "0.1.0",
 };
 
+/* Writes `file` with the contents of `snapshot`. */
 static void
-make_file(size_t snapshot_bytes)
+wrap_snapshot(void)
 {
     struct backup_writer w;
     struct backup_info info = INFO;
-    bytes_clear(&snapshot);
+    size_t snapshot_bytes = snapshot.size;
     bytes_clear(&file);
-    bytes_clear(&got);
-    for (size_t i = 0; i < snapshot_bytes; i++)
-        bytes_put_u8(&snapshot, (uint8_t)(i * 31 / 7));
     info.snapshot_bytes = snapshot_bytes;
     info.snapshot_crc = crc32c(0, snapshot.data, snapshot.size);
     backup_put_header(&w, &info, &file);
@@ -50,6 +52,16 @@ make_file(size_t snapshot_bytes)
     }
     backup_put_end(&w, &file);
     ck_assert_uint_eq(file.size, backup_file_bytes(snapshot_bytes));
+}
+
+static void
+make_file(size_t snapshot_bytes)
+{
+    bytes_clear(&snapshot);
+    bytes_clear(&got);
+    for (size_t i = 0; i < snapshot_bytes; i++)
+        bytes_put_u8(&snapshot, (uint8_t)(i * 31 / 7));
+    wrap_snapshot();
 }
 
 static void
@@ -285,6 +297,54 @@ START_TEST(man_page_example_matches_the_writer)
 }
 END_TEST
 
+static int
+append_cb(void *ctx, struct slice chunk)
+{
+    bytes_put_slice(ctx, chunk);
+    return 0;
+}
+
+/* Loads the backup of an empty queue whose ledger says that `entered` messages have entered it. */
+static struct loaded_backup
+load_with_ledger(uint64_t entered)
+{
+    struct state *s = state_new();
+    struct record_queue_create create = {.name = slice_from_text("orders")};
+    struct loaded_backup loaded;
+    char path[32];
+    FILE *out = tmpfile();
+    settings_defaults(TIER_STANDARD, 0, create.settings);
+    queue_create(s, 1, &create, 0)->ledger.entered = entered;
+    ck_assert_int_eq(backup_each_chunk(s, append_cb, &snapshot), 0);
+    state_free(s);
+    wrap_snapshot();
+    ck_assert(fwrite(file.data, file.size, 1, out) == 1 && fflush(out) == 0);
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", fileno(out));
+    ck_assert_int_eq(backup_load(&(struct backup_options){.file = path}, &loaded), EXIT_DONE);
+    (void)fclose(out);
+    return loaded;
+}
+
+START_TEST(an_unbalanced_ledger_is_corrected)
+{
+    struct loaded_backup loaded = load_with_ledger(3);
+    ck_assert(ledger_is_balanced(state_queue(loaded.state, 1)));
+    backup_unload(&loaded);
+}
+END_TEST
+
+START_TEST(freed_memory_is_kept_for_reuse_after_a_load)
+{
+    struct loaded_backup loaded = load_with_ledger(0);
+    mem_trim();
+    void *buffer = mem_alloc(16 << 20);
+    size_t heap_bytes = mallinfo2().arena;
+    mem_free(buffer);
+    ck_assert_uint_eq(mallinfo2().arena, heap_bytes);
+    backup_unload(&loaded);
+}
+END_TEST
+
 Suite *
 backup_file_suite(void)
 {
@@ -303,6 +363,8 @@ backup_file_suite(void)
     tcase_add_test(tc, newer_format_version_is_reported);
     tcase_add_test(tc, callback_error_stops_the_reader);
     tcase_add_test(tc, man_page_example_matches_the_writer);
+    tcase_add_test(tc, an_unbalanced_ledger_is_corrected);
+    tcase_add_test(tc, freed_memory_is_kept_for_reuse_after_a_load);
     suite_add_tcase(s, tc);
     return s;
 }
