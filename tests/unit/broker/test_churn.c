@@ -8,6 +8,7 @@
 #include "broker/delivery/settle.h"
 #include "broker/internal.h"
 #include "broker/tenant/change_rate.h"
+#include "broker/topic/backfill.h"
 #include "queue/index.h"
 #include "queue/message/waiting.h"
 
@@ -209,6 +210,31 @@ START_TEST(a_waiting_subscriber_is_trimmed_only_if_it_is_full)
 }
 END_TEST
 
+/* Presettled deliveries that are still being sent use up the capacity of the empty queue. */
+START_TEST(a_waiting_subscriber_with_an_empty_queue_is_not_trimmed)
+{
+    subscribe_without_archive();
+    broker_set_paused(n.w.b, news_subscription(&n, DURABLE), true);
+    for (unsigned i = 0; i < DISK_BYTES / 2 / 60000; i++) {
+        ck_assert_uint_eq(news_publish(&n, "", "", 60000), 0);
+        news_advance(&n, 1);
+    }
+    broker_set_paused(n.w.b, news_subscription(&n, DURABLE), false);
+    struct leader_queue *lq = leader_queue_of(news_queue(&n, DURABLE));
+    broker_set_free_space(n.w.b, STORE_ARCHIVE,
+                          (struct disk_space){DISK_BYTES / 2, DISK_BYTES / 3});
+    lq->ready_selective++;
+    lq->presettled_bytes = memory_queue_max_bytes(n.w.b, lq->queue);
+    ck_assert(!subscription_may_catch_up(n.w.b, news_subscription(&n, DURABLE)));
+    disk_space_trim(n.w.b);
+    ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
+    lq->presettled_bytes = 0;
+    lq->ready_selective--;
+    disk_space_trim(n.w.b);
+    ck_assert_uint_gt(broker_trimmed_bytes(n.w.b), 0);
+}
+END_TEST
+
 static const char *
 flood_topic(unsigned index)
 {
@@ -349,6 +375,7 @@ suite_churn(void)
     tcase_add_test(tc, abandoned_subscribers_of_many_topics_share_one_limit);
     tcase_add_test(tc, an_unneeded_overflow_is_dropped_before_an_unread_one);
     tcase_add_loop_test(tc, a_slow_subscriber_loses_nothing_until_it_stops, 0, 2);
+    tcase_add_test(tc, a_waiting_subscriber_with_an_empty_queue_is_not_trimmed);
     tcase_add_loop_test(tc, a_waiting_subscriber_is_trimmed_only_if_it_is_full, 0, 2);
     tcase_add_test(tc, pausing_a_subscriber_keeps_its_overflow);
     tcase_add_test(tc, an_archive_manifest_counts_as_memory_and_shrinks);
