@@ -5,6 +5,7 @@
 #include "backup/segment_format.h"
 #include "base/crc32c.h"
 #include "queue/backlog/backlog.h"
+#include "queue/topic/bookmark.h"
 #include "queue/topic/subscription.h"
 #include "store/disk/dir.h"
 #include "store/listing.h"
@@ -310,8 +311,10 @@ backup_restore_segments(const struct backup_options *o, struct loaded_backup *l)
     (void)backup_trim_archives(l);
     LIST_FOREACH (node, &l->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q->topic != NULL)
+        if (q->topic != NULL) {
             q->topic->last_ms = backup_restored_last_ms(q);
+            bookmark_renumber(l->state, q);
+        }
     }
     for (enum store_kind kind = 0; kind < STORE_KINDS && code == EXIT_DONE; kind++) {
         struct destination d = {o, kind, store_dir(o->config->data_dir, kind)};

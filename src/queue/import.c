@@ -222,6 +222,8 @@ put_topic(struct bytes *out, const struct import_frame *frame)
     bytes_put_u64(out, frame->topic.backup_ms);
     bytes_put_u64(out, frame->sequence);
     bytes_put_u64(out, frame->missed);
+    if (frame->type == IMPORT_UNREAD)
+        bytes_put_u8(out, frame->unread);
 }
 
 static bool
@@ -234,6 +236,8 @@ get_topic(struct reader *r, struct import_frame *frame)
     frame->topic.backup_ms = read_u64(r);
     frame->sequence = read_u64(r);
     frame->missed = read_u64(r);
+    if (frame->type == IMPORT_UNREAD)
+        frame->unread = read_u8(r);
     return frame->topic.end_sequence < COUNTER_LIMIT &&
            frame->sequence <= frame->topic.end_sequence && frame->missed < COUNTER_LIMIT;
 }
@@ -300,7 +304,7 @@ get_fields(struct reader *r, struct import_frame *frame)
         return false;
     switch (frame->type) {
     case IMPORT_UNREAD:
-        return get_message(r, frame) && frame->message.queue == 0;
+        return get_message(r, frame) && frame->message.queue == 0 && frame->unread <= UNREAD_REPLAY;
     case IMPORT_REPLAY:
         task_decode(r, &frame->replay);
         return !r->bad && frame->replay.kind == TASK_REPLAY &&

@@ -35,6 +35,13 @@ enum import_frame_type {
     IMPORT_REPLAY = 10, /* A running replay of the imported queue. */
 };
 
+/* Says how the message of an IMPORT_UNREAD frame would have reached its queue. */
+enum import_unread {
+    UNREAD_LAG,
+    UNREAD_HELD,   /* The subscription is suspended, or its rewind ends before the message. */
+    UNREAD_REPLAY, /* Through a replay task. */
+};
+
 /* Describes a subscription's topic at the time of the backup. */
 struct import_topic {
     /* When the topic was first created. Unlike created_ms, a restore or move preserves it. */
@@ -88,6 +95,7 @@ struct import_frame {
     /* The number of unread messages that the topic had already dropped. For IMPORT_UNREAD, only
      * those before this message count. */
     uint64_t missed;
+    uint8_t unread; /* For IMPORT_UNREAD, an enum import_unread. */
     union {
         struct {
             uint8_t queue; /* The index of the message's queue in import_header.queues. */

@@ -3,6 +3,7 @@
 
 #include "base/text/text.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/bookmark.h"
 #include "queue/undo_records.h"
 
 bool
@@ -17,7 +18,30 @@ metadata_is_valid(struct slice map)
             return false;
         previous = entry;
     }
-    return reader_done(&r) && map.size <= METADATA_BYTES + METADATA_GRANT_BYTES;
+    return reader_done(&r) &&
+           map.size <= METADATA_BYTES + METADATA_GRANT_BYTES + bookmarks_entry_bytes(map);
+}
+
+void
+metadata_edit(struct bytes *map, const struct metadata_entry *entry, bool is_removal)
+{
+    struct reader r = reader_of(slice_of(map->data, map->size));
+    struct bytes result = {0};
+    struct metadata_entry old;
+    bool is_pending = !is_removal;
+    while (metadata_next(&r, &old)) {
+        int order = metadata_compare(entry, &old);
+        if (is_pending && order <= 0) {
+            metadata_put(&result, entry);
+            is_pending = false;
+        }
+        if (order != 0)
+            metadata_put(&result, &old);
+    }
+    if (is_pending)
+        metadata_put(&result, entry);
+    bytes_fini(map);
+    *map = result;
 }
 
 /* Returns the start of a map, up to its first tag. */

@@ -1,13 +1,21 @@
 /* Stores the metadata of queues and topics (queue/metadata_fields.h) in the replicated state.
  *
  * A map is an immutable blob, and a METADATA_SET record replaces it as a whole. Its size is
- * charged to the account of the queue's owner until the queue is freed. Internal to src/queue.
- * Core thread only. */
+ * charged to the account of the queue's owner until the queue is freed. Core thread only. */
 #ifndef HF_QUEUE_METADATA_H
 #define HF_QUEUE_METADATA_H
 
 #include "queue/metadata_fields.h"
 #include "queue/state.h"
+
+/* The size of an encoded entry without its name and value. */
+#define METADATA_ENTRY_HEADER_BYTES 9
+
+/* Replaces or inserts an entry. If is_removal is true, removes the entry with that name instead.
+ * The entry may borrow from the map. */
+void metadata_edit(struct bytes *map, const struct metadata_entry *entry, bool is_removal);
+
+/* --- Internal to src/queue --- */
 
 /* Returns true if `map` is a well-formed encoded map within the limits. */
 bool metadata_is_valid(struct slice map);

@@ -139,7 +139,7 @@ task_set(struct state *s, struct queue *q, const struct queue_task *task)
     tasks->count = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct queue_task *stored = &q->tasks->all[i];
-        /* The import that created the queue has its bookmarks (broker/admin/import_position.h). */
+        /* The import that created a topic has its origin (import_origin_ms()). */
         bool is_kept = i == 0 && stored->kind == TASK_IMPORT;
         if (needs_eviction && stored->state != TASK_RUNNING && !is_kept)
             needs_eviction = false;
@@ -236,11 +236,7 @@ put_import(struct bytes *out, const struct task_import *import)
     bytes_put_u64(out, import->last_ms);
     bytes_put_u64(out, import->skipped_from);
     bytes_put_u64(out, import->missed);
-    bytes_put_u8(out, import->bookmark_count);
-    for (uint8_t i = 0; i < import->bookmark_count; i++) {
-        bytes_put_u64(out, import->bookmarks[i].topic);
-        bytes_put_u64(out, import->bookmarks[i].sequence);
-    }
+    bytes_put_u8(out, import->is_move);
 }
 
 static void
@@ -250,14 +246,9 @@ get_import(struct reader *r, struct task_import *import)
     import->last_ms = read_u64(r);
     import->skipped_from = read_u64(r);
     import->missed = read_u64(r);
-    uint8_t count = read_u8(r);
-    if (count > IMPORT_BOOKMARKS)
-        r->bad = true;
-    import->bookmark_count = r->bad ? 0 : count;
-    for (uint8_t i = 0; i < import->bookmark_count; i++) {
-        import->bookmarks[i].topic = read_u64(r);
-        import->bookmarks[i].sequence = read_u64(r);
-    }
+    uint8_t is_move = read_u8(r);
+    import->is_move = is_move != 0;
+    r->bad |= is_move > 1;
 }
 
 void

@@ -326,6 +326,9 @@ enum failure_kind {
     X(FAILURE_IMPORT_TIME, 681, CONFLICT, \
       "The backup contains times that are more than an hour ahead of this cluster. " \
       "Correct the clocks, and run the command again.") \
+    X(FAILURE_RESTORING, 682, CONFLICT, \
+      "The queue or topic is being restored. Attach again when 'holdfastctl task " \
+      "list' shows that its import has finished.") \
     /* Temporary queues, topic subscribers and client ids of AMQP */                   \
     X(FAILURE_CLIENT_ID, 690, REQUEST,                                                 \
       "Another connection with this access key has the same container id (the JMS "    \

@@ -173,6 +173,7 @@ enum broken {
     BROKEN_LEDGER_ADD,
     BROKEN_LEDGER_UNDO,
     BROKEN_IMPORT_RESTART, /* A new leader ignores the cursor of an import. */
+    BROKEN_IMPORT_UNREAD, /* A new leader forgets the unread messages that an import has skipped. */
 
     /* The mutant of client batches, which tests/sim/mutant/mutant.c describes. */
     BROKEN_BATCH_UNLOGGED,

@@ -269,6 +269,15 @@ broker_finish_move(struct broker *b, const struct fence_group *group)
 
 /* --- Fenced queues --- */
 
+unsigned
+fence_check_attach(const struct queue *q)
+{
+    if (q == NULL || !queue_is_fenced(q))
+        return 0;
+    const struct queue_task *task = task_running(q, TASK_IMPORT);
+    return task != NULL && !task->import.is_move ? FAILURE_RESTORING : FAILURE_MOVING;
+}
+
 bool
 fence_blocks_name(const struct state *s, struct slice name)
 {

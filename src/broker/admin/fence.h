@@ -83,6 +83,10 @@ enum status broker_finish_move(struct broker *b, const struct fence_group *group
 
 /* Returns true if the queue or topic with this stored name exists and is fenced. */
 bool fence_blocks_name(const struct state *s, struct slice name);
+/* Returns the error code for a link that attaches to q, which may be NULL, or 0 if q is not fenced.
+ * FAILURE_MOVING makes the client reconnect, so that it follows a move. A restore gives
+ * FAILURE_RESTORING, which leaves the client's other links working. */
+unsigned fence_check_attach(const struct queue *q) MUST_USE;
 /* Schedules fence_step() if the queue is closed for a move and fence_is_settled() is
  * still false. */
 void fence_schedule(struct broker *b, struct leader_queue *lq);

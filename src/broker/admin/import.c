@@ -278,7 +278,8 @@ begin_queue(struct import *x, const struct import_header *header, int index, uin
                                           .started_ms = b->clock.time_ms,
                                           .total = from->messages,
                                           .cursor.sequence = fingerprint};
-    x->tasks[index].import = (struct task_import){.origin_ms = header->origin_ms};
+    x->tasks[index].import =
+        (struct task_import){.origin_ms = header->origin_ms, .is_move = x->move != NULL};
     if (x->move != NULL)
         memcpy(x->tasks[index].id.b, x->move->b, IMPORT_MOVE_ID_BYTES);
     store_task(b, q, &x->tasks[index]);
@@ -509,7 +510,8 @@ add_unread(struct import *x, const struct import_frame *frame)
     if (awaits_archive(topic))
         return FAILURE_NOT_NOW;
     if (task->import.skipped_from == 0 &&
-        import_can_read_later(x->queues[0], topic, frame, x->b->clock.time_ms)) {
+        (topic == NULL ? import_leaves_to_topic(x->b, x->queues[0], frame)
+                       : import_can_read_later(x->queues[0], topic, frame, x->b->clock.time_ms))) {
         task->import.skipped_from = frame->sequence;
         task->import.missed = frame->missed;
     }
@@ -556,6 +558,24 @@ note_messages(struct import *x,
                      (const char *)topic.data, reason);
 }
 
+/* Sets the bookmark of q for the frame's topic, or removes it if `sequence` is 0. */
+static void
+store_bookmark(struct broker *b,
+               const struct queue *q,
+               const struct import_frame *frame,
+               uint64_t sequence)
+{
+    struct bookmark bookmark = {.key = bookmark_key(frame->name, frame->topic.origin_ms),
+                                .sequence = sequence,
+                                .is_imported = true};
+    struct bytes map = {0};
+    bookmark_edit(q, &bookmark, &map);
+    propose(b, &(struct record){.type = RECORD_METADATA_SET,
+                                .queue = q->number,
+                                .metadata = slice_of(map.data, map.size)});
+    bytes_fini(&map);
+}
+
 /* Returns where a subscription to the imported topic continues. q is its queue, or NULL. */
 static struct resumption
 resume_in_topic(struct import *x, const struct import_frame *frame, const struct queue *q)
@@ -563,15 +583,19 @@ resume_in_topic(struct import *x, const struct import_frame *frame, const struct
     struct resumption at = {frame->sequence, 0};
     if (q == NULL)
         return at;
-    struct queue_task task =
-        import_task_of(q) != NULL ? *import_task_of(q) : (struct queue_task){0};
-    uint64_t sequence = import_bookmark_take(&task.import, frame);
-    if (sequence == 0) {
+    struct bookmark bookmark;
+    bool is_found = bookmark_find(q, bookmark_key(frame->name, frame->topic.origin_ms), &bookmark);
+    if (is_found)
+        store_bookmark(x->b, q, frame, 0);
+    if (!is_found || !import_bookmark_applies(&bookmark, x->queues[0], frame)) {
         note_messages(x, frame, "will again receive up to", frame->topic.end_sequence - at.sequence,
                       " if it has received them since the backup");
         return at;
     }
-    store_task(x->b, q, &task);
+    uint64_t sequence = min_u64(bookmark.sequence, frame->topic.end_sequence);
+    if (!bookmark.is_imported)
+        note_messages(x, frame, "skips", sequence - at.sequence,
+                      ", which it has passed since the backup");
     return (struct resumption){sequence, sequence > at.sequence ? frame->missed : 0};
 }
 
@@ -591,12 +615,13 @@ place_binding(struct import *x,
         is_of_topic ? resume_in_topic(x, frame, sub->queue) : resume_in_queue(x, frame);
     if (sub == NULL) {
         note_messages(x, frame, "lacks up to", excess_u64(frame->topic.end_sequence, at.sequence),
-                      ": delete the queue and restore it again when it can be bound");
+                      topic == NULL
+                          ? ": restore that topic from the same backup, and do so before "
+                            "the queue if you use --as"
+                          : ": delete the queue and restore it again when it can be bound");
         /* A bookmark also keeps subscriber_prepare() from binding the queue. */
-        if ((at.sequence > frame->sequence || name_is_durable(frame->binding.queue)) &&
-            !import_bookmark_set(&x->tasks[0].import, frame, at.sequence))
-            note_messages(x, frame, "will again receive up to", at.sequence - frame->sequence,
-                          " if you restore that topic");
+        if (frame->sequence < frame->topic.end_sequence || name_is_durable(frame->binding.queue))
+            store_bookmark(x->b, x->queues[0], frame, at.sequence);
     } else {
         struct subscription_position old = sub->fields.position;
         struct subscription_position position = import_position(topic, frame, at.sequence);

@@ -3,7 +3,7 @@
 
 #include "base/reserved_name.h"
 #include "broker/internal.h"
-#include "queue/snapshot/digest.h"
+#include "queue/metadata_fields.h"
 #include "queue/topic/subscription.h"
 
 bool
@@ -40,7 +40,7 @@ import_can_read_later(const struct queue *q,
     const struct subscription *sub = subscription_find(topic, slice_from_text(q->name));
     /* An overflow keeps nothing for a subscription that does not exist yet. */
     bool has_archive = topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
-    if (fields->is_replayed)
+    if (frame->unread == UNREAD_REPLAY)
         return has_archive && sub != NULL && !sub->fields.position.is_paused;
     /* A JMS subscriber loses its subscription if its access key is missing here. Until the
      * subscription exists, nothing keeps its messages beyond archive-days, so allow a day for the
@@ -77,33 +77,28 @@ import_position(const struct queue *topic, const struct import_frame *frame, uin
     return position;
 }
 
-static uint64_t
-bookmark_key(const struct import_frame *frame)
+bool
+import_leaves_to_topic(const struct broker *b,
+                       const struct queue *q,
+                       const struct import_frame *frame)
 {
-    return digest_mix_bytes(DIGEST_SEED + frame->topic.origin_ms, frame->name);
+    /* A dedicated queue cannot page out, and the import of the topic needs memory too. */
+    return frame->unread == UNREAD_HELD ||
+           (frame->unread == UNREAD_LAG && q->is_dedicated &&
+            queue_resident_bytes(q) > memory_available(b, MEMORY_STORE, q->tenant->account, q));
 }
 
 bool
-import_bookmark_set(struct task_import *import, const struct import_frame *frame, uint64_t sequence)
+import_bookmark_applies(const struct bookmark *bookmark,
+                        const struct queue *topic,
+                        const struct import_frame *frame)
 {
-    (void)import_bookmark_take(import, frame);
-    if (import->bookmark_count == IMPORT_BOOKMARKS)
-        return false;
-    import->bookmarks[import->bookmark_count++] =
-        (struct import_bookmark){bookmark_key(frame), sequence};
-    return true;
-}
-
-uint64_t
-import_bookmark_take(struct task_import *import, const struct import_frame *frame)
-{
-    uint64_t key = bookmark_key(frame);
-    for (uint8_t i = 0; i < import->bookmark_count; i++) {
-        struct import_bookmark found = import->bookmarks[i];
-        if (found.topic == key) {
-            import->bookmarks[i] = import->bookmarks[--import->bookmark_count];
-            return found.sequence;
-        }
-    }
-    return 0;
+    uint64_t numbering =
+        bookmark_numbering(frame->topic.created_ms, metadata_slice(topic->metadata));
+    /* A restored topic reuses the sequence numbers that followed its backup. The numbers agree if
+     * this backup was taken of the deleted topic, or if that topic came from the same backup. */
+    bool has_same_numbers = bookmark->numbering == numbering ||
+                            bookmark->imported_ms == import_task_of(topic)->import.last_ms;
+    return bookmark->is_imported || (has_same_numbers && bookmark->sequence >= frame->sequence &&
+                                     bookmark->missed <= frame->binding.position.missed);
 }

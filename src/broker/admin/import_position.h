@@ -6,12 +6,15 @@
  * import adds them to the queue until it reaches one that the topic in this cluster has in its
  * archive. It skips the rest, and the subscription or replay continues at that sequence number.
  *
- * If the topic is missing, the queue gets all of them. Its import task then keeps a bookmark, at
- * which the subscription continues when the topic is imported. */
+ * If the topic is missing, the queue gets those that it may receive and can hold. It then keeps a
+ * bookmark (queue/topic/bookmark.h), at which the subscription continues when the topic is imported. */
 #ifndef HF_BROKER_IMPORT_POSITION_H
 #define HF_BROKER_IMPORT_POSITION_H
 
 #include "queue/import.h"
+#include "queue/topic/bookmark.h"
+
+struct broker;
 
 /* Returns true if `topic`, which may be NULL, gives the messages of the exported topic the same
  * sequence numbers. A topic that merely has the same name does not. */
@@ -30,13 +33,16 @@ bool import_can_read_later(const struct queue *q,
 struct subscription_position
 import_position(const struct queue *topic, const struct import_frame *frame, uint64_t sequence);
 
-/* Sets the bookmark for the frame's topic. Returns false if all bookmarks are in use. */
-bool import_bookmark_set(struct task_import *import,
-                         const struct import_frame *frame,
-                         uint64_t sequence);
+/* Returns true if q, whose topic is missing, must not get the message of an IMPORT_UNREAD frame
+ * until that topic is imported. */
+bool import_leaves_to_topic(const struct broker *b,
+                            const struct queue *q,
+                            const struct import_frame *frame);
 
-/* Removes the bookmark for the frame's topic. Returns its sequence number, or 0 if there is
- * none. */
-uint64_t import_bookmark_take(struct task_import *import, const struct import_frame *frame);
+/* Returns true if the subscription of an IMPORT_BINDING frame may continue at the bookmark. `topic`
+ * is being imported. Returns false if that could skip a message that the queue has never received. */
+bool import_bookmark_applies(const struct bookmark *bookmark,
+                             const struct queue *topic,
+                             const struct import_frame *frame);
 
 #endif

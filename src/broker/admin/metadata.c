@@ -6,35 +6,13 @@
 #include "broker/api/access_policy.h"
 #include "broker/internal.h"
 #include "broker/tenant/change_rate.h"
+#include "queue/metadata.h"
+#include "queue/topic/bookmark.h"
 
 static struct slice
 contents(const struct bytes *buffer)
 {
     return slice_of(buffer->data, buffer->size);
-}
-
-/* Replaces or inserts an entry. If is_removal is true, removes the entry with that name instead.
- * The entry may borrow from the map. */
-static void
-edit(struct bytes *map, const struct metadata_entry *entry, bool is_removal)
-{
-    struct reader r = reader_of(contents(map));
-    struct bytes result = {0};
-    struct metadata_entry old;
-    bool is_pending = !is_removal;
-    while (metadata_next(&r, &old)) {
-        int order = metadata_compare(entry, &old);
-        if (is_pending && order <= 0) {
-            metadata_put(&result, entry);
-            is_pending = false;
-        }
-        if (order != 0)
-            metadata_put(&result, &old);
-    }
-    if (is_pending)
-        metadata_put(&result, entry);
-    bytes_fini(map);
-    *map = result;
 }
 
 static unsigned
@@ -46,7 +24,7 @@ edit_policy(struct bytes *map, struct slice sid, struct slice statement)
     struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(METADATA_POLICY),
                                    contents(&policy)};
     if (code == 0)
-        edit(map, &entry, policy.size == 0);
+        metadata_edit(map, &entry, policy.size == 0);
     bytes_fini(&policy);
     return code;
 }
@@ -65,7 +43,7 @@ apply_change(struct bytes *map, enum metadata_change change, const struct metada
         return edit_policy(map, entry->name, slice_of(NULL, 0));
     if (change != METADATA_DEFAULT ||
         !metadata_find(contents(map), entry->kind, entry->name, &value))
-        edit(map, entry, change == METADATA_REMOVE);
+        metadata_edit(map, entry, change == METADATA_REMOVE);
     return 0;
 }
 
@@ -105,7 +83,7 @@ broker_metadata_prepare(const struct broker *b,
             count < METADATA_CHANGES ? apply_change(ret_map, change, &entry) : FAILURE_TAGS;
         if (code != 0)
             return code;
-        if (ret_map->size > METADATA_BYTES)
+        if (ret_map->size > METADATA_BYTES + bookmarks_entry_bytes(old))
             return FAILURE_METADATA_SIZE;
     }
     if (!reader_done(&r))
@@ -136,9 +114,9 @@ store_with_grant(struct broker *b, const struct queue *q, struct slice map, stru
     struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(METADATA_GRANTOR),
                                    grant.grantor};
     bytes_put_slice(&result, map);
-    edit(&result, &entry, grant.is_suspended || grant.grantor.size == 0);
+    metadata_edit(&result, &entry, grant.is_suspended || grant.grantor.size == 0);
     entry.name = slice_from_text(METADATA_DENIED_GRANTOR);
-    edit(&result, &entry, !grant.is_suspended);
+    metadata_edit(&result, &entry, !grant.is_suspended);
     uint64_t batch = store(b, q, contents(&result));
     bytes_fini(&result);
     return batch;

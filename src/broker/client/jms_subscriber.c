@@ -11,8 +11,8 @@
 #include "broker/tenant/authz.h"
 #include "broker/tenant/quota.h"
 #include "broker/topic/topics.h"
-#include "queue/import.h"
 #include "queue/tenant/access.h"
+#include "queue/topic/bookmark.h"
 #include "queue/topic/topic.h"
 
 #include <stdlib.h>
@@ -186,10 +186,9 @@ create(struct broker *b,
 static unsigned
 check_restored(const struct queue *q)
 {
-    const struct queue_task *import = import_task_of(q);
-    if (import != NULL && import->state == TASK_RUNNING)
-        return FAILURE_MOVING;
-    if (import != NULL && import->import.bookmark_count > 0 && q->subscription_count == 0)
+    if (queue_is_importing(q))
+        return fence_check_attach(q);
+    if (q->subscription_count == 0 && bookmarks_await_topic(q))
         return FAILURE_NO_TOPIC;
     return 0;
 }
@@ -202,10 +201,11 @@ subscriber_prepare(struct broker *b, struct request *login)
     char notes[NO_LOCAL_BYTES];
     const struct subscription_options options = options_of(node, notes);
     unsigned code = check(b, login, &options);
+    if (code == 0)
+        code = fence_check_attach(
+            state_queue_by_name(b->state, slice_of(node->topic, node->topic_size)));
     if (code != 0)
         return code;
-    if (fence_blocks_name(b->state, slice_of(node->topic, node->topic_size)))
-        return FAILURE_MOVING;
     if (link->name_size == sizeof SUBSCRIBER_PREFIX - 1)
         temporary_append_random(b, link);
     struct slice name = slice_of(link->name, link->name_size);

@@ -4,6 +4,7 @@
 
 #include "base/minmax.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/fence.h"
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
 #include "broker/client/client.h"
@@ -190,6 +191,8 @@ find_lq(struct broker *b,
     struct slice name = slice_of(link->name, link->name_size);
     const struct queue *found = state_queue_by_name(b->state, name);
     unsigned code = link_check_target(b, link, role, found);
+    if (code == FAILURE_MOVING)
+        code = fence_check_attach(found);
     /* A link that is rejected must not create its queue. */
     if (code == 0)
         code = admit(b, tenant_of_key(b->state, link->key, found));

@@ -115,6 +115,15 @@ disk_space_allows_stats(const struct broker *b)
            (margin == 0 || free_above(b, STORE_BACKLOG, margin) > b->state->stats_bytes);
 }
 
+/* Returns the position from which the archive must not be trimmed, or TOPIC_NOT_NEEDED. An import
+ * adds the subscriptions last, so they may need all of it. */
+static uint64_t
+protected_from(const struct queue *topic)
+{
+    return topic->tasks != NULL && queue_is_importing(topic) ? topic_seek(topic->topic, 0).position
+                                                             : topic_needed_from(topic->topic);
+}
+
 /* Returns true if size_bytes exceed the share of q. */
 static bool
 exceeds_share(const struct broker *b, const struct queue *q, uint64_t size_bytes)
@@ -135,7 +144,7 @@ disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_b
     if ((q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 && t->first == t->count) ||
         !exceeds_share(b, q, topic_archive_bytes(t) + size_bytes))
         return true;
-    uint64_t from = topic_needed_from(t);
+    uint64_t from = protected_from(q);
     return from == TOPIC_NOT_NEEDED || !exceeds_share(b, q, t->end.position - from + size_bytes);
 }
 
@@ -156,7 +165,7 @@ disk_space_allows_account(const struct broker *b,
     /* For a topic, also count the disk space of the tenant's queue backlogs. A topic's
      * message ends up there if a subscription's queue or dead-letter queue pages it
      * out. */
-    return topic_needed_from(q->topic) == TOPIC_NOT_NEEDED &&
+    return protected_from(q) == TOPIC_NOT_NEEDED &&
            !exceeds_share(b, q, a->bytes[ACCOUNT_BACKLOG] + account_unsharing_bytes(a));
 }
 
@@ -200,7 +209,7 @@ disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_b
     if (overflow_archived(b, topic, size_bytes))
         b->disk.is_trim_due = true;
     if (!b->disk.is_trim_due && is_over_threshold(b, topic))
-        b->disk.is_trim_due = has_unneeded_segment(topic->topic, topic_needed_from(topic->topic));
+        b->disk.is_trim_due = has_unneeded_segment(topic->topic, protected_from(topic));
 }
 
 /* A topic whose archive was too large when disk_space_trim() began. */
@@ -255,7 +264,7 @@ trim_largest(struct broker *b)
     LIST_FOREACH (node, &b->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic != NULL && is_over_threshold(b, q))
-            candidates[count++] = (struct candidate){q, topic_needed_from(q->topic)};
+            candidates[count++] = (struct candidate){q, protected_from(q)};
     }
     struct queue *q;
     while ((q = find_largest(b, candidates, count)) != NULL && work_may_continue(b))

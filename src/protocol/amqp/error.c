@@ -11,7 +11,7 @@ amqp_error_of(unsigned code)
     if (code == FAILURE_QUEUES || code == FAILURE_NO_MEMORY || code == FAILURE_NO_DISK_SPACE ||
         code == FAILURE_TRANSACTION_SIZE)
         return AMQP_ERROR_OF("resource-limit-exceeded", text);
-    if (code == FAILURE_SUBSCRIBER_ACTIVE)
+    if (code == FAILURE_SUBSCRIBER_ACTIVE || code == FAILURE_RESTORING)
         return AMQP_ERROR_OF("resource-locked", text);
     if (code == FAILURE_SUBSCRIPTIONS)
         return AMQP_ERROR_OF("resource-limit-exceeded", text);

@@ -355,14 +355,6 @@ enum task_state {
     TASK_FAILED,
 };
 
-#define IMPORT_BOOKMARKS 13
-
-/* Says that an imported queue has received a missing topic's messages before `sequence`. */
-struct import_bookmark {
-    uint64_t topic; /* A hash of the topic's name and origin. */
-    uint64_t sequence;
-};
-
 /* The state with which an import positions subscriptions (broker/admin/import_position.h). */
 struct task_import {
     /* For a topic, its origin (struct import_topic) and the time of its last imported message. */
@@ -372,8 +364,7 @@ struct task_import {
      * the next subscription or replay in the stream. Both are 0 if none was skipped. */
     uint64_t skipped_from;
     uint64_t missed;
-    uint8_t bookmark_count;
-    struct import_bookmark bookmarks[IMPORT_BOOKMARKS];
+    bool is_move; /* True for a move from another cluster, and false for a restore. */
 };
 
 /* The kinds of messages that a redrive or move can leave behind. */

@@ -14,6 +14,7 @@
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/bookmark.h"
 #include "queue/topic/topic.h"
 #include "queue/undo_records.h"
 
@@ -435,8 +436,11 @@ void
 subscriptions_release(struct state *s, struct queue *q)
 {
     struct topic *t = q->topic;
-    while (t != NULL && t->subscription_count > 0)
-        subscription_delete(s, t->subscriptions[t->subscription_count - 1]);
+    while (t != NULL && t->subscription_count > 0) {
+        struct subscription *last = t->subscriptions[t->subscription_count - 1];
+        bookmark_leave(s, last);
+        subscription_delete(s, last);
+    }
     struct subscription *next =
         q->subscription_count == 0 ? NULL : subscription_first_of(s, slice_from_text(q->name));
     while (next != NULL) {

@@ -152,8 +152,7 @@ bool subscription_wants(struct subscription *sub,
                         uint64_t *steps);
 /* Appends the copy of an archived message that the subscription's queue would get, as a stored
  * message (queue/backlog/stored_message.h). is_task is true for a replay task. A copy that a task
- * or a rewind repeats starts its retention at now_ms. Only the former is marked as replayed, by
- * which an import knows it. */
+ * or a rewind repeats is marked as replayed, and starts its retention at now_ms. */
 void subscription_put_copy(struct bytes *out,
                            const struct subscription *sub,
                            const struct record_publish *publish,

@@ -204,9 +204,9 @@ subscription_put_copy(struct bytes *out,
     uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
     struct record_publish copy = copy_archived(sub, publish, envelope);
     struct message_position position = {.queue = sub->queue};
-    copy.fields.is_replayed = is_task;
-    if (is_task ||
-        envelope_read(publish->envelope).sequence < sub->fields.position.rewind.origin.sequence)
+    copy.fields.is_replayed = is_task || envelope_read(publish->envelope).sequence <
+                                             sub->fields.position.rewind.origin.sequence;
+    if (copy.fields.is_replayed)
         position_renew(&position, &copy.fields, now_ms);
     struct message m = {
         .queue = sub->queue,

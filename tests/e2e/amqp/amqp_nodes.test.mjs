@@ -1,12 +1,14 @@
 // Tests temporary queues and topics, JMS topic subscribers and unique client ids on a cluster. The attach frames are those
 // that Qpid JMS sends.
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readdirSync, rmSync } from "node:fs";
 import { after, afterEach, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection } from "../lib/amqp.mjs";
-import { Client, Cluster, until } from "../lib/harness.mjs";
+import { Client, Cluster, program, until } from "../lib/harness.mjs";
 import { HttpConnection, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
+import { Topics } from "../lib/subscriptions.mjs";
 
 const SOLE = { desired_capabilities: ["sole-connection-for-container"] };
 const NO_LOCAL = { "no-local": rhea.types.wrap_described([], 0x468c00000003) };
@@ -421,6 +423,24 @@ test("a link without a source cannot read a restored subscriber whose topic is m
   ctl("topic", "delete", name, "--yes");
   ctl("queue", "restore", queue, file);
   await assert.rejects(lookUp(connection, name), /not-found/);
+});
+
+test("an incomplete restore refuses links, and their connection stays open", async () => {
+  const file = `${cluster.dir}/half.backup`;
+  const connection = await open({ key: alice, container_id: "half" });
+  const control = Object.assign(new Topics(), { cluster, node: leader.id - 1 });
+  ctl("queue", "create", "news-half");
+  ctl("topic", "create", "news-part");
+  ctl("backup", file, "--yes");
+  for (const [noun, name] of Object.entries({ queue: "news-half", topic: "news-part" })) {
+    ctl(noun, "delete", name, "--yes");
+    const stream = execFileSync(program("server", "holdfastd"), ["--backup-export", file, "--queue", name]);
+    await control.ask("import begin", stream.subarray(0, 5 + stream.readUInt32LE(1)).toString("base64"));
+    const attach = () => (noun === "queue" ? connection.receiver(name) : subscribe(connection, name));
+    await assert.rejects(attach(), /resource-locked/);
+    ctl(noun, "restore", name, file);
+    await attach();
+  }
 });
 
 test("a lost overflow fails a default backup, but a lost archive that nobody needs does not", async () => {

@@ -5,6 +5,7 @@
  *   import-accepted  The leader rejects no part of the valid stream.
  *   import-once      The queue has exactly the messages that its task counts, each once and in the
  *                    order of the stream.
+ *   import-unread    The bookmark for the missing topic is at the first message that was held back.
  *   import-finished  The import is complete at the end of the run. */
 #include "base/crc32c.h"
 #include "base/mem.h"
@@ -12,6 +13,7 @@
 #include "broker/broker.h"
 #include "queue/record/format_version.h"
 #include "queue/task.h"
+#include "queue/topic/bookmark.h"
 #include "tests/sim/segments.h"
 
 #include <string.h>
@@ -20,6 +22,11 @@
 #define MESSAGES   120
 #define DEAD_EVERY 7
 #define EXPIRED    5 /* The messages that expired before the export. */
+
+/* The first UNREAD messages come from a missing topic. HELD more follow, which the queue must not get. */
+#define TOPIC_NAME TOPIC_NAME_PREFIX "missing"
+#define UNREAD     10
+#define HELD       30
 
 struct sim_importer {
     struct bytes header;
@@ -34,7 +41,7 @@ put_header(struct bytes *out)
 {
     struct import_header header = {.format_version = FORMAT_VERSION_FIRST, .count = 1};
     header.queues[0].create.name = slice_from_text(QUEUE_NAME);
-    header.queues[0].messages = MESSAGES;
+    header.queues[0].messages = MESSAGES + HELD;
     header.queues[0].removed[REMOVED_EXPIRED] = EXPIRED;
     settings_defaults(TIER_STANDARD, 0, header.queues[0].create.settings);
     import_header_put(out, &header);
@@ -42,7 +49,7 @@ put_header(struct bytes *out)
 
 /* The body of message number n is the single byte n, and the numbers start at 1. */
 static void
-put_message(struct bytes *out, uint8_t number)
+put_message(struct bytes *out, struct import_frame frame, uint8_t number)
 {
     struct queue source = {.number = 1};
     struct bytes stored = {0};
@@ -61,11 +68,30 @@ put_message(struct bytes *out, uint8_t number)
         m.dead_ms = 2000;
     }
     (void)stored_message_put(&stored, &m, 0, 0, 0);
-    struct import_frame frame = {.type = IMPORT_MESSAGE};
     frame.message.stored.encoded = slice_of(stored.data, stored.size);
     import_frame_put(out, &frame);
     bytes_fini(&stored);
     blob_put(m.body);
+}
+
+static void
+put_frames(struct bytes *out)
+{
+    struct import_frame frame = {.type = IMPORT_UNREAD,
+                                 .name = slice_from_text(TOPIC_NAME),
+                                 .topic.end_sequence = UNREAD + HELD + 1};
+    for (uint8_t number = 1; number <= UNREAD + HELD; number++) {
+        frame.sequence = number;
+        frame.unread = number <= UNREAD ? UNREAD_LAG : UNREAD_HELD;
+        put_message(out, frame, number);
+    }
+    frame.type = IMPORT_BINDING;
+    frame.sequence = 1;
+    frame.binding = (struct subscription_fields){.queue = slice_from_text(QUEUE_NAME),
+                                                 .id.b[UUID_SIZE - 1] = 1};
+    import_frame_put(out, &frame);
+    for (uint8_t number = UNREAD + 1; number <= MESSAGES; number++)
+        put_message(out, (struct import_frame){.type = IMPORT_MESSAGE}, number);
 }
 
 /* --- Checks --- */
@@ -87,6 +113,11 @@ check_messages(struct sim *s, const struct queue *q)
                       (unsigned long long)q->counts.messages, (unsigned long long)moved);
     if (q->ledger.entered != EXPIRED + moved)
         sim_violation(s, "import-once: the ledger does not continue the exported one");
+    struct bookmark bookmark;
+    if (moved > UNREAD &&
+        (!bookmark_find(q, bookmark_key(slice_from_text(TOPIC_NAME), 0), &bookmark) ||
+         bookmark.sequence != UNREAD + 1))
+        sim_violation(s, "import-unread: the bookmark is missing or misplaced");
     for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
         uint8_t number = m->body->data[0];
         if (is_seen[number] || m->order != number || number > moved ||
@@ -107,7 +138,7 @@ sim_importer_finish(struct sim *s, const struct sim_node *leader)
     check_messages(s, q);
 }
 
-/* The mutant "import-restart". */
+/* The mutants "import-restart" and "import-unread". */
 WRAPPED(import_reserve_orders);
 
 void
@@ -117,6 +148,8 @@ __wrap_import_reserve_orders(struct queue *q)
         q->tasks->all[0].cursor.position = 0;
         q->tasks->all[0].moved = 0;
     }
+    if (mutant_breaks(BROKEN_IMPORT_UNREAD) && queue_is_importing(q))
+        q->tasks->all[0].import.skipped_from = 0;
     __real_import_reserve_orders(q);
 }
 
@@ -172,8 +205,7 @@ sim_importer_open(struct sim *s)
         return;
     s->importer = mem_calloc(1, sizeof *s->importer);
     put_header(&s->importer->header);
-    for (uint8_t number = 1; number <= MESSAGES; number++)
-        put_message(&s->importer->frames, number);
+    put_frames(&s->importer->frames);
     sim_push(s, 500000, &(struct sim_event){.type = EVENT_IMPORTER});
 }
 

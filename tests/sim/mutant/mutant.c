@@ -575,6 +575,10 @@ static const struct mutant mutants[] = {
      .what = "a rollback does not restore the ledger",
      .broken = BROKEN_LEDGER_UNDO},
     /* The mutant of imports. */
+    {.name = "import-unread",
+     .what = "a new leader forgets that an import has skipped unread messages",
+     .broken = BROKEN_IMPORT_UNREAD,
+     .plan = "2500 kill leader 100, 4500 kill leader 100"},
     {.name = "import-restart",
      .what = "a new leader starts an import from the beginning",
      .broken = BROKEN_IMPORT_RESTART,

@@ -4,9 +4,12 @@
 #include "broker/admin/fence.h"
 #include "broker/admin/import.h"
 #include "broker/internal.h"
+#include "broker/topic/backfill.h"
 #include "broker/topic/rewind.h"
 #include "queue/message/producer.h"
+#include "queue/metadata.h"
 #include "queue/record/format_version.h"
+#include "queue/topic/bookmark.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "tests/unit/broker/suites.h"
@@ -24,6 +27,8 @@ struct stream {
     struct bytes frames;
     struct import_progress progress;
     bool lacks_archive;
+    bool is_dedicated;
+    const struct uuid *move;
 };
 
 static struct news n;
@@ -71,9 +76,13 @@ begin_named(struct stream *s, const char *name, const char *dead_letter_queue, u
     q->messages = messages;
     memcpy(q->create.settings, spec.settings, sizeof spec.settings);
     memcpy(q->create.logins, spec.logins, sizeof spec.logins);
+    if (s->is_dedicated) {
+        header.queues[header.count++].create = q->create;
+        header.queues[1].create.name = slice_from_text("demo.dlq");
+    }
     import_header_put(&out, &header);
-    ck_assert_uint_eq(broker_import_begin(w->b, slice_of(out.data, out.size), NULL, &s->progress),
-                      0);
+    ck_assert_uint_eq(
+        broker_import_begin(w->b, slice_of(out.data, out.size), s->move, &s->progress), 0);
     bytes_fini(&out);
     world_commit(w);
 }
@@ -511,6 +520,7 @@ START_TEST(an_export_restarts_the_retention_of_what_a_rewind_repeats)
     subscription_put_copy(&out, sub, &publish, false, PAST_MS + HOUR_MS);
     ck_assert_int_eq(stored_message_decode(slice_of(out.data, out.size), 0, &copy), ST_OK);
     ck_assert_uint_eq(copy.message.delivery.renewed_secs, _i == 1 ? 3600 : 0);
+    ck_assert_uint_eq(copy.message.fields.is_replayed, _i == 1);
     bytes_fini(&out);
 }
 END_TEST
@@ -683,16 +693,163 @@ START_TEST(unread_messages_arrive_once_despite_failovers)
 }
 END_TEST
 
-START_TEST(later_tasks_do_not_evict_a_bookmark)
+/* Imports "news" with all four messages and the subscription in `binding`. */
+static void
+import_all_news(struct import_frame binding)
 {
-    import_unread();
-    for (int i = 0; i < TASKS_RETAINED; i++) {
-        ck_assert_uint_eq(news_start(&n, (struct task_spec){.kind = TASK_REDRIVE}), 0);
-        news_advance(&n, 20);
+    bytes_clear(&topic.frames);
+    begin(&topic, 4);
+    put_position(1, PAST_MS);
+    for (uint16_t i = 1; i <= 4; i++)
+        put_archived(i, i, PAST_MS);
+    put_position(5, binding.topic.last_ms);
+    import_frame_put(&topic.frames, &binding);
+    finish(&topic);
+}
+
+static void
+delete_news(void)
+{
+    uint64_t batch;
+    ck_assert_int_eq(broker_delete_queue(w->b, slice_from_text(TOPIC), &batch), ST_OK);
+}
+
+START_TEST(a_queue_remembers_many_missing_topics)
+{
+    char name[32];
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    for (int i = 0; i < 20; i++) {
+        (void)snprintf(name, sizeof name, TOPIC "%d", i);
+        binding.name = slice_from_text(name);
+        import_frame_put(&queue.frames, &binding);
     }
-    ck_assert_ptr_nonnull(task_by_age(world_queue(w), TASKS_RETAINED - 1));
+    begin(&queue, 4);
+    flush(&queue);
+    import_unread();
     import_news();
     assert_delivers_unread_once();
+}
+END_TEST
+
+/* The topic returns from the same backup, from one that may have other messages under the same
+ * numbers, or after the subscription has missed a message. */
+START_TEST(a_restored_topic_skips_only_what_its_queue_has_received)
+{
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    begin(&queue, 0);
+    finish(&queue);
+    import_all_news(binding);
+    ck_assert_str_eq(news_consume(&n), "1 2 3 4");
+    struct subscription_position position = news_subscription(&n, "demo")->fields.position;
+    position.missed = _i == 2;
+    subscription_move(w->b, news_subscription(&n, "demo"), &position, true);
+    world_commit(w);
+    delete_news();
+    world_fail_over(w);
+    ck_assert_ptr_null(world_queue(w)->metadata);
+    delete_news();
+    world_commit(w);
+    (void)news_check_snapshot(&n);
+    binding.topic.last_ms += _i == 1;
+    import_all_news(binding);
+    ck_assert_str_eq(news_consume(&n), _i == 0 ? "" : "1 2 3 4");
+    ck_assert_ptr_null(world_queue(w)->metadata);
+}
+END_TEST
+
+/* The rest of the metadata is at its limit. The bookmarks are from deletions or from an import. */
+START_TEST(a_new_bookmark_replaces_the_oldest_at_the_limit)
+{
+    static const char large[METADATA_BYTES - METADATA_ENTRY_HEADER_BYTES - 1];
+    struct bookmark bookmark = {.sequence = 1, .is_imported = _i == 1};
+    uint64_t max = bookmark.is_imported ? BOOKMARKS_MAX : BOOKMARKS_DELETED_MAX;
+    struct bytes map = {0};
+    metadata_put(&map, &(struct metadata_entry){METADATA_ATTRIBUTE, slice_from_text("P"),
+                                                slice_of(large, sizeof large)});
+    struct queue q = {.metadata = blob_copy(slice_of(map.data, map.size))};
+    for (; bookmark.key <= max; bookmark.key++) {
+        bytes_clear(&map);
+        bookmark_edit(&q, &bookmark, &map);
+        blob_put(q.metadata);
+        q.metadata = blob_copy(slice_of(map.data, map.size));
+    }
+    ck_assert(metadata_is_valid(blob_slice(q.metadata)));
+    ck_assert(!bookmark_find(&q, 0, &bookmark));
+    ck_assert(bookmark_find(&q, 1, &bookmark) && bookmark_find(&q, max, &bookmark));
+    blob_put(q.metadata);
+    bytes_fini(&map);
+}
+END_TEST
+
+START_TEST(a_bookmark_of_a_restored_cluster_does_not_apply_to_a_backup_of_the_original)
+{
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    begin(&queue, 0);
+    finish(&queue);
+    import_all_news(binding);
+    ck_assert_str_eq(news_consume(&n), "1 2 3 4");
+    binding.topic.created_ms = news_queue(&n, "news")->created_ms;
+    binding.topic.last_ms++;
+    struct state *states[] = {w->state, w->other};
+    for (int i = 0; i < 2 && _i == 1; i++)
+        bookmark_renumber(states[i], state_queue_by_name(states[i], binding.name));
+    delete_news();
+    import_all_news(binding);
+    ck_assert_str_eq(news_consume(&n), _i == 1 ? "1 2 3 4" : "");
+}
+END_TEST
+
+START_TEST(only_a_move_makes_an_attaching_client_reconnect)
+{
+    struct uuid move = id_of(1);
+    queue.move = _i == 1 ? &move : NULL;
+    begin(&queue, 0);
+    world_fail_over(w);
+    ck_assert_uint_eq(fence_check_attach(world_queue(w)),
+                      _i == 1 ? FAILURE_MOVING : FAILURE_RESTORING);
+}
+END_TEST
+
+START_TEST(a_dedicated_queue_leaves_a_large_lag_to_its_topic)
+{
+    const uint16_t count = 5000;
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    struct import_frame frame = reader_frame(IMPORT_UNREAD, 1);
+    frame.topic.end_sequence = binding.topic.end_sequence = count + 1u;
+    queue.is_dedicated = true;
+    begin(&queue, count);
+    w->b->memory.budget_bytes = 2 << 20;
+    put_position(1, PAST_MS);
+    for (uint16_t i = 1; i <= count; i++, frame.sequence++) {
+        put_message_in(frame, (struct message){.id = id_of(i)});
+        put_archived(i, i, PAST_MS);
+    }
+    import_frame_put(&queue.frames, &binding);
+    import_frame_put(&topic.frames, &binding);
+    finish(&queue);
+    ck_assert_uint_gt(queue.progress.messages, 0);
+    begin(&topic, count);
+    finish(&topic);
+    ck_assert_uint_eq(subscription_lag(news_subscription(&n, "demo")),
+                      count - queue.progress.messages);
+}
+END_TEST
+
+START_TEST(a_disk_shortage_does_not_trim_an_archive_during_its_import)
+{
+    begin(&topic, 1001);
+    put_position(1, PAST_MS);
+    for (uint16_t i = 1; i <= 1000; i++)
+        put_archived(i, i, PAST_MS);
+    flush(&topic);
+    broker_set_free_space(w->b, STORE_ARCHIVE, (struct disk_space){1000, 1});
+    news_advance(&n, 20);
+    ck_assert_uint_eq(broker_trimmed_bytes(w->b), 0);
+    put_archived(1001, 1001, PAST_MS);
+    ck_assert_uint_eq(send_frames(&topic), 0);
+    ck_assert_uint_ne(topic.progress.waits_for, 0);
+    broker_set_free_space(w->b, STORE_ARCHIVE, (struct disk_space){0});
+    finish(&topic);
 }
 END_TEST
 
@@ -794,7 +951,14 @@ suite_import(void)
     tcase_add_test(tc, an_archive_with_two_years_of_hourly_segments_is_imported);
     tcase_add_loop_test(tc, a_queue_and_its_topic_can_be_imported_at_the_same_time, 0, 3);
     tcase_add_test(tc, unread_messages_arrive_once_despite_failovers);
-    tcase_add_test(tc, later_tasks_do_not_evict_a_bookmark);
+    tcase_add_test(tc, a_queue_remembers_many_missing_topics);
+    tcase_add_loop_test(tc, a_restored_topic_skips_only_what_its_queue_has_received, 0, 3);
+    tcase_add_loop_test(tc, a_new_bookmark_replaces_the_oldest_at_the_limit, 0, 2);
+    tcase_add_loop_test(tc, only_a_move_makes_an_attaching_client_reconnect, 0, 2);
+    tcase_add_loop_test(
+        tc, a_bookmark_of_a_restored_cluster_does_not_apply_to_a_backup_of_the_original, 0, 2);
+    tcase_add_test(tc, a_dedicated_queue_leaves_a_large_lag_to_its_topic);
+    tcase_add_test(tc, a_disk_shortage_does_not_trim_an_archive_during_its_import);
     tcase_add_loop_test(tc, an_imported_topic_keeps_the_lag_until_its_subscription_arrives, 0, 2);
     tcase_add_test(tc, an_overflow_is_not_abandoned_before_its_import_ends);
     tcase_add_test(tc, unread_messages_that_expire_before_the_binding_arrives_are_not_skipped);
