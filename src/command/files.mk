@@ -2,5 +2,6 @@
 noinst_LIBRARIES += src/command/libcommand.a
 src_command_libcommand_a_SOURCES = \
 	src/command/commands.def \
+	src/command/environment.c src/command/environment.h \
 	src/command/options.c src/command/options.h \
 	src/command/table.c src/command/table.h

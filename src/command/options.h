@@ -58,6 +58,9 @@ struct parameter {
     uint64_t min;
     uint64_t max;
     bool is_required;
+    /* An fnmatch() pattern that distinguishes an optional argument from a queue name, or NULL. */
+    const char *pattern;
+    bool is_option_only; /* True if an argument cannot replace this --queue option. */
     const char *help;
     const char *api_help; /* Replaces help in the OpenAPI document, if it is set. */
     const char *schema;   /* The OpenAPI schema that replaces the type, or NULL. */

@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "rpc/access.h"
 
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -19,6 +20,10 @@
 #define TAGS(...)                 {.kind = PARAMETER_SETTINGS, .name = "tags", .schema = "Tags", .value = __VA_ARGS__}
 #define INTEGER(low, high)        .type = TYPE_NUMBER, .min = low, .max = high
 #define EXAMPLE(...)              #__VA_ARGS__
+#define EXAMPLE_ID                "01900000-0000-7000-8000-000000000000"
+#define FOUR_HEX_DIGITS           "[[:xdigit:]][[:xdigit:]][[:xdigit:]][[:xdigit:]]"
+#define ID_PATTERN                FOUR_HEX_DIGITS FOUR_HEX_DIGITS "*" FOUR_HEX_DIGITS
+#define DATE_PATTERN              "[0-9]*[0-9]"
 #define FIELDS(...)               (const struct reply_field[]){__VA_ARGS__, {.name = NULL}}
 #define FIELD(field, ...)         {.name = field, .type = __VA_ARGS__}
 #define CLUSTER_ADMIN             {.scope = PERMISSION_CLUSTER_ADMIN}
@@ -38,9 +43,29 @@ const struct command_def COMMANDS[] = {
 };
 /* clang-format on */
 
+static const struct command_alias {
+    const char *noun;
+    const char *verb;
+    const char *target;
+} ALIASES[] = {
+#define ALIAS(noun, verb, target) {noun, verb, target},
+#include "command/commands.def"
+    {.noun = NULL},
+};
+
+const char *
+command_resolve_noun(const char *noun, const char *verb)
+{
+    for (const struct command_alias *a = ALIASES; a->noun != NULL; a++)
+        if (strcmp(a->noun, noun) == 0 && strcmp(a->verb, verb) == 0)
+            return a->target;
+    return noun;
+}
+
 const struct command_def *
 command_def_find(const char *noun, const char *verb)
 {
+    noun = command_resolve_noun(noun, verb);
     for (const struct command_def *c = COMMANDS; c->noun != NULL; c++)
         if ((c->handlers & HAS_SERVER) != 0 && strcmp(c->noun, noun) == 0 &&
             strcmp(c->verb, verb) == 0)
@@ -104,6 +129,17 @@ command_option(const struct command_def *c,
     return is_accepted && (option.scope == SCOPE_SHARED || option.scope == program);
 }
 
+/* Returns the option of c that a first argument can replace, or NULL. */
+static const struct parameter *
+queue_option(const struct command_def *c)
+{
+    for (const struct parameter *p = c->parameters; p != NULL && p->kind != PARAMETER_END; p++)
+        if (p->kind == PARAMETER_OPTION && !p->is_option_only &&
+            (p->id == OPTION_QUEUE || p->id == OPTION_SUBSCRIPTION))
+            return p;
+    return NULL;
+}
+
 void
 command_put_arguments(const struct command_def *c, struct bytes *out)
 {
@@ -119,6 +155,14 @@ command_put_usage(const struct command_def *c, enum option_scope program, struct
     bytes_put_text(out, c->noun);
     if (c->verb != NULL)
         bytes_printf(out, " %s", c->verb);
+    const struct parameter *queue = program == SCOPE_CLI ? queue_option(c) : NULL;
+    const struct parameter *first = command_argument(c, 0);
+    if (queue != NULL && first != NULL && !first->is_required && first->pattern == NULL) {
+        bytes_printf(out, " [[QUEUE] %s]", first->value); /* A single argument is not the queue. */
+        return;
+    }
+    if (queue != NULL)
+        bytes_put_text(out, queue->is_required ? " QUEUE" : " [QUEUE]");
     command_put_arguments(c, out);
     for (enum option_id id = 0; program == SCOPE_SERVER && id < OPTION_IDS; id++)
         if (command_option(c, id, program, &p))
@@ -160,6 +204,24 @@ is_count_valid(const struct command_def *c, size_t count)
         if (p == NULL || p->kind != PARAMETER_ARGUMENT)
             return p != NULL;
     }
+    return true;
+}
+
+bool
+command_take_queue(const struct command_def *c, struct options *o, size_t count, char *const *args)
+{
+    const struct parameter *queue = queue_option(c);
+    const struct parameter *first = command_argument(c, 0);
+    if (queue == NULL || o->given[queue->id] || count == 0 || !is_count_valid(c, count - 1))
+        return false;
+    if (first != NULL && is_count_valid(c, count) &&
+        (first->pattern == NULL || fnmatch(first->pattern, args[0], 0) == 0))
+        return false;
+    o->given[queue->id] = true;
+    if (queue->id == OPTION_QUEUE)
+        o->queue = args[0];
+    else
+        o->subscription = args[0];
     return true;
 }
 

@@ -65,6 +65,8 @@ struct command_def {
     /* The positional arguments in order, then the options. May be NULL. */
     const struct parameter *parameters;
     const char *example; /* A JSON request for the OpenAPI document, or NULL. */
+    /* The arguments of the examples in the help, one line each. NULL means no arguments. */
+    const char *cli_example;
 
     enum command_routing routing;
     struct command_permission permission;
@@ -87,6 +89,8 @@ struct command_def {
     /* The confirmation prompt of holdfastctl, or NULL. --yes and --dry-run skip it. A
      * %s is replaced with the first argument. */
     const char *question;
+    /* True if holdfastctl uses WebSocket for every remote node, and never its admin port. */
+    bool prefers_wss;
     bool is_stream; /* True if --json prints one document per line. */
 };
 
@@ -94,7 +98,10 @@ struct command_def {
  * keeps its handlers in an array with the same indexes. */
 extern const struct command_def COMMANDS[];
 
-/* Returns the command that the server implements under this name, or NULL. */
+/* Returns the target if "noun verb" is an alias, and noun otherwise. */
+const char *command_resolve_noun(const char *noun, const char *verb);
+
+/* Returns the command that the server implements under this name or alias, or NULL. */
 const struct command_def *command_def_find(const char *noun, const char *verb);
 
 /* Returns the ON_ flags of the transports over which holdfastctl can run c. */
@@ -117,6 +124,13 @@ void command_put_arguments(const struct command_def *c, struct bytes *out);
 /* Appends the name and the positional arguments, such as "queue show NAME". For
  * SCOPE_SERVER, also appends the options. */
 void command_put_usage(const struct command_def *c, enum option_scope program, struct bytes *out);
+
+/* Stores the first of the positional arguments args in o as --queue (or --subscription), if c has
+ * that option, o lacks it, and the argument cannot be one of c's own. That is the case if there is
+ * one argument too many, or if it does not match the pattern of c's optional argument. Returns true
+ * if the argument was stored. */
+bool
+command_take_queue(const struct command_def *c, struct options *o, size_t count, char *const *args);
 
 /* Checks the result of options_read() against c. args contains the positional arguments
  * after the noun and verb. On failure, writes a message to ret_error and returns

@@ -52,7 +52,7 @@ function confirmReplay(request, dryRun, goBack) {
   openDialog({
     title: `Replay to ${request.subscription}?`,
     async load() {
-      if (dryRun.state === "running") dryRun = await runCommand("replay/show", { id: dryRun.task });
+      if (dryRun.state === "running") dryRun = await runCommand("task/show", { id: dryRun.task });
     },
     view: () => [
       h("p", `Time range: ${period(dryRun.from_ms, dryRun.to_ms)}.`),
@@ -67,7 +67,7 @@ function confirmReplay(request, dryRun, goBack) {
     ],
     onclose() {
       // Errors are ignored, because the dry run has already ended or will end by itself.
-      if (dryRun.state === "running") runCommand("replay/cancel", { id: dryRun.task }).catch(() => {});
+      if (dryRun.state === "running") runCommand("task/cancel", { id: dryRun.task }).catch(() => {});
     },
   });
 }

@@ -145,7 +145,7 @@ bash_noun(struct bytes *out, const struct ctl_noun *n)
     struct bytes verbs = {0};
     bool has_file = false;
     FOR_EACH_COMMAND (c) {
-        if (strcmp(c->noun, n->noun) != 0)
+        if (!table_has_noun(c, n->noun))
             continue;
         if (c->verb == NULL)
             has_file = takes_file(c);
@@ -275,7 +275,7 @@ zsh_verbs(struct bytes *out)
     for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++) {
         bytes_printf(out, "    %s)\n        words_of=(\n", n->noun);
         FOR_EACH_COMMAND (c)
-            if (c->verb != NULL && strcmp(c->noun, n->noun) == 0)
+            if (c->verb != NULL && table_has_noun(c, n->noun))
                 zsh_describe(out, c->verb, c->summary);
         bytes_put_text(out, "        )\n        ;;\n");
     }
@@ -331,14 +331,14 @@ fish_commands(struct bytes *out)
         bytes_printf(out, "complete -c holdfastctl -n '__holdfastctl_at 0' -a %s -d ", n->noun);
         put_quoted(out, n->help);
         bytes_put_u8(out, '\n');
-    }
-    FOR_EACH_COMMAND (c) {
-        if (c->verb == NULL)
-            continue;
-        bytes_printf(out, "complete -c holdfastctl -n '__holdfastctl_at 1 %s' -a %s -d ", c->noun,
-                     c->verb);
-        put_quoted(out, c->summary);
-        bytes_put_u8(out, '\n');
+        FOR_EACH_COMMAND (c) {
+            if (c->verb == NULL || !table_has_noun(c, n->noun))
+                continue;
+            bytes_printf(out, "complete -c holdfastctl -n '__holdfastctl_at 1 %s' -a %s -d ",
+                         n->noun, c->verb);
+            put_quoted(out, c->summary);
+            bytes_put_u8(out, '\n');
+        }
     }
 }
 

@@ -5,7 +5,26 @@
 
 #include <string.h>
 
-#define COLUMN 36 /* The position at which descriptions start. */
+#define COLUMN            36 /* The position at which descriptions start. */
+#define WIDTH             80
+#define TASK_COMMANDS_MAX 8
+
+/* The everyday commands, which "holdfastctl --help" shows in at most 50 lines. */
+static const struct {
+    const char *title;
+    const char *commands[TASK_COMMANDS_MAX];
+} TASKS[] = {
+    {"Send and receive messages",
+     {"queue create", "pub", "sub", "msg list", "queue list", "queue show", "queue set",
+      "queue delete"}},
+    {"Find and fix failures",
+     {"status", "problems", "dlq list", "dlq get", "msg history", "dlq redrive"}},
+    {"Send each message to several queues",
+     {"topic create", "subscription create", "replay start"}},
+    {"Connect this tool and your applications",
+     {"context set", "context use", "key create", "env"}},
+    {"Operate a cluster", {"setup create", "cluster members", "backup"}},
+};
 
 /* Pads the line that starts at offset begin up to COLUMN. Starts a new line if it is
  * already too long. */
@@ -31,47 +50,67 @@ put_row(struct bytes *out, const struct command_def *c)
     bytes_printf(out, "%s\n", c->summary);
 }
 
+/* Appends text and a newline to a line that has `indent` characters, and wraps it between words. */
 static void
-put_options(struct bytes *out, const struct command_def *c)
+put_wrapped(struct bytes *out, const char *text, size_t indent)
 {
-    struct parameter p;
-    for (enum option_id id = 0; id < OPTION_IDS; id++) {
-        size_t begin = out->size;
-        if (!command_option(c, id, SCOPE_CLI, &p))
-            continue;
-        bytes_printf(out, "  --%s", p.name);
-        if (p.value != NULL)
-            bytes_printf(out, " %s", p.value);
-        put_padding(out, begin);
-        bytes_printf(out, "%s\n", p.help);
+    for (size_t column = indent; *text != '\0'; text += strspn(text, " ")) {
+        size_t size = strcspn(text, " ");
+        if (column > indent && column + 1 + size > WIDTH) {
+            bytes_printf(out, "\n%*s", (int)indent, "");
+            column = indent;
+        }
+        bytes_printf(out, "%s%.*s", column > indent ? " " : "", (int)size, text);
+        column += size + (column > indent);
+        text += size;
     }
+    bytes_put_u8(out, '\n');
 }
 
-static const char *
-transport_help(const struct command_def *c)
+static void
+put_option(struct bytes *out, const struct parameter *p)
 {
-    static const char *const transports[8] = {
-        [ON_MACHINE] = "Runs on this machine.",
-        [ON_SOCKET] = "Uses the control socket of a node (--socket) or its admin "
-                      "port\n(--url https://HOST:PORT or --context).",
-        [ON_WSS] = "Connects to a queue as a client (--url wss://HOST:PORT/ or --context).",
-        [ON_SOCKET | ON_WSS] =
-            "Uses the control socket of a node (--socket), its admin port\n(--url "
-            "https://... or --context) or a queue (--url wss://... or --context).",
-    };
-    return transports[command_transports(c)];
+    size_t begin = out->size;
+    bytes_printf(out, "  --%s", p->name);
+    if (p->value != NULL)
+        bytes_printf(out, " %s", p->value);
+    put_padding(out, begin);
+    put_wrapped(out, p->help, COLUMN);
+}
+
+/* Returns true if p is a connection option of one of the transports, which is a mask of ON_ flags. */
+static bool
+is_connection_option(const struct parameter *p, unsigned transports)
+{
+    return (p->transports & transports) != 0 && (p->transports & ON_MACHINE) == 0;
+}
+
+static void
+put_connection(struct bytes *out)
+{
+    bytes_put_text(
+        out, "holdfastctl finds the cluster in the first of these sources: the options below,\n"
+             "the variables of 'holdfastctl env', the current context, and the control socket\n"
+             "of a node on this machine.\n\n"
+             "An admin port (https) with an access key serves all commands. To save them:\n\n"
+             "  holdfastctl context set live --url https://node1:9523 --key-file admin.key \\\n"
+             "      --ca ca.pem\n"
+             "  holdfastctl context use live\n\nConnection options:\n");
+    for (enum option_id id = 0; id < OPTION_IDS; id++)
+        if (is_connection_option(option_info(id), ON_SOCKET | ON_WSS))
+            put_option(out, option_info(id));
 }
 
 static const char *
 permission_help(const struct command_def *c)
 {
-    switch (command_transports(c)) {
+    switch (c->prefers_wss ? ON_WSS : command_transports(c)) {
     case ON_MACHINE:
         return "Requires only access to the files.";
     case ON_SOCKET:
         return "Requires root, membership of the socket's group, or an access key.";
     case ON_WSS:
-        return "Requires a login of the queue.";
+        return "Requires an access key or a login of the queue.";
     default:
         return (c->handlers & HAS_WSS) != 0
                    ? "Requires root, membership of the socket's group, an access key, "
@@ -82,22 +121,93 @@ permission_help(const struct command_def *c)
 }
 
 static void
+put_examples(struct bytes *out, const struct command_def *c)
+{
+    const char *rest = c->cli_example != NULL ? c->cli_example : "";
+    bytes_printf(out, "Example%s:\n", strchr(rest, '\n') != NULL ? "s" : "");
+    do {
+        size_t size = strcspn(rest, "\n");
+        bytes_printf(out, "  holdfastctl %s", c->noun);
+        if (c->verb != NULL)
+            bytes_printf(out, " %s", c->verb);
+        bytes_printf(out, "%s%.*s\n", size > 0 ? " " : "", (int)size, rest);
+        rest += size;
+    } while (*rest++ != '\0');
+}
+
+static void
 put_one(struct bytes *out, const struct command_def *c)
 {
+    struct parameter p;
     bytes_put_text(out, "usage: holdfastctl ");
     command_put_usage(c, SCOPE_CLI, out);
-    bytes_printf(out, " [OPTION...]\n\n  %s\n\n%s\n%s\n\n", c->summary, transport_help(c),
-                 permission_help(c));
-    put_options(out, c);
+    bytes_printf(out, " [OPTION...]\n\n  %s\n\n", c->summary);
+    put_examples(out, c);
+    bytes_put_text(out, "\nOptions:\n");
+    for (enum option_id id = 0; id < OPTION_IDS; id++)
+        if (command_option(c, id, SCOPE_CLI, &p) &&
+            !is_connection_option(&p, command_transports(c)))
+            put_option(out, &p);
+    const struct parameter *second = command_argument(c, 1);
+    if (second != NULL && strcmp(second->value, "SETTING=VALUE...") == 0)
+        bytes_put_text(out, "\nRun 'holdfastctl queue explain NAME' to list the settings.");
+    bytes_printf(out, "\n%s\n", permission_help(c));
+    if (command_transports(c) != ON_MACHINE)
+        bytes_put_text(out, "Run 'holdfastctl help connection' to list the connection options.\n");
+}
+
+/* Appends the commands of a noun, including its aliases. */
+static void
+put_rows(struct bytes *out, const struct ctl_noun *n)
+{
+    FOR_EACH_COMMAND (c) {
+        struct command_def named = *c;
+        named.noun = n->noun;
+        if (table_has_noun(c, n->noun))
+            put_row(out, &named);
+    }
+}
+
+/* Appends the row of the command with this name, such as "pub" or "queue list". */
+static void
+put_named_row(struct bytes *out, const char *name)
+{
+    size_t size = strcspn(name, " ");
+    const char *verb = name + size + (name[size] == ' ');
+    FOR_EACH_COMMAND (c)
+        if (slice_equal(slice_of(name, size), slice_from_text(c->noun)) &&
+            strcmp(verb, c->verb != NULL ? c->verb : "") == 0)
+            put_row(out, c);
+}
+
+static void
+put_tasks(struct bytes *out)
+{
+    struct bytes nouns = {0};
+    bytes_put_text(out, "usage: holdfastctl COMMAND [ARGUMENT...] [OPTION...]\n");
+    for (size_t i = 0; i < sizeof TASKS / sizeof TASKS[0]; i++) {
+        bytes_printf(out, "\n%s:\n", TASKS[i].title);
+        for (size_t j = 0; j < TASK_COMMANDS_MAX && TASKS[i].commands[j] != NULL; j++)
+            put_named_row(out, TASKS[i].commands[j]);
+    }
+    bytes_put_text(
+        out, "\nLearn more:\n"
+             "  help COMMAND                      show a command's options and an example\n"
+             "  help connection                   show how to select a cluster\n"
+             "  help --all                        list every command\n"
+             "  help NOUN                         list the commands of one of these nouns:\n    ");
+    for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++)
+        bytes_printf(&nouns, "%s ", n->noun);
+    bytes_put_u8(&nouns, 0);
+    put_wrapped(out, (const char *)nouns.data, 4);
+    bytes_fini(&nouns);
 }
 
 static void
 put_noun(struct bytes *out, const struct ctl_noun *n)
 {
     bytes_printf(out, "%s: %s\n\n", n->noun, n->help);
-    FOR_EACH_COMMAND (c)
-        if (strcmp(c->noun, n->noun) == 0)
-            put_row(out, c);
+    put_rows(out, n);
     bytes_printf(out, "\nRun 'holdfastctl help %s VERB' to list a command's options.\n", n->noun);
 }
 
@@ -107,9 +217,7 @@ put_all(struct bytes *out)
     bytes_put_text(out, "usage: holdfastctl NOUN VERB [ARGUMENT...] [OPTION...]\n");
     for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++) {
         bytes_printf(out, "\n%s: %s\n", n->noun, n->help);
-        FOR_EACH_COMMAND (c)
-            if (strcmp(c->noun, n->noun) == 0)
-                put_row(out, c);
+        put_rows(out, n);
     }
     bytes_put_text(out, "\nEvery command accepts --json and --help. Use --help to list "
                         "its other options.\n");
@@ -172,11 +280,16 @@ ctl_help(const struct options *o, int argc, char **argv)
     const struct ctl_noun *n = argc > 0 ? table_find_noun(argv[0]) : NULL;
     bool is_alone = n != NULL && c != NULL && c->verb == NULL && table_next(c) != NULL &&
                     strcmp(table_next(c)->noun, n->noun) == 0;
-    if (argc > 0 && (n == NULL || (c == NULL && argc > 1)))
+    bool is_connection = argc == 1 && strcmp(argv[0], "connection") == 0;
+    if (argc > 0 && !is_connection && (n == NULL || (c == NULL && argc > 1)))
         return ctl_fail(o, CTL_USAGE, "there is no command '%s%s%s': see holdfastctl help", argv[0],
                         argc > 1 ? " " : "", argc > 1 ? argv[1] : "");
-    if (argc == 0)
+    if (is_connection)
+        put_connection(&text);
+    else if (argc == 0 && o->is_all)
         put_all(&text);
+    else if (argc == 0)
+        put_tasks(&text);
     else if (c == NULL)
         put_noun(&text, n);
     else

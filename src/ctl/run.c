@@ -7,6 +7,7 @@
 #include "ctl/commands/filter.h"
 #include "ctl/table.h"
 #include "ctl/transport/context.h"
+#include "ctl/transport/listeners.h"
 #include "ctl/transport/socket.h"
 #include "ctl/transport/target.h"
 
@@ -57,6 +58,8 @@ is_client(const struct options *o, const struct command_def *c, bool has_target)
         return (command_transports(c) & ON_WSS) != 0;
     if (has_remote_option(o))
         return true;
+    if (c->prefers_wss)
+        return has_target || !control_socket_exists(o);
     /* --queue rules out WebSocket, because a WebSocket login is bound to one queue. */
     if (o->queue != NULL)
         return false;
@@ -68,9 +71,24 @@ is_client(const struct options *o, const struct command_def *c, bool has_target)
     return has_target || !control_socket_exists(o);
 }
 
+/* Makes the command use the WebSocket listeners of the nodes in state->https. */
+static enum ctl_exit
+switch_to_websocket(const struct options *o)
+{
+    struct ctl_state *s = o->state;
+    enum ctl_exit code = listeners_find(o, "websocket-listen", "wss", s->websocket_urls);
+    s->https = NULL;
+    s->is_client = true;
+    if (code == CTL_DONE && s->websocket_urls[0] == '\0')
+        return ctl_fail(o, CTL_UNREACHABLE,
+                        "%s needs a WebSocket listener: set websocket-listen on the nodes",
+                        s->command->noun);
+    return code;
+}
+
 /* Selects the control socket, an admin port (state->https) or WebSocket
- * (state->is_client). An https URL from any source supports all commands of the control
- * socket. */
+ * (state->is_client). An https URL from any source supports all commands, because the
+ * admin port reports the WebSocket port. */
 static enum ctl_exit
 choose_transport(const struct options *o,
                  const struct command_def *c,
@@ -87,14 +105,10 @@ choose_transport(const struct options *o,
     enum ctl_exit code = target_find(o, target);
     if (code != CTL_DONE)
         return code;
-    if ((command_transports(c) & ON_SOCKET) != 0)
+    bool prefers_wss = c->prefers_wss || command_transports(c) == ON_WSS;
+    if (!prefers_wss || target->url == NULL)
         target_prefer_admin_port(o, target);
     bool is_https = target->url != NULL && dial_is_https(target->url);
-    if (is_https && (command_transports(c) & ON_SOCKET) == 0)
-        return ctl_fail(o, CTL_USAGE,
-                        "%s connects to a queue, but an https URL refers to an admin port: use "
-                        "--url wss://HOST:PORT/QUEUE (websocket-listen)",
-                        c->noun);
     if (!is_https && is_named && (command_transports(c) & ON_WSS) == 0)
         return ctl_fail(o, CTL_USAGE,
                         "this command connects to a node, not a queue: use --url "
@@ -102,7 +116,8 @@ choose_transport(const struct options *o,
     code = context_check_secret(o, target->url);
     if (code == CTL_DONE && is_https) {
         o->state->https = https;
-        return target_get_https(o, target, https);
+        code = target_get_https(o, target, https);
+        return code == CTL_DONE && prefers_wss ? switch_to_websocket(o) : code;
     }
     o->state->is_client = is_client(o, c, target->url != NULL);
     return code;
@@ -157,10 +172,14 @@ call(const struct options *o, const struct command_def *c, int argc, char **argv
 }
 
 static enum ctl_exit
-run_command(const struct options *o, const struct command_def *c, int argc, char **argv, int used)
+run_command(struct options *o, const struct command_def *c, int argc, char **argv, int used)
 {
     struct target target = {.url = NULL};
     struct https_target https = {.urls = NULL};
+    if (command_take_queue(c, o, (size_t)(argc - used), argv + used)) {
+        argc--;
+        memmove(argv + used, argv + used + 1, (size_t)(argc - used) * sizeof *argv);
+    }
     enum ctl_exit code = check_arguments(o, c, argc - used, argv + used);
     if (code == CTL_DONE)
         code = check_filter(o, c);
@@ -186,7 +205,7 @@ put_suggestion(const char *noun, const char *typed, char *out, size_t size)
     for (const struct ctl_noun *i = table_nouns(); noun == NULL && i->noun != NULL; i++)
         nearest_consider(&n, slice_from_text(i->noun));
     FOR_EACH_COMMAND (c)
-        if (noun != NULL && c->verb != NULL && strcmp(c->noun, noun) == 0)
+        if (noun != NULL && c->verb != NULL && table_has_noun(c, noun))
             nearest_consider(&n, slice_from_text(c->verb));
     if (n.best[0] != '\0')
         (void)snprintf(out, size, " ('%s%s%s'?)", noun != NULL ? noun : "", noun != NULL ? " " : "",

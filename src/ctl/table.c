@@ -43,8 +43,9 @@ const struct command_def *
 table_find(int argc, char **argv, int *ret_used)
 {
     const struct command_def *alone = NULL;
+    const char *noun = argc > 0 ? command_resolve_noun(argv[0], argc > 1 ? argv[1] : "") : "";
     FOR_EACH_COMMAND (c) {
-        if (argc == 0 || strcmp(c->noun, argv[0]) != 0)
+        if (strcmp(c->noun, noun) != 0)
             continue;
         if (c->verb == NULL) {
             alone = c;
@@ -64,4 +65,10 @@ table_find_noun(const char *name)
         if (strcmp(n->noun, name) == 0)
             return n;
     return NULL;
+}
+
+bool
+table_has_noun(const struct command_def *c, const char *noun)
+{
+    return strcmp(c->noun, command_resolve_noun(noun, c->verb != NULL ? c->verb : "")) == 0;
 }

@@ -36,6 +36,9 @@ const struct ctl_noun *table_nouns(void);
  * arguments that form its name. */
 const struct command_def *table_find(int argc, char **argv, int *ret_used);
 
+/* Returns true if noun is the noun of c or of an alias of c. */
+bool table_has_noun(const struct command_def *c, const char *noun);
+
 /* Returns the noun with this name, or NULL. */
 const struct ctl_noun *table_find_noun(const char *name);
 

@@ -373,10 +373,36 @@ is_listed(const struct report *r, const struct queue *q)
     return q->topic == NULL && (sub == NULL || !r->can_see_cb(r->ctx, sub));
 }
 
+/* Returns a sort score for a queue's traffic. The number of messages breaks ties. */
+static uint64_t
+traffic_score(const struct monitored_queue *sq)
+{
+    struct sum s = {0};
+    sum_add(&s, sq);
+    uint64_t messages = s.waiting + s.in_flight + s.delayed + s.retrying + s.dead;
+    uint64_t rate = (uint64_t)((s.in + s.out) * 100);
+    return (rate < UINT32_MAX ? rate : UINT32_MAX) << 32 |
+           (messages < UINT32_MAX ? messages : UINT32_MAX);
+}
+
+static void
+put_busiest(struct report *r, const struct ranking *busiest)
+{
+    json_array_begin(&r->w, "busiest");
+    for (uint32_t i = 0; i < busiest->count; i++) {
+        const struct monitored_queue *sq = busiest->top[i].item;
+        json_object_begin(&r->w, NULL);
+        put_row(r, state_queue(r->state, sq->number), sq);
+        json_object_end(&r->w);
+    }
+    json_array_end(&r->w);
+}
+
 void
 report_queues(struct report *r, const char *match)
 {
     struct ranking ranking = {.max = RANKING_MAX};
+    struct ranking busiest = {.max = REPORT_BUSIEST_MAX};
     struct sum all = {0};
     struct sum listed = {0};
     const struct monitored_queue *sq = NULL;
@@ -386,6 +412,7 @@ report_queues(struct report *r, const char *match)
             continue;
         sum_add(&all, sq);
         ranking_offer(&ranking, (struct ranked){.score = attention_score(sq), .item = sq});
+        ranking_offer(&busiest, (struct ranked){.score = traffic_score(sq), .item = sq});
     }
     json_array_begin(&r->w, "queues");
     for (uint32_t i = 0; i < ranking.count; i++) {
@@ -398,6 +425,7 @@ report_queues(struct report *r, const char *match)
         json_object_end(&r->w);
     }
     json_array_end(&r->w);
+    put_busiest(r, &busiest);
     put_sum(r, "total", &all);
     sum_subtract(&all, &listed);
     put_sum(r, "rest", &all);

@@ -37,9 +37,13 @@ void report_problems(struct report *r, const struct queue *only, struct bytes *t
 /* Writes the role, lag and disk status of each node. Writes nothing if r->can_see_nodes is
  * false. */
 void report_nodes(struct report *r);
+
+#define REPORT_BUSIEST_MAX 8
+
 /* Writes up to RANKING_MAX queues whose names contain the string `match`, starting with
  * the least healthy. Also writes the totals of all matching queues, and the totals of
- * the matching queues that are not listed. */
+ * the matching queues that are not listed. "busiest" has the REPORT_BUSIEST_MAX matching queues
+ * with the most traffic. */
 void report_queues(struct report *r, const char *match);
 
 /* Writes where the queue's messages are stored: their size in memory and on disk, and the

@@ -4,6 +4,7 @@
 
 #include "base/json/json.h"
 #include "base/version.h"
+#include "command/environment.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -11,18 +12,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#define URL_BYTES      (DEV_HOST_BYTES + 32)
-#define VARIABLE_COUNT 11
-/* For most real AWS regions, `aws sqs` in version 1 of the AWS CLI ignores AWS_ENDPOINT_URL
- * and sends its requests to AWS. */
-#define REGION         "local"
+#define URL_BYTES (DEV_HOST_BYTES + 32)
 
 struct endpoints_text {
     char urls[DEV_PORT_COUNT][URL_BYTES];
     char key_id[LIMIT_ACCESS_ID_BYTES + 1];
     const char *secret;
-    /* The environment variables for clients. */
-    struct config_value variables[VARIABLE_COUNT];
+    struct environment environment;
 };
 
 static void
@@ -37,23 +33,16 @@ describe(const struct dev *d, struct endpoints_text *t)
     size_t id_size = strcspn(d->key, ":");
     (void)snprintf(t->key_id, sizeof t->key_id, "%.*s", (int)id_size, d->key);
     t->secret = d->key + id_size + 1;
-    /* The AWS SDKs require a region, and differ in the variable that they read it from. */
-    const struct config_value variables[VARIABLE_COUNT] = {
-        {"HOLDFAST_URL", t->urls[DEV_WEBSOCKET]},
-        {"HOLDFAST_ADMIN_URL", t->urls[DEV_ADMIN]},
-        {"HOLDFAST_ACCESS_KEY", d->key},
-        {"HOLDFAST_CA", d->config->cluster_ca},
-        {"AWS_ENDPOINT_URL", t->urls[DEV_SQS]},
-        /* Also set the variables for SQS and SNS, because values inherited from the
-         * user's environment would override AWS_ENDPOINT_URL. */
-        {"AWS_ENDPOINT_URL_SQS", t->urls[DEV_SQS]},
-        {"AWS_ENDPOINT_URL_SNS", t->urls[DEV_SQS]},
-        {"AWS_ACCESS_KEY_ID", t->key_id},
-        {"AWS_SECRET_ACCESS_KEY", t->secret},
-        {"AWS_REGION", REGION},
-        {"AWS_DEFAULT_REGION", REGION},
+    const struct environment_source source = {
+        .websocket_urls = t->urls[DEV_WEBSOCKET],
+        .admin_urls = t->urls[DEV_ADMIN],
+        .sqs_url = t->urls[DEV_SQS],
+        .ca = d->config->cluster_ca,
+        .key = d->key,
+        .key_id = t->key_id,
+        .secret = t->secret,
     };
-    memcpy(t->variables, variables, sizeof variables);
+    environment_init(&t->environment, &source);
 }
 
 void
@@ -61,8 +50,8 @@ dev_set_environment(const struct dev *d)
 {
     struct endpoints_text t;
     describe(d, &t);
-    for (size_t i = 0; i < VARIABLE_COUNT; i++)
-        (void)setenv(t.variables[i].key, t.variables[i].value, 1);
+    for (size_t i = 0; i < t.environment.count; i++)
+        (void)setenv(t.environment.variables[i].name, t.environment.variables[i].value, 1);
 }
 
 static void
@@ -84,31 +73,9 @@ write_json(const struct dev *d, const struct endpoints_text *t, struct bytes *ou
         if (DEV_PORTS[id].scheme != NULL)
             json_put_string(&w, DEV_PORTS[id].name, t->urls[id]);
     json_object_end(&w);
-    json_object_begin(&w, "env");
-    for (size_t i = 0; i < VARIABLE_COUNT; i++)
-        json_put_string(&w, t->variables[i].key, t->variables[i].value);
-    json_object_end(&w);
+    environment_put_json(&t->environment, &w);
     json_object_end(&w);
     bytes_put_u8(out, '\n');
-}
-
-/* Appends text as one shell word, with quotes only if they are needed. */
-static void
-put_word(struct bytes *out, const char *text)
-{
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyz"
-                                "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:/";
-    if (text[strspn(text, plain)] == '\0') {
-        bytes_put_text(out, text);
-        return;
-    }
-    bytes_put_u8(out, '\'');
-    for (; *text != '\0'; text++)
-        if (*text == '\'')
-            bytes_put_text(out, "'\\''");
-        else
-            bytes_put_u8(out, (uint8_t)*text);
-    bytes_put_u8(out, '\'');
 }
 
 /* Every line is a comment or an assignment, so a shell can read the entire output. */
@@ -125,11 +92,7 @@ write_shell(const struct dev *d, const struct endpoints_text *t, struct bytes *o
                  d->dir_option != NULL ? "kept at exit" : "removed at exit");
     bytes_put_text(out, "# These lines configure holdfastctl, the client libraries and "
                         "the AWS tools:\n");
-    for (size_t i = 0; i < VARIABLE_COUNT; i++) {
-        bytes_printf(out, "export %s=", t->variables[i].key);
-        put_word(out, t->variables[i].value);
-        bytes_put_u8(out, '\n');
-    }
+    environment_put_shell(&t->environment, out);
 }
 
 bool

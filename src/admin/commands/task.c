@@ -186,12 +186,6 @@ command_reply_start(struct command *command,
         command_fail_code(command, code);
 }
 
-static bool
-is_of_noun(const struct command *command, const struct queue_task *task)
-{
-    return task_is_replay(task->kind) || strcmp(command->argv[0], "task") == 0;
-}
-
 /* Returns the queue of the task that the command names, and the task's id in ret_id. On
  * failure, sends an error reply, frees the command and returns NULL. */
 static const struct queue *
@@ -206,12 +200,11 @@ find_task(struct command *command, struct uuid *ret_id)
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         const struct queue_task *task = task_by_id(q, ret_id);
-        if (task != NULL && is_of_noun(command, task) && caller_may_see_task(command, q, task))
+        if (task != NULL && caller_may_see_task(command, q, task))
             return q;
     }
     command_refuse(command, FAILURE_NO_TASK,
-                   "there is no such %s: a queue retains only its last %d tasks", command->argv[0],
-                   TASKS_RETAINED);
+                   "there is no such task: a queue retains only its last %d tasks", TASKS_RETAINED);
     return NULL;
 }
 
@@ -272,8 +265,7 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
     const struct queue_task *task;
     for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++) {
         size_t max = LIMIT_CONTROL_LINE_BYTES / (task->state == TASK_RUNNING ? 3 : 6);
-        if (command->json.size < max && is_of_noun(command, task) &&
-            caller_may_see_task(command, q, task))
+        if (command->json.size < max && caller_may_see_task(command, q, task))
             command_put_task(command, w, NULL, q, task);
     }
 }
@@ -289,7 +281,7 @@ sees_subscription_of(const struct command *command, const char *name)
     return sub != NULL;
 }
 
-/* Lists tasks for `task list` and `replay list`. It does not use command_list(), because the
+/* This function does not use command_list(), because the
  * owner of a topic sees the replays from that topic even in a queue that is otherwise hidden. */
 void
 handle_task_list(struct command *command)

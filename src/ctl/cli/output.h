@@ -8,6 +8,7 @@
 #define HF_CTL_CLI_OUTPUT_H
 
 #include "base/bytes.h"
+#include "client/dial.h"
 
 #include <stdio.h>
 
@@ -43,6 +44,8 @@ struct ctl_state {
     char password[129];
     /* The admin port that replaces the control socket, or NULL. */
     struct https_target *https;
+    /* The wss URLs that replace the URLs of admin ports, or empty. */
+    char websocket_urls[DIAL_URLS_MAX];
     /* If it is set, control_request() calls this function instead of using the control
      * socket. */
     enum ctl_exit (*request_cb)(const struct options *o,

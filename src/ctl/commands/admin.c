@@ -26,8 +26,8 @@ admin_begin(struct admin *a, const struct options *o)
      * It then selects the path of the URL. */
     if (o->queue != NULL && command_transports(o->state->command) != ON_WSS)
         return ctl_fail(o, CTL_USAGE,
-                        "--queue requires --socket, because a WebSocket login is bound "
-                        "to one queue");
+                        "a queue name or --queue requires --socket or an https URL, because a "
+                        "WebSocket login is bound to one queue");
     return login_connect(o, "admin", "", &a->client);
 }
 
@@ -369,19 +369,6 @@ ctl_msg_get(const struct options *o, int argc, char **argv)
 {
     (void)argc;
     return get_message(o, argv[0], false);
-}
-
-enum ctl_exit
-ctl_msg_add(const struct options *o, int argc, char **argv)
-{
-    struct bytes request = {0};
-    (void)argc;
-    if (!o->is_binary && !utf8_is_valid(slice_from_text(argv[0])))
-        return ctl_fail(o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
-    publish_text(o, "addmsg", slice_from_text(argv[0]), &request);
-    enum ctl_exit code = run_request(o, slice_of(request.data, request.size), NULL);
-    bytes_fini(&request);
-    return code;
 }
 
 enum ctl_exit

@@ -4,10 +4,6 @@
 
 #include "ctl/cli/handlers.h"
 
-/* Appends an admin request called cmd that publishes body with the message options in
- * o. body must be valid UTF-8 unless --binary is set. */
-void publish_text(const struct options *o, const char *cmd, struct slice body, struct bytes *out);
-
 /* Creates and verifies the backup `file` as the command "backup" does with the options in o, but
  * prints no result. On failure, prints an error and returns the exit code. */
 enum ctl_exit backup_save(const struct options *o, const char *file) MUST_USE;

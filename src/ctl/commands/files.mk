@@ -13,6 +13,7 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/cluster.c \
 	src/ctl/commands/commands.h \
 	src/ctl/commands/data.c \
+	src/ctl/commands/env.c \
 	src/ctl/commands/events.c \
 	src/ctl/commands/filter.c src/ctl/commands/filter.h \
 	src/ctl/commands/import.c src/ctl/commands/import.h \

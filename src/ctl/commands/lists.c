@@ -1,10 +1,12 @@
 /* Prints a node's lists of queues, members, sessions and other objects as tables that
  * fit the terminal. */
+#include "base/text/plural.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/terminal.h"
 #include "ctl/commands/commands.h"
 #include "ctl/transport/socket.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -18,6 +20,7 @@ enum cell {
     CELL_YES,
     CELL_FLAG, /* A boolean that is shown as "yes" or "-". */
     CELL_TIME, /* Milliseconds since 1970, or "-" if missing. */
+    CELL_RATE, /* A number with a fraction, or "-" if missing. */
 };
 
 struct column {
@@ -122,16 +125,27 @@ static const struct list SUBSCRIPTIONS = {{"subscription", "list"},
                                            {"form", "form", CELL_TEXT}},
                                           8};
 
-static const struct list REPLAYS = {{"replay", "list"},
-                                    "tasks",
-                                    {{"task", "task", CELL_TEXT},
-                                     {"subscription", "queue", CELL_TEXT},
-                                     {"kind", "kind", CELL_TEXT},
-                                     {"state", "state", CELL_TEXT},
-                                     {"messages", "moved", CELL_NUMBER},
-                                     {"from (UTC)", "from_ms", CELL_TIME},
-                                     {"to", "to_ms", CELL_TIME}},
-                                    7};
+/* The tables of "status". */
+static const struct list STATUS_NODES = {{"overview", "show"},
+                                         "nodes",
+                                         {{"node", "id", CELL_NUMBER},
+                                          {"role", "role", CELL_TEXT},
+                                          {"lag", "lag_entries", CELL_NUMBER},
+                                          {"problem", "severity", CELL_OPTIONAL}},
+                                         4};
+static const struct list STATUS_QUEUES = {{"overview", "show"},
+                                          "busiest",
+                                          {{"queue", "queue", CELL_TEXT},
+                                           {"waiting", "waiting", CELL_NUMBER},
+                                           {"in flight", "in_flight", CELL_NUMBER},
+                                           {"dead", "dead", CELL_NUMBER},
+                                           {"in/s", "in", CELL_RATE},
+                                           {"acked/s", "out", CELL_RATE},
+                                           {"consumers", "consumers", CELL_NUMBER},
+                                           {"oldest", "oldest_age_ms", CELL_DURATION}},
+                                          8};
+
+#define STATUS_PROBLEMS_MAX 4
 
 static void
 put_cell(struct grid *g, const struct json_object *row, const struct column *c)
@@ -162,6 +176,9 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
     case CELL_FLAG:
         grid_put_text(g, reply_bool(row, c->key) ? "yes" : "-");
         break;
+    case CELL_RATE:
+        grid_put(g, is_present ? json_find(row, c->key)->value : slice_from_text("-"));
+        break;
     case CELL_TIME:
         terminal_time(number / 1000, time);
         grid_put_text(g, number != 0 ? time : "-");
@@ -182,7 +199,8 @@ make_table(const struct list *l, struct control_reply *a)
     json_object_init(&document);
     json_object_init(&row);
     for (size_t i = 0; i < l->count; i++)
-        right_mask |= l->columns[i].kind == CELL_NUMBER ? 1u << i : 0;
+        right_mask |=
+            l->columns[i].kind == CELL_NUMBER || l->columns[i].kind == CELL_RATE ? 1u << i : 0;
     grid_init(&g, l->count, right_mask);
     for (size_t i = 0; i < l->count; i++)
         grid_put_text(&g, l->columns[i].header);
@@ -210,8 +228,8 @@ make_table(const struct list *l, struct control_reply *a)
 static const struct list *
 find_list(const struct command_def *c)
 {
-    static const struct list *const lists[] = {&QUEUES, &MEMBERS, &SESSIONS,      &LOGINS, &KEYS,
-                                               &TASKS,  &TOPICS,  &SUBSCRIPTIONS, &REPLAYS};
+    static const struct list *const lists[] = {&QUEUES, &MEMBERS, &SESSIONS, &LOGINS,
+                                               &KEYS,   &TASKS,   &TOPICS,   &SUBSCRIPTIONS};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         if (strcmp(lists[i]->words[0], c->noun) == 0 && strcmp(lists[i]->words[1], c->verb) == 0)
             return lists[i];
@@ -244,4 +262,82 @@ ctl_problems(const struct options *o, int argc, char **argv)
     (void)argc;
     (void)argv;
     return ctl_control(o, 2, words);
+}
+
+/* Appends a table and `after`, unless the table has no rows. Overwrites the reply's text. */
+static void
+put_table(const struct list *l, struct control_reply *a, const char *after, struct bytes *out)
+{
+    bytes_clear(&a->text);
+    make_table(l, a);
+    if (a->text.size > 0)
+        bytes_printf(out, "%.*s%s", (int)a->text.size, (const char *)a->text.data, after);
+}
+
+/* Appends one line for each of the most severe problems, and their total number. */
+static void
+put_problems(const struct json_object *overview, struct bytes *out)
+{
+    struct json_object problem;
+    struct slice element;
+    struct slice rest = reply_array(overview, "problems");
+    uint64_t count = reply_u64(overview, "problem_count");
+    json_object_init(&problem);
+    for (int i = 0; i < STATUS_PROBLEMS_MAX && reply_next(&rest, &element); i++) {
+        (void)reply_parse(element, &problem);
+        bytes_put_slice(out, reply_text(&problem, "severity"));
+        bytes_put_text(out, ": ");
+        if (json_find(&problem, "node") != NULL)
+            bytes_printf(out, "node %" PRIu64, reply_u64(&problem, "node"));
+        else if (json_find(&problem, "queue") != NULL)
+            bytes_put_slice(out, reply_text(&problem, "queue"));
+        else
+            bytes_put_text(out, "the cluster");
+        bytes_put_text(out, ": ");
+        json_unescape_loosely(reply_text(&problem, "text"), out);
+        bytes_put_u8(out, '\n');
+    }
+    if (count == 0)
+        bytes_put_text(out, "no problems\n\n");
+    else
+        bytes_printf(out, "%" PRIu64 " problem%s: see holdfastctl problems\n\n", count,
+                     plural(count));
+    json_object_fini(&problem);
+}
+
+/* Replaces the text of a reply to "overview show" with the screen of "status". */
+static void
+make_status(struct control_reply *a)
+{
+    struct bytes text = {0};
+    struct json_object object;
+    json_object_init(&object);
+    (void)reply_parse(slice_of(a->json.data, a->json.size), &object);
+    put_table(&STATUS_NODES, a, "\n\n", &text);
+    put_problems(&object, &text);
+    put_table(&STATUS_QUEUES, a, "\n", &text);
+    const struct json_member *total = json_find(&object, "total");
+    uint64_t count =
+        total != NULL && reply_parse(total->value, &object) ? reply_u64(&object, "queues") : 0;
+    bytes_printf(&text, "%" PRIu64 " queue%s: see holdfastctl queue %s", count, plural(count),
+                 count > 0 ? "list" : "create");
+    json_object_fini(&object);
+    bytes_fini(&a->text);
+    a->text = text;
+}
+
+enum ctl_exit
+ctl_status(const struct options *o, int argc, char **argv)
+{
+    struct control_reply reply;
+    (void)argc;
+    (void)argv;
+    enum ctl_exit code = control_request(o, 2, STATUS_QUEUES.words, &reply);
+    if (code != CTL_DONE)
+        return code;
+    if (!o->is_json && reply.exit == CTL_DONE)
+        make_status(&reply);
+    code = control_print(o, &reply);
+    control_reply_fini(&reply);
+    return code;
 }

@@ -1,11 +1,12 @@
 /* Implements pub, which publishes its argument or each line of standard input. Each
  * message is confirmed before the next is sent, so no line after a failed one is
- * stored. */
+ * stored. It uses the client library, or the admin request "addmsg" on a control socket. */
 #include "base/text/text.h"
 #include "base/topic_name.h"
 #include "client/message.h"
 #include "client/publisher.h"
-#include "ctl/commands/commands.h"
+#include "ctl/cli/answer.h"
+#include "ctl/commands/admin.h"
 #include "ctl/transport/library.h"
 #include "rpc/error.h"
 
@@ -39,17 +40,42 @@ publication_of(const struct options *o, struct slice body)
     return m;
 }
 
-void
-publish_text(const struct options *o, const char *cmd, struct slice body, struct bytes *out)
+static enum ctl_exit
+send_to_socket(const struct options *o,
+               const struct holdfast_publication *m,
+               struct holdfast_publish_result *result)
 {
-    const struct holdfast_publication m = publication_of(o, body);
+    struct bytes request = {0};
     struct json_writer w;
-    json_write_begin(&w, out);
+    struct admin a;
+    json_write_begin(&w, &request);
     json_object_begin(&w, NULL);
-    json_put_string(&w, "cmd", cmd);
+    json_put_string(&w, "cmd", "addmsg");
     json_put_bool(&w, "extended", true);
-    message_put(&w, &m);
+    message_put(&w, m);
     json_object_end(&w);
+    enum ctl_exit code = admin_begin(&a, o);
+    if (code == CTL_DONE)
+        code = admin_send_request(&a, slice_of(request.data, request.size));
+    if (code == CTL_DONE && !reply_copy_text(&a.fields, "id", result->id, sizeof result->id))
+        code = ctl_fail(o, CTL_FAILED, "cannot parse the reply");
+    result->is_duplicate = code == CTL_DONE && reply_bool(&a.fields, "duplicate");
+    admin_end(&a);
+    bytes_fini(&request);
+    return code;
+}
+
+static enum ctl_exit
+send_to_library(struct pub *p,
+                const struct holdfast_publication *m,
+                struct holdfast_publish_result *result)
+{
+    struct holdfast_error error;
+    int failure = holdfast_publish(p->library.client, p->o->queue, m, result, &error);
+    enum ctl_exit code = failure == 0 ? CTL_DONE : library_fail(&p->library, &error);
+    if (failure == HOLDFAST_TIMEOUT)
+        ctl_note(p->o, "the last message may or may not have been published");
+    return code;
 }
 
 /* Prints the message id, or the number of recipients in copy mode. The JSON form
@@ -76,19 +102,15 @@ static enum ctl_exit
 publish_body(struct pub *p, struct slice body)
 {
     struct holdfast_publication m = publication_of(p->o, body);
-    struct holdfast_publish_result result;
-    struct holdfast_error error;
+    struct holdfast_publish_result result = {.id = ""};
     if (!p->o->is_binary && !utf8_is_valid(body))
         return ctl_fail(p->o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
-    int failure = holdfast_publish(p->library.client, p->o->queue, &m, &result, &error);
-    if (failure == 0) {
+    enum ctl_exit code = p->o->state->is_client ? send_to_library(p, &m, &result)
+                                                : send_to_socket(p->o, &m, &result);
+    if (code == CTL_DONE) {
         print_result(p->o, &result);
         p->count++;
-        return CTL_DONE;
     }
-    enum ctl_exit code = library_fail(&p->library, &error);
-    if (failure == HOLDFAST_TIMEOUT)
-        ctl_note(p->o, "the last message may or may not have been published");
     return code;
 }
 
@@ -119,8 +141,12 @@ publish_all(const struct options *o, int argc, char **argv)
     struct pub p = {.o = o};
     struct holdfast_error error;
     uint64_t count = o->count == 0 ? 1 : o->count;
-    enum ctl_exit code = library_open(&p.library, o, "publisher");
-    if (code == CTL_DONE && publisher_log_in(p.library.client, o->queue, &error) != 0)
+    bool is_client = o->state->is_client;
+    if (o->is_copy && !is_client)
+        return ctl_fail(o, CTL_USAGE,
+                        "the control socket does not support --copy: use --url or --context");
+    enum ctl_exit code = is_client ? library_open(&p.library, o, "publisher") : CTL_DONE;
+    if (code == CTL_DONE && is_client && publisher_log_in(p.library.client, o->queue, &error) != 0)
         code = library_fail(&p.library, &error); /* Fail before reading any input. */
     if (code == CTL_DONE && (argc == 0 || strcmp(argv[0], "-") == 0))
         code = publish_lines(&p);
@@ -146,5 +172,6 @@ ctl_pub(const struct options *o, int argc, char **argv)
         return ctl_fail(o, CTL_USAGE, "the name of the topic is too long");
     struct options to_topic = *o;
     to_topic.queue = name;
+    to_topic.given[OPTION_QUEUE] = true;
     return publish_all(&to_topic, argc, argv);
 }

@@ -246,8 +246,8 @@ ctl_setup_create(const struct options *o, int argc, char **argv)
         for (size_t i = 0; i < d->founders.count; i++)
             put_install(d, &d->founders.nodes[i], "", &text);
         bytes_printf(&text,
-                     "\n\nThen check the cluster:\n  holdfastctl --context %s cluster "
-                     "members\n\nConsole:     https://",
+                     "\n\nThen check the cluster:\n  holdfastctl --context %s "
+                     "status\n\nConsole:     https://",
                      d->context);
         setup_put_address(d->founders.nodes[0].host, SETUP_ADMIN_PORT, &text);
         bytes_printf(&text, "/\nAccess key:  %s/admin.key (ID:SECRET)", d->path);

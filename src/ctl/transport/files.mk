@@ -6,6 +6,7 @@ src_ctl_transport_libctl_transport_a_SOURCES = \
 	src/ctl/transport/holdfastd.c src/ctl/transport/holdfastd.h \
 	src/ctl/transport/https.c src/ctl/transport/https.h \
 	src/ctl/transport/library.c src/ctl/transport/library.h \
+	src/ctl/transport/listeners.c src/ctl/transport/listeners.h \
 	src/ctl/transport/login.c src/ctl/transport/login.h \
 	src/ctl/transport/login_file.c src/ctl/transport/login_file.h \
 	src/ctl/transport/logins.c src/ctl/transport/logins.h \

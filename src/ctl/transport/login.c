@@ -106,6 +106,8 @@ static enum ctl_exit
 find_target(const struct options *o, struct login_target *t)
 {
     enum ctl_exit code = target_find(o, &t->target);
+    if (o->state->websocket_urls[0] != '\0')
+        t->target.url = o->state->websocket_urls;
     if (code == CTL_DONE && t->target.url == NULL)
         return ctl_fail(o, CTL_USAGE,
                         "the queue's address is required: use --url, --context or "

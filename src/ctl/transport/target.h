@@ -21,7 +21,7 @@ struct target {
 enum ctl_exit target_find(const struct options *o, struct target *target) MUST_USE;
 
 /* Replaces the target's URLs with HOLDFAST_ADMIN_URL, if that variable is set and the
- * options name no other target. Call it only for a command that an admin port supports. */
+ * options name no other target. */
 void target_prefer_admin_port(const struct options *o, struct target *target);
 /* Releases the target's context and wipes its secrets. */
 void target_fini(struct target *target);

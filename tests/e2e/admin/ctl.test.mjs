@@ -129,12 +129,26 @@ after(() => {
   rmSync(home, { recursive: true, force: true });
 });
 
-test("every command has help with all its options, as text and as a document", () => {
+test("the first help fits in 50 lines, and help --all lists every command", () => {
+  const help = ctl(["--help"]).stdout;
+  const lines = help.trimEnd().split("\n");
+  assert.ok(lines.length <= 50 && lines.every((line) => line.length <= 80), help);
+  const listed = (text) => table().filter((c) => new RegExp(`^  ${name(c)}\\b`, "m").test(text));
+  assert.equal(listed(help).length, 25); // A renamed command must not vanish from the help.
+  assert.deepEqual(listed(ctl(["help", "--all"]).stdout), table());
+});
+
+test("every command has help with an example and its own options, as text and as a document", () => {
+  const connection = ctl(["help", "connection"]).stdout;
   for (const c of table()) {
     const r = ctl([...words(c), "--help"]);
     assert.equal(r.status, 0, name(c));
     assert.ok(r.stdout.startsWith(`usage: holdfastctl ${name(c)}`), r.stdout);
-    for (const option of c.options) assert.match(r.stdout, new RegExp(`^  --${option}\\b`, "m"), name(c));
+    assert.match(r.stdout, new RegExp(`^Examples?:\n  holdfastctl ${name(c)}`, "m"));
+    for (const option of c.options) {
+      const row = new RegExp(`^  --${option}\\s`, "m");
+      assert.equal(row.test(r.stdout), c.machine || !row.test(connection), `${name(c)} --${option}`);
+    }
     const d = document(ctl([...words(c), "--help", "--json"]), name(c));
     assert.deepEqual(d.commands[0], c);
     assert.equal(ctl(["help", ...words(c)]).stdout, r.stdout);
@@ -161,7 +175,7 @@ test("help explains a noun, and a noun without a verb is a usage error", () => {
 /** Reads the help of all commands, and maps each option to a valid value, or to null for a flag. */
 function optionValues(commands) {
   const values = {};
-  for (const c of commands)
+  for (const c of [...commands, { noun: "connection" }])
     for (const [, option, value] of ctl([...words(c), "--help"]).stdout.matchAll(
       /^  --([a-z-]+)(?: (\S+))? *(?: {2}|\n)/gm,
     ))
@@ -205,7 +219,7 @@ test("an unknown command, unknown option or extra argument prints one JSON error
     [["completion", "csh"], /usage: holdfastctl completion/],
     [["queue", "set", "demo", "a", ...wss()], /not of the form SETTING=VALUE/],
     [["queue", "show", "\xff".repeat(3), "--socket"], /--socket needs a value/],
-    [["stats", "day", "yesterday", ...wss()], /invalid date/],
+    [["stats", "day", "30.11.2026", ...wss()], /invalid date/],
   ]) {
     const r = ctl(["--json", ...args]);
     assert.equal(r.status, EXIT.usage, args.join(" "));
@@ -260,7 +274,7 @@ function calls() {
     ["queue set", ["demo", "max-messages=100000"]],
     ["msg list", ["--count", "10", ...demo]],
     ["msg get", [id, ...demo]],
-    ["msg add", ["three", ...demo]],
+    ["pub", ["three", ...demo]],
     ["dlq move", [dead, ...demo]],
     ["dlq list", demo],
     ["dlq get", [dead, ...demo]],
@@ -317,8 +331,6 @@ function calls() {
     ["subscription set", ["s", "--kinds", "a"]],
     ...["show", "pause", "resume"].map((verb) => [`subscription ${verb}`, ["s"]]),
     ["replay start", ["--subscription", "s", "--from", "1h ago"]],
-    ["replay list"],
-    ...["show", "watch", "cancel"].map((verb) => [`replay ${verb}`, [id], EXIT.notFound]),
     ["archive status"],
     ["archive verify"],
     ["archive find", ["t"]],
@@ -335,6 +347,8 @@ function calls() {
     ["key list"],
     ["key self", [], EXIT.usage],
     ["problems"],
+    ["status"],
+    ["env", [], EXIT.usage],
     ["key rotate", ["json", "--yes"]],
     ["key delete", ["json", "--yes"]],
     ["backup", [join(home, "backup"), "--yes"]],
@@ -429,7 +443,7 @@ test("commands behave the same over the control socket and over wss", () => {
     assert.equal(json("msg", "purge", "--yes", ...transport).purged, 2);
   }
   const added = transports.map(
-    (transport) => json("msg", "add", `"quoted" \\ and ü`, "--key", "k", "--delay", "60", ...transport).id,
+    (transport) => json("pub", `"quoted" \\ and ü`, "--key", "k", "--delay", "60", ...transport).id,
   );
   const dead = publish("dead");
   assert.equal(ctl(["dlq", "move", dead, ...transports[0]]).status, 0);
@@ -891,9 +905,6 @@ test("an oversized body is reported as too long", () => {
     assert.equal(r.status, EXIT.refused, r.stderr);
     assert.match(document(r, "pub").error, error);
   }
-  const add = ctl(["msg", "add", "x".repeat(70000), "--json", ...wss()]);
-  assert.equal(add.status, EXIT.refused);
-  assert.match(document(add, "msg add").error, /too long/);
 });
 
 test("an attempt with no time left does not hide the errors of earlier attempts", async (t) => {

@@ -1,7 +1,7 @@
 // Tests holdfastctl over the admin port: equivalence with the control socket, the sources of the access key, and
 // errors.
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import https from "node:https";
@@ -68,7 +68,7 @@ before(
 after(() => cluster?.down());
 
 test("output and exit codes match those of the control socket", async () => {
-  const { id } = await json(`msg add hello ${remote}`);
+  const { id } = await json(`pub hello ${remote}`);
   for (const line of [
     "cluster leader",
     "queue list",
@@ -91,7 +91,7 @@ test("output and exit codes match those of the control socket", async () => {
 
 test("polling commands work: top, a task and a membership change", async () => {
   assert.equal((await good(`top --count 2 ${remote}`)).match(/demo/g).length, 2);
-  await good(`dlq move ${(await json(`msg add dead ${remote}`)).id} ${remote}`);
+  await good(`dlq move ${(await json(`pub dead ${remote}`)).id} ${remote}`);
   assert.equal((await json(`dlq redrive --all ${remote}`)).moved, 1);
   await good(`cluster add 9 127.0.0.1:9 --no-wait ${remote}`);
   await until(async () => (await json(`cluster members ${remote}`)).members.length === 4);
@@ -175,7 +175,33 @@ test("each usage mistake is reported with its fix", async (t) => {
   await bad(`queue list ${at(follower.url)}`, EXIT.usage, /connects to a node, not a queue/);
   await bad(`queue list ${at(`${follower.admin},${follower.url}`)}`, EXIT.usage, /URLs cannot be mixed/);
   await bad(`msg list --url ${follower.admin} --login-file logins.json`, EXIT.usage, /--key-file/);
-  for (const line of ["pub x", "sub", "bench"])
-    await bad(`${line} ${remote}`, EXIT.usage, /an https URL refers to an admin port: use --url wss:/);
   await bad(`queue list --timeout 1 ${at(await fake(t, () => {}))}`, EXIT.timeout, /timed out waiting for the node/);
+});
+
+test("one context serves all commands, also if a node is down", async () => {
+  const env = { XDG_CONFIG_HOME: path("one-context") };
+  await good(`context set all ${at(`https://localhost:1,${follower.admin}`)}`, env);
+  await good("context use all", env);
+  await good("queue create orders", env);
+  const { id } = await json("pub orders hello", env);
+  await good(`dlq move orders ${id}`, env);
+  assert.match(await good("dlq list orders", env), new RegExp(id));
+  await until(async () => /^orders +0 +0 +1 /m.test(await good("status", env)));
+  assert.match(await good("status", env), /^node +role[^]* leader [^]*problem/);
+  assert.equal((await json("dlq redrive orders --all", env)).redriven, 1);
+  assert.equal(await good("sub orders --count 1", env), "hello\n");
+  await good("bench orders --count 1 --yes", env);
+  await bad("pub orders x --context all --url https://localhost:1", EXIT.unreachable, /localhost:1/, env);
+});
+
+test("env prints variables that a shell and holdfastctl accept", async () => {
+  const script = `eval "$("$0" env ${remote})" && cd / && "$0" pub demo x >/dev/null && "$0" env --json`;
+  const options = { cwd: cluster.dir, env: { ASAN_OPTIONS: process.env.ASAN_OPTIONS } };
+  const { env } = JSON.parse(execFileSync("/bin/sh", ["-c", script, program("ctl", "holdfastctl")], options));
+  assert.equal(new URL(env.HOLDFAST_URL).port, new URL(follower.url).port);
+  assert.equal(new URL(env.AWS_ENDPOINT_URL).href, new URL(follower.sqs_tls).href);
+  assert.deepEqual(
+    [env.AWS_ACCESS_KEY_ID, env.AWS_SECRET_ACCESS_KEY, env.AWS_CA_BUNDLE],
+    [key.id, key.secret, env.HOLDFAST_CA],
+  );
 });

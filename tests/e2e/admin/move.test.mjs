@@ -108,7 +108,7 @@ test("a closed fence disconnects or rejects the clients of every protocol, also 
 
   source.ctl(1, "queue", "create", "other");
   source.ctl(1, "topic", "create", "other");
-  fails(ctl("msg", "add", "x", "--queue", "demo"), /moved|moving/);
+  fails(ctl("pub", "x", "--queue", "demo"), /moved|moving/);
   fails(ctl("msg", "purge", "--queue", "demo", "--yes"), /moving/);
   fails(ctl("msg", "move", "--queue", "other", "--to", "demo"), /moved|moving/);
   fails(ctl("queue", "delete", "demo", "--yes"), /moving/);
@@ -181,7 +181,7 @@ test("a committed move does not mistake a restore for its own copy", async () =>
   const older = join(source.dir, "older.backup");
   source.ctl(1, "queue", "create", "replaced");
   succeeds(ctl("backup", older));
-  succeeds(ctl("msg", "add", "newer", "--queue", "replaced"));
+  succeeds(ctl("pub", "newer", "--queue", "replaced"));
   await fence("replaced", "draining", "closed", "committed");
   target.ctl(1, "queue", "restore", "replaced", older);
   fails(move("queue", "replaced"), /the target cluster has a queue or topic named replaced/);
@@ -203,7 +203,7 @@ async function sendImport(name, ...moveId) {
 
 test("a move and its abort leave an unrelated restore running", async () => {
   source.ctl(1, "queue", "create", "busy");
-  succeeds(ctl("msg", "add", "x", "--queue", "busy"));
+  succeeds(ctl("pub", "x", "--queue", "busy"));
   const { task } = await sendImport("busy");
   await fence("busy", "draining", "closed");
   fails(move("queue", "busy"), /the target cluster has a queue or topic named busy/);
@@ -213,7 +213,7 @@ test("a move and its abort leave an unrelated restore running", async () => {
 
 test("a move without its backup file replaces its own partial copy", async () => {
   source.ctl(1, "queue", "create", "partial");
-  succeeds(ctl("msg", "add", "x", "--queue", "partial"));
+  succeeds(ctl("pub", "x", "--queue", "partial"));
   const { task } = await sendImport("partial", await fence("partial", "draining", "closed"));
   succeeds(move("queue", "partial"));
   assert.notEqual(target.ctl(1, "task", "list", "--queue", "partial").tasks[0].task, task);
@@ -222,11 +222,11 @@ test("a move without its backup file replaces its own partial copy", async () =>
 test("a resumed move keeps a copy that it has opened from an earlier backup file", async () => {
   source.ctl(1, "queue", "create", "half-dead");
   source.ctl(1, "queue", "create", "half", "dead-letter-queue=half-dead");
-  succeeds(ctl("msg", "add", "old", "--queue", "half"));
+  succeeds(ctl("pub", "old", "--queue", "half"));
   const id = await fence("half", "draining", "closed", "committed");
   const { task, offset } = await sendImport("half-dead", id);
   await send(target, "import", "finish", task, String(offset));
-  target.ctl(1, "msg", "add", "new", "--queue", "half-dead");
+  target.ctl(1, "pub", "new", "--queue", "half-dead");
   // The first attempt fails and leaves a new backup file, from which the opened queue was not imported.
   target.ctl(1, "queue", "create", "half");
   fails(move("queue", "half"), /has a queue or topic named half that/);

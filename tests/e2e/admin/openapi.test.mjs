@@ -98,15 +98,15 @@ test("topics, replays and archives", async () => {
   await api.ok("subscription/set", { name: "cms", prefix: "b" });
   const from = new Date((await api.ok("topic/show", { name: "news" })).archive_since_ms).toISOString();
   const { task: run } = await api.ok("replay/start", { subscription: "cms", from, key: "k", rate: 1 });
-  await api.ok("replay/show", { id: run });
-  await api.ok("replay/cancel", { id: run });
+  await api.ok("task/show", { id: run });
+  await api.ok("task/cancel", { id: run });
   await api.ok("queue/declare", { name: "search" });
   await api.ok("subscription/bind", { name: "search", topic: "news", policy: '{"a":["b"]}', form: "raw" });
   await api.ok("subscription/set", { name: "search", "policy-scope": "body" });
   for (const command of ["queue/show", "queue/inspect"]) await api.ok(command, { name: "search" });
   await api.ok("topic/inspect", { name: "news" });
   await api.ok("subscription/unbind", { name: "search" });
-  for (const name of ["replay/list", "topic/list", "subscription/list", "archive/status", "archive/verify"])
+  for (const name of ["task/list", "topic/list", "subscription/list", "archive/status", "archive/verify"])
     await api.ok(name);
   await api.ok("archive/find", { name: "news", count: 1 });
   await api.ok("archive/drop", {

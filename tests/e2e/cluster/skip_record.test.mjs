@@ -137,7 +137,7 @@ test(
     await converged([1, 2]);
     cluster.ctl(1, "key", "delete", "poisoned", "--yes");
     cluster.ctl(1, "key", "create", "later", "--allow", "*:publish");
-    const confirmed = cluster.ctl(1, "msg", "add", "confirmed later", "--queue", "demo");
+    const confirmed = cluster.ctl(1, "pub", "confirmed later", "--queue", "demo");
     await converged([1, 2]);
     await each("kill", [1, 2]);
     const index = poisonKey(1, "poisoned");
@@ -211,7 +211,7 @@ test(
   { timeout: 240000 },
   async () => {
     cluster.ctl(1, "queue", "create", "demx");
-    const { id } = cluster.ctl(1, "msg", "add", "lost", "--queue", "demx");
+    const { id } = cluster.ctl(1, "pub", "lost", "--queue", "demx");
     cluster.ctl(1, "queue", "create", "survivor");
     cluster.ctl(2, "backup", join(cluster.dir, "first-backup")); // Node 2 takes a snapshot for it.
     await converged();

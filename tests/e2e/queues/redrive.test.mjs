@@ -141,9 +141,11 @@ test("L1 L3 S1 only one task of each kind runs at a time, and a command or a pau
   for (const start of [...starts, "dlq redrive --queue l1 --count 1"]) await t.refused(7, /is already running/, start);
   assert.deepEqual(
     (await t.json("replay list --subscription l1")).tasks.map((r) => [r.task, r.state]),
-    [[replay.task, "running"]],
+    [
+      [replay.task, "running"],
+      [redrive.task, "running"],
+    ],
   );
-  await t.refused(4, /no such replay/, `replay cancel ${redrive.task}`);
   const cancelled = await t.json(`replay cancel ${replay.task}`);
   assert.ok(cancelled.ended_ms >= replay.started_ms);
   await t.refused(1, /cancelled: \d+ of at most 300 messages replayed to l1/, `replay watch ${replay.task}`);

@@ -263,7 +263,7 @@ test("L4 a delegate cannot take control of a dedicated queue through a topic of 
     assert.equal(await codeOf(delegate, { ...request, name: "lent" }), DENIED, request.cmd);
 });
 
-test("pub --topic publishes to the topic, and pub and msg add report a duplicate", async () => {
+test("pub --topic publishes to the topic, and pub reports a duplicate on both transports", async () => {
   const [topic] = await withTwoTopics("told");
   await run(`queue create ${topic}`);
   const env = { HOLDFAST_ACCESS_KEY: `teller:${(await run("key create teller --allow *:publish,inspect")).secret}` };
@@ -283,7 +283,7 @@ test("pub --topic publishes to the topic, and pub and msg add report a duplicate
   });
   assert.equal((await ctl(`${pub} --queue told`)).code, 2);
   for (const isDuplicate of [false, true])
-    assert.equal(/duplicate/.test((await t.ctl("msg add x --queue told --dedup-id twice")).out), isDuplicate);
+    assert.equal(/duplicate/.test((await t.ctl("pub x --queue told --dedup-id twice")).err), isDuplicate);
 });
 
 const isReportedSuspended = async (queue) =>
@@ -364,12 +364,12 @@ test("the retention of a suspended subscription does not limit the delay of a pu
   assert.equal(await codeOf(publisher, { body: "x", delay: 5 }), 0);
 });
 
-test("msg add applies and checks the delay-secs of the queue", async () => {
+test("pub on the control socket applies and checks the delay-secs of the queue", async () => {
   await run("queue create tardy retention-secs=600 delay-secs=900");
-  await t.refused(7, /code 221.*900 s/, "msg add x --queue tardy");
-  await t.json("msg add x --queue tardy --delay 0");
+  await t.refused(7, /code 221.*900 s/, "pub x --queue tardy");
+  await t.json("pub x --queue tardy --delay 0");
   await run("queue set tardy delay-secs=500");
-  await t.json("msg add x --queue tardy");
+  await t.json("pub x --queue tardy");
   const { messages, delayed } = await run("queue show tardy");
   assert.deepEqual([messages, delayed], [2, 1]);
 });

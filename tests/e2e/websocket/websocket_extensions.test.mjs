@@ -70,8 +70,7 @@ test("attributes reach the subscriber and msg get", async () => {
 test("a message whose ttl has expired is not delivered", async () => {
   await succeed(publisher, { body: "occupies the subscriber" });
   await succeed(publisher, { body: "short", ttl: 1 });
-  printed("pub", "short, of pub", "--ttl", "1", ...byUrl());
-  for (const transport of bothTransports()) printed("msg", "add", "short, of msg add", "--ttl", "1", ...transport);
+  for (const transport of bothTransports()) printed("pub", "short, of pub", "--ttl", "1", ...transport);
   printed("pub", "long", "--ttl", "3600", "--delay", "2", ...byUrl());
   await until(() => cluster.ctl(node.id, "queue", "show", QUEUE).delayed === 0);
   await settleNext();

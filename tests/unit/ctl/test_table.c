@@ -161,6 +161,75 @@ START_TEST(command_lines_are_validated)
 }
 END_TEST
 
+/* Splits a line as a shell would, up to a redirection, and validates it as holdfastctl does. Returns
+ * the command, or NULL if the line is invalid. */
+static const struct command_def *
+parse_line(char *line, struct options *o, char *error)
+{
+    char *words[WORDS_MAX];
+    size_t count = 0;
+    int used = 0;
+    while (line != NULL && *(line += strspn(line, " ")) != '\0' && *line != '<') {
+        bool is_quoted = *line == '\'';
+        line += is_quoted;
+        words[count++] = strsep(&line, is_quoted ? "'" : " ");
+    }
+    *o = (struct options){.state = NULL};
+    if (!options_read(o, SCOPE_CLI, count, words, words, &count, error))
+        return NULL;
+    const struct command_def *c = table_find((int)count, words, &used);
+    used += command_take_queue(c, o, count - (size_t)used, words + used);
+    return command_check(c, SCOPE_CLI, o, count - (size_t)used, words + used, error) ? c : NULL;
+}
+
+START_TEST(every_example_is_a_valid_command_line)
+{
+    FOR_EACH_COMMAND (c) {
+        const char *rest = c->cli_example != NULL ? c->cli_example : "";
+        do {
+            char line[256];
+            char error[OPTIONS_ERROR_BYTES] = "";
+            struct options o;
+            const char *verb = c->verb != NULL ? c->verb : "";
+            int size = (int)strcspn(rest, "\n");
+            (void)snprintf(line, sizeof line, "%s %s %.*s", c->noun, verb, size, rest);
+            ck_assert_msg(parse_line(line, &o, error) == c, "%s %s: %s", c->noun, verb, error);
+            rest += size;
+        } while (*rest++ != '\0');
+    }
+}
+END_TEST
+
+static const struct {
+    const char *line;
+    bool is_valid;
+    const char *queue;
+} QUEUE_LINES[] = {
+    {"dlq list orders", true, "orders"},
+    {"dlq list --queue orders", true, "orders"},
+    {"dlq list jobs --queue orders", false, "orders"},
+    {"dlq list orders jobs", false, NULL},
+    {"dlq redrive orders --all", true, "orders"},
+    {"dlq redrive 01900000-0000-7000-8000-000000000000", true, NULL},
+    {"stats day orders", true, "orders"},
+    {"stats day 2026-11-30", true, NULL},
+    {"pub hello", true, NULL},
+    {"pub orders hello", true, "orders"},
+    {"replay list cms", true, "cms"},
+    {"backup verfy file", false, NULL},
+};
+
+START_TEST(the_queue_can_be_the_first_argument)
+{
+    char line[128];
+    char error[OPTIONS_ERROR_BYTES];
+    struct options o;
+    (void)snprintf(line, sizeof line, "%s", QUEUE_LINES[_i].line);
+    ck_assert((parse_line(line, &o, error) != NULL) == QUEUE_LINES[_i].is_valid);
+    ck_assert_pstr_eq(o.queue, QUEUE_LINES[_i].queue);
+}
+END_TEST
+
 Suite *
 table_suite(void)
 {
@@ -173,6 +242,9 @@ table_suite(void)
     tcase_add_test(c, unknown_and_api_only_commands_are_not_found);
     tcase_add_test(c, a_command_accepts_its_own_options_and_those_of_its_transports);
     tcase_add_loop_test(c, command_lines_are_validated, 0, sizeof LINES / sizeof LINES[0]);
+    tcase_add_test(c, every_example_is_a_valid_command_line);
+    tcase_add_loop_test(c, the_queue_can_be_the_first_argument, 0,
+                        sizeof QUEUE_LINES / sizeof QUEUE_LINES[0]);
     suite_add_tcase(s, c);
     return s;
 }

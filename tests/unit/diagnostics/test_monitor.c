@@ -447,6 +447,7 @@ START_TEST(the_worst_queues_are_listed_and_the_rest_is_summed)
     expect("'total':{'queues':61,'waiting':1,'in_flight':0,'dead':0,'retrying':0,'"
            "delayed':0,'in':1."
            "00,");
+    expect("'busiest':[{'queue':'demo',");
     expect("'rest':{'queues':11,'waiting':0,");
     report_queues(new_report(), "q5");
     expect("'total':{'queues':11,");

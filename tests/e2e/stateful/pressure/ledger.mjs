@@ -30,7 +30,7 @@ export async function checkLedgerIsCarried(nodes, names) {
   await mustSucceed(...socket, "backup", file, "--queue", queue);
   await mustSucceed(...socket, "queue", "restore", queue, file, "--as", "carried");
   assert.deepEqual((await show("carried")).ledger, ledger);
-  await mustSucceed(...socket, "msg", "add", "held", "--queue", "carried");
+  await mustSucceed(...socket, "pub", "held", "--queue", "carried");
   const target = await Cluster.up({ nodes: 1 });
   try {
     process.env.XDG_CONFIG_HOME = join(target.dir, "config");

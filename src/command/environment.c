@@ -1,0 +1,82 @@
+/* Lists and formats the environment variables for clients. */
+#include "command/environment.h"
+
+#include <string.h>
+
+/* For most real AWS regions, `aws sqs` in version 1 of the AWS CLI ignores AWS_ENDPOINT_URL
+ * and sends its requests to AWS. */
+#define REGION "local"
+
+static void
+add(struct environment *e, const char *name, const char *value)
+{
+    if (value == NULL || value[0] == '\0')
+        return;
+    e->variables[e->count].name = name;
+    e->variables[e->count++].value = value;
+}
+
+void
+environment_init(struct environment *e, const struct environment_source *s)
+{
+    e->count = 0;
+    add(e, "HOLDFAST_URL", s->websocket_urls);
+    add(e, "HOLDFAST_ADMIN_URL", s->admin_urls);
+    add(e, "HOLDFAST_ACCESS_KEY", s->key);
+    add(e, "HOLDFAST_CA", s->ca);
+    add(e, "HOLDFAST_HOST", s->host);
+    if (s->sqs_url == NULL || s->sqs_url[0] == '\0')
+        return;
+    add(e, "AWS_ENDPOINT_URL", s->sqs_url);
+    /* Also set the variables for SQS and SNS, because values inherited from the user's environment
+     * would override AWS_ENDPOINT_URL. */
+    add(e, "AWS_ENDPOINT_URL_SQS", s->sqs_url);
+    add(e, "AWS_ENDPOINT_URL_SNS", s->sqs_url);
+    add(e, "AWS_ACCESS_KEY_ID", s->key_id);
+    add(e, "AWS_SECRET_ACCESS_KEY", s->secret);
+    /* The AWS SDKs require a region, and differ in the variable that they read it from. */
+    add(e, "AWS_REGION", REGION);
+    add(e, "AWS_DEFAULT_REGION", REGION);
+    if (strncmp(s->sqs_url, "https:", strlen("https:")) != 0)
+        return;
+    add(e, "AWS_CA_BUNDLE", s->ca);
+    add(e, "NODE_EXTRA_CA_CERTS", s->ca); /* The SDK for JavaScript ignores AWS_CA_BUNDLE. */
+}
+
+/* Appends text as one shell word, with quotes only if they are needed. */
+static void
+put_word(struct bytes *out, const char *text)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyz"
+                                "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.,:/";
+    if (text[strspn(text, plain)] == '\0') {
+        bytes_put_text(out, text);
+        return;
+    }
+    bytes_put_u8(out, '\'');
+    for (; *text != '\0'; text++)
+        if (*text == '\'')
+            bytes_put_text(out, "'\\''");
+        else
+            bytes_put_u8(out, (uint8_t)*text);
+    bytes_put_u8(out, '\'');
+}
+
+void
+environment_put_shell(const struct environment *e, struct bytes *out)
+{
+    for (size_t i = 0; i < e->count; i++) {
+        bytes_printf(out, "export %s=", e->variables[i].name);
+        put_word(out, e->variables[i].value);
+        bytes_put_u8(out, '\n');
+    }
+}
+
+void
+environment_put_json(const struct environment *e, struct json_writer *w)
+{
+    json_object_begin(w, "env");
+    for (size_t i = 0; i < e->count; i++)
+        json_put_string(w, e->variables[i].name, e->variables[i].value);
+    json_object_end(w);
+}

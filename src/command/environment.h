@@ -1,0 +1,39 @@
+/* The environment variables that configure holdfastctl, the client libraries and the AWS tools.
+ * `holdfastctl env` and `holdfastd --dev` print them. */
+#ifndef HF_COMMAND_ENVIRONMENT_H
+#define HF_COMMAND_ENVIRONMENT_H
+
+#include "base/json/json.h"
+
+#define ENVIRONMENT_VARIABLES_MAX 14
+
+/* Describes a cluster. A NULL or empty string omits the variables that depend on it. */
+struct environment_source {
+    const char *websocket_urls;
+    const char *admin_urls;
+    const char *sqs_url;
+    const char *ca;
+    const char *host;
+    const char *key; /* ID:SECRET */
+    const char *key_id;
+    const char *secret;
+};
+
+struct environment {
+    struct {
+        const char *name;
+        const char *value;
+    } variables[ENVIRONMENT_VARIABLES_MAX];
+    size_t count;
+};
+
+/* Lists the variables in e, which borrows the strings of s. */
+void environment_init(struct environment *e, const struct environment_source *s);
+
+/* Appends a line "export NAME=VALUE" for each variable, quoted for a POSIX shell. */
+void environment_put_shell(const struct environment *e, struct bytes *out);
+
+/* Writes the variables as the object "env". */
+void environment_put_json(const struct environment *e, struct json_writer *w);
+
+#endif

@@ -1,0 +1,71 @@
+/* Implements env, which prints the addresses and the access key in use as environment variables. */
+#include "command/environment.h"
+#include "ctl/cli/exit.h"
+#include "ctl/commands/commands.h"
+#include "ctl/transport/https.h"
+#include "ctl/transport/listeners.h"
+
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+static void
+print_environment(const struct options *o, const struct environment_source *source)
+{
+    struct environment e;
+    struct bytes json = {.is_secret = true};
+    struct bytes text = {.is_secret = true};
+    struct json_writer w;
+    environment_init(&e, source);
+    environment_put_shell(&e, &text);
+    bytes_put_text(&text, "# To set these variables, run: eval \"$(holdfastctl env)\"");
+    json_write_begin(&w, &json);
+    json_object_begin(&w, NULL);
+    environment_put_json(&e, &w);
+    json_object_end(&w);
+    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
+    bytes_fini(&json);
+    bytes_fini(&text);
+}
+
+enum ctl_exit
+ctl_env(const struct options *o, int argc, char **argv)
+{
+    const struct https_target *https = o->state->https;
+    char websocket[DIAL_URLS_MAX];
+    char sqs[DIAL_URLS_MAX];
+    char ca[PATH_MAX] = "";
+    char key[sizeof https->key];
+    (void)argc;
+    (void)argv;
+    if (https == NULL)
+        return ctl_fail(
+            o, CTL_USAGE,
+            "env requires an admin port and an access key: see holdfastctl help connection");
+    if (https->ca != NULL && realpath(https->ca, ca) == NULL)
+        return ctl_fail_file(o, https->ca);
+    enum ctl_exit code = listeners_find(o, "websocket-listen", "wss", websocket);
+    if (code == CTL_DONE)
+        code = listeners_find(o, "sqs-tls-listen", "https", sqs);
+    if (code == CTL_DONE && sqs[0] == '\0')
+        code = listeners_find(o, "sqs-listen", "http", sqs);
+    if (code != CTL_DONE)
+        return code;
+    if (sqs[0] == '\0')
+        ctl_note(o, "the AWS variables are omitted, because the nodes have no sqs-tls-listen");
+    sqs[strcspn(sqs, ",")] = '\0'; /* The AWS tools accept only one endpoint. */
+    (void)snprintf(key, sizeof key, "%s:%s", https->key.id, https->key.secret);
+    const struct environment_source source = {
+        .websocket_urls = websocket,
+        .admin_urls = https->urls,
+        .sqs_url = sqs,
+        .ca = ca,
+        .host = https->host,
+        .key = key,
+        .key_id = https->key.id,
+        .secret = https->key.secret,
+    };
+    print_environment(o, &source);
+    explicit_bzero(key, sizeof key);
+    return CTL_DONE;
+}

@@ -1,0 +1,107 @@
+/* Finds client listeners with the command "node ports". Nodes with the same admin port form a group
+ * and are assumed to have the same listeners. Any member answers for its group, so a node that is
+ * down causes no delay and remains in the result. Host names never come from a reply, so the access
+ * key is sent only to hosts that the user has named. */
+#include "ctl/transport/listeners.h"
+
+#include "ctl/cli/answer.h"
+#include "ctl/transport/https.h"
+#include "ctl/transport/socket.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define PORT_BYTES 24
+
+static bool
+next_address(const char **at, struct dial_address *ret_address)
+{
+    struct slice url;
+    return dial_next_url(at, &url) && dial_parse(url, ret_address) == NULL;
+}
+
+/* Appends a URL to a list, unless the list is full. */
+static void
+append_url(char urls[DIAL_URLS_MAX], const char *scheme, const char *host, const char *port)
+{
+    size_t used = strlen(urls);
+    int size = snprintf(urls + used, DIAL_URLS_MAX - used,
+                        strchr(host, ':') != NULL ? "%s%s://[%s]:%s" : "%s%s://%s:%s",
+                        used > 0 ? "," : "", scheme, host, port);
+    if (size < 0 || (size_t)size >= DIAL_URLS_MAX - used)
+        urls[used] = '\0';
+}
+
+/* Moves the URLs with the same port as the first one from urls to the empty list `group`. */
+static void
+split_group(char urls[DIAL_URLS_MAX], char group[DIAL_URLS_MAX])
+{
+    char others[DIAL_URLS_MAX] = "";
+    struct dial_address first = {.port = ""};
+    struct dial_address a;
+    for (const char *at = urls; next_address(&at, &a);) {
+        if (group[0] == '\0')
+            first = a;
+        append_url(strcmp(a.port, first.port) == 0 ? group : others, "https", a.host, a.port);
+    }
+    memcpy(urls, others, sizeof others);
+}
+
+/* Requests the port of a listener from any node of a group. Leaves ret_port unchanged if the node
+ * has no such listener. */
+static enum ctl_exit
+request_port(const struct options *o, const char *group, const char *key, char ret_port[PORT_BYTES])
+{
+    static const char *const words[] = {"node", "ports"};
+    struct https_target *https = o->state->https;
+    const char *all = https->urls;
+    struct options plain = *o;
+    struct control_reply reply;
+    struct json_object object;
+    struct slice element;
+    memset(plain.given, 0, sizeof plain.given);
+    https->urls = group;
+    enum ctl_exit code = control_request(&plain, 2, words, &reply);
+    https->urls = all;
+    https->next_address = 0;
+    if (code != CTL_DONE)
+        return code;
+    if (reply.exit != CTL_DONE)
+        code = ctl_fail(o, reply.exit, "%.*s", (int)reply.text.size, (const char *)reply.text.data);
+    json_object_init(&object);
+    (void)reply_parse(slice_of(reply.json.data, reply.json.size), &object);
+    for (struct slice rest = reply_array(&object, "listeners"); reply_next(&rest, &element);)
+        if (reply_parse(element, &object) &&
+            slice_equal(reply_text(&object, "key"), slice_from_text(key)))
+            (void)snprintf(ret_port, PORT_BYTES, "%" PRIu64, reply_u64(&object, "port"));
+    json_object_fini(&object);
+    control_reply_fini(&reply);
+    return code;
+}
+
+enum ctl_exit
+listeners_find(const struct options *o,
+               const char *key,
+               const char *scheme,
+               char ret_urls[DIAL_URLS_MAX])
+{
+    char urls[DIAL_URLS_MAX] = "";
+    struct dial_address a;
+    enum ctl_exit code = CTL_FAILED;
+    bool has_reply = false;
+    for (const char *at = o->state->https->urls; next_address(&at, &a);)
+        append_url(urls, "https", a.host, a.port);
+    ret_urls[0] = '\0';
+    ctl_silence(o, true);
+    while (urls[0] != '\0' && code != CTL_DENIED) { /* Each round removes at least one URL. */
+        char group[DIAL_URLS_MAX] = "";
+        char port[PORT_BYTES] = "";
+        split_group(urls, group);
+        code = request_port(o, group, key, port);
+        has_reply |= code == CTL_DONE;
+        for (const char *at = group; port[0] != '\0' && next_address(&at, &a);)
+            append_url(ret_urls, scheme, a.host, port);
+    }
+    ctl_silence(o, false);
+    return has_reply ? CTL_DONE : ctl_fail(o, code, "%s", o->state->silenced);
+}

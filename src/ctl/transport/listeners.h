@@ -1,0 +1,15 @@
+/* Derives the URLs of a cluster's client listeners from the URLs of its admin ports. */
+#ifndef HF_CTL_TRANSPORT_LISTENERS_H
+#define HF_CTL_TRANSPORT_LISTENERS_H
+
+#include "ctl/cli/options.h"
+
+/* Writes "scheme://HOST:PORT,..." for the nodes in o->state->https that have the listener with the
+ * configuration key `key`. The result is empty if none has it. If no node reports its ports, prints
+ * an error and returns the exit code. */
+enum ctl_exit listeners_find(const struct options *o,
+                             const char *key,
+                             const char *scheme,
+                             char ret_urls[DIAL_URLS_MAX]) MUST_USE;
+
+#endif
