@@ -187,7 +187,7 @@ options_read(struct options *o,
     bool is_over = false; /* True after "--". */
     size_t count = 0;
     for (size_t i = 0, used; i < argc; i += used) {
-        const char *word = argv[i];
+        const char *word = program == SCOPE_CLI && strcmp(argv[i], "-h") == 0 ? "--help" : argv[i];
         /* holdfastctl treats "-x" as an option, because the user probably mistyped one.
          * The server treats it as an ordinary argument, such as a name. */
         bool is_option =

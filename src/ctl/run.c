@@ -105,8 +105,7 @@ choose_transport(const struct options *o,
     enum ctl_exit code = target_find(o, target);
     if (code != CTL_DONE)
         return code;
-    bool prefers_wss = c->prefers_wss || command_transports(c) == ON_WSS;
-    if (!prefers_wss || target->url == NULL)
+    if (!c->prefers_wss || target->url == NULL)
         target_prefer_admin_port(o, target);
     bool is_https = target->url != NULL && dial_is_https(target->url);
     if (!is_https && is_named && (command_transports(c) & ON_WSS) == 0)
@@ -117,7 +116,7 @@ choose_transport(const struct options *o,
     if (code == CTL_DONE && is_https) {
         o->state->https = https;
         code = target_get_https(o, target, https);
-        return code == CTL_DONE && prefers_wss ? switch_to_websocket(o) : code;
+        return code == CTL_DONE && c->prefers_wss ? switch_to_websocket(o) : code;
     }
     o->state->is_client = is_client(o, c, target->url != NULL);
     return code;
@@ -200,6 +199,15 @@ run_command(struct options *o, const struct command_def *c, int argc, char **arg
 static void
 put_suggestion(const char *noun, const char *typed, char *out, size_t size)
 {
+    static const char *const synonyms[][2] = {{"publish", "pub"},       {"send", "pub"},
+                                              {"consume", "sub"},       {"receive", "sub"},
+                                              {"subscribe", "sub"},     {"redrive", "dlq redrive"},
+                                              {"retry", "dlq redrive"}, {"purge", "msg purge"}};
+    for (size_t i = 0; i < sizeof synonyms / sizeof synonyms[0]; i++)
+        if (strcmp(typed, synonyms[i][0]) == 0) {
+            (void)snprintf(out, size, " ('%s'?)", synonyms[i][1]);
+            return;
+        }
     struct nearest n;
     nearest_begin(&n, slice_from_text(typed));
     for (const struct ctl_noun *i = table_nouns(); noun == NULL && i->noun != NULL; i++)

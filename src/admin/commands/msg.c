@@ -101,7 +101,7 @@ handle_msg_history(struct command *command)
     struct uuid id;
     struct history_report history_report;
     if (!command_read_id(command->args[0], &id)) {
-        command_fail(command, EXIT_USAGE, "a valid message id is required");
+        command_fail(command, EXIT_USAGE, "'%s' is not a valid message id", command->args[0]);
         return;
     }
     const struct queue *q = command_find_queue(command);

@@ -1,6 +1,7 @@
 /* Prints a node's lists of queues, members, sessions and other objects as tables that
  * fit the terminal. */
 #include "base/text/plural.h"
+#include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/terminal.h"
 #include "ctl/commands/commands.h"

@@ -135,19 +135,36 @@ publish_lines(struct pub *p)
     return code;
 }
 
+/* Contacts the server, so that the command fails before it reads any input. */
+static enum ctl_exit
+open_transport(struct pub *p)
+{
+    static const char *const probe[] = {"node", "ports"};
+    const struct options *o = p->o;
+    if (o->state->is_client) {
+        struct holdfast_error error;
+        enum ctl_exit code = library_open(&p->library, o, "publisher");
+        if (code == CTL_DONE && publisher_log_in(p->library.client, o->queue, &error) != 0)
+            code = library_fail(&p->library, &error);
+        return code;
+    }
+    if (o->is_copy)
+        return ctl_fail(o, CTL_USAGE,
+                        "the control socket does not support --copy: use --url or --context");
+    struct options plain = *o;
+    struct control_reply reply = {.exit = CTL_FAILED};
+    memset(plain.given, 0, sizeof plain.given);
+    enum ctl_exit code = control_request(&plain, 2, probe, &reply);
+    control_reply_fini(&reply);
+    return code;
+}
+
 static enum ctl_exit
 publish_all(const struct options *o, int argc, char **argv)
 {
     struct pub p = {.o = o};
-    struct holdfast_error error;
     uint64_t count = o->count == 0 ? 1 : o->count;
-    bool is_client = o->state->is_client;
-    if (o->is_copy && !is_client)
-        return ctl_fail(o, CTL_USAGE,
-                        "the control socket does not support --copy: use --url or --context");
-    enum ctl_exit code = is_client ? library_open(&p.library, o, "publisher") : CTL_DONE;
-    if (code == CTL_DONE && is_client && publisher_log_in(p.library.client, o->queue, &error) != 0)
-        code = library_fail(&p.library, &error); /* Fail before reading any input. */
+    enum ctl_exit code = open_transport(&p);
     if (code == CTL_DONE && (argc == 0 || strcmp(argv[0], "-") == 0))
         code = publish_lines(&p);
     else

@@ -4,6 +4,7 @@
 
 #include "base/text/text.h"
 #include "client/connect.h"
+#include "command/table.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/transport/login_file.h"
@@ -176,6 +177,9 @@ connect_to(const struct options *o, struct login_target *t, struct wsclient **re
     if (client_check_queue(o->queue, &error) != 0)
         return ctl_fail(o, CTL_USAGE, "%s", error.reason);
     enum status st = connect_any(&options, &reason, ret_client);
+    if (st == ST_NOTFOUND && o->queue == NULL && o->state->command->prefers_wss)
+        bytes_printf(&reason, ". To select a queue by name, run: holdfastctl %s QUEUE ...",
+                     o->state->command->noun);
     if (st != ST_OK)
         code =
             ctl_fail(o, exit_of_connect(st), "%.*s", (int)reason.size, (const char *)reason.data);

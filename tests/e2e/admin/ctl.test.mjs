@@ -131,6 +131,7 @@ after(() => {
 
 test("the first help fits in 50 lines, and help --all lists every command", () => {
   const help = ctl(["--help"]).stdout;
+  assert.equal(ctl(["-h"]).stdout, help);
   const lines = help.trimEnd().split("\n");
   assert.ok(lines.length <= 50 && lines.every((line) => line.length <= 80), help);
   const listed = (text) => table().filter((c) => new RegExp(`^  ${name(c)}\\b`, "m").test(text));
@@ -208,6 +209,7 @@ test("an unknown command, unknown option or extra argument prints one JSON error
     [["queue", "nonsense"], /no command 'queue nonsense'/],
     [["queue"], /requires a verb/],
     [["queue", "lst"], /no command 'queue lst' \('queue list'\?\): see/],
+    [["publish", "x"], /\('pub'\?\)/],
     [["quue", "list"], /\('queue'\?\)/],
     [["queue", "list", "--sokcet", "x"], /no option --sokcet \(--socket\?\): add --help/],
     [["queue", "list", "more"], /usage: holdfastctl queue list/],

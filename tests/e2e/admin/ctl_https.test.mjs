@@ -1,15 +1,16 @@
 // Tests holdfastctl over the admin port: equivalence with the control socket, the sources of the access key, and
 // errors.
 import assert from "node:assert/strict";
-import { execFile, execFileSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import https from "node:https";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { promisify } from "node:util";
 import { Cluster, program, until } from "../lib/harness.mjs";
 
-const EXIT = { failed: 1, usage: 2, notFound: 4, unreachable: 6, denied: 8, timeout: 9 };
+const EXIT = { failed: 1, usage: 2, notFound: 4, unreachable: 6, refused: 7, denied: 8, timeout: 9 };
 let cluster, follower, key, remote;
 
 const path = (name) => join(cluster.dir, name);
@@ -190,6 +191,7 @@ test("one context serves all commands, also if a node is down", async () => {
   assert.match(await good("status", env), /^node +role[^]* leader [^]*problem/);
   assert.equal((await json("dlq redrive orders --all", env)).redriven, 1);
   assert.equal(await good("sub orders --count 1", env), "hello\n");
+  await bad("sub --host absent.q.localhost", EXIT.refused, /holdfastctl sub QUEUE/, env);
   await good("bench orders --count 1 --yes", env);
   await bad("pub orders x --context all --url https://localhost:1", EXIT.unreachable, /localhost:1/, env);
 });
@@ -197,7 +199,8 @@ test("one context serves all commands, also if a node is down", async () => {
 test("env prints variables that a shell and holdfastctl accept", async () => {
   const script = `eval "$("$0" env ${remote})" && cd / && "$0" pub demo x >/dev/null && "$0" env --json`;
   const options = { cwd: cluster.dir, env: { ASAN_OPTIONS: process.env.ASAN_OPTIONS } };
-  const { env } = JSON.parse(execFileSync("/bin/sh", ["-c", script, program("ctl", "holdfastctl")], options));
+  const { stdout } = await promisify(execFile)("/bin/sh", ["-c", script, program("ctl", "holdfastctl")], options);
+  const { env } = JSON.parse(stdout);
   assert.equal(new URL(env.HOLDFAST_URL).port, new URL(follower.url).port);
   assert.equal(new URL(env.AWS_ENDPOINT_URL).href, new URL(follower.sqs_tls).href);
   assert.deepEqual(
