@@ -151,7 +151,7 @@ describe(const struct state *s,
         copy_printable(read_slice(&r, size), f->id);
     } else if (decoded != NULL && type == RECORD_PUBLISH) {
         uuid_format(&decoded->publish.id, f->id);
-    } else if (decoded != NULL && type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE) {
+    } else if (decoded != NULL && record_subject(type) == SUBJECT_MESSAGE) {
         uuid_format(&decoded->message.id, f->id);
     }
 }

@@ -117,10 +117,9 @@ show_record(struct show *show, const struct record *record)
         show_publish(show, &record->publish);
     } else if (type == RECORD_SETTINGS_SET) {
         show_settings(out, &record->settings);
-    } else if ((type >= RECORD_SESSION_OPEN && type <= RECORD_SESSION_RECEIVED) ||
-               type == RECORD_SESSION_CLOSE) {
+    } else if (type == RECORD_SESSION_OPEN || record_subject(type) == SUBJECT_SESSION) {
         show_session(show, record);
-    } else if (type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE) {
+    } else if (record_subject(type) == SUBJECT_MESSAGE) {
         bytes_printf(out, "%s %s", record_type_name(type),
                      name_of(&show->messages, &record->message.id));
         if (type == RECORD_ASSIGN)

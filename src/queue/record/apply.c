@@ -352,15 +352,18 @@ static const struct uuid *
 message_id_of(const struct record *record)
 {
     enum record_type type = record->type;
-    if (type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE)
+    if (record_subject(type) == SUBJECT_MESSAGE)
         return &record->message.id;
     if (type == RECORD_REDRIVE && uuid_compare(&record->bulk.first, &record->bulk.last) == 0)
         return &record->bulk.first;
+    if (record_subject(type) != SUBJECT_DELIVERY)
+        return NULL;
     if (type == RECORD_LEASE || type == RECORD_EXTEND)
         return &record->lease.id;
     if (type == RECORD_RETURN)
         return &record->back.id;
-    return type == RECORD_REASON ? &record->reason.id : NULL;
+    assert(type == RECORD_REASON);
+    return &record->reason.id;
 }
 
 /* Returns true if the record continues the leadership transfer in progress, in which
@@ -457,13 +460,6 @@ state_is_readable(const struct state *s)
     return s->format_version <= FORMAT_VERSION_CURRENT;
 }
 
-static bool
-refers_to_session(enum record_type type)
-{
-    return (type >= RECORD_SESSION_RESUME && type <= RECORD_SESSION_RECEIVED) ||
-           type == RECORD_SESSION_CLOSE || type == RECORD_SESSION_REATTACH;
-}
-
 /* Returns false if the record refers to a subscription that does not exist. q is the queue or topic
  * to which the record applies. */
 static bool
@@ -486,11 +482,12 @@ state_missing_dependency(const struct state *s, const struct record *record)
     const struct queue *q = state_queue(s, record->queue);
     if (q == NULL)
         return "the record refers to an unknown queue";
-    if ((type >= RECORD_PAGE_OUT && type <= RECORD_SEGMENT_DROP) || type == RECORD_STATS_SEAL)
+    if (record_subject(type) == SUBJECT_SEGMENT)
         return backlog_mismatch(q, record);
     if (!has_its_subscription(s, q, record))
         return "the record refers to an unknown subscription";
-    if (refers_to_session(type) && queue_session_by_number(q, record->session.session) == NULL)
+    if (record_subject(type) == SUBJECT_SESSION &&
+        queue_session_by_number(q, record->session.session) == NULL)
         return "the record refers to an unknown session";
     const struct uuid *id = message_id_of(record);
     if (id == NULL)

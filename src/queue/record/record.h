@@ -90,13 +90,33 @@ struct record {
     };
 };
 
+/* What a record changes. Except for SUBJECT_CLUSTER, the subject belongs to record.queue. */
+enum record_subject {
+    SUBJECT_QUEUE, /* The queue or topic itself. This includes adding a message or a session. */
+    SUBJECT_CLUSTER,
+    SUBJECT_SESSION,  /* The existing session in record.session. */
+    SUBJECT_MESSAGE,  /* The existing message in record.message. */
+    SUBJECT_DELIVERY, /* The lease, retry or failure reason of one existing message. */
+    SUBJECT_SEGMENT,  /* Segment files, which backlog_mismatch() checks. */
+};
+
+/* Returns the type's subject from records.def, or SUBJECT_QUEUE for an unknown type. */
+static inline enum record_subject
+record_subject(enum record_type type)
+{
+    static const uint8_t subjects[RECORD_TYPE_COUNT] = {
+#define RECORD(TYPE, number, name, SUBJECT) [number] = SUBJECT_##SUBJECT,
+#include "queue/record/records.def"
+#undef RECORD
+    };
+    return type < RECORD_TYPE_COUNT ? (enum record_subject)subjects[type] : SUBJECT_QUEUE;
+}
+
 /* Returns true if records of this type refer to a queue. */
 static inline bool
 record_has_queue(enum record_type type)
 {
-    return type != RECORD_NOOP && type != RECORD_EPOCH && type != RECORD_FORMAT_VERSION &&
-           type != RECORD_ACCESS_SET && type != RECORD_ACCESS_DELETE && type != RECORD_EVENT &&
-           type != RECORD_LOGGED_REPLIES;
+    return record_subject(type) != SUBJECT_CLUSTER;
 }
 
 /* Returns the type's name as holdfast-files(5) lists it, or "unknown". */

@@ -16,85 +16,9 @@
 #include "queue/topic/topic_fields.h"
 
 enum record_type {
-    RECORD_NOOP = 1, /* Only advances cluster time. */
-    /* Starts a new leader's tenure (epoch) and marks all sessions as disconnected but
-     * resumable. */
-    RECORD_EPOCH = 2,
-    RECORD_QUEUE_CREATE = 3,
-    RECORD_QUEUE_DELETE = 4,
-    RECORD_LOGIN_SET = 5,
-    RECORD_SETTINGS_SET = 6,
-    RECORD_PUBLISH = 7,
-    RECORD_ASSIGN = 8,       /* Delivers a waiting message to a session. */
-    RECORD_ACK = 9,          /* Removes an in-flight message. */
-    RECORD_NACK = 10,        /* Rejects an unacknowledged message. */
-    RECORD_DELETE = 11,      /* Deletes a waiting, delayed or in-flight message. */
-    RECORD_MOVE_TO_DLQ = 12, /* Dead-letters a message without a delivery. */
-    RECORD_DLQ_DELETE = 13,
-    RECORD_SESSION_OPEN = 14,
-    RECORD_SESSION_RESUME = 15,
-    RECORD_SESSION_CAPACITY = 16,
-    RECORD_SESSION_SAVE = 17,
-    RECORD_SESSION_END = 18, /* Ends a session and requeues its messages. */
-    /* Records that a session has received its first message. It is needed only if that
-     * message had durability 0, because such a delivery has no ASSIGN record. */
-    RECORD_SESSION_RECEIVED = 19,
-    RECORD_STATS_ROW = 20,
-    RECORD_USAGE_ROW = 21,
-    RECORD_STATS_SEAL = 22, /* Moves statistics and usage rows to a segment file. */
-    RECORD_LEDGER_ADD = 23, /* Counts messages that have no records (queue/message/ledger.h). */
-    /* Deletes the statistics or usage rows before a given day. */
-    RECORD_HISTORY_TRIM = 24,
-    RECORD_FORMAT_VERSION = 25, /* Raises the cluster's format version. */
-    RECORD_REDRIVE = 26,        /* Requeues the dead letters that match a rule. */
-    RECORD_PURGE = 27,          /* Removes the messages that match a rule. */
-    RECORD_SESSION_CLOSE = 28,  /* Like SESSION_END, but by an operator. */
-    RECORD_LEASE = 29,          /* Leases a waiting message until a deadline. */
-    RECORD_EXTEND = 30,         /* Changes the deadline of a lease. */
-    RECORD_LEASES_OVER = 31,    /* Requeues messages with expired leases. */
-    RECORD_RETURN = 32,         /* Returns one in-flight message for a retry. */
-    RECORD_LINK_OPEN = 33,      /* Like SESSION_OPEN, for an AMQP link. */
-    RECORD_REASON = 34,         /* Stores a consumer's failure reason. */
-    RECORD_DEDUPS_FORGET = 37,  /* Removes the oldest deduplication ids. */
-    RECORD_ACCESS_SET = 40,     /* Creates or replaces an access key. */
-    RECORD_ACCESS_DELETE = 41,
-    /* Starts or ends a task, which is a background redrive, move or replay. */
-    RECORD_TASK_SET = 43,
-    /* Moves the next batch of messages for a running redrive or move task. */
-    RECORD_TASK_STEP = 44,
-    /* Turns a queue that the same log entry created into a topic. */
-    RECORD_TOPIC_CREATE = 45,
-    RECORD_TOPIC_TRIM = 46,       /* Drops the oldest archive segments. */
-    RECORD_SUBSCRIPTION_SET = 47, /* Creates or replaces a subscription. */
-    RECORD_FEED = 48,             /* Adds archived messages to a subscription. */
-    RECORD_EVENT = 50,            /* Adds an audit event or a notification. */
-    /* Carries replies to client requests, so that they survive a leader change
-     * (broker/reply_log.h). Does not change the state. */
-    RECORD_LOGGED_REPLIES = 51,
-    /* Marks a session as connected again after a failover that its client's connection
-     * survived. */
-    RECORD_SESSION_REATTACH = 52,
-    RECORD_PAGE_OUT = 53, /* Moves resident messages to a segment file. */
-    RECORD_PAGE_IN = 54,  /* Makes messages from a segment file resident. */
-    /* Deletes segments with all the messages that remain in them. */
-    RECORD_SEGMENT_DROP = 55,
-    RECORD_PRODUCER_SET = 56, /* Creates or updates a producer (queue/message/producer.h). */
-    RECORD_PRODUCER_DELETE = 57,
-    RECORD_QUEUE_PAUSE = 59,       /* Pauses or resumes the delivery of a queue's messages. */
-    RECORD_SUBSCRIPTION_SEEK = 60, /* Changes a subscription's position. */
-    RECORD_SUBSCRIPTION_DELETE = 61,
-    /* Lists the subscriptions whose filters match the next PUBLISH record of a topic. */
-    RECORD_MATCHES = 62,
-    /* Counts a replay or redrive towards a queue's daily limits. */
-    RECORD_DAILY_TASKS = 63,
-    RECORD_METADATA_SET = 64, /* Replaces a queue's tags and stored attributes. */
-    /* Turns a queue that the same log entry created into a dedicated queue. */
-    RECORD_QUEUE_DEDICATE = 68,
-    RECORD_IMPORT_MESSAGE = 69, /* Adds a message from another cluster or a backup. */
-    /* Adds an imported deduplication id, or a publish of an imported producer. */
-    RECORD_IMPORT_PUBLISHED = 70,
-    RECORD_TOPIC_POSITION = 71, /* Sets the sequence number of an imported topic. */
-    RECORD_QUEUE_FENCE = 75,    /* Replaces a queue's fence (queue/fence.h). */
+#define RECORD(TYPE, number, name, SUBJECT) RECORD_##TYPE = (number),
+#include "queue/record/records.def"
+#undef RECORD
     RECORD_TYPE_COUNT
 };
 

@@ -396,8 +396,7 @@ rig_sample(enum record_type type)
         record.settings.items[1].value = 10;
     } else if (type == RECORD_PUBLISH) {
         fill_sample_publish(&record.publish);
-    } else if ((type >= RECORD_SESSION_OPEN && type <= RECORD_SESSION_RECEIVED) ||
-               type == RECORD_SESSION_CLOSE || type == RECORD_SESSION_REATTACH) {
+    } else if (type == RECORD_SESSION_OPEN || record_subject(type) == SUBJECT_SESSION) {
         fill_sample(&record);
     } else if (type == RECORD_REDRIVE || type == RECORD_PURGE) {
         fill_sample_bulk(&record);
@@ -444,9 +443,10 @@ rig_sample(enum record_type type)
         record.producer = (struct record_producer){.id.b = {1}, .generation = 2};
     } else if (type == RECORD_FEED) {
         record.feed = (struct record_feed){.cursor = {4711, 12}, .count = 3};
-    } else if (type >= RECORD_PAGE_OUT && type <= RECORD_SEGMENT_DROP) {
+    } else if (record_subject(type) == SUBJECT_SEGMENT) {
         fill_sample_paging(&record);
-    } else if (type >= RECORD_IMPORT_MESSAGE && type <= RECORD_TOPIC_POSITION) {
+    } else if (type == RECORD_IMPORT_MESSAGE || type == RECORD_IMPORT_PUBLISHED ||
+               type == RECORD_TOPIC_POSITION) {
         fill_sample_import(&record);
     } else if (type == RECORD_TASK_SET) {
         record.task = (struct queue_task){.total = 9, .key_size = 1, .target_name = "to"};
