@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "queue/record/record_check.h"
+#include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
@@ -402,34 +403,31 @@ events_undo(struct state *s, const struct undo_record *undo)
 
 /* --- Encoding --- */
 
+static void
+code_event(struct record_codec c, struct record_event *fields)
+{
+    CODE_U64(c, fields->at_ms);
+    CODE_QUEUE_NUMBER(c, fields->queue);
+    CODE_QUEUE_NUMBER(c, fields->topic);
+    CODE_U8(c, fields->action);
+    CODE_U8(c, fields->actor_kind);
+    CODE_U8(c, fields->via);
+    CODE_SLICE(c, fields->actor, CODE_U32);
+    CODE_SLICE(c, fields->name, CODE_U32);
+    CODE_SLICE(c, fields->topic_name, CODE_U32);
+    CODE_SLICE(c, fields->details, CODE_U32);
+}
+
 void
 events_encode(struct bytes *out, const struct record_event *fields)
 {
-    bytes_put_u64(out, fields->at_ms);
-    queue_number_put(out, fields->queue);
-    queue_number_put(out, fields->topic);
-    bytes_put_u8(out, fields->action);
-    bytes_put_u8(out, fields->actor_kind);
-    bytes_put_u8(out, fields->via);
-    bytes_put_block(out, fields->actor);
-    bytes_put_block(out, fields->name);
-    bytes_put_block(out, fields->topic_name);
-    bytes_put_block(out, fields->details);
+    code_event(ENCODER(out), (struct record_event *)fields);
 }
 
 void
 events_decode(struct reader *r, struct record_event *ret_fields)
 {
-    ret_fields->at_ms = read_u64(r);
-    ret_fields->queue = queue_number_read(r);
-    ret_fields->topic = queue_number_read(r);
-    ret_fields->action = read_u8(r);
-    ret_fields->actor_kind = read_u8(r);
-    ret_fields->via = read_u8(r);
-    ret_fields->actor = read_block(r, SIZE_MAX);
-    ret_fields->name = read_block(r, SIZE_MAX);
-    ret_fields->topic_name = read_block(r, SIZE_MAX);
-    ret_fields->details = read_block(r, SIZE_MAX);
+    code_event(DECODER(r), ret_fields);
     if (!record_event_is_valid(ret_fields))
         r->bad = true;
 }

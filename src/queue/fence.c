@@ -1,6 +1,7 @@
 /* Changes, encodes and decodes the fences of queues. */
 #include "queue/fence.h"
 
+#include "queue/record/record_codec.h"
 #include "queue/undo_records.h"
 
 void
@@ -24,20 +25,24 @@ fence_phase_name(enum fence_phase phase)
     return names[phase];
 }
 
+static void
+code_fence(struct record_codec c, struct queue_fence *fence)
+{
+    CODE_U8(c, fence->phase);
+    code_uuid(c, &fence->move);
+    code_uuid(c, &fence->target);
+}
+
 void
 fence_encode(struct bytes *out, const struct queue_fence *fence)
 {
-    bytes_put_u8(out, fence->phase);
-    bytes_put(out, fence->move.b, UUID_SIZE);
-    bytes_put(out, fence->target.b, UUID_SIZE);
+    code_fence(ENCODER(out), (struct queue_fence *)fence);
 }
 
 void
 fence_decode(struct reader *r, struct queue_fence *ret_fence)
 {
-    ret_fence->phase = read_u8(r);
-    read_copy(r, ret_fence->move.b, UUID_SIZE);
-    read_copy(r, ret_fence->target.b, UUID_SIZE);
+    code_fence(DECODER(r), ret_fence);
 }
 
 bool

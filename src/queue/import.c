@@ -10,6 +10,7 @@
 #include "queue/metadata.h"
 #include "queue/record/format_version.h"
 #include "queue/record/record_check.h"
+#include "queue/record/record_codec.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
@@ -24,23 +25,13 @@
 /* --- Fields that frames and records share --- */
 
 static void
-put_published(struct bytes *out, const struct record_published *published)
+code_published(struct record_codec c, struct record_published *published)
 {
-    bytes_put(out, published->id.b, UUID_SIZE);
-    bytes_put_u64(out, published->received_ms);
-    bytes_put_u64(out, published->producer);
-    bytes_put_u64(out, published->seq);
-    bytes_put_slice(out, published->dedup);
-}
-
-static void
-get_published(struct reader *r, struct record_published *published)
-{
-    read_copy(r, published->id.b, UUID_SIZE);
-    published->received_ms = read_u64(r);
-    published->producer = read_u64(r);
-    published->seq = read_u64(r);
-    published->dedup = read_slice(r, reader_left(r));
+    code_uuid(c, &published->id);
+    CODE_U64(c, published->received_ms);
+    CODE_U64(c, published->producer);
+    CODE_U64(c, published->seq);
+    code_rest(c, &published->dedup);
 }
 
 static bool
@@ -51,19 +42,11 @@ published_is_valid(const struct record_published *published)
 }
 
 static void
-put_position(struct bytes *out, const struct record_topic_position *position)
+code_position(struct record_codec c, struct record_topic_position *position)
 {
-    bytes_put_u64(out, position->sequence);
-    bytes_put_u64(out, position->last_ms);
-    bytes_put_u64(out, position->since_ms);
-}
-
-static void
-get_position(struct reader *r, struct record_topic_position *position)
-{
-    position->sequence = read_u64(r);
-    position->last_ms = read_u64(r);
-    position->since_ms = read_u64(r);
+    CODE_U64(c, position->sequence);
+    CODE_U64(c, position->last_ms);
+    CODE_U64(c, position->since_ms);
 }
 
 static bool
@@ -213,31 +196,23 @@ has_topic(enum import_frame_type type)
 }
 
 static void
-put_topic(struct bytes *out, const struct import_frame *frame)
+code_topic(struct record_codec c, struct import_frame *frame)
 {
-    bytes_put_u64(out, frame->topic.origin_ms);
-    bytes_put_u64(out, frame->topic.created_ms);
-    bytes_put_u64(out, frame->topic.end_sequence);
-    bytes_put_u64(out, frame->topic.last_ms);
-    bytes_put_u64(out, frame->topic.backup_ms);
-    bytes_put_u64(out, frame->sequence);
-    bytes_put_u64(out, frame->missed);
+    CODE_U64(c, frame->topic.origin_ms);
+    CODE_U64(c, frame->topic.created_ms);
+    CODE_U64(c, frame->topic.end_sequence);
+    CODE_U64(c, frame->topic.last_ms);
+    CODE_U64(c, frame->topic.backup_ms);
+    CODE_U64(c, frame->sequence);
+    CODE_U64(c, frame->missed);
     if (frame->type == IMPORT_UNREAD)
-        bytes_put_u8(out, frame->unread);
+        CODE_U8(c, frame->unread);
 }
 
 static bool
 get_topic(struct reader *r, struct import_frame *frame)
 {
-    frame->topic.origin_ms = read_u64(r);
-    frame->topic.created_ms = read_u64(r);
-    frame->topic.end_sequence = read_u64(r);
-    frame->topic.last_ms = read_u64(r);
-    frame->topic.backup_ms = read_u64(r);
-    frame->sequence = read_u64(r);
-    frame->missed = read_u64(r);
-    if (frame->type == IMPORT_UNREAD)
-        frame->unread = read_u8(r);
+    code_topic(DECODER(r), frame);
     return frame->topic.end_sequence < COUNTER_LIMIT &&
            frame->sequence <= frame->topic.end_sequence && frame->missed < COUNTER_LIMIT;
 }
@@ -248,7 +223,7 @@ import_frame_put(struct bytes *out, const struct import_frame *frame)
     size_t start = begin_frame(out, frame->type);
     bytes_put_block(out, frame->name);
     if (has_topic(frame->type))
-        put_topic(out, frame);
+        code_topic(ENCODER(out), (struct import_frame *)frame);
     if (frame->type == IMPORT_MESSAGE || frame->type == IMPORT_UNREAD) {
         bytes_put_u8(out, frame->message.queue);
         bytes_put_u64(out, frame->message.segment);
@@ -256,9 +231,9 @@ import_frame_put(struct bytes *out, const struct import_frame *frame)
     } else if (frame->type == IMPORT_PRODUCER) {
         record_producer_put(out, &frame->producer);
     } else if (frame->type == IMPORT_PUBLISHED) {
-        put_published(out, &frame->published);
+        code_published(ENCODER(out), (struct record_published *)&frame->published);
     } else if (frame->type == IMPORT_POSITION) {
-        put_position(out, &frame->position);
+        code_position(ENCODER(out), (struct record_topic_position *)&frame->position);
     } else if (frame->type == IMPORT_ARCHIVED) {
         bytes_put_slice(out, frame->archived.encoded);
     } else if (frame->type == IMPORT_REPLAY) {
@@ -316,10 +291,10 @@ get_fields(struct reader *r, struct import_frame *frame)
         return record_producer_is_valid(&frame->producer) &&
                frame->producer.generation < COUNTER_LIMIT;
     case IMPORT_PUBLISHED:
-        get_published(r, &frame->published);
+        code_published(DECODER(r), &frame->published);
         return published_is_valid(&frame->published);
     case IMPORT_POSITION:
-        get_position(r, &frame->position);
+        code_position(DECODER(r), &frame->position);
         return position_is_valid(&frame->position);
     case IMPORT_ARCHIVED:
         return get_archived(r, &frame->archived);
@@ -376,32 +351,17 @@ import_origin_ms(const struct queue *topic)
 /* --- Records --- */
 
 void
-import_record_put(struct bytes *out, const struct record *record)
+import_record_code(struct record_codec c, struct record *record)
 {
     if (record->type == RECORD_IMPORT_PUBLISHED) {
-        put_published(out, &record->published);
+        code_published(c, &record->published);
     } else if (record->type == RECORD_TOPIC_POSITION) {
-        put_position(out, &record->position);
+        code_position(c, &record->position);
     } else {
-        bytes_put_u64(out, record->import.order);
-        queue_number_put(out, record->import.source_queue);
-        bytes_put_u64(out, record->import.segment);
-        bytes_put_slice(out, record->import.stored);
-    }
-}
-
-void
-import_record_get(struct reader *r, struct record *record)
-{
-    if (record->type == RECORD_IMPORT_PUBLISHED) {
-        get_published(r, &record->published);
-    } else if (record->type == RECORD_TOPIC_POSITION) {
-        get_position(r, &record->position);
-    } else {
-        record->import.order = read_u64(r);
-        record->import.source_queue = queue_number_read(r);
-        record->import.segment = read_u64(r);
-        record->import.stored = read_slice(r, reader_left(r));
+        CODE_U64(c, record->import.order);
+        CODE_QUEUE_NUMBER(c, record->import.source_queue);
+        CODE_U64(c, record->import.segment);
+        code_rest(c, &record->import.stored);
     }
 }
 

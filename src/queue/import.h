@@ -151,12 +151,11 @@ void import_published(struct state *s, struct queue *q, const struct record_publ
 
 /* --- Internal to src/queue --- */
 
-/* Appends the fields of an IMPORT_MESSAGE, IMPORT_PUBLISHED or TOPIC_POSITION record. */
-void import_record_put(struct bytes *out, const struct record *record);
+struct record_codec;
 
-/* Decodes the output of import_record_put() according to record->type. Sets r->bad if the input is
- * truncated. */
-void import_record_get(struct reader *r, struct record *record);
+/* Encodes or decodes the fields of an IMPORT_MESSAGE, IMPORT_PUBLISHED or TOPIC_POSITION record,
+ * according to record->type. */
+void import_record_code(struct record_codec c, struct record *record);
 
 /* Returns true if the fields of an IMPORT_MESSAGE, IMPORT_PUBLISHED or TOPIC_POSITION record
  * are within their ranges. */

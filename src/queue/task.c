@@ -6,6 +6,7 @@
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
+#include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
@@ -211,131 +212,99 @@ task_set_daily(struct state *s, struct queue *q, const struct daily_tasks *count
 
 /* --- Encoding --- */
 
+static void
+code_daily(struct record_codec c, struct daily_tasks *counts)
+{
+    CODE_U32(c, counts->day);
+    CODE_U32(c, counts->replays);
+    CODE_U32(c, counts->redrives);
+}
+
 void
 task_daily_encode(struct bytes *out, const struct daily_tasks *counts)
 {
-    bytes_put_u32(out, counts->day);
-    bytes_put_u32(out, counts->replays);
-    bytes_put_u32(out, counts->redrives);
+    code_daily(ENCODER(out), (struct daily_tasks *)counts);
 }
 
 void
 task_daily_decode(struct reader *r, struct daily_tasks *ret_counts)
 {
-    ret_counts->day = read_u32(r);
-    ret_counts->replays = read_u32(r);
-    ret_counts->redrives = read_u32(r);
+    code_daily(DECODER(r), ret_counts);
     if (ret_counts->day == 0)
         r->bad = true;
 }
 
 static void
-put_import(struct bytes *out, const struct task_import *import)
+code_import(struct record_codec c, struct task_import *import)
 {
-    bytes_put_u64(out, import->origin_ms);
-    bytes_put_u64(out, import->last_ms);
-    bytes_put_u64(out, import->skipped_from);
-    bytes_put_u64(out, import->missed);
-    bytes_put_u8(out, import->is_move);
+    CODE_U64(c, import->origin_ms);
+    CODE_U64(c, import->last_ms);
+    CODE_U64(c, import->skipped_from);
+    CODE_U64(c, import->missed);
+    code_bool(c, &import->is_move);
 }
 
 static void
-get_import(struct reader *r, struct task_import *import)
+code_task(struct record_codec c, struct queue_task *task)
 {
-    import->origin_ms = read_u64(r);
-    import->last_ms = read_u64(r);
-    import->skipped_from = read_u64(r);
-    import->missed = read_u64(r);
-    uint8_t is_move = read_u8(r);
-    import->is_move = is_move != 0;
-    r->bad |= is_move > 1;
+    code_uuid(c, &task->id);
+    CODE_U8(c, task->kind);
+    CODE_U8(c, task->state);
+    CODE_U16(c, task->failure);
+    CODE_U32(c, task->rate);
+    CODE_U64(c, task->started_ms);
+    CODE_U64(c, task->ended_ms);
+    CODE_U64(c, task->moved);
+    CODE_U64(c, task->total);
+    CODE_U64(c, task->before_ms);
+    CODE_QUEUE_NUMBER(c, task->target);
+    CODE_U8(c, task->reasons);
+    CODE_U8(c, task->key_size);
+    size_t name_size = strlen(task->target_name);
+    CODE_U8(c, name_size);
+    if (!code_require(c,
+                      task->key_size <= sizeof task->key && name_size < sizeof task->target_name))
+        return;
+    code_raw(c, task->key, task->key_size);
+    code_raw(c, task->target_name, name_size);
+    code_require(c, strlen(task->target_name) == name_size);
+    code_credential(c, &task->credential);
+    if (task_has_cursor(task->kind)) {
+        CODE_U64(c, task->from_ms);
+        code_cursor(c, &task->cursor);
+        CODE_QUEUE_NUMBER(c, task->topic);
+    } else {
+        CODE_U64(c, task->merged);
+        for (unsigned i = 0; i < REMAINING_KINDS; i++)
+            CODE_U64(c, task->remaining[i]);
+    }
+    if (task->kind == TASK_IMPORT)
+        code_import(c, &task->import);
+    if (task->kind == TASK_REDRIVE) {
+        CODE_U32(c, task->max);
+        uint16_t text_size = task->has_text ? task->text_size : NO_TEXT;
+        CODE_U16(c, text_size);
+        if (c.is_decoding && text_size != NO_TEXT) {
+            task->has_text = true;
+            task->text_size = text_size;
+        }
+        if (code_require(c, task->text_size <= sizeof task->text))
+            code_raw(c, task->text, task->text_size);
+    }
 }
 
 void
 task_encode(struct bytes *out, const struct queue_task *task)
 {
-    bytes_put(out, task->id.b, UUID_SIZE);
-    bytes_put_u8(out, (uint8_t)task->kind);
-    bytes_put_u8(out, (uint8_t)task->state);
-    bytes_put_u16(out, task->failure);
-    bytes_put_u32(out, task->rate);
-    bytes_put_u64(out, task->started_ms);
-    bytes_put_u64(out, task->ended_ms);
-    bytes_put_u64(out, task->moved);
-    bytes_put_u64(out, task->total);
-    bytes_put_u64(out, task->before_ms);
-    queue_number_put(out, task->target);
-    bytes_put_u8(out, task->reasons);
-    bytes_put_u8(out, task->key_size);
-    bytes_put_u8(out, (uint8_t)strlen(task->target_name));
-    bytes_put(out, task->key, task->key_size);
-    bytes_put_text(out, task->target_name);
-    bytes_put_u64(out, credential_pack(task->credential));
-    if (task_has_cursor(task->kind)) {
-        bytes_put_u64(out, task->from_ms);
-        cursor_encode(out, task->cursor);
-        queue_number_put(out, task->topic);
-    } else {
-        bytes_put_u64(out, task->merged);
-        for (unsigned i = 0; i < REMAINING_KINDS; i++)
-            bytes_put_u64(out, task->remaining[i]);
-    }
-    if (task->kind == TASK_IMPORT)
-        put_import(out, &task->import);
-    if (task->kind == TASK_REDRIVE) {
-        bytes_put_u32(out, task->max);
-        bytes_put_u16(out, task->has_text ? task->text_size : NO_TEXT);
-        bytes_put(out, task->text, task->text_size);
-    }
+    code_task(ENCODER(out), (struct queue_task *)task);
 }
 
 void
 task_decode(struct reader *r, struct queue_task *ret_task)
 {
-    struct queue_task task = {.failure = 0};
-    read_copy(r, task.id.b, UUID_SIZE);
-    task.kind = (enum task_kind)read_u8(r);
-    task.state = (enum task_state)read_u8(r);
-    task.failure = read_u16(r);
-    task.rate = read_u32(r);
-    task.started_ms = read_u64(r);
-    task.ended_ms = read_u64(r);
-    task.moved = read_u64(r);
-    task.total = read_u64(r);
-    task.before_ms = read_u64(r);
-    task.target = queue_number_read(r);
-    task.reasons = read_u8(r);
-    task.key_size = read_u8(r);
-    uint8_t name_size = read_u8(r);
-    bool sizes_fit = task.key_size <= sizeof task.key && name_size < sizeof task.target_name;
-    if (sizes_fit) {
-        read_copy(r, task.key, task.key_size);
-        read_copy(r, task.target_name, name_size);
-    }
-    task.credential = credential_unpack(read_u64(r));
-    if (task_has_cursor(task.kind)) {
-        task.from_ms = read_u64(r);
-        task.cursor = cursor_decode(r);
-        task.topic = queue_number_read(r);
-    } else {
-        task.merged = read_u64(r);
-        for (unsigned i = 0; i < REMAINING_KINDS; i++)
-            task.remaining[i] = read_u64(r);
-    }
-    if (task.kind == TASK_IMPORT)
-        get_import(r, &task.import);
-    if (task.kind == TASK_REDRIVE) {
-        task.max = read_u32(r);
-        uint16_t text_size = read_u16(r);
-        task.has_text = text_size != NO_TEXT;
-        task.text_size = task.has_text ? text_size : 0;
-        sizes_fit = sizes_fit && task.text_size <= sizeof task.text;
-        if (sizes_fit)
-            read_copy(r, task.text, task.text_size);
-    }
-    if (!sizes_fit || strlen(task.target_name) != name_size || !record_task_is_valid(&task))
-        r->bad = true;
-    *ret_task = task;
+    memset(ret_task, 0, sizeof *ret_task);
+    code_task(DECODER(r), ret_task);
+    r->bad = r->bad || !record_task_is_valid(ret_task);
 }
 
 void

@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "queue/record/record_check.h"
+#include "queue/record/record_codec.h"
 #include "queue/tenant/tenant.h"
 #include "queue/undo_records.h"
 
@@ -171,59 +172,34 @@ access_delete(struct state *s, struct slice id)
     change(s, old, NULL);
 }
 
-void
-access_id_encode(struct bytes *out, struct slice id)
+static void
+code_access(struct record_codec c, struct record_access *fields)
 {
-    bytes_put_u8(out, (uint8_t)id.size);
-    bytes_put_slice(out, id);
-}
-
-void
-access_id_decode(struct reader *r, struct slice *ret_id)
-{
-    uint8_t size = read_u8(r);
-    *ret_id = read_slice(r, size);
+    CODE_SLICE(c, fields->id, CODE_U8);
+    for (int i = 0; i < 2; i++)
+        CODE_SLICE(c, fields->secrets[i], CODE_U8);
+    CODE_U64(c, fields->until_ms);
+    CODE_U32(c, fields->generation);
+    CODE_SLICE(c, fields->rules, CODE_U16);
+    code_bool(c, &fields->quotas.is_exempt);
+    CODE_U16(c, fields->quotas.explicit_mask);
+    for (unsigned id = 0; id < QUOTA_COUNT; id++)
+        if (quota_get(&fields->quotas, id) != QUOTA_AUTO)
+            CODE_U64(c, fields->quotas.values[id]);
 }
 
 void
 access_encode(struct bytes *out, const struct record_access *fields)
 {
     assert(record_access_is_valid(fields));
-    access_id_encode(out, fields->id);
-    for (int i = 0; i < 2; i++) {
-        bytes_put_u8(out, (uint8_t)fields->secrets[i].size);
-        bytes_put_slice(out, fields->secrets[i]);
-    }
-    bytes_put_u64(out, fields->until_ms);
-    bytes_put_u32(out, fields->generation);
-    bytes_put_u16(out, (uint16_t)fields->rules.size);
-    bytes_put_slice(out, fields->rules);
-    bytes_put_u8(out, fields->quotas.is_exempt);
-    bytes_put_u16(out, fields->quotas.explicit_mask);
-    for (unsigned id = 0; id < QUOTA_COUNT; id++)
-        if (quota_get(&fields->quotas, id) != QUOTA_AUTO)
-            bytes_put_u64(out, fields->quotas.values[id]);
+    code_access(ENCODER(out), (struct record_access *)fields);
 }
 
 void
 access_decode(struct reader *r, struct record_access *ret_fields)
 {
-    access_id_decode(r, &ret_fields->id);
-    for (int i = 0; i < 2; i++) {
-        uint8_t size = read_u8(r);
-        ret_fields->secrets[i] = read_slice(r, size);
-    }
-    ret_fields->until_ms = read_u64(r);
-    ret_fields->generation = read_u32(r);
-    uint16_t size = read_u16(r);
-    ret_fields->rules = read_slice(r, size);
-    ret_fields->number = KEY_NONE;
-    uint8_t is_exempt = read_u8(r);
-    r->bad |= is_exempt > 1;
-    ret_fields->quotas = (struct quotas){.is_exempt = is_exempt == 1, .explicit_mask = read_u16(r)};
-    for (unsigned id = 0; id < QUOTA_COUNT; id++)
-        if (quota_get(&ret_fields->quotas, id) != QUOTA_AUTO)
-            ret_fields->quotas.values[id] = read_u64(r);
+    *ret_fields = (struct record_access){.number = KEY_NONE};
+    code_access(DECODER(r), ret_fields);
     if (!record_access_is_valid(ret_fields))
         r->bad = true;
 }

@@ -51,12 +51,4 @@ void access_encode(struct bytes *out, const struct record_access *fields);
  * malformed. */
 void access_decode(struct reader *r, struct record_access *ret_fields);
 
-/* Appends an access key id of 1 to LIMIT_ACCESS_ID_BYTES bytes, preceded by its
- * size. */
-void access_id_encode(struct bytes *out, struct slice id);
-
-/* Decodes an access key id, which borrows from the input. Sets r->bad if its size is
- * out of range. */
-void access_id_decode(struct reader *r, struct slice *ret_id);
-
 #endif

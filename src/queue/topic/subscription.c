@@ -10,6 +10,7 @@
 #include "base/reserved_name.h"
 #include "queue/events.h"
 #include "queue/record/record_check.h"
+#include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/task.h"
@@ -500,46 +501,61 @@ subscriptions_find_fault(const struct state *s)
 
 /* --- Encoding --- */
 
-static void
-put_text(struct bytes *out, struct slice text)
-{
-    bytes_put_varint(out, text.size);
-    bytes_put_slice(out, text);
-}
-
-static struct slice
-get_text(struct reader *r)
-{
-    return read_slice(r, read_varint(r));
-}
-
 enum { REWIND_IS_SET = 1, REWIND_HAS_ENDED = 2, REWIND_HAS_GAP = 4 };
 
 static void
-put_rewind(struct bytes *out, const struct subscription_rewind *rewind)
+code_rewind(struct record_codec c, struct subscription_rewind *rewind)
 {
-    bytes_put_u8(out,
-                 (uint8_t)(rewind->is_set * REWIND_IS_SET + rewind->has_ended * REWIND_HAS_ENDED +
-                           rewind->has_gap * REWIND_HAS_GAP));
+    uint8_t flags =
+        (uint8_t)(rewind->is_set * REWIND_IS_SET + rewind->has_ended * REWIND_HAS_ENDED +
+                  rewind->has_gap * REWIND_HAS_GAP);
+    CODE_U8(c, flags);
+    if (c.is_decoding && flags != 0) {
+        code_require(c, (flags & ~(REWIND_HAS_ENDED | REWIND_HAS_GAP)) == REWIND_IS_SET);
+        rewind->is_set = true;
+        rewind->has_ended = (flags & REWIND_HAS_ENDED) != 0;
+        rewind->has_gap = (flags & REWIND_HAS_GAP) != 0;
+    }
     if (!rewind->is_set)
         return;
-    cursor_encode(out, rewind->origin);
-    bytes_put_u64(out, rewind->until_ms);
+    code_cursor(c, &rewind->origin);
+    CODE_U64(c, rewind->until_ms);
 }
 
 static void
-get_rewind(struct reader *r, struct subscription_rewind *rewind)
+code_subscription(struct record_codec c, enum record_type type, struct subscription_fields *fields)
 {
-    uint8_t flags = read_u8(r);
-    if (flags == 0)
+    struct subscription_position *position = &fields->position;
+    struct subscription_options *options = &fields->options;
+    CODE_SLICE(c, fields->queue, CODE_VARINT);
+    if (type == RECORD_SUBSCRIPTION_DELETE)
         return;
-    if ((flags & ~(REWIND_HAS_ENDED | REWIND_HAS_GAP)) != REWIND_IS_SET)
-        r->bad = true;
-    rewind->is_set = true;
-    rewind->has_ended = (flags & REWIND_HAS_ENDED) != 0;
-    rewind->has_gap = (flags & REWIND_HAS_GAP) != 0;
-    rewind->origin = cursor_decode(r);
-    rewind->until_ms = read_u64(r);
+    uint8_t state = (uint8_t)(position->is_behind + position->is_paused + position->is_suspended);
+    CODE_U8(c, state);
+    if (c.is_decoding) {
+        code_require(c, state <= 3);
+        position->is_behind = state >= 1;
+        position->is_paused = state >= 2;
+        position->is_suspended = state == 3;
+    }
+    code_cursor(c, &position->cursor);
+    CODE_U64(c, position->from_ms);
+    CODE_U64(c, position->missed);
+    code_rewind(c, &position->rewind);
+    if (type == RECORD_SUBSCRIPTION_SEEK)
+        return;
+    code_uuid(c, &fields->id);
+    CODE_U16(c, fields->slot);
+    CODE_U64(c, fields->account);
+    CODE_U32(c, fields->cost_bytes);
+    CODE_U8(c, options->form);
+    CODE_U8(c, options->language);
+    code_bool(c, &options->outlives_queue);
+    CODE_SLICE(c, fields->owner, CODE_VARINT);
+    CODE_SLICE(c, options->filter, CODE_VARINT);
+    CODE_SLICE(c, options->fallback, CODE_VARINT);
+    CODE_SLICE(c, options->notes, CODE_VARINT);
+    CODE_SLICE(c, fields->grantor, CODE_VARINT);
 }
 
 void
@@ -547,77 +563,14 @@ subscription_encode(struct bytes *out,
                     enum record_type type,
                     const struct subscription_fields *fields)
 {
-    const struct subscription_position *position = &fields->position;
-    const struct subscription_options *options = &fields->options;
-    put_text(out, fields->queue);
-    if (type == RECORD_SUBSCRIPTION_DELETE)
-        return;
-    bytes_put_u8(out,
-                 (uint8_t)(position->is_behind + position->is_paused + position->is_suspended));
-    cursor_encode(out, position->cursor);
-    bytes_put_u64(out, position->from_ms);
-    bytes_put_u64(out, position->missed);
-    put_rewind(out, &position->rewind);
-    if (type == RECORD_SUBSCRIPTION_SEEK)
-        return;
-    bytes_put(out, fields->id.b, UUID_SIZE);
-    bytes_put_u16(out, fields->slot);
-    bytes_put_u64(out, fields->account);
-    bytes_put_u32(out, fields->cost_bytes);
-    bytes_put_u8(out, options->form);
-    bytes_put_u8(out, options->language);
-    bytes_put_u8(out, options->outlives_queue);
-    put_text(out, fields->owner);
-    put_text(out, options->filter);
-    put_text(out, options->fallback);
-    put_text(out, options->notes);
-    put_text(out, fields->grantor);
-}
-
-static void
-get_position(struct reader *r, struct subscription_position *position)
-{
-    uint8_t state = read_u8(r);
-    position->is_behind = state >= 1;
-    position->is_paused = state >= 2;
-    position->is_suspended = state == 3;
-    position->cursor = cursor_decode(r);
-    position->from_ms = read_u64(r);
-    position->missed = read_u64(r);
-    get_rewind(r, &position->rewind);
-    if (state > 3)
-        r->bad = true;
-}
-
-static void
-get_definition(struct reader *r, struct subscription_fields *fields)
-{
-    struct subscription_options *options = &fields->options;
-    read_copy(r, fields->id.b, UUID_SIZE);
-    fields->slot = read_u16(r);
-    fields->account = read_u64(r);
-    fields->cost_bytes = read_u32(r);
-    options->form = read_u8(r);
-    options->language = read_u8(r);
-    uint8_t outlives_queue = read_u8(r);
-    options->outlives_queue = outlives_queue != 0;
-    fields->owner = get_text(r);
-    options->filter = get_text(r);
-    options->fallback = get_text(r);
-    options->notes = get_text(r);
-    fields->grantor = get_text(r);
-    if (outlives_queue > 1)
-        r->bad = true;
+    code_subscription(ENCODER(out), type, (struct subscription_fields *)fields);
 }
 
 void
 subscription_decode(struct reader *r, enum record_type type, struct subscription_fields *ret_fields)
 {
-    *ret_fields = (struct subscription_fields){.queue = get_text(r)};
-    if (type != RECORD_SUBSCRIPTION_DELETE)
-        get_position(r, &ret_fields->position);
-    if (type == RECORD_SUBSCRIPTION_SET)
-        get_definition(r, ret_fields);
+    memset(ret_fields, 0, sizeof *ret_fields);
+    code_subscription(DECODER(r), type, ret_fields);
 }
 
 void
