@@ -194,129 +194,32 @@ broker_stop_leading(struct broker *b)
     b->is_leading = false;
 }
 
-/* Handles one of the timers of a queue that make messages ready for delivery. */
+/* Deletes the queue if it is unused, which frees lq. Otherwise removes its expired messages. */
 static void
-expire_and_dispatch(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
+expire_queue_or_messages(struct broker *b, struct leader_queue *lq)
 {
-    if (kind == TIMER_DELAY)
-        delays_expire(b, lq);
-    else if (kind == TIMER_SAVED)
-        sessions_expire(b, lq);
-    else if (kind == TIMER_LEASES)
-        leases_expire(b, lq);
-    else if (kind == TIMER_REVOKE)
-        authz_enforce_leases(b, lq);
-    else if (kind == TIMER_ACKS)
-        ack_timeouts_expire(b, lq);
-    dispatch(b, lq);
-}
-
-/* Handles one of a queue's maintenance timers. TIMER_LIFETIME and TIMER_EXPIRY can
- * delete the queue, which frees lq. */
-static void
-maintain(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
-{
-    if (kind == TIMER_PURGE)
-        purge_step(b, lq);
-    else if (kind == TIMER_PRODUCERS)
-        producers_expire(b, lq);
-    else if (kind == TIMER_FENCE)
-        fence_step(b, lq);
-    else if (kind == TIMER_LIFETIME)
-        temporary_check(b, lq);
-    else if (!expiry_delete_unused(b, lq))
+    if (!expiry_delete_unused(b, lq))
         expiry_step(b, lq);
-}
-
-/* Handles a queue's timer for statistics, usage or notifications. */
-static void
-report(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
-{
-    if (kind == TIMER_STATS)
-        stats_row(b, lq);
-    else if (kind == TIMER_USAGE)
-        usage_row(b, lq);
-    else
-        notifications_send(b, lq);
-}
-
-static void
-fire(struct broker *b, struct timer *timer)
-{
-    switch (timer->kind) {
-    case TIMER_DISPATCH:
-    case TIMER_DELAY:
-    case TIMER_SAVED:
-    case TIMER_LEASES:
-    case TIMER_ACKS:
-    case TIMER_REVOKE:
-        expire_and_dispatch(b, timer->owner, timer->kind);
-        break;
-    case TIMER_STATS:
-    case TIMER_USAGE:
-    case TIMER_NOTIFICATION:
-        report(b, timer->owner, timer->kind);
-        break;
-    case TIMER_RESTRICTION:
-        consumer_restriction_expired(b, timer->owner);
-        break;
-    case TIMER_PURGE:
-    case TIMER_PRODUCERS:
-    case TIMER_EXPIRY:
-    case TIMER_LIFETIME:
-    case TIMER_FENCE:
-        maintain(b, timer->owner, timer->kind);
-        break;
-    case TIMER_CLIENT_ID:
-        connection_retry(b, timer->owner);
-        break;
-    case TIMER_BACKLOG_EXPIRY:
-        backlog_expiry_step(b, timer->owner);
-        break;
-    case TIMER_SCAN:
-        scan_window_step(b, timer->owner);
-        break;
-    case TIMER_PARKED:
-        parked_retry(b);
-        break;
-    case TIMER_CATCH_UP:
-        catch_up_step(b, timer->owner);
-        break;
-    case TIMER_PAGE_IN:
-        page_in_step(b, timer->owner);
-        break;
-    case TIMER_COMPACT:
-        compaction_step(b, timer->owner);
-        break;
-    case TIMER_POLL:
-        poll_end(b, timer->owner);
-        break;
-    case TIMER_TASK:
-        task_runner_step(b, timer->owner);
-        break;
-    case TIMER_RECOVERY:
-        recovery_step(b);
-        break;
-    case TIMER_SECRET:
-        authz_keys_changed(b);
-        break;
-    case TIMER_SEARCH:
-        selective_resume(b, timer->owner);
-        break;
-    case TIMER_BROWSER:
-        browser_step(b, timer->owner);
-        break;
-    case TIMER_PUSH:
-        admin_push(b, timer->owner);
-        break;
-    }
 }
 
 static void
 fire_cb(struct broker *b, struct timer *timer)
 {
-    if (!fence_postpones(b, timer))
-        fire(b, timer);
+    if (fence_postpones(b, timer))
+        return;
+    /* The handler may free the timer. */
+    void *owner = timer->owner;
+    bool dispatches = timer_has_flag(timer, TIMER_DISPATCHES);
+    switch (timer->kind) {
+#define TIMER(KIND, name, handler, flags)                                                          \
+    case TIMER_##KIND:                                                                             \
+        (handler);                                                                                 \
+        break;
+#include "broker/timers.def"
+#undef TIMER
+    }
+    if (dispatches)
+        dispatch(b, owner);
 }
 
 /* When cluster time jumps forward by step_ms, clients had no chance to use a queue in

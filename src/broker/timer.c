@@ -12,38 +12,19 @@
 /* The cost of moving a timer from the heap to its run queue. */
 #define COLLECT_STEPS (4 * WORK_VISIT_STEPS)
 
-static const char *const NAMES[] = {
-    [TIMER_DISPATCH] = "dispatch",
-    [TIMER_DELAY] = "delays",
-    [TIMER_SAVED] = "session-expiry",
-    [TIMER_STATS] = "statistics",
-    [TIMER_USAGE] = "statistics",
-    [TIMER_LEASES] = "lease-expiry",
-    [TIMER_ACKS] = "ack-timeouts",
-    [TIMER_PURGE] = "purge",
-    [TIMER_EXPIRY] = "expiry",
-    [TIMER_PRODUCERS] = "producer-expiry",
-    [TIMER_BACKLOG_EXPIRY] = "backlog-expiry",
-    [TIMER_NOTIFICATION] = "notification",
-    [TIMER_PAGE_IN] = "page-in",
-    [TIMER_COMPACT] = "compaction",
-    [TIMER_REVOKE] = "revocation",
-    [TIMER_LIFETIME] = "temporary-queue",
-    [TIMER_SEARCH] = "selector",
-    [TIMER_FENCE] = "queue-move",
-    [TIMER_BROWSER] = "browser",
-    [TIMER_SECRET] = "revocation",
-    [TIMER_SCAN] = "scan",
-    [TIMER_PARKED] = "scan",
-    [TIMER_TASK] = "task",
-    [TIMER_CATCH_UP] = "catch-up",
-    [TIMER_RECOVERY] = "segment-recovery",
+static const struct {
+    const char *name;
+    unsigned flags;
+} KINDS[] = {
+#define TIMER(KIND, name, handler, flags) {name, flags},
+#include "broker/timers.def"
+#undef TIMER
 };
 
-static const char *
-name_of(enum timer_kind kind)
+bool
+timer_has_flag(const struct timer *timer, enum timer_flag flag)
 {
-    return kind < sizeof NAMES / sizeof NAMES[0] && NAMES[kind] != NULL ? NAMES[kind] : "timer";
+    return (KINDS[timer->kind].flags & flag) != 0;
 }
 
 void
@@ -69,7 +50,7 @@ scheduler_fini(struct scheduler *all)
 static bool
 is_search(const struct timer *timer)
 {
-    return timer->kind == TIMER_SEARCH || timer->kind == TIMER_BROWSER;
+    return timer_has_flag(timer, TIMER_IS_PACED);
 }
 
 static struct run_queue *
@@ -218,7 +199,7 @@ run_turn(struct broker *b, bool is_searching, timer_fire_cb *fire_cb)
     b->scheduler.running = run;
     if (!is_searching)
         b->scheduler.served_steps = run->served;
-    work_start(b, is_searching ? WORK_SEARCHES : WORK_TIMERS, name_of(timer->kind));
+    work_start(b, is_searching ? WORK_SEARCHES : WORK_TIMERS, KINDS[timer->kind].name);
     work_set_tenant(b, t);
     fire_cb(b, timer);
     work_charge(b, WORK_DECISION_STEPS);

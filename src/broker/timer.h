@@ -16,38 +16,22 @@
 struct broker;
 
 enum timer_kind {
-    TIMER_DISPATCH,       /* Queue: dispatch() is scheduled. */
-    TIMER_DELAY,          /* Queue: the next delay ends. */
-    TIMER_SAVED,          /* Queue: the first saved session expires. */
-    TIMER_STATS,          /* Queue: a statistics row is due. */
-    TIMER_USAGE,          /* Queue: a usage row is due. */
-    TIMER_LEASES,         /* Queue: the first lease expires. */
-    TIMER_ACKS,           /* Queue: an unacked message may have timed out. */
-    TIMER_PURGE,          /* Queue: the next purge step is due. */
-    TIMER_EXPIRY,         /* Queue: the next expiry step is due. */
-    TIMER_PRODUCERS,      /* Queue: the next expiry step for producers is due. */
-    TIMER_BACKLOG_EXPIRY, /* Queue: the search for expired segment data goes on. */
-    TIMER_NOTIFICATION,   /* Queue: a notification is due. */
-    TIMER_PAGE_IN,        /* Queue: the next page-in step is due. */
-    TIMER_COMPACT,        /* Queue: the next compaction step is due. */
-    TIMER_REVOKE,         /* Queue: the search for revoked leases goes on. */
-    TIMER_LIFETIME,       /* Queue with a reserved name: its lifetime is checked. */
-    TIMER_FENCE,          /* Fenced queue: fence_step() is due. */
-    TIMER_PUSH,           /* Client: live statistics are due. */
-    TIMER_BROWSER,        /* Client: the next step of its browser is due. */
-    TIMER_SEARCH,         /* Search pause: its selective consumers go on. */
-    TIMER_SECRET,         /* Broker: the previous secret of an access key expires. */
-    TIMER_RESTRICTION,    /* Consumer: its restriction ends. */
-    TIMER_CLIENT_ID,      /* Connection: it tries again to get its client id. */
-    TIMER_POLL,           /* Long poll: the wait times out. */
-    TIMER_SCAN,           /* Scan window: data has arrived, or a check is due. */
-    TIMER_PARKED,         /* Broker: the parked requests are handled again. */
-    TIMER_TASK,           /* Task runner: the next step is due. */
-    TIMER_CATCH_UP,       /* Subscription: the next catch-up step is due. */
-    TIMER_RECOVERY,       /* Segment recovery: the next step is due. */
+#define TIMER(KIND, name, handler, flags) TIMER_##KIND,
+#include "broker/timers.def"
+#undef TIMER
 };
 /* The timer kinds below this value belong to a queue and index leader_queue.timers. */
 #define LEADER_QUEUE_TIMERS TIMER_PUSH
+
+enum timer_flag {
+    /* The handler can make messages ready, so dispatch() follows it. Only for a queue's timers. */
+    TIMER_DISPATCHES = 1,
+    /* The handler changes messages or producers, so it is postponed while the queue is fenced. Only
+     * for a queue's timers. */
+    TIMER_WAITS_IN_FENCE = 2,
+    /* The timer uses its tenant's run queue for selectors and browsers. */
+    TIMER_IS_PACED = 4,
+};
 
 struct timer {
     struct heap_node node; /* node.at is the cluster time at which it becomes due. */
@@ -98,6 +82,9 @@ timer_is_set(const struct timer *timer)
 {
     return heap_is_linked(&timer->node) || list_is_linked(&timer->in_run_queue);
 }
+
+/* Returns true if the timer's row in broker/timers.def has the flag. */
+bool timer_has_flag(const struct timer *timer, enum timer_flag flag);
 
 /* Returns true if the timer's time has come, and it is waiting for its turn. */
 bool timer_is_due(const struct broker *b, const struct timer *timer);

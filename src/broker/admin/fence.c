@@ -345,9 +345,7 @@ fence_step(struct broker *b, struct leader_queue *lq)
 bool
 fence_postpones(struct broker *b, struct timer *timer)
 {
-    enum timer_kind kind = timer->kind;
-    if (kind != TIMER_LEASES && kind != TIMER_ACKS && kind != TIMER_REVOKE &&
-        kind != TIMER_EXPIRY && kind != TIMER_PRODUCERS)
+    if (!timer_has_flag(timer, TIMER_WAITS_IN_FENCE))
         return false;
     const struct leader_queue *lq = timer->owner;
     if (!queue_is_fenced(lq->queue))
