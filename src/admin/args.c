@@ -41,7 +41,7 @@ command_kind_of(const struct command *command, const struct queue *q)
 {
     if (q->topic != NULL)
         return KIND_TOPIC;
-    if (q->is_dedicated)
+    if (queue_is_topic_controlled(q))
         return KIND_SUBSCRIPTION;
     return queue_of_dlq(replica_state(command->node->replica), q) != NULL ? KIND_DLQ : KIND_QUEUE;
 }

@@ -84,7 +84,7 @@ next_controlling(const struct command *command,
                  const struct queue *q,
                  const struct subscription *after)
 {
-    if (!q->is_dedicated)
+    if (!queue_is_topic_controlled(q))
         return NULL;
     const struct subscription *sub =
         after != NULL ? subscription_next_of(after)

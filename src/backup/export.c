@@ -598,9 +598,9 @@ select_queues(struct exporter *e)
                            "created: use another backup",
                            backup_name(o), o->queue);
     const char *name = name_plain_text(o->new_name != NULL ? o->new_name : q->name);
-    size_t max = q->topic != NULL  ? TOPIC_NAME_BYTES
-                 : q->is_dedicated ? LIMIT_QUEUE_NAME_BYTES - strlen(SUBSCRIPTION_DLQ_SUFFIX)
-                                   : LIMIT_QUEUE_NAME_BYTES;
+    size_t max = q->topic != NULL    ? TOPIC_NAME_BYTES
+                 : queue_owns_dlq(q) ? LIMIT_QUEUE_NAME_BYTES - strlen(SUBSCRIPTION_DLQ_SUFFIX)
+                                     : LIMIT_QUEUE_NAME_BYTES;
     if (strlen(name) > max)
         return backup_fail(o, EXIT_USAGE, "--as: the name can have at most %zu characters", max);
     if (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && queue_dead_target(e->state, q) == NULL)
@@ -609,7 +609,7 @@ select_queues(struct exporter *e)
                       "'%s', so the restored queue has none: see 'holdfastctl queue set'\n",
                       q->name);
     e->queues[0] = q;
-    e->queues[1] = q->is_dedicated ? queue_dead_target(e->state, q) : NULL;
+    e->queues[1] = queue_owns_dlq(q) ? queue_dead_target(e->state, q) : NULL;
     (void)snprintf(e->names[0], sizeof e->names[0], "%s%s",
                    q->topic != NULL ? TOPIC_NAME_PREFIX : "", name);
     (void)snprintf(e->names[1], sizeof e->names[1], "%s" SUBSCRIPTION_DLQ_SUFFIX, name);

@@ -324,7 +324,7 @@ put_counters(struct report *r, const struct queue *q, const struct monitored_que
     struct json_writer *w = &r->w;
     struct sum sum = {0};
     json_put_string(w, "kind",
-                    q->is_dedicated                     ? "subscription"
+                    queue_is_topic_controlled(q)        ? "subscription"
                     : queue_of_dlq(r->state, q) != NULL ? "dlq"
                                                         : "queue");
     json_put_bool(w, "paused", q->is_paused);

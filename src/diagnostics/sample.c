@@ -53,7 +53,7 @@ read_backlog(struct queue_sample *f, const struct broker *b, const struct queue 
     /* resident_percent warns of rejected publishes, so it does not apply to a
      * subscription. A subscription without free memory falls behind its topic
      * instead. */
-    if (!q->is_dedicated)
+    if (!queue_has_archive_backlog(q))
         f->resident_percent = 100 * memory_queue_used_bytes(q) / memory_queue_max_bytes(b, q);
     f->disk_bytes = q->topic != NULL ? topic_archive_bytes(q->topic) : q->counts.segment_bytes;
 }
@@ -111,7 +111,7 @@ sample_read_queue(struct queue_sample *f,
         q->counts.messages - q->counts.dead - q->counts.in_flight - live.columns[STATS_DELAYED];
     f->in_flight = q->counts.in_flight;
     f->dead = dead_letters_count(s, q);
-    f->dead_elsewhere = !q->is_dedicated ? queue_dead_letters(s, q) - f->dead : 0;
+    f->dead_elsewhere = !queue_owns_dlq(q) ? queue_dead_letters(s, q) - f->dead : 0;
     f->oldest_age_ms = sample_age_ms(backlog_first_ready_ms(q), now_ms);
     f->consumers = live.columns[STATS_SUBSCRIBERS];
     f->consumers_ready = live.ready_consumers;
@@ -121,7 +121,7 @@ sample_read_queue(struct queue_sample *f,
     f->has_foreign_dead_letter = first != NULL ? first->delivery.source_queue != 0
                                                : f->waiting > 0 && queue_is_dead_target(s, q);
     f->has_key_limit = key_mode == KEY_MODE_ORDERED || key_mode == KEY_MODE_LIMIT;
-    f->is_subscription = q->is_dedicated;
+    f->is_subscription = queue_is_topic_controlled(q);
     f->is_subscription_dlq = queue_of_dlq(s, q) != NULL;
     f->is_delivery_paused = q->is_paused;
     f->has_suspended_target = queue_dead_target_is_suspended(q);

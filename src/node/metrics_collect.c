@@ -163,7 +163,7 @@ is_reported(const struct state *s, const struct broker *b, const struct queue *q
         return false;
     if (s->queue_count <= QUEUES_ALL || q->topic != NULL || q->is_paused)
         return true;
-    if (q->is_dedicated && queue_dead_letters(s, q) > 0)
+    if (queue_owns_dlq(q) && queue_dead_letters(s, q) > 0)
         return true;
     for (enum rejection_reason reason = 0; reason < REJECTION_REASONS; reason++)
         if (q->totals.rejected[reason] > 0)

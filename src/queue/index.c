@@ -78,14 +78,14 @@ add_counts(struct queue *q, const struct message *m, uint64_t sign)
     *q->all_bytes += bytes - shared_bytes;
     account_add(q->accounts, m->fields.account, ACCOUNT_MESSAGES, bytes - shared_bytes);
     account_add(q->accounts, m->fields.account, ACCOUNT_HEADROOM, sign * message_headroom_bytes(m));
-    if (shared_bytes != 0 && !q->is_dedicated)
+    if (shared_bytes != 0 && !queue_has_archive_backlog(q))
         account_add(q->accounts, m->fields.account, ACCOUNT_COPIES, shared_bytes);
 }
 
 static void
 count_message(struct queue *q, const struct message *m)
 {
-    if (q->is_dedicated)
+    if (queue_has_archive_backlog(q))
         count_dedicated(q, m);
     add_counts(q, m, 1);
 }
@@ -93,7 +93,7 @@ count_message(struct queue *q, const struct message *m)
 static void
 uncount_message(struct queue *q, const struct message *m)
 {
-    if (q->is_dedicated)
+    if (queue_has_archive_backlog(q))
         uncount_dedicated(q, m);
     add_counts(q, m, UINT64_MAX);
 }
@@ -525,7 +525,7 @@ free_messages(struct state *s, struct tree *ids)
     while (chain != NULL) {
         struct message *m = CONTAINER_OF(chain, struct message, in_by_id);
         chain = chain->next;
-        if (m->queue->is_dedicated)
+        if (queue_has_archive_backlog(m->queue))
             uncount_dedicated(m->queue, m);
         else
             account_add(&s->accounts, m->fields.account, ACCOUNT_COPIES,

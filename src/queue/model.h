@@ -316,7 +316,9 @@ struct queue {
     /* The number of subscriptions that deliver to this queue (queue/topic/subscription.h). */
     uint32_t subscription_count;
     /* True if this is a dedicated queue, which was created together with a subscription and
-     * its own dead-letter queue NAME.dlq (queue/topic/subscription.h). It never changes. */
+     * its own dead-letter queue NAME.dlq (queue/topic/subscription.h). It never changes. Only code
+     * that stores or validates the flag reads it. Other code calls queue_owns_dlq(),
+     * queue_has_archive_backlog() or queue_is_topic_controlled(). */
     bool is_dedicated;
     struct daily_tasks daily_tasks;
     /* The next value for message.order, which breaks ties in the delivery order. It
@@ -454,6 +456,30 @@ session_capacity_limit(bool is_link)
 /* Returns true if q has exhaust-on=delivery and its dead-letter queue no longer exists.
  * max-deliveries then has no effect, because SQS removes the whole RedrivePolicy. */
 bool queue_is_limit_suspended(const struct queue *q);
+
+/* Returns true if the queue has its own dead-letter queue NAME.dlq. All messages in that queue
+ * count as this queue's dead letters. */
+static inline bool
+queue_owns_dlq(const struct queue *q)
+{
+    return q->is_dedicated;
+}
+
+/* Returns true if the messages that do not fit in memory stay in the archives of the queue's
+ * topics. Such a queue is never paged out, and uses the memory budget for subscriptions. */
+static inline bool
+queue_has_archive_backlog(const struct queue *q)
+{
+    return q->is_dedicated;
+}
+
+/* Returns true if the queue is managed as a subscription. Users see it as one, the administrators
+ * of its topic control it, and it is never deleted for being unused. */
+static inline bool
+queue_is_topic_controlled(const struct queue *q)
+{
+    return q->is_dedicated;
+}
 
 /* Returns true if the message has reached max-deliveries and its queue has the setting
  * exhaust-on=delivery. The leader must then dead-letter or discard the message instead of

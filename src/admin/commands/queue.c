@@ -163,7 +163,7 @@ command_reply_show(struct command *command, const struct queue *q, const struct 
         command_show_topic(command, &w, q);
     else
         describe_counts(command, q);
-    if (q->is_dedicated || q->subscription_count > 0)
+    if (queue_is_topic_controlled(q) || q->subscription_count > 0)
         command_show_subscriptions(command, &w, q, only);
     report_ledger(&w, q);
     put_settings(&w, command, q);

@@ -539,7 +539,7 @@ find_bindable(struct command *command)
     /* Binding a dedicated queue gives the topic's administrators control over the queue
      * (caller_controlling_topic()), so only an administrator of the queue may bind
      * it. */
-    else if (!q->is_dedicated || caller_require(command, ACCESS_ADMIN, name))
+    else if (!queue_is_topic_controlled(q) || caller_require(command, ACCESS_ADMIN, name))
         return q;
     return NULL;
 }

@@ -230,7 +230,8 @@ audit_deletion(struct broker *b, const struct queue *q)
         begin(b, &d, EVENT_TOPIC_DELETE, q);
         put_unless_zero(&d, "subscriptions", q->topic->subscription_count);
     } else {
-        begin(b, &d, q->is_dedicated ? EVENT_SUBSCRIPTION_DELETE : EVENT_QUEUE_DELETE, q);
+        begin(b, &d, queue_is_topic_controlled(q) ? EVENT_SUBSCRIPTION_DELETE : EVENT_QUEUE_DELETE,
+              q);
         json_put_u64(&d.w, "messages", q->counts.messages);
     }
     put_unless_zero(&d, "lag", queue_lag(b->state, q));

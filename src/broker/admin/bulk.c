@@ -337,7 +337,7 @@ run_step(struct broker *b,
     if (range->source != NULL) {
         found[IN_DLQ] = found[IN_QUEUE];
         found[IN_DLQ].lq = leader_queue_of(range->queue);
-        found[IN_DLQ].source = q->is_dedicated ? NULL : q;
+        found[IN_DLQ].source = queue_owns_dlq(q) ? NULL : q;
         found[IN_DLQ].fields.states =
             BULK_STATE_WAITING | (bulk->is_redrive ? 0 : BULK_STATE_IN_FLIGHT);
     }

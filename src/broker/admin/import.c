@@ -719,7 +719,8 @@ add_dead_source(struct import *x, struct slice name)
     const struct queue *q = x->queues[0];
     if (q->topic != NULL)
         return FAILURE_IMPORT_DATA;
-    if (source == NULL || source == q || source->is_dedicated || source->fence.phase != FENCE_NONE)
+    if (source == NULL || source == q || queue_owns_dlq(source) ||
+        source->fence.phase != FENCE_NONE)
         return 0;
     uint64_t number = source->settings[SETTING_DEAD_LETTER_QUEUE];
     if (number != 0 && state_queue(s, number) == NULL)

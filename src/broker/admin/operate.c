@@ -359,7 +359,7 @@ broker_set_settings(struct broker *b,
             set->items[i].value != q->settings[SETTING_KEY_MODE])
             return ST_EXISTS;
         if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE &&
-            (q->is_dedicated || queue_of_dlq(b->state, q) != NULL) &&
+            (queue_owns_dlq(q) || queue_of_dlq(b->state, q) != NULL) &&
             set->items[i].value != q->settings[SETTING_DEAD_LETTER_QUEUE])
             return ST_CONFLICT;
     }

@@ -230,8 +230,9 @@ task_runners_cancel_replays(struct broker *b, const struct subscription *sub)
 static bool
 is_over_budget(const struct broker *b, const struct queue *q)
 {
-    const struct subscription *sub =
-        q->is_dedicated ? subscription_first_of(b->state, slice_from_text(q->name)) : NULL;
+    const struct subscription *sub = queue_has_archive_backlog(q)
+                                         ? subscription_first_of(b->state, slice_from_text(q->name))
+                                         : NULL;
     return sub != NULL && subscription_budget_left(b, sub, 4) == 0;
 }
 
@@ -753,7 +754,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         return code;
     /* The daily limits apply to all replays, and to the redrives of dedicated queues. */
     const struct queue *limited =
-        q->is_dedicated || task_is_replay(task.kind) ? q : queue_of_dlq(b->state, q);
+        queue_owns_dlq(q) || task_is_replay(task.kind) ? q : queue_of_dlq(b->state, q);
     struct daily_tasks counts;
     if (limited != NULL) {
         if (queue_is_suspended(b->state, limited))

@@ -39,7 +39,7 @@ pageable_bytes(const struct leader_queue *lq)
     uint64_t resident = queue_resident_bytes(q);
     uint64_t count =
         excess_u64(q->waiting.count + q->dead.count, q->counts.messages - q->counts.durable);
-    if (count == 0 || q->is_dedicated)
+    if (count == 0 || queue_has_archive_backlog(q))
         return 0;
     uint64_t average = resident / (q->counts.messages - q->counts.paged);
     return min_u64(count * average, excess_u64(resident, lq->pager.floor_bytes));

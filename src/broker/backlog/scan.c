@@ -171,8 +171,8 @@ scan_range_of_all_dead(const struct state *s, const struct queue *q)
 struct scan_range
 scan_range_of(const struct state *s, const struct queue *q, bool is_dead)
 {
-    return is_dead && q->is_dedicated ? scan_range_of_all_dead(s, q)
-                                      : (struct scan_range){.queue = q, .is_dead = is_dead};
+    return is_dead && queue_owns_dlq(q) ? scan_range_of_all_dead(s, q)
+                                        : (struct scan_range){.queue = q, .is_dead = is_dead};
 }
 
 /* Converts a range into a selection. Returns false if the range is empty. */
@@ -260,7 +260,7 @@ nearest_source(struct tree_node *const next[SOURCES],
 static bool
 is_foreign(const struct visit *visit, enum source source, const struct tree_node *node)
 {
-    if (visit->source == NULL || visit->source->is_dedicated)
+    if (visit->source == NULL || queue_owns_dlq(visit->source))
         return false;
     if (source != SOURCE_WINDOW)
         return !dead_letters_include(visit->source, CONTAINER_OF(node, struct message, in_ids));

@@ -4,13 +4,13 @@
 struct queue *
 dead_letters_queue(const struct state *s, const struct queue *q)
 {
-    return q->is_dedicated ? queue_dead_target(s, q) : NULL;
+    return queue_owns_dlq(q) ? queue_dead_target(s, q) : NULL;
 }
 
 struct queue *
 dead_letters_shared_queue(const struct state *s, const struct queue *q)
 {
-    return q->is_dedicated ? NULL : queue_dead_target(s, q);
+    return queue_owns_dlq(q) ? NULL : queue_dead_target(s, q);
 }
 
 bool
@@ -18,7 +18,7 @@ dead_letters_include(const struct queue *q, const struct message *m)
 {
     if (m->queue == q)
         return m->state == MESSAGE_DEAD;
-    return m->state != MESSAGE_DEAD && (q->is_dedicated || m->delivery.source_queue == q->number);
+    return m->state != MESSAGE_DEAD && (queue_owns_dlq(q) || m->delivery.source_queue == q->number);
 }
 
 bool

@@ -265,7 +265,7 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     uint64_t batch;
-    if (q->is_dedicated || (q->topic != NULL && !is_disposable_topic(q)))
+    if (queue_is_topic_controlled(q) || (q->topic != NULL && !is_disposable_topic(q)))
         /* Dedicated queues and ordinary topics are never deleted for being unused, even
          * if they have inherited a time limit for unused queues from holdfast.conf. */
         return false;

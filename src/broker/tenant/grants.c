@@ -66,7 +66,7 @@ void
 grants_adopt_dead_target(struct broker *b, const struct queue *q)
 {
     struct dead_grant grant = {.is_suspended = false};
-    if (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && !q->is_dedicated)
+    if (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && !queue_owns_dlq(q))
         grant.grantor = grants_current_grantor(b);
     broker_metadata_set_grant(b, q, grant);
     grants_enforce_dead_target(b, q);

@@ -83,7 +83,7 @@ lacks_disk_space(const struct broker *b, const struct queue *q)
 static bool
 has_full_dlq(const struct broker *b, const struct queue *q)
 {
-    if (!q->is_dedicated)
+    if (!queue_owns_dlq(q))
         return false;
     /* The lookup is cached, because it would otherwise be repeated for each published message. */
     struct leader_queue *lq = leader_queue_of(q);
@@ -104,7 +104,7 @@ static uint64_t
 resident_bytes_left(const struct broker *b, const struct subscription *sub, unsigned quarters)
 {
     const struct queue *q = sub->queue;
-    if (q->is_dedicated)
+    if (queue_has_archive_backlog(q))
         return subscription_budget_left(b, sub, quarters);
     return left_of(memory_queue_max_bytes(b, q) / 4 * quarters,
                    memory_queue_used_bytes(q) + leader_queue_of(q)->presettled_bytes);

@@ -191,7 +191,7 @@ fanout_charge(const struct broker *b,
             continue;
         const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
         copies += q != NULL;
-        pageable += q != NULL && !q->is_dedicated;
+        pageable += q != NULL && !queue_has_archive_backlog(q);
     }
     charge.resident_bytes += copies * message_max_cost_bytes(0, true) + ENVELOPE_BYTES +
                              STORED_NAME_BYTES + ARCHIVE_SEGMENT_COST_BYTES;
@@ -217,7 +217,8 @@ check_copies(const struct broker *b,
     /* All backlogs are on the same disk, so any queue that can page out stands for them. */
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
-        if (q != NULL && !q->is_dedicated && subscription_is_selected(t, i, lq->matches))
+        if (q != NULL && !queue_has_archive_backlog(q) &&
+            subscription_is_selected(t, i, lq->matches))
             return storage_quota_check_disk(b, tenant, q,
                                             b->memory.pending.stored_bytes + all.stored_bytes);
     }

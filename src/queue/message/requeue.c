@@ -37,7 +37,7 @@ bool
 message_lacks_dead_space(const struct message *m)
 {
     const struct queue *q = m->queue;
-    if (q->settings[SETTING_EXHAUST_ON] != EXHAUST_ON_DELIVERY || q->is_dedicated ||
+    if (q->settings[SETTING_EXHAUST_ON] != EXHAUST_ON_DELIVERY || queue_owns_dlq(q) ||
         q->settings[SETTING_ON_EXHAUSTED] == POLICY_DISCARD || m->fields.durability == 0)
         return false;
     const struct queue *to =
@@ -273,7 +273,7 @@ message_dead_letter(struct state *s,
      * that queue's limits. The exception is a dedicated queue (queue/topic/subscription.h). Its
      * dead letters always move, because its subscriptions stop adding messages while its
      * dead-letter queue is full (broker/topic/backfill.c). */
-    if (to != NULL && !q->is_dedicated && queue_is_full_for(to, message_cost_bytes(m)))
+    if (to != NULL && !queue_owns_dlq(q) && queue_is_full_for(to, message_cost_bytes(m)))
         to = NULL;
     if (to == NULL || copy != NULL || reason == DEAD_DAMAGED) {
         message_to_dlq(s, m, reason, how->now_ms);
@@ -289,7 +289,7 @@ message_dead_letter(struct state *s,
     position.delivery.node_losses = 0;
     /* The dead letter of a dedicated or ordered (FIFO) queue starts a new retention period. For
      * other queues the period continues, as in SQS. */
-    if (q->is_dedicated || keys_keep_order(q))
+    if (queue_owns_dlq(q) || keys_keep_order(q))
         position_renew(&position, &m->fields, how->now_ms);
     struct msg_history_event event = {how->now_ms, message_consumer(m),
                                       msg_history_kind_of_reason(reason)};

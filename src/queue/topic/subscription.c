@@ -119,7 +119,7 @@ queue_is_suspended(const struct state *s, const struct queue *q)
     const struct subscription *sub = subscription_first_of(s, slice_from_text(q->name));
     while (sub != NULL && sub->fields.position.is_paused)
         sub = subscription_next_of(sub);
-    return q->is_dedicated && q->subscription_count > 0 && sub == NULL;
+    return queue_is_topic_controlled(q) && q->subscription_count > 0 && sub == NULL;
 }
 
 struct queue *
@@ -129,7 +129,8 @@ queue_of_dlq(const struct state *s, const struct queue *q)
     struct queue *owner =
         suffix == NULL ? NULL
                        : state_queue_by_name(s, slice_of(q->name, (size_t)(suffix - q->name)));
-    return owner != NULL && owner->is_dedicated && queue_dead_target(s, owner) == q ? owner : NULL;
+    return owner != NULL && queue_owns_dlq(owner) && queue_dead_target(s, owner) == q ? owner
+                                                                                      : NULL;
 }
 
 const struct predicate *
