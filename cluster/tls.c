@@ -2,6 +2,7 @@
  * a new context. */
 #include "cluster/tls.h"
 
+#include "base/cert.h"
 #include "base/mem.h"
 
 #include <openssl/err.h>
@@ -44,14 +45,6 @@ allow_not_yet_valid(int is_ok, X509_STORE_CTX *ctx)
         return 1;
     }
     return is_ok;
-}
-
-/* Makes an encrypted key fail to load instead of prompting on the terminal. */
-static int
-no_password(char *out, int size, int is_write, void *ctx)
-{
-    (void)out, (void)size, (void)is_write, (void)ctx;
-    return -1;
 }
 
 /* Formats an error as "description file: OpenSSL reason" and returns ST_INVALID. */
@@ -131,7 +124,7 @@ new_context(void)
                                   SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_read_ahead(context, 1);
     SSL_CTX_set_max_cert_list(context, CHAIN_BYTES_MAX);
-    SSL_CTX_set_default_passwd_cb(context, no_password);
+    SSL_CTX_set_default_passwd_cb(context, cert_no_password_cb);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
                        allow_not_yet_valid);
     return context;
@@ -175,13 +168,6 @@ load(const struct cluster_tls *t,
     return status;
 }
 
-static char *
-copy_text(const char *text)
-{
-    size_t size = strlen(text) + 1;
-    return memcpy(mem_alloc(size), text, size);
-}
-
 enum status
 cluster_tls_open(const struct cluster_tls_options *options,
                  char reason[TLS_REASON_MAX],
@@ -189,9 +175,9 @@ cluster_tls_open(const struct cluster_tls_options *options,
 {
     struct cluster_tls *t = mem_calloc(1, sizeof *t);
     t->id = options->id;
-    t->ca_file = copy_text(options->ca_file);
-    t->cert_file = copy_text(options->cert_file);
-    t->key_file = copy_text(options->key_file);
+    t->ca_file = mem_copy_text(options->ca_file);
+    t->cert_file = mem_copy_text(options->cert_file);
+    t->key_file = mem_copy_text(options->key_file);
     enum status status = load(t, reason, &t->context, &t->expires_s);
     if (status != ST_OK) {
         cluster_tls_free(t);

@@ -5,6 +5,7 @@
 #include "raft/internal.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -330,12 +331,6 @@ rlog_tick(struct rlog *r, uint64_t now_ms)
     rlog_settle(r);
 }
 
-static uint64_t
-earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 uint64_t
 rlog_deadline(const struct rlog *r)
 {
@@ -343,15 +338,15 @@ rlog_deadline(const struct rlog *r)
         return UINT64_MAX;
     if (r->has_more_to_apply)
         return r->now_ms;
-    uint64_t at = earlier(rlog_election_deadline(r), r->sync_at_ms);
+    uint64_t at = min_u64(rlog_election_deadline(r), r->sync_at_ms);
     if (r->transfer != RLOG_TRANSFER_NONE)
-        at = earlier(at, r->transfer_until_ms);
+        at = min_u64(at, r->transfer_until_ms);
     if (r->recovery.is_active)
-        at = earlier(at, earlier(r->recovery.deadline_ms,
+        at = min_u64(at, min_u64(r->recovery.deadline_ms,
                                  r->recovery.reported_ms + r->options.heartbeat_ms));
-    at = earlier(at, rlog_offer_deadline(r));
+    at = min_u64(at, rlog_offer_deadline(r));
     if (r->disk->ops->health != NULL)
-        at = earlier(at, r->health_checked_ms + r->options.heartbeat_ms);
+        at = min_u64(at, r->health_checked_ms + r->options.heartbeat_ms);
     return at > r->now_ms ? at : r->now_ms;
 }
 

@@ -21,6 +21,7 @@
  * although the leader may be healthy. A follower therefore waits for another E. A
  * leader sends heartbeats and waits E/2 for the replies (rule LISTEN in
  * docs/internals/raft.md). */
+#include "base/minmax.h"
 #include "raft/internal.h"
 
 #include <assert.h>
@@ -44,12 +45,6 @@ timer_due(const struct rlog *r)
 {
     uint64_t due = raft_timeout(&r->raft);
     return due > r->clock_offset_ms ? due - r->clock_offset_ms : 0;
-}
-
-static uint64_t
-later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 /* Postpones the election timeout after this process was suspended, so that frames from
@@ -241,7 +236,7 @@ rlog_tick_election(struct rlog *r)
 uint64_t
 rlog_election_deadline(const struct rlog *r)
 {
-    uint64_t at = later(timer_due(r), r->listen_until_ms);
+    uint64_t at = max_u64(timer_due(r), r->listen_until_ms);
     if (at < r->fired_ms + RLOG_TIMEOUT_PAUSE_MS)
         at = r->fired_ms + RLOG_TIMEOUT_PAUSE_MS;
     if (r->fast.until_ms != 0 && r->fast.next_ms < at)

@@ -29,22 +29,6 @@
 #define LOGIN_RETRY_MS 50
 #define OVERVIEW       "overview"
 
-static bool
-is(struct slice s, const char *text)
-{
-    return slice_equal(s, slice_from_text(text));
-}
-
-/* Removes the prefix from s. Returns false if s does not start with it. */
-static bool
-skip(struct slice *s, const char *prefix)
-{
-    if (!slice_begins_with(*s, prefix))
-        return false;
-    *s = slice_of(s->data + strlen(prefix), s->size - strlen(prefix));
-    return true;
-}
-
 /* --- Responses --- */
 
 static void
@@ -113,13 +97,14 @@ static struct admin_request *
 serve_file(struct http_exchange *x, struct slice name)
 {
     const struct embedded_file *file = embedded_files();
-    bool is_openapi = is(name, "openapi.json");
-    while (file->name != NULL && !is(name, file->name))
+    bool is_openapi = slice_equal_text(name, "openapi.json");
+    while (file->name != NULL && !slice_equal_text(name, file->name))
         file++;
     if (file->name == NULL && !is_openapi)
         return fail(x, 404,
                     "not found: the console is at /, and " API "openapi.json describes the API");
-    if (!is(x->request->method, "GET") && !is(x->request->method, "HEAD"))
+    if (!slice_equal_text(x->request->method, "GET") &&
+        !slice_equal_text(x->request->method, "HEAD"))
         return fail_method(x, "GET, HEAD");
     put_header(&x->response, 200, is_openapi ? "application/json" : file->media_type);
     if (is_openapi)
@@ -139,9 +124,9 @@ is_cross_site(const struct http_request *r)
     struct slice site = http_header(r, "sec-fetch-site");
     struct slice origin = http_header(r, "origin");
     if (site.data != NULL)
-        return !is(site, "same-origin") && !is(site, "none");
+        return !slice_equal_text(site, "same-origin") && !slice_equal_text(site, "none");
     return origin.data != NULL &&
-           !(skip(&origin, "https://") && slice_equal(origin, http_header(r, "host")));
+           !(slice_skip_prefix(&origin, "https://") && slice_equal(origin, http_header(r, "host")));
 }
 
 static bool
@@ -228,9 +213,9 @@ read_watch(struct http_exchange *x, struct slice rest, struct admin_request *q)
     struct slice last = http_header(x->request, "last-event-id");
     int64_t after = 0;
     q->form = ADMIN_REQUEST_WATCH;
-    q->stream = is(rest, "/audit")           ? "audit"
-                : is(rest, "/notifications") ? "notifications"
-                                             : OVERVIEW;
+    q->stream = slice_equal_text(rest, "/audit")           ? "audit"
+                : slice_equal_text(rest, "/notifications") ? "notifications"
+                                                           : OVERVIEW;
     if (rest.size == 0) {
         set_name(q, slice_from_text("overview show"));
         bytes_put_text(&q->text, "{}");
@@ -266,7 +251,7 @@ static bool
 read_command(struct http_exchange *x, struct slice path, struct admin_request *q)
 {
     struct slice body = x->request->body;
-    q->form = is(path, "control") ? ADMIN_REQUEST_LINE : ADMIN_REQUEST_FIELDS;
+    q->form = slice_equal_text(path, "control") ? ADMIN_REQUEST_LINE : ADMIN_REQUEST_FIELDS;
     if (q->form == ADMIN_REQUEST_FIELDS && !read_name(path, q))
         (void)fail(x, 404,
                    "invalid command path: use " API "NOUN/VERB: " API
@@ -283,20 +268,20 @@ parse_request(struct http_exchange *x)
 {
     const struct http_request *r = x->request;
     struct slice path = r->path;
-    if (!skip(&path, API) || is(path, "openapi.json")) {
-        (void)skip(&path, "/");
+    if (!slice_skip_prefix(&path, API) || slice_equal_text(path, "openapi.json")) {
+        (void)slice_skip_prefix(&path, "/");
         return serve_file(x, path.size > 0 ? path : slice_from_text("index.html"));
     }
     if (is_cross_site(r))
         return fail(x, 403, "cross-site requests are not allowed");
-    bool is_watch = skip(&path, "watch");
+    bool is_watch = slice_skip_prefix(&path, "watch");
     const char *method = is_watch ? "GET" : "POST";
     struct admin_request *q = mem_calloc(1, sizeof *q);
     q->rpc = (struct rpc_msg){.kind = RPC_ADMIN_REQUEST, .conn = x->conn};
     q->reply.is_secret = true;
     if (!read_login(r, &q->login))
         reject_missing_login(x);
-    else if (!is(r->method, method))
+    else if (!slice_equal_text(r->method, method))
         (void)fail_method(x, method);
     /* Reject query parameters, because silently ignoring one such as ?dry-run would be
      * dangerous. */
@@ -336,7 +321,7 @@ put_page(struct http_exchange *x, struct admin_request *q)
         request_events(q, after);
     if (more != NULL && more->type == JSON_TRUE)
         x->delay_ms = 0;
-    if (events == NULL || is(events->value, "[]")) {
+    if (events == NULL || slice_equal_text(events->value, "[]")) {
         /* A comment line serves as a keepalive. */
         bytes_put_text(&x->response.body, ":\n\n");
     } else {

@@ -26,6 +26,12 @@ slice_equal(struct slice a, struct slice b)
     return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
+bool
+slice_equal_text(struct slice s, const char *text)
+{
+    return slice_equal(s, slice_from_text(text));
+}
+
 int
 slice_compare(struct slice a, struct slice b)
 {
@@ -39,6 +45,15 @@ slice_begins_with(struct slice s, const char *text)
 {
     size_t size = strlen(text);
     return s.size >= size && (size == 0 || memcmp(s.data, text, size) == 0);
+}
+
+bool
+slice_skip_prefix(struct slice *s, const char *text)
+{
+    if (!slice_begins_with(*s, text))
+        return false;
+    *s = slice_after(*s, strlen(text));
+    return true;
 }
 
 void

@@ -33,16 +33,27 @@ slice_end(struct slice s)
     return s.size == 0 ? s.data : s.data + s.size;
 }
 
+/* Returns s without its first `count` bytes. count must not exceed s.size. */
+static inline struct slice
+slice_after(struct slice s, size_t count)
+{
+    return slice_of(s.data + count, s.size - count);
+}
+
 /* Returns a slice of text without the terminating NUL. */
 struct slice slice_from_text(const char *text);
 
 /* Returns true if a and b have the same bytes. */
 bool slice_equal(struct slice a, struct slice b);
+/* Returns true if s has the same bytes as text without its NUL. */
+bool slice_equal_text(struct slice s, const char *text);
 /* Compares a and b like memcmp(). A prefix sorts before the longer slice. */
 int slice_compare(struct slice a, struct slice b);
 
 /* Returns true if text is a prefix of s. */
 bool slice_begins_with(struct slice s, const char *text);
+/* If text is a prefix of *s, removes it from *s and returns true. */
+bool slice_skip_prefix(struct slice *s, const char *text);
 
 /* A growable buffer. A zeroed struct is an empty buffer. Growing aborts if memory runs
  * out, so callers must limit the amount that they append. */

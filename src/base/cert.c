@@ -43,9 +43,8 @@ set_error(char why[CERT_REASON_MAX], const char *what)
     return ST_INVALID;
 }
 
-/* Makes an encrypted key fail instead of prompting on the terminal. */
-static int
-no_password(char *out, int size, int is_write, void *ctx)
+int
+cert_no_password_cb(char *out, int size, int is_write, void *ctx)
 {
     (void)out, (void)size, (void)is_write, (void)ctx;
     return -1;
@@ -57,8 +56,8 @@ read_ca(struct maker *m, const char *cert_pem, const char *key_pem)
     BIO *cert = BIO_new_mem_buf(cert_pem, -1);
     BIO *key = BIO_new_mem_buf(key_pem, -1);
     enum status st = ST_OK;
-    m->ca = PEM_read_bio_X509(cert, NULL, no_password, NULL);
-    m->ca_key = PEM_read_bio_PrivateKey(key, NULL, no_password, NULL);
+    m->ca = PEM_read_bio_X509(cert, NULL, cert_no_password_cb, NULL);
+    m->ca_key = PEM_read_bio_PrivateKey(key, NULL, cert_no_password_cb, NULL);
     if (m->ca == NULL)
         st = set_error(m->reason, "the CA's certificate cannot be read");
     else if (m->ca_key == NULL)
@@ -315,11 +314,11 @@ cert_is_trusted(const char *ca_cert_pem, const char *trusted_pem)
 {
     BIO *one = BIO_new_mem_buf(ca_cert_pem, -1);
     BIO *all = BIO_new_mem_buf(trusted_pem, -1);
-    X509 *ca = PEM_read_bio_X509(one, NULL, no_password, NULL);
+    X509 *ca = PEM_read_bio_X509(one, NULL, cert_no_password_cb, NULL);
     X509 *trusted = NULL;
     bool is_trusted = false;
     while (ca != NULL && !is_trusted &&
-           (trusted = PEM_read_bio_X509(all, NULL, no_password, NULL)) != NULL) {
+           (trusted = PEM_read_bio_X509(all, NULL, cert_no_password_cb, NULL)) != NULL) {
         is_trusted = is_same_authority(ca, trusted);
         X509_free(trusted);
     }

@@ -70,4 +70,8 @@ bool cert_is_trusted(const char *ca_cert_pem, const char *trusted_pem);
 enum status
 cert_read_file(const char *path, char reason[CERT_REASON_MAX], char **ret_text) MUST_USE;
 
+/* A password callback for OpenSSL that makes an encrypted key fail to load instead of prompting on
+ * the terminal. */
+int cert_no_password_cb(char *out, int size, int is_write, void *ctx);
+
 #endif

@@ -124,6 +124,12 @@ mem_copy(const void *from, size_t size_bytes)
     return memcpy(mem_alloc(size_bytes), from, size_bytes);
 }
 
+char *
+mem_copy_text(const char *text)
+{
+    return mem_copy(text, strlen(text) + 1);
+}
+
 void *
 mem_realloc(void *old, size_t size_bytes)
 {

@@ -22,6 +22,9 @@ void *mem_calloc(size_t count, size_t size_bytes) __attribute__((malloc, returns
 /* Returns a newly allocated copy of the bytes, or aborts. */
 void *mem_copy(const void *from, size_t size_bytes) __attribute__((malloc, returns_nonnull));
 
+/* Returns a newly allocated copy of text, or aborts. */
+char *mem_copy_text(const char *text) __attribute__((malloc, returns_nonnull));
+
 /* Resizes an allocation or aborts. old may be NULL. */
 void *mem_realloc(void *old, size_t size_bytes) __attribute__((returns_nonnull));
 

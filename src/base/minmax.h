@@ -32,4 +32,11 @@ excess_u64(uint64_t a, uint64_t b)
     return a > b ? a - b : 0;
 }
 
+/* Returns -1, 0 or 1 if a is less than, equal to or greater than b. */
+static inline int
+compare_u64(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
 #endif

@@ -131,13 +131,6 @@ struct reading {
     enum source setting_sources[SETTING_COUNT];
 };
 
-char *
-config_copy_text(const char *text)
-{
-    size_t size = strlen(text) + 1;
-    return memcpy(mem_alloc(size), text, size);
-}
-
 static bool
 fail(struct reading *r, const char *format, const char *name, const char *value)
 {
@@ -239,7 +232,7 @@ parse_listen(struct config_listen *l, char *text)
         item = trim(item);
         if (!config_is_address(item) || l->count == CONFIG_LISTEN_MAX)
             return false;
-        l->addresses[l->count++] = config_copy_text(item);
+        l->addresses[l->count++] = mem_copy_text(item);
     }
     return true;
 }
@@ -331,7 +324,7 @@ set_secret(struct reading *r, const struct key *key, const char *origin, const c
     const char *error = find_secret_error(r, key, value);
     if (error != NULL)
         return fail(r, "%s: %s", origin, error);
-    *text_field(r->config, key) = config_copy_text(value);
+    *text_field(r->config, key) = mem_copy_text(value);
     return true;
 }
 
@@ -344,7 +337,7 @@ set_secret_file(struct reading *r, const struct key *file_key, const char *path)
     char origin[256];
     bool is_valid = false;
     (void)snprintf(origin, sizeof origin, "%s: %s", file_key->name, path);
-    *text_field(r->config, file_key) = config_copy_text(path);
+    *text_field(r->config, file_key) = mem_copy_text(path);
     enum status st = file_read(path, 4096, &text);
     int error = st == ST_RANGE ? EFBIG : errno;
     bytes_put_u8(&text, 0);
@@ -362,7 +355,7 @@ static bool
 set_key(struct reading *r, const struct key *key, const char *value)
 {
     void *field = (char *)r->config + key->offset;
-    char *scratch = config_copy_text(value);
+    char *scratch = mem_copy_text(value);
     bool is_valid = true;
     switch (key->type) {
     case KEY_SECRET:
@@ -376,7 +369,7 @@ set_key(struct reading *r, const struct key *key, const char *value)
     case KEY_QUEUE:
     case KEY_TEXT:
         mem_free(*(char **)field);
-        *(char **)field = config_copy_text(value);
+        *(char **)field = mem_copy_text(value);
         is_valid = value[0] == '\0'           ? !key->is_required
                    : key->type == KEY_ADDRESS ? config_is_address(value)
                    : key->type == KEY_QUEUE   ? is_queue(value)
@@ -486,7 +479,7 @@ read_variable(struct reading *r, const char *key, char *error, size_t error_size
     const char *text = getenv(name);
     if (text == NULL)
         return ST_OK;
-    char *copy = config_copy_text(text);
+    char *copy = mem_copy_text(text);
     const char *value = trim(copy);
     bool is_valid = value[0] == '\0' || set_value(r, key, value);
     mem_free_secret(copy);
@@ -583,7 +576,7 @@ static struct config *
 config_new(const char *name)
 {
     struct config *c = mem_calloc(1, sizeof *c);
-    c->file = config_copy_text(name);
+    c->file = mem_copy_text(name);
     c->election_ms = 1000;
     c->heartbeat_ms = 100;
     c->recovery_grace_secs = 30;
@@ -705,7 +698,7 @@ static void
 set_default(char **field, const char *text)
 {
     if (*field == NULL)
-        *field = config_copy_text(text);
+        *field = mem_copy_text(text);
 }
 
 /* Expands a bare port number in metrics-listen to a loopback address. */
@@ -719,7 +712,7 @@ complete_metrics_listen(struct config *c)
         return;
     (void)snprintf(text, sizeof text, "127.0.0.1:%s", c->metrics_listen);
     mem_free(c->metrics_listen);
-    c->metrics_listen = config_copy_text(text);
+    c->metrics_listen = mem_copy_text(text);
 }
 
 /* Rejects two members with the same address. Only one of them could run, and the

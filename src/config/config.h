@@ -146,9 +146,6 @@ enum status config_boot_id(const char *file, char *out, size_t size) MUST_USE;
 
 /* --- Helpers --- */
 
-/* Returns a copy of text, which the caller frees with mem_free(). */
-char *config_copy_text(const char *text);
-
 /* Parses an unsigned decimal integer. Returns false if text contains anything else or
  * the value overflows. */
 bool config_parse_number(const char *text, uint64_t *ret_value) MUST_USE;

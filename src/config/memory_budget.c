@@ -15,6 +15,7 @@
 #include "config/memory_budget.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -68,12 +69,6 @@ read_limit(const char *dir, const char *name)
     return limit < LIMIT_MAX ? limit : NONE;
 }
 
-static uint64_t
-min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Returns the lowest limit of a cgroup and its ancestors, up to the mount point of the
  * hierarchy. */
 static uint64_t
@@ -86,9 +81,9 @@ walk_up(const char *mount, const char *group)
     if (size < 0 || (size_t)size >= sizeof dir)
         return NONE;
     for (;;) { /* Each iteration removes one path component. */
-        limit = min(limit, read_limit(dir, "max"));
-        limit = min(limit, read_limit(dir, "high"));
-        limit = min(limit, read_limit(dir, "limit_in_bytes"));
+        limit = min_u64(limit, read_limit(dir, "max"));
+        limit = min_u64(limit, read_limit(dir, "high"));
+        limit = min_u64(limit, read_limit(dir, "limit_in_bytes"));
         char *slash = strrchr(dir, '/');
         if (slash == NULL || slash < dir + top)
             return limit;
@@ -171,7 +166,7 @@ memory_cgroup_limit(const char *proc)
     (void)snprintf(path, sizeof path, "%s/mountinfo", proc);
     FILE *f = fopen(path, "re");
     while (f != NULL && fgets(line, sizeof line, f) != NULL)
-        limit = min(limit, limit_of_mount(proc, line));
+        limit = min_u64(limit, limit_of_mount(proc, line));
     if (f != NULL)
         (void)fclose(f);
     return limit;
@@ -231,9 +226,9 @@ memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_mem
     m.messages_bytes = m.limit_bytes / 5 * 2;
     m.connections = m.limit_bytes / 4 / CONNECTION_BYTES;
     m.net = (struct net_memory){
-        .pending_output_bytes = min(m.limit_bytes / 8, parts * OUTPUT_MAX),
-        .pending_request_bytes = min(m.limit_bytes / 32, parts * PENDING_MAX),
-        .preauth_bytes = min(m.limit_bytes / 32, PREAUTH_MAX),
+        .pending_output_bytes = min_u64(m.limit_bytes / 8, parts * OUTPUT_MAX),
+        .pending_request_bytes = min_u64(m.limit_bytes / 32, parts * PENDING_MAX),
+        .preauth_bytes = min_u64(m.limit_bytes / 32, PREAUTH_MAX),
     };
     *ret_memory = m;
 }
@@ -288,7 +283,8 @@ memory_needed_bytes(const struct memory *m,
 {
     double expansion = EXPANSION_MAX;
     if (done_bytes >= MIB)
-        expansion = (double)(resident_bytes - min(base_bytes, resident_bytes)) / (double)done_bytes;
+        expansion =
+            (double)(resident_bytes - min_u64(base_bytes, resident_bytes)) / (double)done_bytes;
     if (expansion < EXPANSION_MIN)
         expansion = EXPANSION_MIN;
     if (expansion > EXPANSION_MAX)
@@ -296,7 +292,7 @@ memory_needed_bytes(const struct memory *m,
     /* Memory pressure ends at three quarters of the limit. */
     uint64_t needed = (resident_bytes + (uint64_t)(expansion * (double)left_bytes)) / 3 * 4;
     if (m->configured_bytes > m->limit_bytes)
-        needed += min(needed, ADDRESS_OVERHEAD);
+        needed += min_u64(needed, ADDRESS_OVERHEAD);
     /* The node has run short of memory with the current limit, so recommend at least
      * 25% more, even if the estimate is lower. */
     uint64_t least = m->configured_bytes / 4 * 5;

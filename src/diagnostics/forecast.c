@@ -1,6 +1,7 @@
 /* Computes the disk space forecast from one reading per minute. */
 #include "diagnostics/forecast.h"
 
+#include "base/minmax.h"
 #include "diagnostics/rates.h"
 
 #include <stdlib.h>
@@ -17,12 +18,6 @@ compare_cb(const void *left, const void *right)
 }
 
 static uint64_t
-loss(uint64_t before, uint64_t after)
-{
-    return before > after ? before - after : 0;
-}
-
-static uint64_t
 loss_per_minute(const struct forecast *f)
 {
     uint64_t losses[FORECAST_MINUTES];
@@ -30,10 +25,10 @@ loss_per_minute(const struct forecast *f)
         return 0;
     uint32_t count = f->peak_count - 1;
     for (uint32_t i = 0; i < count; i++)
-        losses[i] = loss(f->peaks[i], f->peaks[i + 1]);
+        losses[i] = excess_u64(f->peaks[i], f->peaks[i + 1]);
     qsort(losses, count, sizeof *losses, compare_cb);
     uint64_t median = losses[(count - 1) / 2];
-    uint64_t mean = loss(f->peaks[0], f->peaks[count]) / count;
+    uint64_t mean = excess_u64(f->peaks[0], f->peaks[count]) / count;
     return median < mean ? median : mean;
 }
 

@@ -27,12 +27,6 @@ static const uint8_t types[256] = {
 #define FIRST_SIZED    0xa0
 #define FIRST_COUNTED  0xc0
 
-static inline struct slice
-after(struct slice s, size_t size)
-{
-    return slice_of(s.data + size, s.size - size);
-}
-
 static inline uint64_t
 get_big_endian(const uint8_t *at, size_t size, bool is_signed)
 {
@@ -56,19 +50,19 @@ read_primitive(struct slice *rest, struct amqp_value *v)
     v->type = (enum amqp_type)(types[code] - 1);
     v->data = slice_of(rest->data + 1, width);
     v->number = code == CODE_TRUE ? 1 : get_big_endian(v->data.data, width, v->type == AMQP_SIGNED);
-    *rest = after(*rest, 1 + width);
+    *rest = slice_after(*rest, 1 + width);
     if (code < FIRST_SIZED)
         return true;
     if (v->number > rest->size)
         return false;
     v->data = slice_of(rest->data, (size_t)v->number);
-    *rest = after(*rest, v->data.size);
+    *rest = slice_after(*rest, v->data.size);
     if (code < FIRST_COUNTED)
         return true;
     if (v->data.size < width)
         return false;
     v->number = get_big_endian(v->data.data, width, false);
-    v->data = after(v->data, width);
+    v->data = slice_after(v->data, width);
     /* Each item of a list or map occupies at least one byte, so the count cannot exceed
      * the size. This does not hold for an array. */
     return v->type == AMQP_OTHER ||
@@ -103,7 +97,7 @@ amqp_read(struct slice *rest, struct amqp_value *ret_value)
     size_t descriptors = 0;
     ret_value->descriptor = AMQP_UNDESCRIBED;
     while (in.size > 0 && in.data[0] == CODE_DESCRIBED) {
-        in = after(in, 1);
+        in = slice_after(in, 1);
         if (!read_primitive(&in, ret_value))
             return false;
         if (descriptors++ == 0)

@@ -75,12 +75,6 @@ fail(struct parser *p, const char *reason)
 
 /* --- Tokens --- */
 
-static bool
-is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
-
 static uint8_t
 upper(uint8_t c)
 {
@@ -92,7 +86,8 @@ upper(uint8_t c)
 static bool
 is_word_byte(uint8_t c)
 {
-    return (upper(c) >= 'A' && upper(c) <= 'Z') || is_digit(c) || c == '_' || c == '$' || c >= 0x80;
+    return (upper(c) >= 'A' && upper(c) <= 'Z') || ascii_is_digit(c) || c == '_' || c == '$' ||
+           c >= 0x80;
 }
 
 static bool
@@ -140,7 +135,7 @@ advance(struct parser *p)
     size_t size = 0;
     if (rest.size == 0) {
         p->kind = TOKEN_END;
-    } else if (is_digit(*at) || (*at == '.' && is_digit(second))) {
+    } else if (ascii_is_digit(*at) || (*at == '.' && ascii_is_digit(second))) {
         p->kind = TOKEN_NUMBER;
         size = number_size(rest);
     } else if (is_word_byte(*at)) {
@@ -247,7 +242,9 @@ read_exact(struct slice text, bool is_after_minus, int64_t *ret_number)
     uint64_t base = is_hexadecimal(text) ? 16 : text.data[0] == '0' ? 8 : 10;
     for (size_t i = base == 16 ? 2 : 0; i < text.size; i++) {
         uint8_t c = upper(text.data[i]);
-        uint64_t digit = is_digit(c) ? c - (uint64_t)'0' : c >= 'A' ? c - (uint64_t)'A' + 10 : base;
+        uint64_t digit = ascii_is_digit(c) ? c - (uint64_t)'0'
+                         : c >= 'A'        ? c - (uint64_t)'A' + 10
+                                           : base;
         if (digit >= base || number > (UINT64_MAX - digit) / base)
             return false;
         number = number * base + digit;

@@ -23,13 +23,6 @@
 #define SECONDS_A_DAY      86400
 #define CLIENT_CHAIN_BYTES 16384
 
-static char *
-copy_text(const char *text)
-{
-    size_t size = strlen(text) + 1;
-    return memcpy(mem_alloc(size), text, size);
-}
-
 /* Declines to supply a passphrase, so that OpenSSL never prompts on a terminal. */
 static int
 no_passphrase(char *out, int size, int is_write, void *ctx)
@@ -199,10 +192,10 @@ tls_init(struct tls *t,
 {
     int result = pthread_mutex_init(&t->lock, NULL);
     assert(result == 0);
-    t->cert_file = copy_text(cert_file);
-    t->key_file = copy_text(key_file);
-    t->ca_file = ca_file == NULL ? NULL : copy_text(ca_file);
-    t->cluster_token = copy_text(cluster_token);
+    t->cert_file = mem_copy_text(cert_file);
+    t->key_file = mem_copy_text(key_file);
+    t->ca_file = ca_file == NULL ? NULL : mem_copy_text(ca_file);
+    t->cluster_token = mem_copy_text(cluster_token);
     tickets_init(&t->tickets);
     uint64_t expires = 0;
     t->context = load(t, false, &expires);

@@ -4,6 +4,7 @@
 #include "queue/events.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
@@ -68,12 +69,6 @@ static struct stored_event *
 oldest_of(const struct series *series)
 {
     return CONTAINER_OF(series->events.head.next, struct stored_event, in_series);
-}
-
-static int
-compare_u64(uint64_t a, uint64_t b)
-{
-    return (a > b) - (a < b);
 }
 
 static int

@@ -14,6 +14,7 @@
 #include "queue/index.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/message/dedup.h"
 #include "queue/message/keys.h"
@@ -365,12 +366,6 @@ index_remove_session(struct session *x)
 /* The number of columns in a stored usage row. The extra last column stores the
  * record's has_ipv4 flag. */
 #define USAGE_HISTORY_COLUMNS (USAGE_COLUMNS + 1)
-
-static int
-compare_u64(uint64_t a, uint64_t b)
-{
-    return (a > b) - (a < b);
-}
 
 static int
 compare_ids(const struct tree_node *a, const struct tree_node *b)

@@ -1,6 +1,7 @@
 /* The cluster clock. clock.h describes the algorithm and the frame. */
 #include "replica/clock.h"
 
+#include "base/minmax.h"
 #include "queue/record/record.h" /* RECORD_TIME_LIMIT */
 
 #include <stdlib.h>
@@ -11,12 +12,6 @@ static uint64_t
 elapsed_ms(uint64_t at_ms, uint64_t now_ms)
 {
     return now_ms > at_ms ? now_ms - at_ms : 0;
-}
-
-static uint64_t
-later(uint64_t a_ms, uint64_t b_ms)
-{
-    return a_ms > b_ms ? a_ms : b_ms;
 }
 
 /* Returns what the sampled clock shows now, or 0 if there is no reading. */
@@ -138,7 +133,7 @@ adopt_time(
          * shows less progress than that since the last reading, it was delayed, so use
          * that minimum instead. */
         uint64_t min_ms = extrapolate_slowly(t->time, now_ms);
-        t->time = (struct clock_sample){later(time_ms, min_ms), now_ms};
+        t->time = (struct clock_sample){max_u64(time_ms, min_ms), now_ms};
     }
 }
 
@@ -193,7 +188,7 @@ bool
 cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms)
 {
     uint64_t majority_ms = majority_interval(t, now_ms).min_ms;
-    uint64_t time_ms = later(cluster_clock_time_ms(t, now_ms), majority_ms);
+    uint64_t time_ms = max_u64(cluster_clock_time_ms(t, now_ms), majority_ms);
     bool may_be_stale = now_ms < t->stale_until_ms &&
                         extrapolate(t->wall, now_ms) > time_ms + CLUSTER_CLOCK_AHEAD_MS;
     return majority_ms != 0 && !may_be_stale;
@@ -202,8 +197,8 @@ cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms)
 uint64_t
 cluster_clock_lead(struct cluster_clock *t, uint64_t term, uint64_t floor_ms, uint64_t now_ms)
 {
-    uint64_t time_ms = later(cluster_clock_time_ms(t, now_ms), floor_ms);
-    time_ms = later(time_ms, majority_interval(t, now_ms).min_ms);
+    uint64_t time_ms = max_u64(cluster_clock_time_ms(t, now_ms), floor_ms);
+    time_ms = max_u64(time_ms, majority_interval(t, now_ms).min_ms);
     t->time = (struct clock_sample){time_ms, now_ms};
     t->term = term;
     t->is_leader = true;

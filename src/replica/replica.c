@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "broker/work.h"
 #include "queue/record/format_version.h"
 #include "queue/undo.h"
@@ -476,25 +477,19 @@ replica_take_rpcs(struct replica *r, uint64_t now_ms, struct mail_list *out)
     serving_flush(r, now_ms, out);
 }
 
-static uint64_t
-min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 uint64_t
 replica_deadline(const struct replica *r)
 {
-    uint64_t at = min(rlog_deadline(r->rlog), serving_deadline(r));
+    uint64_t at = min_u64(rlog_deadline(r->rlog), serving_deadline(r));
     if (r->phase == PHASE_LEADING) {
-        at = min(at, r->now_ms + LEADER_TICK_MS);
-        at = min(at, broker_deadline(r->broker));
+        at = min_u64(at, r->now_ms + LEADER_TICK_MS);
+        at = min_u64(at, broker_deadline(r->broker));
         if (r->is_fenced && r->unfence_batch == 0)
             at = r->now_ms;
     }
     if (r->phase == PHASE_CLAIMING && r->has_own_term)
-        at = min(at, r->now_ms + LEADER_TICK_MS);
+        at = min_u64(at, r->now_ms + LEADER_TICK_MS);
     if (r->snapshotter.snapshot != NULL && !snapshot_is_done(r->snapshotter.snapshot))
-        at = min(at, r->now_ms + 1);
-    return min(at, replica_restore_deadline(r));
+        at = min_u64(at, r->now_ms + 1);
+    return min_u64(at, replica_restore_deadline(r));
 }

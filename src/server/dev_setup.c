@@ -311,7 +311,7 @@ struct values {
 static void
 add(struct values *v, const char *key, const char *value)
 {
-    v->copies[v->count] = config_copy_text(value);
+    v->copies[v->count] = mem_copy_text(value);
     v->items[v->count] = (struct config_value){key, v->copies[v->count]};
     v->count++;
 }
@@ -371,7 +371,7 @@ dev_setup(struct dev *d)
     if (!write_certificates(d) || !build_config(d) || !complete_key(d, is_new))
         return false;
     if (d->config->initial_admin_key == NULL)
-        d->config->initial_admin_key = config_copy_text(d->key);
+        d->config->initial_admin_key = mem_copy_text(d->key);
     config_cluster_id(d->config, cluster_id);
     return !is_new ||
            disk_init(path, 1, cluster_id, &d->config->initial_cluster, &error) == ST_OK ||

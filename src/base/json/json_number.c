@@ -7,17 +7,11 @@
 
 #include "base/text/text.h"
 
-static inline bool
-is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
-
 /* Returns the address after the digits at p. */
 static const uint8_t *
 skip_digits(const uint8_t *p, const uint8_t *end)
 {
-    while (p < end && is_digit(*p))
+    while (p < end && ascii_is_digit(*p))
         p++;
     return p;
 }
@@ -63,7 +57,7 @@ read_exponent(const uint8_t *p, const uint8_t *end)
     bool is_negative = p < end && *p == '-';
     int64_t value = 0;
     for (; p < end; p++) {
-        if (!is_digit(*p))
+        if (!ascii_is_digit(*p))
             continue; /* Skip the sign. */
         value = value * 10 + (*p - '0');
         if (value > EXPONENT_MAX)
@@ -120,7 +114,7 @@ enum status
 json_integer(struct slice number_text, int64_t *ret_value)
 {
     size_t size = number_text.size;
-    if (size == 1 && is_digit(number_text.data[0])) { /* Such as "ack" and "durability". */
+    if (size == 1 && ascii_is_digit(number_text.data[0])) { /* Such as "ack" and "durability". */
         *ret_value = number_text.data[0] - '0';
         return ST_OK;
     }
@@ -148,7 +142,7 @@ enum status
 json_plain_integer(struct slice number_text, int64_t *ret_value)
 {
     for (size_t i = 0; i < number_text.size; i++)
-        if (!is_digit(number_text.data[i]) && number_text.data[i] != '-')
+        if (!ascii_is_digit(number_text.data[i]) && number_text.data[i] != '-')
             return ST_INVALID;
     return json_integer(number_text, ret_value);
 }

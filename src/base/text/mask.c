@@ -2,6 +2,7 @@
 #include "base/text/mask.h"
 
 #include "base/minmax.h"
+#include "base/text/text.h"
 #include "base/uuid.h"
 
 #include <assert.h>
@@ -17,12 +18,6 @@ is_one_of(uint8_t c, const char *set)
     return c != 0 && strchr(set, c) != NULL;
 }
 
-static bool
-is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
-
 /* Returns the number of leading bytes of text that are word characters or occur in `also`. */
 static size_t
 span(struct slice text, const char *also)
@@ -31,16 +26,10 @@ span(struct slice text, const char *also)
     for (; size < text.size; size++) {
         uint8_t c = text.data[size];
         bool is_letter = (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
-        if (!is_letter && !is_digit(c) && c != '_' && !is_one_of(c, also))
+        if (!is_letter && !ascii_is_digit(c) && c != '_' && !is_one_of(c, also))
             break;
     }
     return size;
-}
-
-static struct slice
-skip(struct slice text, size_t size)
-{
-    return slice_of(text.data + size, text.size - size);
 }
 
 static bool
@@ -56,7 +45,7 @@ is_id(struct slice word)
     bool has_digit = false;
     bool is_hex = word.size >= HEX_MIN_BYTES;
     for (size_t i = 0; i < word.size; i++) {
-        has_digit = has_digit || is_digit(word.data[i]);
+        has_digit = has_digit || ascii_is_digit(word.data[i]);
         is_hex = is_hex && is_one_of(word.data[i], "abcdefABCDEF");
     }
     return is_hex || (has_digit && !ends_with(word, "Error") && !ends_with(word, "Exception"));
@@ -69,7 +58,7 @@ email_size(struct slice text)
     size_t at = span(slice_of(text.data, min_u64(text.size, EMAIL_USER_MAX_BYTES)), ".+-");
     if (at == text.size || text.data[at] != '@')
         return 0;
-    size_t size = at + 1 + span(skip(text, at + 1), ".-");
+    size_t size = at + 1 + span(slice_after(text, at + 1), ".-");
     while (text.data[size - 1] == '.') /* A full stop may end the sentence. */
         size--;
     return size > at + 1 ? size : 0;
@@ -87,7 +76,7 @@ masked_size(struct slice text, size_t word_size)
     size_t email = email_size(text);
     if (email > 0)
         return email;
-    if (text.size >= UUID_TEXT_SIZE && span(skip(text, UUID_TEXT_SIZE), "") == 0 &&
+    if (text.size >= UUID_TEXT_SIZE && span(slice_after(text, UUID_TEXT_SIZE), "") == 0 &&
         uuid_parse(slice_of(text.data, UUID_TEXT_SIZE), &id) == ST_OK)
         return UUID_TEXT_SIZE;
     return is_id(slice_of(text.data, word_size)) ? word_size : 0;
@@ -121,7 +110,7 @@ mask_text(struct slice text, uint8_t buffer[LIMIT_REASON_BYTES])
             memcpy(buffer + size, text.data, used);
             size += used;
         }
-        text = skip(text, used);
+        text = slice_after(text, used);
     }
     return slice_of(buffer, size);
 }

@@ -1,4 +1,4 @@
-/* Validates and converts UTF-8, base64 and JSON strings.
+/* Validates and converts ASCII, decimal numbers, UTF-8, base64 and JSON strings.
  *
  * yajl accepts overlong forms and surrogates and truncates at NUL, so client input is
  * validated here first. All functions are deterministic and thread-safe. */
@@ -6,6 +6,30 @@
 #define HF_BASE_TEXT_H
 
 #include "base/bytes.h"
+
+/* Returns true if c is a decimal digit. Unlike <ctype.h>, these functions ignore the locale. */
+static inline bool
+ascii_is_digit(uint8_t c)
+{
+    return c >= '0' && c <= '9';
+}
+
+/* Converts A to Z to lower case, and returns any other byte unchanged. */
+static inline uint8_t
+ascii_to_lower(uint8_t c)
+{
+    return c >= 'A' && c <= 'Z' ? (uint8_t)(c + ('a' - 'A')) : c;
+}
+
+/* Returns the value of a hexadecimal digit in either case, or -1 for any other byte. */
+static inline int
+ascii_hex_value(uint8_t c)
+{
+    if (ascii_is_digit(c))
+        return c - '0';
+    c = ascii_to_lower(c);
+    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
 
 /* Returns true if s is strict UTF-8 (RFC 3629), without overlong forms, surrogates or
  * code points above U+10FFFF. */

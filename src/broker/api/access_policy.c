@@ -7,12 +7,6 @@
 
 #include <string.h>
 
-static bool
-is_text(struct slice s, const char *text)
-{
-    return slice_equal(s, slice_from_text(text));
-}
-
 /* Consumes the rest of the value that json_walk_next() has just returned, and returns the
  * value's JSON text. */
 static struct slice
@@ -47,7 +41,7 @@ has_sid(struct slice statement, struct slice sid)
     if (!json_walk_next(&walk, &item) || item.type != JSON_OBJECT)
         return false;
     while (json_walk_next(&walk, &item)) {
-        if (is_text(item.key, "Sid") && item.type == JSON_STRING)
+        if (slice_equal_text(item.key, "Sid") && item.type == JSON_STRING)
             return is_escaped_form(item.raw, sid);
         (void)take_value(&walk, &item);
     }
@@ -93,7 +87,7 @@ policy_edit(struct slice policy, struct slice sid, struct slice statement, struc
     bool is_object = json_walk_next(&walk, &item) && item.type == JSON_OBJECT;
     bytes_put_u8(out, '{');
     while (is_object && json_walk_next(&walk, &item)) {
-        if (is_text(item.key, "Statement")) {
+        if (slice_equal_text(item.key, "Statement")) {
             is_found |= collect(&walk, &item, sid, &list);
             continue;
         }
@@ -137,9 +131,9 @@ policy_allows_source(struct slice policy, struct slice source)
     if (policy.size == 0 || !json_walk_next(&walk, &item))
         return true;
     while (json_walk_next(&walk, &item)) {
-        if (is_text(item.key, "redrivePermission"))
-            allows_all = is_text(item.raw, "allowAll");
-        if (!is_text(item.key, "sourceQueueArns") || item.type != JSON_ARRAY) {
+        if (slice_equal_text(item.key, "redrivePermission"))
+            allows_all = slice_equal_text(item.raw, "allowAll");
+        if (!slice_equal_text(item.key, "sourceQueueArns") || item.type != JSON_ARRAY) {
             (void)take_value(&walk, &item);
             continue;
         }

@@ -13,6 +13,7 @@
 #include "broker/topic/backfill.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/task.h"
 #include "broker/delivery/dead_letters.h"
@@ -59,15 +60,9 @@ struct capacity {
 };
 
 static uint64_t
-min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t
 left_of(uint64_t max, uint64_t used)
 {
-    return max - min(max, used);
+    return max - min_u64(max, used);
 }
 
 static bool
@@ -122,9 +117,9 @@ capacity_of(const struct broker *b, const struct subscription *sub, unsigned qua
         return (struct capacity){0, 0};
     return (struct capacity){
         left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4, q->counts.messages),
-        min(left_of(q->settings[SETTING_MAX_MESSAGES_MEMORY] / 4 * quarters,
-                    q->counts.memory_bytes + leader_queue_of(q)->presettled_bytes),
-            resident_bytes_left(b, sub, quarters)),
+        min_u64(left_of(q->settings[SETTING_MAX_MESSAGES_MEMORY] / 4 * quarters,
+                        q->counts.memory_bytes + leader_queue_of(q)->presettled_bytes),
+                resident_bytes_left(b, sub, quarters)),
     };
 }
 
@@ -177,18 +172,18 @@ admitted_bytes(const struct broker *b, const struct subscription *sub)
     const struct queue *q = sub->queue;
     const struct tenant *t = q->tenant;
     uint64_t spare_bytes = memory_available(b, MEMORY_SPARE, t->account, q);
-    uint64_t bytes = min(spare_bytes, storage_quota_left(b, t));
+    uint64_t bytes = min_u64(spare_bytes, storage_quota_left(b, t));
     if (!subscription_has_consumers(b, sub))
         return bytes;
     /* Dead letters keep a subscription from urgent memory, but they do not feed its consumers. */
     if (!subscription_is_short(b, sub))
         return q->counts.messages > q->counts.dead
                    ? bytes
-                   : max_u64(bytes, min(spare_bytes, storage_quota_left_to_deliver(b, t)));
+                   : max_u64(bytes, min_u64(spare_bytes, storage_quota_left_to_deliver(b, t)));
     enum memory_need need =
         q->counts.in_flight + q->waiting.count == 0 ? MEMORY_PROGRESS : MEMORY_DELIVER;
-    return max_u64(
-        bytes, min(memory_available(b, need, t->account, q), storage_quota_left_to_deliver(b, t)));
+    return max_u64(bytes, min_u64(memory_available(b, need, t->account, q),
+                                  storage_quota_left_to_deliver(b, t)));
 }
 
 void
@@ -293,7 +288,7 @@ request_read(struct broker *b, struct backfill *f, uint64_t position, bool is_dr
         .queue = topic->number,
         .segment = segment->start.position,
         .offset = offset,
-        .size_bytes = (uint32_t)min(wanted, segment->size_bytes - offset),
+        .size_bytes = (uint32_t)min_u64(wanted, segment->size_bytes - offset),
         .is_suspect = f->is_suspect,
     };
     read_start(b, &f->read);
@@ -528,7 +523,7 @@ static uint64_t
 advance(struct broker *b, struct backfill *f, struct step *step)
 {
     uint64_t now_ms = b->clock.time_ms;
-    uint64_t pause_ms = min((now_ms - f->progress_ms) / 2, AGAIN_MAX_MS);
+    uint64_t pause_ms = min_u64((now_ms - f->progress_ms) / 2, AGAIN_MAX_MS);
     step->b = b;
     f->is_full = !step->may_read;
     step->admitted_bytes = step->is_dry ? UINT64_MAX : admitted_bytes(b, step->sub);
@@ -624,13 +619,13 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
         .cursor = task->cursor,
     };
     step.capacity.messages =
-        min(min(step.capacity.messages, max), left_of(REPLAY_WAITING_MESSAGES, ready));
+        min_u64(min_u64(step.capacity.messages, max), left_of(REPLAY_WAITING_MESSAGES, ready));
     /* Apply REPLAY_WAITING_BYTES only if some messages are ready for delivery.
      * Otherwise the memory of in-flight and delayed messages could stall the replay
      * forever. */
     if (ready > 0)
         step.capacity.bytes =
-            min(step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
+            min_u64(step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
     f->is_ahead = !step.is_dry && is_ahead_of_catch_up(sub, step.cursor);
     step.may_read = step.is_dry || (has_capacity(step.capacity) && !f->is_ahead);
     uint64_t pause_ms = advance(b, f, &step);

@@ -1,6 +1,8 @@
 /* Describes certificates as text and JSON in a single pass. */
 #include "ctl/commands/cert_show.h"
 
+#include "base/cert.h"
+
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
@@ -13,13 +15,6 @@
 #define CHAIN_MAX  32
 #define TEXT_BYTES 512
 #define DAY_SECS   86400
-
-static int
-no_password(char *out, int size, int is_write, void *ctx)
-{
-    (void)out, (void)size, (void)is_write, (void)ctx;
-    return -1;
-}
 
 static void
 name_text(const X509_NAME *name, char out[TEXT_BYTES])
@@ -153,7 +148,8 @@ cert_describe(const char *pem, const char *key, struct json_writer *w, struct by
     X509 *cert;
     size_t count = 0;
     json_array_begin(w, key);
-    while (count < CHAIN_MAX && (cert = PEM_read_bio_X509(bio, NULL, no_password, NULL)) != NULL) {
+    while (count < CHAIN_MAX &&
+           (cert = PEM_read_bio_X509(bio, NULL, cert_no_password_cb, NULL)) != NULL) {
         describe(cert, w, text);
         X509_free(cert);
         count++;

@@ -2,6 +2,7 @@
  * This file works in memory and prints nothing. */
 #include "ctl/commands/setup_bundle.h"
 
+#include "base/cert.h"
 #include "base/json/json.h"
 #include "base/text/text.h"
 #include "command/table.h"
@@ -206,21 +207,13 @@ bundle_fini(struct bundle *b)
 
 /* --- Certificates --- */
 
-/* Makes an encrypted key fail instead of prompting on the terminal. */
-static int
-no_password(char *out, int size, int is_write, void *ctx)
-{
-    (void)out, (void)size, (void)is_write, (void)ctx;
-    return -1;
-}
-
 static STACK_OF(X509) * read_certificates(const char *pem)
 {
     STACK_OF(X509) *all = sk_X509_new_null();
     BIO *bio = BIO_new_mem_buf(pem, -1);
     X509 *cert;
     while (sk_X509_num(all) < CA_FILE_CERTS &&
-           (cert = PEM_read_bio_X509(bio, NULL, no_password, NULL)) != NULL)
+           (cert = PEM_read_bio_X509(bio, NULL, cert_no_password_cb, NULL)) != NULL)
         if (sk_X509_push(all, cert) <= 0)
             X509_free(cert);
     BIO_free(bio);
@@ -272,7 +265,7 @@ static bool
 has_private_key(X509 *cert, const char *pem)
 {
     BIO *bio = BIO_new_mem_buf(pem, -1);
-    EVP_PKEY *key = PEM_read_bio_PrivateKey(bio, NULL, no_password, NULL);
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(bio, NULL, cert_no_password_cb, NULL);
     bool is_match = key != NULL && X509_check_private_key(cert, key) == 1;
     EVP_PKEY_free(key);
     BIO_free(bio);

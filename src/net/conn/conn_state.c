@@ -141,12 +141,6 @@ conn_mark_drained(struct conn *c)
 }
 
 static uint64_t
-earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t
 login_deadline(const struct conn *c)
 {
     const struct queue_cache *d = &c->worker->shared->queue_cache;
@@ -227,10 +221,10 @@ next_deadline(const struct conn *c)
 {
     if (c->state == CONN_FLUSH || c->state == CONN_LINGER)
         return c->ends_ms;
-    uint64_t at = earlier(message_deadline(c), login_deadline(c));
-    at = earlier(at, earlier(probe_deadline(c), silence_deadline(c)));
-    at = earlier(at, throttle_deadline(c));
-    return earlier(at, earlier(stuck_deadline(c), c->stream.due_ms));
+    uint64_t at = min_u64(message_deadline(c), login_deadline(c));
+    at = min_u64(at, min_u64(probe_deadline(c), silence_deadline(c)));
+    at = min_u64(at, throttle_deadline(c));
+    return min_u64(at, min_u64(stuck_deadline(c), c->stream.due_ms));
 }
 
 void

@@ -12,6 +12,7 @@
 #include "protocol/http/chunks.h"
 
 #include "base/limits.h"
+#include "base/text/text.h"
 #include "protocol/http/header.h"
 
 #define SIZE_DIGITS 7
@@ -34,20 +35,10 @@ enum state {
     BAD,
 };
 
-static int
-digit(uint8_t b)
-{
-    if (b >= '0' && b <= '9')
-        return b - '0';
-    if (b >= 'a' && b <= 'f')
-        return b - 'a' + 10;
-    return b >= 'A' && b <= 'F' ? b - 'A' + 10 : -1;
-}
-
 static enum state
 after_size(struct http_chunks *c, uint8_t b)
 {
-    int value = digit(b);
+    int value = ascii_hex_value(b);
     if (value >= 0) {
         if (++c->digits > SIZE_DIGITS)
             return BAD;

@@ -1,6 +1,7 @@
 /* Provides header lookup and query decoding for HTTP handlers. */
 #include "protocol/http/exchange.h"
 
+#include "base/text/text.h"
 #include "protocol/http/header.h"
 #include "protocol/stream.h"
 
@@ -21,16 +22,6 @@ http_header(const struct http_request *r, const char *name)
     return found;
 }
 
-static int
-hex_value(uint8_t c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    if (c >= 'a' && c <= 'f')
-        return c - 'a' + 10;
-    return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
-}
-
 enum status
 http_decode(struct slice text, bool is_form, struct bytes *out)
 {
@@ -38,8 +29,8 @@ http_decode(struct slice text, bool is_form, struct bytes *out)
     for (size_t i = 0; i < text.size; i++) {
         uint8_t c = text.data[i];
         if (c == '%') {
-            int high = i + 2 < text.size ? hex_value(text.data[i + 1]) : -1;
-            int low = high < 0 ? -1 : hex_value(text.data[i + 2]);
+            int high = i + 2 < text.size ? ascii_hex_value(text.data[i + 1]) : -1;
+            int low = high < 0 ? -1 : ascii_hex_value(text.data[i + 2]);
             if (low < 0) {
                 out->size = before;
                 return ST_INVALID;

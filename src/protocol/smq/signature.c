@@ -60,16 +60,6 @@ struct authorization {
     struct slice scope_parts[SCOPE_PARTS];
 };
 
-/* Removes prefix from the start of *text. Returns false if the text does not start with it. */
-static bool
-skip(struct slice *text, const char *prefix)
-{
-    if (!slice_begins_with(*text, prefix))
-        return false;
-    *text = slice_of(text->data + strlen(prefix), text->size - strlen(prefix));
-    return true;
-}
-
 /* Removes and returns the text before the first separator, and removes that separator. If there is
  * no separator, removes and returns the entire text. */
 static struct slice
@@ -86,7 +76,7 @@ take_until(struct slice *text, char separator)
 static bool
 read_credential(struct slice value, struct authorization *ret)
 {
-    if (!skip(&value, " Credential="))
+    if (!slice_skip_prefix(&value, " Credential="))
         return false;
     struct slice credential = take_until(&value, ',');
     ret->id = take_until(&credential, '/');
@@ -94,8 +84,8 @@ read_credential(struct slice value, struct authorization *ret)
     for (size_t i = 0; i < SCOPE_PARTS - 1; i++)
         ret->scope_parts[i] = take_until(&credential, '/');
     ret->scope_parts[SCOPE_PARTS - 1] = credential;
-    (void)skip(&value, " ");
-    if (!skip(&value, "Signature="))
+    (void)slice_skip_prefix(&value, " ");
+    if (!slice_skip_prefix(&value, "Signature="))
         return false;
     ret->signature = value;
     return ret->scope_parts[0].size == DAY_BYTES && ret->scope_parts[1].size > 0 &&
@@ -107,14 +97,14 @@ static bool
 read_authorization(struct slice value, struct authorization *ret)
 {
     *ret = (struct authorization){.algorithm = NULL};
-    if (skip(&value, "MNS ")) {
+    if (slice_skip_prefix(&value, "MNS ")) {
         ret->id = take_until(&value, ':');
         ret->signature = value;
         return ret->id.size > 0 && ret->signature.size > 0;
     }
     for (size_t i = 0; i < sizeof algorithms / sizeof algorithms[0]; i++) {
         ret->algorithm = &algorithms[i];
-        if (skip(&value, ret->algorithm->name))
+        if (slice_skip_prefix(&value, ret->algorithm->name))
             return read_credential(value, ret) && ret->id.size > 0 && ret->signature.size > 0;
     }
     return false;
@@ -127,12 +117,6 @@ is_fresh(uint64_t date_ms, uint64_t now_ms)
     return off <= SKEW_MS;
 }
 
-static uint8_t
-lower(uint8_t c)
-{
-    return c >= 'A' && c <= 'Z' ? (uint8_t)(c + ('a' - 'A')) : c;
-}
-
 static bool
 is_signed_header(struct slice name, bool is_v4)
 {
@@ -142,7 +126,7 @@ is_signed_header(struct slice name, bool is_v4)
     if (name.size < sizeof(prefix) - 1)
         return false;
     for (size_t i = 0; i < sizeof(prefix) - 1; i++)
-        if (lower(name.data[i]) != (uint8_t)prefix[i])
+        if (ascii_to_lower(name.data[i]) != (uint8_t)prefix[i])
             return false;
     return true;
 }
@@ -151,8 +135,8 @@ static bool
 is_before(struct slice a, struct slice b)
 {
     for (size_t i = 0; i < a.size && i < b.size; i++)
-        if (lower(a.data[i]) != lower(b.data[i]))
-            return lower(a.data[i]) < lower(b.data[i]);
+        if (ascii_to_lower(a.data[i]) != ascii_to_lower(b.data[i]))
+            return ascii_to_lower(a.data[i]) < ascii_to_lower(b.data[i]);
     return a.size < b.size;
 }
 
@@ -169,7 +153,7 @@ static void
 put_lower(struct slice name, struct bytes *out)
 {
     for (size_t i = 0; i < name.size; i++)
-        bytes_put_u8(out, lower(name.data[i]));
+        bytes_put_u8(out, ascii_to_lower(name.data[i]));
 }
 
 static void
@@ -191,8 +175,8 @@ put_signed_headers(const struct http_request *r, bool is_v4, struct bytes *out)
 static bool
 is_unreserved(uint8_t c)
 {
-    return (lower(c) >= 'a' && lower(c) <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' ||
-           c == '.' || c == '~';
+    return (ascii_to_lower(c) >= 'a' && ascii_to_lower(c) <= 'z') || (c >= '0' && c <= '9') ||
+           c == '-' || c == '_' || c == '.' || c == '~';
 }
 
 /* Decodes a path or a query value, and appends it with every character percent-encoded that RFC

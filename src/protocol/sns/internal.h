@@ -86,13 +86,6 @@ struct sns_exchange {
     struct slice saved;
 };
 
-/* Returns true if the slice equals the NUL-terminated text. */
-static inline bool
-sns_is_text(struct slice s, const char *text)
-{
-    return slice_equal(s, slice_from_text(text));
-}
-
 /* Returns the contents of a buffer, borrowed from it. */
 static inline struct slice
 sns_contents(const struct bytes *buffer)

@@ -53,9 +53,9 @@ static bool
 check_action(struct sns_exchange *e, struct slice action)
 {
     for (size_t i = 0; i < ACTION_COUNT; i++)
-        if (sns_is_text(action, policy_actions[i]))
+        if (slice_equal_text(action, policy_actions[i]))
             return true;
-    return sns_is_text(action, "*") ||
+    return slice_equal_text(action, "*") ||
            sns_fail(e, SNS_PARAMETER,
                     "ActionName Reason: The list contains an action that a topic "
                     "policy cannot grant");

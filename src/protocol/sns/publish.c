@@ -128,9 +128,9 @@ select_message(struct sns_exchange *e, struct slice *body)
     while (is_object && json_walk_next(&walk, &item)) {
         if (item.type == JSON_OBJECT || item.type == JSON_ARRAY)
             json_walk_skip(&walk);
-        else if (item.type == JSON_STRING && sns_is_text(item.key, "default"))
+        else if (item.type == JSON_STRING && slice_equal_text(item.key, "default"))
             for_all = item.raw;
-        else if (item.type == JSON_STRING && sns_is_text(item.key, "sqs"))
+        else if (item.type == JSON_STRING && slice_equal_text(item.key, "sqs"))
             for_queues = item.raw;
     }
     bytes_clear(text);
@@ -190,7 +190,7 @@ read_message(struct sns_exchange *e,
         return sns_fail(e, SNS_PARAMETER, "%s", error.text);
     send->publish.counted_bytes =
         (uint32_t)(m.body.size + attributes_counted_size(m.attributes, count));
-    if (sns_is_text(fields[FIELD_STRUCTURE], "json") && !select_message(e, &m.body))
+    if (slice_equal_text(fields[FIELD_STRUCTURE], "json") && !select_message(e, &m.body))
         return false;
     return outgoing_fill(&m, &tools, send, md5, NULL) || sns_fail_code(e, FAILURE_INTERNAL);
 }

@@ -30,7 +30,7 @@ arn_parse(struct slice text, struct arn *ret_arn)
         if (!next_part(&text, &parts[i]))
             return false;
     *ret_arn = (struct arn){.service = parts[2], .region = parts[3], .resource = text};
-    return sns_is_text(parts[0], "arn");
+    return slice_equal_text(parts[0], "arn");
 }
 
 struct slice
@@ -64,7 +64,7 @@ read_arn(struct sns_exchange *e, const char *parameter, struct arn *ret_arn)
                         "%s Reason: An ARN has six fields that are separated by "
                         "colons, but the value has %u",
                         parameter, count);
-    if (!arn_parse(text, ret_arn) || !sns_is_text(ret_arn->service, "sns"))
+    if (!arn_parse(text, ret_arn) || !slice_equal_text(ret_arn->service, "sns"))
         return sns_fail(e, SNS_PARAMETER, "%s Reason: '%.*s' is not an ARN of SNS", parameter,
                         QUOTED(text));
     return true;

@@ -53,7 +53,7 @@ static const struct {
 static struct sns_exchange
 exchange_of(struct http_exchange *x)
 {
-    bool is_sts = x->request != NULL && sns_is_text(signature_service(x->request), "sts");
+    bool is_sts = x->request != NULL && slice_equal_text(signature_service(x->request), "sts");
     return (struct sns_exchange){
         .x = x,
         .thread_context = x->state,
@@ -66,7 +66,7 @@ static bool
 is_for(const struct http_request *r)
 {
     struct slice service = signature_service(r);
-    return service.size > 0 && !sns_is_text(service, "sqs");
+    return service.size > 0 && !slice_equal_text(service, "sqs");
 }
 
 /* Verifies the signature and parses the parameters. Returns false after writing an
@@ -96,7 +96,7 @@ serve_sts(struct sns_exchange *e)
 {
     struct slice action = params_get(e->params, "Action");
     struct slice id = slice_of(e->signer.key->id, e->signer.key->id_size);
-    if (!sns_is_text(action, "GetCallerIdentity")) {
+    if (!slice_equal_text(action, "GetCallerIdentity")) {
         sns_fail(e, SNS_INVALID_ACTION,
                  "The STS action '%.*s' is not supported. Only GetCallerIdentity is "
                  "supported, so sign requests directly with an access key.",
@@ -117,7 +117,7 @@ request_action(struct sns_exchange *e)
     struct slice name = params_get(e->params, "Action");
     struct bytes *saved = &e->x->saved_state;
     uint8_t i = 0;
-    while (i < ACTION_COUNT && !sns_is_text(name, actions[i].name))
+    while (i < ACTION_COUNT && !slice_equal_text(name, actions[i].name))
         i++;
     if (i == ACTION_COUNT) {
         sns_fail(e, SNS_INVALID_ACTION,
@@ -164,8 +164,8 @@ build_request(struct http_exchange *x)
         return NULL;
     }
     struct api_request *request = NULL;
-    bool is_sns = sns_is_text(service, "sns");
-    if (!is_sns && !sns_is_text(service, "sts"))
+    bool is_sns = slice_equal_text(service, "sns");
+    if (!is_sns && !slice_equal_text(service, "sts"))
         sns_fail_service(&e, service);
     else if (is_sns && read_request(&e, "sns"))
         request = request_action(&e);

@@ -23,7 +23,7 @@ parse_queue_arn(struct slice text, struct slice *ret_queue)
 {
     struct arn arn;
     if (text.size > ARN_BYTES || !is_message_text(text) || !arn_parse(text, &arn) ||
-        !sns_is_text(arn.service, "sqs"))
+        !slice_equal_text(arn.service, "sqs"))
         return false;
     *ret_queue = arn.resource;
     return arn.resource.size > 0 && arn.resource.size <= API_NAME_BYTES;
@@ -91,7 +91,7 @@ read_replay_policy(const struct json_object *policy, struct api_subscription *s)
 {
     const struct json_member *type = json_find(policy, "PointType");
     const struct json_member *end = json_find(policy, "EndingPoint");
-    if (type == NULL || !sns_is_text(type->value, "Timestamp"))
+    if (type == NULL || !slice_equal_text(type->value, "Timestamp"))
         return "PointType must be Timestamp.";
     if (!parse_point(json_find(policy, "StartingPoint"), &s->replay_from_ms))
         return "StartingPoint must be a time such as 2026-11-09T10:00:00.000Z.";
@@ -135,37 +135,37 @@ assign(struct sns_exchange *e,
        struct slice value,
        struct api_subscription *s)
 {
-    if (sns_is_text(name, "RawMessageDelivery")) {
+    if (slice_equal_text(name, "RawMessageDelivery")) {
         s->sets |= API_SETS_RAW;
         return sns_parse_bool(value, &s->is_raw) ||
                sns_fail(e, SNS_PARAMETER,
                         "%sRawMessageDelivery: The value '%.*s' is neither true nor false.",
                         reason_prefix, QUOTED(value));
     }
-    if (sns_is_text(name, "FilterPolicyScope")) {
+    if (slice_equal_text(name, "FilterPolicyScope")) {
         s->sets |= API_SETS_SCOPE;
-        s->filters_body = sns_is_text(value, "MessageBody");
-        return s->filters_body || sns_is_text(value, "MessageAttributes") ||
+        s->filters_body = slice_equal_text(value, "MessageBody");
+        return s->filters_body || slice_equal_text(value, "MessageAttributes") ||
                sns_fail(e, SNS_PARAMETER,
                         "%sFilterPolicyScope: The value '%.*s' is neither "
                         "MessageAttributes nor MessageBody.",
                         reason_prefix, QUOTED(value));
     }
-    if (sns_is_text(name, "FilterPolicy")) {
+    if (slice_equal_text(name, "FilterPolicy")) {
         s->sets |= API_SETS_POLICY;
         s->policy = value;
         return true;
     }
-    if (sns_is_text(name, "RedrivePolicy"))
+    if (slice_equal_text(name, "RedrivePolicy"))
         return set_redrive_policy(e, reason_prefix, value, s);
-    if (sns_is_text(name, "ReplayPolicy"))
+    if (slice_equal_text(name, "ReplayPolicy"))
         return set_replay_policy(e, reason_prefix, value, s);
-    if (!sns_is_text(name, "DeliveryPolicy") && !sns_is_text(name, "SubscriptionRoleArn"))
+    if (!slice_equal_text(name, "DeliveryPolicy") && !slice_equal_text(name, "SubscriptionRoleArn"))
         return sns_fail(e, SNS_PARAMETER,
                         "%sAttributeName Reason: The attribute '%.*s' is unknown or cannot "
                         "be set",
                         reason_prefix, QUOTED(name));
-    return value.size == 0 || sns_is_text(value, "{}") ||
+    return value.size == 0 || slice_equal_text(value, "{}") ||
            sns_fail(e, SNS_PARAMETER, "%s%.*s: The attribute does not apply to the protocol sqs.",
                     reason_prefix, QUOTED(name));
 }
@@ -283,7 +283,7 @@ sns_subscribe_request(struct sns_exchange *e)
                       &s))
         return NULL;
     struct slice protocol = params_get(e->params, "Protocol");
-    if (sns_is_text(protocol, "sqs") || sns_is_text(protocol, "SQS"))
+    if (slice_equal_text(protocol, "sqs") || slice_equal_text(protocol, "SQS"))
         return read_endpoint(e, &s) ? request_with(e, API_SUBSCRIPTION_CREATE, &s) : NULL;
     /* SNS reports a missing topic before an invalid protocol, so look the topic up first. */
     bytes_put(&e->x->saved_state, protocol.data, (size_t)sns_quoted_size(protocol));

@@ -88,7 +88,7 @@ is_number_in(struct slice text, int64_t min, int64_t max, int64_t *ret_value)
 static bool
 is_empty_or(struct slice text, const char *first, const char *second)
 {
-    return text.size == 0 || sns_is_text(text, first) || sns_is_text(text, second);
+    return text.size == 0 || slice_equal_text(text, first) || slice_equal_text(text, second);
 }
 
 static const char *
@@ -166,8 +166,8 @@ set_scope(const struct assignment *a)
     if (!is_empty_or(a->value, "Topic", "MessageGroup"))
         return "The value must be Topic or MessageGroup.";
     return store_setting(a, HAS_SCOPE, SETTING_DEDUP_SCOPE,
-                         sns_is_text(a->value, "MessageGroup") ? DEDUP_SCOPE_KEY
-                                                               : DEDUP_SCOPE_QUEUE);
+                         slice_equal_text(a->value, "MessageGroup") ? DEDUP_SCOPE_KEY
+                                                                    : DEDUP_SCOPE_QUEUE);
 }
 
 /* Sets ArchivePolicy, which determines the setting archive-days. In SNS, an empty
@@ -231,7 +231,7 @@ assign(struct sns_exchange *e, struct api_request *request, struct slice name, s
 {
     bool is_new = request->operation == API_TOPIC_CREATE;
     struct assignment a = {e, request, attributes, value};
-    while (a.attribute < attributes + ATTRIBUTE_COUNT && !sns_is_text(name, a.attribute->name))
+    while (a.attribute < attributes + ATTRIBUTE_COUNT && !slice_equal_text(name, a.attribute->name))
         a.attribute++;
     if (a.attribute == attributes + ATTRIBUTE_COUNT)
         return sns_fail(e, SNS_PARAMETER,
@@ -267,8 +267,8 @@ assign_all(struct sns_exchange *e, struct api_request *request)
         return false;
     for (size_t i = 0; i < count; i++) {
         struct slice name = rows[i].fields[0], value = rows[i].fields[1];
-        has_max_size |= sns_is_text(name, MAX_SIZE);
-        if (!sns_is_text(name, "FifoTopic")) {
+        has_max_size |= slice_equal_text(name, MAX_SIZE);
+        if (!slice_equal_text(name, "FifoTopic")) {
             if (!assign(e, request, name, value))
                 return false;
         } else if (!sns_parse_bool(value, &is_fifo)) {
@@ -345,7 +345,7 @@ sns_set_topic_request(struct sns_exchange *e)
     struct slice name = params_get(e->params, "AttributeName");
     /* A shorter ArchivePolicy deletes messages, so it needs the same permission as deleting the
      * topic. */
-    uint8_t needed = sns_is_text(name, METADATA_ARCHIVE_POLICY) ? ACCESS_ADMIN : ACCESS_TO_SET;
+    uint8_t needed = slice_equal_text(name, METADATA_ARCHIVE_POLICY) ? ACCESS_ADMIN : ACCESS_TO_SET;
     struct api_request *request =
         sns_read_topic(e, "TopicArn") ? sns_request_new(e, API_TOPIC_SET, needed, 0) : NULL;
     if (request == NULL)

@@ -11,12 +11,6 @@
 
 #define ENTRY_NAME "BatchRequestEntry"
 
-static bool
-is_text(struct slice s, const char *text)
-{
-    return slice_equal(s, slice_from_text(text));
-}
-
 static void
 read_number(struct slice text, struct sqs_number *to)
 {
@@ -42,13 +36,13 @@ put_attribute(struct sqs_attribute *a, struct slice part, struct slice value)
 {
     if (a == NULL)
         return;
-    if (is_text(part, "Name") || is_text(part, "Key"))
+    if (slice_equal_text(part, "Name") || slice_equal_text(part, "Key"))
         a->name = value;
-    else if (is_text(part, "Value") || is_text(part, "Value.StringValue"))
+    else if (slice_equal_text(part, "Value") || slice_equal_text(part, "Value.StringValue"))
         a->text = value;
-    else if (is_text(part, "Value.DataType"))
+    else if (slice_equal_text(part, "Value.DataType"))
         a->type = value;
-    else if (is_text(part, "Value.BinaryValue"))
+    else if (slice_equal_text(part, "Value.BinaryValue"))
         a->base64 = value;
     else if (value.size > 0 && part.size > 0 &&
              memmem(part.data, part.size, "ListValue.", 10) != NULL)
@@ -121,14 +115,14 @@ input_read_form(struct sqs_input *in, const struct http_request *r)
     input_begin(in, r->query.size + r->body.size + r->path.size + 1);
     struct form form = form_of(r, &in->buffer);
     while (form_next(&form, &name, &value)) {
-        if (is_text(name, "Action"))
+        if (slice_equal_text(name, "Action"))
             action = value;
         else
             put_item(in, name, value);
     }
     if (form.error != NULL)
         return sqs_refuse(FAULT_PARAMETER, form.error);
-    if (action.data == NULL && is_text(r->method, "GET"))
+    if (action.data == NULL && slice_equal_text(r->method, "GET"))
         return sqs_refuse(FAULT_NO_ACTION, NULL);
     struct sqs_error error = input_find_action(in, action);
     if (error.fault != FAULT_NONE)

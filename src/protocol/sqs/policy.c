@@ -16,12 +16,6 @@
 #define ACCOUNT_DIGITS       12
 #define ARN_FIELDS           6
 
-static bool
-is_text(struct slice s, const char *text)
-{
-    return slice_equal(s, slice_from_text(text));
-}
-
 /* Starts a walk and enters the outermost object. Returns false unless the text is a well-formed
  * JSON object of at most max_bytes. */
 static bool
@@ -64,7 +58,7 @@ queue_in_arn(const struct json_item *item)
         else
             return slice_of(NULL, 0);
     }
-    return is_text(fields[0], "arn") && is_text(fields[2], "sqs") &&
+    return slice_equal_text(fields[0], "arn") && slice_equal_text(fields[2], "sqs") &&
                    fields[5].size <= API_NAME_BYTES
                ? fields[5]
                : slice_of(NULL, 0);
@@ -75,11 +69,11 @@ static const char *
 read_redrive_member(const struct json_item *item, struct redrive_policy *policy)
 {
     int64_t count;
-    if (is_text(item->key, "deadLetterTargetArn")) {
+    if (slice_equal_text(item->key, "deadLetterTargetArn")) {
         policy->queue = queue_in_arn(item);
         return policy->queue.size > 0 ? NULL : "deadLetterTargetArn must be the ARN of a queue";
     }
-    if (!is_text(item->key, "maxReceiveCount"))
+    if (!slice_equal_text(item->key, "maxReceiveCount"))
         return "Its only members are deadLetterTargetArn and maxReceiveCount";
     if ((item->type != JSON_NUMBER && item->type != JSON_STRING) ||
         json_integer(item->raw, &count) != ST_OK || count < 1 || count > RECEIVES_MAX)
@@ -118,21 +112,21 @@ read_allow_policy(struct json_walk *walk)
     struct slice permission = {NULL, 0};
     unsigned sources = 0;
     while (json_walk_next(walk, &item)) {
-        if (is_text(item.key, "redrivePermission") && item.type == JSON_STRING) {
+        if (slice_equal_text(item.key, "redrivePermission") && item.type == JSON_STRING) {
             permission = item.raw;
-        } else if (is_text(item.key, "sourceQueueArns") && item.type == JSON_ARRAY) {
+        } else if (slice_equal_text(item.key, "sourceQueueArns") && item.type == JSON_ARRAY) {
             for (; json_walk_next(walk, &item); sources++)
                 if (queue_in_arn(&item).size == 0)
                     return "Each element of sourceQueueArns must be the ARN of a queue";
-        } else if (!is_text(item.key, "sourceQueueArns") || item.type != JSON_NULL) {
+        } else if (!slice_equal_text(item.key, "sourceQueueArns") || item.type != JSON_NULL) {
             return "Its only members are the string redrivePermission and the array "
                    "sourceQueueArns";
         }
     }
-    if (is_text(permission, "byQueue"))
+    if (slice_equal_text(permission, "byQueue"))
         return sources > 0 && sources <= SOURCES_MAX ? NULL
                                                      : "byQueue requires 1 to 10 sourceQueueArns";
-    if (!is_text(permission, "allowAll") && !is_text(permission, "denyAll"))
+    if (!slice_equal_text(permission, "allowAll") && !slice_equal_text(permission, "denyAll"))
         return "redrivePermission must be allowAll, denyAll or byQueue";
     return sources == 0 ? NULL : "sourceQueueArns is allowed only with byQueue";
 }
@@ -156,7 +150,7 @@ access_policy_check(struct slice text)
     if (!enter_object(&walk, text, ACCESS_POLICY_BYTES))
         return refuse_syntax(FAULT_ATTRIBUTE_VALUE, METADATA_POLICY, ACCESS_POLICY_BYTES);
     while (is_valid && json_walk_next(&walk, &item)) {
-        bool is_statement = is_text(item.key, "Statement");
+        bool is_statement = slice_equal_text(item.key, "Statement");
         if (is_statement && item.type == JSON_ARRAY) {
             while (is_valid && json_walk_next(&walk, &item))
                 if ((is_valid = item.type == JSON_OBJECT))
@@ -218,7 +212,7 @@ is_grantable(struct slice action)
         "GetQueueUrl", "ListDeadLetterSourceQueues", "PurgeQueue",    "ReceiveMessage",
         "SendMessage"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-        if (is_text(action, names[i]))
+        if (slice_equal_text(action, names[i]))
             return true;
     return false;
 }

@@ -91,18 +91,12 @@ _Static_assert(COUNT <= 32, "each attribute needs a bit in a uint32_t");
 _Static_assert(COUNT < SQS_QUEUE_ATTRIBUTES,
                "a request whose attributes do not all fit in sqs_input is always invalid");
 
-static bool
-is_text(struct slice s, const char *text)
-{
-    return slice_equal(s, slice_from_text(text));
-}
-
 /* Returns the table index of the named attribute, or COUNT if it is unknown. */
 static size_t
 find(struct slice name)
 {
     size_t i = 0;
-    while (i < COUNT && !is_text(name, table[i].name))
+    while (i < COUNT && !slice_equal_text(name, table[i].name))
         i++;
     return i;
 }
@@ -120,7 +114,7 @@ static const struct sqs_attribute *
 find_given(const struct sqs_input *in, const char *name)
 {
     for (unsigned i = 0; i < in->attribute_count; i++)
-        if (is_text(in->attributes[i].name, name))
+        if (slice_equal_text(in->attributes[i].name, name))
             return &in->attributes[i];
     return NULL;
 }
@@ -209,7 +203,7 @@ parse_value(const struct attribute *to, struct slice text, int64_t *ret_value)
     }
     for (*ret_value = 0; *ret_value < 2; ++*ret_value)
         if (to->shape == SHAPE_BOOL ? header_token_equal(text, to->words[*ret_value])
-                                    : is_text(text, to->words[*ret_value]))
+                                    : slice_equal_text(text, to->words[*ret_value]))
             return sqs_no_error();
     return sqs_refusef(FAULT_ATTRIBUTE_VALUE,
                        "Invalid value for the parameter %s. Reason: '%.*s' is neither "
@@ -237,8 +231,8 @@ set_scalar(const struct attribute *to, struct slice text, struct api_request *ap
         text = slice_from_text(to->words[value]);
     while (text.data[0] == '0' || text.data[0] == '+') /* The number is above 0. */
         text = slice_of(text.data + 1, text.size - 1);
-    add_change(api_request, is_text(text, to->usual) ? METADATA_RESET : METADATA_SET, to->name,
-               text);
+    add_change(api_request, slice_equal_text(text, to->usual) ? METADATA_RESET : METADATA_SET,
+               to->name, text);
     return error;
 }
 
@@ -341,7 +335,7 @@ queue_attributes_want(const struct sqs_names *names, uint32_t *ret_bits)
         return sqs_refusef(FAULT_PARAMETER, "AttributeNames has more than %d entries.", SQS_NAMES);
     for (unsigned i = 0; i < names->count; i++) {
         size_t at = find(names->items[i]);
-        if (is_text(names->items[i], "All"))
+        if (slice_equal_text(names->items[i], "All"))
             bits = UINT32_MAX;
         else if (at < COUNT)
             bits |= (uint32_t)1 << at;
@@ -404,19 +398,19 @@ put_reported(struct response_state *b, const char *name, const struct api_queue 
 {
     struct slice s = slice_from_text(name);
     struct bytes *text = &b->thread_context->scratch;
-    if (is_text(s, "QueueArn")) {
+    if (slice_equal_text(s, "QueueArn")) {
         bytes_clear(text);
         sqs_put_arn(b, b->queue, text);
         output_pair(&b->out, "Attribute", name, slice_of(text->data, text->size));
-    } else if (is_text(s, "ApproximateNumberOfMessages")) {
+    } else if (slice_equal_text(s, "ApproximateNumberOfMessages")) {
         put_number(b, name, info->waiting);
-    } else if (is_text(s, "ApproximateNumberOfMessagesNotVisible")) {
+    } else if (slice_equal_text(s, "ApproximateNumberOfMessagesNotVisible")) {
         put_number(b, name, info->in_flight);
-    } else if (is_text(s, "ApproximateNumberOfMessagesDelayed")) {
+    } else if (slice_equal_text(s, "ApproximateNumberOfMessagesDelayed")) {
         put_number(b, name, info->delayed);
-    } else if (is_text(s, "CreatedTimestamp")) {
+    } else if (slice_equal_text(s, "CreatedTimestamp")) {
         put_number(b, name, info->created_ms / 1000);
-    } else if (is_text(s, "LastModifiedTimestamp")) {
+    } else if (slice_equal_text(s, "LastModifiedTimestamp")) {
         put_number(b, name, info->changed_ms / 1000);
     }
 }
@@ -429,7 +423,7 @@ put_stored(struct response_state *b, const struct attribute *a, struct slice met
         value = slice_from_text(a->usual);
     /* SQS omits KmsDataKeyReusePeriodSeconds if it has its default value and the queue
      * has no KMS key. */
-    if (strcmp(a->name, KMS_REUSE) == 0 && is_text(value, a->usual) &&
+    if (strcmp(a->name, KMS_REUSE) == 0 && slice_equal_text(value, a->usual) &&
         metadata_attribute(metadata, KMS_KEY).size == 0)
         return;
     if (value.size > 0)

@@ -45,18 +45,6 @@ signature_checker_fini(struct signature_checker *c)
     bytes_fini(&c->text);
 }
 
-static bool
-is_text(struct slice s, const char *text)
-{
-    return slice_equal(s, slice_from_text(text));
-}
-
-static struct slice
-after(struct slice s, size_t size)
-{
-    return slice_of(s.data + size, s.size - size);
-}
-
 /* Consumes the text up to and including the next separator, and returns it without the
  * separator. */
 static struct slice
@@ -69,7 +57,7 @@ next_part(struct slice *rest, uint8_t separator)
         return part;
     }
     part.size = (size_t)(end - rest->data);
-    *rest = after(*rest, part.size + 1);
+    *rest = slice_after(*rest, part.size + 1);
     return part;
 }
 
@@ -77,17 +65,17 @@ next_part(struct slice *rest, uint8_t separator)
 static void
 read_header(struct slice value, struct claim *claim)
 {
-    value = after(value, strlen(ALGORITHM));
+    value = slice_after(value, strlen(ALGORITHM));
     while (value.size > 0) {
         struct slice part = next_part(&value, ',');
         while (part.size > 0 && part.data[0] == ' ')
-            part = after(part, 1);
+            part = slice_after(part, 1);
         struct slice name = next_part(&part, '=');
-        if (is_text(name, "Credential"))
+        if (slice_equal_text(name, "Credential"))
             claim->credential = part;
-        else if (is_text(name, "SignedHeaders"))
+        else if (slice_equal_text(name, "SignedHeaders"))
             claim->signed_headers = part;
-        else if (is_text(name, "Signature"))
+        else if (slice_equal_text(name, "Signature"))
             claim->signature = part;
     }
 }
@@ -111,7 +99,7 @@ read_query(struct slice query, struct bytes *text, struct claim *claim)
     while (http_next_item(&query, &name, &value)) {
         for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
             size_t before = text->size;
-            if (!is_text(name, parts[i].name) || http_decode(value, true, text) != ST_OK)
+            if (!slice_equal_text(name, parts[i].name) || http_decode(value, true, text) != ST_OK)
                 continue;
             struct slice *to = (struct slice *)(void *)((char *)claim + parts[i].at);
             *to = slice_of(text->data + before, text->size - before);
@@ -144,8 +132,8 @@ read_claim(struct signature_checker *c,
     const struct slice *scope = claim->scope;
     if (claim->signature.size != (size_t)2 * SHA256_BYTES || claim->signed_headers.size == 0 ||
         credential.size > 0 || scope[1].size != SIGNATURE_DAY_BYTES || scope[2].size == 0 ||
-        scope[2].size > SIGNATURE_REGION_BYTES || !is_text(scope[3], service) ||
-        !is_text(scope[4], TERMINATOR))
+        scope[2].size > SIGNATURE_REGION_BYTES || !slice_equal_text(scope[3], service) ||
+        !slice_equal_text(scope[4], TERMINATOR))
         return sqs_refuse(FAULT_INCOMPLETE, NULL);
     return sqs_no_error();
 }
@@ -278,7 +266,7 @@ put_text_to_sign(struct signature_checker *c, const struct claim *claim)
     bytes_put_slice(&c->canonical, claim->date);
     bytes_put_u8(&c->canonical, '\n');
     size_t id_size = claim->scope[0].size + 1;
-    bytes_put_slice(&c->canonical, after(claim->credential, id_size));
+    bytes_put_slice(&c->canonical, slice_after(claim->credential, id_size));
     bytes_put_u8(&c->canonical, '\n');
     hash_put_hex(&c->canonical, slice_of(digest, sizeof(digest)));
     return slice_of(c->canonical.data + begin, c->canonical.size - begin);
@@ -361,7 +349,7 @@ signature_service(const struct http_request *r)
     if (slice_begins_with(header, ALGORITHM))
         return service_before(header, "/" TERMINATOR);
     while (http_next_item(&query, &name, &value))
-        if (is_text(name, "X-Amz-Credential"))
+        if (slice_equal_text(name, "X-Amz-Credential"))
             return service_before(value, "%2F" TERMINATOR);
     return slice_of(NULL, 0);
 }

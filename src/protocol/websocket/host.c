@@ -1,14 +1,9 @@
 /* Derives a queue name from a client's Host header. */
 #include "base/limits.h"
+#include "base/text/text.h"
 #include "protocol/websocket/handshake.h"
 
 #include <string.h>
-
-static uint8_t
-lower(uint8_t c)
-{
-    return c >= 'A' && c <= 'Z' ? (uint8_t)(c + ('a' - 'A')) : c;
-}
 
 /* Returns true if the names are equal, ignoring case. */
 static bool
@@ -17,7 +12,7 @@ is_same_name(struct slice a, struct slice b)
     if (a.size != b.size)
         return false;
     for (size_t i = 0; i < a.size; i++)
-        if (lower(a.data[i]) != lower(b.data[i]))
+        if (ascii_to_lower(a.data[i]) != ascii_to_lower(b.data[i]))
             return false;
     return true;
 }
@@ -81,7 +76,7 @@ http_queue_name(struct slice host, const char *domain, char out[64], size_t *ret
         return ST_INVALID;
     char name[LIMIT_HOST_LABEL_BYTES];
     for (size_t i = 0; i < size; i++) {
-        uint8_t c = lower(host.data[i]);
+        uint8_t c = ascii_to_lower(host.data[i]);
         if (!is_queue_char(c, i > 0 && i + 1 < size))
             return ST_INVALID;
         name[i] = (char)c;

@@ -9,6 +9,7 @@
 #include "queue/backlog/backlog.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/key_table.h"
 #include "queue/message/keys.h"
@@ -23,12 +24,6 @@ struct stream_key {
     uint8_t priority;
     struct slice key;
 };
-
-static int
-compare_u64(uint64_t a, uint64_t b)
-{
-    return (a > b) - (a < b);
-}
 
 static struct backlog_segment *
 segment_of(const struct tree_node *in_segments)

@@ -18,6 +18,7 @@
 #include "queue/message/keys.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/waiting.h"
 #include "queue/work_steps.h"
@@ -107,12 +108,6 @@ static struct message *
 message_of(const struct tree_node *node)
 {
     return CONTAINER_OF(node, struct member, in_key)->message;
-}
-
-static int
-compare_u64(uint64_t a, uint64_t b)
-{
-    return (a > b) - (a < b);
 }
 
 static int

@@ -9,6 +9,7 @@
  * lookups. */
 #include "queue/message/waiting.h"
 
+#include "base/minmax.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/keys.h"
 
@@ -18,21 +19,15 @@ message_of(const struct tree_node *node)
     return node == NULL ? NULL : CONTAINER_OF(node, struct message, in_waiting);
 }
 
-static inline int
-compare(uint64_t a, uint64_t b)
-{
-    return (a > b) - (a < b);
-}
-
 static int
 compare_nodes(const struct tree_node *x, const struct tree_node *y)
 {
     const struct message *a = CONTAINER_OF(x, struct message, in_waiting);
     const struct message *b = CONTAINER_OF(y, struct message, in_waiting);
-    int c = compare(a->fields.priority, b->fields.priority);
+    int c = compare_u64(a->fields.priority, b->fields.priority);
     if (c == 0)
-        c = compare(a->ready_ms, b->ready_ms);
-    return c != 0 ? c : compare(a->order, b->order);
+        c = compare_u64(a->ready_ms, b->ready_ms);
+    return c != 0 ? c : compare_u64(a->order, b->order);
 }
 
 /* Compares a search key with a tree node. The search key is a struct message that need
