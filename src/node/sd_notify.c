@@ -1,6 +1,7 @@
 /* Implements sd_notify(3) on a non-blocking datagram socket, including the watchdog
  * timer. */
 #include "node/sd_notify.h"
+#include "base/text/text.h"
 
 #include <errno.h>
 #include <stddef.h>
@@ -18,12 +19,8 @@ static uint64_t
 read_number(const char *name)
 {
     const char *text = getenv(name);
-    char *end = NULL;
-    if (text == NULL || text[0] < '0' || text[0] > '9')
-        return 0;
-    errno = 0;
-    unsigned long long v = strtoull(text, &end, 10);
-    return errno != 0 || *end != '\0' ? 0 : v;
+    uint64_t number;
+    return text != NULL && decimal_parse(slice_from_text(text), UINT64_MAX, &number) ? number : 0;
 }
 
 static void

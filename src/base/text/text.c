@@ -525,3 +525,19 @@ json_unescaped_size(struct slice s, size_t *ret_size_bytes)
     *ret_size_bytes = size;
     return ST_OK;
 }
+
+/* --- Decimal numbers --- */
+
+bool
+decimal_parse(struct slice s, uint64_t max, uint64_t *ret_number)
+{
+    uint64_t number = 0;
+    for (size_t i = 0; i < s.size; i++)
+        if (!ascii_is_digit(s.data[i]) || __builtin_mul_overflow(number, 10, &number) ||
+            __builtin_add_overflow(number, s.data[i] - '0', &number))
+            return false;
+    if (s.size == 0 || number > max)
+        return false;
+    *ret_number = number;
+    return true;
+}

@@ -31,6 +31,10 @@ ascii_hex_value(uint8_t c)
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
+/* Parses s as a decimal number from 0 to max. Leading zeros are accepted. Returns false, and leaves
+ * ret_number unchanged, if s is empty, has any byte that is not a digit, or exceeds max. */
+bool decimal_parse(struct slice s, uint64_t max, uint64_t *ret_number) MUST_USE;
+
 /* Returns true if s is strict UTF-8 (RFC 3629), without overlong forms, surrogates or
  * code points above U+10FFFF. */
 bool utf8_is_valid(struct slice s);

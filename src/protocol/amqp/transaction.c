@@ -6,22 +6,16 @@
 #include "protocol/amqp/transaction.h"
 
 #include "base/mem.h"
-
-#define ID_MAX_DIGITS 10
+#include "base/text/text.h"
 
 uint32_t
 amqp_transaction_id_read(const struct amqp_value *txn_id)
 {
-    uint64_t id = 0;
-    if (txn_id->type != AMQP_BINARY || txn_id->data.size > ID_MAX_DIGITS)
+    uint64_t id;
+    if (txn_id->type != AMQP_BINARY || slice_begins_with(txn_id->data, "0") ||
+        !decimal_parse(txn_id->data, UINT32_MAX, &id))
         return AMQP_INVALID_TRANSACTION;
-    for (size_t i = 0; i < txn_id->data.size; i++) {
-        unsigned digit = txn_id->data.data[i] - (unsigned)'0';
-        if (digit > 9 || (digit == 0 && i == 0))
-            return AMQP_INVALID_TRANSACTION;
-        id = 10 * id + digit;
-    }
-    return id == AMQP_NO_TRANSACTION || id > UINT32_MAX ? AMQP_INVALID_TRANSACTION : (uint32_t)id;
+    return (uint32_t)id;
 }
 
 uint32_t

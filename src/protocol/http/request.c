@@ -1,6 +1,7 @@
 /* Parses the request line and the headers (RFC 9112 sections 3 to 7). */
 #include "protocol/http/request.h"
 
+#include "base/text/text.h"
 #include "protocol/http/header.h"
 
 #include <string.h>
@@ -93,16 +94,7 @@ read_first_line(struct slice line, struct http_request *r, struct http_framing *
 static bool
 read_length(struct slice value, uint64_t *ret_length)
 {
-    uint64_t length = 0;
-    if (value.size == 0 || value.size > LENGTH_DIGITS)
-        return false;
-    for (size_t i = 0; i < value.size; i++) {
-        if (value.data[i] < '0' || value.data[i] > '9')
-            return false;
-        length = length * 10 + (uint64_t)(value.data[i] - '0');
-    }
-    *ret_length = length;
-    return true;
+    return value.size <= LENGTH_DIGITS && decimal_parse(value, UINT64_MAX, ret_length);
 }
 
 static void

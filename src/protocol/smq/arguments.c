@@ -1,6 +1,7 @@
 /* Parses the query parameters, numbers and receipt handles of SMQ requests. */
 #include "protocol/smq/internal.h"
 
+#include "base/text/text.h"
 #include "base/uuid.h"
 #include "protocol/http/header.h"
 
@@ -56,20 +57,11 @@ is_blank(uint8_t c)
 static bool
 read_digits(struct slice text, uint64_t *ret_value)
 {
-    uint64_t value = 0;
     while (text.size > 0 && is_blank(text.data[0]))
         text = slice_of(text.data + 1, text.size - 1);
     while (text.size > 0 && is_blank(text.data[text.size - 1]))
         text.size--;
-    if (text.size == 0 || text.size > NUMBER_DIGITS)
-        return false;
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9')
-            return false;
-        value = value * 10 + (uint64_t)(text.data[i] - '0');
-    }
-    *ret_value = value;
-    return true;
+    return text.size <= NUMBER_DIGITS && decimal_parse(text, UINT64_MAX, ret_value);
 }
 
 bool

@@ -7,6 +7,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/text/text.h"
 #include "protocol/http/date.h"
 #include "protocol/sqs/canonical.h"
 
@@ -138,19 +139,6 @@ read_claim(struct signature_checker *c,
     return sqs_no_error();
 }
 
-static bool
-read_seconds(struct slice text, uint64_t *ret_secs)
-{
-    uint64_t value = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9' || value > EXPIRES_MAX)
-            return false;
-        value = value * 10 + (uint64_t)(text.data[i] - '0');
-    }
-    *ret_secs = value;
-    return text.size > 0 && value <= EXPIRES_MAX;
-}
-
 static struct sqs_error
 check_date(const struct claim *claim, uint64_t now_ms)
 {
@@ -158,7 +146,7 @@ check_date(const struct claim *claim, uint64_t now_ms)
     uint64_t expires = EXPIRES_MAX;
     if (http_timestamp_parse(claim->date, &at_ms) != ST_OK ||
         memcmp(claim->date.data, claim->scope[1].data, SIGNATURE_DAY_BYTES) != 0 ||
-        (claim->is_in_query && !read_seconds(claim->expires, &expires)))
+        (claim->is_in_query && !decimal_parse(claim->expires, EXPIRES_MAX, &expires)))
         return sqs_refuse(FAULT_INCOMPLETE, NULL);
     if (at_ms > now_ms + SIGNATURE_LEEWAY_MS || now_ms > at_ms + SIGNATURE_LEEWAY_MS ||
         now_ms > at_ms + expires * 1000)

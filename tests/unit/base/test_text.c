@@ -225,6 +225,21 @@ START_TEST(random_bytes_survive_base64)
 }
 END_TEST
 
+START_TEST(decimal_numbers_are_digits_within_the_limit)
+{
+    static const char *const invalid[] = {
+        "", "-1", "+1", " 1", "1 ", "1/", "1:", "18446744073709551616", "184467440737095516150"};
+    uint64_t number;
+    ck_assert(decimal_parse(slice_from_text("18446744073709551615"), UINT64_MAX, &number));
+    ck_assert_uint_eq(number, UINT64_MAX);
+    ck_assert(decimal_parse(slice_of("0079", 3), 7, &number));
+    ck_assert(!decimal_parse(slice_from_text("8"), 7, &number));
+    for (size_t i = 0; i < COUNT_OF(invalid); i++)
+        ck_assert(!decimal_parse(slice_from_text(invalid[i]), UINT64_MAX, &number));
+    ck_assert_uint_eq(number, 7);
+}
+END_TEST
+
 Suite *
 suite_text(void)
 {
@@ -236,6 +251,7 @@ suite_text(void)
         invalid_base64_is_refused,
         trailing_bits_need_not_be_canonical,
         random_bytes_survive_base64,
+        decimal_numbers_are_digits_within_the_limit,
     };
     Suite *suite = suite_of("text", tests, COUNT_OF(tests));
     TCase *classic = tcase_create("text sequences");
