@@ -13,7 +13,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/log.c src/base/log.h \
 	src/base/log_fields.c src/base/log_fields.h \
 	src/base/log_limit.c src/base/log_limit.h \
-	src/base/mem.c src/base/mem.h src/base/mem_retention.h \
+	src/base/mem.c src/base/mem.h \
 	src/base/minmax.h \
 	src/base/now.c src/base/now.h \
 	src/base/reserved_name.h \

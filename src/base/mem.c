@@ -5,7 +5,6 @@
 #include "base/mem.h"
 
 #include "base/log.h"
-#include "base/mem_retention.h"
 
 #include <malloc.h>
 #include <stdbool.h>

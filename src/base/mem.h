@@ -47,6 +47,10 @@ void mem_free_secret(void *p);
  * address space that counts against resource limits. Call it before starting
  * threads. */
 void mem_limit_pools(int count);
+/* Limits the free memory at the end of each malloc arena to max_bytes, or to 64 MiB if that is
+ * less. mem_trim() can release that memory only in the main thread's arena. Call it before
+ * starting threads. */
+void mem_limit_retention(uint64_t max_bytes);
 /* Returns free heap memory to the system. Other threads that allocate may block
  * meanwhile. */
 void mem_trim(void);

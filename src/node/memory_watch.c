@@ -11,7 +11,6 @@
 #include "node/parts.h"
 
 #include "base/mem.h"
-#include "base/mem_retention.h"
 
 #include <inttypes.h>
 #include <stdio.h>

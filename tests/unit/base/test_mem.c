@@ -2,7 +2,6 @@
  * conditions. */
 #include "base/mem.h"
 
-#include "base/mem_retention.h"
 #include "suites.h"
 #include "tests/unit/quiet.h"
 
