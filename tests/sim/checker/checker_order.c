@@ -11,6 +11,7 @@
 #include "tests/sim/bindings.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/links.h"
+#include "tests/sim/mutant/mutant.h"
 #include "tests/sim/outputs.h"
 #include "tests/sim/pull.h"
 #include "tests/sim/segments.h"
@@ -63,8 +64,7 @@ check_order(const struct message *m, uint64_t now_ms)
     }
 }
 
-void __real_message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms);
-void __wrap_message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms);
+WRAPPED(message_assign);
 
 void
 __wrap_message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms)
@@ -159,14 +159,7 @@ check_retention(const struct message *m, uint64_t now_ms)
                       (unsigned long long)(now_ms - since_ms - keep_ms));
 }
 
-void __real_message_lease(struct state *s,
-                          struct message *m,
-                          const struct record_lease *lease,
-                          uint64_t now_ms);
-void __wrap_message_lease(struct state *s,
-                          struct message *m,
-                          const struct record_lease *lease,
-                          uint64_t now_ms);
+WRAPPED(message_lease);
 
 void
 __wrap_message_lease(struct state *s,

@@ -6,6 +6,7 @@
 #include "tests/sim/bindings.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/client/client.h"
+#include "tests/sim/mutant/mutant.h"
 #include "tests/sim/segments.h"
 #include "tests/sim/topics.h"
 
@@ -182,8 +183,7 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
     }
 }
 
-void __real_entry_add(struct bytes *out, const struct record *record);
-void __wrap_entry_add(struct bytes *out, const struct record *record);
+WRAPPED(entry_add);
 
 /* Implements the mutant BROKEN_LOGGED_REPLY, which omits the records that store replies
  * in the log. Those replies are then lost in a failover. */

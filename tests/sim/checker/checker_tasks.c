@@ -43,10 +43,7 @@ check_leaving(struct sim *s, const struct message *m, const struct queue *to, ui
     s->counts.moved++;
 }
 
-void __real_message_redrive(
-    struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms);
-void __wrap_message_redrive(
-    struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms);
+WRAPPED(message_redrive);
 
 void
 __wrap_message_redrive(

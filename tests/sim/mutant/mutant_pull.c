@@ -1,5 +1,6 @@
 /* The mutants of deduplication, retention, receive requests and tasks. mutant_wrap.c explains the
  * wrapping. */
+#include "broker/admin/task.h"
 #include "broker/api/api.h"
 #include "broker/api/receive_attempts.h"
 #include "broker/delivery/expiry.h"
@@ -13,18 +14,11 @@
 #include "rpc/error.h"
 #include "tests/sim/mutant/mutant.h"
 
-struct queue *__real_queue_create(struct state *s,
-                                  uint32_t number,
-                                  const struct record_queue_create *create,
-                                  uint64_t now_ms);
-struct queue *__wrap_queue_create(struct state *s,
-                                  uint32_t number,
-                                  const struct record_queue_create *create,
-                                  uint64_t now_ms);
+WRAPPED(queue_create);
 
 struct queue *
 __wrap_queue_create(struct state *s,
-                    uint32_t number,
+                    uint64_t number,
                     const struct record_queue_create *create,
                     uint64_t now_ms)
 {
@@ -36,8 +30,7 @@ __wrap_queue_create(struct state *s,
     return q;
 }
 
-const struct dedup *__real_dedup_find(const struct queue *q, struct slice id, uint64_t now_ms);
-const struct dedup *__wrap_dedup_find(const struct queue *q, struct slice id, uint64_t now_ms);
+WRAPPED(dedup_find);
 
 const struct dedup *
 __wrap_dedup_find(const struct queue *q, struct slice id, uint64_t now_ms)
@@ -58,8 +51,7 @@ __wrap_producer_outcome(const struct producer *p, uint64_t seq, struct uuid *ret
     return __real_producer_outcome(p, seq, ret_id);
 }
 
-bool __real_task_matches(const struct queue_task *task, const struct message *m);
-bool __wrap_task_matches(const struct queue_task *task, const struct message *m);
+WRAPPED(task_matches);
 
 bool
 __wrap_task_matches(const struct queue_task *task, const struct message *m)
@@ -72,8 +64,7 @@ __wrap_task_matches(const struct queue_task *task, const struct message *m)
     return __real_task_matches(&changed, m);
 }
 
-void __real_task_set(struct state *s, struct queue *q, const struct queue_task *task);
-void __wrap_task_set(struct state *s, struct queue *q, const struct queue_task *task);
+WRAPPED(task_set);
 
 void
 __wrap_task_set(struct state *s, struct queue *q, const struct queue_task *task)
@@ -87,20 +78,17 @@ __wrap_task_set(struct state *s, struct queue *q, const struct queue_task *task)
 /* True while a new leader resumes the tasks of a queue. */
 static bool is_resuming;
 
-struct part;
-void __real_task_runners_begin(struct broker *b, struct part *lq);
-void __wrap_task_runners_begin(struct broker *b, struct part *lq);
+WRAPPED(task_runners_begin);
 
 void
-__wrap_task_runners_begin(struct broker *b, struct part *lq)
+__wrap_task_runners_begin(struct broker *b, struct leader_queue *lq)
 {
     is_resuming = true;
     __real_task_runners_begin(b, lq);
     is_resuming = false;
 }
 
-void __real_timer_set(struct broker *b, struct timer *timer, uint64_t at_ms);
-void __wrap_timer_set(struct broker *b, struct timer *timer, uint64_t at_ms);
+WRAPPED(timer_set);
 
 void
 __wrap_timer_set(struct broker *b, struct timer *timer, uint64_t at_ms)

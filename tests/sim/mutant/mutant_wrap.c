@@ -6,6 +6,7 @@
 #include "broker/outbox.h"
 #include "queue/admin.h"
 #include "queue/index.h"
+#include "queue/message/keys.h"
 #include "queue/message/leased.h"
 #include "queue/message/move.h"
 #include "queue/message/waiting.h"
@@ -20,8 +21,7 @@
 
 /* --- Broker --- */
 
-bool __real_broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch);
-bool __wrap_broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch);
+WRAPPED(broker_take_batch);
 
 bool
 __wrap_broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch)
@@ -32,10 +32,7 @@ __wrap_broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_ba
     return is_there;
 }
 
-void __real_reply_id(
-    struct broker *b, struct client *c, struct request *r, const struct uuid *id, uint64_t tag);
-void __wrap_reply_id(
-    struct broker *b, struct client *c, struct request *r, const struct uuid *id, uint64_t tag);
+WRAPPED(reply_id);
 
 void
 __wrap_reply_id(
@@ -44,8 +41,7 @@ __wrap_reply_id(
     __real_reply_id(b, c, r, id, mutant_breaks(BROKEN_EARLY) ? BATCH_NONE : tag);
 }
 
-uint64_t __real_batch_barrier(struct broker *b);
-uint64_t __wrap_batch_barrier(struct broker *b);
+WRAPPED(batch_barrier);
 
 /* Implements the mutant BROKEN_READ, with which an admin read does not wait for a
  * commit. A leader that has not confirmed its quorum (is fenced) still waits, because
@@ -60,8 +56,7 @@ __wrap_batch_barrier(struct broker *b)
 
 /* --- Queue --- */
 
-struct undo_record *__real_undo_log_add(struct state *s, enum undo_kind kind);
-struct undo_record *__wrap_undo_log_add(struct state *s, enum undo_kind kind);
+WRAPPED(undo_log_add);
 
 struct undo_record *
 __wrap_undo_log_add(struct state *s, enum undo_kind kind)
@@ -71,8 +66,7 @@ __wrap_undo_log_add(struct state *s, enum undo_kind kind)
     return __real_undo_log_add(s, kind);
 }
 
-void __real_state_apply(struct state *s, uint64_t index, struct slice entry);
-void __wrap_state_apply(struct state *s, uint64_t index, struct slice entry);
+WRAPPED(state_apply);
 
 /* BROKEN_TWICE applies a SESSION_SAVE record again 20 entries later, on one node at a
  * time. It uses that record type because the repetition causes no immediate error. */
@@ -136,14 +130,7 @@ drop_a_lease(struct state *s, uint64_t now_ms)
     }
 }
 
-void __real_message_move(struct state *s,
-                         struct message *m,
-                         const struct message_position *to,
-                         const struct msg_history_event *event);
-void __wrap_message_move(struct state *s,
-                         struct message *m,
-                         const struct message_position *to,
-                         const struct msg_history_event *event);
+WRAPPED(message_move);
 
 void
 __wrap_message_move(struct state *s,
@@ -192,8 +179,7 @@ drop_a_moved(struct state *s)
     }
 }
 
-void __real_state_epoch(struct state *s, uint64_t leader, uint64_t now_ms);
-void __wrap_state_epoch(struct state *s, uint64_t leader, uint64_t now_ms);
+WRAPPED(state_epoch);
 
 void
 __wrap_state_epoch(struct state *s, uint64_t leader, uint64_t now_ms)
@@ -215,8 +201,7 @@ __wrap_state_epoch(struct state *s, uint64_t leader, uint64_t now_ms)
         drop_a_moved(s);
 }
 
-struct message *__real_keys_ready(const struct queue *q, uint64_t now_ms);
-struct message *__wrap_keys_ready(const struct queue *q, uint64_t now_ms);
+WRAPPED(keys_ready);
 
 struct message *
 __wrap_keys_ready(const struct queue *q, uint64_t now_ms)
@@ -229,14 +214,7 @@ __wrap_keys_ready(const struct queue *q, uint64_t now_ms)
     return __real_keys_ready(q, now_ms);
 }
 
-struct message *__real_queue_publish(struct state *s,
-                                     struct queue *q,
-                                     const struct record_publish *publish,
-                                     struct blob *body_and_key);
-struct message *__wrap_queue_publish(struct state *s,
-                                     struct queue *q,
-                                     const struct record_publish *publish,
-                                     struct blob *body_and_key);
+WRAPPED(queue_publish);
 
 struct message *
 __wrap_queue_publish(struct state *s,
@@ -253,8 +231,7 @@ __wrap_queue_publish(struct state *s,
     return m;
 }
 
-struct message *__real_waiting_ready(const struct queue *q, uint64_t now_ms);
-struct message *__wrap_waiting_ready(const struct queue *q, uint64_t now_ms);
+WRAPPED(waiting_ready);
 
 struct message *
 __wrap_waiting_ready(const struct queue *q, uint64_t now_ms)
@@ -268,10 +245,7 @@ __wrap_waiting_ready(const struct queue *q, uint64_t now_ms)
     return first;
 }
 
-void
-__real_message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint64_t now_ms);
-void
-__wrap_message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint64_t now_ms);
+WRAPPED(message_to_dlq);
 
 void
 __wrap_message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint64_t now_ms)
@@ -282,13 +256,12 @@ __wrap_message_to_dlq(struct state *s, struct message *m, enum dead_reason reaso
         __real_message_to_dlq(s, m, reason, now_ms);
 }
 
-void __real_session_end(struct state *s, struct session *x, uint64_t first_order, uint64_t now_ms);
-void __wrap_session_end(struct state *s, struct session *x, uint64_t first_order, uint64_t now_ms);
+WRAPPED(session_end);
 
 /* BROKEN_END deletes a durable message, because only the leader has messages of
  * durability 0. */
 void
-__wrap_session_end(struct state *s, struct session *x, uint64_t first_order, uint64_t now_ms)
+__wrap_session_end(struct state *s, struct session *x, struct requeue *how)
 {
     if (mutant_breaks(BROKEN_END)) {
         LIST_FOREACH_SAFE (node, &x->unacked) {
@@ -299,11 +272,10 @@ __wrap_session_end(struct state *s, struct session *x, uint64_t first_order, uin
             break;
         }
     }
-    __real_session_end(s, x, first_order, now_ms);
+    __real_session_end(s, x, how);
 }
 
-enum status __real_snapshot_loader_finish(struct snapshot_loader *l, struct state **ret_state);
-enum status __wrap_snapshot_loader_finish(struct snapshot_loader *l, struct state **ret_state);
+WRAPPED(snapshot_loader_finish);
 
 /* Corrupts the state after the snapshot's digest was verified, as a bug in the loader
  * would. */
