@@ -112,6 +112,8 @@ hf_NEED([LIBUV], [libuv >= 1.40], [libuv])
 hf_NEED([ZLIB], [zlib], [zlib])
 hf_NEED([INIH], [inih], [inih])
 hf_NEED([EXPAT], [expat >= 2.4], [expat])
+hf_NEED([ISAL], [libisal >= 2.30], [ISA-L])
+hf_NEED([CURL], [libcurl >= 7.81], [libcurl])
 AS_IF([test -n "$hf_missing"],
   [AC_MSG_ERROR([libraries are missing: run deploy/install-deps$hf_missing])])
 PKG_CHECK_MODULES([CHECK], [check >= 0.11], [],

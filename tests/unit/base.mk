@@ -28,4 +28,4 @@ tests_unit_test_base_SOURCES = \
 	tests/unit/base/test_text_json.c \
 	tests/unit/base/test_tree.c \
 	tests/unit/base/test_uuid.c
-tests_unit_test_base_LDADD = src/base/libbase.a $(UNIT_LIBS) $(YAJL_LIBS)
+tests_unit_test_base_LDADD = src/base/libbase.a $(UNIT_LIBS) $(YAJL_LIBS) $(ISAL_LIBS)
