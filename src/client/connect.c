@@ -13,8 +13,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define TRIES_MAX      32
-#define NEXT_MS        250 /* The interval between the starts of attempts. */
 /* The timeout for a node that sends nothing (holdfast-protocol(7), "Silence"). */
 #define SILENT_MS      4000
 #define AGAIN_MS       100 /* The first retry delay, which doubles each time. */
@@ -42,7 +40,7 @@ struct attempt {
 struct race {
     const struct connect_options *options;
     SSL_CTX *tls;
-    struct attempt attempts[TRIES_MAX];
+    struct attempt attempts[CONNECT_ATTEMPTS_MAX];
     size_t count;
     size_t next; /* The index of the first attempt that has not started. */
     uint64_t next_ms;
@@ -89,13 +87,14 @@ resolve(struct race *r, const struct dial_address *url)
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     struct addrinfo *list = NULL;
     int rc = getaddrinfo(url->host, url->port, &hints, &list);
-    if (rc != 0 && r->count < TRIES_MAX) {
+    if (rc != 0 && r->count < CONNECT_ATTEMPTS_MAX) {
         struct attempt *a = add_attempt(r, url);
         a->status = ST_CLOSED;
         bytes_put_text(&a->reason, gai_strerror(rc));
         return;
     }
-    for (const struct addrinfo *i = list; i != NULL && r->count < TRIES_MAX; i = i->ai_next) {
+    for (const struct addrinfo *i = list; i != NULL && r->count < CONNECT_ATTEMPTS_MAX;
+         i = i->ai_next) {
         struct attempt *a = add_attempt(r, url);
         memcpy(&a->address, i->ai_addr, i->ai_addrlen);
         a->address_size = i->ai_addrlen;
@@ -127,8 +126,7 @@ static void
 end_silent(struct race *r, struct attempt *a, uint64_t now)
 {
     unsigned long long secs = (now - a->begun_ms + 500) / 1000;
-    bool is_unresponsive =
-        !a->url.is_https && a->stage == HANDSHAKE_TLS && !handshake_has_received(a->handshake);
+    bool is_unresponsive = a->stage == HANDSHAKE_TLS && !handshake_has_received(a->handshake);
     bytes_clear(&a->reason);
     if (is_unresponsive)
         bytes_printf(&a->reason,
@@ -169,7 +167,6 @@ begin_attempt(struct race *r, struct attempt *a, uint64_t now)
         .ca = r->options->ca,
         .tls = r->tls,
         .session = r->options->session,
-        .is_https = a->url.is_https,
         .has_flags = r->options->has_flags,
     };
     a->handshake = handshake_new(&target);
@@ -191,7 +188,7 @@ begin_next(struct race *r, uint64_t now)
         struct attempt *a = &r->attempts[r->next++];
         if (a->due_ms == NEVER) /* The host name could not be resolved. */
             continue;
-        r->next_ms = now + NEXT_MS;
+        r->next_ms = now + CONNECT_NEXT_MS;
         begin_attempt(r, a, now);
     }
     return r->next < r->count ? r->next_ms : NEVER;
@@ -223,8 +220,8 @@ check_attempts(struct race *r, uint64_t now)
 static void
 wait_for_some(struct race *r, uint64_t now, uint64_t wake_ms)
 {
-    struct pollfd fds[TRIES_MAX];
-    struct attempt *of[TRIES_MAX];
+    struct pollfd fds[CONNECT_ATTEMPTS_MAX];
+    struct attempt *of[CONNECT_ATTEMPTS_MAX];
     nfds_t count = 0;
     for (size_t i = 0; i < r->count; i++) {
         const struct handshake *o = r->attempts[i].handshake;
@@ -274,7 +271,7 @@ put_name(const struct race *r, const struct attempt *a, struct bytes *out)
 static void
 explain(const struct race *r, struct bytes *out)
 {
-    bool is_reported[TRIES_MAX] = {false};
+    bool is_reported[CONNECT_ATTEMPTS_MAX] = {false};
     for (size_t i = 0; i < r->count; i++) {
         const struct attempt *a = &r->attempts[i];
         const struct attempt *last = NULL;
@@ -373,7 +370,7 @@ race_fini(struct race *r)
 {
     /* Visit every slot, because r->count may have been reduced to the attempts that
      * started. */
-    for (size_t i = 0; i < TRIES_MAX; i++) {
+    for (size_t i = 0; i < CONNECT_ATTEMPTS_MAX; i++) {
         handshake_free(r->attempts[i].handshake);
         bytes_fini(&r->attempts[i].reason);
     }
@@ -389,22 +386,6 @@ connect_any(const struct connect_options *options,
     enum status st = find_winner(&r, reason);
     if (st == ST_OK)
         *ret_client = handshake_take(r.winner->handshake);
-    race_fini(&r);
-    return st;
-}
-
-enum status
-connect_any_tls(const struct connect_options *options,
-                struct bytes *reason,
-                struct dial_address *ret_address,
-                struct ssl_st **ret_ssl)
-{
-    struct race r = {.options = options};
-    enum status st = find_winner(&r, reason);
-    if (st == ST_OK) {
-        *ret_address = r.winner->url;
-        *ret_ssl = handshake_take_tls(r.winner->handshake);
-    }
     race_fini(&r);
     return st;
 }

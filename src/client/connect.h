@@ -8,9 +8,10 @@
 
 #include "base/bytes.h"
 
-struct dial_address;
+#define CONNECT_ATTEMPTS_MAX 32  /* Further addresses are ignored. */
+#define CONNECT_NEXT_MS      250 /* The interval between the starts of attempts. */
+
 struct ssl_session_st;
-struct ssl_st;
 struct wsclient;
 
 struct connect_options {
@@ -52,12 +53,5 @@ const char *connect_check_urls(const char *urls, char *ret_reason, size_t size) 
 enum status connect_any(const struct connect_options *options,
                         struct bytes *reason,
                         struct wsclient **ret_client) MUST_USE;
-/* Connects like connect_any(), but to https URLs and without a WebSocket upgrade. The
- * socket is non-blocking, and SSL_free() closes it. ret_address receives the URL that
- * succeeded. */
-enum status connect_any_tls(const struct connect_options *options,
-                            struct bytes *reason,
-                            struct dial_address *ret_address,
-                            struct ssl_st **ret_ssl) MUST_USE;
 
 #endif

@@ -10,12 +10,16 @@
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/rand.h>
+#include <openssl/sha.h>
 #include <openssl/ssl.h>
 #include <poll.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #define HEADER_MAX 16384 /* The size limit of the upgrade response header. */
+#define KEY_BYTES  24
+#define KEY_SUFFIX "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 
 struct handshake {
     struct handshake_target target;
@@ -25,8 +29,9 @@ struct handshake {
     short events;
     SSL *ssl;
     struct client_tls_error fault;
-    struct bytes out; /* The unsent part of the upgrade request. */
-    struct bytes in;  /* The response and any data after it. */
+    char key[KEY_BYTES + 1]; /* The Sec-WebSocket-Key of the request. */
+    struct bytes out;        /* The unsent part of the upgrade request. */
+    struct bytes in;         /* The response and any data after it. */
 };
 
 struct handshake *
@@ -82,20 +87,18 @@ static enum status
 begin_tls(struct handshake *o)
 {
     uint8_t nonce[16];
-    uint8_t key[25] = {0};
     o->ssl = SSL_new(o->target.tls);
-    if (o->ssl == NULL || SSL_set_fd(o->ssl, o->fd) != 1 ||
+    if (o->ssl == NULL || RAND_bytes(nonce, sizeof nonce) != 1 || SSL_set_fd(o->ssl, o->fd) != 1 ||
         client_tls_expect_name(o->ssl, o->target.host, &o->fault) != ST_OK)
         return ST_NOMEM;
     if (o->target.session != NULL)
         client_tls_offer_session(o->ssl, *o->target.session, o->target.host);
-    (void)RAND_bytes(nonce, sizeof nonce);
-    base64_encode(slice_of(nonce, sizeof nonce), key);
+    base64_encode(slice_of(nonce, sizeof nonce), (uint8_t *)o->key);
     bytes_printf(&o->out,
                  "GET /%s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\n"
                  "Connection: Upgrade\r\nSec-WebSocket-Key: %s\r\n"
                  "Sec-WebSocket-Version: 13\r\n\r\n",
-                 o->target.queue, o->target.host, (const char *)key);
+                 o->target.queue, o->target.host, o->key);
     o->stage = HANDSHAKE_TLS;
     return ST_OK;
 }
@@ -126,7 +129,7 @@ check_tls_error(struct handshake *o, int rc, struct bytes *why)
     const struct client_tls_target wanted = {
         .host = o->target.host,
         .ca = o->target.ca,
-        .port = o->target.is_https ? "admin port (admin-listen)" : "client port (websocket-listen)",
+        .port = "client port (websocket-listen)",
         .has_flags = o->target.has_flags,
     };
     if (o->fault.error != X509_V_OK) {
@@ -134,7 +137,7 @@ check_tls_error(struct handshake *o, int rc, struct bytes *why)
         return ST_INVALID;
     }
     bool is_end = what != SSL_ERROR_SSL || reason == SSL_R_UNEXPECTED_EOF_WHILE_READING;
-    if (is_end && !handshake_has_received(o) && !o->target.is_https) {
+    if (is_end && !handshake_has_received(o)) {
         bytes_put_text(why, "the node accepted the connection and then closed it: the "
                             "node has no leader or is overloaded");
         return ST_NOTLEADER;
@@ -159,12 +162,88 @@ step_tls(struct handshake *o, struct bytes *reason)
     return ST_OK;
 }
 
-/* Checks the status line of the complete response header. */
-static enum status
-read_reply(const struct handshake *o, struct bytes *reason)
+/* Removes the text up to and including the next separator from rest. Returns that text without
+ * the separator and the surrounding white space. */
+static struct slice
+take_item(struct slice *rest, char separator)
 {
-    if (memcmp(o->in.data, "HTTP/1.1 101", 12) == 0)
-        return ST_OK;
+    const uint8_t *end = rest->size > 0 ? memchr(rest->data, separator, rest->size) : NULL;
+    struct slice item = end != NULL ? slice_of(rest->data, (size_t)(end - rest->data)) : *rest;
+    *rest = end != NULL ? slice_of(end + 1, rest->size - item.size - 1) : slice_of(NULL, 0);
+    while (item.size > 0 && memchr(" \t\r", item.data[item.size - 1], 3) != NULL)
+        item.size--;
+    while (item.size > 0 && memchr(" \t", item.data[0], 2) != NULL)
+        item = slice_of(item.data + 1, item.size - 1);
+    return item;
+}
+
+/* Compares without regard to case. Unlike strncasecmp(), it ignores the application's locale. */
+static bool
+is_token(struct slice s, const char *lower_case)
+{
+    if (s.size != strlen(lower_case))
+        return false;
+    for (size_t i = 0; i < s.size; i++)
+        if ((s.data[i] >= 'A' && s.data[i] <= 'Z' ? s.data[i] - 'A' + 'a' : s.data[i]) !=
+            lower_case[i])
+            return false;
+    return true;
+}
+
+const char *
+handshake_check_fields(struct slice header, const char *key)
+{
+    char text[KEY_BYTES + sizeof KEY_SUFFIX];
+    uint8_t digest[SHA_DIGEST_LENGTH];
+    uint8_t expected[28];
+    bool has_upgrade = false;
+    bool has_connection = false;
+    bool has_accept = false;
+    (void)snprintf(text, sizeof text, "%.*s" KEY_SUFFIX, KEY_BYTES, key);
+    if (SHA1((const uint8_t *)text, strlen(text), digest) == NULL)
+        return "Sec-WebSocket-Accept";
+    base64_encode(slice_of(digest, sizeof digest), expected);
+    (void)take_item(&header, '\n'); /* The status line. */
+    while (header.size > 0) {
+        struct slice line = take_item(&header, '\n');
+        struct slice name = take_item(&line, ':');
+        struct slice value = take_item(&line, '\n');
+        if (is_token(name, "upgrade")) {
+            if (!is_token(value, "websocket"))
+                return "Upgrade";
+            has_upgrade = true;
+        } else if (is_token(name, "connection")) {
+            while (value.size > 0)
+                has_connection |= is_token(take_item(&value, ','), "upgrade");
+        } else if (is_token(name, "sec-websocket-accept")) {
+            if (!slice_equal(value, slice_of(expected, sizeof expected)))
+                return "Sec-WebSocket-Accept";
+            has_accept = true;
+        } else if (is_token(name, "sec-websocket-extensions") && value.size > 0) {
+            return "Sec-WebSocket-Extensions"; /* The client offers none. */
+        } else if (is_token(name, "sec-websocket-protocol") && value.size > 0) {
+            return "Sec-WebSocket-Protocol";
+        }
+    }
+    if (!has_upgrade || !has_connection)
+        return has_upgrade ? "Connection" : "Upgrade";
+    return has_accept ? NULL : "Sec-WebSocket-Accept";
+}
+
+/* Checks the complete response header. */
+static enum status
+read_reply(const struct handshake *o, struct slice header, struct bytes *reason)
+{
+    if (slice_begins_with(header, "HTTP/1.1 101 ") || slice_begins_with(header, "HTTP/1.1 101\r")) {
+        const char *field = handshake_check_fields(header, o->key);
+        if (field == NULL)
+            return ST_OK;
+        bytes_printf(reason,
+                     "the server's WebSocket upgrade has a missing or wrong %s header: check the "
+                     "URL and any proxy in front of the node",
+                     field);
+        return ST_DENIED;
+    }
     bool is_unknown = memcmp(o->in.data, "HTTP/1.1 400", 12) == 0;
     if (is_unknown && o->target.queue[0] != '\0' && !o->target.has_flags)
         bytes_printf(reason,
@@ -182,7 +261,7 @@ read_reply(const struct handshake *o, struct bytes *reason)
                      o->target.host, o->target.has_flags ? "--host" : "the option host");
     else
         bytes_printf(reason, "the server did not accept the WebSocket upgrade: '%.*s'",
-                     (int)strcspn((const char *)o->in.data, "\r\n"), (const char *)o->in.data);
+                     (int)take_item(&header, '\n').size, (const char *)o->in.data);
     return is_unknown ? ST_NOTFOUND : ST_DENIED;
 }
 
@@ -202,8 +281,8 @@ step_upgrade(struct handshake *o, struct bytes *reason)
         const uint8_t *end =
             o->in.size >= 12 ? memmem(o->in.data, o->in.size, "\r\n\r\n", 4) : NULL;
         if (end != NULL) {
-            enum status st = read_reply(o, reason);
             size_t header = (size_t)(end - o->in.data) + 4;
+            enum status st = read_reply(o, slice_of(o->in.data, header), reason);
             memmove(o->in.data, o->in.data + header, o->in.size - header);
             o->in.size -= header;
             return st;
@@ -229,7 +308,7 @@ handshake_step(struct handshake *o, struct bytes *reason)
         st = step_dial(o, reason);
     if (st == ST_OK && o->stage == HANDSHAKE_TLS)
         st = step_tls(o, reason);
-    return st == ST_OK && !o->target.is_https ? step_upgrade(o, reason) : st;
+    return st == ST_OK ? step_upgrade(o, reason) : st;
 }
 
 struct wsclient *
@@ -244,15 +323,4 @@ handshake_take(struct handshake *o)
     o->fd = -1;
     o->ssl = NULL;
     return c;
-}
-
-struct ssl_st *
-handshake_take_tls(struct handshake *o)
-{
-    SSL *ssl = o->ssl;
-    (void)SSL_set_app_data(ssl, NULL);
-    (void)BIO_set_close(SSL_get_rbio(ssl), BIO_CLOSE);
-    o->fd = -1;
-    o->ssl = NULL;
-    return ssl;
 }

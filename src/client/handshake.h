@@ -2,8 +2,7 @@
  *
  *     HANDSHAKE_DIAL -> HANDSHAKE_TLS -> HANDSHAKE_UPGRADE -> a wsclient
  *
- * For an admin port, the attempt ends after TLS. connect.h runs several attempts
- * concurrently. */
+ * connect.h runs several attempts concurrently. */
 #ifndef HF_CLIENT_HANDSHAKE_H
 #define HF_CLIENT_HANDSHAKE_H
 
@@ -21,7 +20,6 @@ enum handshake_stage {
 struct handshake;
 struct ssl_ctx_st;
 struct ssl_session_st;
-struct ssl_st;
 struct wsclient;
 
 struct handshake_target {
@@ -33,7 +31,6 @@ struct handshake_target {
     struct ssl_ctx_st *tls; /* A context from client_tls_new(). */
     /* The TLS session to resume, as in connect_options, or NULL. */
     struct ssl_session_st **session;
-    bool is_https; /* True for an admin port, which needs no upgrade. */
     /* True if error messages should name holdfastctl flags instead of library
      * options. */
     bool has_flags;
@@ -63,13 +60,15 @@ bool handshake_has_received(const struct handshake *o);
  * - ST_CLOSED: the connection failed or was lost.
  * - ST_INVALID: the TLS handshake or certificate verification failed.
  * - ST_NOTFOUND: the queue does not exist.
- * - ST_DENIED: the server sent another response instead of the upgrade. */
+ * - ST_DENIED: the server sent a response other than a valid upgrade. */
 enum status handshake_step(struct handshake *o, struct bytes *reason) MUST_USE;
 /* Returns the open WebSocket, which the caller then owns. The caller must still free
  * o. */
 struct wsclient *handshake_take(struct handshake *o);
-/* Returns the open TLS connection to an admin port, which the caller then owns.
- * SSL_free() also closes its socket. The caller must still free o. */
-struct ssl_st *handshake_take_tls(struct handshake *o);
+
+/* Checks the header of a 101 response against the request's Sec-WebSocket-Key, which has 24
+ * characters (RFC 6455, section 4.1). Returns NULL if the header is valid, or else the name of a
+ * field that is missing or wrong. */
+const char *handshake_check_fields(struct slice header, const char *key) MUST_USE;
 
 #endif

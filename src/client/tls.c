@@ -52,18 +52,25 @@ read_names(const X509 *cert, struct client_tls_error *fault)
     GENERAL_NAMES_free(names);
 }
 
+void
+client_tls_record(struct x509_store_ctx_st *store, struct client_tls_error *fault)
+{
+    const X509 *cert = X509_STORE_CTX_get0_cert(store);
+    if (cert == NULL)
+        return;
+    *fault = (struct client_tls_error){.error = X509_STORE_CTX_get_error(store)};
+    (void)X509_NAME_get_text_by_NID(X509_get_issuer_name(cert), NID_commonName, fault->signer,
+                                    sizeof fault->signer);
+    read_names(cert, fault);
+}
+
 static int
 verify_cb(int is_valid, X509_STORE_CTX *store)
 {
     const SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
     struct client_tls_error *fault = ssl != NULL ? SSL_get_app_data(ssl) : NULL;
-    const X509 *cert = X509_STORE_CTX_get0_cert(store);
-    if (is_valid == 1 || fault == NULL || cert == NULL)
-        return is_valid;
-    fault->error = X509_STORE_CTX_get_error(store);
-    (void)X509_NAME_get_text_by_NID(X509_get_issuer_name(cert), NID_commonName, fault->signer,
-                                    sizeof fault->signer);
-    read_names(cert, fault);
+    if (is_valid != 1 && fault != NULL)
+        client_tls_record(store, fault);
     return is_valid;
 }
 

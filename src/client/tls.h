@@ -7,6 +7,7 @@
 struct ssl_ctx_st;
 struct ssl_session_st;
 struct ssl_st;
+struct x509_store_ctx_st;
 
 /* The details of a certificate verification failure. */
 struct client_tls_error {
@@ -36,6 +37,8 @@ struct ssl_ctx_st *client_tls_new(const char *ca) MUST_USE;
 enum status client_tls_expect_name(struct ssl_st *ssl,
                                    const char *name,
                                    struct client_tls_error *fault) MUST_USE;
+/* Records the result of a verification and the details of its certificate in fault. */
+void client_tls_record(struct x509_store_ctx_st *store, struct client_tls_error *fault);
 /* Offers the session for resumption, if the certificate that was verified for the session
  * has not expired and is valid for the host name or IP address `name`. The caller keeps the
  * session, which may be NULL. Call this function before the handshake. */

@@ -46,3 +46,8 @@ tests_fuzz_fuzz_coordinator_SOURCES = tests/fuzz/fuzz_coordinator.c tests/fuzz/f
 	tests/unit/protocol/amqp/notation.c tests/unit/protocol/amqp/notation.h
 tests_fuzz_fuzz_coordinator_LDADD = src/broker/libbroker.a $(AMQP_LIBS)
 tests_fuzz_fuzz_coordinator_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+
+check_PROGRAMS += tests/fuzz/fuzz-client
+tests_fuzz_fuzz_client_SOURCES = tests/fuzz/fuzz_client.c tests/fuzz/fuzz.h
+tests_fuzz_fuzz_client_LDADD = src/client/libclient.a $(BASE_LIBS)
+tests_fuzz_fuzz_client_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer

@@ -1,5 +1,6 @@
 # The transports through which holdfastctl connects to a node.
 noinst_LIBRARIES += src/ctl/transport/libctl_transport.a
+src_ctl_transport_libctl_transport_a_CFLAGS = $(AM_CFLAGS) $(CURL_CFLAGS)
 src_ctl_transport_libctl_transport_a_SOURCES = \
 	src/ctl/transport/access_key.c src/ctl/transport/access_key.h \
 	src/ctl/transport/context.c src/ctl/transport/context.h \

@@ -1,174 +1,304 @@
-/* A minimal HTTPS client for a single POST request. A node sends replies with chunked
- * encoding and errors with Content-Length, but a proxy may convert either form to the
- * other. */
+/* Posts one request with libcurl.
+ *
+ * Each address gets its own transfer, and the transfers start at intervals as in client/connect.h.
+ * The first one that completes its TLS handshake sends the request. No other transfer may send it,
+ * so a command runs at most once. Redirects are not followed, so the access key goes only to the
+ * given URLs.
+ *
+ * libcurl runs only while the caller waits for data, which bounds the buffer of a streamed reply. */
 #include "ctl/transport/https.h"
 
 #include "base/mem.h"
 #include "base/now.h"
-#include "base/text/text.h"
 #include "client/connect.h"
 #include "client/dial.h"
+#include "client/tls.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
-#include "protocol/http/chunks.h"
 
-#include <openssl/err.h>
+#include <arpa/inet.h>
+#include <assert.h>
+#include <curl/curl.h>
+#include <netdb.h>
 #include <openssl/ssl.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define RECORD_BYTES 16384
-#define HEADER_MAX   16384
-#define REFUSAL_MAX  65536
+#define REFUSAL_MAX 65536
+#define RETRY_MS    500 /* The delay after a connection was lost during its handshake. */
+#define NEVER       UINT64_MAX
+
+/* The transfer for one address. */
+struct attempt {
+    struct https *https;
+    struct dial_address url;
+    char address[256]; /* An IP address, or the URL's host if libcurl or a proxy resolves it. */
+    CURL *curl;        /* NULL until the attempt starts. */
+    struct curl_slist *connect_to;
+    bool is_running;
+    uint64_t retry_ms; /* The time at which the attempt starts again, or NEVER. */
+    CURLcode result;   /* The result of the last run that has ended. */
+    char error[CURL_ERROR_SIZE];
+    struct client_tls_error certificate;
+};
 
 struct https {
-    SSL *ssl;
-    struct bytes in; /* Received bytes that are not yet processed. */
-    unsigned long status;
-    bool is_chunked;
-    struct http_chunks chunks;
-    uint64_t left_bytes; /* The remaining body size, or UINT64_MAX if it is unknown. */
+    struct https_target *target;
+    CURLM *multi;
+    struct curl_slist *headers;
+    struct bytes request;
+    struct attempt attempts[CONNECT_ATTEMPTS_MAX];
+    size_t count;
+    uint64_t next_ms;       /* The time at which the next new attempt starts. */
+    struct attempt *winner; /* The attempt that sends the request, or NULL. */
+    long status;            /* The HTTP status, or 0 before the response. */
+    struct bytes in;        /* The part of the body that the caller has not yet read. */
 };
+
+static void
+stop_attempt(struct attempt *a)
+{
+    if (a->is_running)
+        (void)curl_multi_remove_handle(a->https->multi, a->curl);
+    a->is_running = false;
+}
 
 void
 https_free(struct https *h)
 {
     if (h == NULL)
         return;
-    (void)SSL_shutdown(h->ssl);
-    SSL_free(h->ssl);
+    for (size_t i = 0; i < h->count; i++) {
+        stop_attempt(&h->attempts[i]);
+        curl_easy_cleanup(h->attempts[i].curl);
+        curl_slist_free_all(h->attempts[i].connect_to);
+    }
+    (void)curl_multi_cleanup(h->multi);
+    curl_slist_free_all(h->headers);
+    bytes_fini(&h->request);
     bytes_fini(&h->in);
     mem_free(h);
 }
 
-/* Waits after an SSL_read() or SSL_write() that made no progress. Returns ST_OK if the
- * call should be retried. */
-static enum status
-wait_for_socket(struct https *h, int rc, uint64_t deadline_ms)
-{
-    int reason = SSL_get_error(h->ssl, rc);
-    if (reason != SSL_ERROR_WANT_READ && reason != SSL_ERROR_WANT_WRITE)
-        return ST_CLOSED;
-    short events = reason == SSL_ERROR_WANT_READ ? POLLIN : POLLOUT;
-    return dial_wait(SSL_get_fd(h->ssl), events, deadline_ms) ? ST_OK : ST_TIMEOUT;
-}
-
-static enum status
-read_more(struct https *h, uint64_t deadline_ms)
-{
-    enum status st = ST_OK;
-    bytes_reserve(&h->in, RECORD_BYTES);
-    while (st == ST_OK) { /* Bounded by the deadline. */
-        ERR_clear_error();
-        int n = SSL_read(h->ssl, h->in.data + h->in.size, RECORD_BYTES);
-        if (n > 0) {
-            h->in.size += (size_t)n;
-            break;
-        }
-        st = wait_for_socket(h, n, deadline_ms);
-    }
-    return st;
-}
-
-/* --- The request --- */
+/* --- Addresses --- */
 
 static void
-put_request(const struct https_target *target, struct slice line, struct bytes *out)
+format_address(const char *host, const char *port, char out[HTTPS_NAME_BYTES])
 {
-    struct bytes key = {.is_secret = true};
-    bytes_printf(&key, "%s:%s", target->key.id, target->key.secret);
-    bytes_printf(out,
-                 "POST /v1/control HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n"
-                 "Content-Type: application/json\r\nContent-Length: %zu\r\n"
-                 "Authorization: Basic ",
-                 target->host != NULL ? target->host : target->name, line.size);
-    base64_encode(slice_of(key.data, key.size), bytes_extend(out, base64_encoded_size(key.size)));
-    bytes_put_text(out, "\r\n\r\n");
-    bytes_put_slice(out, line);
-    bytes_fini(&key);
+    (void)snprintf(out, HTTPS_NAME_BYTES,
+                   strchr(host, ':') != NULL ? "[%.255s]:%.7s" : "%.255s:%.7s", host, port);
 }
 
-static enum status
-send_request(struct https *h,
-             const struct https_target *target,
-             struct slice line,
-             uint64_t deadline_ms)
+static bool
+is_loopback(const char *host)
 {
-    struct bytes request = {.is_secret = true};
-    enum status st = ST_OK;
-    put_request(target, line, &request);
-    for (size_t sent = 0; st == ST_OK && sent < request.size;) {
-        ERR_clear_error();
-        int n = SSL_write(h->ssl, request.data + sent, (int)(request.size - sent));
-        if (n > 0)
-            sent += (size_t)n;
-        else
-            st = wait_for_socket(h, n, deadline_ms);
+    struct in_addr v4;
+    struct in6_addr v6;
+    if (inet_pton(AF_INET, host, &v4) == 1)
+        return ntohl(v4.s_addr) >> 24 == IN_LOOPBACKNET;
+    if (inet_pton(AF_INET6, host, &v6) == 1)
+        return IN6_IS_ADDR_LOOPBACK(&v6);
+    const char *dot = strrchr(host, '.');
+    return strcasecmp(dot != NULL ? dot + 1 : host, "localhost") == 0;
+}
+
+/* Returns the name of the environment variable that sets a proxy for host, or NULL. libcurl applies
+ * no_proxy. A loopback address never has a proxy, because it would mean the proxy's own machine. */
+static const char *
+proxy_variable(const char *host)
+{
+    static const char *const names[] = {"https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        const char *value = getenv(names[i]);
+        if (value != NULL && value[0] != '\0' && !is_loopback(host))
+            return names[i];
     }
-    bytes_fini(&request);
-    return st;
+    return NULL;
+}
+
+static void
+add_attempt(struct https *h, const struct dial_address *url, const char *address)
+{
+    if (h->count == CONNECT_ATTEMPTS_MAX)
+        return;
+    struct attempt *a = &h->attempts[h->count++];
+    *a = (struct attempt){.https = h, .url = *url, .retry_ms = NEVER};
+    (void)snprintf(a->address, sizeof a->address, "%s", address);
+}
+
+/* Adds an attempt for each address of the URL's host. libcurl alone would not move on from an
+ * address that accepts the connection and never responds. */
+static void
+add_url(struct https *h, const struct dial_address *url)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    struct addrinfo *list = NULL;
+    if (proxy_variable(url->host) != NULL || getaddrinfo(url->host, NULL, &hints, &list) != 0) {
+        add_attempt(h, url, url->host);
+        return;
+    }
+    for (const struct addrinfo *i = list; i != NULL; i = i->ai_next) {
+        char text[64];
+        int rc = getnameinfo(i->ai_addr, i->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST);
+        add_attempt(h, url, rc == 0 ? text : url->host);
+    }
+    freeaddrinfo(list);
+}
+
+/* --- Transfers --- */
+
+/* Verifies the certificate chain as usual, and records the details for an error message. */
+static int
+verify_cb(X509_STORE_CTX *store, void *certificate)
+{
+    bool is_valid = X509_verify_cert(store) == 1;
+    client_tls_record(store, certificate);
+    return is_valid;
+}
+
+static CURLcode
+tls_context_cb(CURL *curl, void *tls, void *certificate)
+{
+    (void)curl;
+    SSL_CTX_set_cert_verify_callback(tls, verify_cb, certificate);
+    return CURLE_OK;
+}
+
+/* Runs after the server has been verified and before the request is sent. */
+static int
+connected_cb(void *context, char *remote_ip, char *local_ip, int remote_port, int local_port)
+{
+    struct attempt *a = context;
+    (void)remote_ip, (void)local_ip, (void)remote_port, (void)local_port;
+    if (a->https->winner != NULL)
+        return CURL_PREREQFUNC_ABORT;
+    a->https->winner = a;
+    return CURL_PREREQFUNC_OK;
+}
+
+static size_t
+body_cb(char *data, size_t size, size_t count, void *in)
+{
+    bytes_put(in, data, size * count);
+    return size * count;
+}
+
+/* Sets an option. That fails only if memory runs out, which is fatal as in mem_alloc(). */
+#define SET(a, option, value)                                                                      \
+    do {                                                                                           \
+        CURLcode set_result = curl_easy_setopt((a)->curl, option, value);                          \
+        assert(set_result == CURLE_OK);                                                            \
+    } while (0)
+
+static const char *
+expected_name(const struct attempt *a)
+{
+    return a->https->target->host != NULL ? a->https->target->host : a->url.host;
+}
+
+/* Trusts the same CAs as client_tls_new(). A CA file replaces the system's CAs. */
+static void
+configure_tls(struct attempt *a, const char *ca)
+{
+    if (ca != NULL || getenv("SSL_CERT_FILE") != NULL)
+        SET(a, CURLOPT_CAINFO, ca != NULL ? ca : getenv("SSL_CERT_FILE"));
+    if (ca != NULL || getenv("SSL_CERT_DIR") != NULL)
+        SET(a, CURLOPT_CAPATH, ca != NULL ? NULL : getenv("SSL_CERT_DIR"));
+    SET(a, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+    SET(a, CURLOPT_SSL_OPTIONS, (long)CURLSSLOPT_NO_PARTIALCHAIN);
+    SET(a, CURLOPT_SSL_ENABLE_ALPN, 0L);
+    SET(a, CURLOPT_SSL_CTX_FUNCTION, tls_context_cb);
+    SET(a, CURLOPT_SSL_CTX_DATA, (void *)&a->certificate);
+}
+
+static void
+create_transfer(struct attempt *a)
+{
+    struct https *h = a->https;
+    char address[HTTPS_NAME_BYTES];
+    char text[HTTPS_NAME_BYTES + 32];
+    format_address(a->address, a->url.port, address);
+    (void)snprintf(text, sizeof text, "::%s", address);
+    a->connect_to = curl_slist_append(NULL, text);
+    a->curl = curl_easy_init();
+    assert(a->connect_to != NULL && a->curl != NULL);
+    format_address(expected_name(a), a->url.port, address);
+    (void)snprintf(text, sizeof text, "https://%s/v1/control", address);
+    SET(a, CURLOPT_URL, text);
+    SET(a, CURLOPT_CONNECT_TO, a->connect_to);
+    if (proxy_variable(a->url.host) == NULL)
+        SET(a, CURLOPT_PROXY, "");
+    configure_tls(a, h->target->ca);
+    SET(a, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+    SET(a, CURLOPT_HTTPHEADER, h->headers);
+    SET(a, CURLOPT_USERNAME, h->target->key.id);
+    SET(a, CURLOPT_PASSWORD, h->target->key.secret);
+    SET(a, CURLOPT_POSTFIELDS, h->request.data);
+    SET(a, CURLOPT_POSTFIELDSIZE, (long)h->request.size);
+    SET(a, CURLOPT_PREREQFUNCTION, connected_cb);
+    SET(a, CURLOPT_PREREQDATA, (void *)a);
+    SET(a, CURLOPT_WRITEFUNCTION, body_cb);
+    SET(a, CURLOPT_WRITEDATA, (void *)&h->in);
+    SET(a, CURLOPT_ERRORBUFFER, a->error);
+    SET(a, CURLOPT_NOSIGNAL, 1L);
+}
+
+static void
+start_attempt(struct attempt *a)
+{
+    if (a->curl == NULL)
+        create_transfer(a);
+    a->retry_ms = NEVER;
+    a->is_running = curl_multi_add_handle(a->https->multi, a->curl) == CURLM_OK;
+    assert(a->is_running);
+}
+
+/* Returns true if the connection ended during the TLS handshake, as it does if the node is
+ * restarting or full. Only the error text distinguishes that from a violation of TLS. */
+static bool
+is_lost(const struct attempt *a)
+{
+    return a->result == CURLE_SSL_CONNECT_ERROR &&
+           (strstr(a->error, "SSL routines") == NULL || strstr(a->error, "unexpected eof") != NULL);
+}
+
+/* Waits for network activity or until wake_ms, and advances the transfers. */
+static void
+advance(struct https *h, uint64_t wake_ms)
+{
+    uint64_t now = now_monotonic_ms();
+    uint64_t wait_ms = wake_ms > now ? wake_ms - now : 0;
+    const CURLMsg *ended;
+    int left;
+    (void)curl_multi_poll(h->multi, NULL, 0, wait_ms < 1000 ? (int)wait_ms : 1000, NULL);
+    (void)curl_multi_perform(h->multi, &left);
+    while ((ended = curl_multi_info_read(h->multi, &left)) != NULL) {
+        struct attempt *a = h->attempts;
+        while (a->curl != ended->easy_handle)
+            a++;
+        a->result = ended->data.result;
+        a->retry_ms = is_lost(a) ? now_monotonic_ms() + RETRY_MS : NEVER;
+        stop_attempt(a);
+        h->next_ms = 0;
+    }
+    if (h->winner != NULL)
+        (void)curl_easy_getinfo(h->winner->curl, CURLINFO_RESPONSE_CODE, &h->status);
 }
 
 /* --- The response --- */
-
-/* Reads and parses the response header. Returns ST_INVALID if it is not HTTP/1.1. */
-static enum status
-read_header(struct https *h, uint64_t deadline_ms)
-{
-    static const char version[] = "HTTP/1.1 ";
-    static const char length_field[] = "\r\nContent-Length:";
-    char *end = NULL;
-    while (end == NULL) { /* Bounded by HEADER_MAX. */
-        enum status st = read_more(h, deadline_ms);
-        if (st != ST_OK)
-            return st;
-        size_t seen = h->in.size < strlen(version) ? h->in.size : strlen(version);
-        end = memmem(h->in.data, h->in.size, "\r\n\r\n", 4);
-        if (memcmp(h->in.data, version, seen) != 0 || (end == NULL && h->in.size > HEADER_MAX))
-            return ST_INVALID;
-    }
-    *end = '\0';
-    const char *header = (const char *)h->in.data;
-    const char *length = strcasestr(header, length_field);
-    h->status = strtoul(header + strlen(version), NULL, 10);
-    h->is_chunked = strcasestr(header, "\r\nTransfer-Encoding:") != NULL;
-    if (length != NULL && !h->is_chunked)
-        h->left_bytes = strtoull(length + strlen(length_field), NULL, 10);
-    h->in.size -= (size_t)(end + 4 - header);
-    memmove(h->in.data, end + 4, h->in.size);
-    return ST_OK;
-}
-
-/* Decodes the received part of the body into out. A malformed chunk ends the body. */
-static void
-decode_body(struct https *h, struct bytes *out)
-{
-    struct slice data = slice_of(h->in.data, h->in.size);
-    if (!h->is_chunked) {
-        size_t size = data.size < h->left_bytes ? data.size : (size_t)h->left_bytes;
-        bytes_put(out, data.data, size);
-        h->left_bytes -= size;
-    } else if (http_chunks_parse(&h->chunks, &data, SIZE_MAX, out) != ST_AGAIN) {
-        h->left_bytes = 0;
-    }
-    bytes_clear(&h->in);
-}
 
 enum status
 https_read(struct https *h, uint64_t timeout_ms, struct bytes *out)
 {
     uint64_t deadline_ms = now_monotonic_ms() + timeout_ms;
-    size_t before = out->size;
-    enum status st = ST_OK;
-    while (st == ST_OK) { /* Bounded by the deadline. */
-        decode_body(h, out);
-        if (out->size > before)
-            break;
-        st = h->left_bytes == 0 ? ST_CLOSED : read_more(h, deadline_ms);
-    }
-    return st;
+    while (h->in.size == 0 && h->winner->is_running && now_monotonic_ms() < deadline_ms)
+        advance(h, deadline_ms);
+    if (h->in.size == 0)
+        return h->winner->is_running ? ST_TIMEOUT : ST_CLOSED;
+    bytes_put(out, h->in.data, h->in.size);
+    bytes_clear(&h->in);
+    return ST_OK;
 }
 
 static enum ctl_exit
@@ -199,7 +329,7 @@ fail_refused(const struct options *o, struct https *h)
     json_object_fini(&parsed);
     bytes_fini(&body);
     if (code == CTL_DONE || code > CTL_TIMEOUT) {
-        (void)snprintf(error, sizeof error, "HTTP status %lu", h->status);
+        (void)snprintf(error, sizeof error, "HTTP status %ld", h->status);
         return fail_port(o, error);
     }
     if (h->status == 401)
@@ -210,55 +340,164 @@ fail_refused(const struct options *o, struct https *h)
     return ctl_fail(o, (enum ctl_exit)code, "%s", error);
 }
 
-/* --- Connecting and sending --- */
-
 static enum ctl_exit
-connect_to(const struct options *o, struct https_target *target, SSL **ret_ssl)
+wait_for_status(const struct options *o, struct https *h)
 {
-    const struct connect_options options = {
-        .urls = target->urls,
-        .ca = target->ca,
-        .host = target->host,
-        .timeout_ms = o->timeout_secs * 1000,
-        .next_address = &target->next_address,
+    const struct attempt *a = h->winner;
+    uint64_t deadline_ms = now_monotonic_ms() + (o->timeout_secs + 1) * 1000;
+    while (h->status < 200 && h->in.size == 0 && a->is_running && now_monotonic_ms() < deadline_ms)
+        advance(h, deadline_ms);
+    if (h->status >= 200 || h->in.size > 0)
+        return h->status == 200 ? CTL_DONE : fail_refused(o, h);
+    if (a->is_running)
+        return ctl_fail(o, CTL_TIMEOUT, "%s: timed out waiting for the node", h->target->name);
+    if (a->result == CURLE_UNSUPPORTED_PROTOCOL || a->result == CURLE_WEIRD_SERVER_REPLY)
+        return fail_port(o, "its response is not HTTP/1.1");
+    return ctl_fail(o, CTL_UNREACHABLE, "%s: the node closed the connection", h->target->name);
+}
+
+/* --- Connecting --- */
+
+/* Appends the address and the reason why the attempt has not connected. */
+static void
+explain_attempt(struct attempt *a, struct bytes *out)
+{
+    const struct client_tls_target wanted = {
+        .host = expected_name(a),
+        .ca = a->https->target->ca,
+        .port = "admin port (admin-listen)",
         .has_flags = true,
     };
-    struct dial_address address;
-    struct bytes reason = {0};
-    enum ctl_exit code = exit_of_connect(connect_any_tls(&options, &reason, &address, ret_ssl));
-    if (code == CTL_DONE)
-        (void)snprintf(target->name, sizeof target->name,
-                       strchr(address.host, ':') != NULL ? "[%s]:%s" : "%s:%s", address.host,
-                       address.port);
-    else
-        (void)ctl_fail(o, code, "%.*s", (int)reason.size, (const char *)reason.data);
-    bytes_fini(&reason);
+    const char *proxy = proxy_variable(a->url.host);
+    char name[HTTPS_NAME_BYTES];
+    long error = 0;
+    (void)curl_easy_getinfo(a->curl, CURLINFO_OS_ERRNO, &error);
+    format_address(a->url.host, a->url.port, name);
+    bytes_printf(out, "%s: ", name);
+    if (a->result == CURLE_PEER_FAILED_VERIFICATION) {
+        if (a->certificate.error == X509_V_OK) /* libcurl checks the name after the chain. */
+            a->certificate.error = X509_V_ERR_HOSTNAME_MISMATCH;
+        client_tls_explain(&a->certificate, &wanted, out);
+    } else if (a->result == CURLE_OK) {
+        bytes_put_text(out, "timed out while connecting");
+    } else if (is_lost(a)) {
+        bytes_put_text(out, "the connection was lost during the handshake");
+    } else if (a->result == CURLE_SSL_CONNECT_ERROR) {
+        bytes_printf(out, "the server is not a Holdfast %s: TLS error '%s'", wanted.port, a->error);
+    } else if (a->result == CURLE_COULDNT_CONNECT && error != 0) {
+        bytes_put_text(out, strerror((int)error));
+    } else {
+        /* The details of an invalid proxy URL would include its password. */
+        bool has_details = a->error[0] != '\0' && strchr(a->error, '@') == NULL;
+        bytes_put_text(out, has_details ? a->error : curl_easy_strerror(a->result));
+    }
+    if (proxy != NULL)
+        bytes_printf(out, " (%s applies unless no_proxy lists %s)", proxy, wanted.host);
+}
+
+/* Reports each distinct failure of the attempts that have started. */
+static enum ctl_exit
+fail_connect(const struct options *o, struct https *h)
+{
+    enum ctl_exit code = CTL_UNREACHABLE;
+    struct bytes all = {0};
+    for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++) {
+        struct bytes one = {0};
+        if (a->curl == NULL)
+            continue;
+        if (a->result == CURLE_OK)
+            code = CTL_TIMEOUT;
+        explain_attempt(a, &one);
+        if (all.size == 0 || memmem(all.data, all.size, one.data, one.size) == NULL)
+            bytes_printf(&all, "%s%.*s", all.size > 0 ? "; " : "", (int)one.size, (char *)one.data);
+        bytes_fini(&one);
+    }
+    (void)ctl_fail(o, code, "%.*s", (int)all.size, (const char *)all.data);
+    bytes_fini(&all);
     return code;
+}
+
+/* Runs the attempts until one has connected, all have failed, or the deadline has passed. */
+static void
+find_winner(struct https *h, uint64_t deadline_ms)
+{
+    size_t started = 0;
+    do {
+        uint64_t now = now_monotonic_ms();
+        if (started < h->count && now >= h->next_ms) {
+            start_attempt(&h->attempts[(h->target->next_address + started++) % h->count]);
+            h->next_ms = now + CONNECT_NEXT_MS;
+        }
+        uint64_t wake_ms = started < h->count ? h->next_ms : NEVER;
+        for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++) {
+            if (now >= a->retry_ms)
+                start_attempt(a);
+            uint64_t due_ms = a->is_running ? deadline_ms : a->retry_ms;
+            wake_ms = due_ms < wake_ms ? due_ms : wake_ms;
+        }
+        if (wake_ms == NEVER)
+            return;
+        advance(h, wake_ms < deadline_ms ? wake_ms : deadline_ms);
+    } while (h->winner == NULL && now_monotonic_ms() < deadline_ms);
+}
+
+static enum ctl_exit
+connect_to_any(const struct options *o, struct https *h)
+{
+    uint64_t deadline_ms = now_monotonic_ms() + o->timeout_secs * 1000;
+    struct dial_address address;
+    struct slice url;
+    for (const char *at = h->target->urls; dial_next_url(&at, &url);)
+        if (dial_parse(url, &address) == NULL)
+            add_url(h, &address);
+    find_winner(h, deadline_ms);
+    if (h->winner == NULL)
+        return fail_connect(o, h);
+    for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++)
+        if (a != h->winner)
+            stop_attempt(a);
+    h->target->next_address = (size_t)(h->winner - h->attempts);
+    format_address(h->winner->url.host, h->winner->url.port, h->target->name);
+    return CTL_DONE;
+}
+
+/* Initializes libcurl, and checks the local requirements of a connection. */
+static enum ctl_exit
+prepare_tls(const struct options *o, const char *ca)
+{
+    bool is_ready = curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK;
+    const char *backend = curl_version_info(CURLVERSION_NOW)->ssl_version;
+    if (!is_ready || backend == NULL || !slice_begins_with(slice_from_text(backend), "OpenSSL"))
+        return ctl_fail(o, CTL_FAILED, "cannot use libcurl: install its variant for OpenSSL");
+    SSL_CTX *tls = NULL;
+    if (ca != NULL && (tls = client_tls_new(ca)) == NULL)
+        return ctl_fail(o, CTL_FAILED, "%s: cannot load a PEM certificate", ca);
+    SSL_CTX_free(tls);
+    return CTL_DONE;
 }
 
 enum ctl_exit
 https_post(const struct options *o, struct slice line, struct https **ret_https)
 {
-    struct https_target *target = o->state->https;
-    SSL *ssl = NULL;
-    enum ctl_exit code = connect_to(o, target, &ssl);
+    /* The empty Expect header saves a round trip before a large body. */
+    static const char *const headers[] = {"Content-Type: application/json", "Connection: close",
+                                          "Expect:"};
+    enum ctl_exit code = prepare_tls(o, o->state->https->ca);
     if (code != CTL_DONE)
         return code;
-    struct https *h = mem_alloc(sizeof *h);
-    *h = (struct https){.ssl = ssl, .left_bytes = UINT64_MAX};
-    uint64_t deadline_ms = now_monotonic_ms() + (o->timeout_secs + 1) * 1000;
-    enum status st = send_request(h, target, line, deadline_ms);
-    /* The node may have sent an error before reading the entire request. */
-    if (st != ST_TIMEOUT)
-        st = read_header(h, deadline_ms);
-    if (st == ST_TIMEOUT)
-        code = ctl_fail(o, CTL_TIMEOUT, "%s: timed out waiting for the node", target->name);
-    else if (st == ST_INVALID)
-        code = fail_port(o, "its response is not HTTP/1.1");
-    else if (st != ST_OK)
-        code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node closed the connection", target->name);
-    else if (h->status != 200)
-        code = fail_refused(o, h);
+    struct https *h = mem_calloc(1, sizeof *h);
+    h->target = o->state->https;
+    h->request.is_secret = true;
+    bytes_put_slice(&h->request, line);
+    h->multi = curl_multi_init();
+    assert(h->multi != NULL);
+    for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
+        h->headers = curl_slist_append(h->headers, headers[i]);
+        assert(h->headers != NULL);
+    }
+    code = connect_to_any(o, h);
+    if (code == CTL_DONE)
+        code = wait_for_status(o, h);
     if (code == CTL_DONE)
         *ret_https = h;
     else

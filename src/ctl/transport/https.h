@@ -9,6 +9,8 @@
 
 #include "ctl/transport/access_key.h"
 
+#define HTTPS_NAME_BYTES 272
+
 /* The admin ports and the access key for this invocation. The strings are borrowed. */
 struct https_target {
     const char *urls;
@@ -17,7 +19,7 @@ struct https_target {
     struct admin_key key;
     /* The address to try first, which is the last one that responded. */
     size_t next_address;
-    char name[272]; /* That address as "HOST:PORT". */
+    char name[HTTPS_NAME_BYTES]; /* That address as "HOST:PORT". */
 };
 
 struct https;

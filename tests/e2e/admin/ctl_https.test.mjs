@@ -2,10 +2,14 @@
 // errors.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import http from "node:http";
 import https from "node:https";
+import net from "node:net";
 import { join } from "node:path";
+import { pipeline } from "node:stream";
 import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import { Cluster, program, until } from "../lib/harness.mjs";
@@ -43,11 +47,9 @@ async function bad(line, exit, pattern, env) {
 }
 
 /** Starts a fake HTTPS server with the nodes' certificate, and returns its URL. */
-async function fake(t, handler) {
-  const server = https.createServer(
-    { cert: readFileSync(path("server.pem")), key: readFileSync(path("server.key")) },
-    handler,
-  );
+async function fake(t, handler, event = "request") {
+  const server = https.createServer({ cert: readFileSync(path("server.pem")), key: readFileSync(path("server.key")) });
+  server.on(event, handler);
   await once(server.listen(0, "localhost"), "listening");
   t.after(() => {
     server.close();
@@ -160,6 +162,103 @@ test("a server that is not trusted gets no request", async (t) => {
   await bad(`queue list --url ${url} --key-file access-key.json`, EXIT.unreachable, /pass --ca FILE/);
   await bad(`queue list ${at(url)} --host other.example`, EXIT.unreachable, /not valid for other\.example/);
   assert.equal(requests, 0);
+});
+
+/** Starts a server for the duration of a test, and returns its port. */
+async function portOf(t, server) {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  return server.address().port;
+}
+
+/** Connects a socket to the follower's admin port. */
+function forward(socket) {
+  const node = net.connect(new URL(follower.admin).port, "127.0.0.1");
+  pipeline(socket, node, socket, () => {});
+}
+
+test("the system's CAs apply only without --ca", async () => {
+  const env = { SSL_CERT_FILE: "ca.pem" };
+  const line = `queue list --url ${follower.admin} --key-file access-key.json`;
+  await good(line, env);
+  await bad(`${line} --ca server.pem`, EXIT.unreachable, /did not issue/, env);
+  await bad(`${line} --ca logins.json`, EXIT.failed, /cannot load a PEM certificate/, env);
+});
+
+test("a redirect is not followed, and a command that was sent is not repeated", async (t) => {
+  let requests = 0;
+  const broken = await fake(t, (request) => request.socket.destroy(void requests++));
+  const url = await fake(t, (_, response) => response.writeHead(307, { location: broken }).end());
+  await bad(`queue list ${at(url)}`, EXIT.unreachable, /HTTP status 307/);
+  assert.equal(requests, 0);
+  await bad(`queue list ${at(`${broken},${broken}`)}`, EXIT.unreachable, /closed the connection/);
+  assert.equal(requests, 1);
+});
+
+test("a silent address is passed over, and a lost handshake is retried", async (t) => {
+  const silent = net.createServer((socket) => socket.on("error", () => {}).resume());
+  const actions = [(socket) => socket.resume().end(), (socket) => socket.resetAndDestroy()];
+  const flaky = net.createServer((socket) => socket.once("readable", () => (actions.shift() ?? forward)(socket)));
+  await good(
+    `queue list ${at(`https://localhost:${await portOf(t, silent)},https://localhost:${await portOf(t, flaky)}`)}`,
+  );
+});
+
+test("https_proxy applies, except to loopback addresses and the hosts in no_proxy", async (t) => {
+  const tunnels = [];
+  const proxy = http.createServer().on("connect", (request, socket) => {
+    tunnels.push([request.url, request.headers.authorization]);
+    socket.write("HTTP/1.1 200 OK\r\n\r\n");
+    forward(socket);
+  });
+  const env = { https_proxy: `http://127.0.0.1:${await portOf(t, proxy)}` };
+  await good(`queue list ${at("https://node.invalid:1")} --host localhost`, env);
+  await good(`queue list ${remote}`, env);
+  await bad(`queue list ${at("https://0.0.0.0:1")}`, EXIT.unreachable, /refused/, { ...env, no_proxy: "0.0.0.0" });
+  assert.deepEqual(tunnels, [["node.invalid:1", undefined]]);
+  await bad(
+    `queue list ${at("https://node.invalid:1")}`,
+    EXIT.unreachable,
+    /not valid for node\.invalid.*https_proxy/,
+    env,
+  );
+});
+
+test("the WebSocket client verifies the upgrade response and varies its masks", async (t) => {
+  const valid = "upgrade: WebSocket\r\nConnection: keep-alive, Upgrade\r\nSec-WebSocket-Accept:  HASH \r\n";
+  const masks = [];
+  let fields;
+  const url = await fake(
+    t,
+    ({ headers }, socket) => {
+      const hash = createHash("sha1").update(`${headers["sec-websocket-key"]}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`);
+      socket.on("error", () => {}).on("end", () => socket.end());
+      socket.write(`HTTP/1.1 101 Switching Protocols\r\n${fields.replace("HASH", hash.digest("base64"))}\r\n`);
+      socket.once("data", (frame) => {
+        masks.push(frame.readUInt32BE((frame[1] & 127) === 126 ? 4 : 2));
+        socket.end();
+      });
+    },
+    "upgrade",
+  );
+  const publish = () =>
+    ctl(`pub x --url ${url.replace("https", "wss")}/demo --ca ca.pem --login-file logins.json --reconnect 0`);
+  for (const [name, text] of [
+    ["Upgrade", valid.replace("WebSocket", "h2c")],
+    ["Upgrade", `X-${valid}`],
+    ["Connection", valid.replace(", Upgrade", ", Upgraded")],
+    ["Sec-WebSocket-Accept", valid.replace("HASH", "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=")],
+    ["Sec-WebSocket-Accept", valid.replace("Sec-", "\r\nSec-")],
+    ["Sec-WebSocket-Extensions", `${valid}Sec-WebSocket-Extensions: permessage-deflate\r\n`],
+    ["Sec-WebSocket-Protocol", `${valid}Sec-WebSocket-Protocol: chat\r\n`],
+  ]) {
+    fields = text;
+    assert.match((await publish()).stderr, new RegExp(`missing or wrong ${name} header`));
+  }
+  assert.deepEqual(masks, [], "the login was sent");
+  fields = valid;
+  await Promise.all([publish(), publish(), publish()]);
+  assert.ok(new Set(masks).size > 1);
 });
 
 test("each usage mistake is reported with its fix", async (t) => {
