@@ -1,5 +1,4 @@
 /* CRC-32C (Castagnoli, RFC 3720 B.4) for log records, entries, frames and snapshots.
- * Uses the processor's CRC instruction if it is available, and lookup tables otherwise.
  * The checksum of "123456789" is 0xe3069283. Thread-safe. */
 #ifndef HF_BASE_CRC32C_H
 #define HF_BASE_CRC32C_H
@@ -12,7 +11,5 @@ uint32_t crc32c(uint32_t crc, const void *data, size_t size);
 /* Returns the checksum of two concatenated blocks, given the checksum of each block and
  * the size of the second. */
 uint32_t crc32c_join(uint32_t first, uint32_t second, size_t second_size);
-/* Computes crc32c() with lookup tables only. Tests compare the two implementations. */
-uint32_t crc32c_portable(uint32_t crc, const void *data, size_t size);
 
 #endif

@@ -1,8 +1,10 @@
-/* Tests both CRC-32C implementations against published vectors and a reference
- * implementation. */
+/* Tests CRC-32C against published vectors and a reference implementation. */
 #include "base/crc32c.h"
 
 #include "suites.h"
+
+#include <sys/mman.h>
+#include <unistd.h>
 
 /* Computes the CRC bit by bit, as the reference for the tests. */
 static uint32_t
@@ -21,7 +23,6 @@ static void
 check_both(const void *data, size_t size, uint32_t expected)
 {
     ck_assert_uint_eq(crc32c(0, data, size), expected);
-    ck_assert_uint_eq(crc32c_portable(0, data, size), expected);
 }
 
 START_TEST(rfc_3720_vectors_match)
@@ -54,7 +55,6 @@ START_TEST(every_size_and_alignment_matches_the_reference)
         uint32_t crc = (uint32_t)random_next(&seed);
         uint32_t expected = plain_crc32c(crc, p, size);
         ck_assert_uint_eq(crc32c(crc, p, size), expected);
-        ck_assert_uint_eq(crc32c_portable(crc, p, size), expected);
     }
 }
 END_TEST
@@ -86,6 +86,18 @@ START_TEST(joined_crcs_equal_the_crc_of_the_concatenation)
 }
 END_TEST
 
+START_TEST(no_byte_outside_the_buffer_is_read)
+{
+    size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    uint8_t *map = mmap(NULL, 3 * page, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    ck_assert(map != MAP_FAILED && mprotect(map + page, page, PROT_READ) == 0);
+    for (size_t size = 0; size <= 4096; size++)
+        ck_assert_uint_eq(crc32c(7, map + page, size), crc32c(7, map + 2 * page - size, size));
+    ck_assert_uint_eq(crc32c(7, NULL, 0), 7);
+    munmap(map, 3 * page);
+}
+END_TEST
+
 Suite *
 suite_crc32c(void)
 {
@@ -93,6 +105,7 @@ suite_crc32c(void)
         rfc_3720_vectors_match,
         every_size_and_alignment_matches_the_reference,
         incremental_crc_equals_single_pass_crc,
+        no_byte_outside_the_buffer_is_read,
         joined_crcs_equal_the_crc_of_the_concatenation,
     };
     return suite_of("crc32c", tests, COUNT_OF(tests));
