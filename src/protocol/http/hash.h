@@ -1,4 +1,4 @@
-/* Computes MD5, SHA-256 and HMAC digests with an OpenSSL context that is created once
+/* Computes MD5, SHA-256 and HMAC digests with OpenSSL contexts that are created once
  * per thread. A hasher must not be shared between threads. */
 #ifndef HF_PROTOCOL_HTTP_HASH_H
 #define HF_PROTOCOL_HTTP_HASH_H
@@ -13,9 +13,10 @@
 
 struct hasher {
     EVP_MD *md5;
-    EVP_MD *sha1;
     EVP_MD *sha256;
     EVP_MD_CTX *context;
+    EVP_MAC_CTX *hmac_sha1;
+    EVP_MAC_CTX *hmac_sha256;
 };
 
 /* Initializes a hasher. Returns false if out of memory or if OpenSSL is configured
@@ -31,10 +32,10 @@ void hash_md5(struct hasher *h, struct slice data, uint8_t out[MD5_BYTES]);
 
 /* Computes the SHA-256 of data. */
 void hash_sha256(struct hasher *h, struct slice data, uint8_t out[SHA256_BYTES]);
-/* Computes the HMAC-SHA1 of data. The key must be at most 64 bytes long. */
+/* Computes the HMAC-SHA1 of data. The key may have any length. */
 void hash_hmac_sha1(struct hasher *h, struct slice key, struct slice data, uint8_t out[SHA1_BYTES]);
 
-/* Computes the HMAC-SHA256 of data. The key may have any length. */
+/* Computes the HMAC-SHA256 of data. The key may have any length and may overlap out. */
 void hash_hmac(struct hasher *h, struct slice key, struct slice data, uint8_t out[SHA256_BYTES]);
 /* Writes two lower-case hexadecimal digits per byte to out, without a terminating
  * NUL. */

@@ -206,6 +206,21 @@ START_TEST(repeated_signed_header_is_refused)
 }
 END_TEST
 
+START_TEST(an_empty_hmac_key_does_not_reuse_the_previous_key)
+{
+    struct hasher hasher;
+    uint8_t expected[SHA256_BYTES];
+    uint8_t actual[SHA256_BYTES];
+    struct slice data = slice_from_text("data");
+    ck_assert(hasher_init(&hasher));
+    hash_hmac(&hasher, slice_of("", 1), data, expected); /* HMAC pads its key with zeros. */
+    hash_hmac(&hasher, slice_from_text("secret"), data, actual);
+    hash_hmac(&hasher, slice_of(NULL, 0), data, actual);
+    ck_assert_mem_eq(actual, expected, sizeof expected);
+    hasher_fini(&hasher);
+}
+END_TEST
+
 START_TEST(derived_keys_are_cached)
 {
     struct hasher hasher;
@@ -245,13 +260,11 @@ END_TEST
 Suite *
 suite_signature(void)
 {
-    const TTest *const tests[] = {each_reason_has_its_own_exception,
-                                  signature_is_valid_for_15_minutes,
-                                  presigned_url_expires_on_time,
-                                  previous_secret_is_valid_until_it_expires,
-                                  target_header_must_be_signed,
-                                  repeated_signed_header_is_refused,
-                                  derived_keys_are_cached};
+    const TTest *const tests[] = {
+        each_reason_has_its_own_exception, signature_is_valid_for_15_minutes,
+        presigned_url_expires_on_time,     previous_secret_is_valid_until_it_expires,
+        target_header_must_be_signed,      repeated_signed_header_is_refused,
+        derived_keys_are_cached,           an_empty_hmac_key_does_not_reuse_the_previous_key};
     Suite *suite = suite_of("signature", tests, COUNT_OF(tests));
     TCase *real = tcase_create("recorded");
     tcase_set_timeout(real, 120);
