@@ -38,6 +38,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <getopt.h>
 #include <openssl/rand.h>
 #include <signal.h>
 #include <stdio.h>
@@ -77,36 +78,61 @@ struct arguments {
     struct backup_options backup;
 };
 
-/* Parses the backup option at argv[0], and returns the number of arguments that it
- * consumed in ret_used. Returns false if argv[0] is not a backup option. */
+/* Stores the options in `a`. Returns false if an argument is not a valid option. */
 static bool
-parse_backup(int left, char **argv, struct arguments *a, int *ret_used)
+read_options(int argc, char **argv, struct arguments *a)
 {
-    *ret_used = 2;
-    if (strcmp(argv[0], "--queue") == 0 && left > 1) {
-        a->backup.queue = argv[1];
-    } else if (strcmp(argv[0], "--backup-extract") == 0 && left > 2) {
-        a->backup.file = argv[1];
-        a->backup.to = argv[2];
-        *ret_used = 3;
-    } else if (strcmp(argv[0], "--backup-export") == 0 && left > 1) {
-        a->backup.file = argv[1];
-        a->is_export = true;
-    } else if (strcmp(argv[0], "--as") == 0 && left > 1) {
-        a->backup.new_name = argv[1];
-    } else if (strcmp(argv[0], "--no-secrets") == 0) {
-        a->backup.has_no_secrets = true;
-        *ret_used = 1;
-    } else if (strcmp(argv[0], "--name") == 0 && left > 1) {
-        a->backup.name = argv[1];
-    } else if ((strcmp(argv[0], "--backup-check") == 0 || strcmp(argv[0], "--restore") == 0) &&
-               left > 1) {
-        a->backup.file = argv[1];
-        a->is_restore = strcmp(argv[0], "--restore") == 0;
-    } else {
-        return false;
+    const char *index = NULL;
+    const struct {
+        const char *name;
+        const char **value; /* NULL if the option has no value. */
+        bool *is_given;
+        const char **second_value;
+    } rows[] = {
+        {"config", .value = &a->config},
+        {"check-config", .is_given = &a->is_check},
+        {"user", .value = &a->user},
+        {"init", .is_given = &a->is_init},
+        {"join", .is_given = &a->is_join},
+        {"invite", .value = &a->invite},
+        {"recover", .is_given = &a->is_recovery},
+        {"data-check", .value = &a->data.dir},
+        {"data-repair", .value = &a->data.dir, .is_given = &a->is_repair},
+        {"skip-record", .value = &index},
+        {"rejoin", .is_given = &a->data.is_rejoin},
+        {"json", .is_given = &a->data.is_json},
+        {"yes", .is_given = &a->data.is_confirmed},
+        {"backup-check", .value = &a->backup.file},
+        {"backup-extract", .value = &a->backup.file, .second_value = &a->backup.to},
+        {"backup-export", .value = &a->backup.file, .is_given = &a->is_export},
+        {"restore", .value = &a->backup.file, .is_given = &a->is_restore},
+        {"queue", .value = &a->backup.queue},
+        {"as", .value = &a->backup.new_name},
+        {"name", .value = &a->backup.name},
+        {"no-secrets", .is_given = &a->backup.has_no_secrets},
+    };
+    struct option options[sizeof rows / sizeof rows[0] + 1] = {{0}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        options[i].name = rows[i].name;
+        options[i].has_arg = rows[i].value != NULL ? required_argument : no_argument;
     }
-    return true;
+    while (optind < argc) {
+        const char *word = argv[optind];
+        int i = 0;
+        /* Abbreviations are rejected, because some options discard data. */
+        if (getopt_long(argc, argv, "+:", options, &i) != 0 ||
+            strcspn(word + 2, "=") != strlen(rows[i].name))
+            return false;
+        if (rows[i].value == &a->backup.file && a->backup.file != NULL)
+            return false; /* Only one backup command can run. */
+        if (rows[i].value != NULL)
+            *rows[i].value = optarg;
+        if (rows[i].is_given != NULL)
+            *rows[i].is_given = true;
+        if (rows[i].second_value != NULL && (*rows[i].second_value = argv[optind++]) == NULL)
+            return false;
+    }
+    return index == NULL || command_read_number(index, &a->data.index);
 }
 
 static bool
@@ -137,41 +163,8 @@ run_backup(struct arguments *a, const struct config *c)
 static bool
 parse_arguments(int argc, char **argv, struct arguments *ret_arguments)
 {
-    int used = 0;
-    for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--config") == 0 && i + 1 < argc)
-            ret_arguments->config = argv[++i];
-        else if (strcmp(argv[i], "--check-config") == 0)
-            ret_arguments->is_check = true;
-        else if (strcmp(argv[i], "--user") == 0 && i + 1 < argc)
-            ret_arguments->user = argv[++i];
-        else if (strcmp(argv[i], "--init") == 0)
-            ret_arguments->is_init = true;
-        else if (strcmp(argv[i], "--join") == 0)
-            ret_arguments->is_join = true;
-        else if (strcmp(argv[i], "--invite") == 0 && i + 1 < argc)
-            ret_arguments->invite = argv[++i];
-        else if (strcmp(argv[i], "--recover") == 0)
-            ret_arguments->is_recovery = true;
-        else if (strcmp(argv[i], "--data-check") == 0 && i + 1 < argc)
-            ret_arguments->data.dir = argv[++i];
-        else if (strcmp(argv[i], "--data-repair") == 0 && i + 1 < argc) {
-            ret_arguments->data.dir = argv[++i];
-            ret_arguments->is_repair = true;
-        } else if (strcmp(argv[i], "--skip-record") == 0 && i + 1 < argc) {
-            if (!command_read_number(argv[++i], &ret_arguments->data.index))
-                return false;
-        } else if (strcmp(argv[i], "--rejoin") == 0)
-            ret_arguments->data.is_rejoin = true;
-        else if (strcmp(argv[i], "--json") == 0)
-            ret_arguments->data.is_json = true;
-        else if (strcmp(argv[i], "--yes") == 0)
-            ret_arguments->data.is_confirmed = true;
-        else if (parse_backup(argc - i, argv + i, ret_arguments, &used))
-            i += used - 1;
-        else
-            return false;
-    }
+    if (!read_options(argc, argv, ret_arguments))
+        return false;
     if (ret_arguments->backup.file != NULL)
         return has_valid_backup_arguments(ret_arguments);
     if (ret_arguments->user != NULL && !ret_arguments->is_check)
