@@ -37,12 +37,18 @@ export function connectionCode(name, kind, ports) {
     publishes: ["queue", "topic"].includes(kind),
     consumes: kind !== "topic",
   };
-  const { missing, needs, setup, code } = snippet(chosen, target);
+  const { missing, needs, install, setup, code } = snippet(chosen, target);
   return [
     h("div.tabs", { role: "group", "aria-label": "Client" }, CLIENT_NAMES.map(tab)),
     missing
       ? h("p.empty", "This node has no listener for this client. Set ", h("code", missing), " in holdfast.conf.")
       : [
+          install &&
+            codeBlock(
+              "Installation",
+              "Install the library from a clone of Holdfast. It is in no registry yet.",
+              install,
+            ),
           codeBlock("Setup", "Create an access key, then insert its secret and the path of the cluster's CA.", setup),
           codeBlock("Program", `Run this program, which needs ${needs}.`, code),
         ],

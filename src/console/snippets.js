@@ -121,12 +121,30 @@ function amqp(target, url) {
 const amqpEnvironment = (target) =>
   lines(keyCommand(target), "export HOLDFAST_ACCESS_KEY=my-app:SECRET", "export HOLDFAST_CA=ca.pem");
 
+// The libraries are in no registry, where their names may belong to other projects.
+const fromClone = (...commands) => lines("clone=/path/to/holdfast", commands);
+
 const WEBSOCKET = { "websocket-listen": "wss" };
 
 /** `listeners` has the server listeners that a client can use, in order of preference, each with its URL scheme. */
 const CLIENTS = {
-  Python: { needs: "the holdfast package for Python", listeners: WEBSOCKET, setup: environment, code: python },
-  JavaScript: { needs: "the holdfast package for Node.js", listeners: WEBSOCKET, setup: environment, code: javascript },
+  Python: {
+    needs: "the holdfast-client package",
+    install: fromClone(
+      'python3 -m venv venv && venv/bin/pip install "$clone/src/client/python"',
+      ". venv/bin/activate",
+    ),
+    listeners: WEBSOCKET,
+    setup: environment,
+    code: python,
+  },
+  JavaScript: {
+    needs: "Holdfast's JavaScript library",
+    install: fromClone('npm init -y && npm install "./$(npm pack --silent "$clone/src/client/js")"'),
+    listeners: WEBSOCKET,
+    setup: environment,
+    code: javascript,
+  },
   SQS: {
     needs: "boto3",
     listeners: { "sqs-tls-listen": "https", "sqs-listen": "http" },
@@ -144,13 +162,14 @@ const CLIENTS = {
 export const CLIENT_NAMES = Object.keys(CLIENTS);
 
 /**
- * Returns { needs, setup, code } for one client, where setup is a list of shell commands. If the node has no listener
- * for the client, returns { missing } with the configuration key that would enable it.
+ * Returns { needs, install, setup, code } for one client. install and setup are shell commands, and only Holdfast's own
+ * libraries have install. If the node has no listener for the client, returns { missing } with the configuration key
+ * that would enable it.
  */
 export function snippet(client, target) {
-  const { needs, listeners, setup, code } = CLIENTS[client];
+  const { needs, install, listeners, setup, code } = CLIENTS[client];
   const key = Object.keys(listeners).find((candidate) => target.ports[candidate]);
   if (!key) return { missing: Object.keys(listeners)[0] };
   const url = `${listeners[key]}://${target.host}:${target.ports[key]}`;
-  return { needs, setup: setup(target, url), code: code(target, url) };
+  return { needs, install, setup: setup(target, url), code: code(target, url) };
 }

@@ -40,6 +40,17 @@ test("the README gives only the tutorial's first command and the test command", 
   assert.deepEqual(commands, [blocksOf("docs/getting-started.md")[0].code.trim(), "tests/run"]);
 });
 
+test("the tutorial and the console repeat the installation commands that tests/clients/compile runs", () => {
+  for (const [library, file] of [
+    ["js", "docs/getting-started.md"],
+    ["js", "src/console/snippets.js"],
+    ["python", "src/console/snippets.js"],
+  ]) {
+    const command = blocksOf(`src/client/${library}/README.md`)[0].code.trim().split("\n").at(-1).split(/\s+#/)[0];
+    assert.ok(readFileSync(join(root, file), "utf8").includes(command), `${file} lacks: ${command}`);
+  }
+});
+
 test("every command and program of the tutorial works", async (t) => {
   if (!(await isPortFree(DEFAULT_PORT))) return t.skip(`the tutorial needs port ${DEFAULT_PORT}, which is in use`);
   const home = mkdtempSync(join(tmpdir(), "holdfast-e2e-home-"));
