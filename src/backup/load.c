@@ -4,7 +4,6 @@
 
 #include "base/json/json.h"
 #include "base/mem.h"
-#include "base/mem_retention.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/ledger.h"
 #include "queue/tenant/access.h"

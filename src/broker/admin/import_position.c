@@ -84,7 +84,7 @@ import_leaves_to_topic(const struct broker *b,
 {
     /* A dedicated queue cannot page out, and the import of the topic needs memory too. */
     return frame->unread == UNREAD_HELD ||
-           (frame->unread == UNREAD_LAG && q->is_dedicated &&
+           (frame->unread == UNREAD_LAG && queue_has_archive_backlog(q) &&
             queue_resident_bytes(q) > memory_available(b, MEMORY_STORE, q->tenant->account, q));
 }
 
