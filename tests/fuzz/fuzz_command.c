@@ -1,4 +1,4 @@
-/* Fuzzes admin/json_request, command arguments and base/calendar with a JSON admin
+/* Fuzzes admin/json_request, command arguments and base/text/calendar with a JSON admin
  * request.
  *
  * Only commands that check permissions may be accepted, and their arguments must be

@@ -1,4 +1,4 @@
-/* Fuzzes queue/record_decode, queue/salvage and queue/apply with log entries.
+/* Fuzzes the decoding, salvaging and applying of log entries in queue/record.
  *
  *   0  u8   bit 0: fix the checksums of publish records. Bit 1: also those of bodies.
  *   1  ...  an entry

@@ -1,4 +1,4 @@
-/* Fuzzes queue/snapshot_read, the snapshot loader.
+/* Fuzzes queue/snapshot/snapshot_read, the snapshot loader.
  *
  *   0  u8   bit 0: fix the checksums of bodies. Bit 1: append a valid trailer.
  *           Other bits: the chunk size minus 1.
@@ -9,7 +9,7 @@
  * It must also survive a new leader epoch and the deletion of every queue. Memory use
  * is bounded by a multiple of the input size.
  *
- * The same input goes to queue/snapshot_scan, which must find the segments of a valid snapshot
+ * The same input goes to snapshot_scan.c, which must find the segments of a valid snapshot
  * and must also be independent of how the input is split. */
 #include "base/crc32c.h"
 #include "base/mem.h"
