@@ -52,17 +52,18 @@ check_filter(const struct options *o, const struct command_def *c)
  * other transport, if the options, environment or current context name a queue, or if
  * this user cannot access the local control socket. */
 static bool
-is_client(const struct options *o, const struct command_def *c, bool has_target)
+is_client(const struct options *o, const struct command_def *c, const struct target *target)
 {
+    bool has_target = target->url != NULL;
     if ((command_transports(c) & ON_WSS) == 0 || (command_transports(c) & ON_SOCKET) == 0)
         return (command_transports(c) & ON_WSS) != 0;
     if (has_remote_option(o))
         return true;
     if (c->prefers_wss)
         return has_target || !control_socket_exists(o);
-    /* --queue rules out WebSocket, because a WebSocket login is bound to one queue. */
+    /* An access key can reach any queue of its cluster, but a login is bound to one queue. */
     if (o->queue != NULL)
-        return false;
+        return has_target && (target_has_key(target) || !control_socket_exists(o));
     /* The queue commands take the queue's name as an argument. Like the commands without
      * a WSS() handler, they are not specific to the queue that the environment or
      * context names, so prefer the control socket if it is accessible. */
@@ -71,12 +72,15 @@ is_client(const struct options *o, const struct command_def *c, bool has_target)
     return has_target || !control_socket_exists(o);
 }
 
-/* Makes the command use the WebSocket listeners of the nodes in state->https. */
+/* Makes the command use the WebSocket listeners of the nodes in state->https. If they have none, a
+ * command that also works on the admin port stays there. */
 static enum ctl_exit
 switch_to_websocket(const struct options *o)
 {
     struct ctl_state *s = o->state;
     enum ctl_exit code = listeners_find(o, "websocket-listen", "wss", s->websocket_urls);
+    if (s->websocket_urls[0] == '\0' && (command_transports(s->command) & ON_SOCKET) != 0)
+        return code;
     s->https = NULL;
     s->is_client = true;
     if (code == CTL_DONE && s->websocket_urls[0] == '\0')
@@ -118,7 +122,7 @@ choose_transport(const struct options *o,
         code = target_get_https(o, target, https);
         return code == CTL_DONE && c->prefers_wss ? switch_to_websocket(o) : code;
     }
-    o->state->is_client = is_client(o, c, target->url != NULL);
+    o->state->is_client = is_client(o, c, target);
     return code;
 }
 
@@ -170,15 +174,30 @@ call(const struct options *o, const struct command_def *c, int argc, char **argv
     return ctl_control(o, argc, (const char *const *)argv);
 }
 
+/* Moves the queue's name between --queue and the first argument, to the place where c defines it.
+ * Returns the new number of arguments. args has room for the name, because it held the option. */
+static int
+place_queue(struct options *o, const struct command_def *c, int count, char **args)
+{
+    if (command_take_queue(c, o, (size_t)count, args)) {
+        memmove(args, args + 1, (size_t)(count - 1) * sizeof *args);
+        return count - 1;
+    }
+    if (o->queue == NULL || strcmp(c->noun, "queue") != 0 || command_argument(c, 0) == NULL)
+        return count;
+    memmove(args + 1, args, (size_t)count * sizeof *args);
+    args[0] = (char *)(uintptr_t)o->queue; /* It points into the writable command line. */
+    o->queue = NULL;
+    o->given[OPTION_QUEUE] = false;
+    return count + 1;
+}
+
 static enum ctl_exit
 run_command(struct options *o, const struct command_def *c, int argc, char **argv, int used)
 {
     struct target target = {.url = NULL};
     struct https_target https = {.urls = NULL};
-    if (command_take_queue(c, o, (size_t)(argc - used), argv + used)) {
-        argc--;
-        memmove(argv + used, argv + used + 1, (size_t)(argc - used) * sizeof *argv);
-    }
+    argc = used + place_queue(o, c, argc - used, argv + used);
     enum ctl_exit code = check_arguments(o, c, argc - used, argv + used);
     if (code == CTL_DONE)
         code = check_filter(o, c);

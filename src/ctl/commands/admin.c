@@ -22,12 +22,6 @@ admin_begin(struct admin *a, const struct options *o)
     json_object_init(&a->fields);
     if (!o->state->is_client)
         return CTL_DONE;
-    /* --queue is allowed only for a command that has no transport other than WebSocket.
-     * It then selects the path of the URL. */
-    if (o->queue != NULL && command_transports(o->state->command) != ON_WSS)
-        return ctl_fail(o, CTL_USAGE,
-                        "a queue name or --queue requires --socket or an https URL, because a "
-                        "WebSocket login is bound to one queue");
     return login_connect(o, "admin", "", &a->client);
 }
 

@@ -5,6 +5,7 @@
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/admin.h"
+#include "ctl/transport/login.h"
 
 #include <string.h>
 
@@ -70,11 +71,10 @@ admin_request_remote(const struct options *o,
                      const char *const *argv,
                      struct control_reply *ret_reply)
 {
-    struct options login = *o;
     struct bytes request = {0};
-    struct admin a;
-    login.queue = NULL; /* The request carries the queue name. */
-    enum ctl_exit code = admin_begin(&a, &login);
+    struct admin a = {.options = o};
+    json_object_init(&a.fields);
+    enum ctl_exit code = login_connect_for_command(o, &a.client);
     if (code == CTL_DONE)
         code = put_request(o, argc, argv, &request);
     if (code == CTL_DONE)

@@ -53,6 +53,8 @@ ctl_env(const struct options *o, int argc, char **argv)
         return code;
     if (sqs[0] == '\0')
         ctl_note(o, "the AWS variables are omitted, because the nodes have no sqs-tls-listen");
+    else if (!dial_is_https(sqs))
+        ctl_note(o, "the AWS endpoint is not encrypted, because the nodes have no sqs-tls-listen");
     sqs[strcspn(sqs, ",")] = '\0'; /* The AWS tools accept only one endpoint. */
     (void)snprintf(key, sizeof key, "%s:%s", https->key.id, https->key.secret);
     const struct environment_source source = {

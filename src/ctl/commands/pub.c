@@ -8,11 +8,14 @@
 #include "ctl/cli/answer.h"
 #include "ctl/commands/admin.h"
 #include "ctl/transport/library.h"
+#include "ctl/transport/login.h"
 #include "rpc/error.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 struct pub {
     const struct options *o;
@@ -150,7 +153,7 @@ open_transport(struct pub *p)
     }
     if (o->is_copy)
         return ctl_fail(o, CTL_USAGE,
-                        "the control socket does not support --copy: use --url or --context");
+                        "--copy requires a WebSocket port: use --url wss://HOST:PORT");
     struct options plain = *o;
     struct control_reply reply = {.exit = CTL_FAILED};
     memset(plain.given, 0, sizeof plain.given);
@@ -159,11 +162,26 @@ open_transport(struct pub *p)
     return code;
 }
 
+/* Returns true if the only argument may be meant as the queue, as in `echo x | holdfastctl pub
+ * orders`. Publishing it to a cluster's only queue would discard the input and report success. */
+static bool
+is_ambiguous(const struct options *o, const char *body)
+{
+    struct stat input;
+    return o->queue == NULL && fstat(STDIN_FILENO, &input) == 0 &&
+           (S_ISFIFO(input.st_mode) || S_ISREG(input.st_mode)) && strcmp(body, "-") != 0 &&
+           !(o->state->is_client && login_names_queue(o));
+}
+
 static enum ctl_exit
 publish_all(const struct options *o, int argc, char **argv)
 {
     struct pub p = {.o = o};
     uint64_t count = o->count == 0 ? 1 : o->count;
+    if (argc > 0 && is_ambiguous(o, argv[0]))
+        return ctl_fail(o, CTL_USAGE,
+                        "the argument can be a queue or a body: use 'pub QUEUE -' to publish "
+                        "standard input, or 'pub QUEUE BODY'");
     enum ctl_exit code = open_transport(&p);
     if (code == CTL_DONE && (argc == 0 || strcmp(argv[0], "-") == 0))
         code = publish_lines(&p);

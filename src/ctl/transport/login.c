@@ -121,11 +121,30 @@ login_put_target(const struct options *o, struct bytes *out)
 {
     struct login_target t = {.role = NULL};
     enum ctl_exit code = find_target(o, &t);
-    if (code == CTL_DONE && t.target.context.name[0] != '\0')
+    if (code == CTL_DONE && o->queue != NULL)
+        bytes_printf(out, "the queue %s at %s", o->queue, t.target.url);
+    else if (code == CTL_DONE && t.target.context.name[0] != '\0')
         bytes_printf(out, "the queue of the context %s", t.target.context.name);
     else if (code == CTL_DONE)
         bytes_printf(out, "the queue at %s", t.target.host != NULL ? t.target.host : t.target.url);
     target_fini(&t.target);
+}
+
+bool
+login_names_queue(const struct options *o)
+{
+    struct login_target t = {.role = NULL};
+    struct dial_address address;
+    struct slice url;
+    bool is_named = o->login_file != NULL || getenv("HOLDFAST_USERNAME") != NULL;
+    if (!is_named && target_find(o, &t.target) == CTL_DONE && t.target.url != NULL) {
+        const char *at = t.target.url;
+        is_named = t.target.host != NULL || t.target.context.logins.size > 0 ||
+                   (dial_next_url(&at, &url) && dial_parse(url, &address) == NULL &&
+                    address.queue[0] != '\0');
+    }
+    target_fini(&t.target);
+    return is_named;
 }
 
 static enum ctl_exit
@@ -161,11 +180,11 @@ static enum ctl_exit
 connect_to(const struct options *o, struct login_target *t, struct wsclient **ret_client)
 {
     struct bytes reason = {0};
-    const struct connect_options options = {
+    struct connect_options options = {
         .urls = t->target.url,
         .ca = t->target.ca,
         .host = t->target.host,
-        .queue = o->queue,
+        .queue = t->prefers_own_queue ? NULL : o->queue,
         .timeout_ms = o->timeout_secs * 1000,
         .next_address = &t->next_address,
         .has_flags = true,
@@ -177,6 +196,11 @@ connect_to(const struct options *o, struct login_target *t, struct wsclient **re
     if (client_check_queue(o->queue, &error) != 0)
         return ctl_fail(o, CTL_USAGE, "%s", error.reason);
     enum status st = connect_any(&options, &reason, ret_client);
+    if (st == ST_NOTFOUND && options.queue != o->queue) {
+        options.queue = o->queue;
+        bytes_clear(&reason);
+        st = connect_any(&options, &reason, ret_client);
+    }
     if (st == ST_NOTFOUND && o->queue == NULL && o->state->command->prefers_wss)
         bytes_printf(&reason, ". To select a queue by name, run: holdfastctl %s QUEUE ...",
                      o->state->command->noun);
@@ -203,6 +227,25 @@ login_target_fini(struct login_target *t)
     explicit_bzero(&t->login, sizeof t->login);
 }
 
+/* Connects and logs in. Releases t. */
+static enum ctl_exit
+dial_and_log_in(const struct options *o,
+                struct login_target *t,
+                const char *extra,
+                struct wsclient **ret_client)
+{
+    struct wsclient *c = NULL;
+    enum ctl_exit code = login_dial(o, t, &c);
+    if (code == CTL_DONE)
+        code = log_in(c, o, t, extra);
+    login_target_fini(t);
+    if (code == CTL_DONE)
+        *ret_client = c;
+    else
+        wsclient_free(c);
+    return code;
+}
+
 enum ctl_exit
 login_connect(const struct options *o,
               const char *role,
@@ -210,14 +253,12 @@ login_connect(const struct options *o,
               struct wsclient **ret_client)
 {
     struct login_target t = {.role = role};
-    struct wsclient *c = NULL;
-    enum ctl_exit code = login_dial(o, &t, &c);
-    if (code == CTL_DONE)
-        code = log_in(c, o, &t, extra);
-    login_target_fini(&t);
-    if (code == CTL_DONE)
-        *ret_client = c;
-    else
-        wsclient_free(c);
-    return code;
+    return dial_and_log_in(o, &t, extra, ret_client);
+}
+
+enum ctl_exit
+login_connect_for_command(const struct options *o, struct wsclient **ret_client)
+{
+    struct login_target t = {.role = "admin", .prefers_own_queue = true};
+    return dial_and_log_in(o, &t, "", ret_client);
 }

@@ -191,7 +191,8 @@ test("an option that a command does not accept is rejected by name", () => {
   const all = Object.keys(values);
   let round = 0;
   for (const c of commands) {
-    const refused = all.filter((option) => !c.options.includes(option));
+    const accepted = c.noun === "queue" ? [...c.options, "queue"] : c.options; // It replaces the first argument.
+    const refused = all.filter((option) => !accepted.includes(option));
     for (const option of [refused[round % refused.length], refused[(round * 7 + 3) % refused.length]]) {
       const given = values[option] === null ? `--${option}` : `--${option}=${values[option]}`;
       const r = ctl([...words(c), ...anyArguments(c), given, "--json"]);
@@ -486,7 +487,7 @@ test("commands behave the same over the control socket and over wss", () => {
   assert.equal(ctl(["dlq", "delete", dead, "--yes", ...transports[0]]).status, 0);
   assert.equal(ctl(["msg", "purge", "--yes", ...transports[0]]).status, 0);
   assert.match(ctl(["msg", "list", ...node(), ...wss()]).stderr, /--socket cannot be combined with --url/);
-  assert.equal(ctl(["msg", "purge", "--queue", "demo", "--yes", ...wss()]).status, EXIT.usage);
+  assert.equal(ctl(["msg", "purge", "--queue", "absent", "--yes", ...wss()]).status, EXIT.refused);
 });
 
 test("queue show and queue set work over wss with the permissions of getcfg and setcfg", () => {

@@ -307,3 +307,52 @@ test("env prints variables that a shell and holdfastctl accept", async () => {
     [key.id, key.secret, env.HOLDFAST_CA],
   );
 });
+
+test("a wss context runs a command on the named queue, and never on the queue of its address", async () => {
+  const env = { XDG_CONFIG_HOME: path("wss-context") };
+  const { origin } = new URL(follower.url);
+  const count = async (queue) => (await json(`queue show --queue ${queue} ${remote}`)).messages;
+  for (const queue of ["named", "kept"]) await good(`queue create ${queue} ${remote}`);
+  await good(`pub kept x ${remote}`);
+  for (const address of [
+    `${origin}/kept`,
+    `${origin} --host absent.q.localhost`,
+    `${origin} --host kept.q.localhost`,
+  ]) {
+    await good(`context set wss ${at(address)}`, env);
+    await good("context use wss", env);
+    const { id } = await json("pub named x", env);
+    await good(`dlq move named ${id}`, env);
+    assert.match(await good("dlq list named", env), new RegExp(id));
+    await good(`msg history named ${id}`, env);
+    assert.equal((await json("dlq redrive named --all", env)).redriven, 1);
+    await bad("msg purge absent --yes", EXIT.refused, /404|queue/, env);
+    await bad("msg purge  --yes", EXIT.usage, /not a valid name/, env);
+    assert.match((await ctl("msg purge named", env)).stderr, /the queue named\b/);
+    await good("msg purge named --yes", env);
+    assert.deepEqual([await count("named"), await count("kept")], [0, 1]);
+  }
+  await bad(`queue delete named --queue kept --yes ${remote}`, EXIT.usage, /usage/);
+});
+
+test("pub does not discard piped input in favor of an argument that may be the queue", async () => {
+  const piped = (line) =>
+    promisify(execFile)("/bin/sh", ["-c", `echo x | "$0" ${line}`, program("ctl", "holdfastctl")], {
+      cwd: cluster.dir,
+      env: { ASAN_OPTIONS: process.env.ASAN_OPTIONS },
+    });
+  await assert.rejects(piped(`pub demo ${remote}`), { code: EXIT.usage, stderr: /pub QUEUE -/ });
+  await piped(`pub demo - ${remote}`);
+  await piped(`pub body ${at(new URL("/demo", follower.url))}`);
+});
+
+test("pub uses the admin port of a node without a WebSocket listener", async (t) => {
+  const result = { listeners: [{ key: "sqs-listen", port: 9503 }], id: "stored" };
+  const target = at(
+    await fake(t, (_, response) => response.end(JSON.stringify({ exit: 0, text: "", json: result }) + "\n")),
+  );
+  assert.equal(await good(`pub demo x ${target}`), "stored\n");
+  await bad(`sub demo ${target}`, EXIT.unreachable, /needs a WebSocket listener/);
+  writeFileSync(path("other.key"), `other:${"s".repeat(40)}`, { mode: 0o600 });
+  assert.match((await ctl(`env ${target.replace("access-key.json", "other.key")}`)).stderr, /not encrypted/);
+});
