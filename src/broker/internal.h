@@ -320,6 +320,7 @@ struct broker {
     struct list listeners; /* Clients that are subscribed to notifications. */
     /* The actor to which audit events are currently attributed (broker/admin/audit.h). */
     struct actor actor;
+    uint8_t grantor[1 + LIMIT_ACCESS_ID_BYTES]; /* The result of grants_current_grantor(). */
     struct event_totals event_totals;
     uint64_t committed_index;
     /* Replies and deliveries for durability-0 messages wait for this batch to

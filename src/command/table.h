@@ -89,7 +89,7 @@ struct command_def {
     /* The confirmation prompt of holdfastctl, or NULL. --yes and --dry-run skip it. A
      * %s is replaced with the first argument. */
     const char *question;
-    /* True if holdfastctl uses WebSocket for every remote node, and never its admin port. */
+    /* True if holdfastctl uses WebSocket for every remote node that has a WebSocket listener. */
     bool prefers_wss;
     bool is_stream; /* True if --json prints one document per line. */
 };

@@ -3,6 +3,7 @@
 
 #include "base/text/text.h"
 #include "base/topic_name.h"
+#include "queue/metadata_fields.h"
 #include "queue/topic/topic.h"
 
 struct filter_parts
@@ -48,7 +49,7 @@ subscription_put(struct json_writer *w, const struct subscription *sub, size_t p
     json_put_text(w, "subscription", f->queue);
     json_put_string(w, "topic", name_plain_text(sub->topic->name));
     json_put_string(w, "state", subscription_state_name(sub));
-    if (sub->fields.grantor.size > 0)
+    if (sub->fields.grantor.size > 0 && !grantor_is_operator(sub->fields.grantor))
         json_put_text(w, "grantor", sub->fields.grantor);
     subscription_put_options(w, &f->options, policy_bytes);
     json_put_u64(w, "lag", subscription_lag(sub));

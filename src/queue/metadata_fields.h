@@ -162,6 +162,22 @@ metadata_attribute(struct slice map, const char *name)
     return value;
 }
 
+/* Precedes a grantor (broker/tenant/grants.h) that acted as the operator. */
+#define GRANTOR_OPERATOR_MARK '*'
+
+static inline bool
+grantor_is_operator(struct slice grantor)
+{
+    return grantor.size > 0 && grantor.data[0] == GRANTOR_OPERATOR_MARK;
+}
+
+/* Returns the id of a grantor's access key. */
+static inline struct slice
+grantor_key_id(struct slice grantor)
+{
+    return grantor_is_operator(grantor) ? slice_of(grantor.data + 1, grantor.size - 1) : grantor;
+}
+
 /* The permission behind a queue's dead-letter-queue setting. */
 struct dead_grant {
     struct slice grantor; /* Empty if there is none. */

@@ -259,13 +259,19 @@ key_of(const struct queue *q)
     return (uint32_t)strtoul(q->name + name.size - UUID_TEXT_SIZE, NULL, 16);
 }
 
-void
-subscriber_pause_if_denied(struct broker *b, const struct subscription *sub)
+bool
+subscriber_is_denied(struct broker *b, const struct subscription *sub)
 {
     uint32_t number = sub->queue == NULL ? KEY_NONE : key_of(sub->queue);
     const struct stored_access *key =
         number < KEY_FIRST ? NULL : access_find_number(b->state, number);
-    if (key != NULL && !authz_key_allows(b, key->fields.id, sub->topic->name, ACCESS_CONSUME))
+    return key != NULL && !authz_key_allows(b, key->fields.id, sub->topic->name, ACCESS_CONSUME);
+}
+
+void
+subscriber_pause_if_denied(struct broker *b, const struct subscription *sub)
+{
+    if (subscriber_is_denied(b, sub))
         broker_pause_queue(b, sub->queue, true);
 }
 

@@ -36,6 +36,9 @@ unsigned subscriber_look_up(const struct broker *b, struct login_fields *login) 
 /* Pauses the queue of a durable subscriber whose access key may not consume from the topic. Call it
  * before any subscription ends, because that permission cannot be checked afterwards. */
 void subscriber_pause_if_denied(struct broker *b, const struct subscription *sub);
+
+/* Returns true for a durable subscriber whose access key may no longer consume from the topic. */
+bool subscriber_is_denied(struct broker *b, const struct subscription *sub);
 /* Deletes the subscription of a durable subscriber whose access key no longer exists, and returns
  * true in that case. No client can reach such a subscriber again. Its queue remains until it is
  * empty, so that an operator can still move its messages. q may be any queue. */

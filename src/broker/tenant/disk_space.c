@@ -8,9 +8,13 @@
 #include "base/minmax.h"
 #include "broker/admin/audit.h"
 #include "broker/internal.h"
+#include "broker/tenant/grants.h"
+#include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/overflow.h"
 #include "queue/backlog/backlog.h"
+#include "queue/tenant/access.h"
+#include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
@@ -118,7 +122,7 @@ disk_space_allows_stats(const struct broker *b)
 /* Returns the position from which the archive must not be trimmed, or TOPIC_NOT_NEEDED. An import
  * adds the subscriptions last, so they may need all of it. */
 static uint64_t
-protected_from(const struct queue *topic)
+archive_needed_from(const struct queue *topic)
 {
     return topic->tasks != NULL && queue_is_importing(topic) ? topic_seek(topic->topic, 0).position
                                                              : topic_needed_from(topic->topic);
@@ -144,7 +148,7 @@ disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_b
     if ((q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 && t->first == t->count) ||
         !exceeds_share(b, q, topic_archive_bytes(t) + size_bytes))
         return true;
-    uint64_t from = protected_from(q);
+    uint64_t from = archive_needed_from(q);
     return from == TOPIC_NOT_NEEDED || !exceeds_share(b, q, t->end.position - from + size_bytes);
 }
 
@@ -165,7 +169,7 @@ disk_space_allows_account(const struct broker *b,
     /* For a topic, also count the disk space of the tenant's queue backlogs. A topic's
      * message ends up there if a subscription's queue or dead-letter queue pages it
      * out. */
-    return protected_from(q) == TOPIC_NOT_NEEDED &&
+    return archive_needed_from(q) == TOPIC_NOT_NEEDED &&
            !exceeds_share(b, q, a->bytes[ACCOUNT_BACKLOG] + account_unsharing_bytes(a));
 }
 
@@ -202,6 +206,45 @@ has_unneeded_segment(const struct topic *t, uint64_t needed_from)
     return t->first < t->count && t->segments[t->first].start.position < needed_from;
 }
 
+static bool
+is_denied_cb(void *ctx, const struct subscription *sub)
+{
+    return grants_deny(ctx, sub);
+}
+
+/* Returns the archive position from which nothing may be trimmed, or TOPIC_NOT_NEEDED. */
+static uint64_t
+protected_from(struct broker *b, const struct queue *topic)
+{
+    if (queue_is_importing(topic))
+        return archive_needed_from(topic);
+    return topic_needed_from_except(topic->topic, is_denied_cb, b);
+}
+
+/* Returns true if the topic keeps its oldest segment only for revoked subscriptions, and the main
+ * publisher of that segment has used three quarters of its max-stored-bytes. */
+static bool
+strains_quota(struct broker *b, const struct queue *topic)
+{
+    const struct topic *t = topic->topic;
+    if (t->first == t->count || queue_is_importing(topic))
+        return false;
+    const struct archive_segment *oldest = &t->segments[t->first];
+    if (topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 &&
+        oldest->last_ms >= topic_replayable_since_ms(topic, b->clock.time_ms))
+        return false;
+    if (!has_unneeded_segment(t, protected_from(b, topic)))
+        return false;
+    uint64_t account = charges_largest(oldest->charges);
+    for (struct tree_node *n = tree_first(&b->state->access); n != NULL; n = tree_next(n)) {
+        const struct tenant *publisher = CONTAINER_OF(n, struct stored_access, in_access)->tenant;
+        if (publisher->account == account)
+            return storage_quota_left(b, publisher) <
+                   quota_get(&publisher->quotas, QUOTA_STORED_BYTES) / 4;
+    }
+    return false;
+}
+
 void
 disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes)
 {
@@ -209,7 +252,7 @@ disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_b
     if (overflow_archived(b, topic, size_bytes))
         b->disk.is_trim_due = true;
     if (!b->disk.is_trim_due && is_over_threshold(b, topic))
-        b->disk.is_trim_due = has_unneeded_segment(topic->topic, protected_from(topic));
+        b->disk.is_trim_due = has_unneeded_segment(topic->topic, protected_from(b, topic));
 }
 
 /* A topic whose archive was too large when disk_space_trim() began. */
@@ -263,8 +306,10 @@ trim_largest(struct broker *b)
     size_t count = 0;
     LIST_FOREACH (node, &b->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        while (q->topic != NULL && strains_quota(b, q) && work_may_continue(b))
+            (void)disk_space_trim_segment(b, q, b->state->access.count);
         if (q->topic != NULL && is_over_threshold(b, q))
-            candidates[count++] = (struct candidate){q, protected_from(q)};
+            candidates[count++] = (struct candidate){q, protected_from(b, q)};
     }
     struct queue *q;
     while ((q = find_largest(b, candidates, count)) != NULL && work_may_continue(b))

@@ -3,20 +3,46 @@
 
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
+#include "broker/client/jms_subscriber.h"
 #include "broker/internal.h"
 #include "broker/tenant/authz.h"
 #include "broker/topic/topics.h"
+#include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
 
+#include <string.h>
+
 struct slice
-grants_current_grantor(const struct broker *b)
+grants_current_grantor(struct broker *b)
 {
     struct slice id = slice_of(b->actor.name, b->actor.name_size);
+    if (b->actor.kind != ACTOR_KEY)
+        return slice_from_text("");
     /* A key that was deleted while its command waited may have no tenant, but it is not the
      * operator. */
-    bool has_grantor = b->actor.kind == ACTOR_KEY &&
-                       (operate_creator(b) != NULL || tenant_find(b->state, id) == NULL);
-    return has_grantor ? id : slice_from_text("");
+    if (operate_creator(b) != NULL || tenant_find(b->state, id) == NULL)
+        return id;
+    b->grantor[0] = GRANTOR_OPERATOR_MARK;
+    memcpy(b->grantor + 1, id.data, id.size);
+    return slice_of(b->grantor, 1 + id.size);
+}
+
+/* Returns the grantor, without its operator's mark if its key has been demoted. A missing key keeps
+ * the mark, unless its deletion would then end a suspension. */
+static struct slice
+apply_demotion(const struct broker *b, struct slice grantor, bool is_suspended)
+{
+    if (!grantor_is_operator(grantor))
+        return grantor;
+    const struct stored_access *key = access_find(b->state, grantor_key_id(grantor));
+    bool is_demoted = key != NULL ? !key->fields.quotas.is_exempt : is_suspended;
+    return is_demoted ? grantor_key_id(grantor) : grantor;
+}
+
+static bool
+needs_permissions(struct slice grantor)
+{
+    return grantor.size > 0 && !grantor_is_operator(grantor);
 }
 
 /* --- Bindings --- */
@@ -25,7 +51,8 @@ static bool
 may_bind(struct broker *b, struct slice grantor, const struct subscription *sub)
 {
     struct slice fallback = sub->fields.options.fallback;
-    return grantor.size == 0 ||
+    grantor = apply_demotion(b, grantor, sub->fields.position.is_suspended);
+    return !needs_permissions(grantor) ||
            (authz_key_allows(b, grantor, sub->topic->name, ACCESS_TO_SET) &&
             authz_key_allows(b, grantor, subscription_queue_name(sub), ACCESS_TO_SET) &&
             (fallback.size == 0 ||
@@ -44,6 +71,26 @@ grants_enforce_binding(struct broker *b, const struct subscription *sub)
 {
     if (needs_change(b, sub))
         topics_set_suspended(b, sub, !sub->fields.position.is_suspended);
+}
+
+/* Stores the demotion of the binding's grantor, so that it outlasts the deletion of the key.
+ * Invalidates `sub` and returns its replacement. */
+static const struct subscription *
+store_demotion(struct broker *b, const struct subscription *sub)
+{
+    struct slice grantor =
+        apply_demotion(b, sub->fields.grantor, sub->fields.position.is_suspended);
+    if (grantor.size == sub->fields.grantor.size)
+        return sub;
+    work_charge(b, WORK_DECISION_STEPS);
+    return topics_set_grantor(b, sub, grantor);
+}
+
+bool
+grants_deny(struct broker *b, const struct subscription *sub)
+{
+    return (sub->fields.position.is_paused && !may_bind(b, sub->fields.grantor, sub)) ||
+           subscriber_is_denied(b, sub);
 }
 
 bool
@@ -77,10 +124,11 @@ grants_enforce_dead_target(struct broker *b, const struct queue *q)
 {
     struct dead_grant grant = metadata_dead_grant(metadata_slice(q->metadata));
     const struct queue *to = queue_dead_target(b->state, q);
-    bool is_denied = grant.grantor.size > 0 && to != NULL &&
-                     !authz_key_allows(b, grant.grantor, to->name, ACCESS_PUBLISH);
-    if (is_denied != grant.is_suspended)
-        broker_metadata_set_grant(b, q, (struct dead_grant){grant.grantor, is_denied});
+    struct slice grantor = apply_demotion(b, grant.grantor, grant.is_suspended);
+    bool is_denied = needs_permissions(grantor) && to != NULL &&
+                     !authz_key_allows(b, grantor, to->name, ACCESS_PUBLISH);
+    if (is_denied != grant.is_suspended || grantor.size != grant.grantor.size)
+        broker_metadata_set_grant(b, q, (struct dead_grant){grantor, is_denied});
 }
 
 /* A repeated call starts with the first binding again. The visits are charged last, so that they
@@ -100,7 +148,7 @@ grants_enforce(struct broker *b, const struct queue *q)
     }
     uint32_t i = 0;
     for (; i < t->subscription_count && work_may_continue(b); i++)
-        grants_enforce_binding(b, t->subscriptions[i]);
+        grants_enforce_binding(b, store_demotion(b, t->subscriptions[i]));
     work_charge(b, WORK_VISIT_STEPS * i);
     return i == t->subscription_count;
 }

@@ -2,8 +2,9 @@
  * (decision 169). Leader only, core thread only.
  *
  * Both move messages without a client, so each stores its grantor, which is the id of the access
- * key that set it up. The operator's have no grantor. A binding needs the permissions that created
- * it, and dead-letter-queue needs the publish permission on its target.
+ * key that set it up. A binding needs the permissions that created it, and dead-letter-queue needs
+ * the publish permission on its target. The control socket is no grantor. The id of an operator's key
+ * is stored after GRANTOR_OPERATOR_MARK, and only counts once that key is demoted (decision 172).
  *
  * A suspended binding is paused, and its messages wait in the topic's archive or overflow. While
  * dead-letter-queue is suspended, dead letters stay in their own queue. The leader logs each
@@ -15,8 +16,13 @@
 
 struct broker;
 
-/* Returns the grantor of what the current actor sets up, or an empty slice if there is none. */
-struct slice grants_current_grantor(const struct broker *b);
+/* Returns the grantor of what the current actor sets up, or an empty slice if there is none. The
+ * result is borrowed from the broker, and is valid until the actor changes. */
+struct slice grants_current_grantor(struct broker *b);
+
+/* Returns true if the subscription has stopped reading because its access key lacks a permission.
+ * That includes one that was paused before the revocation, and a JMS subscriber. */
+bool grants_deny(struct broker *b, const struct subscription *sub);
 
 /* Suspends or resumes the binding according to its grantor's permissions, unless it was paused by
  * a command. */

@@ -11,6 +11,7 @@
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/metadata.h"
+#include "queue/metadata_fields.h"
 #include "queue/task.h"
 #include "queue/topic/envelope.h"
 #include "queue/topic/subscription.h"
@@ -160,7 +161,7 @@ record_subscription_is_valid(enum record_type type, const struct subscription_fi
             (fields->id.b[UUID_SIZE - 2] << 8 | fields->id.b[UUID_SIZE - 1]) == fields->slot + 1 &&
             fields->account <= ACCOUNT_ID_MAX && fields->cost_bytes <= LIMIT_SUBSCRIPTIONS_BYTES &&
             (fields->owner.size == 0 || record_is_access_id(fields->owner)) &&
-            (fields->grantor.size == 0 || record_is_access_id(fields->grantor)) &&
+            (fields->grantor.size == 0 || record_is_access_id(grantor_key_id(fields->grantor))) &&
             options_are_valid(&fields->options));
 }
 

@@ -167,12 +167,20 @@ queue_lag(const struct state *s, const struct queue *q)
 uint64_t
 topic_needed_from(const struct topic *t)
 {
+    return topic_needed_from_except(t, NULL, NULL);
+}
+
+uint64_t
+topic_needed_from_except(const struct topic *t,
+                         bool (*skips_cb)(void *ctx, const struct subscription *sub),
+                         void *ctx)
+{
     uint64_t from = TOPIC_NOT_NEEDED;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         const struct queue_task *replay =
             sub->queue == NULL ? NULL : task_running(sub->queue, TASK_REPLAY);
-        if (sub->fields.position.is_behind)
+        if (sub->fields.position.is_behind && (skips_cb == NULL || !skips_cb(ctx, sub)))
             from = min_u64(from, sub->fields.position.cursor.position);
         if (replay != NULL && replay->topic == sub->topic->number)
             from = min_u64(from, replay->cursor.position);

@@ -14,8 +14,12 @@
  * checked. */
 #include "tests/sim/bindings.h"
 
+#include "broker/internal.h"
+#include "broker/topic/fanout.h"
+#include "queue/tenant/access.h"
 #include "queue/topic/topic.h"
 #include "tests/sim/checker/checker.h"
+#include "tests/sim/mutant/mutant.h"
 #include "tests/sim/segments.h"
 
 #include <inttypes.h>
@@ -92,17 +96,41 @@ __wrap_topic_publish(struct state *state,
     __real_topic_publish(state, q, publish, waits_cb, ctx);
 }
 
-void
-bound_excuse_from(struct sim *s, const struct subscription *sub, uint64_t sequence)
+static void
+excuse_range(struct sim *s, const struct subscription *sub, uint64_t sequence, uint64_t end)
 {
     enum bound_queue queue = bound_queue_named(subscription_queue_name(sub));
     for (uint32_t i = 0; i < s->bound->count; i++) {
         struct bound_publish *p = &s->bound->publishes[i];
-        if (p->topic != sub->topic->number || p->sequence < sequence)
+        if (p->topic != sub->topic->number || p->sequence < sequence || p->sequence >= end)
             continue;
         p->copies[queue].is_excused = true;
         p->copies[BOUND_FALLBACK].is_excused |= queue >= BOUND_ORDERED;
     }
+}
+
+void
+bound_excuse_from(struct sim *s, const struct subscription *sub, uint64_t sequence)
+{
+    excuse_range(s, sub, sequence, UINT64_MAX);
+}
+
+WRAPPED(fanout_drop_segments);
+
+/* A full disk may trim the lag of a subscription whose grantor is deleted. */
+uint64_t
+__wrap_fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
+{
+    uint64_t size_bytes = __real_fanout_drop_segments(b, q, count);
+    for (uint32_t i = 0; i < q->topic->subscription_count; i++) {
+        const struct subscription *sub = q->topic->subscriptions[i];
+        const struct subscription_fields *f = &sub->fields;
+        if (f->position.is_paused && f->grantor.size > 0 &&
+            access_find(b->state, f->grantor) == NULL)
+            excuse_range(checker_world(), sub, f->position.cursor.sequence,
+                         topic_seek(q->topic, 0).sequence);
+    }
+    return size_bytes;
 }
 
 void

@@ -17,7 +17,7 @@ WRAPPED(backfill_replay);
 WRAPPED(subscriptions_deliver);
 WRAPPED(subscription_defaults);
 WRAPPED(topic_undo);
-WRAPPED(topic_needed_from);
+WRAPPED(topic_needed_from_except);
 WRAPPED(archiving_eviction);
 
 bool
@@ -97,9 +97,12 @@ __wrap_topic_undo(const struct undo_record *note)
 }
 
 uint64_t
-__wrap_topic_needed_from(const struct topic *t)
+__wrap_topic_needed_from_except(const struct topic *t,
+                                bool (*skips_cb)(void *ctx, const struct subscription *sub),
+                                void *ctx)
 {
-    return mutant_breaks(BROKEN_TRIM_NEEDED) ? TOPIC_NOT_NEEDED : __real_topic_needed_from(t);
+    return mutant_breaks(BROKEN_TRIM_NEEDED) ? TOPIC_NOT_NEEDED
+                                             : __real_topic_needed_from_except(t, skips_cb, ctx);
 }
 
 enum store_eviction

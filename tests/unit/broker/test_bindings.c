@@ -460,6 +460,37 @@ START_TEST(the_memory_of_all_subscriptions_is_bounded)
 }
 END_TEST
 
+START_TEST(an_operator_key_may_be_deleted_but_loses_its_grants_when_it_is_demoted)
+{
+    static const char *const demotions[] = {NULL, "demo:manage", "*:manage,publish"};
+    uint64_t batch;
+    struct actor actor;
+    struct record_access key = {.id = slice_from_text("ROOT"),
+                                .secrets = {slice_from_text("secret")},
+                                .rules = slice_from_text("*:admin")};
+    struct queue_spec spec;
+    world_spec(&spec, "failed");
+    ck_assert_int_eq(broker_create_queue(n.w.b, &spec, &batch), ST_OK);
+    ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
+    actor_set(&actor, ACTOR_KEY, VIA_WSS, key.id);
+    broker_set_actor(n.w.b, &actor);
+    ck_assert_uint_eq(bind_queue("news", "demo", NATIVE), 0);
+    broker_set_actor(n.w.b, &actor);
+    set_setting(&n.w, SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "failed")->number);
+    world_commit(&n.w);
+    world_fail_over(&n.w);
+    if (demotions[_i] != NULL) {
+        key.rules = slice_from_text(demotions[_i]);
+        ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
+    }
+    ck_assert_int_eq(find("news", "demo")->fields.position.is_suspended, _i == 1);
+    ck_assert_int_eq(queue_dead_target_is_suspended(news_queue(&n, "demo")), _i == 1);
+    ck_assert_int_eq(broker_delete_access(n.w.b, key.id, &batch), ST_OK);
+    ck_assert_int_eq(find("news", "demo")->fields.position.is_suspended, _i > 0);
+    ck_assert_int_eq(queue_dead_target_is_suspended(news_queue(&n, "demo")), _i > 0);
+}
+END_TEST
+
 Suite *
 suite_bindings(void)
 {
@@ -481,6 +512,8 @@ suite_bindings(void)
     tcase_add_test(tc, a_subscription_counts_against_the_creators_max_queues);
     tcase_add_loop_test(tc, what_a_key_sets_up_after_its_revocation_starts_suspended, 0, 2);
     tcase_add_test(tc, a_filter_counts_against_the_creators_stored_bytes);
+    tcase_add_loop_test(tc, an_operator_key_may_be_deleted_but_loses_its_grants_when_it_is_demoted,
+                        0, 3);
     suite_add_tcase(suite, tc);
 
     tc = tcase_create("little_memory");

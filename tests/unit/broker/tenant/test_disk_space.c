@@ -5,6 +5,7 @@
 #include "rpc/error.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
+#include "tests/unit/broker/support/tenant_helpers.h"
 
 #include <stdio.h>
 
@@ -163,6 +164,37 @@ START_TEST(segments_are_trimmed_only_after_their_subscriptions_have_received_the
 }
 END_TEST
 
+START_TEST(a_revoked_subscription_misses_messages_instead_of_blocking_its_topic)
+{
+    bool was_paused = _i == 1;
+    bool has_archive = _i < 2;
+    bool has_quota = _i == 3;
+    uint64_t batch;
+    create_topic("busy", true);
+    struct record_settings_set set = {1, {{SETTING_ARCHIVE_MAX_BYTES, 0}}};
+    if (!has_archive)
+        ck_assert_int_eq(
+            broker_set_settings(n.w.b, slice_from_text(news_queue(&n, "busy")->name), &set, &batch),
+            ST_OK);
+    set_paused("busy-paused", was_paused);
+    topics_set_grantor(n.w.b, news_subscription(&n, "busy-paused"), slice_from_text("GONE"));
+    tenant_set_key(&n.w, "WRITER", has_quota ? SPACE_BYTES / 2 : QUOTA_AUTO);
+    for (int i = 0; i < 2 * SPACE_BYTES / BODY_BYTES; i++) {
+        ck_assert_uint_eq(tenant_send(&n.w, "WRITER", "busy", BODY_BYTES, NULL), 0);
+        n.w.b->disk.is_trim_due |= has_quota; /* The replica's reports do this. */
+        world_tick(&n.w, 1);
+        world_commit(&n.w);
+        if (i < SPACE_BYTES / 4 / BODY_BYTES)
+            ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
+    }
+    uint64_t trimmed = topic_seek(news_queue(&n, "busy")->topic, 0).sequence - 1;
+    topics_set_grantor(n.w.b, news_subscription(&n, "busy-paused"), slice_from_text(""));
+    set_paused("busy-paused", false);
+    assert_quiet_topic_works();
+    ck_assert_uint_eq(news_subscription(&n, "busy-paused")->fields.position.missed, trimmed);
+}
+END_TEST
+
 Suite *
 suite_disk_space(void)
 {
@@ -174,6 +206,8 @@ suite_disk_space(void)
     tcase_add_test(tc, a_flooding_queue_is_rejected_and_displaces_only_a_large_archive);
     tcase_add_test(tc, a_small_topic_keeps_working_while_the_log_uses_the_margin);
     tcase_add_test(tc, segments_are_trimmed_only_after_their_subscriptions_have_received_them);
+    tcase_add_loop_test(tc, a_revoked_subscription_misses_messages_instead_of_blocking_its_topic, 0,
+                        4);
     suite_add_tcase(suite, tc);
     return suite;
 }
