@@ -160,9 +160,10 @@ static const struct setting_info table[SETTING_COUNT] = {
         "The time after dead-lettering at which a dead letter is deleted. 0 means "
         "never."},
     [SETTING_KEY_MODE] = {"key-mode", false, OF_QUEUES, IN_ALL, GUARD_MANAGE,
-        KEY_MODE_NONE, KEY_MODE_FAIR, KEY_MODE_NONE, KEY_MODE_NONE,
+        KEY_MODE_NONE, KEY_MODE_AUTO, KEY_MODE_NONE, KEY_MODE_NONE,
         "The effect of message keys. ordered delivers each key's messages one at a "
-        "time, limit applies key-limit, and fair serves the least busy key first. The "
+        "time, limit applies key-limit, and fair serves the least busy key first. "
+        "auto is like fair, but keeps the message groups of AMQP receivers. The "
         "queue must be empty to change it."},
     [SETTING_KEY_LIMIT] = {"key-limit", false, OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 1, LIMIT_MESSAGES, 1, 1,
@@ -282,13 +283,13 @@ setting_find(struct slice name)
 }
 
 /* The names of enumerated values, indexed by value. */
-#define WORDS_MAX 4
+#define WORDS_MAX 5
 static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_LOG_LEVEL] = {"error", "warn", "info", "debug"},
     [SETTING_ON_EXHAUSTED] = {"dead", "discard"},
     [SETTING_ON_REJECT] = {"dead", "discard"},
     [SETTING_CONTENT_DEDUP] = {"no", "yes"},
-    [SETTING_KEY_MODE] = {"none", "ordered", "limit", "fair"},
+    [SETTING_KEY_MODE] = {"none", "ordered", "limit", "fair", "auto"},
     [SETTING_DISPATCH] = {"first-available", "round-robin"},
     [SETTING_EXHAUST_ON] = {"failure", "delivery", "auto"},
     [SETTING_DEDUP_SCOPE] = {"queue", "key"},

@@ -121,7 +121,15 @@ enum key_mode {
     KEY_MODE_ORDERED,
     KEY_MODE_LIMIT,
     KEY_MODE_FAIR,
+    /* Like KEY_MODE_FAIR, but message groups (broker/delivery/selective.h) take precedence. */
+    KEY_MODE_AUTO,
 };
+
+static inline bool
+key_mode_is_fair(uint64_t mode)
+{
+    return mode >= KEY_MODE_FAIR;
+}
 
 enum queue_tier {
     TIER_STANDARD = 0,

@@ -297,7 +297,7 @@ static void
 plan_look_ahead(struct step *s)
 {
     struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
-    bool has_share = s->q->settings[SETTING_KEY_MODE] == KEY_MODE_FAIR && keys_are_active(s->q) &&
+    bool has_share = key_mode_is_fair(s->q->settings[SETTING_KEY_MODE]) && keys_are_active(s->q) &&
                      s->in->share_bytes > 0 &&
                      s->in->share_bytes >= (int64_t)s->window.low_bytes / 4;
     if (g == NULL || is_fetching(s->in, g) || !(s->is_starved || has_share))
@@ -384,7 +384,7 @@ share_window(const struct step *s, struct window window)
 static bool
 plan_key_search(struct step *s, struct backlog_segment *g)
 {
-    if (s->q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR || !selective_is_starved(s->lq) ||
+    if (!key_mode_is_fair(s->q->settings[SETTING_KEY_MODE]) || !selective_is_starved(s->lq) ||
         !is_due(g, s->now_ms))
         return false;
     if (!pager_may_look_ahead(s->b, s->q)) {

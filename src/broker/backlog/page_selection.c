@@ -145,7 +145,7 @@ is_candidate(const struct selector *s, const struct candidates *c, const struct 
         return false;
     if (c->stream.key_size > 0)
         return !m->is_read_ahead || s->lq->ready_selective == 0 ||
-               s->q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR;
+               !key_mode_is_fair(s->q->settings[SETTING_KEY_MODE]);
     /* A requeued message keeps its place in an `ordered` queue, so it would be read back at
      * once. */
     if (c->stream.kind == BACKLOG_ORDERED && m->deliveries != m->delivery.deliveries_before)
@@ -515,7 +515,7 @@ select_largest_shared(struct selector *s, const struct message *const *samples)
 static bool
 select_arriving_key(const struct selector *s)
 {
-    if (s->q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR || s->scope == SELECT_BLOCKED)
+    if (!key_mode_is_fair(s->q->settings[SETTING_KEY_MODE]) || s->scope == SELECT_BLOCKED)
         return false;
     struct selector any_depth = *s;
     any_depth.scope = SELECT_ANY;

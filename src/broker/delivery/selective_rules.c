@@ -277,11 +277,12 @@ selective_exclude(struct broker *b, struct consumer *consumer, const struct uuid
 
 /* --- Groups --- */
 
-/* If a queue has a key-mode, that setting alone determines how its keys are delivered. */
+/* A key-mode that somebody has chosen alone determines how keys are delivered. */
 static bool
 has_group(const struct message *m)
 {
-    return m->fields.key_size > 0 && !keys_are_used(m->queue);
+    return m->fields.key_size > 0 &&
+           (!keys_are_used(m->queue) || m->queue->settings[SETTING_KEY_MODE] == KEY_MODE_AUTO);
 }
 
 bool

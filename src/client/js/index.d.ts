@@ -98,7 +98,7 @@ export interface Settings {
   /** The durability of messages that specify none. The default is 2. */
   defaultDurability?: 0 | 1 | 2;
   /** With `ordered`, the messages of one message key are handled one at a time and in order. */
-  keyMode?: "none" | "ordered" | "limit" | "fair";
+  keyMode?: "none" | "ordered" | "limit" | "fair" | "auto";
   [setting: string]: unknown;
 }
 

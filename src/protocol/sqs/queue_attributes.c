@@ -297,7 +297,7 @@ queue_attributes_read(struct request_state *a, struct api_request *api_request)
             return error;
     }
     if (is_new) {
-        add_setting(api_request, SETTING_KEY_MODE, a->is_fifo ? KEY_MODE_ORDERED : KEY_MODE_FAIR);
+        add_setting(api_request, SETTING_KEY_MODE, a->is_fifo ? KEY_MODE_ORDERED : KEY_MODE_AUTO);
         api_request->settings[api_request->setting_count - 1].is_default = !a->is_fifo;
     }
     if (is_new && find_given(in, "MessageRetentionPeriod") == NULL) {

@@ -211,7 +211,7 @@ name_of(const struct message *m)
     struct slice key = message_key(m);
     if (key.size > 0)
         return (struct name){false, key};
-    bool is_shared = m->queue->settings[SETTING_KEY_MODE] == KEY_MODE_FAIR;
+    bool is_shared = key_mode_is_fair(m->queue->settings[SETTING_KEY_MODE]);
     return (struct name){true, slice_of(m->id.b, is_shared ? 0 : UUID_SIZE)};
 }
 
@@ -336,7 +336,7 @@ sort_key_of(const struct queue *q,
             const struct subqueue *subqueue)
 {
     const struct message *m = first_of(subqueue);
-    uint64_t unacked = q->keys->mode == KEY_MODE_FAIR && !key->is_own ? key->unacked : 0;
+    uint64_t unacked = key_mode_is_fair(q->keys->mode) && !key->is_own ? key->unacked : 0;
     return (struct sort_key){unacked * MESSAGE_PRIORITIES + m->fields.priority, m->ready_ms,
                              m->order, m->id};
 }
@@ -474,7 +474,7 @@ keys_segment_changed(struct queue *q, struct slice key)
         report_first(q, subqueue);
     }
     /* In `fair` mode, any message of the key may have become selectable. */
-    if (group != NULL && q->keys->mode == KEY_MODE_FAIR && q->waiting_changes != NULL)
+    if (group != NULL && key_mode_is_fair(q->keys->mode) && q->waiting_changes != NULL)
         waiting_report_all(q->waiting_changes);
 }
 
@@ -667,7 +667,7 @@ keys_is_next(const struct message *m, uint64_t now_ms)
     const struct keys *keys = m->queue->keys;
     const struct subqueue *subqueue = *find_subqueue(keys, m->key, m);
     return subqueue->state != SUBQUEUE_BLOCKED &&
-           (first_of(subqueue) == m || keys->mode == KEY_MODE_FAIR) &&
+           (first_of(subqueue) == m || key_mode_is_fair(keys->mode)) &&
            !is_behind_own_key(m->queue, m, now_ms);
 }
 
@@ -776,7 +776,7 @@ keys_check(const struct queue *q)
     struct tree_node *n = tree_first(&q->messages);
     for (; n != NULL && fault == NULL; n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        if (m->key == NULL && m->fields.key_size == 0 && q->keys->mode == KEY_MODE_FAIR)
+        if (m->key == NULL && m->fields.key_size == 0 && key_mode_is_fair(q->keys->mode))
             continue; /* See index_earlier(). */
         members += is_member(q->keys, m);
         fault = check_message(q, m);

@@ -34,7 +34,8 @@ keys_are_used(const struct queue *q)
 static inline bool
 keys_are_active(const struct queue *q)
 {
-    return keys_are_used(q) && (q->keys != NULL || q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR);
+    return keys_are_used(q) &&
+           (q->keys != NULL || !key_mode_is_fair(q->settings[SETTING_KEY_MODE]));
 }
 
 /* Returns true if a requeued message keeps its original place in the queue's delivery

@@ -355,6 +355,7 @@ END_TEST
 
 START_TEST(a_group_waits_for_its_owner_and_does_not_block_others)
 {
+    set_setting(&w, SETTING_KEY_MODE, _i == 0 ? KEY_MODE_NONE : KEY_MODE_AUTO);
     attach(2, PLAIN, NULL, 1);
     attach(3, PLAIN, NULL, 10);
     publish("x", "a", 3);
@@ -371,6 +372,7 @@ END_TEST
 
 START_TEST(a_group_moves_in_order_when_its_owner_leaves)
 {
+    set_setting(&w, SETTING_KEY_MODE, _i == 0 ? KEY_MODE_NONE : KEY_MODE_AUTO);
     attach(2, PLAIN, NULL, 2);
     attach(3, PLAIN, NULL, 10);
     publish("x", "a", 4);
@@ -602,7 +604,7 @@ START_TEST(no_search_misses_a_message_in_any_key_mode_with_paging)
     memset(ids, 0, sizeof ids);
     begin(&(struct broker_options){.seed = 1, .resident_bytes = 2048, .segment_bytes = 1024});
     w.b->pager.limits.look_ahead_bytes = 1u << 20;
-    set_setting(&w, SETTING_KEY_MODE, (uint64_t)_i % 4);
+    set_setting(&w, SETTING_KEY_MODE, (uint64_t)_i % (KEY_MODE_AUTO + 1));
     attach(2, 0, "to = 'a'", 0);
     attach(3, 0, "to = 'b'", 0);
     attach(4, PLAIN, NULL, 0);
@@ -641,8 +643,8 @@ suite_selective(void)
     tcase_add_test(tc, a_selector_survives_a_failover);
     tcase_add_test(tc, an_undeliverable_message_goes_only_to_another_link);
     tcase_add_test(tc, exclusions_of_removed_messages_are_freed);
-    tcase_add_test(tc, a_group_waits_for_its_owner_and_does_not_block_others);
-    tcase_add_test(tc, a_group_moves_in_order_when_its_owner_leaves);
+    tcase_add_loop_test(tc, a_group_waits_for_its_owner_and_does_not_block_others, 0, 2);
+    tcase_add_loop_test(tc, a_group_moves_in_order_when_its_owner_leaves, 0, 2);
     tcase_add_test(tc, a_group_moves_when_its_messages_time_out);
     tcase_add_test(tc, a_message_that_the_owner_excludes_goes_to_another_link);
     tcase_add_test(tc, links_without_the_option_ignore_groups);
@@ -656,7 +658,7 @@ suite_selective(void)
     tcase_add_test(tc, a_selector_finds_a_message_on_disk);
     tcase_add_loop_test(tc, a_selector_passes_other_messages_of_its_key_in_a_fair_queue, 0, 2);
     tcase_add_test(tc, a_search_on_disk_stops_at_the_look_ahead_limit_and_reports_that);
-    tcase_add_loop_test(tc, no_search_misses_a_message_in_any_key_mode_with_paging, 0, 16);
+    tcase_add_loop_test(tc, no_search_misses_a_message_in_any_key_mode_with_paging, 0, 20);
     suite_add_tcase(suite, tc);
     return suite;
 }
