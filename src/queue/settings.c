@@ -197,7 +197,8 @@ static const struct setting_info table[SETTING_COUNT] = {
         GUARD_MANAGE, 0, LIMIT_RETRIES, 20, 20,
         "How often WebSocket consumers, and AMQP consumers on a plain address, may ask "
         "to retry a message before it is "
-        "dead-lettered. 0 means no limit. It is ignored if max-deliveries is set."},
+        "dead-lettered. 0 means no limit. If max-deliveries is set, that limit applies "
+        "instead. With exhaust-on=auto, changing this setting also changes that limit."},
     [SETTING_CONSUMER_TIMEOUT_SECS] = {"consumer-timeout-secs", false,
         OF_QUEUES, IN(EXTENDED),
         GUARD_MANAGE, 0, DAY_SECS, 300, 300,
@@ -215,7 +216,7 @@ static const struct setting_info table[SETTING_COUNT] = {
         DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_KEY, DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_QUEUE,
         "Whether a message is a duplicate of any message with the same deduplication "
         "id (queue), or only of one that also has the same message key (key)."},
-    [SETTING_EXHAUST_ON] = {"exhaust-on", false, OF_QUEUES, IN_LEASES, GUARD_MANAGE,
+    [SETTING_EXHAUST_ON] = {"exhaust-on", false, OF_QUEUES, IN_ALL, GUARD_MANAGE,
         EXHAUST_ON_FAILURE, EXHAUST_ON_AUTO, EXHAUST_ON_FAILURE, EXHAUST_ON_FAILURE,
         "Whether a message at max-deliveries leaves the queue when its last lease "
         "ends (failure), or when it would next be delivered (delivery). auto is like "

@@ -171,7 +171,8 @@ const failing = (hasEffect, rejects) => [
 ];
 const dueInMs = async (q) => ((await first(q, "retrying")) ?? (await first(q, "delayed")))?.ready_ms - Date.now();
 
-/** Each row tests its first setting. The other settings make the effect visible. */
+/** Each row tests its first setting. The other settings make the effect visible. A third element lists the
+ * protocols to which the tested value is limited. */
 const ROWS = [
   [{ "delay-secs": 600 }, publishing(["a"], (s) => s.delayed === 1)],
   [{ "max-message-bytes": 100 }, publishing(["a", "b".repeat(101)], (s) => s.messages === 1)],
@@ -182,7 +183,18 @@ const ROWS = [
   [{ "max-retries": 1 }, failing((s) => s.dead_letter === 1)],
   [{ "on-exhausted": "discard", "max-deliveries": 1 }, failing((s) => s.messages === 0)],
   [{ "dead-letter-queue": "demo", "max-deliveries": 1 }, failing((s) => s.messages === 0)],
-  [{ "exhaust-on": "delivery", "max-deliveries": 1 }, failing((s) => s.dead_letter === 0)],
+  [{ "exhaust-on": "delivery", "max-deliveries": 1 }, failing((s) => s.dead_letter === 0), ["sqs", "smq"]],
+  [
+    { "exhaust-on": "auto", "max-deliveries": 5 },
+    [
+      CONSUMERS,
+      async (q, fail) => {
+        await api.ok("queue/set", { name: q, settings: { "max-retries": 1 } });
+        await fail(await withMessage(q));
+        return (await show(q)).dead_letter === 1;
+      },
+    ],
+  ],
   [{ "on-reject": "discard" }, failing((s) => s.messages === 0, true)],
   [{ "retry-delay-secs": 3600 }, failing(async (_, q) => (await dueInMs(q)) > HOUR_MS / 2)],
   [
@@ -191,9 +203,9 @@ const ROWS = [
   ],
 ];
 
-for (const [settings, [ways, hasEffect]] of ROWS) {
+for (const [settings, [ways, hasEffect], only] of ROWS) {
   const [setting] = Object.keys(settings);
-  test(`${setting} takes effect in the protocols that the settings table lists`, async () => {
+  test(`${setting}=${settings[setting]} takes effect in the protocols that the settings table lists`, async () => {
     const { protocols } = (await api.ok("queue/explain", { name: "demo" })).settings.find(
       ({ name }) => name === setting,
     );
@@ -203,7 +215,9 @@ for (const [settings, [ways, hasEffect]] of ROWS) {
     }
     assert.deepEqual(
       effective,
-      ways.filter(([protocol]) => protocols.includes(protocol)).map(([protocol, name]) => `${protocol} ${name}`),
+      ways
+        .filter(([protocol]) => (only ?? protocols).includes(protocol))
+        .map(([protocol, name]) => `${protocol} ${name}`),
     );
   });
 }
@@ -287,4 +301,18 @@ test("the scheduling fields of other AMQP brokers override delay-secs", async ()
     await sender.send({ body: "now", ...fields(1) });
     assert.equal((await show(q)).delayed, 1);
   }
+});
+
+test("max-deliveries from the configuration file also yields to a later max-retries", async (context) => {
+  const single = await Cluster.up({ nodes: 1, set: { "max-deliveries": 3 } });
+  context.after(() => single.down());
+  const id = await single.waitLeader();
+  const limitAfter = (verb, ...settings) => {
+    single.ctl(id, "queue", verb, "jobs", ...settings);
+    return single.ctl(id, "queue", "show", "jobs").settings["max-deliveries"];
+  };
+  assert.equal(limitAfter("create"), 3);
+  assert.equal(limitAfter("set", "max-retries=9"), 9);
+  assert.equal(limitAfter("set", "max-deliveries=4"), 4);
+  assert.equal(limitAfter("set", "max-retries=7"), 4);
 });
