@@ -171,6 +171,13 @@ caller_require(struct command *command, uint8_t permissions, const char *name)
 }
 
 bool
+caller_may_read_shared(const struct command *command, const struct queue *q)
+{
+    const struct queue *dlq = dead_letters_shared_queue(replica_state(command->node->replica), q);
+    return dlq != NULL && caller_has(command, ACCESS_TO_READ, dlq->name);
+}
+
+bool
 caller_require_shared(struct command *command, uint8_t permissions, const struct queue *q)
 {
     const struct queue *dlq = dead_letters_shared_queue(replica_state(command->node->replica), q);

@@ -69,4 +69,7 @@ bool grant_is_valid(const struct node *n, const struct grant *grant);
  * and returns false. */
 bool caller_recheck(struct command *command) MUST_USE;
 
+/* Returns true if q has a shared dead-letter queue whose messages the caller may read. */
+bool caller_may_read_shared(const struct command *command, const struct queue *q);
+
 #endif

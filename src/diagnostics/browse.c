@@ -6,6 +6,7 @@
 #include "base/text/text.h"
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
+#include "broker/delivery/dead_letters.h"
 #include "protocol/content/content.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/bulk.h"
@@ -236,6 +237,21 @@ has_estimated_totals(const struct queue *q, uint64_t now_ms)
     return false;
 }
 
+/* Reports the dead letters that a search does not cover. */
+static void
+put_uncovered(struct json_writer *w, const struct state *s, const struct search *search)
+{
+    const struct queue *dlq = dead_letters_shared_queue(s, search->queue);
+    if (dlq == NULL || search->may_read_shared) {
+        dead_letters_report_left(s, search->queue, w, "; ", search->text);
+        return;
+    }
+    json_put_string(w, "left_in", dlq->name);
+    if (search->text != NULL)
+        bytes_printf(search->text, "; searching '%s' too requires the inspect permission on it",
+                     dlq->name);
+}
+
 enum status
 browse_put_page(struct json_writer *w,
                 const struct state *s,
@@ -248,8 +264,12 @@ browse_put_page(struct json_writer *w,
     struct scan_progress progress;
     json_put_string(w, "queue", q->name);
     json_put_string(w, "state", STATE_NAMES[search->state]);
-    const uint64_t total = page.unseen;
-    json_put_u64(w, "total", total);
+    bool is_shared = search->state == BROWSE_DEAD && search->may_read_shared;
+    if (is_shared) {
+        range = scan_range_of_all_dead(s, q);
+        page.unseen = queue_dead_letters(s, q); /* This includes those of other sources. */
+    }
+    uint64_t total = page.unseen;
     if (search->state <= BROWSE_RETRYING && has_estimated_totals(q, page.now_ms))
         page.unseen = UINT64_MAX;
     range.after = search->after;
@@ -257,6 +277,9 @@ browse_put_page(struct json_writer *w,
     json_array_begin(w, "messages");
     enum status status = scan_range(b, &range, put_message_cb, &page, &progress);
     json_array_end(w);
+    if (is_shared)
+        total = search->after == NULL && progress.is_end ? page.scanned : total - progress.skipped;
+    json_put_u64(w, "total", total);
     json_put_u64(w, "scanned", page.scanned);
     char next[UUID_TEXT_SIZE + 1] = "";
     if (page.unseen > 0 && !progress.is_end) {
@@ -267,6 +290,8 @@ browse_put_page(struct json_writer *w,
         bytes_printf(search->text, "listed %u of the %llu messages in the state %s%s%s", page.found,
                      (unsigned long long)total, STATE_NAMES[search->state],
                      next[0] != '\0' ? "; continue with --after " : "", next);
+    if (search->state == BROWSE_DEAD)
+        put_uncovered(w, s, search);
     return status;
 }
 

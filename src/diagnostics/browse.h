@@ -24,6 +24,7 @@ enum browse_state {
 struct search {
     const struct queue *queue;
     enum browse_state state;
+    bool may_read_shared; /* True if the caller may read the queue's shared dead-letter queue. */
     /* The text to find in the id, message key, body or reason. Empty matches all. */
     struct slice match;
     /* Further conditions that a message must meet, or NULL. Only the fields reasons,

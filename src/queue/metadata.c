@@ -19,7 +19,7 @@ metadata_is_valid(struct slice map)
         previous = entry;
     }
     return reader_done(&r) &&
-           map.size <= METADATA_BYTES + METADATA_GRANT_BYTES + bookmarks_entry_bytes(map);
+           map.size <= METADATA_BYTES + METADATA_GRANT_BYTES + METADATA_LEFT_IN_BYTES + bookmarks_entry_bytes(map);
 }
 
 void

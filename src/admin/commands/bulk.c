@@ -10,6 +10,7 @@
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "broker/admin/operate.h"
+#include "broker/delivery/dead_letters.h"
 #include "queue/message/bulk.h"
 
 #include <stdio.h>
@@ -135,6 +136,10 @@ reply(struct command *command, const struct bulk_job *job)
         bytes_printf(&command->text, "; remaining: %llu not yet read from a topic's archive",
                      (unsigned long long)job->lag);
     }
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *q = state_queue_by_name(s, slice_from_text(job->queue));
+    if (q != NULL && job->bulk.states == BULK_STATE_DEAD)
+        dead_letters_report_left(s, q, &w, "; ", &command->text);
     json_object_end(&w);
     command_done(command);
 }

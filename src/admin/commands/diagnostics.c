@@ -410,6 +410,7 @@ handle_msg_search(struct command *command)
     search.queue = find_readable(command, command->options.queue);
     if (search.queue == NULL || !command_begin_job(command))
         return;
+    search.may_read_shared = caller_may_read_shared(command, search.queue);
     struct report r = begin(command);
     enum status status =
         browse_put_page(&r.w, r.state, replica_broker(command->node->replica), &search);
@@ -484,7 +485,8 @@ find_to_inspect(struct broker *b, const struct uuid *id, struct inspection *foun
         found->queue = next_with(found->command, NULL, id);
     if (found->queue == NULL)
         return scan_ids(b, &everywhere, keep_readable_cb, found);
-    return scan_find(b, found->queue, id, FIND_LIVE | FIND_DEAD, &found->message);
+    unsigned shared = caller_may_read_shared(found->command, found->queue) ? FIND_SHARED : 0;
+    return scan_find(b, found->queue, id, FIND_LIVE | FIND_DEAD | shared, &found->message);
 }
 
 void

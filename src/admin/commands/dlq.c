@@ -215,11 +215,9 @@ reply_groups(struct command *command, const struct queue *q, bool is_complete)
     json_object_begin(&w, NULL);
     json_put_string(&w, "queue", q->name);
     reasons_put(&w, reasons, GROUPS_LISTED);
-    json_object_end(&w);
     print_groups(&command->text, q, reasons);
-    if (reasons->total == 0)
-        dead_letters_put_orphan_hint(replica_state(command->node->replica), q, "; ",
-                                     &command->text);
+    dead_letters_report_left(replica_state(command->node->replica), q, &w, "\n", &command->text);
+    json_object_end(&w);
     command->then_cb = NULL;
     command_reply_query(command);
 }

@@ -108,9 +108,8 @@ handle_msg_history(struct command *command)
     if (q == NULL)
         return;
     struct message *m = NULL;
-    const struct queue *dlq = dead_letters_shared_queue(replica_state(command->node->replica), q);
     unsigned flags = FIND_LIVE | FIND_DEAD;
-    if (dlq != NULL && caller_has(command, ACCESS_TO_READ, dlq->name))
+    if (caller_may_read_shared(command, q))
         flags |= FIND_SHARED;
     if (!command_has_scanned(command, scan_find(b, q, &id, flags, &m), command_run))
         return;

@@ -127,6 +127,8 @@ command_put_task(struct command *command,
                      task->target != 0 ? " to " : "", task->target_name);
     if (!task_has_cursor(task->kind))
         put_outcome(text, w, task);
+    if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED && task == task_by_age(q, 0))
+        dead_letters_report_left(replica_state(command->node->replica), q, w, "; ", text);
     const char *waits_for = broker_task_waits_for(replica_broker(command->node->replica), q, task);
     if (waits_for != NULL) {
         json_put_string(w, "waits_for", waits_for);
@@ -141,17 +143,11 @@ command_put_task(struct command *command,
 static void
 put_orphan_hint(struct command *command, const struct queue *q, const struct queue_task *task)
 {
-    const struct state *s = replica_state(command->node->replica);
-    const struct queue *dlq = dead_letters_shared_queue(s, q);
     if (task->failure == FAILURE_NO_SOURCE_QUEUE)
         bytes_printf(&command->text,
                      " A restored queue counts as a new one. Move them with 'msg move "
                      "--queue %s --to QUEUE'.",
                      q->name);
-    else if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED && task->moved == 0 &&
-             task->remaining[REMAINING_IN_FLIGHT] == 0 && dlq != NULL &&
-             caller_has(command, ACCESS_TO_READ, dlq->name))
-        dead_letters_put_orphan_hint(s, q, "; ", &command->text);
 }
 
 static void

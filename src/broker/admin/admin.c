@@ -4,6 +4,7 @@
  * (batch_barrier()). A deposed leader therefore cannot return stale data. */
 #include "broker/admin/admin.h"
 
+#include "base/json/json.h"
 #include "base/mem.h"
 #include "broker/admin/admin_read.h"
 #include "broker/admin/audit.h"
@@ -365,6 +366,10 @@ check_dead_letters(struct broker *b, const struct client *c, struct admin_fields
         return FAILURE_DENIED;
     if (dlq != NULL && queue_is_fenced(dlq) && changes_queue(fields->command))
         return FAILURE_MOVING;
+    struct json_writer w;
+    bytes_clear(&fields->members); /* A request that waits for the disk is checked again. */
+    json_write_begin(&w, &fields->members);
+    dead_letters_report_left(b->state, q, &w, "", NULL);
     return dead_letters_are_foreign(b->state, q) ? FAILURE_IS_DLQ : 0;
 }
 

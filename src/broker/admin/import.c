@@ -270,6 +270,8 @@ begin_queue(struct import *x, const struct import_header *header, int index, uin
     (void)broker_metadata_store(b, q, from->metadata);
     broker_metadata_set_grant(b, q, metadata_dead_grant(from->metadata));
     grants_enforce_dead_target(b, q);
+    if (x->move == NULL && dead_letters_shared_queue(b->state, q) != NULL)
+        dead_letters_leave(b, q, queue_dead_target(b->state, q));
     if (from->is_paused)
         propose(b,
                 &(struct record){.type = RECORD_QUEUE_PAUSE, .queue = q->number, .is_paused = 1});
@@ -317,7 +319,7 @@ broker_import_begin(struct broker *b,
         begin_queue(&x, &header, i, fingerprint);
     batch_unpin(b);
     if (move == NULL &&
-        dead_letters_put_orphan_hint(b->state, x.queues[0], "", &ret_progress->notes))
+        dead_letters_report_left(b->state, x.queues[0], NULL, "", &ret_progress->notes))
         bytes_put_u8(&ret_progress->notes, '\n');
     const struct tenant *owner = x.queues[0]->tenant;
     if (owner->queue == 0 && owner->key == NULL && owner != b->state->anonymous)

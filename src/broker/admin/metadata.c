@@ -117,6 +117,9 @@ store_with_grant(struct broker *b, const struct queue *q, struct slice map, stru
     metadata_edit(&result, &entry, grant.is_suspended || grant.grantor.size == 0);
     entry.name = slice_from_text(METADATA_DENIED_GRANTOR);
     metadata_edit(&result, &entry, !grant.is_suspended);
+    entry.name = slice_from_text(METADATA_LEFT_IN);
+    if (metadata_find(metadata_slice(q->metadata), entry.kind, entry.name, &entry.value))
+        metadata_edit(&result, &entry, false);
     uint64_t batch = store(b, q, contents(&result));
     bytes_fini(&result);
     return batch;
@@ -126,6 +129,19 @@ uint64_t
 broker_metadata_store(struct broker *b, const struct queue *q, struct slice map)
 {
     return store_with_grant(b, q, map, metadata_dead_grant(metadata_slice(q->metadata)));
+}
+
+void
+broker_metadata_set_left_in(struct broker *b, const struct queue *q, struct slice list)
+{
+    struct bytes map = {0};
+    struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(METADATA_LEFT_IN), list};
+    bytes_put_slice(&map, metadata_slice(q->metadata));
+    metadata_edit(&map, &entry, list.size == 0);
+    /* Only a forged import stream can have used up the reserve. */
+    if (map.size <= METADATA_BYTES + METADATA_GRANT_BYTES + METADATA_LEFT_IN_BYTES)
+        (void)store(b, q, contents(&map));
+    bytes_fini(&map);
 }
 
 void

@@ -30,13 +30,16 @@ unsigned broker_metadata_prepare(const struct broker *b,
                                  struct bytes *ret_map) MUST_USE;
 
 /* Replaces the metadata of q with a map from broker_metadata_prepare(), unless the two are equal.
- * The queue keeps its current struct dead_grant.
+ * The queue keeps its current struct dead_grant and METADATA_LEFT_IN.
  * Returns the number of the batch whose commit the reply must wait for. */
 uint64_t broker_metadata_store(struct broker *b, const struct queue *q, struct slice map);
 
 /* Replaces the grant in the metadata of q, unless it is equal. This needs no admission, because a
  * revocation must not fail. `grant` may borrow from that metadata. */
 void broker_metadata_set_grant(struct broker *b, const struct queue *q, struct dead_grant grant);
+
+/* Replaces the attribute METADATA_LEFT_IN of q, or removes it if `list` is empty. */
+void broker_metadata_set_left_in(struct broker *b, const struct queue *q, struct slice list);
 
 /* Compares the metadata of an existing queue with the changes of a request to create that queue.
  * Returns true if they differ, and stores the first differing entry, which borrows from `changes`

@@ -364,8 +364,11 @@ broker_set_settings(struct broker *b,
             return ST_CONFLICT;
     }
     retry_complete_settings(&record.settings, q->settings, false);
+    const struct queue *old_dlq = queue_dead_target(b->state, q);
     batch_pin(b);
     *ret_batch = operate_apply(b, &record);
+    if (old_dlq != queue_dead_target(b->state, q))
+        dead_letters_leave(b, q, old_dlq);
     for (uint32_t i = 0; i < set->count; i++)
         if (set->items[i].id == SETTING_DLQ_RETENTION_SECS)
             copy_retention_to_dlq(b, q);

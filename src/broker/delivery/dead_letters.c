@@ -1,6 +1,14 @@
 /* Finds and counts dead letters. */
 #include "broker/delivery/dead_letters.h"
 
+#include "base/json/json.h"
+#include "broker/admin/metadata.h"
+#include "broker/backlog/scan.h"
+#include "broker/internal.h"
+#include "queue/backlog/backlog.h"
+
+#include <string.h>
+
 struct queue *
 dead_letters_queue(const struct state *s, const struct queue *q)
 {
@@ -27,23 +35,6 @@ dead_letters_are_foreign(const struct state *s, const struct queue *q)
     return q->counts.messages > 0 && queue_dead_letters(s, q) == 0 && queue_is_dead_target(s, q);
 }
 
-bool
-dead_letters_put_orphan_hint(const struct state *s,
-                             const struct queue *q,
-                             const char *prefix,
-                             struct bytes *out)
-{
-    const struct queue *dlq = dead_letters_shared_queue(s, q);
-    if (dlq == NULL || dlq->counts.messages == dlq->counts.dead)
-        return false;
-    bytes_printf(out,
-                 "%sthe dead-letter queue '%s' holds other messages. The dlq commands "
-                 "skip dead letters of a deleted queue, even after its restore. To move "
-                 "the messages of all sources here, use 'msg move --queue %s --to %s'",
-                 prefix, dlq->name, dlq->name, q->name);
-    return true;
-}
-
 uint64_t
 dead_letters_count(const struct state *s, const struct queue *q)
 {
@@ -59,4 +50,116 @@ dead_letters_find(const struct state *s, const struct queue *q, const struct uui
     if (m != NULL && m->state == MESSAGE_DEAD)
         return m;
     return dlq != NULL ? queue_message(dlq, id) : NULL;
+}
+
+/* --- Dead letters that were left behind --- */
+
+#define CHECKED_MAX 1000 /* may_remain() examines at most this many messages. */
+
+/* One line of METADATA_LEFT_IN, which consists of an id and a queue name. The newest is first. */
+struct leftover {
+    struct uuid last; /* The highest id in dlq when the dead letters were left there. */
+    const struct queue *dlq;
+};
+
+/* Returns false if it is certain that the dlq commands of q miss nothing in left->dlq. */
+static bool
+may_remain(const struct state *s, const struct queue *q, const struct leftover *left)
+{
+    const struct queue *dlq = left->dlq;
+    uint32_t count = 0;
+    for (struct tree_node *n = tree_first(&dlq->messages); n != NULL; n = tree_next(n)) {
+        const struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        uint64_t source = m->delivery.source_queue;
+        if (uuid_compare(&m->id, &left->last) > 0)
+            break;
+        bool is_missed = source == q->number ? dlq != queue_dead_target(s, q)
+                                             : source != 0 && state_queue(s, source) == NULL;
+        if (is_missed || ++count > CHECKED_MAX)
+            return true;
+    }
+    for (struct tree_node *n = tree_first(&dlq->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if (g->stream.kind != BACKLOG_DEAD && uuid_compare(&g->min_id, &left->last) <= 0)
+            return true;
+    }
+    return false;
+}
+
+/* Consumes `list` up to the next line that still applies. Returns false if there is none. */
+static bool
+next_leftover(const struct state *s,
+              const struct queue *q,
+              struct slice *list,
+              struct leftover *ret_left)
+{
+    while (list->size > UUID_TEXT_SIZE && list->size <= METADATA_LEFT_IN_BYTES) {
+        const uint8_t *name = list->data + UUID_TEXT_SIZE;
+        const uint8_t *end = memchr(name, '\n', list->size - UUID_TEXT_SIZE);
+        if (end == NULL ||
+            uuid_parse(slice_of(list->data, UUID_TEXT_SIZE), &ret_left->last) != ST_OK)
+            break;
+        *list = slice_of(end + 1, (size_t)(slice_end(*list) - end - 1));
+        ret_left->dlq = state_queue_by_name(s, slice_of(name, (size_t)(end - name)));
+        if (ret_left->dlq != NULL && may_remain(s, q, ret_left))
+            return true;
+    }
+    return false;
+}
+
+static void
+put_leftover(struct bytes *list, const struct leftover *left)
+{
+    char id[UUID_TEXT_SIZE + 1] = "";
+    uuid_format(&left->last, id);
+    if (list->size + sizeof id + strlen(left->dlq->name) <= METADATA_LEFT_IN_BYTES)
+        bytes_printf(list, "%s%s\n", id, left->dlq->name);
+}
+
+void
+dead_letters_leave(struct broker *b, const struct queue *q, const struct queue *dlq)
+{
+    struct slice old = metadata_attribute(metadata_slice(q->metadata), METADATA_LEFT_IN);
+    struct bytes list = {0};
+    struct leftover left = {.dlq = dlq};
+    if (dlq != NULL) {
+        left.last = scan_last_id(&(struct scan_range){.queue = dlq});
+        if (may_remain(b->state, q, &left))
+            put_leftover(&list, &left);
+    }
+    while (next_leftover(b->state, q, &old, &left))
+        if (left.dlq != dlq && left.dlq != queue_dead_target(b->state, q))
+            put_leftover(&list, &left);
+    if (q->metadata != NULL || list.size > 0)
+        broker_metadata_set_left_in(b, q, slice_of(list.data, list.size));
+    bytes_fini(&list);
+}
+
+bool
+dead_letters_report_left(const struct state *s,
+                         const struct queue *q,
+                         struct json_writer *w,
+                         const char *prefix,
+                         struct bytes *text)
+{
+    struct slice list = metadata_attribute(metadata_slice(q->metadata), METADATA_LEFT_IN);
+    struct leftover left;
+    struct bytes note = {0};
+    if (!next_leftover(s, q, &list, &left))
+        return false;
+    const char *name = left.dlq->name;
+    bytes_printf(&note,
+                 "the queue '%s' may hold dead letters from before '%s' changed its "
+                 "dead-letter-queue, or was deleted and restored. 'msg move --queue %s' returns "
+                 "messages to their sources, and 'msg move --queue %s --to %s' moves those of "
+                 "all sources here",
+                 name, q->name, name, name, q->name);
+    if (w != NULL) {
+        json_put_string(w, "left_in", name);
+        json_put_text(w, "note", slice_of(note.data, note.size));
+    }
+    if (text != NULL)
+        bytes_printf(text, "%s%.*s", prefix, (int)note.size, (const char *)note.data);
+    bytes_fini(&note);
+    return true;
 }

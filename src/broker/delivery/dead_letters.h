@@ -6,11 +6,17 @@
  *   own permissions and can contain other messages, so only a scan can count them.
  *
  * In the last two forms, messages that cannot move, such as those with corrupt bodies,
- * remain dead letters in their own queue. */
+ * remain dead letters in their own queue.
+ *
+ * A queue leaves dead letters behind if its dead-letter-queue changes, or if a restore gives it a new
+ * number. Its metadata then lists the queue that has them, so that the commands can say so. */
 #ifndef HF_BROKER_DEAD_LETTERS_H
 #define HF_BROKER_DEAD_LETTERS_H
 
 #include "queue/state.h"
+
+struct broker;
+struct json_writer;
 
 /* Returns the dead-letter queue of q, or NULL if q is not a dedicated queue. */
 struct queue *dead_letters_queue(const struct state *s, const struct queue *q);
@@ -25,13 +31,18 @@ bool dead_letters_include(const struct queue *q, const struct message *m);
  * letters of its own. A dlq command on q would then find nothing, which is misleading. */
 bool dead_letters_are_foreign(const struct state *s, const struct queue *q);
 
-/* If the shared dead-letter queue of q has messages, appends `prefix` and a hint on how to recover
- * those of a deleted source, and returns true. A dead letter identifies its source by number, so it
- * does not belong to a restored or new queue of the same name. */
-bool dead_letters_put_orphan_hint(const struct state *s,
-                                  const struct queue *q,
-                                  const char *prefix,
-                                  struct bytes *out);
+/* Records that the dlq commands no longer find the dead letters that q now has in dlq, which may be
+ * NULL. Call it after dead-letter-queue has changed, or after q was restored. Leader only. */
+void dead_letters_leave(struct broker *b, const struct queue *q, const struct queue *dlq);
+
+/* If q may have left dead letters in another queue, writes the members "left_in" and "note" to the
+ * open object of w, appends `prefix` and the note to `text`, and returns true. w and `text` may be
+ * NULL. Reads nothing from disk, so it also reports a queue that is too large to check. */
+bool dead_letters_report_left(const struct state *s,
+                              const struct queue *q,
+                              struct json_writer *w,
+                              const char *prefix,
+                              struct bytes *text);
 
 /* Returns the number of dead letters of q, including those in its NAME.dlq. */
 uint64_t dead_letters_count(const struct state *s, const struct queue *q);

@@ -5,6 +5,7 @@
 #define HF_CTL_COMMANDS_ADMIN_H
 
 #include "base/json/json.h"
+#include "base/limits.h"
 #include "client/wsclient.h"
 #include "ctl/cli/handlers.h"
 #include "ctl/transport/socket.h"
@@ -59,5 +60,17 @@ struct slice admin_type_name(struct slice number);
  * line if text is NULL. */
 enum ctl_exit
 admin_command(const struct options *o, const char *cmd, const char *id, const char *text) MUST_USE;
+
+/* A reply's report of dead letters that the request could not reach. */
+struct left_behind {
+    char queue[LIMIT_QUEUE_NAME_BYTES + 1]; /* Empty if there are none. */
+    char note[1024];
+};
+
+/* Copies that report from the last reply. */
+void admin_read_left(const struct admin *a, struct left_behind *ret_left);
+/* Prints that report as a note and adds it to the open object of w, unless it is empty. */
+void
+admin_report_left(const struct options *o, const struct left_behind *left, struct json_writer *w);
 
 #endif

@@ -25,6 +25,7 @@ struct bulk {
     uint64_t count;
     uint64_t records;
     uint64_t lag; /* The messages that a purge has left in archives. */
+    struct left_behind left_behind;
 };
 
 /* Requests one step of the bulk operation. The step starts after the message whose id
@@ -64,6 +65,7 @@ reply(const struct bulk *b)
         bytes_printf(&text, "; remaining: %llu not yet read from a topic's archive",
                      (unsigned long long)b->lag);
     }
+    admin_report_left(b->o, &b->left_behind, &w);
     json_object_end(&w);
     ctl_reply(b->o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
@@ -91,6 +93,7 @@ run_steps(struct bulk *b, struct admin *a)
         }
         b->count += count;
         b->lag = reply_u64(&a->fields, "lag");
+        admin_read_left(a, &b->left_behind);
         b->records += count > 0;
         if (b->left != 0) {
             has_more = has_more && count < b->left;

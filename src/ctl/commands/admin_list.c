@@ -80,6 +80,7 @@ struct listing {
     uint64_t rows;
     /* If not NULL, only dead letters with this failure text are listed (mask_matches()). */
     const char *text;
+    struct left_behind left_behind;
 };
 
 static void
@@ -106,6 +107,7 @@ listing_end(struct listing *l, const struct options *o, enum ctl_exit code)
 {
     struct bytes text = {0};
     json_array_end(&l->w);
+    admin_report_left(o, &l->left_behind, &l->w);
     json_object_end(&l->w);
     if (code == CTL_DONE) {
         grid_write(&l->grid, terminal_width(STDOUT_FILENO), &text);
@@ -273,6 +275,7 @@ fetch_pages(struct listing *l, struct page_cursor *p, struct admin *a, uint64_t 
                             "the leader's version cannot filter a list of dead "
                             "letters: omit --filter");
         uint64_t got = add_csv_rows(l, &a->fields, left, p->edge);
+        admin_read_left(a, &l->left_behind);
         has_more = next_page(p, a, got, wanted);
         left -= got;
     }

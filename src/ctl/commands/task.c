@@ -39,8 +39,10 @@ read_task(const struct control_reply *a, struct seen *seen)
         (void)!reply_copy_text(&task, "waits_for", seen->waits_for, sizeof seen->waits_for);
         seen->moved = reply_u64(&task, "moved");
         seen->total = reply_u64(&task, "total");
-        seen->is_futile = seen->moved == 0 && reply_u64(&task, "remaining") > 0 &&
-                          slice_equal(reply_text(&task, "kind"), slice_from_text("redrive"));
+        seen->is_futile =
+            seen->moved == 0 &&
+            (reply_u64(&task, "remaining") > 0 || reply_text(&task, "left_in").size > 0) &&
+            slice_equal(reply_text(&task, "kind"), slice_from_text("redrive"));
     }
     json_object_fini(&task);
     return is_task;

@@ -238,10 +238,16 @@ put_usage(const struct reply *reply, const struct reply_names *names, struct byt
 }
 
 /* Writes the paging fields: whether there may be more messages, and the id from which
- * to continue. */
+ * to continue. Also writes the members that the broker has added. */
 static void
-put_rest(const struct reply *reply, struct bytes *out)
+put_rest(const struct request *request, struct bytes *out)
 {
+    const struct reply *reply = &request->reply;
+    if (request->rpc.kind == RPC_ADMIN && request->admin != NULL &&
+        request->admin->members.size > 0) {
+        bytes_put_u8(out, ',');
+        bytes_put(out, request->admin->members.data, request->admin->members.size);
+    }
     bytes_put_text(out, reply->has_more ? ",\"more\":true" : ",\"more\":false");
     if (!uuid_is_zero(&reply->id))
         put_id_field(out, ",\"last\":\"", &reply->id, "\"");
@@ -253,7 +259,6 @@ put_bulk(const struct reply *reply, struct bytes *out)
     put_number_field(out, SUCCESS ",\"count\":", reply->number);
     if (reply->lag > 0)
         put_number_field(out, ",\"lag\":", reply->lag);
-    put_rest(reply, out);
 }
 
 /* Writes a message's history. Each CSV row has the time in milliseconds (empty if
@@ -352,7 +357,7 @@ reply_format(const struct request *request, const struct reply_names *names, str
     case REPLY_LIST:
         put_list(reply, out);
         if (reply->is_detailed)
-            put_rest(reply, out);
+            put_rest(request, out);
         break;
     case REPLY_MESSAGE:
         put_message(reply, out);
@@ -368,6 +373,7 @@ reply_format(const struct request *request, const struct reply_names *names, str
         break;
     case REPLY_BULK:
         put_bulk(reply, out);
+        put_rest(request, out);
         break;
     case REPLY_RESULT:
         put_result(&request->admin->remote, out);

@@ -151,9 +151,37 @@ test("the commands explain how to recover the dead letters from before a queue w
     const { out, err } = await t.ctl(line);
     assert.match(out + err, /deleted.*'msg move --queue left --to /, line);
   }
+  assert.equal((await t.json("dlq list --queue reborn")).left_in, "left");
   await t.json("msg move --queue left --to reborn");
   assert.deepEqual(bodies(await t.consume("reborn", 3)), ["0", "1", "2"]);
   assert.equal((await t.ctl("dlq groups --queue reborn")).out, "there are no dead letters\n");
+});
+
+test("the commands report the dead letters in former dead-letter queues", async () => {
+  for (const name of ["old1", "old2", "fickle dead-letter-queue=old1", "loyal dead-letter-queue=old1"])
+    await t.json(`queue create ${name}`);
+  const fail = async (name) => {
+    await t.publish(name, numbered(2));
+    await t.consume(name, 2, { ack: 0 });
+  };
+  await fail("loyal");
+  await fail("fickle");
+  const { total, messages, left_in } = await t.json("msg search --state dead --queue fickle");
+  assert.deepEqual([total, messages.length, left_in], [2, 2, undefined]);
+  assert.equal((await t.ask(`msg inspect ${messages[0].id} --queue fickle`)).state, "dead");
+  await t.json("queue set fickle dead-letter-queue=old2");
+  await fail("fickle");
+  await t.json("queue set fickle dead-letter-queue=");
+  for (const line of ["dlq list", "dlq groups", "dlq purge --yes", "dlq redrive --count 1", "msg search --state dead"])
+    assert.equal((await t.json(`${line} --queue fickle`)).left_in, "old2", line);
+  await t.json("msg move --queue old2");
+  const { code, out, err } = await t.ctl("dlq redrive --all --queue fickle");
+  assert.match(out + err, /'old1' may hold dead letters/);
+  assert.ok(code > 0);
+  await t.json("queue set fickle dead-letter-queue=old1");
+  assert.equal((await t.json("dlq redrive --all --queue fickle")).redriven, 2);
+  await t.json("queue set fickle dead-letter-queue=");
+  assert.equal((await t.json("dlq list --queue fickle")).left_in, undefined);
 });
 
 test("a topic returns with its archive and bindings, and a subscription catches up from that archive", async () => {
