@@ -58,6 +58,8 @@ struct deep {
     /* The max-messages of DEEP_DEAD_QUEUE, or 0 if that queue is unlimited. It then also has a
      * max-messages-memory, so that either limit can be reached first. */
     uint32_t dead_max;
+    /* If set, the queue has exhaust-on=delivery, so a full dead-letter queue suspends its limit. */
+    bool awaits_dead_space;
     bool has_dead_queue; /* If set, dead letters go to DEEP_DEAD_QUEUE. */
     bool has_spare_queue;
     uint32_t retention_secs;

@@ -110,6 +110,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=snapshot_begin,--wrap=snapshot_step,--wrap=snapshot_next,--wrap=snapshot_touch_session \
 	-Wl,--wrap=ledger_add,--wrap=message_uncount \
+	-Wl,--wrap=message_lacks_dead_space,--wrap=retry_message,--wrap=requeue_released,--wrap=content_dedup_set_id \
 	-Wl,--wrap=stats_block_new \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
 	-Wl,--wrap=memory_admit,--wrap=memory_available \

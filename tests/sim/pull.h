@@ -21,6 +21,7 @@ struct pull_world {
     uint32_t deliveries; /* The delivery limit. */
     enum exhaust_on exhaust_on;
     uint32_t retention_secs;
+    bool has_content_dedup; /* If set, the clients send no deduplication ids. */
     bool has_tasks;
     enum task_kind kind; /* With TASK_MOVE, dead letters go to PULL_DEAD_QUEUE. */
 };

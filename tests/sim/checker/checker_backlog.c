@@ -6,6 +6,7 @@
  *   no-circle      While a consumer is idle, no message is paged out to shared segments
  *                  twice.
  *   dead-limit     The dead-letter queue never exceeds its max-messages.
+ *   dead-space     With exhaust-on=delivery, a full dead-letter queue hides no message.
  *   drained        No message waits at the end.
  *   no-loss        A message exists until it can expire or a client tries to remove it.
  *
@@ -96,7 +97,7 @@ reported_message(struct sim *s, const struct sim_client *c, const struct api_mes
     sim_log_client(s, "c%u has b%u, delivery %u", c->id, number_of(s, m), got->deliveries);
     if (m->gone_us != 0 && m->gone_us < c->deep.asked_us)
         sim_violation(s, "stays-deleted: b%u was deleted and is delivered again", number_of(s, m));
-    if (got->deliveries > DEEP_DELIVERIES)
+    if (got->deliveries > DEEP_DELIVERIES && !s->deep->awaits_dead_space)
         sim_violation(s, "max-deliveries: b%u has delivery %u", number_of(s, m), got->deliveries);
     s->counts.drained++;
 }
@@ -208,6 +209,10 @@ deep_check_state(struct sim *s, const struct state *state)
         sim_violation(
             s, "dead-limit: the dead-letter queue has %" PRIu64 " messages, but its limit is %u",
             q->counts.messages, s->deep->dead_max);
+    q = state_queue_by_name(state, slice_from_text(DEEP_QUEUE));
+    if (q != NULL && s->deep->awaits_dead_space && queue_dead_target(state, q) != NULL &&
+        q->counts.dead > 0)
+        sim_violation(s, "dead-space: a dead letter stays where SQS clients cannot receive it");
 }
 
 void

@@ -5,9 +5,12 @@
  *   ack-timeout     No message times out early, and none stays in flight long after its timeout.
  *   shared-loss     The end of a link that has received several messages dead-letters none.
  *   node-loss       The loss of a node is not a failed delivery for any of its links.
+ *   outage          During an outage, a default limit dead-letters no message that backs off.
  *   max-deliveries  A message exceeds the delivery limit only after a shared loss. */
 #include "broker/delivery/ack_timeout.h"
 #include "broker/delivery/isolation.h"
+#include "broker/delivery/requeue.h"
+#include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
 #include "broker/gateways.h"
 #include "broker/internal.h"
@@ -19,6 +22,7 @@
 
 #define ACK_TIMEOUT_SECS 1
 #define LATE_MS          500 /* The tolerance for a timeout that is handled late. */
+#define OUTAGE_RETRIES   4   /* Keeps a suspended limit below LINKS_DELIVERIES. */
 
 bool
 dispatch_has_ack_timeout(const struct sim *s)
@@ -30,6 +34,19 @@ static uint64_t
 max_deliveries(const struct sim *s)
 {
     return s->options.world % 7 < 3 ? 1 + s->options.world % 7 : LINKS_DELIVERIES;
+}
+
+/* Returns true if the delivery limit is a default, which an outage suspends. */
+static bool
+has_default_limit(const struct sim *s)
+{
+    return max_deliveries(s) == 2;
+}
+
+bool
+dispatch_is_in_outage(const struct sim *s)
+{
+    return has_default_limit(s) && !s->is_stopping && s->now_us / 3000000 % 2 == 1;
 }
 
 static void
@@ -51,10 +68,12 @@ dispatch_operate(struct sim *s)
         return;
     const struct queue *q = state_queue_by_name(replica_state(n->replica), name);
     struct record_settings_set set = {
-        3,
+        has_default_limit(s) ? 5 : 3,
         {{SETTING_MAX_DELIVERIES, max_deliveries(s)},
          {SETTING_ACK_TIMEOUT_SECS, dispatch_has_ack_timeout(s) ? ACK_TIMEOUT_SECS : 0},
-         {SETTING_DISPATCH, DISPATCH_ROUND_ROBIN}}};
+         {SETTING_DISPATCH, DISPATCH_ROUND_ROBIN},
+         {SETTING_EXHAUST_ON, EXHAUST_ON_AUTO},
+         {SETTING_MAX_RETRIES, OUTAGE_RETRIES}}};
     uint64_t batch;
     if (q != NULL && q->settings[SETTING_DISPATCH] != DISPATCH_ROUND_ROBIN &&
         broker_set_settings(replica_broker(n->replica), name, &set, &batch) != ST_OK)
@@ -145,6 +164,24 @@ __wrap_broker_close_origin(struct broker *b, uint16_t origin)
         sim_violation(checker_world(), "node-loss: the loss of a node counts as a failed delivery");
 }
 
+WRAPPED(retry_message);
+
+uint64_t
+__wrap_retry_message(struct broker *b, struct message *m, const struct settle_fields *settle)
+{
+    const struct queue *q = m->queue;
+    const struct failures *f = failures_current(q, b->clock.time_ms);
+    uint64_t dead = q->counts.dead;
+    bool is_outage = f != NULL && f->outage_ms != 0 && b->clock.time_ms < f->outage_ms + 60000;
+    bool backs_off = settle->outcome == OUTCOME_FAILED && !settle->is_undeliverable_here &&
+                     m->delivery.retries > 0 && m->delivery.retries + 1 < OUTAGE_RETRIES;
+    uint64_t batch = __real_retry_message(b, m, settle);
+    if (q->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_AUTO && is_outage && backs_off &&
+        q->counts.dead > dead)
+        sim_violation(checker_world(), "outage: a default limit dead-letters a message");
+    return batch;
+}
+
 /* --- Mutants --- */
 
 WRAPPED(dispatch);
@@ -173,4 +210,17 @@ uint64_t
 __wrap_isolation_requeue_lost(struct broker *b, struct message *m, bool is_alone, uint8_t kind)
 {
     return __real_isolation_requeue_lost(b, m, is_alone || mutant_breaks(BROKEN_SHARED_LOSS), kind);
+}
+
+WRAPPED(requeue_released);
+
+uint64_t
+__wrap_requeue_released(struct broker *b,
+                        struct message *m,
+                        enum return_cause cause,
+                        uint64_t ready_ms)
+{
+    if (cause == RETURN_OUTAGE && mutant_breaks(BROKEN_OUTAGE))
+        cause = RETURN_RETRY;
+    return __real_requeue_released(b, m, cause, ready_ms);
 }

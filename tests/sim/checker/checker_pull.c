@@ -67,6 +67,7 @@ pull_world(const struct sim *s)
     bool has_tasks = bits / 4 % 2 == 1;
     return (struct pull_world){
         .key_mode = (enum key_mode)(bits % 4),
+        .has_content_dedup = bits % 11 < 4,
         .has_tasks = has_tasks,
         .kind = bits / 8 % 2 == 0 ? TASK_MOVE : TASK_REDRIVE,
         .deliveries = has_tasks ? 1 + (bits % 5 == 0) : 3,
@@ -102,8 +103,9 @@ pull_fill(const struct sim *s, uint64_t key, struct api_send *send)
 {
     char text[32];
     (void)snprintf(text, sizeof text, "p%010llu%c", (unsigned long long)key, (char)('a' + key % 2));
-    const struct publish_parts parts = {.body = slice_from_text(text),
-                                        .dedup = slice_from_text(text)};
+    const struct publish_parts parts = {
+        .body = slice_from_text(text),
+        .dedup = slice_from_text(pull_world(s).has_content_dedup ? "" : text)};
     if (!publish_set_parts(&send->publish, &parts))
         abort();
     send->publish.fields.type = 1;

@@ -16,6 +16,7 @@ deep_open(struct sim *s)
     d->key_mode = (enum key_mode)sim_range(s, KEY_MODE_NONE, KEY_MODE_FAIR);
     d->has_dead_queue = sim_chance(s, 400);
     d->dead_max = sim_chance(s, 500) ? (uint32_t)sim_range(s, 1, 8) : 0;
+    d->awaits_dead_space = d->has_dead_queue && d->dead_max % 2 == 1;
     d->has_spare_queue = sim_chance(s, 250);
     d->retention_secs = sim_chance(s, 150) ? (uint32_t)sim_range(s, 2, 5) : 0;
     d->variety = sim_chance(s, 300) ? 0 : (uint32_t)sim_range(s, 50, 400);
@@ -43,6 +44,8 @@ create_queue(const struct deep *d, struct sim_node *n, const char *name)
     if (strcmp(name, DEEP_QUEUE) == 0) {
         spec.settings[SETTING_DEAD_LETTER_QUEUE] = dead == NULL ? 0 : dead->number;
         spec.settings[SETTING_MAX_DELIVERIES] = DEEP_DELIVERIES;
+        if (d->awaits_dead_space)
+            spec.settings[SETTING_EXHAUST_ON] = EXHAUST_ON_DELIVERY;
         spec.settings[SETTING_RETENTION_SECS] = d->retention_secs;
         spec.settings[SETTING_KEY_MODE] = d->key_mode;
         spec.settings[SETTING_KEY_LIMIT] = DEEP_KEY_LIMIT;

@@ -36,6 +36,7 @@ has_queue(struct sim *s)
     spec.settings[SETTING_DEDUP_WINDOW_SECS] = setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
     spec.settings[SETTING_RETRY_DELAY_SECS] = PULL_RETRY_SECS;
     spec.settings[SETTING_RETRY_DELAY_MAX_SECS] = PULL_RETRY_SECS;
+    spec.settings[SETTING_CONTENT_DEDUP] = world.has_content_dedup;
     spec.settings[SETTING_KEY_MODE] = world.key_mode;
     if (broker_create_queue(b, &spec, &batch) == ST_OK)
         sim_node_wake(s, n);

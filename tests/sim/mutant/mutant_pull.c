@@ -5,10 +5,12 @@
 #include "broker/api/receive_attempts.h"
 #include "broker/delivery/expiry.h"
 #include "broker/internal.h"
+#include "broker/publish/content_dedup.h"
 #include "broker/timer.h"
 #include "queue/admin.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
+#include "queue/message/requeue.h"
 #include "queue/message/waiting.h"
 #include "queue/task.h"
 #include "rpc/error.h"
@@ -130,4 +132,21 @@ __wrap_expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct
         m != NULL && message_is_exhausted(m) && !message_is_expired(m, b->clock.time_ms);
     return is_exhausted && mutant_breaks(BROKEN_EXHAUST) ? m
                                                          : __real_expiry_next_ready(b, lq, last);
+}
+
+WRAPPED(content_dedup_set_id);
+
+void
+__wrap_content_dedup_set_id(struct broker *b, struct publish_fields *publish)
+{
+    if (!mutant_breaks(BROKEN_CONTENT_DEDUP))
+        __real_content_dedup_set_id(b, publish);
+}
+
+WRAPPED(message_lacks_dead_space);
+
+bool
+__wrap_message_lacks_dead_space(const struct message *m)
+{
+    return __real_message_lacks_dead_space(m) && !mutant_breaks(BROKEN_DEAD_SPACE);
 }
