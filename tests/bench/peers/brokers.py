@@ -1,0 +1,226 @@
+"""Starts clusters of three nodes on loopback, and runs the load generator against them."""
+import contextlib
+import json
+import os
+import signal
+import socket
+import ssl
+import subprocess
+import time
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[3]
+BUILD = Path(os.environ.get("HOLDFAST_BIN", ROOT / "build"))
+TIMEOUT_S = 300
+
+
+def output(*command, timeout=TIMEOUT_S, **options):
+    return subprocess.check_output(list(map(str, command)), text=True, timeout=timeout, **options)
+
+
+def wait_for(what, attempt):
+    """Returns the first true result of attempt(). An OSError counts as a false result."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while time.monotonic() < deadline:
+        with contextlib.suppress(OSError):
+            if result := attempt():
+                return result
+        time.sleep(0.2)
+    raise RuntimeError(f"timed out while waiting for {what}")
+
+
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def installed(name):
+    directory = ROOT / "build/bench/peers" / name
+    if not (directory / "VERSION").exists():
+        raise SystemExit(f"{name} is not installed. Run tests/bench/peers/install {name}.")
+    return directory
+
+
+def write_properties(path, properties):
+    path.write_text("".join(f"{key} = {value}\n" for key, value in properties.items()))
+
+
+class Broker:
+    """A subclass has the generator's `protocol`, the clients' `ports`, launch(), which starts the nodes and sets
+    `pids`, and create_queue(), which returns the index of the new queue's leader."""
+
+    protocol = None
+
+    def start(self, directory, cleanup):
+        """Starts a new cluster in the directory. The ExitStack `cleanup` ends it."""
+        if any(map(is_listening, self.ports)):
+            raise SystemExit(f"One of the ports {self.ports} is in use.")
+        self.dir, self.cleanup, self.pids, self.options = directory, cleanup, [], {}
+        self.ca, self.key = directory / "cert.pem", directory / "key.pem"
+        request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=localhost"
+        names = "subjectAltName=DNS:localhost,IP:127.0.0.1"
+        output(*request.split(), "-addext", names, "-keyout", self.key, "-out", self.ca, stderr=subprocess.STDOUT)
+        self.launch()
+        wait_for("the nodes to listen", lambda: all(map(is_listening, self.ports)))
+
+    def spawn(self, *command, **options):
+        """Starts a process group that is killed with the cluster."""
+        with open(self.dir / "log", "ab") as log:
+            streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
+            process = subprocess.Popen(command, start_new_session=True, **streams | options)
+        self.cleanup.callback(process.wait)
+        self.cleanup.callback(os.killpg, process.pid, signal.SIGKILL)
+        return process
+
+    def generate(self, queue, first_node, **options):
+        options |= {"protocol": self.protocol, "queue": queue, "ca": self.ca, **self.options}
+        for i, pid in enumerate(self.pids):
+            options |= {f"port{i}": self.ports[(first_node + i) % 3], f"pid{i}": pid}
+        arguments = [f"{name}={value}" for name, value in options.items()]
+        timeout = TIMEOUT_S + options.get("ms", 0) / 1000
+        return json.loads(output(BUILD / "tests/bench/peers-load", *arguments, timeout=timeout))
+
+    def load(self, queue, at_follower=False, **options):
+        """Runs the generator on a new queue, and returns its result. The first clients connect to the leader."""
+        leader = self.create_queue(queue)
+        os.sync()  # Otherwise the data of the previous test would be written during this one.
+        return self.generate(queue, leader + at_follower, **options)
+
+    def throughput(self, scale):
+        """Returns the number of `messages`, their duration `us`, and the servers' `cpu_us`."""
+        self.load("warm", clients=4, window=256, messages=round(5000 * scale))
+        return self.load("rate", clients=4, window=256, ms=round(12000 * scale))
+
+
+class Holdfast(Broker):
+    protocol, ports = "holdfast", [27500, 27501, 27502]
+
+    def __init__(self, durability):
+        self.durability = durability
+
+    def local_cluster(self, command, *arguments):
+        return output(ROOT / "deploy/local-cluster", command, "--dir", self.dir / "cluster", *arguments)
+
+    def launch(self):
+        limits = ["max-messages=1000000", f"max-messages-memory={4 << 30}", "max-tasks=2000"]
+        settings = [word for limit in limits for word in ("--set", limit)]
+        self.cleanup.callback(self.local_cluster, "down")
+        cluster = json.loads(self.local_cluster("up", "--nodes", 3, "--base-port", self.ports[0], "--json", *settings))
+        self.ca, self.pids = cluster["ca"], [node["pid"] for node in cluster["nodes"]]
+        self.options = {"durability": self.durability, "queue": cluster["queue"]}
+        for role, fields in ("publisher", {}), ("subscriber", {"capacity": 256}):
+            login = {name: cluster["logins"][role][name] for name in ("username", "password")}
+            self.options[role] = json.dumps({**login, "role": role, "queuetype": "distribute", **fields})
+
+    def create_queue(self, queue):
+        """All tests use the queue of local-cluster, which each of them leaves empty."""
+        return int(self.local_cluster("leader").split()[-1]) - 1
+
+
+class Nats(Broker):
+    protocol, ports = "nats", [27201, 27202, 27203]
+
+    def __init__(self, **jetstream):
+        self.jetstream = jetstream
+
+    def launch(self):
+        routes = [f"nats-route://127.0.0.1:{port + 10}" for port in self.ports]
+        for i, port in enumerate(self.ports):
+            storage = {"store_dir": f"{self.dir}/{i}", "max_mem": 1 << 30, "max_file": 16 << 30}
+            config = {
+                "server_name": f"n{i}",
+                "listen": f"127.0.0.1:{port}",
+                "jetstream": storage | self.jetstream,
+                "tls": {"cert_file": str(self.ca), "key_file": str(self.key), "timeout": 5},
+                "cluster": {
+                    "name": "peers",
+                    "listen": f"127.0.0.1:{port + 10}",
+                    "no_advertise": True,
+                    "routes": routes,
+                },
+            }
+            path = self.dir / f"{i}.conf"
+            path.write_text(json.dumps(config, indent=1))
+            self.pids.append(self.spawn(installed("nats") / "bin/nats-server", "-c", path).pid)
+
+    def request(self, subject, body):
+        """Returns the reply to a request of the JetStream API, or None if the request failed."""
+        text = json.dumps(body)
+        with socket.create_connection(("127.0.0.1", self.ports[0]), timeout=3) as plain:
+            plain.makefile().readline()
+            with ssl.create_default_context(cafile=self.ca).wrap_socket(plain, server_hostname="localhost") as tls:
+                tls.sendall(f"CONNECT {{}}\r\nSUB r 1\r\nPUB $JS.API.{subject} r {len(text)}\r\n{text}\r\n".encode())
+                reply = next(json.loads(line) for line in tls.makefile() if line.startswith("{"))
+        return None if "error" in reply else reply
+
+    def create_queue(self, queue):
+        stream = {
+            "name": queue,
+            "subjects": [f"s.{queue}"],
+            "retention": "workqueue",
+            "storage": "file",
+            "num_replicas": 3,
+        }
+        # The default of 1,000 pending acks would throttle four consumers.
+        config = {"durable_name": "c", "ack_policy": "explicit", "ack_wait": 60 * 10**9, "max_ack_pending": 4096}
+        consumer = {"stream_name": queue, "config": config}
+        wait_for("the stream", lambda: self.request(f"STREAM.CREATE.{queue}", stream))
+        wait_for("the consumer", lambda: self.request(f"CONSUMER.DURABLE.CREATE.{queue}.c", consumer))
+        time.sleep(2)  # The other nodes need time to learn the new subjects.
+        return int(wait_for("the leader", lambda: self.request(f"STREAM.INFO.{queue}", {}))["cluster"]["leader"][1])
+
+
+class RabbitMQ(Broker):
+    protocol, ports = "rabbitmq", [27101, 27102, 27103]
+    nodes, epmd_port = [f"n{i}@localhost" for i in range(3)], 27100
+
+    def environment(self, i):
+        home = installed("rabbitmq")
+        return {
+            "PATH": f"{home}/lib/rabbitmq/sbin:{home}/bin:{os.environ['PATH']}",
+            "HOME": self.dir,
+            "LANG": "C.UTF-8",
+            "ERL_EPMD_ADDRESS": "127.0.0.1",
+            "ERL_EPMD_PORT": str(self.epmd_port),
+            "RABBITMQ_NODENAME": self.nodes[i],
+            "RABBITMQ_DIST_PORT": str(self.ports[i] + 10),
+            "RABBITMQ_CONF_ENV_FILE": os.devnull,
+            "RABBITMQ_CONFIG_FILE": self.dir / f"{i}.conf",
+            "RABBITMQ_ENABLED_PLUGINS_FILE": self.dir / "plugins",
+            "RABBITMQ_LOG_BASE": self.dir,
+            "RABBITMQ_MNESIA_BASE": self.dir / str(i),
+            "RABBITMQ_PID_FILE": self.dir / f"{i}.pid",
+            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-kernel inet_dist_use_interface {127,0,0,1}",
+            # By default, the first scheduler of every node is bound to the same core.
+            "RABBITMQ_SCHEDULER_BIND_TYPE": "u",
+        }
+
+    def launch(self):
+        (self.dir / "plugins").write_text("[].\n")
+        (self.dir / ".erlang.cookie").write_text(os.urandom(16).hex())
+        (self.dir / ".erlang.cookie").chmod(0o400)
+        self.spawn("epmd", env=self.environment(0))
+        wait_for("epmd", lambda: is_listening(self.epmd_port))
+        for i, port in enumerate(self.ports):
+            config = {
+                "listeners.tcp": "none",
+                "listeners.ssl.1": f"127.0.0.1:{port}",
+                "ssl_options.certfile": self.ca,
+                "ssl_options.keyfile": self.key,
+                "ssl_options.verify": "verify_none",
+                "log.file.level": "warning",
+                "raft.segment_max_entries": 32768,  # RabbitMQ recommends this for small messages.
+                "cluster_formation.peer_discovery_backend": "classic_config",
+                **{f"cluster_formation.classic_config.nodes.{j}": node for j, node in enumerate(self.nodes, 1)},
+            }
+            write_properties(self.dir / f"{i}.conf", config)
+            self.spawn("rabbitmq-server", env=self.environment(i))
+        self.pids = [int(wait_for("a pid file", (self.dir / f"{i}.pid").read_text)) for i in range(3)]
+
+    def create_queue(self, queue):
+        self.generate(queue, 0, messages=0)
+        command = "rabbitmqctl -q list_queues name leader online --formatter json".split()
+        found = next(q for q in json.loads(output(*command, env=self.environment(0))) if q["name"] == queue)
+        if len(found["online"]) != 3:
+            raise RuntimeError(f"the queue does not have three replicas: {found}")
+        return self.nodes.index(found["leader"])
