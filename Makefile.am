@@ -98,6 +98,7 @@ include $(srcdir)/tests/fuzz/files.mk
 include $(srcdir)/tests/bench/files.mk
 include $(srcdir)/tests/clients/files.mk
 include $(srcdir)/tests/drills/files.mk
+include $(srcdir)/tests/checks.mk
 include $(srcdir)/deploy/files.mk
 
 # Builds or lists all test programs. Use tests/run to run them.

@@ -5,7 +5,7 @@ AC_PREREQ([2.69])
 AC_INIT([holdfast], [0.1.0])
 AC_CONFIG_SRCDIR([Makefile.am])
 AC_CONFIG_AUX_DIR([build-aux])
-AM_INIT_AUTOMAKE([1.16 foreign subdir-objects no-dist -Wall -Wno-portability])
+AM_INIT_AUTOMAKE([1.16 foreign subdir-objects serial-tests tar-ustar -Wall -Wno-portability])
 AM_SILENT_RULES([yes])
 
 # Set the default CFLAGS before AC_PROG_CC, which would otherwise choose its own.
