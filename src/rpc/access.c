@@ -255,9 +255,9 @@ is_name_char(uint8_t c)
 static const char *
 parse_pattern(struct slice text, struct access_rule *rule, char *patterns)
 {
-    for (uint8_t scope = ACCESS_ONLY_QUEUES; scope <= ACCESS_ONLY_TOPICS; scope++)
+    for (int scope = ACCESS_ONLY_QUEUES; scope <= ACCESS_ONLY_TOPICS; scope++)
         if (slice_begins_with(text, scope_prefixes[scope]))
-            rule->scope = scope;
+            rule->scope = (uint8_t)scope;
     size_t prefix_size = strlen(scope_prefixes[rule->scope]);
     text = slice_of(text.data + prefix_size, text.size - prefix_size);
     if (text.size > 0 && text.data[text.size - 1] == '*') {

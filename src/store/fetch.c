@@ -30,6 +30,7 @@
  * up to this limit. */
 #define MERGE_MAX_MS  3600000
 
+/* NOLINTNEXTLINE(misc-redundant-expression) */
 _Static_assert(STORE_CHUNK_BYTES <= STORE_BUFFER_BYTES, "a chunk must fit in the read buffer");
 
 void

@@ -706,7 +706,7 @@ add_replay(struct import *x, const struct import_frame *frame)
     if (at.missed + left > 0)
         bytes_printf(&x->progress->notes,
                      "the replay into the queue '%s' has missed up to %llu messages\n", q->name,
-                     (unsigned long long)(at.missed + left));
+                     (unsigned long long)at.missed + left);
     return 0;
 }
 

@@ -86,7 +86,8 @@ command_of(const struct amqp_value *body)
         return (struct amqp_value){0};
     /* Skip the byte that introduces the section's descriptor, and then the descriptor. */
     struct slice rest = slice_of(body->encoded.data + 1, body->encoded.size - 1);
-    if (!amqp_read(&rest, &command) || !amqp_read(&rest, &command))
+    struct amqp_value descriptor;
+    if (!amqp_read(&rest, &descriptor) || !amqp_read(&rest, &command))
         return (struct amqp_value){0};
     return command;
 }

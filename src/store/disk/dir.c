@@ -24,6 +24,7 @@
  * cache costs more CPU time than direct I/O. */
 #define DIRECT_BYTES     (128u << 10)
 
+/* NOLINTNEXTLINE(misc-redundant-expression) */
 _Static_assert(ARCHIVE_SEGMENT_BYTES == BACKLOG_SEGMENT_BYTES,
                "write_file() uses one size to recognize a complete segment");
 
