@@ -193,15 +193,13 @@ async function sqsConsumeLoop() {
 sqsConsumeLoop().catch((error) => errors.push(`sqs consumer: ${error.message}`));
 
 // rhea reconnects by itself, and the application sends an unsettled message again.
-const amqp = rhea
-  .create_container()
-  .connect({
-    host: "127.0.0.1",
-    port: dns.amqp.port,
-    username: key.id,
-    password: key.secret,
-    max_reconnect_delay: 1000,
-  });
+const amqp = rhea.create_container().connect({
+  host: "127.0.0.1",
+  port: dns.amqp.port,
+  username: key.id,
+  password: key.secret,
+  max_reconnect_delay: 1000,
+});
 const sender = amqp.open_sender(`queues/${QUEUE}`);
 amqp
   .open_receiver({ source: `queues/${QUEUE}`, credit_window: 0, autoaccept: false })

@@ -238,18 +238,16 @@ async function underLoad(action) {
     for (; !isOver; count++) await Promise.all([once(), sleep(20)]);
   };
   const [username, password] = key().split(":");
-  const amqp = rhea
-    .create_container()
-    .connect({
-      transport: "tls",
-      host: name(2),
-      servername: name(2),
-      port: 5671,
-      ca: ca(),
-      username,
-      password,
-      reconnect: false,
-    });
+  const amqp = rhea.create_container().connect({
+    transport: "tls",
+    host: name(2),
+    servername: name(2),
+    port: 5671,
+    ca: ca(),
+    username,
+    password,
+    reconnect: false,
+  });
   const sender = amqp.open_sender("orders");
   await once(sender, "sendable");
   const lost = once(amqp, "disconnected").then(() => assert.ok(isOver, "the AMQP connection was closed"));

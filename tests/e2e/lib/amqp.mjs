@@ -101,16 +101,14 @@ export class Connection extends Endpoint {
         c.ticket = ticket;
       }));
     if (secure && !key) (options.sasl_mechanisms = rhea.sasl.client_mechanisms()).enable_external();
-    c.rhea = rhea
-      .create_container()
-      .connect({
-        reconnect: false,
-        tcp_no_delay: true,
-        username: key?.id,
-        password: key?.secret,
-        connection_details: () => ({ connect }),
-        ...options,
-      });
+    c.rhea = rhea.create_container().connect({
+      reconnect: false,
+      tcp_no_delay: true,
+      username: key?.id,
+      password: key?.secret,
+      connection_details: () => ({ connect }),
+      ...options,
+    });
     c.rhea.on("connection_open", () => c.wake());
     for (const event of ["connection_error", "connection_close", "disconnected"])
       c.rhea.on(event, ({ error }) => c.end(c.rhea.error ?? error));
