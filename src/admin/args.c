@@ -12,19 +12,6 @@
 #include <time.h>
 
 bool
-command_read_number(const char *text, uint64_t *ret_number)
-{
-    uint64_t number = 0;
-    for (const char *p = text; *p != '\0'; p++) {
-        if (*p < '0' || *p > '9' || number >= RECORD_NUMBER_LIMIT / 10)
-            return false;
-        number = number * 10 + (uint64_t)(*p - '0');
-    }
-    *ret_number = number;
-    return number > 0;
-}
-
-bool
 command_read_id(const char *text, struct uuid *ret_id)
 {
     return uuid_parse(slice_from_text(text), ret_id) == ST_OK;

@@ -73,9 +73,6 @@ void command_login_name(const char *queue,
 uint64_t command_integer(const char *text);
 /* Parses a UUID. Returns false if text is not a UUID. */
 bool command_read_id(const char *text, struct uuid *ret_id);
-/* Parses a positive decimal integer. Returns false if text is malformed, zero or not
- * below RECORD_NUMBER_LIMIT. */
-bool command_read_number(const char *text, uint64_t *ret_number);
 /* Parses a time in a format of base/text/calendar.h into milliseconds since 1970. On the
  * leader, relative times use cluster time. The result is 0 only if text is NULL. On
  * failure, sends an error reply, frees the command and returns false. */

@@ -57,11 +57,14 @@ put_parameter(struct json_writer *w, const struct parameter *p)
 {
     bool is_number = p->type == TYPE_NUMBER;
     json_object_begin(w, p->name);
-    put_type(w, p->schema != NULL      ? p->schema
-                : p->choices != NULL   ? p->choices
-                : p->type == TYPE_FLAG ? "boolean"
-                : is_number            ? "integer"
-                                       : "string");
+    if (parameter_unit(p) != UNIT_NONE)
+        json_put_raw(w, "type", slice_from_text("[\"integer\",\"string\"]"));
+    else
+        put_type(w, p->schema != NULL      ? p->schema
+                    : p->choices != NULL   ? p->choices
+                    : p->type == TYPE_FLAG ? "boolean"
+                    : is_number            ? "integer"
+                                           : "string");
     if (p->max != 0) {
         json_put_u64(w, is_number ? "minimum" : "minLength", p->min);
         json_put_u64(w, is_number ? "maximum" : "maxLength", p->max);

@@ -34,6 +34,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/text/nearest.c src/base/text/nearest.h \
 	src/base/text/plural.h \
 	src/base/text/printable.c src/base/text/printable.h \
+	src/base/text/quantity.c src/base/text/quantity.h \
 	src/base/text/text.c src/base/text/text.h
 
 # built.h is checked on every run of make but rewritten only if the version has changed. A change recompiles one file

@@ -3,11 +3,9 @@
 
 #include "base/text/nearest.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 static const struct parameter OPTIONS[OPTION_IDS] = {
@@ -64,13 +62,15 @@ options_fail(char ret_error[OPTIONS_ERROR_BYTES], const char *format, ...)
     return false;
 }
 
-bool
-option_read_number(const char *text, uint64_t *ret_number)
+enum unit
+parameter_unit(const struct parameter *p)
 {
-    char *end = NULL;
-    errno = 0;
-    *ret_number = strtoull(text, &end, 10);
-    return text[0] >= '0' && text[0] <= '9' && errno == 0 && *end == '\0';
+    if (p->kind != PARAMETER_OPTION || p->type != TYPE_NUMBER)
+        return UNIT_NONE;
+    return strcmp(p->value, "SECS") == 0    ? UNIT_SECS
+           : strcmp(p->value, "DAYS") == 0  ? UNIT_DAYS
+           : strcmp(p->value, "BYTES") == 0 ? UNIT_BYTES
+                                            : UNIT_NONE;
 }
 
 /* Returns true if text is one of the alternatives in choices, such as "a|b|c". */
@@ -95,15 +95,15 @@ parameter_check(const struct parameter *p, const char *text, char ret_error[OPTI
     uint64_t amount = strlen(text);
     if (p->choices != NULL && !is_choice(p->choices, text))
         return options_fail(ret_error, "%s%s takes %s", dashes, name, p->choices);
-    if ((p->type != TYPE_NUMBER || option_read_number(text, &amount)) && amount >= p->min &&
-        (p->max == 0 || amount <= p->max))
+    if ((p->type != TYPE_NUMBER ||
+         quantity_parse(slice_from_text(text), parameter_unit(p), &amount)) &&
+        amount >= p->min && (p->max == 0 || amount <= p->max))
         return true;
     if (p->type != TYPE_NUMBER)
         return options_fail(ret_error, "%s%s takes a text of %" PRIu64 " to %" PRIu64 " bytes",
                             dashes, name, p->min, p->max);
-    return options_fail(ret_error, "%s%s takes an integer from %" PRIu64 " to %" PRIu64 "%s",
-                        dashes, name, p->min, p->max,
-                        strcmp(p->value, "SECS") == 0 ? ", in seconds" : "");
+    return options_fail(ret_error, "%s%s takes %s", dashes, name,
+                        quantity_describe(p->min, p->max, parameter_unit(p)).text);
 }
 
 /* Returns the separator of a list option, which is a comma for "NAME,..." and a space
@@ -122,7 +122,7 @@ set_value(struct options *o, const struct parameter *p, const char *text, char *
     if (!parameter_check(p, text, error))
         return false;
     if (p->type == TYPE_NUMBER)
-        return option_read_number(text, field);
+        return quantity_parse(slice_from_text(text), parameter_unit(p), field);
     if (o->given[p->id] && list_separator(p) != '\0') {
         char *joined = o->lists + o->lists_used;
         size_t left = sizeof o->lists - o->lists_used;

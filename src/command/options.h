@@ -4,6 +4,7 @@
 #define HF_COMMAND_OPTIONS_H
 
 #include "base/bytes.h"
+#include "base/text/quantity.h"
 
 #define OPTIONS_ERROR_BYTES 512
 
@@ -100,8 +101,9 @@ const char *option_text(const struct options *o, enum option_id id);
  * program is SCOPE_CLI or SCOPE_SERVER. */
 const struct parameter *option_find(struct slice name, enum option_scope program);
 
-/* Parses a decimal integer without a sign. Returns false if text is not one. */
-bool option_read_number(const char *text, uint64_t *ret_number) MUST_USE;
+/* Returns the unit of an option with the placeholder SECS, DAYS or BYTES. Returns UNIT_NONE for
+ * any other parameter. */
+enum unit parameter_unit(const struct parameter *p);
 
 #define FILTER_TEXT "text="
 

@@ -8,6 +8,7 @@
 #include "base/file.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/text/quantity.h"
 #include "cluster/address.h"
 #include "protocol/websocket/handshake.h"
 
@@ -144,18 +145,11 @@ fail(struct reading *r, const char *format, const char *name, const char *value)
     return false;
 }
 
-bool
-config_parse_number(const char *text, uint64_t *ret_value)
+static bool
+parse_number(const struct key *key, const char *text, uint64_t *ret_value)
 {
-    char *end = NULL;
-    if (text[0] < '0' || text[0] > '9')
-        return false;
-    errno = 0;
-    unsigned long long v = strtoull(text, &end, 10);
-    if (errno != 0 || *end != '\0')
-        return false;
-    *ret_value = v;
-    return true;
+    return quantity_parse(slice_from_text(text), quantity_unit_of(key->name), ret_value) &&
+           *ret_value >= key->min && *ret_value <= key->max;
 }
 
 static bool
@@ -211,8 +205,8 @@ parse_members(struct rlog_members *members, char *text)
             return false;
         *equals = '\0';
         const char *address = trim(equals + 1);
-        if (!config_parse_number(trim(item), &m.id) || m.id == 0 || !config_is_address(address) ||
-            strlen(address) >= sizeof m.address)
+        if (!quantity_parse_integer(trim(item), &m.id) || m.id == 0 ||
+            !config_is_address(address) || strlen(address) >= sizeof m.address)
             return false;
         for (uint32_t i = 0; i < members->count; i++)
             if (members->members[i].id == m.id)
@@ -256,9 +250,8 @@ reject_value(struct reading *r, const struct key *key, const char *value)
     (void)fail(r, "%s: invalid value '%s'", key->name, value);
     size_t used = strlen(r->what);
     if (is_first && key->type == KEY_NUMBER)
-        (void)snprintf(r->what + used, sizeof r->what - used,
-                       ": expected an integer from %llu to %llu", (unsigned long long)key->min,
-                       (unsigned long long)key->max);
+        (void)snprintf(r->what + used, sizeof r->what - used, ": expected %s",
+                       quantity_describe(key->min, key->max, quantity_unit_of(key->name)).text);
     else if (is_first)
         (void)snprintf(r->what + used, sizeof r->what - used, ": expected %s", wanted[key->type]);
     return false;
@@ -376,8 +369,7 @@ set_key(struct reading *r, const struct key *key, const char *value)
                                               : true;
         break;
     case KEY_NUMBER:
-        is_valid = config_parse_number(value, field) && *(uint64_t *)field >= key->min &&
-                   *(uint64_t *)field <= key->max;
+        is_valid = parse_number(key, value, field);
         break;
     case KEY_SWITCH:
         is_valid = parse_switch(value, field);
@@ -425,7 +417,7 @@ set_setting(struct reading *r, const char *name, const char *value)
         /* The configuration file may specify a higher value than clients can set. */
         const struct key key = {
             .name = name, .type = KEY_NUMBER, .min = 1, .max = setting_hard_max(id)};
-        if (!config_parse_number(value, &number) || number < key.min || number > key.max)
+        if (!parse_number(&key, value, &number))
             return reject_value(r, &key, value);
     }
     r->config->settings[id] = number;
@@ -707,7 +699,7 @@ complete_metrics_listen(struct config *c)
 {
     uint64_t port;
     char text[32];
-    if (c->metrics_listen == NULL || !config_parse_number(c->metrics_listen, &port) ||
+    if (c->metrics_listen == NULL || !quantity_parse_integer(c->metrics_listen, &port) ||
         strlen(c->metrics_listen) > PORT_DIGITS_MAX)
         return;
     (void)snprintf(text, sizeof text, "127.0.0.1:%s", c->metrics_listen);

@@ -146,9 +146,6 @@ enum status config_boot_id(const char *file, char *out, size_t size) MUST_USE;
 
 /* --- Helpers --- */
 
-/* Parses an unsigned decimal integer. Returns false if text contains anything else or
- * the value overflows. */
-bool config_parse_number(const char *text, uint64_t *ret_value) MUST_USE;
 
 /* Splits an access key of the form "ID:SECRET" into slices that borrow from text. Returns
  * false if the id or the secret is empty, is too long or has an invalid character. */

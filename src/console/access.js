@@ -84,12 +84,12 @@ function openRotateDialog(name) {
   // The signed-in key needs a grace period in which both secrets are valid. Otherwise the user could be signed out
   // before the new secret is displayed.
   const isOwn = name === self.id;
-  async function rotate({ minutes }) {
-    const key = await runCommand("key/rotate", { name, keep: minutes * 60 || undefined });
+  async function rotate({ keep }) {
+    const key = await runCommand("key/rotate", { name, keep: keep === "0" && !isOwn ? undefined : keep });
     showSecret(key);
     if (isOwn) storeKey(name, key.secret);
   }
-  const minutes = { name: "minutes", type: "number", min: isOwn ? 1 : 0, value: 60, required: true, autofocus: true };
+  const keep = { name: "keep", value: "1h", required: true, autofocus: true };
   openDialog({
     title: `New secret for ${name}`,
     view: () =>
@@ -97,9 +97,9 @@ function openRotateDialog(name) {
         "Rotate the secret",
         rotate,
         field(
-          "Grace period in minutes",
-          minutes,
-          "The old secret remains valid for this time, so that you can update the programs that use the key.",
+          "Grace period",
+          keep,
+          `The old secret remains valid for this time, such as ${isOwn ? "" : "0, "}30m or 7d, so that you can update the programs that use the key.`,
         ),
       ),
   });

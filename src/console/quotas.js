@@ -40,7 +40,7 @@ export async function openQuotaDialog(name) {
         save,
         h(
           "p",
-          "Enter a number or unlimited, or leave a field empty for its default. ",
+          "Enter a number, a size such as 10GiB, or unlimited, or leave a field empty for its default. ",
           "The default auto allows nine tenths of what other keys have left. ",
           `The connections and rejections are those of node ${node} only.`,
         ),

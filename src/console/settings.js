@@ -1,7 +1,6 @@
 // The settings of a queue. The most important settings are always shown, and the others on request.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
-import { number } from "./format.js";
 import { button, field, form, localButton, section, selectField } from "./parts.js";
 import { closeDialog, draw, openDialog, showToast } from "./screen.js";
 
@@ -15,35 +14,23 @@ const MAIN_SETTINGS = [
   "key-mode",
 ];
 
-/** Returns the text for a setting's current value, or for another value of that setting. */
-function shown(setting, value = setting.value) {
-  if (setting.max_is_unlimited && value >= setting.max) return "unlimited";
-  return typeof value === "number" ? number(value) : value || "none";
-}
+const shown = ({ text }) => text || "none";
 
-function valueField({ value, min, max, words, max_is_unlimited }) {
+/** Returns the input for a setting. The server parses the units and checks the range. */
+function valueField({ text, range, words, max_is_unlimited }) {
   const common = { name: "value", autofocus: true };
-  if (words) return selectField("Value", common, words, value);
-  if (typeof value !== "number") return field("Value", { ...common, value });
-  if (max_is_unlimited)
-    return field(
-      "Value",
-      { ...common, value: value >= max ? "unlimited" : value, required: true },
-      `A number from ${number(min)}, or "unlimited".`,
-    );
-  return field(
-    "Value",
-    { ...common, value, type: "number", min, max, required: true },
-    `From ${number(min)} to ${number(max)}.`,
-  );
+  if (words) return selectField("Value", common, words, text);
+  if (!range) return field("Value", { ...common, value: text });
+  const hint = `Enter ${range}${max_is_unlimited ? ', or "unlimited"' : ""}.`;
+  return field("Value", { ...common, value: text, required: true }, hint);
 }
 
 function openSettingDialog(queue, setting) {
   const { name } = setting;
   async function save({ value = "" }) {
-    const { settings, before } = await runCommand("queue/set", { name: queue, settings: { [name]: value } });
+    await runCommand("queue/set", { name: queue, settings: { [name]: value } });
     closeDialog();
-    showToast(`${name} is now ${shown(setting, settings[name])}. It was ${shown(setting, before[name])}.`);
+    showToast(`${name} is now ${value || "none"}. It was ${shown(setting)}.`);
   }
   openDialog({
     title: `Change ${name} of ${queue}`,

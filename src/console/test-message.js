@@ -3,8 +3,10 @@ import { sendAdminRequest, may } from "./api.js";
 import { h } from "./dom.js";
 import { now, route, topicName } from "./format.js";
 import { followMessage, messageHistory, describeState } from "./message.js";
-import { buttonRow, closeButton, field, form } from "./parts.js";
+import { buttonRow, closeButton, field, form, selectField } from "./parts.js";
 import { closeDialog, openDialog, showToast } from "./screen.js";
+
+const UNIT_SECS = { seconds: 1, minutes: 60, hours: 3600, days: 86400 };
 
 function watchMessage(id, queue) {
   // A fast consumer may acknowledge the message before the first poll, so start with a placeholder.
@@ -25,9 +27,14 @@ function watchMessage(id, queue) {
 }
 
 export function openTestMessageDialog(name, { isTopic = false } = {}) {
-  async function send({ body = "", delay, ...labels }) {
+  async function send({ body = "", delay, unit, ...labels }) {
     const target = isTopic ? topicName(name) : name;
-    const { id } = await sendAdminRequest(target, { cmd: "addmsg", body, delay: delay && Number(delay), ...labels });
+    const { id } = await sendAdminRequest(target, {
+      cmd: "addmsg",
+      body,
+      delay: delay && delay * UNIT_SECS[unit],
+      ...labels,
+    });
     if (!isTopic && may(name, "inspect", "manage")) return watchMessage(id, name);
     closeDialog();
     showToast(`Accepted as ${id}.`);
@@ -44,10 +51,11 @@ export function openTestMessageDialog(name, { isTopic = false } = {}) {
           "Body",
           h("textarea", { name: "body", rows: 5, autofocus: true, spellcheck: "false" }, '{"test":true}'),
         ),
+        field("Message key (optional)", { name: "publisherkey" }),
         h(
           "div.pair",
-          field("Message key (optional)", { name: "publisherkey" }),
-          field("Delay in seconds (optional)", { name: "delay", type: "number", min: 0 }),
+          field("Delay (optional)", { name: "delay", type: "number", min: 0 }),
+          selectField("Unit", { name: "unit" }, Object.keys(UNIT_SECS), "seconds"),
           isTopic && [field("Kind (optional)", { name: "kind" }), field("Subject (optional)", { name: "topic" })],
         ),
       ),

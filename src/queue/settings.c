@@ -8,10 +8,10 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "base/text/quantity.h"
 #include "queue/number.h"
 
 #include <assert.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -303,20 +303,6 @@ setting_value_name(enum setting_id id, uint64_t value)
     return word == NULL ? slice_of(NULL, 0) : slice_from_text(word);
 }
 
-static bool
-parse_number(struct slice text, uint64_t *ret_value)
-{
-    uint64_t number = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t c = text.data[i];
-        if (c < '0' || c > '9' || number > UINT64_MAX / 10 - 1)
-            return false;
-        number = number * 10 + (c - '0');
-    }
-    *ret_value = number;
-    return text.size > 0;
-}
-
 enum status
 setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
 {
@@ -325,7 +311,7 @@ setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
         slice_equal(text, slice_from_text(SETTING_UNLIMITED))) {
         value = table[id].max;
     } else if (words[id][0] == NULL) {
-        if (!parse_number(text, &value))
+        if (!quantity_parse(text, quantity_unit_of(table[id].name), &value))
             return ST_INVALID;
     } else {
         while (value < WORDS_MAX && !slice_equal(text, setting_value_name(id, value)))
@@ -343,8 +329,8 @@ setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
     size_t size = 0;
     if (words[id][0] == NULL) {
         (void)snprintf(
-            ret_text, SETTING_RANGE_BYTES, "not an integer from %" PRIu64 " to %" PRIu64 "%s",
-            table[id].min, table[id].max,
+            ret_text, SETTING_RANGE_BYTES, "not %.76s%s",
+            quantity_describe(table[id].min, table[id].max, quantity_unit_of(table[id].name)).text,
             setting_is_unlimited(id, table[id].max) ? " or '" SETTING_UNLIMITED "'" : "");
         return;
     }

@@ -4,6 +4,7 @@
 
 #include "base/exit_code.h"
 #include "base/mem.h"
+#include "base/text/quantity.h"
 #include "server/dev_internal.h"
 #include "server/server.h"
 
@@ -66,7 +67,7 @@ parse_port(struct dev *d, struct parsing *p, const char *text)
         size_t size = strlen(DEV_PORTS[id].name);
         uint64_t port;
         if (strncmp(text, DEV_PORTS[id].name, size) == 0 && text[size] == '=' &&
-            config_parse_number(text + size + 1, &port) && port <= UINT16_MAX) {
+            quantity_parse_integer(text + size + 1, &port) && port <= UINT16_MAX) {
             d->ports[id] = (uint16_t)port;
             p->has_port[id] = true;
             return true;
@@ -90,7 +91,7 @@ parse_option(struct dev *d, struct parsing *p, int option, const char *word)
         d->key_option = optarg;
         return true;
     case 'b':
-        return (config_parse_number(optarg, &p->base_port) && p->base_port <= BASE_PORT_MAX) ||
+        return (quantity_parse_integer(optarg, &p->base_port) && p->base_port <= BASE_PORT_MAX) ||
                dev_fail("--base-port %s: expected a number from 0 to %d", optarg, BASE_PORT_MAX);
     case 'p':
         return parse_port(d, p, optarg);

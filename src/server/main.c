@@ -24,6 +24,7 @@
 #include "base/assert_hook.h"
 #include "base/container/map.h"
 #include "base/log.h"
+#include "base/text/quantity.h"
 #include "base/version.h"
 #include "metrics/process.h"
 #include "offline/check_config.h"

@@ -361,6 +361,11 @@ describe("the console", () => {
     await tab.examineIfFull("setting");
     await tab.answer("Save");
     assert.equal(first.show().settings["max-deliveries"], 42);
+
+    await tab.click("Change ack-timeout-secs, now 0");
+    await tab.fill({ Value: "1h" });
+    await tab.answer("Save");
+    assert.equal(first.show().settings["ack-timeout-secs"], 3600);
   });
 
   it("counts a replay before it starts, shows its task, and stops it", async () => {

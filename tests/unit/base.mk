@@ -23,6 +23,7 @@ tests_unit_test_base_SOURCES = \
 	tests/unit/base/test_mask.c \
 	tests/unit/base/test_mem.c \
 	tests/unit/base/test_printable.c \
+	tests/unit/base/test_quantity.c \
 	tests/unit/base/test_status.c \
 	tests/unit/base/test_text.c \
 	tests/unit/base/test_text_json.c \

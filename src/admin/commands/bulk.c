@@ -9,6 +9,7 @@
 #include "admin/authz.h"
 #include "base/json/json.h"
 #include "base/mem.h"
+#include "base/text/quantity.h"
 #include "broker/admin/operate.h"
 #include "broker/delivery/dead_letters.h"
 #include "queue/message/bulk.h"
@@ -48,9 +49,8 @@ read_reason(struct bulk *bulk, const char *value)
 static bool
 read_older(struct bulk *bulk, const char *value, uint64_t now_ms)
 {
-    char *end = NULL;
-    unsigned long long secs = strtoull(value, &end, 10);
-    if (value[0] < '0' || value[0] > '9' || *end != '\0' || secs == 0 ||
+    uint64_t secs = 0;
+    if (!quantity_parse(slice_from_text(value), UNIT_SECS, &secs) || secs == 0 ||
         secs > RECORD_TIME_LIMIT / 1000)
         return false;
     bulk->before_ms = 1000 * secs < now_ms ? now_ms - 1000 * secs : 1;
@@ -108,7 +108,7 @@ command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filt
                  bulk->states == BULK_STATE_DEAD
                      ? "--filter takes a comma-separated list of "
                        "reason=nack|moved|damaged|attempts, key=PUBLISHERKEY, "
-                       "older=SECONDS and text=TEXT, where text= must be last"
+                       "older=DURATION and text=TEXT, where text= must be last"
                      : "--filter takes key=PUBLISHERKEY");
     return false;
 }

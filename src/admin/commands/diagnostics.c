@@ -12,6 +12,7 @@
 #include "admin/commands/table.h"
 #include "admin/commands/tags.h"
 #include "admin/commands/task.h"
+#include "base/text/quantity.h"
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
 #include "diagnostics/browse.h"
@@ -250,6 +251,7 @@ put_setting(const struct command *command,
     json_object_begin(w, NULL);
     json_put_string(w, "name", info->name);
     json_put_string(w, "help", info->help);
+    json_put_string(w, "text", text);
     json_array_begin(w, "protocols");
     for (enum setting_protocol p = 0; p < SETTING_PROTOCOLS; p++)
         if (info->protocols >> p & 1)
@@ -268,6 +270,8 @@ put_setting(const struct command *command,
         json_put_u64(w, "value", value);
         json_put_u64(w, "min", info->min);
         json_put_u64(w, "max", info->max);
+        json_put_string(w, "range",
+                        quantity_describe(info->min, info->max, quantity_unit_of(info->name)).text);
         if (setting_is_unlimited(id, info->max))
             json_put_bool(w, "max_is_unlimited", true);
     }

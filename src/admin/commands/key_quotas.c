@@ -1,6 +1,7 @@
 /* Parses and displays the quotas of access keys. */
 #include "admin/commands/key_quotas.h"
 
+#include "base/text/quantity.h"
 #include "broker/tenant/quota.h"
 #include "node/parts.h"
 
@@ -17,19 +18,14 @@ find_quota(struct slice name)
 }
 
 static bool
-parse_value(const char *text, uint64_t *ret_value)
+parse_value(const char *text, enum unit unit, uint64_t *ret_value)
 {
-    int64_t number = 0;
     if (strcmp(text, "auto") == 0)
         *ret_value = QUOTA_AUTO;
     else if (strcmp(text, "unlimited") == 0)
         *ret_value = QUOTA_UNLIMITED;
-    else if (text[0] != '\0' && text[strspn(text, "0123456789")] == '\0' &&
-             json_plain_integer(slice_from_text(text), &number) == ST_OK &&
-             (uint64_t)number <= QUOTA_MAX)
-        *ret_value = (uint64_t)number;
     else
-        return false;
+        return quantity_parse(slice_from_text(text), unit, ret_value) && *ret_value <= QUOTA_MAX;
     return true;
 }
 
@@ -57,11 +53,11 @@ key_quotas_read(struct command *command, struct quotas *quotas)
             fail_unknown(command, word);
             return false;
         }
-        if (!parse_value(word + size + 1, &value)) {
-            command_fail(command, EXIT_USAGE,
-                         "%s: '%.100s' is not valid: use auto, unlimited or an integer "
-                         "from 0 to %" PRIu64,
-                         quota_info(id)->name, word + size + 1, QUOTA_MAX);
+        enum unit unit = quota_info(id)->is_bytes ? UNIT_BYTES : UNIT_NONE;
+        if (!parse_value(word + size + 1, unit, &value)) {
+            command_fail(
+                command, EXIT_USAGE, "%s: '%.100s' is not valid: use auto, unlimited or %s",
+                quota_info(id)->name, word + size + 1, quantity_describe(0, QUOTA_MAX, unit).text);
             return false;
         }
         quota_set(quotas, id, value);

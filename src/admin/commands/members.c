@@ -11,6 +11,7 @@
 #include "base/file.h"
 #include "base/json/json.h"
 #include "base/log.h"
+#include "base/text/quantity.h"
 #include "broker/admin/audit.h"
 #include "cluster/address.h"
 #include "raft/change.h"
@@ -316,7 +317,7 @@ members_reply_removed(struct command *command)
     const struct rlog_status nobody = {.id = 0};
     if (command->argc <= 2 || strcmp(command->argv[0], "cluster") != 0 ||
         strcmp(command->argv[1], "remove") != 0 ||
-        !command_read_number(command->argv[2], &change.id) ||
+        !quantity_parse_integer(command->argv[2], &change.id) ||
         change.id != command->node->config->node_id)
         return false;
     print_change(command, &nobody, &change, NULL, RLOG_CHANGE_DONE);

@@ -8,6 +8,7 @@
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
 #include "base/text/plural.h"
+#include "base/text/quantity.h"
 #include "broker/admin/metadata.h"
 #include "broker/delivery/retry.h"
 #include "broker/topic/topics.h"
@@ -32,7 +33,8 @@ command_format_setting(const struct state *s,
         (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%.*s", (int)word.size,
                        (const char *)word.data);
     } else {
-        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%llu", (unsigned long long)value);
+        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%s",
+                       quantity_format(value, quantity_unit_of(setting_info(id)->name)).text);
     }
 }
 

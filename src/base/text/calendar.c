@@ -2,6 +2,8 @@
  * the end. */
 #include "base/text/calendar.h"
 
+#include "base/text/quantity.h"
+
 #include <string.h>
 
 #define SECOND_MS    INT64_C(1000)
@@ -12,7 +14,7 @@
 #define ERA_DAYS     146097
 #define DAYS_TO_1970 719468 /* The days from 1 March of the year 0 to 1 January 1970. */
 #define DIGITS       "0123456789"
-/* The maximum number of digits in one number of a time or duration. */
+/* The maximum number of digits in one number of a time. */
 #define DIGITS_MAX   9
 
 static bool
@@ -113,33 +115,21 @@ parse_date(struct scan *s)
     return ms;
 }
 
-/* Parses a duration in which each unit appears at most once, in descending order. */
-static int64_t
-parse_duration(struct scan *s)
-{
-    static const int64_t units_ms[] = {DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS};
-    int64_t ms = 0;
-    for (size_t i = 0; i < sizeof units_ms / sizeof units_ms[0]; i++) {
-        size_t digits = strspn(s->at, DIGITS);
-        if (s->at[digits] != "dhms"[i])
-            continue;
-        ms += parse_number(s, digits, 0, UINT32_MAX) * units_ms[i];
-        s->at++;
-    }
-    return ms;
-}
-
 enum status
 calendar_parse(const char *text, uint64_t now_ms, uint64_t *ret_ms)
 {
     struct scan s = {.at = text};
-    int64_t ms = (int64_t)now_ms - parse_duration(&s);
-    const char *end = s.at == text ? "now" : " ago";
-    if (s.at == text && strcmp(text, end) != 0) {
-        ms = parse_date(&s);
-        end = "";
+    size_t size = strcspn(text, " ");
+    uint64_t ago_ms = 0;
+    /* A relative time has no default unit, so "5 ago" is invalid. */
+    bool is_relative = strcmp(text + size, " ago") == 0 && strspn(text, DIGITS) < size &&
+                       quantity_parse(slice_of(text, size), UNIT_MS, &ago_ms) && ago_ms <= now_ms;
+    if (is_relative || strcmp(text, "now") == 0) {
+        *ret_ms = now_ms - ago_ms;
+        return ST_OK;
     }
-    if (s.is_bad || strcmp(s.at, end) != 0 || ms < 0)
+    int64_t ms = parse_date(&s);
+    if (s.is_bad || *s.at != '\0' || ms < 0)
         return ST_INVALID;
     *ret_ms = (uint64_t)ms;
     return ST_OK;

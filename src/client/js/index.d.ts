@@ -89,12 +89,12 @@ export interface Settings {
   /** The number of retries after which a message is dead-lettered. The default is 20, and 0 means no limit. */
   maxRetries?: number;
   /** The delay of the first retry. It doubles with each retry, up to `retryDelayMaxSecs`. */
-  retryDelaySecs?: number;
-  retryDelayMaxSecs?: number;
+  retryDelaySecs?: number | string;
+  retryDelayMaxSecs?: number | string;
   /** The server revokes a message that has been in flight for this long. The default is 0, which means never. */
-  ackTimeoutSecs?: number;
+  ackTimeoutSecs?: number | string;
   /** The server disconnects a consumer that has sent no heartbeat for this long. The default is 300. */
-  consumerTimeoutSecs?: number;
+  consumerTimeoutSecs?: number | string;
   /** The durability of messages that specify none. The default is 2. */
   defaultDurability?: 0 | 1 | 2;
   /** With `ordered`, the messages of one message key are handled one at a time and in order. */

@@ -2,6 +2,7 @@
  * requests of the base protocol. The server therefore allows exactly what it allows for
  * those requests. The output uses the field names of the server's own commands. */
 #include "base/text/nearest.h"
+#include "base/text/quantity.h"
 #include "base/text/text.h"
 #include "ctl/commands/admin.h"
 #include "ctl/transport/login.h"
@@ -41,6 +42,18 @@ is_unlimited(const struct json_member *m)
             slice_equal(value_of(m), slice_from_text("1099511627776"))) ||
            (slice_equal(m->key, slice_from_text("max-messages-memory")) &&
             slice_equal(value_of(m), slice_from_text("70368744177664")));
+}
+
+/* Appends a value, and gives a duration or size the unit that the server's commands use. */
+static void
+print_value(struct bytes *text, const char *name, struct slice value)
+{
+    enum unit unit = quantity_unit_of(name);
+    uint64_t number = 0;
+    if (quantity_parse(value, unit, &number))
+        bytes_put_text(text, quantity_format(number, unit).text);
+    else
+        bytes_put_slice(text, value);
 }
 
 /* Logs in to the named queue and stores its getcfg reply in `a`. The name overrides the
@@ -87,8 +100,9 @@ print_settings(const struct admin *a, const char *queue)
             value = slice_of(value.data + 1, value.size - 2);
         if (is_unlimited(m))
             value = slice_from_text("unlimited");
-        bytes_printf(&text, "\n%-28s %.*s%s", (const char *)name.data, (int)value.size,
-                     (const char *)value.data, is_writable(m) ? "" : " (read-only)");
+        bytes_printf(&text, "\n%-28s ", (const char *)name.data);
+        print_value(&text, (const char *)name.data, value);
+        bytes_put_text(&text, is_writable(m) ? "" : " (read-only)");
         bytes_fini(&name);
     }
     json_object_end(&w);
@@ -138,6 +152,12 @@ new_value(const char *name)
     return name + strlen(name) + 1;
 }
 
+static bool
+parse_new_value(const char *name, uint64_t *ret_value)
+{
+    return quantity_parse(slice_from_text(new_value(name)), quantity_unit_of(name), ret_value);
+}
+
 /* Reports a name that is not in the getcfg reply, and suggests the closest one. */
 static enum ctl_exit
 refuse_unknown(const struct admin *a, const char *name)
@@ -159,22 +179,26 @@ static enum ctl_exit
 check_change(const struct admin *a, const char *name)
 {
     const struct json_member *m = json_find(&a->fields, name);
-    int64_t number;
+    uint64_t number;
     if (!is_setting(m))
         return refuse_unknown(a, name);
     if (!is_writable(m))
         return ctl_fail(a->options, CTL_REFUSED,
                         "%s is read-only over wss: use --socket or an https URL", name);
-    if (json_plain_integer(slice_from_text(new_value(name)), &number) != ST_OK)
-        return ctl_fail(a->options, CTL_USAGE, "%s: '%s' is not an integer", name, new_value(name));
+    if (!parse_new_value(name, &number))
+        return ctl_fail(
+            a->options, CTL_USAGE,
+            "%s: '%s' is not an integer with an optional unit, such as 90, 1h or 256KiB", name,
+            new_value(name));
     return CTL_DONE;
 }
 
 static void
 put_new_values(struct json_writer *w, int argc, char **argv)
 {
-    for (int i = 1; i < argc; i++)
-        json_put_raw(w, argv[i], slice_from_text(new_value(argv[i])));
+    uint64_t number = 0;
+    for (int i = 1; i < argc && parse_new_value(argv[i], &number); i++)
+        json_put_u64(w, argv[i], number);
 }
 
 /* Sends setcfg, and prints the new values with the old ones from the getcfg reply in
@@ -196,8 +220,10 @@ change_settings(struct admin *a, int argc, char **argv)
     for (int i = 1; i < argc; i++) {
         struct slice old = value_of(json_find(&a->fields, argv[i]));
         json_put_raw(&w, argv[i], old);
-        bytes_printf(&text, "%s%-28s %s, was %.*s", i > 1 ? "\n" : "", argv[i], new_value(argv[i]),
-                     (int)old.size, (const char *)old.data);
+        bytes_printf(&text, "%s%-28s ", i > 1 ? "\n" : "", argv[i]);
+        print_value(&text, argv[i], slice_from_text(new_value(argv[i])));
+        bytes_put_text(&text, ", was ");
+        print_value(&text, argv[i], old);
     }
     json_object_end(&w);
     json_object_end(&w);

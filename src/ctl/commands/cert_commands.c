@@ -3,6 +3,7 @@
 #include "base/cert.h"
 #include "base/json/json.h"
 #include "base/mem.h"
+#include "base/text/quantity.h"
 #include "base/text/text.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/cert_show.h"
@@ -212,11 +213,8 @@ ctl_cert_node(const struct options *o, int argc, char **argv)
 {
     struct cert_request request = {.kind = CERT_NODE};
     char name[64];
-    char *end = NULL;
     (void)argc;
-    errno = 0;
-    request.node_id = strtoull(argv[0], &end, 10);
-    if (argv[0][0] < '1' || argv[0][0] > '9' || *end != '\0' || errno != 0 ||
+    if (!quantity_parse_integer(argv[0], &request.node_id) || request.node_id == 0 ||
         request.node_id > CERT_NODE_ID_MAX)
         return ctl_fail(o, CTL_USAGE, "'%s' is not a valid node id: use a positive integer",
                         argv[0]);

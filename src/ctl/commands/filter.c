@@ -3,43 +3,22 @@
 
 #include "base/json/json.h"
 #include "base/mem.h"
+#include "base/text/quantity.h"
 #include "base/text/text.h"
 
-#include <stdio.h>
 #include <string.h>
-
-/* Converts a duration such as "90m" to seconds. Returns 0 if text is not a duration. */
-static uint64_t
-seconds_of(struct slice text)
-{
-    static const struct {
-        char letter;
-        uint32_t secs;
-    } units[] = {{'s', 1}, {'m', 60}, {'h', 3600}, {'d', 86400}, {'w', 604800}};
-    int64_t number = 0;
-    if (text.size < 2 || text.size > 9 ||
-        json_plain_integer(slice_of(text.data, text.size - 1), &number) != ST_OK || number < 0)
-        return 0;
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++)
-        if (text.data[text.size - 1] == units[i].letter)
-            return (uint64_t)number * units[i].secs;
-    return 0;
-}
 
 static enum ctl_exit
 put_older(const struct options *o, struct slice value, struct bytes *out)
 {
-    char hint[48] = "such as older=3600 for an hour";
-    uint64_t meant = seconds_of(value);
-    int64_t secs = 0;
-    if (json_plain_integer(value, &secs) == ST_OK && secs > 0) {
-        bytes_printf(out, ",\"older\":%lld", (long long)secs);
-        return CTL_DONE;
-    }
-    if (meant > 0)
-        (void)snprintf(hint, sizeof hint, "in this case older=%llu", (unsigned long long)meant);
-    return ctl_fail(o, CTL_USAGE, "--filter older=%.*s: use a positive number of seconds, %s",
-                    (int)value.size, (const char *)value.data, hint);
+    uint64_t secs = 0;
+    if (!quantity_parse(value, UNIT_SECS, &secs) || secs == 0)
+        return ctl_fail(
+            o, CTL_USAGE,
+            "--filter older=%.*s: use a positive number of seconds, or a duration such as 1h",
+            (int)value.size, (const char *)value.data);
+    bytes_printf(out, ",\"older\":%llu", (unsigned long long)secs);
+    return CTL_DONE;
 }
 
 static enum ctl_exit

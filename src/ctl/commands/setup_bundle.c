@@ -4,6 +4,7 @@
 
 #include "base/cert.h"
 #include "base/json/json.h"
+#include "base/text/quantity.h"
 #include "base/text/text.h"
 #include "command/table.h"
 #include "ctl/cli/answer.h"
@@ -65,9 +66,9 @@ parse_node(char *item, struct setup_node *ret_node)
         host++;
         colon[-1] = '\0';
     }
-    if (!option_read_number(item, &ret_node->id) || ret_node->id == 0 ||
-        ret_node->id > COMMAND_NODE_ID_MAX || !option_read_number(colon + 1, &port) || port == 0 ||
-        port > UINT16_MAX || !setup_is_host(host))
+    if (!quantity_parse_integer(item, &ret_node->id) || ret_node->id == 0 ||
+        ret_node->id > COMMAND_NODE_ID_MAX || !quantity_parse_integer(colon + 1, &port) ||
+        port == 0 || port > UINT16_MAX || !setup_is_host(host))
         return false;
     ret_node->port = (unsigned)port;
     memcpy(ret_node->host, host, strlen(host) + 1);

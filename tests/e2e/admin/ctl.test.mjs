@@ -216,7 +216,7 @@ test("an unknown command, unknown option or extra argument prints one JSON error
     [["queue", "list", "more"], /usage: holdfastctl queue list/],
     [["queue", "show"], /usage: holdfastctl queue show NAME/],
     [["--nonsense"], /no option --nonsense/],
-    [["queue", "list", "--timeout", "0"], /--timeout takes an integer from 1 to 86400/],
+    [["queue", "list", "--timeout", "0"], /--timeout takes a duration from 1s to 1d, in whole seconds/],
     [["queue", "create", "a", "--tier", "gold"], /--tier takes standard\|dev/],
     [["help", "nonsense"], /no command 'nonsense'/],
     [["completion", "csh"], /usage: holdfastctl completion/],
@@ -503,7 +503,7 @@ test("queue show and queue set work over wss with the permissions of getcfg and 
   );
   assert.match(
     ctl(["queue", "show", "demo", ...wss()]).stdout,
-    /^max-ws-msg-len +\d+\n[^]*^max-tasks +\d+ \(read-only\)$/m,
+    /^max-ws-msg-len +\d+KiB\n[^]*^max-tasks +\d+ \(read-only\)$/m,
   );
 
   // Both transports print the same result for the same change.
@@ -515,7 +515,7 @@ test("queue show and queue set work over wss with the permissions of getcfg and 
         "set",
         "demo",
         "stats-frequency-secs=300",
-        "usage-frequency-secs=3600",
+        "usage-frequency-secs=60m",
         ...transport,
         ...format,
       ]);
@@ -591,6 +591,7 @@ test("dlq list shows the reason and time, and accepts the same filters as a purg
   assert.deepEqual(list("--filter", "key=batch/7"), [[moved, "moved"]]);
   assert.deepEqual(list("--filter", "reason=nack"), [[nacked, "nack"]]);
   assert.deepEqual(list("--filter", "older=3600"), []);
+  assert.deepEqual(list("--filter", "older=1h"), []);
   assert.deepEqual(list("--count", "1", "--after", moved), [[nacked, "nack"]]);
   assert.deepEqual(list("--before", nacked), [[moved, "moved"]]);
   const lines = ctl(["dlq", "list", ...wss()])
@@ -601,7 +602,7 @@ test("dlq list shows the reason and time, and accepts the same filters as a purg
   for (const line of lines) assert.ok(line.length <= 80, line);
   for (const transport of [wss(), node()])
     for (const [filter, error] of [
-      ["older=1h", /number of seconds.*older=3600/],
+      ["older=1.5h", /duration such as 1h/],
       ["older=soon", /number of seconds/],
       ["reson=nack", /reason=nack\|moved\|damaged\|attempts, older=SECS/],
       ["reason=nak", /the reason must be nack/],

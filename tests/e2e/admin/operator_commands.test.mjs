@@ -280,12 +280,14 @@ test("queue set changes every setting, and reports the range of an invalid value
     "exhaust-on": "delivery",
   };
   const shown = await admin.ask({ cmd: "getcfg" }); // getcfg shows only the base protocol's settings.
+  const explained = (await done("queue", "explain", "demo")).settings;
   for (const [name, value] of Object.entries(settings)) {
     if (name === "dead-letter-queue") continue;
+    const { text } = explained.find((setting) => setting.name === name);
     const wanted = words[name] ?? (value - 1 || 2);
     const r = await ask("queue", "set", "demo", `${name}=${wanted}`);
     if (r.exit === 2)
-      assert.match(r.text, new RegExp(`${name}: .* from ${value} to`)); // The value was already the minimum.
+      assert.match(r.text, new RegExp(`${name}: .* from ${text} to`)); // The value was already the minimum.
     else
       assert.deepEqual(
         [r.json.settings[name], name in shown ? (await admin.ask({ cmd: "getcfg" }))[name][1] : wanted],

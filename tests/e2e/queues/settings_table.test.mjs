@@ -316,3 +316,23 @@ test("max-deliveries from the configuration file also yields to a later max-retr
   assert.equal(limitAfter("set", "max-deliveries=4"), 4);
   assert.equal(limitAfter("set", "max-retries=7"), 4);
 });
+
+test("settings, quotas, options and filters take units, but SQS and SMQ parameters do not", async () => {
+  const name = await create({ "retention-secs": "7d", "max-message-bytes": "256KiB" });
+  cluster.ctl(leader, "queue", "set", name, "lease-secs=1h30m", "--timeout", "1m");
+  const { settings } = await show(name);
+  assert.deepEqual(
+    [settings["retention-secs"], settings["max-message-bytes"], settings["lease-secs"]],
+    [604800, 262144, 5400],
+  );
+  for (const wrong of [{ "lease-secs": "500ms" }, { "lease-secs": "1KiB" }, { "max-messages": "5m" }])
+    assert.equal(await api.status("queue/set", { name, settings: wrong }), 400);
+  await api.ok("dlq/redrive", { queue: name, all: true, filter: "older=2h", "dry-run": true });
+
+  await api.ok("key/create", { name, allow: `${name}:publish`, settings: { "max-stored-bytes": "1GiB" } });
+  assert.equal((await api.ok("key/show", { name })).quotas["max-stored-bytes"].limit, 2 ** 30);
+  await api.ok("key/rotate", { name, keep: "1h" });
+
+  assert.equal((await sqs("SetQueueAttributes", { QueueUrl: name, Attributes: { DelaySeconds: "1m" } })).status, 400);
+  assert.equal((await smq("GET", name, "?waitseconds=1s")).status, 400);
+});

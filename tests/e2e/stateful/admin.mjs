@@ -123,7 +123,7 @@ function fromSchema(context) {
   const { random, pools, schema } = context;
   if (schema.enum) return random.text(...schema.enum);
   if (schema.type === "boolean") return random.chance(0.8);
-  if (schema.type === "integer")
+  if ([schema.type].flat().includes("integer"))
     return random.number(schema.minimum ?? 0, schema.maximum ?? random.pick([1000, 10000, 86400]));
   if (schema.type === "string") return schema.examples ? random.text(...schema.examples) : pools.name(random, "any");
   if (schema.type === "array") return random.list(0, 3, () => fromSchema({ ...context, schema: schema.items }));

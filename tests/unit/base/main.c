@@ -24,6 +24,7 @@ main(void)
     srunner_add_suite(runner, suite_log_fields());
     srunner_add_suite(runner, suite_mask());
     srunner_add_suite(runner, suite_printable());
+    srunner_add_suite(runner, suite_quantity());
     srunner_add_suite(runner, suite_text());
     srunner_add_suite(runner, suite_text_json());
     srunner_add_suite(runner, suite_json());

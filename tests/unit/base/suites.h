@@ -31,6 +31,7 @@ Suite *suite_mem(void);
 Suite *suite_status(void);
 Suite *suite_mask(void);
 Suite *suite_printable(void);
+Suite *suite_quantity(void);
 Suite *suite_text(void);
 Suite *suite_text_json(void);
 Suite *suite_tree(void);

@@ -34,6 +34,7 @@ START_TEST(invalid_times_are_refused)
         "",
         " ago",
         "h ago",
+        "5 ago",
         "2h",
         "2hnow",
         "2m1h ago",

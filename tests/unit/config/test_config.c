@@ -162,7 +162,7 @@ static const struct {
     {"node-id = 3", ":13: node-id is set more than once"},
     {"election-timeout-ms = fast", ":13: election-timeout-ms: invalid value 'fast'"},
     {"election-timeout-ms = 1",
-     ":13: election-timeout-ms: invalid value '1': expected an integer from 100 to"},
+     ":13: election-timeout-ms: invalid value '1': expected a duration from 100ms to"},
     {"election-timeout-ms = -1", ":13: election-timeout-ms: invalid value '-1'"},
     {"election-timeout-ms = 99999999999999999999", ":13: election-timeout-ms: invalid value"},
     {"initial-cluster = 1=d:4", ":13: initial-cluster: invalid value"},
@@ -182,7 +182,7 @@ static const struct {
     {"max-tasks = 0", ":13: max-tasks: invalid value '0'"},
     {"stats-frequency-secs = 2305843009213693952",
      ":13: stats-frequency-secs: invalid value '2305843009213693952'"},
-    {"max-ws-msg-len = 8388609", "expected an integer from 1 to 8388608"},
+    {"max-ws-msg-len = 8388609", "expected a size from 1B to 8MiB"},
     {"[cluster]\na = b", "sections are not supported"},
     {"nonsense", ":13: expected 'key = value'"},
     {"nonsense\nmax-mesages = 5", ":13: expected 'key = value'"},
@@ -299,6 +299,21 @@ read_with_token(const char *line, char *error, size_t size, struct config **ret)
                    strstr(VALID, "initial-cluster"));
     return read_text(text, error, size, ret);
 }
+
+START_TEST(durations_and_sizes_take_units)
+{
+    char error[256] = "";
+    struct config *c = NULL;
+    const char *lines = "cluster-token = secret\nresident-bytes = 2GiB\nelection-timeout-ms = 2s\n"
+                        "retention-secs = 7d\nmax-ws-msg-len = 2MiB";
+    ck_assert_msg(read_with_token(lines, error, sizeof error, &c) == ST_OK, "%s", error);
+    ck_assert_uint_eq(c->resident_bytes, 2u << 30);
+    ck_assert_uint_eq(c->election_ms, 2000);
+    ck_assert_uint_eq(c->settings[SETTING_RETENTION_SECS], 604800);
+    ck_assert_uint_eq(c->settings[SETTING_MAX_WS_MSG_LEN], 2 << 20);
+    config_free(c);
+}
+END_TEST
 
 START_TEST(environment_replaces_the_lines_of_the_file)
 {
@@ -435,6 +450,7 @@ config_suite(void)
     tcase_add_test(t, service_user_is_read_from_the_systemd_unit);
     tcase_add_test(t, a_missing_file_is_named);
     tcase_add_test(t, environment_replaces_the_lines_of_the_file);
+    tcase_add_test(t, durations_and_sizes_take_units);
     tcase_add_test(t, secret_is_read_from_its_file);
     tcase_add_test(t, unusable_secret_is_rejected_without_showing_it);
     tcase_add_test(t, secret_is_one_line_of_at_most_160_bytes);
