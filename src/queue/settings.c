@@ -195,10 +195,10 @@ static const struct setting_info table[SETTING_COUNT] = {
         "The minimum time between two notifications about new dead letters or expired messages."},
     [SETTING_MAX_RETRIES] = {"max-retries", false, OF_QUEUES, IN_WEBSOCKETS | IN(AMQP),
         GUARD_MANAGE, 0, LIMIT_RETRIES, 20, 20,
-        "How often WebSocket consumers, and AMQP consumers on a plain address, may ask "
-        "to retry a message before it is "
-        "dead-lettered. 0 means no limit. If max-deliveries is set, that limit applies "
-        "instead. With exhaust-on=auto, changing this setting also changes that limit."},
+        "A message is dead-lettered when WebSocket consumers, or AMQP consumers on a plain "
+        "address, have failed it this many times, so 3 allows two retries. 0 means no limit. "
+        "If max-deliveries is set, that limit applies instead. With exhaust-on=auto, changing "
+        "this setting also changes that limit."},
     [SETTING_CONSUMER_TIMEOUT_SECS] = {"consumer-timeout-secs", false,
         OF_QUEUES, IN(EXTENDED),
         GUARD_MANAGE, 0, DAY_SECS, 300, 300,
@@ -209,9 +209,10 @@ static const struct setting_info table[SETTING_COUNT] = {
         "The maximum time that a message may be in flight to a WebSocket or AMQP "
         "consumer before it is requeued. 0 means no limit."},
     [SETTING_DISPATCH] = {"dispatch", false, OF_QUEUES, IN_WEBSOCKETS, GUARD_MANAGE,
-        DISPATCH_FIRST_AVAILABLE, DISPATCH_ROUND_ROBIN, DISPATCH_FIRST_AVAILABLE, DISPATCH_FIRST_AVAILABLE,
+        DISPATCH_FIRST_AVAILABLE, DISPATCH_AUTO, DISPATCH_AUTO, DISPATCH_AUTO,
         "How consumers are selected. first-available fills the longest-connected "
-        "consumer first, and round-robin lets the consumers take turns."},
+        "consumer first, and round-robin lets the consumers take turns. auto is "
+        "first-available in the base protocol, and round-robin for the client libraries."},
     [SETTING_DEDUP_SCOPE] = {"dedup-scope", false, OF_QUEUES, IN_ALL, GUARD_MANAGE,
         DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_KEY, DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_QUEUE,
         "Whether a message is a duplicate of any message with the same deduplication "
@@ -291,7 +292,7 @@ static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_ON_REJECT] = {"dead", "discard"},
     [SETTING_CONTENT_DEDUP] = {"no", "yes"},
     [SETTING_KEY_MODE] = {"none", "ordered", "limit", "fair", "auto"},
-    [SETTING_DISPATCH] = {"first-available", "round-robin"},
+    [SETTING_DISPATCH] = {"first-available", "round-robin", "auto"},
     [SETTING_EXHAUST_ON] = {"failure", "delivery", "auto"},
     [SETTING_DEDUP_SCOPE] = {"queue", "key"},
 };

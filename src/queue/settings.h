@@ -70,7 +70,7 @@ enum setting_id {
     SETTING_MAX_REDRIVES_PER_DAY,
     /* The minimum time between notifications about new dead letters. */
     SETTING_NOTIFICATION_INTERVAL_SECS,
-    /* The number of retries that WebSocket consumers may request for a message before it
+    /* The number of failures, as reported by WebSocket or AMQP consumers, at which a message
      * is dead-lettered. 0 means no limit. Ignored if max-deliveries is set. */
     SETTING_MAX_RETRIES,
     /* How long an extended-mode consumer may send nothing before it is disconnected. 0
@@ -91,6 +91,7 @@ enum dispatch_mode {
      * specifies. */
     DISPATCH_FIRST_AVAILABLE,
     DISPATCH_ROUND_ROBIN, /* The consumers that have spare capacity take turns. */
+    DISPATCH_AUTO,        /* Each consumer's policy decides (broker/delivery/consumer_policy.h). */
 };
 
 /* The messages among which a deduplication id must be unique. */

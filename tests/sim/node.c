@@ -352,8 +352,9 @@ create_queue(struct sim *s, struct sim_node *n)
     spec.settings[SETTING_SAVED_SESSION_TIMEOUT_SECS] = SIM_SAVED_SECS;
     /* The checker expects a dead letter only after a client's request. */
     spec.settings[SETTING_MAX_RETRIES] = 0;
-    spec.settings[SETTING_DISPATCH] =
-        s->options.world % 5 == 3 ? DISPATCH_ROUND_ROBIN : DISPATCH_FIRST_AVAILABLE;
+    spec.settings[SETTING_DISPATCH] = s->options.world % 5 == 3   ? DISPATCH_ROUND_ROBIN
+                                      : s->options.world % 5 == 4 ? DISPATCH_AUTO
+                                                                  : DISPATCH_FIRST_AVAILABLE;
     if (s->is_paced)
         spec.settings[SETTING_MAX_WRITE_QUEUE_BYTES] = 64 << 10;
     for (int i = 0; i < ROLE_COUNT; i++) {

@@ -107,11 +107,7 @@ create(struct creation *c)
     spec->name = slice_from_text(c->stored_name);
     spec->tier = tier != NULL && strcmp(tier, "dev") == 0 ? TIER_DEV : TIER_STANDARD;
     memcpy(spec->logins, c->logins, sizeof spec->logins);
-    node_queue_settings(n, spec->tier, spec->settings);
-    if (c->kind == KIND_SUBSCRIPTION)
-        subscription_defaults(spec->settings);
-    if (c->is_declared && c->kind != KIND_TOPIC)
-        spec->settings[SETTING_DISPATCH] = DISPATCH_ROUND_ROBIN;
+    command_default_settings(c->command, c->kind, spec->tier, spec->settings);
     if (c->kind == KIND_QUEUE)
         command_protect_limits(&c->settings, spec->settings[SETTING_DELETE_UNUSED_SECS]);
     retry_complete_settings(&c->settings, spec->settings, true);

@@ -12,6 +12,7 @@
 #include "broker/admin/metadata.h"
 #include "broker/delivery/retry.h"
 #include "broker/topic/topics.h"
+#include "node/parts.h"
 #include "rpc/error.h"
 
 #include <stdio.h>
@@ -50,6 +51,17 @@ command_put_setting(struct json_writer *w,
         json_put_string(w, setting_info(id)->name, text);
     else
         json_put_u64(w, setting_info(id)->name, value);
+}
+
+void
+command_default_settings(const struct command *command,
+                         enum queue_kind kind,
+                         enum queue_tier tier,
+                         uint64_t *ret_values)
+{
+    node_queue_settings(command->node, tier, ret_values);
+    if (kind == KIND_SUBSCRIPTION)
+        subscription_defaults(ret_values);
 }
 
 /* --- reading --- */

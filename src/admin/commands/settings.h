@@ -19,6 +19,13 @@ struct setting_permission command_setting_permission(const struct command *comma
                                                      const struct queue *q,
                                                      enum setting_id id);
 
+/* Stores in ret_values the SETTING_COUNT values that a create or declare command on this node
+ * gives to an object for which it specifies no settings. */
+void command_default_settings(const struct command *command,
+                              enum queue_kind kind,
+                              enum queue_tier tier,
+                              uint64_t *ret_values);
+
 enum settings_use {
     SETTINGS_TO_APPLY,
     /* The values are only compared with those of an existing queue. The target of

@@ -14,6 +14,7 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
     },
     [CONSUMER_WEBSOCKET_EXTENDED] = {
         .allows_zero_capacity = true,
+        .prefers_turns = true,
         .shows_delivery_count = true,
         .has_default_backoff = true,
         .counts_retries = true,

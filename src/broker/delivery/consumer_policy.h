@@ -21,6 +21,8 @@ struct consumer_policy {
     bool uses_credit;
     /* The consumer is served round-robin, whatever the queue's dispatch setting is. */
     bool takes_turns;
+    /* The consumer is served round-robin if the queue has dispatch=auto. */
+    bool prefers_turns;
     bool allows_zero_capacity;
     /* Every delivery includes the delivery count. */
     bool shows_delivery_count;

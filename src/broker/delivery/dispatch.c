@@ -266,6 +266,15 @@ dispatch_pause(struct broker *b, struct leader_queue *lq)
     }
 }
 
+/* Returns true if the consumer is served round-robin even without dispatch=round-robin. */
+static bool
+takes_turns(const struct consumer *consumer)
+{
+    return consumer->policy->takes_turns ||
+           (consumer->policy->prefers_turns &&
+            consumer->lq->queue->settings[SETTING_DISPATCH] == DISPATCH_AUTO);
+}
+
 void
 dispatch_settings_changed(struct broker *b, struct leader_queue *lq)
 {
@@ -274,7 +283,7 @@ dispatch_settings_changed(struct broker *b, struct leader_queue *lq)
     work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
     for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n)) {
         struct consumer *consumer = consumer_of(CONTAINER_OF(n, struct session, in_session_order));
-        if (consumer->policy->takes_turns || consumer->round_robin_seq == 0)
+        if (takes_turns(consumer) || consumer->round_robin_seq == 0)
             continue;
         unlink_ready(consumer);
         consumer->round_robin_seq = 0;
@@ -354,7 +363,7 @@ deliver_to(struct broker *b, struct consumer *consumer, struct message *m)
     if (m->delivery.shared_losses > 0 || m->delivery.solo_losses > 0)
         consumer = isolation_select(b, consumer, m);
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN ||
-        (consumer->policy->takes_turns && lq->ready_consumers.count + lq->ready_selective > 1))
+        (takes_turns(consumer) && lq->ready_consumers.count + lq->ready_selective > 1))
         consumer_move_back(consumer);
     if (consumer->is_presettled)
         deliver_presettled(b, lq, m, consumer);

@@ -86,7 +86,7 @@ export interface Client {
 
 /** The settings of holdfastctl(8), such as `maxRetries` for `max-retries`. Both spellings are accepted. */
 export interface Settings {
-  /** The number of retries after which a message is dead-lettered. The default is 20, and 0 means no limit. */
+  /** The number of failures at which a message is dead-lettered. The default is 20, and 0 means no limit. */
   maxRetries?: number;
   /** The delay of the first retry. It doubles with each retry, up to `retryDelayMaxSecs`. */
   retryDelaySecs?: number | string;

@@ -45,17 +45,17 @@ test("a declaration creates a queue without passwords, and never changes an exis
     result: { created: true, differences: {} },
   });
   const { settings } = await result(c.ask({ cmd: "queue show", name: "jobs" }));
-  assert.deepEqual([settings["max-retries"], settings.dispatch], [5, "round-robin"]);
+  assert.deepEqual([settings["max-retries"], settings.dispatch], [5, "auto"]);
   assert.deepEqual(
     ctl("login", "list", "--queue", "jobs").logins.map((login) => login.username),
     ["", "", ""],
   );
 
   ctl("queue", "set", "jobs", "max-retries=9");
-  assert.deepEqual(
-    await result(declare(c, "queue", "jobs", { settings: { "max-retries": 5, dispatch: "round-robin" } })),
-    { created: false, differences: { "max-retries": 9 } },
-  );
+  assert.deepEqual(await result(declare(c, "queue", "jobs", { settings: { "max-retries": 5, dispatch: "auto" } })), {
+    created: false,
+    differences: { "max-retries": 9 },
+  });
   assert.equal(ctl("queue", "show", "jobs").settings["max-retries"], 9);
 
   const { username, password } = ctl("login", "rotate", "publisher", "--queue", "jobs", "--yes");

@@ -1,6 +1,7 @@
 // Tries each publish and retry setting through each protocol, and compares the effect with the protocols that
 // "queue explain" lists. Also tests the other rules of publish admission. Clients connect to a follower.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { after, afterEach, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection } from "../lib/amqp.mjs";
@@ -335,4 +336,39 @@ test("settings, quotas, options and filters take units, but SQS and SMQ paramete
 
   assert.equal((await sqs("SetQueueAttributes", { QueueUrl: name, Attributes: { DelaySeconds: "1m" } })).status, 400);
   assert.equal((await smq("GET", name, "?waitseconds=1s")).status, 400);
+});
+
+test("new queues differ from the defaults exactly as the table in concepts.md states", async () => {
+  const page = readFileSync(new URL("../../../docs/concepts.md", import.meta.url), "utf8");
+  const [header, , ...rows] = /^\| Setting \| Default [^]*?(?=\n\n)/m
+    .exec(page)[0]
+    .split("\n")
+    .map((line) =>
+      line
+        .replaceAll("`", "")
+        .split(/ *\| */)
+        .slice(1, -1),
+    );
+  const creators = {
+    Default: (name) => api.ok("queue/create", { name }),
+    SQS: (QueueName) => sqs("CreateQueue", { QueueName }),
+    "SQS FIFO": (QueueName) => sqs("CreateQueue", { QueueName, Attributes: { FifoQueue: "true" } }),
+    SMQ: (name) => HttpConnection.once(node.sqs, smqRequest(key, "PUT", `/queues/${name}`)),
+    AMQP: (name) => amqp.senderTo(name),
+    "AMQP queues/NAME": (name) => amqp.senderTo(`queues/${name}`),
+    Subscription: async (name) => api.ok("subscription/declare", { name, topic: await create({}, "topic") }),
+  };
+  async function valuesOf(name) {
+    const { settings } = await api.ok("queue/explain", { name });
+    return Object.fromEntries(settings.map((setting) => [setting.name, setting.text]));
+  }
+  assert.deepEqual(header.slice(1), Object.keys(creators));
+  const defaults = await valuesOf(await create());
+  for (const [title, creator] of Object.entries(creators)) {
+    const name = `q${++queues}${title.endsWith("FIFO") ? ".fifo" : ""}`;
+    await creator(name);
+    const listed = Object.fromEntries(rows.map((row) => [row[0], row[header.indexOf(title)] || row[1]]));
+    for (const [setting, value] of Object.entries(await valuesOf(name)))
+      if (setting in defaults) assert.equal(value, listed[setting] ?? defaults[setting], `${title}: ${setting}`);
+  }
 });

@@ -449,6 +449,7 @@ END_TEST
 
 START_TEST(a_stalled_consumer_is_passed_over_until_it_responds)
 {
+    set_setting(&w, SETTING_DISPATCH, DISPATCH_FIRST_AVAILABLE);
     set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 5);
     start_workers(2, 8, _i == 1);
     workers[0].is_stopped = true;
@@ -530,6 +531,17 @@ START_TEST(round_robin_applies_until_it_is_turned_off)
 }
 END_TEST
 
+START_TEST(by_default_only_extended_consumers_take_turns)
+{
+    start_workers(2, 20, _i == 1);
+    publish(SLOW, 10);
+    ck_assert_uint_eq(workers[1].received, _i == 1 ? 5 : 0);
+    set_setting(&w, SETTING_DISPATCH, DISPATCH_FIRST_AVAILABLE);
+    publish(SLOW, 10);
+    ck_assert_uint_eq(workers[1].received, _i == 1 ? 5 : 0);
+}
+END_TEST
+
 START_TEST(a_paused_queue_accepts_publishes_and_acks_but_delivers_nothing)
 {
     start_workers(1, 1, false);
@@ -578,6 +590,7 @@ suite_dispatch(void)
     tcase_add_loop_test(tc, a_timeout_on_a_working_consumer_is_a_failure_of_the_message, 0, 2);
     tcase_add_loop_test(tc, the_timeout_of_a_saved_session_continues_after_a_failover, 0, 2);
     tcase_add_test(tc, round_robin_applies_until_it_is_turned_off);
+    tcase_add_loop_test(tc, by_default_only_extended_consumers_take_turns, 0, 2);
     tcase_add_test(tc, a_paused_queue_accepts_publishes_and_acks_but_delivers_nothing);
     tcase_add_test(tc, a_worker_that_collects_a_batch_waits_briefly_after_each_crash);
     tcase_add_loop_test(tc, a_job_that_crashes_at_once_is_found_behind_slow_jobs, 0, 4);
