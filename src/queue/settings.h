@@ -174,9 +174,23 @@ enum setting_protocol {
     SETTING_PROTOCOLS
 };
 
+/* The subjects under which "queue show" and "queue explain" list the settings, in order. */
+enum setting_group {
+    SETTING_GROUP_PUBLISHING,
+    SETTING_GROUP_DELIVERY,
+    SETTING_GROUP_RETRIES,
+    SETTING_GROUP_DEAD_LETTERS,
+    SETTING_GROUP_RETENTION,
+    SETTING_GROUP_LIMITS,
+    SETTING_GROUP_CONNECTIONS,
+    SETTING_GROUP_BASE_PROTOCOL,
+    SETTING_GROUPS
+};
+
 /* The name, permission, range, defaults and explanation of a setting. */
 struct setting_info {
-    const char *name;  /* The name in getcfg and setcfg. */
+    const char *name; /* The name in getcfg and setcfg. */
+    enum setting_group group;
     bool is_writable;  /* True if setcfg may change the setting. */
     uint8_t kinds;     /* A bit for each enum queue_kind that has the setting. */
     uint8_t protocols; /* A bit for each enum setting_protocol in which it has an effect. */
@@ -198,6 +212,8 @@ struct setting_info {
 const struct setting_info *setting_info(enum setting_id id);
 /* Returns true if queues of this kind have the setting. */
 bool setting_exists_for(enum queue_kind kind, enum setting_id id);
+/* Returns the static heading of a group of settings. */
+const char *setting_group_name(enum setting_group group);
 /* Returns the static name under which "queue explain" shows a protocol. */
 const char *setting_protocol_name(enum setting_protocol protocol);
 /* Returns the name of a value, such as "ordered" for key-mode. Returns an empty slice

@@ -133,7 +133,7 @@ read_options(int argc, char **argv, struct arguments *a)
         if (rows[i].second_value != NULL && (*rows[i].second_value = argv[optind++]) == NULL)
             return false;
     }
-    return index == NULL || command_read_number(index, &a->data.index);
+    return index == NULL || (quantity_parse_integer(index, &a->data.index) && a->data.index > 0);
 }
 
 static bool

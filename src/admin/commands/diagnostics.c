@@ -312,8 +312,7 @@ print_setting(struct command *command, const struct queue *q, enum setting_id id
     const char *help = setting_info(id)->help;
     char value[COMMAND_SETTING_BYTES];
     command_format_setting(replica_state(command->node->replica), id, q->settings[id], value);
-    bytes_printf(&command->text, "%s%s=%s", command->text.size > 0 ? "\n" : "",
-                 setting_info(id)->name, value);
+    bytes_printf(&command->text, "\n  %s=%s", setting_info(id)->name, value);
     while (*help != '\0') {
         size_t size = strnlen(help, HELP_COLUMNS);
         while (help[size] != '\0' && help[size] != ' ' && size > 1)
@@ -339,11 +338,18 @@ handle_queue_explain(struct command *command)
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_array_begin(&w, "settings");
-    for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
-        if (!setting_exists_for(command_kind_of(command, q), id))
-            continue;
-        put_setting(command, &w, q, id);
-        print_setting(command, q, id);
+    for (enum setting_group group = 0; group < SETTING_GROUPS; group++) {
+        unsigned listed = 0;
+        for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+            if (setting_info(id)->group != group ||
+                !setting_exists_for(command_kind_of(command, q), id))
+                continue;
+            if (listed++ == 0)
+                bytes_printf(&command->text, "%s%s:", command->text.size > 0 ? "\n\n" : "",
+                             setting_group_name(group));
+            put_setting(command, &w, q, id);
+            print_setting(command, q, id);
+        }
     }
     json_array_end(&w);
     json_object_end(&w);

@@ -141,6 +141,51 @@ describe_purpose(struct command *command, struct slice name)
                                          : "when its last consumer leaves");
 }
 
+/* Appends a line with a setting's value. If *heading is not NULL, first appends it and sets it to
+ * NULL, so that an empty group has no heading. */
+static void
+describe_setting(struct command *command,
+                 const struct queue *q,
+                 enum setting_id id,
+                 uint64_t default_value,
+                 const char **heading)
+{
+    const struct state *s = replica_state(command->node->replica);
+    char text[COMMAND_SETTING_BYTES];
+    if (!setting_exists_for(command_kind_of(command, q), id))
+        return;
+    if (*heading != NULL)
+        bytes_printf(&command->text, "\n\n%s:", *heading);
+    *heading = NULL;
+    command_format_setting(s, id, q->settings[id], text);
+    bytes_printf(&command->text, "\n  %-28s %s", setting_info(id)->name,
+                 text[0] != '\0' ? text : "-");
+    if (q->settings[id] == default_value)
+        return;
+    command_format_setting(s, id, default_value, text);
+    bytes_printf(&command->text, " (default %s)", text[0] != '\0' ? text : "none");
+}
+
+/* Lists the settings that differ from their defaults, and then the others by group. Omits the
+ * unchanged settings that only the base protocol uses. */
+static void
+describe_settings(struct command *command, const struct queue *q)
+{
+    const char *heading = "Changed settings";
+    uint64_t defaults[SETTING_COUNT];
+    command_default_settings(command, command_kind_of(command, q), q->tier, defaults);
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (q->settings[id] != defaults[id])
+            describe_setting(command, q, id, defaults[id], &heading);
+    for (enum setting_group group = 0; group < SETTING_GROUP_BASE_PROTOCOL; group++) {
+        heading = setting_group_name(group);
+        for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+            if (setting_info(id)->group == group && q->settings[id] == defaults[id])
+                describe_setting(command, q, id, defaults[id], &heading);
+    }
+    bytes_printf(&command->text, "\n\n'queue explain %s' lists and explains all settings", q->name);
+}
+
 void
 command_reply_show(struct command *command, const struct queue *q, const struct subscription *only)
 {
@@ -169,12 +214,7 @@ command_reply_show(struct command *command, const struct queue *q, const struct 
     put_settings(&w, command, q);
     command_put_metadata(&w, q);
     json_object_end(&w);
-    for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
-        char value[COMMAND_SETTING_BYTES];
-        command_format_setting(replica_state(command->node->replica), id, q->settings[id], value);
-        if (setting_exists_for(kind, id))
-            bytes_printf(&command->text, "\n%-28s %s", setting_info(id)->name, value);
-    }
+    describe_settings(command, q);
     command_describe_metadata(command, q);
     command_reply_query(command);
 }

@@ -3,6 +3,8 @@
  * which often means "never". */
 #include "base/text/quantity.h"
 
+#include "base/text/text.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -69,31 +71,16 @@ pop_token(struct slice *text, bool wants_digits)
     return token;
 }
 
-static bool
-parse_digits(struct slice digits, uint64_t *ret_number)
-{
-    uint64_t number = 0;
-    for (size_t i = 0; i < digits.size; i++) {
-        uint64_t digit = (uint64_t)(digits.data[i] - '0');
-        if (number > (UINT64_MAX - digit) / 10)
-            return false;
-        number = number * 10 + digit;
-    }
-    if (digits.size > 0)
-        *ret_number = number;
-    return digits.size > 0;
-}
-
 bool
 quantity_parse(struct slice text, enum unit unit, uint64_t *ret_value)
 {
     struct slice rest = text;
     uint64_t sum = 0;
     if (pop_token(&rest, true).size == text.size)
-        return parse_digits(text, ret_value);
+        return decimal_parse(text, UINT64_MAX, ret_value);
     for (const struct suffix *s = UNITS[unit].suffixes; text.size > 0; s++) {
         uint64_t number = 0;
-        if (!parse_digits(pop_token(&text, true), &number))
+        if (!decimal_parse(pop_token(&text, true), UINT64_MAX, &number))
             return false;
         struct slice name = pop_token(&text, false);
         while (s->name != NULL && !slice_equal(name, slice_from_text(s->name)))

@@ -163,7 +163,7 @@ test("messages are searched by state and text, in pages, without being consumed"
   assert.deepEqual(q.keys.top[0], { key: "k0", count: 2 });
   const { help, ...leaseSecs } = q.settings.find((s) => s.name === "lease-secs");
   assert.match(help, /visibility timeout/);
-  assert.match((await t.ctl("queue explain jobs")).out, /^lease-secs=30s\n {4}The visibility timeout/m);
+  assert.match((await t.ctl("queue explain jobs")).out, /^ {2}lease-secs=30s\n {4}The visibility timeout/m);
   assert.deepEqual(leaseSecs, {
     name: "lease-secs",
     protocols: ["sqs", "smq"],

@@ -76,7 +76,7 @@ after(() => t.cluster.down());
 test("a new queue is unlimited, its limits can change, and rejected publishes are counted and logged", async () => {
   assert.equal((await t.show("demo")).settings["max-messages"], 1000000);
   await t.json("queue create limited");
-  assert.match((await t.ctl("queue show limited")).out, /max-messages +unlimited\nmax-messages-memory +unlimited\n/);
+  assert.match((await t.ctl("queue show limited")).out, /max-messages +unlimited\n  max-messages-memory +unlimited\n/);
   assert.match((await t.remote("limited", "queue show limited")).out, /max-messages +unlimited \(read-only\)/);
   assert.equal((await t.ctl("session list")).out, "there are no sessions\n");
   await t.publish("limited", [{ body: "first" }]);

@@ -7,7 +7,7 @@ import rhea from "rhea";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
 import * as batch from "../lib/batch.mjs";
-import { Client, Cluster, until } from "../lib/harness.mjs";
+import { Client, Cluster, printed, until } from "../lib/harness.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const HOUR_MS = 3600000;
@@ -371,4 +371,16 @@ test("new queues differ from the defaults exactly as the table in concepts.md st
     for (const [setting, value] of Object.entries(await valuesOf(name)))
       if (setting in defaults) assert.equal(value, listed[setting] ?? defaults[setting], `${title}: ${setting}`);
   }
+});
+
+test("queue show lists changed settings first, and queue explain groups all settings", async () => {
+  const name = await create({ "retention-secs": 604800, "max-ws-msg-len": 2048 });
+  const print = (verb) => printed("--socket", node.socket, "queue", verb, name);
+  const [, changed, ...others] = print("show").replace(/ +/g, " ").split("\n\n");
+  assert.equal(changed, "Changed settings:\n max-ws-msg-len 2KiB (default 64KiB)\n retention-secs 7d (default 0)");
+  assert.match(others.join("\n"), /^Retries:\n max-deliveries 0$/m);
+  assert.doesNotMatch(others.join("\n"), / retention-secs|log-level/);
+  const explained = print("explain");
+  assert.match(explained, /^Retention:\n {2}retention-secs=7d$[^]*^Base protocol:$/m);
+  assert.deepEqual(explained.match(/(?<=^ {2})[a-z-]+(?==)/gm).sort(), Object.keys((await show(name)).settings).sort());
 });
