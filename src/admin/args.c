@@ -284,6 +284,6 @@ command_list(struct command *command, const char *name, command_put_cb *put_cb)
     json_array_end(&w);
     json_object_end(&w);
     if (command->json.size == empty_bytes + strlen("]}") && command->text.size == 0)
-        bytes_printf(&command->text, "there are no %s", name);
+        bytes_printf(&command->text, "there are no %ss", command->argv[0]);
     command_reply_query(command);
 }

@@ -23,7 +23,7 @@ const PERMISSIONS = {
   publish: "Send messages",
   consume: "Receive and acknowledge messages",
   inspect: "View counters, settings and messages",
-  manage: "Change settings, and retry, replay and delete messages",
+  manage: "Change settings, and redrive, replay and delete messages",
   admin: "Create and delete queues. On *, also manage access keys and nodes",
 };
 

@@ -241,7 +241,7 @@ export function queueCharts({ depth_history: depths, history: rates, delayed, at
       tick: ageTick,
       format: (secs) => duration(secs * SECOND),
       series: [
-        { label: "Ready for", color: "--accent", values: depths.oldest_age_secs, isFilled: true },
+        { label: "Waiting for", color: "--accent", values: depths.oldest_age_secs, isFilled: true },
         // This series reveals messages that are retried or stuck in flight. It is hidden while the queue has delayed
         // messages, because their age is intended and can be so high that the other series becomes unreadable.
         { label: "Unacknowledged for", color: "--ink", values: depths.unacked_age_secs, isHidden: delayed > 0 },

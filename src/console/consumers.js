@@ -7,17 +7,17 @@ import { amount, button, confirmAction, section, table } from "./parts.js";
 const PROTOCOLS = { websocket: "WebSocket", amqp: "AMQP", sqs: "SQS", smq: "SMQ" };
 
 /** SQS and SMQ consumers poll and have no session. */
-const genericName = ({ session, protocol }) => (session ? `Session ${session}` : `${PROTOCOLS[protocol]} consumer`);
+const genericName = ({ session, protocol }) => (session ? `Consumer ${session}` : `${PROTOCOLS[protocol]} consumer`);
 
 function confirmEndSession(queue, consumer) {
   const { session, in_flight, client_name } = consumer;
   confirmAction({
-    title: `End session ${session}${client_name ? ` of ${client_name}` : ""}?`,
+    title: `End consumer ${session}${client_name ? ` of ${client_name}` : ""}?`,
     text: "The connection is closed, and its in-flight messages are delivered to other consumers.",
     verb: `End it and requeue ${number(in_flight)}`,
     async work() {
       await runCommand("session/end", { queue, id: session });
-      return `Session ${session} has ended.`;
+      return `Consumer ${session} has ended.`;
     },
   });
 }
@@ -25,7 +25,7 @@ function confirmEndSession(queue, consumer) {
 function nameCell(consumer) {
   const { session, client_name, address, state, since_ms, until_ms, last_seen_ms } = consumer;
   const notes = [
-    client_name && session && `session ${session}`,
+    client_name && session && `consumer ${session}`,
     state === "connected" && `connected for ${duration(now() - since_ms)}`,
     state === "polling" && `last request ${ago(last_seen_ms)}`,
   ];
@@ -46,7 +46,7 @@ const byOldest = (a, b) => ageRank(b) - ageRank(a);
 export function consumerTable({ queue, sessions, session_count, leases }) {
   const endButton = (row) =>
     row.session > 0 &&
-    button("End", () => confirmEndSession(queue, row), { "aria-label": `End session ${row.session}` });
+    button("End", () => confirmEndSession(queue, row), { "aria-label": `End consumer ${row.session}` });
   return section(
     "Consumers",
     null,
@@ -61,7 +61,7 @@ export function consumerTable({ queue, sessions, session_count, leases }) {
         may(queue, "manage") && { kind: "do", cell: endButton },
       ],
       rows: [...sessions].sort(byOldest),
-      key: ({ session, poller }) => (session ? `session ${session}` : `poller ${poller}`),
+      key: ({ session, poller }) => (session ? `consumer ${session}` : `poller ${poller}`),
       empty: "No consumers are connected.",
     }),
     session_count > sessions.length && h("p.empty", `And ${number(session_count - sessions.length)} more.`),

@@ -1,4 +1,4 @@
-// The table of dead letters by reason, and the dialogs that confirm a retry or a deletion. A group consists of the dead
+// The table of dead letters by reason, and the dialogs that confirm a redrive or a deletion. A group consists of the dead
 // letters whose reasons are the same after the server has masked ids and numbers, as reported by "queue inspect". An
 // undefined group means all dead letters.
 import { runCommand, may } from "./api.js";
@@ -6,7 +6,7 @@ import { bar } from "./charts.js";
 import { h } from "./dom.js";
 import { ago, count, number } from "./format.js";
 import { buttonRow, confirmAction, button, closeButton, mainButton, queueLink, section, table } from "./parts.js";
-import { isRecent, isRetrying, taskList } from "./tasks.js";
+import { isRecent, isRedriving, taskList } from "./tasks.js";
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
 const TRIAL_COUNT = 10;
@@ -14,7 +14,7 @@ const MAX_REDRIVE_COUNT = 1000; // the limit of "dlq redrive --count" with a dea
 
 const REASONS = {
   nack: "Rejected by a consumer",
-  attempts: "Delivery or retry limit reached",
+  attempts: "Delivery or failure limit reached",
   moved: "Moved here by an administrator",
   damaged: "Corrupt on disk",
 };
@@ -28,24 +28,24 @@ const groupKey = ({ reason, text }) => `${reason} ${text ?? ""}`;
 
 function groupNote({ reason, text, example, retried, retried_ms }) {
   const retries =
-    retried > 0 ? `${number(retried)} failed again after a retry ${ago(retried_ms)}.` : "Not retried yet.";
+    retried > 0 ? `${number(retried)} failed again after a redrive ${ago(retried_ms)}.` : "Not redriven yet.";
   return [
     example && example !== text && h("small", `For example: ${example}`),
     h("small", text && `${describeReason(reason)}. `, retries),
   ];
 }
 
-function retryDialog(queue, group, total) {
-  // A large retry runs as a task, which can be stopped.
+function redriveDialog(queue, group, total) {
+  // A large redrive runs as a task, which can be stopped.
   const isTask = total > MAX_REDRIVE_COUNT;
   const hasConsumers = queue.consumers + queue.polls + queue.leases.count > 0;
-  const retry = (howMany) =>
+  const redrive = (howMany) =>
     action(async () => {
       const reply = await runCommand("dlq/redrive", { queue: queue.queue, filter: group?.filter, ...howMany });
       closeDialog();
       showToast(
         reply.state === "running"
-          ? "The retry has started. You can stop it at any time."
+          ? "The redrive has started. You can stop it at any time."
           : `${count(reply.redriven, "message is", "messages are")} back in the queue.`,
       );
     });
@@ -56,7 +56,7 @@ function retryDialog(queue, group, total) {
       h(
         "li",
         `${count(total, "message goes", "messages go")} back to the queue`,
-        queue.waiting > 0 && `, behind the ${number(queue.waiting)} that are ready`,
+        queue.waiting > 0 && `, behind the ${number(queue.waiting)} that are waiting`,
         ".",
         isTask && " Messages that are dead-lettered before you start are included.",
       ),
@@ -79,23 +79,23 @@ function retryDialog(queue, group, total) {
     }),
     !group && sampleNote(queue.reasons),
     buttonRow(
-      mainButton(`Retry ${number(total)}`, retry(isTask ? { all: true } : { count: total })),
-      total > TRIAL_COUNT && button(`Try ${TRIAL_COUNT} first`, retry({ count: TRIAL_COUNT })),
+      mainButton(`Redrive ${number(total)}`, redrive(isTask ? { all: true } : { count: total })),
+      total > TRIAL_COUNT && button(`Try ${TRIAL_COUNT} first`, redrive({ count: TRIAL_COUNT })),
       closeButton("Cancel", { autofocus: true }),
     ),
   ];
-  return { title: `Retry ${count(total, "dead letter")} of ${queue.queue}?`, view };
+  return { title: `Redrive ${count(total, "dead letter")} of ${queue.queue}?`, view };
 }
 
-/** Returns a click handler that counts the dead letters with a dry run and then opens the retry dialog. */
-export function retryHandler(name, group) {
+/** Returns a click handler that counts the dead letters with a dry run and then opens the redrive dialog. */
+export function redriveHandler(name, group) {
   return action(async () => {
     const [queue, { redriven }] = await Promise.all([
       runCommand("queue/inspect", { name }),
       runCommand("dlq/redrive", { queue: name, filter: group?.filter, all: true, "dry-run": true }),
     ]);
-    if (redriven === 0) showToast("No dead letters can be retried.");
-    else openDialog(retryDialog(queue, group, redriven));
+    if (redriven === 0) showToast("No dead letters can be redriven.");
+    else openDialog(redriveDialog(queue, group, redriven));
   });
 }
 
@@ -142,7 +142,7 @@ function reasonTable(queue, reasons, mayAct, showMessages) {
   const buttons = (group) =>
     group.filter && [
       group.reason !== "damaged" &&
-        button("Retry", retryHandler(queue, group), { "aria-label": `Retry: ${reasonText(group)}` }),
+        button("Redrive", redriveHandler(queue, group), { "aria-label": `Redrive: ${reasonText(group)}` }),
       button("Delete", deleteHandler(queue, group), { "aria-label": `Delete: ${reasonText(group)}` }),
     ];
   return table({
@@ -161,7 +161,7 @@ function reasonTable(queue, reasons, mayAct, showMessages) {
 
 /** Returns the dead letters section. showMessages(group) must list the dead letters of the group. */
 export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
-  const mayAct = may(queue, "manage") && !isRetrying(tasks, queue);
+  const mayAct = may(queue, "manage") && !isRedriving(tasks, queue);
   // "dlq groups" also reads the dead letters on disk, so it runs only on request.
   const showAllReasons = action(async () => {
     const all = await runCommand("dlq/groups", { queue });
@@ -178,7 +178,7 @@ export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
   return section(
     "Dead letters",
     mayAct && [
-      mainButton(`Retry ${number(dead)}`, retryHandler(queue)),
+      mainButton(`Redrive ${number(dead)}`, redriveHandler(queue)),
       button(`Delete ${number(dead)}`, deleteHandler(queue)),
     ],
     reasonTable(queue, reasons, mayAct, showMessages),
@@ -192,10 +192,10 @@ function confirmMoveBack(target) {
     closeDialog();
   });
   openDialog({
-    title: `Retry the waiting messages in ${target.queue}?`,
+    title: `Redrive the waiting messages in ${target.queue}?`,
     view: () => [
       h("p", "Each message returns to its own source queue, which may differ from the queue on this page."),
-      buttonRow(mainButton(`Retry ${number(target.waiting)}`, start), closeButton("Cancel", { autofocus: true })),
+      buttonRow(mainButton(`Redrive ${number(target.waiting)}`, start), closeButton("Cancel", { autofocus: true })),
     ],
   });
 }
@@ -205,10 +205,10 @@ function confirmMoveBack(target) {
  * is the "queue inspect" reply for it, and is falsy if the signed-in key cannot view that queue.
  */
 export function deadLetterQueue(name, target) {
-  const mayRetry = target?.waiting > 0 && may(name, "manage") && !isRetrying(target.tasks, name);
+  const mayRedrive = target?.waiting > 0 && may(name, "manage") && !isRedriving(target.tasks, name);
   return section(
     "Dead-letter queue",
-    mayRetry && mainButton(`Retry ${number(target.waiting)}`, () => confirmMoveBack(target)),
+    mayRedrive && mainButton(`Redrive ${number(target.waiting)}`, () => confirmMoveBack(target)),
     h(
       "p.intro",
       "Dead letters go to ",

@@ -24,7 +24,7 @@ const EVENTS = {
   delivered: "Delivered",
   returned: "Requeued",
   dead: "Dead-lettered",
-  redriven: "Retried",
+  redriven: "Redriven",
   gone: "Removed",
 };
 
@@ -39,7 +39,7 @@ const EVENT_REASONS = {
   "session-end": "The consumer's session ended",
   "node-lost": "The node that the consumer was connected to shut down or failed",
   "credential-revoked": "The consumer's access key or password was revoked",
-  "session-ended-by-operator": "An operator ended the session",
+  "session-ended-by-operator": "An operator ended the consumer",
 };
 
 const DURABILITIES = [
@@ -86,7 +86,7 @@ export function describeState(message) {
       ];
     case "in_flight":
       return message.session
-        ? `The message is in flight to session ${message.session}.`
+        ? `The message is in flight to consumer ${message.session}.`
         : `The message is in flight until ${clock(message.lease_until_ms)}.`;
     case "retrying":
       return [
@@ -114,7 +114,7 @@ export function messageHistory({ events, dropped }) {
       h(
         "div.step",
         h("b", EVENTS[event]),
-        session && `, session ${session}`,
+        session && `, consumer ${session}`,
         h("small", event === "dead" ? describeReason(reason) : (EVENT_REASONS[reason] ?? reason)),
       ),
     );
@@ -152,7 +152,7 @@ function attributes(message) {
 }
 
 function buttons({ id, queue, state, reason }) {
-  const retry = action(async () => {
+  const redrive = action(async () => {
     await runCommand("dlq/redrive", { queue, id });
     showToast("The message is back in the queue.");
   });
@@ -168,7 +168,7 @@ function buttons({ id, queue, state, reason }) {
   };
   const mayAct = may(queue, "manage") && state !== "gone";
   return [
-    mayAct && state === "dead" && reason !== "damaged" && mainButton("Retry 1", retry),
+    mayAct && state === "dead" && reason !== "damaged" && mainButton("Redrive 1", redrive),
     mayAct && button("Delete 1", () => confirmAction(confirmation)),
   ];
 }

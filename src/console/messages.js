@@ -10,12 +10,12 @@ const PAGE_SIZE = 12;
 
 function consumerName({ session }, { sessions }) {
   if (!session) return "SQS or SMQ";
-  return sessions.find((consumer) => consumer.session === session)?.client_name ?? `Session ${session}`;
+  return sessions.find((consumer) => consumer.session === session)?.client_name ?? `Consumer ${session}`;
 }
 
 /** The message states. Each has the label of its tab and a column that is specific to that state. */
 const STATES = {
-  waiting: { label: "Ready", title: "Key", cell: ({ key }) => key ?? amount(null) },
+  waiting: { label: "Waiting", title: "Key", cell: ({ key }) => key ?? amount(null) },
   in_flight: {
     label: "In flight",
     title: "Consumer",

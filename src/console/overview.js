@@ -14,7 +14,7 @@ function healthSummary(overview, problems) {
   if (all > 0)
     return h("div", h("h1", `${count(all, "problem needs", "problems need")} attention`), problems(overview));
   const traffic = total.out > 0 ? `${rate(total.out)} messages per second pass through` : "There is no traffic in";
-  const summary = `${traffic} ${count(total.queues, "queue")}, and ${count(total.waiting, "message is ready", "messages are ready")}.`;
+  const summary = `${traffic} ${count(total.queues, "queue")}, and ${count(total.waiting, "message is waiting", "messages are waiting")}.`;
   return h(
     "div",
     h("h1", isLive() ? "No problems" : "No problems at the last update"),

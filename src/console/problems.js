@@ -1,12 +1,12 @@
 // The list of problems on the overview. The server ranks the problems, and this module groups those of the same kind
 // into one line. The list therefore stays short enough to leave the queues on the first screen.
 import { may } from "./api.js";
-import { retryHandler } from "./dead-letters.js";
+import { redriveHandler } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { capitalize, count, duration, now, number } from "./format.js";
 import { button, localButton, mark, queueLink } from "./parts.js";
 import { draw, showToast } from "./screen.js";
-import { isRetrying } from "./tasks.js";
+import { isRedriving } from "./tasks.js";
 
 const MAX_GROUPS = 6;
 const MAX_NAMES = 4;
@@ -25,12 +25,12 @@ const TITLES = {
 
 /** Maps a problem kind to the [field, label] of the count that is shown after the name of an affected queue. */
 const FIGURES = {
-  backlog: ["waiting", "ready"],
+  backlog: ["waiting", "waiting"],
   "dead-letters": ["dead", "dead"],
   "deliveries-failing": ["retrying", "retrying"],
-  growing: ["waiting", "ready"],
-  "no-consumer": ["waiting", "ready"],
-  paused: ["waiting", "ready"],
+  growing: ["waiting", "waiting"],
+  "no-consumer": ["waiting", "waiting"],
+  paused: ["waiting", "waiting"],
 };
 
 const titleOf = ({ kind }) => TITLES[kind] ?? capitalize(kind.replaceAll("-", " "));
@@ -82,10 +82,10 @@ function outage(group) {
   );
 }
 
-function retryButton({ kind, queue }, { queues, tasks }) {
+function redriveButton({ kind, queue }, { queues, tasks }) {
   const dead = kind === "dead-letters" && queues.find((row) => row.queue === queue)?.dead;
-  const canRetry = dead > 0 && may(queue, "manage") && !isRetrying(tasks, queue);
-  return canRetry && button(`Retry ${number(dead)}`, retryHandler(queue));
+  const canRedrive = dead > 0 && may(queue, "manage") && !isRedriving(tasks, queue);
+  return canRedrive && button(`Redrive ${number(dead)}`, redriveHandler(queue));
 }
 
 /** Returns every problem of a group. Advice that differs only in the queue name is not repeated. */
@@ -103,7 +103,7 @@ function groupDetails(group, overview) {
           problem === group.find((other) => isSameAdvice(other, problem)) && advice(problem),
         ),
       ),
-      retryButton(problem, overview),
+      redriveButton(problem, overview),
     );
   return h("ul.members", group.map(item));
 }

@@ -57,7 +57,7 @@ function purgeHandler({ queue, paged_messages }) {
   return action(async () => {
     const dry = await runCommand("msg/purge", { queue, "dry-run": true });
     const total = dry.purged + (dry.skipped ?? 0);
-    if (total === 0) return showToast("There are no ready, retrying or delayed messages to delete.");
+    if (total === 0) return showToast("There are no waiting, retrying or delayed messages to delete.");
     // Limit the purge to the current number of messages, so that it spares those that arrive while the dialog is open.
     // Omit the limit if messages are paged out to disk, because the server would have to read each of them instead of
     // deleting whole files. A purge with a limit would also leave a subscription's lag.
@@ -65,7 +65,7 @@ function purgeHandler({ queue, paged_messages }) {
     confirmAction({
       title: `Delete ${count(total, "message")} from ${queue}?`,
       text: [
-        "This deletes the ready, retrying and delayed messages",
+        "This deletes the waiting, retrying and delayed messages",
         !limit && ", including any that arrive before you confirm",
         ". In-flight messages and dead letters remain. This cannot be undone.",
       ],
@@ -96,7 +96,7 @@ function summary(queue) {
     h("div", queue.problems.map(problem)),
     h(
       "dl.figures",
-      figure("Ready", amount(queue.waiting)),
+      figure("Waiting", amount(queue.waiting)),
       figure("In flight", amount(queue.in_flight)),
       figure("Retrying", amount(queue.retrying, "warn")),
       figure("Delayed", amount(queue.delayed)),

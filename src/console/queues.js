@@ -37,7 +37,7 @@ function consumerCount({ consumers, polls, waiting, in_flight }) {
 // The columns of the queue table. Those with isDetail set are omitted on the overview screen.
 const COLUMNS = [
   { title: "Queue", field: "queue", kind: "name", cell: nameCell },
-  { title: "Ready", field: "waiting", kind: "n", cell: (queue) => amount(queue.waiting) },
+  { title: "Waiting", field: "waiting", kind: "n", cell: (queue) => amount(queue.waiting) },
   { title: "In flight", field: "in_flight", kind: "n mid", cell: (queue) => amount(queue.in_flight) },
   { title: "Retrying", field: "retrying", kind: "n", cell: (queue) => amount(queue.retrying, "warn") },
   { title: "Delayed", field: "delayed", kind: "n mid", cell: (queue) => amount(queue.delayed) },
@@ -85,7 +85,7 @@ export function queueTable({ isBrief = false } = {}) {
       rest.queues > 0 &&
         h(
           "p.empty",
-          `Not listed: ${count(rest.queues, "more queue")}, with ${number(rest.waiting)} ready and ${number(rest.dead)} dead. Find them by name.`,
+          `Not listed: ${count(rest.queues, "more queue")}, with ${number(rest.waiting)} waiting and ${number(rest.dead)} dead. Find them by name.`,
         ),
     ],
   };

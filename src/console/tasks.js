@@ -1,4 +1,4 @@
-// The list of tasks. A task is a retry, move or replay that the cluster runs in the background.
+// The list of tasks. A task is a redrive, move or replay that the cluster runs in the background.
 import { runCommand, may } from "./api.js";
 import { h } from "./dom.js";
 import { MINUTE, ago, count, now, number, period, sentence } from "./format.js";
@@ -9,12 +9,12 @@ const RECENT = 2 * MINUTE;
 const MAX_LISTED = 200;
 
 /** The labels of the task kinds that are listed. Dry runs are omitted because they only count messages. */
-export const TASK_KINDS = { redrive: "Retry", move: "Move", replay: "Replay", import: "Import" };
+export const TASK_KINDS = { redrive: "Redrive", move: "Move", replay: "Replay", import: "Import" };
 
 const isReal = (task) => task.kind in TASK_KINDS;
 const isRunning = (task) => task.state === "running";
 export const isRecent = (task) => isReal(task) && (isRunning(task) || now() - task.ended_ms < RECENT);
-export const isRetrying = (tasks, queue) =>
+export const isRedriving = (tasks, queue) =>
   tasks.some((task) => task.queue === queue && ["redrive", "move"].includes(task.kind) && isRunning(task));
 
 function progress({ state, moved, total }) {

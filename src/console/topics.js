@@ -53,7 +53,7 @@ function subscriptions(topic) {
       label: "Subscriptions",
       columns: [
         { title: "Subscription", kind: "name", cell: subscriptionName },
-        { title: "Ready", kind: "n", cell: (row) => amount(row.waiting) },
+        { title: "Waiting", kind: "n", cell: (row) => amount(row.waiting) },
         { title: "Retrying", kind: "n mid", cell: (row) => amount(row.retrying, "warn") },
         { title: "Dead", kind: "n mid", cell: (row) => amount(row.dead, row.severity) },
         { title: "Consumers", kind: "n mid", cell: (row) => amount(row.consumers) },

@@ -781,7 +781,7 @@ backlog(struct problem_text *s, const struct problem_subject *of)
 static void
 stuck_consumer(struct problem_text *s, const struct problem_subject *of)
 {
-    bytes_printf(&s->text, "Session %" PRIu64, of->queue->slowest_session);
+    bytes_printf(&s->text, "Consumer %" PRIu64, of->queue->slowest_session);
     if (of->slowest != NULL)
         consumer_put_label(&s->text, session_identity(of->slowest));
     bytes_printf(&s->text, " has had a message in flight for %s.",

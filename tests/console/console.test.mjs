@@ -95,7 +95,7 @@ describe("the console", () => {
     await tab.examineIfFull("new-queue-logins");
     const [, password] = (await tab.dialog.innerText()).match(/demo-subscriber\s+(\w+)/);
     await tab.link("Open the queue").click();
-    await tab.sees(/Connect a client .* client\.queue\("demo"\).* No messages are ready\./);
+    await tab.sees(/Connect a client .* client\.queue\("demo"\).* No messages are waiting\./);
     await tab.examineIfFull("queue-empty");
 
     await tab.click("Send a test message");
@@ -135,13 +135,13 @@ describe("the console", () => {
     await tab.sees(/emails 15 3 0 0 34 1 .* alerts 0 0 0 0 0 0/);
     await tab.sees(/Node \d leader/);
     await tab.examine("overview");
-    await tab.visit("queues", "Queue Ready In flight Retrying Delayed Dead Consumers");
+    await tab.visit("queues", "Queue Waiting In flight Retrying Delayed Dead Consumers");
     await tab.examine("queues");
     await tab.fill({ "Filter by name": "lert" });
     await tab.sees(/Out \/s alerts 0 0 0(?!.*emails)/);
 
-    await tab.visit("queue/emails", "Ready 15 In flight 3 Retrying 0 Delayed 0 Dead 34");
-    await tab.sees(/mailer:7 \S+:\d+, session \d+.* WebSocket test\/1\.0 .* 3 of 3/);
+    await tab.visit("queue/emails", "Waiting 15 In flight 3 Retrying 0 Delayed 0 Dead 34");
+    await tab.sees(/mailer:7 \S+:\d+, consumer \d+.* WebSocket test\/1\.0 .* 3 of 3/);
     await tab.sees(/Depth Unacknowledged \d+ Dead 34 Oldest age/);
     await tab.sees(
       "max-retries 20 A message is dead-lettered when WebSocket consumers, or AMQP consumers on a plain address",
@@ -152,12 +152,12 @@ describe("the console", () => {
     await tab.sees("reader17@");
     await tab.fill({ "Id, key": "reader9@" });
     await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 Most frequent/);
-    await tab.click(/^End session/);
+    await tab.click(/^End consumer/);
     await tab.answer("End it and requeue 3");
     await until(() => consumer.closeCode);
   });
 
-  it("lets a dead letter be found, understood and retried with the keyboard alone", async () => {
+  it("lets a dead letter be found, understood and redriven with the keyboard alone", async () => {
     const invoices = newQueue("invoices");
     await invoices.addDeadLetters(2, "printer on fire");
     const [id] = await invoices.addDeadLetters(1, "no such customer", email);
@@ -177,18 +177,18 @@ describe("the console", () => {
     await tab.sees("Dead-lettered after 1 delivery: no such customer");
     await tab.sees(/Published .* Rejected by a consumer .* "to": "reader0@mail.example".* campaign winter/);
     await tab.examine("message");
-    await tab.reachAndEnter(tab.button("Retry 1"));
+    await tab.reachAndEnter(tab.button("Redrive 1"));
     assert.equal((await consumer.message()).id, id);
-    await tab.sees("Retried");
+    await tab.sees("Redriven");
 
     await page.keyboard.type("/invo");
     // Each keystroke starts a new search, and earlier results may be visible until it completes.
     await page.getByRole("option", { name: "invoices", selected: true }).waitFor();
     await tab.examineIfFull("search");
     await page.keyboard.press("Enter");
-    await tab.reachAndEnter(tab.button("Retry 2"));
-    await tab.sees("Retry 2 dead letters of invoices?");
-    await tab.reachAndEnter(tab.button("Retry 2"));
+    await tab.reachAndEnter(tab.button("Redrive 2"));
+    await tab.sees("Redrive 2 dead letters of invoices?");
+    await tab.reachAndEnter(tab.button("Redrive 2"));
     await tab.sees("In flight 3 Retrying 0 Delayed 0 Dead 0");
     await page.keyboard.press("/");
     await page.keyboard.insertText(id);
@@ -209,14 +209,14 @@ describe("the console", () => {
       await addDeadLetters(5, "order 98765, key=busy");
 
       await tab.visit(`queue/${queue.name}`, "Dead 28");
-      await tab.click("Retry: order #, key=busy");
-      await tab.sees(/Retry 25 dead letters .* No consumer is connected/);
+      await tab.click("Redrive: order #, key=busy");
+      await tab.sees(/Redrive 25 dead letters .* No consumer is connected/);
       assert.equal(queue.show().dead_letter, 28);
       await tab.examine(`retry-${kind}`);
       await tab.answer("Try 10 first");
       assert.equal(queue.show().dead_letter, 18);
       await queue.reject(10, "order 5, key=busy");
-      await tab.sees("10 failed again after a retry");
+      await tab.sees("10 failed again after a redrive");
 
       await tab.click("Delete: Gone");
       assert.ok(await tab.hasFocus(tab.button("Cancel")));
@@ -244,7 +244,7 @@ describe("the console", () => {
     await tab.answer("Pause");
     await queue.publish(2);
     await tab.visit("queues", "charges Paused 2 0 1 0 0 1");
-    await tab.visit("queue/charges", "Ready 2");
+    await tab.visit("queue/charges", "Waiting 2");
     await tab.click("Purge");
     await tab.sees("Delete 3 messages from charges?");
     const [late] = await queue.publish(1);
@@ -277,7 +277,7 @@ describe("the console", () => {
     await tab.visit("queue/varied", "1 more have other reasons");
     await tab.click("Show more reasons");
     await tab.sees("Dead letters of varied by reason");
-    assert.equal(await tab.button(/^Retry: cause/).count(), 11);
+    assert.equal(await tab.button(/^Redrive: cause/).count(), 11);
     await tab.answer("Close");
     ctl("queue", "delete", "varied", "--yes");
   });
@@ -289,9 +289,9 @@ describe("the console", () => {
     await tab.visit("", "Dead letters");
     await tab.click("Dead letters");
     await tab.sees("exports: 1,204 dead letters");
-    await tab.reachAndEnter(tab.button("Retry 1,204"));
-    await tab.answer("Retry 1,204");
-    await tab.sees("Retry in exports: finished with 1,204 messages");
+    await tab.reachAndEnter(tab.button("Redrive 1,204"));
+    await tab.answer("Redrive 1,204");
+    await tab.sees("Redrive in exports: finished with 1,204 messages");
     assert.equal(exports.show().dead_letter, 0);
   });
 
@@ -306,8 +306,8 @@ describe("the console", () => {
     await tab.answer("Close");
     await tab.sees("where 1 message is waiting");
     await tab.examine("dead-letter-queue");
-    await tab.click("Retry 1");
-    await tab.answer("Retry 1");
+    await tab.click("Redrive 1");
+    await tab.answer("Redrive 1");
     await until(() => jobs.show().messages === 1);
   });
 
@@ -342,7 +342,7 @@ describe("the console", () => {
     await first.publish(1);
     await tab.visit("queues", "steady-b");
     await tab.fill({ "Filter by name": "steady" });
-    await tab.click("Ready");
+    await tab.click("Waiting");
     await page.mouse.move(0, 0);
     await tab.sees(/Out \/s steady-a 1 .* steady-b 0/);
     await tab.link("steady-a").focus();
@@ -356,7 +356,7 @@ describe("the console", () => {
     await tab.click("Change max-deliveries, now 0");
     await tab.fill({ Value: "4" });
     await first.publish(1);
-    await page.getByText("Ready 2", { exact: true }).waitFor();
+    await page.getByText("Waiting 2", { exact: true }).waitFor();
     await page.keyboard.type("2");
     await tab.examineIfFull("setting");
     await tab.answer("Save");
@@ -427,7 +427,7 @@ describe("the console", () => {
     const topic = new Queue(cluster, "topic", "scores");
     const board = new Queue(cluster, "subscription", "board", "--topic", "scores", "max-messages=1");
     await topic.publish(3);
-    await tab.visit("queue/board", "Ready 1");
+    await tab.visit("queue/board", "Waiting 1");
     await tab.click("Purge");
     await tab.answer("Delete 3");
     await tab.sees("Deleted 3.");
@@ -514,8 +514,8 @@ describe("the console", () => {
     await tab.click("Dead 1");
     await tab.sees(/Deliveries \S+ <img/);
     await tab.examine("hostile-dead");
-    await tab.click(/^Retry: <img/);
-    await tab.sees(/Retry 1 dead letter of .*<U\+202E>/);
+    await tab.click(/^Redrive: <img/);
+    await tab.sees(/Redrive 1 dead letter of .*<U\+202E>/);
     await tab.examineIfFull("hostile-retry");
     await tab.visit(`message/${binary}`, "3 bytes, in base64 /wD+");
     await tab.visit(`message/${exact}`, "12345678901234567891");
@@ -526,11 +526,11 @@ describe("the console", () => {
   });
 
   it("shows only the actions that a key permits, and signs out when the key is revoked", async () => {
-    const verbs = /^(Send a test|Pause|Purge|Retry 1|Delete 1|Delete this|Change max-deliveries|Change max-messages)/;
+    const verbs = /^(Send a test|Pause|Purge|Redrive 1|Delete 1|Delete this|Change max-deliveries|Change max-messages)/;
     const offers = {
       inspect: [],
       "inspect,publish": ["Send a test"],
-      manage: ["Pause", "Purge", "Retry 1", "Delete 1", "Change max-deliveries"],
+      manage: ["Pause", "Purge", "Redrive 1", "Delete 1", "Change max-deliveries"],
       admin: ["Change max-deliveries", "Change max-messages", "Delete this"],
     };
     const nameFor = (permissions) => `team-${permissions.replace(",", "-")}`;
@@ -557,7 +557,7 @@ describe("the console", () => {
     await tab.sees("You need the inspect or manage permission to view messages.");
     await tab.visit("", "4 problems need attention");
     await tab.click("Dead letters");
-    assert.equal(await tab.button("Retry 1").count(), 1);
+    assert.equal(await tab.button("Redrive 1").count(), 1);
     assert.doesNotMatch(await tab.front.innerText(), /foreign|Access|Nodes/);
     await tab.visit("access", "Permission denied");
     await tab.visit("queue/foreign", "Permission denied");

@@ -51,7 +51,7 @@ put_event(struct command *command, struct json_writer *w, const struct history_r
     if (e->reason[0] != '\0')
         bytes_printf(&command->text, " (%s)", readable(e->reason));
     if (e->session != 0)
-        bytes_printf(&command->text, ", session %llu", (unsigned long long)e->session);
+        bytes_printf(&command->text, ", consumer %llu", (unsigned long long)e->session);
 }
 
 static void

@@ -31,7 +31,7 @@ put_row(struct command *command,
     consumer_put(w, row, now_ms(command));
     bytes_printf(text, "%s%s: %s", text->size > 0 ? "\n" : "", q->name, consumer_protocol(row));
     if (row->session != NULL)
-        bytes_printf(text, " session %llu", (unsigned long long)row->session->number);
+        bytes_printf(text, " consumer %llu", (unsigned long long)row->session->number);
     consumer_put_label(text, row->identity);
     bytes_printf(text, ", %s, in flight %llu", consumer_state(row),
                  (unsigned long long)row->in_flight);
@@ -77,7 +77,7 @@ handle_session_end(struct command *command)
     enum status st = broker_end_session(replica_broker(command->node->replica),
                                         slice_from_text(q->name), number, &batch);
     if (st != ST_OK) {
-        command_fail_status(command, st, "there is no such session");
+        command_fail_status(command, st, "there is no such consumer");
         return;
     }
     json_write_begin(&w, &command->json);
@@ -86,7 +86,7 @@ handle_session_end(struct command *command)
     json_put_u64(&w, "session", number);
     json_put_u64(&w, "returned", unacked);
     json_object_end(&w);
-    bytes_printf(&command->text, "ended session %llu of queue %s; messages requeued: %u",
+    bytes_printf(&command->text, "ended consumer %llu of queue %s; messages requeued: %u",
                  (unsigned long long)number, q->name, unacked);
     command_wait_batch(command, batch);
 }

@@ -77,7 +77,7 @@ static const struct {
      "warn dead-letters: Messages were dead-lettered within the last hour."},
     {{.slowest_age_ms = 15 * MINUTE_MS - 1}, ""},
     {{.slowest_age_ms = 15 * MINUTE_MS, .slowest_session = 7},
-     "warn stuck-consumer: Session 7 has had a message in flight for 15 minutes."},
+     "warn stuck-consumer: Consumer 7 has had a message in flight for 15 minutes."},
     {{.lag = 5, .caught_up_ms = NOW - 1000}, ""},
     {{.lag = 1000000}, "warn behind: 1,000,000 messages behind its topic."},
     {{.lag = 5, .is_paused = true}, "warn paused: Paused, 5 messages behind its topic."},
