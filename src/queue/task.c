@@ -278,8 +278,10 @@ code_task(struct record_codec c, struct queue_task *task)
         for (unsigned i = 0; i < REMAINING_KINDS; i++)
             CODE_U64(c, task->remaining[i]);
     }
-    if (task->kind == TASK_IMPORT)
+    if (task->kind == TASK_IMPORT) {
         code_import(c, &task->import);
+        CODE_U64(c, task->remaining[REMAINING_ARCHIVED]);
+    }
     if (task->kind == TASK_REDRIVE) {
         CODE_U32(c, task->max);
         uint16_t text_size = task->has_text ? task->text_size : NO_TEXT;

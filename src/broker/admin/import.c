@@ -560,6 +560,14 @@ note_messages(struct import *x,
                      (const char *)topic.data, reason);
 }
 
+/* Returns true if a queue that cannot get the frame's subscription must get a bookmark. */
+static bool
+needs_bookmark(const struct import_frame *frame)
+{
+    /* A bookmark also keeps subscriber_prepare() from binding the queue. */
+    return frame->sequence < frame->topic.end_sequence || name_is_durable(frame->binding.queue);
+}
+
 /* Sets the bookmark of q for the frame's topic, or removes it if `sequence` is 0. */
 static void
 store_bookmark(struct broker *b,
@@ -569,7 +577,8 @@ store_bookmark(struct broker *b,
 {
     struct bookmark bookmark = {.key = bookmark_key(frame->name, frame->topic.origin_ms),
                                 .sequence = sequence,
-                                .is_imported = true};
+                                .is_imported = true,
+                                .source = import_topic_hash(&frame->topic)};
     struct bytes map = {0};
     bookmark_edit(q, &bookmark, &map);
     propose(b, &(struct record){.type = RECORD_METADATA_SET,
@@ -616,13 +625,14 @@ place_binding(struct import *x,
     struct resumption at =
         is_of_topic ? resume_in_topic(x, frame, sub->queue) : resume_in_queue(x, frame);
     if (sub == NULL) {
-        note_messages(x, frame, "lacks up to", excess_u64(frame->topic.end_sequence, at.sequence),
+        uint64_t count = excess_u64(frame->topic.end_sequence, at.sequence);
+        x->tasks[0].remaining[REMAINING_ARCHIVED] += count;
+        note_messages(x, frame, "lacks up to", count,
                       topic == NULL
                           ? ": restore that topic from the same backup, and do so before "
                             "the queue if you use --as"
                           : ": delete the queue and restore it again when it can be bound");
-        /* A bookmark also keeps subscriber_prepare() from binding the queue. */
-        if (frame->sequence < frame->topic.end_sequence || name_is_durable(frame->binding.queue))
+        if (needs_bookmark(frame))
             store_bookmark(x->b, x->queues[0], frame, at.sequence);
     } else {
         struct subscription_position old = sub->fields.position;
@@ -670,6 +680,12 @@ add_binding(struct import *x, const struct import_frame *frame)
     unsigned code = topics_import_binding(x->b, to, &fields);
     if (code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE || code == FAILURE_NO_DISK_SPACE)
         return code;
+    if (to != q && subscription_find(to, queue) == NULL && needs_bookmark(frame)) {
+        unsigned refusal =
+            memory_admit_objects(x->b, q->tenant, ACCOUNT_METADATA, BOOKMARK_COST_BYTES);
+        if (refusal != 0)
+            return refusal;
+    }
     if (code != 0 && code != FAILURE_BOUND)
         bytes_printf(&x->progress->notes, "the queue '%.*s' is not bound to the topic '%.*s': %s\n",
                      (int)queue.size, (const char *)queue.data, (int)topic.size,

@@ -4,6 +4,7 @@
 #include "base/reserved_name.h"
 #include "broker/internal.h"
 #include "queue/metadata_fields.h"
+#include "queue/snapshot/digest.h"
 #include "queue/topic/subscription.h"
 
 bool
@@ -88,17 +89,28 @@ import_leaves_to_topic(const struct broker *b,
             queue_resident_bytes(q) > memory_available(b, MEMORY_STORE, q->tenant->account, q));
 }
 
+uint64_t
+import_topic_hash(const struct import_topic *exported)
+{
+    uint64_t hash = digest_mix(DIGEST_SEED, exported->created_ms);
+    return digest_mix(digest_mix(hash, exported->end_sequence), exported->last_ms);
+}
+
 bool
 import_bookmark_applies(const struct bookmark *bookmark,
                         const struct queue *topic,
                         const struct import_frame *frame)
 {
+    if (bookmark->is_imported)
+        return bookmark->sequence <= frame->sequence ||
+               bookmark->source == import_topic_hash(&frame->topic);
+    const struct uuid *id = &frame->binding.id;
     uint64_t numbering =
-        bookmark_numbering(frame->topic.created_ms, metadata_slice(topic->metadata));
+        bookmark_numbering(frame->topic.created_ms, metadata_slice(topic->metadata), id);
     /* A restored topic reuses the sequence numbers that followed its backup. The numbers agree if
      * this backup was taken of the deleted topic, or if that topic came from the same backup. */
-    bool has_same_numbers = bookmark->numbering == numbering ||
-                            bookmark->imported_ms == import_task_of(topic)->import.last_ms;
-    return bookmark->is_imported || (has_same_numbers && bookmark->sequence >= frame->sequence &&
-                                     bookmark->missed <= frame->binding.position.missed);
+    bool has_same_numbers = (numbering != 0 && bookmark->numbering == numbering) ||
+                            bookmark->source == bookmark_source(topic, id);
+    return has_same_numbers && bookmark->sequence >= frame->sequence &&
+           bookmark->missed <= frame->binding.position.missed;
 }

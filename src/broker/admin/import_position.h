@@ -39,6 +39,9 @@ bool import_leaves_to_topic(const struct broker *b,
                             const struct queue *q,
                             const struct import_frame *frame);
 
+/* Returns a hash that is equal for two backups in which the topic ends with the same message. */
+uint64_t import_topic_hash(const struct import_topic *exported);
+
 /* Returns true if the subscription of an IMPORT_BINDING frame may continue at the bookmark. `topic`
  * is being imported. Returns false if that could skip a message that the queue has never received. */
 bool import_bookmark_applies(const struct bookmark *bookmark,

@@ -27,6 +27,7 @@
 #include "broker/topic/topics.h"
 #include "queue/record/format_version.h"
 #include "queue/record/record_check.h"
+#include "queue/topic/bookmark.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
@@ -237,6 +238,23 @@ delete_queue(struct broker *b, struct queue *q)
     assert(batch_open_number(b) == number);
 }
 
+/* Before a topic is deleted, unbinds the queues whose bookmarks do not fit in the metadata pool, so
+ * that they get none. The budget needs no check, because a subscription frees more than that. */
+static void
+admit_bookmarks(struct broker *b, const struct topic *t)
+{
+    uint64_t size_bytes = BOOKMARK_COST_BYTES;
+    for (uint32_t i = t->subscription_count; i > 0; i--) {
+        const struct subscription *sub = t->subscriptions[i - 1];
+        if (!bookmark_is_needed(sub))
+            continue;
+        if (memory_pool_allows(b, ACCOUNT_METADATA, sub->queue->tenant->account, size_bytes))
+            size_bytes += BOOKMARK_COST_BYTES;
+        else
+            broker_unbind(b, sub);
+    }
+}
+
 enum status
 broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
 {
@@ -258,6 +276,8 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
         task_runners_cancel(b, leader_queue_of(dlq));
     import_cancel(b, q);
     import_cancel(b, dlq);
+    if (q->topic != NULL)
+        admit_bookmarks(b, q->topic);
     delete_queue(b, q);
     if (dlq != NULL)
         delete_queue(b, dlq);

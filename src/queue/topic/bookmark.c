@@ -12,17 +12,20 @@
 #include <string.h>
 
 #define ATTRIBUTE          "bookmarks"
-#define RESTORED_ATTRIBUTE "restoredAt"
+#define RESTORED_ATTRIBUTE "restoredCopy"
 #define DIGITS             16
 
 /* A bookmark consists of these hexadecimal numbers, followed by one of the two marks. */
-enum field { FIELD_KEY, FIELD_SEQUENCE, FIELD_NUMBERING, FIELD_IMPORTED, FIELD_MISSED, FIELDS };
+enum field { FIELD_KEY, FIELD_SEQUENCE, FIELD_NUMBERING, FIELD_SOURCE, FIELD_MISSED, FIELDS };
 #define MARK_IMPORTED  'I'
 #define MARK_DELETED   'D'
 #define BOOKMARK_BYTES ((size_t)FIELDS * DIGITS + 1)
 
 _Static_assert(BOOKMARK_BYTES *BOOKMARKS_MAX <= METADATA_BYTES,
                "the bookmarks must fit in an attribute");
+_Static_assert(BOOKMARK_COST_BYTES ==
+                   METADATA_ENTRY_HEADER_BYTES + sizeof ATTRIBUTE - 1 + BOOKMARK_BYTES,
+               "the cost must include the entry");
 
 /* Returns the encoded bookmarks. An imported map is untrusted, so this ignores a value that would
  * not remain valid when it is edited. */
@@ -51,9 +54,22 @@ bookmark_key(struct slice topic, uint64_t origin_ms)
 }
 
 uint64_t
-bookmark_numbering(uint64_t created_ms, struct slice map)
+bookmark_numbering(uint64_t created_ms, struct slice map, const struct uuid *subscription)
 {
-    return digest_mix_bytes(DIGEST_SEED + created_ms, metadata_attribute(map, RESTORED_ATTRIBUTE));
+    /* An import copies the attribute too, but gives the topic another creation time. */
+    struct slice restored = metadata_attribute(map, RESTORED_ATTRIBUTE);
+    if (restored.size == DIGITS && get_field(restored.data, 0) == created_ms)
+        return 0;
+    return digest_mix_id(digest_mix(DIGEST_SEED, created_ms), subscription);
+}
+
+uint64_t
+bookmark_source(const struct queue *topic, const struct uuid *subscription)
+{
+    const struct queue_task *task = import_task_of(topic);
+    if (task == NULL)
+        return 0;
+    return digest_mix_id(digest_mix(task->cursor.sequence, task->import.last_ms), subscription);
 }
 
 void
@@ -61,7 +77,7 @@ bookmark_renumber(struct state *s, struct queue *topic)
 {
     char digits[DIGITS + 1];
     struct bytes map = {0};
-    (void)snprintf(digits, sizeof digits, "%" PRIx64, s->timestamp_ms);
+    (void)snprintf(digits, sizeof digits, "%0*" PRIx64, DIGITS, topic->created_ms);
     struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(RESTORED_ATTRIBUTE),
                                    slice_from_text(digits)};
     bytes_put_slice(&map, metadata_slice(topic->metadata));
@@ -85,7 +101,7 @@ bookmark_find(const struct queue *q, uint64_t key, struct bookmark *ret_bookmark
             .sequence = get_field(encoded, FIELD_SEQUENCE),
             .is_imported = encoded[BOOKMARK_BYTES - 1] == MARK_IMPORTED,
             .numbering = get_field(encoded, FIELD_NUMBERING),
-            .imported_ms = get_field(encoded, FIELD_IMPORTED),
+            .source = get_field(encoded, FIELD_SOURCE),
             .missed = get_field(encoded, FIELD_MISSED),
         };
         return true;
@@ -104,7 +120,7 @@ static void
 put_bookmark(struct bytes *out, const struct bookmark *bookmark)
 {
     const uint64_t fields[FIELDS] = {bookmark->key, bookmark->sequence, bookmark->numbering,
-                                     bookmark->imported_ms, bookmark->missed};
+                                     bookmark->source, bookmark->missed};
     for (enum field field = 0; field < FIELDS; field++)
         bytes_printf(out, "%0*" PRIx64, DIGITS, fields[field]);
     bytes_put_u8(out, bookmark->is_imported ? MARK_IMPORTED : MARK_DELETED);
@@ -137,19 +153,25 @@ bookmarks_entry_bytes(struct slice map)
     return size == 0 ? 0 : METADATA_ENTRY_HEADER_BYTES + strlen(ATTRIBUTE) + size;
 }
 
+bool
+bookmark_is_needed(const struct subscription *sub)
+{
+    /* A backup contains only archived messages, so no others can be repeated. */
+    return sub->queue != NULL && sub->topic->topic->end.position > 0;
+}
+
 void
 bookmark_leave(struct state *s, const struct subscription *sub)
 {
     const struct queue *topic = sub->topic;
-    const struct queue_task *task = import_task_of(topic);
-    /* A backup contains only archived messages, so no others can be repeated. */
-    if (sub->queue == NULL || topic->topic->end.position == 0)
+    if (!bookmark_is_needed(sub))
         return;
     struct bookmark bookmark = {
         .key = bookmark_key(slice_from_text(topic->name), import_origin_ms(topic)),
         .sequence = topic->topic->end.sequence - subscription_lag(sub),
-        .numbering = bookmark_numbering(topic->created_ms, metadata_slice(topic->metadata)),
-        .imported_ms = task == NULL ? 0 : task->import.last_ms,
+        .numbering =
+            bookmark_numbering(topic->created_ms, metadata_slice(topic->metadata), &sub->fields.id),
+        .source = bookmark_source(topic, &sub->fields.id),
         .missed = sub->fields.position.missed,
     };
     struct bytes map = {0};

@@ -15,25 +15,33 @@
 #define BOOKMARKS_MAX         1024
 /* A deletion cannot be rejected and any tenant can repeat it, so it adds fewer than an import. */
 #define BOOKMARKS_DELETED_MAX 32
+/* The most by which one bookmark enlarges a metadata map. */
+#define BOOKMARK_COST_BYTES   99
 
 struct bookmark {
     uint64_t key;      /* From bookmark_key(). */
     uint64_t sequence; /* The sequence number of the queue's next message. */
-    /* True if the import of the queue has left the bookmark. The remaining fields are then 0. */
+    /* True if the import of the queue has left the bookmark. `numbering` and `missed` are then 0. */
     bool is_imported;
-    uint64_t numbering;   /* The bookmark_numbering() of the deleted topic. */
-    uint64_t imported_ms; /* Its task_import.last_ms, or 0 if it was not imported. */
-    uint64_t missed;      /* The subscription's count of missed messages. */
+    uint64_t numbering; /* The bookmark_numbering() of the deleted topic. */
+    /* Its bookmark_source(), or the import_topic_hash() in the backup of the imported queue. */
+    uint64_t source;
+    uint64_t missed; /* The subscription's count of missed messages. */
 };
 
 /* Returns the key for a topic with this stored name and origin (struct import_topic). */
 uint64_t bookmark_key(struct slice topic, uint64_t origin_ms);
 
-/* Returns a hash that distinguishes the restored copies of a topic, which give different messages
- * the same sequence numbers. `map` is the topic's metadata. */
-uint64_t bookmark_numbering(uint64_t created_ms, struct slice map);
+/* Returns a hash that identifies a subscription to one copy of a topic. Restored copies give
+ * different messages the same sequence numbers. `map` is the topic's metadata. Returns 0 if the copy
+ * came from the restore of a cluster, because all restores of one backup have the same state. */
+uint64_t bookmark_numbering(uint64_t created_ms, struct slice map, const struct uuid *subscription);
 
-/* Changes the topic's bookmark_numbering() for the restore of a cluster, which keeps created_ms. */
+/* Returns a hash of a subscription and the stream from which its topic was imported, or 0 if the
+ * topic was not imported. */
+uint64_t bookmark_source(const struct queue *topic, const struct uuid *subscription);
+
+/* Sets the topic's bookmark_numbering() to 0 for the restore of a cluster, which keeps created_ms. */
 void bookmark_renumber(struct state *s, struct queue *topic);
 
 /* Looks up a bookmark of q. Returns false if there is none with this key. */
@@ -48,6 +56,9 @@ void bookmark_edit(const struct queue *q, const struct bookmark *bookmark, struc
 
 /* Returns the size of the entry with the bookmarks in a metadata map, or 0 if it has no valid one. */
 size_t bookmarks_entry_bytes(struct slice map);
+
+/* Returns true if deleting the topic of this subscription leaves a bookmark. */
+bool bookmark_is_needed(const struct subscription *sub);
 
 /* Leaves a bookmark for a subscription whose topic is being deleted. This is a state operation. */
 void bookmark_leave(struct state *s, const struct subscription *sub);

@@ -29,6 +29,7 @@ struct stream {
     bool lacks_archive;
     bool is_dedicated;
     const struct uuid *move;
+    struct slice metadata;
 };
 
 static struct news n;
@@ -74,6 +75,7 @@ begin_named(struct stream *s, const char *name, const char *dead_letter_queue, u
     q->create.name = spec.name;
     q->dead_letter_queue = slice_from_text(dead_letter_queue);
     q->messages = messages;
+    q->metadata = s->metadata;
     memcpy(q->create.settings, spec.settings, sizeof spec.settings);
     memcpy(q->create.logins, spec.logins, sizeof spec.logins);
     if (s->is_dedicated) {
@@ -732,7 +734,7 @@ START_TEST(a_queue_remembers_many_missing_topics)
 END_TEST
 
 /* The topic returns from the same backup, from one that may have other messages under the same
- * numbers, or after the subscription has missed a message. */
+ * numbers, after the subscription has missed a message, or with an earlier subscription. */
 START_TEST(a_restored_topic_skips_only_what_its_queue_has_received)
 {
     struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
@@ -751,6 +753,7 @@ START_TEST(a_restored_topic_skips_only_what_its_queue_has_received)
     world_commit(w);
     (void)news_check_snapshot(&n);
     binding.topic.last_ms += _i == 1;
+    binding.binding.id.b[0] = _i == 3;
     import_all_news(binding);
     ck_assert_str_eq(news_consume(&n), _i == 0 ? "" : "1 2 3 4");
     ck_assert_ptr_null(world_queue(w)->metadata);
@@ -781,7 +784,9 @@ START_TEST(a_new_bookmark_replaces_the_oldest_at_the_limit)
 }
 END_TEST
 
-START_TEST(a_bookmark_of_a_restored_cluster_does_not_apply_to_a_backup_of_the_original)
+/* The backup is from the same cluster, from the original of this restored cluster, or from a second
+ * cluster that was restored in the same way. */
+START_TEST(a_bookmark_does_not_apply_to_a_backup_of_another_cluster)
 {
     struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
     begin(&queue, 0);
@@ -791,11 +796,62 @@ START_TEST(a_bookmark_of_a_restored_cluster_does_not_apply_to_a_backup_of_the_or
     binding.topic.created_ms = news_queue(&n, "news")->created_ms;
     binding.topic.last_ms++;
     struct state *states[] = {w->state, w->other};
-    for (int i = 0; i < 2 && _i == 1; i++)
+    for (int i = 0; i < 2 && _i > 0; i++)
         bookmark_renumber(states[i], state_queue_by_name(states[i], binding.name));
+    struct bytes map = {0};
+    if (_i == 2)
+        bytes_put_slice(&map, metadata_slice(news_queue(&n, "news")->metadata));
+    topic.metadata = slice_of(map.data, map.size);
     delete_news();
     import_all_news(binding);
-    ck_assert_str_eq(news_consume(&n), _i == 1 ? "1 2 3 4" : "");
+    bytes_fini(&map);
+    ck_assert_str_eq(news_consume(&n), _i > 0 ? "1 2 3 4" : "");
+}
+END_TEST
+
+START_TEST(a_topic_from_another_backup_than_its_queue_skips_nothing)
+{
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    import_frame_put(&queue.frames, &binding);
+    begin(&queue, 0);
+    finish(&queue);
+    binding.topic.last_ms++;
+    import_all_news(binding);
+    ck_assert_str_eq(news_consume(&n), "1 2 3 4");
+}
+END_TEST
+
+START_TEST(an_import_waits_for_memory_for_its_bookmark)
+{
+    struct import_frame frame = reader_frame(IMPORT_UNREAD, 2);
+    frame.unread = UNREAD_HELD;
+    put_message_in(frame, (struct message){.id = id_of(2)});
+    frame = reader_frame(IMPORT_BINDING, 2);
+    import_frame_put(&queue.frames, &frame);
+    begin(&queue, 1);
+    w->b->memory.has_pressure = true;
+    ck_assert_uint_eq(send_frames(&queue), 0);
+    ck_assert_uint_eq(queue.progress.waits_for, FAILURE_NO_MEMORY);
+    ck_assert_ptr_null(world_queue(w)->metadata);
+    w->b->memory.has_pressure = false;
+    finish(&queue);
+    ck_assert(bookmarks_await_topic(world_queue(w)));
+    const struct queue *replicated = state_queue(w->other, world_queue(w)->number);
+    ck_assert_uint_eq(import_task_of(replicated)->remaining[REMAINING_ARCHIVED], 3);
+}
+END_TEST
+
+START_TEST(a_deletion_leaves_no_bookmark_in_a_full_pool)
+{
+    begin(&queue, 0);
+    finish(&queue);
+    import_all_news(reader_frame(IMPORT_BINDING, 1));
+    uint64_t budget_bytes = w->b->memory.budget_bytes;
+    w->b->memory.budget_bytes = 1;
+    delete_news();
+    w->b->memory.budget_bytes = budget_bytes;
+    world_commit(w);
+    ck_assert_ptr_null(world_queue(w)->metadata);
 }
 END_TEST
 
@@ -952,11 +1008,13 @@ suite_import(void)
     tcase_add_loop_test(tc, a_queue_and_its_topic_can_be_imported_at_the_same_time, 0, 3);
     tcase_add_test(tc, unread_messages_arrive_once_despite_failovers);
     tcase_add_test(tc, a_queue_remembers_many_missing_topics);
-    tcase_add_loop_test(tc, a_restored_topic_skips_only_what_its_queue_has_received, 0, 3);
+    tcase_add_loop_test(tc, a_restored_topic_skips_only_what_its_queue_has_received, 0, 4);
+    tcase_add_test(tc, a_topic_from_another_backup_than_its_queue_skips_nothing);
+    tcase_add_test(tc, an_import_waits_for_memory_for_its_bookmark);
+    tcase_add_test(tc, a_deletion_leaves_no_bookmark_in_a_full_pool);
     tcase_add_loop_test(tc, a_new_bookmark_replaces_the_oldest_at_the_limit, 0, 2);
     tcase_add_loop_test(tc, only_a_move_makes_an_attaching_client_reconnect, 0, 2);
-    tcase_add_loop_test(
-        tc, a_bookmark_of_a_restored_cluster_does_not_apply_to_a_backup_of_the_original, 0, 2);
+    tcase_add_loop_test(tc, a_bookmark_does_not_apply_to_a_backup_of_another_cluster, 0, 3);
     tcase_add_test(tc, a_dedicated_queue_leaves_a_large_lag_to_its_topic);
     tcase_add_test(tc, a_disk_shortage_does_not_trim_an_archive_during_its_import);
     tcase_add_loop_test(tc, an_imported_topic_keeps_the_lag_until_its_subscription_arrives, 0, 2);
