@@ -30,6 +30,7 @@ reply(struct command *command, unsigned code, struct import_progress *p)
     json_put_bool(&w, "finished", p->is_finished);
     json_put_u64(&w, "messages", p->messages);
     json_put_u64(&w, "total", p->total);
+    json_put_u64(&w, "remaining_archived", import_task_of(p->queue)->remaining[REMAINING_ARCHIVED]);
     json_put_u64(&w, "offset", p->offset);
     json_put_u64(&w, "next_offset", p->next_offset);
     if (p->waits_for == FAILURE_NOT_NOW)

@@ -102,6 +102,7 @@ read_progress(struct sender *s, const struct control_reply *reply)
     if (is_valid) {
         result->is_finished = reply_bool(&o, "finished");
         result->messages = reply_u64(&o, "messages");
+        result->remaining = reply_u64(&o, "remaining_archived");
         result->size_bytes = reply_u64(&o, "offset");
         s->next_offset = reply_u64(&o, "next_offset");
         s->total = reply_u64(&o, "total");
@@ -303,10 +304,16 @@ print_result(const struct options *o, const struct import_result *result)
     json_put_string(&w, "queue", name_plain_text(result->name));
     json_put_string(&w, "task", result->task);
     json_put_u64(&w, "messages", result->messages);
-    json_object_end(&w);
     bytes_printf(&text, "%s %s is restored with %llu %smessage%s", is_topic ? "topic" : "queue",
                  name_plain_text(result->name), (unsigned long long)result->messages,
                  is_topic ? "archived " : "", plural(result->messages));
+    if (result->remaining > 0) {
+        json_put_u64(&w, "remaining_archived", result->remaining);
+        bytes_printf(&text,
+                     "; remaining: %llu not yet read from a topic's archive, so keep the backup",
+                     (unsigned long long)result->remaining);
+    }
+    json_object_end(&w);
     ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);

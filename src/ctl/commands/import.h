@@ -12,6 +12,7 @@ struct import_result {
     char task[UUID_TEXT_SIZE + 1];
     char name[STORED_NAME_BYTES + 1]; /* The stored name in the target cluster. */
     uint64_t messages;   /* The imported messages, including dead letters and archives. */
+    uint64_t remaining;  /* The unread messages of topics that the queue could not be bound to. */
     uint64_t size_bytes; /* The imported bytes of the stream. */
     bool is_finished;    /* True if clients can use the queue. */
 };

@@ -308,7 +308,7 @@ test("a queue that is restored without its topic gets nothing through a suspende
   await t.json("queue delete barred --yes");
   await t.json(`topic delete ${topic} --yes`);
   const { out, err } = await t.ctl(`queue restore barred ${file}`);
-  assert.match(out, /with 2 messages/);
+  assert.match(out, /with 2 messages; remaining: 3 /);
   assert.match(err, /lacks up to 3 messages.*restore that topic/);
   await t.json(`topic restore ${topic} ${file}`);
   await t.json("subscription resume barred");

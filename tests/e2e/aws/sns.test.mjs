@@ -535,6 +535,14 @@ test("a ReplayPolicy delivers archived messages before new ones, and pauses at i
     await send(body);
     await consume("a*", "b*");
   }
+
+  // A queue that is restored before its topic gets nothing from after the EndingPoint.
+  const file = `${t.cluster.dir}/replay.backup`;
+  await t.json("backup", file);
+  for (const noun of ["topic", "queue"]) await t.json(`${noun} delete ${name} --yes`);
+  const restored = await t.json(`queue restore ${name} ${file}`);
+  assert.deepEqual([restored.messages, restored.remaining_archived], [0, 7]);
+  await t.json(`topic restore ${name} ${file}`);
   await sns(...change(SubscriptionArn, "ReplayPolicy", "{}"));
   await send("j");
   await consume("h", "i", "j");
