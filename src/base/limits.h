@@ -38,7 +38,7 @@
 
 /* Limits of the SQS and SMQ APIs. */
 #define LIMIT_RETRY_DELAY_SECS 604800 /* The longest delivery delay or retry delay. */
-#define LIMIT_RETRIES          65535  /* The largest value of max-retries. */
+#define LIMIT_RETRIES          65535  /* The largest value of max-failures. */
 #define LIMIT_LEASE_SECS       43200
 #define LIMIT_WAIT_SECS        30 /* The longest long poll. */
 /* Once the reply to a receive request reaches this size, no further messages are added

@@ -16,7 +16,7 @@ function confirmEndSession(queue, consumer) {
     text: "The connection is closed, and its in-flight messages are delivered to other consumers.",
     verb: `End it and requeue ${number(in_flight)}`,
     async work() {
-      await runCommand("session/end", { queue, id: session });
+      await runCommand("consumer/end", { queue, id: session });
       return `Consumer ${session} has ended.`;
     },
   });

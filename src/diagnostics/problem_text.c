@@ -527,7 +527,7 @@ explain_contents(struct problem_text *s, const struct problem_subject *of)
     } else if (max > 0 && max == f->in_flight) {
         bytes_printf(&s->cause, "The queue consists mostly of %s in flight.",
                      counted(max, "message").text);
-        advise(s, of, "Look for stuck consumers with 'holdfastctl session list --queue NAME'.");
+        advise(s, of, "Look for stuck consumers with 'holdfastctl consumer list --queue NAME'.");
     } else if (!explain_stall(s, of)) {
         bytes_put_text(&s->cause, "Messages arrive faster than consumers process them.");
         advise(s, of,
@@ -745,7 +745,7 @@ explain_waiting(struct problem_text *s, const struct problem_subject *of)
     advise(s, of,
            is_key_bound ? "Spread the messages over more keys, or process each message faster."
            : f->slowest_age_ms >= PROBLEM_STUCK_MS
-               ? "Look for stuck consumers with 'holdfastctl session list --queue "
+               ? "Look for stuck consumers with 'holdfastctl consumer list --queue "
                  "NAME' before you add more."
                : "Add consumers, or raise their capacity.");
     if (of->readable != NULL)
@@ -788,7 +788,7 @@ stuck_consumer(struct problem_text *s, const struct problem_subject *of)
                  duration(of->queue->slowest_age_ms).text);
     bytes_put_text(&s->cause, "The consumer has neither acknowledged nor returned the message.");
     advise(s, of,
-           "If the consumer is stuck, requeue its messages with 'holdfastctl session "
+           "If the consumer is stuck, requeue its messages with 'holdfastctl consumer "
            "end --queue NAME ");
     bytes_printf(&s->next, "%" PRIu64 "'. The setting ack-timeout-secs does that automatically.",
                  of->queue->slowest_session);

@@ -48,7 +48,7 @@ struct delivery_info {
      * is redriven, is replayed or moves to the dead-letter queue of a dedicated or
      * ordered queue. */
     uint32_t renewed_secs;
-    /* The number of failed deliveries that count towards max-retries, up to
+    /* The number of failed deliveries that count towards max-failures, up to
      * LIMIT_RETRIES. It restarts at 0 in a dead-letter queue and after a redrive. */
     uint16_t retries;
     /* True if the message is leased, and an earlier message with the same ordered key has

@@ -95,7 +95,7 @@ struct requeue {
     uint8_t kind;
     /* If set, the message was never sent, so the delivery does not count. */
     bool is_unseen;
-    bool is_retry;       /* If set, the failed delivery counts towards max-retries. */
+    bool is_retry;       /* If set, the failed delivery counts towards max-failures. */
     bool is_node_loss;   /* If set, the delivery does not count towards max-deliveries. */
     bool never_discards; /* If set, a message is dead-lettered even if on-reject is discard. */
     enum blame blame;
@@ -112,7 +112,7 @@ struct requeue {
 };
 
 /* Requeues an in-flight message, or calls message_dead_letter() if it has reached
- * max-deliveries or max-retries. The delivery does not count if the message was blocked behind
+ * max-deliveries or max-failures. The delivery does not count if the message was blocked behind
  * an earlier message with the same ordered key. */
 void message_requeue(struct state *s, struct message *m, struct requeue *how);
 /* Applies a RETURN record with message_requeue(). The caller sets how->now_ms and the

@@ -217,7 +217,7 @@ static const struct setting_info table[SETTING_COUNT] = {
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 1, DAY_SECS, 300, 300,
         "The minimum time between two notifications about new dead letters or expired messages."},
-    [SETTING_MAX_RETRIES] = {"max-retries", SETTING_GROUP_RETRIES, false,
+    [SETTING_MAX_FAILURES] = {"max-failures", SETTING_GROUP_RETRIES, false,
         OF_QUEUES, IN_WEBSOCKETS | IN(AMQP),
         GUARD_MANAGE, 0, LIMIT_RETRIES, 20, 20,
         "A message is dead-lettered when WebSocket consumers, or AMQP consumers on a plain "
@@ -250,7 +250,7 @@ static const struct setting_info table[SETTING_COUNT] = {
         EXHAUST_ON_FAILURE, EXHAUST_ON_AUTO, EXHAUST_ON_FAILURE, EXHAUST_ON_FAILURE,
         "Whether a message at max-deliveries leaves the queue when its last lease "
         "ends (failure), or when it would next be delivered (delivery). auto is like "
-        "failure, but marks max-deliveries as a default, which follows max-retries and "
+        "failure, but marks max-deliveries as a default, which follows max-failures and "
         "is suspended during a short outage of the consumers."},
 };
 /* clang-format on */

@@ -72,7 +72,7 @@ enum setting_id {
     SETTING_NOTIFICATION_INTERVAL_SECS,
     /* The number of failures, as reported by WebSocket or AMQP consumers, at which a message
      * is dead-lettered. 0 means no limit. Ignored if max-deliveries is set. */
-    SETTING_MAX_RETRIES,
+    SETTING_MAX_FAILURES,
     /* How long an extended-mode consumer may send nothing before it is disconnected. 0
      * means no limit. */
     SETTING_CONSUMER_TIMEOUT_SECS,

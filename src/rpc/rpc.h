@@ -214,7 +214,7 @@ enum outcome {
      * its old position. The delivery counts, but not as a retry or a failure. */
     OUTCOME_INTERRUPTED,
     /* The consumer failed to process the message. The delivery counts towards max-deliveries
-     * or max-retries. The message returns to its old position, unless the queue has a retry
+     * or max-failures. The message returns to its old position, unless the queue has a retry
      * delay. */
     OUTCOME_FAILED,
     /* The protocol could not send the message, or the consumer has not started to process

@@ -110,8 +110,8 @@ class SharedCluster {
 
   async endSessions(queue) {
     await until(async () => {
-      const { sessions } = await this.ctl("session", "list", "--queue", queue);
-      for (const { session } of sessions) await this.ctl("session", "end", String(session), "--queue", queue, "--yes");
+      const { sessions } = await this.ctl("consumer", "list", "--queue", queue);
+      for (const { session } of sessions) await this.ctl("consumer", "end", String(session), "--queue", queue, "--yes");
       return true;
     });
   }

@@ -144,7 +144,7 @@ describe("the console", () => {
     await tab.sees(/mailer:7 \S+:\d+, consumer \d+.* WebSocket test\/1\.0 .* 3 of 3/);
     await tab.sees(/Depth Unacknowledged \d+ Dead 34 Oldest age/);
     await tab.sees(
-      "max-retries 20 A message is dead-lettered when WebSocket consumers, or AMQP consumers on a plain address",
+      "max-failures 20 A message is dead-lettered when WebSocket consumers, or AMQP consumers on a plain address",
     );
     await tab.sees("digest-de 12 digest-en 6");
     await tab.examine("queue");

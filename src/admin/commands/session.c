@@ -1,4 +1,4 @@
-/* Implements the session commands. session list shows the consumers of all protocols. The
+/* Implements the consumer commands. consumer list shows the consumers of all protocols. The
  * commands identify a session by its number. The session id is never shown, because a
  * consumer can resume the session with it. */
 #include "admin/args.h"
@@ -58,13 +58,13 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
 }
 
 void
-handle_session_list(struct command *command)
+handle_consumer_list(struct command *command)
 {
     command_list(command, "sessions", list_of_queue);
 }
 
 void
-handle_session_end(struct command *command)
+handle_consumer_end(struct command *command)
 {
     uint64_t number = command_integer(command->args[0]);
     uint64_t batch = 0;

@@ -283,9 +283,9 @@ describe(struct command *command,
         put_note(&notes, q, live.tasks, id, set->items[i].value);
     }
     json_object_end(&w);
-    if (has_setting(set, SETTING_MAX_RETRIES) && !has_setting(set, SETTING_MAX_DELIVERIES) &&
+    if (has_setting(set, SETTING_MAX_FAILURES) && !has_setting(set, SETTING_MAX_DELIVERIES) &&
         q->settings[SETTING_MAX_DELIVERIES] > 0)
-        bytes_put_text(&notes, "\nmax-retries has no effect until you set max-deliveries=0");
+        bytes_put_text(&notes, "\nmax-failures has no effect until you set max-deliveries=0");
     if (notes.size > 0)
         json_put_text(&w, "note", slice_of(notes.data + 1, notes.size - 1));
     json_object_end(&w);

@@ -33,9 +33,9 @@ struct consumer_policy {
     bool has_default_backoff;
     /* The number of retries that precede that default back-off. */
     uint8_t immediate_retries;
-    /* A retry that the consumer asks for counts towards max-retries. */
+    /* A retry that the consumer asks for counts towards max-failures. */
     bool counts_retries;
-    /* An ack timeout counts towards max-retries. */
+    /* An ack timeout counts towards max-failures. */
     bool counts_timeouts;
     /* A failed message keeps its position unless it is delayed. */
     bool failed_keeps_position;

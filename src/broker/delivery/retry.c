@@ -18,9 +18,9 @@ retry_set_default_limit(uint64_t *settings)
 {
     if (settings[SETTING_MAX_DELIVERIES] > 0)
         return;
-    /* The node's defaults have exhaust-on=auto if its configuration file sets max-retries. */
+    /* The node's defaults have exhaust-on=auto if its configuration file sets max-failures. */
     settings[SETTING_MAX_DELIVERIES] = settings[SETTING_EXHAUST_ON] == EXHAUST_ON_AUTO
-                                           ? settings[SETTING_MAX_RETRIES]
+                                           ? settings[SETTING_MAX_FAILURES]
                                            : DEFAULT_DELIVERIES;
     if (settings[SETTING_EXHAUST_ON] == EXHAUST_ON_FAILURE)
         settings[SETTING_EXHAUST_ON] = EXHAUST_ON_AUTO;
@@ -48,7 +48,7 @@ void
 retry_complete_settings(struct record_settings_set *set, const uint64_t *settings, bool is_new)
 {
     bool is_auto = settings[SETTING_EXHAUST_ON] == EXHAUST_ON_AUTO;
-    const uint64_t *retries = find_value(set, SETTING_MAX_RETRIES);
+    const uint64_t *retries = find_value(set, SETTING_MAX_FAILURES);
     if (find_value(set, SETTING_MAX_DELIVERIES) != NULL) {
         if (is_auto)
             add_unless_given(set, SETTING_EXHAUST_ON, EXHAUST_ON_FAILURE);
@@ -68,7 +68,7 @@ is_limit_suspended(const struct message *m, uint64_t now_ms)
     return settings[SETTING_EXHAUST_ON] == EXHAUST_ON_AUTO &&
            settings[SETTING_MAX_DELIVERIES] > 0 &&
            message_attempts(m) >= settings[SETTING_MAX_DELIVERIES] &&
-           m->delivery.retries + 1u < settings[SETTING_MAX_RETRIES] && f != NULL &&
+           m->delivery.retries + 1u < settings[SETTING_MAX_FAILURES] && f != NULL &&
            f->outage_ms != 0 && now_ms < f->outage_ms + OUTAGE_MAX_MS;
 }
 

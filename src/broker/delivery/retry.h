@@ -4,7 +4,7 @@
  * Subscriptions and automatically created queues get a max-deliveries that nobody has chosen, so
  * that they limit the consumers of every protocol. exhaust-on=auto marks such a default limit:
  *
- * - If max-retries is set explicitly, the limit takes the same value.
+ * - If max-failures is set explicitly, the limit takes the same value.
  * - If max-deliveries is set explicitly, the mark is removed.
  * - During the first minutes in which all deliveries fail (broker/delivery/failures.h), the limit
  *   does not apply to the retries that use the queue's back-off. */

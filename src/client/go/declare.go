@@ -7,7 +7,7 @@ import (
 )
 
 // Settings maps the names of settings in holdfastctl(8) to integers or strings, for example
-// Settings{"max-retries": 5, "key-mode": "ordered"}. It may be nil.
+// Settings{"max-failures": 5, "key-mode": "ordered"}. It may be nil.
 type Settings map[string]any
 
 // SubscriptionOptions describes a subscription. Only Topic is required.

@@ -61,7 +61,7 @@ static const struct list MEMBERS = {{"cluster", "members"},
                                      {"lag", "lag", CELL_NUMBER},
                                      {"address", "address", CELL_TEXT}},
                                     5};
-static const struct list SESSIONS = {{"session", "list"},
+static const struct list SESSIONS = {{"consumer", "list"},
                                      "sessions",
                                      {{"queue", "queue", CELL_TEXT},
                                       {"consumer", "session", CELL_NUMBER},

@@ -2,7 +2,7 @@
  *
  *   in flight ──► waiting, at the back of the queue, after the retry delay
  *        │
- *        │ reached max-deliveries or max-retries, or was rejected
+ *        │ reached max-deliveries or max-failures, or was rejected
  *        ▼
  *     failed ──► removed (on-exhausted, on-reject, or durability 0)
  *            ──► waiting in the dead-letter-queue, if that queue exists and is not full
@@ -52,7 +52,7 @@ static bool
 is_exhausted(const struct message *m, const struct requeue *how)
 {
     uint64_t max_deliveries = m->queue->settings[SETTING_MAX_DELIVERIES];
-    uint64_t max_retries = m->queue->settings[SETTING_MAX_RETRIES];
+    uint64_t max_failures = m->queue->settings[SETTING_MAX_FAILURES];
     if (how->blame == BLAME_SHARED_LOSS || how->blame == BLAME_NONE)
         return false;
     if (m->state == MESSAGE_LEASED && m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY)
@@ -61,8 +61,8 @@ is_exhausted(const struct message *m, const struct requeue *how)
         return message_attempts(m) >= max_deliveries && !queue_is_limit_suspended(m->queue) &&
                !message_lacks_dead_space(m);
     if (how->blame == BLAME_SOLO_LOSS)
-        return max_retries > 0 && m->delivery.solo_losses + 1 >= LIMIT_SOLO_LOSSES;
-    return how->is_retry && max_retries > 0 && m->delivery.retries + 1u >= max_retries;
+        return max_failures > 0 && m->delivery.solo_losses + 1 >= LIMIT_SOLO_LOSSES;
+    return how->is_retry && max_failures > 0 && m->delivery.retries + 1u >= max_failures;
 }
 
 /* Returns the delay after a message's nth failure. The delay starts at secs and doubles

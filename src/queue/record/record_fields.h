@@ -103,7 +103,7 @@ enum dead_reason {
     DEAD_NACK = 1,
     DEAD_MOVED = 2,
     DEAD_DAMAGED = 3,
-    DEAD_ATTEMPTS = 4, /* The message reached max-deliveries or max-retries. */
+    DEAD_ATTEMPTS = 4, /* The message reached max-deliveries or max-failures. */
 };
 /* The size of an array indexed by enum dead_reason, including the unused value 0. */
 #define DEAD_REASONS 5
@@ -176,7 +176,7 @@ enum return_cause {
     /* No consumer has started to process the message, so the delivery does not count. */
     RETURN_UNSEEN,
     /* A WebSocket consumer asked for a retry, or an AMQP consumer reported a failed delivery.
-     * Both count towards max-retries. */
+     * Both count towards max-failures. */
     RETURN_RETRY,
     /* The consumer shut down while it was processing the message, which is not a failure. */
     RETURN_INTERRUPTED,

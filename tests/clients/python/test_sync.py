@@ -86,7 +86,7 @@ class Threads(Case):
         def handle(message):
             raise {"stop": StopIteration, "exit": SystemExit}[message.body]
 
-        queue = self.client.declare_queue(self.prefix + "once", max_retries=1)
+        queue = self.client.declare_queue(self.prefix + "once", max_failures=1)
         queue.publish_many(["stop", "exit"])
         with self.assertLogs("holdfast", "ERROR"):
             queue.consume(handle)
@@ -123,7 +123,7 @@ class Threads(Case):
         self.queue.consume(lambda message: None)
         self.expect_counters(messages=0)
         with mock.patch("random.SystemRandom.uniform", side_effect=max) as choose_pause:
-            ctl("session", "end", "1", "--queue", self.queue.name, "--yes")
+            ctl("consumer", "end", "1", "--queue", self.queue.name, "--yes")
             self.queue.publish("b")
             self.expect_counters(messages=0)
         self.assertLessEqual(max(call.args[1] for call in choose_pause.call_args_list), 0.5)

@@ -115,7 +115,7 @@ test("each permission allows exactly the documented commands", async () => {
     [
       "inspect manage admin",
       ["queue/show", { name: queue }],
-      ["session/list", { queue }],
+      ["consumer/list", { queue }],
       ["login/list", { queue }],
       ["task/list", { queue }],
       ask({ cmd: "getcfg" }),
@@ -138,7 +138,7 @@ test("each permission allows exactly the documented commands", async () => {
       ["dlq/purge", { queue }],
       ["dlq/redrive", { queue, count: 1 }],
       ["msg/move", { queue }],
-      ["session/end", { queue, id: 99 }],
+      ["consumer/end", { queue, id: 99 }],
       ask({ cmd: "delmsg", id: NO_MESSAGE }),
     ],
     [

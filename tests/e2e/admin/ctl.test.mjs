@@ -305,8 +305,8 @@ function calls() {
     ["msg purge", ["--queue", "demo", "--dry-run"]],
     ["dlq redrive", ["--all", "--queue", "demo", "--dry-run"]],
     ["dlq purge", ["--queue", "demo", "--yes"]],
-    ["session list", ["--queue", "demo"]],
-    ["session end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
+    ["consumer list", ["--queue", "demo"]],
+    ["consumer end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
     ["msg move", ["--queue", "second"]],
     ["task list"],
     ...["show", "watch", "cancel"].map((verb) => [`task ${verb}`, [id], EXIT.notFound]),
@@ -933,7 +933,7 @@ test("an attempt with no time left does not hide the errors of earlier attempts"
   assert.equal(await new Promise((done) => child.on("close", done)), EXIT.noLeader);
 });
 
-const sessions = () => JSON.parse(ctl(["session", "list", "--json", ...node()]).stdout).sessions;
+const sessions = () => JSON.parse(ctl(["consumer", "list", "--json", ...node()]).stdout).sessions;
 
 test("sub leaves no session behind, however it ends", async () => {
   ctl(["msg", "purge", "--all", "--yes", ...node()]);

@@ -85,7 +85,7 @@ test("output and exit codes match those of the control socket", async () => {
     `msg get ${id} --json`,
     "msg list --json --queue demo",
     "msg purge --dry-run",
-    "session list",
+    "consumer list",
     "cluster add x",
     "cluster invite 4 127.0.0.1:1",
   ])

@@ -65,7 +65,7 @@ test("queues, messages and sessions", async () => {
   await until(async () => (await api.ok("problem/list")).problems.length > 0);
   assert.equal((await api.ok("dlq/purge", { queue, "dry-run": true })).purged, 1);
   await api.ok("dlq/redrive", { queue, count: 1, filter: "reason=moved" });
-  await api.ok("session/end", { queue, id: (await api.ok("session/list", { queue })).sessions[0].session });
+  await api.ok("consumer/end", { queue, id: (await api.ok("consumer/list", { queue })).sessions[0].session });
   await subscriber.closed;
   for (let i = 0; i < 40; i++) await api.administer(queue, { cmd: "addmsg", body: "slowly", durability: 1 });
   const { task: run } = await api.ok("msg/move", { queue, to: "other", rate: 1 });

@@ -100,8 +100,8 @@ test("invalid commands fail with their exit code and an error text", async () =>
     [["msg", "purge", "--filter", "reason=nack"], 2],
     [["msg", "history", "nonsense"], 2],
     [["msg", "history", "01a1c09f-62da-7000-a30b-0817c9a42e3f"], 4],
-    [["session", "end", "x"], 2],
-    [["session", "end", "987654321"], 4],
+    [["consumer", "end", "x"], 2],
+    [["consumer", "end", "987654321"], 4],
     [["login", "rotate", "king"], 2],
   ];
   for (const [argv, exit] of exits) {
@@ -200,24 +200,24 @@ test("an administrator redrives and purges in pages", async () => {
 
 test("sessions are listed and ended, and their messages go to others", async () => {
   await empty();
-  for (const x of (await done("session", "list")).sessions) await done("session", "end", String(x.session));
+  for (const x of (await done("consumer", "list")).sessions) await done("consumer", "end", String(x.session));
   const s = await cluster.subscriber(3, { node: 1 });
   const id = await publish("x");
   await s.message();
-  const { sessions } = await done("session", "list", "--queue", "demo");
+  const { sessions } = await done("consumer", "list", "--queue", "demo");
   assert.equal(sessions.length, 1);
   const { session, since_ms, address, oldest_in_flight_ms, ...rest } = sessions[0];
   assert.deepEqual(rest, { queue: "demo", protocol: "websocket", state: "connected", in_flight: 1, capacity: 3 });
   assert.ok(Math.abs(since_ms - Date.now()) < 60000);
-  assert.equal((await done("session", "end", String(session))).returned, 1);
+  assert.equal((await done("consumer", "end", String(session))).returned, 1);
   await s.closed;
   const next = await cluster.subscriber(1);
   assert.equal((await next.message()).id, id);
   await next.drop(); // The session is now saved.
-  const saved = await until(async () => (await done("session", "list")).sessions.find((x) => x.state === "saved"));
+  const saved = await until(async () => (await done("consumer", "list")).sessions.find((x) => x.state === "saved"));
   assert.equal(saved.in_flight, 1);
-  await done("session", "end", String(saved.session));
-  assert.deepEqual((await done("session", "list")).sessions, []);
+  await done("consumer", "end", String(saved.session));
+  assert.deepEqual((await done("consumer", "list")).sessions, []);
   const history = await done("msg", "history", id);
   assert.equal(history.state, "waiting");
   assert.equal(history.events.filter((e) => e.reason === "session-ended-by-operator").length, 2);

@@ -257,12 +257,12 @@ test("deleting a queue ends its links but not their connection", async () => {
   await passMessage({ sender: await connection.sender("doomed"), receiver: await connection.receiver("doomed") });
 });
 
-test("session list distinguishes links from sessions, and session end requeues a link's messages", async () => {
+test("consumer list distinguishes links from sessions, and consumer end requeues a link's messages", async () => {
   const { sender, receiver } = await links("demo");
   await sender.send({ body: "held" });
   await receiver.receive();
   const subscriber = await cluster.subscriber(1);
-  const sessions = ctl("session", "list", "--queue", "demo").sessions.sort((a, b) => a.session - b.session);
+  const sessions = ctl("consumer", "list", "--queue", "demo").sessions.sort((a, b) => a.session - b.session);
   assert.deepEqual(
     sessions.map((s) => [s.protocol, s.state, s.in_flight]),
     [
@@ -270,7 +270,7 @@ test("session list distinguishes links from sessions, and session end requeues a
       ["websocket", "connected", 0],
     ],
   );
-  ctl("session", "end", String(sessions[0].session), "--queue", "demo", "--yes");
+  ctl("consumer", "end", String(sessions[0].session), "--queue", "demo", "--yes");
   assert.match(await receiver.ended(), /amqp:link:detach-forced/);
   assert.equal((await subscriber.message()).body, "held");
   await subscriber.drop();
@@ -298,7 +298,7 @@ test("selectors, undeliverable-here and message groups apply before and after a 
   assert.deepEqual(bodies(await owner.drain()), ["g2"]);
   await sender.send({ body: "g3", group_id: "g" });
   assert.deepEqual(bodies(await other.drain()), ["refused"]);
-  const { sessions } = ctl("session", "list", "--queue", "choice");
+  const { sessions } = ctl("consumer", "list", "--queue", "choice");
   assert.deepEqual(
     sessions.map((s) => [s.selector, s.groups]),
     [

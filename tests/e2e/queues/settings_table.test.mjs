@@ -181,7 +181,7 @@ const ROWS = [
   [{ "default-durability": 2 }, publishing(["a"], async (_, q) => (await first(q)).durability === 2)],
   [{ "content-dedup": "yes" }, publishing(["a", "a", "b"], (s) => s.messages === 2)],
   [{ "max-deliveries": 1 }, failing((s) => s.dead_letter === 1)],
-  [{ "max-retries": 1 }, failing((s) => s.dead_letter === 1)],
+  [{ "max-failures": 1 }, failing((s) => s.dead_letter === 1)],
   [{ "on-exhausted": "discard", "max-deliveries": 1 }, failing((s) => s.messages === 0)],
   [{ "dead-letter-queue": "demo", "max-deliveries": 1 }, failing((s) => s.messages === 0)],
   [{ "exhaust-on": "delivery", "max-deliveries": 1 }, failing((s) => s.dead_letter === 0), ["sqs", "smq"]],
@@ -190,7 +190,7 @@ const ROWS = [
     [
       CONSUMERS,
       async (q, fail) => {
-        await api.ok("queue/set", { name: q, settings: { "max-retries": 1 } });
+        await api.ok("queue/set", { name: q, settings: { "max-failures": 1 } });
         await fail(await withMessage(q));
         return (await show(q)).dead_letter === 1;
       },
@@ -304,7 +304,7 @@ test("the scheduling fields of other AMQP brokers override delay-secs", async ()
   }
 });
 
-test("max-deliveries from the configuration file also yields to a later max-retries", async (context) => {
+test("max-deliveries from the configuration file also yields to a later max-failures", async (context) => {
   const single = await Cluster.up({ nodes: 1, set: { "max-deliveries": 3 } });
   context.after(() => single.down());
   const id = await single.waitLeader();
@@ -313,9 +313,9 @@ test("max-deliveries from the configuration file also yields to a later max-retr
     return single.ctl(id, "queue", "show", "jobs").settings["max-deliveries"];
   };
   assert.equal(limitAfter("create"), 3);
-  assert.equal(limitAfter("set", "max-retries=9"), 9);
+  assert.equal(limitAfter("set", "max-failures=9"), 9);
   assert.equal(limitAfter("set", "max-deliveries=4"), 4);
-  assert.equal(limitAfter("set", "max-retries=7"), 4);
+  assert.equal(limitAfter("set", "max-failures=7"), 4);
 });
 
 test("settings, quotas, options and filters take units, but SQS and SMQ parameters do not", async () => {

@@ -146,7 +146,7 @@ class Holder {
   }
 
   async hasNoSession() {
-    return (await ctl("session", "list", "--queue", this.name)).sessions.length === 0;
+    return (await ctl("consumer", "list", "--queue", this.name)).sessions.length === 0;
   }
 
   async taskIsCancelled() {

@@ -62,7 +62,7 @@ const receiveSmq = () =>
       headers: { "user-agent": "aliyun-sdk-python/1.1.5 (Linux)" },
     }),
   );
-const list = async () => (await api.ok("session/list", { queue: "jobs" })).sessions;
+const list = async () => (await api.ok("consumer/list", { queue: "jobs" })).sessions;
 const find = async (protocol) => (await list()).find((row) => row.protocol === protocol);
 const summary = (row) => [
   row.protocol,
@@ -119,7 +119,7 @@ test("every consumer shows its identity, its in-flight count and the age of its 
   const inspected = await api.ok("queue/inspect", { name: "jobs" });
   assert.deepEqual(inspected.sessions.map(summary), rows.map(summary));
   assert.deepEqual([inspected.session_count, inspected.leases.count, inspected.leases.unattributed], [4, 3, 0]);
-  const table = printed("--socket", node.socket, "session", "list");
+  const table = printed("--socket", node.socket, "consumer", "list");
   assert.match(table, /^jobs +2 +amqp +connected +1 +\d+s +pod-2 +127\.0\.0\.1:\d+ +rhea\/3\.0\.5 +worker$/m);
   assert.match(table, /^jobs +- +smq +polling +1 +\d+s +- +127\.0\.0\.1 +aliyun-sdk-python\/1\.1\.5 +worker$/m);
 });
@@ -128,7 +128,7 @@ test("a new leader learns the identities again, and attributes a lease when it i
   cluster.run("kill", String(leader));
   await cluster.waitLeader(leader);
   await until(async () =>
-    (await api.ask("session/list", { queue: "jobs" })).json.sessions?.every((row) => row.state === "connected"),
+    (await api.ask("consumer/list", { queue: "jobs" })).json.sessions?.every((row) => row.state === "connected"),
   );
   assert.deepEqual((await list()).map(summary), sessions());
   assert.ok((await list()).every((row) => row.oldest_in_flight_ms > 0));

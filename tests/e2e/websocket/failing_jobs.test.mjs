@@ -1,4 +1,4 @@
-// Tests what the server does and reports when the handlers of worker processes throw: the retrying state, max-retries,
+// Tests what the server does and reports when the handlers of worker processes throw: the retrying state, max-failures,
 // blocked message keys, problems and the groups of dead letters. tests/unit/diagnostics tests the rules that take minutes.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -122,15 +122,15 @@ describe("failing handlers", { concurrency: true }, () => {
     assert.match(failing.text, /^3 deliveries have failed .* returned for a retry/);
   });
 
-  test("max-retries replaces only the default limit of a subscription", async () => {
+  test("max-failures replaces only the default limit of a subscription", async () => {
     const limit = async () => (await t.ask("queue show patient")).settings["max-deliveries"];
     await t.json("topic create limits");
-    await t.json("subscription declare patient --topic limits max-retries=20");
+    await t.json("subscription declare patient --topic limits max-failures=20");
     assert.equal(await limit(), 20);
-    await t.json("subscription set patient max-retries=8");
+    await t.json("subscription set patient max-failures=8");
     assert.equal(await limit(), 8);
     await t.json("subscription set patient max-deliveries=5");
-    assert.match((await t.json("subscription set patient max-retries=9")).note, /no effect/);
+    assert.match((await t.json("subscription set patient max-failures=9")).note, /no effect/);
     assert.equal(await limit(), 5);
   });
 

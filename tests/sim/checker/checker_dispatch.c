@@ -73,7 +73,7 @@ dispatch_operate(struct sim *s)
          {SETTING_ACK_TIMEOUT_SECS, dispatch_has_ack_timeout(s) ? ACK_TIMEOUT_SECS : 0},
          {SETTING_DISPATCH, DISPATCH_ROUND_ROBIN},
          {SETTING_EXHAUST_ON, EXHAUST_ON_AUTO},
-         {SETTING_MAX_RETRIES, OUTAGE_RETRIES}}};
+         {SETTING_MAX_FAILURES, OUTAGE_RETRIES}}};
     uint64_t batch;
     if (q != NULL && q->settings[SETTING_DISPATCH] != DISPATCH_ROUND_ROBIN &&
         broker_set_settings(replica_broker(n->replica), name, &set, &batch) != ST_OK)

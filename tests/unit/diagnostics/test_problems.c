@@ -106,7 +106,7 @@ static const struct {
     {{.waiting = 9, .has_foreign_dead_letter = true}, "'holdfastctl msg move --queue jobs'"},
     {{.waiting = 1, .retrying = 8}, "--state retrying"},
     {{.waiting = 1, .delayed = 8}, "Use shorter delays"},
-    {{.waiting = 1, .in_flight = 8}, "'holdfastctl session list --queue jobs'"},
+    {{.waiting = 1, .in_flight = 8}, "'holdfastctl consumer list --queue jobs'"},
     {{.waiting = 9, .is_delivery_paused = true}, "'holdfastctl queue resume jobs'"},
     {{.waiting = 9, .outage_ms = NOW}, "Fix the consumers."},
     {{.waiting = 9, .retrying = 1, .has_key_limit = true}, "dlq move ID --queue jobs"},

@@ -488,7 +488,7 @@ END_TEST
 START_TEST(a_timeout_on_a_working_consumer_is_a_failure_of_the_message)
 {
     set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 5);
-    set_setting(&w, _i == 0 ? SETTING_MAX_DELIVERIES : SETTING_MAX_RETRIES, 2);
+    set_setting(&w, _i == 0 ? SETTING_MAX_DELIVERIES : SETTING_MAX_FAILURES, 2);
     start_workers(1, 10, true);
     publish(SLOW, 1);
     for (int i = 0; i < 10; i++) {

@@ -1,4 +1,4 @@
-/* Tests what happens to a message whose delivery fails: the back-off, max-retries, the nacks that
+/* Tests what happens to a message whose delivery fails: the back-off, max-failures, the nacks that
  * do not count as retries, and the messages that it blocks. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
@@ -91,7 +91,7 @@ END_TEST
 
 START_TEST(requeue_and_unseen_are_not_retries)
 {
-    set_setting(&w, SETTING_MAX_RETRIES, 2);
+    set_setting(&w, SETTING_MAX_FAILURES, 2);
     struct uuid id = deliver_one();
     for (int i = 0; i < 3; i++) {
         nack(&id, OUTCOME_INTERRUPTED);
@@ -102,9 +102,9 @@ START_TEST(requeue_and_unseen_are_not_retries)
 }
 END_TEST
 
-START_TEST(max_retries_counts_across_a_failover)
+START_TEST(max_failures_counts_across_a_failover)
 {
-    set_setting(&w, SETTING_MAX_RETRIES, 2);
+    set_setting(&w, SETTING_MAX_FAILURES, 2);
     struct uuid id = deliver_one();
     nack(&id, OUTCOME_RELEASE);
     world_fail_over(&w);
@@ -117,9 +117,9 @@ START_TEST(max_retries_counts_across_a_failover)
 }
 END_TEST
 
-START_TEST(max_deliveries_replaces_max_retries)
+START_TEST(max_deliveries_replaces_max_failures)
 {
-    set_setting(&w, SETTING_MAX_RETRIES, 1);
+    set_setting(&w, SETTING_MAX_FAILURES, 1);
     set_setting(&w, SETTING_MAX_DELIVERIES, 2);
     struct uuid id = deliver_one();
     retry_after(&id, 1);
@@ -128,7 +128,7 @@ START_TEST(max_deliveries_replaces_max_retries)
 }
 END_TEST
 
-START_TEST(a_full_or_deleted_dead_letter_queue_does_not_enable_max_retries)
+START_TEST(a_full_or_deleted_dead_letter_queue_does_not_enable_max_failures)
 {
     struct record_settings_set set = {1, {{SETTING_MAX_MESSAGES, 1}}};
     struct slice name = slice_from_text("dead");
@@ -137,7 +137,7 @@ START_TEST(a_full_or_deleted_dead_letter_queue_does_not_enable_max_retries)
     const struct queue *dead = state_queue_by_name(w.state, name);
     ck_assert_int_eq(broker_set_settings(w.b, name, &set, &batch), ST_OK);
     set_setting(&w, SETTING_DEAD_LETTER_QUEUE, dead->number);
-    set_setting(&w, SETTING_MAX_RETRIES, 1);
+    set_setting(&w, SETTING_MAX_FAILURES, 1);
     set_setting(&w, SETTING_MAX_DELIVERIES, 2);
     set_setting(&w, SETTING_EXHAUST_ON, EXHAUST_ON_DELIVERY);
     struct uuid id = deliver_one();
@@ -153,9 +153,9 @@ START_TEST(a_full_or_deleted_dead_letter_queue_does_not_enable_max_retries)
 }
 END_TEST
 
-START_TEST(max_retries_does_not_apply_to_leases)
+START_TEST(max_failures_does_not_apply_to_leases)
 {
-    set_setting(&w, SETTING_MAX_RETRIES, 1);
+    set_setting(&w, SETTING_MAX_FAILURES, 1);
     struct uuid id = send_text(&w, "job", 0);
     for (int i = 0; i < 3; i++) {
         struct api_receipt_handle handle = receive(&w);
@@ -182,7 +182,7 @@ START_TEST(paged_out_messages_are_retrying_and_keep_their_counts)
     world_lead(&w);
     create_queue(&w, "demo");
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 600);
-    set_setting(&w, SETTING_MAX_RETRIES, 2);
+    set_setting(&w, SETTING_MAX_FAILURES, 2);
     subscribe(&w, WORKER);
     for (int i = 0; i < 40; i++) {
         ids[i] = send_text(&w, "job", 0);
@@ -313,16 +313,16 @@ fail_for(const struct uuid *ids, int count, enum outcome outcome, int secs)
     return world_queue(&w)->counts.dead;
 }
 
-START_TEST(max_retries_beats_only_a_default_max_deliveries)
+START_TEST(max_failures_beats_only_a_default_max_deliveries)
 {
     use_default_limit();
     if (_i == 1)
         set_setting(&w, SETTING_MAX_DELIVERIES, 5);
     set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 1);
-    set_setting(&w, SETTING_MAX_RETRIES, 2);
+    set_setting(&w, SETTING_MAX_FAILURES, 2);
     commit();
     world_fail_over(&w);
-    set_setting(&w, SETTING_MAX_RETRIES, 20);
+    set_setting(&w, SETTING_MAX_FAILURES, 20);
     struct uuid id = deliver_one();
     ck_assert_uint_eq(fail_for(&id, 1, OUTCOME_RELEASE, 25), 1);
     ck_assert_uint_eq(message(&id)->deliveries, _i == 1 ? 5 : 20);
@@ -349,7 +349,7 @@ START_TEST(a_short_outage_suspends_only_a_default_limit)
     enum outcome outcome = _i % 2 == 0 ? OUTCOME_RELEASE : OUTCOME_FAILED;
     use_default_limit();
     if (_i >= 2)
-        set_setting(&w, _i == 2 ? SETTING_MAX_DELIVERIES : SETTING_MAX_RETRIES, 5);
+        set_setting(&w, _i == 2 ? SETTING_MAX_DELIVERIES : SETTING_MAX_FAILURES, 5);
     for (int i = 0; i < 4; i++)
         ids[i] = send_text(&w, "job", 0);
     if (outcome == OUTCOME_FAILED)
@@ -477,7 +477,7 @@ END_TEST
 
 START_TEST(a_full_target_uses_up_no_attempts)
 {
-    set_setting(&w, _i == 0 ? SETTING_MAX_RETRIES : SETTING_MAX_DELIVERIES, 2);
+    set_setting(&w, _i == 0 ? SETTING_MAX_FAILURES : SETTING_MAX_DELIVERIES, 2);
     set_setting(&w, SETTING_MAX_MESSAGES, 1);
     struct uuid id = send_text(&w, "job", 0);
     attach(LINK_STANDARD_OUTCOMES);
@@ -499,14 +499,14 @@ suite_retry(void)
     tcase_add_test(tc, the_backoff_starts_at_one_second_and_doubles_up_to_its_maximum);
     tcase_add_test(tc, the_backoff_starts_at_retry_delay_secs);
     tcase_add_test(tc, requeue_and_unseen_are_not_retries);
-    tcase_add_test(tc, max_retries_counts_across_a_failover);
-    tcase_add_test(tc, max_deliveries_replaces_max_retries);
-    tcase_add_loop_test(tc, a_full_or_deleted_dead_letter_queue_does_not_enable_max_retries, 0, 2);
-    tcase_add_test(tc, max_retries_does_not_apply_to_leases);
+    tcase_add_test(tc, max_failures_counts_across_a_failover);
+    tcase_add_test(tc, max_deliveries_replaces_max_failures);
+    tcase_add_loop_test(tc, a_full_or_deleted_dead_letter_queue_does_not_enable_max_failures, 0, 2);
+    tcase_add_test(tc, max_failures_does_not_apply_to_leases);
     tcase_add_test(tc, paged_out_messages_are_retrying_and_keep_their_counts);
     tcase_add_loop_test(tc, blocked_messages_keep_their_attempts_in_any_order_of_return, 0, 4);
     tcase_add_test(tc, a_blocked_message_uses_its_attempt_when_it_fails_itself);
-    tcase_add_loop_test(tc, max_retries_beats_only_a_default_max_deliveries, 0, 2);
+    tcase_add_loop_test(tc, max_failures_beats_only_a_default_max_deliveries, 0, 2);
     tcase_add_test(tc, a_plain_link_backs_off_after_one_immediate_retry);
     tcase_add_loop_test(tc, a_short_outage_suspends_only_a_default_limit, 0, 4);
     tcase_add_test(tc, a_restricted_link_isolates_only_beyond_the_limit);
