@@ -401,6 +401,9 @@ fail_connect(const struct options *o, struct https *h)
 {
     enum ctl_exit code = CTL_UNREACHABLE;
     struct bytes all = {0};
+    for (size_t i = 0; i < h->count && h->target->ca != NULL; i++)
+        if (h->attempts[i].result == CURLE_SSL_CACERT_BADFILE)
+            return ctl_fail(o, CTL_FAILED, "%s: cannot load a PEM certificate", h->target->ca);
     for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++) {
         struct bytes one = {0};
         if (a->curl == NULL)
@@ -444,13 +447,12 @@ find_winner(struct https *h, uint64_t deadline_ms)
 static enum ctl_exit
 connect_to_any(const struct options *o, struct https *h)
 {
-    uint64_t deadline_ms = now_monotonic_ms() + o->timeout_secs * 1000;
     struct dial_address address;
     struct slice url;
     for (const char *at = h->target->urls; dial_next_url(&at, &url);)
         if (dial_parse(url, &address) == NULL)
             add_url(h, &address);
-    find_winner(h, deadline_ms);
+    find_winner(h, now_monotonic_ms() + o->timeout_secs * 1000);
     if (h->winner == NULL)
         return fail_connect(o, h);
     for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++)
@@ -461,30 +463,16 @@ connect_to_any(const struct options *o, struct https *h)
     return CTL_DONE;
 }
 
-/* Initializes libcurl, and checks the local requirements of a connection. */
-static enum ctl_exit
-prepare_tls(const struct options *o, const char *ca)
-{
-    bool is_ready = curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK;
-    const char *backend = curl_version_info(CURLVERSION_NOW)->ssl_version;
-    if (!is_ready || backend == NULL || !slice_begins_with(slice_from_text(backend), "OpenSSL"))
-        return ctl_fail(o, CTL_FAILED, "cannot use libcurl: install its variant for OpenSSL");
-    SSL_CTX *tls = NULL;
-    if (ca != NULL && (tls = client_tls_new(ca)) == NULL)
-        return ctl_fail(o, CTL_FAILED, "%s: cannot load a PEM certificate", ca);
-    SSL_CTX_free(tls);
-    return CTL_DONE;
-}
-
 enum ctl_exit
 https_post(const struct options *o, struct slice line, struct https **ret_https)
 {
     /* The empty Expect header saves a round trip before a large body. */
     static const char *const headers[] = {"Content-Type: application/json", "Connection: close",
                                           "Expect:"};
-    enum ctl_exit code = prepare_tls(o, o->state->https->ca);
-    if (code != CTL_DONE)
-        return code;
+    bool is_ready = curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK;
+    const char *backend = curl_version_info(CURLVERSION_NOW)->ssl_version;
+    if (!is_ready || backend == NULL || !slice_begins_with(slice_from_text(backend), "OpenSSL"))
+        return ctl_fail(o, CTL_FAILED, "cannot use libcurl: install its variant for OpenSSL");
     struct https *h = mem_calloc(1, sizeof *h);
     h->target = o->state->https;
     h->request.is_secret = true;
@@ -495,7 +483,7 @@ https_post(const struct options *o, struct slice line, struct https **ret_https)
         h->headers = curl_slist_append(h->headers, headers[i]);
         assert(h->headers != NULL);
     }
-    code = connect_to_any(o, h);
+    enum ctl_exit code = connect_to_any(o, h);
     if (code == CTL_DONE)
         code = wait_for_status(o, h);
     if (code == CTL_DONE)
