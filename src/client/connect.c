@@ -297,12 +297,14 @@ is_cancelled(const struct connect_options *options)
     return options->is_cancelled_cb != NULL && options->is_cancelled_cb(options->context);
 }
 
+/* The timeout starts here, so that a slow CA file or DNS server cannot use it up. */
 static enum status
-run_race(struct race *r, uint64_t deadline_ms)
+run_race(struct race *r)
 {
     enum handshake_stage furthest = HANDSHAKE_DIAL;
     enum status status = ST_CLOSED;
     uint64_t now = now_monotonic_ms();
+    uint64_t deadline_ms = now + r->options->timeout_ms;
     uint64_t wake_ms = check_attempts(r, now);
     while (r->winner == NULL && wake_ms != NEVER && now < deadline_ms &&
            !is_cancelled(r->options)) {
@@ -318,7 +320,7 @@ run_race(struct race *r, uint64_t deadline_ms)
     for (size_t i = 0; i < r->count; i++) {
         struct attempt *a = &r->attempts[i];
         if (a->handshake != NULL)
-            end_silent(r, a, now);
+            end_silent(r, a, now < deadline_ms ? now : deadline_ms);
         if (i == 0 || a->stage > furthest) {
             furthest = a->stage;
             status = a->status;
@@ -342,7 +344,6 @@ static enum status
 find_winner(struct race *r, struct bytes *reason)
 {
     const struct connect_options *options = r->options;
-    uint64_t deadline_ms = now_monotonic_ms() + options->timeout_ms;
     const char *at = options->urls;
     struct dial_address address;
     struct slice url;
@@ -357,7 +358,7 @@ find_winner(struct race *r, struct bytes *reason)
             resolve(r, &address);
     if (options->next_address != NULL)
         rotate(r, *options->next_address);
-    enum status st = run_race(r, deadline_ms);
+    enum status st = run_race(r);
     if (st != ST_OK)
         explain(r, reason);
     if (options->next_address != NULL && r->count > 0)

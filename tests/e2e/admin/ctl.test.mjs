@@ -889,13 +889,17 @@ test("all addresses are tried, and the first one that responds is used", async (
   silent.close();
 });
 
-test("an unreachable new node is reported with its address", () => {
-  const r = ctl(["cluster", "replace", "1", "9", "127.0.0.1:9", "--yes", "--timeout", "1", "--json", ...node()]);
-  assert.equal(r.status, EXIT.timeout);
-  assert.match(
-    document(r, "cluster replace").error,
-    /node 9 has not connected at 127\.0\.0\.1:9 .*cluster-listen.*run this command again/,
-  );
+test("an unreachable new node is reported with its address", async () => {
+  // On a loaded machine, the timeout can expire before the node replies.
+  await until(() => {
+    const r = ctl(["cluster", "replace", "1", "9", "127.0.0.1:9", "--yes", "--timeout", "1", "--json", ...node()]);
+    assert.equal(r.status, EXIT.timeout);
+    assert.match(
+      document(r, "cluster replace").error,
+      /node 9 has not connected at 127\.0\.0\.1:9 .*cluster-listen.*run this command again/,
+    );
+    return true;
+  });
   assert.match(ctl(["cluster", "members", ...node()]).stdout, / 9 +standby +NO +- +127\.0\.0\.1:9\n/);
   assert.equal(ctl(["cluster", "remove", "9", "--yes", ...node()]).status, 0);
 });

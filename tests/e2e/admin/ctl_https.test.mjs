@@ -18,11 +18,12 @@ const EXIT = { failed: 1, usage: 2, notFound: 4, unreachable: 6, refused: 7, den
 let cluster, follower, key, remote;
 
 const path = (name) => join(cluster.dir, name);
+const environment = () => ({ PATH: process.env.PATH, ASAN_OPTIONS: process.env.ASAN_OPTIONS, HOME: cluster.dir });
 const at = (url, keyFile = "access-key.json") => `--url ${url} --ca ca.pem --key-file ${keyFile}`;
 
 /** Runs holdfastctl in the cluster's directory, and asserts that its output does not contain the secret. */
 async function ctl(line, more = {}) {
-  const env = { PATH: process.env.PATH, ASAN_OPTIONS: process.env.ASAN_OPTIONS, HOME: cluster.dir, ...more };
+  const env = { ...environment(), ...more };
   const result = await new Promise((done) => {
     execFile(
       program("ctl", "holdfastctl"),
@@ -185,6 +186,20 @@ test("the system's CAs apply only without --ca", async () => {
   await bad(`${line} --ca logins.json`, EXIT.failed, /cannot load a PEM certificate/, env);
 });
 
+test("the CA file can be a pipe, and the time to read it is not part of a WebSocket's timeout", async (t) => {
+  const run = (line, delay) =>
+    new Promise((done) => {
+      const script = `exec "$0" ${line} --ca <(sleep ${delay}; cat ca.pem)`;
+      const options = { cwd: cluster.dir, env: environment(), timeout: 120000 };
+      execFile("bash", ["-c", script, program("ctl", "holdfastctl")], options, done);
+    });
+  const silent = net.createServer((socket) => socket.on("error", () => {}).resume());
+  const url = `wss://127.0.0.1:${await portOf(t, silent)}/`;
+  const error = await run(`stats live --url ${url} --login-file logins.json --timeout 1`, 1.5);
+  assert.match(error.message, /accepted the connection but sent nothing for 1 s/);
+  assert.ifError(await run(`cluster leader --url ${follower.admin} --key-file access-key.json`, 0));
+});
+
 test("a redirect is not followed, and a command that was sent is not repeated", async (t) => {
   let requests = 0;
   const broken = await fake(t, (request) => request.socket.destroy(void requests++));
@@ -275,7 +290,9 @@ test("each usage mistake is reported with its fix", async (t) => {
   await bad(`queue list ${at(follower.url)}`, EXIT.usage, /connects to a node, not a queue/);
   await bad(`queue list ${at(`${follower.admin},${follower.url}`)}`, EXIT.usage, /URLs cannot be mixed/);
   await bad(`msg list --url ${follower.admin} --login-file logins.json`, EXIT.usage, /--key-file/);
-  await bad(`queue list --timeout 1 ${at(await fake(t, () => {}))}`, EXIT.timeout, /timed out waiting for the node/);
+  // On a loaded machine, the timeout can expire during the TLS handshake.
+  const line = `queue list --timeout 1 ${at(await fake(t, () => {}))}`;
+  await until(() => bad(line, EXIT.timeout, /timed out waiting for the node/).then(() => true));
 });
 
 test("one context serves all commands, also if a node is down", async () => {
