@@ -254,14 +254,14 @@ test("the pid file contains only the process id", () => {
 });
 
 test("up reports the --set values that are not in effect yet, and how to apply them", () => {
-  const set = ["up", "--set", "max-messages=7", "--set", "drain-secs=0"];
+  const set = ["up", "--set", "max-messages=7", "--set", "lease-secs=2m", "--set", "drain-secs=0"];
   const first = localCluster(...set);
   assert.equal(first.status, 0, first.stderr);
   assert.match(
     first.stderr,
     /node 1, 2, 3 did not read the new configuration.*local-cluster stop ID --dir \S+, then start ID\n/,
   );
-  const [, command] = first.stderr.match(/queue demo keeps max-messages=\d+, .*To change it: (.*)\n/);
+  const [, command] = first.stderr.match(/queue demo keeps max-messages=\d+ lease-secs=30, .*To change it: (.*)\n/);
   assert.equal(run("sh", ["-c", command]).status, 0, command);
   for (const id of ["1", "2", "3"])
     for (const verb of ["stop", "start"]) assert.equal(localCluster(verb, id).status, 0);
