@@ -19,9 +19,10 @@ clusterDomain: cluster.local
 # The domain of queue host names, such as q.example.net. The server certificate covers all names directly below it.
 queueDomain: ""
 
-# Further keys of holdfast.conf(5), such as `resident-bytes: 268435456`. A change restarts the pods one at a time.
+# Further keys of holdfast.conf(5), such as `resident-bytes: 256MiB`. A change restarts the pods one at a time.
 config:
   log-format: json
+  # This value takes no unit, because the chart computes the termination grace period from it.
   drain-secs: 15
 
 # The address on which the listeners accept clients. Use "[::]" if the pods have IPv6 addresses only.
