@@ -6,7 +6,7 @@
  *
  * - It receives messages while it has credit. Settling a message does not restore
  *   credit.
- * - Links are served round-robin, after the WebSocket sessions that have capacity.
+ * - Links are served round-robin, after the consumers that are served in login order.
  * - Its session cannot be resumed. Its unacked messages are requeued when it
  *   detaches, its connection ends, or it is not reattached to the next leader.
  * - A presettled link has no unacked messages, because each message is removed

@@ -1,7 +1,7 @@
 /* Assigns messages to consumers and sends them to their connections.
  *
- * The first ready message goes to the first consumer with capacity. An AMQP link then moves behind
- * the other consumers, as does every consumer if dispatch is round-robin. A consumer that cannot
+ * The first ready message goes to the first consumer with capacity. That consumer then moves behind
+ * the others if its policy or the dispatch setting asks for round-robin. A consumer that cannot
  * accept every message instead searches for one when it is its turn (broker/delivery/selective.h).
  * The number of assignments per iteration is limited, and the remainder waits for the next
  * iteration. An assigned message is sent (emitted) while the connection's unsent bytes are below
@@ -65,7 +65,7 @@ void consumer_restriction_expired(struct broker *b, struct consumer *consumer);
  * consumers and waits for its consumer to settle other messages (broker/delivery/isolation.h).
  * Call it when the queue is paused, so that those messages are not sent. */
 void dispatch_pause(struct broker *b, struct leader_queue *lq);
-/* Restores the login order of WebSocket consumers unless the queue's dispatch is round-robin.
+/* Restores the login order of the WebSocket consumers that are no longer served round-robin.
  * Call it after the queue's settings have changed. */
 void dispatch_settings_changed(struct broker *b, struct leader_queue *lq);
 /* Returns true if the consumer can accept a message now. */
