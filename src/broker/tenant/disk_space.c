@@ -10,6 +10,7 @@
 #include "broker/internal.h"
 #include "broker/tenant/grants.h"
 #include "broker/tenant/storage_quota.h"
+#include "broker/topic/backfill.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/overflow.h"
 #include "queue/backlog/backlog.h"
@@ -222,7 +223,8 @@ protected_from(struct broker *b, const struct queue *topic)
 }
 
 /* Returns true if the topic keeps its oldest segment only for revoked subscriptions, and the main
- * publisher of that segment has used three quarters of its max-stored-bytes. */
+ * publisher of that segment has less quota left than both the archive's size and a quarter of its
+ * max-stored-bytes. */
 static bool
 strains_quota(struct broker *b, const struct queue *topic)
 {
@@ -233,14 +235,16 @@ strains_quota(struct broker *b, const struct queue *topic)
     if (topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 &&
         oldest->last_ms >= topic_replayable_since_ms(topic, b->clock.time_ms))
         return false;
-    if (!has_unneeded_segment(t, protected_from(b, topic)))
+    if (topic_needed_from(t) == TOPIC_NOT_NEEDED ||
+        !has_unneeded_segment(t, protected_from(b, topic)))
         return false;
     uint64_t account = charges_largest(oldest->charges);
     for (struct tree_node *n = tree_first(&b->state->access); n != NULL; n = tree_next(n)) {
         const struct tenant *publisher = CONTAINER_OF(n, struct stored_access, in_access)->tenant;
         if (publisher->account == account)
             return storage_quota_left(b, publisher) <
-                   quota_get(&publisher->quotas, QUOTA_STORED_BYTES) / 4;
+                   min_u64(topic_archive_bytes(t),
+                           quota_get(&publisher->quotas, QUOTA_STORED_BYTES) / 4);
     }
     return false;
 }
@@ -259,6 +263,7 @@ disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_b
 struct candidate {
     struct queue *queue;
     uint64_t needed_from;
+    uint64_t protected_from;
 };
 
 /* Returns true if topic x must be trimmed before topic y. */
@@ -271,18 +276,53 @@ is_larger(const struct broker *b, const struct queue *x, const struct queue *y)
                               : topic_archive_bytes(x->topic) > topic_archive_bytes(y->topic);
 }
 
-/* Returns the candidate with the largest archive that must and can be trimmed, or NULL. */
+/* Returns the candidate with the largest archive that must and can be trimmed, or NULL. The lag of a
+ * revoked subscription can be trimmed only if may_lose_lag is set. */
 static struct queue *
-find_largest(const struct broker *b, const struct candidate *candidates, size_t count)
+find_largest(const struct broker *b,
+             const struct candidate *candidates,
+             size_t count,
+             bool may_lose_lag)
 {
     struct queue *largest = NULL;
     for (const struct candidate *c = candidates; c < candidates + count; c++) {
         const struct topic *t = c->queue->topic;
-        if (has_unneeded_segment(t, c->needed_from) &&
+        if (has_unneeded_segment(t, may_lose_lag ? c->protected_from : c->needed_from) &&
             (largest == NULL || is_larger(b, c->queue, largest)) && is_over_threshold(b, c->queue))
             largest = c->queue;
     }
     return largest;
+}
+
+/* Returns the topic to trim next, or NULL. Messages that every subscription has read go first. */
+static struct queue *
+find_next(const struct broker *b, const struct candidate *candidates, size_t count)
+{
+    struct queue *q = find_largest(b, candidates, count, false);
+    return q != NULL ? q : find_largest(b, candidates, count, true);
+}
+
+/* Counts and reports the trimmed lag of paused subscriptions. A catch-up does that for the others,
+ * but a revoked subscription may never resume. A move or import needs the cursors unchanged. */
+static void
+count_missed(struct broker *b, const struct queue *topic)
+{
+    const struct topic *t = topic->topic;
+    struct cursor first = topic_seek(t, 0);
+    if (queue_is_fenced(topic) || queue_is_importing(topic))
+        return;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        struct subscription_position position = sub->fields.position;
+        if (!position.is_paused || position.cursor.sequence >= first.sequence ||
+            sub->queue == NULL || queue_is_importing(sub->queue))
+            continue;
+        position.rewind.has_gap |= position_is_replaying(&position);
+        position.missed += first.sequence - position.cursor.sequence;
+        position.cursor = first;
+        work_charge(b, WORK_DECISION_STEPS);
+        subscription_move(b, sub, &position, true);
+    }
 }
 
 /* Each trim makes every node delete a file. */
@@ -295,6 +335,7 @@ disk_space_trim_segment(struct broker *b, struct queue *topic, size_t candidate_
     uint64_t size_bytes = fanout_drop_segments(b, topic, 1);
     leader_queue_of(topic)->trim_bytes += size_bytes;
     b->disk.trimmed_bytes += size_bytes;
+    count_missed(b, topic);
     return size_bytes;
 }
 
@@ -309,10 +350,11 @@ trim_largest(struct broker *b)
         while (q->topic != NULL && strains_quota(b, q) && work_may_continue(b))
             (void)disk_space_trim_segment(b, q, b->state->access.count);
         if (q->topic != NULL && is_over_threshold(b, q))
-            candidates[count++] = (struct candidate){q, protected_from(b, q)};
+            candidates[count++] =
+                (struct candidate){q, topic_needed_from(q->topic), protected_from(b, q)};
     }
     struct queue *q;
-    while ((q = find_largest(b, candidates, count)) != NULL && work_may_continue(b))
+    while ((q = find_next(b, candidates, count)) != NULL && work_may_continue(b))
         (void)disk_space_trim_segment(b, q, count);
     mem_free(candidates);
     return q != NULL;

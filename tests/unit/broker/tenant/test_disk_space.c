@@ -1,7 +1,10 @@
 /* Tests how the broker divides the disk among topics and queues. The topic "news" is quiet, and
  * its subscription "demo" is paused. */
+#include "broker/client/link.h"
 #include "broker/internal.h"
+#include "broker/tenant/access.h"
 #include "broker/tenant/disk_space.h"
+#include "queue/tenant/access.h"
 #include "rpc/error.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
@@ -188,10 +191,78 @@ START_TEST(a_revoked_subscription_misses_messages_instead_of_blocking_its_topic)
             ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
     }
     uint64_t trimmed = topic_seek(news_queue(&n, "busy")->topic, 0).sequence - 1;
+    ck_assert_uint_eq(news_subscription(&n, "busy-paused")->fields.position.missed, trimmed);
+    ck_assert_uint_gt(news_queue(&n, "busy-paused")->notified.missed_ms, 0);
     topics_set_grantor(n.w.b, news_subscription(&n, "busy-paused"), slice_from_text(""));
     set_paused("busy-paused", false);
     assert_quiet_topic_works();
     ck_assert_uint_eq(news_subscription(&n, "busy-paused")->fields.position.missed, trimmed);
+}
+END_TEST
+
+static void
+create_revoked_topic(void)
+{
+    create_topic("held", true);
+    topics_set_grantor(n.w.b, news_subscription(&n, "held-paused"), slice_from_text("GONE"));
+}
+
+START_TEST(delivered_messages_are_trimmed_before_the_lag_of_a_revoked_subscription)
+{
+    create_revoked_topic();
+    create_topic("history", false);
+    while (archive_bytes("held") < SPACE_BYTES / 5 * 3)
+        ck_assert_uint_eq(publish("held"), 0);
+    for (int i = 0; i < SPACE_BYTES / 2 / BODY_BYTES; i++)
+        ck_assert_uint_eq(publish("history"), 0);
+    ck_assert_uint_gt(broker_trimmed_bytes(n.w.b), 0);
+    ck_assert_uint_eq(topic_seek(news_queue(&n, "held")->topic, 0).sequence, 1);
+}
+END_TEST
+
+START_TEST(a_small_revoked_lag_survives_a_backlog_of_its_publisher)
+{
+    create_revoked_topic();
+    news_set(&n, "held", SETTING_ARCHIVE_MAX_BYTES, 0);
+    create_queue(&n.w, "jobs");
+    tenant_set_key(&n.w, "WRITER", 50 * BODY_BYTES);
+    ck_assert_uint_eq(tenant_send(&n.w, "WRITER", "held", 100, NULL), 0);
+    for (int i = 0; i < 40; i++)
+        ck_assert_uint_eq(tenant_send(&n.w, "WRITER", "jobs", BODY_BYTES, NULL), 0);
+    set_space(SPACE_BYTES);
+    ck_assert_uint_gt(archive_bytes("held"), 0);
+}
+END_TEST
+
+START_TEST(the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation)
+{
+    char name[96];
+    uint64_t batch;
+    struct record_access key = {.id = slice_from_text("READER"),
+                                .secrets = {slice_from_text("secret")},
+                                .rules = slice_from_text("other:consume")};
+    create_topic("busy", false);
+    tenant_set_key(&n.w, "READER", QUOTA_AUTO);
+    (void)snprintf(name, sizeof name, DURABLE_PREFIX "app.%08x-0000-0000-0000-000000000000",
+                   (unsigned)access_find(n.w.b->state, key.id)->fields.number);
+    ck_assert_uint_eq(link_create(n.w.b, slice_from_text(name), 0, news_queue(&n, "busy")), 0);
+    ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, "busy"), slice_from_text(name),
+                                  &(struct subscription_options){.form = FORM_NATIVE}, 0),
+                      0);
+    news_set(&n, name, SETTING_MAX_MESSAGES, 2);
+    unsigned code = 0;
+    for (int i = 0; code == 0 && i < SPACE_BYTES / BODY_BYTES; i++)
+        code = publish("busy");
+    ck_assert_uint_eq(code, FAILURE_NO_DISK_SPACE);
+    ck_assert_uint_eq(news_subscription(&n, name)->fields.position.missed, 0);
+
+    ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
+    set_space(SPACE_BYTES - (int64_t)archive_bytes("busy"));
+    ck_assert_uint_eq(publish("busy"), 0);
+    world_tick(&n.w, 5000);
+    uint64_t trimmed = topic_seek(news_queue(&n, "busy")->topic, 0).sequence - 1;
+    ck_assert_uint_eq(news_subscription(&n, name)->fields.position.missed,
+                      trimmed - news_queue(&n, name)->counts.messages);
 }
 END_TEST
 
@@ -208,6 +279,9 @@ suite_disk_space(void)
     tcase_add_test(tc, segments_are_trimmed_only_after_their_subscriptions_have_received_them);
     tcase_add_loop_test(tc, a_revoked_subscription_misses_messages_instead_of_blocking_its_topic, 0,
                         4);
+    tcase_add_test(tc, delivered_messages_are_trimmed_before_the_lag_of_a_revoked_subscription);
+    tcase_add_test(tc, a_small_revoked_lag_survives_a_backlog_of_its_publisher);
+    tcase_add_test(tc, the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation);
     suite_add_tcase(suite, tc);
     return suite;
 }
