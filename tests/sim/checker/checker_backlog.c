@@ -97,6 +97,7 @@ reported_message(struct sim *s, const struct sim_client *c, const struct api_mes
     sim_log_client(s, "c%u has b%u, delivery %u", c->id, number_of(s, m), got->deliveries);
     if (m->gone_us != 0 && m->gone_us < c->deep.asked_us)
         sim_violation(s, "stays-deleted: b%u was deleted and is delivered again", number_of(s, m));
+    /* With awaits_dead_space, check_limit() in checker_order.c checks each lease instead. */
     if (got->deliveries > DEEP_DELIVERIES && !s->deep->awaits_dead_space)
         sim_violation(s, "max-deliveries: b%u has delivery %u", number_of(s, m), got->deliveries);
     s->counts.drained++;

@@ -15,6 +15,7 @@
 #include "tests/sim/bindings.h"
 
 #include "broker/internal.h"
+#include "broker/tenant/disk_space.h"
 #include "broker/topic/fanout.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/topic.h"
@@ -121,8 +122,11 @@ WRAPPED(fanout_drop_segments);
 uint64_t
 __wrap_fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
 {
+    const uint64_t *stored = b->state->accounts.sum.bytes;
+    bool is_short =
+        disk_space_free_bytes(b, q) <= (stored[ACCOUNT_ARCHIVE] + stored[ACCOUNT_BACKLOG]) / 8;
     uint64_t size_bytes = __real_fanout_drop_segments(b, q, count);
-    for (uint32_t i = 0; i < q->topic->subscription_count; i++) {
+    for (uint32_t i = 0; is_short && i < q->topic->subscription_count; i++) {
         const struct subscription *sub = q->topic->subscriptions[i];
         const struct subscription_fields *f = &sub->fields;
         if (f->position.is_paused && f->grantor.size > 0 &&
