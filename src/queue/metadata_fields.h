@@ -48,7 +48,7 @@
 #define METADATA_GRANTOR          "deadLetterGrantor"
 #define METADATA_DENIED_GRANTOR   "deadLetterDeniedGrantor"
 #define METADATA_GRANT_BYTES      256
-/* Lists the queues in which a queue has left dead letters (broker/delivery/dead_letters.h). Only the
+/* Lists the queues where a queue has left dead letters (broker/delivery/dead_letters.h). Only the
  * broker sets it, and it may exceed METADATA_BYTES by METADATA_LEFT_IN_BYTES to do so. */
 #define METADATA_LEFT_IN          "deadLettersLeftIn"
 #define METADATA_LEFT_IN_BYTES    1024

@@ -8,7 +8,7 @@
  * In the last two forms, messages that cannot move, such as those with corrupt bodies,
  * remain dead letters in their own queue.
  *
- * A queue leaves dead letters behind if its dead-letter-queue changes, or if a restore gives it a new
+ * A queue leaves dead letters behind if its dead-letter-queue changes, or a restore gives it a new
  * number. Its metadata then lists the queue that has them, so that the commands can say so. */
 #ifndef HF_BROKER_DEAD_LETTERS_H
 #define HF_BROKER_DEAD_LETTERS_H

@@ -3,7 +3,7 @@
  *
  * Both move messages without a client, so each stores its grantor, which is the id of the access
  * key that set it up. A binding needs the permissions that created it, and dead-letter-queue needs
- * the publish permission on its target. The control socket is no grantor. The id of an operator's key
+ * the publish permission on its target. The control socket is no grantor. The id of an operator key
  * is stored after GRANTOR_OPERATOR_MARK, and only counts once that key is demoted (decision 172).
  *
  * A suspended binding is paused, and its messages wait in the topic's archive or overflow. While

@@ -119,7 +119,7 @@ uint64_t subscription_lag(const struct subscription *sub);
  * subscriptions need the archive, or TOPIC_NOT_NEEDED if there are none. The position is the
  * start of a segment or the end of the archive. O(subscriptions of the topic). */
 uint64_t topic_needed_from(const struct topic *t);
-/* Works like topic_needed_from(), but ignores the lag of each subscription for which skips_cb, which
+/* Like topic_needed_from(), but ignores the lag of each subscription for which skips_cb, which
  * may be NULL, returns true. */
 uint64_t topic_needed_from_except(const struct topic *t,
                                   bool (*skips_cb)(void *ctx, const struct subscription *sub),
