@@ -276,8 +276,8 @@ is_larger(const struct broker *b, const struct queue *x, const struct queue *y)
                               : topic_archive_bytes(x->topic) > topic_archive_bytes(y->topic);
 }
 
-/* Returns the candidate with the largest archive that must and can be trimmed, or NULL. The lag of a
- * revoked subscription can be trimmed only if may_lose_lag is set. */
+/* Returns the candidate with the largest archive that must and can be trimmed, or NULL. The lag of
+ * a revoked subscription can be trimmed only if may_lose_lag is set. */
 static struct queue *
 find_largest(const struct broker *b,
              const struct candidate *candidates,
