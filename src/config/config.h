@@ -146,7 +146,6 @@ enum status config_boot_id(const char *file, char *out, size_t size) MUST_USE;
 
 /* --- Helpers --- */
 
-
 /* Splits an access key of the form "ID:SECRET" into slices that borrow from text. Returns
  * false if the id or the secret is empty, is too long or has an invalid character. */
 bool

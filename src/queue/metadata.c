@@ -18,8 +18,8 @@ metadata_is_valid(struct slice map)
             return false;
         previous = entry;
     }
-    return reader_done(&r) &&
-           map.size <= METADATA_BYTES + METADATA_GRANT_BYTES + METADATA_LEFT_IN_BYTES + bookmarks_entry_bytes(map);
+    return reader_done(&r) && map.size <= METADATA_BYTES + METADATA_GRANT_BYTES +
+                                              METADATA_LEFT_IN_BYTES + bookmarks_entry_bytes(map);
 }
 
 void
