@@ -351,7 +351,7 @@ trim_largest(struct broker *b)
             (void)disk_space_trim_segment(b, q, b->state->access.count);
         if (q->topic != NULL && is_over_threshold(b, q))
             candidates[count++] =
-                (struct candidate){q, topic_needed_from(q->topic), protected_from(b, q)};
+                (struct candidate){q, archive_needed_from(q), protected_from(b, q)};
     }
     struct queue *q;
     while ((q = find_next(b, candidates, count)) != NULL && work_may_continue(b))
