@@ -139,7 +139,7 @@ broker_metadata_set_left_in(struct broker *b, const struct queue *q, struct slic
     bytes_put_slice(&map, metadata_slice(q->metadata));
     metadata_edit(&map, &entry, list.size == 0);
     /* Only a forged import stream can have used up the reserve. */
-    if (map.size <= METADATA_BYTES + METADATA_GRANT_BYTES + METADATA_LEFT_IN_BYTES)
+    if (metadata_is_valid(contents(&map)))
         (void)store(b, q, contents(&map));
     bytes_fini(&map);
 }

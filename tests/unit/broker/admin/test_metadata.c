@@ -3,8 +3,10 @@
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 
+#include "broker/admin/metadata.h"
 #include "broker/api/access_policy.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/bookmark.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -141,6 +143,26 @@ START_TEST(a_rejected_request_changes_neither_settings_nor_metadata)
     ck_assert_uint_eq(world_queue(&w)->settings[SETTING_LEASE_SECS], 30);
     ck_assert_uint_eq(create_jobs(METADATA_SET, "team", large), FAILURE_TAG);
     ck_assert_uint_eq(code_of(request(API_QUEUE_GET, "jobs")), FAILURE_NO_QUEUE);
+}
+END_TEST
+
+START_TEST(bookmarks_do_not_use_the_reserve_for_former_dead_letter_queues)
+{
+    static char large[METADATA_BYTES - 100];
+    const struct queue *q = world_queue(&w);
+    memset(large, 'x', sizeof large - 1);
+    ck_assert_uint_eq(change_demo(METADATA_SET, "Policy", large), 0);
+    for (uint64_t key = 0; key < BOOKMARKS_DELETED_MAX; key++) {
+        struct bytes map = {0};
+        bookmark_edit(q, &(struct bookmark){.key = key, .sequence = 1}, &map);
+        (void)broker_metadata_store(w.b, q, slice_of(map.data, map.size));
+        bytes_fini(&map);
+    }
+    broker_metadata_set_left_in(w.b, q, slice_of(large, METADATA_LEFT_IN_BYTES));
+    world_commit(&w);
+    struct slice replicated = metadata_slice(state_queue(w.other, q->number)->metadata);
+    ck_assert_uint_eq(metadata_attribute(replicated, METADATA_LEFT_IN).size,
+                      METADATA_LEFT_IN_BYTES);
 }
 END_TEST
 
@@ -309,6 +331,7 @@ suite_metadata(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, entries_are_added_replaced_and_removed);
     tcase_add_test(tc, a_rejected_request_changes_neither_settings_nor_metadata);
+    tcase_add_test(tc, bookmarks_do_not_use_the_reserve_for_former_dead_letter_queues);
     tcase_add_test(tc, a_repeated_creation_must_agree_with_the_metadata);
     tcase_add_test(tc, statements_are_added_to_the_policy_and_removed_from_it);
     tcase_add_test(tc, the_redrive_allow_policy_restricts_new_source_queues);
