@@ -103,15 +103,46 @@ is_loopback(const char *host)
     return strcasecmp(dot != NULL ? dot + 1 : host, "localhost") == 0;
 }
 
-/* Returns the name of the environment variable that sets a proxy for host, or NULL. libcurl applies
- * no_proxy. A loopback address never has a proxy, because it would mean the proxy's own machine. */
 static const char *
-proxy_variable(const char *host)
+expected_name(const struct https *h, const struct dial_address *url)
+{
+    return h->target->host != NULL ? h->target->host : url->host;
+}
+
+/* Returns true if no_proxy lists the name or one of its domains. add_url() must know that before
+ * libcurl connects. Address ranges are left to libcurl. */
+static bool
+bypasses_proxy(const char *name)
+{
+    const char *list = getenv("no_proxy");
+    if (list == NULL || list[0] == '\0')
+        list = getenv("NO_PROXY");
+    if (list == NULL)
+        return false;
+    size_t size;
+    for (const char *at = list; *at != '\0'; at += size) {
+        at += strspn(at, ", \t.");
+        size = strcspn(at, ", \t");
+        if (size == 0 || size > strlen(name))
+            continue;
+        const char *tail = name + strlen(name) - size;
+        if ((tail == name || tail[-1] == '.') && strncasecmp(tail, at, size) == 0)
+            return true;
+    }
+    return strcmp(list, "*") == 0;
+}
+
+/* Returns the name of the environment variable that sets a proxy for the URL, or NULL. A loopback
+ * address never has a proxy, because it would mean the proxy's own machine. */
+static const char *
+proxy_variable(const struct https *h, const struct dial_address *url)
 {
     static const char *const names[] = {"https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"};
+    if (is_loopback(url->host) || bypasses_proxy(expected_name(h, url)))
+        return NULL;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         const char *value = getenv(names[i]);
-        if (value != NULL && value[0] != '\0' && !is_loopback(host))
+        if (value != NULL && value[0] != '\0')
             return names[i];
     }
     return NULL;
@@ -134,7 +165,7 @@ add_url(struct https *h, const struct dial_address *url)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     struct addrinfo *list = NULL;
-    if (proxy_variable(url->host) != NULL || getaddrinfo(url->host, NULL, &hints, &list) != 0) {
+    if (proxy_variable(h, url) != NULL || getaddrinfo(url->host, NULL, &hints, &list) != 0) {
         add_attempt(h, url, url->host);
         return;
     }
@@ -191,12 +222,6 @@ body_cb(char *data, size_t size, size_t count, void *in)
         assert(set_result == CURLE_OK);                                                            \
     } while (0)
 
-static const char *
-expected_name(const struct attempt *a)
-{
-    return a->https->target->host != NULL ? a->https->target->host : a->url.host;
-}
-
 /* Trusts the same CAs as client_tls_new(). A CA file replaces the system's CAs. */
 static void
 configure_tls(struct attempt *a, const char *ca)
@@ -223,11 +248,11 @@ create_transfer(struct attempt *a)
     a->connect_to = curl_slist_append(NULL, text);
     a->curl = curl_easy_init();
     assert(a->connect_to != NULL && a->curl != NULL);
-    format_address(expected_name(a), a->url.port, address);
+    format_address(expected_name(a->https, &a->url), a->url.port, address);
     (void)snprintf(text, sizeof text, "https://%s/v1/control", address);
     SET(a, CURLOPT_URL, text);
     SET(a, CURLOPT_CONNECT_TO, a->connect_to);
-    if (proxy_variable(a->url.host) == NULL)
+    if (proxy_variable(a->https, &a->url) == NULL)
         SET(a, CURLOPT_PROXY, "");
     configure_tls(a, h->target->ca);
     SET(a, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
@@ -363,12 +388,12 @@ static void
 explain_attempt(struct attempt *a, struct bytes *out)
 {
     const struct client_tls_target wanted = {
-        .host = expected_name(a),
+        .host = expected_name(a->https, &a->url),
         .ca = a->https->target->ca,
         .port = "admin port (admin-listen)",
         .has_flags = true,
     };
-    const char *proxy = proxy_variable(a->url.host);
+    const char *proxy = proxy_variable(a->https, &a->url);
     char name[HTTPS_NAME_BYTES];
     long error = 0;
     (void)curl_easy_getinfo(a->curl, CURLINFO_OS_ERRNO, &error);

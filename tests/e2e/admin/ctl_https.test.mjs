@@ -230,7 +230,12 @@ test("https_proxy applies, except to loopback addresses and the hosts in no_prox
   await good(`queue list ${at("https://node.invalid:1")} --host localhost`, env);
   await good(`queue list ${remote}`, env);
   await bad(`queue list ${at("https://0.0.0.0:1")}`, EXIT.unreachable, /refused/, { ...env, no_proxy: "0.0.0.0" });
+  // Without the hint about the proxy, holdfastctl has resolved the name and tries each of its addresses.
+  const named = `queue list ${at("https://0.0.0.0:1")} --host node.example`;
+  for (const no_proxy of ["*", "node.example", "other, .EXAMPLE"])
+    await bad(named, EXIT.unreachable, /refused(?!.*https_proxy)/, { ...env, no_proxy });
   assert.deepEqual(tunnels, [["node.invalid:1", undefined]]);
+  await bad(named, EXIT.unreachable, /not valid for.*https_proxy/, { ...env, no_proxy: "ample,node,,." });
   await bad(
     `queue list ${at("https://node.invalid:1")}`,
     EXIT.unreachable,
