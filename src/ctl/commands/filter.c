@@ -72,13 +72,13 @@ put_pair(
         *seen |= 1u << i;
         return NAMES[i].put(o, slice_of(equals + 1, pair.size - size - 1), out);
     }
-    return ctl_fail(o, CTL_USAGE,
-                    is_dead
-                        ? "--filter %.*s: filter dead letters with a comma-separated list of "
-                          "reason=nack|moved|damaged|attempts, older=SECS, key=PUBLISHERKEY and "
-                          "text=TEXT"
-                        : "--filter %.*s: these messages can be filtered only by key=PUBLISHERKEY",
-                    (int)pair.size, (const char *)pair.data);
+    return ctl_fail(
+        o, CTL_USAGE,
+        is_dead ? "--filter %.*s: filter dead letters with a comma-separated list of "
+                  "reason=nack|moved|damaged|attempts, older=DURATION, key=PUBLISHERKEY and "
+                  "text=TEXT"
+                : "--filter %.*s: these messages can be filtered only by key=PUBLISHERKEY",
+        (int)pair.size, (const char *)pair.data);
 }
 
 enum ctl_exit
