@@ -19,7 +19,7 @@ const symbols = (...args) =>
   run("nm", "--format=just-symbols", ...args)
     .trim()
     .split("\n")
-    .filter((name) => !/^__(covrec|llvm_profile)_/.test(name)) // `tests/run coverage` adds these symbols.
+    .filter((name) => !/^__(covrec|prof[cd]|llvm_profile)_/.test(name)) // `tests/run coverage` adds these symbols.
     .map((name) => name.replace(/@.*/, ""))
     .sort();
 
