@@ -51,7 +51,7 @@ static const struct {
     {1011, true, "the server could not reassemble the message"},
     {1000, false, "the server ended the session"},
     {1005, false, "the server sent no close code"},
-    {1006, false, "the leader changed, or the node stopped"},
+    {1006, false, "the leader changed, the node stopped, or access was revoked"},
 };
 
 const char *

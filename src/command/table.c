@@ -164,8 +164,9 @@ command_put_usage(const struct command_def *c, enum option_scope program, struct
     if (queue != NULL)
         bytes_put_text(out, queue->is_required ? " QUEUE" : " [QUEUE]");
     command_put_arguments(c, out);
-    for (enum option_id id = 0; program == SCOPE_SERVER && id < OPTION_IDS; id++)
-        if (command_option(c, id, program, &p))
+    for (enum option_id id = 0; id < OPTION_IDS; id++)
+        if (command_option(c, id, program, &p) &&
+            (program == SCOPE_SERVER || (p.is_required && (queue == NULL || id != queue->id))))
             bytes_printf(out, p.is_required ? " --%s%s%s" : " [--%s%s%s]", p.name,
                          p.value != NULL ? " " : "", p.value != NULL ? p.value : "");
 }

@@ -11,6 +11,7 @@
 #include "ctl/transport/socket.h"
 #include "ctl/transport/target.h"
 
+#include <fnmatch.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -213,20 +214,62 @@ run_command(struct options *o, const struct command_def *c, int argc, char **arg
     return code;
 }
 
-/* Writes a suggestion such as " ('queue list'?)" to out if there is a close match. noun
- * is NULL if the noun itself was mistyped. */
-static void
-put_suggestion(const char *noun, const char *typed, char *out, size_t size)
+/* Returns the command that other tools call `words`, or NULL. */
+static const char *
+find_synonym(const char *words)
 {
-    static const char *const synonyms[][2] = {{"publish", "pub"},       {"send", "pub"},
-                                              {"consume", "sub"},       {"receive", "sub"},
-                                              {"subscribe", "sub"},     {"redrive", "dlq redrive"},
-                                              {"retry", "dlq redrive"}, {"purge", "msg purge"}};
+    /* The first pattern that matches applies. */
+    static const char *const synonyms[][2] = {
+        {"topic subscribe", "subscription create"},
+        {"backup create", "backup FILE"},
+        {"backup restore", "restore"},
+        {"backup list", "backup verify"},
+        {"context create", "context set"},
+        {"dlq show", "dlq get"},
+        {"msg show", "msg get"},
+        {"create?queue*", "queue create"},
+        {"create?topic*", "topic create"},
+        {"delete?queue*", "queue delete"},
+        {"list?queues*", "queue list"},
+        {"queue ls", "queue list"},
+        {"*publish", "pub"},
+        {"*send", "pub"},
+        {"send-message", "pub"},
+        {"*consume", "sub"},
+        {"*receive", "sub"},
+        {"receive-message", "sub"},
+        {"*unsubscribe", "subscription unbind"},
+        {"*subscribe", "sub"},
+        {"*redrive", "dlq redrive"},
+        {"*retry", "dlq redrive"},
+        {"*purge", "msg purge"},
+        {"*peek", "msg list"},
+        {"*nack", "sub --reject"},
+        {"*reject", "sub --reject"},
+        {"*fail", "sub --reject"},
+    };
     for (size_t i = 0; i < sizeof synonyms / sizeof synonyms[0]; i++)
-        if (strcmp(typed, synonyms[i][0]) == 0) {
-            (void)snprintf(out, size, " ('%s'?)", synonyms[i][1]);
-            return;
-        }
+        if (fnmatch(synonyms[i][0], words, 0) == 0)
+            return synonyms[i][1];
+    return NULL;
+}
+
+/* Writes a suggestion such as " ('queue list'?)" to out if a command has the meaning of the first
+ * two words of the command line, or a similar spelling. */
+static void
+put_suggestion(const char *first, const char *second, char *out, size_t size)
+{
+    char both[2 * NEAREST_WORD_MAX];
+    (void)snprintf(both, sizeof both, "%s %s", first, second);
+    const char *synonym = find_synonym(first);
+    if (synonym == NULL)
+        synonym = find_synonym(both);
+    if (synonym != NULL) {
+        (void)snprintf(out, size, " ('%s'?)", synonym);
+        return;
+    }
+    const char *noun = table_find_noun(first) != NULL ? first : NULL;
+    const char *typed = noun != NULL ? second : first;
     struct nearest n;
     nearest_begin(&n, slice_from_text(typed));
     for (const struct ctl_noun *i = table_nouns(); noun == NULL && i->noun != NULL; i++)
@@ -246,15 +289,13 @@ fail_unknown_command(const struct options *o, int argc, char **argv)
     char suggestion[80] = "";
     if (argc == 0)
         return ctl_fail(o, CTL_USAGE, "a command is required: see holdfastctl help");
-    if (table_find_noun(argv[0]) == NULL) {
-        put_suggestion(NULL, argv[0], suggestion, sizeof suggestion);
+    put_suggestion(argv[0], argc > 1 ? argv[1] : "", suggestion, sizeof suggestion);
+    if (table_find_noun(argv[0]) == NULL)
         return ctl_fail(o, CTL_USAGE, "there is no command '%s%s%s'%s: see holdfastctl help",
                         argv[0], argc > 1 ? " " : "", argc > 1 ? argv[1] : "", suggestion);
-    }
     if (argc == 1)
         return ctl_fail(o, CTL_USAGE, "'%s' requires a verb: see holdfastctl help %s", argv[0],
                         argv[0]);
-    put_suggestion(argv[0], argv[1], suggestion, sizeof suggestion);
     return ctl_fail(o, CTL_USAGE, "there is no command '%s %s'%s: see holdfastctl help %s", argv[0],
                     argv[1], suggestion, argv[0]);
 }

@@ -39,14 +39,25 @@ table_nouns(void)
     return NOUNS;
 }
 
+static bool
+is_verb(const char *word)
+{
+    FOR_EACH_COMMAND (c)
+        if (c->verb != NULL && strcmp(c->verb, word) == 0)
+            return true;
+    return strcmp(word, "help") == 0;
+}
+
 const struct command_def *
 table_find(int argc, char **argv, int *ret_used)
 {
     const struct command_def *alone = NULL;
+    bool has_verbs = false;
     const char *noun = argc > 0 ? command_resolve_noun(argv[0], argc > 1 ? argv[1] : "") : "";
     FOR_EACH_COMMAND (c) {
         if (strcmp(c->noun, noun) != 0)
             continue;
+        has_verbs = has_verbs || c->verb != NULL;
         if (c->verb == NULL) {
             alone = c;
         } else if (argc > 1 && strcmp(c->verb, argv[1]) == 0) {
@@ -54,6 +65,9 @@ table_find(int argc, char **argv, int *ret_used)
             return c;
         }
     }
+    /* "backup list" must not write the cluster's data and secrets to a file named "list". */
+    if (has_verbs && argc > 1 && is_verb(argv[1]))
+        alone = NULL;
     *ret_used = alone != NULL ? 1 : 0;
     return alone;
 }

@@ -375,7 +375,7 @@ setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
     size_t size = 0;
     if (words[id][0] == NULL) {
         (void)snprintf(
-            ret_text, SETTING_RANGE_BYTES, "not %.76s%s",
+            ret_text, SETTING_RANGE_BYTES, "not %s%s",
             quantity_describe(table[id].min, table[id].max, quantity_unit_of(table[id].name)).text,
             setting_is_unlimited(id, table[id].max) ? " or '" SETTING_UNLIMITED "'" : "");
         return;

@@ -229,7 +229,7 @@ bool setting_is_unlimited(enum setting_id id, uint64_t value);
  * Returns ST_INVALID for a malformed number, and ST_RANGE for an unknown name or a number outside
  * the setting's range. */
 enum status setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value) MUST_USE;
-#define SETTING_RANGE_BYTES 96
+#define SETTING_RANGE_BYTES 160
 
 /* Writes to ret_text why setting_parse() rejects a value of this setting, as a phrase
  * that completes the sentence "VALUE is ...". */

@@ -97,7 +97,9 @@ handle_queue_list(struct command *command)
     json_array_end(&w);
     json_object_end(&w);
     if (command->text.size == 0)
-        bytes_put_text(&command->text, "there are no queues");
+        bytes_put_text(&command->text, caller_has(command, ACCESS_TO_SEE, ALL_NAMES)
+                                           ? "there are no queues"
+                                           : "there are no queues that this key may inspect");
     command_done(command);
 }
 
@@ -162,6 +164,10 @@ describe_setting(struct command *command,
                  text[0] != '\0' ? text : "-");
     if (q->settings[id] == default_value)
         return;
+    if (text[0] == '\0') {
+        bytes_put_text(&command->text, " (the queue was deleted)");
+        return;
+    }
     command_format_setting(s, id, default_value, text);
     bytes_printf(&command->text, " (default %s)", text[0] != '\0' ? text : "none");
 }

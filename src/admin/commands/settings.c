@@ -7,6 +7,7 @@
 #include "admin/authz.h"
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
+#include "base/text/nearest.h"
 #include "base/text/plural.h"
 #include "base/text/quantity.h"
 #include "broker/admin/metadata.h"
@@ -146,6 +147,42 @@ has_setting(const struct record_settings_set *set, enum setting_id id)
     return false;
 }
 
+/* Rejects a name, and suggests the setting with a similar spelling or the same meaning. */
+static void
+fail_unknown_setting(struct command *command, enum queue_kind kind, struct slice name)
+{
+    /* Parts of the names that SQS and RabbitMQ use. The first match applies. */
+    static const struct {
+        const char *part;
+        enum setting_id id;
+    } synonyms[] = {
+        {"retention", SETTING_RETENTION_SECS},
+        {"retention", SETTING_ARCHIVE_DAYS},
+        {"ttl", SETTING_RETENTION_SECS},
+        {"visibility", SETTING_LEASE_SECS},
+        {"receivecount", SETTING_MAX_DELIVERIES},
+        {"receive-count", SETTING_MAX_DELIVERIES},
+        {"delivery-limit", SETTING_MAX_DELIVERIES},
+        {"dead-letter", SETTING_DEAD_LETTER_QUEUE},
+        {"redrivepolicy", SETTING_DEAD_LETTER_QUEUE},
+        {"fifo", SETTING_KEY_MODE},
+    };
+    char typed[2 * NEAREST_WORD_MAX];
+    struct nearest n;
+    (void)snprintf(typed, sizeof typed, "%.*s", (int)name.size, (const char *)name.data);
+    nearest_begin(&n, name);
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (setting_exists_for(kind, id))
+            nearest_consider(&n, slice_from_text(setting_info(id)->name));
+    const char *best = n.best;
+    for (size_t i = 0; best[0] == '\0' && i < sizeof synonyms / sizeof synonyms[0]; i++)
+        if (strcasestr(typed, synonyms[i].part) != NULL && setting_exists_for(kind, synonyms[i].id))
+            best = setting_info(synonyms[i].id)->name;
+    command_fail(command, EXIT_USAGE,
+                 "there is no setting '%s'%s%s%s: '%s show' lists the settings", typed,
+                 best[0] != '\0' ? " (" : "", best, best[0] != '\0' ? "?)" : "", command->argv[0]);
+}
+
 bool
 command_read_settings(struct command *command,
                       enum queue_kind kind,
@@ -162,9 +199,7 @@ command_read_settings(struct command *command,
         if (equals == NULL)
             command_fail(command, EXIT_USAGE, "'%s' is not of the form SETTING=VALUE", word);
         else if (id == SETTING_COUNT)
-            command_fail(command, EXIT_USAGE,
-                         "there is no setting '%.*s': '%s show' lists the settings", (int)size,
-                         word, command->argv[0]);
+            fail_unknown_setting(command, kind, slice_of(word, size));
         else if (!setting_exists_for(kind, id))
             command_fail(command, EXIT_USAGE, "the setting %s does not apply to a %s",
                          setting_info(id)->name, command_kind_name(kind));
@@ -279,7 +314,8 @@ describe(struct command *command,
         command_format_setting(s, id, set->items[i].value, now);
         command_put_setting(&w, s, id, q->settings[id]);
         bytes_printf(&command->text, "%s%-28s %s, was %s", command->text.size > 0 ? "\n" : "",
-                     setting_info(id)->name, now, old);
+                     setting_info(id)->name, now[0] != '\0' ? now : "-",
+                     old[0] != '\0' ? old : "-");
         put_note(&notes, q, live.tasks, id, set->items[i].value);
     }
     json_object_end(&w);

@@ -474,9 +474,16 @@ handle_subscription_list(struct command *command)
         return;
     /* A subscription can exist without its queue, so a missing queue is an error only
      * if the caller sees no subscription for that queue name. */
-    if (topic == NULL && o->queue != NULL && first_visible(command, o->queue) == NULL &&
-        command_find(command, KIND_QUEUE, o->queue) == NULL)
-        return;
+    if (topic == NULL && o->queue != NULL && first_visible(command, o->queue) == NULL) {
+        const struct queue *q = command_find(command, KIND_QUEUE, o->queue);
+        if (q == NULL)
+            return;
+        if (q->topic != NULL) {
+            command_fail(command, EXIT_USAGE, "'%s' is a topic: use --topic %s", o->queue,
+                         name_plain_text(q->name));
+            return;
+        }
+    }
     json_write_begin(&list.w, &command->json);
     json_object_begin(&list.w, NULL);
     json_array_begin(&list.w, "subscriptions");

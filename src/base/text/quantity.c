@@ -33,13 +33,13 @@ static const struct {
     const struct suffix *suffixes;
     uint64_t factor;
     const char *noun;
-    const char *precision;
+    const char *syntax;
 } UNITS[] = {
     [UNIT_NONE] = {NO_SUFFIXES, 1, "an integer", ""},
-    [UNIT_MS] = {DURATIONS, 1, "a duration", ""},
-    [UNIT_SECS] = {DURATIONS, 1000, "a duration", ", in whole seconds"},
-    [UNIT_DAYS] = {DURATIONS, 86400000, "a duration", ", in whole days"},
-    [UNIT_BYTES] = {SIZES, 1, "a size", ""},
+    [UNIT_MS] = {DURATIONS, 1, "a duration", " (units: d, h, m, s, ms)"},
+    [UNIT_SECS] = {DURATIONS, 1000, "a duration", ", in whole seconds (units: d, h, m, s)"},
+    [UNIT_DAYS] = {DURATIONS, 86400000, "a duration", ", in whole days (unit: d)"},
+    [UNIT_BYTES] = {SIZES, 1, "a size", " (units: B, KiB, MiB, GiB, TiB, KB, MB, GB, TB)"},
 };
 
 enum unit
@@ -122,8 +122,8 @@ struct quantity_text
 quantity_describe(uint64_t min, uint64_t max, enum unit unit)
 {
     struct quantity_text result;
-    (void)snprintf(result.text, sizeof result.text, "%.10s from %.24s to %.24s%.20s",
+    (void)snprintf(result.text, sizeof result.text, "%.10s from %.24s to %.24s%.50s",
                    UNITS[unit].noun, quantity_format(min, unit).text,
-                   quantity_format(max, unit).text, UNITS[unit].precision);
+                   quantity_format(max, unit).text, UNITS[unit].syntax);
     return result;
 }

@@ -16,7 +16,7 @@ enum unit {
 };
 
 struct quantity_text {
-    char text[96];
+    char text[128];
 };
 
 /* Returns the unit that the name of a setting or configuration key states, such as
@@ -35,7 +35,7 @@ bool quantity_parse_integer(const char *text, uint64_t *ret_value) MUST_USE;
  * the result. */
 struct quantity_text quantity_format(uint64_t value, enum unit unit);
 
-/* Describes a range for an error message, as in "a size from 1KiB to 1MiB". */
+/* Describes a range and its units for an error message: "a size from 1KiB to 1MiB (units: ...)". */
 struct quantity_text quantity_describe(uint64_t min, uint64_t max, enum unit unit);
 
 #endif

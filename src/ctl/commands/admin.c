@@ -307,8 +307,10 @@ fail_not_found(struct admin *a, const char *id, bool wants_dead)
     if (!fetch_history(a, id) ||
         slice_equal(reply_text(&a->fields, "state"), slice_from_text("dead")) == wants_dead)
         return ctl_fail(a->options, CTL_NOT_FOUND, "there is no such message");
-    return ctl_fail(a->options, CTL_NOT_FOUND, "the message is %s dead letter: use '%s get %s'",
-                    wants_dead ? "not a" : "a", wants_dead ? "msg" : "dlq", id);
+    const char *queue = a->options->queue;
+    return ctl_fail(a->options, CTL_NOT_FOUND, "the message is %s dead letter: use '%s get %s%s%s'",
+                    wants_dead ? "not a" : "a", wants_dead ? "msg" : "dlq",
+                    queue != NULL ? queue : "", queue != NULL ? " " : "", id);
 }
 
 /* Prints the message in the latest reply as its fields, an empty line and its body. The reply
@@ -383,7 +385,7 @@ enum ctl_exit
 ctl_dlq_move(const struct options *o, int argc, char **argv)
 {
     (void)argc;
-    return admin_command(o, "movetodlq", argv[0], "the message is in the dead letter queue");
+    return admin_command(o, "movetodlq", argv[0], "the message is in the dead-letter queue");
 }
 
 enum ctl_exit

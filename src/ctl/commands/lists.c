@@ -315,6 +315,9 @@ make_status(struct control_reply *a)
     json_object_init(&object);
     (void)reply_parse(slice_of(a->json.data, a->json.size), &object);
     put_table(&STATUS_NODES, a, "\n\n", &text);
+    if (text.size == 0)
+        bytes_put_text(&text,
+                       "The nodes and the queues that this key may not inspect are omitted.\n\n");
     put_problems(&object, &text);
     put_table(&STATUS_QUEUES, a, "\n", &text);
     const struct json_member *total = json_find(&object, "total");

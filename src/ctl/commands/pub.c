@@ -169,8 +169,8 @@ is_ambiguous(const struct options *o, const char *body)
 {
     struct stat input;
     return o->queue == NULL && fstat(STDIN_FILENO, &input) == 0 &&
-           (S_ISFIFO(input.st_mode) || S_ISREG(input.st_mode)) && strcmp(body, "-") != 0 &&
-           !(o->state->is_client && login_names_queue(o));
+           (S_ISFIFO(input.st_mode) || S_ISREG(input.st_mode) || isatty(STDIN_FILENO) != 0) &&
+           strcmp(body, "-") != 0 && !(o->state->is_client && login_names_queue(o));
 }
 
 static enum ctl_exit

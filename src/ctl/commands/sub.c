@@ -49,6 +49,8 @@ message_cb(struct holdfast_message *m, void *context)
         return HOLDFAST_KEEP;
     }
     s->printed++;
+    if (o->reject_reason != NULL)
+        return holdfast_reject(m, o->reject_reason);
     return o->has_no_ack && !o->is_copy ? HOLDFAST_KEEP : HOLDFAST_ACK;
 }
 
@@ -82,6 +84,8 @@ ctl_sub(const struct options *o, int argc, char **argv)
     struct sub s = {.code = CTL_DONE};
     (void)argc;
     (void)argv;
+    if (o->reject_reason != NULL && (o->has_no_ack || o->is_copy))
+        return ctl_fail(o, CTL_USAGE, "--reject cannot be combined with --no-ack or --copy");
     if (o->has_no_ack && o->count > o->capacity)
         return ctl_fail(o, CTL_USAGE,
                         "with --no-ack, all messages stay in flight, so --count must "

@@ -217,7 +217,8 @@ refuse_socket(const struct options *o, const char *path)
     return ctl_fail(o, CTL_UNREACHABLE,
                     "cannot connect to a local node: check that holdfastd is running "
                     "and that --socket matches its control-socket, or use --url "
-                    "https://HOST:PORT for a remote node: %s: %s",
+                    "https://HOST:PORT for a remote node, or the variables that "
+                    "holdfastd --dev prints: %s: %s",
                     path, strerror(error));
 }
 

@@ -211,6 +211,13 @@ test("an unknown command, unknown option or extra argument prints one JSON error
     [["queue"], /requires a verb/],
     [["queue", "lst"], /no command 'queue lst' \('queue list'\?\): see/],
     [["publish", "x"], /\('pub'\?\)/],
+    [["create", "queue", "x"], /\('queue create'\?\)/],
+    [["list_queues"], /\('queue list'\?\)/],
+    [["msg", "nack"], /\('sub --reject'\?\)/],
+    [["topic", "subscribe"], /\('subscription create'\?\)/],
+    [["backup", "list"], /no command 'backup list'/],
+    [["backup", "create", "x"], /\('backup FILE'\?\)/],
+    [["subscription", "bind", "a", "b"], /bind QUEUE --topic NAME$/],
     [["quue", "list"], /\('queue'\?\)/],
     [["queue", "list", "--sokcet", "x"], /no option --sokcet \(--socket\?\): add --help/],
     [["queue", "list", "more"], /usage: holdfastctl queue list/],
@@ -457,7 +464,7 @@ test("commands behave the same over the control socket and over wss", () => {
     ["dlq", "get", dead],
     ["stats", "day"],
     ["usage", "day", "--totals"],
-    ["msg", "get", dead],
+    ["msg", "get", dead, "--queue", "demo"],
     ["dlq", "get", "nonsense"],
     ["stats", "day", "1999-01-01"],
   ];
@@ -476,7 +483,7 @@ test("commands behave the same over the control socket and over wss", () => {
   ]) {
     const { status, stderr } = ctl([noun, "get", id, ...transports[0]]);
     assert.equal(status, EXIT.notFound);
-    assert.match(stderr, new RegExp(`dead letter: use '${other} get ${id}'`));
+    assert.match(stderr, new RegExp(`dead letter: use '${other} get demo ${id}'`));
   }
   assert.deepEqual(
     json("msg", "list", ...transports[0]).messages.map((m) => m.id),
@@ -1193,6 +1200,10 @@ test("contexts store the address and credentials in a file that only the owner c
   assert.equal(ctl(["context", "show"]).status, EXIT.notFound);
   for (const bad of ["../one", ".one", "", "a/b", "a".repeat(65)])
     assert.equal(ctl(["context", "show", bad]).status, EXIT.usage, bad);
+});
+
+test("pub on a terminal does not publish an argument that may be the queue", { skip: !canScript }, async () => {
+  assert.match((await onTerminal(["pub", "demo", ...node()], 200, [])).out, /pub QUEUE BODY/);
 });
 
 /** Runs holdfastctl on a terminal of the given width. Each step waits for an output text and then types its keys. */

@@ -368,6 +368,49 @@ test("pub does not discard piped input in favor of an argument that may be the q
   await piped(`pub body ${at(new URL("/demo", follower.url))}`);
 });
 
+test("sub --reject dead-letters only the printed messages, with the reason", async () => {
+  await good(`queue create failing ${remote}`);
+  const { id } = await json(`pub failing first ${remote}`);
+  await good(`pub failing second ${remote}`);
+  await bad(`sub failing --reject why --no-ack ${remote}`, EXIT.usage, /cannot be combined/);
+  assert.equal(await good(`sub failing --count 1 --reject no-customer ${remote}`), "first\n");
+  assert.match(await good(`dlq get failing ${id} ${remote}`), /no-customer/);
+  await bad(`msg get failing ${id} ${remote}`, EXIT.notFound, new RegExp(`'dlq get failing ${id}'`));
+  assert.equal(await good(`sub failing --count 1 ${remote}`), "second\n");
+});
+
+test("the error for a guessed setting, unit or argument names the right one", async () => {
+  await good(`topic create guessed ${remote}`);
+  for (const [line, pattern] of [
+    ["queue create a retention=7d", /\(retention-secs\?\)/],
+    ["queue create a VisibilityTimeout=5", /\(lease-secs\?\)/],
+    ["topic create a retention=7d", /\(archive-days\?\)/],
+    ["queue create a nonsense=ttl", /'nonsense': /],
+    ["queue create a retention-secs=1w", /units: d, h, m, s\)/],
+    ["queue create a max-messages-memory=1G", /GiB.*\) or 'unlimited'/],
+    ["subscription list guessed", /use --topic guessed/],
+  ])
+    await bad(`${line} ${remote}`, EXIT.usage, pattern);
+});
+
+test("an absent dead-letter queue is distinguished from a deleted one", async () => {
+  for (const name of ["source", "sink"]) await good(`queue create ${name} ${remote}`);
+  assert.match(await good(`queue set source dead-letter-queue=sink ${remote}`), /sink, was -$/m);
+  await good(`queue delete sink --yes ${remote}`);
+  assert.match(await good(`queue show source ${remote}`), /dead-letter-queue +- \(the queue was deleted\)/);
+});
+
+test("status and queue list tell a limited key that they omit something", async () => {
+  writeFileSync(path("blind.key"), await good(`key create blind --allow demo:publish --json ${remote}`), {
+    mode: 0o600,
+  });
+  const blind = at(follower.admin, "blind.key");
+  await until(async () => (await ctl(`key self ${blind}`)).status === 0);
+  assert.match(await good(`status ${blind}`), /may not inspect are omitted/);
+  assert.match(await good(`queue list ${blind}`), /no queues that this key may inspect/);
+  assert.doesNotMatch(await good(`status ${remote}`), /omitted/);
+});
+
 test("pub uses the admin port of a node without a WebSocket listener", async (t) => {
   const result = { listeners: [{ key: "sqs-listen", port: 9503 }], id: "stored" };
   const target = at(

@@ -172,7 +172,7 @@ test("messages are searched by state and text, in pages, without being consumed"
     min: 0,
     max: 43200,
     text: "30s",
-    range: "a duration from 0 to 12h, in whole seconds",
+    range: "a duration from 0 to 12h, in whole seconds (units: d, h, m, s)",
   });
 
   await consumer.ask({ id: ids[0], ack: 1 });

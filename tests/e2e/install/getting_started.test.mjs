@@ -78,6 +78,7 @@ test("every command and program of the tutorial works", async (t) => {
     "first message",
     "survivor",
     "order 0",
+    "order 0",
     "first article",
     "first article",
     "received order 1234",
