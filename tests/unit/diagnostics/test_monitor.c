@@ -467,7 +467,7 @@ START_TEST(a_long_queue_is_sampled_and_searched_in_steps)
     ck_assert_int_eq(browse_put_page(&new_report()->w, w.state, w.b, &search), ST_OK);
     struct slice next = slice_of(out.data + out.size - 1 - UUID_TEXT_SIZE, UUID_TEXT_SIZE);
     ck_assert_int_eq(uuid_parse(next, &after), ST_OK);
-    expect("'messages':[],'scanned':5000,'next':");
+    expect("'messages':[],'total':5009,'scanned':5000,'next':");
     search.after = &after;
     ck_assert_int_eq(browse_put_page(&new_report()->w, w.state, w.b, &search), ST_OK);
     expect("'body':'a needle'");

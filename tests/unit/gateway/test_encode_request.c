@@ -319,7 +319,13 @@ expect_lists(struct api_request *original, struct api_request *decoded)
 {
     for (unsigned i = 0; original->send != NULL && i < original->entries; i++) {
         expect_body(&original->send[i].publish, &decoded->send[i].publish);
-        ck_assert_mem_eq(&decoded->send[i], &original->send[i], sizeof *original->send);
+        const struct publish_fields *got = &decoded->send[i].publish;
+        const struct publish_fields *sent = &original->send[i].publish;
+        /* api_request_new() leaves the padding after counted_bytes unspecified. */
+        ck_assert_mem_eq(got, sent, offsetof(struct publish_fields, counted_bytes));
+        ck_assert_uint_eq(got->counted_bytes, sent->counted_bytes);
+        ck_assert_mem_eq(&got->producer, &sent->producer, sizeof sent->producer);
+        ck_assert(decoded->send[i].is_body_dedup == original->send[i].is_body_dedup);
     }
     ck_assert(slice_equal(slice_of(decoded->subscription.data, decoded->subscription.size),
                           slice_of(original->subscription.data, original->subscription.size)));
