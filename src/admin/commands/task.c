@@ -42,8 +42,9 @@ put_replay(struct command *command,
         json_put_text(w, "key", slice_of(task->key, task->key_size));
     if (task->state != TASK_FINISHED)
         bytes_printf(text, " of at most %llu", (unsigned long long)task->total);
-    bytes_printf(text, " messages %sreplayed to %s, from %s to %s", is_dry ? "would be " : "",
-                 q->name, from, to);
+    bytes_printf(text, " message%s %sreplayed to %s, from %s to %s",
+                 plural(task->state == TASK_FINISHED ? task->moved : task->total),
+                 is_dry ? "would be " : "", q->name, from, to);
     if (!is_dry || task->state != TASK_FINISHED)
         return;
     json_put_u64(w, "estimate_ms", estimate_ms(task));

@@ -6,6 +6,7 @@
  * already contained the messages. */
 #include "broker/admin/import.h"
 
+#include "base/text/plural.h"
 #include "base/text/text.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/import_position.h"
@@ -555,9 +556,9 @@ note_messages(struct import *x,
     struct slice topic = name_plain(frame->name);
     if (count > 0)
         bytes_printf(&x->progress->notes,
-                     "the queue '%.*s' %s %llu messages of the topic '%.*s'%s\n", (int)queue.size,
-                     (const char *)queue.data, verb, (unsigned long long)count, (int)topic.size,
-                     (const char *)topic.data, reason);
+                     "the queue '%.*s' %s %llu message%s of the topic '%.*s'%s\n", (int)queue.size,
+                     (const char *)queue.data, verb, (unsigned long long)count, plural(count),
+                     (int)topic.size, (const char *)topic.data, reason);
 }
 
 /* Returns true if a queue that cannot get the frame's subscription must get a bookmark. */
@@ -721,8 +722,8 @@ add_replay(struct import *x, const struct import_frame *frame)
     }
     if (at.missed + left > 0)
         bytes_printf(&x->progress->notes,
-                     "the replay into the queue '%s' has missed up to %llu messages\n", q->name,
-                     (unsigned long long)at.missed + left);
+                     "the replay into the queue '%s' has missed up to %llu message%s\n", q->name,
+                     (unsigned long long)at.missed + left, plural(at.missed + left));
     return 0;
 }
 

@@ -76,6 +76,8 @@ test("P9 a dry run reports the count and duration, and delivers nothing", async 
     (await t.remote("p", `replay start --from ${EARLY} --key k1 --dry-run`)).out,
     /2 messages would be replayed to p, .* at least [\d.]+ s/,
   );
+  const one = await t.remote("p", `replay start --from ${timeOf(news[1])} --to ${timeOf(news[2])} --dry-run`);
+  assert.match(one.out, /: 1 message would be replayed/);
   assert.equal((await t.show("p")).messages, 0);
 });
 
