@@ -79,7 +79,7 @@ test(
     await until(async () => (await skewed()).length === 0);
     assert.ok(Math.abs(await metric(leader, "holdfast_cluster_time_skew_seconds")) < 2);
     const stuck = await until(async () => (await problems()).find((p) => p.kind === "stuck-consumer"));
-    assert.match(stuck.text, /^Session \d+ \(pod-7 at \S+:\d+\) has had a message in flight for [78] hours\.$/);
+    assert.match(stuck.text, /^Consumer \d+ \(pod-7 at \S+:\d+\) has had a message in flight for [78] hours\.$/);
     for (const client of [consumer, publisher]) await client.drop();
     await t.publish(topic, numbered(3));
     await t.consume("news", 3);
