@@ -5,11 +5,13 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cluster/frame.h"
+#include "cluster/tls_io.h"
 #include "rig.h"
 
 #include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 static struct rig rig;
 
@@ -363,6 +365,56 @@ START_TEST(a_port_in_use_is_reported)
 }
 END_TEST
 
+/* Returns a TLS session of node id on fd. Node 1 is the client. */
+static SSL *
+open_session(unsigned id, int fd, struct tls_pace *pace)
+{
+    struct cluster_options node = rig_options(&rig, id);
+    struct cluster_tls_options options = {id, node.ca_file, node.cert_file, node.key_file};
+    char reason[TLS_REASON_MAX];
+    struct cluster_tls *tls;
+    SSL *ssl;
+    ck_assert_int_eq(cluster_tls_open(&options, reason, &tls), ST_OK);
+    ck_assert_int_eq(cluster_tls_session(tls, fd, id == 1, pace, &ssl), ST_OK);
+    cluster_tls_free(tls);
+    return ssl;
+}
+
+START_TEST(a_link_changes_its_key_at_the_record_limit_and_continues)
+{
+    int fds[2];
+    struct tls_pace paces[2] = {0};
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, fds), 0);
+    SSL *from = open_session(1, fds[0], &paces[0]);
+    SSL *to = open_session(2, fds[1], &paces[1]);
+    for (int flight = 0; flight < 4; flight++)
+        ck_assert_int_eq(cluster_tls_handshake(flight % 2 == 0 ? from : to),
+                         flight < 2 ? ST_AGAIN : ST_OK);
+    struct tls_io io = {.records = TLS_IO_REKEY_RECORDS - 2};
+    struct outq out;
+    outq_init(&out, 1000);
+    for (uint8_t sent = 1; sent <= 4; sent++) {
+        bool is_blocked;
+        uint8_t received;
+        size_t size;
+        outq_put(&out, slice_of(&sent, 1));
+        ck_assert_int_eq(tls_io_out(&io, from, &out, &is_blocked), ST_OK);
+        ck_assert((SSL_get_key_update_type(from) != SSL_KEY_UPDATE_NONE) == (sent == 2));
+        enum status status = cluster_tls_read(to, &received, 1, &size);
+        if (status == ST_AGAIN) /* The first read may only process the key update. */
+            status = cluster_tls_read(to, &received, 1, &size);
+        ck_assert_int_eq(status, ST_OK);
+        ck_assert_uint_eq(received, sent);
+    }
+    ck_assert_uint_eq(io.records, 2);
+    outq_fini(&out);
+    SSL_free(from);
+    SSL_free(to);
+    close(fds[0]);
+    close(fds[1]);
+}
+END_TEST
+
 Suite *
 links_suite(void)
 {
@@ -381,6 +433,7 @@ links_suite(void)
     tcase_add_test(tcase, a_link_recovers_from_allocation_failures);
     tcase_add_test(tcase, sending_to_an_absent_peer_does_nothing);
     tcase_add_test(tcase, a_port_in_use_is_reported);
+    tcase_add_test(tcase, a_link_changes_its_key_at_the_record_limit_and_continues);
     suite_add_tcase(suite, tcase);
     return suite;
 }

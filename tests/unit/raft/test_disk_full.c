@@ -21,6 +21,7 @@
 
 static struct diskrig g;
 static _Atomic bool is_full;
+static _Atomic bool lacks_fallocate;
 
 /* If set, writes fail even in allocated segment space. */
 static _Atomic bool is_segment_full;
@@ -92,8 +93,8 @@ my_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 static int
 my_fallocate(int fd, int mode, off_t offset, off_t size)
 {
-    if (is_full) {
-        errno = ENOSPC;
+    if (is_full || lacks_fallocate) {
+        errno = is_full ? ENOSPC : EOPNOTSUPP;
         return -1;
     }
     return fallocate(fd, mode, offset, size);
@@ -151,7 +152,7 @@ static void
 setup(void)
 {
     is_full = is_segment_full = is_snapshot_full = are_markers_full = is_sync_blocked = false;
-    is_last_refusal = false;
+    is_last_refusal = lacks_fallocate = false;
     syncs_blocked = markers_refused = 0;
     reserve_files_kept = 0;
     diskrig_init(&g);
@@ -459,6 +460,21 @@ START_TEST(a_reserve_file_of_the_wrong_size_is_recreated)
 }
 END_TEST
 
+START_TEST(the_reserve_is_created_without_fallocate)
+{
+    diskrig_close(&g, true);
+    diskrig_write(&g, "reserve-2", "short", 5);
+    lacks_fallocate = true;
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    wait_for_reserve();
+    size_t size;
+    uint8_t *data = diskrig_read(&g, "reserve-2", &size);
+    ck_assert_uint_eq(size, g.segment_bytes);
+    ck_assert(data[0] == 0 && memcmp(data, data + 1, size - 1) == 0);
+    mem_free(data);
+}
+END_TEST
+
 Suite *
 suite_disk_full(void)
 {
@@ -481,6 +497,7 @@ suite_disk_full(void)
     tcase_add_test(t, no_space_for_a_sync_marker_is_not_fatal);
     tcase_add_test(t, a_slow_sync_is_reported_during_and_after_the_sync);
     tcase_add_test(t, a_reserve_file_of_the_wrong_size_is_recreated);
+    tcase_add_test(t, the_reserve_is_created_without_fallocate);
     suite_add_tcase(s, t);
     return s;
 }

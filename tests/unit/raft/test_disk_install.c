@@ -6,6 +6,7 @@
 #include "base/crc32c.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "raft/disk/internal.h"
 #include "raft/internal.h"
 #include "raft/offline/init.h"
 #include "raft/wire.h"
@@ -17,6 +18,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define SNAPSHOT_BYTES 700000
 #define CHUNKS         3
@@ -295,6 +297,67 @@ START_TEST(a_transfer_with_the_wrong_bytes_is_refused_and_can_be_repeated)
 }
 END_TEST
 
+static _Atomic bool is_log_full;
+
+/* Refuses to write to segments, as a full copy-on-write file system does. */
+static ssize_t
+my_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
+{
+    char link[64];
+    char name[256] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    if (is_log_full && readlink(link, name, sizeof name - 1) > 0 && strstr(name, ".seg") != NULL) {
+        errno = ENOSPC;
+        return -1;
+    }
+    return pwritev(fd, iov, count, offset);
+}
+
+START_TEST(an_install_supersedes_a_blocked_write)
+{
+    static const struct disk_sys sys = {.pwritev = my_pwritev};
+    g.sys = &sys;
+    restart();
+    append(3, 1, 1, 5, 1);
+    diskrig_settle(&g);
+    is_log_full = true;
+    append(3, 6, 3, 5, 1);
+    diskrig_await(&g, g.disk->is_starved);
+    offer();
+    for (unsigned n = 0; n < CHUNKS; n++)
+        chunk(n);
+    wait_for_install();
+    is_log_full = false;
+    append(3, 1000, 3, 5, 1005);
+    diskrig_settle(&g);
+    ck_assert_uint_eq(g.applied, 1005);
+    restart();
+    ck_assert_uint_eq(status().first_index, 1001);
+    ck_assert_uint_eq(status().last_index, 1005);
+}
+END_TEST
+
+START_TEST(an_install_cancels_a_local_snapshot)
+{
+    uint64_t index;
+    append(3, 1, 1, 50, 40);
+    diskrig_settle(&g);
+    ck_assert_int_eq(rlog_snapshot_begin(g.r, &index), ST_OK);
+    rlog_snapshot_write(g.r, blob_copy(slice_of(snapshot, 100)));
+    diskrig_await(&g, diskrig_exists(&g, "snapshots/local.tmp"));
+    offer();
+    for (unsigned n = 0; n < CHUNKS; n++)
+        chunk(n);
+    wait_for_install();
+    diskrig_await(&g, !diskrig_exists(&g, "snapshots/local.tmp"));
+    append(3, 1000, 3, 5, 1005);
+    diskrig_settle(&g);
+    diskrig_snapshot(&g, 100);
+    restart();
+    ck_assert_uint_eq(g.restored, 1005);
+}
+END_TEST
+
 Suite *
 suite_disk_install(void)
 {
@@ -307,6 +370,8 @@ suite_disk_install(void)
     tcase_add_test(t, a_node_killed_during_a_transfer_keeps_its_old_state);
     tcase_add_test(t, a_node_killed_during_an_install_has_the_old_or_the_new_state);
     tcase_add_test(t, a_transfer_with_the_wrong_bytes_is_refused_and_can_be_repeated);
+    tcase_add_test(t, an_install_supersedes_a_blocked_write);
+    tcase_add_test(t, an_install_cancels_a_local_snapshot);
     suite_add_tcase(s, t);
     return s;
 }

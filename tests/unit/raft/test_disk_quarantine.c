@@ -436,6 +436,30 @@ START_TEST(a_directory_in_use_or_of_another_node_is_not_touched)
 }
 END_TEST
 
+static int
+refuse_mkdirat(int fd, const char *path, mode_t mode)
+{
+    (void)fd;
+    (void)path;
+    (void)mode;
+    errno = ENOSPC;
+    return -1;
+}
+
+START_TEST(a_quarantine_without_space_fails_and_keeps_the_log)
+{
+    static const struct disk_sys full = {.mkdirat = refuse_mkdirat};
+    char name[DISK_QUARANTINE_NAME_BYTES];
+    fill();
+    g.sys = &full;
+    ck_assert_int_eq(quarantine(&g, name), ST_FULL);
+    ck_assert_ptr_nonnull(strstr(g.error.text, "cannot quarantine the log"));
+    g.sys = NULL;
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    ck_assert_uint_eq(status().last_index, 26);
+}
+END_TEST
+
 Suite *
 suite_disk_quarantine(void)
 {
@@ -451,6 +475,7 @@ suite_disk_quarantine(void)
     tcase_add_test(t, at_the_limit_a_quarantine_fails_and_lists_the_existing_ones);
     tcase_add_test(t, quarantines_are_limited_per_hour);
     tcase_add_test(t, a_directory_in_use_or_of_another_node_is_not_touched);
+    tcase_add_test(t, a_quarantine_without_space_fails_and_keeps_the_log);
     suite_add_tcase(s, t);
     return s;
 }

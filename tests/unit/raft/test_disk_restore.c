@@ -237,6 +237,18 @@ START_TEST(the_reader_rejects_a_corrupt_chunk)
 }
 END_TEST
 
+START_TEST(a_restore_that_cannot_store_its_snapshot_fails_and_can_be_repeated)
+{
+    struct disk_restore *s = begin(INDEX);
+    diskrig_unlink_all(&g, "snapshots");
+    ck_assert_int_eq(disk_restore_finish(s, BACKUP_ID, &g.error), ST_IO);
+    ck_assert_ptr_nonnull(strstr(g.error.text, "/snapshots/"));
+    restore(INDEX);
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    ck_assert_uint_eq(g.restored, INDEX);
+}
+END_TEST
+
 Suite *
 suite_disk_restore(void)
 {
@@ -253,6 +265,7 @@ suite_disk_restore(void)
     tcase_add_test(tc, the_backup_id_is_stored_with_a_checksum);
     tcase_add_test(tc, an_open_snapshot_stays_readable_after_its_deletion);
     tcase_add_test(tc, the_reader_rejects_a_corrupt_chunk);
+    tcase_add_test(tc, a_restore_that_cannot_store_its_snapshot_fails_and_can_be_repeated);
     suite_add_tcase(s, tc);
     return s;
 }

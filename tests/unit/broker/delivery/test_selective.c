@@ -1,11 +1,12 @@
 /* Tests selective consumers: selectors, undeliverable-here and message groups. Each message's body
  * is its serial number, and its attribute "to" is the value that selectors compare. */
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/support/tenant_helpers.h"
 
 #include "base/mem.h"
 #include "broker/delivery/selective_internal.h"
 #include "broker/gateways.h"
+#include "queue/tenant/access.h"
 #include "rpc/reattach.h"
 
 #include <stdio.h>
@@ -22,6 +23,7 @@ static struct uuid ids[MESSAGES_MAX];  /* Indexed by serial number. */
 static unsigned holders[MESSAGES_MAX]; /* The link of each message's last delivery. */
 static struct reattach_state states[LINKS_MAX];
 static unsigned next_serial;
+static uint32_t access_key; /* The key with which links attach. */
 
 static uint64_t
 link_conn(uint32_t link)
@@ -90,7 +92,7 @@ attach(uint32_t link, uint16_t options, const char *selector, uint64_t limit)
 {
     struct request *r = world_request(RPC_LOGIN, link_conn(link));
     r->login->role = link == PUBLISHER ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
-    r->login->link = (struct link_fields){4, "demo", .options = options};
+    r->login->link = (struct link_fields){4, "demo", .key = access_key, .options = options};
     if (selector != NULL)
         r->login->link.selector = blob_copy(slice_from_text(selector));
     states[link] = (struct reattach_state){.role = r->login->role,
@@ -170,6 +172,7 @@ static void
 begin(const struct broker_options *options)
 {
     next_serial = 0;
+    access_key = 0;
     world_init_paging(&w, options);
     world_lead(&w);
     create_queue(&w, "demo");
@@ -626,6 +629,27 @@ START_TEST(no_search_misses_a_message_in_any_key_mode_with_paging)
 }
 END_TEST
 
+START_TEST(the_paused_searches_of_two_tenants_both_finish)
+{
+    tenant_set_key(&w, "first", QUOTA_UNLIMITED);
+    tenant_set_key(&w, "second", QUOTA_UNLIMITED);
+    w.b->work.limits[WORK_REQUESTS].turn_steps /= 16;
+    w.b->work.limits[WORK_SEARCHES].class_steps /= 8;
+    publish("x", "", 5000);
+    publish("a", "", 1);
+    publish("b", "", 1);
+    ck_assert_str_eq(output_after(1), "");
+    access_key = tenant_named(&w, "first")->key->fields.number;
+    attach(2, PLAIN, "to = 'a'", 10);
+    access_key = tenant_named(&w, "second")->key->fields.number;
+    attach(3, PLAIN, "to = 'b'", 10);
+    ck_assert_str_eq(output_after(0), "");
+    ck_assert_ptr_nonnull(tree_next(tree_first(&demo()->searches->pauses)));
+    const char *delivered = output_after(100);
+    ck_assert(strstr(delivered, "2:5000") != NULL && strstr(delivered, "3:5001") != NULL);
+}
+END_TEST
+
 Suite *
 suite_selective(void)
 {
@@ -649,6 +673,7 @@ suite_selective(void)
     tcase_add_test(tc, a_message_that_the_owner_excludes_goes_to_another_link);
     tcase_add_test(tc, links_without_the_option_ignore_groups);
     tcase_add_test(tc, a_new_leader_keeps_a_group_for_a_link_that_is_not_reattached_yet);
+    tcase_add_test(tc, the_paused_searches_of_two_tenants_both_finish);
     suite_add_tcase(suite, tc);
     tc = tcase_create("selective-limits");
     tcase_add_checked_fixture(tc, NULL, teardown);

@@ -320,6 +320,35 @@ START_TEST(a_dead_letter_expires_after_the_dlq_retention)
 }
 END_TEST
 
+static struct uuid
+send_amqp(const char *sections, size_t size)
+{
+    struct api_request *request = demo_request(API_SEND, 1, 1);
+    request->send[0].publish.body = blob_copy(slice_of(sections, size));
+    request->send[0].publish.fields.type = BODY_AMQP;
+    request = execute(&w, request);
+    ck_assert_uint_eq(request->results[0].code, 0);
+    struct uuid id = request->results[0].id;
+    rpc_free(&request->rpc);
+    return id;
+}
+
+START_TEST(content_dedup_compares_only_the_body_of_an_amqp_message)
+{
+    static const char header_and_value[] = "\0\x53\x70\x45\0\x53\x77\xa1\x03one";
+    static const char split_data[] = "\0\x53\x75\xa0\x01o\0\x53\x75\xa0\x02ne";
+    static const char other_value[] = "\0\x53\x77\xa1\x03two";
+    set_setting(&w, SETTING_CONTENT_DEDUP, 1);
+    struct uuid first = send_text(&w, "one", 0);
+    struct uuid id = send_amqp(header_and_value, sizeof header_and_value - 1);
+    ck_assert(IS_SAME(first, id));
+    id = send_amqp(split_data, sizeof split_data - 1);
+    ck_assert(IS_SAME(first, id));
+    id = send_amqp(other_value, sizeof other_value - 1);
+    ck_assert(!IS_SAME(first, id));
+}
+END_TEST
+
 Suite *
 suite_send(void)
 {
@@ -340,6 +369,7 @@ suite_send(void)
     tcase_add_test(tc, a_dead_letter_expires_after_the_dlq_retention);
     tcase_add_loop_test(tc, an_expired_message_is_invisible_to_every_request, 0, 3);
     tcase_add_test(tc, a_zero_length_lease_has_expired_by_the_next_request);
+    tcase_add_test(tc, content_dedup_compares_only_the_body_of_an_amqp_message);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -17,6 +17,8 @@ static const char *const messages[][2] = {
     {"VALUE<ab>", "2 YWI="},
     {"DATA<a> DATA<> DATA<b>", "2 YWI="},
     {"VALUE[5407]", "2 AFN3VAc= x-body-encodingTamqp"},
+    /* Two AmqpSequence sections and a footer. */
+    {"[00537645] [00537645] [005378c10100]", "2 AFN2RQBTdkU= x-body-encodingTamqp"},
     {"VALUE[a101ff]", "2 AFN3oQH/ x-body-encodingTamqp"},
     {"APPLICATION_PROPERTIES{'e' <x> 'd' _ 'c' [54f9] 'b' yes 'a' 'text' '' 1 2 3}",
      "1  aTtext bLtrue cN-7 eBx"},

@@ -281,6 +281,23 @@ START_TEST(move_task_can_be_started_listed_and_cancelled)
 }
 END_TEST
 
+START_TEST(a_failed_move_task_is_listed_with_its_reason)
+{
+    struct rig r;
+    rig_init(&r);
+    create(&r, "dead", "");
+    struct queue_task *task = &r.core.queues[0].task;
+    *task =
+        (struct queue_task){.started_ms = 1, .state = TASK_FAILED, .failure = FAILURE_NO_TARGET};
+    assert_has(rig_json(&r, "ListMessageMoveTasks", "{\"SourceArn\":\"a:dead\"}"),
+               "\"FailureReason\":\"AWS.SimpleQueueService.NonExistentQueue\"");
+    task->failure = FAILURE_NO_SOURCE_QUEUE;
+    assert_has(rig_json(&r, "ListMessageMoveTasks", "{\"SourceArn\":\"a:dead\"}"),
+               "\"FailureReason\":\"CouldNotDetermineMessageSource\"");
+    rig_fini(&r);
+}
+END_TEST
+
 Suite *
 suite_queues(void)
 {
@@ -291,6 +308,7 @@ suite_queues(void)
                                   queues_are_listed_by_pages,
                                   access_key_permissions_are_enforced,
                                   queue_url_uses_the_host_and_scheme_of_the_request,
-                                  move_task_can_be_started_listed_and_cancelled};
+                                  move_task_can_be_started_listed_and_cancelled,
+                                  a_failed_move_task_is_listed_with_its_reason};
     return suite_of("queues", tests, COUNT_OF(tests));
 }

@@ -257,6 +257,25 @@ START_TEST(derived_keys_are_cached)
 }
 END_TEST
 
+START_TEST(dot_segments_are_resolved_in_the_signed_path)
+{
+    static const char *const paths[][2] = {
+        {"/a/b/../c", "/a/c"}, {"/a/./b//..", "/a/"}, {"/a/../../b", "/b"}, {"/..", "/"}};
+    struct http_request r = {
+        .method = LITERAL("GET"), .headers = {{LITERAL("host"), LITERAL("x")}}, .header_count = 1};
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        struct bytes out = {0};
+        char expected[64];
+        r.path = slice_from_text(paths[i][0]);
+        ck_assert_int_eq(canonical_put(&r, LITERAL("host"), &out).fault, FAULT_NONE);
+        bytes_put_u8(&out, 0);
+        snprintf(expected, sizeof expected, "GET\n%s\n\nhost:x\n\nhost\n", paths[i][1]);
+        ck_assert_str_eq((const char *)out.data, expected);
+        bytes_fini(&out);
+    }
+}
+END_TEST
+
 Suite *
 suite_signature(void)
 {
@@ -270,6 +289,7 @@ suite_signature(void)
     tcase_set_timeout(real, 120);
     tcase_add_loop_test(real, requests_of_real_clients_are_accepted, 0, COUNT_OF(recorded));
     tcase_add_loop_test(real, one_changed_byte_is_refused, 0, COUNT_OF(recorded));
+    tcase_add_test(real, dot_segments_are_resolved_in_the_signed_path);
     suite_add_tcase(suite, real);
     return suite;
 }
