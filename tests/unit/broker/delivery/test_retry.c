@@ -4,6 +4,8 @@
 #include "tests/unit/broker/support/api_helpers.h"
 
 #include "broker/api/api.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/delivery/session.h"
 #include "broker/internal.h"
 #include "broker/topic/topics.h"
 #include "rpc/transaction.h"
@@ -490,6 +492,33 @@ START_TEST(a_full_target_uses_up_no_attempts)
 }
 END_TEST
 
+static void
+lose_consumer(uint64_t conn)
+{
+    broker_handle(w.b, &world_signal(RPC_CLOSED, conn)->rpc);
+    world_tick(&w, UINT64_C(3600000)); /* The saved session expires. */
+    commit();
+}
+
+START_TEST(a_suspect_keeps_its_last_attempt_if_its_consumer_is_lost_before_it_is_sent)
+{
+    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
+    struct uuid suspect = deliver_one();
+    broker_handle(w.b, &world_signal(RPC_CLOSED, WORKER)->rpc);
+    subscribe(&w, WORKER + 1);
+    struct uuid slow = send_text(&w, "slow", 0);
+    commit();
+    ck_assert_ptr_ne(message(&suspect)->consumer, message(&slow)->consumer);
+    session_finish(w.b, consumer_of(message(&suspect)->consumer));
+    dispatch(w.b, leader_queue_of(world_queue(&w)));
+    commit();
+    ck_assert(message(&suspect)->is_unseen);
+    lose_consumer(WORKER + 1);
+    ck_assert_int_eq(message(&suspect)->state, MESSAGE_WAITING);
+    ck_assert_uint_eq(message(&suspect)->deliveries, 1);
+}
+END_TEST
+
 Suite *
 suite_retry(void)
 {
@@ -514,6 +543,7 @@ suite_retry(void)
     tcase_add_test(tc, a_reinstated_lease_counts_as_one_delivery);
     tcase_add_loop_test(tc, a_full_target_uses_up_no_attempts, 0, 2);
     tcase_add_loop_test(tc, only_a_long_crash_loop_delays_a_transacted_consumer_for_long, 0, 3);
+    tcase_add_test(tc, a_suspect_keeps_its_last_attempt_if_its_consumer_is_lost_before_it_is_sent);
     suite_add_tcase(suite, tc);
     return suite;
 }

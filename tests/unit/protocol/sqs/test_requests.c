@@ -100,6 +100,9 @@ START_TEST(core_errors_map_to_sqs_exceptions)
         {FAILURE_PURGED, "403 {\"__type\":\"com.amazonaws.sqs#PurgeQueueInProgress\""},
         {FAILURE_QUEUE_FULL, "403 {\"__type\":\"com.amazonaws.sqs#RequestThrottled\""},
         {FAILURE_PAUSED, "400 {\"__type\":\"com.amazonaws.sqs#UnsupportedOperation\""},
+        {FAILURE_BACKLOG_READ, "503 {\"__type\":\"com.amazonaws.sqs#ServiceUnavailable\""},
+        {FAILURE_NOT_OWNER, "403 {\"__type\":\"com.amazonaws.sqs#AccessDenied"},
+        {FAILURE_DELAY, "400 {\"__type\":\"com.amazonaws.sqs#InvalidParameterValue"},
         {FAILURE_NO_DISK_SPACE, "503 {\"__type\":\"com.amazonaws.sqs#ServiceUnavailable\""},
     };
     struct rig r;
