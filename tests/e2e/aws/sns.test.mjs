@@ -470,6 +470,51 @@ test("a topic with an ArchivePolicy cannot be deleted", async () => {
   }
 });
 
+test("a topic validates and returns the attributes that it only stores", async () => {
+  const TopicArn = await createTopic("stored-only");
+  for (const [AttributeName, valid, invalid] of [
+    ["KmsMasterKeyId", "alias/a", "x".repeat(2049)],
+    ["SignatureVersion", "2", "3"],
+    ["TracingConfig", "Active", "Passive"],
+    ["SQSSuccessFeedbackSampleRate", "100", "101"],
+  ]) {
+    const set = (AttributeValue) => ["SetTopicAttributes", { TopicArn, AttributeName, AttributeValue }];
+    await sns(...set(valid));
+    await refused("400 InvalidParameter", /The value must be/, ...set(invalid));
+    assert.equal((await attributesOf("GetTopicAttributes", { TopicArn }))[AttributeName], valid);
+  }
+  await sns("DeleteTopic", { TopicArn });
+});
+
+test("RemovePermission removes only the statement with its label", async () => {
+  const TopicArn = await createTopic("statements");
+  const grant = { TopicArn, "AWSAccountId.member.1": "111122223333" };
+  await refused("400 ValidationError", /is missing/, "AddPermission", { ...grant, Label: "incomplete" });
+  for (const Label of ["kept", "removed"])
+    await sns("AddPermission", { ...grant, Label, "ActionName.member.1": "Publish" });
+  await sns("RemovePermission", { TopicArn, Label: "removed" });
+  const { Policy } = await attributesOf("GetTopicAttributes", { TopicArn });
+  assert.match(Policy, /"kept"/);
+  assert.doesNotMatch(Policy, /"removed"/);
+  await sns("DeleteTopic", { TopicArn });
+});
+
+test("a subscription returns its RedrivePolicy as it was written", async () => {
+  const TopicArn = await createTopic("verbatim");
+  for (const name of ["verbatim-jobs", "verbatim-dead"]) await createQueue(name);
+  const RedrivePolicy = `{ "deadLetterTargetArn": "${queueArn("verbatim-dead")}" }`;
+  const SubscriptionArn = await subscribe("verbatim", "verbatim-jobs", { RedrivePolicy });
+  assert.equal((await attributesOf("GetSubscriptionAttributes", { SubscriptionArn })).RedrivePolicy, RedrivePolicy);
+  await sns("DeleteTopic", { TopicArn });
+});
+
+test("an invalid message attribute is rejected with its name and a reason", async () => {
+  const TopicArn = await createTopic("bad-attribute");
+  const request = { TopicArn, Message: "x", ...strings({ "a..b": "x" }) };
+  await refused("400 ParameterValueInvalid", /a\.\.b.* is invalid\. \w/, "Publish", request);
+  await sns("DeleteTopic", { TopicArn });
+});
+
 test("a ReplayPolicy delivers archived messages before new ones, and pauses at its EndingPoint", async () => {
   const name = "replay.fifo";
   const TopicArn = await createTopic(name, ARCHIVED);
