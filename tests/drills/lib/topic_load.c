@@ -232,13 +232,16 @@ run(struct topic_load *s)
 {
     reconnect(s);
     uint64_t begin_ms = now_monotonic_ms();
+    /* A consumer receives at most one message per key in each round trip. On a slow cluster, a
+     * paced publisher must stay below that, or the queue never shrinks and a replay stays paused. */
+    uint64_t window = s->rate == 0 ? WINDOW : KEYS / 2;
     uint64_t reported_ms = 0;
     uint64_t due = 0; /* The number of messages that should be sent by now. */
     while (s->count[0] < due || (!interrupt_is_pending() && s->first + due < s->end)) {
         uint64_t paced =
             s->rate == 0 ? UINT64_MAX : (now_monotonic_ms() - begin_ms) * s->rate / 1000;
         if (s->is_publisher && !interrupt_is_pending())
-            due = MIN(MIN(paced, s->count[0] + WINDOW), s->end - s->first);
+            due = MIN(MIN(paced, s->count[0] + window), s->end - s->first);
         while (s->sent < due)
             publish(s, s->first + s->sent++);
         if (!exchange(s)) {
