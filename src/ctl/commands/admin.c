@@ -105,24 +105,6 @@ admin_check_id(const struct options *o, const char *id)
     return ctl_fail(o, CTL_USAGE, "'%s' is not a valid message id", id);
 }
 
-/* Prints a reply with one field per line. Nested values remain JSON. */
-static void
-print_fields(const struct json_object *fields)
-{
-    struct bytes out = {0};
-    for (size_t i = 0; i < fields->count; i++) {
-        const struct json_member *m = &fields->members[i];
-        if (slice_equal(m->key, slice_from_text("status")))
-            continue;
-        bytes_printf(&out, "%-28.*s ", (int)m->key.size, (const char *)m->key.data);
-        if (m->type != JSON_STRING || json_unescape(m->value, &out) != ST_OK)
-            bytes_put_slice(&out, m->value);
-        bytes_put_u8(&out, '\n');
-    }
-    ctl_write(stdout, slice_of(out.data, out.size));
-    bytes_fini(&out);
-}
-
 struct slice
 admin_type_name(struct slice number)
 {
@@ -246,7 +228,7 @@ put_request(const char *cmd, const char *id, struct bytes *out)
     json_object_end(&w);
 }
 
-/* Sends one request. Prints `text`, or the fields of the reply if `text` is NULL. */
+/* Sends one request. Prints `text`, or the raw reply with --json. */
 static enum ctl_exit
 run_request(const struct options *o, struct slice request, const char *text)
 {
@@ -256,10 +238,8 @@ run_request(const struct options *o, struct slice request, const char *text)
     enum ctl_exit code = admin_begin(&a, o);
     if (code == CTL_DONE)
         code = admin_send_request(&a, request);
-    if (code == CTL_DONE && (o->is_json || text != NULL))
-        ctl_reply(o, a.reply, slice_from_text(text != NULL ? text : ""));
-    else if (code == CTL_DONE)
-        print_fields(&a.fields);
+    if (code == CTL_DONE)
+        ctl_reply(o, a.reply, slice_from_text(text));
     admin_end(&a);
     return code;
 }

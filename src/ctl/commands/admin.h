@@ -56,8 +56,7 @@ enum ctl_exit admin_check_id(const struct options *o, const char *id) MUST_USE;
 struct slice admin_type_name(struct slice number);
 
 /* Sends {"cmd":cmd}, with "id" unless id is NULL, and returns the exit code. On
- * success, prints the raw reply with --json. Otherwise prints text, or one field per
- * line if text is NULL. */
+ * success, prints the raw reply with --json. Otherwise prints text. */
 enum ctl_exit
 admin_command(const struct options *o, const char *cmd, const char *id, const char *text) MUST_USE;
 
