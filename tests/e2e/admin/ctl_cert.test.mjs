@@ -165,3 +165,16 @@ test("a cluster and its clients work with the generated certificates", { timeout
     cluster.down();
   }
 });
+
+test("an encrypted CA key is rejected without a prompt", () => {
+  made("ca", path("encrypted"));
+  const key = createPrivateKey(readFileSync(path("encrypted/ca.key")));
+  writeFileSync(
+    path("encrypted/ca.key"),
+    key.export({ type: "pkcs8", format: "pem", cipher: "aes-128-cbc", passphrase: "secret" }),
+  );
+  const { status, stderr } = ctl("cert", "node", "99", ...signed("encrypted"));
+  assert.equal(status, 1, stderr);
+  assert.match(stderr, /key/);
+  assert.doesNotMatch(stderr, /Enter .*pass phrase/);
+});

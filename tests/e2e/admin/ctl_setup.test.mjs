@@ -51,6 +51,7 @@ function ctl(args, input = "", run = spawnSync) {
   const env = {
     PATH: `${dirname(ctlPath)}:${process.env.PATH}`,
     HOME: home,
+    SSL_CERT_FILE: path("system-ca.pem"),
     ASAN_OPTIONS: process.env.ASAN_OPTIONS ?? "",
   };
   return run(ctlPath, args, { encoding: "utf8", timeout: 60000, cwd: home, env, input });
@@ -309,6 +310,28 @@ test("the operator's own certificates are verified and used, and the own CA key 
   sign("server", "--dns", "*.example.net");
   must(["setup", "renew", a, ...VIA]);
   assert.equal(certificate(`${a}/etc/holdfast/server.pem`).fingerprint, certificate("own/server.pem").fingerprint);
+});
+
+test("a server certificate that the system trusts retires the generated CA", () => {
+  must(CREATE);
+  const generated = read("holdfast-cluster/ca.pem");
+  must(["cert", "ca", "pki"]);
+  copyFileSync(path("pki/ca.pem"), path("system-ca.pem"));
+  must([
+    "cert",
+    "server",
+    "--dns",
+    "*.example.net",
+    "--ca-cert",
+    "pki/ca.pem",
+    "--ca-key",
+    "pki/ca.key",
+    "--out",
+    "own",
+  ]);
+  must(["setup", "renew", "--no-install", "--certs", "own"]);
+  assert.ok(!existsSync(path("holdfast-cluster/ca.pem")));
+  assert.equal(read("holdfast-cluster/ca.pem.old"), generated);
 });
 
 test("a CA file that also contains a private key is rejected, because setup publishes CA files", () => {

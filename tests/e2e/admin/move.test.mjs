@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { copyFileSync } from "node:fs";
+import { copyFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -72,6 +72,10 @@ before(async () => {
     );
 });
 after(() => [source, target].forEach((cluster) => cluster?.down()));
+
+test("the contexts are listed by name", () => {
+  assert.match(ctl("context", "list").stdout, /\bnew\b[^]*\bold\b/);
+});
 
 test("a closed fence disconnects or rejects the clients of every protocol, also after a restart", async () => {
   const node = source.info.nodes[0];
@@ -293,6 +297,9 @@ test("a move checks and copies the key that a subscription depends on", async ()
     }),
   );
   fails(move("topic", "wire"), /the access key 'deployer'/);
+  target.ctl(1, "key", "create", "deployer", "--allow", "wire*:admin");
+  fails(move("topic", "wire", "--keys", "copy"), /'deployer' has another secret/);
+  target.ctl(1, "key", "delete", "deployer", "--yes");
   succeeds(move("topic", "wire", "--keys", "copy"));
   assert.equal(target.ctl(1, "subscription", "show", "wire-own").state, "live");
 });
@@ -344,4 +351,33 @@ test("a moved topic does not repeat the messages that it accepted at the time of
   succeeds(move("topic", "late"));
   await until(() => target.ctl(1, "subscription", "list", "--topic", "late").subscriptions[0].state === "live");
   assert.equal(show(target, "late-own").messages, 0);
+});
+
+test("a dead letter cannot be deleted while its dead-letter queue is moving", async () => {
+  source.ctl(1, "queue", "create", "leaving-dead");
+  source.ctl(1, "queue", "create", "leaving", "dead-letter-queue=leaving-dead");
+  const { id } = source.ctl(1, "pub", "x", "--queue", "leaving");
+  source.ctl(1, "dlq", "move", id, "--queue", "leaving");
+  await fence("leaving", "draining", "closed");
+  fails(ctl("dlq", "delete", id, "--queue", "leaving", "--yes"), /moved|moving/);
+  assert.equal(show(source, "leaving-dead").messages, 1);
+});
+
+test("a restore rejects a truncated export", () => {
+  // holdfastctl runs the holdfastd in its own directory to export the queue.
+  const [copy, backup] = ["holdfastctl", "truncated.backup"].map((name) => join(target.dir, name));
+  copyFileSync(program("ctl", "holdfastctl"), copy);
+  writeFileSync(join(target.dir, "holdfastd"), "#!/bin/sh\nprintf x\n", { mode: 0o700 });
+  target.ctl(1, "backup", backup);
+  const argv = ["--socket", target.info.nodes[0].socket, "queue", "restore", "truncated", backup];
+  fails(spawnSync(copy, argv, { encoding: "utf8" }), /the backup does not match/);
+});
+
+test("the history of a moved dead letter still gives its reason", () => {
+  source.ctl(1, "queue", "create", "failed");
+  const { id } = source.ctl(1, "pub", "x", "--queue", "failed");
+  source.ctl(1, "dlq", "move", id, "--queue", "failed");
+  succeeds(move("queue", "failed", "--keys", "ignore"));
+  const { event, reason } = target.ctl(1, "msg", "history", id, "--queue", "failed").events.at(-1);
+  assert.deepEqual([event, reason], ["dead", "moved"]);
 });

@@ -515,6 +515,21 @@ test("an invalid message attribute is rejected with its name and a reason", asyn
   await sns("DeleteTopic", { TopicArn });
 });
 
+test("a request that the HTTP server rejects gets an SNS error", async () => {
+  const headers = { "content-length": "999999999" };
+  await refused("413 MalformedQueryString", /too long/, "ListTopics", {}, { headers });
+});
+
+test("PublishBatch lists the entries that exceed a quota as failed", async () => {
+  const limited = await keyFor("no-room", "no-room:admin,publish");
+  await sns("CreateTopic", { Name: "no-room" }, limited);
+  await t.json("key set no-room max-stored-bytes=1");
+  const TopicArn = topicArn("no-room");
+  const reply = await sns("PublishBatch", { TopicArn, ...batch([{ Message: "a" }, { Message: "b" }]) }, limited);
+  assert.match(reply, /<Failed>.*<Id>e1<\/Id><Code>\w+<\/Code><Message>[^<]*max-stored-bytes/);
+  await sns("DeleteTopic", { TopicArn });
+});
+
 test("a ReplayPolicy delivers archived messages before new ones, and pauses at its EndingPoint", async () => {
   const name = "replay.fifo";
   const TopicArn = await createTopic(name, ARCHIVED);

@@ -7,6 +7,7 @@ import {
   closeSync,
   cpSync,
   existsSync,
+  mkdirSync,
   mkdtempSync,
   openSync,
   readFileSync,
@@ -14,6 +15,7 @@ import {
   readSync,
   rmSync,
   statSync,
+  writeFileSync,
   writeSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
@@ -526,7 +528,11 @@ describe("a single node", () => {
     assert.match(found.damage, new RegExp(`at ${bad[0].offset}: damaged record`));
     assert.equal(ctl("data", "repair", dir).status, 2);
     assert.ok(readFileSync(file).equals(damaged));
+    const segment = "backlog/0000000001-00000000000000000001.seg";
+    mkdirSync(join(dir, "backlog"), { recursive: true });
+    writeFileSync(join(dir, segment), "paged out");
     const repair = ctl("data", "repair", dir, "--yes", "--json");
+    assert.equal(readFileSync(join(dir, JSON.parse(repair.stdout).quarantine_dir, segment), "utf8"), "paged out");
     assert.equal(repair.status, 0, repair.stderr);
     const report = JSON.parse(repair.stdout);
     assert.match(repair.stderr, new RegExp(`Entries ${report.lost_first} to ${report.lost_last} will be LOST`));

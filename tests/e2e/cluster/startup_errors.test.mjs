@@ -1,6 +1,7 @@
 // Tests startup errors and --check-config. The node must print an error that names the cause, exit and change nothing.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
+import { createPrivateKey } from "node:crypto";
 import {
   chownSync,
   cpSync,
@@ -52,6 +53,17 @@ test("an invalid value is an error that names file and line", () => {
   const r = start("bad", replace("node-id", "one"), "--check-config");
   assert.equal(r.status, 1);
   assert.match(r.stderr, /bad\.conf:\d+: node-id: invalid value 'one'/);
+});
+
+test("an encrypted TLS key is rejected without a prompt", () => {
+  const key = createPrivateKey(readFileSync(config().match(/^tls-key *= *(.*)$/m)[1]));
+  const file = join(cluster.dir, "encrypted.key");
+  const pem = key.export({ type: "pkcs8", format: "pem", cipher: "aes-128-cbc", passphrase: "secret" });
+  writeFileSync(file, pem, { mode: 0o600 });
+  const r = start("encrypted", replace("tls-key", file), "--check-config");
+  assert.equal(r.status, 1);
+  assert.match(r.stderr, /tls-key: .*encrypted\.key/);
+  assert.doesNotMatch(r.stderr, /Enter .*pass phrase/);
 });
 
 test("--check-config accepts a valid configuration", () => {
@@ -237,4 +249,13 @@ test("a node stops cleanly while queues are being created", async () => {
   assert.deepEqual(await ended, { code: 0, signal: null });
   await Promise.all(answered);
   cluster.run("start", "1");
+});
+
+test("a warning from libevent is logged as an event", () => {
+  cluster.run("stop", "1");
+  const env = { ...process.env, EVENT_NOEPOLL: "1", EVENT_NOPOLL: "1", EVENT_NOSELECT: "1" };
+  const file = join(cluster.dir, "node1", "holdfast.conf");
+  const r = spawnSync(server, ["--config", file], { env, encoding: "utf8", timeout: 60000 });
+  assert.equal(r.status, 1, r.stderr);
+  assert.match(r.stderr, /event=library\.message library=libevent .*no event mechanism/);
 });

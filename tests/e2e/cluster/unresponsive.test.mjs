@@ -137,3 +137,14 @@ test("a follower whose packets do not reach the leader is not ready after two el
   }
   await until(async () => (await readyz(follower)).status === 200);
 });
+
+test("a read-only command that was forwarded to a stopped leader is still answered", async () => {
+  const id = await cluster.waitLeader();
+  const pid = cluster.pids()[id - 1];
+  process.kill(pid, "SIGSTOP");
+  try {
+    assert.equal(cluster.ctl((id % 3) + 1, "cluster", "members").members.length, 3);
+  } finally {
+    process.kill(pid, "SIGCONT");
+  }
+});

@@ -86,6 +86,7 @@ START_TEST(unconfirmed_verdicts_are_resent_before_newer_verdicts)
     unacked_set_requeue_sent(&h);
     ck_assert_uint_eq(h.count[UNACKED_SETTLED], 2);
     ck_assert_str_eq(unacked_set_first(&h, UNACKED_SETTLED)->id, "a");
+    ck_assert_str_eq(unacked_set_last(&h, UNACKED_SETTLED)->id, "b");
 }
 END_TEST
 

@@ -325,6 +325,19 @@ START_TEST(the_forecast_follows_steady_growth)
 }
 END_TEST
 
+START_TEST(cluster_time_that_is_ahead_takes_twice_the_skew_to_recover)
+{
+    const struct cluster_sample cluster = {.time_skew_ms = 5 * MINUTE_MS};
+    struct problem_text s;
+    problem_text_init(&s, PROBLEM_TIME_SKEW, &(struct problem_subject){.cluster = &cluster});
+    bytes_put_u8(&s.text, 0);
+    bytes_put_u8(&s.cause, 0);
+    ck_assert_ptr_nonnull(strstr((const char *)s.text.data, "is 5 minutes ahead of"));
+    ck_assert_ptr_nonnull(strstr((const char *)s.cause.data, "for about 10 minutes"));
+    problem_text_fini(&s);
+}
+END_TEST
+
 Suite *
 suite_problems(void)
 {
@@ -340,6 +353,7 @@ suite_problems(void)
     tcase_add_test(tc, the_forecast_follows_steady_growth);
     tcase_add_loop_test(tc, the_advice_for_a_full_queue_depends_on_its_contents, 0,
                         ROWS(FULL_QUEUES));
+    tcase_add_test(tc, cluster_time_that_is_ahead_takes_twice_the_skew_to_recover);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -79,6 +79,8 @@ START_TEST(init_rejects_a_used_directory_and_open_rejects_a_foreign_one)
     snprintf(members.members[0].address, 128, "x:1");
     ck_assert_int_eq(disk_init(g.dir, 1, id, &members, &e), ST_EXISTS);
     ck_assert_int_eq(disk_init(g.dir, 2, id, &members, &e), ST_INVALID);
+    ck_assert_int_eq(disk_init("/dev/null/data", 1, id, &members, &e), ST_IO);
+    ck_assert_ptr_nonnull(strstr(e.text, "/dev/null/data"));
     diskrig_close(&g, true);
     struct disk_options o = {.dir = g.dir, .node_id = 2, .boot_id = "b"};
     memcpy(o.cluster_id, id, 16);

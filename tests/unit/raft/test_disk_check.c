@@ -7,12 +7,16 @@
 #include "base/mem.h"
 #include "raft/disk/format.h"
 #include "raft/offline/check.h"
+#include "raft/offline/entries.h"
 #include "raft/offline/init.h"
 
 #include <check.h>
+#include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 static struct diskrig g;
@@ -234,6 +238,15 @@ START_TEST(a_flipped_bit_is_reported_with_its_file_and_offset)
 }
 END_TEST
 
+/* Makes writes of the boot file fail, by giving a directory the name of its temporary file. */
+static void
+block_boot_file(bool is_blocked)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/boot.tmp", g.dir);
+    ck_assert_int_eq(is_blocked ? mkdir(path, 0700) : rmdir(path), 0);
+}
+
 START_TEST(a_torn_tail_is_reported_but_is_not_corruption)
 {
     char file[64];
@@ -253,6 +266,13 @@ START_TEST(a_torn_tail_is_reported_but_is_not_corruption)
     ck_assert(verdict.is_torn);
     ck_assert_uint_eq(verdict.last_index, 2);
     ck_assert_uint_eq(damaged, 0);
+    /* The tail must not be truncated before the crash is recorded. */
+    block_boot_file(true);
+    ck_assert_int_eq(diskrig_open(&g), ST_IO);
+    ck_assert_ptr_nonnull(strstr(g.error.text, ": boot: "));
+    block_boot_file(false);
+    ck_assert_int_eq(check(&g), ST_OK);
+    ck_assert(verdict.is_torn);
 }
 END_TEST
 
@@ -432,6 +452,52 @@ START_TEST(a_member_of_a_larger_cluster_is_not_repaired_locally)
 }
 END_TEST
 
+static int
+refuse_log_directory(int fd, const char *name, mode_t mode)
+{
+    errno = ENOSPC;
+    return strcmp(name, "log") == 0 ? -1 : mkdirat(fd, name, mode);
+}
+
+START_TEST(an_entry_is_not_replaced_without_space_for_its_copy)
+{
+    static const struct disk_sys full = {.mkdirat = refuse_log_directory};
+    char name[DISK_QUARANTINE_NAME_BYTES];
+    struct disk_entries *entries;
+    struct rlog_entry entry;
+    fill();
+    struct disk_options o = options_of(&g);
+    o.sys = &full;
+    ck_assert_int_eq(disk_entries_open(&o, true, &entries, &g.error), ST_OK);
+    ck_assert_int_eq(disk_entries_read(entries, 10, &entry), ST_OK);
+    ck_assert_int_eq(disk_entries_replace(entries, &entry, 1, "test", name, &g.error), ST_FULL);
+    ck_assert_ptr_nonnull(strstr(g.error.text, "the quarantine directory"));
+    blob_put(entry.blob);
+    disk_entries_close(entries);
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    ck_assert_uint_eq(g.applied, 48);
+}
+END_TEST
+
+START_TEST(a_repair_that_fails_to_write_can_be_repeated)
+{
+    char name[DISK_QUARANTINE_NAME_BYTES];
+    fill();
+    flip(&g, "meta-1", 50);
+    flip(&g, "meta-2", 50);
+    struct disk_repair m = plan(&g);
+    struct disk_options o = options_of(&g);
+    block_boot_file(true);
+    ck_assert_int_eq(disk_repair_apply(&o, &m, name, &g.error), ST_IO);
+    ck_assert_ptr_nonnull(strstr(g.error.text, "writing"));
+    m = plan(&g);
+    block_boot_file(false);
+    ck_assert_int_eq(disk_repair_apply(&o, &m, name, &g.error), ST_OK);
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    ck_assert_uint_eq(g.applied, 48);
+}
+END_TEST
+
 Suite *
 suite_disk_check(void)
 {
@@ -449,6 +515,8 @@ suite_disk_check(void)
     tcase_add_test(t, a_corrupt_snapshot_is_dropped_if_the_log_covers_it);
     tcase_add_test(t, a_single_node_without_meta_gets_a_higher_term);
     tcase_add_test(t, a_member_of_a_larger_cluster_is_not_repaired_locally);
+    tcase_add_test(t, an_entry_is_not_replaced_without_space_for_its_copy);
+    tcase_add_test(t, a_repair_that_fails_to_write_can_be_repeated);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,5 +1,6 @@
 /* Tests which queues can move to another cluster together (broker/admin/fence.h). */
 #include "broker/admin/fence.h"
+#include "broker/admin/operate.h"
 #include "broker/internal.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
@@ -10,6 +11,7 @@
 static struct news n;
 static struct world *const w = &n.w;
 static struct fence_group group;
+static struct mail_list outgoing;
 
 static void
 setup(void)
@@ -131,6 +133,33 @@ START_TEST(the_largest_group_moves_and_a_larger_one_is_rejected)
 }
 END_TEST
 
+static unsigned
+admin_code(enum admin_command command, struct uuid id)
+{
+    struct request *r = world_request(RPC_ADMIN, 1);
+    r->admin->command = command;
+    r->admin->has_id = true;
+    r->admin->id = id;
+    ck_assert_int_eq(broker_admin_request(w->b, slice_from_text("demo"), r), ST_OK);
+    world_commit(w);
+    ck_assert_ptr_eq(world_rpc(w, &outgoing), r);
+    unsigned code = r->reply.code;
+    rpc_free(&r->rpc);
+    return code;
+}
+
+START_TEST(a_message_in_a_closed_queue_can_be_read_but_not_removed)
+{
+    struct uuid id = send_text(w, "x", 0);
+    ck_assert_int_eq(plan("demo").kind, OBSTACLE_NONE);
+    set_phase(1, FENCE_DRAINING);
+    set_phase(1, FENCE_CLOSED);
+    ck_assert_uint_eq(admin_code(ADMIN_DELMSG, id), FAILURE_MOVING);
+    ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, id), FAILURE_MOVING);
+    ck_assert_uint_eq(admin_code(ADMIN_GETMSG, id), 0);
+}
+END_TEST
+
 Suite *
 suite_fence(void)
 {
@@ -143,6 +172,7 @@ suite_fence(void)
     tcase_add_loop_test(tc, a_dead_letter_queue_of_another_move_is_reported_as_fenced, 0, 2);
     tcase_add_test(tc, a_drained_queue_of_durability_0_can_leave_a_full_disk);
     tcase_add_test(tc, the_largest_group_moves_and_a_larger_one_is_rejected);
+    tcase_add_test(tc, a_message_in_a_closed_queue_can_be_read_but_not_removed);
     suite_add_tcase(suite, tc);
     return suite;
 }
