@@ -159,6 +159,20 @@ function toArgv(random, command, fields) {
   return argv;
 }
 
+const SUFFIX_FACTORS = {
+  ...{ ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 },
+  ...{ B: 1, KB: 1e3, MB: 1e6, GB: 1e9, TB: 1e12, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 },
+};
+
+/** Returns the range that an error message states as [min, max] in the setting's own unit, or [] if it states none. */
+function parseRange(error) {
+  const [, min, minSuffix, max, maxSuffix] = /(\d+)([a-z]*) to (\d+)([a-z]*)/i.exec(error) ?? [];
+  const unit = SUFFIX_FACTORS[/in whole ([sd])/.exec(error)?.[1]] ?? 1;
+  const convert = (digits, suffix) => Number(digits) * (suffix ? SUFFIX_FACTORS[suffix] / unit : 1);
+  const range = [convert(min, minSuffix), convert(max, maxSuffix)];
+  return range.every(Number.isInteger) ? range : [];
+}
+
 export class Admin {
   #agent;
   #hashes = 0;
@@ -339,7 +353,7 @@ export class Admin {
       for (const [setting, initial] of Object.entries((await nodes.command([noun, "show", name])).settings)) {
         if (pools.settings.has(setting)) continue;
         const error = (await nodes.command([noun, "set", name, `${setting}=?`], EXIT_USAGE, EXIT_NOT_FOUND)).error;
-        const [min, max] = /(\d+) to (\d+)/.exec(error)?.slice(1).map(Number) ?? [];
+        const [min, max] = parseRange(error);
         const words = / of ([\w-]+(?:, [\w-]+)*,? (?:and|or) [\w-]+)/.exec(error)?.[1].split(/,? and |,? or |, /);
         if (initial !== "" && max === undefined && !words)
           throw new Failure(`The fuzzer cannot read the range of the setting ${setting} from the error "${error}".`);
