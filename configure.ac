@@ -85,6 +85,8 @@ AS_CASE([" $CFLAGS $CPPFLAGS "], [*NDEBUG*],
 HF_TEST_CFLAGS=
 AS_CASE([" $CFLAGS "], [*" -O0 "*], [], [*" -O"*],
   [hf_TRY_CFLAG([-Og -g1 -Wno-maybe-uninitialized -Wno-format-truncation -Wno-format-overflow], [HF_TEST_CFLAGS])])
+# Instrumented code is much larger, so even -Og adds half to its compile time.
+AS_IF([test -n "$enable_sanitizers"], [HF_TEST_CFLAGS="$HF_TEST_CFLAGS -O0"])
 
 AC_SUBST([HF_TEST_CFLAGS])
 AC_SUBST([HF_CFLAGS])
