@@ -9,6 +9,7 @@ raft_librlog_a_SOURCES = \
 	raft/members.c raft/members.h \
 	raft/rlog.c raft/rlog.h \
 	raft/rlog_bootstrap.c \
+	raft/rlog_detect.c \
 	raft/rlog_disk.h \
 	raft/rlog_disk_health.c \
 	raft/rlog_elect.c \

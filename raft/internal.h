@@ -6,6 +6,7 @@
  *   rlog_send.c           converts messages to frames, with a send cursor for each peer
  *   rlog_submit.c         commands, barriers, configuration changes and leadership transfer
  *   rlog_store.c          written, synced and stored positions, and fsync requests
+ *   rlog_detect.c         the suspicion time, and the detection of a silent or deaf leader
  *   rlog_elect.c          timeouts and the fast election
  *   rlog_disk_health.c    full and slow disks, and the choice of a better leader
  *   rlog_recovery.c       the recovering state, and the leader's handling of it
@@ -103,6 +104,7 @@ struct rlog_peer {
     uint64_t commit_sent;
     /* The send time of the newest AppendEntries to which the peer has replied. */
     uint64_t heard_ms;
+    uint64_t margin_ms; /* The margin of the peer's suspicion time, as it last reported. */
     /* The peer's recovery state. */
     /* True if the peer has reported its position (its last term and index) since this
      * node started. */
@@ -160,7 +162,39 @@ struct rlog_fast_election {
     uint64_t next_ms;
     uint32_t tries_left;
     uint64_t term;   /* The term in which the fast election started. */
-    uint64_t leader; /* The leader that failed. */
+    uint64_t leader; /* The leader whose process has ended, or 0. */
+    /* Until this time, the node leaves the election to a better candidate. */
+    uint64_t yield_until_ms;
+    uint64_t first_yield_ms; /* The first time that it did so since it heard a leader. */
+};
+
+/* The timing of the real vote that follows a pre-vote. */
+struct rlog_vote {
+    uint64_t began_ms;   /* The time at which the last write of the term and vote began. */
+    bool is_unmeasured;  /* True if the time has not advanced since that write. */
+    bool is_refused;     /* True if a voter has refused this candidate in this term. */
+    uint64_t backoff_ms; /* Grows with each vote that arrives too late. */
+    uint64_t until_ms;   /* No election timeout fires before this time. */
+};
+
+/* Consecutive probes between which the leader has not heard from a quorum. */
+struct rlog_probe_series {
+    uint64_t first_ms; /* The arrival of the first probe, or 0 if there is no series. */
+    uint64_t last_ms;
+    uint64_t sent_ms;  /* The send time of the last probe, on the leader's clock. */
+    uint64_t heard_ms; /* The rlog_probe.heard_ms of all these probes. */
+    bool is_deaf;      /* True if the series has outlasted the suspicion time. */
+};
+
+struct rlog_detector {
+    uint64_t check_ms;      /* The time of the next check in either role, or 0 for none. */
+    uint64_t term;          /* The term of the leader that was heard last. */
+    uint64_t term_began_ms; /* The time at which that leader was first heard. */
+    uint64_t silent_since_ms;
+    uint64_t margin_ms;
+    uint64_t decayed_ms; /* The time at which the margin last decayed. */
+    uint64_t warm_ms; /* The end of the warm-up, or 0 before the first contact in any role. */
+    struct rlog_probe_series probes;
 };
 
 enum rlog_transfer {
@@ -243,6 +277,8 @@ struct rlog {
     struct rlog_recovery recovery;
     struct rlog_bootstrap *bootstrap; /* NULL unless the node started blank. */
     struct rlog_fast_election fast;
+    struct rlog_vote vote;
+    struct rlog_detector detector;
     enum rlog_transfer transfer;
     uint64_t transfer_target;
     uint64_t transfer_until_ms;
@@ -425,10 +461,27 @@ void rlog_check_disk(struct rlog *r);
 /* Returns true if the local disk is slow or was slow recently. */
 bool rlog_is_slow(const struct rlog *r);
 
-/* Advances r->now_ms, which never decreases. If a large jump shows that the process
- * was suspended, it postpones the election timeout (rule LISTEN in
- * docs/internals/raft.md). */
-void rlog_update_time(struct rlog *r, uint64_t now_ms);
+/* Returns a leader's rlog_status.majority_heard_ms. */
+uint64_t rlog_majority_heard(const struct rlog *r);
+
+/* Returns the length of the silence after which this follower suspects its leader. */
+uint64_t rlog_suspicion_ms(const struct rlog *r);
+
+/* Records a frame from the leader of the current term or a newer one. Returns false if
+ * the frame must be dropped, because that leader cannot hear its followers. */
+bool rlog_detect_heard(struct rlog *r, uint64_t leader, uint64_t term, uint64_t timestamp_ms);
+
+/* Records that a peer has replied to the frame that this leader sent at timestamp_ms. */
+void rlog_detect_replied(struct rlog *r, struct rlog_peer *p, uint64_t timestamp_ms);
+
+/* Handles a probe or its reply. Returns ST_INVALID if the frame is malformed. */
+enum status rlog_receive_probe(struct rlog *r, uint64_t peer, struct slice body);
+
+/* Makes a follower suspect a silent leader, and a leader probe an overdue quorum. */
+void rlog_tick_detector(struct rlog *r);
+
+/* Records that this node has just written its term and vote. */
+void rlog_vote_stored(struct rlog *r);
 
 /* Passes a RAFT_TIMEOUT event to the Raft library. */
 void rlog_fire_timeout(struct rlog *r);
@@ -451,11 +504,13 @@ void rlog_fast_stop(struct rlog *r);
 void rlog_fast_heard(struct rlog *r, uint64_t peer);
 /* Reacts to a pre-vote request, which shows that another node has lost contact with the
  * leader. If this node has not heard from the leader recently either, it starts an
- * election without waiting for its own timeout. */
-void rlog_fast_on_prevote(struct rlog *r);
+ * election without waiting for its own timeout. If this node is campaigning too, the
+ * worse candidate yields. */
+void rlog_fast_on_prevote(struct rlog *r, const struct raft_request_vote *request);
 
-/* Schedules a quick retry after this node's pre-vote was rejected. */
-void rlog_fast_refused(struct rlog *r);
+/* Schedules a quick retry after this candidate was refused, or lengthens the next
+ * election if a vote has arrived too late. */
+void rlog_fast_on_result(struct rlog *r, const struct raft_request_vote_result *result);
 
 /* Starts an election at cluster startup without waiting for the timeout. It does so
  * only if a majority of the voters is connected and this node has the most up-to-date

@@ -324,6 +324,7 @@ rlog_tick(struct rlog *r, uint64_t now_ms)
     if (r->is_stopped)
         return;
     rlog_tick_sync(r);
+    rlog_tick_detector(r);
     rlog_tick_election(r);
     rlog_tick_recovery(r);
     rlog_tick_bootstrap(r);
@@ -350,8 +351,8 @@ rlog_deadline(const struct rlog *r)
     return at > r->now_ms ? at : r->now_ms;
 }
 
-static uint64_t
-majority_heard(const struct rlog *r)
+uint64_t
+rlog_majority_heard(const struct rlog *r)
 {
     uint64_t heard[RLOG_PEERS_MAX + 1];
     unsigned count = 0;
@@ -426,7 +427,7 @@ rlog_get_status(const struct rlog *r, struct rlog_status *ret_status)
     s->is_full = r->is_full;
     s->is_slow = rlog_is_slow(r);
     s->has_capacity = rlog_has_capacity(r);
-    s->majority_heard_ms = s->role == RLOG_LEADER ? majority_heard(r) : 0;
+    s->majority_heard_ms = s->role == RLOG_LEADER ? rlog_majority_heard(r) : 0;
     fill_peers(r, s);
 }
 

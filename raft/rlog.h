@@ -391,6 +391,20 @@ struct rlog_status {
     struct rlog_peer_status peers[RLOG_MEMBERS_MAX];
 };
 
+/* Advances the log's time, which never decreases, without running timers. Entries that
+ * are submitted afterwards carry it as their send time. If a large jump shows that the
+ * process was suspended, it postpones the election timeout (rule LISTEN in
+ * docs/internals/raft.md). */
+void rlog_update_time(struct rlog *r, uint64_t now_ms);
+
+/* Returns true if this leader has not heard from a quorum within the suspicion times of
+ * its members, so that another leader may exist. */
+bool rlog_may_be_suspected(const struct rlog *r, uint64_t now_ms);
+
+/* Reports that one event loop iteration has worked for busy_ms. Any leader may have the
+ * same work, so this node lengthens its suspicion time. */
+void rlog_report_busy(struct rlog *r, uint64_t busy_ms);
+
 /* Copies the current status of this node and its peers to ret_status. */
 void rlog_get_status(const struct rlog *r, struct rlog_status *ret_status);
 /* Returns "follower", "candidate", "leader" or "stopped". */

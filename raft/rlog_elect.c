@@ -9,10 +9,13 @@
  * candidate retries a few times at intervals of 15 to 40 ms. The pre-vote ensures that
  * a node that has only lost its own link does not disrupt a live leader.
  *
- * If the leader's machine fails, no connection is reset, so the first follower waits
- * for the library's timer. Another follower that receives its pre-vote request and has
- * had no contact with the leader for E/3 then also fires its timer. One round of
- * elections is thus enough, and the failover takes at most 2E instead of 4E.
+ * If the leader's machine fails, no connection is reset, and the fast election starts
+ * after the suspicion time (rlog_detect.c). If that time has grown beyond E, the first
+ * follower may wait for the library's timer. Another follower that receives its pre-vote
+ * request and has had no contact with the leader for E then also fires its timer.
+ *
+ * A real vote needs fsyncs on the candidate and then on the voters. A fast retry restarts
+ * it only after a refusal, and its timeout grows with the duration of those fsyncs.
  *
  * When an entire cluster starts, there is no leader to wait for. The node with the most
  * up-to-date log campaigns as soon as a majority is connected.
@@ -31,6 +34,8 @@
 #define RETRY_SPREAD_MS 26
 /* Frames from a dead leader can remain in socket buffers for this long. */
 #define LEFTOVER_MS     50
+/* Late votes lengthen an election by at most this many election timeouts. */
+#define BACKOFF_MAX     8
 
 static uint64_t
 raft_clock(const struct rlog *r)
@@ -44,7 +49,34 @@ static uint64_t
 timer_due(const struct rlog *r)
 {
     uint64_t due = raft_timeout(&r->raft);
-    return due > r->clock_offset_ms ? due - r->clock_offset_ms : 0;
+    return max_u64(due > r->clock_offset_ms ? due - r->clock_offset_ms : 0, r->vote.until_ms);
+}
+
+static bool
+is_in_real_vote(const struct rlog *r)
+{
+    return r->raft.state == RAFT_CANDIDATE && !r->raft.candidate_state.in_pre_vote;
+}
+
+void
+rlog_vote_stored(struct rlog *r)
+{
+    r->vote.began_ms = r->now_ms;
+    r->vote.is_unmeasured = true;
+    r->vote.is_refused = false;
+}
+
+/* Restarts the election timeout after a slow write of the term and vote, and adds the
+ * time that the other nodes probably need for their writes. */
+static void
+extend_vote(struct rlog *r)
+{
+    uint64_t election_ms = r->options.election_ms;
+    uint64_t extra_ms = min_u64(r->now_ms - r->vote.began_ms, 2 * election_ms) + r->vote.backoff_ms;
+    r->vote.is_unmeasured = false;
+    if (extra_ms > election_ms / 4 && rlog_known_leader(r) == 0)
+        r->vote.until_ms =
+            r->now_ms + election_ms + extra_ms + rlog_random(r, election_ms + extra_ms);
 }
 
 /* Postpones the election timeout after this process was suspended, so that frames from
@@ -73,6 +105,8 @@ rlog_update_time(struct rlog *r, uint64_t now_ms)
      * than half the election timeout therefore means that the process was suspended. */
     bool was_suspended = now_ms - r->now_ms > r->options.election_ms / 2;
     r->now_ms = now_ms;
+    if (r->vote.is_unmeasured)
+        extend_vote(r);
     if (was_suspended)
         listen_first(r);
 }
@@ -95,7 +129,7 @@ rlog_fast_start(struct rlog *r, uint64_t wait_ms, uint32_t tries)
     r->fast.until_ms = r->now_ms + r->options.election_ms;
     r->fast.next_ms = r->now_ms + wait_ms;
     r->fast.tries_left = tries;
-    r->fast.leader = rlog_known_leader(r);
+    r->fast.leader = 0;
     r->fast.term = raft_current_term(&r->raft);
 }
 
@@ -110,6 +144,7 @@ rlog_fast_stop(struct rlog *r)
 void
 rlog_fast_heard(struct rlog *r, uint64_t peer)
 {
+    r->vote.until_ms = r->vote.backoff_ms = r->fast.yield_until_ms = 0;
     if (r->fast.until_ms == 0)
         return;
     uint64_t started_ms = r->fast.until_ms - r->options.election_ms;
@@ -119,24 +154,64 @@ rlog_fast_heard(struct rlog *r, uint64_t peer)
         r->fast.next_ms = r->now_ms + RLOG_TIMEOUT_PAUSE_MS;
 }
 
-void
-rlog_fast_on_prevote(struct rlog *r)
+/* Returns true if the sender has a more recent log, or an equal log and a lower id. */
+static bool
+is_better_candidate(const struct rlog *r, const struct raft_request_vote *request)
 {
+    if (request->last_log_term != rlog_last_term(r))
+        return request->last_log_term > rlog_last_term(r);
+    if (request->last_log_index != r->log.last)
+        return request->last_log_index > r->log.last;
+    return request->candidate_id < r->options.id;
+}
+
+/* Leaves the election to a better candidate for one heartbeat interval. Followers suspect
+ * a leader at the same moment, and would split the real vote if each won its pre-vote.
+ * A node stops yielding after E, because that candidate may be unable to reach a quorum. */
+static void
+yield(struct rlog *r)
+{
+    if (r->fast.yield_until_ms == 0)
+        r->fast.first_yield_ms = r->now_ms;
+    if (r->now_ms >= r->fast.first_yield_ms + r->options.election_ms)
+        return;
+    r->fast.yield_until_ms = r->now_ms + r->options.heartbeat_ms;
+    rlog_fast_start(r, r->options.heartbeat_ms + rlog_random(r, RETRY_SPREAD_MS), 10);
+}
+
+void
+rlog_fast_on_prevote(struct rlog *r, const struct raft_request_vote *request)
+{
+    if (r->raft.state == RAFT_CANDIDATE && request->term > raft_current_term(&r->raft) &&
+        is_better_candidate(r, request))
+        yield(r);
     if (r->raft.state != RAFT_FOLLOWER || rlog_known_leader(r) == 0 || r->fast.until_ms != 0 ||
         r->now_ms < r->listen_until_ms)
         return;
-    uint64_t silent_ms = r->options.election_ms / 3;
-    if (silent_ms < 3 * r->options.heartbeat_ms)
-        silent_ms = 3 * r->options.heartbeat_ms;
-    if (r->now_ms - r->leader_heard_ms >= silent_ms)
+    if (r->now_ms - r->leader_heard_ms >= r->options.election_ms)
         rlog_fast_start(r, 0, 1);
 }
 
 void
-rlog_fast_refused(struct rlog *r)
+rlog_fast_on_result(struct rlog *r, const struct raft_request_vote_result *result)
 {
-    if (r->raft.state == RAFT_CANDIDATE && r->fast.until_ms == 0)
-        rlog_fast_start(r, 2 * RETRY_MIN_MS + rlog_random(r, RETRY_SPREAD_MS), 3);
+    if (r->raft.state != RAFT_CANDIDATE)
+        return;
+    if (result->pre_vote) {
+        if (!result->vote_granted && r->fast.until_ms == 0)
+            rlog_fast_start(r, 2 * RETRY_MIN_MS + rlog_random(r, RETRY_SPREAD_MS), 3);
+    } else if (result->term < raft_current_term(&r->raft)) {
+        if (result->vote_granted && r->vote.backoff_ms < BACKOFF_MAX * r->options.election_ms) {
+            r->vote.backoff_ms += r->options.election_ms;
+            extend_vote(r);
+        }
+    } else if (!result->vote_granted && !r->vote.is_refused) {
+        /* The vote may be split. The remaining voters get as long as this one took. */
+        uint64_t took_ms = r->now_ms - r->vote.began_ms;
+        r->vote.is_refused = true;
+        r->fast.next_ms =
+            r->now_ms + took_ms + RETRY_MIN_MS + rlog_random(r, 2 * took_ms + RETRY_SPREAD_MS);
+    }
 }
 
 /* Starts an election at cluster startup. When a majority of the voters has reported its
@@ -202,8 +277,10 @@ tick_fast(struct rlog *r)
     if (r->now_ms < r->fast.next_ms)
         return;
     /* Postpone this election attempt. While this node has entries that are not stored
-     * yet, the Raft library would only restart its timer and not campaign. */
-    if (r->is_installing || r->stored < r->log.last) {
+     * yet, the Raft library would only restart its timer and not campaign. A real vote
+     * that nobody has refused may be waiting for the voters' disks. */
+    if (r->is_installing || r->stored < r->log.last ||
+        (is_in_real_vote(r) && !r->vote.is_refused)) {
         r->fast.next_ms = r->now_ms + RLOG_TIMEOUT_PAUSE_MS;
         return;
     }
@@ -219,7 +296,7 @@ void
 rlog_tick_election(struct rlog *r)
 {
     tick_fast(r);
-    if (r->is_stopped || raft_clock(r) < raft_timeout(&r->raft) || r->now_ms < r->listen_until_ms)
+    if (r->is_stopped || r->now_ms < timer_due(r) || r->now_ms < r->listen_until_ms)
         return;
     /* Pause between timeouts, so that the timer does not fire continuously. On a node
      * that takes no part in elections, the Raft library's deadline stays in the past
@@ -241,6 +318,8 @@ rlog_election_deadline(const struct rlog *r)
         at = r->fired_ms + RLOG_TIMEOUT_PAUSE_MS;
     if (r->fast.until_ms != 0 && r->fast.next_ms < at)
         at = r->fast.next_ms;
+    if (r->detector.check_ms != 0 && r->detector.check_ms < at)
+        at = r->detector.check_ms;
     return at;
 }
 
@@ -252,6 +331,7 @@ rlog_peer_up(struct rlog *r, uint64_t peer, uint64_t now_ms)
         return;
     struct rlog_peer *p = rlog_peer(r, peer);
     p->is_connected = p->must_reset_match = true;
+    p->margin_ms = 0; /* The peer may have restarted. */
     rlog_send_position(r, peer, false);
     if (rlog_is_leader(r) && rlog_server(r, peer) != NULL) {
         /* The heartbeat makes the peer report its last index immediately. */
@@ -275,7 +355,9 @@ rlog_peer_down(struct rlog *r, uint64_t peer, bool was_refused, uint64_t now_ms)
     p->is_connected = p->has_recovered = false;
     p->must_rewind = true;
     /* The leader's process is gone, so there is no reason to wait for the timeout. */
-    if (was_refused && r->raft.state == RAFT_FOLLOWER && rlog_known_leader(r) == peer)
+    if (was_refused && r->raft.state == RAFT_FOLLOWER && rlog_known_leader(r) == peer) {
         rlog_fast_start(r, rlog_random(r, 21), 10);
+        r->fast.leader = peer;
+    }
     rlog_settle(r);
 }

@@ -145,11 +145,8 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
     uint64_t term = raft_current_term(&r->raft);
     if (st != ST_OK || !term_is_sane(r, ae.term) || (rlog_is_leader(r) && ae.term == term))
         return ST_INVALID;
-    if (ae.term >= term) {
-        r->leader_timestamp_ms = timestamp_ms;
-        r->leader_heard_ms = r->now_ms;
-        rlog_fast_heard(r, peer);
-    }
+    if (ae.term >= term && !rlog_detect_heard(r, peer, ae.term, timestamp_ms))
+        return ST_OK;
     if (ae.term >= term && is_behind_snapshot(r, &ae)) {
         rlog_fatal(r, ST_CONFLICT, snapshot_conflict);
         return ST_OK;
@@ -205,8 +202,7 @@ record_reply(struct rlog *r,
              const struct raft_append_entries_result *m,
              uint64_t timestamp_ms)
 {
-    if (timestamp_ms > p->heard_ms && timestamp_ms <= r->now_ms)
-        p->heard_ms = timestamp_ms;
+    rlog_detect_replied(r, p, timestamp_ms);
     if (m->rejected != 0 || m->last_log_index <= p->acked)
         return;
     p->acked = m->last_log_index;
@@ -300,7 +296,7 @@ receive_vote(struct rlog *r, uint64_t peer, struct slice body)
         m.request_vote.disrupt_leader = true;
     feed_vote(r, peer, &m);
     if (m.request_vote.pre_vote && !r->is_stopped)
-        rlog_fast_on_prevote(r);
+        rlog_fast_on_prevote(r, &m.request_vote);
     return ST_OK;
 }
 
@@ -323,9 +319,12 @@ receive_vote_result(struct rlog *r, uint64_t peer, struct slice body)
     if (m.request_vote_result.vote_granted &&
         m.request_vote_result.term > raft_current_term(&r->raft) + 1)
         return ST_INVALID;
+    if (m.request_vote_result.pre_vote && m.request_vote_result.vote_granted &&
+        r->now_ms < r->fast.yield_until_ms)
+        return ST_OK;
     feed(r, peer, &m, NULL);
-    if (m.request_vote_result.pre_vote && !m.request_vote_result.vote_granted && !r->is_stopped)
-        rlog_fast_refused(r);
+    if (!r->is_stopped)
+        rlog_fast_on_result(r, &m.request_vote_result);
     return ST_OK;
 }
 
@@ -419,6 +418,8 @@ receive(struct rlog *r, uint64_t peer, enum rlog_frame_kind kind, struct blob *f
         return receive_chunk(r, peer, frame);
     case RLOG_FRAME_SNAPSHOT_ACK:
         return receive_snapshot_ack(r, peer, body);
+    case RLOG_FRAME_PROBE:
+        return rlog_receive_probe(r, peer, body);
     case RLOG_FRAME_HISTORY:
         return rlog_receive_history(r, peer, body);
     }

@@ -45,7 +45,7 @@ rlog_reset_cursors(struct rlog *r)
         struct rlog_peer *p = &r->peers[i];
         p->sent = p->want = p->acked = 0;
         p->must_rewind = true;
-        p->heard_ms = 0;
+        p->heard_ms = p->margin_ms = 0;
         p->has_reported = p->is_full = p->is_slow = false;
         p->commit_sent = 0;
         p->progress_ms = r->now_ms;

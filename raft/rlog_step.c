@@ -28,6 +28,7 @@ store_term(struct rlog *r, const struct raft_update *u)
         return true;
     enum status st = r->disk->ops->write_term(r->disk->ctx, raft_current_term(&r->raft),
                                               raft_voted_for(&r->raft));
+    rlog_vote_stored(r);
     if (st == ST_OK)
         return true;
     rlog_fatal(r, st, "term and vote could not be written");
@@ -71,8 +72,10 @@ change_state(struct rlog *r)
     r->transfer = RLOG_TRANSFER_NONE;
     rlog_offer_stop_all(r);
     rlog_reset_cursors(r);
-    if (rlog_is_leader(r))
+    if (rlog_is_leader(r)) {
         rlog_fast_stop(r);
+        r->vote = (struct rlog_vote){0};
+    }
 }
 
 static void

@@ -23,6 +23,7 @@
 #define VERSION_APPEND_RESULT 2
 #define VERSION_TIMEOUT_NOW   0
 #define VERSION_POSITION      1
+#define VERSION_PROBE         1
 #define VERSION_HISTORY       1
 #define VERSION_SNAPSHOT      1
 
@@ -300,6 +301,32 @@ rlog_wire_get_timeout_now(struct slice body, struct raft_timeout_now *m)
     if (!reader_done(&r) || m->term == 0 || m->last_log_term > m->term)
         return ST_INVALID;
     return ST_OK;
+}
+
+void
+rlog_wire_put_probe(struct bytes *out, const struct rlog_probe *m)
+{
+    bytes_put_u8(out, VERSION_PROBE);
+    bytes_put_u8(out, m->is_reply ? FLAG_REPLY : 0);
+    put_zeros(out, 6);
+    bytes_put_u64(out, m->term);
+    bytes_put_u64(out, m->timestamp_ms);
+    bytes_put_u64(out, m->heard_ms);
+    bytes_put_u64(out, m->margin_ms);
+}
+
+enum status
+rlog_wire_get_probe(struct slice body, struct rlog_probe *m)
+{
+    struct reader r = reader_of(body);
+    read_version(&r, VERSION_PROBE);
+    m->is_reply = read_flags(&r, FLAG_REPLY) != 0;
+    read_zeros(&r, 6);
+    m->term = read_number(&r);
+    m->timestamp_ms = read_u64(&r);
+    m->heard_ms = read_u64(&r);
+    m->margin_ms = read_number(&r);
+    return reader_done(&r) && m->term != 0 ? ST_OK : ST_INVALID;
 }
 
 void

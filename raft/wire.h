@@ -34,6 +34,8 @@ enum rlog_frame_kind {
     /* The sender's term, last entry and member list. A node without data sends this frame to
      * ask a peer for the same information (raft/bootstrap.h). */
     RLOG_FRAME_HISTORY = 10,
+    /* A leader's request for a sign of life, or a follower's reply (rlog_detect.c). */
+    RLOG_FRAME_PROBE = 11,
 };
 
 #define RLOG_WIRE_ENTRIES_MAX 1024 /* The maximum number of entries in a frame. */
@@ -51,6 +53,14 @@ struct rlog_position {
     uint64_t last_index;
     bool is_recovering;
     bool is_reply;
+};
+
+struct rlog_probe {
+    bool is_reply;
+    uint64_t term;
+    uint64_t timestamp_ms; /* The leader's send time, which a reply echoes. */
+    uint64_t heard_ms;     /* In a request, the leader's rlog_status.majority_heard_ms. */
+    uint64_t margin_ms;    /* In a reply, the margin of the follower's suspicion time. */
 };
 
 struct rlog_history {
@@ -178,5 +188,11 @@ void rlog_meta_put(struct bytes *out, const struct rlog_snapshot_meta *meta);
 /* Decodes snapshot metadata and advances r past it. Returns ST_INVALID if it is
  * malformed. */
 enum status rlog_meta_get(struct reader *r, struct rlog_snapshot_meta *meta) MUST_USE;
+
+/* Encodes a probe or its reply. */
+void rlog_wire_put_probe(struct bytes *out, const struct rlog_probe *m);
+
+/* Decodes a probe or its reply. */
+enum status rlog_wire_get_probe(struct slice body, struct rlog_probe *m) MUST_USE;
 
 #endif

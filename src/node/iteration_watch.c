@@ -10,6 +10,7 @@
 
 #define MS_NS       UINT64_C(1000000)
 #define MINUTE_NS   (60000 * MS_NS)
+#define BUSY_NS     (50 * MS_NS)
 #define SLOW_NS     (250 * MS_NS)
 /* For this long after a log event, only an iteration that takes twice as long is logged. */
 #define QUIET_NS    (10000 * MS_NS)
@@ -86,6 +87,9 @@ iteration_watch_begin(struct node *n)
     }
     w->longest_ns[0] = max_u64(w->longest_ns[0], w->busy_ns);
     w->max_steps = max_u64(w->max_steps, work.steps);
+    /* The CPU time distinguishes work, which can recur, from a suspension. */
+    if (w->busy_ns >= BUSY_NS && thread_cpu_ns() - w->cpu_ns >= 2 * CPU_READ_NS)
+        rlog_report_busy(replica_rlog(n->replica), w->busy_ns / MS_NS);
     if (w->busy_ns >= SLOW_NS)
         log_slow(n, &work, now_ns);
     if (now_ns >= w->cpu_read_ns + CPU_READ_NS) {

@@ -296,13 +296,10 @@ replica_close(struct replica *r)
 static void
 check_fenced(struct replica *r, uint64_t now_ms)
 {
-    struct rlog_status status;
     if (r->phase != PHASE_LEADING)
         return;
-    rlog_get_status(r->rlog, &status);
     bool is_late = now_ms - r->last_iteration_ms > r->election_ms / 2;
-    bool is_alone =
-        now_ms > status.majority_heard_ms && now_ms - status.majority_heard_ms > r->election_ms;
+    bool is_alone = rlog_may_be_suspected(r->rlog, now_ms);
     if (!is_late && !is_alone)
         return;
     if (is_late || !r->is_fenced)
@@ -340,6 +337,7 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
     replica_tick_clock(r, own_wall_ms);
     check_fenced(r, now_ms);
     r->last_iteration_ms = now_ms;
+    rlog_update_time(r->rlog, now_ms);
     if (now_ms >= rlog_deadline(r->rlog))
         rlog_tick(r->rlog, now_ms);
     if (r->stores[STORE_BACKLOG].is_active)

@@ -35,7 +35,8 @@
  *      is ahead by exactly the submitted and open batches.
  *   P3 A fenced leader releases no output. With election timeout E, a leader is fenced if
  *      two iterations were more than E/2 apart, or if it has not heard from a majority for
- *      more than E. The commit of a batch that was created afterwards unfences it.
+ *      more than the suspicion time (raft/rlog_detect.c) or E. The commit of a batch that was
+ *      created afterwards unfences it.
  *   P4 A snapshot begins only when no batch is open or uncommitted, so it contains only
  *      committed state.
  *   P5 A snapshot is finished, and the log trimmed, only when the archives have synced all

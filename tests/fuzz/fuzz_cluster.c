@@ -169,6 +169,16 @@ position_again(struct slice body, struct bytes *out)
 }
 
 static bool
+probe_again(struct slice body, struct bytes *out)
+{
+    struct rlog_probe p;
+    if (rlog_wire_get_probe(body, &p) != ST_OK)
+        return false;
+    rlog_wire_put_probe(out, &p);
+    return true;
+}
+
+static bool
 history_again(struct slice body, struct bytes *out)
 {
     struct rlog_history h;
@@ -258,6 +268,8 @@ check_body(uint8_t kind, struct blob *body)
         is_taken = snapshot_ack_again(s, &out);
     else if (kind == RLOG_FRAME_HISTORY)
         is_taken = history_again(s, &out);
+    else if (kind == RLOG_FRAME_PROBE)
+        is_taken = probe_again(s, &out);
     else if (kind == FRAME_HELLO)
         is_taken = hello_again(s, &out);
     else if (kind == FRAME_REFUSAL)

@@ -26,6 +26,12 @@ export class PeerProxies {
     return once(this.worker, "message");
   }
 
+  /** Delays all traffic by ms in each direction, for the rest of the proxies' life. */
+  delay(ms) {
+    this.worker.postMessage({ delayMs: ms });
+    return once(this.worker, "message");
+  }
+
   heal() {
     return this.block(0, 0);
   }
@@ -57,6 +63,7 @@ async function serve(nodes) {
   const accepted = new Map(); // from a socket to the id of the node that it leads to
   const ports = [];
   let blocked = {};
+  let delayMs = 0;
   const applyRule = (to, socket) =>
     to === blocked.to && isFrom(socket, blocked.pid) ? socket.pause() : socket.resume();
   for (let to = 1; to <= nodes; to++) {
@@ -67,7 +74,7 @@ async function serve(nodes) {
         [target, socket],
       ]) {
         from
-          .on("data", (data) => other.write(data))
+          .on("data", (data) => (delayMs ? setTimeout(() => other.write(data), delayMs) : other.write(data)))
           .on("error", () => {})
           .on("close", () => other.destroy());
       }
@@ -82,6 +89,7 @@ async function serve(nodes) {
   }
   parentPort.on("message", (rule) => {
     blocked = rule;
+    delayMs ||= rule.delayMs;
     accepted.forEach(applyRule);
     parentPort.postMessage("applied");
   });

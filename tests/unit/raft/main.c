@@ -11,6 +11,7 @@ main(void)
     log_set_level(getenv("TEST_LOG") != NULL ? LOG_DEBUG : LOG_ERROR);
     SRunner *runner = srunner_create(suite_rlog());
     srunner_add_suite(runner, suite_elect());
+    srunner_add_suite(runner, suite_detect());
     srunner_add_suite(runner, suite_change());
     srunner_add_suite(runner, suite_wire());
     srunner_add_suite(runner, suite_format());

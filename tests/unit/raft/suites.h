@@ -6,6 +6,7 @@
 
 Suite *suite_change(void);
 Suite *suite_elect(void);
+Suite *suite_detect(void);
 Suite *suite_rlog(void);
 Suite *suite_wire(void);
 Suite *suite_format(void);

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "raft/members.h"
 #include "raft/wire.h"
+#include "replica/internal.h"
 #include "suites.h"
 #include "tests/unit/replica/three.h"
 
@@ -31,6 +32,29 @@ depose(struct three *t, struct three_node *leader)
     blob_put(frame);
     bytes_fini(&body);
 }
+
+/* The pause lasts until the remaining follower's gateway is attached to the new leader. */
+START_TEST(a_cut_off_leader_is_fenced_first_and_replaced_within_250_ms)
+{
+    struct three t;
+    three_start(&t);
+    struct three_node *old = three_leader(&t);
+    struct three_node *one = &t.nodes[old->id % NODES];
+    struct three_node *other = &t.nodes[(old->id + 1) % NODES];
+    three_run(&t, 4000 + 25 * (uint64_t)_i);
+    uint64_t limit_ms = t.now_ms + 250;
+    old->has_failed = true;
+    while (!one->is_serving && !other->is_serving && t.now_ms < limit_ms) {
+        replica_tick(old->replica, t.now_ms, three_node_wall(old));
+        three_run(&t, 1);
+    }
+    ck_assert(one->is_serving || other->is_serving);
+    ck_assert(old->replica->is_fenced);
+    three_run(&t, limit_ms - t.now_ms);
+    ck_assert(replica_accepts_clients(one->replica) && replica_accepts_clients(other->replica));
+    three_end(&t);
+}
+END_TEST
 
 /* All delays and session timeouts use cluster time. It must never run ahead, however
  * often leadership changes, even if the same node is reelected. */
@@ -418,6 +442,7 @@ replica_suite(void)
     tcase_add_test(t, a_node_that_was_restarted_knows_the_time_of_a_quiet_cluster);
     tcase_add_loop_test(t, a_restarted_node_with_a_wrong_clock_learns_the_time_from_its_voters, 0,
                         4);
+    tcase_add_loop_test(t, a_cut_off_leader_is_fenced_first_and_replaced_within_250_ms, 0, 4);
     tcase_add_test(t, durability_0_messages_move_with_a_leadership_transfer);
     tcase_add_test(t, followers_drop_the_messages_of_a_failed_transfer);
     tcase_add_loop_test(t, transferred_messages_are_not_recovered_from_disk, 0, 2);
