@@ -20,6 +20,7 @@ const { values: arg } = parseArgs({
 const IDS = [1, 2, 3];
 const DEFAULTS = { "election-timeout-ms": 1000 }; // The harness would raise it.
 const CALM_MS = 4000; // The suspicion time of a new cluster reaches its minimum within this time.
+const socket = { servername: "localhost" }; // The certificates lack the addresses of the LAN.
 const execute = promisify(execFile);
 const lan = spawnSync("nft", ["--version"]).status === 0 && (await Lan.enter());
 if (!lan) {
@@ -27,16 +28,17 @@ if (!lan) {
   process.exit(77);
 }
 
-/** Makes each of the nodes drop the incoming packets that match an nftables expression. */
-function drop(ids, match) {
-  const chain = "add table ip t; add chain ip t c { type filter hook input priority 0; }";
-  for (const id of ids) lan.at(id, `nft "${chain}; add rule ip t c ${match} drop"`);
+/** Makes a node drop the packets that match an nftables expression, at all of the hooks at once. */
+function drop(id, hooks, match = "tcp dport 7000") {
+  const rules = hooks.map(
+    (hook) => `add chain ip t ${hook} { type filter hook ${hook} priority 0; }; add rule ip t ${hook} ${match} drop`,
+  );
+  lan.at(id, `nft "add table ip t; ${rules.join("; ")}"`);
 }
 
 const heal = () => IDS.forEach((id) => lan.at(id, "nft flush ruleset"));
 const suspend = (cluster, id) => process.kill(cluster.pids()[id - 1], "SIGSTOP");
-const mute = (_, id) => drop(IDS, `ip saddr 10.99.0.${id} tcp dport 7000`);
-const deafen = (_, id) => drop([id], "tcp dport 7000");
+const losePackets = (id) => drop(id, ["input"], "ip saddr 10.99.0.1-10.99.0.3 numgen random mod 100 < 5");
 
 async function publish(client) {
   assert.equal((await client.ask({ body: "probe" }, 60000)).status, "Success.");
@@ -49,11 +51,11 @@ async function publishFor(client, ms) {
 /** Returns the milliseconds for which a follower's publisher waits after a fault of the leader. */
 async function pauseAfter(cluster, inject) {
   const leader = await cluster.waitLeader();
-  const client = await until(() => cluster.publisher({ node: leader % IDS.length }));
+  const client = await until(() => cluster.publisher({ node: leader % IDS.length, socket }));
   try {
     await publishFor(client, CALM_MS);
-    await inject(cluster, leader);
     const began = performance.now();
+    inject(cluster, leader);
     await publish(client);
     return Math.round(performance.now() - began);
   } finally {
@@ -76,7 +78,7 @@ async function expectShortPauses(cluster, inject) {
 async function expectNoElection(cluster, begin) {
   const term = () => Math.max(...IDS.map((id) => cluster.ctl(id, "cluster", "status").term));
   const before = term();
-  const client = await cluster.publisher();
+  const client = await cluster.publisher({ socket });
   await publishFor(client, CALM_MS);
   await Promise.all([begin(), publishFor(client, 1000 * arg.seconds)]);
   await client.drop();
@@ -108,24 +110,27 @@ function occupyCpus() {
 const proxies = await PeerProxies.open(IDS.length);
 const scenarios = {
   suspended: (c) => expectShortPauses(c, suspend),
-  cut: (c) => expectShortPauses(c, (_, id) => (deafen(c, id), mute(c, id))),
-  mute: (c) => expectShortPauses(c, mute),
-  deaf: (c) => expectShortPauses(c, deafen),
+  cut: (c) => expectShortPauses(c, (_, id) => drop(id, ["input", "output"])),
+  mute: (c) => expectShortPauses(c, (_, id) => drop(id, ["output"])),
+  deaf: (c) => expectShortPauses(c, (_, id) => drop(id, ["input"])),
   "slow-fsync": electWithSlowFsyncs,
-  loss: (c) => expectNoElection(c, () => drop(IDS, "ip saddr 10.99.0.1-10.99.0.3 numgen random mod 100 < 5")),
+  loss: (c) => expectNoElection(c, () => IDS.forEach(losePackets)),
   load: (c) => expectNoElection(c, () => saturate(c)),
   busy: (c) => expectNoElection(c, occupyCpus),
   latency: (c) => expectNoElection(c, () => proxies.delay(20)),
 };
+
+function up(name) {
+  if (name === "latency") return Cluster.up({ set: { ...DEFAULTS, ...proxies.settings } });
+  return name === "load" ? Cluster.up({ set: DEFAULTS }) : lan.up(DEFAULTS);
+}
 
 const names = arg.only?.split(",") ?? Object.keys(scenarios);
 const bin = process.env.HOLDFAST_BIN;
 let failed = 0;
 for (const name of names) {
   assert.ok(scenarios[name], `--only ${name}: expected one of ${Object.keys(scenarios)}`);
-  const cluster = await (name === "latency"
-    ? Cluster.up({ set: { ...DEFAULTS, ...proxies.settings } })
-    : lan.up(DEFAULTS));
+  const cluster = await up(name);
   try {
     console.log(`ok ${name}: ${await scenarios[name](cluster)}`);
   } catch (error) {
