@@ -248,7 +248,7 @@ START_TEST(followers_that_were_paused_do_not_suspect_the_leader)
 {
     struct rig_node *leader = start(3, 0);
     uint64_t term = leader->term;
-    run(4000);
+    run(4000 + 11 * (uint64_t)_i);
     EACH_NODE (id)
         net.stalled_until_ms[id] = rig->now_ms + 200 + 40 * (uint64_t)_i;
     net.stalled_until_ms[leader->id] = _i % 2 == 0 ? 0 : net.stalled_until_ms[leader->id] + 100;
