@@ -7,6 +7,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/cert.c src/base/cert.h \
 	src/base/crc32c.c src/base/crc32c.h \
 	src/base/exit_code.h \
+	src/base/fingerprint.c src/base/fingerprint.h \
 	src/base/file.c src/base/file.h \
 	src/base/histogram.c src/base/histogram.h \
 	src/base/limits.h \

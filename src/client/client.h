@@ -34,6 +34,7 @@ struct holdfast {
     /* True if error messages should name holdfastctl flags instead of library
      * options. */
     bool has_flags;
+    const char *pins; /* Borrowed from holdfastctl for client_tls_new(), or NULL. */
 
     /* The shutdown deadlines. Running handlers must finish by grace_by_ms, and
      * publishes must be confirmed by close_by_ms. Both are CLIENT_NEVER until

@@ -347,7 +347,7 @@ find_winner(struct race *r, struct bytes *reason)
     const char *at = options->urls;
     struct dial_address address;
     struct slice url;
-    r->tls = client_tls_new(options->ca);
+    r->tls = client_tls_new(options->ca, options->pins);
     if (r->tls == NULL) {
         bytes_printf(reason, "%s: cannot load a PEM certificate",
                      options->ca != NULL ? options->ca : "the system trust store");

@@ -17,6 +17,7 @@ struct wsclient;
 struct connect_options {
     const char *urls;  /* URLs as in dial.h, separated by commas or spaces. */
     const char *ca;    /* A PEM file of trusted CAs, or NULL for the system store. */
+    const char *pins;  /* Replaces ca unless it is NULL. See client_tls_new(). */
     const char *host;  /* The queue's host name, or NULL to use the host of each URL. */
     const char *queue; /* Replaces the path of each URL, unless it is NULL. */
     uint64_t timeout_ms;

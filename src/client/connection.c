@@ -533,6 +533,7 @@ try_connecting(struct connection *l)
     const struct connect_options options = {
         .urls = o->urls,
         .ca = o->ca,
+        .pins = l->client->pins,
         .host = o->host,
         .queue = is_control(l) ? CONTROL_PATH : l->queue,
         .timeout_ms = MAX(ATTEMPT_MS, (uint64_t)HEARTBEATS * o->heartbeat_ms),

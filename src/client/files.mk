@@ -25,7 +25,7 @@ src_client_libclient_a_SOURCES = \
 noinst_LIBRARIES += src/client/libpic.a
 src_client_libpic_a_SOURCES = $(src_client_libclient_a_SOURCES) src/client/memory.c \
 	src/base/bytes.c src/base/json/json_number.c src/base/json/json_walk.c src/base/json/json_write.c \
-	src/base/now.c src/base/text/text.c src/base/container/tree.c src/base/uuid.c
+	src/base/fingerprint.c src/base/now.c src/base/text/text.c src/base/container/tree.c src/base/uuid.c
 src_client_libpic_a_CFLAGS = $(AM_CFLAGS) -fPIC -fno-lto -fno-semantic-interposition
 
 src/client/libholdfast.o: src/client/libpic.a

@@ -2,6 +2,8 @@
  * certificate, because OpenSSL discards the certificate afterwards. */
 #include "client/tls.h"
 
+#include "base/fingerprint.h"
+
 #include <arpa/inet.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -11,8 +13,20 @@
 /* The suffix of node names. See cluster/tls.h. */
 #define NODE_DOMAIN ".holdfast.internal"
 
+/* Replaces the verification of the chain and the host name. */
+static int
+check_pins_cb(X509_STORE_CTX *store, void *pins)
+{
+    struct fingerprint f = fingerprint_of(X509_STORE_CTX_get0_cert(store));
+    if (f.text[0] != '\0' && strstr(pins, f.text) != NULL)
+        return 1;
+    X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_UNTRUSTED);
+    (void)X509_STORE_CTX_get_verify_cb(store)(0, store); /* Records the failure. */
+    return 0;
+}
+
 struct ssl_ctx_st *
-client_tls_new(const char *ca)
+client_tls_new(const char *ca, const char *pins)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     if (context == NULL)
@@ -20,6 +34,10 @@ client_tls_new(const char *ca)
     (void)SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
     (void)SSL_CTX_set_mode(context,
                            SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+    if (pins != NULL) {
+        SSL_CTX_set_cert_verify_callback(context, check_pins_cb, (char *)pins);
+        return context;
+    }
     int ok = ca != NULL ? SSL_CTX_load_verify_locations(context, ca, NULL)
                         : SSL_CTX_set_default_verify_paths(context);
     if (ok == 1)

@@ -29,8 +29,11 @@ struct client_tls_target {
 };
 
 /* Creates a client context that trusts the CAs in the file ca, or the system store if
- * ca is NULL. Returns NULL if the CAs cannot be loaded. */
-struct ssl_ctx_st *client_tls_new(const char *ca) MUST_USE;
+ * ca is NULL. Returns NULL if the CAs cannot be loaded.
+ *
+ * If pins is not NULL, the context instead accepts exactly the certificates whose fingerprints
+ * (base/fingerprint.h) are in that space-separated list, for any host name. The list is borrowed. */
+struct ssl_ctx_st *client_tls_new(const char *ca, const char *pins) MUST_USE;
 /* Makes ssl accept only a certificate for the given host name or IP address. A
  * verification failure is recorded in fault, which must live as long as ssl. Returns
  * ST_NOMEM on failure. */

@@ -726,8 +726,8 @@ check_members(const struct config *c, char *error, size_t error_size)
     return ST_OK;
 }
 
-static bool
-is_loopback(const char *text)
+bool
+config_is_loopback(const char *text)
 {
     struct address a;
     struct sockaddr_storage at = {0};
@@ -747,7 +747,7 @@ check_plaintext(const struct config *c, char *error, size_t error_size)
         const struct listener_info *info = &LISTENER_INFO[id];
         for (size_t i = 0; info->tls_key != NULL && i < c->listen[id].count; i++) {
             const char *address = c->listen[id].addresses[i];
-            if (is_loopback(address))
+            if (config_is_loopback(address))
                 continue;
             (void)snprintf(error, error_size,
                            "%s: %s: %s: a listener without TLS must use a loopback address such "

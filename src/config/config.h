@@ -157,4 +157,7 @@ bool config_is_address(const char *text);
  * lines are read. Returns ST_INVALID with a message in error if a check fails. */
 enum status config_complete(struct config *c, char *error, size_t error_size) MUST_USE;
 
+/* Returns true if text is a numeric loopback address with a port. */
+bool config_is_loopback(const char *text);
+
 #endif

@@ -264,6 +264,13 @@ net_certificate_expires_secs(const struct net *n)
     return atomic_load(&n->shared.tls.expires_secs);
 }
 
+struct fingerprint
+net_certificate_fingerprint(const struct net *n)
+{
+    /* Only the core thread replaces the context, so it needs no lock to read it. */
+    return fingerprint_of(SSL_CTX_get0_certificate(n->shared.tls.context));
+}
+
 void
 net_drain(struct net *n, uint64_t drain_ms)
 {

@@ -9,6 +9,7 @@
 #define HF_NET_NET_H
 
 #include "base/container/mailbox.h"
+#include "base/fingerprint.h"
 #include "base/limits.h"
 #include "base/topic_name.h"
 #include "protocol/protocol.h"
@@ -120,6 +121,8 @@ void net_set_memory(struct net *n, bool has_capacity);
 enum status net_reload_certificates(struct net *n) MUST_USE;
 /* Returns the expiry of the current certificate in seconds since 1970. */
 uint64_t net_certificate_expires_secs(const struct net *n);
+/* Returns the fingerprint of the current certificate. Core thread only. */
+struct fingerprint net_certificate_fingerprint(const struct net *n);
 /* Stops accepting, and closes the existing connections gradually over drain_ms. */
 void net_drain(struct net *n, uint64_t drain_ms);
 

@@ -8,6 +8,12 @@
 #define DAY_MS        (DAY_SECS * 1000ull)
 #define MS_PER_SECOND 1000
 
+struct fingerprint
+certificates_server_fingerprint(const struct node *n)
+{
+    return net_certificate_fingerprint(n->net);
+}
+
 int64_t
 certificate_days(int64_t ends_s, int64_t now_s)
 {

@@ -3,6 +3,8 @@
 #ifndef HF_NODE_CERTIFICATES_H
 #define HF_NODE_CERTIFICATES_H
 
+#include "base/fingerprint.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -17,6 +19,8 @@ void certificates_reload(struct node *n);
  * it in every event loop iteration. The check runs at startup, after a reload and once
  * a day. */
 void certificates_tick(struct node *n, uint64_t now_ms);
+/* Returns the fingerprint of the certificate that the client listeners present. */
+struct fingerprint certificates_server_fingerprint(const struct node *n);
 
 /* Returns the number of days from now_s to ends_s, rounded down. Both are UNIX times.
  * The result is negative from the first second after ends_s. */

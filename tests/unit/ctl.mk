@@ -8,5 +8,6 @@ tests_unit_test_ctl_SOURCES = \
 	tests/unit/ctl/test_progress.c \
 	tests/unit/ctl/test_reply.c \
 	tests/unit/ctl/test_table.c \
+	tests/unit/ctl/test_tally.c \
 	tests/unit/ctl/test_terminal.c
 tests_unit_test_ctl_LDADD = $(CTL_LIBS) $(UNIT_LIBS)

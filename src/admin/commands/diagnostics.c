@@ -18,6 +18,7 @@
 #include "diagnostics/browse.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
+#include "node/certificates.h"
 #include "queue/message/bulk.h"
 #include "queue/topic/subscription.h"
 
@@ -209,6 +210,51 @@ handle_node_ports(struct command *command)
         json_object_end(&w);
     }
     json_array_end(&w);
+    json_object_end(&w);
+    command_done(command);
+}
+
+static void
+endpoint_reported_cb(void *ctx, struct command *reply)
+{
+    struct command *command = ctx;
+    if (reply->exit != EXIT_DONE) {
+        command_fail(command, EXIT_REFUSED,
+                     "node %s did not report its endpoint: check that it is a connected member",
+                     command->args[0]);
+        return;
+    }
+    bytes_put(&command->json, reply->json.data, reply->json.size);
+    command_done(command);
+}
+
+/* Returns the listener's first address that other machines can reach, or else its first one. */
+static const char *
+public_address(const struct config_listen *listen)
+{
+    for (size_t i = 0; i < listen->count; i++)
+        if (!config_is_loopback(listen->addresses[i]))
+            return listen->addresses[i];
+    return listen->addresses[0];
+}
+
+void
+handle_node_endpoint(struct command *command)
+{
+    struct node *n = command->node;
+    const struct config_listen *listen = &n->config->listen[LISTENER_WEBSOCKET];
+    uint64_t id = command_integer(command->args[0]);
+    struct json_writer w;
+    if (id != 0 && id != n->config->node_id) {
+        control_request_peer(n, id, "{\"argv\":[\"node\",\"endpoint\"]}", endpoint_reported_cb,
+                             command);
+        return;
+    }
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_u64(&w, "node", n->config->node_id);
+    json_put_string(&w, "websocket", public_address(listen));
+    json_put_string(&w, "certificate", certificates_server_fingerprint(n).text);
     json_object_end(&w);
     command_done(command);
 }

@@ -13,6 +13,10 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/cluster.c \
 	src/ctl/commands/commands.h \
 	src/ctl/commands/data.c \
+	src/ctl/commands/drill/drill.c \
+	src/ctl/commands/drill/drill_cluster.c src/ctl/commands/drill/drill_cluster.h \
+	src/ctl/commands/drill/drill_probes.c src/ctl/commands/drill/drill_probes.h \
+	src/ctl/commands/drill/drill_tally.c src/ctl/commands/drill/drill_tally.h \
 	src/ctl/commands/env.c \
 	src/ctl/commands/events.c \
 	src/ctl/commands/filter.c src/ctl/commands/filter.h \

@@ -36,9 +36,8 @@ listener_cb(enum holdfast_event event,
     }
 }
 
-/* Discards the library's log, because listener_cb() reports the same events. */
-static void
-discard_log_cb(enum holdfast_level level, const char *text, void *context)
+void
+library_discard_log_cb(enum holdfast_level level, const char *text, void *context)
 {
     (void)level;
     (void)text;
@@ -61,7 +60,7 @@ adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
         .grace_ms = GRACE_MS,
         .close_timeout_ms = CLOSE_MS,
         .heartbeat_ms = SILENCE_MS / 3,
-        .log = discard_log_cb,
+        .log = library_discard_log_cb,
         .listener = listener_cb,
         .context = l,
     };

@@ -25,5 +25,7 @@ enum ctl_exit library_open(struct library *l, const struct options *o, const cha
 enum ctl_exit library_fail(struct library *l, const struct holdfast_error *error);
 /* Reports that the command ended during an outage, and returns the exit code. */
 enum ctl_exit library_fail_outage(struct library *l);
+/* Discards the library's log, because the listener callback gets the same events. */
+holdfast_log_cb library_discard_log_cb;
 
 #endif

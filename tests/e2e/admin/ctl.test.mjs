@@ -276,6 +276,7 @@ function calls() {
     ["cluster status"],
     ["cluster leader"],
     ["cluster digest"],
+    ["cluster drill", ["--watch", "--seconds", "1"]],
     ["cluster members"],
     ["cluster format-version"],
     ["queue create", ["second", "--tier", "dev"]],

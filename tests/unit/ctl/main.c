@@ -8,6 +8,7 @@ main(void)
 {
     SRunner *runner = srunner_create(options_suite());
     srunner_add_suite(runner, table_suite());
+    srunner_add_suite(runner, tally_suite());
     srunner_add_suite(runner, terminal_suite());
     srunner_add_suite(runner, progress_suite());
     srunner_add_suite(runner, reply_suite());
