@@ -1,8 +1,10 @@
 /* Runs one holdfastctl command line. It parses and validates the arguments, selects a
  * transport, requests confirmation if necessary, and calls the command's handler. */
 #include "ctl/run.h"
+#include "base/file.h"
 #include "base/text/nearest.h"
 #include "base/version.h"
+#include "ctl/cli/exit.h"
 #include "ctl/commands/admin.h"
 #include "ctl/commands/filter.h"
 #include "ctl/table.h"
@@ -15,9 +17,13 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #define QUESTION_BYTES 1024
 #define VERSION_BYTES  128
+#define PIPE_MAX_BYTES (4u << 20)
 
 /* Returns true if an option specifies a remote node or queue. */
 static bool
@@ -193,6 +199,33 @@ place_queue(struct options *o, const struct command_def *c, int count, char **ar
     return count + 1;
 }
 
+/* Replaces each pipe among the connection options with a file in memory that lasts until the exit.
+ * A pipe can be read only once, but every connection reads these files. */
+static enum ctl_exit
+copy_pipes(struct options *o)
+{
+    const char **paths[CTL_PIPES_MAX] = {&o->ca, &o->key_file, &o->login_file};
+    enum ctl_exit code = CTL_DONE;
+    for (size_t i = 0; i < CTL_PIPES_MAX && code == CTL_DONE; i++) {
+        const char *path = *paths[i];
+        struct bytes text = {.is_secret = true};
+        struct stat info;
+        if (path == NULL || stat(path, &info) != 0 || !S_ISFIFO(info.st_mode))
+            continue;
+        int fd = memfd_create("holdfastctl", MFD_CLOEXEC);
+        enum status st = fd < 0 ? ST_IO : file_read(path, PIPE_MAX_BYTES, &text);
+        if (st == ST_RANGE)
+            code = ctl_fail(o, CTL_FAILED, "%s: the input exceeds %u bytes", path, PIPE_MAX_BYTES);
+        else if (st != ST_OK || fchmod(fd, 0600) != 0 ||
+                 write(fd, text.data, text.size) != (ssize_t)text.size)
+            code = ctl_fail_file(o, path);
+        bytes_fini(&text);
+        (void)snprintf(o->state->pipe_copies[i], sizeof o->state->pipe_copies[i], "/dev/fd/%d", fd);
+        *paths[i] = o->state->pipe_copies[i];
+    }
+    return code;
+}
+
 static enum ctl_exit
 run_command(struct options *o, const struct command_def *c, int argc, char **argv, int used)
 {
@@ -202,6 +235,8 @@ run_command(struct options *o, const struct command_def *c, int argc, char **arg
     enum ctl_exit code = check_arguments(o, c, argc - used, argv + used);
     if (code == CTL_DONE)
         code = check_filter(o, c);
+    if (code == CTL_DONE && command_transports(c) != ON_MACHINE)
+        code = copy_pipes(o);
     if (code == CTL_DONE)
         code = choose_transport(o, c, &target, &https);
     if (code == CTL_DONE)

@@ -12,6 +12,8 @@
 
 #include <stdio.h>
 
+#define CTL_PIPES_MAX 3
+
 /* The exit codes documented in holdfastctl(8). exit.h maps failures to them. The
  * control socket uses the same values for 0 to 5, 7 and 8. */
 enum ctl_exit {
@@ -46,6 +48,8 @@ struct ctl_state {
     struct https_target *https;
     /* The wss URLs that replace the URLs of admin ports, or empty. */
     char websocket_urls[DIAL_URLS_MAX];
+    /* The paths that replace a piped --ca, --key-file and --login-file. */
+    char pipe_copies[CTL_PIPES_MAX][24];
     /* If it is set, control_request() calls this function instead of using the control
      * socket. */
     enum ctl_exit (*request_cb)(const struct options *o,

@@ -357,6 +357,14 @@ test("a wss context runs a command on the named queue, and never on the queue of
   await bad(`queue delete named --queue kept --yes ${remote}`, EXIT.usage, /usage/);
 });
 
+test("a piped CA and key serve every connection of a command", async () => {
+  const script = `exec "$0" pub demo body --url ${follower.admin} --ca <(cat ca.pem) --key-file <(cat access-key.json)`;
+  await promisify(execFile)("bash", ["-c", script, program("ctl", "holdfastctl")], {
+    env: environment(),
+    cwd: cluster.dir,
+  });
+});
+
 test("pub does not discard piped input in favor of an argument that may be the queue", async () => {
   const piped = (line) =>
     promisify(execFile)("/bin/sh", ["-c", `echo x | "$0" ${line}`, program("ctl", "holdfastctl")], {
