@@ -1,14 +1,16 @@
-/* Implements queue show and queue set over WebSocket, with the getcfg and setcfg
- * requests of the base protocol. The server therefore allows exactly what it allows for
- * those requests. The output uses the field names of the server's own commands. */
+/* Implements queue show and queue set over WebSocket. queue set uses the getcfg and setcfg
+ * requests of the base protocol, so the server allows exactly what it allows for those requests.
+ * queue show prints the server's own output, and adds the settings that queue set can change. */
 #include "base/text/nearest.h"
 #include "base/text/quantity.h"
 #include "base/text/text.h"
+#include "ctl/cli/answer.h"
 #include "ctl/commands/admin.h"
 #include "ctl/transport/login.h"
 
 #include <string.h>
 
+#define GETCFG          "{\"cmd\":\"getcfg\"}"
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
 
 /* The length of the prefix ["w", of a setting in a getcfg reply. */
@@ -34,16 +36,6 @@ value_of(const struct json_member *m)
     return slice_of(m->value.data + PREFIX_BYTES, m->value.size - PREFIX_BYTES - 1);
 }
 
-/* Returns true if the setting has the value that holdfast-protocol(7) defines as unlimited. */
-static bool
-is_unlimited(const struct json_member *m)
-{
-    return (slice_equal(m->key, slice_from_text("max-messages")) &&
-            slice_equal(value_of(m), slice_from_text("1099511627776"))) ||
-           (slice_equal(m->key, slice_from_text("max-messages-memory")) &&
-            slice_equal(value_of(m), slice_from_text("70368744177664")));
-}
-
 /* Appends a value, and gives a duration or size the unit that the server's commands use. */
 static void
 print_value(struct bytes *text, const char *name, struct slice value)
@@ -56,11 +48,10 @@ print_value(struct bytes *text, const char *name, struct slice value)
         bytes_put_slice(text, value);
 }
 
-/* Logs in to the named queue and stores its getcfg reply in `a`. The name overrides the
- * URL, so the command never applies to a different queue. Call admin_end() afterwards,
- * also on failure. */
+/* Logs in to the named queue. The name overrides the URL, so the command never applies to a
+ * different queue. Call admin_end() afterwards, also on failure. */
 static enum ctl_exit
-fetch_settings(struct admin *a, const struct options *o, const char *queue)
+log_in(struct admin *a, const struct options *o, const char *queue)
 {
     struct options login = *o;
     login.queue = queue;
@@ -70,62 +61,59 @@ fetch_settings(struct admin *a, const struct options *o, const char *queue)
     if (plain[0] == '\0' || plain[strspn(plain, NAME_CHARACTERS)] != '\0' ||
         strlen(plain) > TOPIC_NAME_BYTES)
         return ctl_fail(o, CTL_USAGE, "'%s' is not a valid queue name", queue);
-    enum ctl_exit code = login_connect(&login, "admin", "", &a->client);
-    if (code != CTL_DONE)
-        return code;
-    return admin_send_request(a, slice_from_text("{\"cmd\":\"getcfg\"}"));
+    return login_connect(&login, "admin", "", &a->client);
 }
 
+/* Appends the names of the writable settings in a getcfg reply to both forms of the output. */
 static void
-print_settings(const struct admin *a, const char *queue)
+put_writable(const struct json_object *getcfg, struct json_writer *w, struct bytes *text)
 {
-    const struct json_member *end = a->fields.members + a->fields.count;
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "queue", queue);
-    bytes_printf(&text, "queue %s", queue);
-    json_object_begin(&w, "settings");
-    for (const struct json_member *m = a->fields.members; m < end; m++) {
-        struct bytes name = {0};
-        if (!is_setting(m))
+    bytes_put_text(text, "\n\nOver wss, 'queue set' can change only these settings:");
+    json_array_begin(w, "writable");
+    for (size_t i = 0; i < getcfg->count; i++) {
+        const struct json_member *m = &getcfg->members[i];
+        char name[64];
+        if (!is_setting(m) || !is_writable(m))
             continue;
-        struct slice value = value_of(m);
-        bytes_put_slice(&name, m->key);
-        bytes_put_u8(&name, 0);
-        json_put_raw(&w, (const char *)name.data, value);
-        if (value.size >= 2 && value.data[0] == '"')
-            value = slice_of(value.data + 1, value.size - 2);
-        if (is_unlimited(m))
-            value = slice_from_text("unlimited");
-        bytes_printf(&text, "\n%-28s ", (const char *)name.data);
-        print_value(&text, (const char *)name.data, value);
-        bytes_put_text(&text, is_writable(m) ? "" : " (read-only)");
-        bytes_fini(&name);
+        (void)snprintf(name, sizeof name, "%.*s", (int)m->key.size, (const char *)m->key.data);
+        json_put_text(w, NULL, m->key);
+        bytes_printf(text, "\n  %-28s ", name);
+        print_value(text, name, value_of(m));
     }
-    json_object_end(&w);
-    json_array_begin(&w, "writable");
-    for (const struct json_member *m = a->fields.members; m < end; m++)
-        if (is_setting(m) && is_writable(m))
-            json_put_text(&w, NULL, m->key);
-    json_array_end(&w);
-    json_object_end(&w);
-    ctl_reply(a->options, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
+    json_array_end(w);
 }
 
 enum ctl_exit
 ctl_queue_show(const struct options *o, int argc, char **argv)
 {
     struct admin a;
+    struct bytes request = {0};
+    struct bytes json = {0};
+    struct bytes text = {0};
+    struct json_writer w = {.out = &json, .need_comma = true};
     (void)argc;
-    enum ctl_exit code = fetch_settings(&a, o, argv[0]);
+    /* log_in() accepts only a name that needs no escaping. */
+    bytes_printf(&request, "{\"cmd\":\"queue show\",\"text\":true,\"name\":\"%s\"}", argv[0]);
+    enum ctl_exit code = log_in(&a, o, argv[0]);
     if (code == CTL_DONE)
-        print_settings(&a, argv[0]);
+        code = admin_send_request(&a, slice_of(request.data, request.size));
+    const struct json_member *result = code == CTL_DONE ? json_find(&a.fields, "result") : NULL;
+    if (result != NULL && result->type == JSON_OBJECT) {
+        bytes_put(&json, result->value.data, result->value.size - 1); /* Leave the object open. */
+        json_unescape_loosely(reply_text(&a.fields, "text"), &text);
+        code = admin_send_request(&a, slice_from_text(GETCFG));
+    } else if (code == CTL_DONE) {
+        code = ctl_fail(o, CTL_FAILED, "cannot parse the reply");
+    }
+    if (code == CTL_DONE) {
+        put_writable(&a.fields, &w, &text);
+        json_object_end(&w);
+        ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
+    }
     admin_end(&a);
+    bytes_fini(&request);
+    bytes_fini(&json);
+    bytes_fini(&text);
     return code;
 }
 
@@ -169,7 +157,7 @@ refuse_unknown(const struct admin *a, const char *name)
             nearest_consider(&n, a->fields.members[i].key);
     return ctl_fail(a->options, CTL_USAGE,
                     "there is no setting '%s'%s%s%s over wss: 'queue show' lists the "
-                    "settings, and all others require --socket or an https URL",
+                    "writable ones, and all others require --socket or an https URL",
                     name, n.best[0] != '\0' ? " (" : "", n.best, n.best[0] != '\0' ? "?)" : "");
 }
 
@@ -249,7 +237,9 @@ ctl_queue_set(const struct options *o, int argc, char **argv)
     enum ctl_exit code = split_arguments(o, argc - 1, argv + 1);
     if (code != CTL_DONE)
         return code;
-    code = fetch_settings(&a, o, argv[0]);
+    code = log_in(&a, o, argv[0]);
+    if (code == CTL_DONE)
+        code = admin_send_request(&a, slice_from_text(GETCFG));
     for (int i = 1; i < argc && code == CTL_DONE; i++)
         code = check_change(&a, argv[i]);
     if (code == CTL_DONE)

@@ -509,10 +509,14 @@ test("queue show and queue set work over wss with the permissions of getcfg and 
     ["max-ws-msg-len", "max-tasks"].map((setting) => shown.writable.includes(setting)),
     [true, false],
   );
-  assert.match(
-    ctl(["queue", "show", "demo", ...wss()]).stdout,
-    /^max-ws-msg-len +\d+KiB\n[^]*^max-tasks +\d+ \(read-only\)$/m,
-  );
+  const groups = (transport) =>
+    ctl(["queue", "show", "demo", ...transport])
+      .stdout.trim()
+      .split("\n\n")
+      .slice(1);
+  const remote = groups(wss());
+  assert.match(remote.pop(), /can change only these settings:\n {2}max-ws-msg-len +\d+KiB\n/);
+  assert.deepEqual(remote, groups(node()));
 
   // Both transports print the same result for the same change.
   for (const format of [[], ["--json"]]) {
