@@ -4,6 +4,7 @@
 
 #include "base/json/json.h"
 #include "base/mem.h"
+#include "base/text/plural.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/ledger.h"
 #include "queue/tenant/access.h"
@@ -91,11 +92,12 @@ balance_ledgers(const struct backup_options *o, struct state *s)
         if (ledger_is_balanced(q))
             continue;
         uint64_t known = ledger_sum(q->ledger.removed) + q->counts.durable;
-        (void)fprintf(stderr,
-                      "holdfastd: %s: warning: the queue '%s' counts %llu messages as entered, but "
-                      "%llu as held or removed: a restore corrects the first number\n",
-                      backup_name(o), q->name, (unsigned long long)q->ledger.entered,
-                      (unsigned long long)known);
+        (void)fprintf(
+            stderr,
+            "holdfastd: %s: warning: the queue '%s' counts %llu message%s as entered, but "
+            "%llu as held or removed: a restore corrects the first number\n",
+            backup_name(o), q->name, (unsigned long long)q->ledger.entered,
+            plural(q->ledger.entered), (unsigned long long)known);
         q->ledger.entered = known;
     }
 }

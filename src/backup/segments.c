@@ -4,6 +4,7 @@
 #include "backup/load.h"
 #include "backup/segment_format.h"
 #include "base/crc32c.h"
+#include "base/text/plural.h"
 #include "queue/backlog/backlog.h"
 #include "queue/topic/bookmark.h"
 #include "queue/topic/subscription.h"
@@ -190,9 +191,9 @@ backup_check_segments(const struct backup_options *o, const struct loaded_backup
         if (segments > 0)
             return backup_fail(o, EXIT_FAILED,
                                "%s: the backup is incomplete: it lacks %llu %s segments "
-                               "with %llu messages of %s '%s'",
+                               "with %llu message%s of %s '%s'",
                                backup_name(o), segments, q->topic != NULL ? "archive" : "backlog",
-                               messages, q->topic != NULL ? "topic" : "queue",
+                               messages, plural(messages), q->topic != NULL ? "topic" : "queue",
                                name_plain_text(q->name));
     }
     return EXIT_DONE;

@@ -2,6 +2,7 @@
  * so the result does not depend on the protocol that published it. */
 #include "diagnostics/browse.h"
 
+#include "base/text/plural.h"
 #include "base/text/printable.h"
 #include "base/text/text.h"
 #include "broker/admin/message_history.h"
@@ -287,9 +288,10 @@ browse_put_page(struct json_writer *w,
         json_put_string(w, "next", next);
     }
     if (search->text != NULL)
-        bytes_printf(search->text, "listed %u of the %llu messages in the state %s%s%s", page.found,
-                     (unsigned long long)total, STATE_NAMES[search->state],
-                     next[0] != '\0' ? "; continue with --after " : "", next);
+        bytes_printf(search->text, "listed %u of the %llu message%s in the state %s%s%s",
+                     page.found, (unsigned long long)total, plural(total),
+                     STATE_NAMES[search->state], next[0] != '\0' ? "; continue with --after " : "",
+                     next);
     if (search->state == BROWSE_DEAD)
         put_uncovered(w, s, search);
     return status;

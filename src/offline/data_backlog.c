@@ -2,6 +2,7 @@
  * those with their files. */
 #include "offline/data_backlog.h"
 
+#include "base/text/plural.h"
 #include "offline/data_archive.h"
 #include "offline/log_trial.h"
 #include "queue/backlog/backlog.h"
@@ -49,8 +50,8 @@ report_file(const struct backlog_check *check,
         (void)snprintf(f.detail, sizeof f.detail, "%s; it holds statistics of queue '%s'", fault,
                        q->name);
     else
-        (void)snprintf(f.detail, sizeof f.detail, "%s; it holds %u messages of queue '%s'", fault,
-                       backlog_message_count(g), q->name);
+        (void)snprintf(f.detail, sizeof f.detail, "%s; it holds %u message%s of queue '%s'", fault,
+                       backlog_message_count(g), plural(backlog_message_count(g)), q->name);
     check->found_cb(check->ctx, &f);
 }
 
@@ -88,9 +89,9 @@ check_files(const struct backlog_check *check,
         check->entries != NULL ? "are no longer needed" : "are absent and may no longer be needed");
     if (damaged > 0)
         (void)snprintf(summary.detail + size, sizeof summary.detail - (size_t)size,
-                       "; once started, the node fetches the other %u (%llu messages) from a peer "
+                       "; once started, the node fetches the other %u (%llu message%s) from a peer "
                        "that has a copy",
-                       damaged, messages);
+                       damaged, messages, plural(messages));
     check->found_cb(check->ctx, &summary);
     return damaged;
 }

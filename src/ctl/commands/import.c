@@ -270,8 +270,9 @@ import_send(const struct options *o,
     ctl_progress_begin(&s.progress, "import", PROGRESS_COUNT);
     code = send_header(&s, move);
     if (code == CTL_DONE && !ret_result->is_finished && ret_result->size_bytes > 0)
-        ctl_note(o, "continuing the import after %llu of %llu messages",
-                 (unsigned long long)ret_result->messages, (unsigned long long)s.total);
+        ctl_note(o, "continuing the import after %llu of %llu message%s",
+                 (unsigned long long)ret_result->messages, (unsigned long long)s.total,
+                 plural(s.total));
     if (code == CTL_DONE && !ret_result->is_finished)
         code = send_frames(&s);
     ctl_progress_end(&s.progress);

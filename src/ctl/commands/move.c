@@ -17,6 +17,7 @@
 #include "ctl/commands/move.h"
 #include "base/mem.h"
 #include "base/now.h"
+#include "base/text/plural.h"
 #include "base/topic_name.h"
 #include "base/uuid.h"
 #include "ctl/cli/answer.h"
@@ -268,15 +269,16 @@ drain_and_close(struct move *m)
     uint64_t until_ms = now_monotonic_ms() + 1000 * secs;
     enum ctl_exit code = CTL_DONE;
     if (m->status.in_flight > 0)
-        ctl_note(m->o, "waiting up to %llu s for %llu messages in flight", (unsigned long long)secs,
-                 (unsigned long long)m->status.in_flight);
+        ctl_note(m->o, "waiting up to %llu s for %llu message%s in flight",
+                 (unsigned long long)secs, (unsigned long long)m->status.in_flight,
+                 plural(m->status.in_flight));
     while (code == CTL_DONE && m->status.in_flight > 0 && now_monotonic_ms() < until_ms)
         code = poll_status(m);
     if (code != CTL_DONE)
         return code;
     if (m->status.in_flight > 0)
-        ctl_note(m->o, "%llu messages are still in flight, and the target will deliver them again",
-                 (unsigned long long)m->status.in_flight);
+        ctl_note(m->o, "the target will redeliver the %llu message%s still in flight",
+                 (unsigned long long)m->status.in_flight, plural(m->status.in_flight));
     code = step(m, "closed");
     if (code == CTL_REFUSED && step(m, "none") == CTL_DONE)
         ctl_note(m->o, "the move is aborted, and delivery continues");
@@ -492,9 +494,9 @@ copy(struct move *m)
         if (code == CTL_DONE && strcmp(member->kind, "topic") != 0 &&
             member->import.messages != expected)
             code = ctl_fail(m->o, CTL_FAILED,
-                            "%s has %llu messages, but the target has received %llu: "
+                            "%s has %llu message%s, but the target has received %llu: "
                             "delete %s, and repeat the command",
-                            member->name, (unsigned long long)expected,
+                            member->name, (unsigned long long)expected, plural(expected),
                             (unsigned long long)member->import.messages, m->file);
     }
     /* A link can be complete only after both of its ends have been imported. */
@@ -594,7 +596,8 @@ describe(const struct move *m, uint64_t messages, struct bytes *out)
         bytes_printf(out, "%s%s", i > 0 ? ", " : "", m->status.members[i].name);
     if (m->status.member_count > named_max)
         bytes_printf(out, " and %zu more", m->status.member_count - named_max);
-    bytes_printf(out, " with %llu messages to '%s'", (unsigned long long)messages, m->o->to);
+    bytes_printf(out, " with %llu message%s to '%s'", (unsigned long long)messages,
+                 plural(messages), m->o->to);
 }
 
 /* Checks a new move, asks for confirmation, copies the access keys and stops delivery. With
@@ -654,8 +657,9 @@ complete(struct move *m, uint64_t *ret_messages)
     if (code == CTL_DONE)
         code = wait_until_settled(m);
     if (code == CTL_DONE) {
-        ctl_note(m->o, "the source is closed; copying %llu messages",
-                 (unsigned long long)total_messages(&m->status));
+        ctl_note(m->o, "the source is closed; copying %llu message%s",
+                 (unsigned long long)total_messages(&m->status),
+                 plural(total_messages(&m->status)));
         m->o->state->advanced_cb = report_progress_cb;
         m->o->state->advanced_ctx = m;
         code = copy(m);

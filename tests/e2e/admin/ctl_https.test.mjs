@@ -365,6 +365,13 @@ test("a piped CA and key serve every connection of a command", async () => {
   });
 });
 
+test("a single message is counted in the singular", async () => {
+  await good(`queue create lonely ${remote}`);
+  await good(`pub lonely body --socket ${follower.socket}`);
+  assert.match(await good(`msg search lonely ${remote}`), / 1 message in /);
+  await good(`queue delete lonely --yes ${remote}`);
+});
+
 test("pub does not discard piped input in favor of an argument that may be the queue", async () => {
   const piped = (line) =>
     promisify(execFile)("/bin/sh", ["-c", `echo x | "$0" ${line}`, program("ctl", "holdfastctl")], {

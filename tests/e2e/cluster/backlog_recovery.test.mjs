@@ -125,7 +125,7 @@ test(
     truncateSync(path("one"), made.size_bytes - made.backlog_bytes - 28 * made.backlog_segments - 16);
     const refused = await offline("backup", "verify", path("one"));
     assert.equal(refused.code, 1);
-    assert.match(refused.err, /lacks \d+ backlog segments with \d+ messages of queue 'jobs'/);
+    assert.match(refused.err, /lacks \d+ backlog segments with \d+ messages? of queue 'jobs'/);
   },
 );
 

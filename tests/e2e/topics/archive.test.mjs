@@ -225,7 +225,7 @@ test("a backup includes the archives on request, and verify detects corruption i
   truncateSync(path("spoiled"), readFileSync(path("spoiled")).indexOf("HFARCHIV"));
   assert.match(
     (await holdfastctl(["backup", "verify", path("spoiled")])).err,
-    /lacks \d+ archive segments with \d+ messages of topic 'news'/,
+    /lacks \d+ archive segments with \d+ messages? of topic 'news'/,
   );
   assert.deepEqual((await backup("with", "--with-archive"))[1], ["topics/news", bytes]);
   assert.deepEqual(await backup("one", "--with-archive", "--queue", "cms"), [
