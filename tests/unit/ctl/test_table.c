@@ -140,6 +140,8 @@ static const struct {
     {SCOPE_CLI, "cluster add 4 host:1 --standby", "there is no option --standby"},
     {SCOPE_CLI, "queue delete a --yes", ""},
     {SCOPE_CLI, "queue show", "usage: holdfastctl queue show NAME"},
+    {SCOPE_CLI, "key create",
+     "usage: holdfastctl key create NAME [QUOTA=VALUE...] --allow RULE ..."},
 };
 
 START_TEST(command_lines_are_validated)
