@@ -286,6 +286,7 @@ struct rlog {
     /* Snapshots. */
     bool is_snapshotting; /* True while a local snapshot is in progress. */
     bool is_snapshot_finished;
+    bool is_snapshot_waiting; /* True if it is finished, but its last entry is not stored yet. */
     struct rlog_snapshot_meta pending_snapshot;
     bool is_installing;
     /* True if a snapshot from the leader is installed on disk, but restore_cb has not
@@ -565,6 +566,9 @@ void rlog_install_begin(struct rlog *r, struct raft_update *u);
 /* Discards the snapshot that is arriving from the leader or is held back, if there is
  * one. */
 void rlog_drop_incoming(struct rlog *r);
+
+/* Lets the disk complete a finished local snapshot if all entries that it covers are stored. */
+void rlog_snapshot_check_stored(struct rlog *r);
 
 /* Starts or resumes the receipt of a snapshot that the leader offers. */
 void rlog_receive_offer(struct rlog *r,

@@ -266,16 +266,16 @@ bool rlog_mark_empty(struct rlog *r);
  * The caller writes its state at exactly that index and then finishes or cancels the
  * snapshot.
  *
- * Returns ST_AGAIN if a snapshot is being written or installed, or if the last applied
- * entry is not stored yet. Returns ST_EXISTS if a snapshot at this index exists. */
+ * Returns ST_AGAIN if a snapshot is being written or installed, or if no entry
+ * has been applied. Returns ST_EXISTS if a snapshot at this index exists. */
 enum status rlog_snapshot_begin(struct rlog *r, uint64_t *ret_index) MUST_USE;
 
 /* Appends a chunk to the local snapshot, or discards it if the snapshot was cancelled.
  * Takes ownership of chunk. */
 void rlog_snapshot_write(struct rlog *r, struct blob *chunk);
 
-/* Completes the local snapshot. The log is trimmed when the disk reports that the
- * snapshot is durable. */
+/* Completes the local snapshot as soon as its last entry is stored. The log is trimmed when
+ * the disk reports that the snapshot is durable. */
 void rlog_snapshot_finish(struct rlog *r);
 
 /* Discards the local snapshot, if one is in progress. */

@@ -23,10 +23,7 @@
 enum status
 rlog_snapshot_begin(struct rlog *r, uint64_t *ret_index)
 {
-    /* A snapshot may begin only if the last applied entry is stored locally and is
-     * newer than the previous snapshot (rule R8 in docs/internals/raft.md). */
-    if (r->is_stopped || r->is_snapshotting || r->is_installing || r->applied > r->stored ||
-        r->applied == 0)
+    if (r->is_stopped || r->is_snapshotting || r->is_installing || r->applied == 0)
         return ST_AGAIN;
     if (r->applied <= r->snapshot.index)
         return ST_EXISTS;
@@ -38,7 +35,7 @@ rlog_snapshot_begin(struct rlog *r, uint64_t *ret_index)
     r->pending_snapshot.members_index = r->members_index;
     assert(r->pending_snapshot.term != 0 && r->members_index != 0);
     r->is_snapshotting = true;
-    r->is_snapshot_finished = false;
+    r->is_snapshot_finished = r->is_snapshot_waiting = false;
     r->disk->ops->snapshot_begin(r->disk->ctx, &r->pending_snapshot);
     *ret_index = r->applied;
     return ST_OK;
@@ -62,7 +59,20 @@ rlog_snapshot_finish(struct rlog *r)
 {
     if (!r->is_snapshotting || r->is_stopped)
         return;
-    r->is_snapshot_finished = true;
+    r->is_snapshot_finished = r->is_snapshot_waiting = true;
+    rlog_snapshot_check_stored(r);
+}
+
+void
+rlog_snapshot_check_stored(struct rlog *r)
+{
+    if (!r->is_snapshotting || !r->is_snapshot_waiting || r->is_stopped)
+        return;
+    /* Faster nodes can commit an entry before this node has stored it (rule R8 in
+     * docs/internals/raft.md). */
+    if (r->stored < r->pending_snapshot.index)
+        return;
+    r->is_snapshot_waiting = false;
     r->disk->ops->snapshot_finish(r->disk->ctx);
 }
 

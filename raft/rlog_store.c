@@ -72,6 +72,7 @@ rlog_report_stored(struct rlog *r)
     event.type = RAFT_PERSISTED_ENTRIES;
     event.persisted_entries.index = stored;
     rlog_step(r, &event, NULL);
+    rlog_snapshot_check_stored(r);
 }
 
 static void

@@ -22,7 +22,8 @@ bool
 snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog)
 {
     uint64_t min = m->bytes > m->min_bytes ? m->bytes : m->min_bytes;
-    return m->snapshot == NULL && (m->is_wanted || rlog_log_bytes(rlog) >= min);
+    return m->snapshot == NULL && (m->is_wanted || rlog_log_bytes(rlog) >= min) &&
+           !rlog_snapshot_is_running(rlog);
 }
 
 bool

@@ -27,7 +27,7 @@ struct snapshotter {
 
 /* Initializes the snapshotter. A min_bytes of 0 selects the default of 64 MiB. */
 void snapshotter_init(struct snapshotter *m, uint64_t min_bytes);
-/* Returns true if a snapshot should begin. That requires that none is being encoded,
+/* Returns true if a snapshot should begin. That requires that none is being written,
  * and one of these conditions:
  * - m->is_wanted is set.
  * - The log has grown since the last snapshot by at least m->min_bytes, and by at least

@@ -81,8 +81,6 @@ START_TEST(r2_a_follower_acks_stored_entries_and_a_leader_sends_before_storing)
     lone_result(&l, 3, term, 0, 6);
     ck_assert_uint_eq(rig_status(l.n).commit_index, 6);
     ck_assert_uint_eq(l.n->applied, 6);
-    /* A snapshot may cover only stored entries (rule R8 in docs/internals/raft.md). */
-    ck_assert_int_eq(rlog_snapshot_begin(l.n->r, &term), ST_AGAIN);
     lone_end(&l);
 }
 END_TEST
@@ -278,6 +276,34 @@ START_TEST(r8_a_received_snapshot_cancels_a_local_snapshot)
 }
 END_TEST
 
+/* The followers commit each entry before the leader has stored it. */
+static bool
+r8_snapshot_ahead_of_the_disk(void)
+{
+    struct lone l;
+    lone_start(&l);
+    uint64_t term = lone_lead(&l);
+    uint64_t index = 0;
+    ck_assert_int_eq(rig_submit(l.n, 10, true, &index), ST_OK);
+    lone_result(&l, 2, term, 0, index);
+    lone_result(&l, 3, term, 0, index);
+    ck_assert_uint_eq(l.n->applied, index);
+    rig_snapshot(l.rig, l.n);
+    memdisk_write(&l.n->disk, l.n->r, l.rig->now_ms);
+    ck_assert_uint_lt(rig_status(l.n).stored_index, index);
+    bool has_waited = !l.n->disk.is_create_finished && rig_status(l.n).snapshot_index == 0;
+    memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
+    ck_assert_uint_eq(rig_status(l.n).snapshot_index, index);
+    lone_end(&l);
+    return has_waited;
+}
+
+START_TEST(r8_a_snapshot_begins_at_once_and_completes_when_its_entries_are_stored)
+{
+    scenario_check(r8_snapshot_ahead_of_the_disk, BROKEN_R8);
+}
+END_TEST
+
 Suite *
 suite_rules(void)
 {
@@ -292,6 +318,7 @@ suite_rules(void)
     tcase_add_test(t, r6_a_large_message_is_split_and_not_truncated);
     tcase_add_test(t, r7_only_committed_entries_are_applied);
     tcase_add_test(t, r7_a_deposed_leader_learns_its_role_before_applying_new_entries);
+    tcase_add_test(t, r8_a_snapshot_begins_at_once_and_completes_when_its_entries_are_stored);
     tcase_add_test(t, r8_a_received_snapshot_cancels_a_local_snapshot);
     suite_add_tcase(s, t);
     return s;
