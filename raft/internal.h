@@ -96,6 +96,7 @@ struct rlog_peer {
     bool has_reported;
     bool is_full;
     bool is_slow;
+    uint64_t slow_at_ms; /* When the peer last reported a slow disk, or 0. */
     /* True if sent entries may have been lost. Sending then restarts at the index that
      * the Raft library gives in its next message. */
     bool must_rewind;
@@ -270,6 +271,7 @@ struct rlog {
     uint64_t unhealthy_since_ms;
     uint64_t slow_until_ms;
     uint64_t slow_ms;
+    uint64_t slow_since_ms; /* When the disk last changed from healthy to slow. */
     bool is_full;
     bool is_log_full;      /* True if the disk module reports a full disk. */
     bool is_reported_full; /* The value from rlog_report_full(). */
@@ -461,6 +463,9 @@ void rlog_check_disk(struct rlog *r);
 
 /* Returns true if the local disk is slow or was slow recently. */
 bool rlog_is_slow(const struct rlog *r);
+
+/* Returns true if this leader has no reason to think that the peer's disk is full or slow. */
+bool rlog_has_healthy_disk(const struct rlog *r, const struct rlog_peer *p);
 
 /* Returns a leader's rlog_status.majority_heard_ms. */
 uint64_t rlog_majority_heard(const struct rlog *r);

@@ -329,11 +329,11 @@ uint64_t rlog_bytes_after(const struct rlog *r, uint64_t index);
 
 /* Returns true if this node's disk is full. */
 bool rlog_is_full(const struct rlog *r);
-/* Returns the duration of a recent write or fsync that took at least a second, or 0 if
+/* Returns the duration of a recent file operation that took at least a second, or 0 if
  * there was none. */
 uint64_t rlog_slow_ms(const struct rlog *r);
-/* Marks this node's disk as slow, because a write that the caller made outside the log
- * took busy_ms milliseconds. A leader with a slow disk may be replaced (see
+/* Marks this node's disk as slow if busy_ms, the duration of a file operation, is at least
+ * a second. A leader with a slow disk may be replaced (see
  * rlog_better_leader()). */
 void rlog_report_slow(struct rlog *r, uint64_t busy_ms);
 /* Sets whether this node's disk counts as full because of files that the caller keeps

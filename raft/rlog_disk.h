@@ -44,7 +44,7 @@ struct rlog_disk_health {
     /* True if the disk is full or nearly full. Writes are then using the space that is
      * reserved for this case, will soon need it, or are waiting for space. */
     bool is_full;
-    /* The duration of the longest write or fsync that is still running or has ended
+    /* The duration of the longest file operation that is still running or has ended
      * since the last check. */
     uint64_t busy_ms;
 };

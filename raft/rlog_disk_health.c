@@ -1,17 +1,27 @@
 /* Tracks which members have full or slow disks.
  *
  * A slow disk keeps that status for SLOW_HOLD_MS, so that leadership does not return to
- * its node immediately after a transfer. */
+ * its node immediately after a transfer.
+ *
+ * Some I/O, such as reading the backlog, happens only on the leader. If it is slow everywhere, each
+ * former leader seems to recover. A slow leader therefore distrusts the peers that were slow at the
+ * same time for SHARED_HOLD_MS, unless its own disk recovers, fills up or hangs. */
 #include "raft/internal.h"
 
-/* The disk counts as slow if a single write or fsync takes at least this long. */
-#define SLOW_MS      1000
-#define SLOW_HOLD_MS 30000
-#define ROUNDS       3
+/* The disk counts as slow if a single operation takes at least this long. */
+#define SLOW_MS        1000
+#define SLOW_HOLD_MS   30000
+#define SHARED_HOLD_MS 600000
+#define HUNG_MS        10000
+#define ROUNDS         3
 
 void
 rlog_report_slow(struct rlog *r, uint64_t busy_ms)
 {
+    if (busy_ms < SLOW_MS)
+        return;
+    if (!rlog_is_slow(r))
+        r->slow_since_ms = r->now_ms;
     r->slow_until_ms = r->now_ms + SLOW_HOLD_MS;
     r->slow_ms = busy_ms;
 }
@@ -33,8 +43,7 @@ rlog_check_disk(struct rlog *r)
     r->disk->ops->health(r->disk->ctx, &health);
     r->is_log_full = health.is_full;
     r->is_full = r->is_log_full || r->is_reported_full;
-    if (health.busy_ms >= SLOW_MS)
-        rlog_report_slow(r, health.busy_ms);
+    rlog_report_slow(r, health.busy_ms);
     if (!r->is_full && !rlog_is_slow(r))
         r->unhealthy_since_ms = 0;
     else if (r->unhealthy_since_ms == 0)
@@ -96,6 +105,15 @@ rlog_has_capacity(const struct rlog *r)
     return full == 0 || able > voters / 2;
 }
 
+bool
+rlog_has_healthy_disk(const struct rlog *r, const struct rlog_peer *p)
+{
+    bool shares_fault = rlog_is_slow(r) && !r->is_full && r->slow_ms < HUNG_MS &&
+                        p->slow_at_ms > r->slow_since_ms &&
+                        r->now_ms < p->slow_at_ms + SHARED_HOLD_MS;
+    return !p->is_full && !p->is_slow && !shares_fault;
+}
+
 uint64_t
 rlog_better_leader(const struct rlog *r)
 {
@@ -109,7 +127,7 @@ rlog_better_leader(const struct rlog *r)
     uint64_t target = rlog_choose_target(r, 0);
     const struct rlog_peer *p = target == 0 ? NULL : rlog_peer_find_const(r, target);
     raft_index match = 0;
-    bool is_better = p != NULL && p->has_reported && !p->is_full && !p->is_slow &&
+    bool is_better = p != NULL && p->has_reported && rlog_has_healthy_disk(r, p) &&
                      raft_match_index(&r->raft, target, &match) == 0 && match >= r->commit;
     return is_better ? target : 0;
 }

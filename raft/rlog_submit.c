@@ -175,7 +175,7 @@ rlog_choose_target(const struct rlog *r, uint64_t wanted)
             !can_take_over(r, s->id, &match))
             continue;
         const struct rlog_peer *p = rlog_peer_find_const(r, s->id);
-        bool is_well = !p->is_full && !p->is_slow;
+        bool is_well = rlog_has_healthy_disk(r, p);
         if (best != 0 && (is_well != is_best_well ? is_best_well : match <= best_match))
             continue;
         best = s->id;

@@ -202,6 +202,23 @@ drop_all(struct disk_job *job)
     }
 }
 
+static void
+step(struct background *h)
+{
+    receive_jobs(h);
+    create_segments(h);
+    maintain_reserve(h);
+    struct disk_job *job = h->first;
+    if (job == NULL || h->is_quitting)
+        return;
+    h->first = (struct disk_job *)job->mail.next;
+    if (h->first == NULL)
+        h->last = &h->first;
+    if (!is_failed(h))
+        run_job(h, job);
+    disk_job_free(job);
+}
+
 void *
 disk_background_run(void *ctx)
 {
@@ -212,18 +229,9 @@ disk_background_run(void *ctx)
     h->incoming = disk_snapshot_writer_new(h->d, true);
     while (!h->is_quitting) {
         wait_for_mail(h);
-        receive_jobs(h);
-        create_segments(h);
-        maintain_reserve(h);
-        struct disk_job *job = h->first;
-        if (job == NULL || h->is_quitting)
-            continue;
-        h->first = (struct disk_job *)job->mail.next;
-        if (h->first == NULL)
-            h->last = &h->first;
-        if (!is_failed(h))
-            run_job(h, job);
-        disk_job_free(job);
+        disk_begin_busy(h->d, DISK_BUSY_STEP);
+        step(h);
+        disk_end_busy(h->d, DISK_BUSY_STEP);
     }
     disk_snapshot_writer_free(h->local);
     disk_snapshot_writer_free(h->incoming);

@@ -23,6 +23,7 @@
 #define HF_RAFT_DISK_INTERNAL_H
 
 #include "base/container/mailbox.h"
+#include "base/io_watch.h"
 #include "raft/disk/format.h"
 
 #include <pthread.h>
@@ -66,10 +67,14 @@ enum disk_job_kind {
     JOB_QUIT,
 };
 
-/* The threads whose write and fsync durations are monitored. */
+/* The activities whose durations are monitored. */
 enum disk_busy {
     DISK_BUSY_WRITER,
     DISK_BUSY_SYNCER,
+    DISK_BUSY_SNAPSHOT, /* One write, fsync or read of a new snapshot. */
+    /* One step of the background thread, which can have several fsyncs or delete a large file. */
+    DISK_BUSY_STEP,
+    DISK_BUSY_CORE, /* A read or a metadata write on the core thread. */
     DISK_BUSY_COUNT,
 };
 
@@ -246,11 +251,7 @@ struct disk {
     _Atomic bool is_full;
     /* True while a write of the writer thread waits for disk space. */
     _Atomic bool is_starved;
-    /* For each disk thread, the start time of its running write or fsync, or 0 if there
-     * is none. */
-    _Atomic uint64_t busy_since_us[DISK_BUSY_COUNT];
-    /* The longest write or fsync since the last health check. */
-    _Atomic uint64_t busy_max_us;
+    struct io_watch busy[DISK_BUSY_COUNT];
     uint64_t capacity_bytes;
     /* A bit for each existing reserve file. Background thread only. */
     uint32_t reserve;
@@ -629,14 +630,21 @@ void *disk_background_run(void *ctx);
 void *disk_syncer_run(void *ctx);
 /* ---- sync.c ---- */
 
-/* Calls fdatasync and measures its duration. Returns 0, or -1 with errno set. */
+/* Calls fdatasync as a monitored operation. ret_micros may be NULL. Returns 0, or -1 with errno set. */
 int disk_timed_sync(struct disk *d, enum disk_busy who, int fd, uint64_t *ret_micros);
-/* Records that the disk thread `who` is starting a write or fsync, so that
- * disk_get_health() can detect a slow disk. */
+/* Marks the start of a file operation, so that disk_get_health() can detect a slow disk. */
 void disk_begin_busy(struct disk *d, enum disk_busy who);
 
-/* Marks the end of a write or fsync, and returns its duration in microseconds. */
-uint64_t disk_end_busy(struct disk *d, enum disk_busy who);
+/* Marks the end of a file operation. Preserves errno. */
+void disk_end_busy(struct disk *d, enum disk_busy who);
+
+/* Calls disk_read_at() as a monitored operation. */
+int disk_timed_read(
+    struct disk *d, enum disk_busy who, int fd, void *data, size_t size, uint64_t offset);
+
+/* Calls disk_write_at() as a monitored operation. */
+int disk_timed_write(
+    struct disk *d, enum disk_busy who, int fd, const void *data, size_t size, uint64_t offset);
 
 /* Returns the monotonic time in microseconds. */
 uint64_t disk_micros_now(void);

@@ -120,8 +120,8 @@ disk_write_meta(struct disk *d)
     disk_meta_put(bytes, &d->meta);
     for (int i = 0; i < 2; i++)
         if (open_meta(d, i) != 0 ||
-            disk_write_at(&d->sys, d->meta_fd[i], bytes, sizeof bytes, 0) != 0 ||
-            d->sys.fdatasync(d->meta_fd[i]) != 0)
+            disk_timed_write(d, DISK_BUSY_CORE, d->meta_fd[i], bytes, sizeof bytes, 0) != 0 ||
+            disk_timed_sync(d, DISK_BUSY_CORE, d->meta_fd[i], NULL) != 0)
             return disk_errno_status(errno);
     return ST_OK;
 }
@@ -171,7 +171,8 @@ overwrite(struct disk *d, const char *name, const uint8_t *bytes, size_t size)
     if (fd < 0)
         return errno == ENOENT ? ST_FULL : ST_IO;
     enum status st = ST_OK;
-    if (disk_write_at(&d->sys, fd, bytes, size, 0) != 0 || d->sys.fdatasync(fd) != 0)
+    if (disk_timed_write(d, DISK_BUSY_CORE, fd, bytes, size, 0) != 0 ||
+        disk_timed_sync(d, DISK_BUSY_CORE, fd, NULL) != 0)
         st = disk_errno_status(errno);
     close(fd);
     return st;
@@ -182,7 +183,10 @@ disk_write_boot(struct disk *d)
 {
     uint8_t bytes[BOOT_BYTES];
     disk_boot_put(bytes, &d->boot);
-    if (disk_replace_file(&d->sys, d->dir_fd, "boot", bytes, sizeof bytes) == 0)
+    disk_begin_busy(d, DISK_BUSY_CORE);
+    int rv = disk_replace_file(&d->sys, d->dir_fd, "boot", bytes, sizeof bytes);
+    disk_end_busy(d, DISK_BUSY_CORE);
+    if (rv == 0)
         return ST_OK;
     if (disk_errno_status(errno) != ST_FULL)
         return ST_IO;

@@ -64,7 +64,8 @@ disk_read_entry(void *ctx, uint64_t index, struct rlog_entry *ret_entry)
         if (d->read_fd < 0)
             return ST_IO;
     }
-    int rv = disk_read_at(d->read_fd, header, sizeof header, location->offset);
+    int rv =
+        disk_timed_read(d, DISK_BUSY_CORE, d->read_fd, header, sizeof header, location->offset);
     if (rv < 0)
         return ST_IO;
     if (rv > 0 || !record_header_get(header, segment->salt, &h) || h.index != index ||
@@ -72,8 +73,8 @@ disk_read_entry(void *ctx, uint64_t index, struct rlog_entry *ret_entry)
         return damaged(d, "log", name, location->offset, "damaged record header");
     struct blob *blob = h.size == 0 ? NULL : blob_new(h.size);
     if (blob != NULL)
-        rv = disk_read_at(d->read_fd, blob->data, h.size,
-                          location->offset + DISK_RECORD_HEADER_BYTES);
+        rv = disk_timed_read(d, DISK_BUSY_CORE, d->read_fd, blob->data, h.size,
+                             location->offset + DISK_RECORD_HEADER_BYTES);
     uint32_t crc = rv != 0 || blob == NULL ? 0 : crc32c(0, blob->data, h.size);
     if (rv != 0 || (crc != h.crc && !disk_is_salvaged(d, location->segment, location->offset))) {
         blob_put(blob);
@@ -163,10 +164,11 @@ load_chunk(struct disk *d, struct disk_snapshot *snapshot, uint64_t chunk)
             return ST_IO;
     }
     struct blob *blob = blob_new(size);
-    int rv = disk_read_at(snapshot->fd, header, sizeof header, snapshot_chunk_offset(chunk));
+    int rv = disk_timed_read(d, DISK_BUSY_CORE, snapshot->fd, header, sizeof header,
+                             snapshot_chunk_offset(chunk));
     if (rv == 0)
-        rv = disk_read_at(snapshot->fd, blob->data, size,
-                          snapshot_chunk_offset(chunk) + SNAPSHOT_CHUNK_HEADER);
+        rv = disk_timed_read(d, DISK_BUSY_CORE, snapshot->fd, blob->data, size,
+                             snapshot_chunk_offset(chunk) + SNAPSHOT_CHUNK_HEADER);
     if (rv != 0 || !snapshot_chunk_check(header, chunk, blob->data, size)) {
         blob_put(blob);
         return rv < 0

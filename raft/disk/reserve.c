@@ -172,6 +172,7 @@ refill(struct disk *d)
             continue;
         if (free_bytes(d) < d->segment_bytes)
             return false;
+        disk_begin_busy(d, DISK_BUSY_STEP); /* Each file is a step. */
         if (create_reserve_file(d, i) != 0) {
             if (disk_errno_status(errno) != ST_FULL)
                 disk_report_failure(d, "creating the disk reserve", errno);

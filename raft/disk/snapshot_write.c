@@ -108,14 +108,14 @@ disk_snapshot_writer_begin(struct disk_snapshot_writer *w, struct disk_job *job)
 static bool
 write_at(struct disk_snapshot_writer *w, const void *data, size_t size, uint64_t offset)
 {
-    int rv = disk_write_at(&w->d->sys, w->fd, data, size, offset);
+    int rv = disk_timed_write(w->d, DISK_BUSY_SNAPSHOT, w->fd, data, size, offset);
     /* The number of reserve files bounds this loop. */
     while (rv != 0 && disk_errno_status(errno) == ST_FULL) {
         if (!disk_reserve_release(w->d)) {
             errno = ENOSPC;
             return false;
         }
-        rv = disk_write_at(&w->d->sys, w->fd, data, size, offset);
+        rv = disk_timed_write(w->d, DISK_BUSY_SNAPSHOT, w->fd, data, size, offset);
     }
     return rv == 0;
 }
@@ -123,7 +123,6 @@ write_at(struct disk_snapshot_writer *w, const void *data, size_t size, uint64_t
 static bool
 flush_chunk(struct disk_snapshot_writer *w)
 {
-    const struct disk_sys *sys = &w->d->sys;
     if (w->chunk_size == 0)
         return true;
     snapshot_chunk_put(w->chunk, w->chunk_number, w->chunk + SNAPSHOT_CHUNK_HEADER, w->chunk_size);
@@ -136,7 +135,7 @@ flush_chunk(struct disk_snapshot_writer *w)
     if (w->unsynced < SYNC_EVERY_BYTES)
         return true;
     w->unsynced = 0;
-    return sys->fdatasync(w->fd) == 0;
+    return disk_timed_sync(w->d, DISK_BUSY_SNAPSHOT, w->fd, NULL) == 0;
 }
 
 void
@@ -171,8 +170,9 @@ is_readable(struct disk_snapshot_writer *w)
     uint64_t left = w->meta.size_bytes;
     for (uint64_t chunk = 0; left > 0; chunk++) {
         uint32_t size = left < SNAPSHOT_CHUNK_BYTES ? (uint32_t)left : SNAPSHOT_CHUNK_BYTES;
-        if (disk_read_at(w->fd, w->chunk, SNAPSHOT_CHUNK_HEADER + size,
-                         snapshot_chunk_offset(chunk)) != 0 ||
+        disk_begin_busy(w->d, DISK_BUSY_STEP); /* Each chunk is a step. */
+        if (disk_timed_read(w->d, DISK_BUSY_SNAPSHOT, w->fd, w->chunk, SNAPSHOT_CHUNK_HEADER + size,
+                            snapshot_chunk_offset(chunk)) != 0 ||
             !snapshot_chunk_check(w->chunk, chunk, w->chunk + SNAPSHOT_CHUNK_HEADER, size))
             return false;
         left -= size;
@@ -185,7 +185,8 @@ write_header(struct disk_snapshot_writer *w)
 {
     uint8_t header[SNAPSHOT_FILE_HEADER_BYTES];
     snapshot_header_put(header, &w->meta, w->d->cluster);
-    return write_at(w, header, sizeof header, 0) && w->d->sys.fdatasync(w->fd) == 0;
+    return write_at(w, header, sizeof header, 0) &&
+           disk_timed_sync(w->d, DISK_BUSY_SNAPSHOT, w->fd, NULL) == 0;
 }
 
 static void

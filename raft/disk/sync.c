@@ -2,9 +2,15 @@
  * continues to write. Also measures the duration of disk operations. */
 #include "raft/disk/internal.h"
 
+#include "base/minmax.h"
+#include "base/now.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <time.h>
+
+/* A shorter step of the background thread (DISK_BUSY_STEP) is possible on a healthy disk. */
+#define SLOW_STEP_MS 5000
 
 uint64_t
 disk_micros_now(void)
@@ -17,45 +23,59 @@ disk_micros_now(void)
 void
 disk_begin_busy(struct disk *d, enum disk_busy who)
 {
-    atomic_store(&d->busy_since_us[who], disk_micros_now());
+    io_watch_begin(&d->busy[who], now_monotonic_ms());
 }
 
-uint64_t
+void
 disk_end_busy(struct disk *d, enum disk_busy who)
 {
-    uint64_t took = disk_micros_now() - atomic_load(&d->busy_since_us[who]);
-    uint64_t max = atomic_load(&d->busy_max_us);
-    while (took > max && !atomic_compare_exchange_weak(&d->busy_max_us, &max, took))
-        /* The loop ends quickly, because only one other disk thread and the health
-         * check change busy_max_us. */
-        ;
-    atomic_store(&d->busy_since_us[who], 0);
-    return took;
+    io_watch_end(&d->busy[who], now_monotonic_ms());
 }
 
 void
 disk_get_health(void *ctx, struct rlog_disk_health *ret_health)
 {
     struct disk *d = ctx;
-    uint64_t max = atomic_exchange(&d->busy_max_us, 0);
-    for (int i = 0; i < DISK_BUSY_COUNT; i++) {
-        uint64_t since = atomic_load(&d->busy_since_us[i]);
-        uint64_t now = since == 0 ? 0 : disk_micros_now();
-        if (now > since && now - since > max)
-            max = now - since;
-    }
+    uint64_t now_ms = now_monotonic_ms();
     ret_health->is_full = atomic_load(&d->is_full);
-    ret_health->busy_ms = max / 1000;
+    ret_health->busy_ms = io_watch_check_own(&d->busy[DISK_BUSY_CORE]);
+    for (enum disk_busy who = 0; who < DISK_BUSY_CORE; who++) {
+        uint64_t busy_ms = io_watch_check(&d->busy[who], now_ms);
+        if (who != DISK_BUSY_STEP || busy_ms >= SLOW_STEP_MS)
+            ret_health->busy_ms = max_u64(ret_health->busy_ms, busy_ms);
+    }
 }
 
 int
 disk_timed_sync(struct disk *d, enum disk_busy who, int fd, uint64_t *ret_micros)
 {
-    disk_begin_busy(d, who);
+    uint64_t began_us = disk_micros_now();
+    io_watch_begin(&d->busy[who], began_us / 1000);
     int rv = d->sys.fdatasync(fd);
-    int error = errno;
-    *ret_micros = disk_end_busy(d, who);
-    errno = error;
+    uint64_t ended_us = disk_micros_now();
+    io_watch_end(&d->busy[who], ended_us / 1000);
+    if (ret_micros != NULL)
+        *ret_micros = ended_us - began_us;
+    return rv;
+}
+
+int
+disk_timed_read(
+    struct disk *d, enum disk_busy who, int fd, void *data, size_t size, uint64_t offset)
+{
+    disk_begin_busy(d, who);
+    int rv = disk_read_at(fd, data, size, offset);
+    disk_end_busy(d, who);
+    return rv;
+}
+
+int
+disk_timed_write(
+    struct disk *d, enum disk_busy who, int fd, const void *data, size_t size, uint64_t offset)
+{
+    disk_begin_busy(d, who);
+    int rv = disk_write_at(&d->sys, fd, data, size, offset);
+    disk_end_busy(d, who);
     return rv;
 }
 

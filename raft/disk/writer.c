@@ -108,7 +108,7 @@ write_gathered(struct writer *w)
     disk_begin_busy(w->d, DISK_BUSY_WRITER);
     int rv = disk_write_resume(&w->d->sys, w->fd, &w->left);
     int error = errno;
-    (void)disk_end_busy(w->d, DISK_BUSY_WRITER);
+    disk_end_busy(w->d, DISK_BUSY_WRITER);
     w->is_stuck = rv != 0 && disk_errno_status(error) == ST_FULL;
     atomic_store(&w->d->is_starved, w->is_stuck);
     if (w->is_stuck) {
@@ -258,9 +258,19 @@ write_sync_marker(struct writer *w)
     struct record_header mark = {
         .type = RECORD_SYNC_MARKER, .number = w->number, .synced = w->number};
     record_header_put(header, &mark, w->salt);
-    if (disk_write_at(&w->d->sys, w->fd, header, sizeof header, w->offset) != 0 &&
+    if (disk_timed_write(w->d, DISK_BUSY_WRITER, w->fd, header, sizeof header, w->offset) != 0 &&
         disk_errno_status(errno) != ST_FULL)
         fail(w, "writing the log");
+}
+
+/* Deletes a segment durably. Returns false with errno set on failure. */
+static bool
+delete_segment(struct disk *d, const char *name)
+{
+    disk_begin_busy(d, DISK_BUSY_WRITER);
+    bool is_done = (unlinkat(d->log_fd, name, 0) == 0 || errno == ENOENT) && fsync(d->log_fd) == 0;
+    disk_end_busy(d, DISK_BUSY_WRITER);
+    return is_done;
 }
 
 /* Deletes the preallocated segments whose numbers are less than `below`. They belong to
@@ -279,7 +289,7 @@ drop_ready(struct writer *w, uint64_t below)
         *at = (struct disk_job *)job->mail.next;
         disk_segment_name(job->segment, name);
         disk_job_free(job);
-        if ((unlinkat(w->d->log_fd, name, 0) != 0 && errno != ENOENT) || fsync(w->d->log_fd) != 0)
+        if (!delete_segment(w->d, name))
             fail(w, "deleting a log segment");
     }
 }
@@ -343,14 +353,17 @@ install(struct writer *w, struct disk_job *job)
     if (is_failed(w))
         return;
     disk_snapshot_name(job->meta, name);
-    if (renameat(d->snap_fd, disk_temporary_name(true), d->snap_fd, name) != 0 ||
-        fsync(d->snap_fd) != 0) {
+    disk_begin_busy(d, DISK_BUSY_WRITER);
+    bool is_renamed = renameat(d->snap_fd, disk_temporary_name(true), d->snap_fd, name) == 0 &&
+                      fsync(d->snap_fd) == 0;
+    disk_end_busy(d, DISK_BUSY_WRITER);
+    if (!is_renamed) {
         fail(w, "installing a snapshot");
         return;
     }
     for (uint32_t i = job->count; i-- > 0;) {
         disk_segment_name(get_u64(job->records[i].header), name);
-        if ((unlinkat(d->log_fd, name, 0) != 0 && errno != ENOENT) || fsync(d->log_fd) != 0) {
+        if (!delete_segment(d, name)) {
             fail(w, "deleting the log that a snapshot replaces");
             return;
         }

@@ -10,10 +10,12 @@ src_base_libbase_a_SOURCES = \
 	src/base/fingerprint.c src/base/fingerprint.h \
 	src/base/file.c src/base/file.h \
 	src/base/histogram.c src/base/histogram.h \
+	src/base/io_watch.c src/base/io_watch.h \
 	src/base/limits.h \
 	src/base/log.c src/base/log.h \
 	src/base/log_fields.c src/base/log_fields.h \
 	src/base/log_limit.c src/base/log_limit.h \
+	src/base/log_relay.c src/base/log_relay.h \
 	src/base/mem.c src/base/mem.h \
 	src/base/minmax.h \
 	src/base/now.c src/base/now.h \

@@ -1,7 +1,7 @@
 /* Writes log lines to one file descriptor.
  *
- * There is no buffering or rotation, which is left to systemd or another reader of the
- * descriptor. A line that cannot be written is lost.
+ * Rotation is left to systemd or another reader of the descriptor. Only a relay
+ * (log_relay.h) buffers lines. A line that cannot be written is lost.
  *
  * The log settings are process-wide. They are atomics, because every thread logs and
  * SIGHUP can change the log level.
@@ -12,6 +12,7 @@
 
 #include "base/bytes.h"
 #include "base/log_limit.h"
+#include "base/log_relay.h"
 #include "base/now.h"
 #include "base/text/text.h"
 
@@ -38,6 +39,20 @@ static struct {
     _Atomic int level;
     _Atomic int format;
 } settings = {STDERR_FILENO, 0, LOG_INFO, LOG_LOGFMT};
+
+static _Thread_local struct log_relay *relay;
+
+int
+log_descriptor(void)
+{
+    return atomic_load(&settings.fd);
+}
+
+void
+log_use_relay(struct log_relay *r)
+{
+    relay = r;
+}
 
 void
 log_init(int fd, uint64_t node, enum log_level level)
@@ -179,8 +194,10 @@ write_line(enum log_level level,
         log_field_put(&l, "truncated", "true");
     append(&l, l.format == LOG_JSON ? "}" : "");
     text[l.size++] = '\n';
-    ssize_t written = write(atomic_load(&settings.fd), text, l.size);
-    (void)written;
+    if (relay != NULL)
+        log_relay_write(relay, slice_of(text, l.size));
+    else
+        (void)!write(log_descriptor(), text, l.size);
 }
 
 void

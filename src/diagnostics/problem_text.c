@@ -299,7 +299,7 @@ disk_slow(struct problem_text *s, const struct problem_subject *of)
     if (sync_ms > 0)
         bytes_printf(&s->text, ": recent fsyncs took %s ms on average", number(sync_ms).text);
     bytes_put_u8(&s->text, '.');
-    bytes_put_text(&s->cause, "A write or fsync stalled recently. A leader with a slow disk "
+    bytes_put_text(&s->cause, "A read, write or fsync stalled recently. A leader with a slow disk "
                               "transfers leadership to a node with a faster disk.");
     advise(s, of, "Check for other programs that use the disk, and for device errors.");
 }

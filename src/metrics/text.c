@@ -750,7 +750,8 @@ put_disk(struct prom *p, const struct metrics *m)
                 "1 while this node's disk has no free space for the log.",
                 d->is_full || m->replica.log.is_full);
     prom_single(p, "holdfast_disk_slow", PROM_GAUGE,
-                "1 while writes or fsyncs on this node's disk are slow.", m->replica.log.is_slow);
+                "1 while reads, writes or fsyncs on this node's disk are slow.",
+                m->replica.log.is_slow);
 }
 
 static void

@@ -13,10 +13,12 @@ enum control_kind {
     CONTROL_EVICT,   /* The thread must call admission_run_evictions(). */
     /* A leader became reachable or unreachable (struct control_serving). */
     CONTROL_SERVING,
-    CONTROL_LIMITS, /* A timeout has changed, so deadlines must be recomputed. */
-    CONTROL_ACCESS, /* The access keys have changed, so all logins must be checked. */
-    CONTROL_DRAIN,  /* Close all connections gradually (struct control_drain). */
-    CONTROL_STOP,   /* Close all connections and end the thread. */
+    CONTROL_LIMITS,  /* A timeout has changed, so deadlines must be recomputed. */
+    CONTROL_ACCESS,  /* The access keys have changed, so all logins must be checked. */
+    CONTROL_DRAIN,   /* Close all connections gradually (struct control_drain). */
+    CONTROL_WATCH,   /* The core thread has started its event loop (watchdog.h). */
+    CONTROL_BLOCKED, /* The core thread is blocked. */
+    CONTROL_STOP,    /* Close all connections and end the thread. */
 };
 
 struct worker_control {

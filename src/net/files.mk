@@ -18,6 +18,7 @@ src_net_libnet_a_SOURCES = \
 	src/net/tickets.c src/net/tickets.h \
 	src/net/timers.c src/net/timers.h \
 	src/net/tls.c src/net/tls.h \
+	src/net/watchdog.c src/net/watchdog.h \
 	src/net/worker.c src/net/worker.h \
 	src/net/conn/conn.c src/net/conn/conn.h \
 	src/net/conn/conn_copy.c \

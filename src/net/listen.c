@@ -31,6 +31,7 @@ struct listener {
     unsigned listener;
     int fd;
     bool is_added;
+    bool is_refusing;
     struct event event;
     struct timer resume;
 };
@@ -102,6 +103,13 @@ on_resume(struct timer *timer)
     struct listener *l = CONTAINER_OF(timer, struct listener, resume);
     if (l->acceptor->reserve < 0)
         l->acceptor->reserve = open_reserve();
+    if (l->is_refusing && !socket_listen_again(l->fd)) {
+        struct worker *w = l->acceptor->worker;
+        log_refusal(strerror(errno));
+        timers_set(&w->timers, timer, worker_now_ms(w) + PAUSE_MS);
+        return;
+    }
+    l->is_refusing = false;
     set_listening(l, true);
 }
 
@@ -228,6 +236,26 @@ acceptor_start(struct acceptor *a, struct worker *w)
         l->resume.cb = on_resume;
     }
     return ST_OK;
+}
+
+void
+acceptor_refuse(struct acceptor *a)
+{
+    for (struct listener *l = a->listeners; l < a->listeners + a->count; l++) {
+        set_listening(l, false);
+        timers_clear(&a->worker->timers, &l->resume);
+        l->is_refusing = true;
+        if (l->fd >= 0)
+            (void)shutdown(l->fd, SHUT_RD);
+    }
+}
+
+void
+acceptor_resume(struct acceptor *a)
+{
+    for (struct listener *l = a->listeners; l < a->listeners + a->count; l++)
+        if (l->fd >= 0)
+            on_resume(&l->resume);
 }
 
 void

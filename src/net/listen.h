@@ -27,4 +27,11 @@ void acceptor_free(struct acceptor *a);
 /* Returns the port of the address with this index, or 0 if there is none. */
 uint16_t acceptor_port(const struct acceptor *a, size_t index);
 
+/* Makes the kernel refuse connections until acceptor_resume(). A client then tries the next address
+ * of a DNS name, which it would not do if its connection were accepted and closed. */
+void acceptor_refuse(struct acceptor *a);
+
+/* Listens again after acceptor_refuse(), unless acceptor_stop() was called. */
+void acceptor_resume(struct acceptor *a);
+
 #endif

@@ -5,11 +5,13 @@
 #include "net/net.h"
 
 #include "base/log.h"
+#include "base/log_relay.h"
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "net/thread.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <string.h>
 
 #define THREADS_MAX     256
@@ -27,6 +29,7 @@ struct net {
     /* For each thread, the RPC messages that wait for net_flush(). */
     struct mail_list *outgoing;
     bool is_serving;
+    bool is_watched;
 };
 
 /* Notifies a worker that some of its connections were evicted. */
@@ -78,6 +81,11 @@ init_shared(struct net *n, const struct net_options *options)
 static enum status
 start_threads(struct net *n)
 {
+    n->shared.log_relay = log_relay_new(log_descriptor());
+    if (n->shared.log_relay == NULL) {
+        log_event(LOG_ERROR, "node.no_thread", "name=log detail=%s", log_quote(strerror(errno)));
+        return ST_IO;
+    }
     for (unsigned i = 0; i < n->shared.worker_count; i++) {
         enum status status = worker_init(&n->workers[i], &n->shared, i);
         n->init_count++;
@@ -126,6 +134,8 @@ free_outgoing(struct net *n)
 static void
 free_shared(struct net_shared *s)
 {
+    if (s->log_relay != NULL)
+        log_relay_free(s->log_relay);
     tls_fini(&s->tls);
     admission_fini(&s->admission);
     admission_fini(&s->admin_reserve);
@@ -219,6 +229,21 @@ net_set_serving(struct net *n, bool is_serving)
         .is_serving = is_serving,
     };
     post_to_all(n, &serving.control, sizeof(serving));
+}
+
+void
+net_report_alive(struct net *n)
+{
+    /* Store only a change, because the network threads read the neighboring fields. */
+    if (atomic_load_explicit(&n->shared.is_core_alive, memory_order_relaxed))
+        return;
+    atomic_store(&n->shared.is_core_alive, true);
+    if (n->is_watched)
+        return;
+    n->is_watched = true;
+    struct worker_control *watch = mem_calloc(1, sizeof(*watch));
+    watch->kind = CONTROL_WATCH;
+    worker_post(&n->workers[0], watch);
 }
 
 void

@@ -104,6 +104,9 @@ void net_remove_queue(struct net *n, uint64_t number);
  * false, new connections wait for up to LIMIT_LEADER_WAIT_MS and are then closed. Open
  * connections are not affected. */
 void net_set_serving(struct net *n, bool is_serving);
+/* Reports that the core thread is running. After the first call, call it at least once per second.
+ * Otherwise all clients are disconnected and refused until the next call (net/watchdog.h). */
+void net_report_alive(struct net *n);
 /* Makes every connection check its credential again (protocol.check_access()). Call it
  * after the access keys have changed. */
 void net_check_access(struct net *n);

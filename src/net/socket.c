@@ -193,3 +193,15 @@ socket_port(int fd)
         return ntohs(((const struct sockaddr_in6 *)&address)->sin6_port);
     return 0;
 }
+
+bool
+socket_listen_again(int fd)
+{
+    struct sockaddr_storage address = {0};
+    socklen_t size = sizeof(address);
+    /* shutdown() releases the port only if the kernel chose it. Otherwise bind() reports EINVAL,
+     * or EACCES for a privileged port. */
+    return getsockname(fd, (struct sockaddr *)&address, &size) == 0 &&
+           (bind(fd, (struct sockaddr *)&address, size) == 0 || errno != EADDRINUSE) &&
+           listen(fd, BACKLOG) == 0;
+}

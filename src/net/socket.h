@@ -46,4 +46,8 @@ void socket_peer_text(int fd, char ret_text[SOCKET_PEER_TEXT_BYTES]);
 /* Returns the local port of a socket, or 0 if it is not bound. */
 uint16_t socket_port(int fd);
 
+/* Makes a listening socket that was shut down listen on its port again. Returns false with errno
+ * set if another process has taken the port. */
+bool socket_listen_again(int fd);
+
 #endif

@@ -14,8 +14,10 @@
 #include "net/deliver.h"
 #include "net/drain.h"
 #include "net/route.h"
+#include "net/watchdog.h"
 
 #include "base/log.h"
+#include "base/log_relay.h"
 #include "base/mem.h"
 
 #include <assert.h>
@@ -60,6 +62,12 @@ on_control(struct worker *w, struct worker_control *control)
         break;
     case CONTROL_DRAIN:
         drain_begin(w, CONTAINER_OF(control, struct control_drain, control)->drain_ms);
+        break;
+    case CONTROL_WATCH:
+        watchdog_start(w);
+        break;
+    case CONTROL_BLOCKED:
+        watchdog_disconnect(w);
         break;
     case CONTROL_STOP:
         w->is_stopping = true;
@@ -168,10 +176,12 @@ static void *
 run(void *ctx)
 {
     struct worker *w = ctx;
+    log_use_relay(w->shared->log_relay);
     while (!w->is_stopping) {
         bool has_work = !list_is_empty(&w->ready) || !list_is_empty(&w->drained);
         int flags = EVLOOP_ONCE | (has_work ? EVLOOP_NONBLOCK : 0);
         if (event_base_loop(w->base, flags) < 0) {
+            log_use_relay(NULL);
             log_event(LOG_ERROR, "net.failed", "thread=%u errno=%d reason=%s", w->index, errno,
                       "\"the event loop failed, aborting\"");
             abort();

@@ -132,6 +132,7 @@ struct node {
     bool is_failed;     /* True after a fatal error. The process must exit with status 1. */
     bool was_disk_full; /* The disk state that was last logged. */
     bool was_disk_slow;
+    uint64_t store_check_ms; /* The time of the next check for slow I/O in the stores. */
     bool has_memory_pressure;
 };
 

@@ -23,9 +23,12 @@
 #include "node/members.h"
 #include "node/parts.h"
 #include "node/queue_cache.h"
+#include "store/disk/thread.h"
 
 #include <signal.h>
 #include <string.h>
+
+#define STORE_CHECK_MS 20
 
 static void
 handle_mail(struct node *n)
@@ -140,6 +143,16 @@ watch(struct node *n)
     commit_watch_tick(&n->watch, &log, uv_hrtime());
 }
 
+static void
+watch_stores(struct node *n, uint64_t now_ms)
+{
+    if (now_ms < n->store_check_ms)
+        return;
+    n->store_check_ms = now_ms + STORE_CHECK_MS;
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        rlog_report_slow(replica_rlog(n->replica), store_thread_busy_ms(n->stores[kind], now_ms));
+}
+
 /* Updates the network threads' copy of the access keys. The keys are marked as possibly
  * stale from the loss of a leader until this node has applied the new leader's commit
  * index. If the node is isolated from the leader, it suspends all keys, because it may
@@ -185,6 +198,8 @@ tick_cb(uv_prepare_t *prepare)
     node_count_traffic(n, now);
     node_count_connections(n, now);
     update_serving(n);
+    net_report_alive(n->net);
+    watch_stores(n, now);
     node_watch_disk(n);
     node_watch_memory(n, now);
     node_log_rejections(n, now);

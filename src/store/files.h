@@ -52,6 +52,7 @@ struct store_space {
 struct store_location {
     void *base; /* The meaning of this pointer depends on the implementation. */
     enum store_kind kind;
+    struct io_watch *watch; /* Times the operations, or is NULL. */
 };
 
 struct store_files {

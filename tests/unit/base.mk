@@ -10,6 +10,7 @@ tests_unit_test_base_SOURCES = \
 	tests/unit/base/test_file.c \
 	tests/unit/base/test_heap.c \
 	tests/unit/base/test_histogram.c \
+	tests/unit/base/test_io_watch.c \
 	tests/unit/base/test_json.c \
 	tests/unit/base/test_json_differential.c \
 	tests/unit/base/test_json_number.c \

@@ -1,7 +1,9 @@
 /* Implements store/files.h with system calls. */
 #include "store/disk/dir.h"
 
+#include "base/io_watch.h"
 #include "base/log.h"
+#include "base/now.h"
 #include "queue/backlog/backlog_fields.h"
 #include "queue/topic/topic.h"
 
@@ -283,8 +285,53 @@ store_dir(const char *data_dir, enum store_kind kind)
         .sync_all = sync_all,
         .sync_names = sync_names,
         .space = space_of,
-        .ctx = {(void *)(uintptr_t)data_dir, kind},
+        .ctx = {.base = (void *)(uintptr_t)data_dir, .kind = kind},
     };
+}
+
+static enum status
+timed_read(struct store_location ctx,
+           struct segment_name name,
+           uint32_t offset,
+           uint32_t size_bytes,
+           uint8_t *out)
+{
+    io_watch_begin(ctx.watch, now_monotonic_ms());
+    enum status st = read_file(ctx, name, offset, size_bytes, out);
+    io_watch_end_read(ctx.watch, now_monotonic_ms());
+    return st;
+}
+
+static enum status
+timed_write(struct store_location ctx,
+            struct segment_name name,
+            uint32_t offset,
+            struct slice bytes)
+{
+    io_watch_begin(ctx.watch, now_monotonic_ms());
+    enum status st = write_file(ctx, name, offset, bytes);
+    io_watch_end(ctx.watch, now_monotonic_ms());
+    return st;
+}
+
+static enum status
+timed_sync(struct store_location ctx, struct segment_name name)
+{
+    io_watch_begin(ctx.watch, now_monotonic_ms());
+    enum status st = sync_file(ctx, name);
+    io_watch_end(ctx.watch, now_monotonic_ms());
+    return st;
+}
+
+struct store_files
+store_dir_timed(const char *data_dir, enum store_kind kind, struct io_watch *watch)
+{
+    struct store_files files = store_dir(data_dir, kind);
+    files.read = timed_read;
+    files.write = timed_write;
+    files.sync = timed_sync;
+    files.ctx.watch = watch;
+    return files;
 }
 
 bool

@@ -13,6 +13,12 @@
  * they are used. */
 struct store_files store_dir(const char *data_dir, enum store_kind kind);
 
+/* Like store_dir(), but times each read, write and fsync of a file with watch, which is borrowed.
+ * Only one thread may use the result. The other operations can take long on a healthy disk, so only
+ * STORAGE_STALLED_MS (replica/storage.h) applies to them. */
+struct store_files
+store_dir_timed(const char *data_dir, enum store_kind kind, struct io_watch *watch);
+
 /* Returns true if data_dir has the store's subdirectory. */
 bool store_dir_exists(const char *data_dir, enum store_kind kind);
 

@@ -3,6 +3,7 @@
 #include "store/disk/thread.h"
 
 #include "base/container/list.h"
+#include "base/io_watch.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/now.h"
@@ -27,6 +28,7 @@ struct store_thread {
     int wake_fd;
     struct mailbox jobs;
     struct mailbox done;
+    struct io_watch watch;
     atomic_bool is_stopping;
     void (*wakeup_cb)(void *ctx);
     void *wakeup_ctx;
@@ -75,7 +77,7 @@ static void *
 run(void *ctx)
 {
     struct store_thread *t = ctx;
-    const struct store_files files = store_dir(t->data_dir, t->kind);
+    const struct store_files files = store_dir_timed(t->data_dir, t->kind, &t->watch);
     const struct segment_store_callbacks callbacks = {return_cb, event_cb, t};
     struct segment_store *k = NULL;
     for (bool is_last = false; !is_last;) {
@@ -171,4 +173,10 @@ struct store_worker
 store_thread_worker(struct store_thread *t)
 {
     return (struct store_worker){post, collect_done, t, store_dir_exists(t->data_dir, t->kind)};
+}
+
+uint64_t
+store_thread_busy_ms(struct store_thread *t, uint64_t now_ms)
+{
+    return io_watch_check(&t->watch, now_ms);
 }

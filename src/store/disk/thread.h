@@ -1,5 +1,5 @@
 /* Runs one segment store of a data directory on its own thread. That thread shares only
- * two mailboxes with the core thread, and sleeps until the first job arrives. */
+ * two mailboxes and an io_watch with the core thread, and sleeps until the first job arrives. */
 #ifndef HF_STORE_DISK_THREAD_H
 #define HF_STORE_DISK_THREAD_H
 
@@ -21,5 +21,8 @@ void store_thread_close(struct store_thread *t);
 
 /* Returns the interface through which the core thread exchanges jobs with t. */
 struct store_worker store_thread_worker(struct store_thread *t);
+
+/* Returns the result of io_watch_check() for the store's file operations. Core thread only. */
+uint64_t store_thread_busy_ms(struct store_thread *t, uint64_t now_ms);
 
 #endif

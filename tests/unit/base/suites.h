@@ -17,6 +17,7 @@ Suite *suite_crc32c(void);
 Suite *suite_file(void);
 Suite *suite_heap(void);
 Suite *suite_histogram(void);
+Suite *suite_io_watch(void);
 Suite *suite_json(void);
 Suite *suite_json_differential(void);
 Suite *suite_json_number(void);

@@ -2,9 +2,11 @@
 #include "base/log.h"
 
 #include "base/log_limit.h"
+#include "base/log_relay.h"
 
 #include "suites.h"
 
+#include <fcntl.h>
 #include <pthread.h>
 #include <regex.h>
 #include <stdio.h>
@@ -266,6 +268,23 @@ START_TEST(flood_logs_one_line_and_a_suppressed_count)
 }
 END_TEST
 
+START_TEST(a_relay_keeps_a_bounded_number_of_lines_while_the_log_hangs)
+{
+    static char text[1 << 16];
+    ssize_t capacity = fcntl(ends[1], F_SETPIPE_SZ, (int)sizeof text);
+    ck_assert_int_eq(write(ends[1], text, sizeof text), capacity);
+    struct log_relay *relay = log_relay_new(ends[1]);
+    for (unsigned i = 0; i < LOG_RELAY_BYTES; i++)
+        log_relay_write(relay, slice_of("0123456789abcde\n", 16));
+    for (size_t left = sizeof text + LOG_RELAY_BYTES; left > 0; left -= 16)
+        if (read(ends[0], text, 16) != 16)
+            ck_abort();
+    ck_assert_str_eq(text, "0123456789abcde\n");
+    log_relay_free(relay);
+    ck_assert_str_eq(logged(), "");
+}
+END_TEST
+
 Suite *
 suite_log(void)
 {
@@ -290,6 +309,7 @@ suite_log(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     for (size_t i = 0; i < COUNT_OF(tests); i++)
         tcase_add_test(tcase, tests[i]);
+    tcase_add_test(tcase, a_relay_keeps_a_bounded_number_of_lines_while_the_log_hangs);
     suite_add_tcase(suite, tcase);
     return suite;
 }

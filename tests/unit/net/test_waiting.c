@@ -1,7 +1,13 @@
-/* Tests of connections while the node has no leader. */
+/* Tests of connections while the node has no leader or its core thread is blocked. */
 #include "client.h"
 #include "rig.h"
 #include "suites.h"
+
+#include "base/log.h"
+
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <unistd.h>
 
 static struct rig rig;
 static struct client client;
@@ -80,6 +86,46 @@ START_TEST(waiting_connections_are_evicted_at_the_connection_limit)
 }
 END_TEST
 
+static bool
+is_listening(uint16_t port)
+{
+    const struct sockaddr_in to = {
+        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    bool is_connected = connect(fd, (const struct sockaddr *)&to, sizeof to) == 0;
+    close(fd);
+    return is_connected;
+}
+
+START_TEST(a_blocked_core_disconnects_and_refuses_clients_even_if_the_log_hangs)
+{
+    static char filler[1 << 16];
+    struct client other;
+    int ends[2];
+    rig_close(&rig);
+    ck_assert_int_eq(pipe(ends), 0);
+    ssize_t capacity = fcntl(ends[1], F_SETPIPE_SZ, (int)sizeof filler);
+    log_init(ends[1], 0, LOG_ERROR);
+    rig_open(&rig, &(struct rig_options){.threads = 2});
+    client_login(&client, rig.port, "publisher");
+    client_login(&other, rig.port, "subscriber");
+    ck_assert_int_eq(write(ends[1], filler, sizeof filler), capacity);
+    log_set_level(LOG_DEBUG);
+
+    net_report_alive(rig.net);
+    client_expect_gone(&client);
+    client_expect_gone(&other);
+    ck_assert(!is_listening(rig.port) && !is_listening(rig.line_port));
+    rig_await_closed(&rig, 2);
+    client_free(&other);
+
+    ck_assert_int_eq(read(ends[0], filler, sizeof filler), capacity);
+    log_init(STDERR_FILENO, 0, LOG_ERROR);
+    AWAIT(
+        (net_report_alive(rig.net), is_listening(rig.port) && rig_counts(&rig).accepted_total > 2));
+}
+END_TEST
+
 Suite *
 suite_waiting(void)
 {
@@ -91,6 +137,7 @@ suite_waiting(void)
     tcase_add_test(t, a_waiting_connection_is_closed_after_the_timeout);
     tcase_add_test(t, an_open_connection_survives_the_loss_of_the_leader);
     tcase_add_test(t, waiting_connections_are_evicted_at_the_connection_limit);
+    tcase_add_test(t, a_blocked_core_disconnects_and_refuses_clients_even_if_the_log_hangs);
     suite_add_tcase(s, t);
     return s;
 }

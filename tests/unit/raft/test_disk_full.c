@@ -76,9 +76,30 @@ has_capacity_for(int fd)
            (int)reserve_files() <= reserve_files_kept;
 }
 
+/* While `timed_disk` is set, counts the system calls that run without their watch. */
+static struct disk *_Atomic timed_disk;
+static _Atomic int untimed_calls;
+
+static void
+check_timed(int fd)
+{
+    const struct disk *d = timed_disk;
+    if (d == NULL)
+        return;
+    enum disk_busy who = DISK_BUSY_STEP;
+    if (is_named(fd, ".seg"))
+        who = pthread_equal(pthread_self(), d->syncer.thread) ? DISK_BUSY_SYNCER : DISK_BUSY_WRITER;
+    else if (is_named(fd, "local.tmp"))
+        who = DISK_BUSY_SNAPSHOT;
+    else if (is_named(fd, "meta-1") || is_named(fd, "meta-2") || is_named(fd, "boot.tmp"))
+        who = DISK_BUSY_CORE;
+    untimed_calls += d->busy[who].since_ms == 0;
+}
+
 static ssize_t
 my_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 {
+    check_timed(fd);
     bool is_refused_marker = are_markers_full && count == 1 &&
                              iov->iov_len == DISK_RECORD_HEADER_BYTES && is_named(fd, ".seg");
     markers_refused += is_refused_marker;
@@ -103,6 +124,7 @@ my_fallocate(int fd, int mode, off_t offset, off_t size)
 static int
 my_fdatasync(int fd)
 {
+    check_timed(fd);
     if (is_sync_blocked && is_named(fd, ".seg"))
         for (syncs_blocked++; is_sync_blocked;)
             usleep(1000);
@@ -436,11 +458,11 @@ START_TEST(a_slow_sync_is_reported_during_and_after_the_sync)
     is_sync_blocked = true;
     diskrig_submit(&g, 10, true);
     diskrig_await(&g, syncs_blocked > 0);
-    sleep(1);
-    ck_assert_uint_ge(busy_ms(), 1000);
+    while (busy_ms() < 1000)
+        usleep(10000);
     is_sync_blocked = false;
-    while (g.disk->busy_since_us[DISK_BUSY_WRITER] != 0 ||
-           g.disk->busy_since_us[DISK_BUSY_SYNCER] != 0)
+    while (g.disk->busy[DISK_BUSY_WRITER].since_ms != 0 ||
+           g.disk->busy[DISK_BUSY_SYNCER].since_ms != 0)
         usleep(1000);
     ck_assert_uint_ge(busy_ms(), 1000);
     diskrig_await(&g, busy_ms() < 1000);
@@ -475,6 +497,23 @@ START_TEST(the_reserve_is_created_without_fallocate)
 }
 END_TEST
 
+START_TEST(entries_markers_segments_snapshots_and_metadata_are_timed)
+{
+    timed_disk = g.disk;
+    are_markers_full = true;
+    for (int i = 0; i < 4; i++)
+        diskrig_submit(&g, g.segment_bytes / 3, true);
+    diskrig_await(&g, markers_refused > 0);
+    diskrig_snapshot(&g, 1000);
+    ck_assert_int_eq(disk_write_meta(g.disk), ST_OK);
+    ck_assert_int_eq(disk_write_boot(g.disk), ST_OK);
+    timed_disk = NULL;
+    ck_assert_int_eq(untimed_calls, 0);
+    g.disk->busy[DISK_BUSY_CORE].longest_ms = 3000;
+    ck_assert_uint_ge(busy_ms(), 3000);
+}
+END_TEST
+
 Suite *
 suite_disk_full(void)
 {
@@ -498,6 +537,7 @@ suite_disk_full(void)
     tcase_add_test(t, a_slow_sync_is_reported_during_and_after_the_sync);
     tcase_add_test(t, a_reserve_file_of_the_wrong_size_is_recreated);
     tcase_add_test(t, the_reserve_is_created_without_fallocate);
+    tcase_add_test(t, entries_markers_segments_snapshots_and_metadata_are_timed);
     suite_add_tcase(s, t);
     return s;
 }

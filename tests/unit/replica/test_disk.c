@@ -105,6 +105,26 @@ START_TEST(a_requested_snapshot_waits_until_its_index_is_applied)
 }
 END_TEST
 
+/* Each leader finds its disk slow, as happens if backlog reads are slow on all nodes. */
+START_TEST(leadership_settles_if_every_leader_is_slow_until_one_hangs)
+{
+    struct three t;
+    unsigned changes = 0;
+    three_start(&t);
+    for (int secs = 0; secs < 120; secs++) {
+        struct three_node *leader = three_leader(&t);
+        leader->disk.health.busy_ms = 1500;
+        three_run(&t, 1000);
+        changes += three_leader(&t) != leader;
+        leader->disk.health.busy_ms = 0;
+    }
+    ck_assert_uint_eq(changes, 2);
+    three_leader(&t)->disk.health.busy_ms = 10000;
+    ck_assert_uint_eq(leader_changes(&t, 3000, three_leader(&t)->id), 1);
+    three_end(&t);
+}
+END_TEST
+
 Suite *
 replica_disk_suite(void)
 {
@@ -115,6 +135,7 @@ replica_disk_suite(void)
     tcase_add_test(t, a_leader_with_a_slow_disk_transfers_leadership_and_is_avoided);
     tcase_add_test(t, a_requested_snapshot_is_taken_once_regardless_of_the_log_size);
     tcase_add_test(t, a_requested_snapshot_waits_until_its_index_is_applied);
+    tcase_add_test(t, leadership_settles_if_every_leader_is_slow_until_one_hangs);
     suite_add_tcase(s, t);
     return s;
 }

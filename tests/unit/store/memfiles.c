@@ -192,7 +192,7 @@ memfiles_table(struct memfiles *m)
         .sync_all = sync_all,
         .sync_names = sync_names,
         .space = disk_space,
-        .ctx = {m, m->kind},
+        .ctx = {.base = m, .kind = m->kind},
     };
 }
 

@@ -1,0 +1,54 @@
+/* Times file operations without locks. An operation publishes its duration before it clears its
+ * start, and a check reads them in the opposite order, so no operation is missed. */
+#include "base/io_watch.h"
+
+#include "base/minmax.h"
+
+#include <stdatomic.h>
+
+void
+io_watch_begin(struct io_watch *w, uint64_t now_ms)
+{
+    atomic_store(&w->since_ms, now_ms);
+}
+
+void
+io_watch_end(struct io_watch *w, uint64_t now_ms)
+{
+    uint64_t took_ms = now_ms - atomic_load(&w->since_ms);
+    if (took_ms > atomic_load(&w->longest_ms))
+        atomic_store(&w->longest_ms, took_ms);
+    atomic_store(&w->since_ms, 0);
+}
+
+void
+io_watch_end_read(struct io_watch *w, uint64_t now_ms)
+{
+    uint64_t took_ms = now_ms - atomic_load(&w->since_ms);
+    io_watch_end(w, now_ms);
+    if (took_ms >= IO_WATCH_READ_MS) {
+        w->reads++;
+        w->reads_ms += min_u64(took_ms, IO_WATCH_GAP_MS);
+        if (w->reads < IO_WATCH_RUN_READS || w->reads_ms < IO_WATCH_RUN_MS)
+            return;
+        atomic_store(&w->run_ms, w->reads_ms);
+    }
+    w->reads = w->reads_ms = 0;
+}
+
+uint64_t
+io_watch_check(struct io_watch *w, uint64_t now_ms)
+{
+    uint64_t max_ms = w->running_ms + min_u64(excess_u64(now_ms, w->checked_ms), IO_WATCH_GAP_MS);
+    uint64_t since_ms = atomic_load(&w->since_ms);
+    uint64_t ended_ms = min_u64(atomic_exchange(&w->longest_ms, 0), max_ms);
+    w->checked_ms = now_ms;
+    w->running_ms = since_ms == 0 ? 0 : min_u64(excess_u64(now_ms, since_ms), max_ms);
+    return max_u64(max_u64(w->running_ms, ended_ms), atomic_exchange(&w->run_ms, 0));
+}
+
+uint64_t
+io_watch_check_own(struct io_watch *w)
+{
+    return atomic_exchange(&w->longest_ms, 0);
+}

@@ -1,0 +1,56 @@
+/* Watches the core thread from the thread that accepts connections.
+ *
+ * The watchdog counts its own checks instead of measuring time, so a pause of the whole process
+ * counts only once. To clients, a blocked node looks like a killed one: connections end without a
+ * reply, because pending requests may still take effect, and the ports refuse new connections. */
+#include "net/watchdog.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "net/conn/conn_steps.h"
+#include "net/listen.h"
+#include "net/route.h"
+
+static void
+on_blocked(struct worker *w)
+{
+    acceptor_refuse(w->acceptor);
+    /* These messages follow the connections that were accepted but not yet passed on. */
+    for (unsigned i = 0; i < w->shared->worker_count; i++) {
+        struct worker_control *control = mem_calloc(1, sizeof *control);
+        control->kind = CONTROL_BLOCKED;
+        mail_list_add(&w->hand_out[i], &control->mail);
+    }
+    log_event(LOG_WARN, "loop.blocked", "consequence=%s",
+              log_quote("clients are disconnected and refused until the core thread continues"));
+}
+
+static void
+on_check(struct timer *timer)
+{
+    struct worker *w = CONTAINER_OF(timer, struct worker, watchdog_timer);
+    timers_set(&w->timers, timer, worker_now_ms(w) + WATCHDOG_CHECK_MS);
+    if (atomic_exchange(&w->shared->is_core_alive, false)) {
+        if (w->missed_checks >= WATCHDOG_CHECKS) {
+            acceptor_resume(w->acceptor);
+            log_event(LOG_INFO, "loop.unblocked", "");
+        }
+        w->missed_checks = 0;
+    } else if (++w->missed_checks == WATCHDOG_CHECKS) {
+        on_blocked(w);
+    }
+}
+
+void
+watchdog_start(struct worker *w)
+{
+    w->watchdog_timer.cb = on_check;
+    on_check(&w->watchdog_timer);
+}
+
+void
+watchdog_disconnect(struct worker *w)
+{
+    conn_drop_all(w, "the core thread is blocked");
+    route_close_waiting(w);
+}
