@@ -1,0 +1,157 @@
+#!/usr/bin/env node
+// The slow-disk drill, whose script mounts WORK/disk2. Each scenario has a new cluster, which node 2 leads.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Connection } from "../../e2e/lib/amqp.mjs";
+import { Cluster, sleep, until } from "../../e2e/lib/harness.mjs";
+import { HttpConnection, sqsRequest } from "../../e2e/lib/sqs_smq.mjs";
+
+const [work, ...wanted] = process.argv.slice(2);
+const disk = join(work, "disk2");
+assert.notEqual(statSync(disk).dev, statSync(work).dev, "the drill freezes only its own file system");
+process.env.LD_PRELOAD = join(work, "slowsync.so");
+
+let cluster;
+const up = async (set) => (cluster = await Cluster.up({ set: { "election-timeout-ms": 1000, ...set } }));
+const inNode = (id, name) => join(cluster.dir, `node${id}`, name);
+const slow = (call, rule) => writeFileSync(inNode(2, `${call}-ms`), rule);
+const logOf = (id) => readFileSync(inNode(id, "log"), "utf8");
+
+/** Publishes `count` messages, with at most `window` of them unconfirmed. */
+async function publish(client, count = 1, bytes = 10, window = 1) {
+  const message = { body: "x".repeat(bytes), durability: 2 };
+  for (let i = 0; i < count + window; i++) {
+    if (i >= window) assert.equal((await client.reply()).status, "Success.");
+    if (i < count) client.send(message);
+  }
+}
+
+async function consume() {
+  const subscriber = await cluster.subscriber(100);
+  subscriber.socket.on("message", () => {
+    for (const { id, body } of subscriber.frames.splice(0)) if (body) subscriber.send({ id, ack: 1 });
+  });
+}
+
+async function frozen(name, set) {
+  await up({ "data-dir": join(work, "disk{id}", name), ...set });
+  const node = cluster.info.nodes[1];
+  const ready = async () => (await fetch(`${node.metrics}/readyz`)).status;
+  cluster.ctl(2, "queue", "create", "empty");
+  const [near, far] = [await cluster.publisher({ node: 1 }), await cluster.publisher()];
+  const amqp = await Connection.open(node.amqp);
+  const admin = await HttpConnection.open(node.admin, { ca: cluster.ca });
+  const receive = { QueueUrl: `${node.sqs}/000000000000/empty`, WaitTimeSeconds: 20 };
+  const poll = HttpConnection.once(node.sqs, sqsRequest(cluster.info.access_key, "ReceiveMessage", receive));
+  let ms;
+  try {
+    execFileSync("fsfreeze", ["-f", disk]);
+    const began = Date.now();
+    await publish(far);
+    await Promise.race([Promise.all([near.closed, amqp.ended(), admin.closed, poll]), sleep(10000)]);
+    ms = Date.now() - began;
+    assert.ok(ms <= 5000, `clients were still connected after ${ms} ms`);
+    assert.equal((await poll).status, 0);
+    for (const url of [node.url, node.amqp, node.amqps, node.sqs, node.admin])
+      await assert.rejects(HttpConnection.open(url), /ECONNREFUSED/);
+    assert.equal(await ready(), 503);
+    await publish(far);
+  } finally {
+    execFileSync("fsfreeze", ["-u", disk]);
+  }
+  await until(async () => (await ready()) === 200);
+  await publish(await until(() => cluster.publisher({ node: 1 })));
+  return `disconnected after ${ms} ms`;
+}
+
+async function leadershipMoves() {
+  await until(() => /event=leader\.transfer .*reason=disk_slow/.test(logOf(2)));
+  const leader = await cluster.waitLeader(2);
+  assert.ok(cluster.ctl(leader, "cluster", "status").peers.find(({ id }) => id === 2).disk_slow);
+  return logOf(2).match(/disk\.slow (busy_ms=\d+)/)[1];
+}
+
+async function slowWrites(call, rule, count, set) {
+  await up(set);
+  const publisher = await cluster.publisher();
+  slow(call, rule);
+  await publish(publisher, count, 30000, 4);
+  return leadershipMoves();
+}
+
+async function slowerFsync(ms) {
+  await up({ "snapshot-min-bytes": 16 << 20 });
+  await consume();
+  slow("sync", `${ms} log/`);
+  await publish(await cluster.publisher(), 6000, 30000, 4);
+  const [normal, slower] = [1, 2].map((id) => ({
+    snapshots: logOf(id).split("snapshot.begun").length - 1,
+    segments: readdirSync(inNode(id, "data/log")).length,
+  }));
+  const figures = JSON.stringify({ normal, slower });
+  assert.ok(slower.snapshots >= normal.snapshots - 2 && slower.segments <= normal.segments + 2, figures);
+  return figures;
+}
+
+const PAGED = { "resident-bytes": 1 << 20 };
+const scenarios = {
+  frozen: () => frozen("plain"),
+  "frozen-log": () => frozen("logged", { "log-file": join(work, "disk{id}", "log"), "log-level": "debug" }),
+  async paused() {
+    await up();
+    const client = await cluster.publisher({ node: 1 });
+    for (const pid of cluster.pids()) process.kill(pid, "SIGSTOP");
+    await sleep(5000);
+    for (const pid of cluster.pids()) process.kill(pid, "SIGCONT");
+    await sleep(1000);
+    await publish(client);
+    for (const id of [1, 2, 3]) assert.doesNotMatch(logOf(id), /loop\.blocked|disk\.slow/);
+    return "still connected";
+  },
+  marker: () => slowWrites("single", "3000 log/0", 1),
+  snapshot: () => slowWrites("sync", "2000 snapshots/", 100, { "snapshot-min-bytes": 1 << 20 }),
+  "backlog-write": () => slowWrites("write", "1200 backlog/", 100, PAGED),
+  async "backlog-read"() {
+    await up(PAGED);
+    await publish(await cluster.publisher(), 700, 30000, 8);
+    slow("read", "300 backlog/");
+    await consume();
+    return leadershipMoves();
+  },
+  async archive() {
+    await up();
+    cluster.ctl(2, "topic", "create", "news");
+    const sender = await (await Connection.open(cluster.info.nodes[0].amqp)).sender("news", "topics");
+    slow("write", "2000 archive/");
+    await sender.send({ body: "x", durable: true });
+    return leadershipMoves();
+  },
+  async metadata() {
+    await up();
+    slow("sync", "1200 meta-1");
+    await cluster.leadBy(1);
+    return until(() => logOf(2).match(/disk\.slow (busy_ms=\d+)/)?.[1]);
+  },
+  "slower-fsync": () => slowerFsync(20),
+  // On a busy machine, the other nodes are not always faster than 20 ms.
+  "much-slower-fsync": () => slowerFsync(250),
+};
+
+const names = wanted.length > 0 ? wanted : Object.keys(scenarios);
+let failed = 0;
+for (const name of names) {
+  try {
+    console.log(`ok: ${name}: ${await scenarios[name]()}`);
+  } catch (error) {
+    failed++;
+    console.log(`FAILED: ${name}: ${error.stack}`);
+  }
+  if (!cluster) continue;
+  for (const call of ["sync", "read", "write", "single"]) rmSync(inNode(2, `${call}-ms`), { force: true });
+  cluster.down();
+  cluster = undefined;
+}
+console.log(`${names.length - failed} passed, ${failed} failed`);
+process.exit(failed ? 1 : 0);
