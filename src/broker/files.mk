@@ -14,6 +14,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/reads.c src/broker/reads.h \
 	src/broker/reply_log.c src/broker/reply_log.h \
 	src/broker/segments.h \
+	src/broker/time_lag.c src/broker/time_lag.h \
 	src/broker/timer.c src/broker/timer.h src/broker/timers.def \
 	src/broker/work.c src/broker/work.h \
 	src/broker/admin/admin.c src/broker/admin/admin.h \

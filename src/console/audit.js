@@ -24,6 +24,7 @@ const ACTION_TEXTS = {
   "cluster.add": ({ node }) => `added node ${node}`,
   "cluster.invite": ({ node }) => `invited node ${node}`,
   "cluster.remove": ({ node }) => `removed node ${node}`,
+  "cluster.step_time": () => "stepped cluster time forward",
   "cluster.format_version": (details) => `raised the format version to ${details.format_version}`,
   "dlq.purge": (details) => `deleted ${count(details.count, "dead letter")} from`,
   "dlq.redrive": (details) => `redrove ${count(details.count, "dead letter")} from`,

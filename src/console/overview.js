@@ -57,13 +57,32 @@ function redundancy(nodes) {
   return `The cluster tolerates the failure of ${count(spare, "node")}.`;
 }
 
+/** What happened to the previous leader, by the reason in the event cluster.leader. */
+const LEADER_REASONS = {
+  start: () => "after a restart",
+  silent: (old) => `because ${old} stopped responding`,
+  connection_lost: (old) => `because the connection to ${old} was lost`,
+  quorum_lost: () => "after it had lost its quorum",
+  operator: () => "at an operator's request",
+  shutdown: (old) => `because ${old} shut down`,
+  removal: (old) => `because ${old} was being removed`,
+  disk_slow: (old) => `because the disk of ${old} was slow`,
+  disk_full: (old) => `because the disk of ${old} was full`,
+  segments_missing: (old) => `because ${old} lacked backlog files`,
+};
+
+function leaderChangeItem({ at_ms: at, details: { node, previous, reason } }) {
+  const why = LEADER_REASONS[reason]?.(`node ${previous}`) ?? `(${reason})`;
+  return h("li", h("b", `Node ${node}`), ` became the leader ${why}`, h("small", ago(at)));
+}
+
 export function overviewScreen() {
   const queues = queueTable({ isBrief: true });
   const problems = problemList();
 
   function view() {
     const { overview } = connection;
-    const { nodes, recent, leader, total } = overview;
+    const { nodes, recent, leader, total, leader_changes: leaderChanges } = overview;
     const tasks = overview.tasks.filter(isRecent);
     const eventItem = (event) =>
       h("li", h("b", actor(event)), ` ${describeAction(event)}`, h("small", ago(event.at_ms)));
@@ -87,6 +106,8 @@ export function overviewScreen() {
           ),
         recent?.length > 0 &&
           section("Recent changes", h("a", { href: route("audit") }, "Audit"), h("ul.recent", recent.map(eventItem))),
+        leaderChanges?.length > 0 &&
+          section("Leader changes", null, h("ul.recent", leaderChanges.map(leaderChangeItem))),
       ),
     );
   }

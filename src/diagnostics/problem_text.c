@@ -147,6 +147,12 @@ time_skew(struct problem_text *s, const struct problem_subject *of)
     int64_t skew_ms = of->cluster->time_skew_ms;
     bytes_printf(&s->text, "Cluster time is %s %s the clocks of a majority of the nodes.",
                  duration((uint64_t)llabs(skew_ms)).text, skew_ms > 0 ? "ahead of" : "behind");
+    if (skew_ms < 0 && of->cluster->time_lag_ms != 0) {
+        bytes_put_text(&s->cause, "The cluster started with a slow clock. Cluster time stays "
+                                  "behind, so that no delay or retention period ends early.");
+        advise(s, of, "If they may end that much earlier, run 'holdfastctl cluster step-time'.");
+        return;
+    }
     if (skew_ms > 0)
         bytes_printf(&s->cause,
                      "Cluster time cannot move backwards, so it runs at half speed for about "

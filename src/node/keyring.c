@@ -3,6 +3,10 @@
 #include "node/keyring.h"
 
 #include "base/log.h"
+#include "base/minmax.h"
+
+/* A smaller change of the measured lag does not cause a new copy. */
+#define LAG_JITTER_MS 100
 
 void
 keyring_init(struct keyring *k)
@@ -13,6 +17,7 @@ keyring_init(struct keyring *k)
     k->has_logged_suspension = false;
     /* A newly created replicated state also has no keys and an access_version of 0. */
     k->version = 0;
+    k->time_lag_ms = 0;
 }
 
 void
@@ -37,6 +42,28 @@ log_suspension(struct keyring *k, bool is_suspended)
     k->has_logged_suspension = is_suspended;
 }
 
+void
+keyring_set_time_lag(struct keyring *k, uint64_t lag_ms)
+{
+    if (max_u64(lag_ms, k->time_lag_ms) - min_u64(lag_ms, k->time_lag_ms) <= LAG_JITTER_MS)
+        return;
+    k->time_lag_ms = lag_ms;
+    k->version = UINT64_MAX;
+}
+
+/* Returns the access keys, with their grace periods converted from cluster time to the wall clock. */
+static struct access_keys *
+copy_keys(const struct keyring *k, const struct state *s, uint64_t wall_ms)
+{
+    struct access_keys *set = access_keys_of(s, excess_u64(wall_ms, k->time_lag_ms));
+    if (set->expires_ms != UINT64_MAX)
+        set->expires_ms += k->time_lag_ms;
+    for (uint32_t i = 0; i < set->count; i++)
+        if (set->keys[i].until_ms != 0)
+            set->keys[i].until_ms += k->time_lag_ms;
+    return set;
+}
+
 bool
 keyring_sync(
     struct keyring *k, const struct state *s, uint64_t wall_ms, bool may_be_old, bool is_suspended)
@@ -48,7 +75,7 @@ keyring_sync(
              wall_ms < k->keys->expires_ms)
         return false;
     k->version = s->access_version;
-    struct access_keys *fresh = is_suspended ? access_keys_new(0) : access_keys_of(s, wall_ms);
+    struct access_keys *fresh = is_suspended ? access_keys_new(0) : copy_keys(k, s, wall_ms);
     fresh->may_be_old = may_be_old;
     fresh->is_suspended = is_suspended;
     (void)pthread_mutex_lock(&k->lock);

@@ -189,6 +189,15 @@ state_raise_format_version(struct state *s, uint32_t version)
 }
 
 void
+state_set_time_lag(struct state *s, uint64_t lag_ms)
+{
+    struct undo_record *undo = undo_log_add(s, UNDO_TIME_LAG);
+    if (undo != NULL)
+        undo->time_lag.old_ms = s->time_lag_ms;
+    s->time_lag_ms = lag_ms;
+}
+
+void
 state_epoch(struct state *s, uint64_t leader, uint64_t now_ms)
 {
     struct undo_record *undo = undo_log_add(s, UNDO_EPOCH);

@@ -88,7 +88,9 @@ enum events_list {
     X(EVENT_KEY_EXPORT, "key.export", EVENTS_AUDIT) \
     X(EVENT_DELETE, "msg.delete", EVENTS_AUDIT) \
     X(EVENT_SKIP, "subscription.skip", EVENTS_AUDIT) \
-    X(EVENT_EXPIRED, "msg.expired", EVENTS_NOTIFICATIONS)
+    X(EVENT_EXPIRED, "msg.expired", EVENTS_NOTIFICATIONS) \
+    X(EVENT_STEP_TIME, "cluster.step_time", EVENTS_AUDIT) \
+    X(EVENT_LEADER, "cluster.leader", EVENTS_NOTIFICATIONS)
 
 enum event_action {
 #define X(constant, name, lists) constant,

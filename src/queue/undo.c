@@ -241,6 +241,7 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_ROW:
     case UNDO_EPOCH:
     case UNDO_FORMAT_VERSION:
+    case UNDO_TIME_LAG:
     case UNDO_MSG_HISTORY:
         break;
     }
@@ -386,6 +387,9 @@ undo_one(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_FORMAT_VERSION:
         s->format_version = undo->format_version.old;
+        break;
+    case UNDO_TIME_LAG:
+        s->time_lag_ms = undo->time_lag.old_ms;
         break;
     case UNDO_TEXT:
         msg_history_undo_text(s, undo->text.message, undo->text.old);

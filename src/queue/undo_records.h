@@ -35,6 +35,7 @@ enum undo_kind {
     UNDO_TRIM, /* Stats history rows were sealed or trimmed. */
     UNDO_EPOCH,
     UNDO_FORMAT_VERSION,
+    UNDO_TIME_LAG,
     UNDO_MSG_HISTORY,  /* An event was added to a message history. */
     UNDO_TEXT,         /* A message's failure reason changed. */
     UNDO_ACCESS,       /* An access key was created, replaced or deleted. */
@@ -123,6 +124,9 @@ struct undo_record {
         struct {
             uint32_t old;
         } format_version;
+        struct {
+            uint64_t old_ms;
+        } time_lag;
         /* The added or removed event. The undo record borrows it for UNDO_EVENT_NEW and
          * owns it for UNDO_EVENT_GONE. */
         struct stored_event *event;

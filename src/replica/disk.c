@@ -18,14 +18,15 @@
 #define MOVE_RETRY_MS     5000
 
 static void
-move(struct replica *r, uint64_t target, const char *reason)
+move(struct replica *r, uint64_t target, enum leader_reason reason)
 {
     char fields[96];
     r->move_at_ms = r->now_ms + MOVE_RETRY_MS;
-    if (replica_transfer(r, target, r->now_ms) != ST_OK)
+    if (replica_transfer_for(r, reason, target, r->now_ms) != ST_OK)
         return;
     (void)snprintf(fields, sizeof fields, "term=%llu to=%llu reason=%s",
-                   (unsigned long long)r->term, (unsigned long long)target, reason);
+                   (unsigned long long)r->term, (unsigned long long)target,
+                   leader_reason_name(reason));
     r->callbacks.event_cb(r->callbacks.ctx, "leader.transfer", fields);
 }
 
@@ -61,9 +62,9 @@ replica_watch_disk(struct replica *r)
         return;
     uint64_t target = rlog_better_leader(r->rlog);
     if (target != 0)
-        move(r, target, rlog_is_full(r->rlog) ? "disk_full" : "disk_slow");
+        move(r, target, rlog_is_full(r->rlog) ? LEADER_DISK_FULL : LEADER_DISK_SLOW);
     else if (r->stores[STORE_BACKLOG].is_active && (target = storage_better_leader(r)) != 0)
-        move(r, target, "segments_missing");
+        move(r, target, LEADER_SEGMENTS_MISSING);
 }
 
 void

@@ -58,6 +58,7 @@ struct replica {
     struct snapshotter snapshotter;
     struct restore restore;
     struct transfer transfer;
+    struct leader_change leader_change;
     struct cluster_clock time;
     struct consistency consistency;
     struct storage stores[STORE_KINDS];
@@ -71,6 +72,7 @@ struct replica {
     /* The value of rlog_members_generation() when the voters were last copied to the
      * cluster clock. */
     uint64_t voters_version;
+    uint64_t step_time_at_ms; /* When the leader next tries to remove the lag of cluster time. */
     uint64_t last_iteration_ms;
     uint64_t term;
     uint64_t leader;
@@ -191,6 +193,8 @@ bool replica_is_snapshot_due(const struct replica *r);
 /* Advances the cluster clock to r->now_ms, logs its events, and sends the periodic time
  * frames. wall_ms is this node's UNIX time. */
 void replica_tick_clock(struct replica *r, uint64_t wall_ms);
+/* Replicates the cluster clock's lag if it has changed. Serving leader only. */
+void replica_store_time_lag(struct replica *r);
 /* Compares this node's applied hash with those of its peers, and calls fatal_cb if this
  * node must stop (consistency.h). Also sends the hash to the peers periodically. Call
  * it at the end of each event loop iteration. */

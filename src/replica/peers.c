@@ -1,6 +1,8 @@
 /* Routes frames from peers, and exchanges clock readings and applied hashes with
  * them. */
+#include "base/minmax.h"
 #include "broker/broker.h"
+#include "broker/time_lag.h"
 #include "raft/rlog.h"
 #include "raft/wire.h"
 #include "replica/internal.h"
@@ -29,16 +31,65 @@ update_voters(struct replica *r)
     cluster_clock_set_voters(&r->time, &members);
 }
 
+static void
+log_clock_event(struct replica *r, struct clock_event event)
+{
+    char fields[32];
+    (void)snprintf(fields, sizeof fields, "skew_ms=%lld", (long long)event.skew_ms);
+    r->callbacks.event_cb(r->callbacks.ctx, event.name, fields);
+}
+
+void
+replica_store_time_lag(struct replica *r)
+{
+    if (r->time.lag_ms != r->state->time_lag_ms)
+        broker_set_time_lag(r->broker, r->time.lag_ms);
+}
+
+uint64_t
+replica_time_lag_ms(const struct replica *r)
+{
+    if (r->time.lag_ms == 0)
+        return 0;
+    int64_t skew_ms = cluster_clock_node_skew_ms(&r->time, r->now_ms);
+    return skew_ms > 0 ? min_u64(r->time.lag_ms, (uint64_t)skew_ms) : 0;
+}
+
+uint64_t
+replica_step_time(struct replica *r)
+{
+    uint64_t step_ms = cluster_clock_remove_lag(&r->time, r->now_ms);
+    if (step_ms == 0)
+        return 0;
+    log_clock_event(r, (struct clock_event){"clock.stepped", -(int64_t)step_ms});
+    replica_store_time_lag(r);
+    r->time.sent_ms = 0;
+    return step_ms;
+}
+
+/* Replicates a reduced lag, and removes the lag if that is harmless. */
+static void
+watch_time_lag(struct replica *r)
+{
+    if (replica_is_transferring(r))
+        return;
+    replica_store_time_lag(r);
+    if (r->now_ms < r->step_time_at_ms || cluster_clock_confirmed_lag_ms(&r->time, r->now_ms) == 0)
+        return;
+    r->step_time_at_ms = r->now_ms + CLUSTER_CLOCK_EVERY_MS;
+    if (broker_may_step_time(r->broker))
+        (void)replica_step_time(r);
+}
+
 void
 replica_tick_clock(struct replica *r, uint64_t wall_ms)
 {
     update_voters(r);
     struct clock_event event = cluster_clock_tick(&r->time, r->now_ms, wall_ms);
-    if (event.name != NULL) {
-        char fields[32];
-        (void)snprintf(fields, sizeof fields, "skew_ms=%lld", (long long)event.skew_ms);
-        r->callbacks.event_cb(r->callbacks.ctx, event.name, fields);
-    }
+    if (event.name != NULL)
+        log_clock_event(r, event);
+    if (r->phase == PHASE_LEADING && (r->time.lag_ms != 0 || r->state->time_lag_ms != 0))
+        watch_time_lag(r);
     if (r->time.sent_ms != 0 && r->now_ms - r->time.sent_ms < CLUSTER_CLOCK_EVERY_MS)
         return;
     r->time.sent_ms = r->now_ms;
@@ -138,6 +189,8 @@ replica_receive(struct replica *r, uint64_t peer, uint8_t kind, struct blob *bod
         return cluster_clock_receive(&r->time, peer, blob_slice(body), now_ms);
     if (kind == CONSISTENCY_FRAME)
         return consistency_receive(&r->consistency, peer, blob_slice(body));
+    if (kind == LEADER_CHANGE_FRAME)
+        return leader_change_receive(r, blob_slice(body));
     if (kind == ARCHIVE_FRAME)
         return storage_receive(r, STORE_ARCHIVE, peer, body);
     if (kind == BACKLOG_FRAME)

@@ -91,11 +91,13 @@ try_epoch(struct replica *r)
         return;
     if (!cluster_clock_can_lead(&r->time, r->now_ms))
         return;
+    cluster_clock_restore_lag(&r->time, r->state->time_lag_ms);
     entry_begin(&entry,
                 cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms + 1, r->now_ms));
     entry_add(&entry, &record);
     struct blob *payload = blob_copy(slice_of(entry.data, entry.size));
     bytes_fini(&entry);
+    r->leader_change.previous = r->state->epoch_leader;
     enter(r, PHASE_CLAIMED);
     if (rlog_submit(r->rlog, payload, false, &r->epoch_index) != ST_OK) {
         if (r->phase == PHASE_CLAIMED)
@@ -116,9 +118,12 @@ begin_leading(struct replica *r)
     r->last_iteration_ms = r->now_ms;
     broker_lead(r->broker, r->now_ms,
                 cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms, r->now_ms));
+    /* The lag must precede every decision of this leader in the log. */
+    replica_store_time_lag(r);
     /* Make the next iteration send the new cluster time to the peers. */
     r->time.sent_ms = 0;
     replica_event(r, "leader.serving", r->last_applied);
+    leader_change_report(r);
     serving_begin_epoch(r);
     send_route(r);
 }
@@ -185,6 +190,8 @@ role_cb(void *ctx, enum rlog_role role, uint64_t term, uint64_t leader)
 {
     struct replica *r = ctx;
     bool was_leader = r->role == RLOG_LEADER && r->term == term;
+    if (r->leader != 0 && (leader != r->leader || term != r->term))
+        leader_change_note_loss(r);
     if (term != r->term)
         r->has_own_term = false;
     r->term = term;
@@ -235,6 +242,7 @@ replica_open(const struct replica_options *options,
     r->time.id = r->id;
     r->time.wall = (struct clock_sample){own_wall_ms, now_ms};
     r->role = RLOG_FOLLOWER;
+    r->leader_change.reason = LEADER_START;
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
         r->stores[kind] = (struct storage){.kind = kind, .worker = options->stores[kind]};
     r->state = state_new();
@@ -360,7 +368,15 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
 enum status
 replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms)
 {
+    return replica_transfer_for(r, LEADER_OPERATOR, target, now_ms);
+}
+
+enum status
+replica_transfer_for(struct replica *r, enum leader_reason reason, uint64_t target, uint64_t now_ms)
+{
     uint64_t dropped = 0;
+    if (!replica_is_transferring(r) && rlog_can_transfer(r->rlog, target) == ST_OK)
+        leader_change_announce(r, reason);
     if (r->phase != PHASE_LEADING)
         return rlog_transfer(r->rlog, target, now_ms);
     enum status st = transfer_begin(&r->transfer, r->rlog, r->broker, target, &dropped);
@@ -447,9 +463,12 @@ replica_end_iteration(struct replica *r, uint64_t now_ms)
         /* The broker has a finite number of batches per iteration, which bounds this
          * loop. */
         ;
-    if (r->phase == PHASE_LEADING)
+    if (r->phase == PHASE_LEADING && replica_is_transferring(r)) {
         transfer_advance(&r->transfer, r->rlog, r->broker,
                          !r->has_waiting && broker_is_settled(r->broker), now_ms);
+        if (r->phase == PHASE_LEADING && !replica_is_transferring(r))
+            leader_change_announce(r, LEADER_NO_REASON);
+    }
     try_epoch(r);
     replica_continue_restoring(r);
     work_start(r->broker, WORK_SNAPSHOT, "snapshot");

@@ -63,7 +63,7 @@ node_shutdown_step(struct node *n, uint64_t now_ms)
     bool may_transfer = is_leading && s.log.peer_count > 0 && now_ms < n->stop_until_ms &&
                         n->stop_term_count <= TRANSFER_TERMS_MAX;
     if (may_transfer && !s.log.is_transferring && !replica_is_transferring(n->replica)) {
-        enum status st = replica_transfer(n->replica, 0, now_ms);
+        enum status st = replica_transfer_for(n->replica, LEADER_SHUTDOWN, 0, now_ms);
         (void)st; /* The next iteration retries a failed transfer. */
     }
     if (n->drain_until_ms != 0) {

@@ -611,6 +611,7 @@ describe("the console", () => {
     await cluster.command("kill", String(leader));
     await tab.sees(new RegExp(`Node ${leader} unreachable.* If one more node fails`));
     await tab.sees(new RegExp(`need attention Node ${leader}: .* Paused 11 queues: `));
+    await tab.sees(`became the leader because the connection to node ${leader} was lost`);
     const fifthQueue = await page.getByRole("table", { name: "Queues" }).getByRole("row").nth(5).boundingBox();
     assert.ok(fifthQueue.y + fifthQueue.height < page.viewportSize().height, "The queues are on the first screen.");
     await tab.examine("node-down");

@@ -444,6 +444,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return fit_row(fit, &record->usage.at_secs);
     case RECORD_NOOP:
     case RECORD_EPOCH:
+    case RECORD_TIME_LAG:
     case RECORD_FORMAT_VERSION:
     case RECORD_EVENT:
     case RECORD_LOGGED_REPLIES:
@@ -468,7 +469,8 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
 bool
 fit_record(struct fit *fit, struct record *record)
 {
-    if (record->type == RECORD_NOOP || record->type == RECORD_EPOCH)
+    if (record->type == RECORD_NOOP || record->type == RECORD_EPOCH ||
+        record->type == RECORD_TIME_LAG)
         return true;
     if (record->type == RECORD_FORMAT_VERSION) {
         record->format_version = FORMAT_VERSION_CURRENT;

@@ -120,6 +120,9 @@ enum broken {
     BROKEN_CLOCK_SLOW,
     BROKEN_CLOCK_BACK,
     BROKEN_CLOCK_RESTART,
+    BROKEN_CLOCK_LAG,
+    BROKEN_CLOCK_LAG_FAILOVER,
+    BROKEN_CLOCK_LAG_KEPT,
 
     BROKEN_FILTER, /* The topic mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_RESTAMP,

@@ -273,6 +273,9 @@ struct sim_node {
     uint32_t retried_seq; /* The gateway's last request number at its previous failover. */
 };
 
+/* A clock counts as correct if its offset is between 0 and this value. */
+#define SIM_CLOCK_SPREAD_MS 3000
+
 /* The state of checker_clock.c. An offset is a clock's time minus the true time. */
 struct sim_clock_check {
     int64_t min_skew_ms; /* The smallest offset that any wall clock has had. */
@@ -280,9 +283,14 @@ struct sim_clock_check {
     int64_t max_offset_ms;
     /* Since when the leader and the voters have been undisturbed. */
     uint64_t stable_us;
-    uint64_t stable_epoch;    /* The leader epoch at stable_us. */
-    uint64_t stable_members;  /* The leader's rlog_members_generation() at stable_us. */
-    int64_t stable_offset_ms; /* The offset of cluster time at stable_us. */
+    uint64_t stable_epoch;             /* The leader epoch at stable_us. */
+    uint64_t stable_members;           /* The leader's rlog_members_generation() at stable_us. */
+    int64_t stable_offset_ms;          /* The offset of cluster time at stable_us. */
+    bool was_wrong[SIM_NODES_MAX + 1]; /* By node id, true if the clock has ever been wrong. */
+    /* The largest offset of cluster time since all nodes last restarted. */
+    int64_t reached_offset_ms;
+    uint64_t incarnations[SIM_NODES_MAX + 1]; /* By node id, at the last check. */
+    bool had_messages; /* True if the leader had messages at the last check. */
 };
 
 struct sim {

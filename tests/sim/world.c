@@ -236,7 +236,7 @@ static void
 open_world(struct sim *s)
 {
     struct rlog_members *members = &s->initial_members;
-    int64_t skew = sim_chance(s, 500) ? 3000 : 20;
+    int64_t skew = sim_chance(s, 500) ? SIM_CLOCK_SPREAD_MS : 20;
     for (uint32_t i = 1; i <= s->options.nodes; i++) {
         struct rlog_member *m = &members->members[members->count++];
         m->id = i;

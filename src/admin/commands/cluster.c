@@ -1,10 +1,11 @@
-/* Implements the cluster commands that report this node's view of the cluster or
- * transfer leadership. */
+/* Implements the cluster commands that report this node's view of the cluster,
+ * transfer leadership or step cluster time. */
 #include "admin/args.h"
 #include "admin/commands/table.h"
 #include "base/json/json.h"
 #include "base/log.h"
 #include "base/version.h"
+#include "broker/admin/audit.h"
 #include "node/members.h"
 #include "raft/members.h"
 
@@ -131,6 +132,25 @@ handle_cluster_digest(struct command *command)
     json_object_end(&w);
     bytes_printf(&command->text, "%s at entry %llu", digest, (unsigned long long)s->applied);
     command_done(command);
+}
+
+void
+handle_cluster_step_time(struct command *command)
+{
+    struct json_writer w;
+    struct broker *broker = replica_broker(command->node->replica);
+    uint64_t step_ms = replica_step_time(command->node->replica);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_u64(&w, "step_ms", step_ms);
+    json_object_end(&w);
+    if (step_ms == 0) {
+        bytes_put_text(&command->text, "cluster time does not lag behind a majority of the clocks");
+        command_reply_query(command);
+        return;
+    }
+    bytes_printf(&command->text, "cluster time stepped forward by %.1f s", (double)step_ms / 1000);
+    command_wait_batch(command, broker_audit_step_time(broker, step_ms));
 }
 
 void

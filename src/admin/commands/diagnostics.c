@@ -167,7 +167,11 @@ handle_overview_show(struct command *command)
     put_monitored(command, &r, command->options.match != NULL ? command->options.match : "");
     json_array_begin(&r.w, "recent");
     if (r.monitor->cluster.is_serving)
-        broker_read_latest_audit(r.broker, EVENTS_LISTED, &viewer, &r.w);
+        broker_read_latest(r.broker, LATEST_AUDIT, EVENTS_LISTED, &viewer, &r.w);
+    json_array_end(&r.w);
+    json_array_begin(&r.w, "leader_changes");
+    if (r.monitor->cluster.is_serving)
+        broker_read_latest(r.broker, LATEST_LEADER_CHANGES, EVENTS_LISTED, &viewer, &r.w);
     json_array_end(&r.w);
     json_object_end(&r.w);
     command_done(command);

@@ -242,7 +242,7 @@ take_step(struct command *command, struct rlog_change *change)
         return;
     }
     if (state == RLOG_CHANGE_LEADS &&
-        replica_transfer(command->node->replica, 0, node_now_ms()) == ST_OK)
+        replica_transfer_for(command->node->replica, LEADER_REMOVAL, 0, node_now_ms()) == ST_OK)
         log_event(LOG_INFO, "leader.step_down", "to=0 cause=removal");
     if (state == RLOG_CHANGE_STEP) {
         /* Each step needs an audit event, which the broker cannot log during a

@@ -385,6 +385,17 @@ put_unless_null(struct draft *d, const char *name, const char *text)
 }
 
 uint64_t
+broker_audit_step_time(struct broker *b, uint64_t step_ms)
+{
+    struct draft d;
+    batch_begin(b, true);
+    begin(b, &d, EVENT_STEP_TIME, NULL);
+    json_put_u64(&d.w, "secs", (step_ms + 500) / 1000);
+    finish(b, &d);
+    return batch_open_number(b);
+}
+
+uint64_t
 broker_audit_node(struct broker *b, const struct node_event *event)
 {
     struct draft d;
@@ -515,6 +526,20 @@ audit_task(struct broker *b, const struct queue *q, const struct queue_task *tas
 }
 
 /* --- Archive trims and notifications --- */
+
+void
+broker_notify_leader(struct broker *b, uint64_t previous, uint64_t term, const char *reason)
+{
+    struct draft d;
+    broker_set_actor(b, NULL);
+    batch_begin(b, true);
+    begin(b, &d, EVENT_LEADER, NULL);
+    json_put_u64(&d.w, "node", b->state->epoch_leader);
+    json_put_u64(&d.w, "previous", previous);
+    json_put_u64(&d.w, "term", term);
+    json_put_string(&d.w, "reason", reason);
+    finish(b, &d);
+}
 
 void
 audit_trim(struct broker *b, const struct queue *q, enum event_action action, uint64_t size_bytes)

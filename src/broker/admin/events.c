@@ -124,16 +124,19 @@ broker_read_events(const struct broker *b,
 }
 
 void
-broker_read_latest_audit(const struct broker *b,
-                         uint32_t count,
-                         const struct viewer *viewer,
-                         struct json_writer *w)
+broker_read_latest(const struct broker *b,
+                   enum latest_events which,
+                   uint32_t count,
+                   const struct viewer *viewer,
+                   struct json_writer *w)
 {
-    const struct event_query query = {.list = EVENTS_AUDIT};
+    const struct event_query query = {.list = which == LATEST_AUDIT ? EVENTS_AUDIT
+                                                                    : EVENTS_NOTIFICATIONS};
     const struct stored_event *e = events_newest(b->state);
     for (int scanned = 0; e != NULL && count > 0 && scanned < PAGE_SCANNED; scanned++) {
         work_charge(b, WORK_VISIT_STEPS);
-        enum sight sight = sight_of(viewer, &e->fields);
+        bool is_wanted = which == LATEST_AUDIT || e->fields.action == EVENT_LEADER;
+        enum sight sight = is_wanted ? sight_of(viewer, &e->fields) : SEES_NOTHING;
         if (sight != SEES_NOTHING && fits(&query, &e->fields, b->clock.time_ms)) {
             put_event(w, e, sight);
             count--;

@@ -44,12 +44,15 @@ bool broker_read_events(const struct broker *b,
                         const struct viewer *viewer,
                         struct json_writer *w);
 
-/* Writes up to count audit events as array elements, newest first. The scan is bounded,
+enum latest_events { LATEST_AUDIT, LATEST_LEADER_CHANGES };
+
+/* Writes up to count events as array elements, newest first. The scan is bounded,
  * so older events that the viewer may see can be missing. */
-void broker_read_latest_audit(const struct broker *b,
-                              uint32_t count,
-                              const struct viewer *viewer,
-                              struct json_writer *w);
+void broker_read_latest(const struct broker *b,
+                        enum latest_events which,
+                        uint32_t count,
+                        const struct viewer *viewer,
+                        struct json_writer *w);
 
 /* Counts of the events that this node added as the leader, for metrics. */
 struct event_totals {

@@ -334,6 +334,7 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
         break;
     case RECORD_NOOP:
     case RECORD_EPOCH:
+    case RECORD_TIME_LAG:
     case RECORD_FORMAT_VERSION:
     case RECORD_EVENT:
     case RECORD_LOGGED_REPLIES:
@@ -412,6 +413,10 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
     if (record->type == RECORD_EPOCH) {
         s->has_transferred = s->is_transfer_target = false;
         state_epoch(s, record->leader, timestamp_ms);
+        return;
+    }
+    if (record->type == RECORD_TIME_LAG) {
+        state_set_time_lag(s, record->time_lag_ms);
         return;
     }
     if (record->type == RECORD_FORMAT_VERSION) {

@@ -275,6 +275,9 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
     case RECORD_EPOCH:
         CODE_U64(c, record->leader);
         return ST_OK;
+    case RECORD_TIME_LAG:
+        CODE_U64(c, record->time_lag_ms);
+        return ST_OK;
     case RECORD_FORMAT_VERSION:
         CODE_U32(c, record->format_version);
         return ST_OK;

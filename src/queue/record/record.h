@@ -38,6 +38,7 @@ struct record {
     union {
         uint64_t leader;         /* For EPOCH, the leader's node id. */
         uint32_t format_version; /* For FORMAT_VERSION. */
+        uint64_t time_lag_ms;    /* For TIME_LAG. */
         /* For DEDUPS_FORGET and TOPIC_TRIM, the number of ids or segments to remove. */
         uint32_t count;
         uint8_t is_paused; /* For QUEUE_PAUSE, 1 to pause or 0 to resume. */

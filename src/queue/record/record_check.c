@@ -285,6 +285,8 @@ fields_are_valid(const struct record *record)
         return record->message.removal < REMOVAL_REASONS;
     case RECORD_LEDGER_ADD:
         return record->ledger.is_imported <= 1;
+    case RECORD_TIME_LAG:
+        return is_time(record->time_lag_ms);
     case RECORD_FORMAT_VERSION:
         return record->format_version > 0;
     case RECORD_EVENT:

@@ -258,6 +258,15 @@ load_header(struct snapshot_loader *l, struct slice unit)
 }
 
 static enum status
+load_time_lag(struct state *s, struct reader *r)
+{
+    bool is_first = s->time_lag_ms == 0;
+    s->time_lag_ms = read_u64(r);
+    bool is_valid = s->time_lag_ms != 0 && s->time_lag_ms < RECORD_TIME_LIMIT;
+    return reader_done(r) && is_first && is_valid ? ST_OK : ST_CORRUPT;
+}
+
+static enum status
 load_next_key(struct state *s, struct reader *r)
 {
     bool is_first = s->next_key == KEY_FIRST;
@@ -558,6 +567,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return snapshot_notified_get(l->queue, &r);
     case SNAPSHOT_METADATA:
         return snapshot_metadata_get(l->state, l->queue, &r);
+    case SNAPSHOT_TIME_LAG:
+        return load_time_lag(l->state, &r);
     case SNAPSHOT_NEXT_KEY:
         return load_next_key(l->state, &r);
     case SNAPSHOT_ACCESS:

@@ -1,45 +1,12 @@
 // Cluster time on real processes whose wall clocks are set by libfaketime. The simulator covers the other clock faults.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync, readdirSync, renameSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { test } from "node:test";
-import { program, root, until } from "../lib/harness.mjs";
+import { setClock, skip, startWithClock } from "../lib/clocks.mjs";
+import { until } from "../lib/harness.mjs";
 import { readLog, scrape, value } from "../lib/monitoring.mjs";
 import { Topics, numbered } from "../lib/subscriptions.mjs";
 
 const OUTAGE_SECS = 8 * 3600;
-const library = readdirSync("/usr/lib")
-  .map((dir) => `/usr/lib/${dir}/faketime/libfaketimeMT.so.1`)
-  .find(existsSync);
-const isSanitized = /__[at]san_init/.test(readFileSync(program("server", "holdfastd"), "latin1"));
-const skip =
-  library === undefined
-    ? "libfaketime is not installed"
-    : isSanitized && "libfaketime does not work with the sanitizers";
-
-const clockFile = (cluster, id) => join(cluster.dir, `clock${id}`);
-
-/** Sets the node's wall clock to the real time plus secs. */
-function setClock(cluster, id, secs) {
-  writeFileSync(`${clockFile(cluster, id)}.new`, `+${secs}\n`);
-  renameSync(`${clockFile(cluster, id)}.new`, clockFile(cluster, id));
-}
-
-/** Starts the node through a wrapper, because Python's sleep in local-cluster fails under libfaketime. */
-function startWithClock(cluster, id, secs) {
-  setClock(cluster, id, secs);
-  const variables = `LD_PRELOAD='${library}' FAKETIME_TIMESTAMP_FILE='${clockFile(cluster, id)}' FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1`;
-  writeFileSync(
-    join(cluster.dir, "holdfastd"),
-    `#!/bin/sh\n${variables} exec '${program("server", "holdfastd")}' "$@"\n`,
-    { mode: 0o755 },
-  );
-  execFileSync(join(root, "deploy/local-cluster"), ["start", String(id), "--dir", cluster.dir], {
-    env: { ...process.env, HOLDFAST_BIN: cluster.dir },
-    timeout: 60000,
-  });
-}
 
 test(
   "cluster time recovers from a stale clock after an outage, and the skew is reported",
@@ -75,6 +42,10 @@ test(
     await consumer.message();
 
     setClock(cluster, 1, OUTAGE_SECS);
+    // The cluster holds a message, so only an operator may step cluster time.
+    await until(async () => (await problems()).some((p) => JSON.stringify(p).includes("cluster step-time")));
+    assert.ok(Math.abs((await t.json("cluster step-time --yes")).step_ms / 1000 - OUTAGE_SECS) < 60);
+    assert.match((await t.ctl("audit")).out, /cluster\.step_time/);
     await until(() => nodes.slice(0, 2).some((node) => readLog(node).some((line) => line.event === "clock.stepped")));
     await until(async () => (await skewed()).length === 0);
     assert.ok(Math.abs(await metric(leader, "holdfast_cluster_time_skew_seconds")) < 2);

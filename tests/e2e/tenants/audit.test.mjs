@@ -202,6 +202,10 @@ test("N1 notifications --follow neither loses nor repeats events during a failov
   cluster.run("start", String(leader.id));
   const all = events("notifications", "--after", start);
   assert.ok(all.length >= 3);
-  await until(() => followed.every((seen) => seen.length >= all.length));
-  for (const seen of followed) assert.deepEqual(seen, all);
+  const { previous, reason } = all.find(({ action }) => action === "cluster.leader").details;
+  assert.deepEqual([previous, reason], [leader.id, "connection_lost"]);
+  // A queue's admin sees no events about the cluster.
+  const expected = [all, all, all.filter(({ action }) => action !== "cluster.leader")];
+  await until(() => followed.every((seen, i) => seen.length >= expected[i].length));
+  assert.deepEqual(followed, expected);
 });

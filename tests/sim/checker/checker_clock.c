@@ -4,9 +4,12 @@
  *   clock-monotonic  A leader's time never decreases, and is not before the timestamps
  *                    in its log.
  *   clock-minority   Cluster time is never later than a majority of the clocks has been.
- *   clock-lost       Cluster time is never earlier than every clock has been.
+ *   clock-lost       Cluster time is never earlier than every clock has been, minus its lag.
+ *   clock-steady     While messages exist, a minority of wrong clocks causes no step, even if
+ *                    cluster time has started from one of them.
  *   clock-converges  After the faults end, cluster time reaches the majority of the
- *                    clocks. If it is ahead, it runs at half speed until they catch up.
+ *                    clocks, minus its lag. If it is ahead, it runs at half speed until they
+ *                    catch up.
  *
  * All comparisons use offsets. An offset is a clock's time minus the true time. */
 #include "replica/clock.h"
@@ -45,6 +48,8 @@ void
 sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms)
 {
     int64_t max_skews_ms[SIM_NODES_MAX];
+    if (skew_ms < 0 || skew_ms > SIM_CLOCK_SPREAD_MS)
+        s->clock.was_wrong[n->id] = true;
     n->clock_skew_ms = skew_ms;
     if (skew_ms > n->max_skew_ms)
         n->max_skew_ms = skew_ms;
@@ -91,6 +96,34 @@ sim_elapsed_ms(const struct sim_epoch *epoch, uint64_t from_ms, uint64_t to_ms)
     return elapsed_ms;
 }
 
+static int64_t
+lag_ms_of(const struct sim_node *n)
+{
+    return (int64_t)replica_state(n->replica)->time_lag_ms;
+}
+
+static void
+check_steady(struct sim *s, const struct sim_node *leader, int64_t offset_ms)
+{
+    struct sim_clock_check *c = &s->clock;
+    bool has_messages = replica_state(leader->replica)->messages_bytes > 0;
+    bool has_survivor = false;
+    uint32_t wrong = 0;
+    for (uint32_t id = 1; id <= s->node_count; id++) {
+        const struct sim_node *n = &s->nodes[id];
+        has_survivor |= n->is_alive && n->incarnation == c->incarnations[id];
+        c->incarnations[id] = n->incarnation;
+        wrong += c->was_wrong[id];
+    }
+    int64_t step_ms = offset_ms - c->reached_offset_ms;
+    if (has_survivor && has_messages && c->had_messages && 2 * wrong < s->node_count &&
+        !s->options.has_members && step_ms > SIM_CLOCK_SPREAD_MS + 2 * LATE_MS)
+        sim_violation(s, "clock-steady: cluster time stepped by %lld ms", (long long)step_ms);
+    if (!has_survivor || step_ms > 0)
+        c->reached_offset_ms = offset_ms;
+    c->had_messages = has_messages;
+}
+
 void
 sim_check_clock(struct sim *s, const struct sim_node *n)
 {
@@ -103,10 +136,12 @@ sim_check_clock(struct sim *s, const struct sim_node *n)
     if (time_ms < epoch->last_ms || time_ms < replica_state(n->replica)->timestamp_ms)
         sim_violation(s, "clock-monotonic: cluster time went back on node %u", n->id);
     record_tick(epoch, s->now_us, time_ms);
+    if (n->epoch == s->epoch_count)
+        check_steady(s, n, offset_ms);
     if (offset_ms > s->clock.max_offset_ms + ROUNDING_MS)
         sim_violation(s, "clock-minority: cluster time is %lld ms ahead of the majority",
                       (long long)(offset_ms - s->clock.max_offset_ms));
-    if (offset_ms < s->clock.min_skew_ms - 2 * LATE_MS)
+    if (offset_ms + lag_ms_of(n) < s->clock.min_skew_ms - 2 * LATE_MS)
         sim_violation(s, "clock-lost: cluster time is %lld ms behind every clock",
                       (long long)(s->clock.min_skew_ms - offset_ms));
 }
@@ -156,9 +191,13 @@ sim_check_convergence(struct sim *s)
     int64_t max_ms = largest(skews_ms, count, count - count / 2);
     if (correcting_ms < 0)
         return;
-    if (offset_ms < min_ms - LATE_MS)
+    if (offset_ms + lag_ms_of(leader) < min_ms - LATE_MS)
         sim_violation(s, "clock-converges: cluster time stays %lld ms behind",
                       (long long)(min_ms - offset_ms));
+    if (correcting_ms > CLUSTER_CLOCK_CONFIRM_MS && lag_ms_of(leader) > 0 &&
+        offset_ms + lag_ms_of(leader) > max_ms + CLUSTER_CLOCK_AHEAD_MS + LATE_MS)
+        sim_violation(s, "clock-converges: a lag of %lld ms remains without cause",
+                      (long long)lag_ms_of(leader));
     if (offset_ms > max_ms + CLUSTER_CLOCK_AHEAD_MS + ROUNDING_MS &&
         offset_ms > c->stable_offset_ms - correcting_ms / 2 + LATE_MS)
         sim_violation(s, "clock-converges: cluster time stays %lld ms ahead",

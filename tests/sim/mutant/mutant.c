@@ -17,10 +17,9 @@
     "0 durable - 3000 1, 1500 mark leader, 1500 sluggish m1 700 2000, "                            \
     "1800 isolate m2 400, 2200 crash m1 20, 2200/recovered isolate m0 2000"
 
-/* All nodes are down for 8 hours. Two return, one of them with a stale clock. */
-#define PLAN_STALE_CLOCK                                                                           \
-    "2000 kill n1 500, 2000 kill n2 500, 2000 kill n3 4000, 2100 jump n2 0 28800000, "             \
-    "2100 jump n3 0 28800000, 5000 jump n1 0 28800000"
+/* All nodes are down for 6 seconds. One of the first two to return has a slow clock. */
+#define PLAN_SLOW_CLOCK                                                                            \
+    "1000 kill n1 6000, 1000 kill n2 6000, 1000 kill n3 8000, 1100 jump n1 0 -60000"
 
 /* A follower stops receiving from its leader, which then crashes. This repeats five
  * times. */
@@ -305,10 +304,10 @@ static const struct mutant mutants[] = {
      .what = "a new leader starts from its own clock",
      .broken = BROKEN_CLOCK_START,
      .plan = "0 jump n1 0 3600000, 2000 kill all 300, 4000 kill all 300"},
-    {.name = "clock-stale",
-     .what = "cluster time stays behind after a stale clock is corrected",
-     .broken = BROKEN_CLOCK_STEP,
-     .plan = PLAN_STALE_CLOCK},
+    {.name = "clock-lag-kept",
+     .what = "the lag remains after the later clock has proved wrong",
+     .broken = BROKEN_CLOCK_LAG_KEPT,
+     .plan = "1000 kill n1 500, 1000 kill n2 500, 1000 kill n3 3000, 1100 jump n1 0 60000"},
     {.name = "clock-step",
      .what = "cluster time ignores a forward step of all clocks",
      .broken = BROKEN_CLOCK_STEP,
@@ -325,6 +324,14 @@ static const struct mutant mutants[] = {
      .what = "each restart of all nodes loses the length of the outage",
      .broken = BROKEN_CLOCK_RESTART,
      .plan = "2000 kill all 1500, 5000 kill all 1500, 8000 kill all 1500"},
+    {.name = "clock-lag",
+     .what = "cluster time steps forward after it has started from a slow clock",
+     .broken = BROKEN_CLOCK_LAG,
+     .plan = PLAN_SLOW_CLOCK},
+    {.name = "clock-lag-failover",
+     .what = "the next leader forgets that cluster time has started from a slow clock",
+     .broken = BROKEN_CLOCK_LAG_FAILOVER,
+     .plan = PLAN_SLOW_CLOCK ", 10000 kill leader 100"},
     /* The mutants of topics. */
     {.name = "no-filter",
      .what = "every message passes the filter of a subscription",

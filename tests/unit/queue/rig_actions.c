@@ -405,6 +405,10 @@ act_rare(struct rig *rig, struct queue *q)
         record.type = RECORD_QUEUE_DELETE;
         record.queue = q->number;
         rig_apply(rig, &record);
+    } else if (choice == 2 && record.leader > 1) {
+        record =
+            (struct record){.type = RECORD_TIME_LAG, .time_lag_ms = 40000 * (record.leader - 2)};
+        rig_apply(rig, &record);
     } else if (choice == 2) {
         record.type = RECORD_FORMAT_VERSION;
         record.format_version = FORMAT_VERSION_CURRENT;

@@ -71,12 +71,15 @@ error_ms(void)
 
 START_TEST(the_frame_has_the_documented_layout)
 {
-    static const uint8_t expected[CLUSTER_CLOCK_FRAME_BYTES] = {1, 1, 0, 0, 0, 0, 0, 0, 8, 7, 6,
-                                                                5, 4, 3, 0, 0, 2, 1, 0, 0, 0, 0,
-                                                                0, 0, 9, 0, 0, 0, 0, 0, 0, 0};
+    static const uint8_t expected[CLUSTER_CLOCK_FRAME_BYTES] = {
+        1, 1, 0, 0, 0, 0, 0, 0, 8, 7, 6, 5, 4, 3, 0, 0, 2, 1, 0, 0,
+        0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 4, 3, 0, 0, 0, 0, 0, 0};
     uint8_t body[CLUSTER_CLOCK_FRAME_BYTES];
-    t = (struct cluster_clock){
-        .wall = {0x030405060708, 5}, .time = {0x0102, 5}, .term = 9, .is_leader = true};
+    t = (struct cluster_clock){.wall = {0x030405060708, 5},
+                               .time = {0x0102, 5},
+                               .term = 9,
+                               .is_leader = true,
+                               .lag_ms = 0x0304};
     cluster_clock_put(&t, 5, body);
     ck_assert_mem_eq(body, expected, sizeof body);
 }
@@ -84,7 +87,7 @@ END_TEST
 
 START_TEST(a_malformed_frame_is_rejected)
 {
-    static const size_t checked_bytes[] = {0, 1, 2, 3, 4, 7, 14, 15, 22, 23};
+    static const size_t checked_bytes[] = {0, 1, 2, 3, 4, 7, 14, 15, 22, 23, 38, 39};
     uint8_t body[CLUSTER_CLOCK_FRAME_BYTES + 1] = {0};
     start_leader(3);
     cluster_clock_put(&t, now_ms, body);
@@ -256,6 +259,39 @@ START_TEST(a_follower_takes_the_time_of_the_newest_term)
 }
 END_TEST
 
+/* Starts with the clocks of nodes 1 and 2, of which the latter is wrong. */
+static void
+start_with_wrong_clock(int64_t skew_ms)
+{
+    start(3);
+    run(100, (const int64_t[5]){0, skew_ms, ABSENT});
+    (void)cluster_clock_lead(&t, 1, 1, now_ms);
+    run(20000, (const int64_t[5]){0, skew_ms, ABSENT});
+    ck_assert_uint_eq(cluster_clock_remove_lag(&t, now_ms), 0);
+    run(20000, (const int64_t[5]){0, skew_ms, 0});
+}
+
+START_TEST(cluster_time_does_not_step_after_a_start_from_a_slow_clock)
+{
+    const int64_t lag_ms = _i == 0 ? 1000 : HOUR_MS;
+    start_with_wrong_clock(-lag_ms);
+    run(4000, (const int64_t[5]){0, -lag_ms, -900}); /* Node 3's frames are delayed. */
+    run(20000, CORRECT);
+    ck_assert_int_eq(error_ms(), -lag_ms);
+    ck_assert_uint_eq(cluster_clock_remove_lag(&t, now_ms), (uint64_t)lag_ms);
+    ck_assert_int_eq(error_ms(), 0);
+    ck_assert_uint_eq(t.lag_ms, 0);
+}
+END_TEST
+
+START_TEST(a_fast_clock_at_the_start_leaves_no_lag)
+{
+    start_with_wrong_clock(HOUR_MS);
+    ck_assert_int_eq(error_ms(), 0);
+    ck_assert_uint_eq(t.lag_ms, 0);
+}
+END_TEST
+
 Suite *
 cluster_clock_suite(void)
 {
@@ -274,6 +310,8 @@ cluster_clock_suite(void)
     tcase_add_test(tc, a_leader_that_knows_cluster_time_also_waits_for_a_majority);
     tcase_add_loop_test(tc, a_leader_that_was_suspended_waits_for_a_current_clock_frame, 0, 2);
     tcase_add_test(tc, a_follower_takes_the_time_of_the_newest_term);
+    tcase_add_loop_test(tc, cluster_time_does_not_step_after_a_start_from_a_slow_clock, 0, 2);
+    tcase_add_test(tc, a_fast_clock_at_the_start_leaves_no_lag);
     suite_add_tcase(suite, tc);
     return suite;
 }

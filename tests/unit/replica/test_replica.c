@@ -5,12 +5,14 @@
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "queue/events.h"
 #include "raft/members.h"
 #include "raft/wire.h"
 #include "replica/internal.h"
 #include "suites.h"
 #include "tests/unit/replica/three.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -339,9 +341,53 @@ leader_with_message(struct three *t)
     record_publish_set_body(&publish, slice_of(NULL, 0), slice_from_text("x"));
     queue_publish(s, state_queue_by_name(s, spec.name), &publish, blob_copy(slice_from_text("x")));
     for (int i = 0; i < NODES; i++)
-        ck_assert_uint_eq(messages_at(&t->nodes[i]), &t->nodes[i] == leader);
+        if (!t->nodes[i].has_failed)
+            ck_assert_uint_eq(messages_at(&t->nodes[i]), &t->nodes[i] == leader);
     return leader;
 }
+
+/* Creates a queue and rotates its password with a grace period of a day. */
+static void
+begin_grace_period(struct three *t)
+{
+    struct three_node *leader = leader_with_message(t);
+    const struct record_login_set set = {.login = {.username_size = 1, .username = "u"},
+                                         .keep_until_ms = cluster_time(leader) + 24 * HOUR_MS};
+    uint64_t batch;
+    ck_assert_int_eq(
+        broker_set_login(replica_broker(leader->replica), slice_from_text("q"), &set, &batch),
+        ST_OK);
+}
+
+/* With loop index 1, the second restart finds the lag in a snapshot instead of the log. */
+START_TEST(the_lag_from_a_slow_clock_survives_failovers_and_restarts)
+{
+    struct three t;
+    three_start(&t);
+    (void)three_leader(&t);
+    t.nodes[0].skew_ms = -HOUR_MS;
+    reopen_all_after(&t, 2 * HOUR_MS);
+    t.nodes[2].has_failed = true;
+    begin_grace_period(&t);
+    three_node_reopen(&t.nodes[2]);
+    three_run(&t, 7000);
+    assert_time_error(&t, -HOUR_MS, 5);
+    t.only_candidate = 3;
+    depose(&t, three_leader(&t));
+    assert_time_error(&t, -HOUR_MS, 5);
+    for (int i = 0; i < NODES && _i == 1; i++)
+        replica_request_snapshot(t.nodes[i].replica, replica_state(t.nodes[i].replica)->applied);
+    t.nodes[0].skew_ms = 0;
+    reopen_all_after(&t, HOUR_MS);
+    three_run(&t, 9000);
+    assert_time_error(&t, -HOUR_MS, 5);
+    reopen_all_after(&t, 24 * HOUR_MS); /* The grace period ends, so a step is harmless. */
+    three_run(&t, 4000);
+    assert_time_error(&t, 0, 5);
+    ck_assert_uint_eq(replica_state(t.nodes[0].replica)->time_lag_ms, 0);
+    three_end(&t);
+}
+END_TEST
 
 START_TEST(durability_0_messages_move_with_a_leadership_transfer)
 {
@@ -423,6 +469,55 @@ START_TEST(a_transfer_logs_the_number_of_dropped_messages)
 }
 END_TEST
 
+/* Checks that `next` comes to lead, and reports that it has replaced `previous`. */
+static void
+expect_leader_change(struct three *t, uint64_t previous, uint64_t next, const char *reason)
+{
+    char expected[128];
+    char details[128];
+    struct rlog_status status;
+    t->only_candidate = next;
+    three_run(t, 200);
+    const struct three_node *leader = three_leader(t);
+    three_run(t, 200);
+    rlog_get_status(replica_rlog(leader->replica), &status);
+    const struct stored_event *e = events_newest(replica_state(leader->replica));
+    ck_assert(e != NULL && e->fields.action == EVENT_LEADER);
+    (void)snprintf(details, sizeof details, "%.*s", (int)e->fields.details.size,
+                   (const char *)e->fields.details.data);
+    (void)snprintf(expected, sizeof expected,
+                   "\"node\":%d,\"previous\":%d,\"term\":%d,\"reason\":\"%s\"", (int)next,
+                   (int)previous, (int)status.term, reason);
+    ck_assert_str_eq(details, expected);
+}
+
+/* With loop index 1, the connections of the failed leader close. */
+START_TEST(a_new_leader_reports_the_reason_for_the_change)
+{
+    struct three t;
+    three_start(&t);
+    t.only_candidate = 1;
+    ck_assert_ptr_null(events_newest(replica_state(three_leader(&t)->replica)));
+    reopen_all_after(&t, 1000);
+    expect_leader_change(&t, 1, 1, "start");
+    depose(&t, &t.nodes[0]);
+    expect_leader_change(&t, 1, 1, "quorum_lost");
+    ck_assert_int_eq(replica_transfer_for(t.nodes[0].replica, LEADER_DISK_FULL, 3, t.now_ms),
+                     ST_OK);
+    expect_leader_change(&t, 1, 3, "disk_full");
+    /* The reason of a failed transfer must not explain the next change. */
+    t.drops_timeout_now = true;
+    ck_assert_int_eq(replica_transfer(t.nodes[2].replica, 2, t.now_ms), ST_OK);
+    three_run(&t, 3000);
+    t.nodes[2].has_failed = true;
+    t.nodes[2].is_serving = false;
+    if (_i == 1)
+        replica_peer_down(t.nodes[1].replica, 3, true, t.now_ms);
+    expect_leader_change(&t, 3, 2, _i == 1 ? "connection_lost" : "silent");
+    three_end(&t);
+}
+END_TEST
+
 Suite *
 replica_suite(void)
 {
@@ -436,6 +531,7 @@ replica_suite(void)
                         2);
     tcase_add_test(t, cluster_time_follows_when_all_clocks_step_forward);
     tcase_add_test(t, cluster_time_runs_slower_until_clocks_that_stepped_back_catch_up);
+    tcase_add_loop_test(t, the_lag_from_a_slow_clock_survives_failovers_and_restarts, 0, 2);
     tcase_add_test(t, full_restarts_accumulate_no_error);
     tcase_add_loop_test(t, two_clocks_that_disagree_do_not_move_cluster_time, 0, 4);
     tcase_add_loop_test(t, one_wrong_clock_does_not_set_the_time_of_a_new_cluster, 0, 6);
@@ -444,6 +540,7 @@ replica_suite(void)
                         4);
     tcase_add_loop_test(t, a_cut_off_leader_is_fenced_first_and_replaced_within_250_ms, 0, 4);
     tcase_add_test(t, durability_0_messages_move_with_a_leadership_transfer);
+    tcase_add_loop_test(t, a_new_leader_reports_the_reason_for_the_change, 0, 2);
     tcase_add_test(t, followers_drop_the_messages_of_a_failed_transfer);
     tcase_add_loop_test(t, transferred_messages_are_not_recovered_from_disk, 0, 2);
     tcase_add_test(t, a_transfer_logs_the_number_of_dropped_messages);

@@ -1,0 +1,55 @@
+/* The broker's part in the lag of cluster time. */
+#include "broker/time_lag.h"
+
+#include "broker/internal.h"
+#include "queue/tenant/access.h"
+#include "queue/topic/topic.h"
+
+void
+broker_set_time_lag(struct broker *b, uint64_t lag_ms)
+{
+    const struct record record = {.type = RECORD_TIME_LAG, .time_lag_ms = lag_ms};
+    state_apply_record(b->state, &record, batch_begin(b, true));
+    batch_add(b, NULL, &record);
+}
+
+/* Every message counts, because finding those with a delay or a TTL would need a scan. */
+static bool
+may_have_deadline(const struct queue *q, uint64_t now_ms)
+{
+    for (int role = 0; role < ROLE_COUNT; role++)
+        if (q->previous_logins[role].until_ms > now_ms)
+            return true;
+    return q->messages.count > 0 || q->dead.count > 0 || q->counts.saved_sessions > 0 ||
+           (q->topic != NULL && q->topic->count > 0);
+}
+
+static bool
+has_old_secret(const struct state *s, uint64_t now_ms)
+{
+    for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))
+        if (CONTAINER_OF(n, struct stored_access, in_access)->fields.until_ms > now_ms)
+            return true;
+    return false;
+}
+
+/* The loops cannot be spread over iterations, because their result must hold at one instant. */
+bool
+broker_may_step_time(struct broker *b)
+{
+    const struct state *s = b->state;
+    if (s->messages_bytes > 0 || s->backlog_segments > 0 || s->dedups > 0 || s->producers > 0 ||
+        has_old_secret(s, b->clock.time_ms))
+        return false;
+    bool has_deadline = false;
+    work_start(b, WORK_OTHER, "timer");
+    LIST_FOREACH (node, &s->queues) {
+        work_charge(b, WORK_VISIT_STEPS);
+        has_deadline =
+            may_have_deadline(CONTAINER_OF(node, struct queue, in_state), b->clock.time_ms);
+        if (has_deadline)
+            break;
+    }
+    work_stop(b);
+    return !has_deadline;
+}
