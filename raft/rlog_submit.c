@@ -57,6 +57,21 @@ window_has_capacity(const struct rlog *r, size_t size)
     return bytes == 0 || bytes + size <= RLOG_UNCOMMITTED_BYTES;
 }
 
+/* Sends a new entry to the peers that have all earlier ones, if the Raft library has not. When the
+ * heartbeats to two peers are out of phase, the library takes an idle peer for unreachable, and
+ * would send it the entry only with the next heartbeat. */
+static void
+send_to_idle_peers(struct rlog *r, uint64_t index)
+{
+    for (unsigned i = 0; i < r->raft.configuration.n && rlog_is_leader(r); i++) {
+        struct rlog_peer *p = rlog_peer_find(r, r->raft.configuration.servers[i].id);
+        if (p == NULL || p->want >= index || p->acked + 1 != index || p->must_rewind)
+            continue;
+        p->want = index;
+        rlog_send_pending(r, p);
+    }
+}
+
 enum status
 rlog_submit(struct rlog *r, struct blob *payload, bool is_sync, uint64_t *ret_index)
 {
@@ -76,8 +91,10 @@ rlog_submit(struct rlog *r, struct blob *payload, bool is_sync, uint64_t *ret_in
             .size = payload->size,
         };
         st = submit(r, &e);
-        if (st == ST_OK)
+        if (st == ST_OK) {
             *ret_index = e.index;
+            send_to_idle_peers(r, e.index);
+        }
     }
     blob_put(payload);
     rlog_settle(r);

@@ -105,10 +105,8 @@ test("A1 the audit log records the lifecycle of a key and a subscription, withou
   assert.match(all, /"kinds":"a,b","prefix":"sport\/"/);
   for (const secret of secrets) assert.ok(secret && !all.includes(secret));
   assert.deepEqual(events("audit", "--to", "1h ago"), []);
-  assert.deepEqual(
-    events("audit", "--after", "1", "--count", "2").map((e) => e.number),
-    [2, 3],
-  );
+  const [first, second, third] = events("audit"); // Leader changes leave gaps in the numbers.
+  assert.deepEqual(events("audit", "--after", String(first.number), "--count", "2"), [second, third]);
 });
 
 test("A1 a queue's administrator sees only that queue's events, and invalid queries are rejected", async () => {

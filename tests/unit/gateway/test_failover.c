@@ -423,7 +423,7 @@ START_TEST(the_clients_of_a_partitioned_leader_stay_connected)
     rig_run(5000);
     expect_reported(OLD, "");
     memset(rig->loses, 0, sizeof rig->loses);
-    rig_run(1000);
+    rig_run(1200); /* Dropped entries are resent after a heartbeat and an election timeout. */
     expect_reported(OLD, "1:ok 1:ok");
     rig_send(OLD, rig_login(2, ROLE_SUBSCRIBER));
     expect_reported(OLD, "2:ok 2:got(a) 2:got(b)");
