@@ -204,7 +204,8 @@ forget(struct state *s, const struct undo_record *undo)
         access_free(s, undo->access.old);
         break;
     case UNDO_TEXT:
-        blob_put(undo->text.old);
+    case UNDO_METADATA:
+        blob_put(undo->kind == UNDO_TEXT ? undo->text.old : undo->metadata.old);
         break;
     case UNDO_DEDUP:
         mem_free(undo->dedup.is_new ? NULL : undo->dedup.dedup);
@@ -220,9 +221,6 @@ forget(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_SUBSCRIPTION:
         subscription_free(s, undo->subscription.old);
-        break;
-    case UNDO_METADATA:
-        blob_put(undo->metadata.old);
         break;
     case UNDO_TRIM:
         stats_history_free(undo->history.history);

@@ -373,6 +373,7 @@ function calls() {
     ["setup install", [join(home, "none")], EXIT.notFound],
     ["setup invite", ["a"], EXIT.notFound],
     ["setup renew", [], EXIT.notFound],
+    ["cluster step-time", ["--yes"]],
     ["cluster step-down", [], EXIT.refused],
     ["cluster remove", ["9", "--yes"], undefined],
     ["cluster add", ["1"], undefined],
