@@ -8,6 +8,7 @@
 #include "base/log_relay.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/now.h"
 #include "net/thread.h"
 
 #include <assert.h>
@@ -29,7 +30,6 @@ struct net {
     /* For each thread, the RPC messages that wait for net_flush(). */
     struct mail_list *outgoing;
     bool is_serving;
-    bool is_watched;
 };
 
 /* Notifies a worker that some of its connections were evicted. */
@@ -234,13 +234,13 @@ net_set_serving(struct net *n, bool is_serving)
 void
 net_report_alive(struct net *n)
 {
+    uint64_t now_ms = now_monotonic_ms();
+    uint64_t last_ms = atomic_load(&n->shared.core_alive_ms);
     /* Store only a change, because the network threads read the neighboring fields. */
-    if (atomic_load_explicit(&n->shared.is_core_alive, memory_order_relaxed))
+    if (now_ms != last_ms)
+        atomic_store(&n->shared.core_alive_ms, now_ms);
+    if (last_ms != 0)
         return;
-    atomic_store(&n->shared.is_core_alive, true);
-    if (n->is_watched)
-        return;
-    n->is_watched = true;
     struct worker_control *watch = mem_calloc(1, sizeof(*watch));
     watch->kind = CONTROL_WATCH;
     worker_post(&n->workers[0], watch);

@@ -1,8 +1,11 @@
 /* Watches the core thread from the thread that accepts connections.
  *
- * The watchdog counts its own checks instead of measuring time, so a pause of the whole process
- * counts only once. To clients, a blocked node looks like a killed one: connections end without a
- * reply, because pending requests may still take effect, and the ports refuse new connections. */
+ * The watchdog sleeps until the core thread would be overdue, which saves wakeups on an idle node.
+ * It then counts its own checks instead of measuring time, so a pause of the whole process counts
+ * only once.
+ *
+ * To clients, a blocked node looks like a killed one: connections end without a reply, because
+ * pending requests may still take effect, and the ports refuse new connections. */
 #include "net/watchdog.h"
 
 #include "base/log.h"
@@ -29,8 +32,10 @@ static void
 on_check(struct timer *timer)
 {
     struct worker *w = CONTAINER_OF(timer, struct worker, watchdog_timer);
-    timers_set(&w->timers, timer, worker_now_ms(w) + WATCHDOG_CHECK_MS);
-    if (atomic_exchange(&w->shared->is_core_alive, false)) {
+    uint64_t now_ms = worker_now_ms(w);
+    uint64_t due_ms = atomic_load(&w->shared->core_alive_ms) + WATCHDOG_OVERDUE_MS;
+    timers_set(&w->timers, timer, now_ms < due_ms ? due_ms : now_ms + WATCHDOG_CHECK_MS);
+    if (now_ms < due_ms) {
         if (w->missed_checks >= WATCHDOG_CHECKS) {
             acceptor_resume(w->acceptor);
             log_event(LOG_INFO, "loop.unblocked", "");

@@ -5,10 +5,11 @@
 
 #include "net/worker.h"
 
-#define WATCHDOG_CHECK_MS 250
-/* The core thread counts as blocked after this many consecutive checks without an iteration, which
- * take at most 3 s. An idle core thread runs once per second. */
-#define WATCHDOG_CHECKS   11
+/* The core thread is overdue after this time without an iteration. It runs at least once per second. */
+#define WATCHDOG_OVERDUE_MS 1500
+#define WATCHDOG_CHECK_MS   250
+/* It counts as blocked if it is overdue in this many consecutive checks, which is after 2.75 s. */
+#define WATCHDOG_CHECKS     6
 
 /* Starts the checks on the thread that accepts connections. */
 void watchdog_start(struct worker *w);

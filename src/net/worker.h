@@ -48,7 +48,7 @@ struct net_shared {
     uint64_t pending_output_max; /* Each thread's share of the memory limits. */
     uint64_t pending_request_max;
     _Atomic bool has_memory_pressure;
-    _Atomic bool is_core_alive; /* Set by the core thread and cleared by the watchdog. */
+    _Atomic uint64_t core_alive_ms; /* The time of the last net_report_alive(), or 0. */
     struct log_relay *log_relay;
     struct worker *workers;
     unsigned worker_count;
@@ -108,7 +108,7 @@ struct worker {
     uint64_t drain_count; /* The number of connections at the start of the drain. */
     struct timer drain_timer;
     struct timer watchdog_timer;
-    uint64_t missed_checks; /* The watchdog's checks since the core thread last ran. */
+    uint64_t missed_checks; /* The watchdog's consecutive checks of an overdue core thread. */
 
     uint8_t *buffer;      /* The shared input buffer of WORKER_BUFFER_BYTES. */
     struct bytes spare;   /* An unused output buffer, retained for reuse. */
