@@ -2,15 +2,21 @@
  * conditions. */
 #include "base/mem.h"
 
+#include "base/log.h"
+#include "base/log_relay.h"
+
 #include "suites.h"
 #include "tests/unit/quiet.h"
 
+#include <fcntl.h>
 #include <malloc.h>
 #include <pthread.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #if defined(__has_feature)
 #if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer)
@@ -99,6 +105,27 @@ START_TEST(out_of_memory_aborts)
 {
     quiet();
     mem_free(mem_alloc(too_much));
+}
+END_TEST
+
+/* A relay that is behind would lose the line. */
+START_TEST(the_reason_for_the_abort_bypasses_the_log_relay)
+{
+    char text[512] = "";
+    int ends[2];
+    ck_assert_int_eq(pipe(ends), 0);
+    pid_t child = fork();
+    if (child == 0) {
+        log_init(ends[1], 0, LOG_ERROR);
+        log_use_relay(log_relay_new(open("/dev/null", O_WRONLY)));
+        mem_free(mem_alloc(too_much));
+        _exit(0);
+    }
+    close(ends[1]);
+    ck_assert_int_eq(waitpid(child, NULL, 0), child);
+    ck_assert_int_gt(read(ends[0], text, sizeof text - 1), 0);
+    ck_assert_ptr_nonnull(strstr(text, "memory.exhausted"));
+    close(ends[0]);
 }
 END_TEST
 
@@ -216,6 +243,7 @@ suite_mem(void)
 #ifndef HAS_SANITIZER
     TCase *limits = tcase_create("mem limits");
     tcase_add_test_raise_signal(limits, out_of_memory_aborts, SIGABRT);
+    tcase_add_test(limits, the_reason_for_the_abort_bypasses_the_log_relay);
     tcase_add_test(limits, another_thread_retains_no_more_free_memory_than_the_limit);
     tcase_add_test(limits, a_retention_limit_does_not_make_every_large_buffer_a_mapping);
     tcase_add_test(limits, overflowing_size_returns_null);
