@@ -66,6 +66,27 @@ async function frozen(name, set) {
   return `disconnected after ${ms} ms`;
 }
 
+/** A frozen follower serves its clients through the leader, until it has to store a new term. */
+async function frozenFollower() {
+  await up({ "data-dir": join(work, "disk{id}", "follower") });
+  await cluster.leadBy(1);
+  const [publisher, subscriber] = [await cluster.publisher({ node: 1 }), await cluster.subscriber(100, { node: 1 })];
+  try {
+    execFileSync("fsfreeze", ["-f", disk]);
+    for (let count = 1; count <= 20; count++) {
+      await publish(publisher);
+      await until(() => subscriber.frames.filter(({ body }) => body).length === count);
+      await sleep(400);
+    }
+    cluster.ctl(1, "cluster", "step-down");
+    const closed = Promise.all([publisher.closed, subscriber.closed]);
+    assert.ok(await Promise.race([closed, sleep(5000)]), "clients were still connected after 5 s");
+  } finally {
+    execFileSync("fsfreeze", ["-u", disk]);
+  }
+  return "served until the next term, and then disconnected";
+}
+
 async function leadershipMoves() {
   await until(() => /event=leader\.transfer .*reason=disk_slow/.test(logOf(2)));
   const leader = await cluster.waitLeader(2);
@@ -99,6 +120,7 @@ const PAGED = { "resident-bytes": 1 << 20 };
 const scenarios = {
   frozen: () => frozen("plain"),
   "frozen-log": () => frozen("logged", { "log-file": join(work, "disk{id}", "log"), "log-level": "debug" }),
+  "frozen-follower": frozenFollower,
   async paused() {
     await up();
     const client = await cluster.publisher({ node: 1 });
