@@ -17,12 +17,19 @@
  * while gateways reattach their clients. */
 #define GATHER_PART 4
 
+struct held_client {
+    struct map_node in_map;
+    uint64_t conn;
+    uint16_t origin;
+};
+
 struct gateway_leader *
 gateway_leader_new(const struct gateway_leader_options *options)
 {
     struct gateway_leader *h = mem_calloc(1, sizeof *h);
     h->options = *options;
     list_init(&h->releases);
+    map_init(&h->held_clients);
     return h;
 }
 
@@ -122,11 +129,24 @@ close_channel(struct gateway_peer *s)
     s->is_over = s->is_near = s->is_awaited = s->is_paused = false;
 }
 
+static void
+forget_held_clients(struct gateway_leader *h)
+{
+    for (struct map_node *node; (node = map_any(&h->held_clients)) != NULL;) {
+        map_unlink(&h->held_clients, node);
+        mem_free(CONTAINER_OF(node, struct held_client, in_map));
+    }
+    map_fini(&h->held_clients);
+    map_init(&h->held_clients);
+}
+
 void
 gateway_leader_end(struct gateway_leader *h)
 {
     EACH_PEER (s, h)
         close_channel(s);
+    forget_held_clients(h);
+    rpc_list_move(&h->held, &h->held_later);
     broker_take_unsent(h->options.broker, &h->held);
     for (struct mail *mail = h->held.first, *next; mail != NULL; mail = next) {
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
@@ -523,13 +543,65 @@ is_spread(struct gateway_leader *h, uint64_t now_ms)
     return true;
 }
 
+/* Returns true if the output must wait for the peers to apply a configuration change.
+ * is_changed is true if the output was collected together with a change. */
+static bool
+depends_on_config(const struct gateway_leader *h, const struct rpc_msg *rpc, bool is_changed)
+{
+    if (rpc->origin == 0 || rpc->kind == RPC_ADMIN)
+        return true;
+    if (rpc->kind == RPC_API_REQUEST)
+        return CONTAINER_OF(rpc, const struct api_request, rpc)->operation >= API_QUEUE_CREATE;
+    if (rpc->kind == RPC_LOGIN) /* Attaching a link can create its queue. */
+        return is_changed &&
+               CONTAINER_OF(rpc, const struct request, rpc)->login->link.name_size != 0;
+    /* gateway_save_unsent() needs all presettled deliveries after delivered_index, which does not
+     * advance during the wait. */
+    return rpc->kind == RPC_DELIVERY && rpc->origin == h->own_origin &&
+           CONTAINER_OF(rpc, const struct delivery, rpc)->is_presettled;
+}
+
+static bool
+is_client_of_cb(const void *key, const struct map_node *node)
+{
+    const struct rpc_msg *rpc = key;
+    const struct held_client *client = CONTAINER_OF(node, const struct held_client, in_map);
+    return client->conn == rpc->conn && client->origin == rpc->origin;
+}
+
+/* Sends the part of `output` that need not wait for a configuration change, and appends the rest to
+ * `held`. Each client's output keeps its order. */
+static void
+send_unrelated(struct gateway_leader *h, struct mail_list output, struct mail_list *held)
+{
+    bool is_changed = h->config_version != broker_config_version(h->options.broker);
+    for (struct mail *mail = output.first, *next; mail != NULL; mail = next) {
+        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
+        uint64_t hash = map_hash_u64(rpc->conn);
+        next = mail->next;
+        if (map_find(&h->held_clients, hash, rpc, is_client_of_cb) != NULL) {
+            mail_list_add(held, mail);
+        } else if (depends_on_config(h, rpc, is_changed)) {
+            const struct held_client client = {.conn = rpc->conn, .origin = rpc->origin};
+            struct held_client *copy = mem_copy(&client, sizeof client);
+            map_insert(&h->held_clients, &copy->in_map, hash);
+            mail_list_add(held, mail);
+        } else {
+            gateway_leader_deliver(h, rpc);
+        }
+    }
+}
+
 /* Sends the broker's collected output to the gateways. Returns false if the output must
  * still wait for peers to apply a configuration change. */
 static bool
 send_output(struct gateway_leader *h, uint64_t now_ms, struct mail_list *out)
 {
-    if (h->held_until_ms != 0 && !is_spread(h, now_ms))
-        return false;
+    if (h->held_until_ms != 0) {
+        if (!is_spread(h, now_ms))
+            return false;
+        forget_held_clients(h);
+    }
     for (struct mail *mail = h->held.first, *next; mail != NULL; mail = next) {
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         next = mail->next;
@@ -538,7 +610,8 @@ send_output(struct gateway_leader *h, uint64_t now_ms, struct mail_list *out)
         else
             gateway_leader_deliver(h, rpc);
     }
-    h->held = (struct mail_list){NULL, NULL};
+    h->held = h->held_later;
+    h->held_later = (struct mail_list){NULL, NULL};
     h->held_until_ms = 0;
     h->delivered_index = h->held_to;
     gateway_set_delivered_index(h->options.own, h->delivered_index.index);
@@ -553,6 +626,9 @@ collect_output(struct gateway_leader *h, uint64_t committed, uint64_t now_ms)
     h->held_to = (struct output_position){committed, broker_committed_batch(b)};
     if (h->config_version == broker_config_version(b))
         return;
+    struct mail_list output = h->held;
+    h->held = (struct mail_list){NULL, NULL};
+    send_unrelated(h, output, &h->held);
     h->config_version = broker_config_version(b);
     h->awaited = committed;
     h->held_until_ms = now_ms + h->options.election_ms / SPREAD_PART;
@@ -569,6 +645,10 @@ gateway_leader_flush(struct gateway_leader *h,
     if (committed != 0 && (h->held_until_ms == 0 || send_output(h, now_ms, out))) {
         collect_output(h, committed, now_ms);
         (void)send_output(h, now_ms, out);
+    } else if (committed != 0) {
+        struct mail_list output = {NULL, NULL};
+        broker_take_rpcs(h->options.broker, &output);
+        send_unrelated(h, output, &h->held_later);
     }
     if (committed > h->committed)
         h->committed = committed;

@@ -7,9 +7,9 @@
  *   before the first new message arrives.
  * - Sessions that would end without their connection wait up to LIMIT_FAILOVER_WAIT_MS
  *   for the other nodes that may be alive.
- * - After a change to queues, credentials, settings or access keys, output waits until
- *   the up-to-date nodes have applied the change, because their protocols check
- *   requests against it.
+ * - After a change to queues, credentials, settings or access keys, the replies to
+ *   management requests wait until the up-to-date nodes have applied the change, because
+ *   their protocols check requests against it. Other clients do not wait.
  *
  * A gateway is paused when its link goes down, or when it has echoed no heartbeat of
  * the last election timeout (channel.h). Its clients remain, but the broker delivers no

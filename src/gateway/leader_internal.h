@@ -2,6 +2,7 @@
 #ifndef HF_GATEWAY_LEADER_INTERNAL_H
 #define HF_GATEWAY_LEADER_INTERNAL_H
 
+#include "base/container/map.h"
 #include "gateway/channel.h"
 #include "gateway/leader.h"
 
@@ -78,6 +79,9 @@ struct gateway_leader {
      * or 0 if it is not waiting. */
     uint64_t held_until_ms;
     struct mail_list held;
+    /* The output that has been held back since that wait began. It can depend on a later change. */
+    struct mail_list held_later;
+    struct map held_clients; /* The clients that have output in either list. */
     struct output_position held_to;
     struct output_position delivered_index;
     uint64_t committed;

@@ -81,8 +81,8 @@ is_transient(const struct broker *b, const struct record *record)
 uint64_t
 operate_apply(struct broker *b, const struct record *record)
 {
-    /* After a configuration change, the leader delays all output until the other nodes
-     * have applied the change. Changes to short-lived AMQP queues are exempt, because
+    /* After a configuration change, the leader delays management replies until the other
+     * nodes have applied the change. Changes to short-lived AMQP queues are exempt, because
      * they are frequent and AMQP does not depend on the delay. */
     bool is_config = !is_transient(b, record);
     uint64_t timestamp_ms = batch_begin(b, true);

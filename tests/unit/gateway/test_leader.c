@@ -332,6 +332,54 @@ START_TEST(a_new_queue_is_not_visible_until_all_nodes_have_it)
 }
 END_TEST
 
+START_TEST(messages_flow_while_a_change_waits_for_a_silent_node)
+{
+    rig_log_in(OLD, 1, ROLE_PUBLISHER);
+    rig->loses[OLD][HOME] = rig->loses[HOME][OLD] = LOSES_ALL;
+    uint64_t batch = rig_create("first");
+    rig_publish(OLD, 1, "a");
+    rig_log_in(OTHER, 2, ROLE_PUBLISHER);
+    (void)rig_create("second");
+    rig_publish(OTHER, 2, "b");
+    rig_send(OTHER, rig_receive(3));
+    ck_assert_str_ne(rig_reported(OTHER), "");
+    ck_assert_int_eq(rig_batch_status(batch), ST_AGAIN);
+}
+END_TEST
+
+START_TEST(output_behind_a_held_reply_keeps_its_order)
+{
+    rig_log_in(OTHER, 1, ROLE_PUBLISHER);
+    rig->loses[OLD][HOME] = LOSES_ALL;
+    (void)rig_create("first");
+    struct request *link = rig_link(2, false);
+    link->login->role = ROLE_PUBLISHER;
+    rig_send(OLD, link);
+    rig_run(5);
+    rig_send(OLD, rig_message(2, "a"));
+    rig_publish(OTHER, 1, "b");
+    expect_reported(OLD, "");
+    rig_run(600);
+    expect_reported(OLD, "2:ok 2:ok");
+}
+END_TEST
+
+START_TEST(a_failover_during_a_change_loses_and_repeats_no_output)
+{
+    rig_log_in(OLD, 1, ROLE_PUBLISHER);
+    rig_expect_ok(OLD, rig_link(2, true));
+    rig_expect_ok(OLD, rig_credit(2, 10, 0));
+    rig->loses[OLD][HOME] = LOSES_ALL;
+    (void)rig_create("first");
+    rig_run(5);
+    rig_publish(OLD, 1, "a");
+    rig->three.only_candidate = OTHER;
+    ck_assert_int_eq(replica_transfer(rig_replica(OLD), OTHER, rig->three.now_ms), ST_OK);
+    rig_run(400);
+    expect_reported(OLD, "2:got(a)");
+}
+END_TEST
+
 START_TEST(a_lagging_node_is_awaited_once_and_accepts_no_new_clients)
 {
     rig->loses[OLD][HOME] = LOSES_LOG;
@@ -555,6 +603,9 @@ gateway_leader_suite(void)
     tcase_add_loop_test(t, a_node_is_not_ready_while_its_heartbeats_are_not_echoed, CUT_UP,
                         CUT_BOTH + 1);
     tcase_add_test(t, a_new_queue_is_not_visible_until_all_nodes_have_it);
+    tcase_add_test(t, messages_flow_while_a_change_waits_for_a_silent_node);
+    tcase_add_test(t, output_behind_a_held_reply_keeps_its_order);
+    tcase_add_test(t, a_failover_during_a_change_loses_and_repeats_no_output);
     tcase_add_test(t, a_lagging_node_is_awaited_once_and_accepts_no_new_clients);
     tcase_add_test(t, a_node_that_lacks_a_change_for_too_long_closes_its_clients);
     tcase_add_test(t, a_partitioned_node_serves_no_client_until_it_has_caught_up);
