@@ -1,5 +1,5 @@
 /* Connects the membership with the listener, the inbound links (inbound.h), the
- * outbound links (peer.h) and the certificates (tls.h).
+ * outbound links (peer.h), the relayed links (relay.h) and the certificates (tls.h).
  *
  * The peers array contains each member once and never contains this node. No callback
  * runs inside a function of cluster.h, so every callback may call those functions. */
@@ -11,11 +11,14 @@
 #include "cluster/inbound.h"
 #include "cluster/listener.h"
 #include "cluster/peer.h"
+#include "cluster/relay.h"
 #include "raft/members.h"
 
 #include <assert.h>
 #include <inttypes.h>
+#include <openssl/rand.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 
 static_assert(CLUSTER_FRAME_USER == FRAME_USER_FIRST, "kinds differ");
@@ -36,6 +39,8 @@ struct cluster {
     struct rlog_members members;
     struct peer *peers[LIMIT_PEERS];
     uint32_t peer_count;
+    struct relay relay;
+    uv_timer_t relay_timer;
     uv_prepare_t prepare;
     uv_check_t check;
     struct refcount refcount;
@@ -116,14 +121,14 @@ static void
 on_up(void *ctx, uint64_t peer)
 {
     struct cluster *c = ctx;
-    c->callbacks.up_cb(c->callbacks.ctx, peer);
+    relay_direct_up(&c->relay, peer);
 }
 
 static void
 on_down(void *ctx, uint64_t peer, bool was_refused)
 {
     struct cluster *c = ctx;
-    c->callbacks.down_cb(c->callbacks.ctx, peer, was_refused);
+    relay_direct_down(&c->relay, peer, was_refused);
 }
 
 static const struct peer_callbacks peer_callbacks = {
@@ -135,7 +140,9 @@ static const struct peer_callbacks peer_callbacks = {
 static void
 on_inbound_open(void *ctx, uint64_t peer)
 {
-    struct peer *p = find_peer(ctx, peer);
+    struct cluster *c = ctx;
+    struct peer *p = find_peer(c, peer);
+    relay_direct_accepted(&c->relay, peer);
     if (p != NULL)
         peer_heard(p);
 }
@@ -144,6 +151,8 @@ static enum status
 on_inbound_frame(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
 {
     struct cluster *c = ctx;
+    if (kind == FRAME_RELAY)
+        return relay_receive(&c->relay, peer, blob_slice(body), uv_now(c->loop));
     return c->callbacks.frame_cb(c->callbacks.ctx, peer, kind, body);
 }
 
@@ -169,6 +178,87 @@ on_accept(void *ctx, int fd, const struct sockaddr_storage *from)
     inbound_add(&c->inbound, fd, from);
 }
 
+/* --- Relayed links --- */
+
+static void
+send_direct(void *ctx, uint64_t peer, const struct rlog_frame *frame)
+{
+    struct peer *p = find_peer(ctx, peer);
+    if (p != NULL)
+        peer_send(p, frame);
+}
+
+static uint64_t
+heard_direct_ms(void *ctx, uint64_t peer)
+{
+    struct cluster *c = ctx;
+    return inbound_heard_ms(&c->inbound, peer);
+}
+
+static void
+close_direct(void *ctx, uint64_t peer, bool is_outbound)
+{
+    struct cluster *c = ctx;
+    if (is_outbound)
+        peer_reconnect(find_peer(c, peer), "the peer receives nothing on this link");
+    else
+        inbound_drop(&c->inbound, peer);
+}
+
+static bool
+on_relayed_hello(void *ctx, uint64_t peer, struct slice body)
+{
+    struct frame_hello hello;
+    return frame_hello_read(body, &hello) == ST_OK && hello.node == peer &&
+           on_hello(ctx, &hello) == FRAME_REFUSE_NONE;
+}
+
+static void
+report_up(void *ctx, uint64_t peer)
+{
+    struct cluster *c = ctx;
+    c->callbacks.up_cb(c->callbacks.ctx, peer);
+}
+
+static void
+report_down(void *ctx, uint64_t peer, bool was_refused)
+{
+    struct cluster *c = ctx;
+    c->callbacks.down_cb(c->callbacks.ctx, peer, was_refused);
+}
+
+static const struct relay_callbacks relay_callbacks = {
+    .send_cb = send_direct,
+    .heard_cb = heard_direct_ms,
+    .close_cb = close_direct,
+    .hello_cb = on_relayed_hello,
+    .frame_cb = on_inbound_frame,
+    .up_cb = report_up,
+    .down_cb = report_down,
+};
+
+static void
+on_relay_timer(uv_timer_t *timer)
+{
+    struct cluster *c = timer->data;
+    relay_tick(&c->relay, uv_now(c->loop));
+}
+
+static void
+open_relay(struct cluster *c)
+{
+    c->relay = (struct relay){.node = c->own.node,
+                              .hello = slice_of(c->hello.data, c->hello.size),
+                              .callbacks = &relay_callbacks,
+                              .ctx = c};
+    if (RAND_bytes((uint8_t *)&c->relay.last_link_id, sizeof c->relay.last_link_id) != 1)
+        abort(); /* Link ids would repeat after a restart. */
+    uv_timer_init(c->loop, &c->relay_timer);
+    c->relay_timer.data = c;
+    refcount_get(&c->refcount);
+    uv_timer_start(&c->relay_timer, on_relay_timer, RELAY_TICK_MS, RELAY_TICK_MS);
+}
+
 /* --- Members --- */
 
 static void
@@ -184,6 +274,7 @@ add_peer(struct cluster *c, const struct rlog_member *member)
     };
     assert(c->peer_count < LIMIT_PEERS);
     c->peers[c->peer_count++] = peer_new(&options, member);
+    relay_add_peer(&c->relay, member->id);
 }
 
 void
@@ -209,6 +300,7 @@ cluster_set_members(struct cluster *c, const struct rlog_members *members)
         log_event(LOG_INFO, "peer.removed", "peer=%" PRIu64, id);
         c->peers[i] = c->peers[--c->peer_count];
         peer_close(p);
+        relay_remove_peer(&c->relay, id);
         inbound_drop(&c->inbound, id);
     }
     for (uint32_t i = 0; i < members->count; i++) {
@@ -230,6 +322,7 @@ cluster_peer(const struct cluster *c, uint64_t peer, struct cluster_peer_info *r
     if (p == NULL)
         return ST_NOTFOUND;
     *ret_info = *peer_info(p);
+    ret_info->is_relayed = relay_is_used(&c->relay, peer);
     return ST_OK;
 }
 
@@ -259,9 +352,7 @@ void
 cluster_send(struct cluster *c, uint64_t peer, const struct rlog_frame *frame)
 {
     assert(frame_is_forwarded(frame->kind));
-    struct peer *p = find_peer(c, peer);
-    if (p != NULL)
-        peer_send(p, frame);
+    relay_send(&c->relay, peer, frame);
 }
 
 void
@@ -346,12 +437,15 @@ cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx)
     /* Close the listener before the links. Each peer redials as soon as its link ends,
      * and the refused dial shows it at once that this node is gone. */
     listener_close(c->listener);
-    for (uint32_t i = 0; i < c->peer_count; i++)
+    for (uint32_t i = 0; i < c->peer_count; i++) {
+        relay_remove_peer(&c->relay, peer_id(c->peers[i]));
         peer_close(c->peers[i]);
+    }
     c->peer_count = 0;
     inbound_drop_all(&c->inbound);
     cluster_tls_free(c->tls);
     c->tls = NULL;
+    uv_close((uv_handle_t *)&c->relay_timer, on_handle_closed);
     uv_close((uv_handle_t *)&c->prepare, on_handle_closed);
     uv_close((uv_handle_t *)&c->check, on_handle_closed);
 }
@@ -447,6 +541,7 @@ cluster_open(uv_loop_t *loop,
     refcount_get(&c->refcount);
     uv_prepare_start(&c->prepare, on_prepare);
     uv_check_start(&c->check, on_check);
+    open_relay(c);
     cluster_set_members(c, &options->members);
     log_event(LOG_INFO, "cluster.listening", "address=%s expires_s=%" PRId64,
               log_quote(options->listen_address), cluster_tls_expires_s(c->tls));

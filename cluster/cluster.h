@@ -5,6 +5,8 @@
  * mutual TLS 1.3 handshake under the cluster's own CA. The two sides then exchange a
  * hello with their protocol version, cluster id, node id and cluster listener address.
  * Frames follow (cluster/frame.h). Any protocol violation closes the connection.
+ * While the link between two nodes is silent, a third member relays their frames
+ * (cluster/relay.h).
  *
  * Every certificate, including this node's, must have the SAN
  * DNS:node-<id>.holdfast.internal for the node id in the hello. It must also have the
@@ -56,7 +58,8 @@ uint32_t cluster_feature_format_version(uint64_t features);
 
 struct cluster_peer_info {
     uint64_t id;
-    bool is_connected; /* True if frames can be sent to the peer. */
+    bool is_connected; /* True if the direct link to the peer is up. */
+    bool is_relayed;   /* True if another member relays the frames to or from the peer. */
     uint32_t version;  /* The peer's cluster protocol version. */
     uint64_t features; /* The peer's CLUSTER_FEATURE bits. */
     /* The log index of the newest committed configuration (member list) that the peer

@@ -13,6 +13,7 @@ cluster_libcluster_a_SOURCES = \
 	cluster/outq.c cluster/outq.h \
 	cluster/peer.c cluster/peer.h \
 	cluster/refcount.h \
+	cluster/relay.c cluster/relay.h \
 	cluster/sock.c cluster/sock.h \
 	cluster/tls.c cluster/tls.h \
 	cluster/tls_io.c cluster/tls_io.h

@@ -58,6 +58,7 @@ enum frame_kind {
     FRAME_KEEPALIVE = 32, /* An empty frame, which the accepting side echoes. */
     FRAME_HELLO = 33,
     FRAME_REFUSAL = 34,
+    FRAME_RELAY = 35, /* See cluster/relay.h. */
     FRAME_USER_FIRST = 64,
 };
 
@@ -95,6 +96,14 @@ struct frame_hello {
  * (cluster.h). Returns false for the kinds that the peer link handles itself, such as
  * hellos and keepalives. */
 bool frame_is_forwarded(uint8_t kind);
+
+/* Returns true if frames of this kind can contain passwords and secret keys, so that their copies
+ * must be wiped. */
+static inline bool
+frame_is_secret(uint8_t kind)
+{
+    return kind >= FRAME_USER_FIRST || kind == FRAME_RELAY;
+}
 
 /* Writes the first eight bytes of a frame header and returns their checksum. The
  * caller extends the checksum over the body with crc32c() and passes it to

@@ -41,6 +41,17 @@ forget(struct inbound_link *il)
     mem_free(il);
 }
 
+uint64_t
+inbound_heard_ms(struct inbound *in, uint64_t peer)
+{
+    LIST_FOREACH (node, &in->links) {
+        const struct inbound_link *il = CONTAINER_OF(node, struct inbound_link, node);
+        if (il->peer == peer)
+            return link_heard_ms(il->link);
+    }
+    return 0;
+}
+
 void
 inbound_drop(struct inbound *in, uint64_t peer)
 {

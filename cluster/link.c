@@ -294,7 +294,7 @@ handle_frame(void *ctx, uint8_t kind, struct blob *body)
     } else if (kind == FRAME_KEEPALIVE && body->size == 0) {
         if (!l->is_dialled && outq_has_capacity(&l->out, FRAME_HEADER_BYTES))
             outq_put_own_frame(&l->out, FRAME_KEEPALIVE, slice_of("", 0));
-    } else if (l->is_dialled || !frame_is_forwarded(kind)) {
+    } else if (l->is_dialled || !(frame_is_forwarded(kind) || kind == FRAME_RELAY)) {
         finish(l, ST_INVALID, "unexpected frame kind");
     } else {
         enum status status = l->o.callbacks->frame_cb(l->o.ctx, kind, body);
@@ -478,6 +478,12 @@ link_send(struct peer_link *l, const struct rlog_frame *frame)
 {
     assert(l->is_dialled);
     return l->state == LINK_OPEN ? outq_put_frame(&l->out, frame) : ST_CLOSED;
+}
+
+uint64_t
+link_heard_ms(const struct peer_link *l)
+{
+    return l->keepalive.heard_ms;
 }
 
 size_t

@@ -99,6 +99,8 @@ enum status link_send(struct peer_link *l, const struct rlog_frame *frame) MUST_
 
 /* Writes as much queued data as possible without blocking. */
 void link_flush(struct peer_link *l);
+/* Returns the loop time at which an open, accepted link last received data. */
+uint64_t link_heard_ms(const struct peer_link *l);
 /* Returns the number of bytes in the send queue. */
 size_t link_backlog(const struct peer_link *l);
 

@@ -237,9 +237,7 @@ outq_put_frame(struct outq *q, const struct rlog_frame *frame)
     }
     frame_header_end(header, crc);
     outq_put(q, slice_of(header, sizeof header));
-    /* The frames that the caller defines can contain passwords and secret keys, so
-     * their copies are wiped after sending. */
-    if (frame->kind >= FRAME_USER_FIRST)
+    if (frame_is_secret(frame->kind))
         outq_put_secret(q, frame->header);
     else
         outq_put(q, frame->header);

@@ -454,6 +454,17 @@ peer_close(struct peer *p)
 }
 
 void
+peer_reconnect(struct peer *p, const char *cause)
+{
+    if (p->state != PEER_UP)
+        return;
+    link_close(p->link);
+    p->link = NULL;
+    leave_up(p, cause);
+    wait(p);
+}
+
+void
 peer_set_address(struct peer *p, const char *address)
 {
     if (strcmp(p->text, address) == 0)

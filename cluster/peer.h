@@ -60,6 +60,8 @@ void peer_close(struct peer *p);
 /* Closes the link and dials the new address, if the address has changed. If the link
  * was up, down_cb follows from the event loop. */
 void peer_set_address(struct peer *p, const char *address);
+/* Closes the link and dials again, if the link is up. down_cb follows from the event loop. */
+void peer_reconnect(struct peer *p, const char *cause);
 
 /* Returns the peer's node id. */
 uint64_t peer_id(const struct peer *p);

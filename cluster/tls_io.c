@@ -59,7 +59,7 @@ deliver_frames(struct frame_reader *in, struct slice rest, tls_io_frame_cb *cb, 
         if (status != ST_OK)
             return status;
         bool continues = cb(ctx, kind, body);
-        if (kind >= FRAME_USER_FIRST)
+        if (frame_is_secret(kind))
             blob_put_secret(body);
         else
             blob_put(body);

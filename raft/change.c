@@ -194,9 +194,13 @@ rlog_change_next(const struct rlog_status *leader,
     *ret_next = *now;
     if (!has_settled(leader, now_index))
         return RLOG_CHANGE_BUSY;
+    struct rlog_status direct = *leader;
+    for (uint32_t i = 0; i < direct.peer_count; i++)
+        if ((change->relayed_peers >> i & 1) != 0)
+            direct.peers[i].match_index = 0;
     enum rlog_change_state state = change->target == RLOG_TARGET_REMOVED
-                                       ? next_removal_step(leader, now_index, change, ret_next)
-                                       : next_join_step(leader, now_index, change, ret_next);
+                                       ? next_removal_step(&direct, now_index, change, ret_next)
+                                       : next_join_step(&direct, now_index, change, ret_next);
     if (state == RLOG_CHANGE_STEP && rlog_members_check(ret_next) != ST_OK)
         return RLOG_CHANGE_IMPOSSIBLE;
     return state;

@@ -57,6 +57,9 @@ struct rlog_change {
      * (RLOG_CHANGE_NEEDED). For RLOG_TARGET_REMOVED, files that the departing node
      * lacks do not count. Ignored for RLOG_TARGET_STANDBY. */
     bool is_needed;
+    /* Bit i is set if the leader reaches its peers[i] only through another member. Such a peer does
+     * not count towards the resulting quorum, because the change may remove that member. */
+    uint32_t relayed_peers;
 };
 
 /* Returns the state of a membership change. If the result is RLOG_CHANGE_STEP, ret_next

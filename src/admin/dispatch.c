@@ -463,8 +463,8 @@ tick_forwarded(struct dispatcher *e, uint64_t now_ms)
         struct cluster_peer_info info;
         struct replica_status status;
         replica_get_status(n->replica, &status);
-        bool is_connected =
-            cluster_peer(n->cluster, command->peer, &info) == ST_OK && info.is_connected;
+        bool is_connected = cluster_peer(n->cluster, command->peer, &info) == ST_OK &&
+                            (info.is_connected || info.is_relayed);
         if (command->peer != status.log.leader && is_idempotent(command))
             redispatch(e, command);
         else if (is_connected)

@@ -183,9 +183,10 @@ sample_peer(struct node *n,
         p++;
     f->is_connected = p < log->peers + log->peer_count && p->is_connected;
     /* While this node's log is empty, the Raft status lists no peers, so check the peer link
-     * directly. */
-    if (log->last_index == 0 && cluster_peer(n->cluster, f->id, &link) == ST_OK)
-        f->is_connected = link.is_connected;
+     * directly. A relayed peer counts as unreachable, because it is lost if its relay fails. */
+    if (cluster_peer(n->cluster, f->id, &link) == ST_OK &&
+        (log->last_index == 0 || link.is_relayed))
+        f->is_connected = link.is_connected && !link.is_relayed;
     f->role = f->is_connected ? "unknown" : "unreachable";
     if (f->is_connected && reported->node == f->id && now_ms < reported->at_ms + HEALTH_VALID_MS)
         memcpy(f->health, reported->health, sizeof f->health);

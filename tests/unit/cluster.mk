@@ -12,6 +12,7 @@ tests_unit_test_cluster_SOURCES = \
 	tests/unit/cluster/test_main.c \
 	tests/unit/cluster/test_members.c \
 	tests/unit/cluster/test_components.c \
+	tests/unit/cluster/test_relay.c \
 	tests/unit/cluster/test_trust.c
 tests_unit_test_cluster_LDADD = cluster/libcluster.a raft/librlog.a src/base/libbase.a $(RAFT_LIBS) \
 	$(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ISAL_LIBS) $(UNIT_LIBS) -lpthread

@@ -38,6 +38,17 @@ is_up(const struct node *n, uint64_t id)
            (cluster_peer(n->cluster, id, &info) == ST_OK && info.is_connected);
 }
 
+static uint32_t
+relayed_peers(const struct node *n, const struct rlog_status *s)
+{
+    uint32_t mask = 0;
+    struct cluster_peer_info info;
+    for (uint32_t i = 0; i < s->peer_count; i++)
+        if (cluster_peer(n->cluster, s->peers[i].id, &info) == ST_OK && info.is_relayed)
+            mask |= 1u << i;
+    return mask;
+}
+
 /* Returns a member's role for display. A node that is still joining knows the other
  * nodes only from its configuration file, so their roles are unknown. */
 static const char *
@@ -236,6 +247,7 @@ take_step(struct command *command, struct rlog_change *change)
     struct rlog_members next;
     uint64_t index = rlog_newest_members(log, &now);
     rlog_get_status(log, &s);
+    change->relayed_peers = relayed_peers(command->node, &s);
     enum rlog_change_state state = rlog_change_next(&s, &now, index, change, &next);
     if (state == RLOG_CHANGE_IMPOSSIBLE) {
         refuse_change(command, &now, change);

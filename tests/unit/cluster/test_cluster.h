@@ -8,6 +8,7 @@ Suite *frame_suite(void);
 Suite *components_suite(void);
 Suite *links_suite(void);
 Suite *members_suite(void);
+Suite *relay_suite(void);
 Suite *trust_suite(void);
 Suite *abuse_suite(void);
 Suite *crash_suite(void);

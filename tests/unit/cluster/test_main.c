@@ -10,6 +10,7 @@ main(void)
     srunner_add_suite(runner, components_suite());
     srunner_add_suite(runner, links_suite());
     srunner_add_suite(runner, members_suite());
+    srunner_add_suite(runner, relay_suite());
     srunner_add_suite(runner, trust_suite());
     srunner_add_suite(runner, abuse_suite());
     srunner_add_suite(runner, crash_suite());

@@ -124,6 +124,16 @@ START_TEST(a_step_that_would_lose_the_quorum_is_rejected)
 }
 END_TEST
 
+START_TEST(a_relayed_voter_does_not_count_towards_the_resulting_quorum)
+{
+    struct rlog_change change = {.target = RLOG_TARGET_REMOVED, .id = 3, .relayed_peers = 1};
+    ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next),
+                     RLOG_CHANGE_TOO_FEW);
+    change.id = 2;
+    ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next), RLOG_CHANGE_STEP);
+}
+END_TEST
+
 START_TEST(a_step_waits_until_the_previous_step_is_replicated)
 {
     leader.peers[1].match_index = NOW_INDEX - 1;
@@ -262,6 +272,7 @@ suite_change(void)
     tcase_add_test(steps, a_connected_node_is_demoted_before_it_is_removed);
     tcase_add_test(steps, a_disconnected_node_is_removed_in_one_step);
     tcase_add_test(steps, a_step_that_would_lose_the_quorum_is_rejected);
+    tcase_add_test(steps, a_relayed_voter_does_not_count_towards_the_resulting_quorum);
     tcase_add_test(steps, a_step_waits_until_the_previous_step_is_replicated);
     tcase_add_test(steps, the_leader_and_the_last_voter_cannot_be_removed);
     tcase_add_test(steps, a_node_that_is_needed_stays_while_it_is_up);
