@@ -29,7 +29,8 @@
  * whether the session's old connection is still alive. */
 #define PAUSE_RESUME_MS 500
 #define STEADY_MS       5000 /* A connection that lasts this long ends the outage. */
-/* The connection is dead after this many silent heartbeat intervals. */
+/* The connection is dead after this many silent heartbeat intervals, or after one if a request is
+ * pending. */
 #define HEARTBEATS      3
 /* The timeout for trying all addresses once. If HEARTBEATS heartbeat intervals are
  * longer, they apply instead. */
@@ -37,6 +38,9 @@
 #define FRAMES_PER_READ 256   /* The frames to read before writing again. */
 #define OUTAGE_LOG_MS   60000 /* The interval at which a continuing outage is logged. */
 #define CONTROL_PATH    "$control"
+
+#define TICKS_PER_HEARTBEAT  5
+#define PING_AT_WAITING_TICK 3
 
 /* holdfast.h includes no internal headers, so it duplicates these codes. */
 static_assert((int)HOLDFAST_WRONG_LOGIN == FAILURE_LOGIN &&
@@ -360,21 +364,31 @@ send_by_ms(const struct connection *l)
                                                        : CLIENT_NEVER;
 }
 
-/* Sends pings and enforces the heartbeat and reply timeouts. It counts the heartbeat
- * intervals without input instead of measuring the time since the last input. A process
+static void
+schedule_tick(struct connection *l, uint64_t now_ms)
+{
+    l->tick_at_ms = now_ms + MAX(1, l->client->options.heartbeat_ms / TICKS_PER_HEARTBEAT);
+}
+
+/* Sends pings and enforces the heartbeat and reply timeouts. It counts the ticks
+ * without input instead of measuring the time since the last input. A process
  * that was suspended therefore sends a ping before it declares the connection dead. */
 static bool
 check_keepalive(struct connection *l)
 {
     uint64_t now = now_monotonic_ms();
     if (wsclient_take_activity(l->ws) || l->is_full) {
-        l->silent_heartbeats = 0;
-        l->heartbeat_at_ms = now + l->client->options.heartbeat_ms;
-    } else if (now >= l->heartbeat_at_ms) {
-        if (++l->silent_heartbeats == HEARTBEATS)
+        l->silent_ticks = l->waiting_ticks = 0;
+        schedule_tick(l, now);
+    } else if (now >= l->tick_at_ms) {
+        /* In the base protocol, a node that applies back-pressure sends no heartbeats. */
+        l->waiting_ticks += l->pending > 0 && (is_extended(l) || is_control(l));
+        if (++l->silent_ticks == HEARTBEATS * TICKS_PER_HEARTBEAT ||
+            l->waiting_ticks > TICKS_PER_HEARTBEAT)
             return set_failure(l, "the node did not respond to pings");
-        l->heartbeat_at_ms = now + l->client->options.heartbeat_ms;
-        send_ping(l, now);
+        schedule_tick(l, now);
+        if (l->waiting_ticks == PING_AT_WAITING_TICK || l->silent_ticks % TICKS_PER_HEARTBEAT == 0)
+            send_ping(l, now);
     }
     if (now >= send_by_ms(l))
         send_ping(l, now);
@@ -396,8 +410,8 @@ static void
 run_socket(struct connection *l)
 {
     uint64_t steady_at_ms = now_monotonic_ms() + STEADY_MS;
-    l->pending = l->silent_heartbeats = 0;
-    l->heartbeat_at_ms = now_monotonic_ms() + l->client->options.heartbeat_ms;
+    l->pending = l->silent_ticks = l->waiting_ticks = 0;
+    schedule_tick(l, now_monotonic_ms());
     send_login(l);
     while (receive(l) && check_keepalive(l)) { /* The event loop. */
         uint64_t due_ms = tick(l);
@@ -420,7 +434,7 @@ run_socket(struct connection *l)
             l->fail_at_ms = 0;
         int events = (l->is_full ? 0 : POLLIN) | (st == ST_AGAIN ? POLLOUT : 0);
         due_ms = MIN(due_ms, send_by_ms(l));
-        sleep_until(l, (short)events, MIN(due_ms, l->heartbeat_at_ms));
+        sleep_until(l, (short)events, MIN(due_ms, l->tick_at_ms));
     }
 }
 

@@ -91,11 +91,12 @@ struct connection {
     uint64_t retry_at_ms;
     /* The deadline of the current outage, or 0 if there is none. */
     uint64_t fail_at_ms;
-    size_t pending;       /* The number of requests that wait for a reply. */
-    uint64_t reply_by_ms; /* The deadline for the next reply if pending > 0. */
-    uint64_t heartbeat_at_ms;
-    unsigned silent_heartbeats;
-    uint64_t sent_at_ms; /* The time at which the last request or ping was queued. */
+    size_t pending;         /* The number of requests that wait for a reply. */
+    uint64_t reply_by_ms;   /* The deadline for the next reply if pending > 0. */
+    uint64_t tick_at_ms;    /* When the next tick of silence is counted. */
+    unsigned silent_ticks;  /* The ticks since the last input. */
+    unsigned waiting_ticks; /* Those of them at which a request was pending. */
+    uint64_t sent_at_ms;    /* The time at which the last request or ping was queued. */
     /* The time at which the current outage was last logged, or 0. */
     uint64_t outage_logged_ms;
     struct holdfast_error reason; /* The last failure. */

@@ -133,7 +133,8 @@ struct holdfast_options {
     /* The time that a shutdown waits for unconfirmed acks and publishes, in addition to
      * grace_ms. Default: 10 s. */
     uint32_t close_timeout_ms;
-    /* The ping interval. Three silent intervals end the connection. Default: 2 s. */
+    /* The ping interval. Three silent intervals end the connection, or one if a request is
+     * pending. Default: 2 s. */
     uint32_t heartbeat_ms;
     /* Publishing to a queue blocks at this many unconfirmed messages. Default: 1000. */
     uint32_t max_pending;

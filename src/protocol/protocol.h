@@ -70,6 +70,9 @@ struct protocol {
     /* Runs when stream.due_ms is reached, for example to send batched output or a
      * heartbeat. May be NULL if the protocol never sets due_ms. */
     void (*tick)(struct stream *s);
+    /* Writes a frame that shows the client that the node is alive and needs no reply. May be
+     * NULL if the protocol never sets stream.wants_heartbeats. */
+    void (*heartbeat)(struct stream *s);
     /* Runs after the node's access keys have changed, and ends the connection if its
      * credential is no longer valid. May be NULL if the protocol does not check access
      * keys itself. */

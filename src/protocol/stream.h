@@ -113,6 +113,9 @@ struct stream {
     /* True if the connection has sent a transaction without a login. src/net then tells the core
      * thread when the connection ends, as it does for each login. */
     bool has_sent_transaction;
+    /* If true, src/net calls heartbeat() while the client's pings may be waiting behind its
+     * other input (net/conn/conn_silence.c). */
+    bool wants_heartbeats;
     /* If not 0, the connection is closed when the client has sent nothing for this long
      * (net/conn/conn_silence.c). The protocol sets it together with is_authenticated. */
     uint32_t consumer_timeout_secs;

@@ -5,6 +5,8 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
+import { Writable } from "node:stream";
+import { setTimeout as sleep } from "node:timers/promises";
 import tls from "node:tls";
 import { decodeBatch } from "./batch.mjs";
 
@@ -50,6 +52,20 @@ function forward(from, to, mayPass) {
   });
 }
 
+/** Returns a stream that writes to the socket at this rate. */
+function throttle(socket, bytesPerSecond) {
+  const step = bytesPerSecond / 10;
+  return new Writable({
+    async write(data, _, done) {
+      for (let at = 0; at < data.length && socket.writable; at += step) {
+        socket.write(data.subarray(at, at + step));
+        await sleep(100);
+      }
+      done();
+    },
+  });
+}
+
 function kindOf(request) {
   if ("username" in request) return "role" in request ? "login" : "control";
   if ("cmd" in request) return "command";
@@ -69,7 +85,8 @@ class ProxiedConnection {
 
   constructor(proxy, driver, node, nodeId) {
     Object.assign(this, { proxy, driver, node, nodeId });
-    forward(driver, node, (frame) => !this.isSilent && (!frame.entries || this.#fromDriver(frame)));
+    const upload = proxy.uploadRate ? throttle(node, proxy.uploadRate) : node;
+    forward(driver, upload, (frame) => !this.isSilent && (!frame.entries || this.#fromDriver(frame)));
     forward(node, driver, (frame) => !this.isSilent && (!frame.entries || this.#fromNode(frame)));
     for (const [one, other] of [
       [driver, node],
@@ -142,6 +159,8 @@ export class Proxy {
   trap = {}; // Maps a kind of request to the number of distinct requests that triggers the trap.
   delayed; // If this is set, a connection buffers its requests from the first one of this kind on.
   isDown = false;
+  ignoresNext = false; // If this is set, the next connection gets no response.
+  uploadRate; // If this is set, new connections send this many bytes per second to their node.
   via; // If this is set, all ports lead to this node. A node of another cluster also has that cluster's `ca`.
   onlyHost; // If this is set, the addresses of other hosts refuse connections.
   urls = [];
@@ -189,6 +208,10 @@ export class Proxy {
     const refused = this.isDown || host !== (this.onlyHost ?? host);
     this.events.push({ event: "attempt", node: node.id, refused, at: performance.now() });
     if (refused) return socket.destroy();
+    if (this.ignoresNext) {
+      this.ignoresNext = false;
+      return socket.on("error", () => {}).resume();
+    }
     const { id, url, ca } = this.via ?? node;
     const { port } = new URL(url);
     const driver = new tls.TLSSocket(socket, { isServer: true, secureContext });

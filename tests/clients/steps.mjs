@@ -150,6 +150,14 @@ export class ScenarioRun {
     for (const connection of this.proxy.connections) connection.isSilent = true;
   }
 
+  ignoreNextAttempt() {
+    this.proxy.ignoresNext = true;
+  }
+
+  slowUpload(bytesPerSecond) {
+    this.proxy.uploadRate = bytesPerSecond;
+  }
+
   /** Sleeps. Use this step only in scenarios that test a timeout. */
   async seconds(count) {
     await sleep(count * 1000);

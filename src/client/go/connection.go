@@ -17,7 +17,9 @@ import (
 )
 
 const (
-	maxIdleIntervals = 3
+	maxIdleIntervals  = 3
+	ticksPerHeartbeat = 5
+	pingAtWaitingTick = 3
 	// This limit fits the largest message even if JSON escaping makes its body six times as long.
 	maxFrameBytes = 16 << 20
 )
@@ -75,6 +77,12 @@ type corkedConn struct {
 	mu       sync.Mutex
 	isCorked bool
 	buffer   []byte
+	hasRead  atomic.Bool // set by all input, including pongs and parts of a message
+}
+
+func (c *corkedConn) Read(data []byte) (int, error) {
+	defer c.hasRead.Store(true)
+	return c.Conn.Read(data)
 }
 
 func (c *corkedConn) Write(data []byte) (int, error) {
@@ -112,30 +120,38 @@ func (c *corkedConn) flush() (err error) {
 // heartbeat. The connection shares the lock of its user, such as a publisher. That lock protects the connection's
 // fields, and is held during the callbacks.
 type connection struct {
-	url           string
-	ws            *websocket.Conn
-	socket        *corkedConn
-	lock          sync.Locker
-	ctx           context.Context // ends with the connection, and its cause is the reason
-	cancel        context.CancelCauseFunc
-	idleIntervals atomic.Int32
-	hasOutput     chan struct{}
+	url       string
+	ws        *websocket.Conn
+	socket    *corkedConn
+	lock      sync.Locker
+	ctx       context.Context // ends with the connection, and its cause is the reason
+	cancel    context.CancelCauseFunc
+	isWriting atomic.Bool
+	hasOutput chan struct{}
 
 	output      []outputMessage
 	onReplies   []func(*frame) // in request order, which is also the order of the replies
 	onPush      func(*frame)
 	beforeWrite func() // lets the user of the connection add the requests that have accumulated since the last write
 	replies     int
+
+	silentTicks  int // the ticks since the last input
+	waitingTicks int // those of them at which a request was pending
 }
 
 // dial opens a connection. One host name may resolve to several nodes, and rotation selects the address to try first.
-func (c *config) dial(ctx context.Context, url string, rotation int, lock sync.Locker) (*connection, *Error) {
-	dialCtx, cancel := context.WithTimeout(ctx, maxIdleIntervals*c.Heartbeat)
+func (r *reconnector) dial(ctx context.Context, url string, rotation int) (*connection, *Error) {
+	// A silent address is left early. The next attempt gets more time, in case the network is just slow.
+	deadline := time.Now().Add(r.Heartbeat)
+	if r.hasDialTimedOut {
+		deadline = time.Now().Add(maxIdleIntervals * r.Heartbeat)
+	}
+	dialCtx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	var socket *corkedConn
 	dialTLS := func(_ context.Context, network, address string) (conn net.Conn, err error) {
 		host, port, _ := net.SplitHostPort(address) // net/http always supplies a port.
-		dialer := tls.Dialer{Config: &tls.Config{RootCAs: c.roots, ServerName: host, ClientSessionCache: c.tlsSessions}}
+		dialer := tls.Dialer{Config: &tls.Config{RootCAs: r.roots, ServerName: host, ClientSessionCache: r.tlsSessions}}
 		found, err := net.DefaultResolver.LookupHost(dialCtx, host)
 		sort.Strings(found)
 		for i := 0; i < len(found) && conn == nil && !isBadCertificate(err); i++ {
@@ -150,6 +166,7 @@ func (c *config) dial(ctx context.Context, url string, rotation int, lock sync.L
 	client := &http.Client{Transport: &http.Transport{DialTLSContext: dialTLS}}
 	defer client.CloseIdleConnections()
 	ws, response, err := websocket.Dial(dialCtx, url, &websocket.DialOptions{HTTPClient: client})
+	r.hasDialTimedOut = err != nil && !time.Now().Before(deadline)
 	switch {
 	case response != nil && response.StatusCode == http.StatusBadRequest:
 		return nil, errorf(CodeNoSuchQueue, "%s: HTTP status 400", url)
@@ -159,12 +176,12 @@ func (c *config) dial(ctx context.Context, url string, rotation int, lock sync.L
 		return nil, errorf(CodeConnection, "%w", err)
 	}
 	ws.SetReadLimit(maxFrameBytes)
-	conn := &connection{url: url, ws: ws, socket: socket, lock: lock, hasOutput: make(chan struct{}, 1)}
+	conn := &connection{url: url, ws: ws, socket: socket, lock: r.role, hasOutput: make(chan struct{}, 1)}
 	conn.onPush, conn.beforeWrite = func(*frame) {}, func() {}
 	conn.ctx, conn.cancel = context.WithCancelCause(ctx)
 	context.AfterFunc(conn.ctx, func() { _ = ws.CloseNow() })
 	go conn.write()
-	go conn.every(c.Heartbeat, conn.checkHeartbeat)
+	go conn.every(max(r.Heartbeat/ticksPerHeartbeat, 1), conn.checkHeartbeat)
 	return conn, nil
 }
 
@@ -215,7 +232,6 @@ func (c *connection) read() *Error {
 	var buffer bytes.Buffer
 	for c.ctx.Err() == nil {
 		frames, err := c.readMessage(&buffer)
-		c.idleIntervals.Store(0)
 		switch {
 		case websocket.CloseStatus(err) == websocket.StatusMessageTooBig:
 			c.end(errorf(CodeTooLarge, "the message is too large"))
@@ -279,6 +295,7 @@ func (c *connection) write() {
 		c.output = nil
 		c.lock.Unlock()
 		// After a failed write, the reader detects the failure and its reason.
+		c.isWriting.Store(true)
 		c.socket.cork()
 		for _, message := range output {
 			if c.ws.Write(context.Background(), message.kind, message.payload) != nil {
@@ -288,6 +305,7 @@ func (c *connection) write() {
 		if c.socket.uncork() != nil {
 			return
 		}
+		c.isWriting.Store(false)
 	}
 }
 
@@ -305,19 +323,30 @@ func (c *connection) every(interval time.Duration, action func()) {
 	}
 }
 
-// checkHeartbeat counts intervals instead of elapsed time, which avoids a false timeout after the process was paused.
+// checkHeartbeat counts ticks instead of elapsed time, which avoids a false timeout after the process was paused.
 func (c *connection) checkHeartbeat() {
-	if intervals := c.idleIntervals.Add(1); intervals > maxIdleIntervals {
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	if c.socket.hasRead.Swap(false) {
+		c.silentTicks, c.waitingTicks = 0, 0
+	}
+	c.silentTicks++
+	if len(c.onReplies) > 0 {
+		c.waitingTicks++
+	}
+	if c.silentTicks > maxIdleIntervals*ticksPerHeartbeat || c.waitingTicks > ticksPerHeartbeat {
 		c.end(errorf(CodeConnection, "%s: heartbeat timeout", c.url))
-	} else if intervals > 1 {
+		_ = c.socket.SetReadDeadline(time.Now()) // Closing can block while the send buffer is full.
+	} else if c.waitingTicks == pingAtWaitingTick || c.silentTicks%ticksPerHeartbeat == 0 {
 		go c.ping()
 	}
 }
 
-// ping blocks until the pong arrives or the connection ends.
+// ping blocks until the pong arrives or the connection ends. It does nothing during a write, because the WebSocket
+// library closes the connection if it cannot send a ping within five seconds. The server then sends pongs by itself.
 func (c *connection) ping() {
-	if c.ws.Ping(c.ctx) == nil {
-		c.idleIntervals.Store(0)
+	if !c.isWriting.Load() {
+		_ = c.ws.Ping(c.ctx)
 	}
 }
 

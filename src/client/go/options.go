@@ -39,8 +39,8 @@ type Options struct {
 	CloseTimeout time.Duration
 	// MaxPending is the maximum number of unconfirmed publishes for each destination. The default is 1000.
 	MaxPending int
-	// Heartbeat is the heartbeat interval. A connection is replaced after three intervals without input. The default
-	// is 2 seconds.
+	// Heartbeat is the heartbeat interval. A connection is replaced after three intervals without input, or after one
+	// if a request is pending. The default is 2 seconds.
 	Heartbeat time.Duration
 }
 

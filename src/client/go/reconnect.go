@@ -81,6 +81,8 @@ type reconnector struct {
 	missingReports int
 	warnedAt       time.Time
 	isOutageLogged bool
+
+	hasDialTimedOut bool
 }
 
 // maintain keeps a logged-in connection for the role, and reconnects with exponential backoff. It returns after a
@@ -92,7 +94,7 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 	defer r.stopOutageTimer()
 	lastReason := "no response"
 	backoff := minBackoff
-	for attempt := rand.Intn(1 << 16); ctx.Err() == nil; attempt++ {
+	for attempt := rand.Intn(1 << 16); ctx.Err() == nil; {
 		r.startOutageTimer()
 		rounds, index := attempt/len(c.URLs), attempt%len(c.URLs)
 		address, began := c.URLs[index]+to.path(), time.Now()
@@ -116,6 +118,8 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 		}
 		if err.Code == codeCannotResume {
 			backoff = min(backoff, resumeBackoff)
+		} else {
+			attempt++ // After a refused resume this node is up, whereas the next may be the silent one.
 		}
 		r.startOutageTimer()
 		sleep(ctx, backoff/2+time.Duration(rand.Int63n(int64(backoff/2))))
@@ -132,7 +136,7 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 
 // serve opens a connection, logs in and dispatches frames until the connection ends.
 func (r *reconnector) serve(ctx context.Context, address string, rotation int) (replies int, _ *Error) {
-	conn, err := r.dial(ctx, address, rotation, r.role)
+	conn, err := r.dial(ctx, address, rotation)
 	if err != nil {
 		return 0, err
 	}

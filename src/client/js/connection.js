@@ -6,7 +6,11 @@ import WebSocket from "ws";
 import { Kind, decodeBatch } from "./batch.js";
 import { Code, HoldfastError } from "./errors.js";
 
-const MAX_IDLE_INTERVALS = 3;
+// Silence is counted in ticks instead of elapsed time, which avoids a false timeout after a handler has blocked the event
+// loop.
+const TICKS_PER_HEARTBEAT = 5;
+const MAX_SILENT_TICKS = 3 * TICKS_PER_HEARTBEAT;
+const PING_AT_WAITING_TICK = 3;
 const MIN_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 3000;
 // The delay after a refused resume. It is short, because the refusal shows that the node is up.
@@ -46,28 +50,26 @@ const rotatingLookup = (rotation) => (host, options, done) =>
 
 class Connection {
   replies = 0;
+  hasOpenTimedOut = false;
   onPush = (frame) => {};
   #socket;
   #error;
   #onReplies = []; // reply callbacks, in request order, which is also the order of the replies
-  #idleIntervals = 1; // heartbeat intervals without input, including the current interval
+  #transport; // the TLS socket, from the upgrade on
+  #bytesRead; // its count at the last tick
+  #silentTicks = 0; // the ticks since the last input
+  #waitingTicks = 0; // those of them at which a request was pending
 
-  constructor(url, rotation, { tls, heartbeat }, onOpen) {
+  /** Unless mayOpenSlowly is set, opening has the same timeout as a request. */
+  constructor(url, { rotation, mayOpenSlowly }, { tls, heartbeat }, onOpen) {
     const secure = tls.prepare(url);
     const options = { perMessageDeflate: false, autoSelectFamily: true, lookup: rotatingLookup(rotation) };
     const socket = (this.#socket = new WebSocket(url, { ...options, ...secure.options }));
-    socket.on("upgrade", (response) => secure.save(response.socket));
+    socket.on("upgrade", (response) => secure.save((this.#transport = response.socket)));
     const fail = (code, reason) => this.end(new HoldfastError(code, `${url}: ${reason}`));
-    // Counting intervals instead of elapsed time avoids a false timeout after a handler has blocked the event loop.
-    const heartbeatTimer = setInterval(() => {
-      if (++this.#idleIntervals > MAX_IDLE_INTERVALS) fail(Code.CONNECTION, "heartbeat timeout");
-      else if (this.#idleIntervals > 1 && socket.readyState === WebSocket.OPEN) socket.ping();
-    }, heartbeat * 1000);
-    socket.on("open", () => {
-      this.#idleIntervals = 0;
-      onOpen(this);
-    });
-    socket.on("pong", () => (this.#idleIntervals = 0));
+    const tick = () => this.#checkSilence(mayOpenSlowly) || fail(Code.CONNECTION, "heartbeat timeout");
+    const heartbeatTimer = setInterval(tick, (heartbeat * 1000) / TICKS_PER_HEARTBEAT);
+    socket.on("open", () => onOpen(this));
     socket.on("message", (data, isBinary) => this.#receive(data, isBinary));
     socket.on("unexpected-response", (_, { statusCode }) => {
       if (statusCode === 400) fail(Code.NO_SUCH_QUEUE, "HTTP status 400");
@@ -114,9 +116,23 @@ class Connection {
     this.#socket.terminate();
   }
 
+  /** Counts a tick and sends a ping if one is due. Returns false if the node has been silent for too long. */
+  #checkSilence(mayOpenSlowly) {
+    if (this.#transport?.bytesRead !== this.#bytesRead) this.#silentTicks = this.#waitingTicks = 0;
+    this.#bytesRead = this.#transport?.bytesRead;
+    this.#silentTicks++;
+    if (this.#transport ? this.#onReplies.length > 0 : !mayOpenSlowly) this.#waitingTicks++;
+    if (this.#silentTicks > MAX_SILENT_TICKS || this.#waitingTicks > TICKS_PER_HEARTBEAT) {
+      this.hasOpenTimedOut = !this.#transport;
+      return false;
+    }
+    const isPingDue = this.#waitingTicks === PING_AT_WAITING_TICK || this.#silentTicks % TICKS_PER_HEARTBEAT === 0;
+    if (isPingDue && this.#socket.readyState === WebSocket.OPEN) this.#socket.ping();
+    return true;
+  }
+
   #receive(data, isBinary) {
     if (this.#error) return;
-    this.#idleIntervals = 0;
     try {
       if (isBinary) {
         const { kind, entries } = decodeBatch(data);
@@ -180,12 +196,17 @@ export class Reconnector {
     const prefix = this.#target?.kind === "topic" ? "topics/" : "";
     const path = this.#target ? prefix + encodeURIComponent(this.#target.name) : "$control";
     let backoff = MIN_BACKOFF_MS;
-    for (let attempt = Math.floor(Math.random() * 2 ** 16); !signal.aborted; attempt++) {
+    let attempt = Math.floor(Math.random() * 2 ** 16);
+    while (!signal.aborted) {
       this.#outageTimer ??= after(outageTimeout, () => this.stop(this.timeoutError(outageTimeout)));
       const url = `${urls[attempt % urls.length]}/${path}`;
       const rotation = Math.floor(attempt / urls.length) + (attempt % urls.length);
       const began = performance.now();
-      this.#connection = new Connection(url, rotation, this.#config, (open) => this.#logIn(open, url));
+      // A silent address is left early. The next attempt gets more time, in case the network is just slow.
+      const mayOpenSlowly = this.#connection?.hasOpenTimedOut;
+      this.#connection = new Connection(url, { rotation, mayOpenSlowly }, this.#config, (open) =>
+        this.#logIn(open, url),
+      );
       const error = (this.lastError = await this.#connection.ended);
       if (this.#isPermanent(error)) this.stop(this.#explain(error));
       this.#role.lost(error);
@@ -194,6 +215,7 @@ export class Reconnector {
       this.#reportDisconnection(url, error, wasStable);
       if (wasStable || this.#connection.replies > 1) backoff = MIN_BACKOFF_MS;
       if (error.code === CANNOT_RESUME) backoff = Math.min(backoff, RESUME_BACKOFF_MS);
+      else attempt++; // After a refused resume this node is up, whereas the next may be the silent one.
       await sleep(backoff * (0.5 + Math.random() / 2), null, { signal }).catch(() => {});
       backoff = Math.min(2 * backoff, MAX_BACKOFF_MS);
     }

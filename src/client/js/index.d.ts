@@ -37,7 +37,10 @@ export interface ConnectOptions {
   closeTimeout?: number;
   /** The maximum number of messages that are sent but not confirmed, for each destination. The default is 1000. */
   maxPending?: number;
-  /** The heartbeat interval. A connection is replaced after three intervals without input. The default is 2. */
+  /**
+   * The heartbeat interval. A connection is replaced after three intervals without input, or after one if a request is
+   * pending. The default is 2.
+   */
   heartbeat?: number;
 }
 

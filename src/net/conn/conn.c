@@ -95,6 +95,10 @@ on_timer(struct timer *timer)
     case CONN_DUE_SILENCE:
         conn_check_silence(c);
         break;
+    case CONN_DUE_HEARTBEAT:
+        if (conn_take_heartbeat(c))
+            conn_send_heartbeat(c);
+        break;
     case CONN_DUE_THROTTLE:
         conn_end_throttle(c);
         break;

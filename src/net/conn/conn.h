@@ -10,7 +10,7 @@
  *   conn_output_limit.c  memory limit for pending output
  *   conn_preauth.c       memory limit before login
  *   conn_reserve.c       reservations for large replies
- *   conn_silence.c       timeout for silent consumers
+ *   conn_silence.c       timeout for silent consumers, and heartbeats
  *   conn_tenant.c        the tenant and its quota of connections
  *   conn_throttle.c      pauses for clients that exceed a rate quota
  *   conn_state.c         the state machine and shared helpers
@@ -51,6 +51,7 @@ enum conn_due {
     CONN_DUE_PROBE,
     /* It is time to check whether a consumer has exceeded its timeout. */
     CONN_DUE_SILENCE,
+    CONN_DUE_HEARTBEAT,
     CONN_DUE_THROTTLE, /* The pause after an exceeded rate quota has ended. */
     CONN_DUE_PROTOCOL, /* The protocol's stream.due_ms has arrived. */
 };
@@ -108,6 +109,10 @@ struct conn {
     /* The time of the next check of the consumer timeout, or 0 if the connection has no
      * such timeout. */
     uint64_t silence_check_ms;
+    /* If stream.wants_heartbeats is set, the time of the last attempt to read, and the time at
+     * which a heartbeat may be due, or 0. */
+    uint64_t last_read_ms;
+    uint64_t heartbeat_ms;
     /* The end of the pause in reading after an exceeded rate quota, or 0 if there is none. */
     uint64_t throttled_until_ms;
     /* The limit on stream.pending_bytes. It is below LIMIT_PENDING_BYTES only because of a rate

@@ -37,6 +37,8 @@ act_on(struct conn *c, uint64_t start)
         conn_set_state(c, CONN_OPEN);
         if (s->consumer_timeout_secs != 0)
             conn_watch_silence(c);
+        if (s->wants_heartbeats)
+            conn_schedule_heartbeat(c);
     }
     if (s->large_reply_bytes != 0)
         conn_request_reservation(c);
@@ -112,6 +114,14 @@ conn_tick(struct conn *c)
         return;
     uint64_t start = output_end(&s->out);
     c->listener->protocol->tick(s);
+    act_on(c, start);
+}
+
+void
+conn_send_heartbeat(struct conn *c)
+{
+    uint64_t start = output_end(&c->stream.out);
+    c->listener->protocol->heartbeat(stream_of(c));
     act_on(c, start);
 }
 

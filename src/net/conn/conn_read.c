@@ -233,6 +233,8 @@ conn_read(struct conn *c)
 {
     bool is_empty = false;
     const char *end = NULL;
+    if (c->stream.wants_heartbeats)
+        conn_schedule_heartbeat(c);
     for (unsigned i = 0; i < READS_A_TICK && !is_empty; i++) {
         if (!conn_is_reading(c) || c->is_stalled)
             return;

@@ -7,7 +7,11 @@
  *
  * The client is not blamed for two kinds of delay. While the node has paused reading
  * for its own reasons, the client may be unable to send. If a check runs late, the
- * node's process or machine was suspended, and may have been unable to receive. */
+ * node's process or machine was suspended, and may have been unable to receive.
+ *
+ * In the other direction, a client leaves a node that does not answer its pings. A ping waits
+ * behind the client's other input during a slow upload and under back-pressure, so the node then
+ * sends heartbeats by itself. */
 #include "net/conn/conn_steps.h"
 
 #include "base/log.h"
@@ -19,6 +23,7 @@
  * silence. Clients send a heartbeat after a third of the timeout, so they stay within
  * the timeout even then. */
 #define CHECKS_PER_TIMEOUT 4
+#define HEARTBEAT_MS       500
 
 static uint64_t
 timeout_ms(const struct conn *c)
@@ -75,4 +80,25 @@ conn_check_silence(struct conn *c)
         time_out(c);
     else
         schedule_check(c, now_ms);
+}
+
+void
+conn_schedule_heartbeat(struct conn *c)
+{
+    c->last_read_ms = worker_now_ms(c->worker);
+    if (c->heartbeat_ms != 0)
+        return;
+    c->heartbeat_ms = c->last_read_ms + HEARTBEAT_MS;
+    conn_set_deadline(c);
+}
+
+bool
+conn_take_heartbeat(struct conn *c)
+{
+    uint64_t now_ms = worker_now_ms(c->worker);
+    bool is_needed = c->is_stalled || c->stream.is_input_closed ||
+                     c->stream.partial.since_ms != 0 || c->last_read_ms > c->last_write_ms;
+    bool is_due = now_ms >= c->last_write_ms + HEARTBEAT_MS;
+    c->heartbeat_ms = is_needed ? (is_due ? now_ms : c->last_write_ms) + HEARTBEAT_MS : 0;
+    return is_needed && is_due && output_unsent_bytes(&c->stream.out) == 0;
 }

@@ -211,6 +211,12 @@ silence_deadline(const struct conn *c)
 }
 
 static uint64_t
+heartbeat_deadline(const struct conn *c)
+{
+    return c->heartbeat_ms != 0 ? c->heartbeat_ms : UINT64_MAX;
+}
+
+static uint64_t
 throttle_deadline(const struct conn *c)
 {
     return c->throttled_until_ms != 0 ? c->throttled_until_ms : UINT64_MAX;
@@ -223,7 +229,7 @@ next_deadline(const struct conn *c)
         return c->ends_ms;
     uint64_t at = min_u64(message_deadline(c), login_deadline(c));
     at = min_u64(at, min_u64(probe_deadline(c), silence_deadline(c)));
-    at = min_u64(at, throttle_deadline(c));
+    at = min_u64(at, min_u64(throttle_deadline(c), heartbeat_deadline(c)));
     return min_u64(at, min_u64(stuck_deadline(c), c->stream.due_ms));
 }
 
@@ -250,6 +256,8 @@ conn_next_due(const struct conn *c, uint64_t now_ms)
         return CONN_DUE_PROBE;
     if (silence_deadline(c) <= now_ms)
         return CONN_DUE_SILENCE;
+    if (heartbeat_deadline(c) <= now_ms)
+        return CONN_DUE_HEARTBEAT;
     if (throttle_deadline(c) <= now_ms)
         return CONN_DUE_THROTTLE;
     return stuck_deadline(c) <= now_ms ? CONN_DUE_STUCK : CONN_DUE_PROTOCOL;

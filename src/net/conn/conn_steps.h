@@ -53,6 +53,8 @@ void conn_deliver(struct conn *c, struct rpc_msg *rpc);
 
 /* Calls the protocol's tick function if stream.due_ms has arrived. */
 void conn_tick(struct conn *c);
+/* Makes the protocol write a heartbeat. */
+void conn_send_heartbeat(struct conn *c);
 /* Lets the protocol write its close message, and enters CONN_FLUSH. The protocol must
  * be open. */
 void conn_send_close(struct conn *c, enum close_reason reason);
@@ -155,6 +157,11 @@ void conn_end_reservation(struct conn *c);
 void conn_check_silence(struct conn *c);
 /* Starts the consumer timeout of a connection that has just logged in. */
 void conn_watch_silence(struct conn *c);
+/* Records that input is arriving on a connection with stream.wants_heartbeats. */
+void conn_schedule_heartbeat(struct conn *c);
+/* Returns true if a heartbeat must be sent now that heartbeat_ms is reached, and updates that
+ * time. */
+bool conn_take_heartbeat(struct conn *c);
 
 /* --- conn_throttle.c --- */
 

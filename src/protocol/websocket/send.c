@@ -68,6 +68,7 @@ open_protocol(struct stream *s, const struct request *r)
     ws->phase = WEBSOCKET_OPEN;
     ws->decoder.pending.is_secret = ws->decoder.message.is_secret = false;
     s->is_authenticated = true;
+    s->wants_heartbeats = ws->has_batches || ws->control != NULL;
     s->due_ms = s->tick->now_ms; /* Start the ping timer. */
     /* Send the reply in its own TLS record. A client that starts listening for messages
      * only after the login reply would miss deliveries that arrive in the same read. */

@@ -361,6 +361,13 @@ tick(struct stream *s)
     s->due_ms = now_ms + (silent_ms < PING_IDLE_MS ? PING_IDLE_MS - silent_ms : PING_IDLE_MS);
 }
 
+/* An unsolicited pong is a one-way heartbeat (RFC 6455, section 5.5.3). */
+static void
+heartbeat(struct stream *s)
+{
+    websocket_put(s, WS_PONG, slice_of(NULL, 0));
+}
+
 /* Closes a control connection whose access key is no longer valid. The broker checks
  * the credentials of all other WebSocket connections. */
 static void
@@ -414,6 +421,7 @@ websocket_protocol(void)
         .parse = parse,
         .deliver = websocket_deliver,
         .tick = tick,
+        .heartbeat = heartbeat,
         .check_access = check_access,
         .end = end,
     };

@@ -58,6 +58,8 @@ on_line(struct stream *s, struct slice line)
     } else if (memcmp(line.data, "GET ", 4) == 0) {
         l->blocks = strtoul((const char *)rest.data, NULL, 10);
         s->due_ms = s->tick->now_ms;
+    } else if (memcmp(line.data, "HBT ", 4) == 0) {
+        s->wants_heartbeats = true;
     } else {
         s->ops->log_out(s, l->logins[rest.data[0] - '0']);
     }
@@ -120,6 +122,12 @@ tick(struct stream *s)
     s->due_ms = UINT64_MAX;
 }
 
+static void
+heartbeat(struct stream *s)
+{
+    bytes_put_text(output_begin(&s->out), "alive\n");
+}
+
 static void *
 open_state(struct stream *s)
 {
@@ -152,6 +160,7 @@ line_protocol(void)
         .parse = parse,
         .deliver = deliver,
         .tick = tick,
+        .heartbeat = heartbeat,
         .end = end,
     };
     return &protocol;

@@ -8,6 +8,7 @@
  *               parsed until the reply arrives.
  *   GET N       Requests N blocks of dots.               The blocks, as fast as
  *                                                        the socket accepts them
+ *   HBT on      Enables heartbeats.                      "alive" for each one
  *   END N       Logs out subscriber N.                   None
  *
  * A message for subscriber N arrives as the line "N text". If the client's first bytes

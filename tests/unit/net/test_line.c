@@ -103,6 +103,17 @@ START_TEST(busy_protocol_receives_no_input)
 }
 END_TEST
 
+START_TEST(a_client_gets_heartbeats_while_its_input_is_not_read)
+{
+    rig_hold(&rig);
+    send_text("HBT on\nSUB demo\n");
+    expect("ok 0\n");
+    send_text("PUB a\n");
+    expect("alive\nalive\n");
+    rig_release(&rig);
+}
+END_TEST
+
 START_TEST(drained_client_receives_the_final_output)
 {
     send_text("SUB demo\n");
@@ -187,6 +198,7 @@ suite_line(void)
     tcase_add_test(t, one_connection_carries_several_clients);
     tcase_add_test(t, unconsumed_input_is_passed_to_parse_again);
     tcase_add_test(t, busy_protocol_receives_no_input);
+    tcase_add_test(t, a_client_gets_heartbeats_while_its_input_is_not_read);
     tcase_add_test(t, drained_client_receives_the_final_output);
     tcase_add_test(t, overlong_line_ends_the_connection);
     tcase_add_test(t, tls_header_starts_tls);

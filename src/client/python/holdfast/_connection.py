@@ -20,7 +20,11 @@ from ._errors import Code, HoldfastError
 from ._threads import ThreadPool, resolve
 from ._tls import Tls
 
-MAX_IDLE_INTERVALS = 3
+# Silence is counted in ticks instead of elapsed time, which avoids a false timeout after a handler has blocked the event
+# loop.
+TICKS_PER_HEARTBEAT = 5
+MAX_SILENT_TICKS = 3 * TICKS_PER_HEARTBEAT
+PING_AT_WAITING_TICK = 3
 MAX_SEND_INTERVAL_SECS = 30.0
 CLOSE_CODE_TOO_LARGE = 1009
 DISABLED_FEATURES: dict[str, Any] = {"compression": None, "max_size": None, "open_timeout": None, "ping_interval": None}
@@ -99,8 +103,9 @@ def _translate_error(url: str, error: Exception) -> HoldfastError:
 class Connection:
     """A connection that is used once. run() opens it and returns when it has ended."""
 
-    def __init__(self, url: str, path: str) -> None:
+    def __init__(self, url: str, path: str, may_open_slowly: bool) -> None:
         self.url = url
+        self.has_open_timed_out = False
         self.successes = 0  # the number of successful replies
         self.on_push: Callable[[Frame], None] = lambda frame: None
         # This callback adds the requests that have accumulated. It runs before each write and after wake_writer().
@@ -110,7 +115,10 @@ class Connection:
         self._on_replies: deque[Callable[[Any], None]] = deque()  # callbacks, in request order
         self._outgoing: deque[str | bytes | None] = deque()  # None is a ping
         self._has_output = asyncio.Event()
-        self._idle_intervals = 1  # heartbeat intervals without input, including the current interval
+        self._may_open_slowly = may_open_slowly  # if False, opening has the same timeout as a request
+        self._is_open = False
+        self._silent_ticks = 0  # the ticks since the last input
+        self._waiting_ticks = 0  # those of them at which a request was pending
         self._last_sent = self._loop.time()
         self._keepalive: asyncio.TimerHandle | None = None
         self._ended: asyncio.Future[HoldfastError] = self._loop.create_future()
@@ -148,21 +156,40 @@ class Connection:
         """Opens the connection, and returns the error with which it ends."""
         reader = asyncio.create_task(self._read(tls, rotation, on_open))
         try:
-            # Counting intervals instead of elapsed time avoids a false timeout after a handler has blocked the event
-            # loop.
-            while not self._ended.done():
-                await asyncio.wait([self._ended], timeout=heartbeat)
-                self._idle_intervals += 1
-                if self._idle_intervals > MAX_IDLE_INTERVALS:
-                    self.end(HoldfastError(Code.CONNECTION, f"{self.url}: heartbeat timeout"))
-                elif self._idle_intervals > 1:
-                    self._send(None)
+            while not (await asyncio.wait([self._ended], timeout=heartbeat / TICKS_PER_HEARTBEAT))[0]:
+                self._check_silence()
             return self._ended.result()
         finally:
             if self._keepalive:
                 self._keepalive.cancel()
             reader.cancel()
             await asyncio.wait([reader])
+
+    def _check_silence(self) -> None:
+        self._silent_ticks += 1
+        if self._on_replies or not (self._is_open or self._may_open_slowly):
+            self._waiting_ticks += 1
+        if self._silent_ticks > MAX_SILENT_TICKS or self._waiting_ticks > TICKS_PER_HEARTBEAT:
+            self.has_open_timed_out = not self._is_open
+            self.end(HoldfastError(Code.CONNECTION, f"{self.url}: heartbeat timeout"))
+        elif self._is_open and (
+            self._waiting_ticks == PING_AT_WAITING_TICK or self._silent_ticks % TICKS_PER_HEARTBEAT == 0
+        ):
+            self._send(None)
+
+    def _end_silence(self) -> None:
+        self._silent_ticks = self._waiting_ticks = 0
+
+    def _watch_input(self, ws: Any) -> None:
+        """Makes all input end the silence. websockets reports neither unsolicited pongs nor parts of a message."""
+        parse = ws.data_received
+
+        def data_received(data: bytes) -> None:
+            self._end_silence()
+            parse(data)
+
+        ws.data_received = data_received
+        ws.transport.set_protocol(ws)  # an event loop may have cached the method
 
     def _send(self, message: str | bytes | None) -> None:
         self._outgoing.append(message)
@@ -183,7 +210,9 @@ class Connection:
             writer = asyncio.create_task(self._write(ws))
             try:
                 tls.save(ws.transport.get_extra_info("ssl_object"))
-                self._idle_intervals = 0
+                self._is_open = True
+                self._end_silence()
+                self._watch_input(ws)
                 on_open()
                 while (message := await ws.recv()) and not self._ended.done():
                     self._receive(message)
@@ -213,10 +242,10 @@ class Connection:
 
     def _pong(self, pong: asyncio.Future[float]) -> None:
         if not pong.cancelled() and not pong.exception():
-            self._idle_intervals = 0
+            self._end_silence()
 
     def _receive(self, message: str | bytes) -> None:
-        self._idle_intervals = 0
+        self._waiting_ticks = 0  # the message may have been buffered for some ticks
         if isinstance(message, bytes):
             kind, entries = decode_batch(message)
             if kind == DELIVERIES:

@@ -42,7 +42,8 @@ class ClientOptions(TypedDict, total=False):
     grace_period     The time that running handlers get to finish when a consumer stops. The default is 20.
     close_timeout    The time that a shutdown then waits for unconfirmed acks and publishes. The default is 10.
     max_pending      The number of unconfirmed publishes for each queue at which a publish waits. The default is 1000.
-    heartbeat        The interval of the pings that detect a dead connection. The default is 2.
+    heartbeat        A connection is replaced after this time without input if a request is pending, and otherwise
+                     after three times as long. The default is 2.
     on_event         A function that receives each Event. It runs on the client's event loop and must not block.
     """
 

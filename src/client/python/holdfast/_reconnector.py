@@ -126,7 +126,9 @@ class Reconnector:
                 self._outage_timer = self._loop.call_later(options.outage_timeout, self._on_outage_timeout)
             rounds, index = divmod(self._attempt, len(options.urls))
             began = self._loop.time()
-            connection = self._connection = Connection(options.urls[index], path)
+            # A silent address is left early. The next attempt gets more time, in case the network is just slow.
+            may_open_slowly = bool(self._connection and self._connection.has_open_timed_out)
+            connection = self._connection = Connection(options.urls[index], path, may_open_slowly)
             error = self._explain(
                 await connection.run(self._cluster.tls, options.heartbeat, rounds + index, self._log_in)
             )
@@ -140,9 +142,10 @@ class Reconnector:
                 backoff = MIN_BACKOFF_SECS
             if error.code == CANNOT_RESUME:
                 backoff = min(backoff, RESUME_BACKOFF_SECS)
+            else:  # after a refused resume this node is up, whereas the next may be the silent one
+                self._attempt += 1
             await asyncio.wait([self._stopped], timeout=random.SystemRandom().uniform(backoff / 2, backoff))
             backoff = min(2 * backoff, MAX_BACKOFF_SECS)
-            self._attempt += 1
         if self._outage_timer:
             self._outage_timer.cancel()
         return self._stopped.result()
