@@ -85,6 +85,17 @@ export class Lan {
     return cluster;
   }
 
+  /** Silently drops the packets of the peer link that each [from, to] pair of nodes uses for sending. Returns a function
+   * that repairs the links. */
+  cutLinks(pairs) {
+    const rules = (verb) => {
+      for (const [from, to] of pairs)
+        this.at(from, `ip rule ${verb} to ${hostOf(to)} ipproto tcp dport 7000 blackhole`);
+    };
+    rules("add");
+    return () => rules("delete");
+  }
+
   /** Silently drops all packets between this node and the others. Clients can still reach the node. Returns a function
    * that ends the partition. */
   async cutOff(id) {
