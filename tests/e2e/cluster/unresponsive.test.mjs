@@ -56,7 +56,7 @@ async function silence(fault) {
 
 const FAULTS = {
   stopped: [() => process.kill(followerPid, "SIGSTOP"), () => process.kill(followerPid, "SIGCONT")],
-  "cut off": [() => proxies.block(followerPid, leader.id), () => proxies.heal()],
+  "cut off": [() => proxies.block(followerPid, [leader.id, other.id]), () => proxies.heal()],
 };
 
 for (const [name, [fault, heal]] of Object.entries(FAULTS)) {
@@ -113,7 +113,7 @@ test("a message whose client disconnected before the reply was written is releas
   await until(async () => (await gauge("holdfast_queue_long_polls", "abandoned")) === 1);
   try {
     // The leader does not learn of the disconnect, and the reply arrives after it.
-    await proxies.block(followerPid, leader.id);
+    await proxies.block(followerPid, [leader.id, other.id]);
     client.socket.end();
     await client.closed;
     await send("abandoned", "job");
@@ -123,10 +123,10 @@ test("a message whose client disconnected before the reply was written is releas
   assert.equal((await sqsPoll(other, "abandoned"))?.Attributes.ApproximateReceiveCount, "1");
 });
 
-test("a follower whose packets do not reach the leader is not ready after two election timeouts", async () => {
+test("a follower whose packets reach no other node is not ready after two election timeouts", async () => {
   await until(async () => (await readyz(follower)).status === 200);
   try {
-    await proxies.block(followerPid, leader.id);
+    await proxies.block(followerPid, [leader.id, other.id]);
     await sleep(2 * ELECTION_MS); // A loaded machine only makes the next request later, which cannot fail the test.
     const { status, text } = await readyz(follower);
     assert.equal(status, 503);

@@ -1,4 +1,4 @@
-// TCP proxies in front of the nodes' peer listeners, which can block the traffic of one node to another.
+// TCP proxies in front of the nodes' peer listeners, which can block the traffic of one node to others.
 //
 // A node sends only on connections that it has dialled, so blocking those is a one-way loss. The proxies run in a worker
 // thread, because the helpers of harness.mjs block the main thread while they wait for the cluster.
@@ -20,7 +20,7 @@ export class PeerProxies {
     return p;
   }
 
-  /** Stops forwarding what the process pid sends to the node with the id to. No connection is closed. */
+  /** Stops forwarding what the process pid sends to the node ids in the list `to`. No connection is closed. */
   block(pid, to) {
     this.worker.postMessage({ pid, to });
     return once(this.worker, "message");
@@ -33,7 +33,7 @@ export class PeerProxies {
   }
 
   heal() {
-    return this.block(0, 0);
+    return this.block(0, []);
   }
 
   close() {
@@ -62,10 +62,10 @@ function isFrom(socket, pid) {
 async function serve(nodes) {
   const accepted = new Map(); // from a socket to the id of the node that it leads to
   const ports = [];
-  let blocked = {};
+  let blocked = { to: [] };
   let delayMs = 0;
   const applyRule = (to, socket) =>
-    to === blocked.to && isFrom(socket, blocked.pid) ? socket.pause() : socket.resume();
+    blocked.to.includes(to) && isFrom(socket, blocked.pid) ? socket.pause() : socket.resume();
   for (let to = 1; to <= nodes; to++) {
     const server = net.createServer({ noDelay: true }, (socket) => {
       const target = net.connect({ host: `127.0.1.${to}`, port: ports[0], noDelay: true });
