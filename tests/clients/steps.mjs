@@ -30,6 +30,7 @@ function expandBodies(bodies) {
 export class ScenarioRun {
   notes = [];
   #drivers = {};
+  #timeouts;
   #accessKey; // If this is set, the drivers use it instead of the administrator's key.
   #target; // The cluster to which the queue has moved.
 
@@ -43,6 +44,9 @@ export class ScenarioRun {
     const text = JSON.stringify(steps)
       .replaceAll("$queue", this.queueName)
       .replaceAll("$inspector", this.shared.inspectorKey);
+    // On a loaded machine the proxy itself can be silent for seconds, so only scenarios with a silent peer use the
+    // default heartbeat.
+    this.#timeouts = /"(silence|ignoreNextAttempt|SIGSTOP)"/.test(text) ? TIMEOUTS : { ...TIMEOUTS, heartbeat: 20 };
     let step;
     try {
       for (step of JSON.parse(text)) await this[step[0]](...step.slice(1));
@@ -356,7 +360,7 @@ export class ScenarioRun {
       ca: variables.HOLDFAST_CA,
       "access-key": variables.HOLDFAST_ACCESS_KEY,
     };
-    const options = { ...(environment ? {} : connection), queue: this.queueName, ...TIMEOUTS, ...given };
+    const options = { ...(environment ? {} : connection), queue: this.queueName, ...this.#timeouts, ...given };
     const [program, ...args] = [...this.language.driver, job, ...Object.entries(options).map((pair) => pair.join("="))];
     const env = { ...process.env, ...(environment ? variables : {}) };
     const child = spawn(program, args, { cwd: cluster.dir, env, stdio: ["ignore", "pipe", "pipe"] });

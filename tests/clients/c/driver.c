@@ -467,6 +467,7 @@ main(int argc, char **argv)
         .outage_timeout_ms = 1000 * number("outage-timeout"),
         .grace_ms = 1000 * number("grace"),
         .close_timeout_ms = 1000 * number("close-timeout"),
+        .heartbeat_ms = 1000 * number("heartbeat"),
         .max_pending = number("max-pending"),
         .log = number("default-log") != 0 ? NULL : log_cb,
         .listener = listener_cb,

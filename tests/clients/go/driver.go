@@ -297,6 +297,7 @@ func main() {
 		OutageTimeout:  seconds("outage-timeout"),
 		GracePeriod:    seconds("grace"),
 		CloseTimeout:   seconds("close-timeout"),
+		Heartbeat:      seconds("heartbeat"),
 		MaxPending:     number("max-pending"),
 	})
 	if err != nil {

@@ -169,6 +169,7 @@ try {
     outageTimeout: number("outage-timeout"),
     gracePeriod: number("grace"),
     closeTimeout: number("close-timeout"),
+    heartbeat: number("heartbeat"),
     maxPending: number("max-pending"),
   });
   const finished = { declare, publish, consume }[job]?.(client);

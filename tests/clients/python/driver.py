@@ -212,7 +212,7 @@ def main() -> None:
     if "default-log" not in args:
         logging.getLogger("holdfast").addHandler(LogPrinter())
         logging.getLogger("holdfast").setLevel(logging.INFO)
-    options = numbers("connect-timeout", "outage-timeout", "close-timeout", "max-pending")
+    options = numbers("connect-timeout", "outage-timeout", "close-timeout", "heartbeat", "max-pending")
     if "grace" in args:
         options["grace_period"] = int(args["grace"])
     client = holdfast.connect(
