@@ -23,22 +23,32 @@ done_cb(void *ctx, struct command *command)
     require(utf8_is_valid(slice_of(command->text.data, command->text.size)));
 }
 
-int
-LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+/* own_queue is NULL for a control connection. */
+static void
+read_request(struct slice request, const char *own_queue)
 {
     static struct node node = {.command_handlers = &COMMAND_HANDLERS};
-    if (!utf8_is_valid(slice_of(data, size)))
-        return 0;
     struct command *command = command_new(&node, done_cb, NULL);
-    if (!json_request_read(command, slice_of(data, size)))
-        return 0;
-    require(command_definition(command)->allows_websocket);
+    command->own_queue = own_queue;
+    if (!json_request_read(command, request))
+        return;
+    const struct command_def *def = command_definition(command);
+    require(own_queue != NULL ? def->allows_websocket : def->allows_control);
     for (size_t i = 0; i < command->argc; i++) {
         uint64_t ms = 0;
         require(utf8_is_valid(slice_from_text(command->argv[i])));
         require(calendar_parse(command->argv[i], NOW_MS, &ms) != ST_OK || ms < UINT64_C(1) << 48);
     }
-    if (command_parse(command, command_definition(command)))
+    if (command_parse(command, def))
         command_done(command);
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    if (!utf8_is_valid(slice_of(data, size)))
+        return 0;
+    read_request(slice_of(data, size), "demo");
+    read_request(slice_of(data, size), NULL);
     return 0;
 }
