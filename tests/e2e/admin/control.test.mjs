@@ -112,6 +112,17 @@ test("any permission declares an existing queue, and only admin creates a queue"
   await until(() => c.closeCode !== undefined);
 });
 
+test("a queue's admin login can show only its own queue", async () => {
+  ctl("queue", "declare", "private");
+  const c = await cluster.admin({ node: follower - 1 });
+  clients.push(c);
+  const show = (name) => c.ask({ cmd: "queue show", name });
+  assert.equal((await result(show("demo"))).queue, "demo");
+  const [existing, missing] = [await show("private"), await show("missing")];
+  refused(existing, 660);
+  assert.equal(existing.reason, missing.reason.replace("missing", "private"));
+});
+
 test("a control connection requires an access key", async () => {
   const { id, secret } = cluster.info.access_key;
   const logins = [
