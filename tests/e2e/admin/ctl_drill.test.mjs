@@ -137,6 +137,16 @@ test("a problem of a node stops the drill before the next transfer, unlike a pro
   assert.deepEqual([status, transfers.length, queues()], [EXIT.refused, 1, ["demo"]]);
 });
 
+test("the drill is refused if critical problems of queues may hide those of a node", async (t) => {
+  const problems = Array(50).fill({ kind: "nearly-full", severity: "critical", queue: "demo" });
+  const socket = await edited(t, (command, json) => {
+    if (command === "problem list") Object.assign(json, { problems, problem_count: 51 });
+  });
+  const { status, error } = await start(socket).ended;
+  assert.equal(status, EXIT.refused);
+  assert.match(error, /at least 50 critical problems/);
+});
+
 test("a listener must present the certificate that its node has reported", async (t) => {
   const socket = await edited(t, (command, json) => {
     if (command.startsWith("node endpoint")) json.certificate = "0".repeat(64);

@@ -115,13 +115,21 @@ drill_check_health(struct drill_cluster *c)
     code = request(c, WORDS("problem", "list"));
     if (code != CTL_DONE)
         return code;
+    uint64_t total = reply_u64(&c->fields, "problem_count");
+    uint64_t listed = 0;
     for (struct slice rest = reply_array(&c->fields, "problems"); next_element(c, &rest);) {
         struct slice text = reply_text(&c->fields, "text");
         text.size -= text.size > 0 && text.data[text.size - 1] == '.';
         if (is_risk(&c->fields))
             return ctl_fail(&c->o, CTL_REFUSED, UNHEALTHY "%.*s" UNHEALTHY_ADVICE, (int)text.size,
                             (const char *)text.data);
+        listed++;
     }
+    /* If the list is cut off among the critical problems, it hides the warnings about nodes. */
+    if (listed < total && has_text(&c->fields, "severity", "critical"))
+        return ctl_fail(&c->o, CTL_REFUSED,
+                        UNHEALTHY "it has at least %" PRIu64 " critical problems" UNHEALTHY_ADVICE,
+                        listed);
     return CTL_DONE;
 }
 
