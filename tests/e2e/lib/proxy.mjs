@@ -88,8 +88,8 @@ async function serve(nodes) {
     ports.push(server.address().port);
   }
   parentPort.on("message", (rule) => {
-    blocked = rule;
-    delayMs ||= rule.delayMs;
+    if ("delayMs" in rule) delayMs = rule.delayMs;
+    else blocked = rule;
     accepted.forEach(applyRule);
     parentPort.postMessage("applied");
   });
