@@ -95,7 +95,7 @@ struct rlog_callbacks {
     /* Reports that the leader's snapshot at `index` has arrived completely and is
      * verified. If the callback returns true, the log postpones the installation until
      * the caller calls rlog_install_held() (rule KEEP_COPY in docs/internals/raft.md).
-     * The callback may call rlog_last_command() and rlog_get_status(). It may be NULL. */
+     * The callback may call rlog_get_status(). It may be NULL. */
     bool (*hold_cb)(void *ctx, uint64_t index);
     /* Reports a fatal error, after which the caller must stop the node. ST_CONFLICT
      * means that locally committed entries contradict the leader's log. ST_CORRUPT
@@ -309,10 +309,15 @@ bool rlog_is_holding(const struct rlog *r);
  * over. Call it only while rlog_is_holding() is true. */
 void rlog_install_held(struct rlog *r, uint64_t now_ms);
 
-/* Returns the newest command entry that is not applied yet, whether or not it is
- * committed. The caller owns a reference to its blob. Returns false if there is no such
- * entry, or if a fatal read error has stopped the log. */
-bool rlog_last_command(struct rlog *r, struct rlog_entry *ret_entry) MUST_USE;
+/* Reads an entry of the log that is not applied yet, whether or not it is committed. The caller
+ * owns a reference to its blob, which may be NULL. Returns false if a fatal read error has stopped
+ * the log. */
+bool rlog_read_unapplied(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry) MUST_USE;
+
+/* Commits this node's log up to `index` and starts to apply it. The caller must have proof that the
+ * held snapshot includes this node's entry at that index (rule KEEP_COPY in
+ * docs/internals/raft.md). Call it only while rlog_is_holding() is true, and not on a leader. */
+void rlog_commit_held(struct rlog *r, uint64_t index, uint64_t now_ms);
 
 /* ---- Disk space and health ---- */
 

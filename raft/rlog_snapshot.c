@@ -367,12 +367,22 @@ rlog_install_held(struct rlog *r, uint64_t now_ms)
 }
 
 bool
-rlog_last_command(struct rlog *r, struct rlog_entry *ret_entry)
+rlog_read_unapplied(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry)
 {
-    for (uint64_t index = r->log.last; index > r->applied; index--)
-        if (rlog_entries_row(&r->log, index)->type == RLOG_COMMAND)
-            return rlog_load_entry(r, index, ret_entry);
-    return false;
+    assert(index > r->applied && index <= r->log.last);
+    return rlog_load_entry(r, index, ret_entry);
+}
+
+/* The Raft library's own commit index stays lower, as it may at any time (rule G5 in
+ * docs/internals/raft.md). */
+void
+rlog_commit_held(struct rlog *r, uint64_t index, uint64_t now_ms)
+{
+    assert(rlog_is_holding(r) && !rlog_is_leader(r));
+    rlog_update_time(r, now_ms);
+    if (r->commit < index)
+        r->commit = index;
+    rlog_settle(r);
 }
 
 /* Starts to install the snapshot from the leader. It runs inside rlog_step(). From here

@@ -14,7 +14,7 @@ rlog_store_entries(struct rlog *r, uint64_t index, const struct rlog_entry *entr
 {
     assert(count > 0 && index <= r->log.last + 1 && !r->is_installing);
     /* Discard a snapshot whose installation is postponed (hold_cb). The caller chose
-     * the data to fetch before the installation by looking at the log, which did not
+     * the data to sync before the installation by looking at the log, which did not
      * have these entries yet (rule KEEP_COPY in docs/internals/raft.md). */
     if (rlog_is_holding(r))
         rlog_drop_incoming(r);

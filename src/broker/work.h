@@ -40,7 +40,7 @@ enum work_class {
     WORK_SEARCHES, /* Selectors and browsers. */
     WORK_REQUESTS,
     WORK_COMMANDS, /* Admin commands. */
-    WORK_STORAGE,  /* Page-out and the trimming of archives. */
+    WORK_STORAGE,  /* Page-out, the trimming of archives and the search of a replaced log. */
     WORK_SNAPSHOT,
     WORK_MONITOR, /* The health monitor and the depth history. */
     /* Work outside the other classes' turns, such as the reaction to a lost node. */

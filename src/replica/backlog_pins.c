@@ -47,45 +47,32 @@ find_pin(const struct backlog_pins *p, struct segment_name name)
 }
 
 bool
-backlog_pins_postpone(struct backlog_pins *p,
-                      const struct postponed_deletion *deletion,
-                      uint64_t retain_after)
+backlog_pins_postpone(struct backlog_pins *p, struct segment_name name)
 {
-    if (deletion->index <= retain_after && find_pin(p, deletion->name) == NULL)
+    if (find_pin(p, name) == NULL)
         return false;
-    bytes_put(&p->postponed, deletion, sizeof *deletion);
+    bytes_put(&p->postponed, &name, sizeof name);
     return true;
-}
-
-const struct postponed_deletion *
-backlog_pins_first_retained(const struct backlog_pins *p, uint64_t retain_after)
-{
-    const struct postponed_deletion *all = (const void *)p->postponed.data;
-    for (size_t i = 0; i < p->postponed.size / sizeof *all; i++)
-        if (all[i].index > retain_after)
-            return &all[i];
-    return NULL;
 }
 
 void
 backlog_pins_collect(struct backlog_pins *p,
-                     uint64_t retain_after,
                      bool is_full,
                      void (*remove_cb)(void *ctx, struct segment_name name),
                      void *ctx)
 {
-    struct postponed_deletion *all = (void *)p->postponed.data;
+    struct segment_name *all = (void *)p->postponed.data;
     size_t kept = 0;
     for (size_t i = 0; i < p->postponed.size / sizeof *all; i++) {
         struct backlog_pin *pin;
-        while ((pin = find_pin(p, all[i].name)) != NULL && is_full) {
+        while ((pin = find_pin(p, all[i])) != NULL && is_full) {
             pin->is_revoked = true;
             backlog_pin_release(pin);
         }
-        if (pin != NULL || all[i].index > retain_after)
+        if (pin != NULL)
             all[kept++] = all[i];
         else
-            remove_cb(ctx, all[i].name);
+            remove_cb(ctx, all[i]);
     }
     p->postponed.size = kept * sizeof *all;
     if (kept == 0)

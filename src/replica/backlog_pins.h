@@ -1,13 +1,8 @@
-/* Postpones the deletion of backlog files that a backup or a lagging member may still read.
+/* Postpones the deletion of backlog files that a backup may still read.
  *
  * A pin covers either all segments or a list of them. When a covered segment leaves the manifest,
  * its file stays until no pin covers it any more. If this node's disk is full, the pins that keep
  * such files are revoked, and the files are deleted.
- *
- * A file is also retained, without a pin, while this node's newest snapshot lists it and another
- * member may need that snapshot. That member waits for the snapshot's segments (catch_up.h). If
- * this node restarted, it could not report the file as removed until it had committed an entry, and
- * the commit may depend on the waiting member.
  *
  * The same pins keep archive files. The archive store learns of them with each listing.
  *
@@ -45,37 +40,18 @@ void backlog_pin_release(struct backlog_pin *pin);
 
 /* --- Private to src/replica --- */
 
-struct postponed_deletion {
-    struct segment_name name;
-    /* The index of the log entry that removed the segment from the manifest. */
-    uint64_t index;
-    /* The monotonic time at which this node applied the log entry `index`. */
-    uint64_t since_ms;
-};
-
 struct backlog_pins {
     struct list pins;
     struct list archive_pins;
-    struct bytes postponed; /* An array of struct postponed_deletion, oldest first. */
+    struct bytes postponed; /* An array of struct segment_name, oldest first. */
 };
 
-/* Postpones the deletion of a segment's file and returns true if the file must be kept.
- * That is the case if a pin covers the segment, or if the segment was removed after the
- * log index retain_after, so that a lagging member may need it. */
-bool backlog_pins_postpone(struct backlog_pins *p,
-                           const struct postponed_deletion *deletion,
-                           uint64_t retain_after);
+/* Postpones the deletion of a segment's file and returns true if a pin covers the segment. */
+bool backlog_pins_postpone(struct backlog_pins *p, struct segment_name name);
 
-/* Returns the oldest postponed deletion of a segment that was removed after the log
- * index retain_after, or NULL. */
-const struct postponed_deletion *backlog_pins_first_retained(const struct backlog_pins *p,
-                                                             uint64_t retain_after);
-
-/* Calls remove_cb for each postponed deletion that can now proceed, because no pin
- * covers the segment and it was removed at or before the log index retain_after. If the
- * disk is full (is_full), first revokes all pins that cover a postponed deletion. */
+/* Calls remove_cb for each postponed deletion that no pin covers any more. If the disk is full
+ * (is_full), first revokes all pins that cover a postponed deletion. */
 void backlog_pins_collect(struct backlog_pins *p,
-                          uint64_t retain_after,
                           bool is_full,
                           void (*remove_cb)(void *ctx, struct segment_name name),
                           void *ctx);

@@ -1,16 +1,15 @@
-/* Determines which backlog segments this node needs before it may install a snapshot
- * from the leader, and waits until the backlog store has fetched and synced them. */
+/* Moves the appends in this node's log to its backlog files before a snapshot replaces the log. */
 #include "replica/catch_up.h"
 
+#include "base/minmax.h"
+#include "broker/work.h"
 #include "queue/record/record.h"
 #include "replica/internal.h"
 #include "store/listing.h"
 
 #include <stdio.h>
 
-/* The time in a message id exceeds the timestamp of the entry that published the message by less
- * than this. */
-#define ID_AHEAD_MS (2 * LIMIT_ID_AHEAD_MS)
+#define READ_STEPS 512 /* The cost of reading an entry from disk, apart from its bytes. */
 
 static void
 found_cb(void *ctx, const struct backlog_segment *g)
@@ -21,7 +20,6 @@ found_cb(void *ctx, const struct backlog_segment *g)
      * installation. */
     if (backlog_is_stats(g))
         return;
-    listed.last_ms = uuid7_ms(&g->min_id);
     bytes_put(&c->offered, &listed, sizeof listed);
 }
 
@@ -41,106 +39,87 @@ catch_up_incoming_cb(void *ctx, uint64_t offset, struct slice bytes)
     snapshot_scanner_feed(&r->catch_up.scanner, bytes, found_cb, &r->catch_up);
 }
 
-/* Returns the cluster time of the last log entry that this node may have acknowledged
- * to a leader. The node must fetch the segments with messages up to that time before it
- * installs a snapshot.
- *
- * Returns 0 if no segment is needed. That includes a node that has stored no entry
- * since it last installed a snapshot, because it waited for the segments then. A busy
- * leader therefore cannot make the node wait for one snapshot after another. */
-static uint64_t
-acknowledged_ms(struct replica *r)
-{
-    struct rlog_status log;
-    struct rlog_entry entry;
-    struct entry_reader reader;
-    rlog_get_status(r->rlog, &log);
-    if (log.last_index == r->catch_up.installed_index)
-        return 0;
-    if (!rlog_last_command(r->rlog, &entry))
-        return r->state->timestamp_ms;
-    uint64_t time_ms = entry_open(&reader, rlog_payload(&entry)) == ST_OK ? reader.timestamp_ms
-                                                                          : RECORD_TIME_LIMIT;
-    blob_put(entry.blob);
-    return time_ms;
-}
-
-/* Returns true if this node's own manifest lists the segment with the same size and
- * checksum. The backlog store then has the segment or knows that it is missing. Returns
- * false on a leader, because a leader's manifest includes uncommitted changes. */
-static bool
-is_known(const struct replica *r, const struct listed_segment *listed)
-{
-    const struct queue *q = state_queue(r->state, listed->name.queue);
-    const struct backlog_segment *g = q == NULL ? NULL : backlog_find(q, listed->name.id);
-    return r->phase != PHASE_LEADING && g != NULL && g->size_bytes == listed->size_bytes &&
-           g->crc == listed->crc;
-}
-
-/* Returns a job that lists the snapshot's segments that this node needs before the
- * installation, and stores their total size in ret_bytes. Empties catch_up.offered. */
-static struct store_job *
-select_required(struct replica *r, uint64_t time_ms, uint64_t *ret_bytes)
-{
-    struct catch_up *c = &r->catch_up;
-    struct store_job *job = store_job_new(STORE_JOB_REQUIRE);
-    struct listed_segment *segments = (void *)c->offered.data;
-    size_t count = 0;
-    *ret_bytes = 0;
-    for (size_t i = 0; i < c->offered.size / sizeof *segments; i++)
-        if (segments[i].last_ms <= time_ms + ID_AHEAD_MS && !is_known(r, &segments[i])) {
-            *ret_bytes += segments[i].size_bytes;
-            segments[count++] = segments[i];
-        }
-    job->listing = (struct store_listing){.segments = segments, .segment_count = count};
-    c->offered = (struct bytes){0};
-    return job;
-}
-
-static void
-post_required(struct replica *r, struct store_job *job, uint64_t index)
-{
-    job->seq = ++r->catch_up.jobs;
-    job->listing.index = r->catch_up.index = index;
-    storage_post(&r->stores[STORE_BACKLOG], job);
-}
-
 bool
 catch_up_hold_cb(void *ctx, uint64_t index)
 {
     struct replica *r = ctx;
     struct catch_up *c = &r->catch_up;
-    char fields[96];
-    uint64_t bytes;
-    uint64_t time_ms = c->offered.size == 0 ? 0 : acknowledged_ms(r);
+    struct rlog_status log;
+    rlog_get_status(r->rlog, &log);
     c->step = CATCH_UP_IDLE;
-    if (time_ms == 0 || !storage_activate(&r->stores[STORE_BACKLOG], true)) {
+    /* The appends that the node's own snapshot covers are already synced. */
+    if (c->offered.size == 0 || log.last_index == log.snapshot_index ||
+        !storage_activate(&r->stores[STORE_BACKLOG], true)) {
         catch_up_close(r);
         return false;
     }
-    struct store_job *job = select_required(r, time_ms, &bytes);
-    (void)snprintf(fields, sizeof fields, "index=%llu segments=%zu bytes=%llu",
-                   (unsigned long long)index, job->listing.segment_count,
-                   (unsigned long long)bytes);
-    r->callbacks.event_cb(r->callbacks.ctx, "snapshot.held", fields);
-    /* The store needs the current list of peers before it starts to fetch. */
-    c->first_poll = storage_poll(r, STORE_BACKLOG) + 1;
-    post_required(r, job, index);
-    c->step = CATCH_UP_FETCHING;
-    c->lacking = c->progress_bytes = c->stalled_ms = 0;
-    c->checked_ms = r->now_ms;
+    listed_segments_sort((void *)c->offered.data, c->offered.size / sizeof(struct listed_segment));
+    c->step = CATCH_UP_SEARCHING;
+    c->index = index;
+    c->needed_index = min_u64(log.last_index, index);
+    replica_event(r, "snapshot.held", index);
     return true;
 }
 
-void
-catch_up_on_required(struct replica *r, const struct store_job *job)
+/* Returns true if the entry appends bytes to a segment, and the held snapshot lists those bytes. */
+static bool
+has_listed_append(const struct catch_up *c, const struct rlog_entry *entry)
+{
+    struct entry_reader reader;
+    struct record record;
+    if (entry->type != RLOG_COMMAND || entry_open(&reader, rlog_payload(entry)) != ST_OK)
+        return false;
+    while (entry_next(&reader, &record) == ST_OK) {
+        if (record.type != RECORD_PAGE_OUT)
+            continue;
+        const struct listed_segment *listed =
+            listed_segments_find((const void *)c->offered.data, c->offered.size / sizeof *listed,
+                                 (struct segment_name){record.queue, record.page_out.segment});
+        if (listed != NULL && record.page_out.offset < listed->size_bytes)
+            return true;
+    }
+    return false;
+}
+
+/* Lowers catch_up.needed_index for one turn. Returns true when it has reached an entry that is
+ * applied or has a listed append. */
+static bool
+search_some(struct replica *r)
 {
     struct catch_up *c = &r->catch_up;
-    if (c->step != CATCH_UP_FETCHING || job->seq != c->jobs)
+    for (; c->needed_index > r->last_applied; c->needed_index--) {
+        struct rlog_entry entry;
+        if (!work_may_continue(r->broker) || !rlog_read_unapplied(r->rlog, c->needed_index, &entry))
+            return false;
+        work_charge(r->broker, READ_STEPS + entry.size / WORK_STEP_BYTES);
+        bool is_found = has_listed_append(c, &entry);
+        blob_put(entry.blob);
+        if (is_found)
+            break;
+    }
+    return true;
+}
+
+static void
+search(struct replica *r)
+{
+    work_start(r->broker, WORK_STORAGE, "snapshot");
+    bool is_done = search_some(r);
+    work_stop(r->broker);
+    if (!is_done)
         return;
+    catch_up_close(r);
+    r->catch_up.step = CATCH_UP_APPLYING;
+    rlog_commit_held(r->rlog, r->catch_up.needed_index, r->now_ms);
+}
+
+static void
+begin_sync(struct replica *r)
+{
+    struct catch_up *c = &r->catch_up;
     c->step = CATCH_UP_SYNCING;
-    c->lacking = job->listing.segment_count;
     c->stalled_ms = 0;
+    c->checked_ms = r->now_ms;
     storage_sync(&r->stores[STORE_BACKLOG]);
 }
 
@@ -155,56 +134,56 @@ has_connected_leader(const struct replica *r)
     return false;
 }
 
-/* Returns true if the wait has made no progress for the grace period. Time without a leader does
+/* Returns true if the sync has lasted for the grace period. Time without a leader does
  * not count, because the cluster would gain nothing from an installation then. */
 static bool
 has_stalled(struct replica *r)
 {
     struct catch_up *c = &r->catch_up;
-    const struct storage *s = &r->stores[STORE_BACKLOG];
     uint64_t elapsed_ms = r->now_ms > c->checked_ms ? r->now_ms - c->checked_ms : 0;
     c->checked_ms = r->now_ms;
-    if (s->polled >= c->first_poll && s->status.required_bytes > c->progress_bytes) {
-        c->progress_bytes = s->status.required_bytes;
-        c->stalled_ms = 0;
-    } else if (elapsed_ms < r->election_ms && has_connected_leader(r)) {
-        /* A longer interval means that this process was suspended. */
+    /* A longer interval means that this process was suspended. */
+    if (elapsed_ms < r->election_ms && has_connected_leader(r))
         c->stalled_ms += elapsed_ms;
-    }
     return c->grace_ms != 0 && c->stalled_ms >= c->grace_ms;
 }
 
 static void
-log_incomplete(struct replica *r, const char *reason)
+log_incomplete(struct replica *r)
 {
     char fields[200];
     (void)snprintf(fields, sizeof fields,
-                   "index=%llu reason=%s consequence=\"this node gives up its copy of some "
+                   "index=%llu consequence=\"this node gives up its copy of some "
                    "paged-out messages; run: holdfastctl backlog status\"",
-                   (unsigned long long)r->catch_up.index, reason);
+                   (unsigned long long)r->catch_up.index);
     r->callbacks.event_cb(r->callbacks.ctx, "snapshot.incomplete", fields);
+}
+
+static void
+try_install(struct replica *r)
+{
+    bool is_synced = storage_is_synced(&r->stores[STORE_BACKLOG]);
+    if (!is_synced && !has_stalled(r))
+        return;
+    if (!is_synced)
+        log_incomplete(r);
+    r->catch_up.step = CATCH_UP_IDLE;
+    rlog_install_held(r->rlog, r->now_ms);
 }
 
 void
 catch_up_watch(struct replica *r)
 {
     struct catch_up *c = &r->catch_up;
-    if (c->index == 0)
-        return;
     if (c->step == CATCH_UP_IDLE || !rlog_is_holding(r->rlog)) {
         c->step = CATCH_UP_IDLE;
-        /* Once the snapshot's index is applied, the node's own manifest protects the
-         * fetched files from deletion. An empty job tells the store to stop keeping
-         * unlisted files. */
-        if (r->last_applied >= c->index)
-            post_required(r, store_job_new(STORE_JOB_REQUIRE), 0);
         return;
     }
-    bool is_ready = c->step == CATCH_UP_SYNCING && storage_is_synced(&r->stores[STORE_BACKLOG]);
-    if (!is_ready && !has_stalled(r))
-        return;
-    if (!is_ready || c->lacking > 0)
-        log_incomplete(r, is_ready ? "segments_lost" : "no_progress");
-    c->step = CATCH_UP_IDLE;
-    rlog_install_held(r->rlog, r->now_ms);
+    /* A deposed leader steps down first, because it would take a commit as proof that it leads. */
+    if (c->step == CATCH_UP_SEARCHING && r->role != RLOG_LEADER)
+        search(r);
+    if (c->step == CATCH_UP_APPLYING && r->last_applied >= c->needed_index)
+        begin_sync(r);
+    else if (c->step == CATCH_UP_SYNCING)
+        try_install(r);
 }

@@ -53,7 +53,6 @@ consistency_receive(struct consistency *a, uint64_t peer, struct slice body)
     if (i == a->count)
         return ST_OK;
     struct consistency_peer *p = &a->peers[i];
-    p->applied_index = index;
     p->majority_index = majority_index;
     /* Do not replace a report whose index this node has not applied yet. A node that
      * keeps lagging would never reach the newest report, and so would never compare
@@ -63,13 +62,6 @@ consistency_receive(struct consistency *a, uint64_t peer, struct slice body)
         p->applied_hash = applied_hash;
     }
     return ST_OK;
-}
-
-uint64_t
-consistency_applied_index(const struct consistency *a, uint64_t peer)
-{
-    uint32_t i = find(a, peer);
-    return i == a->count ? 0 : a->peers[i].applied_index;
 }
 
 void

@@ -48,7 +48,6 @@ enum consistency_verdict {
 
 struct consistency_peer {
     uint64_t id;
-    uint64_t applied_index; /* The last applied index in the peer's latest report, or 0. */
     /* The log index at which the peer reported the hash in applied_hash, or 0 if no
      * report is waiting to be compared. */
     uint64_t index;
@@ -89,10 +88,6 @@ void consistency_compare(struct consistency *a, const struct rlog *log, uint64_t
 /* Copies a peer with a new hash mismatch to ret_peer, or returns false if there is
  * none. Each mismatch is reported once. */
 bool consistency_take_mismatch(struct consistency *a, struct consistency_peer *ret_peer);
-
-/* Returns the last applied index that the peer has reported, or 0 if the peer is not connected
- * or has not reported one. */
-uint64_t consistency_applied_index(const struct consistency *a, uint64_t peer);
 
 /* Returns whether this node may continue, by the rules in the file comment. */
 enum consistency_verdict

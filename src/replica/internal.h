@@ -63,6 +63,7 @@ struct replica {
     struct consistency consistency;
     struct storage stores[STORE_KINDS];
     struct archiving archiving;
+    struct paging paging;
     struct catch_up catch_up;
     struct backlog_pins pins;
     struct replica_callbacks callbacks;

@@ -35,36 +35,14 @@ lacks_segments(const struct storage *s)
     return report->suspect + report->missing + report->lost > 0;
 }
 
-/* Returns the log index after which the files of removed segments must be kept for
- * lagging members (backlog_pins.h), or UINT64_MAX if none must be kept. The result is
- * the index of this node's newest snapshot, if another member may need that snapshot or
- * the one in progress to catch up.
- *
- * A node keeps no such files if its disk is full. It also keeps none while a segment
- * file is missing or unverified, because its store would try to repair a segment that
- * was already removed. */
-static uint64_t
-retain_after(const struct replica *r)
-{
-    struct rlog_status log;
-    if (r->rlog == NULL || rlog_is_full(r->rlog) || lacks_segments(&r->stores[STORE_BACKLOG]))
-        return UINT64_MAX;
-    rlog_get_status(r->rlog, &log);
-    for (uint32_t i = 0; i < log.peer_count; i++) {
-        uint64_t applied = consistency_applied_index(&r->consistency, log.peers[i].id);
-        if (applied < log.snapshot_index || applied < r->snapshotter.index)
-            return log.snapshot_index;
-    }
-    return UINT64_MAX;
-}
-
 static void
 change_cb(void *ctx, const struct backlog_change *change)
 {
     struct replica *r = ctx;
-    const struct postponed_deletion deletion = {
-        {change->queue, change->segment}, r->last_applied, r->now_ms};
-    if (change->bytes != NULL || !backlog_pins_postpone(&r->pins, &deletion, retain_after(r)))
+    const struct segment_name name = {change->queue, change->segment};
+    if (change->bytes != NULL)
+        r->paging.append_index = r->last_applied;
+    if (change->bytes != NULL || !backlog_pins_postpone(&r->pins, name))
         post_change(r, change);
 }
 
@@ -89,6 +67,7 @@ paging_open(struct replica *r)
 void
 paging_restored(struct replica *r)
 {
+    r->paging = (struct paging){0};
     if (!connect_state(r))
         return;
     struct store_job *job = store_job_new(STORE_JOB_LIST);
@@ -98,17 +77,31 @@ paging_restored(struct replica *r)
     storage_post(&r->stores[STORE_BACKLOG], job);
 }
 
-/* Deletes the files of removed segments that no longer have to be kept. If a file has
- * been kept for PAGING_RETAIN_MS because the newest snapshot lists it, requests a new
- * snapshot so that the file can be deleted. */
-static void
-delete_postponed(struct replica *r)
+static bool
+is_any_disk_full(const struct replica *r)
 {
-    uint64_t index = retain_after(r);
-    backlog_pins_collect(&r->pins, index, rlog_is_full(r->rlog), remove_cb, r);
-    const struct postponed_deletion *first = backlog_pins_first_retained(&r->pins, index);
-    if (first != NULL && r->now_ms >= first->since_ms + PAGING_RETAIN_MS)
-        replica_request_snapshot(r, first->index);
+    struct rlog_status log;
+    rlog_get_status(r->rlog, &log);
+    for (uint32_t i = 0; i < log.peer_count; i++)
+        if (log.peers[i].is_connected && log.peers[i].is_full)
+            return true;
+    return log.is_full;
+}
+
+/* Makes a majority sync the committed appends, so that snapshots can finish. A barrier delays the
+ * entries after it, so the leader adds only one for each poll of the store, unless a node needs a
+ * snapshot to free disk space. */
+static void
+sync_appends(struct replica *r, bool is_polling)
+{
+    struct paging *p = &r->paging;
+    if (p->append_index <= p->synced_index || r->phase != PHASE_LEADING ||
+        replica_is_transferring(r))
+        return;
+    if (is_polling || (p->barrier_index < p->append_index && is_any_disk_full(r))) {
+        p->barrier_index = p->append_index;
+        broker_sync_appends(r->broker);
+    }
 }
 
 void
@@ -121,8 +114,10 @@ paging_begin_iteration(struct replica *r)
         broker_segments_repaired(r->broker);
     broker_set_store_busy(r->broker, s->waiting_bytes >= STORAGE_BUSY_BYTES / 4);
     rlog_report_full(r->rlog, s->status.is_full);
-    if (storage_take_poll(r, s)) {
-        delete_postponed(r);
+    bool is_polling = storage_take_poll(r, s);
+    sync_appends(r, is_polling);
+    if (is_polling) {
+        backlog_pins_collect(&r->pins, rlog_is_full(r->rlog), remove_cb, r);
         (void)storage_poll(r, STORE_BACKLOG);
     }
     catch_up_watch(r);

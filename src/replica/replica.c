@@ -151,6 +151,8 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
 {
     struct replica *r = ctx;
     r->last_applied = entry->index;
+    if (entry->is_sync)
+        r->paging.synced_index = entry->index;
     if (entry->term == r->term)
         r->has_own_term = true;
     if (r->phase == PHASE_LEADING) {
@@ -449,6 +451,7 @@ try_begin_snapshot(struct replica *r)
     if (!is_settled || !snapshotter_begin(&r->snapshotter, r->rlog, r->state))
         return;
     r->is_snapshot_watched = true;
+    r->paging.snapshot_index = r->paging.append_index;
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
         storage_sync(&r->stores[kind]);
     replica_event(r, "snapshot.begun", r->snapshotter.index);
@@ -477,7 +480,8 @@ replica_end_iteration(struct replica *r, uint64_t now_ms)
      * the log be trimmed, and until then the log is the only durable copy of newly archived
      * or paged-out messages (rule TRIM in docs/internals/raft.md). */
     bool is_archived = archiving_is_safe(r);
-    bool is_backlog_synced = storage_is_synced(&r->stores[STORE_BACKLOG]);
+    bool has_majority = r->paging.synced_index >= r->paging.snapshot_index;
+    bool is_backlog_synced = has_majority && storage_is_synced(&r->stores[STORE_BACKLOG]);
     if (snapshotter_step(&r->snapshotter, r->rlog, is_archived && is_backlog_synced))
         replica_event(r, "snapshot.encoded", r->snapshotter.index);
     work_stop(r->broker);
@@ -507,6 +511,8 @@ replica_deadline(const struct replica *r)
     if (r->phase == PHASE_CLAIMING && r->has_own_term)
         at = min_u64(at, r->now_ms + LEADER_TICK_MS);
     if (r->snapshotter.snapshot != NULL && !snapshot_is_done(r->snapshotter.snapshot))
+        at = min_u64(at, r->now_ms + 1);
+    if (r->catch_up.step == CATCH_UP_SEARCHING)
         at = min_u64(at, r->now_ms + 1);
     return min_u64(at, replica_restore_deadline(r));
 }

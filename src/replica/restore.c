@@ -30,8 +30,6 @@ install_state(struct replica *r, struct state *fresh)
     r->restore.old = old;
     r->last_applied = index;
     r->restore.total += r->restore.is_open;
-    if (r->restore.is_open)
-        r->catch_up.installed_index = index;
     archiving_restored(r);
     paging_restored(r);
     replica_event(r, "snapshot.restored", index);

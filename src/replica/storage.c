@@ -117,9 +117,6 @@ on_job_done(struct replica *r, struct storage *s, struct store_job *job)
     case STORE_JOB_SYNC:
         s->synced = job->seq;
         break;
-    case STORE_JOB_REQUIRE:
-        catch_up_on_required(r, job);
-        break;
     case STORE_JOB_READ:
         broker_segment_was_read(r->broker, job->read.id, job->bytes);
         job->bytes = NULL;

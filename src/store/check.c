@@ -52,7 +52,7 @@ conclude(struct segment_store *k,
     if (!is_short && is_matching) {
         if (s->state != SEGMENT_INTACT)
             write_sync_soon(k, s);
-        if (k->view.is_current && !k->keeps_unlisted && s->file_bytes > s->end)
+        if (k->view.is_current && s->file_bytes > s->end)
             segment_truncate(k, s, s->end);
         s->verified_from = 0;
         segment_enter(k, s, SEGMENT_INTACT);

@@ -157,60 +157,8 @@ next_peer(struct segment_store *k, bool may_exist)
     f->offset = f->requests = 0;
     f->request_at_ms = k->now_ms;
     bytes_clear(&f->copy);
-    if (--f->peers_left > 0)
-        return;
-    if (f->is_required) {
-        require_postpone(k, f->may_exist);
-        fetch_stop(k, f->segment);
-    } else if (!begin_merging(k)) {
+    if (--f->peers_left == 0 && !begin_merging(k))
         abort_fetch(k);
-    }
-}
-
-/* Handles a fetched chunk of a segment that this node needs before it installs a
- * snapshot from the leader (require.c). The chunks are collected in memory, and the
- * file is written only when they are complete and verified. The segment's state does
- * not change. */
-static void
-receive_required(struct segment_store *k, struct slice chunk)
-{
-    struct fetch *f = &k->fetch;
-    struct stored_segment *s = f->segment;
-    bytes_put_slice(&f->copy, chunk);
-    f->offset += (uint32_t)chunk.size;
-    f->requests = 0;
-    f->request_at_ms = k->now_ms;
-    if (f->offset < f->listed.size_bytes)
-        return;
-    if (crc32c(0, f->copy.data, f->copy.size) != f->listed.crc) {
-        next_peer(k, true);
-        return;
-    }
-    if (write_bytes(k, s, 0, slice_of(f->copy.data, f->copy.size),
-                    &k->status.fetched_bytes_total) == ST_OK)
-        require_settle(k);
-    else
-        require_postpone(k, true);
-    fetch_stop(k, s);
-}
-
-/* Handles STORE_FRAME_GONE, the reply of a peer that has applied the log up to `index`
- * and does not know the segment.
- *
- * If the peer is ahead of the manifest that lists the segment, the cluster has removed
- * the segment. A snapshot that waits for the segment (require.c) then no longer needs
- * it. If the fetch was an ordinary repair, the segment must not be declared lost. */
-static void
-receive_gone(struct segment_store *k, uint64_t index)
-{
-    if (!k->fetch.is_required) {
-        next_peer(k, index > k->view.index);
-    } else if (index < k->required.job->listing.index) {
-        next_peer(k, false);
-    } else {
-        require_settle(k);
-        fetch_stop(k, k->fetch.segment);
-    }
 }
 
 static enum status
@@ -280,9 +228,9 @@ fetch_receive(struct segment_store *k, uint64_t peer, struct slice body)
     else if (frame.type == STORE_FRAME_NONE)
         next_peer(k, false);
     else if (frame.type == STORE_FRAME_GONE)
-        receive_gone(k, frame.index);
-    else if (k->fetch.is_required)
-        receive_required(k, frame.chunk);
+        /* If the peer is ahead of this node, the cluster has removed the segment, so it must not be
+         * declared lost. */
+        next_peer(k, frame.index > k->view.index);
     else
         receive_chunk(k, frame.chunk);
 }
@@ -297,17 +245,13 @@ deprioritize_peer(struct store_view *view, uint64_t peer)
         }
 }
 
-void
-fetch_begin(struct segment_store *k,
-            struct stored_segment *s,
-            const struct listed_segment *listed,
-            bool is_required)
+static void
+fetch_begin(struct segment_store *k, struct stored_segment *s)
 {
     k->fetch = (struct fetch){.segment = s,
-                              .listed = *listed,
+                              .listed = s->listed,
                               .view = k->view,
                               .peers_left = k->view.peer_count,
-                              .is_required = is_required,
                               .had_file = s->file_bytes > 0,
                               .may_exist = !k->view.has_all_peers};
     if (k->now_ms < k->silent_until_ms)
@@ -327,7 +271,7 @@ begin(struct segment_store *k, struct stored_segment *s)
         /* The local file is intact again, for example because an operator has restored
          * it. */
         return;
-    fetch_begin(k, s, &s->listed, false);
+    fetch_begin(k, s);
     if (k->view.peer_count == 0)
         abort_fetch(k);
 }
@@ -358,10 +302,6 @@ fetch_step(struct segment_store *k)
 {
     if (k->fetch.segment != NULL)
         return request_chunk(k);
-    /* Fetch the segments that a snapshot from the leader requires (require.c) before
-     * all other missing segments, because the node cannot catch up without them. */
-    if (k->required.job != NULL)
-        return require_step(k);
     /* A node that has not caught up with the leader fetches segments only if it has
      * failed writes to repair. It could not catch up otherwise, because a failed write
      * blocks every sync and counts as a full disk. */

@@ -12,7 +12,6 @@ src_store_libstore_a_SOURCES = \
 	src/store/listing.c src/store/listing.h \
 	src/store/merge.c \
 	src/store/reclaim.c \
-	src/store/require.c \
 	src/store/segments.c \
 	src/store/space.c \
 	src/store/store.c src/store/store.h \

@@ -86,29 +86,10 @@ struct fetch {
     bool may_exist;
     /* True if no peer had an intact copy and partial copies are being requested. */
     bool is_merging;
-    /* True if the node needs the segment before it can install a snapshot from the
-     * leader (require.c). */
-    bool is_required;
     bool had_file;
     /* The chunks received so far from the current peer. They are collected here,
-     * instead of being written directly to the file, if is_merging, is_required or had_file is
-     * set. */
+     * instead of being written directly to the file, if is_merging or had_file is set. */
     struct bytes copy;
-};
-
-/* The state of a STORE_JOB_REQUIRE (require.c). */
-struct requirement {
-    struct store_job *job; /* The job, or NULL if none is in progress. */
-    size_t at;             /* The position of the current segment in the job's listing. */
-    /* The number of segments that the current pass over the job's listing could not
-     * obtain. They are moved to the start of the listing for the next pass. */
-    size_t postponed;
-    /* True if a peer might have one of the segments that this pass could not obtain. */
-    bool may_exist;
-    /* The time since which all peers have lacked all remaining segments, or 0. */
-    uint64_t refused_ms;
-    uint64_t pass_at_ms;
-    uint64_t settled_bytes;
 };
 
 /* The state of the background verification, which reads one buffer in each step. */
@@ -205,11 +186,6 @@ struct segment_store {
     /* An unresponsive peer, which is tried last until silent_until_ms. */
     uint64_t silent_peer;
     uint64_t silent_until_ms;
-    /* The following fields belong to require.c, which fetches segments for a snapshot. */
-    struct requirement required;
-    /* True while the store keeps files for a snapshot that is not installed yet. The
-     * store then retains the files and bytes that its manifest does not list. */
-    bool keeps_unlisted;
     /* The name at which reclaim.c continues to look for obsolete segments. */
     struct segment_name reclaim_from;
     /* The following fields belong to space.c, which limits disk usage. */
@@ -381,26 +357,6 @@ void fetch_later(struct segment_store *k, struct stored_segment *s);
 /* Cancels the current fetch if it is for this segment. */
 void fetch_stop(struct segment_store *k, const struct stored_segment *s);
 
-/* Starts to fetch a segment with the given size and checksum. No fetch may be in progress. */
-void fetch_begin(struct segment_store *k,
-                 struct stored_segment *s,
-                 const struct listed_segment *listed,
-                 bool is_required);
-
-/* Starts a STORE_JOB_REQUIRE. Takes ownership of job and frees an earlier one. */
-void require_begin(struct segment_store *k, struct store_job *job);
-
-/* Verifies the next required segment, or starts to fetch it. No fetch may be in progress. */
-uint64_t require_step(struct segment_store *k);
-
-/* Records that the current required segment is complete or no longer needed. */
-void require_settle(struct segment_store *k);
-
-/* Skips the segment that STORE_JOB_REQUIRE is working on, so that the next pass over
- * the job's segments retries it. may_exist is false if all peers have reported that
- * they lack the segment. */
-void require_postpone(struct segment_store *k, bool may_exist);
-
 /* Asks a peer that has applied more of the log (k->view.peer_ahead) whether a few of
  * this store's segments still exist, so that a node with a full disk can delete
  * obsolete files. Each call continues with the next segments. Does nothing if there is
@@ -409,9 +365,6 @@ void reclaim_query(struct segment_store *k);
 
 /* Deletes a segment if this STORE_FRAME_GONE reply proves that the cluster has removed it. */
 void reclaim_gone(struct segment_store *k, const struct store_frame *gone);
-
-/* Returns the value of store_status.required_bytes. */
-uint64_t require_progress_bytes(const struct segment_store *k);
 
 /* Requests the next chunk, or starts to fetch the next missing segment. */
 uint64_t fetch_step(struct segment_store *k);

@@ -34,7 +34,7 @@ store_job_free(struct store_job *job)
         for (size_t i = 0; i < job->write.count; i++)
             blob_put(job->write.changes[i].bytes);
         mem_free(job->write.changes);
-    } else if (job->kind == STORE_JOB_LIST || job->kind == STORE_JOB_REQUIRE) {
+    } else if (job->kind == STORE_JOB_LIST) {
         store_listing_fini(&job->listing);
     }
     blob_put(job->bytes);

@@ -66,8 +66,6 @@ struct store_listing {
      * case, the copy includes every segment, and the store has received no log entries
      * that are newer than the snapshot. */
     bool is_from_install;
-    /* For STORE_JOB_REQUIRE only. The log index of the snapshot that lists the segments. */
-    uint64_t index;
 };
 
 /* The files that an archive store may evict if its disk is nearly full. */
@@ -127,10 +125,6 @@ struct store_status {
     struct segment_name missing[STORE_LOST_NAMES];
     uint64_t written_bytes_total; /* The bytes written from log entries. */
     uint64_t fetched_bytes_total;
-    /* The progress of the latest STORE_JOB_REQUIRE, which obtains the segments for a
-     * snapshot. Counts the bytes that are verified, fetched or no longer needed. The
-     * count decreases when a fetch fails. */
-    uint64_t required_bytes;
     uint64_t damaged_total; /* The number of files that failed verification. */
     uint64_t evicted_total; /* The number of files deleted to free disk space. */
     /* True if data from the Raft log could not be written or fsynced, and the store has
@@ -148,13 +142,6 @@ enum store_job_kind {
      * deletes the file. */
     STORE_JOB_CHANGE,
     STORE_JOB_LIST,
-    /* Fetches the segments that the node needs before it can install a leader's
-     * snapshot (store/require.c). The job's `listing` names them in any order. When the
-     * store returns the job, the listing contains only the segments that no node has.
-     *
-     * A new job of this kind cancels the previous one. To cancel without fetching
-     * anything else, post a job with an empty listing. */
-    STORE_JOB_REQUIRE,
     /* Makes all earlier writes durable. If an earlier sync job is still pending, this
      * job replaces it. */
     STORE_JOB_SYNC,
@@ -176,7 +163,7 @@ enum store_job_kind {
 struct store_job {
     struct mail mail;
     enum store_job_kind kind;
-    /* For STORE_JOB_SYNC, STORE_JOB_STATUS and STORE_JOB_REQUIRE: a number that the core thread
+    /* For STORE_JOB_SYNC and STORE_JOB_STATUS: a number that the core thread
      * assigns, so that it can tell which of its jobs has completed. */
     uint64_t seq;
     /* The data that was read, or the frame from or for a peer. An owned reference, or

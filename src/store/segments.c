@@ -201,8 +201,6 @@ segments_list(struct segment_store *k, const struct store_listing *listing)
 void
 segments_prune(struct segment_store *k)
 {
-    if (k->keeps_unlisted)
-        return;
     struct stored_segment *next = segment_of(tree_first(&k->segments));
     while (next != NULL) {
         struct stored_segment *s = next;

@@ -29,7 +29,6 @@ segment_store_free(struct segment_store *k)
     while (k->segments.count > 0)
         segment_free(k, segment_of(tree_first(&k->segments)));
     write_fini(k);
-    store_job_free(k->required.job);
     mem_free(k->topics);
     mem_free(k);
 }
@@ -69,7 +68,6 @@ update_status(struct segment_store *k, const struct store_view *view, struct sto
     status->report.missing = k->counts[SEGMENT_MISSING];
     status->report.lost = k->counts[SEGMENT_LOST];
     status->report.index = view->index;
-    status->required_bytes = require_progress_bytes(k);
     status->is_failing = k->failed_write_count > 0;
     status->is_full = space_is_full(k);
     name_segments(k, SEGMENT_LOST, status->lost);
@@ -101,9 +99,6 @@ segment_store_handle(struct segment_store *k, struct store_job *job, uint64_t no
         k->is_view_outdated = true;
         segments_list(k, &job->listing);
         break;
-    case STORE_JOB_REQUIRE:
-        require_begin(k, job);
-        return;
     case STORE_JOB_SYNC:
         write_begin_sync(k, job);
         return;

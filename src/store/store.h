@@ -54,7 +54,7 @@ struct segment_store_callbacks {
 struct segment_store *segment_store_new(const struct store_files *files,
                                         const struct segment_store_callbacks *callbacks);
 
-/* Frees k, which may be NULL, and any pending STORE_JOB_SYNC or STORE_JOB_REQUIRE. */
+/* Frees k, which may be NULL, and any pending STORE_JOB_SYNC. */
 void segment_store_free(struct segment_store *k);
 
 /* Handles a job and passes it to return_cb when it is done. Takes ownership of job.

@@ -119,7 +119,7 @@ event_cb(void *ctx, const char *event, const char *fields)
     if (strcmp(event, "snapshot.encoded") == 0)
         s->counts.snapshots++;
     if (strcmp(event, "snapshot.held") == 0 || strcmp(event, "snapshot.incomplete") == 0)
-        n->is_giving_up = strstr(fields, "reason=no_progress") != NULL;
+        n->is_giving_up = strcmp(event, "snapshot.incomplete") == 0;
     if (strcmp(event, "leader.fenced") == 0)
         s->counts.fencings++;
     /* Counts only snapshots from a leader. While the node loads its own snapshot at

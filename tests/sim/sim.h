@@ -209,7 +209,7 @@ struct sim_node {
     /* True if the node is blank and is stopping in order to create a new cluster. */
     bool is_founding;
     /* True if the node is about to install a snapshot without some backlog segments, because
-     * it has waited for them for the grace period. */
+     * it has waited for their sync for the grace period. */
     bool is_giving_up;
     bool is_failing; /* If set, the node's next fsync fails. */
     /* True if the node had a fatal error. It ignores events until it is killed. */

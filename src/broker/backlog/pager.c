@@ -229,3 +229,11 @@ broker_page_in_wait_ms(const struct broker *b)
 {
     return b->pager.wait_ms;
 }
+
+void
+broker_sync_appends(struct broker *b)
+{
+    batch_begin(b, true);
+    batch_add(b, NULL, &(struct record){.type = RECORD_NOOP});
+    (void)batch_barrier(b);
+}

@@ -36,4 +36,8 @@ uint64_t broker_resident_budget(const struct broker *b);
  * summed over all queues since the broker was created. */
 uint64_t broker_page_in_wait_ms(const struct broker *b);
 
+/* Adds an entry that commits only when a majority has synced all earlier PAGE_OUT records. The
+ * broker must be leading. */
+void broker_sync_appends(struct broker *b);
+
 #endif

@@ -43,11 +43,12 @@
  *   P4 Only the leader that created a segment appends to it, and only during the same
  *      leader epoch. A segment's id is random. A file therefore never contains a valid
  *      message that contradicts the manifest, even after the cluster has lost committed
- *      entries in a power failure.
+ *      entries in a power failure. A segment id and an offset also identify one log entry,
+ *      on which replica/catch_up.h relies.
  *   P5 A node never gives up its copy of a message. It finishes a snapshot only when all
  *      earlier appends are synced, and it never evicts a segment. A record that pages
- *      out a message of durability 2 is synced, so a majority has a durable copy before
- *      any snapshot omits the message.
+ *      out a message of durability 2 is synced. For durability 1, snapshots wait for a later
+ *      synced entry. A majority thus has a durable copy before any snapshot omits the message.
  *   P6 A file is deleted only after the record that emptied or dropped its segment is
  *      committed. That record is synced.
  *

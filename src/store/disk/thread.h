@@ -15,7 +15,7 @@ enum status store_thread_open(const char *data_dir,
                               void (*wakeup_cb)(void *ctx),
                               void *ctx,
                               struct store_thread **ret_thread) MUST_USE;
-/* Waits for all posted jobs except a pending STORE_JOB_SYNC or STORE_JOB_REQUIRE, stops
+/* Waits for all posted jobs except a pending STORE_JOB_SYNC, stops
  * the thread and frees t, which may be NULL. */
 void store_thread_close(struct store_thread *t);
 

@@ -9,6 +9,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { existsSync } from "node:fs";
+import { segmentCounts, segmentFiles } from "./backlog.mjs";
 import { Link } from "./support/client.mjs";
 import { Cluster, run } from "./support/cluster.mjs";
 
@@ -232,6 +233,35 @@ class Run {
     await this.cluster.verb("start", victim.id);
   }
 
+  /** Kills the leader as the receiver returns. The third node cannot supply any backlog file. */
+  async replaceLeader(receiver) {
+    const { cluster } = this;
+    const leader = await this.leader();
+    const survivor = cluster.nodes.find((n) => n.id !== leader.id && n.id !== receiver.id);
+    const data = join(survivor.dir, "data");
+    const files = segmentFiles(data);
+    check(files.length > 0, "the backlog is on disk");
+    const pace = new Pace(cluster, 2);
+    await pace.start(survivor);
+    try {
+      await cluster.verb("kill", leader.id);
+      for (const file of files) rmSync(join(data, file));
+      await cluster.verb("start", receiver.id);
+      const begin = Date.now();
+      pace.take();
+      await until(() => pace.times.length > 0, "a confirmation");
+      const ms = Date.now() - begin;
+      check(ms <= 3000, `a publish was confirmed ${ms} ms after the follower's return`);
+    } finally {
+      pace.stop();
+    }
+    check(count(receiver, "snapshot.restored") > 0, "the follower needed a snapshot");
+    check(count(receiver, "snapshot.incomplete") === 0, "the follower gave up no copy");
+    await cluster.verb("start", leader.id);
+    await until(() => segmentCounts(cluster).every((n) => n >= files.length), "all nodes have the backlog files");
+    await this.equal();
+  }
+
   async go() {
     const { cluster } = this;
     print(`${this.name === "none" ? "undisturbed" : `${this.name} killed`}: ${mib} MiB`);
@@ -239,11 +269,13 @@ class Run {
       "max-messages": 1000000,
       "max-messages-memory": 2 ** 34,
       ...(mib < 512 ? { "snapshot-min-bytes": 4 << 20 } : {}),
+      ...(this.name === "leader" ? { "resident-bytes": 1 << 20 } : {}),
     });
     const leader = await this.leader();
     const receiver = this.node((leader.id % 3) + 1);
     await cluster.verb("kill", receiver.id);
     await this.load();
+    if (this.name === "leader") return this.replaceLeader(receiver);
     const snapshots = readdirSync(join(leader.dir, "data", "snapshots")).filter((name) => name.endsWith(".snap"));
     const size = statSync(join(leader.dir, "data", "snapshots", snapshots.at(-1))).size;
     const term = this.ctl(leader, "cluster", "status").term;
@@ -289,7 +321,7 @@ class Run {
   }
 }
 
-for (const name of arg.only ? [arg.only] : ["none", "receiver", "sender"]) {
+for (const name of arg.only ? [arg.only] : ["none", "receiver", "sender", "leader"]) {
   const one = new Run(name, Number(arg["base-port"]));
   try {
     await one.go();

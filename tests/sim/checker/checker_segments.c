@@ -19,6 +19,7 @@
  *   synced-removal  An entry that empties or drops a segment is synced (invariant P6).
  *   synced-append   An entry that pages out a message of durability 2, or seals
  *                   statistics, is synced.
+ *   synced-cover    A snapshot covers a PAGE_OUT entry only if a majority has synced it.
  *   same-bytes      A PAGE_IN record contains the bytes that were paged out. */
 #include "replica/storage.h"
 #include "tests/sim/checker/checker.h"
@@ -234,6 +235,10 @@ update_node(struct sim *s, struct model_segment *g, const struct sim_node *n, bo
     bool holds_all = true;
     for (uint32_t i = 0; i < g->count; i++) {
         struct model_message *m = &g->messages[i];
+        if (is_in_segment(s, m) && !oracle_is_synced(s->oracle, m->out) && n->is_member &&
+            sim_disk_next_snapshot(n->disk) >= m->out.index)
+            sim_violation(s, "synced-cover: the snapshot of node %u covers entry %" PRIu64, n->id,
+                          m->out.index);
         if (!is_needed(s, m))
             continue;
         if (n->is_member && has_copy(g, m, n, is_complete))

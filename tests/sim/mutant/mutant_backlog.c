@@ -1,4 +1,4 @@
-/* The mutants of paging, except for BROKEN_KEEP_COPY, which is in tests/mutants/edits.
+/* The mutants of paging, except for those in tests/mutants/edits.
  * mutant_wrap.c explains the wrapping. */
 #include "broker/backlog/pager.h"
 #include "broker/batch.h"

@@ -4,7 +4,6 @@
 #include "queue/snapshot/snapshot_scan.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "replica/backlog_pins.h"
-#include "replica/paging.h"
 #include "replica/storage.h"
 #include "store/frame.h"
 #include "suites.h"
@@ -19,6 +18,7 @@ static struct worker workers[NODES];
 static struct worker *leader;
 static struct worker *lagging; /* The follower that will need a snapshot. */
 static struct worker *other;
+static size_t own_bytes; /* The bytes of segment 1 that the lagging node has acknowledged. */
 
 static void
 setup(void)
@@ -114,6 +114,7 @@ restart_behind(void)
 {
     lagging->is_stuck = true;
     change(1, BODY_BYTES);
+    own_bytes = file_of(leader, 1)->size;
     lagging->node->has_failed = true;
     change(1, STORE_CHUNK_BYTES);
     three_run(&t, 5000);
@@ -143,6 +144,25 @@ await_install(uint64_t max_ms)
         ck_assert_uint_lt(t.now_ms, end_ms);
 }
 
+static void
+assert_own_bytes_are_synced(void)
+{
+    memfiles_power_cut(&lagging->files, 1);
+    ck_assert_uint_gt(own_bytes, 0);
+    ck_assert_uint_ge(file_of(lagging, 1)->size, own_bytes);
+    ck_assert_mem_eq(file_of(lagging, 1)->data, file_of(leader, 1)->data, own_bytes);
+}
+
+/* Checks that the leader can commit an entry. */
+static void
+assert_commits(void)
+{
+    struct broker *b = replica_broker(three_leader(&t)->replica);
+    uint64_t batch = broker_barrier(b);
+    three_run(&t, 50);
+    ck_assert_uint_ge(broker_committed_batch(b), batch);
+}
+
 /* The loop index selects an interruption: none, a crash of the node, or a change of leader. */
 START_TEST(a_snapshot_is_installed_only_after_the_nodes_own_messages_are_synced)
 {
@@ -162,10 +182,7 @@ START_TEST(a_snapshot_is_installed_only_after_the_nodes_own_messages_are_synced)
     lagging->files.fails_writes = false;
     await_install(2000);
     ck_assert_uint_eq(file_of(lagging, 2)->size, 0);
-    ck_assert_uint_gt(file_of(leader, 1)->size, 0);
-    memfiles_power_cut(&lagging->files, 1);
-    ck_assert_uint_eq(file_of(lagging, 1)->size, file_of(leader, 1)->size);
-    ck_assert_mem_eq(file_of(lagging, 1)->data, file_of(leader, 1)->data, file_of(leader, 1)->size);
+    assert_own_bytes_are_synced();
     three_run(&t, 3000);
     workers_assert_complete(workers);
     ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
@@ -190,6 +207,33 @@ START_TEST(a_snapshot_waits_for_the_sync_of_applied_appends)
 }
 END_TEST
 
+/* The append commits without an fsync. The leader adds no barrier while its store is not polled. */
+START_TEST(a_snapshot_waits_until_a_majority_has_synced_its_appends)
+{
+    struct rlog_status log;
+    struct broker *b = replica_broker(leader->node->replica);
+    change(1, BODY_BYTES);
+    leader->is_stuck = true;
+    three_run(&t, 600);
+    const struct page_writer w = {replica_state(leader->node->replica), queue(),
+                                  batch_begin(b, false), record_cb, b};
+    page_writer_append(&w, 1, BODY_BYTES);
+    three_run(&t, 200);
+    uint64_t index = replica_state(other->node->replica)->applied;
+    replica_request_snapshot(other->node->replica, index);
+    three_run(&t, 500);
+    rlog_get_status(replica_rlog(other->node->replica), &log);
+    ck_assert_uint_lt(log.snapshot_index, index);
+    if (_i == 0)
+        leader->is_stuck = false;
+    else
+        other->node->disk.health.is_full = true;
+    three_run(&t, 1000);
+    rlog_get_status(replica_rlog(other->node->replica), &log);
+    ck_assert_uint_ge(log.snapshot_index, index);
+}
+END_TEST
+
 START_TEST(a_segment_that_the_cluster_has_removed_is_not_awaited)
 {
     hold_a_snapshot();
@@ -197,62 +241,112 @@ START_TEST(a_segment_that_the_cluster_has_removed_is_not_awaited)
     other->node->has_failed = true;
     /* The node's disk still rejects writes, but nothing remains to be written once the leader
      * has deleted its file. */
-    three_run(&t, PAGING_RETAIN_MS + 5000);
+    three_run(&t, 5000);
     ck_assert_uint_eq(lagging->node->disk.installs, 1);
     ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
 }
 END_TEST
 
-/* After its restart, the leader's state is that of its snapshot, which lists the removed
- * segment. The leader cannot commit anything until the lagging node has caught up. */
-START_TEST(a_restarted_leader_can_supply_all_segments_of_its_snapshot)
+/* The surviving node's store does not respond, like one with an endless backlog to send. */
+START_TEST(a_returning_node_joins_the_quorum_without_fetching_anything)
+{
+    restart_behind();
+    lagging->files.fails_writes = false;
+    leader->node->has_failed = other->is_stuck = true;
+    leader->node->is_serving = false;
+    await_install(3000);
+    assert_own_bytes_are_synced();
+    three_run(&t, 500);
+    assert_commits();
+}
+END_TEST
+
+/* After its restart, the leader's state is that of its snapshot, which lists a segment whose file
+ * it has deleted. It learns of the removal only from a commit, which needs the lagging node. */
+START_TEST(a_restarted_leader_need_not_supply_the_segments_of_its_snapshot)
 {
     hold_a_snapshot();
     lagging->node->has_failed = true;
     change(1, 0);
     three_run(&t, 2000);
+    bytes_clear(file_of(leader, 1));
     other->node->has_failed = true;
     lagging->files.fails_writes = false;
     worker_restart(leader);
     worker_restart(lagging);
     await_install(5000);
-    ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
+    three_run(&t, 500);
+    assert_commits();
 }
 END_TEST
 
-START_TEST(a_node_that_stays_down_delays_deletions_only_until_the_next_snapshot)
+START_TEST(a_node_that_stays_down_does_not_delay_deletions)
 {
     change(1, BODY_BYTES);
     lagging->node->has_failed = true;
     outrun_the_log();
     change(1, 0);
-    three_run(&t, 2000);
-    ck_assert_uint_gt(file_of(leader, 1)->size, 0);
-    three_run(&t, PAGING_RETAIN_MS);
+    three_run(&t, 500);
     ck_assert_uint_eq(file_of(leader, 1)->size, 0);
     ck_assert_uint_eq(file_of(other, 1)->size, 0);
 }
 END_TEST
 
-START_TEST(a_segment_that_no_node_has_is_not_awaited)
+/* The loop index selects what follows the installation: nothing, a crash of the node, or its
+ * election. */
+START_TEST(the_last_copy_of_a_message_is_recovered_from_the_replaced_log)
 {
-    hold_a_snapshot();
-    bytes_clear(file_of(leader, 1));
-    bytes_clear(file_of(other, 1));
-    leader->may_be_corrupt = other->may_be_corrupt = true;
+    restart_behind();
     lagging->files.fails_writes = false;
-    await_install(5000);
-    ck_assert_uint_eq(lagging->node->incomplete_installs, 1);
+    file_of(leader, 1)->data[own_bytes / 2] ^= 1;
+    file_of(other, 1)->data[own_bytes / 2] ^= 1;
+    leader->may_be_corrupt = other->may_be_corrupt = lagging->may_be_corrupt = true;
+    leader->is_stuck = other->is_stuck = true;
+    await_install(3000);
+    three_run(&t, 500);
+    if (_i == 1) {
+        memfiles_power_cut(&lagging->files, 1);
+        worker_restart(lagging);
+    } else if (_i == 2) {
+        ck_assert_int_eq(replica_transfer(leader->node->replica, lagging->node->id, t.now_ms),
+                         ST_OK);
+        three_run(&t, 500);
+        ck_assert_ptr_eq(three_leader(&t), lagging->node);
+    }
+    leader->is_stuck = other->is_stuck = false;
+    three_run(&t, 8000);
+    workers_assert_complete(workers);
 }
 END_TEST
 
-START_TEST(a_segment_that_an_unreachable_node_may_have_is_awaited_for_the_grace_period)
+/* A leader stores an append that no follower receives. The loop index is its segment, which the
+ * snapshot lists without that append (1) or does not list (2). */
+START_TEST(an_append_that_the_snapshot_does_not_list_is_not_applied)
+{
+    struct worker *deposed = leader;
+    change(1, BODY_BYTES);
+    lagging->node->has_failed = other->node->has_failed = true;
+    change((uint64_t)_i, BODY_BYTES);
+    deposed->node->has_failed = true;
+    deposed->node->is_serving = false;
+    worker_restart(lagging);
+    worker_restart(other);
+    three_run(&t, 4000);
+    leader = &workers[three_leader(&t)->id - 1];
+    other = leader == other ? lagging : other;
+    lagging = deposed;
+    outrun_the_log();
+    bytes_clear(file_of(lagging, 1));
+    worker_restart(lagging);
+    await_install(3000);
+    ck_assert_uint_eq(file_of(lagging, 1)->size, file_of(leader, 1)->size);
+    ck_assert_uint_eq(file_of(lagging, 2)->size, 0);
+}
+END_TEST
+
+START_TEST(a_disk_that_rejects_the_appends_is_awaited_for_the_grace_period)
 {
     hold_a_snapshot();
-    bytes_clear(file_of(leader, 1));
-    leader->may_be_corrupt = true;
-    other->node->has_failed = true;
-    lagging->files.fails_writes = false;
     three_run(&t, GRACE_MS - 5000);
     ck_assert(is_holding());
     await_install(10000);
@@ -420,11 +514,14 @@ catch_up_suite(void)
     tcase_add_loop_test(tc, a_snapshot_is_installed_only_after_the_nodes_own_messages_are_synced, 0,
                         3);
     tcase_add_test(tc, a_snapshot_waits_for_the_sync_of_applied_appends);
+    tcase_add_loop_test(tc, a_snapshot_waits_until_a_majority_has_synced_its_appends, 0, 2);
     tcase_add_test(tc, a_segment_that_the_cluster_has_removed_is_not_awaited);
-    tcase_add_test(tc, a_restarted_leader_can_supply_all_segments_of_its_snapshot);
-    tcase_add_test(tc, a_node_that_stays_down_delays_deletions_only_until_the_next_snapshot);
-    tcase_add_test(tc, a_segment_that_no_node_has_is_not_awaited);
-    tcase_add_test(tc, a_segment_that_an_unreachable_node_may_have_is_awaited_for_the_grace_period);
+    tcase_add_test(tc, a_returning_node_joins_the_quorum_without_fetching_anything);
+    tcase_add_test(tc, a_restarted_leader_need_not_supply_the_segments_of_its_snapshot);
+    tcase_add_test(tc, a_node_that_stays_down_does_not_delay_deletions);
+    tcase_add_loop_test(tc, the_last_copy_of_a_message_is_recovered_from_the_replaced_log, 0, 3);
+    tcase_add_loop_test(tc, an_append_that_the_snapshot_does_not_list_is_not_applied, 1, 3);
+    tcase_add_test(tc, a_disk_that_rejects_the_appends_is_awaited_for_the_grace_period);
     tcase_add_test(tc, an_empty_node_installs_at_once_and_keeps_its_files);
     tcase_add_test(tc, a_second_snapshot_in_a_row_is_installed_at_once);
     tcase_add_test(tc, leadership_moves_only_to_a_node_that_has_all_segments);
