@@ -4,6 +4,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "tests/sim/checker/checker.h"
 #include "tests/sim/segments.h"
 
 #include <assert.h>
@@ -74,6 +75,11 @@ sim_snapshot_finish(void *ctx)
     uint64_t at = d->sim->now_us > d->stall_until_us ? d->sim->now_us : d->stall_until_us;
     if (at < d->slow_until_us)
         at += d->slow_ms * 1000; /* A snapshot is fsynced too. */
+    /* The oracle must know the entries that the node has applied in this iteration. */
+    struct sim_node *n = &d->sim->nodes[d->node];
+    struct rlog_status log;
+    rlog_get_status(replica_rlog(n->replica), &log);
+    oracle_applied(d->sim->oracle, d->sim, n, &log);
     seal(&d->local);
     d->is_local_finished = has_capacity;
     segments_check(d->sim);
