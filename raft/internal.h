@@ -284,6 +284,11 @@ struct rlog {
     enum rlog_transfer transfer;
     uint64_t transfer_target;
     uint64_t transfer_until_ms;
+    /* The state of rlog_tick_stall(). The commit index has been stuck at stall_index since
+     * stall_since_ms. */
+    uint64_t stall_index;
+    uint64_t stall_since_ms;
+    uint64_t stall_retry_ms;
 
     /* Snapshots. */
     bool is_snapshotting; /* True while a local snapshot is in progress. */
@@ -453,6 +458,9 @@ void rlog_submit_barrier(struct rlog *r);
 
 /* Advances a leadership transfer, or ends it after its timeout. */
 void rlog_tick_transfer(struct rlog *r);
+/* Starts a leadership transfer if this leader cannot commit although a follower might (rule STALLED
+ * in docs/internals/raft.md). */
+void rlog_tick_stall(struct rlog *r);
 /* Returns the connected voter that is best suited to lead, or 0 if there is none. It
  * prefers a voter with a healthy disk, and then the highest match index. If `wanted` is
  * not 0, only the node with that id is considered. */

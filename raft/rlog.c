@@ -329,6 +329,7 @@ rlog_tick(struct rlog *r, uint64_t now_ms)
     rlog_tick_recovery(r);
     rlog_tick_bootstrap(r);
     rlog_tick_offers(r);
+    rlog_tick_stall(r);
     rlog_settle(r);
 }
 

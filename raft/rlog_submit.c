@@ -6,6 +6,11 @@
 #include <assert.h>
 #include <string.h>
 
+/* A leader is stalled after an election timeout plus this time. The transfer for a slow disk, which
+ * keeps the messages of durability 0, therefore comes first. */
+#define STALL_MS       1000
+#define STALL_RETRY_MS 60000
+
 /* Submits one entry to the Raft library. Entries are never submitted together, because
  * the library would keep the other entries when it rejects a configuration change (rule
  * G9 in docs/internals/raft.md). */
@@ -224,6 +229,54 @@ rlog_transfer(struct rlog *r, uint64_t target, uint64_t now_ms)
     r->transfer_until_ms = r->now_ms + r->options.election_ms;
     rlog_settle(r);
     return ST_OK;
+}
+
+/* Returns the responsive voter that has stored the most uncommitted entries, or 0 if none has any.
+ * Sets *ret_has_silent if some voter has not replied for an election timeout. */
+static uint64_t
+find_voter_ahead(const struct rlog *r, bool *ret_has_silent)
+{
+    uint64_t best = 0;
+    uint64_t best_match = r->commit;
+    for (unsigned i = 0; i < r->raft.configuration.n; i++) {
+        const struct raft_server *s = &r->raft.configuration.servers[i];
+        const struct rlog_peer *p = rlog_peer_find_const(r, s->id);
+        uint64_t match;
+        if (s->role != RAFT_VOTER || s->id == r->options.id)
+            continue;
+        if (!can_take_over(r, s->id, &match) || r->now_ms > p->heard_ms + r->options.election_ms) {
+            *ret_has_silent = true;
+        } else if (match > best_match && !p->is_full) {
+            best = s->id;
+            best_match = match;
+        }
+    }
+    return best;
+}
+
+void
+rlog_tick_stall(struct rlog *r)
+{
+    bool has_silent = false;
+    uint64_t target = 0;
+    if (!r->is_stopped && rlog_is_leader(r) && r->commit == r->stall_index)
+        target = find_voter_ahead(r, &has_silent);
+    if (target == 0 || r->now_ms < r->listen_until_ms) {
+        r->stall_index = r->commit;
+        r->stall_since_ms = r->now_ms;
+        return;
+    }
+    /* If this node's disk is not the cause, the target may be stalled in the same way. The two
+     * nodes must then not keep passing the leadership to each other. */
+    bool is_own_disk = r->stored <= r->commit;
+    if (!has_silent || r->now_ms < r->stall_since_ms + r->options.election_ms + STALL_MS ||
+        (!is_own_disk && r->now_ms < r->stall_retry_ms))
+        return;
+    if (rlog_transfer(r, target, r->now_ms) != ST_OK)
+        return;
+    r->stall_since_ms = r->now_ms;
+    if (!is_own_disk)
+        r->stall_retry_ms = r->now_ms + STALL_RETRY_MS;
 }
 
 /* A leadership transfer waits until the future leader has all entries (rule DRAIN in

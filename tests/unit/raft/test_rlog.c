@@ -204,6 +204,51 @@ START_TEST(a_failed_leadership_transfer_ends_after_an_election_timeout)
 }
 END_TEST
 
+/* Returns the node that follows n by `steps` in the cyclic order of ids. */
+static struct rig_node *
+node_after(struct rig_node *n, unsigned steps)
+{
+    return &n->rig->nodes[(n->id - 1 + steps) % n->rig->count + 1];
+}
+
+/* With three nodes the leader's own disk hangs, and with five a follower's. */
+START_TEST(a_stalled_leader_transfers_leadership_to_a_follower_that_is_ahead)
+{
+    struct rig *rig = start_cluster(_i == 0 ? 3 : 5);
+    struct rig_node *leader = rig_leader(rig, 5000);
+    uint64_t index = 0;
+    rig_converge(rig, 2, 1000);
+    node_after(leader, _i == 0 ? 0 : 4)->is_disk_stopped = true;
+    for (unsigned i = 0; i < rig->count / 2; i++)
+        rig->cut[node_after(leader, 2 + i)->id][leader->id] = true;
+    ck_assert_int_eq(rig_submit(leader, 10, true, &index), ST_OK);
+    rig_run(rig, 1500);
+    ck_assert_int_eq(leader->role, RLOG_LEADER);
+    rig_run(rig, 1000);
+    ck_assert_int_eq(node_after(leader, 1)->role, RLOG_LEADER);
+    ck_assert_uint_ge(node_after(leader, 1)->applied, index);
+    rig_free(rig);
+}
+END_TEST
+
+/* Three of five disks hang. In the second case, two of those nodes are also unreachable. */
+START_TEST(leadership_does_not_keep_moving_if_no_node_can_commit)
+{
+    struct rig *rig = start_cluster(5);
+    struct rig_node *leader = rig_leader(rig, 5000);
+    rig_converge(rig, 2, 1000);
+    uint64_t term = leader->term;
+    for (unsigned i = 2; i < 5; i++) {
+        node_after(leader, i)->is_disk_stopped = true;
+        rig_cut(rig, node_after(leader, i)->id, _i == 1 && i > 2);
+    }
+    ck_assert_int_eq(rig_submit(leader, 10, true, NULL), ST_OK);
+    rig_run(rig, 20000);
+    ck_assert_uint_le(leader->term, term + (_i == 0 ? 0 : 2));
+    rig_free(rig);
+}
+END_TEST
+
 START_TEST(the_quorum_contact_time_advances_with_each_answered_round)
 {
     struct rig *rig = start_cluster(3);
@@ -435,6 +480,8 @@ suite_rlog(void)
     tcase_add_test(t, a_submit_from_the_apply_callback_is_accepted);
     tcase_add_test(t, a_leadership_transfer_takes_a_few_round_trips);
     tcase_add_test(t, a_failed_leadership_transfer_ends_after_an_election_timeout);
+    tcase_add_loop_test(t, a_stalled_leader_transfers_leadership_to_a_follower_that_is_ahead, 0, 2);
+    tcase_add_loop_test(t, leadership_does_not_keep_moving_if_no_node_can_commit, 0, 2);
     tcase_add_test(t, the_quorum_contact_time_advances_with_each_answered_round);
     tcase_add_test(t, a_snapshot_trims_the_log_and_survives_a_restart);
     tcase_add_test(t, a_follower_far_behind_gets_the_snapshot_in_chunks);
