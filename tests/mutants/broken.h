@@ -46,6 +46,7 @@ enum broken {
     BROKEN_AHEAD,
     BROKEN_STANDBY,
     BROKEN_DEMOTED,
+    BROKEN_STALLED,
     BROKEN_EPOCH,
     BROKEN_TRIM,
     BROKEN_TRIM_MAJORITY,
@@ -202,6 +203,10 @@ enum broken {
 
     /* The mutants of tests/sim/checker/checker_snapshot.c. */
     BROKEN_TOUCH_SESSION,
+
+    /* The mutants of tests/sim/checker/checker_liveness.c. */
+    BROKEN_SLOWEST_FOLLOWER,
+    BROKEN_FIRST_CANDIDATE,
 
     /* The mutants of tests/sim/checker/checker_stats.c. */
     BROKEN_STATS_SEAL,

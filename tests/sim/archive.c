@@ -2,7 +2,7 @@
  * files. Each store's thread is modelled. It processes jobs after each iteration of the
  * node's event loop, and an fsync keeps it busy for a random time. The backlog is on
  * the same disk as the log, so it is also affected when that disk is stalled, slow, full
- * or failing. The archive shares only the lack of space. */
+ * or failing. The archive shares only the lack of space, FAULT_FREEZE and FAULT_THROTTLE. */
 #include "tests/sim/archive.h"
 
 #include "base/mem.h"
@@ -88,6 +88,13 @@ post(void *ctx, struct store_job *job)
     mail_list_add(&a->jobs, &job->mail);
     if (a->busy_until_us > s->now_us)
         return;
+    uint64_t blocked_us = sim_disk_blocked_until_us(n->disk, 1);
+    if (blocked_us > s->now_us) {
+        /* Jobs that have already waited are not delayed again. */
+        if (a->jobs.first == &job->mail)
+            a->busy_until_us = blocked_us;
+        return;
+    }
     if (job->kind == STORE_JOB_SYNC)
         a->busy_until_us =
             s->now_us +

@@ -170,6 +170,7 @@ sim_conn_send(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc)
         c->has_login = true;
     if (rpc->kind == RPC_LOGIN)
         c->role = CONTAINER_OF(rpc, struct request, rpc)->login->role;
+    sim_liveness_sent(s, c, rpc);
     uint64_t latency = latency_us(s);
     if (c->is_stuck || !c->is_server_open) {
         rpc_free(rpc);
@@ -340,6 +341,7 @@ sim_conn_arrive(struct sim_conn *c, const struct rpc_msg *rpc)
 {
     if (!c->is_client_open || c->is_stuck)
         return false;
+    c->answers += rpc_is_request(rpc->kind);
     if (rpc->kind == RPC_DELIVERY) {
         c->received++;
         c->received_bytes += ((const struct delivery *)(const void *)rpc)->charge_bytes;

@@ -36,6 +36,11 @@ struct sim_conn {
     uint64_t reported_bytes;
     uint64_t learned_us; /* When the broker learned of the disconnect, or 0. */
     uint64_t ended_us;   /* When the node closed the connection, or 0. */
+    /* checker_liveness.c times one pending request of the connection at a time. */
+    uint64_t requests, answers; /* The numbers of requests sent and of replies received. */
+    uint64_t timed_request;     /* The value of `requests` after the timed request. */
+    uint64_t timed_us;          /* When the timed request was sent. */
+    uint64_t poll_us;           /* The time for which the timed request may wait for messages. */
     /* The remaining fields are for checker_outputs.c and checker_failover.c. */
     /* The outputs (replies and deliveries) in transit that the leader may also store in
      * the Raft log, so that they survive a failover. */

@@ -9,6 +9,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "raft/members.h"
 
 #include <assert.h>
@@ -93,6 +94,10 @@ static enum status
 write_term(void *ctx, uint64_t term, uint64_t vote)
 {
     struct sim_disk *d = ctx;
+    struct sim_node *n = &d->sim->nodes[d->node];
+    /* The real core thread waits here for two fsyncs. The simulated node finishes its current
+     * event, but the frames that it sends are held until the pause ends (link.c). */
+    n->paused_until_us = max_u64(n->paused_until_us, sim_disk_blocked_until_us(d, 2));
     d->late_term = term;
     d->late_vote = vote;
     if (mutant_breaks(BROKEN_VOTE) && !sim_chance(d->sim, 300))

@@ -55,6 +55,7 @@ struct sim_disk {
     uint64_t busy_until_us;
     uint64_t written_us; /* When the write of the last append completes. */
     uint64_t stall_until_us;
+    uint64_t frozen_until_us, throttled_until_us, throttled_ms;
     uint64_t slow_until_us, slow_ms; /* Until slow_until_us, an fsync takes slow_ms. */
     /* If set, writes wait for a slow fsync instead of running concurrently with it. */
     bool has_writes_waiting;
@@ -81,6 +82,11 @@ uint64_t sim_disk_done_at(struct sim_disk *d, uint64_t min_us, uint64_t max_us);
 uint64_t sim_disk_record(const struct sim_disk *d, uint64_t index);
 /* Discards the log. `first` is the index of the next entry. */
 void sim_disk_discard(struct sim_disk *d, uint64_t first);
+
+/* disk_faults.c */
+/* Returns the time until which FAULT_FREEZE or FAULT_THROTTLE blocks a thread that starts
+ * `operations` consecutive operations now. The time is not in the future without these faults. */
+uint64_t sim_disk_blocked_until_us(const struct sim_disk *d, uint32_t operations);
 
 /* disk_snapshot.c: operations of struct rlog_disk_ops. */
 void sim_snapshot_begin(void *ctx, const struct rlog_snapshot_meta *meta);

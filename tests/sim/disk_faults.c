@@ -1,6 +1,7 @@
 /* Fault injection for the simulated disk, and the queries that the oracle uses. */
 #include "tests/sim/disk.h"
 
+#include "base/minmax.h"
 #include "raft/members.h"
 
 /* A node that was paused can consider its disk full for this long after space is
@@ -12,7 +13,7 @@
 void
 sim_disk_stall(struct sim_disk *d, uint64_t until_us)
 {
-    d->stall_until_us = until_us;
+    d->stall_until_us = max_u64(d->stall_until_us, until_us);
 }
 
 void
@@ -23,6 +24,28 @@ sim_disk_slow(struct sim_disk *d, uint64_t until_us, uint64_t sync_ms)
     /* The real disk code fsyncs either on a separate thread or on the writing
      * thread. */
     d->has_writes_waiting = sim_chance(d->sim, 500);
+}
+
+void
+sim_disk_freeze(struct sim_disk *d, uint64_t until_us)
+{
+    sim_disk_stall(d, until_us);
+    d->frozen_until_us = max_u64(d->frozen_until_us, until_us);
+}
+
+void
+sim_disk_throttle(struct sim_disk *d, uint64_t until_us, uint64_t sync_ms)
+{
+    sim_disk_slow(d, until_us, sync_ms);
+    d->throttled_until_us = until_us;
+    d->throttled_ms = sync_ms;
+}
+
+uint64_t
+sim_disk_blocked_until_us(const struct sim_disk *d, uint32_t operations)
+{
+    uint64_t done_us = d->sim->now_us + operations * d->throttled_ms * 1000;
+    return max_u64(d->frozen_until_us, min_u64(done_us, d->throttled_until_us));
 }
 
 void
@@ -39,11 +62,17 @@ sim_disk_was_full(const struct sim_disk *d)
 }
 
 bool
-sim_disk_is_disturbed(const struct sim_disk *d)
+sim_disk_is_faulty(const struct sim_disk *d)
 {
     uint64_t now = d->sim->now_us;
     return now < d->stall_until_us || now < d->slow_until_us || now < d->full_until_us ||
-           now < d->busy_until_us || now < d->slow_sync_ends_us;
+           now < d->throttled_until_us || now < d->slow_sync_ends_us;
+}
+
+bool
+sim_disk_is_disturbed(const struct sim_disk *d)
+{
+    return sim_disk_is_faulty(d) || d->sim->now_us < d->busy_until_us;
 }
 
 /* --- Queries --- */

@@ -14,6 +14,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker/checker_sessions.c \
 	tests/sim/checker/checker_ledger.c \
 	tests/sim/checker/checker_links.c \
+	tests/sim/checker/checker_liveness.c \
 	tests/sim/checker/checker_memory.c \
 	tests/sim/checker/checker_order.c \
 	tests/sim/checker/checker_pull.c \
@@ -112,6 +113,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=ledger_add,--wrap=message_uncount \
 	-Wl,--wrap=message_lacks_dead_space,--wrap=retry_message,--wrap=requeue_released,--wrap=content_dedup_set_id \
 	-Wl,--wrap=stats_block_new \
+	-Wl,--wrap=rlog_submit,--wrap=replica_receive \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
 	-Wl,--wrap=memory_admit,--wrap=memory_available \
 	-Wl,--wrap=work_init,--wrap=work_start,--wrap=work_stop,--wrap=work_may_start,--wrap=work_may_continue \

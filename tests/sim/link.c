@@ -75,26 +75,55 @@ fire_triggers(struct sim *s, uint32_t from, uint64_t to, uint8_t kind)
         sim_trigger(s, TRIGGER_CHUNK, from, (uint32_t)to);
 }
 
+/* Puts a frame on the link from a to b. Borrows body. */
+static void
+transmit(struct sim *s,
+         const struct sim_node *a,
+         const struct sim_node *b,
+         uint8_t kind,
+         struct blob *body)
+{
+    if (!a->is_linked[b->id] || !b->is_alive || sim_is_cut(s, a->id, b->id) ||
+        sim_chance(s, sim_fault_rate(s, FAULT_LOSS)))
+        return;
+    uint64_t at = arrival(s, a->id, b->id);
+    if (sim_chance(s, sim_fault_rate(s, FAULT_TWICE))) {
+        uint64_t late_us =
+            sim_chance(s, 100) ? sim_range(s, 100000, 4000000) : sim_range(s, 1, 50000);
+        push_frame(s, a, b, kind, blob_get(body), at + late_us);
+    }
+    push_frame(s, a, b, kind, blob_get(body), at);
+    fire_triggers(s, a->id, b->id, kind);
+}
+
 void
 sim_link_send(struct sim *s, uint32_t from, uint64_t to, const struct rlog_frame *frame)
 {
     struct sim_node *a = &s->nodes[from];
-    struct sim_node *b = &s->nodes[to];
     if (a->is_dying)
         return;
     oracle_sent(s->oracle, s, a, to, frame);
-    if (!a->is_linked[to] || !b->is_alive || sim_is_cut(s, from, (uint32_t)to) ||
-        sim_chance(s, sim_fault_rate(s, FAULT_LOSS)))
-        return;
     struct blob *body = flatten(frame);
-    uint64_t at = arrival(s, from, to);
-    if (sim_chance(s, sim_fault_rate(s, FAULT_TWICE))) {
-        uint64_t late_us =
-            sim_chance(s, 100) ? sim_range(s, 100000, 4000000) : sim_range(s, 1, 50000);
-        push_frame(s, a, b, frame->kind, blob_get(body), at + late_us);
+    if (s->now_us >= a->paused_until_us) {
+        transmit(s, a, &s->nodes[to], frame->kind, body);
+        blob_put(body);
+        return;
     }
-    push_frame(s, a, b, frame->kind, body, at);
-    fire_triggers(s, from, to, frame->kind);
+    struct sim_frame *f = mem_calloc(1, sizeof *f);
+    *f = (struct sim_frame){.from = from, .kind = frame->kind, .body = body};
+    sim_push(s, s->now_us,
+             &(struct sim_event){.type = EVENT_SEND,
+                                 .target = from,
+                                 .incarnation = a->incarnation,
+                                 .number = to,
+                                 .object = f});
+}
+
+void
+sim_link_event(struct sim *s, const struct sim_event *event)
+{
+    const struct sim_frame *f = event->object;
+    transmit(s, &s->nodes[f->from], &s->nodes[event->number], f->kind, f->body);
 }
 
 /* Schedules an EVENT_LINK. Its number is the peer, with bit 32 for is_up and bit 33 for

@@ -242,6 +242,8 @@ print_counts(const struct sim_counts *c)
                  (unsigned long long)c->retried, (unsigned long long)c->duplicates,
                  (unsigned long long)c->closed, (unsigned long long)c->body_refs,
                  (unsigned long long)c->parts);
+    (void)printf("liveness: %llu runs had a faulty minority for longer than the bound\n",
+                 (unsigned long long)c->degraded_runs);
     print_paging(c);
     print_faults(c);
 }

@@ -30,6 +30,7 @@ struct sim_nemesis {
     uint64_t durability_until_us;
     uint8_t durability;
     uint32_t marked;
+    uint32_t kept; /* A mask with the bit 1 << id for each target of FAULT_KEEP. */
 };
 
 /* A fault with its resolved target nodes. */
@@ -202,6 +203,14 @@ sim_is_cut(const struct sim *s, uint32_t from, uint32_t to)
            (now < x->flap_until_us[to] && now / x->flap_us[to] % 2 == 0);
 }
 
+bool
+sim_is_connected(const struct sim *s, uint32_t a, uint32_t b)
+{
+    const struct sim_nemesis *x = s->nemesis;
+    return a == b || (!sim_is_cut(s, a, b) && !sim_is_cut(s, b, a) &&
+                      s->now_us >= x->flap_until_us[a] && s->now_us >= x->flap_until_us[b]);
+}
+
 static void
 cut(struct sim *s, uint32_t from, uint32_t to, uint64_t length_ms)
 {
@@ -243,10 +252,14 @@ flap(struct sim *s, const struct injection *d)
     return true;
 }
 
+/* Repairs all links except for the cut links of the targets of FAULT_KEEP. */
 static bool
 uncut(struct sim *s)
 {
-    memset(s->nemesis->cut_until_us, 0, sizeof s->nemesis->cut_until_us);
+    for (uint32_t i = 1; i <= s->node_count; i++)
+        for (uint32_t j = 1; j <= s->node_count; j++)
+            if ((s->nemesis->kept & (1u << i | 1u << j)) == 0)
+                s->nemesis->cut_until_us[i][j] = 0;
     memset(s->nemesis->flap_until_us, 0, sizeof s->nemesis->flap_until_us);
     return true;
 }
@@ -278,6 +291,10 @@ disturb_disk(struct sim *s, const struct injection *d)
         return false;
     if (d->fault->kind == FAULT_STALL)
         sim_disk_stall(d->who->disk, until_us);
+    else if (d->fault->kind == FAULT_FREEZE)
+        sim_disk_freeze(d->who->disk, until_us);
+    else if (d->fault->kind == FAULT_THROTTLE)
+        sim_disk_throttle(d->who->disk, until_us, (uint64_t)d->fault->value);
     else if (d->fault->kind == FAULT_FULL)
         sim_disk_fill(d->who->disk, until_us);
     else
@@ -332,6 +349,25 @@ sim_durability(const struct sim *s, uint8_t chosen)
     return s->now_us < x->durability_until_us ? x->durability : chosen;
 }
 
+/* The other members must be able to elect a leader, because the clients need the time after the
+ * fault phase to finish. */
+static bool
+keep(struct sim *s, const struct injection *d)
+{
+    if (d->who == NULL)
+        return false;
+    uint32_t kept = s->nemesis->kept | 1u << d->who->id;
+    uint32_t others = 0;
+    for (uint32_t i = 1; i <= s->node_count; i++)
+        others += s->nodes[i].is_member && !is_lossy(&s->nodes[i]) && (kept & 1u << i) == 0;
+    if (others <= member_count(s) / 2 || !sim_operator_is_idle(s)) {
+        s->nemesis->marked = 0;
+        return false;
+    }
+    s->nemesis->kept = kept;
+    return true;
+}
+
 static bool
 inject(struct sim *s, const struct injection *d)
 {
@@ -373,6 +409,8 @@ inject(struct sim *s, const struct injection *d)
         return set_durability(s, d->fault);
     case FAULT_STALL:
     case FAULT_SLUGGISH:
+    case FAULT_FREEZE:
+    case FAULT_THROTTLE:
     case FAULT_FULL:
         return disturb_disk(s, d);
     case FAULT_JUMP:
@@ -384,6 +422,8 @@ inject(struct sim *s, const struct injection *d)
     case FAULT_MARK:
         s->nemesis->marked = d->who == NULL ? 0 : d->who->id;
         return d->who != NULL;
+    case FAULT_KEEP:
+        return keep(s, d);
     case FAULT_GROW:
     case FAULT_SHRINK:
     case FAULT_REPLACE:
@@ -406,6 +446,7 @@ attempt(struct sim *s, struct injection d)
         s->counts.skipped++;
         return;
     }
+    s->fault_us = s->now_us;
     s->counts.faults[d.fault->kind]++;
     s->counts.triggered += d.fault->trigger != TRIGGER_NONE;
 }
@@ -499,6 +540,9 @@ sim_heal(struct sim *s)
     s->is_healed = true;
     sim_log(s, "!! heal");
     (void)uncut(s);
+    for (uint32_t i = 1; i <= s->node_count && s->nemesis->kept != 0; i++)
+        if (s->nodes[i].is_member && !s->nodes[i].is_alive && (s->nemesis->kept & 1u << i) == 0)
+            restart_in(s, &s->nodes[i], 0);
     memset(s->nemesis->rate_until_us, 0, sizeof s->nemesis->rate_until_us);
     sim_push(s, s->now_us + SIM_STOP_US, &(struct sim_event){.type = EVENT_HEAL});
 }

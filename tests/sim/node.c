@@ -224,6 +224,7 @@ void
 sim_node_kill(struct sim *s, struct sim_node *n, bool is_machine)
 {
     sim_log(s, "n%u %s", n->id, is_machine ? "MACHINE CRASH" : "kill");
+    s->fault_us = s->now_us;
     n->is_alive = false;
     n->is_serving = n->is_failing = false;
     end_epoch(s, n);
@@ -510,6 +511,8 @@ sim_node_event(struct sim *s, struct sim_node *n, struct sim_event *e)
     }
     if (e->type == EVENT_FRAME)
         take_frame(s, n, e->object);
+    else if (e->type == EVENT_SEND)
+        sim_link_event(s, e);
     else if (e->type == EVENT_LINK)
         take_link(s, n, e->number);
     else if (e->type == EVENT_REQUEST)

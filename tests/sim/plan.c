@@ -200,6 +200,8 @@ static const struct shape shapes[FAULT_KIND_COUNT] = {
     [FAULT_DURABLE] = {false, LENGTH_RANGE, 500, 4000, 0, 2},
     [FAULT_STALL] = {true, LENGTH_RANGE, 100, 2500, 0, 0},
     [FAULT_SLUGGISH] = {true, LENGTH_RANGE, 500, 4000, 100, 3000},
+    [FAULT_FREEZE] = {true, LENGTH_RANGE, 100, 2500, 0, 0},
+    [FAULT_THROTTLE] = {true, LENGTH_RANGE, 500, 4000, 10, 600},
     [FAULT_FULL] = {true, LENGTH_RANGE, 100, 3000, 0, 0},
     [FAULT_JUMP] = {true, LENGTH_NONE, 0, 0, 0, 0},
     [FAULT_POISON] = {false, LENGTH_NONE, 0, 0, 0, 0},
@@ -442,7 +444,8 @@ weight(const struct plan_options *o, uint32_t kind)
     bool is_for_three = kind == FAULT_FLIP || kind == FAULT_WIPE || kind == FAULT_CORRUPT ||
                         kind == FAULT_KIND_COUNT + SCRIPT_LAST_COPY ||
                         kind == FAULT_KIND_COUNT + SCRIPT_INSTALLS;
-    if (kind == FAULT_MARK || (is_change && !o->has_members) || (is_for_three && o->nodes < 3))
+    if (kind == FAULT_MARK || kind == FAULT_KEEP || (is_change && !o->has_members) ||
+        (is_for_three && o->nodes < 3))
         return 0;
     if (kind == FAULT_KIND_COUNT + SCRIPT_LOST_WRITES && !o->is_chaos)
         return 0;
@@ -476,6 +479,39 @@ script_first_start(struct generator *k)
     }
 }
 
+/* Adds a fault that leaves the node m`number` slow, hung or half connected. */
+static void
+put_lasting(struct generator *k, uint32_t number)
+{
+    static const enum fault_kind kinds[] = {
+        FAULT_STALL, FAULT_FREEZE, FAULT_SLUGGISH, FAULT_THROTTLE, FAULT_PAUSE,
+        FAULT_MUTE,  FAULT_DEAF,   FAULT_CUT,      FAULT_CUT,      FAULT_CUT};
+    enum fault_kind kind = kinds[range(k, 0, sizeof kinds / sizeof kinds[0] - 1)];
+    struct fault *f = put(k, 0, kind, marked(number), PLAN_LASTING_MS);
+    f->value = (int64_t)range(k, shapes[kind].min, shapes[kind].max);
+    if (kind != FAULT_CUT)
+        return;
+    f->peer = marked(number + (uint32_t)range(k, 1, k->options->nodes - 1));
+    if (chance(k, 500)) {
+        f->who = f->peer;
+        f->peer = marked(number);
+    }
+}
+
+/* Ends the fault phase with lasting faults of a minority, for checker_liveness.c. */
+static void
+script_faulty_minority(struct generator *k)
+{
+    k->now_ms = k->options->duration_ms - 1;
+    put(k, 0, FAULT_UNCUT, nobody, 0);
+    put(k, 0, FAULT_MARK, chance(k, 500) ? leader : node(range(k, 1, k->options->nodes)), 0);
+    for (uint32_t number = 0; number < (k->options->nodes - 1) / 2; number++) {
+        put(k, 0, FAULT_KEEP, marked(number), 0);
+        for (uint64_t i = range(k, 1, 3); i > 0; i--)
+            put_lasting(k, number);
+    }
+}
+
 void
 plan_make(const struct plan_options *options, struct plan *ret_plan)
 {
@@ -500,4 +536,6 @@ plan_make(const struct plan_options *options, struct plan *ret_plan)
             ret_plan->faults[i].value = WIPE_VOLUME;
     if (ret_plan->count + 8 <= PLAN_FAULTS_MAX && chance(&k, 100))
         script_first_start(&k);
+    if (options->nodes >= 3 && options->duration_ms > 0 && chance(&k, 750))
+        script_faulty_minority(&k);
 }

@@ -27,6 +27,8 @@
 #include <stdint.h>
 
 #define PLAN_FAULTS_MAX 400
+/* The time for which a minority of the nodes can stay faulty after the fault phase. */
+#define PLAN_LASTING_MS 5000
 
 enum fault_kind {
     FAULT_KILL,  /* Kills the target's process and restarts it after length_ms. */
@@ -61,6 +63,16 @@ enum fault_kind {
     FAULT_GROW,     /* Adds a node as a standby and then promotes it. */
     FAULT_SHRINK,   /* Removes the target from the cluster. */
     FAULT_REPLACE,  /* Adds a node and then removes the target. */
+    /* Works like FAULT_STALL, but also blocks the archive. If the target stores a term or a vote,
+     * its event loop stops until the fault ends. */
+    FAULT_FREEZE,
+    /* Works like FAULT_SLUGGISH, but also slows down every job of the archive and the backlog. If
+     * the target stores a term or a vote, its event loop stops for two fsyncs. */
+    FAULT_THROTTLE,
+    /* Lets the cuts of the target's links outlast the fault phase. At the end of that phase, the
+     * other members that are down restart at once. If they cannot form a quorum, the fault is skipped
+     * and clears the mark, so that the faults for m0 are skipped too. */
+    FAULT_KEEP,
     FAULT_KIND_COUNT,
 };
 

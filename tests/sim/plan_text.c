@@ -9,16 +9,17 @@
 #include <string.h>
 
 static const char *const kind_names[FAULT_KIND_COUNT] = {
-    [FAULT_KILL] = "kill",       [FAULT_CRASH] = "crash",     [FAULT_FLIP] = "flip",
-    [FAULT_EIO] = "eio",         [FAULT_PAUSE] = "pause",     [FAULT_ISOLATE] = "isolate",
-    [FAULT_MUTE] = "mute",       [FAULT_DEAF] = "deaf",       [FAULT_CUT] = "cut",
-    [FAULT_FLAP] = "flap",       [FAULT_POISON] = "poison",   [FAULT_UNCUT] = "uncut",
-    [FAULT_LOSS] = "loss",       [FAULT_SLOW] = "slow",       [FAULT_TWICE] = "twice",
-    [FAULT_SHUFFLE] = "shuffle", [FAULT_STALL] = "stall",     [FAULT_SLUGGISH] = "sluggish",
-    [FAULT_FULL] = "full",       [FAULT_JUMP] = "jump",       [FAULT_TRANSFER] = "transfer",
-    [FAULT_CLIENTS] = "clients", [FAULT_MARK] = "mark",       [FAULT_GROW] = "grow",
-    [FAULT_SHRINK] = "shrink",   [FAULT_REPLACE] = "replace", [FAULT_DURABLE] = "durable",
-    [FAULT_WIPE] = "wipe",       [FAULT_CORRUPT] = "corrupt",
+    [FAULT_KILL] = "kill",         [FAULT_CRASH] = "crash",     [FAULT_FLIP] = "flip",
+    [FAULT_EIO] = "eio",           [FAULT_PAUSE] = "pause",     [FAULT_ISOLATE] = "isolate",
+    [FAULT_MUTE] = "mute",         [FAULT_DEAF] = "deaf",       [FAULT_CUT] = "cut",
+    [FAULT_FLAP] = "flap",         [FAULT_POISON] = "poison",   [FAULT_UNCUT] = "uncut",
+    [FAULT_LOSS] = "loss",         [FAULT_SLOW] = "slow",       [FAULT_TWICE] = "twice",
+    [FAULT_SHUFFLE] = "shuffle",   [FAULT_STALL] = "stall",     [FAULT_SLUGGISH] = "sluggish",
+    [FAULT_FULL] = "full",         [FAULT_JUMP] = "jump",       [FAULT_TRANSFER] = "transfer",
+    [FAULT_CLIENTS] = "clients",   [FAULT_MARK] = "mark",       [FAULT_GROW] = "grow",
+    [FAULT_SHRINK] = "shrink",     [FAULT_REPLACE] = "replace", [FAULT_DURABLE] = "durable",
+    [FAULT_WIPE] = "wipe",         [FAULT_CORRUPT] = "corrupt", [FAULT_FREEZE] = "freeze",
+    [FAULT_THROTTLE] = "throttle", [FAULT_KEEP] = "keep",
 };
 
 static const char *const trigger_names[TRIGGER_COUNT] = {

@@ -7,7 +7,8 @@
  * The nodes page messages out to disk, and segments.h lets the checks see those messages.
  *
  * A run starts with the fault phase, in which nemesis.c injects the faults that the
- * run's plan lists (plan.h). The cluster then heals, the clients finish, and the final
+ * run's plan lists (plan.h). A minority of the nodes may stay faulty for some seconds more
+ * (checker_liveness.c). The cluster then heals, the clients finish, and the final
  * state is checked.
  *
  * Two random seeds determine a run. The "seed" generates the plan, and the "world"
@@ -85,6 +86,8 @@ enum sim_event_type {
     EVENT_HEAL,
     EVENT_END,
     EVENT_IMPORTER,
+    EVENT_SEND, /* A frame leaves a node whose event loop was blocked. */
+    EVENT_LIVENESS,
 };
 
 struct sim_event {
@@ -134,6 +137,9 @@ struct sim_counts {
     uint64_t attached, recovered, retried, closed, duplicates, body_refs, parts;
     uint64_t paged_out, paged_in, drained;
     uint64_t segments, key_segments, segments_dropped, segments_corrupted;
+    /* The runs in which a majority was healthy for the liveness bound while another member was
+     * faulty. */
+    uint64_t degraded_runs;
     uint64_t unpaged_runs; /* The runs that did not page both out and in. */
 };
 
@@ -220,6 +226,7 @@ struct sim_node {
     uint32_t fatal_count;
     uint64_t restart_us; /* The downtime after a fatal error, or 0 for a random time. */
     uint64_t started_us;
+    uint64_t excused_us; /* When the node was last seen outside a healthy majority. */
     uint64_t paused_until_us;
     /* The time by which the node will have processed the events that arrived while it
      * was paused. */
@@ -326,6 +333,7 @@ struct sim {
     /* The last time at which a leader was serving, or at which faults made it
      * acceptable to have no leader. */
     uint64_t served_us;
+    uint64_t fault_us;  /* When the last fault was injected or the last node died. */
     bool has_restarted; /* True if any node has restarted or installed a snapshot. */
     bool is_busy;       /* If set, clients publish at a high rate. */
     bool is_lazy;       /* If set, publishers rarely use durability 2. */
@@ -411,6 +419,12 @@ uint64_t sim_elapsed_ms(const struct sim_epoch *epoch, uint64_t from_ms, uint64_
 /* Checks that cluster time converges after the faults have ended. Call it periodically. */
 void sim_check_convergence(struct sim *s);
 
+/* checker_liveness.c */
+/* Checks that a healthy majority serves its clients, and schedules the next check. */
+void sim_check_liveness(struct sim *s);
+/* Records an RPC message that the client of the connection sends. */
+void sim_liveness_sent(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc);
+
 /* checker_stats.c */
 /* Gives the node an artificial statistics row if it is the leader and a row is due. */
 void sim_add_stats(struct sim *s, struct sim_node *n);
@@ -456,13 +470,19 @@ void sim_disk_stall(struct sim_disk *d, uint64_t until_us);
 /* Slows the disk down until the time until_us, so that each fsync lasts sync_ms. */
 void sim_disk_slow(struct sim_disk *d, uint64_t until_us, uint64_t sync_ms);
 
+/* These functions implement FAULT_FREEZE and FAULT_THROTTLE. */
+void sim_disk_freeze(struct sim_disk *d, uint64_t until_us);
+void sim_disk_throttle(struct sim_disk *d, uint64_t until_us, uint64_t sync_ms);
+
 /* Makes the disk full until until_us. */
 void sim_disk_fill(struct sim_disk *d, uint64_t until_us);
 
 /* Returns true if the disk is full or was full in the last few seconds. */
 bool sim_disk_was_full(const struct sim_disk *d);
 
-/* Returns true if the disk is stalled, slow, full or busy. */
+/* Returns true if the disk is stalled, slow or full. */
+bool sim_disk_is_faulty(const struct sim_disk *d);
+/* Returns true if the disk is faulty or busy. */
 bool sim_disk_is_disturbed(const struct sim_disk *d);
 /* Returns the appended entry at index, or NULL. */
 const struct rlog_entry *sim_disk_entry(const struct sim_disk *d, uint64_t index);
@@ -485,6 +505,8 @@ uint64_t sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_mem
 
 /* link.c */
 void sim_link_send(struct sim *s, uint32_t from, uint64_t to, const struct rlog_frame *frame);
+/* Sends the frame of an EVENT_SEND. */
+void sim_link_event(struct sim *s, const struct sim_event *event);
 /* Updates each node's is_linked array, which records the peer links that are up, after
  * a node has started or stopped. */
 void sim_links_update(struct sim *s);
@@ -546,6 +568,8 @@ void sim_trigger(struct sim *s, enum trigger trigger, uint32_t it, uint32_t peer
 
 /* Returns true if frames in this direction are currently dropped. */
 bool sim_is_cut(const struct sim *s, uint32_t from, uint32_t to);
+/* Returns true if the link between two nodes works in both directions and does not flap. */
+bool sim_is_connected(const struct sim *s, uint32_t a, uint32_t b);
 /* Returns the current rate of FAULT_LOSS, FAULT_SLOW, FAULT_TWICE or FAULT_SHUFFLE, in
  * per mille. */
 uint32_t sim_fault_rate(const struct sim *s, enum fault_kind kind);

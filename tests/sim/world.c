@@ -153,7 +153,7 @@ trace(struct sim *s, const struct sim_event *e)
 static void
 free_object(struct sim_event *e)
 {
-    if (e->type == EVENT_FRAME && e->object != NULL)
+    if ((e->type == EVENT_FRAME || e->type == EVENT_SEND) && e->object != NULL)
         blob_put(((struct sim_frame *)e->object)->body);
     if (e->type == EVENT_REQUEST || e->type == EVENT_RPC)
         rpc_free(e->object);
@@ -188,6 +188,7 @@ dispatch(struct sim *s, struct sim_event *e)
     struct sim_node *n = &s->nodes[e->target < SIM_NODES_MAX + 1 ? e->target : 0];
     switch (e->type) {
     case EVENT_FRAME:
+    case EVENT_SEND:
     case EVENT_ITERATION:
     case EVENT_WRITTEN:
     case EVENT_SYNCED:
@@ -223,6 +224,9 @@ dispatch(struct sim *s, struct sim_event *e)
     case EVENT_CHECK:
         checker_all_nodes(s->checker, s);
         sim_check_convergence(s);
+        break;
+    case EVENT_LIVENESS:
+        sim_check_liveness(s);
         break;
     case EVENT_HEAL:
         sim_heal(s);
@@ -369,6 +373,7 @@ sim_run(const struct sim_options *options, struct sim_result *ret_result)
     struct sim *s = make_world(options);
     uint64_t heal_us = options->duration_ms * 1000;
     sim_push(s, 500000, &(struct sim_event){.type = EVENT_CHECK});
+    sim_push(s, 0, &(struct sim_event){.type = EVENT_LIVENESS});
     sim_push(s, heal_us, &(struct sim_event){.type = EVENT_HEAL});
     sim_push(s, heal_us + SIM_QUIET_US, &(struct sim_event){.type = EVENT_END});
     run_events(s);

@@ -313,8 +313,6 @@ void checker_all_nodes(struct checker *k, struct sim *s);
 /* Compares the node's state with that of other nodes at the same index. The state must
  * contain only committed changes. */
 void checker_digest(struct checker *k, struct sim *s, struct sim_node *n);
-/* Checks that a leader emerges soon if a quorum is healthy and connected. */
-void checker_availability(struct sim *s);
 /* Returns true if all nodes have applied the same entries and nothing is pending. */
 bool checker_is_quiet(struct sim *s);
 

@@ -158,7 +158,8 @@ get_voter_skews(const struct sim *s, const struct sim_node *leader, int64_t *ret
         const struct sim_node *n = &s->nodes[members.members[i].id];
         if (!members.members[i].is_voter)
             continue;
-        if (!n->is_alive || s->now_us < n->paused_until_us)
+        if (!n->is_alive || s->now_us < n->paused_until_us ||
+            !sim_is_connected(s, leader->id, n->id))
             return 0;
         ret_skews_ms[count++] = n->clock_skew_ms;
     }

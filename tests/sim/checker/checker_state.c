@@ -194,79 +194,9 @@ __wrap_entry_add(struct bytes *out, const struct record *record)
         __real_entry_add(out, record);
 }
 
-/* --- Availability --- */
-
-/* A leader must serve within this time after a quorum is available. */
-#define SERVICE_US 5000000
-
-static bool
-is_healthy(const struct sim *s, const struct sim_node *n)
-{
-    /* A node without a log knows no members and does not vote. */
-    return sim_disk_last(n->disk) > 0 && n->is_alive && !n->is_dying && n->is_member &&
-           !n->is_crashed && !n->is_empty && s->now_us >= n->backlog_us &&
-           s->now_us >= n->paused_until_us && !sim_disk_is_disturbed(n->disk);
-}
-
-/* Returns true if a quorum is healthy and all healthy nodes can reach each other. */
-static bool
-is_quorum_healthy(const struct sim *s)
-{
-    uint32_t members = 0;
-    uint32_t fit = 0;
-    for (uint32_t i = 1; i <= s->node_count; i++) {
-        members += s->nodes[i].is_member;
-        if (!is_healthy(s, &s->nodes[i]))
-            continue;
-        fit++;
-        for (uint32_t j = 1; j <= s->node_count; j++)
-            if (is_healthy(s, &s->nodes[j]) && sim_is_cut(s, i, j))
-                return false;
-    }
-    return fit > members / 2;
-}
-
-/* Returns true if all members are running and connected, and none is empty. The node
- * with the most complete log can then be elected even if nodes are recovering. */
-static bool
-is_complete(const struct sim *s)
-{
-    for (uint32_t i = 1; i <= s->node_count; i++) {
-        struct sim_node n = s->nodes[i];
-        if (!n.is_member)
-            continue;
-        n.is_crashed = false;
-        if (!is_healthy(s, &n))
-            return false;
-        for (uint32_t j = 1; j <= s->node_count; j++)
-            if (s->nodes[j].is_member && sim_is_cut(s, i, j))
-                return false;
-    }
-    return true;
-}
-
-void
-checker_availability(struct sim *s)
-{
-    bool is_clear = sim_fault_rate(s, FAULT_LOSS) == 0 && sim_fault_rate(s, FAULT_SLOW) <= 5 &&
-                    sim_operator_is_idle(s);
-    for (uint32_t i = 1; i <= s->node_count; i++)
-        if (s->nodes[i].is_alive && s->nodes[i].is_serving)
-            s->served_us = s->now_us;
-    bool is_soon = is_complete(s);
-    if (!is_clear || (!is_soon && !is_quorum_healthy(s)))
-        s->served_us = s->now_us;
-    if (s->now_us > s->served_us + SERVICE_US)
-        sim_violation(s,
-                      "availability: a quorum is healthy and connected, but no leader "
-                      "has served since %llu us",
-                      (unsigned long long)s->served_us);
-}
-
 void
 checker_all_nodes(struct checker *k, struct sim *s)
 {
-    checker_availability(s);
     segments_check(s);
     for (uint32_t i = 1; i <= s->node_count; i++) {
         struct sim_node *n = &s->nodes[i];

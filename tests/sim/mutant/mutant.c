@@ -591,6 +591,21 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_REVOKE,
      .plan = "1000 cut f1>leader 500, 2000 cut f2>leader 500, 3000 cut f1>leader 500, "
              "4000 cut f2>leader 500, 5000 cut f1>leader 500, 6000 cut f2>leader 500"},
+    /* The mutants of liveness. They lose nothing, and the cluster recovers when the fault ends. */
+    {.name = "slowest-follower",
+     .what = "a leader accepts no entries while a follower lags",
+     .broken = BROKEN_SLOWEST_FOLLOWER,
+     .plan = "1000 freeze f1 5000"},
+    {.name = "first-candidate",
+     .what = "a node ignores other candidates while one keeps asking for its vote",
+     .broken = BROKEN_FIRST_CANDIDATE,
+     .plan = "1000 deaf f1 6000, 2000 kill leader 100"},
+    /* The followers were slow recently, so the leader's slow disk causes no transfer. */
+    {.name = "stalled-leader",
+     .what = "a leader with a hung disk and a cut link keeps leading",
+     .broken = BROKEN_STALLED,
+     .plan = "1000 mark leader, 1000 stall m1 1300, 1000 stall m2 1300, 3000 stall m0 6000, "
+             "3000 cut m2>m0 6000"},
     /* The mutants of ledgers. */
     {.name = "ledger-drop",
      .what = "the messages of a dropped segment are not counted",

@@ -1,0 +1,197 @@
+/* Checks that the cluster works while a minority of its nodes is slow, hung or half connected.
+ *
+ * A healthy majority is a majority of the members that are running, are not recovering, have
+ * working disks, and reach each other in both directions. Nothing is assumed about the other
+ * members, and one of them may be the leader.
+ *
+ *   availability   While there is a healthy majority, the cluster is not without a serving leader
+ *                  for SERVICE_US. That also holds if all members are present but recovering.
+ *   live-accepts   A node of a healthy majority accepts clients within BOUND_US, unless it has no
+ *                  link to the serving leader. At least one node of the majority accepts them.
+ *   live-replies   A request to such a node gets its reply within BOUND_US, plus the wait of a long
+ *                  poll. The node may instead close the connection, but only for the reasons that
+ *                  checker_failover.c allows.
+ *
+ * BOUND_US starts again at each new fault, because a series of faults can hit every new leader. */
+#include "base/minmax.h"
+#include "raft/wire.h"
+#include "tests/sim/client/client.h"
+
+#define SERVICE_US  5000000
+#define BOUND_US    3000000
+#define INTERVAL_US 100000
+
+/* A set of nodes is a mask with the bit 1 << id for each node. */
+static bool
+has(uint32_t set, uint32_t id)
+{
+    return (set & 1u << id) != 0;
+}
+
+static bool
+is_working(const struct sim *s, const struct sim_node *n)
+{
+    /* A node without a log knows no members and does not vote. */
+    return sim_disk_last(n->disk) > 0 && n->is_alive && !n->is_dying && !n->is_empty &&
+           s->now_us >= n->backlog_us && s->now_us >= n->paused_until_us &&
+           !sim_disk_is_faulty(n->disk);
+}
+
+static bool
+is_connected(const struct sim *s, uint32_t set)
+{
+    for (uint32_t i = 1; i <= s->node_count; i++)
+        for (uint32_t j = 1; j < i; j++)
+            if (has(set, i) && has(set, j) && !sim_is_connected(s, i, j))
+                return false;
+    return true;
+}
+
+/* Returns the union of all healthy majorities. Sets *ret_is_complete if all members are working and
+ * connected, even if some are recovering. */
+static uint32_t
+find_majorities(const struct sim *s, bool *ret_is_complete)
+{
+    uint32_t members = 0;
+    uint32_t working = 0;
+    uint32_t crashed = 0;
+    uint32_t found = 0;
+    *ret_is_complete = false;
+    if (sim_fault_rate(s, FAULT_LOSS) > 0 || sim_fault_rate(s, FAULT_SLOW) > 5 ||
+        !sim_operator_is_idle(s))
+        return 0;
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        const struct sim_node *n = &s->nodes[i];
+        members |= (uint32_t)n->is_member << i;
+        working |= (uint32_t)(n->is_member && is_working(s, n)) << i;
+        crashed |= (uint32_t)n->is_crashed << i;
+    }
+    *ret_is_complete = working == members && is_connected(s, members);
+    uint32_t healthy = working & ~crashed;
+    for (uint32_t set = healthy; set != 0; set = (set - 1) & healthy)
+        if (__builtin_popcount(set) > __builtin_popcount(members) / 2 && is_connected(s, set))
+            found |= set;
+    return found;
+}
+
+static void
+check_availability(struct sim *s, bool is_required)
+{
+    for (uint32_t i = 1; i <= s->node_count; i++)
+        if (!is_required || (s->nodes[i].is_alive && s->nodes[i].is_serving))
+            s->served_us = s->now_us;
+    if (s->now_us > s->served_us + SERVICE_US)
+        sim_violation(s,
+                      "availability: a quorum is healthy and connected, but no leader "
+                      "has served since %llu us",
+                      (unsigned long long)s->served_us);
+}
+
+/* Returns true if the node has owed something since since_us, and the bound has passed. */
+static bool
+is_overdue(const struct sim *s, const struct sim_node *n, uint64_t since_us, uint64_t extra_us)
+{
+    return s->now_us > max_u64(max_u64(s->fault_us, n->excused_us), since_us) + BOUND_US + extra_us;
+}
+
+/* Returns true if the node has no link to a leader that serves other nodes of `healthy`. */
+static bool
+is_bypassed(const struct sim *s, const struct sim_node *n, uint32_t healthy)
+{
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        const struct sim_node *other = &s->nodes[i];
+        if (has(healthy, i) && replica_accepts_clients(other->replica) &&
+            sim_is_connected(s, i, (uint32_t)other->epoch_leader) &&
+            !sim_is_connected(s, n->id, (uint32_t)other->epoch_leader))
+            return true;
+    }
+    return false;
+}
+
+void
+sim_liveness_sent(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
+{
+    if (!rpc_is_request(rpc->kind))
+        return;
+    c->requests++;
+    if (c->answers < c->timed_request)
+        return;
+    c->timed_request = c->requests;
+    c->timed_us = s->now_us;
+    c->poll_us = 0;
+    /* Cluster time runs at half speed while it is ahead of the clocks. */
+    if (rpc->kind == RPC_API_REQUEST)
+        c->poll_us =
+            UINT64_C(2000000) * CONTAINER_OF(rpc, const struct api_request, rpc)->wait_secs;
+}
+
+static void
+check_replies(struct sim *s, const struct sim_client *client)
+{
+    const struct sim_conn *c = client->conn;
+    if (c != NULL && sim_conn_is_open(c) && c->answers < c->timed_request &&
+        is_overdue(s, &s->nodes[c->node], c->timed_us, c->poll_us))
+        sim_violation(s,
+                      "live-replies: node %u is in a healthy majority, but its client %u (kind %u) "
+                      "has waited since %llu us",
+                      c->node, client->id, client->kind, (unsigned long long)c->timed_us);
+}
+
+void
+sim_check_liveness(struct sim *s)
+{
+    bool is_complete;
+    uint32_t healthy = find_majorities(s, &is_complete);
+    check_availability(s, healthy != 0 || is_complete);
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        struct sim_node *n = &s->nodes[i];
+        if (!has(healthy, i) || is_bypassed(s, n, healthy))
+            n->excused_us = s->now_us;
+        if (!is_complete && is_overdue(s, n, 0, 0))
+            s->counts.degraded_runs = 1;
+        if (is_overdue(s, n, n->accepted_us, 0))
+            sim_violation(s,
+                          "live-accepts: node %u is in a healthy majority, but has refused clients "
+                          "since %llu us",
+                          i, (unsigned long long)n->accepted_us);
+    }
+    for (uint32_t i = 0; i < s->client_count; i++)
+        check_replies(s, &s->clients[i]);
+    sim_push(s, s->now_us + INTERVAL_US, &(struct sim_event){.type = EVENT_LIVENESS});
+}
+
+/* --- Mutants. mutant_wrap.c explains the wrapping --- */
+
+WRAPPED(rlog_submit);
+WRAPPED(replica_receive);
+
+enum status
+__wrap_rlog_submit(struct rlog *r, struct blob *payload, bool is_sync, uint64_t *ret_index)
+{
+    struct rlog_status log;
+    if (!mutant_breaks(BROKEN_SLOWEST_FOLLOWER))
+        return __real_rlog_submit(r, payload, is_sync, ret_index);
+    rlog_get_status(r, &log);
+    for (uint32_t i = 0; i < log.peer_count; i++) {
+        if (log.peers[i].match_index + RLOG_INFLIGHT_ENTRIES < log.last_index) {
+            blob_put(payload);
+            return ST_AGAIN;
+        }
+    }
+    return __real_rlog_submit(r, payload, is_sync, ret_index);
+}
+
+enum status
+__wrap_replica_receive(
+    struct replica *r, uint64_t peer, uint8_t kind, struct blob *frame, uint64_t now_ms)
+{
+    static uint64_t candidate;
+    static uint64_t until_ms;
+    if (kind == RLOG_FRAME_VOTE && mutant_breaks(BROKEN_FIRST_CANDIDATE)) {
+        if (peer != candidate && now_ms < until_ms)
+            return ST_OK;
+        candidate = peer;
+        until_ms = now_ms + UINT64_C(5) * SIM_ELECTION_MS;
+    }
+    return __real_replica_receive(r, peer, kind, frame, now_ms);
+}
