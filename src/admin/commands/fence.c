@@ -13,6 +13,7 @@
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "replica/clock.h"
 
 #include <string.h>
 
@@ -175,6 +176,19 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
                      other);
 }
 
+/* Returns true if the target cluster would take the group's messages for older than they are, because their timestamps come from a lagging cluster time (decision 183). */
+static bool
+would_age(const struct state *s, const struct fence_group *group)
+{
+    for (uint32_t i = 0; i < group->count && s->time_lag_ms > CLUSTER_CLOCK_SKEW_MS; i++) {
+        const struct queue *q = group->members[i];
+        if (q->counts.messages > 0 || q->dead.count > 0 ||
+            (q->topic != NULL && q->topic->count > 0))
+            return true;
+    }
+    return false;
+}
+
 /* Fills ret_group with q and the queues that must move together with q. If they cannot move,
  * sends an error reply, frees the command and returns false. */
 static bool
@@ -182,10 +196,16 @@ plan(struct command *command, const struct queue *q, struct fence_group *ret_gro
 {
     const struct state *s = replica_state(command->node->replica);
     struct fence_obstacle obstacle = fence_plan(s, q, ret_group);
-    if (obstacle.kind == OBSTACLE_NONE)
+    if (obstacle.kind == OBSTACLE_NONE && !would_age(s, ret_group))
         return true;
     struct bytes text = {0};
-    describe_obstacle(&text, obstacle);
+    if (obstacle.kind != OBSTACLE_NONE)
+        describe_obstacle(&text, obstacle);
+    else
+        bytes_printf(&text,
+                     "cluster time lags by up to %llu s, so its messages could expire early in the "
+                     "target cluster. Empty it, or correct the clocks and run 'cluster step-time'",
+                     (unsigned long long)(s->time_lag_ms / 1000));
     command_refuse(command, FAILURE_NOT_NOW, "cannot move %s: %.*s", q->name, (int)text.size,
                    (const char *)text.data);
     bytes_fini(&text);

@@ -1,5 +1,8 @@
 // Cluster time on real processes whose wall clocks are set by libfaketime. The simulator covers the other clock faults.
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { setClock, skip, startWithClock } from "../lib/clocks.mjs";
 import { until } from "../lib/harness.mjs";
@@ -7,6 +10,13 @@ import { readLog, scrape, value } from "../lib/monitoring.mjs";
 import { Topics, numbered } from "../lib/subscriptions.mjs";
 
 const OUTAGE_SECS = 8 * 3600;
+
+/** Sends the first request of "queue move" to a node, and returns the reply as text. */
+async function planMove(node, queue) {
+  const socket = connect(node.socket);
+  socket.write(`${JSON.stringify({ argv: ["queue", "fence", queue, "plan"] })}\n`);
+  return (await once(createInterface(socket), "line").finally(() => socket.destroy()))[0];
+}
 
 test(
   "cluster time recovers from a stale clock after an outage, and the skew is reported",
@@ -40,11 +50,15 @@ test(
     const publisher = await cluster.publisher({ node: leader - 1 });
     await publisher.ask({ body: "held" });
     await consumer.message();
+    await t.json("queue create empty");
 
     setClock(cluster, 1, OUTAGE_SECS);
     // The cluster holds a message, so only an operator may step cluster time.
     await until(async () => (await problems()).some((p) => JSON.stringify(p).includes("cluster step-time")));
+    assert.match(await planMove(nodes[0], "demo"), /cannot move demo: cluster time/);
+    assert.match(await planMove(nodes[0], "empty"), /"exit":0/);
     assert.ok(Math.abs((await t.json("cluster step-time --yes")).step_ms / 1000 - OUTAGE_SECS) < 60);
+    assert.match(await planMove(nodes[0], "demo"), /"exit":0/);
     assert.match((await t.ctl("audit")).out, /cluster\.step_time/);
     await until(() => nodes.slice(0, 2).some((node) => readLog(node).some((line) => line.event === "clock.stepped")));
     await until(async () => (await skewed()).length === 0);
