@@ -36,6 +36,7 @@ struct cluster {
     struct cluster_tls *tls;
     struct listener *listener;
     struct inbound inbound;
+    struct pulse pulse;
     struct rlog_members members;
     struct peer *peers[LIMIT_PEERS];
     uint32_t peer_count;
@@ -164,11 +165,20 @@ on_inbound_ended(void *ctx, uint64_t peer)
         peer_lost_inbound(p);
 }
 
+static void
+on_inbound_data(void *ctx, uint64_t peer)
+{
+    struct cluster *c = ctx;
+    if (c->callbacks.data_cb != NULL)
+        c->callbacks.data_cb(c->callbacks.ctx, peer);
+}
+
 static const struct inbound_callbacks inbound_callbacks = {
     .hello_cb = on_hello,
     .open_cb = on_inbound_open,
     .frame_cb = on_inbound_frame,
     .ended_cb = on_inbound_ended,
+    .data_cb = on_inbound_data,
 };
 
 static void
@@ -269,6 +279,7 @@ add_peer(struct cluster *c, const struct rlog_member *member)
         .tls = c->tls,
         .refcount = &c->refcount,
         .hello = slice_of(c->hello.data, c->hello.size),
+        .pulse = &c->pulse,
         .callbacks = &peer_callbacks,
         .ctx = c,
     };
@@ -370,6 +381,12 @@ cluster_flush(struct cluster *c)
         peer_flush(c->peers[i]);
 }
 
+struct pulse *
+cluster_pulse(struct cluster *c)
+{
+    return &c->pulse;
+}
+
 static void
 on_prepare(uv_prepare_t *prepare)
 {
@@ -443,6 +460,7 @@ cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx)
     }
     c->peer_count = 0;
     inbound_drop_all(&c->inbound);
+    pulse_fini(&c->pulse);
     cluster_tls_free(c->tls);
     c->tls = NULL;
     uv_close((uv_handle_t *)&c->relay_timer, on_handle_closed);
@@ -526,6 +544,7 @@ cluster_open(uv_loop_t *loop,
         mem_free(c);
         return status;
     }
+    pulse_init(&c->pulse);
     inbound_init(&c->inbound, &(struct inbound_options){
                                   .loop = loop,
                                   .tls = c->tls,

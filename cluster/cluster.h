@@ -87,6 +87,9 @@ struct cluster_callbacks {
      * down_cb is called with was_refused set about 1 ms after the process ended.
      * Otherwise, down_cb is called at most 50 ms after the connection was lost. */
     void (*down_cb)(void *ctx, uint64_t peer, bool was_refused);
+    /* Reports that any data has arrived from the peer, also a keepalive or a part of a frame. This
+     * callback may be NULL. */
+    void (*data_cb)(void *ctx, uint64_t peer);
     void *ctx;
 };
 
@@ -149,6 +152,9 @@ void cluster_send_user(struct cluster *c, uint64_t peer, uint8_t kind, struct sl
 
 /* Writes the queued frames of all peers as far as possible without blocking. */
 void cluster_flush(struct cluster *c);
+
+/* Returns the pulse of the dialled links (cluster/pulse.h). The caller may start and schedule it. */
+struct pulse *cluster_pulse(struct cluster *c);
 
 /* Copies the current information about a peer to ret_info. Returns ST_NOTFOUND if there
  * is no such peer. */

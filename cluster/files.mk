@@ -12,6 +12,7 @@ cluster_libcluster_a_SOURCES = \
 	cluster/lookup.c cluster/lookup.h \
 	cluster/outq.c cluster/outq.h \
 	cluster/peer.c cluster/peer.h \
+	cluster/pulse.c cluster/pulse.h \
 	cluster/refcount.h \
 	cluster/relay.c cluster/relay.h \
 	cluster/sock.c cluster/sock.h \

@@ -146,6 +146,13 @@ on_frame(void *ctx, uint8_t kind, struct blob *body)
 }
 
 static void
+on_data(void *ctx)
+{
+    struct inbound_link *il = ctx;
+    il->in->o.callbacks->data_cb(il->in->o.ctx, il->peer);
+}
+
+static void
 on_closed(void *ctx, const struct link_end *end)
 {
     struct inbound_link *il = ctx;
@@ -172,5 +179,6 @@ static const struct link_callbacks link_callbacks = {
     .hello_cb = on_hello,
     .open_cb = on_open,
     .frame_cb = on_frame,
+    .data_cb = on_data,
     .closed_cb = on_closed,
 };

@@ -19,6 +19,8 @@ struct inbound_callbacks {
     /* Reports that a peer's connection has ended. It is not called if this node
      * replaced or dropped the connection. */
     void (*ended_cb)(void *ctx, uint64_t peer);
+    /* As in struct cluster_callbacks. */
+    void (*data_cb)(void *ctx, uint64_t peer);
 };
 
 struct inbound_options {

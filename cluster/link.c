@@ -3,8 +3,10 @@
  * Invariants:
  * - ssl is set from HANDSHAKE until CLOSED, and fd is open until CLOSED.
  * - Frames are passed to the owner only in OPEN.
- * - link_send() only appends and step_write() does all writing, so frames are sent in
+ * - link_send() only appends and all writing is from the queue, so frames are sent in
  *   queue order.
+ * - An open, dialled link shares ssl, pace, tls_io and out with the pulse thread (pulse.h).
+ *   They are accessed under its lock, during which no callback of the owner runs.
  * - is_live() is true in the states before ENDING.
  *
  * The socket is always polled for reading, so a close by the peer is noticed
@@ -71,7 +73,51 @@ struct peer_link {
     struct outq out;
     struct keepalive keepalive;
     struct link_end end;
+    struct pulse_target pulse_target;
+    bool is_shared; /* True while pulse_target is in the pulse's list. */
 };
+
+static void
+lock(const struct peer_link *l)
+{
+    if (l->is_shared)
+        (void)pthread_mutex_lock(&l->o.pulse->lock);
+}
+
+static void
+unlock(const struct peer_link *l)
+{
+    if (l->is_shared)
+        (void)pthread_mutex_unlock(&l->o.pulse->lock);
+}
+
+/* Sends queued data, or else a keepalive. After a failure the data remains queued, so the core
+ * thread's next write fails too and ends the link. */
+static void
+on_pulse(struct pulse_target *target)
+{
+    struct peer_link *l = CONTAINER_OF(target, struct peer_link, pulse_target);
+    bool is_blocked;
+    if (l->out.bytes == 0)
+        outq_put_own_frame(&l->out, FRAME_KEEPALIVE, slice_of("", 0));
+    (void)!tls_io_out(&l->tls_io, l->ssl, &l->out, &is_blocked);
+}
+
+static void
+set_shared(struct peer_link *l, bool is_shared)
+{
+    if (l->is_shared == is_shared || l->o.pulse == NULL)
+        return;
+    l->is_shared = true;
+    lock(l);
+    l->pulse_target.send_cb = on_pulse;
+    if (is_shared)
+        list_push_back(&l->o.pulse->targets, &l->pulse_target.node);
+    else
+        list_remove(&l->pulse_target.node);
+    unlock(l);
+    l->is_shared = is_shared;
+}
 
 static void
 set_state(struct peer_link *l, enum link_state state)
@@ -101,6 +147,7 @@ link_close(struct peer_link *l)
 {
     if (l == NULL || l->state == LINK_CLOSED)
         return;
+    set_shared(l, false);
     if (l->ssl != NULL && is_live(l))
         cluster_tls_shutdown(l->ssl);
     set_state(l, LINK_CLOSED);
@@ -207,8 +254,10 @@ step_write(struct peer_link *l)
 void
 link_flush(struct peer_link *l)
 {
+    lock(l);
     if (l->out.bytes > 0 && !l->is_blocked)
         step_write(l);
+    unlock(l);
 }
 
 /* Runs the keepalive check once per second while the link is open. */
@@ -216,13 +265,15 @@ static void
 on_tick(uv_timer_t *timer)
 {
     struct peer_link *l = timer->data;
-    struct keepalive_backlog backlog = {l->out.bytes, sock_unacknowledged(l->fd)};
+    struct keepalive_backlog backlog = {link_backlog(l), sock_unacknowledged(l->fd)};
 
     switch (keepalive_tick(&l->keepalive, backlog, uv_now(l->o.loop))) {
     case KEEPALIVE_OK:
         break;
     case KEEPALIVE_SEND:
+        lock(l);
         outq_put_own_frame(&l->out, FRAME_KEEPALIVE, slice_of("", 0));
+        unlock(l);
         link_flush(l);
         break;
     case KEEPALIVE_DEAD:
@@ -326,6 +377,8 @@ step_read(struct peer_link *l)
         l->end.was_local = status == ST_NOMEM;
         finish(l, status, "bad frame: %s", status_name(status));
     }
+    if (l->state == LINK_OPEN && !l->is_dialled && l->tls_io.received_bytes != received_before)
+        l->o.callbacks->data_cb(l->o.ctx);
 }
 
 static void
@@ -371,6 +424,7 @@ step_connect(struct peer_link *l)
 static void
 advance(struct peer_link *l, int events)
 {
+    lock(l);
     if (l->state == LINK_CONNECTING && (events & UV_WRITABLE) != 0)
         step_connect(l);
     if (l->state == LINK_HANDSHAKE)
@@ -379,6 +433,8 @@ advance(struct peer_link *l, int events)
         step_read(l);
     step_write(l);
     watch(l);
+    unlock(l);
+    set_shared(l, l->state == LINK_OPEN);
 }
 
 static void
@@ -477,7 +533,10 @@ enum status
 link_send(struct peer_link *l, const struct rlog_frame *frame)
 {
     assert(l->is_dialled);
-    return l->state == LINK_OPEN ? outq_put_frame(&l->out, frame) : ST_CLOSED;
+    lock(l);
+    enum status status = l->state == LINK_OPEN ? outq_put_frame(&l->out, frame) : ST_CLOSED;
+    unlock(l);
+    return status;
 }
 
 uint64_t
@@ -489,5 +548,8 @@ link_heard_ms(const struct peer_link *l)
 size_t
 link_backlog(const struct peer_link *l)
 {
-    return l->out.bytes;
+    lock(l);
+    size_t bytes = l->out.bytes;
+    unlock(l);
+    return bytes;
 }

@@ -25,6 +25,7 @@
 #define HF_CLUSTER_LINK_H
 
 #include "cluster/frame.h"
+#include "cluster/pulse.h"
 #include "cluster/refcount.h"
 #include "cluster/tls.h"
 #include "raft/rlog.h"
@@ -59,6 +60,8 @@ struct link_callbacks {
     /* Receives a frame on an accepted link. body is borrowed. Any result other than
      * ST_OK closes the link. */
     enum status (*frame_cb)(void *ctx, uint8_t kind, struct blob *body);
+    /* Reports that an open, accepted link has received data, also a part of a frame. */
+    void (*data_cb)(void *ctx);
     /* Reports that the link ended without a call to link_close(). This is the last
      * callback, and the link pointer is invalid afterwards. */
     void (*closed_cb)(void *ctx, const struct link_end *end);
@@ -68,6 +71,7 @@ struct link_options {
     uv_loop_t *loop;
     const struct cluster_tls *tls; /* Used only to create the TLS session. */
     struct refcount *refcount;
+    struct pulse *pulse; /* Set only for a dialled link. */
     /* The body of this node's hello, borrowed for the lifetime of the link. */
     struct slice hello;
     /* The expected node id of a dialled link, or 0 for an accepted link. */

@@ -180,6 +180,7 @@ link_options(struct peer *p, bool is_probe)
         .loop = p->o.loop,
         .tls = p->o.tls,
         .refcount = p->o.refcount,
+        .pulse = p->o.pulse,
         .hello = p->o.hello,
         .peer = p->info.id,
         .is_probe = is_probe,

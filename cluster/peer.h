@@ -45,6 +45,7 @@ struct peer_options {
     uv_loop_t *loop;
     const struct cluster_tls *tls;
     struct refcount *refcount;
+    struct pulse *pulse;
     struct slice hello;
     const struct peer_callbacks *callbacks;
     void *ctx;

@@ -150,12 +150,20 @@ rig_options(struct rig *r, unsigned id)
     return options;
 }
 
+static void
+on_data(void *ctx, uint64_t peer)
+{
+    struct rig_node *n = ctx;
+    (void)peer;
+    n->data_reports++;
+}
+
 enum status
 rig_start_with(struct rig *r, const struct cluster_options *options)
 {
     struct rig_node *n = &r->nodes[options->id];
     struct cluster_callbacks callbacks = {
-        .frame_cb = on_frame, .up_cb = on_up, .down_cb = on_down, .ctx = n};
+        .frame_cb = on_frame, .up_cb = on_up, .down_cb = on_down, .data_cb = on_data, .ctx = n};
     assert(n->cluster == NULL);
     memset(n->ups, 0, sizeof n->ups);
     memset(n->downs, 0, sizeof n->downs);

@@ -5,6 +5,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cluster/frame.h"
+#include "cluster/pulse.h"
 #include "cluster/tls_io.h"
 #include "rig.h"
 
@@ -107,6 +108,39 @@ send_numbered(struct cluster *c, size_t number, size_t size)
     cluster_send(c, 2, &frame);
     blob_put(b);
 }
+
+static unsigned
+remaining_pulses(struct pulse *p)
+{
+    (void)pthread_mutex_lock(&p->lock);
+    unsigned remaining = p->remaining;
+    (void)pthread_mutex_unlock(&p->lock);
+    return remaining;
+}
+
+/* The pulse thread sends a part of the queued frames to node 2, and keepalives to node 3. */
+START_TEST(a_blocked_loop_sends_pulses_for_a_limited_time_and_keeps_its_frames_intact)
+{
+    static const size_t sizes[] = {100, 8 << 20, 5, 40000};
+    struct stream s = {&rig.nodes[2], sizes, sizeof sizes / sizeof sizes[0], 0};
+    start_all();
+    struct pulse *p = cluster_pulse(rig.nodes[1].cluster);
+    ck_assert_int_eq(pulse_start(p), ST_OK);
+    rig.nodes[2].frame_cb = check_frame;
+    rig.nodes[2].ctx = &s;
+    rig.nodes[3].data_reports = 0;
+    pulse_postpone(p, 0, 0);
+    for (size_t i = 0; i < s.count; i++)
+        send_numbered(rig.nodes[1].cluster, i, sizes[i]);
+    while (remaining_pulses(p) > 0)
+        (void)usleep(10000);
+    /* The data is already in the socket. */
+    (void)uv_run(&rig.loop, UV_RUN_NOWAIT);
+    ck_assert_uint_gt(rig.nodes[3].data_reports, 0);
+    ck_assert_uint_eq(rig.nodes[3].frames, 0);
+    ck_assert(rig_run(&rig, 30000, has_all, &s));
+}
+END_TEST
 
 START_TEST(frames_of_all_sizes_arrive_in_order_and_intact)
 {
@@ -423,6 +457,8 @@ links_suite(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, frames_of_all_sizes_arrive_in_order_and_intact);
+    tcase_add_test(tcase,
+                   a_blocked_loop_sends_pulses_for_a_limited_time_and_keeps_its_frames_intact);
     tcase_add_test(tcase, thousands_of_small_frames_arrive_in_order);
     tcase_add_test(tcase, peers_learn_the_version_of_each_other);
     tcase_add_test(tcase, a_stopped_peer_is_reported_refused);
