@@ -106,6 +106,7 @@ struct rlog_peer {
     /* The send time of the newest AppendEntries to which the peer has replied. */
     uint64_t heard_ms;
     uint64_t margin_ms; /* The margin of the peer's suspicion time, as it last reported. */
+    uint64_t data_ms;   /* The time at which any data last arrived from the peer. */
     /* The peer's recovery state. */
     /* True if the peer has reported its position (its last term and index) since this
      * node started. */
@@ -194,7 +195,7 @@ struct rlog_detector {
     uint64_t silent_since_ms;
     uint64_t margin_ms;
     uint64_t decayed_ms; /* The time at which the margin last decayed. */
-    uint64_t warm_ms; /* The end of the warm-up, or 0 before the first contact in any role. */
+    uint64_t warm_ms;    /* The end of the warm-up, or 0 before the first contact in any role. */
     struct rlog_probe_series probes;
 };
 

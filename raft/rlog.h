@@ -406,6 +406,10 @@ void rlog_update_time(struct rlog *r, uint64_t now_ms);
  * its members, so that another leader may exist. */
 bool rlog_may_be_suspected(const struct rlog *r, uint64_t now_ms);
 
+/* Reports that any data has arrived from a peer. That postpones the suspicion of a leader, but
+ * neither the election timeout nor fencing. */
+void rlog_report_data(struct rlog *r, uint64_t peer, uint64_t now_ms);
+
 /* Reports that one event loop iteration has worked for busy_ms. Any leader may have the
  * same work, so this node lengthens its suspicion time. */
 void rlog_report_busy(struct rlog *r, uint64_t busy_ms);

@@ -3,6 +3,10 @@
  * A follower suspects its leader after the suspicion time, and starts a fast election
  * (rlog_elect.c). The pre-vote succeeds only if a majority suspects the leader.
  *
+ * Any data ends a silence, because a heartbeat can wait behind large frames, and a leader
+ * in a long iteration sends only keepalives (cluster/pulse.h). Such a leader is replaced
+ * only by the Raft library's election timer.
+ *
  * The suspicion time is a minimum plus a margin. Every late frame adds to the margin,
  * and the margin decays while the leader is in contact. One short delay thus changes
  * little. The frequent delays of a lossy network or a busy machine add up, until only
@@ -83,6 +87,14 @@ rlog_report_busy(struct rlog *r, uint64_t busy_ms)
     widen_margin(r, GAIN * busy_ms);
 }
 
+void
+rlog_report_data(struct rlog *r, uint64_t peer, uint64_t now_ms)
+{
+    struct rlog_peer *p = rlog_peer_find(r, peer);
+    if (p != NULL)
+        p->data_ms = now_ms;
+}
+
 /* Records a delay that the leader has survived. Outages and the work of a leader change
  * do not predict further delays. */
 static void
@@ -104,13 +116,21 @@ send_probe(struct rlog *r, uint64_t peer, struct rlog_probe probe)
 
 /* --- The follower --- */
 
+static uint64_t
+decayed_margin_ms(const struct rlog *r)
+{
+    return r->detector.margin_ms * (DECAY_PARTS - 1) / DECAY_PARTS;
+}
+
+/* Reports the margin after its next decay, because the report of that decay may not arrive
+ * (rule SUSPECTED in docs/internals/raft.md). */
 static void
 send_reply(struct rlog *r, uint64_t leader, uint64_t timestamp_ms)
 {
     send_probe(r, leader,
                (struct rlog_probe){.is_reply = true,
                                    .timestamp_ms = timestamp_ms,
-                                   .margin_ms = r->detector.margin_ms});
+                                   .margin_ms = decayed_margin_ms(r)});
 }
 
 static void
@@ -153,7 +173,7 @@ observe_frame(struct rlog *r, uint64_t leader, uint64_t timestamp_ms)
     d->decayed_ms = r->now_ms;
     if (d->margin_ms == 0)
         return;
-    d->margin_ms = d->margin_ms * (DECAY_PARTS - 1) / DECAY_PARTS;
+    d->margin_ms = decayed_margin_ms(r);
     send_reply(r, leader, timestamp_ms);
 }
 
@@ -205,6 +225,10 @@ static void
 check_silence(struct rlog *r)
 {
     struct rlog_detector *d = &r->detector;
+    uint64_t leader = rlog_known_leader(r);
+    const struct rlog_peer *p = leader == 0 ? NULL : rlog_peer_find(r, leader);
+    if (p != NULL)
+        d->silent_since_ms = max_u64(d->silent_since_ms, p->data_ms);
     uint64_t due_ms = max_u64(d->silent_since_ms + rlog_suspicion_ms(r), r->listen_until_ms);
     /* If this check is late, the cause may also have delayed the leader, or its frames
      * may be waiting in the socket (rule LISTEN in docs/internals/raft.md). */
@@ -232,6 +256,31 @@ rlog_detect_replied(struct rlog *r, struct rlog_peer *p, uint64_t timestamp_ms)
             max_u64(d->check_ms, min_u64(rlog_majority_heard(r), r->now_ms) + overdue_ms(r));
 }
 
+/* Returns the newest time since which a quorum has sent any data. A leader is not deaf if the
+ * replies merely wait behind large frames. */
+static uint64_t
+quorum_data_ms(struct rlog *r)
+{
+    uint64_t times[RLOG_MEMBERS_MAX];
+    uint64_t newest_ms = 0;
+    unsigned voters = 0;
+    for (unsigned i = 0; i < r->raft.configuration.n; i++) {
+        const struct raft_server *s = &r->raft.configuration.servers[i];
+        const struct rlog_peer *p = rlog_peer_find(r, s->id);
+        uint64_t data_ms = p == NULL ? 0 : max_u64(p->data_ms, p->heard_ms);
+        if (s->role == RAFT_VOTER)
+            times[voters++] = s->id == r->options.id ? r->now_ms : data_ms;
+    }
+    for (unsigned i = 0; i < voters; i++) {
+        unsigned count = 0;
+        for (unsigned j = 0; j < voters; j++)
+            count += times[j] >= times[i];
+        if (count > voters / 2)
+            newest_ms = max_u64(newest_ms, times[i]);
+    }
+    return newest_ms;
+}
+
 static void
 check_quorum(struct rlog *r)
 {
@@ -240,11 +289,11 @@ check_quorum(struct rlog *r)
     if (r->now_ms < r->detector.check_ms)
         return;
     r->detector.check_ms = r->now_ms + PROBE_INTERVAL_MS;
+    struct rlog_probe probe = {.timestamp_ms = r->now_ms, .heard_ms = quorum_data_ms(r)};
     for (unsigned i = 0; i < r->raft.configuration.n && heard_ms != 0; i++) {
         const struct raft_server *s = &r->raft.configuration.servers[i];
         if (s->id != r->options.id && s->role == RAFT_VOTER)
-            send_probe(r, s->id,
-                       (struct rlog_probe){.timestamp_ms = r->now_ms, .heard_ms = heard_ms});
+            send_probe(r, s->id, probe);
     }
 }
 

@@ -59,7 +59,7 @@ struct rlog_probe {
     bool is_reply;
     uint64_t term;
     uint64_t timestamp_ms; /* The leader's send time, which a reply echoes. */
-    uint64_t heard_ms;     /* In a request, the leader's rlog_status.majority_heard_ms. */
+    uint64_t heard_ms;     /* In a request, when the leader last had data from a quorum. */
     uint64_t margin_ms;    /* In a reply, the margin of the follower's suspicion time. */
 };
 

@@ -16,6 +16,7 @@
 #include "admin/json_request.h"
 #include "admin/socket.h"
 #include "base/version.h"
+#include "cluster/pulse.h"
 #include "net/auth_log.h"
 #include "node/bootstrap.h"
 #include "node/certificates.h"
@@ -131,6 +132,10 @@ arm_timer(struct node *n, uint64_t wall_ms, bool has_work)
         delay = n->keyring.keys->expires_ms - wall_ms;
     if (notify_deadline(&n->notify) < now + delay)
         delay = notify_deadline(&n->notify) > now ? notify_deadline(&n->notify) - now : 0;
+    if (n->known_leader == n->config->node_id)
+        pulse_postpone(cluster_pulse(n->cluster), now, delay);
+    else
+        pulse_cancel(cluster_pulse(n->cluster));
     uv_update_time(&n->loop);
     (void)uv_timer_start(&n->timer, n->timer.timer_cb, delay, 0);
 }

@@ -6,6 +6,7 @@
 #include "admin/http_dispatch.h"
 #include "admin/socket.h"
 #include "base/mem.h"
+#include "cluster/pulse.h"
 #include "metrics/process.h"
 #include "node/bootstrap.h"
 #include "node/http_endpoints.h"
@@ -127,6 +128,14 @@ frame_cb(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
     if (kind == CONTROL_REQUEST || kind == CONTROL_REPLY)
         return control_frame(n->control, peer, kind, blob_slice(body));
     return replica_receive(n->replica, peer, kind, body, node_now_ms());
+}
+
+static void
+data_cb(void *ctx, uint64_t peer)
+{
+    struct node *n = ctx;
+    if (!n->is_failed && n->cluster != NULL)
+        rlog_report_data(replica_rlog(n->replica), peer, node_now_ms());
 }
 
 static void
@@ -296,6 +305,7 @@ open_cluster(struct node *n)
     };
     const struct cluster_callbacks callbacks = {
         .frame_cb = frame_cb,
+        .data_cb = data_cb,
         .hello_cb = hello_cb,
         .up_cb = up_cb,
         .down_cb = down_cb,
@@ -306,7 +316,8 @@ open_cluster(struct node *n)
     n->members_generation = rlog_members_generation(replica_rlog(n->replica));
     const struct rlog_member *self = rlog_members_find(&options.members, c->node_id);
     options.cluster_address = self != NULL ? self->address : c->cluster_listen;
-    return cluster_open(&n->loop, &options, &callbacks, &n->cluster);
+    enum status st = cluster_open(&n->loop, &options, &callbacks, &n->cluster);
+    return st == ST_OK ? pulse_start(cluster_pulse(n->cluster)) : st;
 }
 
 static uint64_t

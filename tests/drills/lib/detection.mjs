@@ -40,8 +40,8 @@ const heal = () => IDS.forEach((id) => lan.at(id, "nft flush ruleset"));
 const suspend = (cluster, id) => process.kill(cluster.pids()[id - 1], "SIGSTOP");
 const losePackets = (id) => drop(id, ["input"], "ip saddr 10.99.0.1-10.99.0.3 numgen random mod 100 < 5");
 
-async function publish(client) {
-  assert.equal((await client.ask({ body: "probe" }, 60000)).status, "Success.");
+async function publish(client, body = "probe") {
+  assert.equal((await client.ask({ body }, 60000)).status, "Success.");
 }
 
 async function publishFor(client, ms) {
@@ -107,6 +107,28 @@ function occupyCpus() {
   return Promise.all(Array.from({ length: 8 * availableParallelism() }, spin));
 }
 
+/** Stops only the leader's core thread for 600 ms, with PTRACE_SEIZE and PTRACE_INTERRUPT. */
+async function stallCore(cluster) {
+  const pid = cluster.pids()[(await cluster.waitLeader()) - 1];
+  const script = `import ctypes, time
+for request in 0x4206, 0x4207: assert ctypes.CDLL(None).ptrace(request, ${pid}, None, None) == 0
+time.sleep(0.6)`;
+  await execute("python3", ["-c", script]);
+}
+
+/** Publishes large messages, each of which occupies the leader's network for about 500 ms. */
+async function sendBurst(cluster) {
+  const leader = await cluster.waitLeader();
+  const client = await cluster.publisher({ node: leader - 1, socket });
+  lan.at(leader, "tc qdisc add dev cable root tbf rate 2mbit burst 4k latency 1s");
+  try {
+    for (let i = 0; i < 3; i++) await publish(client, "x".repeat(60000));
+  } finally {
+    lan.at(leader, "tc qdisc del dev cable root");
+    await client.drop();
+  }
+}
+
 const proxies = await PeerProxies.open(IDS.length);
 const scenarios = {
   suspended: (c) => expectShortPauses(c, suspend),
@@ -117,6 +139,8 @@ const scenarios = {
   loss: (c) => expectNoElection(c, () => IDS.forEach(losePackets)),
   load: (c) => expectNoElection(c, () => saturate(c)),
   busy: (c) => expectNoElection(c, occupyCpus),
+  stall: (c) => expectNoElection(c, () => stallCore(c)),
+  burst: (c) => expectNoElection(c, () => sendBurst(c)),
   latency: (c) => expectNoElection(c, () => proxies.delay(20)),
 };
 

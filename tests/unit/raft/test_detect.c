@@ -197,6 +197,10 @@ START_TEST(sudden_packet_loss_causes_no_election)
     net.submit_every_ms = _i < 6 ? 0 : 40;
     net.loss_percent = 5;
     run(_i == 0 ? 600000 : 10000);
+    /* Detection has become slow enough for a delay on all links, which is too rare to wait for. */
+    net.loss_percent = 0;
+    net.stalled_until_ms[rig_leader(rig, 0)->id] = rig->now_ms + RETRANSMIT_MS + 50;
+    run(2000);
     expect_term(term);
 }
 END_TEST
@@ -227,6 +231,64 @@ START_TEST(a_leader_is_not_suspected_for_work_that_another_node_also_had)
     net.stalled_until_ms[leader->id] = rig->now_ms + 600;
     run(3000);
     expect_term(term);
+}
+END_TEST
+
+/* Runs while data, but no complete Raft frame, arrives on every link. */
+static void
+run_with_data(uint64_t ms)
+{
+    for (; ms > 0; ms -= 50) {
+        run(50);
+        EACH_NODE (to)
+            EACH_NODE (from)
+                rlog_report_data(rig->nodes[to].r, from, rig->now_ms);
+    }
+}
+
+START_TEST(a_busy_leader_that_sends_data_is_replaced_only_after_the_election_timeout)
+{
+    struct rig_node *leader = start(3, 0);
+    uint64_t term = leader->term;
+    run(4000);
+    net.stalled_until_ms[leader->id] = UINT64_MAX;
+    run_with_data(850);
+    expect_term(term);
+    ck_assert(rlog_may_be_suspected(leader->r, rig->now_ms));
+    run_with_data(1500);
+    ck_assert(has_committed_after(term));
+}
+END_TEST
+
+START_TEST(a_leader_whose_replies_wait_behind_other_data_is_not_deaf)
+{
+    struct rig_node *leader = start(3, 0);
+    uint64_t term = leader->term;
+    run(4000);
+    EACH_NODE (id)
+        rig->cut[id][leader->id] = true;
+    run_with_data(700);
+    memset(rig->cut, 0, sizeof rig->cut);
+    run(2000);
+    expect_term(term);
+}
+END_TEST
+
+/* The margins decay after the leader has become deaf. */
+START_TEST(a_leader_is_fenced_before_a_follower_with_a_decaying_margin_campaigns)
+{
+    struct rig_node *leader = start(3, 0);
+    run(4000);
+    EACH_NODE (id)
+        rlog_report_busy(rig->nodes[id].r, 250);
+    run(2000 + 250 * (uint64_t)_i);
+    EACH_NODE (id)
+        rig->cut[id][leader->id] = true;
+    while (!rlog_may_be_suspected(leader->r, rig->now_ms + 1)) {
+        EACH_NODE (id)
+            ck_assert_int_ne(rig->nodes[id].role, RLOG_CANDIDATE);
+        run(1);
+    }
 }
 END_TEST
 
@@ -312,6 +374,10 @@ suite_detect(void)
     tcase_add_loop_test(t, sudden_packet_loss_causes_no_election, 0, 10);
     tcase_add_test(t, short_stalls_protect_a_long_one_until_the_machine_is_calm_again);
     tcase_add_test(t, a_leader_is_not_suspected_for_work_that_another_node_also_had);
+    tcase_add_test(t, a_busy_leader_that_sends_data_is_replaced_only_after_the_election_timeout);
+    tcase_add_test(t, a_leader_whose_replies_wait_behind_other_data_is_not_deaf);
+    tcase_add_loop_test(t, a_leader_is_fenced_before_a_follower_with_a_decaying_margin_campaigns, 0,
+                        4);
     tcase_add_test(t, a_new_leader_may_have_a_long_iteration);
     tcase_add_loop_test(t, followers_that_were_paused_do_not_suspect_the_leader, 0, 8);
     tcase_add_test(t, followers_that_wait_for_their_disks_keep_the_leader_unfenced);
