@@ -58,6 +58,8 @@ enum broken {
     BROKEN_SYNC,   /* Disk: reports an fsync after only writing. */
     BROKEN_VOTE,   /* Disk: stores the term and vote late. */
     BROKEN_FENCED, /* Node: a leader sends output immediately after a suspension. */
+    /* Node: a leader without a quorum is fenced only after the election timeout. */
+    BROKEN_SUSPECTED,
     /* Node: after its data was quarantined, a node does not follow the strict recovery
      * rule (GATE_STRICT in docs/internals/raft.md). */
     BROKEN_REJOIN,

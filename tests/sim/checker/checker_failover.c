@@ -35,7 +35,8 @@ checker_fencing(struct sim *s, struct sim_node *n)
     if (gap_us > SIM_ELECTION_MS * 500 + 1000)
         sim_violation(s, "fenced: node %u sends output after a pause of %llu us", n->id,
                       (unsigned long long)gap_us);
-    if (log.role == RLOG_LEADER && now_ms > log.majority_heard_ms + SIM_ELECTION_MS)
+    if (log.role == RLOG_LEADER && (now_ms > log.majority_heard_ms + SIM_ELECTION_MS ||
+                                    rlog_may_be_suspected(replica_rlog(n->replica), now_ms)))
         sim_violation(s, "fenced: node %u sends output, but last heard from a quorum %llu ms ago",
                       n->id, (unsigned long long)(now_ms - log.majority_heard_ms));
 }
