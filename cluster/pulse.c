@@ -9,6 +9,9 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+/* The default stack would take 8 MiB of a limit on the data segment. */
+#define STACK_BYTES (256 * 1024)
+
 /* Sets the timer, or stops it if ms is 0. The caller holds the lock. */
 static void
 set_timer(struct pulse *p, uint64_t ms)
@@ -58,10 +61,14 @@ pulse_start(struct pulse *p)
 {
     sigset_t all;
     sigset_t before;
+    pthread_attr_t attributes;
+    (void)pthread_attr_init(&attributes);
+    (void)pthread_attr_setstacksize(&attributes, STACK_BYTES);
     (void)sigfillset(&all); /* The core thread receives the signals. */
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
     p->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
-    int error = p->timer_fd < 0 ? errno : pthread_create(&p->thread, NULL, run, p);
+    int error = p->timer_fd < 0 ? errno : pthread_create(&p->thread, &attributes, run, p);
+    (void)pthread_attr_destroy(&attributes);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (error == 0) {
         (void)pthread_setname_np(p->thread, "hf-pulse");
