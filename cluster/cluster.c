@@ -154,6 +154,7 @@ on_inbound_frame(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
     struct cluster *c = ctx;
     if (kind == FRAME_RELAY)
         return relay_receive(&c->relay, peer, blob_slice(body), uv_now(c->loop));
+    relay_direct_received(&c->relay, peer, kind);
     return c->callbacks.frame_cb(c->callbacks.ctx, peer, kind, body);
 }
 
@@ -223,6 +224,13 @@ on_relayed_hello(void *ctx, uint64_t peer, struct slice body)
            on_hello(ctx, &hello) == FRAME_REFUSE_NONE;
 }
 
+static enum status
+on_relayed_frame(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
+{
+    struct cluster *c = ctx;
+    return c->callbacks.frame_cb(c->callbacks.ctx, peer, kind, body);
+}
+
 static void
 report_up(void *ctx, uint64_t peer)
 {
@@ -242,7 +250,7 @@ static const struct relay_callbacks relay_callbacks = {
     .heard_cb = heard_direct_ms,
     .close_cb = close_direct,
     .hello_cb = on_relayed_hello,
-    .frame_cb = on_inbound_frame,
+    .frame_cb = on_relayed_frame,
     .up_cb = report_up,
     .down_cb = report_down,
 };
@@ -396,7 +404,12 @@ on_prepare(uv_prepare_t *prepare)
 static void
 on_check(uv_check_t *check)
 {
-    cluster_flush(check->data);
+    struct cluster *c = check->data;
+    if (relay_may_tick_early(&c->relay, uv_now(c->loop))) {
+        uv_timer_again(&c->relay_timer);
+        relay_tick(&c->relay, uv_now(c->loop));
+    }
+    cluster_flush(c);
 }
 
 /* --- Certificates --- */

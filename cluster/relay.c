@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/minmax.h"
 #include "cluster/frame.h"
+#include "cluster/keepalive.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -15,9 +16,22 @@
 #define HEARD_MS 400
 #define RETRY_MS 400 /* The minimum time for which an INVITE is valid. */
 
+/* A peer has this many ticks to respond to an ALERT before it is invited. */
+#define ALERT_TICKS     2
+#define BUSY_OVERDUE_MS (RELAY_SILENT_MS - ALERT_TICKS * RELAY_TICK_MS)
+#define IDLE_OVERDUE_MS (KEEPALIVE_INTERVAL_MS + KEEPALIVE_TICK_MS)
+
 static_assert(HEARD_MS + 2 * RELAY_TICK_MS < RELAY_SILENT_MS, "a suspended node would be invited");
 
-enum relay_type { RELAY_INVITE = 1, RELAY_ACCEPT, RELAY_DATA, RELAY_CONFIRM };
+enum relay_type {
+    RELAY_INVITE = 1,
+    RELAY_ACCEPT,
+    RELAY_DATA,
+    RELAY_CONFIRM,
+    RELAY_ALERT,
+    RELAY_PROBE,
+    RELAY_ANSWER,
+};
 
 static const struct rlog_frame no_frame;
 
@@ -93,6 +107,54 @@ send_relayed(const struct relay *r,
     bytes_fini(&header);
 }
 
+/* --- Alerts --- */
+
+static void
+send_signal(const struct relay *r, uint64_t peer, uint8_t type)
+{
+    r->callbacks->send_cb(r->ctx, peer,
+                          &(struct rlog_frame){.kind = FRAME_RELAY, .header = slice_of(&type, 1)});
+}
+
+static void
+broadcast_signal(const struct relay *r, uint8_t type)
+{
+    for (size_t i = 0; i < LIMIT_PEERS; i++)
+        if (r->peers[i].id != 0)
+            send_signal(r, r->peers[i].id, type);
+}
+
+static enum status
+receive_signal(struct relay *r, uint64_t peer, uint8_t type)
+{
+    struct relay_peer *p = find_peer(r, peer);
+    if (type == RELAY_ALERT)
+        broadcast_signal(r, RELAY_PROBE);
+    else if (type == RELAY_PROBE)
+        send_signal(r, peer, RELAY_ANSWER);
+    else if (type != RELAY_ANSWER)
+        return ST_INVALID;
+    if (p != NULL && p->is_overdue)
+        p->is_busy = false; /* The link works, so the peer had nothing to send. */
+    return ST_OK;
+}
+
+static void
+tick_alert(struct relay *r, uint64_t now_ms)
+{
+    bool is_needed = false;
+    for (struct relay_peer *p = r->peers; p < r->peers + LIMIT_PEERS; p++) {
+        if (p->id == 0)
+            continue;
+        uint64_t limit_ms = p->is_busy ? BUSY_OVERDUE_MS : IDLE_OVERDUE_MS;
+        p->is_overdue = now_ms >= r->callbacks->heard_cb(r->ctx, p->id) + limit_ms;
+        is_needed = is_needed || p->is_overdue || p->out.via != 0;
+    }
+    r->alert_ticks = is_needed ? r->alert_ticks + 1 : 0;
+    if (is_needed)
+        broadcast_signal(r, RELAY_ALERT);
+}
+
 /* --- The sender --- */
 
 static void
@@ -161,9 +223,6 @@ tick_sender(struct relay *r, struct relay_peer *p)
 {
     if (!p->has_sent && p->out.via != 0)
         send_relayed(r, p, RELAY_DATA, &no_frame);
-    else if (!p->has_sent)
-        r->callbacks->send_cb(r->ctx, p->id,
-                              &(struct rlog_frame){.kind = FRAME_RELAY, .header = slice_of("", 0)});
     p->has_sent = false;
     if (p->out.via != 0 && ++p->unconfirmed_ticks > RELAY_TIMEOUT_TICKS)
         report_down(r, p, false);
@@ -186,6 +245,19 @@ relay_direct_accepted(struct relay *r, uint64_t peer)
         return;
     close_inbound(p);
     p->invite_ms = 0;
+}
+
+void
+relay_direct_received(struct relay *r, uint64_t peer, uint8_t kind)
+{
+    struct relay_peer *p = find_peer(r, peer);
+    if (p == NULL)
+        return;
+    /* The sender may have finished its dial after it accepted a pending INVITE. The relayed frames
+     * are then older than this one (L2). */
+    close_inbound(p);
+    p->is_overdue = false;
+    p->is_busy = p->is_busy || kind < FRAME_USER_FIRST;
 }
 
 /* Invites the peer through the next member that this node hears, if there is one. */
@@ -211,7 +283,7 @@ tick_receiver(struct relay *r, struct relay_peer *p, bool was_suspended, uint64_
     uint64_t heard_ms =
         was_suspended || p->invite_ms == 0 ? now_ms : r->callbacks->heard_cb(r->ctx, p->id);
     p->invite_ms = max_u64(p->invite_ms, heard_ms + RELAY_SILENT_MS);
-    if (now_ms >= p->invite_ms)
+    if (now_ms >= p->invite_ms && r->alert_ticks > ALERT_TICKS)
         invite(r, p, now_ms);
     else if (p->is_accepted)
         send_relayed(r, p, RELAY_CONFIRM, &no_frame);
@@ -242,8 +314,8 @@ accepts_hello(struct relay *r, const struct relay_peer *p, struct slice hello)
 enum status
 relay_receive(struct relay *r, uint64_t peer, struct slice body, uint64_t now_ms)
 {
-    if (body.size == 0)
-        return ST_OK;
+    if (body.size == 1)
+        return receive_signal(r, peer, body.data[0]);
     struct reader in = reader_of(body);
     uint8_t type = read_u8(&in);
     uint8_t kind = read_u8(&in);
@@ -283,6 +355,12 @@ relay_receive(struct relay *r, uint64_t peer, struct slice body, uint64_t now_ms
     return ST_OK;
 }
 
+bool
+relay_may_tick_early(const struct relay *r, uint64_t now_ms)
+{
+    return r->alert_ticks == 0 && now_ms >= r->ticked_ms + RELAY_TICK_MS / 2;
+}
+
 void
 relay_tick(struct relay *r, uint64_t now_ms)
 {
@@ -290,6 +368,7 @@ relay_tick(struct relay *r, uint64_t now_ms)
     r->ticked_ms = now_ms;
     if (was_suspended)
         r->resumed_ms = now_ms;
+    tick_alert(r, now_ms);
     for (struct relay_peer *p = r->peers; p < r->peers + LIMIT_PEERS; p++) {
         if (p->id == 0)
             continue;

@@ -1,8 +1,12 @@
 /* Carries the frames between two nodes through a third member while their direct link is silent.
  *
- * Each node sends something to each peer in every tick. If a receiver has heard nothing from a
- * sender for RELAY_SILENT_MS, it picks a member that it still hears, called the relay, and opens a
- * relayed link. Like a direct link, a relayed link has one direction.
+ * A healthy cluster exchanges no frames of this module. While a peer is overdue, a node sends an
+ * ALERT to all peers in every tick. They send a PROBE to all of theirs, which send an ANSWER. Every
+ * working link then carries data.
+ *
+ * If a receiver has still heard nothing from a sender, for at least RELAY_SILENT_MS, it picks a
+ * member that it hears, called the relay, and opens a relayed link. Like a direct link, a relayed
+ * link has one direction.
  *
  *   sender              relay              receiver
  *      ◄───────────── INVITE ─────────────   a new link id and the receiver's hello
@@ -22,7 +26,7 @@
  *   L3 A link id is offered once, so a link never outlives the process at either end.
  *   L4 Both ends check each other's hello before the first frame.
  *
- * The body of a FRAME_RELAY is empty, which is a keepalive of the direct link, or has this format:
+ * The body of a FRAME_RELAY is one byte (5 ALERT, 6 PROBE, 7 ANSWER), or has this format:
  *
  *   offset size
  *   0      1    type: 1 INVITE, 2 ACCEPT, 3 DATA, 4 CONFIRM
@@ -73,8 +77,10 @@ struct relay_peer {
     uint32_t last_via;  /* The slot of the relay that was tried last. */
     uint32_t unconfirmed_ticks;
     bool is_accepted; /* True if the ACCEPT of the link `in` has arrived. */
-    bool is_up;       /* True between up_cb and down_cb. */
-    bool has_sent;    /* True if the application has sent a frame since the last tick. */
+    bool is_busy;    /* True if the direct link from the peer carries Raft heartbeats or replies. */
+    bool is_overdue; /* True if that link had been silent for too long at the last tick. */
+    bool is_up;      /* True between up_cb and down_cb. */
+    bool has_sent;   /* True if the application has sent a frame since the last tick. */
 };
 
 /* The owner sets the first five fields and zeroes the others. */
@@ -85,7 +91,8 @@ struct relay {
     const struct relay_callbacks *callbacks;
     void *ctx;
     uint64_t ticked_ms;
-    uint64_t resumed_ms; /* The time of the last tick that ran late. */
+    uint64_t alert_ticks; /* The number of consecutive ticks that have sent an ALERT. */
+    uint64_t resumed_ms;  /* The time of the last tick that ran late. */
     struct relay_peer peers[LIMIT_PEERS];
 };
 
@@ -100,14 +107,18 @@ void relay_direct_up(struct relay *r, uint64_t peer);
 void relay_direct_down(struct relay *r, uint64_t peer, bool was_refused);
 /* Reports that a direct link from the peer has opened. */
 void relay_direct_accepted(struct relay *r, uint64_t peer);
+/* Reports that a frame for the application has arrived on the direct link from the peer. */
+void relay_direct_received(struct relay *r, uint64_t peer, uint8_t kind);
 
 /* Sends a frame on the current link to the peer, or drops it. */
 void relay_send(struct relay *r, uint64_t peer, const struct rlog_frame *frame);
 /* Handles the body of a FRAME_RELAY from a direct link. Returns ST_INVALID if it is malformed. */
 enum status
 relay_receive(struct relay *r, uint64_t peer, struct slice body, uint64_t now_ms) MUST_USE;
-/* Sends keepalives, invites silent peers and closes unconfirmed links. */
+/* Sends alerts, invites silent peers and closes unconfirmed links. */
 void relay_tick(struct relay *r, uint64_t now_ms);
+/* Returns true if a thread that is awake anyway should run the next tick now, to save a wakeup. */
+bool relay_may_tick_early(const struct relay *r, uint64_t now_ms);
 
 /* Returns true if the link to or from the peer is relayed. */
 bool relay_is_used(const struct relay *r, uint64_t peer);

@@ -3,11 +3,13 @@
 
 #include "base/log.h"
 #include "cluster/frame.h"
+#include "cluster/keepalive.h"
 #include "cluster/relay.h"
 
 #include <string.h>
 #include <unistd.h>
 
+#define HEARTBEAT 1 /* The kind of a Raft frame. */
 #define NODES     4
 #define SWITCH_MS (RELAY_SILENT_MS + RELAY_TICK_MS)
 
@@ -22,11 +24,14 @@ static struct node {
     struct bytes events;
 } nodes[NODES + 1];
 static uint64_t now_ms;
+static unsigned leader;
+static unsigned relay_frames;
 
 static void
 send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
     struct bytes *input = &nodes[peer].input[(struct node *)ctx - nodes];
+    relay_frames += frame->kind == FRAME_RELAY;
     bytes_put_u8(input, frame->kind);
     bytes_put_block(input, frame->header);
 }
@@ -60,6 +65,8 @@ hello_cb(void *ctx, uint64_t peer, struct slice hello)
 static enum status
 frame_cb(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
 {
+    if (kind == HEARTBEAT)
+        return ST_OK;
     ck_assert(kind == FRAME_USER_FIRST && slice_equal(blob_slice(body), slice_from_text("body")));
     record(ctx, "relayed", peer);
     return ST_OK;
@@ -103,10 +110,23 @@ receive(struct node *n, unsigned peer)
         n->heard_ms[peer] = now_ms;
         if (kind == FRAME_RELAY)
             ck_assert_int_eq(relay_receive(&n->relay, peer, body, now_ms), ST_OK);
-        else
+        else if (kind != FRAME_KEEPALIVE)
+            relay_direct_received(&n->relay, peer, kind);
+        if (kind == FRAME_USER_FIRST)
             record(n, "direct", peer);
     }
     bytes_clear(&n->input[peer]);
+}
+
+static void
+send_idle_traffic(unsigned id)
+{
+    for (unsigned peer = 1; peer <= NODES; peer++) {
+        if (now_ms % 100 == 0 && (id == leader) != (peer == leader))
+            relay_send(&nodes[id].relay, peer, &(struct rlog_frame){.kind = HEARTBEAT});
+        if (now_ms % KEEPALIVE_INTERVAL_MS == 0 && peer != id)
+            send_cb(&nodes[id], peer, &(struct rlog_frame){.kind = FRAME_KEEPALIVE});
+    }
 }
 
 static void
@@ -115,6 +135,8 @@ run(uint64_t ms)
     for (uint64_t end_ms = now_ms + ms; now_ms < end_ms; now_ms++) {
         for (unsigned id = 1; id <= NODES; id++) {
             struct node *n = &nodes[id];
+            if (!n->is_suspended)
+                send_idle_traffic(id);
             if (!n->is_suspended && now_ms % RELAY_TICK_MS == 50 * id)
                 relay_tick(&n->relay, now_ms);
             for (unsigned peer = 1; peer <= NODES; peer++)
@@ -146,6 +168,7 @@ setup(void)
 {
     memset(nodes, 0, sizeof nodes);
     now_ms = 10000;
+    leader = 1;
     log_init(STDERR_FILENO, 0, LOG_ERROR);
     for (unsigned id = 1; id <= NODES; id++)
         start(id);
@@ -200,11 +223,49 @@ START_TEST(a_frame_of_a_replaced_link_is_dropped)
 }
 END_TEST
 
+START_TEST(a_healthy_cluster_exchanges_no_relay_frames)
+{
+    for (leader = 1; leader <= NODES; leader++) {
+        run(5000);
+        relay_frames = 0;
+        run(10000);
+        ck_assert_uint_eq(relay_frames, 0);
+        expect(leader, "");
+    }
+}
+END_TEST
+
+START_TEST(a_link_to_the_leader_or_between_followers_is_relayed)
+{
+    nodes[_i].is_cut[4] = true;
+    run(_i == 1 ? SWITCH_MS : 4000);
+    send_frame(4, (unsigned)_i);
+    expect((unsigned)_i, "close4 relayed4 ");
+}
+END_TEST
+
+START_TEST(a_late_accept_does_not_reorder_frames)
+{
+    nodes[2].is_cut[1] = true;
+    while (!relay_is_used(&nodes[1].relay, 2))
+        run(1);
+    nodes[2].is_cut[3] = true;
+    send_frame(1, 2);
+    relay_direct_up(&nodes[1].relay, 2); /* Node 2 accepted this link before its INVITE. */
+    nodes[2].is_cut[1] = false;
+    send_frame(1, 2);
+    expect(2, "direct1 ");
+    nodes[2].is_cut[3] = false;
+    expect(2, "");
+}
+END_TEST
+
 START_TEST(a_restarted_receiver_needs_a_new_link)
 {
     cut();
     send_frame(1, 2);
     start(2);
+    nodes[2].heard_ms[1] = 0;
     cut();
 }
 END_TEST
@@ -276,6 +337,9 @@ relay_suite(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, only_the_cut_direction_is_relayed);
     tcase_add_test(tcase, a_frame_of_a_replaced_link_is_dropped);
+    tcase_add_test(tcase, a_healthy_cluster_exchanges_no_relay_frames);
+    tcase_add_loop_test(tcase, a_link_to_the_leader_or_between_followers_is_relayed, 1, 3);
+    tcase_add_test(tcase, a_late_accept_does_not_reorder_frames);
     tcase_add_test(tcase, a_restarted_receiver_needs_a_new_link);
     tcase_add_test(tcase, another_member_replaces_a_silent_relay);
     tcase_add_loop_test(tcase, a_relayed_link_ends_with_its_receiver_or_its_relay, 0, 2);
