@@ -297,6 +297,7 @@ handle_frame(struct connection *l, const struct fields *frame)
             return set_failure(l, "the server sent an invalid frame");
         return false;
     }
+    l->has_served |= is_reply;
     /* Only the reply to a publish or an acknowledgement proves that the node is
      * serving, and ends an outage. Capacity changes and logouts do not. Their replies
      * have a "context" member. */
@@ -316,6 +317,7 @@ handle_batch(struct connection *l, struct slice payload)
     if ((is_reply && l->pending == 0) || !l->role->handle_batch_cb(l, &batch))
         return set_failure(l, "the server sent an invalid batch or a temporary failure");
     l->pending -= is_reply;
+    l->has_served |= is_reply;
     if (is_reply)
         end_outage(l);
     l->reply_by_ms = now_monotonic_ms() + l->client->options.answer_timeout_ms;
@@ -370,6 +372,16 @@ schedule_tick(struct connection *l, uint64_t now_ms)
     l->tick_at_ms = now_ms + MAX(1, l->client->options.heartbeat_ms / TICKS_PER_HEARTBEAT);
 }
 
+static bool
+may_leave_early(const struct connection *l)
+{
+    const struct holdfast_options *o = &l->client->options;
+    bool can_reconnect =
+        !l->is_adopted && (o->outage_timeout_ms == 0 || o->outage_timeout_ms >= o->heartbeat_ms);
+    /* In the base protocol, a node that applies back-pressure sends no heartbeats. */
+    return can_reconnect && !l->is_patient && (is_extended(l) || is_control(l));
+}
+
 /* Sends pings and enforces the heartbeat and reply timeouts. It counts the ticks
  * without input instead of measuring the time since the last input. A process
  * that was suspended therefore sends a ping before it declares the connection dead. */
@@ -381,8 +393,7 @@ check_keepalive(struct connection *l)
         l->silent_ticks = l->waiting_ticks = 0;
         schedule_tick(l, now);
     } else if (now >= l->tick_at_ms) {
-        /* In the base protocol, a node that applies back-pressure sends no heartbeats. */
-        l->waiting_ticks += l->pending > 0 && (is_extended(l) || is_control(l));
+        l->waiting_ticks += l->pending > 0 && may_leave_early(l);
         if (++l->silent_ticks == HEARTBEATS * TICKS_PER_HEARTBEAT ||
             l->waiting_ticks > TICKS_PER_HEARTBEAT)
             return set_failure(l, "the node did not respond to pings");
@@ -493,7 +504,9 @@ back_off(struct connection *l, enum status status)
 static void
 use_connection(struct connection *l)
 {
+    l->has_served = false;
     run_socket(l);
+    l->is_patient = !l->has_served && (l->is_patient || l->waiting_ticks > TICKS_PER_HEARTBEAT);
     struct wsclient *ws = l->ws;
     uint16_t close_code = wsclient_close_code(ws);
     l->ws = NULL;

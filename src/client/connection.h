@@ -96,7 +96,11 @@ struct connection {
     uint64_t tick_at_ms;    /* When the next tick of silence is counted. */
     unsigned silent_ticks;  /* The ticks since the last input. */
     unsigned waiting_ticks; /* Those of them at which a request was pending. */
-    uint64_t sent_at_ms;    /* The time at which the last request or ping was queued. */
+    bool has_served;        /* True if the socket has received a reply after its login. */
+    /* True if a socket was left early before it had served. The network may just be slow, so no
+     * socket is left early until one that has served ends. */
+    bool is_patient;
+    uint64_t sent_at_ms; /* The time at which the last request or ping was queued. */
     /* The time at which the current outage was last logged, or 0. */
     uint64_t outage_logged_ms;
     struct holdfast_error reason; /* The last failure. */

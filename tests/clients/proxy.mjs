@@ -66,6 +66,17 @@ function throttle(socket, bytesPerSecond) {
   });
 }
 
+/** Returns a stream that writes the HTTP header to the socket at once, and everything else after a delay. */
+function delayFrames(socket, ms) {
+  let writes = 0;
+  return new Writable({
+    write(data, _, done) {
+      setTimeout(() => socket.write(data), writes++ === 0 ? 0 : ms);
+      done();
+    },
+  });
+}
+
 function kindOf(request) {
   if ("username" in request) return "role" in request ? "login" : "control";
   if ("cmd" in request) return "command";
@@ -87,7 +98,8 @@ class ProxiedConnection {
     Object.assign(this, { proxy, driver, node, nodeId });
     const upload = proxy.uploadRate ? throttle(node, proxy.uploadRate) : node;
     forward(driver, upload, (frame) => !this.isSilent && (!frame.entries || this.#fromDriver(frame)));
-    forward(node, driver, (frame) => !this.isSilent && (!frame.entries || this.#fromNode(frame)));
+    const download = proxy.replyDelayMs ? delayFrames(driver, proxy.replyDelayMs) : driver;
+    forward(node, download, (frame) => !this.isSilent && (!frame.entries || this.#fromNode(frame)));
     for (const [one, other] of [
       [driver, node],
       [node, driver],
@@ -160,6 +172,7 @@ export class Proxy {
   delayed; // If this is set, a connection buffers its requests from the first one of this kind on.
   isDown = false;
   ignoresNext = false; // If this is set, the next connection gets no response.
+  replyDelayMs; // If this is set, new connections receive each frame this much later.
   uploadRate; // If this is set, new connections send this many bytes per second to their node.
   via; // If this is set, all ports lead to this node. A node of another cluster also has that cluster's `ca`.
   onlyHost; // If this is set, the addresses of other hosts refuse connections.

@@ -44,9 +44,9 @@ export class ScenarioRun {
     const text = JSON.stringify(steps)
       .replaceAll("$queue", this.queueName)
       .replaceAll("$inspector", this.shared.inspectorKey);
-    // On a loaded machine the proxy itself can be silent for seconds, so only scenarios with a silent peer use the
-    // default heartbeat.
-    this.#timeouts = /"(silence|ignoreNextAttempt|SIGSTOP)"/.test(text) ? TIMEOUTS : { ...TIMEOUTS, heartbeat: 20 };
+    // On a loaded machine the proxy itself can be silent for seconds, so only the scenarios that test the detection of
+    // silence use the default heartbeat.
+    this.#timeouts = /"(silence|ignoreNextAttempt|slow[A-Z]\w+)"/.test(text) ? TIMEOUTS : { ...TIMEOUTS, heartbeat: 6 };
     let step;
     try {
       for (step of JSON.parse(text)) await this[step[0]](...step.slice(1));
@@ -156,6 +156,10 @@ export class ScenarioRun {
 
   ignoreNextAttempt() {
     this.proxy.ignoresNext = true;
+  }
+
+  slowReplies(seconds) {
+    this.proxy.replyDelayMs = seconds * 1000;
   }
 
   slowUpload(bytesPerSecond) {

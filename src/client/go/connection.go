@@ -135,15 +135,17 @@ type connection struct {
 	beforeWrite func() // lets the user of the connection add the requests that have accumulated since the last write
 	replies     int
 
-	silentTicks  int // the ticks since the last input
-	waitingTicks int // those of them at which a request was pending
+	silentTicks  int  // the ticks since the last input
+	waitingTicks int  // those of them at which a request was pending
+	isPatient    bool // if set, a request does not shorten the timeout
+	wasLeftEarly atomic.Bool
 }
 
 // dial opens a connection. One host name may resolve to several nodes, and rotation selects the address to try first.
 func (r *reconnector) dial(ctx context.Context, url string, rotation int) (*connection, *Error) {
 	// A silent address is left early. The next attempt gets more time, in case the network is just slow.
 	deadline := time.Now().Add(r.Heartbeat)
-	if r.hasDialTimedOut {
+	if r.hasDialTimedOut || r.isPatient {
 		deadline = time.Now().Add(maxIdleIntervals * r.Heartbeat)
 	}
 	dialCtx, cancel := context.WithDeadline(ctx, deadline)
@@ -177,6 +179,7 @@ func (r *reconnector) dial(ctx context.Context, url string, rotation int) (*conn
 	}
 	ws.SetReadLimit(maxFrameBytes)
 	conn := &connection{url: url, ws: ws, socket: socket, lock: r.role, hasOutput: make(chan struct{}, 1)}
+	conn.isPatient = r.isPatient
 	conn.onPush, conn.beforeWrite = func(*frame) {}, func() {}
 	conn.ctx, conn.cancel = context.WithCancelCause(ctx)
 	context.AfterFunc(conn.ctx, func() { _ = ws.CloseNow() })
@@ -331,10 +334,11 @@ func (c *connection) checkHeartbeat() {
 		c.silentTicks, c.waitingTicks = 0, 0
 	}
 	c.silentTicks++
-	if len(c.onReplies) > 0 {
+	if len(c.onReplies) > 0 && !c.isPatient {
 		c.waitingTicks++
 	}
 	if c.silentTicks > maxIdleIntervals*ticksPerHeartbeat || c.waitingTicks > ticksPerHeartbeat {
+		c.wasLeftEarly.Store(c.waitingTicks > ticksPerHeartbeat)
 		c.end(errorf(CodeConnection, "%s: heartbeat timeout", c.url))
 		_ = c.socket.SetReadDeadline(time.Now()) // Closing can block while the send buffer is full.
 	} else if c.waitingTicks == pingAtWaitingTick || c.silentTicks%ticksPerHeartbeat == 0 {

@@ -83,6 +83,7 @@ type reconnector struct {
 	isOutageLogged bool
 
 	hasDialTimedOut bool
+	isPatient       bool
 }
 
 // maintain keeps a logged-in connection for the role, and reconnects with exponential backoff. It returns after a
@@ -160,6 +161,8 @@ func (r *reconnector) serve(ctx context.Context, address string, rotation int) (
 	})
 	r.role.Unlock()
 	err = conn.read()
+	// If a connection is left early before it has served a request, the network may just be slow.
+	r.isPatient = conn.replies <= 1 && (r.isPatient || conn.wasLeftEarly.Load())
 	return conn.replies, err
 }
 

@@ -51,6 +51,7 @@ const rotatingLookup = (rotation) => (host, options, done) =>
 class Connection {
   replies = 0;
   hasOpenTimedOut = false;
+  wasLeftEarly = false;
   onPush = (frame) => {};
   #socket;
   #error;
@@ -60,14 +61,14 @@ class Connection {
   #silentTicks = 0; // the ticks since the last input
   #waitingTicks = 0; // those of them at which a request was pending
 
-  /** Unless mayOpenSlowly is set, opening has the same timeout as a request. */
-  constructor(url, { rotation, mayOpenSlowly }, { tls, heartbeat }, onOpen) {
+  /** Unless mayOpenSlowly is set, opening has the same timeout as a request. isPatient disables that timeout. */
+  constructor(url, { rotation, mayOpenSlowly, isPatient }, { tls, heartbeat }, onOpen) {
     const secure = tls.prepare(url);
     const options = { perMessageDeflate: false, autoSelectFamily: true, lookup: rotatingLookup(rotation) };
     const socket = (this.#socket = new WebSocket(url, { ...options, ...secure.options }));
     socket.on("upgrade", (response) => secure.save((this.#transport = response.socket)));
     const fail = (code, reason) => this.end(new HoldfastError(code, `${url}: ${reason}`));
-    const tick = () => this.#checkSilence(mayOpenSlowly) || fail(Code.CONNECTION, "heartbeat timeout");
+    const tick = () => this.#checkSilence(mayOpenSlowly, isPatient) || fail(Code.CONNECTION, "heartbeat timeout");
     const heartbeatTimer = setInterval(tick, (heartbeat * 1000) / TICKS_PER_HEARTBEAT);
     socket.on("open", () => onOpen(this));
     socket.on("message", (data, isBinary) => this.#receive(data, isBinary));
@@ -117,13 +118,14 @@ class Connection {
   }
 
   /** Counts a tick and sends a ping if one is due. Returns false if the node has been silent for too long. */
-  #checkSilence(mayOpenSlowly) {
+  #checkSilence(mayOpenSlowly, isPatient) {
     if (this.#transport?.bytesRead !== this.#bytesRead) this.#silentTicks = this.#waitingTicks = 0;
     this.#bytesRead = this.#transport?.bytesRead;
     this.#silentTicks++;
-    if (this.#transport ? this.#onReplies.length > 0 : !mayOpenSlowly) this.#waitingTicks++;
+    if (!isPatient && (this.#transport ? this.#onReplies.length > 0 : !mayOpenSlowly)) this.#waitingTicks++;
     if (this.#silentTicks > MAX_SILENT_TICKS || this.#waitingTicks > TICKS_PER_HEARTBEAT) {
       this.hasOpenTimedOut = !this.#transport;
+      this.wasLeftEarly = !this.hasOpenTimedOut && this.#waitingTicks > TICKS_PER_HEARTBEAT;
       return false;
     }
     const isPingDue = this.#waitingTicks === PING_AT_WAITING_TICK || this.#silentTicks % TICKS_PER_HEARTBEAT === 0;
@@ -196,6 +198,7 @@ export class Reconnector {
     const prefix = this.#target?.kind === "topic" ? "topics/" : "";
     const path = this.#target ? prefix + encodeURIComponent(this.#target.name) : "$control";
     let backoff = MIN_BACKOFF_MS;
+    let isPatient = false;
     let attempt = Math.floor(Math.random() * 2 ** 16);
     while (!signal.aborted) {
       this.#outageTimer ??= after(outageTimeout, () => this.stop(this.timeoutError(outageTimeout)));
@@ -204,10 +207,12 @@ export class Reconnector {
       const began = performance.now();
       // A silent address is left early. The next attempt gets more time, in case the network is just slow.
       const mayOpenSlowly = this.#connection?.hasOpenTimedOut;
-      this.#connection = new Connection(url, { rotation, mayOpenSlowly }, this.#config, (open) =>
+      this.#connection = new Connection(url, { rotation, mayOpenSlowly, isPatient }, this.#config, (open) =>
         this.#logIn(open, url),
       );
       const error = (this.lastError = await this.#connection.ended);
+      // If a connection is left early before it has served a request, the network may just be slow.
+      isPatient = this.#connection.replies <= 1 && (isPatient || this.#connection.wasLeftEarly);
       if (this.#isPermanent(error)) this.stop(this.#explain(error));
       this.#role.lost(error);
       if (signal.aborted) break;

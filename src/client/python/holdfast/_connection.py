@@ -103,9 +103,10 @@ def _translate_error(url: str, error: Exception) -> HoldfastError:
 class Connection:
     """A connection that is used once. run() opens it and returns when it has ended."""
 
-    def __init__(self, url: str, path: str, may_open_slowly: bool) -> None:
+    def __init__(self, url: str, path: str, may_open_slowly: bool, is_patient: bool) -> None:
         self.url = url
         self.has_open_timed_out = False
+        self._was_left_early = False
         self.successes = 0  # the number of successful replies
         self.on_push: Callable[[Frame], None] = lambda frame: None
         # This callback adds the requests that have accumulated. It runs before each write and after wake_writer().
@@ -116,6 +117,7 @@ class Connection:
         self._outgoing: deque[str | bytes | None] = deque()  # None is a ping
         self._has_output = asyncio.Event()
         self._may_open_slowly = may_open_slowly  # if False, opening has the same timeout as a request
+        self._is_patient = is_patient  # if True, a request does not shorten the timeout
         self._is_open = False
         self._silent_ticks = 0  # the ticks since the last input
         self._waiting_ticks = 0  # those of them at which a request was pending
@@ -165,12 +167,17 @@ class Connection:
             reader.cancel()
             await asyncio.wait([reader])
 
+    def needs_patient_successor(self) -> bool:
+        """If a connection is left early before it has served a request, the network may just be slow."""
+        return self.successes <= 1 and (self._is_patient or self._was_left_early)
+
     def _check_silence(self) -> None:
         self._silent_ticks += 1
-        if self._on_replies or not (self._is_open or self._may_open_slowly):
+        if not self._is_patient and (self._on_replies or not (self._is_open or self._may_open_slowly)):
             self._waiting_ticks += 1
         if self._silent_ticks > MAX_SILENT_TICKS or self._waiting_ticks > TICKS_PER_HEARTBEAT:
             self.has_open_timed_out = not self._is_open
+            self._was_left_early = self._is_open and self._waiting_ticks > TICKS_PER_HEARTBEAT
             self.end(HoldfastError(Code.CONNECTION, f"{self.url}: heartbeat timeout"))
         elif self._is_open and (
             self._waiting_ticks == PING_AT_WAITING_TICK or self._silent_ticks % TICKS_PER_HEARTBEAT == 0

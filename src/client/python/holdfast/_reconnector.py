@@ -128,7 +128,8 @@ class Reconnector:
             began = self._loop.time()
             # A silent address is left early. The next attempt gets more time, in case the network is just slow.
             may_open_slowly = bool(self._connection and self._connection.has_open_timed_out)
-            connection = self._connection = Connection(options.urls[index], path, may_open_slowly)
+            is_patient = bool(self._connection and self._connection.needs_patient_successor())
+            connection = self._connection = Connection(options.urls[index], path, may_open_slowly, is_patient)
             error = self._explain(
                 await connection.run(self._cluster.tls, options.heartbeat, rounds + index, self._log_in)
             )
