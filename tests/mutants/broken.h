@@ -51,6 +51,7 @@ enum broken {
     BROKEN_TRIM,
     BROKEN_TRIM_MAJORITY,
     BROKEN_KEEP_COPY,
+    BROKEN_KEEP_UNAPPLIED,
     BROKEN_KEEP_UNCOMMITTED,
     /* One node's applied hash is wrong, and the nodes must detect that themselves. */
     BROKEN_CHAIN,

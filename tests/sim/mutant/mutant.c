@@ -417,6 +417,12 @@ static const struct mutant mutants[] = {
      .what = "a snapshot is installed without waiting for the backlog segments",
      .broken = BROKEN_KEEP_COPY,
      .plan = "3000 kill f1 2000, 6000 kill f2 2000"},
+    /* The term must change while the node is down. Otherwise it learns from the leader that its
+     * log is committed (rule HEARD_COMMIT), and needs no search. */
+    {.name = "unapplied-page-out",
+     .what = "a snapshot replaces PAGE_OUT entries that the node has not applied",
+     .broken = BROKEN_KEEP_UNAPPLIED,
+     .plan = "3000 kill leader 2000, 6000 kill leader 2000"},
     {.name = "unproven-commit",
      .what = "a node applies its entire log before it installs a snapshot",
      .broken = BROKEN_KEEP_UNCOMMITTED,
