@@ -319,6 +319,40 @@ START_TEST(the_last_copy_of_a_message_is_recovered_from_the_replaced_log)
 }
 END_TEST
 
+/* Each follower misses a different append, and installs a snapshot without fetching anything. The
+ * leader, which alone has acknowledged both appends, never returns. */
+START_TEST(two_nodes_that_lag_in_turn_survive_the_loss_of_the_third)
+{
+    struct worker *first = lagging;
+    struct worker *second = other;
+    first->may_be_corrupt = second->may_be_corrupt = true;
+    first->node->has_failed = second->is_stuck = true;
+    change(1, BODY_BYTES);
+    outrun_the_log();
+    leader->is_stuck = true;
+    worker_restart(first);
+    await_install(3000);
+    second->node->has_failed = true;
+    lagging = second;
+    other = first;
+    change(1, BODY_BYTES);
+    outrun_the_log();
+    leader->node->has_failed = true;
+    leader->node->is_serving = second->is_stuck = false;
+    worker_restart(second);
+    ck_assert_uint_eq(file_of(second, 1)->size, 0);
+    ck_assert_ptr_nonnull(memfiles_difference(&first->files, replica_state(first->node->replica)));
+    await_install(5000);
+    memfiles_power_cut(&second->files, 1);
+    worker_restart(second);
+    three_run(&t, 15000);
+    const struct state *state = replica_state(three_leader(&t)->replica);
+    ck_assert_uint_gt(file_of(second, 1)->size, 2 * BODY_BYTES);
+    ck_assert_pstr_eq(memfiles_difference(&first->files, state), NULL);
+    ck_assert_pstr_eq(memfiles_difference(&second->files, state), NULL);
+}
+END_TEST
+
 /* A leader stores an append that no follower receives. The loop index is its segment, which the
  * snapshot lists without that append (1) or does not list (2). */
 START_TEST(an_append_that_the_snapshot_does_not_list_is_not_applied)
@@ -520,6 +554,7 @@ catch_up_suite(void)
     tcase_add_test(tc, a_restarted_leader_need_not_supply_the_segments_of_its_snapshot);
     tcase_add_test(tc, a_node_that_stays_down_does_not_delay_deletions);
     tcase_add_loop_test(tc, the_last_copy_of_a_message_is_recovered_from_the_replaced_log, 0, 3);
+    tcase_add_test(tc, two_nodes_that_lag_in_turn_survive_the_loss_of_the_third);
     tcase_add_loop_test(tc, an_append_that_the_snapshot_does_not_list_is_not_applied, 1, 3);
     tcase_add_test(tc, a_disk_that_rejects_the_appends_is_awaited_for_the_grace_period);
     tcase_add_test(tc, an_empty_node_installs_at_once_and_keeps_its_files);
