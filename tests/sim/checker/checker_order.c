@@ -138,7 +138,8 @@ check_fair(const struct message *m, uint64_t now_ms)
 }
 
 /* Retention and the time to live start when the message is accepted, or at most a second
- * after its last redrive. */
+ * after its last redrive. If a full history has dropped that event, the first event after the gap
+ * bounds its time. */
 static void
 check_retention(const struct message *m, uint64_t now_ms)
 {
@@ -152,7 +153,8 @@ check_retention(const struct message *m, uint64_t now_ms)
         keep_ms = m->fields.ttl_ms;
     uint64_t since_ms = m->fields.received_ms;
     for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++)
-        if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN)
+        if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN ||
+            (i == MSG_HISTORY_FIRST && m->history->dropped > 0 && m->delivery.renewed_secs > 0))
             since_ms = m->history->events[i].at_ms + 1000;
     if (keep_ms != 0 && now_ms > since_ms + keep_ms)
         sim_violation(world, "not-late: a message is delivered %llu ms after its retention ended",
