@@ -97,6 +97,10 @@ struct rlog_callbacks {
      * the caller calls rlog_install_held() (rule KEEP_COPY in docs/internals/raft.md).
      * The callback may call rlog_get_status(). It may be NULL. */
     bool (*hold_cb)(void *ctx, uint64_t index);
+    /* Reports that this leader is about to transfer its leadership to `target` because it cannot
+     * commit (rule STALLED in docs/internals/raft.md). The callback must not call the log. It may
+     * be NULL. */
+    void (*stalled_cb)(void *ctx, uint64_t target);
     /* Reports a fatal error, after which the caller must stop the node. ST_CONFLICT
      * means that locally committed entries contradict the leader's log. ST_CORRUPT
      * means that stored data is corrupt. All other disk errors are also fatal. */

@@ -272,6 +272,8 @@ rlog_tick_stall(struct rlog *r)
     if (!has_silent || r->now_ms < r->stall_since_ms + r->options.election_ms + STALL_MS ||
         (!is_own_disk && r->now_ms < r->stall_retry_ms))
         return;
+    if (r->callbacks.stalled_cb != NULL && rlog_can_transfer(r, target) == ST_OK)
+        r->callbacks.stalled_cb(r->callbacks.ctx, target);
     if (rlog_transfer(r, target, r->now_ms) != ST_OK)
         return;
     r->stall_since_ms = r->now_ms;

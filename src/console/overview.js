@@ -69,6 +69,7 @@ const LEADER_REASONS = {
   disk_slow: (old) => `because the disk of ${old} was slow`,
   disk_full: (old) => `because the disk of ${old} was full`,
   segments_missing: (old) => `because ${old} lacked backlog files`,
+  stalled: (old) => `because ${old} could not commit`,
 };
 
 function leaderChangeItem({ at_ms: at, details: { node, previous, reason } }) {

@@ -18,16 +18,28 @@
 #define MOVE_RETRY_MS     5000
 
 static void
-move(struct replica *r, uint64_t target, enum leader_reason reason)
+log_transfer(struct replica *r, uint64_t target, enum leader_reason reason)
 {
     char fields[96];
-    r->move_at_ms = r->now_ms + MOVE_RETRY_MS;
-    if (replica_transfer_for(r, reason, target, r->now_ms) != ST_OK)
-        return;
     (void)snprintf(fields, sizeof fields, "term=%llu to=%llu reason=%s",
                    (unsigned long long)r->term, (unsigned long long)target,
                    leader_reason_name(reason));
     r->callbacks.event_cb(r->callbacks.ctx, "leader.transfer", fields);
+}
+
+static void
+move(struct replica *r, uint64_t target, enum leader_reason reason)
+{
+    r->move_at_ms = r->now_ms + MOVE_RETRY_MS;
+    if (replica_transfer_for(r, reason, target, r->now_ms) == ST_OK)
+        log_transfer(r, target, reason);
+}
+
+void
+replica_stalled_cb(void *ctx, uint64_t target)
+{
+    leader_change_announce(ctx, LEADER_STALLED);
+    log_transfer(ctx, target, LEADER_STALLED);
 }
 
 /* Checks the result of a snapshot that has stopped running. It either became the newest

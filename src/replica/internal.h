@@ -184,6 +184,9 @@ enum status serving_receive(
  * Call it in each iteration. */
 void replica_watch_disk(struct replica *r);
 
+/* Announces and logs the transfer of a leader that cannot commit, as rlog_callbacks.stalled_cb. */
+void replica_stalled_cb(void *ctx, uint64_t target);
+
 /* Tells the broker the free disk space, a few times a second and when this node has become the
  * leader. Call it in each iteration before broker_tick(). */
 void replica_watch_space(struct replica *r);

@@ -19,6 +19,7 @@ leader_reason_name(enum leader_reason reason)
         [LEADER_DISK_SLOW] = "disk_slow",
         [LEADER_DISK_FULL] = "disk_full",
         [LEADER_SEGMENTS_MISSING] = "segments_missing",
+        [LEADER_STALLED] = "stalled",
     };
     return names[reason];
 }
@@ -35,6 +36,16 @@ leader_change_announce(struct replica *r, enum leader_reason reason)
     r->leader_change.announced_term = r->term;
     for (uint32_t i = 0; i < r->time.count; i++)
         r->callbacks.send_cb(r->callbacks.ctx, r->time.peers[i].id, &frame);
+}
+
+void
+leader_change_watch(struct replica *r)
+{
+    const struct leader_change *c = &r->leader_change;
+    if (c->announced_term == r->term && c->announced != LEADER_NO_REASON &&
+        r->role == RLOG_LEADER && !replica_is_transferring(r) &&
+        rlog_can_transfer(r->rlog, 0) != ST_AGAIN)
+        leader_change_announce(r, LEADER_NO_REASON);
 }
 
 enum status

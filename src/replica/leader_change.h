@@ -30,6 +30,7 @@ enum leader_reason {
     LEADER_DISK_SLOW,
     LEADER_DISK_FULL,
     LEADER_SEGMENTS_MISSING,
+    LEADER_STALLED,
     LEADER_REASONS
 };
 
@@ -46,6 +47,9 @@ const char *leader_reason_name(enum leader_reason reason);
 
 /* Tells the peers why this leader is transferring its leadership. */
 void leader_change_announce(struct replica *r, enum leader_reason reason);
+
+/* Withdraws the announced reason if the transfer has failed. Call it in each iteration. */
+void leader_change_watch(struct replica *r);
 
 /* Processes the body of a LEADER_CHANGE_FRAME. Returns ST_INVALID if it is malformed. */
 enum status leader_change_receive(struct replica *r, struct slice body) MUST_USE;

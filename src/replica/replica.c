@@ -259,6 +259,7 @@ replica_open(const struct replica_options *options,
         .restore_cb = replica_restore_cb,
         .incoming_cb = catch_up_incoming_cb,
         .hold_cb = catch_up_hold_cb,
+        .stalled_cb = replica_stalled_cb,
         .fatal_cb = fatal_cb,
         .ctx = r,
     };
@@ -466,12 +467,10 @@ replica_end_iteration(struct replica *r, uint64_t now_ms)
         /* The broker has a finite number of batches per iteration, which bounds this
          * loop. */
         ;
-    if (r->phase == PHASE_LEADING && replica_is_transferring(r)) {
+    if (r->phase == PHASE_LEADING && replica_is_transferring(r))
         transfer_advance(&r->transfer, r->rlog, r->broker,
                          !r->has_waiting && broker_is_settled(r->broker), now_ms);
-        if (r->phase == PHASE_LEADING && !replica_is_transferring(r))
-            leader_change_announce(r, LEADER_NO_REASON);
-    }
+    leader_change_watch(r);
     try_epoch(r);
     replica_continue_restoring(r);
     work_start(r->broker, WORK_SNAPSHOT, "snapshot");

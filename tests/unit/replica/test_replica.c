@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "broker/admin/audit.h"
 #include "queue/events.h"
 #include "raft/members.h"
 #include "raft/wire.h"
@@ -518,6 +519,33 @@ START_TEST(a_new_leader_reports_the_reason_for_the_change)
 }
 END_TEST
 
+/* With loop index 1, the transfer fails, and the leader later falls silent. */
+START_TEST(a_stalled_leader_announces_its_reason)
+{
+    struct three t;
+    three_start(&t);
+    t.only_candidate = 1;
+    (void)three_leader(&t);
+    three_run(&t, 200);
+    t.only_candidate = 2;
+    t.drops_timeout_now = _i == 1;
+    t.nodes[0].is_disk_stopped = true;
+    t.nodes[2].has_failed = true;
+    /* Any entry will do. */
+    broker_notify_leader(replica_broker(t.nodes[0].replica), 1, 1, "none");
+    three_run(&t, 2500);
+    t.nodes[0].is_disk_stopped = false;
+    t.nodes[2].has_failed = false;
+    if (_i == 1) {
+        three_run(&t, 2000);
+        t.nodes[0].has_failed = true;
+        t.nodes[0].is_serving = false;
+    }
+    expect_leader_change(&t, 1, 2, _i == 1 ? "silent" : "stalled");
+    three_end(&t);
+}
+END_TEST
+
 Suite *
 replica_suite(void)
 {
@@ -541,6 +569,7 @@ replica_suite(void)
     tcase_add_loop_test(t, a_cut_off_leader_is_fenced_first_and_replaced_within_250_ms, 0, 4);
     tcase_add_test(t, durability_0_messages_move_with_a_leadership_transfer);
     tcase_add_loop_test(t, a_new_leader_reports_the_reason_for_the_change, 0, 2);
+    tcase_add_loop_test(t, a_stalled_leader_announces_its_reason, 0, 2);
     tcase_add_test(t, followers_drop_the_messages_of_a_failed_transfer);
     tcase_add_loop_test(t, transferred_messages_are_not_recovered_from_disk, 0, 2);
     tcase_add_test(t, a_transfer_logs_the_number_of_dropped_messages);

@@ -151,7 +151,8 @@ three_deliver(struct three *t)
         if (!to->has_failed && !t->nodes[s->from - 1].has_failed) {
             ck_assert_int_eq(replica_receive(to->replica, s->from, s->kind, s->body, t->now_ms),
                              ST_OK);
-            memdisk_deliver(&to->disk, replica_rlog(to->replica), t->now_ms);
+            if (!to->is_disk_stopped)
+                memdisk_deliver(&to->disk, replica_rlog(to->replica), t->now_ms);
         }
         blob_put(s->body);
         mem_free(s);
@@ -169,7 +170,8 @@ three_run(struct three *t, uint64_t ms)
                 continue;
             replica_tick(n->replica, t->now_ms, three_node_wall(n));
             replica_end_iteration(n->replica, t->now_ms);
-            memdisk_deliver(&n->disk, replica_rlog(n->replica), t->now_ms);
+            if (!n->is_disk_stopped)
+                memdisk_deliver(&n->disk, replica_rlog(n->replica), t->now_ms);
             replica_take_rpcs(n->replica, t->now_ms, &out);
             ck_assert_ptr_null(out.first); /* No client is connected. */
         }

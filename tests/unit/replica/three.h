@@ -22,6 +22,7 @@ struct three_node {
     struct store_worker stores[STORE_KINDS];
     int64_t skew_ms; /* The node's wall clock minus the true time. */
     bool is_serving;
+    bool is_disk_stopped; /* If set, disk operations do not complete. */
     /* If set, a fatal error stops the node instead of failing the test. */
     bool may_fail;
     /* True after a fatal error. The node no longer runs, sends or receives. */
