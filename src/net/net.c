@@ -247,6 +247,12 @@ net_report_alive(struct net *n)
 }
 
 void
+net_set_watchdog_delay(struct net *n, uint64_t extra_ms)
+{
+    atomic_store(&n->shared.watchdog_delay_ms, extra_ms);
+}
+
+void
 net_check_access(struct net *n)
 {
     const struct worker_control access = {.kind = CONTROL_ACCESS};

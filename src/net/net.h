@@ -107,6 +107,8 @@ void net_set_serving(struct net *n, bool is_serving);
 /* Reports that the core thread is running. After the first call, call it at least once per second.
  * Otherwise all clients are disconnected and refused until the next call (net/watchdog.h). */
 void net_report_alive(struct net *n);
+/* Keeps the clients of a blocked core thread for extra_ms longer, or indefinitely for UINT64_MAX. */
+void net_set_watchdog_delay(struct net *n, uint64_t extra_ms);
 /* Makes every connection check its credential again (protocol.check_access()). Call it
  * after the access keys have changed. */
 void net_check_access(struct net *n);

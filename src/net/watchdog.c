@@ -34,14 +34,17 @@ on_check(struct timer *timer)
     struct worker *w = CONTAINER_OF(timer, struct worker, watchdog_timer);
     uint64_t now_ms = worker_now_ms(w);
     uint64_t due_ms = atomic_load(&w->shared->core_alive_ms) + WATCHDOG_OVERDUE_MS;
+    uint64_t extra_checks = atomic_load(&w->shared->watchdog_delay_ms) / WATCHDOG_CHECK_MS;
     timers_set(&w->timers, timer, now_ms < due_ms ? due_ms : now_ms + WATCHDOG_CHECK_MS);
     if (now_ms < due_ms) {
-        if (w->missed_checks >= WATCHDOG_CHECKS) {
+        if (w->is_core_blocked) {
             acceptor_resume(w->acceptor);
             log_event(LOG_INFO, "loop.unblocked", "");
         }
         w->missed_checks = 0;
-    } else if (++w->missed_checks == WATCHDOG_CHECKS) {
+        w->is_core_blocked = false;
+    } else if (++w->missed_checks >= WATCHDOG_CHECKS + extra_checks && !w->is_core_blocked) {
+        w->is_core_blocked = true;
         on_blocked(w);
     }
 }

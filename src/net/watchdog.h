@@ -8,7 +8,8 @@
 /* The core thread is overdue after this time without an iteration. It runs at least once per second. */
 #define WATCHDOG_OVERDUE_MS 1500
 #define WATCHDOG_CHECK_MS   250
-/* It counts as blocked if it is overdue in this many consecutive checks, which is after 2.75 s. */
+/* It counts as blocked if it is overdue in this many consecutive checks, which is after 2.75 s.
+ * net_set_watchdog_delay() adds further checks. */
 #define WATCHDOG_CHECKS     6
 
 /* Starts the checks on the thread that accepts connections. */

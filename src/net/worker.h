@@ -49,6 +49,7 @@ struct net_shared {
     uint64_t pending_request_max;
     _Atomic bool has_memory_pressure;
     _Atomic uint64_t core_alive_ms; /* The time of the last net_report_alive(), or 0. */
+    _Atomic uint64_t watchdog_delay_ms;
     struct log_relay *log_relay;
     struct worker *workers;
     unsigned worker_count;
@@ -109,6 +110,7 @@ struct worker {
     struct timer drain_timer;
     struct timer watchdog_timer;
     uint64_t missed_checks; /* The watchdog's consecutive checks of an overdue core thread. */
+    bool is_core_blocked;
 
     uint8_t *buffer;      /* The shared input buffer of WORKER_BUFFER_BYTES. */
     struct bytes spare;   /* An unused output buffer, retained for reuse. */

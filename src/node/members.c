@@ -2,6 +2,7 @@
  * committed. Until the log has a member list, initial-cluster applies. */
 #include "node/members.h"
 
+#include "base/minmax.h"
 #include "cluster/frame.h"
 #include "queue/record/format_version.h"
 #include "raft/bootstrap.h"
@@ -11,7 +12,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define CHECK_INTERVAL_MS 200
+#define CHECK_INTERVAL_MS    200
+/* The watchdog's own time suits election timeouts up to this one. */
+#define WATCHDOG_ELECTION_MS 1000
 
 void
 node_members(const struct node *n, struct rlog_members *ret_members)
@@ -151,6 +154,18 @@ node_common_format_version(const struct node *n)
     return common;
 }
 
+/* Disconnecting the clients of a blocked node helps them only if the other nodes can take over.
+ * Otherwise they would lose their temporary queues and pending requests for nothing. */
+static uint64_t
+watchdog_delay_ms(const struct node *n)
+{
+    struct rlog_members members;
+    node_members(n, &members);
+    if (!rlog_members_can_spare(&members, n->config->node_id))
+        return UINT64_MAX;
+    return excess_u64(n->config->election_ms, WATCHDOG_ELECTION_MS);
+}
+
 void
 node_watch_members(struct node *n, uint64_t now_ms)
 {
@@ -169,6 +184,7 @@ node_watch_members(struct node *n, uint64_t now_ms)
         cluster_set_members(n->cluster, &members);
     }
     watch_removal(n);
+    net_set_watchdog_delay(n->net, watchdog_delay_ms(n));
 }
 
 const char *

@@ -87,6 +87,26 @@ async function frozenFollower() {
   return "served until the next term, and then disconnected";
 }
 
+/** Blocks the leader's core thread for 5 s, in a cluster whose other nodes cannot take over in that time. */
+async function keepsClients(nodes, set) {
+  const log = join(disk, `kept${nodes}-{id}`);
+  cluster = await Cluster.up({ nodes, set: { "election-timeout-ms": 1000, "log-file": log, ...set } });
+  const node = (await cluster.waitLeader()) - 1;
+  const client = await cluster.publisher({ node });
+  let published;
+  try {
+    execFileSync("fsfreeze", ["-f", disk]);
+    process.kill(cluster.pids()[node], "SIGHUP"); // The core thread logs the reload.
+    await sleep(1000);
+    published = publish(client);
+    assert.ok(await Promise.race([published, sleep(4000).then(() => true)]), "the core thread was not blocked");
+  } finally {
+    execFileSync("fsfreeze", ["-u", disk]);
+  }
+  await published;
+  return "still connected";
+}
+
 async function leadershipMoves() {
   await until(() => /event=leader\.transfer .*reason=disk_slow/.test(logOf(2)));
   const leader = await cluster.waitLeader(2);
@@ -121,6 +141,9 @@ const scenarios = {
   frozen: () => frozen("plain"),
   "frozen-log": () => frozen("logged", { "log-file": join(work, "disk{id}", "log"), "log-level": "debug" }),
   "frozen-follower": frozenFollower,
+  "frozen-single": () => keepsClients(1),
+  "frozen-pair": () => keepsClients(2),
+  "frozen-patient": () => keepsClients(3, { "election-timeout-ms": 10000 }),
   async paused() {
     await up();
     const client = await cluster.publisher({ node: 1 });
