@@ -9,7 +9,7 @@
  * A PAGE_OUT entry for messages of durability 1 commits without an fsync. A snapshot that covers it
  * also waits for the commit of a later entry that needs one, which the leader adds if necessary.
  * Otherwise a lagging node could install that snapshot while a machine crash leaves only a minority
- * with the append (rule TRIM in docs/internals/raft.md).
+ * with the append (rule TRIM_MAJORITY in docs/internals/raft.md).
  *
  * The module is inactive until a backlog segment or file exists. Private to src/replica.
  * Core thread only. */

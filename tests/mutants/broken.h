@@ -51,8 +51,6 @@ enum broken {
     BROKEN_TRIM,
     BROKEN_TRIM_MAJORITY,
     BROKEN_KEEP_COPY,
-    BROKEN_KEEP_UNAPPLIED,
-    BROKEN_KEEP_UNCOMMITTED,
     /* One node's applied hash is wrong, and the nodes must detect that themselves. */
     BROKEN_CHAIN,
 
@@ -154,6 +152,8 @@ enum broken {
     BROKEN_REWIND_LAG,
 
     BROKEN_BACKLOG_SYNC, /* The paging mutants, which tests/sim/mutant/mutant.c describes. */
+    BROKEN_KEEP_UNAPPLIED,
+    BROKEN_KEEP_UNCOMMITTED,
     BROKEN_REMOVAL,
     BROKEN_REOPEN,
     BROKEN_EVICT,

@@ -114,6 +114,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=message_lacks_dead_space,--wrap=retry_message,--wrap=requeue_released,--wrap=content_dedup_set_id \
 	-Wl,--wrap=stats_block_new \
 	-Wl,--wrap=rlog_submit,--wrap=replica_receive \
+	-Wl,--wrap=rlog_read_unapplied -Wl,--wrap=rlog_commit_held \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
 	-Wl,--wrap=memory_admit,--wrap=memory_available \
 	-Wl,--wrap=work_init,--wrap=work_start,--wrap=work_stop,--wrap=work_may_start,--wrap=work_may_continue \

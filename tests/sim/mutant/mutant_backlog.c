@@ -15,6 +15,8 @@ WRAPPED(pager_read_ahead);
 WRAPPED(segment_store_new);
 WRAPPED(archive_evict);
 WRAPPED(storage_is_synced);
+WRAPPED(rlog_read_unapplied);
+WRAPPED(rlog_commit_held);
 
 bool
 __wrap_backlog_precedes(const struct backlog_segment *g, const struct message *m)
@@ -101,4 +103,21 @@ __wrap_storage_is_synced(const struct storage *s)
         !rlog_is_holding(CONTAINER_OF(s, const struct replica, stores[STORE_BACKLOG])->rlog))
         return true;
     return __real_storage_is_synced(s);
+}
+
+bool
+__wrap_rlog_read_unapplied(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry)
+{
+    *ret_entry = (struct rlog_entry){.type = RLOG_BARRIER};
+    return mutant_breaks(BROKEN_KEEP_UNAPPLIED) || __real_rlog_read_unapplied(r, index, ret_entry);
+}
+
+void
+__wrap_rlog_commit_held(struct rlog *r, uint64_t index, uint64_t now_ms)
+{
+    struct rlog_status log;
+    rlog_get_status(r, &log);
+    if (mutant_breaks(BROKEN_KEEP_UNCOMMITTED))
+        index = log.last_index;
+    __real_rlog_commit_held(r, index, now_ms);
 }
