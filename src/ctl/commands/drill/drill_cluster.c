@@ -12,6 +12,7 @@
 #include "ctl/transport/logins.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <string.h>
@@ -266,7 +267,7 @@ start_cleaner(struct drill_cluster *c)
 {
     int fds[2];
     char byte;
-    if (pipe(fds) != 0)
+    if (pipe2(fds, O_CLOEXEC) != 0)
         return false;
     pid_t pid = fork();
     if (pid == 0) {
