@@ -2,8 +2,8 @@
  * a new context. */
 #include "cluster/tls.h"
 
-#include "base/cert.h"
 #include "base/mem.h"
+#include "base/tls/cert.h"
 
 #include <openssl/err.h>
 #include <openssl/x509v3.h>

@@ -20,7 +20,7 @@
 #define HF_CLUSTER_TLS_H
 
 #include "base/bytes.h"
-#include "base/tls_pace.h"
+#include "base/tls/tls_pace.h"
 
 #include <openssl/ssl.h>
 
@@ -52,7 +52,7 @@ enum status cluster_tls_reload(struct cluster_tls *t, char reason[TLS_REASON_MAX
 int64_t cluster_tls_expires_s(const struct cluster_tls *t);
 
 /* Creates a TLS session on fd, which is borrowed. `pace` limits the rate of the peer's
- * handshake and other non-data records (base/tls_pace.h). The caller frees the session
+ * handshake and other non-data records (base/tls/tls_pace.h). The caller frees the session
  * with SSL_free(). Returns ST_NOMEM on failure. */
 enum status cluster_tls_session(const struct cluster_tls *t,
                                 int fd,

@@ -4,7 +4,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/assert_hook.c src/base/assert_hook.h \
 	src/base/blob.c src/base/blob.h \
 	src/base/bytes.c src/base/bytes.h \
-	src/base/cert.c src/base/cert.h \
+	src/base/tls/cert.c src/base/tls/cert.h \
 	src/base/crc32c.c src/base/crc32c.h \
 	src/base/exit_code.h \
 	src/base/fingerprint.c src/base/fingerprint.h \
@@ -21,7 +21,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/now.c src/base/now.h \
 	src/base/reserved_name.h \
 	src/base/status.c src/base/status.h \
-	src/base/tls_pace.c src/base/tls_pace.h \
+	src/base/tls/tls_pace.c src/base/tls/tls_pace.h \
 	src/base/uuid.c src/base/uuid.h \
 	src/base/version.c src/base/version.h \
 	src/base/container/heap.c src/base/container/heap.h \

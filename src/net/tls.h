@@ -6,7 +6,7 @@
 #define HF_NET_TLS_H
 
 #include "base/bytes.h"
-#include "base/tls_pace.h"
+#include "base/tls/tls_pace.h"
 #include "net/tickets.h"
 
 #include <openssl/ssl.h>
@@ -58,7 +58,7 @@ enum status tls_check(const char *cert_file,
                       struct tls_fault *ret_fault) MUST_USE;
 /* Creates the server side of a TLS connection on fd, which the caller still owns.
  * `pace` is the rate limiter for the client's TLS records that carry no application
- * data (base/tls_pace.h). The listener must live as long as the connection. Returns NULL
+ * data (base/tls/tls_pace.h). The listener must live as long as the connection. Returns NULL
  * if memory runs out. May be called on any thread. */
 SSL *tls_accept(struct tls *t, int fd, struct tls_pace *pace, const struct net_listener *listener);
 /* Erases and frees the ephemeral keys of a completed handshake, which OpenSSL would retain

@@ -2,9 +2,9 @@
  * holdfastd(8) lists the files. */
 #include "server/dev_internal.h"
 
-#include "base/cert.h"
 #include "base/file.h"
 #include "base/mem.h"
+#include "base/tls/cert.h"
 #include "net/socket.h"
 #include "raft/offline/init.h"
 

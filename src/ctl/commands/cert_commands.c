@@ -1,10 +1,10 @@
 /* Implements cert ca, cert node, cert server and cert show. Private keys are readable
  * only by their owner, and existing files are replaced only with --yes. */
-#include "base/cert.h"
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/text/quantity.h"
 #include "base/text/text.h"
+#include "base/tls/cert.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/cert_show.h"
 #include "ctl/commands/commands.h"

@@ -1,7 +1,7 @@
 /* Describes certificates as text and JSON in a single pass. */
 #include "ctl/commands/cert_show.h"
 
-#include "base/cert.h"
+#include "base/tls/cert.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>

@@ -2,12 +2,12 @@
  * of steps, and the node performs one step per request (src/admin/commands/members.c).
  * This file repeats the request until the change is done. Running an interrupted
  * command again resumes the change. */
-#include "base/cert.h"
 #include "base/file.h"
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/now.h"
 #include "base/text/text.h"
+#include "base/tls/cert.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/progress.h"

@@ -2,10 +2,10 @@
  * This file works in memory and prints nothing. */
 #include "ctl/commands/setup_bundle.h"
 
-#include "base/cert.h"
 #include "base/json/json.h"
 #include "base/text/quantity.h"
 #include "base/text/text.h"
+#include "base/tls/cert.h"
 #include "command/table.h"
 #include "ctl/cli/answer.h"
 

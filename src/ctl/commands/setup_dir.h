@@ -7,7 +7,7 @@
 #ifndef HF_CTL_COMMANDS_SETUP_DIR_H
 #define HF_CTL_COMMANDS_SETUP_DIR_H
 
-#include "base/cert.h"
+#include "base/tls/cert.h"
 #include "ctl/commands/setup_system.h"
 #include "ctl/transport/context.h"
 

@@ -5,7 +5,7 @@
 #include "suites.h"
 
 #include "base/limits.h"
-#include "base/tls_pace.h"
+#include "base/tls/tls_pace.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Validates a certificate request, and then creates and signs the certificate in
  * memory. */
-#include "base/cert.h"
+#include "base/tls/cert.h"
 
 #include "base/file.h"
 #include "base/mem.h"

@@ -4,7 +4,7 @@
  * record. For an encrypted TLS 1.3 record, whose header always indicates application
  * data, it also passes the inner type. The callback cannot reject a record. It sets
  * SSL_RECEIVED_SHUTDOWN instead, which stops OpenSSL from reading further records. */
-#include "base/tls_pace.h"
+#include "base/tls/tls_pace.h"
 
 #include "base/now.h"
 
