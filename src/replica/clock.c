@@ -121,11 +121,24 @@ cluster_clock_put(const struct cluster_clock *t,
     put_u64(out + 32, t->lag_ms);
 }
 
+/* Returns the cluster time of a frame, corrected for a short network delay. The frame counts as
+ * delayed if both this node's cluster time and its wall clock are later. The result can fall behind
+ * this node's cluster time by 1 ms per second, so that clock drift does not accumulate. */
+static uint64_t
+undo_delay(const struct cluster_clock *t, uint64_t time_ms, uint64_t now_ms)
+{
+    uint64_t drift_ms = elapsed_ms(t->time.at_ms / 1000, now_ms / 1000);
+    uint64_t own_ms = min_u64(excess_u64(cluster_clock_time_ms(t, now_ms), drift_ms),
+                              extrapolate(t->wall, now_ms));
+    return own_ms > time_ms && own_ms - time_ms <= CLUSTER_CLOCK_AHEAD_MS ? own_ms : time_ms;
+}
+
 /* Returns false if this node ignores the time, because its own is more authoritative. */
 static bool
 adopt_time(
     struct cluster_clock *t, uint64_t term, uint64_t time_ms, bool is_from_leader, uint64_t now_ms)
 {
+    time_ms = undo_delay(t, time_ms, now_ms);
     if (t->time.ms == 0 || term > t->term) {
         cluster_clock_follow(t);
         t->term = term;

@@ -292,6 +292,20 @@ START_TEST(a_fast_clock_at_the_start_leaves_no_lag)
 }
 END_TEST
 
+/* With loop index 1, the delayed frame comes from a new leader. */
+START_TEST(a_delayed_frame_does_not_set_a_follower_back)
+{
+    start(3);
+    receive(2, T + now_ms, T + now_ms, 1, true);
+    /* A difference that lasts is drift, which the follower corrects by 1 ms per second. */
+    for (int secs = 1; secs <= 110; secs++) {
+        run(1000, CORRECT);
+        receive(2, T + now_ms - 100, T + now_ms - 100, 1 + (uint64_t)_i, true);
+        ck_assert_int_eq(error_ms(), secs < 100 ? -secs : -100);
+    }
+}
+END_TEST
+
 Suite *
 cluster_clock_suite(void)
 {
@@ -310,6 +324,7 @@ cluster_clock_suite(void)
     tcase_add_test(tc, a_leader_that_knows_cluster_time_also_waits_for_a_majority);
     tcase_add_loop_test(tc, a_leader_that_was_suspended_waits_for_a_current_clock_frame, 0, 2);
     tcase_add_test(tc, a_follower_takes_the_time_of_the_newest_term);
+    tcase_add_loop_test(tc, a_delayed_frame_does_not_set_a_follower_back, 0, 2);
     tcase_add_loop_test(tc, cluster_time_does_not_step_after_a_start_from_a_slow_clock, 0, 2);
     tcase_add_test(tc, a_fast_clock_at_the_start_leaves_no_lag);
     suite_add_tcase(suite, tc);
