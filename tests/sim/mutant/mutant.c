@@ -124,13 +124,14 @@ static const struct mutant mutants[] = {
      .needs_chaos = true},
     /* Both followers lose several seconds of entries that the leader has in a snapshot.
      * One follower is elected and the other crashes, so the new leader needs the old
-     * one for a quorum. */
+     * one for a quorum. The crashed node returns after the liveness bound, but while the clients
+     * still create their queues. */
     {.name = "snapshot-ahead",
      .what = "a snapshot ahead of the leader's log is not treated as a conflict",
      .broken = BROKEN_AHEAD,
      .plan = "0 durable - 3400 1, 800 mark leader, 800 sluggish m1 2600 4000, "
              "800 sluggish m2 2600 4000, 3400 isolate m0 7000, 3400 crash m1 20, "
-             "3400 crash m2 20, 3400/vote+30 kill it 8000, 3400/vote+30 uncut -",
+             "3400 crash m2 20, 3400/vote+30 kill it 4000, 3400/vote+30 uncut -",
      .needs_no_paging = true,
      .needs_chaos = true},
     {.name = "empty-node-trusted",
