@@ -9,7 +9,12 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#define MANY       2000
+/* A handshake costs several times as much under a sanitizer. The plain build tests the scale. */
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+#define MANY 300
+#else
+#define MANY 2000
+#endif
 #define MEASURE_MS 3000
 
 static struct rig rig;
