@@ -347,8 +347,9 @@ rlog_deadline(const struct rlog *r)
         at = min_u64(at, min_u64(r->recovery.deadline_ms,
                                  r->recovery.reported_ms + r->options.heartbeat_ms));
     at = min_u64(at, rlog_offer_deadline(r));
+    /* Every heartbeat also checks the disk, so this timer normally causes no wakeup. */
     if (r->disk->ops->health != NULL)
-        at = min_u64(at, r->health_checked_ms + r->options.heartbeat_ms);
+        at = min_u64(at, r->health_checked_ms + r->options.heartbeat_ms * 5 / 4);
     return at > r->now_ms ? at : r->now_ms;
 }
 

@@ -17,6 +17,8 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 
+#include <fcntl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -233,14 +235,24 @@ memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_mem
     *ret_memory = m;
 }
 
+/* The file stays open, which is cheaper and also works when no descriptor is free. */
+static int statm_fd = -1;
+
+static void
+open_statm(void)
+{
+    statm_fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+}
+
 struct memory_use
 memory_use_now(void)
 {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
     unsigned long long pages[2] = {0, 0};
-    FILE *f = fopen("/proc/self/statm", "re");
-    bool is_read = f != NULL && fscanf(f, "%llu %llu", &pages[0], &pages[1]) == 2;
-    if (f != NULL)
-        (void)fclose(f);
+    char text[64] = "";
+    (void)pthread_once(&once, open_statm);
+    bool is_read = pread(statm_fd, text, sizeof text - 1, 0) > 0 &&
+                   sscanf(text, "%llu %llu", &pages[0], &pages[1]) == 2;
     uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
     if (!is_read)
         return (struct memory_use){0, 0};

@@ -302,17 +302,20 @@ static void
 wait_for_events(struct metrics_http *o, struct pollfd fds[SLOTS + 2])
 {
     bool is_paused = o->now_ms < o->accept_ms;
+    int timeout_ms = -1; /* Only connections need the tick. */
     eventfd_t wakeups;
     for (size_t i = 0; i < SLOTS; i++) {
         const struct connection *c = &o->connections[i];
         fds[i] = (struct pollfd){.fd = c->http != NULL ? c->fd : -1};
+        if (c->http != NULL)
+            timeout_ms = TICK_MS;
         if (c->http != NULL && c->page == NULL)
             fds[i].events = http_conn_has_ended(c->http) ? POLLOUT : POLLIN;
     }
     fds[SLOTS] = (struct pollfd){.fd = is_paused ? -1 : o->listener, .events = POLLIN};
     fds[SLOTS + 1] = (struct pollfd){.fd = o->wakeup, .events = POLLIN};
     /* If poll() fails, no event is set and the next iteration tries again. */
-    (void)poll(fds, SLOTS + 2, is_paused ? (int)(o->accept_ms - o->now_ms) : TICK_MS);
+    (void)poll(fds, SLOTS + 2, is_paused ? (int)(o->accept_ms - o->now_ms) : timeout_ms);
     /* Reset the eventfd before reading the shared fields, so that no wakeup is lost. */
     if (fds[SLOTS + 1].revents != 0)
         (void)eventfd_read(o->wakeup, &wakeups);
