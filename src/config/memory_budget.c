@@ -18,7 +18,7 @@
 #include "base/minmax.h"
 
 #include <fcntl.h>
-#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -235,23 +235,28 @@ memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_mem
     *ret_memory = m;
 }
 
-/* The file stays open, which is cheaper and also works when no descriptor is free. */
-static int statm_fd = -1;
-
-static void
+/* Returns the descriptor of the kernel's memory figures, or -1. The file stays open, which is
+ * cheaper and also works when no descriptor is free. */
+static int
 open_statm(void)
 {
-    statm_fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+    static atomic_int statm_fd = -1;
+    int old = atomic_load(&statm_fd);
+    if (old >= 0)
+        return old;
+    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || atomic_compare_exchange_strong(&statm_fd, &old, fd))
+        return fd;
+    (void)close(fd);
+    return old;
 }
 
 struct memory_use
 memory_use_now(void)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
     unsigned long long pages[2] = {0, 0};
     char text[64] = "";
-    (void)pthread_once(&once, open_statm);
-    bool is_read = pread(statm_fd, text, sizeof text - 1, 0) > 0 &&
+    bool is_read = pread(open_statm(), text, sizeof text - 1, 0) > 0 &&
                    sscanf(text, "%llu %llu", &pages[0], &pages[1]) == 2;
     uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
     if (!is_read)

@@ -139,7 +139,7 @@ export class Tab {
   sees(wanted) {
     return until(
       async () => {
-        const shown = await this.front.evaluate((front) => front.innerText + window.expiredToast);
+        const shown = await this.front.evaluate((front) => front.innerText + (front.open ? "" : window.expiredToast));
         const text = shown.replace(/\s+/g, " ");
         assert.ok(wanted.test?.(text) ?? text.includes(wanted), `"${wanted}" is not in: ${text}`);
         return true;

@@ -325,7 +325,7 @@ START_TEST(a_new_queue_is_not_visible_until_all_nodes_have_it)
     ck_assert_uint_ge(broker_committed_batch(replica_broker(rig_replica(OLD))), batch);
     ck_assert_int_eq(rig_batch_status(batch), ST_AGAIN);
     rig->loses[OLD][HOME] = LOSES_NOTHING;
-    /* A real link loses frames only when it reconnects. */
+    /* Unless its queue overflows, a real link loses frames only when it reconnects. */
     rlog_peer_up(replica_rlog(rig_replica(OLD)), HOME, rig->three.now_ms);
     for (int ms = 0; ms < 1000 && rig_batch_status(batch) == ST_AGAIN; ms++)
         rig_run(1);
