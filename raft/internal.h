@@ -563,6 +563,9 @@ void rlog_recovery_check(struct rlog *r);
  * periodically sends this node's last term and index to its peers. */
 void rlog_tick_recovery(struct rlog *r);
 
+/* Returns the time at which rlog_tick_recovery() has work, or UINT64_MAX. */
+uint64_t rlog_recovery_deadline(const struct rlog *r);
+
 /* Records a peer's report of its last log term and index. If the peer may have lost
  * entries, the leader forgets which entries it had acknowledged (rule LOST_TAIL in
  * docs/internals/raft.md). If the peer is recovering, this node replies with its own

@@ -343,9 +343,7 @@ rlog_deadline(const struct rlog *r)
     uint64_t at = min_u64(rlog_election_deadline(r), r->sync_at_ms);
     if (r->transfer != RLOG_TRANSFER_NONE)
         at = min_u64(at, r->transfer_until_ms);
-    if (r->recovery.is_active)
-        at = min_u64(at, min_u64(r->recovery.deadline_ms,
-                                 r->recovery.reported_ms + r->options.heartbeat_ms));
+    at = min_u64(at, rlog_recovery_deadline(r));
     at = min_u64(at, rlog_offer_deadline(r));
     /* Every heartbeat also checks the disk, so this timer normally causes no wakeup. */
     if (r->disk->ops->health != NULL)
