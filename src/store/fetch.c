@@ -129,6 +129,12 @@ abort_fetch(struct segment_store *k)
     fetch_later(k, s);
 }
 
+static bool
+is_merge_due(const struct segment_store *k, const struct stored_segment *s)
+{
+    return k->now_ms >= s->merged_ms + s->merge_pause_ms;
+}
+
 /* If it is time to try rebuilding the segment from the peers' partial copies (merge.c),
  * switches the fetch to that mode and returns true. Such a merge transfers entire
  * files, so its attempts back off exponentially. A merge is always tried before a
@@ -139,7 +145,7 @@ begin_merging(struct segment_store *k)
     struct fetch *f = &k->fetch;
     struct stored_segment *s = f->segment;
     bool is_last_chance = !f->may_exist && !s->has_failed_write && s->state != SEGMENT_LOST;
-    if (f->is_merging || (k->now_ms < s->merged_ms + s->merge_pause_ms && !is_last_chance))
+    if (f->is_merging || (!is_merge_due(k, s) && !is_last_chance))
         return false;
     s->merged_ms = k->now_ms;
     if (s->merge_pause_ms < MERGE_MAX_MS / 2)
@@ -150,13 +156,20 @@ begin_merging(struct segment_store *k)
 }
 
 static void
+rewind_fetch(struct segment_store *k)
+{
+    struct fetch *f = &k->fetch;
+    f->offset = f->requests = 0;
+    f->request_at_ms = k->now_ms;
+    bytes_clear(&f->copy);
+}
+
+static void
 next_peer(struct segment_store *k, bool may_exist)
 {
     struct fetch *f = &k->fetch;
     f->may_exist = f->may_exist || may_exist;
-    f->offset = f->requests = 0;
-    f->request_at_ms = k->now_ms;
-    bytes_clear(&f->copy);
+    rewind_fetch(k);
     if (--f->peers_left == 0 && !begin_merging(k))
         abort_fetch(k);
 }
@@ -219,6 +232,8 @@ fetch_receive(struct segment_store *k, uint64_t peer, struct slice body)
     struct store_frame frame;
     if (store_frame_decode(body, &frame) != ST_OK)
         return;
+    if (peer == k->silent_peer && k->fetch.requests == 1 && is_awaited(&k->fetch, peer, &frame))
+        k->silent_until_ms = 0; /* The peer replies in time again. */
     if (frame.type == STORE_FRAME_WANT || frame.type == STORE_FRAME_WANT_ANY)
         reply(k, peer, &frame);
     else if (frame.type == STORE_FRAME_GONE && !is_awaited(&k->fetch, peer, &frame))
@@ -236,9 +251,10 @@ fetch_receive(struct segment_store *k, uint64_t peer, struct slice body)
 }
 
 static void
-deprioritize_peer(struct store_view *view, uint64_t peer)
+deprioritize_peer(struct fetch *f, uint64_t peer)
 {
-    for (uint32_t i = view->peer_count; i-- > 1;)
+    struct store_view *view = &f->view;
+    for (uint32_t i = f->peers_left; i-- > 1;)
         if (view->peers[i] == peer) {
             view->peers[i] = view->peers[i - 1];
             view->peers[i - 1] = peer;
@@ -255,7 +271,7 @@ fetch_begin(struct segment_store *k, struct stored_segment *s)
                               .had_file = s->file_bytes > 0,
                               .may_exist = !k->view.has_all_peers};
     if (k->now_ms < k->silent_until_ms)
-        deprioritize_peer(&k->fetch.view, k->silent_peer);
+        deprioritize_peer(&k->fetch, k->silent_peer);
 }
 
 static void
@@ -276,15 +292,69 @@ begin(struct segment_store *k, struct stored_segment *s)
         abort_fetch(k);
 }
 
+static bool
+is_next_wanted(const struct segment_store *k)
+{
+    if (list_is_empty(&k->to_fetch))
+        return false;
+    const struct stored_segment *s =
+        CONTAINER_OF(list_first(&k->to_fetch), struct stored_segment, in_work);
+    return k->now_ms < s->wanted_until_ms;
+}
+
+/* Moves the current peer behind the others, but only once, because all peers may be slow. If it is
+ * the last one, starts a merge, which asks it again after the others. Returns false if the fetch
+ * must keep waiting. */
+static bool
+ask_other_peers(struct segment_store *k, uint64_t peer)
+{
+    struct fetch *f = &k->fetch;
+    if (f->peers_left > 1 && !f->has_switched) {
+        f->has_switched = true;
+        deprioritize_peer(f, peer);
+        rewind_fetch(k);
+        return true;
+    }
+    if (f->peers_left > 1 || f->view.peer_count == 1 || f->is_merging ||
+        !is_merge_due(k, f->segment))
+        return false;
+    next_peer(k, true);
+    return true;
+}
+
+/* Keeps an unanswered request from delaying a reader. The fetch of a wanted segment turns to the
+ * other peers, and a background fetch yields to a wanted segment. Returns true if the request was abandoned. */
+static bool
+bypass_silent_peer(struct segment_store *k)
+{
+    struct fetch *f = &k->fetch;
+    uint64_t peer = f->view.peers[f->peers_left - 1];
+    bool is_overdue = k->now_ms >= f->request_at_ms || f->requests > 1;
+    bool was_silent = peer == k->silent_peer && k->now_ms < k->silent_until_ms;
+    if (is_overdue) {
+        k->silent_peer = peer;
+        k->silent_until_ms = k->now_ms + SILENT_MS;
+    } else if (!was_silent || f->offset > 0) {
+        return false;
+    }
+    if (k->now_ms < f->segment->wanted_until_ms)
+        return ask_other_peers(k, peer);
+    if (f->segment->has_failed_write || !is_next_wanted(k))
+        return false;
+    f->may_exist = true;
+    abort_fetch(k);
+    return true;
+}
+
 static uint64_t
 request_chunk(struct segment_store *k)
 {
     struct fetch *f = &k->fetch;
+    if (f->requests > 0 && bypass_silent_peer(k))
+        return k->now_ms;
     if (k->now_ms < f->request_at_ms)
         return f->request_at_ms;
     if (f->requests++ == REQUESTS_MAX) {
-        k->silent_peer = f->view.peers[f->peers_left - 1];
-        k->silent_until_ms = k->now_ms + SILENT_MS;
         next_peer(k, true);
         return k->now_ms;
     }

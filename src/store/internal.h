@@ -87,6 +87,7 @@ struct fetch {
     /* True if no peer had an intact copy and partial copies are being requested. */
     bool is_merging;
     bool had_file;
+    bool has_switched; /* True if a silent peer has been moved behind the others. */
     /* The chunks received so far from the current peer. They are collected here,
      * instead of being written directly to the file, if is_merging or had_file is set. */
     struct bytes copy;

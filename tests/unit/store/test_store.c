@@ -539,6 +539,48 @@ START_TEST(a_silent_peer_does_not_delay_every_segment)
 }
 END_TEST
 
+/* The reader wants the segment that is being fetched, or another one. */
+START_TEST(a_silent_peer_delays_a_reader_by_one_request_at_most)
+{
+    const struct listed_segment wanted = _i == 0 ? stores_segment(&t, 2, 0) : segment(1);
+    c->drops_frames = true;
+    start_empty(a);
+    stores_run(&t, 10);
+    ck_assert_ptr_null(store_node_read(a, wanted, 0, false));
+    stores_run(&t, 1100);
+    ck_assert_ptr_nonnull(store_node_read(a, wanted, 0, false));
+    stores_run(&t, 2000);
+    assert_complete(a);
+}
+END_TEST
+
+START_TEST(a_silent_peer_does_not_hold_back_a_merge_for_a_reader)
+{
+    c->drops_frames = true;
+    file(a, 1)->data[1000] ^= 1;
+    file(b, 1)->data[BODY_BYTES + 1000] ^= 1;
+    ck_assert_ptr_null(store_node_read(a, segment(1), 0, true));
+    stores_run(&t, 1100);
+    assert_complete(a);
+}
+END_TEST
+
+START_TEST(a_segment_that_only_a_silent_peer_has_is_not_lost)
+{
+    c->drops_frames = true;
+    start_empty(a);
+    start_empty(b);
+    for (int i = 0; i < 60; i++) {
+        ck_assert_ptr_null(store_node_read(a, segment(1), 0, false));
+        stores_run(&t, 500);
+        ck_assert_uint_eq(a->status.report.lost, 0);
+    }
+    c->drops_frames = false;
+    stores_run(&t, 5000);
+    assert_complete(a);
+}
+END_TEST
+
 Suite *
 store_suite(void)
 {
@@ -578,6 +620,9 @@ store_suite(void)
     tcase_add_test(tc, a_write_that_failed_on_every_node_is_retried);
     tcase_add_test(tc, a_leader_without_archive_space_keeps_the_segment_being_replayed);
     tcase_add_test(tc, a_silent_peer_does_not_delay_every_segment);
+    tcase_add_loop_test(tc, a_silent_peer_delays_a_reader_by_one_request_at_most, 0, 2);
+    tcase_add_test(tc, a_silent_peer_does_not_hold_back_a_merge_for_a_reader);
+    tcase_add_test(tc, a_segment_that_only_a_silent_peer_has_is_not_lost);
     suite_add_tcase(suite, tc);
     return suite;
 }
