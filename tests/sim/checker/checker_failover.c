@@ -148,7 +148,8 @@ has_long_reading(struct sim_client *client)
         const struct op *op = client_op(client, number);
         if (op->kind == OP_ADMIN &&
             (op->command == ADMIN_GETMSG || op->command == ADMIN_GETMSGS ||
-             op->command == ADMIN_GETDLQMSG || op->command == ADMIN_GETDLQMSGS))
+             op->command == ADMIN_GETDLQMSG || op->command == ADMIN_GETDLQMSGS ||
+             op->command == ADMIN_GETSTATS))
             return true;
     }
     return false;
