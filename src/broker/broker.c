@@ -248,7 +248,10 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     broker_set_actor(b, NULL);
     publish_rate_tick(b);
     dispatch_schedule_dirty(b);
-    scheduler_run(b, fire_cb);
+    /* Timers and dispatch add entries. If they did so more often than entries are committed, the
+     * snapshot would never begin, and all requests would wait for it. */
+    if (!b->is_quiet)
+        scheduler_run(b, fire_cb);
     work_start(b, WORK_STORAGE, "page-out");
     page_out_tick(b);
     if (b->disk.is_trim_due) {
@@ -284,6 +287,8 @@ broker_deadline(const struct broker *b)
     if (!list_is_empty(&b->dirty))
         return b->clock.mono_ms;
     uint64_t at = scheduler_deadline(b);
+    if (b->is_quiet)
+        at = max_u64(at, b->clock.mono_ms + 1);
     if (b->pager.has_work)
         at = min_u64(at, b->clock.mono_ms + 1);
     uint64_t deferred_until_ms = batch_deferred_until(b);

@@ -294,6 +294,22 @@ START_TEST(a_full_disk_stops_page_out_but_not_page_in)
 }
 END_TEST
 
+START_TEST(timers_add_no_record_while_a_snapshot_waits)
+{
+    bool is_sync;
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    subscribe(&w, 7);
+    publish(&w, (struct publication){.delay_secs = 1});
+    broker_set_quiet(w.b, true);
+    for (unsigned i = 0; i < 20; i++)
+        world_tick(&w, 100);
+    ck_assert_ptr_null(world_submit(&w, &is_sync));
+    broker_set_quiet(w.b, false);
+    run_for(50, 1);
+    ck_assert_uint_eq(demo()->counts.in_flight, 1);
+}
+END_TEST
+
 START_TEST(paging_adds_no_record_while_a_snapshot_waits)
 {
     bool is_sync;
@@ -623,6 +639,7 @@ suite_paging(void)
     tcase_add_test(c, dead_letters_are_paged_out_and_need_memory_for_a_redrive);
     tcase_add_loop_test(c, an_idle_queue_with_a_consumer_stops_paging, 0, 2);
     tcase_add_test(c, a_full_disk_stops_page_out_but_not_page_in);
+    tcase_add_test(c, timers_add_no_record_while_a_snapshot_waits);
     tcase_add_test(c, paging_adds_no_record_while_a_snapshot_waits);
     tcase_add_test(c, publishes_leave_memory_for_page_in);
     tcase_add_loop_test(c, a_transfer_with_a_pending_read_page_out_and_parked_request_loses_nothing,
