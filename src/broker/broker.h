@@ -103,7 +103,7 @@ void broker_set_disk_space(struct broker *b, bool has_capacity);
  * including copy-mode messages, with FAILURE_NO_MEMORY. Messages that would exceed
  * messages_bytes get the same error. */
 void broker_set_memory(struct broker *b, bool has_capacity);
-/* Suspends or resumes background work that adds log entries: tasks, paging, and
+/* Suspends or resumes background work that adds log entries: timers, tasks, paging, and
  * subscriptions that catch up from the archive. A snapshot can start only at a moment with no
  * uncommitted entry, which might never come while such work is running. */
 void broker_set_quiet(struct broker *b, bool is_quiet);

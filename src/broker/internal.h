@@ -336,7 +336,7 @@ struct broker {
     bool is_leading;
     bool is_output_paused;
     bool is_awaiting_gateways; /* See broker_await_gateways(). */
-    /* If set, tasks and subscription catch-up are suspended (broker_set_quiet()). */
+    /* If set, timers, tasks and subscription catch-up are suspended (broker_set_quiet()). */
     bool is_quiet;
     /* True if the disks have no space for the log to grow (broker_set_disk_space()). */
     bool is_full;
