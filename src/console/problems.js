@@ -5,7 +5,7 @@ import { redriveHandler } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { capitalize, count, duration, now, number } from "./format.js";
 import { button, localButton, mark, queueLink } from "./parts.js";
-import { draw, showToast } from "./screen.js";
+import { announce, draw } from "./screen.js";
 import { isRedriving } from "./tasks.js";
 
 const MAX_GROUPS = 6;
@@ -55,7 +55,7 @@ let announced = null;
 export function announceProblems({ problems }) {
   const critical = problems.filter(({ severity }) => severity === "critical");
   const fresh = announced && critical.find((problem) => !announced.includes(problemKey(problem)));
-  if (fresh) showToast(`${subjectOf(fresh)}: ${fresh.text}`);
+  if (fresh) announce(`${subjectOf(fresh)}: ${fresh.text}`);
   announced = critical.map(problemKey);
 }
 

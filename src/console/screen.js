@@ -19,6 +19,7 @@ let screen = null;
 let dialog = null;
 let screensShown = 0;
 let toastTimer;
+let toastText = "";
 
 /** Returns the cluster time of the data on the screen. */
 export const shownAt = () => (screen?.load ? screen.loadedAt : connection.overview?.at_ms);
@@ -114,11 +115,16 @@ byId("dialog").onclose = ({ target }) => {
 };
 byId("dialog").oncancel = closeDialog;
 
-export function showToast(text) {
-  fill("toast", text);
+export function showToast(text, announcement = "") {
+  toastText = text ?? "";
+  const shown = `${toastText} ${announcement}`.trim();
+  fill("toast", shown);
   clearTimeout(toastTimer);
-  toastTimer = setTimeout(() => fill("toast"), TOAST_DURATION);
+  if (shown) toastTimer = setTimeout(() => showToast(""), TOAST_DURATION);
 }
+
+/** Shows a background event after the current toast, which may be the only report of an action's result. */
+export const announce = (text) => showToast(toastText, text);
 
 /**
  * Wraps a function that sends a command in an event handler. The handler ignores further clicks while the command is in

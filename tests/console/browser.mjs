@@ -42,21 +42,6 @@ async function findFaults(withAxe) {
   ];
 }
 
-/** Runs in the page. Keeps the text of an expired toast until the next input, because a slow test can miss the toast. */
-function rememberExpiredToast() {
-  let text = (window.expiredToast = "");
-  for (const type of ["click", "keydown", "hashchange"])
-    addEventListener(type, () => (text = window.expiredToast = ""), true);
-  addEventListener("DOMContentLoaded", () => {
-    const toast = document.getElementById("toast");
-    const record = () => {
-      text = toast.textContent || text;
-      window.expiredToast = text && !toast.textContent ? ` (expired toast: ${text})` : "";
-    };
-    if (toast) new MutationObserver(record).observe(toast, { childList: true, characterData: true, subtree: true });
-  });
-}
-
 export class Tab {
   /** Uncaught exceptions, Content-Security-Policy violations and other errors that the browser has logged. */
   errors = [];
@@ -92,7 +77,6 @@ export class Tab {
       const isOfApi = message.text().startsWith("Failed to load resource") && message.location().url.includes("/v1/");
       if (message.type() === "error" && !isOfApi) this.errors.push(message.text());
     });
-    await this.page.addInitScript(rememberExpiredToast);
     await this.page.goto(url);
   }
 
@@ -139,8 +123,7 @@ export class Tab {
   sees(wanted) {
     return until(
       async () => {
-        const shown = await this.front.evaluate((front) => front.innerText + (front.open ? "" : window.expiredToast));
-        const text = shown.replace(/\s+/g, " ");
+        const text = (await this.front.innerText()).replace(/\s+/g, " ");
         assert.ok(wanted.test?.(text) ?? text.includes(wanted), `"${wanted}" is not in: ${text}`);
         return true;
       },

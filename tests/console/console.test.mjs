@@ -423,6 +423,17 @@ describe("the console", () => {
     await until(() => search.show().topic === "films");
   });
 
+  it("keeps the result of an action visible when a problem is announced", async () => {
+    const text = await tab.page.evaluate(async () => {
+      const load = (name) => import(new URL(name, document.querySelector("script[type=module]").src));
+      const [{ showToast }, { announceProblems }] = await Promise.all(["screen.js", "problems.js"].map(load));
+      showToast("Done.");
+      announceProblems({ problems: [{ kind: "nearly-full", severity: "critical", queue: "new", text: "Full." }] });
+      return document.getElementById("toast").textContent;
+    });
+    assert.equal(text, "Done. new: Full.");
+  });
+
   it("counts the lag in a purge, and reports the lag that a paused subscription keeps", async () => {
     const topic = new Queue(cluster, "topic", "scores");
     const board = new Queue(cluster, "subscription", "board", "--topic", "scores", "max-messages=1");
