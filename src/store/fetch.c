@@ -29,6 +29,8 @@
 /* The pause between attempts to rebuild a segment from partial copies (merge.c) doubles
  * up to this limit. */
 #define MERGE_MAX_MS  3600000
+/* How far the fetch queue is searched for a wanted segment. Each read moves one to the front. */
+#define SEARCH_MAX    64
 
 /* NOLINTNEXTLINE(misc-redundant-expression) */
 _Static_assert(STORE_CHUNK_BYTES <= STORE_BUFFER_BYTES, "a chunk must fit in the read buffer");
@@ -40,6 +42,14 @@ fetch_send(struct segment_store *k, uint64_t peer, const struct store_frame *fra
     job->peer = peer;
     job->bytes = store_frame_encode(frame);
     k->callbacks.return_cb(k->callbacks.ctx, job);
+}
+
+void
+fetch_probe(struct segment_store *k, uint64_t peer, const struct listed_segment *listed)
+{
+    const struct store_frame want = {
+        .type = STORE_FRAME_WANT, .segment = *listed, .offset = listed->size_bytes - 1};
+    fetch_send(k, peer, &want);
 }
 
 /* --- Serving --- */
@@ -78,7 +88,7 @@ reply(struct segment_store *k, uint64_t peer, const struct store_frame *want)
     uint32_t size = want->segment.size_bytes - want->offset;
     if (size > STORE_CHUNK_BYTES)
         size = STORE_CHUNK_BYTES;
-    reply.type = STORE_FRAME_NONE;
+    reply.type = want->type == STORE_FRAME_WANT ? STORE_FRAME_NONE : STORE_FRAME_NO_COPY;
     if (read_chunk(k, want, size)) {
         reply.type = STORE_FRAME_CHUNK;
         reply.chunk = slice_of(k->buffer, size);
@@ -87,6 +97,61 @@ reply(struct segment_store *k, uint64_t peer, const struct store_frame *want)
         reply.index = k->view.index;
     }
     fetch_send(k, peer, &reply);
+}
+
+/* --- Silent peers --- */
+
+static bool
+is_silent(const struct segment_store *k, uint64_t peer)
+{
+    for (uint32_t i = 0; i < LIMIT_PEERS; i++)
+        if (k->silent[i].id == peer)
+            return k->now_ms < k->silent[i].until_ms;
+    return false;
+}
+
+/* Updates the peer's entry. If it has none, replaces the entry that expires first. */
+static void
+set_silent(struct segment_store *k, uint64_t peer, uint64_t until_ms)
+{
+    struct silent_peer *entry = &k->silent[0];
+    for (uint32_t i = 1; i < LIMIT_PEERS && entry->id != peer; i++)
+        if (k->silent[i].id == peer || k->silent[i].until_ms < entry->until_ms)
+            entry = &k->silent[i];
+    *entry = (struct silent_peer){peer, until_ms};
+}
+
+/* Makes the first remaining peer that is not silent the current one. Returns false if all are silent. */
+static bool
+select_responsive_peer(struct segment_store *k)
+{
+    struct fetch *f = &k->fetch;
+    for (uint32_t i = f->peers_left; i-- > 0;) {
+        uint64_t peer = f->view.peers[i];
+        if (!is_silent(k, peer)) {
+            f->view.peers[i] = f->view.peers[f->peers_left - 1];
+            f->view.peers[f->peers_left - 1] = peer;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Finds out whether the remaining silent peers have recovered, without waiting for them. */
+static void
+probe_silent_peers(struct segment_store *k)
+{
+    const struct fetch *f = &k->fetch;
+    for (uint32_t i = 0; i + 1 < f->peers_left; i++)
+        if (is_silent(k, f->view.peers[i]))
+            fetch_probe(k, f->view.peers[i], &f->listed);
+}
+
+static bool
+answers_probe(const struct fetch *f, const struct store_frame *frame)
+{
+    return segment_name_compare(frame->segment.name, f->listed.name) == 0 &&
+           frame->offset == f->listed.size_bytes - 1;
 }
 
 /* --- Fetching --- */
@@ -118,6 +183,7 @@ static void
 abort_fetch(struct segment_store *k)
 {
     struct stored_segment *s = k->fetch.segment;
+    s->has_had_turn = k->now_ms < s->wanted_until_ms;
     if (k->fetch.may_exist || s->has_failed_write) {
         s->refused_ms = 0;
     } else if (s->refused_ms == 0) {
@@ -172,6 +238,8 @@ next_peer(struct segment_store *k, bool may_exist)
     rewind_fetch(k);
     if (--f->peers_left == 0 && !begin_merging(k))
         abort_fetch(k);
+    else
+        (void)select_responsive_peer(k);
 }
 
 static enum status
@@ -220,6 +288,8 @@ receive_chunk(struct segment_store *k, struct slice chunk)
 static bool
 is_awaited(const struct fetch *f, uint64_t peer, const struct store_frame *frame)
 {
+    if (frame->type == (f->is_merging ? STORE_FRAME_NONE : STORE_FRAME_NO_COPY))
+        return false;
     return f->segment != NULL && peer == f->view.peers[f->peers_left - 1] &&
            segment_name_compare(frame->segment.name, f->listed.name) == 0 &&
            frame->segment.size_bytes == f->listed.size_bytes &&
@@ -232,15 +302,16 @@ fetch_receive(struct segment_store *k, uint64_t peer, struct slice body)
     struct store_frame frame;
     if (store_frame_decode(body, &frame) != ST_OK)
         return;
-    if (peer == k->silent_peer && k->fetch.requests == 1 && is_awaited(&k->fetch, peer, &frame))
-        k->silent_until_ms = 0; /* The peer replies in time again. */
+    if (answers_probe(&k->fetch, &frame) ||
+        (k->fetch.requests == 1 && is_awaited(&k->fetch, peer, &frame)))
+        set_silent(k, peer, 0); /* The peer replies in time again. */
     if (frame.type == STORE_FRAME_WANT || frame.type == STORE_FRAME_WANT_ANY)
         reply(k, peer, &frame);
     else if (frame.type == STORE_FRAME_GONE && !is_awaited(&k->fetch, peer, &frame))
         reclaim_gone(k, &frame);
     else if (frame.type == STORE_FRAME_REPORT || !is_awaited(&k->fetch, peer, &frame))
         return;
-    else if (frame.type == STORE_FRAME_NONE)
+    else if (frame.type == STORE_FRAME_NONE || frame.type == STORE_FRAME_NO_COPY)
         next_peer(k, false);
     else if (frame.type == STORE_FRAME_GONE)
         /* If the peer is ahead of this node, the cluster has removed the segment, so it must not be
@@ -248,17 +319,6 @@ fetch_receive(struct segment_store *k, uint64_t peer, struct slice body)
         next_peer(k, frame.index > k->view.index);
     else
         receive_chunk(k, frame.chunk);
-}
-
-static void
-deprioritize_peer(struct fetch *f, uint64_t peer)
-{
-    struct store_view *view = &f->view;
-    for (uint32_t i = f->peers_left; i-- > 1;)
-        if (view->peers[i] == peer) {
-            view->peers[i] = view->peers[i - 1];
-            view->peers[i - 1] = peer;
-        }
 }
 
 static void
@@ -270,8 +330,7 @@ fetch_begin(struct segment_store *k, struct stored_segment *s)
                               .peers_left = k->view.peer_count,
                               .had_file = s->file_bytes > 0,
                               .may_exist = !k->view.has_all_peers};
-    if (k->now_ms < k->silent_until_ms)
-        deprioritize_peer(&k->fetch, k->silent_peer);
+    (void)select_responsive_peer(k);
 }
 
 static void
@@ -292,54 +351,64 @@ begin(struct segment_store *k, struct stored_segment *s)
         abort_fetch(k);
 }
 
-static bool
-is_next_wanted(const struct segment_store *k)
+/* Returns a wanted segment that waits for its fetch, or NULL. Prefers one that has had no turn. */
+static struct stored_segment *
+next_wanted(struct segment_store *k)
 {
-    if (list_is_empty(&k->to_fetch))
-        return false;
-    const struct stored_segment *s =
-        CONTAINER_OF(list_first(&k->to_fetch), struct stored_segment, in_work);
-    return k->now_ms < s->wanted_until_ms;
+    struct stored_segment *first = NULL;
+    uint32_t count = 0;
+    LIST_FOREACH (node, &k->to_fetch) {
+        struct stored_segment *s = CONTAINER_OF(node, struct stored_segment, in_work);
+        if (count++ == SEARCH_MAX)
+            break;
+        if (s == k->fetch.segment || k->now_ms >= s->wanted_until_ms)
+            continue;
+        if (!s->has_had_turn)
+            return s;
+        if (first == NULL)
+            first = s;
+    }
+    return first;
 }
 
-/* Moves the current peer behind the others, but only once, because all peers may be slow. If it is
- * the last one, starts a merge, which asks it again after the others. Returns false if the fetch
+/* Turns from a silent peer to a responsive one, but only a few times, because all peers may be slow. If only
+ * silent peers remain, starts a merge, which asks them again after the others. Returns false if the fetch
  * must keep waiting. */
 static bool
-ask_other_peers(struct segment_store *k, uint64_t peer)
+ask_other_peers(struct segment_store *k)
 {
     struct fetch *f = &k->fetch;
-    if (f->peers_left > 1 && !f->has_switched) {
-        f->has_switched = true;
-        deprioritize_peer(f, peer);
+    if (f->peers_left > 1 && f->switches == f->view.peer_count)
+        return false;
+    if (select_responsive_peer(k)) {
+        f->switches++;
         rewind_fetch(k);
         return true;
     }
-    if (f->peers_left > 1 || f->view.peer_count == 1 || f->is_merging ||
-        !is_merge_due(k, f->segment))
+    if (f->peers_left == f->view.peer_count || f->is_merging || !is_merge_due(k, f->segment))
         return false;
     next_peer(k, true);
     return true;
 }
 
 /* Keeps an unanswered request from delaying a reader. The fetch of a wanted segment turns to the
- * other peers, and a background fetch yields to a wanted segment. Returns true if the request was abandoned. */
+ * other peers. Otherwise the fetch yields to another wanted segment. Each segment interrupts the fetch
+ * of a wanted one only once, or no fetch from a slow peer would finish. Returns true if the request
+ * was abandoned. */
 static bool
 bypass_silent_peer(struct segment_store *k)
 {
     struct fetch *f = &k->fetch;
     uint64_t peer = f->view.peers[f->peers_left - 1];
-    bool is_overdue = k->now_ms >= f->request_at_ms || f->requests > 1;
-    bool was_silent = peer == k->silent_peer && k->now_ms < k->silent_until_ms;
-    if (is_overdue) {
-        k->silent_peer = peer;
-        k->silent_until_ms = k->now_ms + SILENT_MS;
-    } else if (!was_silent || f->offset > 0) {
+    bool is_wanted = k->now_ms < f->segment->wanted_until_ms;
+    if (k->now_ms >= f->request_at_ms || f->requests > 1)
+        set_silent(k, peer, k->now_ms + SILENT_MS);
+    else if (!is_silent(k, peer) || f->offset > 0)
         return false;
-    }
-    if (k->now_ms < f->segment->wanted_until_ms)
-        return ask_other_peers(k, peer);
-    if (f->segment->has_failed_write || !is_next_wanted(k))
+    if (is_wanted && ask_other_peers(k))
+        return true;
+    const struct stored_segment *next = next_wanted(k);
+    if (f->segment->has_failed_write || next == NULL || (is_wanted && next->has_had_turn))
         return false;
     f->may_exist = true;
     abort_fetch(k);
@@ -362,9 +431,13 @@ request_chunk(struct segment_store *k)
                                          f->is_merging ? STORE_FRAME_WANT_ANY : STORE_FRAME_WANT,
                                      .segment = f->listed,
                                      .offset = f->offset};
-    fetch_send(k, f->view.peers[f->peers_left - 1], &want);
+    uint64_t peer = f->view.peers[f->peers_left - 1];
+    fetch_send(k, peer, &want);
     f->request_at_ms = k->now_ms + REPLY_MS;
-    return f->request_at_ms;
+    if (!is_silent(k, peer))
+        return f->request_at_ms;
+    probe_silent_peers(k);
+    return k->now_ms; /* The next step may bypass the peer. */
 }
 
 uint64_t
@@ -386,6 +459,9 @@ fetch_step(struct segment_store *k)
         while ((node = list_pop_front(&k->tried)) != NULL)
             list_push_back(&k->to_fetch, node);
     }
-    begin(k, CONTAINER_OF(list_first(&k->to_fetch), struct stored_segment, in_work));
+    struct stored_segment *s = next_wanted(k);
+    if (s == NULL || s->has_had_turn)
+        s = CONTAINER_OF(list_first(&k->to_fetch), struct stored_segment, in_work);
+    begin(k, s);
     return k->now_ms;
 }

@@ -67,7 +67,7 @@ store_frame_decode(struct slice body, struct store_frame *ret_frame)
 {
     struct reader r = reader_of(body);
     uint8_t type = read_u8(&r);
-    if (type < STORE_FRAME_REPORT || type > STORE_FRAME_GONE)
+    if (type < STORE_FRAME_REPORT || type > STORE_FRAME_NO_COPY)
         return ST_INVALID;
     struct store_frame frame = {.type = (enum store_frame_type)type};
     if (type == STORE_FRAME_REPORT)

@@ -16,16 +16,19 @@ enum store_frame_type {
     /* Requests a chunk of the segment with this size and checksum. */
     STORE_FRAME_WANT = 2,
     /* The replies to a chunk request. CHUNK carries the data, and NONE means that the
-     * peer cannot supply it. */
+     * peer has no intact copy. */
     STORE_FRAME_CHUNK = 3,
     STORE_FRAME_NONE = 4,
     /* Requests a chunk of whatever copy of the segment the peer has, even if that copy
      * is incomplete or corrupt. */
     STORE_FRAME_WANT_ANY = 5,
     /* The peer has neither a file nor a manifest entry for the requested backlog
-     * segment. It sends this reply instead of STORE_FRAME_NONE. If the segment existed
+     * segment. It sends this reply instead of NONE or NO_COPY. If the segment existed
      * at or before the log index in the frame, a committed record has removed it. */
     STORE_FRAME_GONE = 6,
+    /* The negative reply to WANT_ANY. It differs from NONE, so that a late reply to a WANT
+     * cannot hide a partial copy. */
+    STORE_FRAME_NO_COPY = 7,
 };
 
 struct store_frame {

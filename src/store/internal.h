@@ -63,6 +63,8 @@ struct stored_segment {
     /* True if bytes from the Raft log could not be written or fsynced to this segment.
      * This delays sync jobs (invariant K2 in store.h). */
     bool has_failed_write;
+    /* True if a fetch for a reader has failed or yielded since the segment was last intact. */
+    bool has_had_turn;
     /* True if the `retries` list does not cover all of the failed bytes, so that only a
      * successful verification can clear has_failed_write. */
     bool is_beyond_retry;
@@ -87,10 +89,16 @@ struct fetch {
     /* True if no peer had an intact copy and partial copies are being requested. */
     bool is_merging;
     bool had_file;
-    bool has_switched; /* True if a silent peer has been moved behind the others. */
+    uint32_t switches; /* How often a silent peer has been moved behind the others. */
     /* The chunks received so far from the current peer. They are collected here,
      * instead of being written directly to the file, if is_merging or had_file is set. */
     struct bytes copy;
+};
+
+/* A peer that has failed to reply in time, and is tried last before until_ms. */
+struct silent_peer {
+    uint64_t id;
+    uint64_t until_ms;
 };
 
 /* The state of the background verification, which reads one buffer in each step. */
@@ -184,9 +192,7 @@ struct segment_store {
     struct list to_fetch; /* The segments to fetch in this pass. */
     struct list tried;    /* The segments to fetch in the next pass. */
     uint64_t tried_ms;    /* When a segment was last added to the `tried` list. */
-    /* An unresponsive peer, which is tried last until silent_until_ms. */
-    uint64_t silent_peer;
-    uint64_t silent_until_ms;
+    struct silent_peer silent[LIMIT_PEERS];
     /* The name at which reclaim.c continues to look for obsolete segments. */
     struct segment_name reclaim_from;
     /* The following fields belong to space.c, which limits disk usage. */
@@ -347,6 +353,9 @@ uint64_t check_step(struct segment_store *k);
 
 /* Asks the core thread to send a frame to a peer. */
 void fetch_send(struct segment_store *k, uint64_t peer, const struct store_frame *frame);
+/* Requests the last byte of a segment, which is the cheapest way to ask whether the peer replies
+ * and knows the segment. */
+void fetch_probe(struct segment_store *k, uint64_t peer, const struct listed_segment *listed);
 
 /* Handles a request or reply from a peer, and ignores a malformed frame. */
 void fetch_receive(struct segment_store *k, uint64_t peer, struct slice body);

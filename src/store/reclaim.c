@@ -17,12 +17,8 @@ reclaim_query(struct segment_store *k)
         return;
     struct stored_segment *s = segment_from(k, k->reclaim_from);
     for (int i = 0; i < QUERIES && s != NULL; i++) {
-        /* A request for the last byte is the cheapest way to ask whether a segment exists. */
         if (s->listed.size_bytes > 0)
-            fetch_send(k, k->view.peer_ahead,
-                       &(struct store_frame){.type = STORE_FRAME_WANT,
-                                             .segment = s->listed,
-                                             .offset = s->listed.size_bytes - 1});
+            fetch_probe(k, k->view.peer_ahead, &s->listed);
         s = segment_of(tree_next(&s->in_segments));
     }
     k->reclaim_from = s == NULL ? (struct segment_name){0, 0} : s->listed.name;

@@ -98,6 +98,7 @@ segment_enter(struct segment_store *k, struct stored_segment *s, enum segment_st
         return;
     }
     s->refused_ms = s->merge_pause_ms = 0;
+    s->has_had_turn = false;
     write_set_failed(k, s, false);
     fetch_stop(k, s);
 }

@@ -170,6 +170,8 @@ poll_status(struct store_node *n)
 static void
 step(struct store_node *n)
 {
+    if (n->receive_period_ms != 0 && n->all->now_ms % n->receive_period_ms != 0)
+        return;
     for (struct mail *m = n->inbox.first; m != NULL && !n->drops_frames; m = m->next) {
         struct store_job *job = CONTAINER_OF(m, struct store_job, mail);
         store_node_receive(n, job->peer, blob_get(job->bytes));

@@ -20,6 +20,7 @@ struct store_node {
     struct mail_list inbox;
     bool is_replaying;
     bool drops_frames;
+    uint32_t receive_period_ms; /* If not 0, the node runs only at multiples of this time. */
     bool has_synced;
     /* The values of these fields in the views that the store receives. */
     uint64_t index;

@@ -581,6 +581,78 @@ START_TEST(a_segment_that_only_a_silent_peer_has_is_not_lost)
 }
 END_TEST
 
+/* Corrupts segment i on node a, and lets a reader wait for it. */
+static void
+want_corrupt(uint32_t i)
+{
+    file(a, i)->data[1000] ^= 1;
+    ck_assert_ptr_null(store_node_read(a, segment(i), 0, true));
+}
+
+/* Node c has been silent. Either b loses one request, or b fails after c has recovered. */
+START_TEST(a_fetch_switches_to_a_silent_peer_only_if_it_has_recovered)
+{
+    c->drops_frames = true;
+    want_corrupt(0);
+    stores_run(&t, 1100);
+    assert_complete(a);
+    b->drops_frames = true;
+    want_corrupt(1);
+    stores_run(&t, 100);
+    (_i == 0 ? b : c)->drops_frames = false;
+    stores_run(&t, 1000);
+    assert_complete(a);
+}
+END_TEST
+
+START_TEST(a_late_refusal_of_an_intact_copy_does_not_end_a_merge)
+{
+    const struct store_frame late = {.type = STORE_FRAME_NONE, .segment = segment(1)};
+    file(b, 1)->data[1000] ^= 1;
+    file(c, 1)->data[BODY_BYTES + 1000] ^= 1;
+    want_corrupt(1);
+    for (int ms = 0; ms < 100; ms++) {
+        stores_run(&t, 1);
+        store_node_receive(a, 2, store_frame_encode(&late));
+        store_node_receive(a, 3, store_frame_encode(&late));
+    }
+    assert_complete(a);
+}
+END_TEST
+
+/* Only c has segments 0 and 1 intact. Their readers retry before or after segment 2 is wanted. */
+START_TEST(segments_that_only_a_silent_peer_has_do_not_delay_another_reader)
+{
+    c->drops_frames = true;
+    for (uint32_t i = 0; i < 2; i++) {
+        file(b, i)->data[1000] ^= 1;
+        want_corrupt(i);
+    }
+    stores_run(&t, 1100);
+    want_corrupt(2);
+    for (uint32_t i = 0; i < 2 && _i == 1; i++)
+        ck_assert_ptr_null(store_node_read(a, segment(i), 0, false));
+    stores_run(&t, 50);
+    ck_assert_ptr_nonnull(store_node_read(a, segment(2), 0, false));
+    c->drops_frames = false;
+    stores_run(&t, 5000);
+    assert_complete(a);
+}
+END_TEST
+
+START_TEST(readers_do_not_starve_each_other_if_all_peers_are_slow)
+{
+    b->receive_period_ms = c->receive_period_ms = 2500;
+    want_corrupt(0);
+    want_corrupt(1);
+    for (uint32_t i = 0; i < 120; i++) {
+        (void)store_node_read(a, segment(i % 2), 0, false);
+        stores_run(&t, 250);
+    }
+    assert_complete(a);
+}
+END_TEST
+
 Suite *
 store_suite(void)
 {
@@ -623,6 +695,10 @@ store_suite(void)
     tcase_add_loop_test(tc, a_silent_peer_delays_a_reader_by_one_request_at_most, 0, 2);
     tcase_add_test(tc, a_silent_peer_does_not_hold_back_a_merge_for_a_reader);
     tcase_add_test(tc, a_segment_that_only_a_silent_peer_has_is_not_lost);
+    tcase_add_loop_test(tc, a_fetch_switches_to_a_silent_peer_only_if_it_has_recovered, 0, 2);
+    tcase_add_test(tc, a_late_refusal_of_an_intact_copy_does_not_end_a_merge);
+    tcase_add_loop_test(tc, segments_that_only_a_silent_peer_has_do_not_delay_another_reader, 0, 2);
+    tcase_add_test(tc, readers_do_not_starve_each_other_if_all_peers_are_slow);
     suite_add_tcase(suite, tc);
     return suite;
 }
