@@ -130,8 +130,10 @@ advance(struct broker *b, const struct queue *q, struct stats_query *query)
         if (query->reader.segment != g->id)
             backlog_reader_seek(b, &query->reader, g, 0, CHUNK_BYTES);
         enum reader_result result = backlog_reader_next(b, &query->reader, g, &block);
-        if (result == READER_WAIT || result == READER_UNREADABLE)
-            return result == READER_WAIT ? ST_AGAIN : ST_IO;
+        if (result == READER_UNREADABLE)
+            return ST_IO;
+        if (result == READER_WAIT)
+            return parked_is_repair_overdue(b, &query->reader) ? ST_IO : ST_AGAIN;
         if (result == READER_MESSAGE) {
             collect_block(query, h, &block);
         } else if (result == READER_END) {

@@ -16,8 +16,7 @@
 void
 backlog_reader_init(struct backlog_reader *reader, enum read_class class, struct timer *timer)
 {
-    *reader = (struct backlog_reader){.unavailable_ms = READER_UNAVAILABLE_MS,
-                                      .read = {.class = class, .timer = timer}};
+    *reader = (struct backlog_reader){.read = {.class = class, .timer = timer}};
 }
 
 void
@@ -68,6 +67,14 @@ request_chunk(struct broker *b, struct backlog_reader *reader, const struct back
     read_start(b, &reader->read);
 }
 
+bool
+backlog_reader_has_failed_for(const struct broker *b,
+                              const struct backlog_reader *reader,
+                              uint64_t duration_ms)
+{
+    return reader->failing_ms != 0 && b->clock.time_ms >= reader->failing_ms + duration_ms;
+}
+
 /* Starts to read the next chunk unless a read is pending. If a failed read may not be
  * retried yet, sets the owner's timer to the time of the retry instead. */
 static enum reader_result
@@ -82,8 +89,7 @@ await_chunk(struct broker *b, struct backlog_reader *reader, const struct backlo
         timer_advance(b, reader->read.timer, reader->retry_ms);
     else if (reader->read.state == READ_IDLE)
         request_chunk(b, reader, g);
-    bool is_unavailable =
-        reader->failing_ms != 0 && now_ms >= reader->failing_ms + reader->unavailable_ms;
+    bool is_unavailable = backlog_reader_has_failed_for(b, reader, READER_UNAVAILABLE_MS);
     return reader->is_lost || is_unavailable ? READER_UNREADABLE : READER_WAIT;
 }
 

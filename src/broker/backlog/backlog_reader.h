@@ -39,9 +39,6 @@ struct backlog_reader {
     /* If the owner sets this, the reader skips permanently corrupt headers and continues
      * at the next valid one. */
     bool skips_corrupt;
-    /* How long reads may fail before the segment counts as unreadable. The default is
-     * READER_UNAVAILABLE_MS, and the owner may change it. */
-    uint32_t unavailable_ms;
     /* The remaining fields are private. */
     bool is_suspect;     /* True if the next read must set segment_read.is_suspect. */
     bool is_lost;        /* True if the header at `offset` is permanently corrupt. */
@@ -74,6 +71,11 @@ enum reader_result backlog_reader_next(struct broker *b,
                                        struct backlog_reader *reader,
                                        const struct backlog_segment *g,
                                        struct stored_message *ret_stored);
+
+/* Returns true if the store has had no data for the reader for at least duration_ms. */
+bool backlog_reader_has_failed_for(const struct broker *b,
+                                   const struct backlog_reader *reader,
+                                   uint64_t duration_ms);
 
 /* Cancels the reader's read or frees its chunk. The reader keeps its position and
  * remains usable. The owner must call this before it frees the reader. */

@@ -7,11 +7,17 @@
 #include "broker/admin/operate.h"
 #include "broker/admin/stats_query.h"
 #include "broker/api/api.h"
+#include "broker/backlog/backlog_reader.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/admin_jobs.h"
 
 #include <assert.h>
+
+/* How long a request waits for the repair of a segment. The store needs one second to bypass a silent peer.
+ * The time behind other requests counts, so that their waits do not add up, but every repair gets REPAIR_MIN_MS. */
+#define REPAIR_MAX_MS 2000
+#define REPAIR_MIN_MS 100
 
 struct parked {
     struct list_node in_parking;
@@ -26,6 +32,7 @@ struct parked {
     struct admin_job job;            /* Zeroed for an API request. */
     uint64_t arrival_ms;             /* In cluster time. */
     uint64_t arrival_mono_ms;        /* In monotonic time. */
+    uint64_t created_mono_ms;        /* The arrival of the first request of this entry. */
 };
 
 void
@@ -107,6 +114,7 @@ park(struct broker *b,
         p->queue = lq->queue->number;
         p->client = c;
         p->actor = b->actor;
+        p->created_mono_ms = b->clock.mono_ms;
         set_arrival(b, p);
         list_push_back(&parking->requests, &p->in_parking);
         if (!timer_is_set(&parking->timer))
@@ -159,6 +167,14 @@ parked_arrival_ms(const struct broker *b)
 {
     const struct parked *p = b->parking.current;
     return p != NULL ? p->arrival_ms : b->clock.time_ms;
+}
+
+bool
+parked_is_repair_overdue(const struct broker *b, const struct backlog_reader *reader)
+{
+    const struct parked *p = b->parking.current;
+    return p != NULL && b->clock.mono_ms - p->created_mono_ms >= REPAIR_MAX_MS &&
+           backlog_reader_has_failed_for(b, reader, REPAIR_MIN_MS);
 }
 
 struct stats_query **

@@ -22,6 +22,7 @@
 #define PARKED_MAX       4096
 #define PARKED_PER_QUEUE 256
 
+struct backlog_reader;
 struct client;
 struct leader_queue;
 struct parked;
@@ -68,6 +69,10 @@ void park_behind(struct client *c, struct rpc_msg *rpc);
 /* Returns the cluster time at which the broker first tried to handle the current
  * request. */
 uint64_t parked_arrival_ms(const struct broker *b);
+
+/* Returns true if the request that is being retried must fail instead of waiting any longer for the repair
+ * of the reader's segment. Returns false outside a retry. */
+bool parked_is_repair_overdue(const struct broker *b, const struct backlog_reader *reader);
 
 /* Returns where the request that is being retried keeps its query (broker/admin/stats_query.h), or
  * NULL outside a retry. The query is freed when the request ends. */

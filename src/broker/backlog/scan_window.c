@@ -716,6 +716,8 @@ scan_window_request(struct broker *b, const struct scan_selection *s, struct win
         w->requested_ms = b->clock.mono_ms;
         scan_window_step(b, w);
     }
+    if (w->status == ST_AGAIN && parked_is_repair_overdue(b, &w->reader))
+        w->status = ST_IO;
     enum status status = w->status;
     w->requested_ms = b->clock.mono_ms;
     if (status != ST_OK) {

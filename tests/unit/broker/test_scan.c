@@ -389,6 +389,28 @@ START_TEST(an_unreadable_segment_is_an_error_and_not_a_missing_message)
 }
 END_TEST
 
+START_TEST(requests_for_an_unavailable_segment_wait_two_seconds_together)
+{
+    int replies = 0;
+    publish_many(3, 10);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
+    w.files[0].is_unavailable = true;
+    for (int i = 0; i < 3; i++)
+        world_send(&w, admin_request(ADMIN_GETMSG, &ids[i]));
+    for (int ms = 10; replies < 3; ms += 10) {
+        ck_assert_int_le(ms, 2500);
+        world_tick(&w, 10);
+        world_commit(&w);
+        for (struct rpc_msg *rpc; (rpc = world_rpc(&w, &outgoing)) != NULL; replies++) {
+            ck_assert_int_ge(ms, 2000);
+            ck_assert_uint_eq(CONTAINER_OF(rpc, struct request, rpc)->reply.code,
+                              FAILURE_BACKLOG_READ);
+            rpc_free(rpc);
+        }
+    }
+}
+END_TEST
+
 /* Each read takes half a second, and the message is at the end of a 6 MB segment. */
 START_TEST(a_slow_search_fails_and_its_retry_continues_it)
 {
@@ -905,6 +927,7 @@ suite_scan(void)
     tcase_add_test(tc, a_search_finds_a_message_that_is_paged_out_meanwhile);
     tcase_add_loop_test(tc, a_list_spans_windows_and_reads_a_sorted_backlog_about_once, 0, 2);
     tcase_add_test(tc, sqs_inspection_visits_all_messages_and_wraps_around);
+    tcase_add_test(tc, requests_for_an_unavailable_segment_wait_two_seconds_together);
     tcase_add_test(tc, a_slow_search_fails_and_its_retry_continues_it);
     tcase_add_test(tc, an_abandoned_search_does_not_delay_the_next_handle);
     tcase_add_test(tc, a_late_delete_removes_a_paged_out_message);
