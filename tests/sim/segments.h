@@ -48,6 +48,7 @@ struct segment_model {
     struct map ids;
     struct list all;
     struct list needed;
+    uint64_t unavailable_until_us; /* Requests may fail for lack of a segment before this time. */
 };
 
 enum walk_scope {
@@ -106,6 +107,13 @@ bool segments_may_lose(struct sim *s, const struct sim_node *n);
 
 /* Returns true if some member has a corrupt file that it may not have noticed. */
 bool segments_are_corrupt(struct sim *s);
+
+/* Records that a member is faulty or unreachable now, so that a corrupt file may be unrepairable. */
+void segments_note_degraded(struct sim *s);
+
+/* Returns true if the error code reports an unavailable segment, and two faults have recently coincided:
+ * a corrupt file, and a faulty or unreachable member. */
+bool segments_were_unavailable(const struct sim *s, unsigned code);
 
 /* Corrupts some backlog files of the node, but only bytes of which another member has a
  * durable copy. Returns false if no file was changed. */

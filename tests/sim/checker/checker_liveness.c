@@ -16,6 +16,7 @@
 #include "base/minmax.h"
 #include "raft/wire.h"
 #include "tests/sim/client/client.h"
+#include "tests/sim/segments.h"
 
 #define SERVICE_US  5000000
 #define BOUND_US    3000000
@@ -143,6 +144,8 @@ sim_check_liveness(struct sim *s)
     bool is_complete;
     uint32_t healthy = find_majorities(s, &is_complete);
     check_availability(s, healthy != 0 || is_complete);
+    if (!is_complete)
+        segments_note_degraded(s);
     for (uint32_t i = 1; i <= s->node_count; i++) {
         struct sim_node *n = &s->nodes[i];
         if (!has(healthy, i) || is_bypassed(s, n, healthy))

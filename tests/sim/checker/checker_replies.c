@@ -2,6 +2,7 @@
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/outputs.h"
+#include "tests/sim/segments.h"
 
 #include <assert.h>
 #include <string.h>
@@ -148,6 +149,7 @@ reported_admin_removal(struct sim *s,
         sim_violation(s, "fresh-reads: m%llu (d%u) is there and was not found", key_of(m),
                       m->fields.durability);
     if (code != FAILURE_NO_MESSAGE && !sim_lacked_memory(s, code) &&
+        !segments_were_unavailable(s, code) &&
         !(code == FAILURE_MOVE && is_move && m->fields.durability == 0))
         sim_violation(s, "m%llu (d%u): delmsg or movetodlq refused with %u", key_of(m),
                       m->fields.durability, code);
@@ -173,7 +175,9 @@ reported_dlq_deleted(struct sim *s, const struct op *op, unsigned code)
         m->dlq_deleted_us = s->now_us;
         return;
     }
-    if (code == FAILURE_NO_MESSAGE ? is_certainly_dead(s, m, op, 1) : !sim_lacked_memory(s, code))
+    if (code == FAILURE_NO_MESSAGE
+            ? is_certainly_dead(s, m, op, 1)
+            : !sim_lacked_memory(s, code) && !segments_were_unavailable(s, code))
         sim_violation(s, "fresh-reads: dead m%llu: deldlqmsg refused with %u", key_of(m), code);
     m->dlq_tries--;
 }
@@ -206,6 +210,8 @@ reported_read(struct sim *s,
             sim_violation(s, "fresh-reads: m%llu was read after its removal", key_of(m));
         return;
     }
+    if (segments_were_unavailable(s, reply->code))
+        return;
     if (reply->code != FAILURE_NO_MESSAGE)
         sim_violation(s, "m%llu: getmsg refused with %u", key_of(m), reply->code);
     if (is_dlq ? is_certainly_dead(s, m, op, 0) : is_certainly_there(s, m, conn, op, 0))

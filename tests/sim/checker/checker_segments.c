@@ -352,6 +352,21 @@ segments_are_corrupt(struct sim *s)
     return false;
 }
 
+void
+segments_note_degraded(struct sim *s)
+{
+    const uint64_t reply_late_us = 3000000;
+    LIST_FOREACH (node, &s->segments->needed)
+        if (needed_segment(node)->corrupted != 0)
+            s->segments->unavailable_until_us = s->now_us + reply_late_us;
+}
+
+bool
+segments_were_unavailable(const struct sim *s, unsigned code)
+{
+    return code == FAILURE_BACKLOG_READ && s->now_us < s->segments->unavailable_until_us;
+}
+
 /* Returns true if another member than n has all messages that overlap this range. A
  * repair copies entire messages. */
 static bool

@@ -220,7 +220,8 @@ pull_got(struct sim *s, struct sim_client *c, const struct api_request *api_requ
         c->pull.given = pull_given(s, &api_request->messages[0]);
         bool is_slow = sim_chance(s, 400); /* A slow client may exceed its lease. */
         c->pull.busy_until_us = s->now_us + sim_range(s, 0, is_slow ? 4500000 : 300000);
-    } else if (api_request->operation == API_EXTEND && api_request->results[0].code == 0) {
+    } else if (api_request->operation == API_EXTEND && api_request->code == 0 &&
+               api_request->results[0].code == 0) {
         c->pull.handle.lease = api_request->results[0].lease;
     } else if (api_request->operation == API_DELETE) {
         c->pull.has_handle = false;
