@@ -108,11 +108,12 @@ bool segments_may_lose(struct sim *s, const struct sim_node *n);
 /* Returns true if some member has a corrupt file that it may not have noticed. */
 bool segments_are_corrupt(struct sim *s);
 
-/* Records that a member is faulty or unreachable now, so that a corrupt file may be unrepairable. */
-void segments_note_degraded(struct sim *s);
+/* Records that a member is faulty or unreachable now, so that a repair can rely only on the nodes
+ * in the mask `sources`. */
+void segments_note_degraded(struct sim *s, uint32_t sources);
 
-/* Returns true if the error code reports an unavailable segment, and two faults have recently coincided:
- * a corrupt file, and a faulty or unreachable member. */
+/* Returns true if the error code reports an unavailable segment, and a corrupt file has recently been
+ * unrepairable without a faulty or unreachable member. */
 bool segments_were_unavailable(const struct sim *s, unsigned code);
 
 /* Corrupts some backlog files of the node, but only bytes of which another member has a

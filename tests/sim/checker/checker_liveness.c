@@ -138,6 +138,21 @@ check_replies(struct sim *s, const struct sim_client *client)
                       c->node, client->id, client->kind, (unsigned long long)c->timed_us);
 }
 
+/* Returns the nodes of `healthy` from which every serving leader can repair a file. */
+static uint32_t
+repair_sources(const struct sim *s, uint32_t healthy)
+{
+    uint32_t sources = healthy;
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        if (!s->nodes[i].is_alive || !s->nodes[i].is_serving)
+            continue;
+        for (uint32_t j = 1; j <= s->node_count; j++)
+            if (!has(healthy, i) || (j != i && !sim_is_connected(s, i, j)))
+                sources &= ~(1u << j);
+    }
+    return sources;
+}
+
 void
 sim_check_liveness(struct sim *s)
 {
@@ -145,7 +160,7 @@ sim_check_liveness(struct sim *s)
     uint32_t healthy = find_majorities(s, &is_complete);
     check_availability(s, healthy != 0 || is_complete);
     if (!is_complete)
-        segments_note_degraded(s);
+        segments_note_degraded(s, repair_sources(s, healthy));
     for (uint32_t i = 1; i <= s->node_count; i++) {
         struct sim_node *n = &s->nodes[i];
         if (!has(healthy, i) || is_bypassed(s, n, healthy))

@@ -352,12 +352,28 @@ segments_are_corrupt(struct sim *s)
     return false;
 }
 
+/* Returns true if the files of these nodes together contain the whole segment. */
+static bool
+can_rebuild(const struct sim *s, const struct model_segment *g, uint32_t nodes)
+{
+    for (const struct model_message *m = g->messages; m < g->messages + g->count; m++) {
+        bool is_found = m->offset >= g->committed_bytes;
+        for (uint32_t i = 1; i <= s->node_count && !is_found; i++)
+            is_found = (nodes & bit_of(&s->nodes[i])) != 0 && g->files[i] != NULL &&
+                       has_range(&g->files[i]->bytes, g, m->offset, m->size_bytes);
+        if (!is_found)
+            return false;
+    }
+    return true;
+}
+
 void
-segments_note_degraded(struct sim *s)
+segments_note_degraded(struct sim *s, uint32_t sources)
 {
     const uint64_t reply_late_us = 3000000;
+    find_files(s);
     LIST_FOREACH (node, &s->segments->needed)
-        if (needed_segment(node)->corrupted != 0)
+        if (needed_segment(node)->corrupted != 0 && !can_rebuild(s, needed_segment(node), sources))
             s->segments->unavailable_until_us = s->now_us + reply_late_us;
 }
 
