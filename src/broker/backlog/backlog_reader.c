@@ -72,7 +72,10 @@ backlog_reader_has_failed_for(const struct broker *b,
                               const struct backlog_reader *reader,
                               uint64_t duration_ms)
 {
-    return reader->failing_ms != 0 && b->clock.time_ms >= reader->failing_ms + duration_ms;
+    /* Only a failed read advances retry_ms, so the wait for a slow read does not count. */
+    uint64_t end_ms = reader->failing_ms + duration_ms;
+    return reader->failing_ms != 0 && reader->read.bytes == NULL && b->clock.time_ms >= end_ms &&
+           reader->retry_ms >= end_ms;
 }
 
 /* Starts to read the next chunk unless a read is pending. If a failed read may not be
@@ -89,7 +92,8 @@ await_chunk(struct broker *b, struct backlog_reader *reader, const struct backlo
         timer_advance(b, reader->read.timer, reader->retry_ms);
     else if (reader->read.state == READ_IDLE)
         request_chunk(b, reader, g);
-    bool is_unavailable = backlog_reader_has_failed_for(b, reader, READER_UNAVAILABLE_MS);
+    bool is_unavailable =
+        reader->failing_ms != 0 && now_ms >= reader->failing_ms + READER_UNAVAILABLE_MS;
     return reader->is_lost || is_unavailable ? READER_UNREADABLE : READER_WAIT;
 }
 

@@ -411,6 +411,28 @@ START_TEST(requests_for_an_unavailable_segment_wait_two_seconds_together)
 }
 END_TEST
 
+START_TEST(a_slow_read_after_one_failed_read_does_not_fail_a_request)
+{
+    struct segment_read read;
+    struct rpc_msg *reply = NULL;
+    publish_many(3, 10);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
+    struct request *r = admin_request(ADMIN_GETMSG, &ids[1]);
+    world_send(&w, r);
+    ck_assert(broker_take_segment_read(w.b, &read));
+    broker_segment_was_read(w.b, read.id, NULL);
+    for (int ms = 0; reply == NULL; ms += 10) {
+        ck_assert_int_le(ms, 3000);
+        w.is_paging = ms >= 2500;
+        world_tick(&w, 10);
+        world_commit(&w);
+        reply = world_rpc(&w, &outgoing);
+    }
+    ck_assert_uint_eq(r->reply.code, 0);
+    rpc_free(reply);
+}
+END_TEST
+
 /* Each read takes half a second, and the message is at the end of a 6 MB segment. */
 START_TEST(a_slow_search_fails_and_its_retry_continues_it)
 {
@@ -928,6 +950,7 @@ suite_scan(void)
     tcase_add_loop_test(tc, a_list_spans_windows_and_reads_a_sorted_backlog_about_once, 0, 2);
     tcase_add_test(tc, sqs_inspection_visits_all_messages_and_wraps_around);
     tcase_add_test(tc, requests_for_an_unavailable_segment_wait_two_seconds_together);
+    tcase_add_test(tc, a_slow_read_after_one_failed_read_does_not_fail_a_request);
     tcase_add_test(tc, a_slow_search_fails_and_its_retry_continues_it);
     tcase_add_test(tc, an_abandoned_search_does_not_delay_the_next_handle);
     tcase_add_test(tc, a_late_delete_removes_a_paged_out_message);
