@@ -315,6 +315,15 @@ make_durable(struct broker *b, struct leader_queue *lq, struct message *m)
     delay_message_waits(b, lq, m);
 }
 
+/* Returns true if m may become durable, which gives it a history. If it may not, page-out frees the
+ * memory of the messages that are already durable. */
+static bool
+has_memory_for_history(const struct broker *b, const struct message *m)
+{
+    return memory_available(b, MEMORY_PROGRESS, m->fields.account, NULL) >=
+           MESSAGE_HISTORY_MAX_BYTES;
+}
+
 void
 fence_step(struct broker *b, struct leader_queue *lq)
 {
@@ -325,6 +334,8 @@ fence_step(struct broker *b, struct leader_queue *lq)
         uint64_t bytes = 0;
         for (int i = 0; next != NULL && i < LIMIT_BULK_MESSAGES && bytes < STEP_BYTES; i++) {
             struct message *m = CONTAINER_OF(next, struct message, in_ids);
+            if (m->fields.durability == 0 && !has_memory_for_history(b, m))
+                break;
             next = tree_next(next);
             lq->fence_seen = m->id;
             work_charge(b, WORK_VISIT_STEPS);

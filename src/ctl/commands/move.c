@@ -296,7 +296,7 @@ wait_until_settled(struct move *m)
                    : ctl_fail(m->o, CTL_TIMEOUT,
                               "the source cluster has not written the messages of "
                               "durability 0 to its "
-                              "log: check its disk space");
+                              "log: check its disk space and memory");
     return code;
 }
 
