@@ -6,6 +6,9 @@
 
 #include <stdatomic.h>
 
+/* One read adds at most a third of a run, because it may include a pause of the process. */
+#define READ_MAX_MS (IO_WATCH_RUN_MS / 3 + 1)
+
 void
 io_watch_begin(struct io_watch *w, uint64_t now_ms)
 {
@@ -26,14 +29,14 @@ io_watch_end_read(struct io_watch *w, uint64_t now_ms)
 {
     uint64_t took_ms = now_ms - atomic_load(&w->since_ms);
     io_watch_end(w, now_ms);
-    if (took_ms >= IO_WATCH_READ_MS) {
-        w->reads++;
-        w->reads_ms += min_u64(took_ms, IO_WATCH_GAP_MS);
-        if (w->reads < IO_WATCH_RUN_READS || w->reads_ms < IO_WATCH_RUN_MS)
-            return;
-        atomic_store(&w->run_ms, w->reads_ms);
-    }
-    w->reads = w->reads_ms = 0;
+    if (took_ms >= IO_WATCH_READ_MS)
+        w->reads_ms += min_u64(took_ms, READ_MAX_MS);
+    else
+        w->reads_ms = excess_u64(w->reads_ms, IO_WATCH_READ_MS);
+    if (w->reads_ms < IO_WATCH_RUN_MS)
+        return;
+    atomic_store(&w->run_ms, w->reads_ms);
+    w->reads_ms = 0;
 }
 
 uint64_t

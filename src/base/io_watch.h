@@ -11,19 +11,18 @@
 
 #include <stdint.h>
 
-#define IO_WATCH_GAP_MS    500
-/* IO_WATCH_RUN_READS or more consecutive reads of at least IO_WATCH_READ_MS count as one operation,
- * because a consumer waits for all of them. A run is reported and ends at IO_WATCH_RUN_MS. */
-#define IO_WATCH_RUN_READS 5
-#define IO_WATCH_READ_MS   100
-#define IO_WATCH_RUN_MS    2000
+#define IO_WATCH_GAP_MS  500
+/* A run of reads of at least IO_WATCH_READ_MS counts as one operation, because a client waits for
+ * all of them. Each faster read shortens the run by IO_WATCH_READ_MS, so occasional slow reads do
+ * not add up. A run is reported and ends at IO_WATCH_RUN_MS. */
+#define IO_WATCH_READ_MS 100
+#define IO_WATCH_RUN_MS  2000
 
 struct io_watch {
     _Atomic uint64_t since_ms;   /* The start of the running operation, or 0. */
     _Atomic uint64_t longest_ms; /* The longest operation that has ended since the last check. */
     _Atomic uint64_t run_ms;     /* The run of reads that has ended since the last check. */
     /* Watched thread only: the current run of slow reads. */
-    uint64_t reads;
     uint64_t reads_ms;
     /* Core thread only: the time of the last check, and the running operation's duration then. */
     uint64_t checked_ms;
@@ -36,7 +35,7 @@ void io_watch_begin(struct io_watch *w, uint64_t now_ms);
 /* Ends the running operation. */
 void io_watch_end(struct io_watch *w, uint64_t now_ms);
 
-/* Ends the running operation, which was a read, and extends or ends the run of slow reads. */
+/* Ends the running operation, which was a read, and extends or shortens the run of slow reads. */
 void io_watch_end_read(struct io_watch *w, uint64_t now_ms);
 
 /* Returns the duration in milliseconds of the longest operation that is running or has ended since

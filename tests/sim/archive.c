@@ -5,6 +5,7 @@
  * or failing. The archive shares only the lack of space, FAULT_FREEZE and FAULT_THROTTLE. */
 #include "tests/sim/archive.h"
 
+#include "base/io_watch.h"
 #include "base/mem.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -29,6 +30,7 @@ struct sim_store {
     struct mail_list jobs;
     struct mail_list done;
     uint64_t busy_until_us;
+    struct io_watch watch;
 };
 
 struct sim_archive {
@@ -164,12 +166,32 @@ apply_faults(struct sim *s, struct sim_store *a)
     apply_full(s, a);
 }
 
+/* Times the wait of the pending jobs as one file operation, and reports it as the server does. */
+static void
+watch_jobs(struct sim *s, struct sim_store *a)
+{
+    uint64_t now_ms = sim_node_now_ms(s);
+    if (a->jobs.first != NULL && a->watch.since_ms == 0)
+        io_watch_begin(&a->watch, now_ms);
+    if (a->jobs.first != NULL && s->now_us >= a->busy_until_us) {
+        struct mail *mail = a->jobs.first;
+        while (mail != NULL && CONTAINER_OF(mail, struct store_job, mail)->kind != STORE_JOB_READ)
+            mail = mail->next;
+        if (mail != NULL)
+            io_watch_end_read(&a->watch, now_ms);
+        else
+            io_watch_end(&a->watch, now_ms);
+    }
+    rlog_report_slow(replica_rlog(a->node->replica), io_watch_check(&a->watch, now_ms));
+}
+
 static uint64_t
 work(struct sim *s, struct sim_store *a)
 {
     uint64_t now_ms = sim_node_now_ms(s);
     if (a->store == NULL)
         return UINT64_MAX;
+    watch_jobs(s, a);
     if (s->now_us < a->busy_until_us)
         return now_ms + (a->busy_until_us - s->now_us) / 1000;
     for (struct mail *mail = take_all(&a->jobs), *next; mail != NULL; mail = next) {
@@ -200,6 +222,7 @@ sim_archive_stop(struct sim *s, struct sim_node *n, bool is_machine)
         struct sim_store *a = &n->archive->stores[kind];
         segment_store_free(a->store);
         a->store = NULL;
+        a->watch = (struct io_watch){0};
         store_jobs_free(take_all(&a->jobs));
         store_jobs_free(take_all(&a->done));
         if (is_machine && a->files.first != NULL)

@@ -13,6 +13,7 @@
  *                  checker_failover.c allows.
  *
  * BOUND_US starts again at each new fault, because a series of faults can hit every new leader. */
+#include "base/io_watch.h"
 #include "base/minmax.h"
 #include "raft/wire.h"
 #include "tests/sim/client/client.h"
@@ -182,6 +183,16 @@ sim_check_liveness(struct sim *s)
 
 WRAPPED(rlog_submit);
 WRAPPED(replica_receive);
+WRAPPED(io_watch_end_read);
+
+void
+__wrap_io_watch_end_read(struct io_watch *w, uint64_t now_ms)
+{
+    if (mutant_breaks(BROKEN_SLOW_READS))
+        io_watch_end(w, now_ms);
+    else
+        __real_io_watch_end_read(w, now_ms);
+}
 
 enum status
 __wrap_rlog_submit(struct rlog *r, struct blob *payload, bool is_sync, uint64_t *ret_index)
