@@ -97,6 +97,7 @@ struct rlog_peer {
     bool is_full;
     bool is_slow;
     uint64_t slow_at_ms; /* When the peer last reported a slow disk, or 0. */
+    uint64_t busy_at_ms; /* When the peer last reported a busy disk, or 0. */
     /* True if sent entries may have been lost. Sending then restarts at the index that
      * the Raft library gives in its next message. */
     bool must_rewind;
@@ -272,7 +273,10 @@ struct rlog {
     uint64_t unhealthy_since_ms;
     uint64_t slow_until_ms;
     uint64_t slow_ms;
-    uint64_t slow_since_ms; /* When the disk last changed from healthy to slow. */
+    uint64_t slow_since_ms;           /* When the disk last changed from healthy to slow. */
+    uint64_t slow_reads_at_ms;        /* When the last run of slow reads ended, or 0. */
+    uint64_t slow_operation_until_ms; /* Like slow_until_ms, but without runs of slow reads. */
+    uint64_t busy_until_ms;
     bool is_full;
     bool is_log_full;      /* True if the disk module reports a full disk. */
     bool is_reported_full; /* The value from rlog_report_full(). */

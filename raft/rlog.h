@@ -345,6 +345,8 @@ uint64_t rlog_slow_ms(const struct rlog *r);
  * a second. A leader with a slow disk may be replaced (see
  * rlog_better_leader()). */
 void rlog_report_slow(struct rlog *r, uint64_t busy_ms);
+/* Marks this node's disk as slow unless run_ms, the result of io_watch_take_run(), is 0. */
+void rlog_report_slow_reads(struct rlog *r, uint64_t run_ms);
 /* Sets whether this node's disk counts as full because of files that the caller keeps
  * outside the log. The setting lasts until the next call. */
 void rlog_report_full(struct rlog *r, bool is_full);

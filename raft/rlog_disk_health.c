@@ -5,25 +5,46 @@
  *
  * Some I/O, such as reading the backlog, happens only on the leader. If it is slow everywhere, each
  * former leader seems to recover. A slow leader therefore distrusts the peers that were slow at the
- * same time for SHARED_HOLD_MS, unless its own disk recovers, fills up or hangs. */
+ * same time for SHARED_HOLD_MS, unless its own disk recovers, fills up or hangs.
+ *
+ * A disk is busy if an operation of the log takes as long as a slow read (base/io_watch.h).
+ * A follower with a busy disk would read no faster, so such a run alone does not make it leader. */
+#include "base/io_watch.h"
 #include "raft/internal.h"
 
 /* The disk counts as slow if a single operation takes at least this long. */
 #define SLOW_MS        1000
 #define SLOW_HOLD_MS   30000
 #define SHARED_HOLD_MS 600000
+#define BUSY_HOLD_MS   1000
 #define HUNG_MS        10000
 #define ROUNDS         3
+
+static void
+mark_slow(struct rlog *r, uint64_t busy_ms)
+{
+    if (!rlog_is_slow(r))
+        r->slow_since_ms = r->now_ms;
+    r->slow_until_ms = r->now_ms + SLOW_HOLD_MS;
+    r->slow_ms = busy_ms;
+}
 
 void
 rlog_report_slow(struct rlog *r, uint64_t busy_ms)
 {
     if (busy_ms < SLOW_MS)
         return;
-    if (!rlog_is_slow(r))
-        r->slow_since_ms = r->now_ms;
-    r->slow_until_ms = r->now_ms + SLOW_HOLD_MS;
-    r->slow_ms = busy_ms;
+    mark_slow(r, busy_ms);
+    r->slow_operation_until_ms = r->slow_until_ms;
+}
+
+void
+rlog_report_slow_reads(struct rlog *r, uint64_t run_ms)
+{
+    if (run_ms == 0)
+        return;
+    mark_slow(r, run_ms);
+    r->slow_reads_at_ms = r->now_ms;
 }
 
 void
@@ -44,6 +65,9 @@ rlog_check_disk(struct rlog *r)
     r->is_log_full = health.is_full;
     r->is_full = r->is_log_full || r->is_reported_full;
     rlog_report_slow(r, health.busy_ms);
+    /* The stores do not count here, because their large fsyncs are long on healthy disks too. */
+    if (health.busy_ms >= IO_WATCH_READ_MS)
+        r->busy_until_ms = r->now_ms + BUSY_HOLD_MS;
     if (!r->is_full && !rlog_is_slow(r))
         r->unhealthy_since_ms = 0;
     else if (r->unhealthy_since_ms == 0)
@@ -105,13 +129,23 @@ rlog_has_capacity(const struct rlog *r)
     return full == 0 || able > voters / 2;
 }
 
+/* Returns true if slow reads are this node's only fault, and the peer's disk has been busy since
+ * shortly before the last of them. */
+static bool
+shares_slow_reads(const struct rlog *r, const struct rlog_peer *p)
+{
+    return rlog_is_slow(r) && !r->is_full && r->now_ms >= r->slow_operation_until_ms &&
+           p->busy_at_ms != 0 &&
+           p->busy_at_ms + ROUNDS * r->options.heartbeat_ms > r->slow_reads_at_ms;
+}
+
 bool
 rlog_has_healthy_disk(const struct rlog *r, const struct rlog_peer *p)
 {
     bool shares_fault = rlog_is_slow(r) && !r->is_full && r->slow_ms < HUNG_MS &&
                         p->slow_at_ms > r->slow_since_ms &&
                         r->now_ms < p->slow_at_ms + SHARED_HOLD_MS;
-    return !p->is_full && !p->is_slow && !shares_fault;
+    return !p->is_full && !p->is_slow && !shares_fault && !shares_slow_reads(r, p);
 }
 
 uint64_t

@@ -208,7 +208,8 @@ send_entries(struct rlog *r,
 static uint8_t
 disk_flags(const struct rlog *r)
 {
-    return (uint8_t)((r->is_full ? RLOG_WIRE_FULL : 0) | (rlog_is_slow(r) ? RLOG_WIRE_SLOW : 0));
+    return (uint8_t)((r->is_full ? RLOG_WIRE_FULL : 0) | (rlog_is_slow(r) ? RLOG_WIRE_SLOW : 0) |
+                     (r->now_ms < r->busy_until_ms ? RLOG_WIRE_BUSY : 0));
 }
 
 void

@@ -198,7 +198,7 @@ rlog_wire_get_append_result(struct slice body,
     memset(m, 0, sizeof *m);
     read_version(&r, VERSION_APPEND_RESULT);
     m->version = VERSION_APPEND_RESULT;
-    uint8_t disk = read_flags(&r, RLOG_WIRE_FULL | RLOG_WIRE_SLOW);
+    uint8_t disk = read_flags(&r, RLOG_WIRE_FULL | RLOG_WIRE_SLOW | RLOG_WIRE_BUSY);
     m->features = read_u16(&r);
     m->capacity = read_u16(&r);
     read_zeros(&r, 2);

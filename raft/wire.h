@@ -47,6 +47,7 @@ enum rlog_frame_kind {
 /* The flags with which a follower reports the health of its disk. */
 #define RLOG_WIRE_FULL 1u
 #define RLOG_WIRE_SLOW 2u
+#define RLOG_WIRE_BUSY 4u
 
 struct rlog_position {
     uint64_t last_term;
@@ -108,7 +109,7 @@ void rlog_wire_put_append(struct bytes *out,
                           uint32_t count);
 
 /* Encodes an AppendEntries result. timestamp_ms is the timestamp from the request, and
- * `disk` contains the flags RLOG_WIRE_FULL and RLOG_WIRE_SLOW. */
+ * `disk` contains the flags RLOG_WIRE_FULL, RLOG_WIRE_SLOW and RLOG_WIRE_BUSY. */
 void rlog_wire_put_append_result(struct bytes *out,
                                  const struct raft_append_entries_result *m,
                                  uint64_t timestamp_ms,

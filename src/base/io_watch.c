@@ -47,7 +47,13 @@ io_watch_check(struct io_watch *w, uint64_t now_ms)
     uint64_t ended_ms = min_u64(atomic_exchange(&w->longest_ms, 0), max_ms);
     w->checked_ms = now_ms;
     w->running_ms = since_ms == 0 ? 0 : min_u64(excess_u64(now_ms, since_ms), max_ms);
-    return max_u64(max_u64(w->running_ms, ended_ms), atomic_exchange(&w->run_ms, 0));
+    return max_u64(w->running_ms, ended_ms);
+}
+
+uint64_t
+io_watch_take_run(struct io_watch *w)
+{
+    return atomic_exchange(&w->run_ms, 0);
 }
 
 uint64_t

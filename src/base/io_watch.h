@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 #define IO_WATCH_GAP_MS  500
-/* A run of reads of at least IO_WATCH_READ_MS counts as one operation, because a client waits for
+/* A run of reads of at least IO_WATCH_READ_MS makes a disk slow, because a client waits for
  * all of them. Each faster read shortens the run by IO_WATCH_READ_MS, so occasional slow reads do
  * not add up. A run is reported and ends at IO_WATCH_RUN_MS. */
 #define IO_WATCH_READ_MS 100
@@ -41,6 +41,10 @@ void io_watch_end_read(struct io_watch *w, uint64_t now_ms);
 /* Returns the duration in milliseconds of the longest operation that is running or has ended since
  * the last check. Core thread only. */
 uint64_t io_watch_check(struct io_watch *w, uint64_t now_ms);
+
+/* Returns the duration in milliseconds of the run of slow reads that has ended since the last call,
+ * or 0. Core thread only. */
+uint64_t io_watch_take_run(struct io_watch *w);
 
 /* Like io_watch_check(), for the core thread's own operations. They count in full, because no check
  * can run during them. */

@@ -15,6 +15,7 @@
 #include "admin/http_dispatch.h"
 #include "admin/json_request.h"
 #include "admin/socket.h"
+#include "base/io_watch.h"
 #include "base/version.h"
 #include "cluster/pulse.h"
 #include "net/auth_log.h"
@@ -154,8 +155,11 @@ watch_stores(struct node *n, uint64_t now_ms)
     if (now_ms < n->store_check_ms)
         return;
     n->store_check_ms = now_ms + STORE_CHECK_MS;
-    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        rlog_report_slow(replica_rlog(n->replica), store_thread_busy_ms(n->stores[kind], now_ms));
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
+        struct io_watch *watch = store_thread_watch(n->stores[kind]);
+        rlog_report_slow(replica_rlog(n->replica), io_watch_check(watch, now_ms));
+        rlog_report_slow_reads(replica_rlog(n->replica), io_watch_take_run(watch));
+    }
 }
 
 /* Updates the network threads' copy of the access keys. The keys are marked as possibly

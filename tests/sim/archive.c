@@ -183,6 +183,7 @@ watch_jobs(struct sim *s, struct sim_store *a)
             io_watch_end(&a->watch, now_ms);
     }
     rlog_report_slow(replica_rlog(a->node->replica), io_watch_check(&a->watch, now_ms));
+    rlog_report_slow_reads(replica_rlog(a->node->replica), io_watch_take_run(&a->watch));
 }
 
 static uint64_t

@@ -175,8 +175,8 @@ store_thread_worker(struct store_thread *t)
     return (struct store_worker){post, collect_done, t, store_dir_exists(t->data_dir, t->kind)};
 }
 
-uint64_t
-store_thread_busy_ms(struct store_thread *t, uint64_t now_ms)
+struct io_watch *
+store_thread_watch(struct store_thread *t)
 {
-    return io_watch_check(&t->watch, now_ms);
+    return &t->watch;
 }

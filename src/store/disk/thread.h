@@ -22,7 +22,7 @@ void store_thread_close(struct store_thread *t);
 /* Returns the interface through which the core thread exchanges jobs with t. */
 struct store_worker store_thread_worker(struct store_thread *t);
 
-/* Returns the result of io_watch_check() for the store's file operations. Core thread only. */
-uint64_t store_thread_busy_ms(struct store_thread *t, uint64_t now_ms);
+/* Returns the watch that times the store's file operations. */
+struct io_watch *store_thread_watch(struct store_thread *t);
 
 #endif

@@ -1,6 +1,7 @@
 /* Tests the timing of file operations with given times. */
 #include "base/io_watch.h"
 
+#include "base/minmax.h"
 #include "suites.h"
 
 START_TEST(an_operation_is_reported_while_it_runs_and_once_afterwards)
@@ -34,7 +35,7 @@ read_and_check(struct io_watch *w, uint64_t *now_ms, uint64_t took_ms)
     io_watch_begin(w, *now_ms);
     *now_ms += took_ms;
     io_watch_end_read(w, *now_ms);
-    return io_watch_check(w, *now_ms);
+    return max_u64(io_watch_check(w, *now_ms), io_watch_take_run(w));
 }
 
 START_TEST(slow_reads_are_reported_within_three_seconds)

@@ -136,6 +136,26 @@ START_TEST(a_slow_disk_is_avoided_for_a_while)
 }
 END_TEST
 
+/* Leadership moves once the leader alone has slow reads (_i is 0), a slow operation (1) or a full
+ * disk (2). */
+START_TEST(slow_reads_do_not_move_leadership_to_a_disk_that_is_as_busy)
+{
+    others[0]->disk.health.busy_ms = others[1]->disk.health.busy_ms = 300;
+    rlog_report_slow_reads(leader->r, 2100);
+    rig_run(rig, 500);
+    ck_assert_uint_eq(rlog_slow_ms(leader->r), 2100);
+    ck_assert_uint_eq(rlog_better_leader(leader->r), 0);
+    others[1]->disk.health.busy_ms = 0;
+    rig_run(rig, 2000);
+    ck_assert_uint_eq(rlog_better_leader(leader->r), 0);
+    rlog_report_slow(leader->r, _i == 1 ? 1000 : 0);
+    rlog_report_slow_reads(leader->r, _i == 0 ? 2100 : 0);
+    fill(leader, _i == 2);
+    uint64_t target = rlog_better_leader(leader->r);
+    ck_assert(_i == 0 ? target == others[1]->id : target != 0);
+}
+END_TEST
+
 /* The two followers form a quorum. */
 START_TEST(a_leader_whose_disk_hangs_still_commits_and_transfers_leadership)
 {
@@ -181,6 +201,7 @@ suite_disk_health(void)
     tcase_add_test(t, a_slow_disk_is_avoided_for_a_while);
     tcase_add_test(t, a_leader_whose_disk_hangs_still_commits_and_transfers_leadership);
     tcase_add_test(t, a_single_node_depends_only_on_its_own_space);
+    tcase_add_loop_test(t, slow_reads_do_not_move_leadership_to_a_disk_that_is_as_busy, 0, 3);
     suite_add_tcase(s, t);
     return s;
 }
