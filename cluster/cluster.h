@@ -60,6 +60,7 @@ struct cluster_peer_info {
     uint64_t id;
     bool is_connected; /* True if the direct link to the peer is up. */
     bool is_relayed;   /* True if another member relays the frames to or from the peer. */
+    bool is_silent;    /* True if the peer's link is open, but has carried nothing for 3 s. */
     uint32_t version;  /* The peer's cluster protocol version. */
     uint64_t features; /* The peer's CLUSTER_FEATURE bits. */
     /* The log index of the newest committed configuration (member list) that the peer

@@ -42,7 +42,7 @@ forget(struct inbound_link *il)
 }
 
 uint64_t
-inbound_heard_ms(struct inbound *in, uint64_t peer)
+inbound_heard_ms(const struct inbound *in, uint64_t peer)
 {
     LIST_FOREACH (node, &in->links) {
         const struct inbound_link *il = CONTAINER_OF(node, struct inbound_link, node);

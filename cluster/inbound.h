@@ -45,7 +45,7 @@ void inbound_init(struct inbound *in, const struct inbound_options *options);
 void inbound_add(struct inbound *in, int fd, const struct sockaddr_storage *from);
 
 /* Returns the loop time at which data last arrived from a peer, or 0 if it has no connection. */
-uint64_t inbound_heard_ms(struct inbound *in, uint64_t peer);
+uint64_t inbound_heard_ms(const struct inbound *in, uint64_t peer);
 
 /* Closes the connection from a peer without calling ended_cb. */
 void inbound_drop(struct inbound *in, uint64_t peer);

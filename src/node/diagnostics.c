@@ -185,8 +185,8 @@ sample_peer(struct node *n,
     /* While this node's log is empty, the Raft status lists no peers, so check the peer link
      * directly. A relayed peer counts as unreachable, because it is lost if its relay fails. */
     if (cluster_peer(n->cluster, f->id, &link) == ST_OK &&
-        (log->last_index == 0 || link.is_relayed))
-        f->is_connected = link.is_connected && !link.is_relayed;
+        (log->last_index == 0 || link.is_relayed || link.is_silent))
+        f->is_connected = link.is_connected && !link.is_relayed && !link.is_silent;
     f->role = f->is_connected ? "unknown" : "unreachable";
     if (f->is_connected && reported->node == f->id && now_ms < reported->at_ms + HEALTH_VALID_MS)
         memcpy(f->health, reported->health, sizeof f->health);
