@@ -234,9 +234,10 @@ bool
 command_read_time(struct command *command, const char *text, uint64_t *ret_ms)
 {
     const struct broker *b = replica_broker(command->node->replica);
+    uint64_t lag_ms = replica_state(command->node->replica)->time_lag.ms;
     /* A follower's cluster time advances only with log entries, so a follower uses its
      * wall clock. */
-    uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) : node_wall_ms();
+    uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) + lag_ms : node_wall_ms();
     uint64_t ms = 0;
     if (text != NULL && calendar_parse(text, now_ms, &ms) != ST_OK) {
         command_fail(command, EXIT_USAGE,

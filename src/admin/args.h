@@ -74,7 +74,7 @@ uint64_t command_integer(const char *text);
 /* Parses a UUID. Returns false if text is not a UUID. */
 bool command_read_id(const char *text, struct uuid *ret_id);
 /* Parses a time in a format of base/text/calendar.h into milliseconds since 1970. On the
- * leader, relative times use cluster time. The result is 0 only if text is NULL. On
+ * leader, relative times use cluster time plus its lag. The result is 0 only if text is NULL. On
  * failure, sends an error reply, frees the command and returns false. */
 bool command_read_time(struct command *command, const char *text, uint64_t *ret_ms) MUST_USE;
 #define COMMAND_TIME_BYTES 32

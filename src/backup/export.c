@@ -562,6 +562,8 @@ put_header(struct exporter *e)
 {
     const struct loaded_backup *l = e->loaded;
     struct import_header header = {.format_version = e->state->format_version,
+                                   .time_ms = e->state->timestamp_ms,
+                                   .time_lag_ms = e->state->time_lag.ms,
                                    .count = e->queues[1] != NULL ? 2 : 1};
     struct bytes source = {0};
     bytes_put(&source, l->info.cluster_id, sizeof l->info.cluster_id);

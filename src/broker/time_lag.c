@@ -6,11 +6,19 @@
 #include "queue/topic/topic.h"
 
 void
-broker_set_time_lag(struct broker *b, uint64_t lag_ms)
+broker_set_time_lag(struct broker *b, struct time_lag lag)
 {
-    const struct record record = {.type = RECORD_TIME_LAG, .time_lag_ms = lag_ms};
+    const struct record record = {.type = RECORD_TIME_LAG, .time_lag = lag};
     state_apply_record(b->state, &record, batch_begin(b, true));
     batch_add(b, NULL, &record);
+}
+
+uint64_t
+broker_earliest_timestamp_ms(const struct broker *b, uint64_t wall_ms)
+{
+    const struct time_lag *lag = &b->state->time_lag;
+    uint64_t ms = excess_u64(wall_ms, lag->ms);
+    return ms <= lag->stepped_to_ms ? excess_u64(ms, lag->stepped_ms) : ms;
 }
 
 /* Every message counts, because finding those with a delay or a TTL would need a scan. */

@@ -3,13 +3,15 @@
 #ifndef HF_BROKER_TIME_LAG_H
 #define HF_BROKER_TIME_LAG_H
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "queue/record/record_fields.h"
 
 struct broker;
 
-/* Replicates a new value of state.time_lag_ms. */
-void broker_set_time_lag(struct broker *b, uint64_t lag_ms);
+/* Replicates a new value of state.time_lag. */
+void broker_set_time_lag(struct broker *b, struct time_lag lag);
+
+/* Returns the earliest timestamp that anything can have if it happened at or after the wall clock time wall_ms. Use it for the start of a client's time range. The end needs no conversion, because a lag only makes timestamps earlier. Also works on a follower. */
+uint64_t broker_earliest_timestamp_ms(const struct broker *b, uint64_t wall_ms);
 
 /* Returns true if the cluster holds nothing that a forward step of cluster time could end early. */
 bool broker_may_step_time(struct broker *b);

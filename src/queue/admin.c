@@ -189,12 +189,12 @@ state_raise_format_version(struct state *s, uint32_t version)
 }
 
 void
-state_set_time_lag(struct state *s, uint64_t lag_ms)
+state_set_time_lag(struct state *s, struct time_lag lag)
 {
     struct undo_record *undo = undo_log_add(s, UNDO_TIME_LAG);
     if (undo != NULL)
-        undo->time_lag.old_ms = s->time_lag_ms;
-    s->time_lag_ms = lag_ms;
+        undo->old_time_lag = s->time_lag;
+    s->time_lag = lag;
 }
 
 void

@@ -43,8 +43,8 @@ void queue_seal_stats(struct state *s, struct queue *q, uint64_t segment, uint64
 void queue_trim(struct state *s, struct queue *q, bool is_usage, uint64_t before_day);
 /* Raises the format version. Does nothing if version is not above the current one. */
 void state_raise_format_version(struct state *s, uint32_t version);
-/* Sets s->time_lag_ms. */
-void state_set_time_lag(struct state *s, uint64_t lag_ms);
+/* Sets s->time_lag. */
+void state_set_time_lag(struct state *s, struct time_lag lag);
 /* Applies a new leader's EPOCH record. Marks every session as saved, which means
  * disconnected but resumable. s->timestamp_ms must still be the timestamp of the
  * previous log entry. */

@@ -99,6 +99,8 @@ import_header_put(struct bytes *out, const struct import_header *header)
     bytes_put_u32(out, header->format_version);
     bytes_put_block(out, header->source);
     bytes_put_u64(out, header->origin_ms);
+    bytes_put_u64(out, header->time_ms);
+    bytes_put_u64(out, header->time_lag_ms);
     bytes_put_u8(out, header->count);
     for (uint8_t i = 0; i < header->count; i++)
         put_queue(out, &header->queues[i]);
@@ -174,6 +176,8 @@ import_header_get(struct slice frame, struct import_header *ret_header)
         return ST_VERSION;
     ret_header->source = read_block(&r, SOURCE_MAX_BYTES);
     ret_header->origin_ms = read_u64(&r);
+    ret_header->time_ms = read_u64(&r);
+    ret_header->time_lag_ms = read_u64(&r);
     ret_header->count = read_u8(&r);
     if (ret_header->count < 1 || ret_header->count > 2)
         return ST_CORRUPT;
@@ -348,6 +352,23 @@ import_origin_ms(const struct queue *topic)
     return task != NULL ? task->import.origin_ms : topic->created_ms;
 }
 
+uint64_t
+import_shifted_ms(const struct queue_task *task, uint64_t time_ms)
+{
+    return time_ms == 0
+               ? 0
+               : time_ms + min_u64(task->shift_ms, excess_u64(RECORD_TIME_LIMIT - 1, time_ms));
+}
+
+static void
+shift_message(const struct queue_task *task, struct message *m)
+{
+    m->fields.received_ms = import_shifted_ms(task, m->fields.received_ms);
+    m->ready_ms = import_shifted_ms(task, m->ready_ms);
+    m->dead_ms = import_shifted_ms(task, m->dead_ms);
+    m->delivery.first_ms = import_shifted_ms(task, m->delivery.first_ms);
+}
+
 /* --- Records --- */
 
 void
@@ -385,6 +406,9 @@ import_message(struct state *s, struct queue *q, const struct record_import *fie
     assert(status == ST_OK && q->topic == NULL &&
            "the record imports an invalid message, or imports a message into a topic");
     (void)status;
+    const struct queue_task *task = import_task_of(q);
+    if (task != NULL)
+        shift_message(task, &stored.message);
     stored.message.order = fields->order;
     stored.message.delivery.source_queue = fields->source_queue;
     stored.message.fields.account = q->tenant->account;

@@ -75,7 +75,9 @@ struct import_header {
      * import resumes only with the same stream. Two streams with the same header must
      * be identical byte for byte. */
     struct slice source;
-    uint64_t origin_ms; /* For a topic, see struct import_topic. */
+    uint64_t origin_ms;   /* For a topic, see struct import_topic. */
+    uint64_t time_ms;     /* The cluster time of the exported state. */
+    uint64_t time_lag_ms; /* How far that time may have been behind the clocks. */
     /* 2 for a dedicated queue (queue/topic/subscription.h), whose NAME.dlq is then the second
      * element of `queues`. Otherwise 1. */
     uint8_t count;
@@ -131,6 +133,9 @@ enum status import_frame_next(struct slice *bytes, struct import_frame *ret_fram
 
 /* Returns the task of the import that created q, or NULL. */
 const struct queue_task *import_task_of(const struct queue *q);
+
+/* Returns an imported time plus task->shift_ms. A time of 0 means "none" and stays 0. */
+uint64_t import_shifted_ms(const struct queue_task *task, uint64_t time_ms);
 
 /* Returns import_topic.origin_ms for a topic. */
 uint64_t import_origin_ms(const struct queue *topic);

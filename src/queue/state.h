@@ -133,8 +133,7 @@ struct state {
      * that a new leader writes first. Together with epoch_leader, it identifies the
      * current leader's tenure. */
     uint64_t epoch_floor_ms;
-    /* How far cluster time may stay behind the clocks (replica/clock.h). Normally 0. */
-    uint64_t time_lag_ms;
+    struct time_lag time_lag;
     /* The undo log for rolling back uncommitted changes (queue/undo.h). NULL except on
      * the leader. */
     struct undo_log *undo_log;

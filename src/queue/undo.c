@@ -387,7 +387,7 @@ undo_one(struct state *s, const struct undo_record *undo)
         s->format_version = undo->format_version.old;
         break;
     case UNDO_TIME_LAG:
-        s->time_lag_ms = undo->time_lag.old_ms;
+        s->time_lag = undo->old_time_lag;
         break;
     case UNDO_TEXT:
         msg_history_undo_text(s, undo->text.message, undo->text.old);

@@ -124,9 +124,7 @@ struct undo_record {
         struct {
             uint32_t old;
         } format_version;
-        struct {
-            uint64_t old_ms;
-        } time_lag;
+        struct time_lag old_time_lag;
         /* The added or removed event. The undo record borrows it for UNDO_EVENT_NEW and
          * owns it for UNDO_EVENT_GONE. */
         struct stored_event *event;

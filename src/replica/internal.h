@@ -197,8 +197,8 @@ bool replica_is_snapshot_due(const struct replica *r);
 /* Advances the cluster clock to r->now_ms, logs its events, and sends the periodic time
  * frames. wall_ms is this node's UNIX time. */
 void replica_tick_clock(struct replica *r, uint64_t wall_ms);
-/* Replicates the cluster clock's lag if it has changed. Serving leader only. */
-void replica_store_time_lag(struct replica *r);
+/* Replicates the cluster clock's lag if it has changed. Serving leader only. step_ms is the part of the lag that a step has removed. */
+void replica_store_time_lag(struct replica *r, uint64_t step_ms);
 /* Compares this node's applied hash with those of its peers, and calls fatal_cb if this
  * node must stop (consistency.h). Also sends the hash to the peers periodically. Call
  * it at the end of each event loop iteration. */

@@ -40,10 +40,17 @@ log_clock_event(struct replica *r, struct clock_event event)
 }
 
 void
-replica_store_time_lag(struct replica *r)
+replica_store_time_lag(struct replica *r, uint64_t step_ms)
 {
-    if (r->time.lag_ms != r->state->time_lag_ms)
-        broker_set_time_lag(r->broker, r->time.lag_ms);
+    struct time_lag lag = r->state->time_lag;
+    if (r->time.lag_ms == lag.ms)
+        return;
+    lag.ms = r->time.lag_ms;
+    if (step_ms != 0) {
+        lag.stepped_to_ms = cluster_clock_time_ms(&r->time, r->now_ms);
+        lag.stepped_ms = min_u64(lag.stepped_ms + step_ms, lag.stepped_to_ms);
+    }
+    broker_set_time_lag(r->broker, lag);
 }
 
 uint64_t
@@ -62,7 +69,7 @@ replica_step_time(struct replica *r)
     if (step_ms == 0)
         return 0;
     log_clock_event(r, (struct clock_event){"clock.stepped", -(int64_t)step_ms});
-    replica_store_time_lag(r);
+    replica_store_time_lag(r, step_ms);
     r->time.sent_ms = 0;
     return step_ms;
 }
@@ -73,7 +80,7 @@ watch_time_lag(struct replica *r)
 {
     if (replica_is_transferring(r))
         return;
-    replica_store_time_lag(r);
+    replica_store_time_lag(r, 0);
     if (r->now_ms < r->step_time_at_ms || cluster_clock_confirmed_lag_ms(&r->time, r->now_ms) == 0)
         return;
     r->step_time_at_ms = r->now_ms + CLUSTER_CLOCK_EVERY_MS;
@@ -88,7 +95,7 @@ replica_tick_clock(struct replica *r, uint64_t wall_ms)
     struct clock_event event = cluster_clock_tick(&r->time, r->now_ms, wall_ms);
     if (event.name != NULL)
         log_clock_event(r, event);
-    if (r->phase == PHASE_LEADING && (r->time.lag_ms != 0 || r->state->time_lag_ms != 0))
+    if (r->phase == PHASE_LEADING && (r->time.lag_ms != 0 || r->state->time_lag.ms != 0))
         watch_time_lag(r);
     if (r->time.sent_ms != 0 && r->now_ms - r->time.sent_ms < CLUSTER_CLOCK_EVERY_MS)
         return;

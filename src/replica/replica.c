@@ -91,7 +91,7 @@ try_epoch(struct replica *r)
         return;
     if (!cluster_clock_can_lead(&r->time, r->now_ms))
         return;
-    cluster_clock_restore_lag(&r->time, r->state->time_lag_ms);
+    cluster_clock_restore_lag(&r->time, r->state->time_lag.ms);
     entry_begin(&entry,
                 cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms + 1, r->now_ms));
     entry_add(&entry, &record);
@@ -118,8 +118,8 @@ begin_leading(struct replica *r)
     r->last_iteration_ms = r->now_ms;
     broker_lead(r->broker, r->now_ms,
                 cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms, r->now_ms));
-    /* The lag must precede every decision of this leader in the log. */
-    replica_store_time_lag(r);
+    /* The lag must precede every decision of this leader in the log. If it has shrunk, the previous leader may have made a step whose record was lost. */
+    replica_store_time_lag(r, excess_u64(r->state->time_lag.ms, r->time.lag_ms));
     /* Make the next iteration send the new cluster time to the peers. */
     r->time.sent_ms = 0;
     replica_event(r, "leader.serving", r->last_applied);

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/text/plural.h"
 #include "base/text/text.h"
+#include "broker/time_lag.h"
 #include "queue/topic/envelope.h"
 #include "queue/topic/topic.h"
 #include "replica/storage.h"
@@ -331,8 +332,11 @@ read_scope(struct command *command, struct archive_scope *ret_scope)
     if (!command_read_time(command, o->from, &ret_scope->from_ms) ||
         !command_read_time(command, o->to, &ret_scope->before_ms))
         return false;
-    if (o->to == NULL || ret_scope->from_ms < ret_scope->before_ms)
+    if (o->to == NULL || ret_scope->from_ms < ret_scope->before_ms) {
+        ret_scope->from_ms = broker_earliest_timestamp_ms(replica_broker(command->node->replica),
+                                                          ret_scope->from_ms);
         return true;
+    }
     command_fail(command, EXIT_USAGE, "--to must be later than --from");
     return false;
 }

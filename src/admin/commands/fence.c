@@ -176,14 +176,13 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
                      other);
 }
 
-/* Returns true if the target cluster would take the group's messages for older than they are, because their timestamps come from a lagging cluster time (decision 183). */
+/* Returns true if the target cluster would take the group's archived messages for older than they are, because their timestamps come from a lagging cluster time (decision 183). An import corrects only the messages in queues. */
 static bool
 would_age(const struct state *s, const struct fence_group *group)
 {
-    for (uint32_t i = 0; i < group->count && s->time_lag_ms > CLUSTER_CLOCK_SKEW_MS; i++) {
+    for (uint32_t i = 0; i < group->count && s->time_lag.ms > CLUSTER_CLOCK_SKEW_MS; i++) {
         const struct queue *q = group->members[i];
-        if (q->counts.messages > 0 || q->dead.count > 0 ||
-            (q->topic != NULL && q->topic->count > 0))
+        if (q->topic != NULL && q->topic->count > 0)
             return true;
     }
     return false;
@@ -203,9 +202,9 @@ plan(struct command *command, const struct queue *q, struct fence_group *ret_gro
         describe_obstacle(&text, obstacle);
     else
         bytes_printf(&text,
-                     "cluster time lags by up to %llu s, so its messages could expire early in the "
-                     "target cluster. Empty it, or correct the clocks and run 'cluster step-time'",
-                     (unsigned long long)(s->time_lag_ms / 1000));
+                     "cluster time lags by up to %llu s, so its archive could expire early in the "
+                     "target cluster. Correct the clocks and run 'cluster step-time'",
+                     (unsigned long long)(s->time_lag.ms / 1000));
     command_refuse(command, FAILURE_NOT_NOW, "cannot move %s: %.*s", q->name, (int)text.size,
                    (const char *)text.data);
     bytes_fini(&text);

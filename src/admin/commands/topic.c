@@ -7,6 +7,7 @@
 #include "admin/commands/table.h"
 #include "admin/commands/task.h"
 #include "base/text/plural.h"
+#include "broker/time_lag.h"
 #include "broker/topic/topics.h"
 
 #include <string.h>
@@ -77,7 +78,9 @@ command_refuse_range(struct command *command,
                      uint64_t to_ms)
 {
     char from[COMMAND_TIME_BYTES], since[COMMAND_TIME_BYTES], now[COMMAND_TIME_BYTES];
-    const char *wrong = from_ms > now_ms(command)           ? "in the future"
+    uint64_t start_ms =
+        broker_earliest_timestamp_ms(replica_broker(command->node->replica), from_ms);
+    const char *wrong = start_ms > now_ms(command)          ? "in the future"
                         : to_ms != 0 && to_ms < from_ms     ? "after its end"
                         : to_ms == from_ms                  ? "the same as its end"
                         : from_ms >= topic->topic->since_ms ? "more than archive-days ago"

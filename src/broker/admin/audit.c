@@ -514,7 +514,7 @@ audit_task(struct broker *b, const struct queue *q, const struct queue_task *tas
         json_put_u64(&d.w, "moved", task->moved);
     }
     json_put_u64(&d.w, "total", task->total);
-    put_unless_zero(&d, "from_ms", task->from_ms);
+    put_unless_zero(&d, task->kind == TASK_IMPORT ? "shift_ms" : "from_ms", task->from_ms);
     json_put_u64(&d.w, "to_ms", task->before_ms);
     put_unless_zero(&d, "rate", task->rate);
     put_choice(&d, slice_of(task->key, task->key_size), task->reasons, is_by_text);

@@ -8,6 +8,7 @@
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/authz.h"
+#include "broker/time_lag.h"
 #include "queue/events.h"
 
 #include <assert.h>
@@ -85,11 +86,13 @@ is_named(struct slice stored, struct slice wanted)
 }
 
 static bool
-fits(const struct event_query *query, const struct record_event *f, uint64_t now_ms)
+fits(const struct broker *b, const struct event_query *query, const struct record_event *f)
 {
     struct slice name = slice_of(query->name, query->name_size);
-    return events_action_is_in(f->action, query->list) && f->at_ms + EVENTS_KEEP_MS > now_ms &&
-           f->at_ms >= query->from_ms && (query->to_ms == 0 || f->at_ms < query->to_ms) &&
+    return events_action_is_in(f->action, query->list) &&
+           f->at_ms + EVENTS_KEEP_MS > b->clock.time_ms &&
+           f->at_ms >= broker_earliest_timestamp_ms(b, query->from_ms) &&
+           (query->to_ms == 0 || f->at_ms < query->to_ms) &&
            (name.size == 0 || is_named(f->name, name) || is_named(f->topic_name, name));
 }
 
@@ -107,8 +110,7 @@ broker_read_events(const struct broker *b,
     json_array_begin(w, "events");
     for (int scanned = 0; e != NULL && scanned < PAGE_SCANNED; scanned++) {
         work_charge(b, WORK_VISIT_STEPS);
-        enum sight sight =
-            fits(query, &e->fields, b->clock.time_ms) ? sight_of(viewer, &e->fields) : SEES_NOTHING;
+        enum sight sight = fits(b, query, &e->fields) ? sight_of(viewer, &e->fields) : SEES_NOTHING;
         if (sight != SEES_NOTHING) {
             if (count++ == query->count || w->out->size >= full_size)
                 break;
@@ -137,7 +139,7 @@ broker_read_latest(const struct broker *b,
         work_charge(b, WORK_VISIT_STEPS);
         bool is_wanted = which == LATEST_AUDIT || e->fields.action == EVENT_LEADER;
         enum sight sight = is_wanted ? sight_of(viewer, &e->fields) : SEES_NOTHING;
-        if (sight != SEES_NOTHING && fits(&query, &e->fields, b->clock.time_ms)) {
+        if (sight != SEES_NOTHING && fits(b, &query, &e->fields)) {
             put_event(w, e, sight);
             count--;
         }

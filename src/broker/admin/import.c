@@ -225,14 +225,17 @@ resolve_dead_letter_queue(const struct import *x, const struct import_queue *fro
  * this function creates the queue with the old credentials, and then sets the current
  * ones with a LOGIN_SET record. */
 static struct queue *
-create_queue(struct import *x, const struct import_queue *from, uint64_t dead_letter_queue)
+create_queue(struct import *x,
+             const struct import_queue *from,
+             uint64_t shift_ms,
+             uint64_t dead_letter_queue)
 {
     struct broker *b = x->b;
     struct record record = {
         .type = RECORD_QUEUE_CREATE, .queue = b->state->next_queue, .create = from->create};
     record.create.settings[SETTING_DEAD_LETTER_QUEUE] = dead_letter_queue;
     for (int i = 0; i < ROLE_COUNT; i++)
-        if (from->previous_logins[i].until_ms > b->clock.time_ms)
+        if (from->previous_logins[i].until_ms + shift_ms > b->clock.time_ms)
             record.create.logins[i] = from->previous_logins[i].login;
     operate_apply(b, &record);
     /* This precedes leader_queue_new(), so that the pager does not measure it as traffic. */
@@ -243,8 +246,9 @@ create_queue(struct import *x, const struct import_queue *from, uint64_t dead_le
     struct queue *q = leader_queue_new(b, state_queue(b->state, record.queue))->queue;
     record.type = RECORD_LOGIN_SET;
     for (enum login_role role = 0; role < ROLE_COUNT; role++) {
-        record.login = (struct record_login_set){role, from->create.logins[role],
-                                                 from->previous_logins[role].until_ms};
+        record.login = (struct record_login_set){
+            role, from->create.logins[role],
+            min_u64(from->previous_logins[role].until_ms + shift_ms, RECORD_TIME_LIMIT - 1)};
         if (record.login.keep_until_ms > b->clock.time_ms)
             propose(b, &record);
     }
@@ -256,11 +260,13 @@ static void
 begin_queue(struct import *x, const struct import_header *header, int index, uint64_t fingerprint)
 {
     struct broker *b = x->b;
+    /* The lag is only an upper bound, so the shift must not move the backup into the future. */
+    uint64_t shift_ms = min_u64(header->time_lag_ms, excess_u64(b->clock.time_ms, header->time_ms));
     const struct import_queue *from = &header->queues[index];
     bool is_dedicated = header->count == 2 && index == 0;
     bool is_topic = name_is_topic(from->create.name);
     struct queue *q = x->queues[index] =
-        create_queue(x, from,
+        create_queue(x, from, shift_ms,
                      is_dedicated             ? x->queues[1]->number
                      : is_topic || index == 1 ? 0
                                               : resolve_dead_letter_queue(x, from));
@@ -280,6 +286,7 @@ begin_queue(struct import *x, const struct import_header *header, int index, uin
                                           .kind = TASK_IMPORT,
                                           .started_ms = b->clock.time_ms,
                                           .total = from->messages,
+                                          .shift_ms = shift_ms,
                                           .cursor.sequence = fingerprint};
     x->tasks[index].import =
         (struct task_import){.origin_ms = header->origin_ms, .is_move = x->move != NULL};
@@ -365,7 +372,7 @@ add_message(struct import *x, const struct import_frame *frame)
     struct queue_task *task = &x->tasks[frame->message.queue];
     if (q == NULL || q->topic != NULL || task->moved == task->total)
         return FAILURE_IMPORT_DATA;
-    if (is_in_future(b, stored->message.fields.received_ms))
+    if (is_in_future(b, import_shifted_ms(task, stored->message.fields.received_ms)))
         return FAILURE_IMPORT_TIME;
     unsigned code = admit(b, q, stored->encoded.size + MESSAGE_COST_BYTES, false);
     if (code != 0)
@@ -401,6 +408,7 @@ add_producer(struct import *x, const struct record_producer *producer)
     unsigned code = admit(x->b, q, PRODUCER_COST_BYTES, false);
     if (code != 0)
         return code;
+    record.producer.used_ms = import_shifted_ms(&x->tasks[0], producer->used_ms);
     record.producer.account = q->tenant->account;
     propose(x->b, &record);
     x->has_new_producers = true;
@@ -408,25 +416,26 @@ add_producer(struct import *x, const struct record_producer *producer)
 }
 
 static unsigned
-add_published(struct import *x, const struct record_published *published)
+add_published(struct import *x, struct record_published published)
 {
+    published.received_ms = import_shifted_ms(&x->tasks[0], published.received_ms);
     const struct queue *q = x->queues[0];
     const struct dedup *last = dedup_last(q);
-    bool has_dedup = published->dedup.size > 0;
-    if (has_dedup && last != NULL && uuid_compare(&published->id, &last->id) <= 0)
+    bool has_dedup = published.dedup.size > 0;
+    if (has_dedup && last != NULL && uuid_compare(&published.id, &last->id) <= 0)
         return FAILURE_IMPORT_DATA;
-    if (is_in_future(x->b, published->received_ms))
+    if (is_in_future(x->b, published.received_ms))
         return FAILURE_IMPORT_TIME;
     /* Skip an expired deduplication id, which would only use memory. */
-    if (published->seq == 0 &&
-        published->received_ms + 1000 * q->settings[SETTING_DEDUP_WINDOW_SECS] <=
+    if (published.seq == 0 &&
+        published.received_ms + 1000 * q->settings[SETTING_DEDUP_WINDOW_SECS] <=
             x->b->clock.time_ms)
         return 0;
     unsigned code = admit(x->b, q, PRODUCER_PUBLISH_COST_BYTES, has_dedup);
     if (code == 0)
         propose(x->b, &(struct record){.type = RECORD_IMPORT_PUBLISHED,
                                        .queue = q->number,
-                                       .published = *published});
+                                       .published = published});
     return code;
 }
 
@@ -760,7 +769,7 @@ add_frame(struct import *x, const struct import_frame *frame)
     case IMPORT_PRODUCER:
         return add_producer(x, &frame->producer);
     case IMPORT_PUBLISHED:
-        return add_published(x, &frame->published);
+        return add_published(x, frame->published);
     case IMPORT_POSITION:
         return set_position(x, &frame->position);
     case IMPORT_ARCHIVED:

@@ -663,10 +663,10 @@ plan_replay(const struct broker *b,
     uint64_t now_ms = b->clock.time_ms > t->last_ms ? b->clock.time_ms : t->last_ms;
     if (spec->before_ms == 0 || spec->before_ms > now_ms)
         task->before_ms = now_ms + 1;
-    if (task->before_ms <= spec->from_ms)
+    task->from_ms = topic_start_ms(b, sub->topic, spec->from_ms);
+    if (task->before_ms <= task->from_ms)
         return FAILURE_RANGE;
-    task->from_ms = spec->from_ms;
-    task->cursor = topic_seek(t, spec->from_ms);
+    task->cursor = topic_seek(t, task->from_ms);
     for (uint32_t i = t->first; i < t->count; i++)
         if (t->segments[i].last_ms >= task->from_ms && t->segments[i].first_ms < task->before_ms)
             task->total += t->segments[i].count;

@@ -22,6 +22,7 @@
 #include "broker/internal.h"
 #include "broker/tenant/filter_pace.h"
 #include "broker/tenant/storage_quota.h"
+#include "broker/time_lag.h"
 #include "broker/topic/overflow.h"
 #include "broker/topic/rewind.h"
 #include "broker/topic/subscription_budget.h"
@@ -242,13 +243,20 @@ subscription_enqueued_cb(void *ctx, struct message *m)
         dispatch_soon(ctx, lq);
 }
 
+uint64_t
+topic_start_ms(const struct broker *b, const struct queue *topic, uint64_t from_ms)
+{
+    uint64_t since_ms = topic_replayable_since_ms(topic, b->clock.time_ms);
+    return max_u64(broker_earliest_timestamp_ms(b, from_ms), min_u64(from_ms, since_ms));
+}
+
 bool
 topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms)
 {
     uint64_t now_ms = b->clock.time_ms;
     uint64_t since_ms = topic_replayable_since_ms(topic, now_ms);
     bool has_all = since_ms == topic->created_ms;
-    if (from_ms > now_ms + CALLER_SKEW_MS)
+    if (broker_earliest_timestamp_ms(b, from_ms) > now_ms + CALLER_SKEW_MS)
         return false;
     return from_ms >= since_ms ||
            (has_all && from_ms + DAY_MS * topic->settings[SETTING_ARCHIVE_DAYS] >= now_ms);

@@ -88,6 +88,8 @@ void backfills_on_publish(struct broker *b,
 /* Returns true if the topic's archive reaches back far enough for a replay or a new
  * subscription to start at from_ms, and from_ms is not in the future. */
 bool topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms);
+/* Returns the timestamp at which such a replay or subscription starts. It is earlier than from_ms, a wall clock time, if cluster time has lagged. That correction stops at the start of the archive. */
+uint64_t topic_start_ms(const struct broker *b, const struct queue *topic, uint64_t from_ms);
 /* Returns true if the subscription's queue, which must exist, can accept one more message of any
  * size. */
 bool subscription_has_capacity(const struct broker *b, const struct subscription *sub);

@@ -50,6 +50,7 @@ rewind_start(struct broker *b, const struct subscription *sub, uint64_t from_ms,
 {
     const struct topic *t = sub->topic->topic;
     struct subscription_position position = without_rewind(sub);
+    from_ms = topic_start_ms(b, sub->topic, from_ms);
     struct cursor start = topic_seek(t, from_ms);
     /* The owner of a subscription that has ended chooses where it resumes. In any other case, the
      * subscription must still get the messages by which it lags. */

@@ -175,6 +175,7 @@ plan_subscription(struct broker *b,
         return FAILURE_SUBSCRIPTIONS;
     if (from_ms != 0 && !topic_reaches_back(b, topic, from_ms))
         return FAILURE_RANGE;
+    from_ms = topic_start_ms(b, topic, from_ms);
     uint16_t slot = free_slot(topic->topic);
     ret_record->type = RECORD_SUBSCRIPTION_SET;
     ret_record->queue = topic->number;

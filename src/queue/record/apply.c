@@ -416,7 +416,7 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
         return;
     }
     if (record->type == RECORD_TIME_LAG) {
-        state_set_time_lag(s, record->time_lag_ms);
+        state_set_time_lag(s, record->time_lag);
         return;
     }
     if (record->type == RECORD_FORMAT_VERSION) {

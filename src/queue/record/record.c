@@ -233,6 +233,14 @@ code_bulk(struct record_codec c, enum record_type type, struct record_bulk *bulk
 }
 
 static void
+code_time_lag(struct record_codec c, struct time_lag *lag)
+{
+    CODE_U64(c, lag->ms);
+    CODE_U64(c, lag->stepped_ms);
+    CODE_U64(c, lag->stepped_to_ms);
+}
+
+static void
 code_row(struct record_codec c, uint64_t *at_secs, uint64_t *columns, int count)
 {
     CODE_U64(c, *at_secs);
@@ -276,7 +284,7 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         CODE_U64(c, record->leader);
         return ST_OK;
     case RECORD_TIME_LAG:
-        CODE_U64(c, record->time_lag_ms);
+        code_time_lag(c, &record->time_lag);
         return ST_OK;
     case RECORD_FORMAT_VERSION:
         CODE_U32(c, record->format_version);

@@ -286,7 +286,8 @@ fields_are_valid(const struct record *record)
     case RECORD_LEDGER_ADD:
         return record->ledger.is_imported <= 1;
     case RECORD_TIME_LAG:
-        return is_time(record->time_lag_ms);
+        return is_time(record->time_lag.ms) && is_time(record->time_lag.stepped_ms) &&
+               is_time(record->time_lag.stepped_to_ms);
     case RECORD_FORMAT_VERSION:
         return record->format_version > 0;
     case RECORD_EVENT:

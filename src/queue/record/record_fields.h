@@ -49,6 +49,13 @@ struct record_producer {
     uint64_t account; /* Used only if the record creates the producer. */
 };
 
+/* The fields of TIME_LAG, which say how much too early timestamps may be. Normally all are 0. */
+struct time_lag {
+    uint64_t ms;            /* How far cluster time may stay behind the clocks (replica/clock.h). */
+    uint64_t stepped_ms;    /* The sum of all steps that have removed a lag. */
+    uint64_t stepped_to_ms; /* The cluster time after the last such step. */
+};
+
 /* The fields of IMPORT_MESSAGE (queue/import.h). */
 struct record_import {
     /* The message's position in the delivery order, and the number of the queue that
@@ -329,8 +336,12 @@ struct queue_task {
      * of dead-lettering, a move the arrival time, and a replay the time at which the
      * message was accepted. */
     uint64_t before_ms;
-    /* For a replay, messages that were accepted before this time are skipped. */
-    uint64_t from_ms;
+    union {
+        /* For a replay, messages that were accepted before this time are skipped. */
+        uint64_t from_ms;
+        /* An import adds this to the imported times, to undo the lag of the source's cluster time. */
+        uint64_t shift_ms;
+    };
     /* For a replay, the position reached in the topic's archive. For an import,
      * cursor.position is the offset reached in the import stream (queue/import.h), and
      * cursor.sequence is a hash that identifies that stream. */

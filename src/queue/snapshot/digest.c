@@ -121,8 +121,9 @@ digest_frame(const struct state *s)
     h = digest_mix(h, s->epoch_floor_ms);
     h = digest_mix(h, (s->next_queue << 32 | s->next_queue >> 32) ^ s->queue_count);
     h = digest_mix(h, s->format_version);
-    if (s->time_lag_ms != 0)
-        h = digest_mix(h, s->time_lag_ms);
+    if ((s->time_lag.ms | s->time_lag.stepped_ms | s->time_lag.stepped_to_ms) != 0)
+        h = digest_mix(digest_mix(digest_mix(h, s->time_lag.ms), s->time_lag.stepped_ms),
+                       s->time_lag.stepped_to_ms);
     if (s->next_key != KEY_FIRST)
         h = digest_mix(h, s->next_key);
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))

@@ -260,9 +260,13 @@ load_header(struct snapshot_loader *l, struct slice unit)
 static enum status
 load_time_lag(struct state *s, struct reader *r)
 {
-    bool is_first = s->time_lag_ms == 0;
-    s->time_lag_ms = read_u64(r);
-    bool is_valid = s->time_lag_ms != 0 && s->time_lag_ms < RECORD_TIME_LIMIT;
+    struct time_lag *lag = &s->time_lag;
+    bool is_first = (lag->ms | lag->stepped_ms | lag->stepped_to_ms) == 0;
+    lag->ms = read_u64(r);
+    lag->stepped_ms = read_u64(r);
+    lag->stepped_to_ms = read_u64(r);
+    uint64_t max_ms = max_u64(lag->ms, max_u64(lag->stepped_ms, lag->stepped_to_ms));
+    bool is_valid = max_ms != 0 && max_ms < RECORD_TIME_LIMIT;
     return reader_done(r) && is_first && is_valid ? ST_OK : ST_CORRUPT;
 }
 

@@ -303,8 +303,10 @@ write_header(struct snapshot *snapshot, const struct state *s)
     assert(b->size == SNAPSHOT_HEADER_BYTES);
     write_bytes(snapshot, b->data, b->size);
     bytes_clear(b);
-    if (s->time_lag_ms != 0) {
-        bytes_put_u64(b, s->time_lag_ms);
+    if ((s->time_lag.ms | s->time_lag.stepped_ms | s->time_lag.stepped_to_ms) != 0) {
+        bytes_put_u64(b, s->time_lag.ms);
+        bytes_put_u64(b, s->time_lag.stepped_ms);
+        bytes_put_u64(b, s->time_lag.stepped_to_ms);
         write_frame(snapshot, SNAPSHOT_TIME_LAG, slice_of(NULL, 0));
     }
     if (s->next_key != KEY_FIRST) {

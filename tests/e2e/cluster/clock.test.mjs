@@ -39,7 +39,8 @@ test(
     const leader = await cluster.waitLeader();
     t.node = leader - 1;
     const from = new Date(Date.now() + 1000 * OUTAGE_SECS - 60000).toISOString();
-    const refusal = await t.ctl("replay start --subscription news --from", from);
+    const future = new Date(Date.now() + 2000 * OUTAGE_SECS).toISOString();
+    const refusal = await t.ctl("replay start --subscription news --from", future);
     assert.notEqual(refusal.code, 0, refusal.out);
     assert.match(refusal.err, /in the future/);
     await until(async () => (await skewed()).join() === "clock-skew 2");
@@ -50,15 +51,27 @@ test(
     const publisher = await cluster.publisher({ node: leader - 1 });
     await publisher.ask({ body: "held" });
     await consumer.message();
-    await t.json("queue create empty");
+    await t.json("queue create brief retention-secs=3600");
+    await t.publish("brief", [{ body: "ready" }, { body: "delayed", delay: 1800 }]);
+    await t.publish(topic, numbered(2));
+    await t.consume("news", 2);
+    const replay = async (start, count) => {
+      assert.equal((await t.json("replay start --subscription news --from", start)).total, count);
+      await t.consume("news", count);
+    };
 
     setClock(cluster, 1, OUTAGE_SECS);
     // The cluster holds a message, so only an operator may step cluster time.
     await until(async () => (await problems()).some((p) => JSON.stringify(p).includes("cluster step-time")));
-    assert.match(await planMove(nodes[0], "demo"), /cannot move demo: cluster time/);
-    assert.match(await planMove(nodes[0], "empty"), /"exit":0/);
+    await context.test("a replay from a wall clock time includes the messages of the lag", () => replay(from, 2));
+    await context.test("only an archive prevents a move", async () => {
+      assert.match(await planMove(nodes[0], `topics/${topic}`), /cannot move \S+ cluster time/);
+      assert.match(await planMove(nodes[0], "demo"), /"exit":0/);
+    });
+    const file = `${cluster.dir}/lagging.backup`;
+    await t.json("backup --queue brief", file);
     assert.ok(Math.abs((await t.json("cluster step-time --yes")).step_ms / 1000 - OUTAGE_SECS) < 60);
-    assert.match(await planMove(nodes[0], "demo"), /"exit":0/);
+    assert.match(await planMove(nodes[0], `topics/${topic}`), /"exit":0/);
     assert.match((await t.ctl("audit")).out, /cluster\.step_time/);
     await until(() => nodes.slice(0, 2).some((node) => readLog(node).some((line) => line.event === "clock.stepped")));
     await until(async () => (await skewed()).length === 0);
@@ -68,8 +81,18 @@ test(
     for (const client of [consumer, publisher]) await client.drop();
     await t.publish(topic, numbered(3));
     await t.consume("news", 3);
-    await t.json("replay start --subscription news --from", from);
-    assert.equal((await t.consume("news", 3)).length, 3);
+    await context.test("time ranges include the lag after the step", async () => {
+      await replay(from, 5);
+      await replay("10m ago", 5);
+      await t.json(`subscription create late --topic ${topic} --from`, from);
+      await t.consume("late", 5);
+      assert.match((await t.ctl("audit --from", from)).out, /queue\.create.*brief/);
+    });
+    await context.test("a queue from a backup of the lag does not age early", async () => {
+      await t.json(`queue restore brief ${file} --as restored`);
+      const { messages, delayed } = await t.show("restored");
+      assert.deepEqual({ messages, delayed }, { messages: 2, delayed: 1 });
+    });
 
     // When both clocks go back, cluster time stays ahead of them and that is a problem of the cluster.
     for (const id of [1, 2]) setClock(cluster, id, 0);

@@ -99,7 +99,7 @@ sim_elapsed_ms(const struct sim_epoch *epoch, uint64_t from_ms, uint64_t to_ms)
 static int64_t
 lag_ms_of(const struct sim_node *n)
 {
-    return (int64_t)replica_state(n->replica)->time_lag_ms;
+    return (int64_t)replica_state(n->replica)->time_lag.ms;
 }
 
 static void

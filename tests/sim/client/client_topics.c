@@ -2,6 +2,7 @@
 #include "tests/sim/client/client.h"
 
 #include "broker/admin/task.h"
+#include "broker/internal.h"
 #include "broker/topic/topics.h"
 
 #include <assert.h>
@@ -77,6 +78,13 @@ replay(struct sim *s, struct broker *b, const struct queue *q)
                              .rate = (uint32_t)sim_range(s, 0, 2) * 3,
                              .from_ms = news->from_ms,
                              .before_ms = news->before_ms};
+    /* The request has the wall clock time of that timestamp. After several steps there may be none, and the replay starts earlier. */
+    const struct time_lag *lag = &b->state->time_lag;
+    if (spec.from_ms + lag->stepped_ms <= lag->stepped_to_ms)
+        spec.from_ms += lag->stepped_ms;
+    else if (spec.from_ms <= lag->stepped_to_ms)
+        news->from_ms -= lag->stepped_ms;
+    spec.from_ms += lag->ms;
     (void)!broker_start_task(b, q, &spec);
 }
 

@@ -366,7 +366,7 @@ rig_sample(enum record_type type)
     if (type == RECORD_EPOCH) {
         record.leader = 3;
     } else if (type == RECORD_TIME_LAG) {
-        record.time_lag_ms = 40000;
+        record.time_lag.ms = 40000;
     } else if (type == RECORD_FORMAT_VERSION) {
         record.format_version = FORMAT_VERSION_CURRENT;
     } else if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE) {

@@ -406,8 +406,8 @@ act_rare(struct rig *rig, struct queue *q)
         record.queue = q->number;
         rig_apply(rig, &record);
     } else if (choice == 2 && record.leader > 1) {
-        record =
-            (struct record){.type = RECORD_TIME_LAG, .time_lag_ms = 40000 * (record.leader - 2)};
+        record = (struct record){.type = RECORD_TIME_LAG,
+                                 .time_lag = {40000 * (record.leader - 2), 7000, 9000}};
         rig_apply(rig, &record);
     } else if (choice == 2) {
         record.type = RECORD_FORMAT_VERSION;

@@ -1,5 +1,6 @@
 /* Tests cluster time and messages of durability 0 across elections, outages and
  * leadership transfers. */
+#include "broker/time_lag.h"
 #include "replica/replica.h"
 
 #include "base/bytes.h"
@@ -385,7 +386,12 @@ START_TEST(the_lag_from_a_slow_clock_survives_failovers_and_restarts)
     reopen_all_after(&t, 24 * HOUR_MS); /* The grace period ends, so a step is harmless. */
     three_run(&t, 4000);
     assert_time_error(&t, 0, 5);
-    ck_assert_uint_eq(replica_state(t.nodes[0].replica)->time_lag_ms, 0);
+    ck_assert_uint_eq(replica_state(t.nodes[0].replica)->time_lag.ms, 0);
+    /* Only times from before the step are corrected. */
+    const struct broker *b = replica_broker(t.nodes[0].replica);
+    uint64_t now_ms = cluster_time(three_leader(&t));
+    ck_assert_uint_eq(broker_earliest_timestamp_ms(b, now_ms + 1), now_ms + 1);
+    ck_assert_uint_le(broker_earliest_timestamp_ms(b, now_ms - HOUR_MS), now_ms - 2 * HOUR_MS + 5);
     three_end(&t);
 }
 END_TEST

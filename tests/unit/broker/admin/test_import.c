@@ -30,6 +30,7 @@ struct stream {
     bool is_dedicated;
     const struct uuid *move;
     struct slice metadata;
+    uint64_t time_lag_ms;
 };
 
 static struct news n;
@@ -65,7 +66,8 @@ teardown(void)
 static void
 begin_named(struct stream *s, const char *name, const char *dead_letter_queue, uint64_t messages)
 {
-    struct import_header header = {.format_version = FORMAT_VERSION_FIRST, .count = 1};
+    struct import_header header = {FORMAT_VERSION_FIRST, .time_ms = PAST_MS,
+                                   .time_lag_ms = s->time_lag_ms, .count = 1};
     struct import_queue *q = &header.queues[0];
     struct queue_spec spec;
     struct bytes out = {0};
@@ -216,6 +218,17 @@ START_TEST(a_delivery_count_that_could_overflow_is_rejected)
     put_message((struct message){
         .id = id_of(1), .deliveries = UINT32_MAX, .delivery.deliveries_before = 1});
     ck_assert_uint_eq(send_frames(&queue), FAILURE_IMPORT_DATA);
+}
+END_TEST
+
+START_TEST(an_import_adds_the_time_lag_up_to_the_age_of_the_backup)
+{
+    uint64_t expected_ms = _i == 0 ? PAST_MS + 5000 : w->b->clock.time_ms;
+    queue.time_lag_ms = _i == 0 ? 5000 : UINT64_MAX;
+    begin(&queue, 1);
+    put_message((struct message){.id = id_of(1)});
+    finish(&queue);
+    ck_assert_uint_eq(backlog_first_received_ms(world_queue(w)), expected_ms);
 }
 END_TEST
 
@@ -988,6 +1001,7 @@ suite_import(void)
     tcase_set_timeout(tc, 60);
     tcase_add_test(tc, a_delivery_count_that_could_overflow_is_rejected);
     tcase_add_test(tc, a_lag_that_does_not_fit_in_memory_asks_for_its_topic);
+    tcase_add_loop_test(tc, an_import_adds_the_time_lag_up_to_the_age_of_the_backup, 0, 2);
     tcase_add_test(tc, an_imported_lease_number_can_wrap_around);
     tcase_add_test(tc, dead_letters_with_one_id_from_two_missing_queues_both_return);
     tcase_add_test(tc, many_messages_with_one_id_do_not_get_consecutive_ids);
