@@ -8,7 +8,6 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/minmax.h"
 #include "cluster/inbound.h"
 #include "cluster/keepalive.h"
 #include "cluster/listener.h"
@@ -344,11 +343,9 @@ cluster_peer(const struct cluster *c, uint64_t peer, struct cluster_peer_info *r
         return ST_NOTFOUND;
     *ret_info = *peer_info(p);
     ret_info->is_relayed = relay_is_used(&c->relay, peer);
-    /* The time for which this node was itself suspended does not count. */
     uint64_t heard_ms = inbound_heard_ms(&c->inbound, peer);
     ret_info->is_silent =
-        heard_ms != 0 && c->relay.ticked_ms > max_u64(heard_ms, c->relay.resumed_ms) +
-                                                  KEEPALIVE_INTERVAL_MS + KEEPALIVE_TICK_MS;
+        heard_ms != 0 && keepalive_is_overdue(heard_ms, c->relay.resumed_ms, c->relay.ticked_ms);
     return ST_OK;
 }
 

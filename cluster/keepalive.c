@@ -1,6 +1,8 @@
 /* Decides when a link must send a keepalive and when its peer counts as dead. */
 #include "cluster/keepalive.h"
 
+#include "base/minmax.h"
+
 /* A longer gap between ticks means that this process was suspended. */
 #define SUSPENDED_MS 3000
 
@@ -29,4 +31,10 @@ keepalive_tick(struct keepalive *p, struct keepalive_backlog backlog, uint64_t n
         return KEEPALIVE_SEND;
     }
     return KEEPALIVE_OK;
+}
+
+bool
+keepalive_is_overdue(uint64_t heard_ms, uint64_t resumed_ms, uint64_t now_ms)
+{
+    return now_ms > max_u64(heard_ms, resumed_ms) + KEEPALIVE_INTERVAL_MS + KEEPALIVE_TICK_MS;
 }

@@ -50,4 +50,8 @@ void keepalive_init(struct keepalive *p, bool is_dialler, uint64_t now_ms);
 enum keepalive_verdict
 keepalive_tick(struct keepalive *p, struct keepalive_backlog backlog, uint64_t now_ms);
 
+/* Returns true if the keepalive of a peer that was last heard at heard_ms is overdue. The time
+ * before resumed_ms, when this process last returned from a suspension, does not count. */
+bool keepalive_is_overdue(uint64_t heard_ms, uint64_t resumed_ms, uint64_t now_ms);
+
 #endif

@@ -205,6 +205,21 @@ END_TEST
 
 /* --- Addresses --- */
 
+START_TEST(a_silent_peer_is_overdue_after_three_seconds_but_an_idle_peer_never_is)
+{
+    struct keepalive peer;
+    keepalive_init(&peer, true, 0);
+    for (uint64_t now_ms = 0; now_ms < 60000; now_ms += KEEPALIVE_TICK_MS + now_ms % 400 + 1) {
+        ck_assert(!keepalive_is_overdue(peer.sent_ms, 0, now_ms));
+        if (keepalive_tick(&peer, (struct keepalive_backlog){0}, now_ms) == KEEPALIVE_SEND)
+            peer.heard_ms = now_ms;
+    }
+    ck_assert(!keepalive_is_overdue(1000, 0, 4000));
+    ck_assert(keepalive_is_overdue(1000, 0, 4001));
+    ck_assert(!keepalive_is_overdue(1000, 9000, 12000));
+}
+END_TEST
+
 START_TEST(addresses_are_parsed_strictly)
 {
     static const char *const valid[][3] = {
@@ -266,6 +281,7 @@ components_suite(void)
     tcase_add_test(tcase, the_accepting_side_initiates_no_keepalives);
     tcase_add_test(tcase, a_slow_link_stays_up_but_a_stalled_link_times_out);
     tcase_add_test(tcase, a_local_pause_does_not_time_out_the_peer);
+    tcase_add_test(tcase, a_silent_peer_is_overdue_after_three_seconds_but_an_idle_peer_never_is);
     tcase_add_test(tcase, addresses_are_parsed_strictly);
     tcase_add_test(tcase, only_literals_are_numeric);
     suite_add_tcase(suite, tcase);
