@@ -360,6 +360,16 @@ import_shifted_ms(const struct queue_task *task, uint64_t time_ms)
                : time_ms + min_u64(task->shift_ms, excess_u64(RECORD_TIME_LIMIT - 1, time_ms));
 }
 
+uint64_t
+import_earliest_archived_ms(const struct queue *topic, uint64_t time_ms)
+{
+    const struct queue_task *task = import_task_of(topic);
+    if (task == NULL)
+        return time_ms;
+    uint64_t early_ms = excess_u64(time_ms, task->shift_ms);
+    return task->state == TASK_RUNNING || early_ms <= task->import.last_ms ? early_ms : time_ms;
+}
+
 static void
 shift_message(const struct queue_task *task, struct message *m)
 {

@@ -137,6 +137,10 @@ const struct queue_task *import_task_of(const struct queue *q);
 /* Returns an imported time plus task->shift_ms. A time of 0 means "none" and stays 0. */
 uint64_t import_shifted_ms(const struct queue_task *task, uint64_t time_ms);
 
+/* Returns the earliest timestamp that a topic's message can have if it was accepted at or after
+ * time_ms. An imported archive keeps its timestamps, which may be too early by shift_ms. */
+uint64_t import_earliest_archived_ms(const struct queue *topic, uint64_t time_ms);
+
 /* Returns import_topic.origin_ms for a topic. */
 uint64_t import_origin_ms(const struct queue *topic);
 

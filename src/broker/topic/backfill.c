@@ -27,6 +27,7 @@
 #include "broker/topic/rewind.h"
 #include "broker/topic/subscription_budget.h"
 #include "queue/backlog/backlog.h"
+#include "queue/import.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -247,7 +248,9 @@ uint64_t
 topic_start_ms(const struct broker *b, const struct queue *topic, uint64_t from_ms)
 {
     uint64_t since_ms = topic_replayable_since_ms(topic, b->clock.time_ms);
-    return max_u64(broker_earliest_timestamp_ms(b, from_ms), min_u64(from_ms, since_ms));
+    uint64_t early_ms =
+        import_earliest_archived_ms(topic, broker_earliest_timestamp_ms(b, from_ms));
+    return max_u64(early_ms, min_u64(from_ms, since_ms));
 }
 
 bool

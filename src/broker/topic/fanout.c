@@ -16,6 +16,7 @@
 #include "broker/topic/archive.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/overflow.h"
+#include "queue/import.h"
 #include "queue/message/message_source.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
@@ -444,6 +445,7 @@ expired_before(const struct broker *b, const struct queue *q)
     uint64_t from_ms = excess_u64(b->clock.time_ms, DAY_MS * q->settings[SETTING_ARCHIVE_DAYS]);
     if (t->first == t->count || t->segments[t->first].last_ms >= from_ms)
         return 0;
+    from_ms = import_earliest_archived_ms(q, from_ms);
     return min_u64(topic_seek(t, from_ms).position, retained_from(b, t));
 }
 

@@ -5,6 +5,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "queue/import.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 #include "queue/snapshot/digest.h"
@@ -72,8 +73,8 @@ uint64_t
 topic_replayable_since_ms(const struct queue *q, uint64_t now_ms)
 {
     const struct topic *t = q->topic;
-    const struct archive_segment *recent =
-        search(t, 0, excess_u64(now_ms, q->settings[SETTING_ARCHIVE_DAYS] * 24 * HOUR_MS), 0);
+    uint64_t from_ms = excess_u64(now_ms, q->settings[SETTING_ARCHIVE_DAYS] * 24 * HOUR_MS);
+    const struct archive_segment *recent = search(t, 0, import_earliest_archived_ms(q, from_ms), 0);
     uint32_t index = recent == NULL ? t->count : (uint32_t)(recent - t->segments);
     return index == t->first ? t->since_ms
                              : max_u64(t->since_ms, t->segments[index - 1].last_ms + 1);

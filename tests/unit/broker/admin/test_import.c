@@ -5,6 +5,7 @@
 #include "broker/admin/import.h"
 #include "broker/internal.h"
 #include "broker/topic/backfill.h"
+#include "broker/topic/fanout.h"
 #include "broker/topic/rewind.h"
 #include "queue/message/producer.h"
 #include "queue/metadata.h"
@@ -232,6 +233,40 @@ START_TEST(an_import_adds_the_time_lag_up_to_the_age_of_the_backup)
 }
 END_TEST
 
+START_TEST(a_replay_allows_for_the_time_lag_of_an_imported_archive)
+{
+    topic.time_lag_ms = 5000;
+    begin(&topic, 1);
+    put_position(1, PAST_MS);
+    put_archived(1, 1, PAST_MS + 1000);
+    put_position(2, PAST_MS + 1000);
+    finish(&topic);
+    world_fail_over(w);
+    const struct queue *q = state_queue_by_name(w->b->state, slice_from_text(TOPIC));
+    ck_assert_uint_eq(topic_start_ms(w->b, q, PAST_MS + 6000), PAST_MS + 1000);
+    ck_assert_uint_eq(topic_start_ms(w->b, q, PAST_MS + 6001), PAST_MS + 6001);
+    ck_assert_uint_eq(topic_start_ms(w->b, q, PAST_MS + 1), PAST_MS);
+}
+END_TEST
+
+START_TEST(an_imported_archive_does_not_age_by_its_time_lag)
+{
+    struct queue_spec spec;
+    world_spec(&spec, TOPIC);
+    uint64_t old_ms = PAST_MS - spec.settings[SETTING_ARCHIVE_DAYS] * DAY_MS + HOUR_MS / 2;
+    topic.time_lag_ms = _i == 0 ? HOUR_MS : HOUR_MS / 4;
+    begin(&topic, 1);
+    put_position(1, old_ms);
+    put_archived(1, 1, old_ms);
+    finish(&topic);
+    struct queue *q = state_queue_by_name(w->b->state, slice_from_text(TOPIC));
+    fanout_trim(w->b, leader_queue_of(q));
+    world_commit(w);
+    ck_assert_int_eq(topic_archive_bytes(q->topic) > 0, _i == 0);
+    ck_assert_int_eq(topic_reaches_back(w->b, q, old_ms), _i == 0);
+}
+END_TEST
+
 START_TEST(an_imported_lease_number_can_wrap_around)
 {
     begin(&queue, 1);
@@ -397,7 +432,9 @@ publish_returns_id(uint64_t seq, const char *dedup, struct uuid expected)
 START_TEST(a_retry_of_an_imported_publish_is_a_duplicate)
 {
     struct uuid producer = id_of(9);
-    uint64_t now_ms = w->b->clock.time_ms;
+    /* In the last run, the deduplication id would have expired without the correction. */
+    queue.time_lag_ms = _i == 2 ? HOUR_MS : 0;
+    uint64_t now_ms = w->b->clock.time_ms - queue.time_lag_ms;
     const struct import_frame frames[] = {
         {.type = IMPORT_PUBLISHED,
          .published = {.id = id_of(1), .received_ms = now_ms, .dedup = slice_from_text("once")}},
@@ -1002,6 +1039,8 @@ suite_import(void)
     tcase_add_test(tc, a_delivery_count_that_could_overflow_is_rejected);
     tcase_add_test(tc, a_lag_that_does_not_fit_in_memory_asks_for_its_topic);
     tcase_add_loop_test(tc, an_import_adds_the_time_lag_up_to_the_age_of_the_backup, 0, 2);
+    tcase_add_test(tc, a_replay_allows_for_the_time_lag_of_an_imported_archive);
+    tcase_add_loop_test(tc, an_imported_archive_does_not_age_by_its_time_lag, 0, 2);
     tcase_add_test(tc, an_imported_lease_number_can_wrap_around);
     tcase_add_test(tc, dead_letters_with_one_id_from_two_missing_queues_both_return);
     tcase_add_test(tc, many_messages_with_one_id_do_not_get_consecutive_ids);
@@ -1009,7 +1048,7 @@ suite_import(void)
     tcase_add_test(tc, partial_frames_of_other_imports_are_discarded_at_the_memory_limit);
     tcase_add_test(tc, imported_producers_stay_within_their_pool);
     tcase_add_loop_test(tc, an_import_waits_while_the_node_is_full, 0, 2);
-    tcase_add_loop_test(tc, a_retry_of_an_imported_publish_is_a_duplicate, 0, 2);
+    tcase_add_loop_test(tc, a_retry_of_an_imported_publish_is_a_duplicate, 0, 3);
     tcase_add_test(tc, a_topic_message_follows_the_imported_messages_after_a_failover);
     tcase_add_test(tc, a_position_and_an_archived_message_roll_back_exactly);
     tcase_add_test(tc, an_archive_that_repeats_an_id_delivers_both_messages);
