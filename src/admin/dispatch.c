@@ -1,5 +1,5 @@
-/* Routes admin commands. A pending command is in one of five lists: deferred until leadership is
- * settled, waiting for the work budget (broker/work.h), waiting for a batch or reply, waiting for a
+/* Routes admin commands. A pending command is in one of five lists: deferred until the leader is
+ * ready, waiting for the work budget (broker/work.h), waiting for a batch or reply, waiting for a
  * scan, or forwarded to another node. */
 #include "admin/dispatch.h"
 
@@ -104,12 +104,13 @@ forwarded_done_cb(void *ctx, struct command *command)
     mem_free(sender);
 }
 
-/* Returns true if this node is starting to lead or is transferring leadership. In both
- * cases a leader will be available shortly. */
+/* Returns true if this node is starting to lead, is transferring leadership or is about to begin a
+ * snapshot. In each case a leader will be available shortly. */
 static bool
-is_between_leaders(const struct node *n, const struct replica_status *status)
+must_defer(const struct node *n, const struct replica_status *status)
 {
     return replica_is_transferring(n->replica) ||
+           (status->is_serving && !replica_accepts_commands(n->replica)) ||
            (status->log.leader == n->config->node_id && !status->is_serving && !status->is_fenced);
 }
 
@@ -142,7 +143,7 @@ route(struct dispatcher *e, struct command *command)
     /* A command that was forwarded to this node is never forwarded again. */
     bool was_forwarded = command->done_cb == forwarded_done_cb;
     replica_get_status(n->replica, &status);
-    if (routing == COMMAND_AT_LEADER && is_between_leaders(n, &status))
+    if (routing == COMMAND_AT_LEADER && must_defer(n, &status))
         list_push_back(&e->deferred, &command->link);
     else if (routing == COMMAND_HERE || status.is_serving)
         act(command, command_run);
@@ -328,8 +329,7 @@ tick_deferred(struct dispatcher *e, uint64_t now_ms)
         struct command *command = CONTAINER_OF(node, struct command, link);
         struct replica_status status;
         replica_get_status(e->node->replica, &status);
-        if (is_late(command, now_ms) || status.log.leader == 0 ||
-            is_between_leaders(e->node, &status))
+        if (is_late(command, now_ms) || status.log.leader == 0 || must_defer(e->node, &status))
             continue;
         list_remove(&command->link);
         dispatcher_run(e, command);
@@ -383,8 +383,7 @@ dispatcher_handle_reply(struct dispatcher *e, const struct request *r)
 static void
 tick_waiting(struct dispatcher *e, uint64_t now_ms)
 {
-    /* No command can take its next step during a leadership transfer. */
-    bool must_pause = replica_is_transferring(e->node->replica);
+    bool must_pause = !replica_accepts_commands(e->node->replica);
     LIST_FOREACH_SAFE (node, &e->waiting) {
         struct command *command = CONTAINER_OF(node, struct command, link);
         enum status st =
@@ -422,7 +421,7 @@ tick_scanning(struct dispatcher *e, uint64_t now_ms)
             /* This command is waiting to run again from the beginning. It has changed
              * nothing so far, so it can safely be dropped. */
             command_fail(command, EXIT_FAILED, "the client has disconnected");
-        } else if (replica_is_transferring(replica)) {
+        } else if (!replica_accepts_commands(replica)) {
             list_push_back(&e->scanning, &command->link);
             (void)is_late(command, now_ms);
         } else if (caller_recheck(command)) {

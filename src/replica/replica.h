@@ -143,6 +143,10 @@ void replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms);
  * waits for the log or a segment store, while a snapshot is about to begin, and during a
  * leadership transfer. */
 bool replica_accepts_requests(const struct replica *r);
+/* Returns true if admin commands may use the broker now. Returns false during a leadership transfer
+ * and while a snapshot is about to begin. Each new entry would postpone that snapshot, for which
+ * all requests and timers wait. */
+bool replica_accepts_commands(const struct replica *r);
 
 /* Handles an RPC message from a client of this node, and takes ownership of it. The
  * message is a request or a signal about the client's connection (rpc/rpc.h). */

@@ -64,9 +64,15 @@ serving_committed(struct replica *r, const struct rlog_entry *entry)
 }
 
 bool
+replica_accepts_commands(const struct replica *r)
+{
+    return !r->snapshotter.is_wanted && !replica_is_transferring(r);
+}
+
+bool
 replica_accepts_requests(const struct replica *r)
 {
-    return !r->snapshotter.is_wanted && !r->has_waiting && !replica_is_transferring(r) &&
+    return replica_accepts_commands(r) && !r->has_waiting &&
            (r->phase != PHASE_LEADING ||
             (r->stores[STORE_ARCHIVE].waiting_bytes < STORAGE_BUSY_BYTES &&
              r->stores[STORE_BACKLOG].waiting_bytes < STORAGE_BUSY_BYTES)) &&

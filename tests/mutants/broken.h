@@ -210,6 +210,7 @@ enum broken {
     /* The mutants of tests/sim/checker/checker_liveness.c. */
     BROKEN_SLOWEST_FOLLOWER,
     BROKEN_SLOW_READS,
+    BROKEN_SNAPSHOT_POSTPONED,
     BROKEN_FIRST_CANDIDATE,
 
     /* The mutants of tests/sim/checker/checker_stats.c. */

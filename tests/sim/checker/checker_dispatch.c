@@ -64,7 +64,7 @@ dispatch_operate(struct sim *s)
 {
     struct sim_node *n = sim_leader(s);
     struct slice name = slice_from_text(LINKS_QUEUE);
-    if (n == NULL || replica_is_transferring(n->replica))
+    if (n == NULL || !replica_accepts_commands(n->replica))
         return;
     const struct queue *q = state_queue_by_name(replica_state(n->replica), name);
     struct record_settings_set set = {

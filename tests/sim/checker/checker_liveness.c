@@ -184,6 +184,14 @@ sim_check_liveness(struct sim *s)
 WRAPPED(rlog_submit);
 WRAPPED(replica_receive);
 WRAPPED(io_watch_end_read);
+WRAPPED(replica_accepts_commands);
+
+bool
+__wrap_replica_accepts_commands(const struct replica *r)
+{
+    return mutant_breaks(BROKEN_SNAPSHOT_POSTPONED) ? !replica_is_transferring(r)
+                                                    : __real_replica_accepts_commands(r);
+}
 
 void
 __wrap_io_watch_end_read(struct io_watch *w, uint64_t now_ms)

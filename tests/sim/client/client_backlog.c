@@ -252,7 +252,7 @@ deep_wake(struct sim *s, struct sim_client *c)
         d->is_draining = !d->is_draining;
         d->phase_ends_us = s->now_us + sim_range(s, 500000, 3000000);
     }
-    if (k->is_publisher && leader != NULL && !replica_is_transferring(leader->replica))
+    if (k->is_publisher && leader != NULL && replica_accepts_commands(leader->replica))
         operate(s, leader);
     if (c->conn == NULL) {
         k->conn = 0;

@@ -393,7 +393,7 @@ bound_wake(struct sim *s, struct sim_client *c)
         s->bound->phase_ends_us = s->now_us + sim_range(s, 500000, 3000000);
     }
     if (k->is_publisher && leader != NULL && s->now_us >= leader->paused_until_us &&
-        !replica_is_transferring(leader->replica)) {
+        replica_accepts_commands(leader->replica)) {
         bool is_complete = create_missing(leader);
         if (is_complete && s->is_healed)
             resume_all(leader);

@@ -170,7 +170,7 @@ operator_wake(struct sim *s, struct sim_client *c)
 {
     struct sim_node *n = sim_leader(s);
     if (n != NULL && s->has_queue && s->now_us >= n->paused_until_us &&
-        !replica_is_transferring(n->replica)) {
+        replica_accepts_commands(n->replica)) {
         const struct queue *q = find(replica_state(n->replica), MOVE_QUEUE);
         c->is_gone = s->now_us >= c->leave_us && q != NULL && q->fence.phase == FENCE_MOVED;
         if (q == NULL)

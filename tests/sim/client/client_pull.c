@@ -93,7 +93,8 @@ start_redrive(struct sim *s)
     const struct queue *q =
         state_queue_by_name(replica_state(n->replica), slice_from_text(PULL_QUEUE));
     struct task_spec spec = {.kind = TASK_REDRIVE, .rate = some_rate(s)};
-    if (broker_start_task(replica_broker(n->replica), q, &spec) == 0)
+    if (replica_accepts_commands(n->replica) &&
+        broker_start_task(replica_broker(n->replica), q, &spec) == 0)
         pull_try_task(s);
     sim_node_wake(s, n);
 }

@@ -113,7 +113,7 @@ begin(struct sim *s, struct sim_client *c)
 {
     struct redrive *x = &c->redrive;
     struct sim_node *n = sim_leader(s);
-    if (n == NULL || replica_is_transferring(n->replica))
+    if (n == NULL || !replica_accepts_commands(n->replica))
         return;
     bool is_retry = x->wanted != NULL && is_fit(s, x->wanted);
     struct known *m = is_retry ? x->wanted : pick(s);

@@ -177,7 +177,7 @@ topics_wake(struct sim *s, struct sim_client *c)
     if (c->is_gone)
         return;
     if (is_publisher && leader != NULL && s->now_us >= leader->paused_until_us &&
-        !replica_is_transferring(leader->replica))
+        replica_accepts_commands(leader->replica))
         operate(s, leader);
     if (c->conn == NULL) {
         t->conn = 0;

@@ -182,7 +182,7 @@ sim_importer_event(struct sim *s)
         sim_push(s, s->now_us + (s->is_healed ? 20000 : sim_range(s, 1000, 200000)),
                  &(struct sim_event){.type = EVENT_IMPORTER});
     /* An import needs fsyncs, so it pauses while the plan forces a lower durability. */
-    if (n == NULL || n->is_dying || replica_is_transferring(n->replica) || !s->has_queue ||
+    if (n == NULL || n->is_dying || !replica_accepts_commands(n->replica) || !s->has_queue ||
         sim_durability(s, 2) != 2)
         return;
     const struct queue *q = find_queue(n);
