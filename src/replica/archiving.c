@@ -207,9 +207,8 @@ archiving_watch(struct replica *r)
      * manifest. Send one early after a trim, because fast publishers could fill a small
      * disk before the next periodic update. */
     bool has_trimmed =
-        !replica_is_transferring(r) &&
         archiving_trimmed_bytes(r) >= a->listed_trimmed_bytes + ARCHIVE_SEGMENT_BYTES;
-    if (a->listing == NULL && (is_poll_due || has_trimmed)) {
+    if (a->listing == NULL && (is_poll_due || has_trimmed) && replica_accepts_commands(r)) {
         a->listed_trimmed_bytes = archiving_trimmed_bytes(r);
         begin_listing(r, false);
     }

@@ -96,7 +96,7 @@ sync_appends(struct replica *r, bool is_polling)
 {
     struct paging *p = &r->paging;
     if (p->append_index <= p->synced_index || r->phase != PHASE_LEADING ||
-        replica_is_transferring(r))
+        !replica_accepts_commands(r))
         return;
     if (is_polling || (p->barrier_index < p->append_index && is_any_disk_full(r))) {
         p->barrier_index = p->append_index;
