@@ -75,6 +75,8 @@ broker_new(struct state *state, const struct broker_options *options)
     work_init(&b->work);
     parked_init(&b->parking);
     b->secret_expiry.kind = TIMER_SECRET;
+    list_init(&b->queues.active);
+    b->queues.pass.kind = TIMER_QUEUES;
     return b;
 }
 
@@ -127,36 +129,17 @@ broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     clock_start(&b->clock, now_ms, time_ms, s->epoch_floor_ms + LIMIT_ID_AHEAD_MS);
     work_start(b, WORK_OTHER, "new-leader");
     publish_rate_begin(b);
-    LIST_FOREACH (node, &s->queues)
-        leader_queue_new(b, CONTAINER_OF(node, struct queue, in_state))->acked_ms =
-            b->clock.time_ms;
-    LIST_FOREACH (node, &s->queues)
-        if (s->has_damaged)
-            admin_dead_letter_damaged(b,
-                                      leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
+    leader_queues_begin(b);
     authz_keys_changed(b);
     work_stop(b);
 }
 
-static void
-drop_clients(struct broker *b, struct leader_queue *lq)
-{
-    LIST_FOREACH_SAFE (node, &lq->clients) {
-        struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
-        c->consumer = NULL; /* leader_queue_free() frees the consumers. */
-        client_free(b, c);
-    }
-}
-
-/* Clears the pointers from all queues and sessions to their leader-only state. That
- * state has been freed, but rolling back uncommitted changes may have restored queues
- * and sessions that still point to it. */
+/* Clears the pointers from the sessions to their consumers. Those have been freed, but rolling back
+ * uncommitted changes may have restored sessions that still point to them. */
 static void
 clear_leader_pointers(struct state *s)
 {
-    LIST_FOREACH (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        q->leader = NULL;
+    SUBSET_FOREACH (q, s, SUBSET_SESSIONS) {
         for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n))
             CONTAINER_OF(n, struct session, in_session_order)->leader = NULL;
     }
@@ -174,13 +157,8 @@ broker_stop_leading(struct broker *b)
     authz_drop_keys(b);
     scan_windows_drop(b);
     broker_recovery_cancel(b);
-    LIST_FOREACH (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        drop_clients(b, leader_queue_of(q));
-        leader_queue_free(b, leader_queue_of(q));
-    }
-    assert(b->clients.count == 0 && scheduler_deadline(b) == UINT64_MAX &&
-           list_is_empty(&b->dirty));
+    leader_queues_end(b);
+    assert(b->clients.count == 0 && list_is_empty(&b->dirty));
     batches_drop(&b->batches);
     reply_log_drop(b);
     rpc_list_free(&b->out);
@@ -205,6 +183,8 @@ expire_queue_or_messages(struct broker *b, struct leader_queue *lq)
 static void
 fire_cb(struct broker *b, struct timer *timer)
 {
+    if (timer->kind < LEADER_QUEUE_TIMERS && !timer_has_flag(timer, TIMER_KEEPS_IDLE))
+        (void)leader_queue_of(((struct leader_queue *)timer->owner)->queue);
     if (fence_postpones(b, timer))
         return;
     /* The handler may free the timer. */
@@ -227,8 +207,9 @@ fire_cb(struct broker *b, struct timer *timer)
 static void
 skip_unused_time(struct broker *b, uint64_t step_ms)
 {
-    LIST_FOREACH (node, &b->state->queues)
-        leader_queue_of(CONTAINER_OF(node, struct queue, in_state))->used_ms += step_ms;
+    b->queues.skipped_ms += step_ms;
+    ACTIVE_FOREACH (lq, b)
+        lq->used_ms += step_ms;
 }
 
 void

@@ -3,6 +3,7 @@
 #include "broker/broker.h"
 
 #include "broker/delivery/dispatch.h"
+#include "broker/delivery/expiry.h"
 #include "broker/delivery/session.h"
 #include "broker/internal.h"
 #include "queue/message/leased.h"
@@ -184,14 +185,20 @@ broker_check(const struct broker *b)
         return "the undo log must exist exactly while the broker leads";
     LIST_FOREACH (node, &b->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if ((leader_queue_of(q) != NULL) != b->is_leading)
-            return "leader queue state must exist exactly while the broker leads";
-        if (!b->is_leading)
+        const struct leader_queue *lq = leader_queue_peek(q);
+        if (b->is_leading && lq == NULL &&
+            (q->session_order.count > 0 || !timer_is_set(&b->queues.pass)))
+            return "the leader has not started a queue";
+        if (lq == NULL)
             continue;
-        fault = check_leader_queue(b, leader_queue_of(q));
+        if (!list_is_linked(&lq->in_active) && !leader_queue_may_idle(b, lq))
+            return "an idle queue is in use";
+        if (!list_is_linked(&lq->in_active) && !expiry_is_scheduled(b, lq))
+            return "an idle queue misses an expiry step";
+        fault = check_leader_queue(b, lq);
         if (fault != NULL)
             return fault;
-        LIST_FOREACH (of_lq, &leader_queue_of(q)->clients)
+        LIST_FOREACH (of_lq, &lq->clients)
             conns++;
     }
     return conns == b->clients.count ? NULL : "a client belongs to no queue";

@@ -8,7 +8,8 @@
  *
  * struct leader_queue is the leader-only state of a queue, and struct consumer is the
  * leader-only state of a session. The leader pointer of the queue or session refers to
- * it. Each exists exactly while this node leads and the queue or session exists.
+ * it. A consumer exists exactly while this node leads and the session exists. For the states of a
+ * leader queue, see broker/leader_queue.h.
  *
  * Invariants, which broker_check() verifies:
  *
@@ -38,6 +39,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/failures.h"
 #include "broker/delivery/selective.h"
+#include "broker/leader_queue.h"
 #include "broker/memory.h"
 #include "broker/publish/rejections.h"
 #include "broker/publish/transaction.h"
@@ -61,8 +63,13 @@
 
 struct leader_queue {
     struct queue *queue;
-    struct list clients;          /* All clients of this queue, in any phase. */
-    struct list client_shares;    /* See broker/tenant/client_share.h. */
+    struct list_node in_active; /* The node in leader_queues.active. Not linked if idle. */
+    uint64_t lead_count;        /* state.lead_count when the queue was started. */
+    uint64_t expiry_ms;        /* The time of a periodic expiry step, which fixes the later ones. */
+    uint64_t skipped_ms;       /* leader_queues.skipped_ms when the queue became idle. */
+    bool had_messages;         /* True if the queue had messages when it became idle. */
+    struct list clients;       /* All clients of this queue, in any phase. */
+    struct list client_shares; /* See broker/tenant/client_share.h. */
     struct list copy_subscribers; /* Logged-in copy subscribers. */
     /* The consumers that can accept a message, in the order in which they are served:
      * stalled consumers last, then by consumer.round_robin_seq, and then by session number. */
@@ -316,6 +323,7 @@ struct broker {
     struct list verify; /* Clients whose password check has not started. */
     struct list dirty;  /* The leader queues that dispatch_soon() has marked. */
     struct scheduler scheduler;
+    struct leader_queues queues;
     struct work_budget work;
     struct list listeners; /* Clients that are subscribed to notifications. */
     /* The actor to which audit events are currently attributed (broker/admin/audit.h). */
@@ -380,11 +388,12 @@ leader_queue_has_demand(const struct leader_queue *lq)
     return (leader_queue_accepts_any(lq) || lq->ready_selective > 0) && queue_delivers(lq->queue);
 }
 
-/* Returns the leader state of a queue, or NULL on a follower. */
+/* Returns the leader state of a queue and makes it active. Returns NULL on a follower. */
 static inline struct leader_queue *
 leader_queue_of(const struct queue *q)
 {
-    return q->leader;
+    struct leader_queue *lq = q->leader;
+    return lq != NULL && list_is_linked(&lq->in_active) ? lq : leader_queue_activate(q);
 }
 
 /* Returns the credential with which the client logged in. */

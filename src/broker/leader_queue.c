@@ -2,6 +2,7 @@
 #include "broker/leader_queue.h"
 
 #include "base/mem.h"
+#include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/fence.h"
 #include "broker/admin/import.h"
@@ -10,6 +11,7 @@
 #include "broker/api/api.h"
 #include "broker/api/receive_attempts.h"
 #include "broker/backlog/backlog_expiry.h"
+#include "broker/client/client.h"
 #include "broker/client/temporary.h"
 #include "broker/delivery/ack_timeout.h"
 #include "broker/delivery/delay.h"
@@ -18,6 +20,8 @@
 #include "broker/delivery/session.h"
 #include "broker/internal.h"
 #include "broker/publish/producer.h"
+#include "broker/tenant/authz.h"
+#include "broker/tenant/grants.h"
 #include "broker/timer.h"
 #include "queue/message/ledger.h"
 
@@ -65,10 +69,13 @@ clear_in_flight_marks(struct session *x)
 struct leader_queue *
 leader_queue_new(struct broker *b, struct queue *q)
 {
-    assert(q->leader == NULL);
+    assert(leader_queue_peek(q) == NULL);
+    mem_free(q->leader);
     struct leader_queue *lq = mem_calloc(1, sizeof *lq);
     lq->queue = q;
     q->leader = lq;
+    lq->lead_count = b->state->lead_count;
+    list_push_back(&b->queues.active, &lq->in_active);
     work_charge(b, QUEUE_STEPS);
     list_init(&lq->clients);
     list_init(&lq->copy_subscribers);
@@ -139,8 +146,192 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     if (list_is_linked(&lq->in_dirty))
         list_remove(&lq->in_dirty);
     bytes_fini(&lq->import_pending);
+    list_remove(&lq->in_active);
+    if (b->queues.next == q)
+        b->queues.next = state_queue_after(b->state, q);
     q->leader = NULL;
     mem_free(lq);
+}
+
+/* --- Active and idle queues --- */
+
+struct leader_queue *
+leader_queue_peek(const struct queue *q)
+{
+    struct leader_queue *lq = q->leader;
+    return lq != NULL && q->state->leader != NULL && lq->lead_count == q->state->lead_count ? lq
+                                                                                            : NULL;
+}
+
+static struct leader_queue *
+activate(const struct queue *q)
+{
+    struct broker *b = q->state->leader;
+    if (b == NULL || q->is_deleted)
+        return NULL;
+    struct leader_queue *lq = leader_queue_peek(q);
+    if (lq == NULL) {
+        lq = leader_queue_new(b, (struct queue *)(uintptr_t)q);
+        lq->acked_ms = b->queues.lead_ms;
+        return lq;
+    }
+    list_push_back(&b->queues.active, &lq->in_active);
+    pager_queue_set_idle(b, lq, false);
+    expiry_resume(b, lq);
+    return lq;
+}
+
+struct leader_queue *
+leader_queue_activate(const struct queue *q)
+{
+    struct broker *b = q->state->leader;
+    struct leader_queue *lq = activate(q);
+    /* A revocation must not wait for the pass if the queue is in use. */
+    if (lq != NULL && timer_is_set(&b->queues.pass) && (grants_exist(q) || q->counts.leased > 0))
+        timer_set_due(b, &lq->timers[TIMER_REVOKE]);
+    return lq;
+}
+
+const struct leader_queue *
+leader_queue_read(const struct queue *q)
+{
+    struct leader_queue *lq = leader_queue_peek(q);
+    if (lq == NULL && (lq = activate(q)) != NULL)
+        leader_queue_try_idle(q->state->leader, lq);
+    return lq;
+}
+
+static bool
+has_users(const struct leader_queue *lq)
+{
+    return !list_is_empty(&lq->clients) || lq->poll_count > 0 || lq->queue->session_order.count > 0;
+}
+
+static bool
+has_running_task(const struct queue *q)
+{
+    for (enum task_kind kind = 0; kind < TASK_KINDS; kind++)
+        if (task_running(q, kind) != NULL)
+            return true;
+    return false;
+}
+
+/* Each resource that leader_queue_free() releases needs a condition here. Leases have one, so that
+ * a revocation ends them at once. */
+bool
+leader_queue_may_idle(const struct broker *b, const struct leader_queue *lq)
+{
+    return !has_users(lq) && lq->queue->counts.in_flight == 0 && !has_running_task(lq->queue) &&
+           lq->attempts == NULL && lq->purge == NULL && lq->backlog_expiry == NULL &&
+           list_is_empty(&lq->catch_ups) && lq->pager.page_in == NULL &&
+           lq->pager.compaction == NULL && b->pager.selection.lq != lq && lq->delayed == 0 &&
+           lq->failures.deliveries == 0 && lq->searches == NULL && !list_is_linked(&lq->in_dirty) &&
+           lq->import_pending.data == NULL && lq->trim_bytes == 0 && !lq->pager.has_had_unreadable;
+}
+
+void
+leader_queue_try_idle(struct broker *b, struct leader_queue *lq)
+{
+    if (has_users(lq))
+        return;
+    selective_queue_fini(b, lq);
+    if (failures_current(lq->queue, b->clock.time_ms) == NULL)
+        failures_clear(lq);
+    if (!leader_queue_may_idle(b, lq))
+        return;
+    list_remove(&lq->in_active);
+    pager_queue_set_idle(b, lq, true);
+    expiry_suspend(b, lq);
+}
+
+struct leader_queue *
+leader_queue_next(const struct broker *b, const struct leader_queue *after)
+{
+    const struct list_node *head = &b->queues.active.head;
+    struct list_node *next = after == NULL ? head->next : after->in_active.next;
+    return next == head ? NULL : CONTAINER_OF(next, struct leader_queue, in_active);
+}
+
+/* --- All queues --- */
+
+void
+leader_queues_begin(struct broker *b)
+{
+    struct state *s = b->state;
+    s->leader = b;
+    s->lead_count++;
+    b->queues.lead_ms = b->clock.time_ms;
+    SUBSET_FOREACH (q, s, SUBSET_SESSIONS)
+        (void)leader_queue_of(q);
+    SUBSET_FOREACH (q, s, SUBSET_TASKS)
+        if (has_running_task(q))
+            (void)leader_queue_of(q);
+    if (!s->has_damaged)
+        return;
+    LIST_FOREACH (node, &s->queues)
+        admin_dead_letter_damaged(b, CONTAINER_OF(node, struct queue, in_state));
+}
+
+void
+leader_queues_end(struct broker *b)
+{
+    struct leader_queue *lq;
+    timer_cancel(b, &b->queues.pass);
+    b->queues.next = NULL;
+    while ((lq = leader_queue_next(b, NULL)) != NULL) {
+        LIST_FOREACH_SAFE (node, &lq->clients) {
+            struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+            c->consumer = NULL; /* leader_queue_free() frees the consumers. */
+            client_free(b, c);
+        }
+        leader_queue_free(b, lq);
+    }
+    pollers_drop_all(b);
+    pager_forget_queues(b);
+    scheduler_abandon(b);
+    b->state->leader = NULL;
+}
+
+void
+leader_queues_begin_pass(struct broker *b)
+{
+    b->queues.needs_pass = true;
+    if (!timer_is_set(&b->queues.pass))
+        leader_queues_step(b);
+}
+
+static void
+visit(struct broker *b, const struct queue *q)
+{
+    struct leader_queue *lq = leader_queue_peek(q);
+    bool was_active = lq != NULL && list_is_linked(&lq->in_active);
+    work_charge(b, WORK_DECISION_STEPS);
+    if (lq != NULL)
+        temporary_check_soon(b, lq);
+    if (lq != NULL && !was_active && !grants_exist(q))
+        return;
+    lq = leader_queue_of(q);
+    /* The clients, sessions and tasks were checked when the pass was requested. */
+    authz_enforce_stored(b, lq);
+    if (!was_active)
+        leader_queue_try_idle(b, lq);
+}
+
+void
+leader_queues_step(struct broker *b)
+{
+    struct leader_queues *all = &b->queues;
+    if (all->next == NULL && all->needs_pass) {
+        all->next = state_queue_resume(b->state, 0);
+        all->needs_pass = false;
+    }
+    while (all->next != NULL && work_may_continue(b)) {
+        const struct queue *q = all->next;
+        all->next = state_queue_after(b->state, q);
+        visit(b, q);
+    }
+    if (all->next != NULL || all->needs_pass)
+        timer_set(b, &all->pass, b->clock.time_ms);
 }
 
 enum status

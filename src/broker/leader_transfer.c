@@ -102,11 +102,9 @@ broker_begin_transfer(struct broker *b)
     struct forwarding forwarding = {.b = b, .remaining_bytes = LIMIT_TRANSFER_BYTES};
     assert(b->is_leading);
     reply_log_write_buffered(b);
-    LIST_FOREACH (node, &b->state->queues)
-        leader_queue_replicate_ledger(b,
-                                      leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
-    LIST_FOREACH (node, &b->state->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    SUBSET_FOREACH (q, b->state, SUBSET_VOLATILE)
+        leader_queue_replicate_ledger(b, leader_queue_of(q));
+    SUBSET_FOREACH (q, b->state, SUBSET_VOLATILE) {
         if (q->counts.messages > q->counts.durable)
             forward_queue(&forwarding, q);
     }

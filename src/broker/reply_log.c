@@ -290,8 +290,7 @@ reply_log_add_body_ref(struct broker *b,
 void
 reply_log_write_buffered(struct broker *b)
 {
-    LIST_FOREACH (in_state, &b->state->queues) {
-        struct leader_queue *lq = leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+    ACTIVE_FOREACH (lq, b) {
         LIST_FOREACH (node, &lq->clients) {
             struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
             if (c->buffered_replies.size == 0)

@@ -3,7 +3,6 @@
 
 #include "broker/internal.h"
 #include "queue/tenant/access.h"
-#include "queue/topic/topic.h"
 
 void
 broker_set_time_lag(struct broker *b, struct time_lag lag)
@@ -28,8 +27,7 @@ may_have_deadline(const struct queue *q, uint64_t now_ms)
     for (int role = 0; role < ROLE_COUNT; role++)
         if (q->previous_logins[role].until_ms > now_ms)
             return true;
-    return q->messages.count > 0 || q->dead.count > 0 || q->counts.saved_sessions > 0 ||
-           (q->topic != NULL && q->topic->count > 0);
+    return q->messages.count > 0 || q->dead.count > 0;
 }
 
 static bool
@@ -47,7 +45,8 @@ broker_may_step_time(struct broker *b)
 {
     const struct state *s = b->state;
     if (s->messages_bytes > 0 || s->backlog_segments > 0 || s->dedups > 0 || s->producers > 0 ||
-        has_old_secret(s, b->clock.time_ms))
+        subset_next(s, SUBSET_ARCHIVES, NULL) != NULL ||
+        s->accounts.sum.bytes[ACCOUNT_SESSIONS] > 0 || has_old_secret(s, b->clock.time_ms))
         return false;
     bool has_deadline = false;
     work_start(b, WORK_OTHER, "timer");

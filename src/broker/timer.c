@@ -45,6 +45,22 @@ scheduler_fini(struct scheduler *all)
     heap_fini(&all->searching);
 }
 
+void
+scheduler_abandon(struct broker *b)
+{
+    struct scheduler *all = &b->scheduler;
+    const struct heap_node *first = heap_first(&all->pending);
+    assert(first == NULL || CONTAINER_OF(first, struct timer, node)->kind < LEADER_QUEUE_TIMERS);
+    assert(all->searching.count == 0 && list_is_empty(&all->shared.timers));
+    for (size_t i = 0; i < all->runnable.count; i++) {
+        struct tenant *t = CONTAINER_OF(all->runnable.nodes[i], struct tenant, timers.node);
+        t->timers.node = (struct heap_node){0};
+        list_init(&t->timers.timers);
+        tenant_put(b->state, t);
+    }
+    scheduler_fini(all);
+}
+
 /* --- Run queues --- */
 
 static bool

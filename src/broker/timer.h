@@ -31,6 +31,8 @@ enum timer_flag {
     TIMER_WAITS_IN_FENCE = 2,
     /* The timer uses its tenant's run queue for selectors and browsers. */
     TIMER_IS_PACED = 4,
+    /* The timer does not make its queue active (broker/leader_queue.h). */
+    TIMER_KEEPS_IDLE = 8,
 };
 
 struct timer {
@@ -60,6 +62,10 @@ void scheduler_init(struct scheduler *all);
 
 /* Frees a set in which no timer is set. */
 void scheduler_fini(struct scheduler *all);
+
+/* Forgets all timers without visiting them. They must belong to idle queues, and must not be used
+ * again. */
+void scheduler_abandon(struct broker *b);
 
 /* Calls fire_cb for due timers, as long as this iteration's budget lasts. A timer is no longer set
  * when it fires, but node.at keeps its value. */

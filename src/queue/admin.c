@@ -207,8 +207,7 @@ state_epoch(struct state *s, uint64_t leader, uint64_t now_ms)
     }
     s->epoch_leader = leader;
     s->epoch_floor_ms = s->timestamp_ms;
-    LIST_FOREACH (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    SUBSET_FOREACH (q, s, SUBSET_SESSIONS) {
         struct tree_node *next = tree_first(&q->session_order);
         while (next != NULL) {
             struct session *x = CONTAINER_OF(next, struct session, in_session_order);

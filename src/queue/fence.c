@@ -13,6 +13,7 @@ fence_set(struct state *s, struct queue *q, const struct queue_fence *fence)
         undo->fence.old = q->fence;
     }
     q->fence = *fence;
+    subset_add(q, SUBSET_MOVING);
 }
 
 const char *
@@ -62,5 +63,6 @@ snapshot_fence_get(struct queue *q, struct reader *r)
         !fence_is_valid(&fence))
         return ST_CORRUPT;
     q->fence = fence;
+    subset_add(q, SUBSET_MOVING);
     return ST_OK;
 }

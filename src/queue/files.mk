@@ -18,6 +18,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/state.c src/queue/state.h \
 	src/queue/state_check.c \
 	src/queue/stats_history.c src/queue/stats_history.h \
+	src/queue/subset.c src/queue/subset.h \
 	src/queue/task.c src/queue/task.h \
 	src/queue/undo.c src/queue/undo.h \
 	src/queue/undo_records.h \

@@ -215,6 +215,8 @@ enter_queue(struct queue *q, struct message *m)
 {
     map_insert(&q->by_id, &m->in_by_id, map_hash(m->id.b, UUID_SIZE));
     count_message(q, m);
+    if (m->fields.durability == 0)
+        subset_add(q, SUBSET_VOLATILE);
 }
 
 static void
@@ -236,6 +238,13 @@ move_ids(struct message *m, struct queue *q, enum message_state to)
 }
 
 void
+index_note_handle(struct queue *q)
+{
+    q->has_had_handles = true;
+    subset_add(q, SUBSET_HANDLES);
+}
+
+void
 index_move_message(struct message *m, const struct message_position *to)
 {
     struct queue *q = to->queue;
@@ -246,6 +255,8 @@ index_move_message(struct message *m, const struct message_position *to)
     move_ids(m, q, to->state);
     if (q != m->queue && m->state != MESSAGE_NONE)
         raise_max_id(&m->queue->max_moved_id, &m->id);
+    if (to->delivery.lease > 0 && (q != m->queue || m->state == MESSAGE_NONE))
+        index_note_handle(q);
     m->queue = q;
     m->order = to->order;
     m->ready_ms = to->ready_ms;
@@ -343,6 +354,7 @@ void
 index_add_session(struct session *x)
 {
     tree_insert(&x->queue->session_order, &x->in_session_order);
+    subset_add(x->queue, SUBSET_SESSIONS);
     count_saved(x, 1);
     link_ids(x);
 }
@@ -352,6 +364,7 @@ index_remove_session(struct session *x)
 {
     assert(x->unacked_count == 0 && list_is_empty(&x->unacked));
     tree_remove(&x->queue->session_order, &x->in_session_order);
+    subset_update(x->queue, SUBSET_SESSIONS);
     count_saved(x, UINT64_MAX);
     unlink_ids(x);
 }
@@ -437,7 +450,8 @@ queue_new(uint64_t number)
 void
 index_add_queue(struct state *s, struct queue *q)
 {
-    struct list_node *after = s->queues.head.prev;
+    /* A rollback undoes the newest change first, so the former neighbour is in the list. */
+    struct list_node *after = q->is_deleted ? q->deleted_after : s->queues.head.prev;
     while (after != &s->queues.head &&
            CONTAINER_OF(after, struct queue, in_state)->number > q->number)
         after = after->prev;
@@ -447,6 +461,11 @@ index_add_queue(struct state *s, struct queue *q)
     tree_insert(&s->names, &q->in_names);
     s->deleted_queues -= q->is_deleted;
     q->is_deleted = false;
+    q->state = s;
+    if (q->topic != NULL) /* A listing may have taken the deletion that is now rolled back. */
+        q->topic->is_changed = false;
+    for (enum subset subset = 0; subset < SUBSETS; subset++)
+        subset_update(q, subset);
     update_dead_sources(s, q);
     q->accounts = &s->accounts;
     q->work_steps = &s->work_steps;
@@ -472,11 +491,16 @@ index_remove_queue(struct state *s, struct queue *q)
 {
     assert(!q->is_deleted && q->pins > 0);
     assert((q->topic == NULL || q->topic->subscription_count == 0));
+    q->deleted_after = q->in_state.prev;
     list_remove(&q->in_state);
     map_remove(&s->by_name, &q->in_by_name);
     map_remove(&s->by_number, &q->in_by_number);
     tree_remove(&s->names, &q->in_names);
     q->is_deleted = true;
+    for (enum subset subset = 0; subset < SUBSETS; subset++)
+        subset_update(q, subset);
+    if (q->topic != NULL)
+        topic_note_change(q);
     update_dead_sources(s, q);
     s->deleted_queues++;
     raise_max_id(&s->max_untracked_id, &q->max_moved_id);
@@ -559,6 +583,7 @@ queue_unpin(struct state *s, struct queue *q)
     producers_fini(q);
     backlog_fini(q);
     mem_free(q->tasks);
+    mem_free(q->leader);
     blob_put(metadata_swap(s, q, NULL));
     topic_free(s, q->topic);
     map_fini(&q->by_id);

@@ -12,6 +12,7 @@
 #include "base/container/tree.h"
 #include "base/limits.h"
 #include "queue/record/record.h"
+#include "queue/subset.h"
 
 struct dedup;
 struct stats_history;
@@ -349,7 +350,13 @@ struct queue {
      * last changed. It shows which entries of the network threads' queue cache are
      * outdated. */
     uint64_t changed;
-    /* The broker's leader-only state for this queue. NULL on followers. */
+    struct state *state;
+    /* For a deleted queue, the node before it in state->queues. Only a rollback may use it. */
+    struct list_node *deleted_after;
+    struct list_node in_subsets[SUBSETS];
+    bool has_had_handles; /* True if a message has arrived with a lease number (SUBSET_HANDLES). */
+    /* The broker's state for this queue (broker/leader_queue.h), or NULL. After the node's
+     * leadership it may remain as a plain allocation, which is freed with the queue. */
     void *leader;
 };
 

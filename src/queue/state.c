@@ -22,6 +22,8 @@ state_new(void)
     map_init(&s->by_number);
     tree_init(&s->names, queue_compare_names);
     tree_init(&s->dead_sources, queue_compare_dead_targets);
+    for (enum subset subset = 0; subset < SUBSETS; subset++)
+        list_init(&s->subsets[subset]);
     subscriptions_init(s);
     tenants_init(s);
     access_init(s);
@@ -50,6 +52,7 @@ state_free(struct state *s)
     }
     map_fini(&s->by_name);
     map_fini(&s->by_number);
+    bytes_fini(&s->changed_topics);
     access_fini(s);
     tenants_fini(s);
     events_free(s->events);

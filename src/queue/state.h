@@ -81,7 +81,8 @@ struct state {
     struct tree names; /* The queues, ordered by name. */
     /* The queues that have a dead-letter queue, ordered by its number and then by their own. */
     struct tree dead_sources;
-    struct tree access; /* The access keys (queue/tenant/access.h). */
+    struct list subsets[SUBSETS]; /* See queue/subset.h. */
+    struct tree access;           /* The access keys (queue/tenant/access.h). */
     struct map access_by_number;
     uint32_t next_key;   /* The number for the next new access key. */
     struct list tenants; /* All tenants (queue/tenant/tenant.h), in no particular order. */
@@ -137,6 +138,10 @@ struct state {
     /* The undo log for rolling back uncommitted changes (queue/undo.h). NULL except on
      * the leader. */
     struct undo_log *undo_log;
+    void *leader;        /* The broker while it leads, otherwise NULL. */
+    uint64_t lead_count; /* How often a broker has begun to lead with this state. */
+    /* Leader only. The tenants that have published recently (broker/tenant/publish_rate.h). */
+    struct list publishing_tenants;
     /* The work of the current turn (broker/work.h). It is counted here, so that the undo log can
      * charge every change. Not replicated. */
     uint64_t work_steps;
@@ -167,6 +172,10 @@ struct state {
     /* True if a topic exists or once existed, so that entries may contain archive
      * data. */
     bool has_had_topic;
+    /* The numbers (uint64_t) of the topics that topic_note_change() has recorded since the last
+     * listing. has_untracked_topics is set if some did not fit. Not replicated. */
+    struct bytes changed_topics;
+    bool has_untracked_topics;
     /* True if a message with a corrupt body was added, so that a new leader must scan
      * for such messages. */
     bool has_damaged;

@@ -348,6 +348,8 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
         dedups += q->dedups.count;
         producers += q->producers.count;
         producers_bytes += q->producers_bytes;
+        if (!subsets_are_complete(q))
+            return fails(&walk, "queue %" PRIu64 " is missing from a subset", q->number);
         if (!check_queue(s, q, ret_fault))
             return false;
     }

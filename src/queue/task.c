@@ -157,6 +157,7 @@ task_set(struct state *s, struct queue *q, const struct queue_task *task)
         mem_free(q->tasks);
     }
     q->tasks = tasks;
+    subset_add(q, SUBSET_TASKS);
 }
 
 void

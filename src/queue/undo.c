@@ -336,6 +336,7 @@ undo_one(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_FENCE:
         undo->fence.queue->fence = undo->fence.old;
+        subset_add(undo->fence.queue, SUBSET_MOVING);
         break;
     case UNDO_PAUSE:
         undo->pause.queue->is_paused = undo->pause.was_paused;
@@ -409,23 +410,13 @@ undo_log_commit(struct state *s, uint64_t index)
     }
 }
 
-static bool
-has_volatile(const struct state *s)
-{
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q->counts.messages != q->counts.durable)
-            return true;
-    }
-    return false;
-}
-
 void
 undo_log_rollback(struct state *s)
 {
     struct undo_log *j = s->undo_log;
     assert(j != NULL);
-    assert(!has_volatile(s) && "durability-0 messages must be dropped before a rollback");
+    assert(subset_next(s, SUBSET_VOLATILE, NULL) == NULL &&
+           "durability-0 messages must be dropped before a rollback");
     if (undo_log_is_empty(j))
         return;
     if (s->snapshot != NULL)

@@ -7,7 +7,6 @@
 #include "store/listing.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #define ENTRY_BYTES 128 /* The memory overhead of an entry. */
 
@@ -50,12 +49,10 @@ post_listing(struct replica *r)
 {
     struct archiving *a = &r->archiving;
     const struct store_listing *l = &a->listing->listing;
-    mem_free(a->reported);
-    a->reported = mem_alloc(l->topic_count * sizeof *a->reported);
-    a->reported_count = l->topic_count;
+    listed_topics_update(&a->reported, &a->reported_count, l);
+    a->is_reported_current = true;
     a->reported_next_queue = l->next_queue;
     a->has_reported_pins = l->is_all_pinned || l->pinned_count > 0;
-    memcpy(a->reported, l->topics, l->topic_count * sizeof *a->reported);
     storage_post(&r->stores[STORE_ARCHIVE], a->listing);
     a->listing = NULL;
 }
@@ -67,13 +64,29 @@ drop_listing(struct archiving *a)
     a->listing = NULL;
 }
 
+/* Only a complete listing removes the files that were pinned. It also updates needed_from of
+ * unchanged topics, which the store needs before it evicts files. */
+static bool
+may_be_partial(const struct replica *r)
+{
+    const struct archiving *a = &r->archiving;
+    return a->is_reported_current && !r->state->has_untracked_topics && !a->has_reported_pins &&
+           a->short_since_ms == 0;
+}
+
 static void
 begin_listing(struct replica *r, bool is_from_install)
 {
     struct archiving *a = &r->archiving;
     a->listing = store_job_new(STORE_JOB_LIST);
-    bool has_changed = archive_listing_make(
-        r->state, a->reported, is_from_install ? 0 : a->reported_count, &a->listing->listing);
+    struct store_listing *l = &a->listing->listing;
+    bool has_changed =
+        may_be_partial(r)
+            ? archive_listing_make_partial(r->state, a->reported, a->reported_count, l)
+            : archive_listing_make(r->state, a->reported, is_from_install ? 0 : a->reported_count,
+                                   l);
+    archive_changes_clear(r->state);
+    a->is_reported_current = false;
     a->listing->listing.is_from_install = is_from_install;
     a->listing->listing.is_from_startup = !r->restore.is_open;
     /* Pinned files must not use the space for which the leader would trim the archives. */
@@ -84,7 +97,8 @@ begin_listing(struct replica *r, bool is_from_install)
      * compared too, because a topic may have been created and deleted again since the
      * last copy. */
     if (!is_from_install && !has_changed && !a->has_reported_pins &&
-        a->reported_next_queue == r->state->next_queue) {
+        (l->is_partial || a->reported_next_queue == r->state->next_queue)) {
+        a->is_reported_current = true;
         drop_listing(a);
     } else if (r->phase == PHASE_LEADING) {
         a->lead_count = r->lead_count;
@@ -111,6 +125,7 @@ archiving_restored(struct replica *r)
     if (!storage_activate(&r->stores[STORE_ARCHIVE], r->state->has_had_topic))
         return;
     drop_listing(&r->archiving);
+    r->archiving.is_reported_current = false;
     begin_listing(r, r->restore.is_open);
 }
 

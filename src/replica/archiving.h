@@ -38,6 +38,8 @@ struct archiving {
     struct listed_topic *reported;
     size_t reported_count;
     uint64_t reported_next_queue;
+    /* True if state->changed_topics names all changes since that copy. */
+    bool is_reported_current;
     bool has_reported_pins; /* True if that copy made the store keep dropped segments. */
 };
 

@@ -181,15 +181,16 @@ static void
 list(struct segment_store *k, const struct store_listing *listing)
 {
     struct segment_name from = {0, 0};
-    k->topic_count = listing->topic_count;
-    k->topics = mem_realloc(k->topics, k->topic_count * sizeof *k->topics);
+    listed_topics_update(&k->topics, &k->topic_count, listing);
     for (size_t i = 0; i < listing->topic_count; i++) {
         const struct listed_topic *t = &listing->topics[i];
+        if (listing->is_partial)
+            from.queue = t->number;
         drop_between(k, listing, from, (struct segment_name){t->number, t->start});
         from.queue = t->number + 1;
-        k->topics[i] = *t;
     }
-    drop_between(k, listing, from, (struct segment_name){listing->next_queue, 0});
+    if (!listing->is_partial)
+        drop_between(k, listing, from, (struct segment_name){listing->next_queue, 0});
     for (size_t i = 0; i < listing->segment_count; i++) {
         const struct listed_segment *s = &listing->segments[i];
         /* A topic's newest segment is always verified, because its file may have a gap

@@ -41,6 +41,8 @@ struct listed_topic {
     uint64_t needed_from;
 };
 
+#define LISTED_DELETED UINT64_MAX
+
 /* A listing is a copy of a committed manifest, which tells the store which segments it
  * should have. The core thread posts a listing after the writes for all bytes that it
  * lists. The store may also have received newer writes by then. */
@@ -49,9 +51,11 @@ struct store_listing {
      * not changed since the previous listing. A backlog listing is always complete. */
     struct listed_segment *segments;
     size_t segment_count;
-    /* Archives only. All topics, in ascending order of queue number. */
+    /* Archives only. All topics, in ascending order of queue number. If is_partial is set, these
+     * are only the changed topics, and a deleted topic has the `start` LISTED_DELETED. */
     struct listed_topic *topics;
     size_t topic_count;
+    bool is_partial;
     /* Archives only. Topics with this queue number or above were created after this copy
      * of the manifest was made. */
     uint64_t next_queue;

@@ -31,6 +31,14 @@ put_segments(struct bytes *out, const struct queue *q, uint64_t from)
     }
 }
 
+static struct listed_topic
+topic_listed(const struct queue *q)
+{
+    const struct topic *t = q->topic;
+    return (struct listed_topic){q->number, topic_seek(t, 0).position, t->end.position,
+                                 min_u64(topic_needed_from(t), t->end.position)};
+}
+
 bool
 archive_listing_make(const struct state *s,
                      const struct listed_topic *previous,
@@ -46,9 +54,7 @@ archive_listing_make(const struct state *s,
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic == NULL)
             continue;
-        const struct listed_topic t = {
-            q->number, topic_seek(q->topic, 0).position, q->topic->end.position,
-            min_u64(topic_needed_from(q->topic), q->topic->end.position)};
+        const struct listed_topic t = topic_listed(q);
         while (at < previous_count && previous[at].number < t.number)
             at++;
         bool is_previous = at < previous_count && previous[at].number == t.number;
@@ -64,15 +70,102 @@ archive_listing_make(const struct state *s,
     return same_count != previous_count || same_count != l.topic_count;
 }
 
+/* Compares queue numbers, or listed topics, which begin with their number. */
+static int
+compare_numbers_cb(const void *a, const void *b)
+{
+    return compare_u64(*(const uint64_t *)a, *(const uint64_t *)b);
+}
+
+static struct listed_topic *
+find_topic(const struct listed_topic *topics, size_t count, uint64_t number)
+{
+    return count == 0 ? NULL : bsearch(&number, topics, count, sizeof *topics, compare_numbers_cb);
+}
+
+bool
+archive_listing_make_partial(struct state *s,
+                             const struct listed_topic *previous,
+                             size_t previous_count,
+                             struct store_listing *ret_listing)
+{
+    struct store_listing l = {.next_queue = s->next_queue, .is_partial = true};
+    struct bytes segments = {0};
+    uint64_t *numbers = (void *)s->changed_topics.data;
+    size_t count = s->changed_topics.size / sizeof *numbers;
+    if (count > 0)
+        qsort(numbers, count, sizeof *numbers, compare_numbers_cb);
+    l.topics = mem_alloc(count * sizeof *l.topics);
+    /* After a rollback, a number may be unused again, or may belong to another queue. */
+    for (size_t i = 0; i < count && numbers[i] < s->next_queue; i++) {
+        const struct queue *q = state_queue(s, numbers[i]);
+        struct listed_topic t = {.number = numbers[i], .start = LISTED_DELETED};
+        if (i > 0 && numbers[i] == numbers[i - 1])
+            continue;
+        if (q != NULL && q->topic != NULL) {
+            const struct listed_topic *old = find_topic(previous, previous_count, q->number);
+            t = topic_listed(q);
+            put_segments(&segments, q, max_u64(old == NULL ? 0 : old->end, t.start));
+        }
+        l.topics[l.topic_count++] = t;
+    }
+    l.segments = (void *)segments.data;
+    l.segment_count = segments.size / sizeof *l.segments;
+    *ret_listing = l;
+    return l.topic_count > 0;
+}
+
+void
+archive_changes_clear(struct state *s)
+{
+    const uint64_t *numbers = (const void *)s->changed_topics.data;
+    for (size_t i = 0; i < s->changed_topics.size / sizeof *numbers; i++) {
+        const struct queue *q = state_queue(s, numbers[i]);
+        if (q != NULL && q->topic != NULL)
+            q->topic->is_changed = false;
+    }
+    bytes_fini(&s->changed_topics);
+    s->has_untracked_topics = false;
+}
+
+/* The array is copied only if a topic is added or removed. */
+void
+listed_topics_update(struct listed_topic **topics,
+                     size_t *count,
+                     const struct store_listing *listing)
+{
+    size_t old_count = listing->is_partial ? *count : 0;
+    bool needs_merge = !listing->is_partial;
+    for (size_t i = 0; i < listing->topic_count && !needs_merge; i++) {
+        struct listed_topic *old = find_topic(*topics, old_count, listing->topics[i].number);
+        needs_merge = (old != NULL) == (listing->topics[i].start == LISTED_DELETED);
+        if (old != NULL)
+            *old = listing->topics[i];
+    }
+    if (!needs_merge)
+        return;
+    struct listed_topic *old = *topics;
+    struct listed_topic *merged = mem_alloc((old_count + listing->topic_count) * sizeof *merged);
+    size_t at = 0;
+    *count = 0;
+    for (size_t i = 0; i < listing->topic_count; i++) {
+        const struct listed_topic *t = &listing->topics[i];
+        while (at < old_count && old[at].number < t->number)
+            merged[(*count)++] = old[at++];
+        at += at < old_count && old[at].number == t->number;
+        if (t->start != LISTED_DELETED)
+            merged[(*count)++] = *t;
+    }
+    while (at < old_count)
+        merged[(*count)++] = old[at++];
+    mem_free(old);
+    *topics = merged;
+}
+
 uint64_t
 archive_manifest_bytes(const struct state *s)
 {
-    uint64_t all = 0;
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        all += q->topic == NULL ? 0 : topic_archive_bytes(q->topic);
-    }
-    return all;
+    return s->accounts.sum.bytes[ACCOUNT_ARCHIVE];
 }
 
 struct listed_segment

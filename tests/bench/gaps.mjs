@@ -1,17 +1,21 @@
 // Measures the pause in confirmations when the leader is killed and when it transfers its leadership.
 //
-//   node tests/bench/gaps.mjs [ROUNDS]      (The default is 50 of each. Needs tests/e2e/node_modules.)
+//   node tests/bench/gaps.mjs [ROUNDS] [--queues N]      (The default is 50 of each. Needs tests/e2e/node_modules.)
 //
 // Three nodes run on this machine. Four publishers connect to random nodes, and each sends one publish at a time with a
 // few milliseconds in between. Each round kills the leader with SIGKILL or makes it step down, waits until publishing
 // resumes, and lets the old leader catch up. A gap is the longest time between two confirmations of any client in that
 // round. Prints p50, p99 and the maximum. It fails only if a confirmed message is lost. HOLDFAST_BIN selects another
-// build directory.
+// build directory. --queues adds N idle queues.
 import { execFile } from "node:child_process";
+import { connect } from "node:net";
+import { createInterface } from "node:readline";
+import { parseArgs } from "node:util";
 import { Cluster, program, sleep, until } from "../e2e/lib/harness.mjs";
 import { Load } from "../drills/lib/support/load.mjs";
 
-const rounds = Number(process.argv[2] ?? 50);
+const { values, positionals } = parseArgs({ options: { queues: { type: "string" } }, allowPositionals: true });
+const rounds = Number(positionals[0] ?? 50);
 const ctl = program("ctl", "holdfastctl");
 const cluster = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": 1000 } }); // The server's default.
 const { nodes } = cluster.info;
@@ -36,6 +40,22 @@ async function settled() {
   }, 30000);
 }
 
+/** Creates the queues over several connections to the leader's control socket. */
+async function createQueues(count) {
+  const leader = await settled();
+  const create = async () => {
+    const socket = connect(leader.socket);
+    const lines = createInterface({ input: socket })[Symbol.asyncIterator]();
+    while (count > 0) {
+      socket.write(`${JSON.stringify({ argv: ["queue", "create", `idle${count--}`] })}\n`);
+      const { exit, text } = JSON.parse((await lines.next()).value);
+      if (exit !== 0) throw new Error(text);
+    }
+    socket.destroy();
+  };
+  await Promise.all(Array.from({ length: 12 }, create));
+}
+
 async function goesOn(load, count) {
   const before = load.confirmed.size;
   await until(() => load.confirmed.size >= before + count, 30000, 5);
@@ -52,6 +72,10 @@ const faults = {
   },
 };
 
+await createQueues(Number(values.queues ?? 0)).catch((error) => {
+  cluster.down();
+  throw error;
+});
 const load = new Load({
   seed: 1,
   nodes: () => nodes,

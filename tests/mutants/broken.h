@@ -225,6 +225,7 @@ enum broken {
     BROKEN_WORK_TIMERS,
     BROKEN_WORK_REQUESTS,
     BROKEN_WORK_TURN,
+    BROKEN_IDLE_EXPIRY,
 
     /* The mutants of tests/sim/client/client_move.c. */
     BROKEN_FENCE_SEND,

@@ -118,6 +118,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
 	-Wl,--wrap=memory_admit,--wrap=memory_available \
 	-Wl,--wrap=work_init,--wrap=work_start,--wrap=work_stop,--wrap=work_may_start,--wrap=work_may_continue \
+	-Wl,--wrap=expiry_suspend \
 	-Wl,--wrap=archive_evict,--wrap=import_reserve_orders \
 	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=temporary_check,--wrap=settle_message,--wrap=publish_handle,--wrap=msg_history_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready

@@ -106,14 +106,14 @@ remove_message(struct broker *b,
 }
 
 void
-admin_dead_letter_damaged(struct broker *b, struct leader_queue *lq)
+admin_dead_letter_damaged(struct broker *b, const struct queue *q)
 {
-    struct tree_node *next = tree_first(&lq->queue->messages);
+    struct tree_node *next = tree_first(&q->messages);
     while (next != NULL) { /* bound: the queue's messages */
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
         next = tree_next(next);
         if (m->is_damaged)
-            admin_revoke(b, lq, m, REMOVED_MOVED);
+            admin_revoke(b, leader_queue_of(q), m, REMOVED_MOVED);
     }
 }
 

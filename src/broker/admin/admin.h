@@ -39,7 +39,7 @@ void admin_notify(struct broker *b,
                   uint64_t required_batch);
 /* Dead-letters the queue's messages that have corrupt bodies. A new leader calls this
  * before it handles any request. */
-void admin_dead_letter_damaged(struct broker *b, struct leader_queue *lq);
+void admin_dead_letter_damaged(struct broker *b, const struct queue *q);
 /* Starts pushing live statistics to the client every secs seconds. A value of 0 stops
  * the pushes. */
 void admin_subscribe(struct broker *b, struct client *c, uint32_t secs);

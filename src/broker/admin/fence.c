@@ -19,6 +19,7 @@
 #include "queue/topic/subscription.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define RANK_MAX          8
@@ -153,17 +154,24 @@ rank_of(const struct state *s, const struct queue *q)
     return rank;
 }
 
+static int
+compare_numbers(const void *a, const void *b)
+{
+    return compare_u64((*(struct queue *const *)a)->number, (*(struct queue *const *)b)->number);
+}
+
 void
 fence_members(const struct state *s, const struct uuid *move, struct fence_group *ret_group)
 {
     ret_group->count = 0;
     for (int rank = RANK_MAX; rank >= 0; rank--) {
-        LIST_FOREACH (node, &s->queues) {
-            struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-            if (q->fence.phase != FENCE_NONE && uuid_compare(&q->fence.move, move) == 0 &&
-                rank_of(s, q) == rank && ret_group->count < FENCE_GROUP_MAX)
+        uint32_t first = ret_group->count;
+        SUBSET_FOREACH (q, s, SUBSET_MOVING)
+            if (uuid_compare(&q->fence.move, move) == 0 && rank_of(s, q) == rank &&
+                ret_group->count < FENCE_GROUP_MAX)
                 ret_group->members[ret_group->count++] = q;
-        }
+        qsort(ret_group->members + first, ret_group->count - first, sizeof(struct queue *),
+              compare_numbers);
     }
 }
 

@@ -84,8 +84,7 @@ static bool
 find_import(struct import *x, const struct uuid *id)
 {
     assert(x->b->is_leading);
-    LIST_FOREACH (node, &x->b->state->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    SUBSET_FOREACH (q, x->b->state, SUBSET_TASKS) {
         const struct queue_task *task = task_by_id(q, id);
         if (task != NULL && task->kind == TASK_IMPORT)
             return load_import(x, q);
@@ -837,16 +836,13 @@ static void
 limit_pending(struct broker *b, const struct queue *writing)
 {
     uint64_t total_bytes = 0;
-    LIST_FOREACH (node, &b->state->queues)
-        total_bytes +=
-            leader_queue_of(CONTAINER_OF(node, struct queue, in_state))->import_pending.size;
+    ACTIVE_FOREACH (lq, b)
+        total_bytes += lq->import_pending.size;
     if (total_bytes <= PENDING_MAX_BYTES)
         return;
-    LIST_FOREACH (node, &b->state->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q != writing)
-            bytes_fini(&leader_queue_of(q)->import_pending);
-    }
+    ACTIVE_FOREACH (lq, b)
+        if (lq->queue != writing)
+            bytes_fini(&lq->import_pending);
 }
 
 /* The leader retains received bytes only while they contain no complete frame. After it has

@@ -356,6 +356,7 @@ copy_retention_to_dlq(struct broker *b, const struct queue *q)
         .settings = {2, {{SETTING_RETENTION_SECS, secs}, {SETTING_DLQ_RETENTION_SECS, secs}}},
     };
     operate_apply(b, &record);
+    admin_settings_changed(b, leader_queue_of(dlq));
 }
 
 enum status
@@ -479,6 +480,6 @@ broker_session_is_live(const struct session *x)
 uint64_t
 broker_logged_in(const struct queue *q, enum login_role role)
 {
-    const struct leader_queue *lq = leader_queue_of(q);
+    const struct leader_queue *lq = leader_queue_peek(q);
     return lq == NULL ? 0 : lq->logged_in[QUEUE_DISTRIBUTE][role] + lq->logged_in[QUEUE_COPY][role];
 }

@@ -242,7 +242,7 @@ void
 broker_add_usage(struct broker *b, uint64_t queue, uint64_t sent, uint64_t received)
 {
     const struct queue *q = b->is_leading ? state_queue(b->state, queue) : NULL;
-    if (q == NULL)
+    if (q == NULL || (sent == 0 && received == 0))
         return;
     leader_queue_of(q)->net_sent += sent;
     leader_queue_of(q)->net_received += received;
@@ -252,7 +252,7 @@ void
 broker_queue_live(const struct broker *b, const struct queue *q, struct queue_live *ret_live)
 {
     struct leader_queue empty = {.queue = (struct queue *)(uintptr_t)q};
-    const struct leader_queue *lq = b->is_leading ? leader_queue_of(q) : &empty;
+    const struct leader_queue *lq = b->is_leading ? leader_queue_read(q) : &empty;
     leader_queue_live(b, lq, ret_live->columns);
     ret_live->retrying = delays_count_retrying(b, lq);
     ret_live->copy_publishers = lq->logged_in[QUEUE_COPY][ROLE_PUBLISHER];

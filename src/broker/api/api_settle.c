@@ -50,7 +50,7 @@ is_moved_message(const struct message *m,
 }
 
 /* Returns true if the handle's message has moved from q to another queue and is
- * resident there. Clients often repeat a delete, so the usual case avoids searching all
+ * resident there. Clients often repeat a delete, so the usual case avoids searching other
  * queues: a message cannot have moved if it is newer than every message that has moved
  * out of q. */
 static bool
@@ -61,11 +61,11 @@ is_in_other_queue(const struct broker *b,
     const struct state *s = b->state;
     if (!queue_may_have_moved(s, q, &handle->id))
         return false;
-    work_charge(b, WORK_VISIT_STEPS * s->queue_count);
-    LIST_FOREACH (node, &s->queues) /* bound: LIMIT_QUEUES */
-        if (is_moved_message(queue_message(CONTAINER_OF(node, struct queue, in_state), &handle->id),
-                             q, handle))
+    SUBSET_FOREACH (other, s, SUBSET_HANDLES) {
+        work_charge(b, WORK_VISIT_STEPS);
+        if (is_moved_message(queue_message(other, &handle->id), q, handle))
             return true;
+    }
     return false;
 }
 

@@ -112,10 +112,18 @@ pollers_drop(struct broker *b, struct leader_queue *lq)
         poller_free(&b->pollers, CONTAINER_OF(node, struct poller, in_leader_queue));
 }
 
+void
+pollers_drop_all(struct broker *b)
+{
+    struct map_node *node;
+    while ((node = map_any(&b->pollers.table)) != NULL)
+        poller_free(&b->pollers, CONTAINER_OF(node, struct poller, in_table));
+}
+
 const struct poller *
 poller_next(const struct queue *q, const struct poller *after)
 {
-    const struct leader_queue *lq = leader_queue_of(q);
+    const struct leader_queue *lq = leader_queue_peek(q);
     if (lq == NULL)
         return NULL;
     const struct list_node *next =

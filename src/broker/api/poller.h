@@ -46,6 +46,8 @@ uint64_t poller_note_request(struct broker *b,
                              const struct client_identity *identity);
 /* Frees the pollers of a queue. */
 void pollers_drop(struct broker *b, struct leader_queue *lq);
+/* Frees the pollers of all queues. */
+void pollers_drop_all(struct broker *b);
 /* Returns the queue's poller after `after` in ascending order of number, or the first if
  * `after` is NULL. Returns NULL at the end, and on a follower. */
 const struct poller *poller_next(const struct queue *q, const struct poller *after);

@@ -201,3 +201,10 @@ attempts_drop(struct leader_queue *lq)
     mem_free(lq->attempts);
     lq->attempts = NULL;
 }
+
+void
+attempts_drop_if_empty(struct leader_queue *lq)
+{
+    if (lq->attempts != NULL && lq->attempts->by_hash.count == 0)
+        attempts_drop(lq);
+}

@@ -46,4 +46,7 @@ bool attempts_prune(const struct broker *b, struct leader_queue *lq, unsigned ma
 /* Frees the queue's index, if it has one. */
 void attempts_drop(struct leader_queue *lq);
 
+/* Frees the queue's table of attempts if it is empty. */
+void attempts_drop_if_empty(struct leader_queue *lq);
+
 #endif

@@ -34,6 +34,15 @@ struct backlog_expiry {
     struct expiry_times earliest;
 };
 
+static uint64_t
+expires_ms(const struct queue *q, const struct backlog_segment *g, struct expiry_times times)
+{
+    uint64_t keep_ms =
+        1000 * q->settings[g->stream.kind == BACKLOG_DEAD ? SETTING_DLQ_RETENTION_SECS
+                                                          : SETTING_RETENTION_SECS];
+    return min_u64(keep_ms == 0 ? UINT64_MAX : times.retained_ms + keep_ms + 1, times.ttl_end_ms);
+}
+
 /* Returns true if a message in the segment g has expired at now_ms, given the start of
  * its retention period and the end of its time to live in `times`. */
 static bool
@@ -42,10 +51,7 @@ is_expired(const struct queue *q,
            struct expiry_times times,
            uint64_t now_ms)
 {
-    uint64_t keep_ms =
-        1000 * q->settings[g->stream.kind == BACKLOG_DEAD ? SETTING_DLQ_RETENTION_SECS
-                                                          : SETTING_RETENTION_SECS];
-    return (keep_ms != 0 && times.retained_ms + keep_ms < now_ms) || times.ttl_end_ms <= now_ms;
+    return expires_ms(q, g, times) <= now_ms;
 }
 
 static struct expiry_times
@@ -55,6 +61,17 @@ earliest_of(const struct backlog_segment *g)
     return own->checked_bytes == g->size_bytes
                ? (struct expiry_times){own->min_retained_ms, own->min_ttl_end_ms}
                : (struct expiry_times){g->min_retained_ms, g->min_ttl_end_ms};
+}
+
+uint64_t
+backlog_expiry_deadline_ms(const struct queue *q)
+{
+    uint64_t at_ms = UINT64_MAX;
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+        at_ms = min_u64(at_ms, expires_ms(q, g, earliest_of(g)));
+    }
+    return at_ms;
 }
 
 static struct expiry_times

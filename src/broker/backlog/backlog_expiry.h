@@ -20,6 +20,7 @@
 
 struct broker;
 struct leader_queue;
+struct queue;
 
 /* Drops the queue's fully expired segments. Unless a search is already running, also
  * starts a background search that reads each partly expired segment once and deletes
@@ -37,5 +38,8 @@ bool backlog_expiry_catch_up(struct broker *b, struct leader_queue *lq, uint64_t
 
 /* Ends the queue's pass, if one is running. */
 void backlog_expiry_end(struct broker *b, struct leader_queue *lq);
+
+/* Returns the earliest time at which a paged-out message of q may expire, or UINT64_MAX. */
+uint64_t backlog_expiry_deadline_ms(const struct queue *q);
 
 #endif

@@ -109,8 +109,10 @@ search(struct broker *b, struct leader_queue *lq)
     for (unsigned i = 0; i < STEP_SEGMENTS_MAX; i++) {
         g = backlog_after(lq->queue, c->examined);
         c->examined = g == NULL ? 0 : g->id;
-        if (g == NULL)
+        if (g == NULL) {
+            compaction_stop(b, lq);
             return;
+        }
         work_charge(b, WORK_VISIT_STEPS);
         if (!is_unused(b, g) || !may_compact(b, g))
             continue;
@@ -180,6 +182,8 @@ compaction_step(struct broker *b, struct leader_queue *lq)
         continue_segment(b, lq);
     else
         search(b, lq);
+    if (lq->pager.compaction != NULL)
+        (void)leader_queue_of(lq->queue); /* Only an active queue may keep that state. */
     if (lq->queue->segments.count > 0)
         compaction_schedule(b, lq);
 }

@@ -18,16 +18,17 @@
 
 #include <assert.h>
 
-#define RECORD_BYTES    (1u << 20)
+#define RECORD_BYTES       (1u << 20)
 /* The number of queues that one call of scan_queues() measures. */
-#define SCAN_QUEUES_MAX 512
+#define SCAN_QUEUES_MAX    512
+#define SCAN_QUEUES_PER_MS 32
 /* The costs of selecting the messages of a queue, and of finding a segment for a record. */
-#define SELECTION_STEPS (128 * WORK_DECISION_STEPS)
-#define RECORD_STEPS    (16 * WORK_DECISION_STEPS)
+#define SELECTION_STEPS    (128 * WORK_DECISION_STEPS)
+#define RECORD_STEPS       (16 * WORK_DECISION_STEPS)
 /* The number of segments that are examined to find one that accepts an append. */
-#define CANDIDATES_MAX  8
+#define CANDIDATES_MAX     8
 /* An append copies the segment's key table, so a segment is full once its table has this size. */
-#define KEY_TABLE_BYTES (1u << 20)
+#define KEY_TABLE_BYTES    (1u << 20)
 
 /* --- Choosing the queue --- */
 
@@ -55,8 +56,8 @@ is_deep(const struct pager *p, const struct leader_queue *lq)
 }
 
 /* Updates the queue's membership in pager.ranks and pager.deep, from which page-out
- * chooses the next queue. Returns how many of the queue's bytes can be paged out. */
-static uint64_t
+ * chooses the next queue. */
+static void
 rank_queue(struct broker *b, struct leader_queue *lq)
 {
     struct pager *p = &b->pager;
@@ -66,6 +67,8 @@ rank_queue(struct broker *b, struct leader_queue *lq)
         b->clock.time_ms < pq->floor_until_ms ? min_u64(pq->floor_bytes, resident) : 0;
     pq->deep_floor_bytes = min_u64(pq->deep_floor_bytes, resident);
     uint64_t bytes = pageable_bytes(lq);
+    p->pageable_bytes += bytes - pq->pageable_bytes;
+    pq->pageable_bytes = bytes;
     if (list_is_linked(&pq->in_rank))
         list_remove(&pq->in_rank);
     if (bytes >= pager_min_bytes(b, lq->queue) && bytes > 0) {
@@ -74,31 +77,64 @@ rank_queue(struct broker *b, struct leader_queue *lq)
     }
     if ((is_deep(p, lq) || pq->needs_room) && !list_is_linked(&pq->in_deep))
         list_push_back(&p->deep, &pq->in_deep);
-    return bytes;
 }
 
-/* Continues or starts the pass that measures all queues. The pause between two passes
- * grows with the number of queues, so the average cost per iteration is constant. */
+void
+pager_queue_set_idle(struct broker *b, struct leader_queue *lq, bool is_idle)
+{
+    struct pager *p = &b->pager;
+    if (list_is_linked(&lq->pager.in_queues))
+        list_remove(&lq->pager.in_queues);
+    p->queue_count += is_idle ? UINT32_MAX : 1;
+    if (is_idle)
+        rank_queue(b, lq);
+    if (!is_idle || queue_resident_bytes(lq->queue) > 0)
+        list_push_back(is_idle ? &p->idle : &p->queues, &lq->pager.in_queues);
+}
+
+/* Measures the first queue of a list, and moves it to the end. */
+static void
+rank_next(struct broker *b, struct list *queues)
+{
+    struct list_node *node = list_pop_front(queues);
+    list_push_back(queues, node);
+    rank_queue(b, CONTAINER_OF(node, struct leader_queue, pager.in_queues));
+}
+
+/* The rank of an idle queue changes only when its floor ends or memory becomes short. One queue per
+ * millisecond matches the duration of a floor. */
+static void
+scan_idle_queues(struct broker *b)
+{
+    struct pager *p = &b->pager;
+    const struct list_node *first = list_first(&p->idle);
+    uint64_t count =
+        (b->clock.mono_ms - p->idle_scan_ms) * (memory_is_short(b) ? SCAN_QUEUES_PER_MS : 1);
+    p->idle_scan_ms = b->clock.mono_ms;
+    for (count = min_u64(count, SCAN_QUEUES_MAX); count > 0 && first != NULL; count--) {
+        rank_next(b, &p->idle);
+        if (list_first(&p->idle) == first)
+            break;
+    }
+}
+
+/* Continues or starts the pass that measures the active queues. The pause between two passes
+ * grows with their number, so the average cost per iteration is constant. */
 static void
 scan_queues(struct broker *b)
 {
     struct pager *p = &b->pager;
+    scan_idle_queues(b);
     if (p->scan_left == 0 && b->clock.mono_ms < p->scan_at_ms)
         return;
-    if (p->scan_left == 0) {
-        p->scan_left = b->state->queue_count;
-        p->scan_bytes = 0;
-    }
-    p->scan_left = (uint32_t)min_u64(p->scan_left, b->state->queue_count);
-    for (unsigned i = 0; i < SCAN_QUEUES_MAX && p->scan_left > 0; i++, p->scan_left--) {
-        struct list_node *node = list_pop_front(&p->queues);
-        list_push_back(&p->queues, node);
-        p->scan_bytes += rank_queue(b, CONTAINER_OF(node, struct leader_queue, pager.in_queues));
-    }
+    if (p->scan_left == 0 || p->scan_left > p->queue_count)
+        p->scan_left = p->queue_count;
+    for (unsigned i = 0; i < SCAN_QUEUES_MAX && p->scan_left > 0; i++, p->scan_left--)
+        rank_next(b, &p->queues);
     if (p->scan_left > 0)
         return;
-    p->fixed_bytes = excess_u64(broker_stored_bytes(b), p->scan_bytes);
-    p->scan_at_ms = b->clock.mono_ms + b->state->queue_count / 32;
+    p->fixed_bytes = excess_u64(broker_stored_bytes(b), p->pageable_bytes);
+    p->scan_at_ms = b->clock.mono_ms + p->queue_count / SCAN_QUEUES_PER_MS;
 }
 
 /* Returns the memory that pageable messages may use now. The queues that are never
@@ -159,7 +195,7 @@ page_out_make_room(struct broker *b, struct leader_queue *lq)
 {
     lq->pager.needs_room = is_crowded(b, lq->queue);
     if (lq->pager.needs_room)
-        (void)rank_queue(b, lq);
+        rank_queue(b, lq);
 }
 
 /* Tries to select messages from the next queue that should be paged out. Returns false if
@@ -389,6 +425,8 @@ page_out(struct broker *b, uint64_t quota_bytes)
             work_charge(b, RECORD_STEPS + bytes / (2 * WORK_STEP_BYTES));
         } else if (try_next_queue(b)) {
             work_charge(b, SELECTION_STEPS);
+            if (b->pager.selection.lq != NULL)
+                (void)leader_queue_of(b->pager.selection.lq->queue);
         } else {
             return false;
         }

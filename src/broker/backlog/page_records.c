@@ -80,7 +80,7 @@ add_page_in(struct broker *b,
     }
     bytes_fini(&builder->messages);
     if (arrival.has_damaged)
-        admin_dead_letter_damaged(b, lq);
+        admin_dead_letter_damaged(b, lq->queue);
 }
 
 void

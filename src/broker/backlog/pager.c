@@ -42,7 +42,16 @@ pager_init(struct broker *b, const struct broker_options *options)
         .compact_after_ms = (uint32_t)max_u64(
             (uint64_t)COMPACT_AFTER_MS * segment_bytes / BACKLOG_SEGMENT_BYTES, 2000),
     };
+    pager_forget_queues(b);
+}
+
+void
+pager_forget_queues(struct broker *b)
+{
+    struct pager *p = &b->pager;
+    p->pageable_bytes = 0;
     list_init(&p->queues);
+    list_init(&p->idle);
     list_init(&p->deep);
     for (unsigned i = 0; i < PAGER_RANKS; i++)
         list_init(&p->ranks[i]);
@@ -64,6 +73,7 @@ pager_queue_init(struct broker *b, struct leader_queue *lq)
     struct pager_queue *pq = &lq->pager;
     list_init(&pq->polls);
     list_push_back(&b->pager.queues, &pq->in_queues);
+    b->pager.queue_count++;
     pq->period_ms = b->clock.time_ms;
     pq->period_consumed = consumed_count(q);
     pq->delivered = q->totals.delivered;
@@ -84,6 +94,8 @@ pager_queue_fini(struct broker *b, struct leader_queue *lq)
     if (b->pager.selection.lq == lq)
         selection_fini(&b->pager.selection);
     list_remove(&pq->in_queues);
+    b->pager.queue_count--;
+    b->pager.pageable_bytes -= pq->pageable_bytes;
     if (list_is_linked(&pq->in_rank))
         list_remove(&pq->in_rank);
     if (list_is_linked(&pq->in_deep))
@@ -186,7 +198,7 @@ pager_ready_until_ms(const struct broker *b, const struct queue *q)
 struct queue_paging
 broker_queue_paging(const struct queue *q)
 {
-    const struct leader_queue *lq = leader_queue_of(q);
+    const struct leader_queue *lq = leader_queue_peek(q);
     struct queue_paging paging = {.is_at_look_ahead_limit = false};
     if (lq == NULL)
         return paging;

@@ -74,13 +74,17 @@ struct commit_window {
 /* The pager's state for the node. */
 struct pager {
     struct pager_limits limits;
-    /* All leader queues. Page-out measures the pageable size of a few queues in each
+    /* The active queues. Page-out measures the pageable size of a few queues in each
      * iteration and rotates this list. One full rotation is called a pass. */
     struct list queues;
     /* The number of queues that the current pass has not measured. */
     uint32_t scan_left;
-    uint64_t scan_bytes; /* The pageable bytes that the current pass has found. */
-    uint64_t scan_at_ms; /* The earliest time for the next pass. */
+    uint32_t queue_count; /* The length of `queues`. */
+    /* The idle queues that have resident messages. This list is rotated much more slowly. */
+    struct list idle;
+    uint64_t idle_scan_ms;   /* When it was last rotated. */
+    uint64_t pageable_bytes; /* The sum of pager_queue.pageable_bytes. */
+    uint64_t scan_at_ms;     /* The earliest time for the next pass. */
     /* The resident bytes that could not be paged out at the end of the last pass. */
     uint64_t fixed_bytes;
     /* The queues that have messages to page out, by the logarithm of their size. */
@@ -103,6 +107,7 @@ struct pager_queue {
     struct list_node in_queues;
     struct list_node in_rank;
     struct list_node in_deep;
+    uint64_t pageable_bytes; /* The result of the last measurement. */
     /* The queue's resident size when page-out last found no message to select. Until
      * floor_until_ms, page-out assumes that this many bytes cannot be paged out. */
     uint64_t floor_bytes;
@@ -262,5 +267,10 @@ void compaction_step(struct broker *b, struct leader_queue *lq);
 
 /* Cancels the queue's compaction and frees its state. */
 void compaction_stop(struct broker *b, struct leader_queue *lq);
+
+/* Tells the pager that the queue has become idle or active (broker/leader_queue.h). */
+void pager_queue_set_idle(struct broker *b, struct leader_queue *lq, bool is_idle);
+/* Empties the pager's lists without visiting the queues in them. */
+void pager_forget_queues(struct broker *b);
 
 #endif

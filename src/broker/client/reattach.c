@@ -211,8 +211,8 @@ void
 broker_await_gateways(struct broker *b, bool is_awaiting)
 {
     b->is_awaiting_gateways = is_awaiting;
-    LIST_FOREACH (node, &b->state->queues)
-        sessions_await(b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)), is_awaiting);
+    ACTIVE_FOREACH (lq, b)
+        sessions_await(b, lq, is_awaiting);
 }
 
 /* Removes all clients of the gateway before it dispatches their requeued messages, so
@@ -224,8 +224,7 @@ broker_close_origin(struct broker *b, uint16_t origin)
     reply_log_close_origin(b, origin);
     parked_forget(b, origin, NULL);
     connections_drop(b, &origin);
-    LIST_FOREACH (in_state, &b->state->queues) {
-        struct leader_queue *lq = leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+    ACTIVE_FOREACH (lq, b) {
         polls_forget_origin(b, lq, origin);
         LIST_FOREACH_SAFE (node, &lq->clients) {
             struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
@@ -241,8 +240,7 @@ void
 broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused)
 {
     origin_set_paused(b, origin, is_paused);
-    LIST_FOREACH (in_state, &b->state->queues) {
-        struct leader_queue *lq = leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+    ACTIVE_FOREACH (lq, b) {
         polls_pause_origin(lq, origin, is_paused);
         LIST_FOREACH (node, &lq->clients) {
             struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);

@@ -154,13 +154,26 @@ temporary_check_soon(struct broker *b, struct leader_queue *lq)
         timer_advance(b, &lq->timers[TIMER_LIFETIME], b->clock.time_ms);
 }
 
+/* Returns true if the queue cannot end before a link is detached, a subscription is removed or an
+ * access key is deleted. Each of these calls temporary_check_soon(). */
+static bool
+is_stable(struct broker *b, const struct leader_queue *lq)
+{
+    struct slice name = slice_from_text(lq->queue->name);
+    if (!name_is_subscriber(name))
+        return links_of(b, lq, 0).has_creator;
+    return lq->queue->subscription_count > 0 &&
+           (name_is_durable(name) || links_of(b, lq, 0).has_any);
+}
+
 void
 temporary_check(struct broker *b, struct leader_queue *lq)
 {
     uint64_t batch;
     (void)subscriber_unbind_orphan(b, lq->queue);
     bool has_ended = temporary_has_ended(b, lq);
-    timer_set(b, &lq->timers[TIMER_LIFETIME], b->clock.time_ms + (has_ended ? 1 : CHECK_MS));
+    if (has_ended || !is_stable(b, lq))
+        timer_set(b, &lq->timers[TIMER_LIFETIME], b->clock.time_ms + (has_ended ? 1 : CHECK_MS));
     if (has_ended)
         (void)!broker_delete_queue(b, slice_from_text(lq->queue->name), &batch);
 }

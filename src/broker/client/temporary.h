@@ -6,8 +6,8 @@
  *
  *   PREFIX  connection id (16 hex digits)  "."  enum node_lifetime (1 digit)  32 random hex digits
  *
- * Every leader checks each such queue once per second against the links and connections that it
- * has. A queue therefore cannot leak, whichever event was missed in a crash. A new leader deletes
+ * Every leader checks each such queue against its links and connections, once per second while the
+ * queue can end. A queue therefore cannot leak, whichever event a crash hid. A new leader deletes
  * nothing while it waits for the gateways to reattach their clients.
  *
  * Any access key may publish to a temporary queue, so the random part of the name must be

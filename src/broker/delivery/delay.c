@@ -34,6 +34,9 @@ schedule(struct broker *b, struct leader_queue *lq)
 void
 delay_message_waits(struct broker *b, struct leader_queue *lq, struct message *m)
 {
+    /* If the arrival of m has started the queue, delays_begin() has already counted m. */
+    if (m->sent_seq == MARK_DELAYED)
+        return;
     assert(m->state == MESSAGE_WAITING && m->sent_seq == 0);
     m->is_read_ahead = false;
     if (m->ready_ms <= b->clock.time_ms)

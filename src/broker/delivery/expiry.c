@@ -15,6 +15,7 @@
 #include "broker/topic/fanout.h"
 #include "queue/message/bulk.h"
 #include "queue/message/dedup.h"
+#include "queue/message/ledger.h"
 #include "queue/metadata_fields.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -22,6 +23,8 @@
 #include <assert.h>
 
 #define EXPIRY_EVERY_MS 20000
+/* Periodic steps run at multiples of this time, so that many queues share one wakeup. */
+#define EXPIRY_GRID_MS  100
 #define REMOVAL_STEPS   (2 * WORK_DECISION_STEPS)
 
 static void
@@ -45,13 +48,20 @@ expiry_forget(struct broker *b, struct leader_queue *lq, const struct uuid *last
     return count < LIMIT_BULK_MESSAGES;
 }
 
+static void
+schedule_periodic(struct broker *b, struct leader_queue *lq, uint64_t delay_ms)
+{
+    lq->expiry_ms = (b->clock.time_ms + delay_ms) / EXPIRY_GRID_MS * EXPIRY_GRID_MS;
+    timer_set(b, &lq->timers[TIMER_EXPIRY], lq->expiry_ms);
+}
+
 /* The first step is delayed by an amount derived from the queue id, so that the queues
  * do not all run their expiry steps at the same time. */
 void
 expiry_schedule(struct broker *b, struct leader_queue *lq)
 {
     uint64_t apart_ms = lq->queue->number * UINT64_C(7919) % EXPIRY_EVERY_MS;
-    timer_set(b, &lq->timers[TIMER_EXPIRY], b->clock.time_ms + 1 + apart_ms);
+    schedule_periodic(b, lq, 1 + apart_ms);
 }
 
 /* --- Messages --- */
@@ -260,14 +270,20 @@ is_disposable_topic(const struct queue *q)
            metadata_attribute(metadata_slice(q->metadata), METADATA_AUTO_CREATED).size > 0;
 }
 
+/* Dedicated queues and ordinary topics are never deleted for being unused, even if they have
+ * inherited a time limit for unused queues from holdfast.conf. */
+static bool
+is_disposable(const struct queue *q)
+{
+    return !queue_is_topic_controlled(q) && (q->topic == NULL || is_disposable_topic(q));
+}
+
 bool
 expiry_delete_unused(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     uint64_t batch;
-    if (queue_is_topic_controlled(q) || (q->topic != NULL && !is_disposable_topic(q)))
-        /* Dedicated queues and ordinary topics are never deleted for being unused, even
-         * if they have inherited a time limit for unused queues from holdfast.conf. */
+    if (!is_disposable(q))
         return false;
     if (q->topic != NULL && q->topic->subscription_count > 0)
         lq->used_ms = b->clock.time_ms;
@@ -310,5 +326,99 @@ expiry_step(struct broker *b, struct leader_queue *lq)
     is_done = attempts_prune(b, lq, LIMIT_BULK_MESSAGES) && is_done;
     leader_queue_replicate_ledger(b, lq);
     notifications_schedule(b, lq);
-    timer_set(b, &lq->timers[TIMER_EXPIRY], b->clock.time_ms + (is_done ? EXPIRY_EVERY_MS : 1));
+    if (!is_done) {
+        timer_set(b, &lq->timers[TIMER_EXPIRY], b->clock.time_ms + 1);
+        return;
+    }
+    schedule_periodic(b, lq, EXPIRY_EVERY_MS);
+    attempts_drop_if_empty(lq);
+    leader_queue_try_idle(b, lq);
+}
+
+/* --- Idle queues --- */
+
+/* Returns the end of a period that a setting limits, or UINT64_MAX if the setting is 0. */
+static uint64_t
+end_ms(const struct queue *q, enum setting_id limit, uint64_t since_ms)
+{
+    return q->settings[limit] == 0 ? UINT64_MAX : since_ms + 1000 * q->settings[limit];
+}
+
+static uint64_t
+archive_deadline_ms(const struct queue *q)
+{
+    const struct topic *t = q->topic;
+    if (t == NULL || t->first == t->count)
+        return UINT64_MAX;
+    if (topic_archive_bytes(t) > q->settings[SETTING_ARCHIVE_MAX_BYTES])
+        return 0;
+    return t->segments[t->first].last_ms + DAY_MS * q->settings[SETTING_ARCHIVE_DAYS];
+}
+
+static uint64_t
+unused_deadline_ms(const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    if (q->settings[SETTING_DELETE_UNUSED_SECS] == 0 || !is_disposable(q) || q->counts.messages > 0)
+        return UINT64_MAX;
+    /* Subscriptions and their lag can change while the queue is idle. */
+    if (q->topic != NULL || q->subscription_count > 0)
+        return 0;
+    return end_ms(q, SETTING_DELETE_UNUSED_SECS, lq->used_ms);
+}
+
+/* Returns a time before which an expiry step would find nothing to do, or UINT64_MAX. */
+static uint64_t
+deadline_ms(const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    if (q->counts.with_ttl > 0 || q->dedups.count > 0 || ledger_sum(q->volatile_ledger.removed) > 0)
+        return 0;
+    uint64_t at_ms = min_u64(archive_deadline_ms(q), unused_deadline_ms(lq));
+    if (q->messages.count > 0) {
+        const struct message *m = CONTAINER_OF(tree_first(&q->messages), struct message, in_ids);
+        at_ms = min_u64(at_ms, end_ms(q, SETTING_RETENTION_SECS, m->fields.received_ms));
+    }
+    if (q->dead.count > 0) {
+        const struct message *m = CONTAINER_OF(tree_first(&q->dead), struct message, in_ids);
+        at_ms = min_u64(at_ms, end_ms(q, SETTING_DLQ_RETENTION_SECS, uuid7_ms(&m->id)));
+    }
+    return min_u64(at_ms, backlog_expiry_deadline_ms(q));
+}
+
+/* Returns the time of the queue's first periodic step from from_ms on that is not in the past. */
+static uint64_t
+periodic_ms(const struct broker *b, const struct leader_queue *lq, uint64_t from_ms)
+{
+    uint64_t wait_ms = excess_u64(max_u64(from_ms, b->clock.time_ms + 1), lq->expiry_ms);
+    return lq->expiry_ms + (wait_ms + EXPIRY_EVERY_MS - 1) / EXPIRY_EVERY_MS * EXPIRY_EVERY_MS;
+}
+
+void
+expiry_suspend(struct broker *b, struct leader_queue *lq)
+{
+    uint64_t at_ms = deadline_ms(lq);
+    lq->had_messages = lq->queue->counts.messages > 0;
+    lq->skipped_ms = b->queues.skipped_ms;
+    if (at_ms == UINT64_MAX)
+        timer_cancel(b, &lq->timers[TIMER_EXPIRY]);
+    else if (at_ms > b->clock.time_ms)
+        timer_set(b, &lq->timers[TIMER_EXPIRY], periodic_ms(b, lq, at_ms));
+}
+
+void
+expiry_resume(struct broker *b, struct leader_queue *lq)
+{
+    lq->used_ms =
+        lq->had_messages ? b->clock.time_ms : lq->used_ms + b->queues.skipped_ms - lq->skipped_ms;
+    timer_advance(b, &lq->timers[TIMER_EXPIRY], periodic_ms(b, lq, 0));
+}
+
+bool
+expiry_is_scheduled(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct timer *timer = &lq->timers[TIMER_EXPIRY];
+    uint64_t at_ms = deadline_ms(lq);
+    return at_ms == UINT64_MAX ||
+           (timer_is_set(timer) && timer->node.at <= periodic_ms(b, lq, at_ms));
 }

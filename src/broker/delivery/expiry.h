@@ -10,6 +10,12 @@ struct leader_queue;
 
 /* Schedules the queue's first periodic expiry step. */
 void expiry_schedule(struct broker *b, struct leader_queue *lq);
+/* Postpones the steps of a queue that has become idle until something can expire. */
+void expiry_suspend(struct broker *b, struct leader_queue *lq);
+/* Resumes the periodic steps of a queue that has become active. */
+void expiry_resume(struct broker *b, struct leader_queue *lq);
+/* Returns true if the next step of an idle queue is early enough. For broker_check(). */
+bool expiry_is_scheduled(const struct broker *b, const struct leader_queue *lq);
 
 /* Removes a bounded amount of expired data and schedules the next step. */
 void expiry_step(struct broker *b, struct leader_queue *lq);

@@ -112,7 +112,7 @@ failures_clear(struct leader_queue *lq)
 const struct failures *
 failures_current(const struct queue *q, uint64_t now_ms)
 {
-    const struct leader_queue *lq = leader_queue_of(q);
+    const struct leader_queue *lq = leader_queue_peek(q);
     if (lq == NULL || lq->failures.deliveries == 0)
         return NULL;
     return now_ms < lq->failures.due_ms + SERIES_MS ? &lq->failures : NULL;

@@ -181,22 +181,21 @@ find_largest(const struct broker *b,
              uint64_t min_bytes,
              uint64_t idle_ms)
 {
-    struct leader_queue *largest = NULL;
-    work_charge(b, WORK_VISIT_STEPS * b->state->queue_count);
-    LIST_FOREACH (node, &b->state->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        const struct producer *p = first_idle(leader_queue_of(q));
+    const struct queue *largest = NULL;
+    SUBSET_FOREACH (q, b->state, SUBSET_PRODUCERS) {
+        work_charge(b, WORK_VISIT_STEPS);
+        const struct producer *p = first_idle(leader_queue_read(q));
         if (p == NULL || p->idle_ms > idle_ms)
             continue;
         uint64_t bytes = account_find(&b->state->accounts, p->account)->bytes[counter];
         if (bytes > min_bytes ||
             (bytes == min_bytes &&
-             (largest == NULL || q->producers_bytes > largest->queue->producers_bytes))) {
-            largest = leader_queue_of(q);
+             (largest == NULL || q->producers_bytes > largest->producers_bytes))) {
+            largest = q;
             min_bytes = bytes;
         }
     }
-    return largest;
+    return largest == NULL ? NULL : leader_queue_of(largest);
 }
 
 static bool

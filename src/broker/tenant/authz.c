@@ -314,6 +314,13 @@ authz_enforce_leases(struct broker *b, struct leader_queue *lq)
     }
 }
 
+void
+authz_enforce_stored(struct broker *b, struct leader_queue *lq)
+{
+    lq->revoke_until_ms = lq->revoke_order = 0;
+    authz_enforce_leases(b, lq);
+}
+
 /* Requeued messages are dispatched in a later turn, so no revoked client gets them. */
 uint32_t
 authz_enforce(struct broker *b, struct leader_queue *lq)
@@ -324,8 +331,7 @@ authz_enforce(struct broker *b, struct leader_queue *lq)
     uint32_t count = enforce_clients(b, lq);
     enforce_sessions(b, lq->queue);
     enforce_tasks(b, lq->queue);
-    lq->revoke_until_ms = lq->revoke_order = 0;
-    authz_enforce_leases(b, lq);
+    authz_enforce_stored(b, lq);
     return count;
 }
 
@@ -341,6 +347,7 @@ void
 authz_keys_changed(struct broker *b)
 {
     authz_drop_keys(b);
-    LIST_FOREACH (node, &b->state->queues)
-        (void)authz_enforce(b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
+    ACTIVE_FOREACH (lq, b)
+        (void)authz_enforce(b, lq);
+    leader_queues_begin_pass(b);
 }

@@ -81,9 +81,11 @@ uint32_t authz_enforce(struct broker *b, struct leader_queue *lq);
 /* Continues to enforce the queue's grants (broker/tenant/grants.h) and to end its revoked leases
  * when TIMER_REVOKE fires. */
 void authz_enforce_leases(struct broker *b, struct leader_queue *lq);
-/* Calls authz_enforce() for every queue. Call it when an access key has changed, when
- * TIMER_SECRET fires, and when this node starts leading. The time is linear in the number of
- * queues, clients, long polls and sessions. */
+/* Works like authz_enforce_leases(), but begins again with the first lease. */
+void authz_enforce_stored(struct broker *b, struct leader_queue *lq);
+/* Calls authz_enforce() for every active queue, and begins a pass over the others. Call it when an
+ * access key has changed, when TIMER_SECRET fires, and when this node starts leading. The time is
+ * linear in the number of active queues, clients, long polls and sessions. */
 void authz_keys_changed(struct broker *b);
 /* Discards the broker's copy of the access keys. Call it when this node stops leading. */
 void authz_drop_keys(struct broker *b);

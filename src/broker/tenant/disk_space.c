@@ -335,21 +335,42 @@ disk_space_trim_segment(struct broker *b, struct queue *topic, size_t candidate_
     uint64_t size_bytes = fanout_drop_segments(b, topic, 1);
     leader_queue_of(topic)->trim_bytes += size_bytes;
     b->disk.trimmed_bytes += size_bytes;
+    b->disk.has_unreported_trims = true;
     count_missed(b, topic);
     return size_bytes;
+}
+
+/* Returns false if strains_quota() is false for every topic. */
+static bool
+is_any_quota_short(const struct broker *b)
+{
+    for (struct tree_node *n = tree_first(&b->state->access); n != NULL; n = tree_next(n)) {
+        const struct tenant *t = CONTAINER_OF(n, struct stored_access, in_access)->tenant;
+        if (storage_quota_left(b, t) < quota_get(&t->quotas, QUOTA_STORED_BYTES) / 4)
+            return true;
+    }
+    return false;
 }
 
 /* Trims segments for one turn. Returns true if more must be trimmed. */
 static bool
 trim_largest(struct broker *b)
 {
+    const struct queue *any = subset_next(b->state, SUBSET_ARCHIVES, NULL);
+    if (any == NULL)
+        return false;
+    /* All topics have the same share, and no trim_size_bytes() exceeds the sum of all files. */
+    const uint64_t *sum = b->state->accounts.sum.bytes;
+    bool is_quota_short = is_any_quota_short(b);
+    if (!is_quota_short &&
+        !exceeds_share(b, any, 2 * (sum[ACCOUNT_ARCHIVE] + sum[ACCOUNT_BACKLOG])))
+        return false;
     struct candidate *candidates = mem_alloc(b->state->queue_count * sizeof *candidates);
     size_t count = 0;
-    LIST_FOREACH (node, &b->state->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        while (q->topic != NULL && strains_quota(b, q) && work_may_continue(b))
+    SUBSET_FOREACH (q, b->state, SUBSET_ARCHIVES) {
+        while (is_quota_short && strains_quota(b, q) && work_may_continue(b))
             (void)disk_space_trim_segment(b, q, b->state->access.count);
-        if (q->topic != NULL && is_over_threshold(b, q))
+        if (is_over_threshold(b, q))
             candidates[count++] =
                 (struct candidate){q, archive_needed_from(q), protected_from(b, q)};
     }
@@ -367,9 +388,10 @@ static void
 report_trims(struct broker *b)
 {
     broker_set_actor(b, NULL);
-    LIST_FOREACH (node, &b->state->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        struct leader_queue *lq = leader_queue_of(q);
+    b->disk.has_unreported_trims = false;
+    ACTIVE_FOREACH (lq, b) {
+        const struct queue *q = lq->queue;
+        b->disk.has_unreported_trims |= lq->trim_bytes > 0;
         if (lq->trim_bytes == 0 || b->clock.time_ms < lq->trim_event_at_ms || !work_may_continue(b))
             continue;
         batch_begin(b, true);
@@ -384,5 +406,6 @@ void
 disk_space_trim(struct broker *b)
 {
     b->disk.is_trim_due = overflow_trim(b) || trim_largest(b);
-    report_trims(b);
+    if (b->disk.has_unreported_trims)
+        report_trims(b);
 }

@@ -137,8 +137,7 @@ bool
 grants_enforce(struct broker *b, const struct queue *q)
 {
     const struct topic *t = q->topic;
-    if (t == NULL ? q->settings[SETTING_DEAD_LETTER_QUEUE] == 0 || q->metadata == NULL
-                  : t->subscription_count == 0)
+    if (!grants_exist(q))
         return true;
     if (!work_may_continue(b))
         return false;
@@ -151,4 +150,11 @@ grants_enforce(struct broker *b, const struct queue *q)
         grants_enforce_binding(b, store_demotion(b, t->subscriptions[i]));
     work_charge(b, WORK_VISIT_STEPS * i);
     return i == t->subscription_count;
+}
+
+bool
+grants_exist(const struct queue *q)
+{
+    return q->topic == NULL ? q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && q->metadata != NULL
+                            : q->topic->subscription_count > 0;
 }

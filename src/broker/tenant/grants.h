@@ -39,4 +39,7 @@ void grants_adopt_dead_target(struct broker *b, const struct queue *q);
  * the grantor, ends a suspension and updates *sub. Returns true if the binding is now permitted. */
 bool broker_adopt_binding(struct broker *b, const struct subscription **sub);
 
+/* Returns false if grants_enforce() has nothing to check in q. */
+bool grants_exist(const struct queue *q);
+
 #endif

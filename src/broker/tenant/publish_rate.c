@@ -80,6 +80,8 @@ publish_rate_charge(const struct broker *b,
     if (!admits(&t->byte_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_BYTES_RATE), now_ms,
                 may_overdraw ? OVERDRAFT_BYTES : 0))
         return quota_reject(t, QUOTA_PUBLISH_BYTES_RATE, messages);
+    if (!list_is_linked(&t->in_publishing))
+        list_push_back(&b->state->publishing_tenants, &t->in_publishing);
     spend(&t->message_rate, messages);
     spend(&t->byte_rate, size_bytes);
     return 0;
@@ -89,8 +91,8 @@ void
 publish_rate_begin(struct broker *b)
 {
     b->rates_measured_ms = b->clock.mono_ms;
-    LIST_FOREACH (node, &b->state->tenants) {
-        struct tenant *t = CONTAINER_OF(node, struct tenant, in_tenants);
+    LIST_FOREACH_SAFE (node, &b->state->publishing_tenants) {
+        struct tenant *t = CONTAINER_OF(node, struct tenant, in_publishing);
         t->message_rate = t->byte_rate = (struct tenant_rate){0};
         t->usage[QUOTA_PUBLISH_RATE] = t->usage[QUOTA_PUBLISH_BYTES_RATE] = 0;
     }
@@ -105,6 +107,13 @@ measure(struct tenant_rate *rate, uint64_t elapsed_ms)
     return result;
 }
 
+static bool
+is_full(struct tenant_rate rate, uint64_t now_ms)
+{
+    (void)has_token(&rate, rate.limit, now_ms);
+    return rate.spent == 0;
+}
+
 void
 publish_rate_tick(struct broker *b)
 {
@@ -112,9 +121,14 @@ publish_rate_tick(struct broker *b)
     if (elapsed_ms < MS_A_SECOND)
         return;
     b->rates_measured_ms = b->clock.mono_ms;
-    LIST_FOREACH (node, &b->state->tenants) {
-        struct tenant *t = CONTAINER_OF(node, struct tenant, in_tenants);
+    LIST_FOREACH_SAFE (node, &b->state->publishing_tenants) {
+        struct tenant *t = CONTAINER_OF(node, struct tenant, in_publishing);
         t->usage[QUOTA_PUBLISH_RATE] = measure(&t->message_rate, elapsed_ms);
         t->usage[QUOTA_PUBLISH_BYTES_RATE] = measure(&t->byte_rate, elapsed_ms);
+        if (t->usage[QUOTA_PUBLISH_RATE] == 0 && t->usage[QUOTA_PUBLISH_BYTES_RATE] == 0 &&
+            is_full(t->message_rate, b->clock.mono_ms) && is_full(t->byte_rate, b->clock.mono_ms)) {
+            t->message_rate = t->byte_rate = (struct tenant_rate){0};
+            list_remove(node);
+        }
     }
 }

@@ -47,7 +47,8 @@ publish_rate_admit(const struct broker *b,
                    uint64_t size_bytes,
                    bool may_overdraw)
 {
-    if (quotas_limit_rate(&t->quotas))
+    /* The slow path also adds the tenant to those whose rate is measured. */
+    if (quotas_limit_rate(&t->quotas) || !list_is_linked(&t->in_publishing))
         return publish_rate_charge(b, t, messages, size_bytes, may_overdraw);
     t->message_rate.recent += messages;
     t->byte_rate.recent += size_bytes;

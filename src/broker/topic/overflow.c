@@ -76,7 +76,7 @@ static bool
 is_reading(const struct broker *b, const struct subscription *sub)
 {
     const struct queue *q = sub->queue;
-    const struct leader_queue *lq = leader_queue_of(q);
+    const struct leader_queue *lq = leader_queue_read(q);
     return (lq->acked_ms != 0 && b->clock.time_ms < lq->acked_ms + READING_MS) ||
            (q->counts.in_flight == 0 && leader_queue_has_demand(lq) &&
             (q->counts.messages == 0 || subscription_may_catch_up(b, sub)));
@@ -171,8 +171,7 @@ overflow_trim(struct broker *b)
     struct candidate *candidates = mem_alloc(b->state->queue_count * sizeof *candidates);
     size_t count = 0;
     b->disk.overflow_bytes = 0;
-    LIST_FOREACH (node, &b->state->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    SUBSET_FOREACH (q, b->state, SUBSET_ARCHIVES) {
         if (overflow_bytes(q) == 0)
             continue;
         drop_unneeded(b, q);

@@ -46,7 +46,7 @@ bool
 subscription_has_consumers(const struct broker *b, const struct subscription *sub)
 {
     const struct queue *q = sub->queue;
-    const struct leader_queue *lq = leader_queue_of(q);
+    const struct leader_queue *lq = leader_queue_read(q);
     return q->session_order.count > 0 || q->counts.in_flight > 0 || lq->poll_count > 0 ||
            b->clock.time_ms < lq->polled_ms + POLLED_MS;
 }

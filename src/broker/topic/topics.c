@@ -9,6 +9,7 @@
 #include "broker/admin/operate.h"
 #include "broker/admin/task.h"
 #include "broker/client/jms_subscriber.h"
+#include "broker/client/temporary.h"
 #include "broker/delivery/retry.h"
 #include "broker/internal.h"
 #include "broker/tenant/change_rate.h"
@@ -327,6 +328,16 @@ topics_set_grantor(struct broker *b, const struct subscription *sub, struct slic
     return store(b, &record);
 }
 
+/* Prepares the removal of a subscription. */
+static void
+stop_reading(struct broker *b, const struct subscription *sub)
+{
+    catch_up_drop(b, sub);
+    task_runners_cancel_replays(b, sub);
+    if (sub->queue != NULL)
+        temporary_check_soon(b, leader_queue_of(sub->queue));
+}
+
 void
 broker_unbind(struct broker *b, const struct subscription *sub)
 {
@@ -337,8 +348,7 @@ broker_unbind(struct broker *b, const struct subscription *sub)
     record.subscription = (struct subscription_fields){.queue = sub->fields.queue};
     subscriber_pause_if_denied(b, sub);
     batch_pin(b);
-    catch_up_drop(b, sub);
-    task_runners_cancel_replays(b, sub);
+    stop_reading(b, sub);
     audit_subscription(b, sub, EVENT_SUBSCRIPTION_DELETE);
     batch_add(b, NULL, &record);
     subscription_delete(b->state, subscription_find(sub->topic, sub->fields.queue));
@@ -395,10 +405,8 @@ _Static_assert(LIMIT_SUBSCRIPTIONS * 3 * (2 * BATCH_RECORD_FIXED_BYTES + 1024) <
 void
 topic_stop_backfills(struct broker *b, const struct queue *topic)
 {
-    for (uint32_t i = 0; i < topic->topic->subscription_count; i++) {
-        catch_up_drop(b, topic->topic->subscriptions[i]);
-        task_runners_cancel_replays(b, topic->topic->subscriptions[i]);
-    }
+    for (uint32_t i = 0; i < topic->topic->subscription_count; i++)
+        stop_reading(b, topic->topic->subscriptions[i]);
 }
 
 /* --- Dedicated queues --- */

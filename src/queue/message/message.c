@@ -268,8 +268,8 @@ queue_drop_volatile(struct state *s, struct queue *q)
 void
 state_drop_volatile(struct state *s)
 {
-    LIST_FOREACH (node, &s->queues)
-        queue_drop_volatile(s, CONTAINER_OF(node, struct queue, in_state));
+    SUBSET_FOREACH (q, s, SUBSET_VOLATILE)
+        queue_drop_volatile(s, q);
 }
 
 struct slice

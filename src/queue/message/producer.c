@@ -188,6 +188,7 @@ static void
 insert(struct state *s, struct queue *q, struct producer *p)
 {
     tree_insert(&q->producers, &p->in_producers);
+    subset_add(q, SUBSET_PRODUCERS);
     add_cost(s, q, p, ACCOUNT_PRODUCERS, PRODUCER_COST_BYTES);
     add_cost(s, q, p, ACCOUNT_WINDOWS, window_bytes(&p->fields));
     s->producers++;

@@ -439,6 +439,8 @@ load_delivery(struct snapshot_loader *l, struct reader *r)
         return ST_CORRUPT;
     uint64_t without = digest_message(m);
     snapshot_delivery_get(r, m);
+    if (m->delivery.lease > 0)
+        index_note_handle(m->queue);
     l->messages_digest += digest_message(m) - without;
     bool is_valid = reader_done(r) && message_was_delivered(m);
     return is_valid ? ST_OK : ST_CORRUPT;

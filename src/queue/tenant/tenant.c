@@ -61,6 +61,8 @@ tenant_put(struct state *s, struct tenant *t)
     if (t == NULL || --t->refs > 0)
         return;
     list_remove(&t->in_tenants);
+    if (list_is_linked(&t->in_publishing))
+        list_remove(&t->in_publishing);
     if (t->queue == 0)
         map_remove(&s->tenants_by_id, &t->in_by_id);
     mem_free(t);
@@ -99,6 +101,7 @@ tenants_init(struct state *s)
 {
     list_init(&s->tenants);
     map_init(&s->tenants_by_id);
+    list_init(&s->publishing_tenants);
     s->anonymous = tenant_acquire(s, slice_from_text(TENANT_ANONYMOUS_ID));
 }
 

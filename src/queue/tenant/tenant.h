@@ -60,6 +60,7 @@ struct tenant {
     uint64_t change_pace; /* Leader only. See broker/tenant/change_rate.h. */
     struct tenant_rate message_rate;
     struct tenant_rate byte_rate;
+    struct list_node in_publishing; /* The node in state->publishing_tenants. */
     /* Leader only. Token buckets (broker/tenant/filter_pace.h) that limit the time spent on
      * evaluating filters for this tenant. There is one for publishes and one for reading archived
      * messages. */

@@ -127,6 +127,21 @@ entry_next_archived(struct entry_reader *r, struct archived_record *ret_record)
 
 /* --- State operations --- */
 
+/* A rollback needs no call. Either the change is still recorded, or the listing that contains it is
+ * discarded. */
+void
+topic_note_change(struct queue *q)
+{
+    struct state *s = q->state;
+    if (q->topic->is_changed)
+        return;
+    q->topic->is_changed = s->changed_topics.size / sizeof q->number < LIMIT_QUEUES;
+    if (q->topic->is_changed)
+        bytes_put(&s->changed_topics, &q->number, sizeof q->number);
+    else
+        s->has_untracked_topics = true;
+}
+
 /* Creating a topic needs no undo record. The same log entry creates the topic's queue,
  * so a rollback removes it entirely. */
 void
@@ -245,10 +260,13 @@ topic_publish(struct state *s,
     if (undo != NULL)
         undo->topic.account = publish->fields.account;
     t->last_ms = publish->fields.received_ms;
-    if (publish->location.is_archived)
+    if (publish->location.is_archived) {
         add_to_manifest(s, t, publish);
-    else
+        subset_add(q, SUBSET_ARCHIVES);
+        topic_note_change(q);
+    } else {
         t->since_ms = t->last_ms + 1;
+    }
     t->end.sequence++;
     if (!topic_is_placeholder(publish)) {
         if (publish->dedup.size > 0)
@@ -317,6 +335,7 @@ topic_trim(struct state *s, struct queue *q, uint32_t count)
     struct undo_record *undo = undo_topic(s, t);
     charge_segments(&s->accounts, t, t->first, t->first + count, UINT64_MAX);
     t->first += count;
+    topic_note_change(q);
     if (t->since_ms <= t->segments[t->first - 1].last_ms)
         t->since_ms = t->segments[t->first - 1].last_ms + 1;
     if (undo != NULL)
@@ -424,6 +443,7 @@ snapshot_segment_get(struct queue *q, struct reader *r)
     }
     charges_apply(q->accounts, segment.charges, ACCOUNT_ARCHIVE, 1);
     add_segment(q->accounts, t, &segment);
+    subset_add(q, SUBSET_ARCHIVES);
     t->end.position = end_of(&segment);
     return ST_OK;
 }

@@ -45,6 +45,7 @@ struct archive_segment {
 #define TOPIC_UNFILTERED UINT16_MAX
 
 struct topic {
+    bool is_changed; /* True if the topic is in state->changed_topics. */
     /* The subscriptions, ordered by the name of their queue. The topic owns them. */
     struct subscription **subscriptions;
     /* For each element of `subscriptions`, its bit number in `matches` if it has a filter, and
@@ -183,5 +184,9 @@ enum status snapshot_segment_get(struct queue *q, struct reader *r) MUST_USE;
 
 /* Mixes the topic and its manifest into the hash h and returns the result. */
 uint64_t digest_topic(uint64_t h, const struct topic *t);
+
+/* Records for the next listing (store/listing.h) that the manifest of the topic q has changed, or
+ * that q was deleted. */
+void topic_note_change(struct queue *q);
 
 #endif

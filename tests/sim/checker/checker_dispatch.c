@@ -104,7 +104,7 @@ dispatch_check_return(struct sim *s,
 {
     if (back->history_kind != MSG_HISTORY_TIMED_OUT)
         return;
-    if (m->queue->leader != NULL)
+    if (m->queue->state->leader != NULL)
         links_timed_out(s, &m->id);
     uint64_t since_ms =
         m->history == NULL ? m->delivery.first_ms : m->history->events[m->history->count - 1].at_ms;
@@ -117,7 +117,7 @@ void
 dispatch_check_overdue(struct sim *s, const struct state *state, const struct sim_epoch *epoch)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
-    if (q == NULL || q->leader == NULL || q->settings[SETTING_ACK_TIMEOUT_SECS] == 0)
+    if (q == NULL || q->state->leader == NULL || q->settings[SETTING_ACK_TIMEOUT_SECS] == 0)
         return;
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
         const struct list_node *first =

@@ -5,6 +5,7 @@
  *
  *   work-class  No timer or request starts after its class has spent its part (W1).
  *   work-turn   No turn exceeds its limit by more than one operation (W2). */
+#include "broker/delivery/expiry.h"
 #include "broker/internal.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/mutant/mutant.h"
@@ -82,4 +83,14 @@ __wrap_work_may_continue(const struct broker *b)
 {
     return (b->work.turn.class == WORK_TIMERS && mutant_breaks(BROKEN_WORK_TURN)) ||
            __real_work_may_continue(b);
+}
+
+WRAPPED(expiry_suspend);
+
+void
+__wrap_expiry_suspend(struct broker *b, struct leader_queue *lq)
+{
+    __real_expiry_suspend(b, lq);
+    if (mutant_breaks(BROKEN_IDLE_EXPIRY))
+        timer_cancel(b, &lq->timers[TIMER_EXPIRY]);
 }

@@ -166,8 +166,8 @@ static void
 check_grant(struct sim *s, const struct broker *b, const struct subscription *sub)
 {
     if (sub != NULL && sub->fields.grantor.size > 0 && !has_grantor(b) &&
-        !sub->fields.position.is_paused &&
-        !timer_is_set(&leader_queue_of(sub->topic)->timers[TIMER_REVOKE]))
+        !sub->fields.position.is_paused && !timer_is_set(&b->queues.pass) &&
+        !timer_is_set(&leader_queue_peek(sub->topic)->timers[TIMER_REVOKE]))
         sim_violation(s, "binding-grant: %s still reads %s", subscription_queue_name(sub),
                       sub->topic->name);
 }

@@ -83,7 +83,7 @@ change_tag(struct sim_node *n, const struct known *m)
     struct bytes map = {0};
     metadata_put_change(&changes, m->key % 3 == 0 ? METADATA_REMOVE : METADATA_SET, METADATA_TAG,
                         slice_of(text, 1), slice_of(text, 2));
-    if (q != NULL && q->leader != NULL &&
+    if (q != NULL && q->state->leader != NULL &&
         broker_metadata_prepare(b, q, slice_of(changes.data, changes.size), &map) == 0)
         (void)broker_metadata_store(b, q, slice_of(map.data, map.size));
     bytes_fini(&changes);

@@ -473,6 +473,9 @@ static const struct mutant mutants[] = {
     {.name = "endless-turn",
      .what = "a timer finishes its work regardless of the cost",
      .broken = BROKEN_WORK_TURN},
+    {.name = "idle-forever",
+     .what = "an idle queue has no expiry timer",
+     .broken = BROKEN_IDLE_EXPIRY},
     /* The mutants of transparent failover. */
     {.name = "no-logged-reply", .what = "replies are not logged", .broken = BROKEN_LOGGED_REPLY},
     {.name = "late-logged-reply",

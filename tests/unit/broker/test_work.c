@@ -196,6 +196,105 @@ START_TEST(a_quiet_tenant_does_not_wait_for_the_timers_of_a_busy_one)
 }
 END_TEST
 
+/* --- Idle queues --- */
+
+/* Leaves the leader with room for about one queue in each turn of a pass. */
+static void
+slow_down_passes(void)
+{
+    w.b->work.limits[WORK_OTHER].turn_steps = 0;
+    w.b->work.limits[WORK_TIMERS].turn_steps = WORK_DECISION_STEPS;
+}
+
+static unsigned
+count_active(void)
+{
+    unsigned count = 0;
+    ACTIVE_FOREACH (lq, w.b)
+        count++;
+    return count;
+}
+
+START_TEST(an_idle_queue_has_no_expiry_step_until_something_can_expire)
+{
+    set_setting(&w, SETTING_RETENTION_SECS, 100);
+    (void)send_text(&w, "x", 0);
+    for (unsigned i = 0; i < QUEUES; i++)
+        new_queue("busy", i);
+    iterate(20000);
+    iterate(20000);
+    ck_assert_uint_eq(count_active(), 0);
+    ck_assert(list_is_empty(&w.state->publishing_tenants));
+    /* Statistics rows can be due in one of the two periods. */
+    ck_assert_uint_eq(min_u64(iterate(20000).steps, iterate(20000).steps), 0);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
+    if (_i == 1)
+        set_setting(&w, SETTING_RETENTION_SECS, 60);
+    iterate(_i == 1 ? 20000 : 41000);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
+}
+END_TEST
+
+START_TEST(a_new_leader_starts_its_queues_in_steps_or_on_their_first_use)
+{
+    const struct queue *all[QUEUES];
+    uint64_t batch;
+    for (unsigned i = 0; i < QUEUES; i++)
+        all[i] = new_queue("busy", i);
+    iterate(20000);
+    publish(all[QUEUES - 1], "busy", 1, 0);
+    slow_down_passes();
+    world_stop(&w);
+    world_lead(&w);
+    ck_assert_uint_eq(count_active(), 0);
+    ck_assert_ptr_null(leader_queue_peek(all[QUEUES - 1]));
+    publish(all[QUEUES - 1], "busy", 1, 0);
+    ck_assert_uint_eq(leader_queue_peek(all[QUEUES - 1])->delayed, 2);
+    while (w.b->queues.next != all[5])
+        iterate(1);
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("q5"), &batch), ST_OK);
+    if (_i == 1) /* This rolls the deletion back. */
+        world_fail_over(&w);
+    while (timer_is_set(&w.b->queues.pass))
+        iterate(1);
+    ck_assert_uint_eq(count_active(), 1);
+    ck_assert_pstr_eq(world_check(&w), NULL);
+}
+END_TEST
+
+START_TEST(a_leader_resigns_while_timers_of_idle_queues_wait_for_their_turn)
+{
+    for (unsigned i = 0; i < QUEUES; i++)
+        new_queue(i % 2 ? "busy" : "quiet", i);
+    iterate(20000);
+    w.b->work.limits[WORK_TIMERS].class_steps = 1;
+    iterate(3600000);
+    ck_assert_uint_gt(w.b->scheduler.runnable.count, 0);
+    work_init(&w.b->work);
+    world_fail_over(&w);
+    iterate(3600000);
+    ck_assert_pstr_eq(world_check(&w), NULL);
+}
+END_TEST
+
+START_TEST(an_unknown_receipt_handle_does_not_search_idle_queues)
+{
+    uint64_t steps[2];
+    (void)send_text(&w, "x", 0);
+    struct api_receipt_handle handle = receive(&w);
+    ck_assert_uint_eq(delete_message(&w, &handle), 0);
+    w.state->max_untracked_id = handle.id; /* As after a restart. */
+    for (unsigned round = 0; round < 2; round++) {
+        for (unsigned i = 0; i < round * QUEUES; i++)
+            publish(new_queue("busy", i), "busy", 1, 0);
+        work_begin_iteration(w.b);
+        ck_assert_uint_eq(delete_message(&w, &handle), FAILURE_GONE);
+        steps[round] = work_report(w.b).steps;
+    }
+    ck_assert_uint_eq(steps[1], steps[0]);
+}
+END_TEST
+
 Suite *
 suite_work(void)
 {
@@ -207,6 +306,10 @@ suite_work(void)
     tcase_add_test(tc, a_waiting_search_does_not_delay_another_key_in_the_same_queue);
     tcase_add_test(tc, waiting_searches_neither_spin_nor_outlive_their_queue);
     tcase_add_loop_test(tc, a_quiet_tenant_does_not_wait_for_the_timers_of_a_busy_one, 0, 2);
+    tcase_add_loop_test(tc, an_idle_queue_has_no_expiry_step_until_something_can_expire, 0, 2);
+    tcase_add_loop_test(tc, a_new_leader_starts_its_queues_in_steps_or_on_their_first_use, 0, 2);
+    tcase_add_test(tc, a_leader_resigns_while_timers_of_idle_queues_wait_for_their_turn);
+    tcase_add_test(tc, an_unknown_receipt_handle_does_not_search_idle_queues);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -97,6 +97,29 @@ START_TEST(files_follow_the_commit_and_not_the_leaders_state)
 }
 END_TEST
 
+START_TEST(a_periodic_listing_contains_only_the_changed_topics)
+{
+    struct broker *b = replica_broker(leader->replica);
+    struct queue_spec spec = {.name = slice_from_text("other")};
+    struct store_listing l;
+    uint64_t batch;
+    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    publish(1);
+    ck_assert_uint_eq(broker_create_topic(b, &spec), 0);
+    three_run(&t, 2000);
+    ck_assert_uint_eq(b->state->changed_topics.size, 0);
+    publish(10);
+    ck_assert(archive_listing_make_partial(b->state, NULL, 0, &l));
+    ck_assert_uint_eq(l.topic_count, 1);
+    store_listing_fini(&l);
+    three_run(&t, 3000);
+    workers_assert_complete(workers);
+    ck_assert_int_eq(broker_delete_queue(b, slice_from_text("topics/news"), &batch), ST_OK);
+    three_run(&t, 3000);
+    ck_assert_uint_eq(storage_status(leader->replica, STORE_ARCHIVE)->report.file_bytes, 0);
+}
+END_TEST
+
 START_TEST(a_snapshot_waits_for_the_sync_of_the_archives)
 {
     publish(3);
@@ -318,6 +341,7 @@ archiving_suite(void)
     tcase_set_timeout(tc, 60);
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, without_topics_the_store_gets_no_job);
+    tcase_add_test(tc, a_periodic_listing_contains_only_the_changed_topics);
     tcase_add_test(tc, files_follow_the_commit_and_not_the_leaders_state);
     tcase_add_test(tc, a_snapshot_waits_for_the_sync_of_the_archives);
     tcase_add_test(tc, P8_a_leader_accepts_no_requests_while_its_store_is_backlogged);
