@@ -5,8 +5,8 @@
 // Two three-node clusters run on this machine. One has 1,000 waiting messages, and the other has DEPTH. The default is
 // 999,000, because a queue holds at most 1,000,000. The measurements alternate, so that background load affects both
 // equally. For each operation, the benchmark prints the CPU time of all nodes (with many requests outstanding), the
-// median latency (with one outstanding), and the ratios of deep to shallow. The figures include snapshots, which occur
-// after each 64 MiB of log. No limit is enforced, but a ratio far above 1 needs an explanation.
+// median latency (with one outstanding), and the ratios of deep to shallow. The figures include snapshots.
+// No limit is enforced, but a ratio far above 1 needs an explanation.
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -45,7 +45,6 @@ bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-
 	tests/bench/bench-message
 	HOLDFAST_BIN=$(abs_builddir) $(srcdir)/tests/bench/instructions
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/throughput.mjs $(if $(BENCH),--rounds 1 --seconds 2)
-	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/growth.mjs $(BENCH)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/gaps.mjs $(if $(BENCH),5,50)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/reconnect.mjs $(if $(BENCH),--rounds 1)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/protocols.mjs $(BENCH)
@@ -54,3 +53,4 @@ bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-
 	tests/bench/bench-fanout
 	tests/bench/bench-filters
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/archive.mjs $(BENCH)
+	HOLDFAST_BIN=$(abs_builddir) $(srcdir)/tests/bench/shapes/run $(if $(BENCH),bodies fanout)
