@@ -18,14 +18,14 @@ def output(*command, timeout=TIMEOUT_S, **options):
     return subprocess.check_output(list(map(str, command)), text=True, timeout=timeout, **options)
 
 
-def wait_for(what, attempt):
+def wait_for(what, attempt, pause_s=0.2):
     """Returns the first true result of attempt(). An OSError counts as a false result."""
     deadline = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline:
         with contextlib.suppress(OSError):
             if result := attempt():
                 return result
-        time.sleep(0.2)
+        time.sleep(pause_s)
     raise RuntimeError(f"timed out while waiting for {what}")
 
 
@@ -39,6 +39,11 @@ def installed(name):
     if not (directory / "VERSION").exists():
         raise SystemExit(f"{name} is not installed. Run tests/bench/peers/install {name}.")
     return directory
+
+
+def ticks(stat):
+    """Returns the user and system time in the text of /proc/PID/stat."""
+    return sum(map(int, stat.rpartition(")")[2].split()[11:13]))
 
 
 def write_properties(path, properties):
@@ -71,6 +76,10 @@ class Broker:
         self.cleanup.callback(process.wait)
         self.cleanup.callback(os.killpg, process.pid, signal.SIGKILL)
         return process
+
+    def cpu_us(self):
+        """Returns the CPU time of all nodes."""
+        return sum(ticks(Path(f"/proc/{pid}/stat").read_text()) for pid in self.pids) * 1e6 / os.sysconf("SC_CLK_TCK")
 
     def generate(self, queue, first_node, **options):
         options |= {"protocol": self.protocol, "queue": queue, "ca": self.ca, **self.options}
@@ -106,7 +115,7 @@ class Holdfast(Broker):
         settings = [word for limit in limits for word in ("--set", limit)]
         self.cleanup.callback(self.local_cluster, "down")
         cluster = json.loads(self.local_cluster("up", "--nodes", 3, "--base-port", self.ports[0], "--json", *settings))
-        self.ca, self.pids = cluster["ca"], [node["pid"] for node in cluster["nodes"]]
+        self.cluster, self.ca, self.pids = cluster, cluster["ca"], [node["pid"] for node in cluster["nodes"]]
         self.options = {"durability": self.durability, "queue": cluster["queue"]}
         for role, fields in ("publisher", {}), ("subscriber", {"capacity": 256}):
             login = {name: cluster["logins"][role][name] for name in ("username", "password")}
@@ -114,6 +123,9 @@ class Holdfast(Broker):
 
     def create_queue(self, queue):
         """All tests use the queue of local-cluster, which each of them leaves empty."""
+        return self.leader()
+
+    def leader(self):
         return int(self.local_cluster("leader").split()[-1]) - 1
 
 
@@ -153,7 +165,8 @@ class Nats(Broker):
                 reply = next(json.loads(line) for line in tls.makefile() if line.startswith("{"))
         return None if "error" in reply else reply
 
-    def create_queue(self, queue):
+    def creation_requests(self, queue):
+        """Returns the subjects and bodies of the requests for a stream and its consumer."""
         stream = {
             "name": queue,
             "subjects": [f"s.{queue}"],
@@ -164,8 +177,11 @@ class Nats(Broker):
         # The default of 1,000 pending acks would throttle four consumers.
         config = {"durable_name": "c", "ack_policy": "explicit", "ack_wait": 60 * 10**9, "max_ack_pending": 4096}
         consumer = {"stream_name": queue, "config": config}
-        wait_for("the stream", lambda: self.request(f"STREAM.CREATE.{queue}", stream))
-        wait_for("the consumer", lambda: self.request(f"CONSUMER.DURABLE.CREATE.{queue}.c", consumer))
+        return [(f"STREAM.CREATE.{queue}", stream), (f"CONSUMER.DURABLE.CREATE.{queue}.c", consumer)]
+
+    def create_queue(self, queue):
+        for subject, body in self.creation_requests(queue):
+            wait_for(subject, lambda: self.request(subject, body))
         time.sleep(2)  # The other nodes need time to learn the new subjects.
         return int(wait_for("the leader", lambda: self.request(f"STREAM.INFO.{queue}", {}))["cluster"]["leader"][1])
 

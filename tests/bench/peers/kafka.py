@@ -9,7 +9,7 @@ import threading
 import time
 from pathlib import Path
 
-from brokers import TIMEOUT_S, Broker, installed, write_properties
+from brokers import TIMEOUT_S, Broker, installed, ticks, write_properties
 
 # These are the options of Kafka's start script. The last one keeps the compiler threads, so that cpu_us() sees them.
 JVM_OPTIONS = """-Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35
@@ -17,14 +17,12 @@ JVM_OPTIONS = """-Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:Initiati
 TOOLS = "org.apache.kafka.tools"
 
 
-def ticks(stat):
-    """Returns the user and system time in the text of /proc/PID/stat."""
-    return sum(map(int, stat.rpartition(")")[2].split()[11:13]))
-
-
 class Kafka(Broker):
     ports = [27601, 27602, 27603]
     servers = ",".join(f"127.0.0.1:{port}" for port in ports)
+
+    def __init__(self, replication="PLAINTEXT"):
+        self.replication = replication
 
     def java(self, *arguments, **options):
         return self.spawn(
@@ -54,9 +52,11 @@ class Kafka(Broker):
                 "controller.listener.names": "CONTROL",
                 "inter.broker.listener.name": "INNER",
                 "listeners": f"SSL://127.0.0.1:{port},INNER://127.0.0.1:{port + 10},CONTROL://127.0.0.1:{port + 20}",
-                "listener.security.protocol.map": "SSL:SSL,INNER:PLAINTEXT,CONTROL:PLAINTEXT",
+                "listener.security.protocol.map": f"SSL:SSL,INNER:{self.replication},CONTROL:PLAINTEXT",
                 "ssl.keystore.type": "PEM",
                 "ssl.keystore.location": "server.pem",
+                "ssl.truststore.type": "PEM",
+                "ssl.truststore.location": self.ca,
                 "min.insync.replicas": 2,
                 "socket.send.buffer.bytes": -1,
                 "socket.receive.buffer.bytes": -1,
@@ -101,12 +101,11 @@ class Kafka(Broker):
         """Returns the CPU time of the brokers without their compiler threads."""
         total = 0
         for pid in self.pids:
-            total += ticks(Path(f"/proc/{pid}/stat").read_text())
             for thread in Path(f"/proc/{pid}/task").iterdir():
                 with contextlib.suppress(OSError):  # The thread has ended.
                     stat = (thread / "stat").read_text()
-                    total -= ticks(stat) if "CompilerThre" in stat else 0
-        return total * 1e6 / os.sysconf("SC_CLK_TCK")
+                    total += ticks(stat) if "CompilerThre" in stat else 0
+        return super().cpu_us() - total * 1e6 / os.sysconf("SC_CLK_TCK")
 
     def transfer(self, messages):
         """Measures about this many messages, from the start of the producers to the last delivery."""
