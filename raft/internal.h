@@ -277,6 +277,7 @@ struct rlog {
     uint64_t slow_reads_at_ms;        /* When the last run of slow reads ended, or 0. */
     uint64_t slow_operation_until_ms; /* Like slow_until_ms, but without runs of slow reads. */
     uint64_t busy_until_ms;
+    uint64_t free_bytes;
     bool is_full;
     bool is_log_full;      /* True if the disk module reports a full disk. */
     bool is_reported_full; /* The value from rlog_report_full(). */

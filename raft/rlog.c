@@ -473,6 +473,12 @@ rlog_log_bytes(const struct rlog *r)
 }
 
 uint64_t
+rlog_log_entries(const struct rlog *r)
+{
+    return r->log.last - r->snapshot.index;
+}
+
+uint64_t
 rlog_applied(const struct rlog *r)
 {
     return r->applied;

@@ -328,6 +328,8 @@ void rlog_commit_held(struct rlog *r, uint64_t index, uint64_t now_ms);
 /* Returns the size in bytes of the log entries after the newest snapshot, including
  * RLOG_ENTRY_OVERHEAD for each entry. */
 uint64_t rlog_log_bytes(const struct rlog *r);
+/* Returns the number of log entries after the newest snapshot. */
+uint64_t rlog_log_entries(const struct rlog *r);
 
 /* Returns the size of all retained entries, including those that the snapshot
  * covers. */
@@ -335,6 +337,9 @@ uint64_t rlog_retained_bytes(const struct rlog *r);
 
 /* Returns the size of the retained entries after `index`, which may have any value. */
 uint64_t rlog_bytes_after(const struct rlog *r, uint64_t index);
+
+/* Returns the free space of this node's disk at the last check, or 0 before the first one. */
+uint64_t rlog_free_bytes(const struct rlog *r);
 
 /* Returns true if this node's disk is full. */
 bool rlog_is_full(const struct rlog *r);

@@ -47,6 +47,7 @@ struct rlog_disk_health {
     /* The duration of the longest file operation that is still running or has ended
      * since the last check. */
     uint64_t busy_ms;
+    uint64_t free_bytes; /* The free space of the file system at its last measurement. */
 };
 
 /* An entry that was found at startup, without its payload. */

@@ -62,6 +62,7 @@ rlog_check_disk(struct rlog *r)
         return;
     r->health_checked_ms = r->now_ms;
     r->disk->ops->health(r->disk->ctx, &health);
+    r->free_bytes = health.free_bytes;
     r->is_log_full = health.is_full;
     r->is_full = r->is_log_full || r->is_reported_full;
     rlog_report_slow(r, health.busy_ms);
@@ -78,6 +79,12 @@ bool
 rlog_is_full(const struct rlog *r)
 {
     return r->is_full;
+}
+
+uint64_t
+rlog_free_bytes(const struct rlog *r)
+{
+    return r->free_bytes;
 }
 
 bool

@@ -69,6 +69,7 @@ disk_reserve_open(struct disk *d, bool is_size_free)
             d->segment_bytes /= 2;
         d->capacity_bytes = total;
     }
+    atomic_store(&d->free_bytes, free_bytes(d));
     d->reserve = 0;
     for (uint32_t i = 0; i < RESERVE_FILES_MAX; i++) {
         name_of(i, name);

@@ -38,6 +38,7 @@ disk_get_health(void *ctx, struct rlog_disk_health *ret_health)
     struct disk *d = ctx;
     uint64_t now_ms = now_monotonic_ms();
     ret_health->is_full = atomic_load(&d->is_full);
+    ret_health->free_bytes = atomic_load(&d->free_bytes);
     ret_health->busy_ms = io_watch_check_own(&d->busy[DISK_BUSY_CORE]);
     for (enum disk_busy who = 0; who < DISK_BUSY_CORE; who++) {
         uint64_t busy_ms = io_watch_check(&d->busy[who], now_ms);

@@ -105,7 +105,7 @@ replica_is_snapshot_due(const struct replica *r)
     const struct snapshotter *m = &r->snapshotter;
     if (r->now_ms < r->snapshot_retry_ms)
         return false;
-    if (snapshotter_is_due(m, r->rlog) || is_snapshot_requested(r))
+    if (snapshotter_is_due(m, r->rlog, r->state) || is_snapshot_requested(r))
         return true;
     uint64_t min = m->min_bytes / SNAPSHOT_PART;
     if (m->bytes > min)

@@ -3,7 +3,9 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "broker/work.h"
+#include "store/store.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -12,18 +14,53 @@
 #define SNAPSHOT_BACKLOG_BYTES (4u << 20)
 #define SNAPSHOT_BYTES         (64u << 20)
 
+/* The log may grow to LOG_MULTIPLE times the snapshot's size. Above LONG_LOG_BYTES, the multiple
+ * falls to LONG_LOG_MULTIPLE, because a restart replays the log. */
+#define LOG_MULTIPLE       8
+#define LONG_LOG_BYTES     (512u << 20)
+#define LONG_LOG_MULTIPLE  5
+/* Such a log may be as large as 1/FREE_DIVISOR of the free space above the stores' margin. */
+#define FREE_DIVISOR       4
+/* It may have one entry for each ENTRY_BUDGET_BYTES of the memory budget. The index of an entry
+ * needs at most a sixteenth of that. LOG_ENTRIES_MAX limits the time to replay small entries. */
+#define ENTRY_BUDGET_BYTES 2048
+#define LOG_ENTRIES_MAX    1000000
+
 void
-snapshotter_init(struct snapshotter *m, uint64_t min_bytes)
+snapshotter_init(struct snapshotter *m, uint64_t min_bytes, uint64_t budget_bytes)
 {
-    *m = (struct snapshotter){.min_bytes = min_bytes != 0 ? min_bytes : SNAPSHOT_BYTES};
+    *m = (struct snapshotter){.min_bytes = min_bytes != 0 ? min_bytes : SNAPSHOT_BYTES,
+                              .max_entries = LOG_ENTRIES_MAX};
+    if (budget_bytes != 0)
+        m->max_entries = min_u64(m->max_entries, budget_bytes / ENTRY_BUDGET_BYTES);
+}
+
+uint64_t
+snapshotter_due_bytes(const struct snapshotter *m,
+                      uint64_t state_bytes,
+                      uint64_t entries,
+                      uint64_t free_bytes)
+{
+    uint64_t min_bytes = max_u64(m->bytes, m->min_bytes);
+    if (m->min_bytes < SNAPSHOT_BYTES || entries >= m->max_entries)
+        return min_bytes;
+    /* If the state has shrunk, the next snapshot is cheaper than the last one. */
+    uint64_t size_bytes = min_u64(m->bytes, state_bytes);
+    uint64_t wanted_bytes =
+        clamp_u64(LONG_LOG_BYTES, LONG_LOG_MULTIPLE * size_bytes, LOG_MULTIPLE * size_bytes);
+    uint64_t allowed_bytes = excess_u64(free_bytes, STORE_MARGIN_BYTES) / FREE_DIVISOR;
+    return max_u64(min_bytes, min_u64(wanted_bytes, allowed_bytes));
 }
 
 bool
-snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog)
+snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog, const struct state *state)
 {
-    uint64_t min = m->bytes > m->min_bytes ? m->bytes : m->min_bytes;
-    return m->snapshot == NULL && (m->is_wanted || rlog_log_bytes(rlog) >= min) &&
-           !rlog_snapshot_is_running(rlog);
+    if (m->snapshot != NULL || rlog_snapshot_is_running(rlog))
+        return false;
+    return m->is_wanted ||
+           rlog_log_bytes(rlog) >=
+               snapshotter_due_bytes(m, account_admitted_bytes(&state->accounts.sum),
+                                     rlog_log_entries(rlog), rlog_free_bytes(rlog));
 }
 
 bool

@@ -10,6 +10,7 @@
 struct snapshotter {
     struct snapshot *snapshot; /* The snapshot being encoded, or NULL. */
     uint64_t min_bytes;        /* The minimum log growth between snapshots. */
+    uint64_t max_entries;      /* The number of log entries that ends a postponement. */
     uint64_t index;            /* The log index of the snapshot. */
     uint64_t bytes;            /* The size of the current snapshot so far, or of the last one. */
     uint64_t snapshots_total;  /* Snapshots that were completely encoded. */
@@ -25,14 +26,21 @@ struct snapshotter {
     char needs[FORMAT_VERSION_TEXT_BYTES];
 };
 
-/* Initializes the snapshotter. A min_bytes of 0 selects the default of 64 MiB. */
-void snapshotter_init(struct snapshotter *m, uint64_t min_bytes);
-/* Returns true if a snapshot should begin. That requires that none is being written,
- * and one of these conditions:
- * - m->is_wanted is set.
- * - The log has grown since the last snapshot by at least m->min_bytes, and by at least
- *   the size of that snapshot. */
-bool snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog);
+/* Initializes the snapshotter. A min_bytes of 0 selects the default of 64 MiB. budget_bytes is the
+ * node's memory budget, or 0 for none. */
+void snapshotter_init(struct snapshotter *m, uint64_t min_bytes, uint64_t budget_bytes);
+/* Returns the log growth after which the next snapshot is due. It is at least m->min_bytes and the
+ * size of the last snapshot. A large snapshot is postponed further, so that it adds at most a fifth
+ * to the writes. That requires enough free disk space, fewer than m->max_entries entries since the
+ * last snapshot, and at least the default min_bytes. state_bytes is the memory of the state. */
+uint64_t snapshotter_due_bytes(const struct snapshotter *m,
+                               uint64_t state_bytes,
+                               uint64_t entries,
+                               uint64_t free_bytes);
+/* Returns true if no snapshot is being written, and either m->is_wanted is set or the log has grown
+ * by snapshotter_due_bytes(). */
+bool
+snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog, const struct state *state);
 /* Begins a snapshot. state must be at the log's last applied entry. Returns false if
  * the log cannot start a snapshot now. */
 bool snapshotter_begin(struct snapshotter *m, struct rlog *rlog, struct state *state);

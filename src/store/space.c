@@ -18,8 +18,7 @@
 #include "base/minmax.h"
 #include "store/internal.h"
 
-#define MARGIN_BYTES     (UINT64_C(1) << 30)
-/* On a small file system, the margin is a third of its size instead of MARGIN_BYTES. That
+/* On a small file system, the margin is a third of its size instead of STORE_MARGIN_BYTES. That
  * covers the quarter that raft/disk/reserve.c needs. */
 #define MARGIN_DIVISOR   3
 #define EVICT_SIXTEENTHS 12
@@ -33,7 +32,7 @@ uint64_t
 space_margin_bytes(const struct segment_store *k)
 {
     uint64_t part = k->space.total_bytes / MARGIN_DIVISOR;
-    return part < MARGIN_BYTES ? part : MARGIN_BYTES;
+    return part < STORE_MARGIN_BYTES ? part : STORE_MARGIN_BYTES;
 }
 
 /* Returns true if at least sixteenths / 16 of space_margin_bytes() would remain free

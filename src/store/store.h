@@ -38,6 +38,9 @@
 
 #include "store/job.h"
 
+/* The free space that the stores leave on all but small disks (store/space.c). */
+#define STORE_MARGIN_BYTES (UINT64_C(1) << 30)
+
 struct segment_store;
 
 struct segment_store_callbacks {

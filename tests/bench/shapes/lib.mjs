@@ -153,10 +153,10 @@ export class Cluster {
     return inParallel(names, 12, (name) => this.ctl("queue", "create", name, ...settings));
   }
 
-  /** Returns the mean anonymous memory of a node in KiB. */
-  memoryKib() {
+  /** Returns the mean memory of a node in KiB, according to a field of /proc/PID/status. */
+  memoryKib(field = "RssAnon") {
     return (
-      this.info.nodes.reduce((sum, { pid }) => sum + procField(`/proc/${pid}/status`, "RssAnon"), 0) /
+      this.info.nodes.reduce((sum, { pid }) => sum + procField(`/proc/${pid}/status`, field), 0) /
       this.info.nodes.length
     );
   }

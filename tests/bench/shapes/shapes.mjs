@@ -168,6 +168,25 @@ export const shapes = {
     note("CPU time per message", shared.us, alone.us, "us");
   },
 
+  // A restart with 45,000 waiting messages that replays 512 MiB of log, against 64 MiB.
+  async replay({ check, note }) {
+    const measure = async (count) => {
+      const c = new Cluster({ set: { "snapshot-min-bytes": 2 ** 33 } });
+      await c.createQueues(["standing"]);
+      await (await c.publisher("standing")).publish(45000);
+      const pass = await openPipe(c, "hot");
+      await pass(count);
+      c.restart();
+      await (await c.publisher("hot")).publish(1);
+      const cost = { ms: c.counters().us / 1000, mib: c.memoryKib("VmHWM") / 1024 };
+      c.remove();
+      return cost;
+    };
+    const [short, long] = [await measure(7000), await measure(405000)];
+    note("CPU time until the first confirm", long.ms, short.ms, "ms");
+    check("peak memory", long.mib, short.mib, "MiB", 1.5);
+  },
+
   // 9,000 queues with one message each, against 10.
   async queues({ check, note }) {
     const [many, few] = [new Cluster(), new Cluster()];

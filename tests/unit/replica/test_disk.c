@@ -3,6 +3,8 @@
 #include "suites.h"
 #include "tests/unit/replica/three.h"
 
+#include "replica/snapshot.h"
+
 static unsigned
 leader_changes(struct three *t, uint64_t ms, uint64_t from)
 {
@@ -125,6 +127,35 @@ START_TEST(leadership_settles_if_every_leader_is_slow_until_one_hangs)
 }
 END_TEST
 
+/* All sizes are in MiB. */
+static const struct due_case {
+    uint64_t min, budget, snapshot, state, entries, free, due;
+} due_cases[] = {
+    {0, 4000, 1, 2, 1000, 99000, 64},
+    {0, 4000, 50, 90, 1000, 99000, 400},
+    {0, 4000, 100, 400, 1000, 99000, 512},
+    {0, 4000, 1000, 2000, 1000, 99000, 5000},
+    {0, 4000, 50, 0, 1000, 99000, 64},  /* The queues have been drained. */
+    {0, 4000, 50, 90, 1000, 1824, 200}, /* The disk is filling. */
+    {0, 4000, 100, 400, 1000, 900, 100},
+    {0, 100, 20, 40, 50000, 99000, 160}, /* The node has little memory. */
+    {0, 100, 20, 40, 52000, 99000, 64},
+    {0, 4000, 50, 90, 1000000, 99000, 64},
+    {32, 4000, 50, 90, 1000, 99000, 50}, /* The operator wants a short log. */
+    {1000, 4000, 50, 90, 1000, 99000, 1000},
+};
+
+START_TEST(a_large_snapshot_is_postponed_if_disk_and_memory_allow_it)
+{
+    const struct due_case *c = &due_cases[_i];
+    struct snapshotter m;
+    snapshotter_init(&m, c->min << 20, c->budget << 20);
+    m.bytes = c->snapshot << 20;
+    ck_assert_uint_eq(snapshotter_due_bytes(&m, c->state << 20, c->entries, c->free << 20),
+                      c->due << 20);
+}
+END_TEST
+
 Suite *
 replica_disk_suite(void)
 {
@@ -136,6 +167,8 @@ replica_disk_suite(void)
     tcase_add_test(t, a_requested_snapshot_is_taken_once_regardless_of_the_log_size);
     tcase_add_test(t, a_requested_snapshot_waits_until_its_index_is_applied);
     tcase_add_test(t, leadership_settles_if_every_leader_is_slow_until_one_hangs);
+    tcase_add_loop_test(t, a_large_snapshot_is_postponed_if_disk_and_memory_allow_it, 0,
+                        sizeof due_cases / sizeof *due_cases);
     suite_add_tcase(s, t);
     return s;
 }
