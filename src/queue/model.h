@@ -16,6 +16,7 @@
 struct dedup;
 struct stats_history;
 struct message_key_group;
+struct key_plan;
 struct keys;
 struct task_list;
 struct tenant;
@@ -297,6 +298,8 @@ struct queue {
     /* Leased messages by the end of their lease (queue/message/leased.h). */
     struct tree leased;
     struct keys *keys; /* The index of message keys (queue/message/keys.h). May be NULL. */
+    /* The wait lists of the key streams (queue/backlog/key_plan.h), or NULL if there are none. */
+    struct key_plan *key_plan;
     /* The manifest of the segments that contain the queue's paged-out messages
      * (queue/backlog/backlog.h). `segments` is ordered by id, and `streams` by stream and then
      * by each segment's first remaining message. */

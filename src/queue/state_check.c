@@ -4,6 +4,7 @@
 
 #include "queue/backlog/backlog.h"
 #include "queue/backlog/backlog_internal.h"
+#include "queue/backlog/key_plan.h"
 #include "queue/message/dedup.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
@@ -233,6 +234,8 @@ static bool
 check_keys(const struct walk *walk)
 {
     const char *text = keys_check(walk->queue);
+    if (text == NULL)
+        text = key_plan_check(walk->queue);
     return text == NULL || fails(walk, "%s", text);
 }
 

@@ -160,6 +160,7 @@ enum broken {
     BROKEN_SHARED_RULE,
     BROKEN_KEY_RULE,
     BROKEN_DELAY_RULE,
+    BROKEN_KEY_PLAN,
 
     /* The transparent failover mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_LOGGED_REPLY,

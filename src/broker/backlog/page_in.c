@@ -22,6 +22,7 @@
 #include "broker/backlog/resident_walk.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
+#include "queue/backlog/key_plan.h"
 
 #define FETCHES_MAX     16
 #define CHUNK_BYTES     (1u << 20)
@@ -46,6 +47,9 @@
  * number, it assumes that all segments of the queue overlap. */
 #define OVERLAPS_MAX    32
 
+/* The wait lists whose key streams are read for a selective consumer. */
+#define SEARCHED_LISTS (~(1u << KEY_WAIT_TIME | 1u << KEY_WAIT_FETCH))
+
 struct fetch {
     struct backlog_reader reader; /* Its segment is 0 if the fetch is free. */
     uint64_t quota_bytes;         /* The amount that remains to be paged in. */
@@ -55,13 +59,8 @@ struct fetch {
 /* The page-in state of a queue that has consumers and segments. */
 struct page_in {
     struct fetch fetches[FETCHES_MAX];
-    /* The key stream (the segments of one message key) at which planning continues, if
-     * is_in_keys is set. */
-    struct backlog_stream next_key;
-    bool is_in_keys;
-    /* How many more times planning must reach the end of the key streams. The value is
-     * 2 if a new pass over them was requested in the middle of the current pass. */
-    unsigned key_passes;
+    /* True if the last step left key streams (the segments of one message key) unplanned. */
+    bool has_more_keys;
     /* A read allowance that keeps a busy message key from starving the other keys. The
      * allowance grows by half of the delivered bytes. It is spent on keys that have no
      * resident message, and on the segments that all keys of a `fair` queue share. */
@@ -379,30 +378,20 @@ share_window(const struct step *s, struct window window)
     return is_slow && bytes < window.low_bytes ? (struct window){bytes, bytes} : window;
 }
 
-/* Reads beyond a key's read-ahead window for a selective consumer of a `fair` queue, which may take
- * any message of the key. Returns false if that is not needed or not allowed. */
+/* Returns true if a selective consumer of a `fair` queue is starved. It may take any message of a
+ * key, so it needs reads beyond the keys' read-ahead windows. */
 static bool
-plan_key_search(struct step *s, struct backlog_segment *g)
+is_searching(const struct step *s)
 {
-    if (!key_mode_is_fair(s->q->settings[SETTING_KEY_MODE]) || !selective_is_starved(s->lq) ||
-        !is_due(g, s->now_ms))
-        return false;
-    if (!pager_may_look_ahead(s->b, s->q)) {
-        s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
-        return false;
-    }
-    (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, adapt_window(s, g));
-    return true;
+    return key_mode_is_fair(s->q->settings[SETTING_KEY_MODE]) && selective_is_starved(s->lq);
 }
 
-/* Plans the key stream whose first segment is g. Each key has its own read-ahead
- * window. */
-static void
-plan_key(struct step *s, struct backlog_segment *g)
+/* Fills the read-ahead window of the key stream whose first segment is g, if that is needed and
+ * allowed. Returns what the stream waits for afterwards. */
+static enum key_wait
+plan_key_window(struct step *s, struct backlog_segment *g)
 {
     struct slice key = backlog_stream_key(&g->stream);
-    if (!is_due(g, s->now_ms + LEAD_MS) || is_fetching(s->in, g) || plan_key_search(s, g))
-        return;
     const struct tree *members = keys_members(s->q, key, g->stream.priority);
     struct resident_walk walk = {WALK_KEY, members == NULL ? NULL : tree_first(members)};
     struct window window = pager_window_of(s->b, s->q, g->leader.window_bytes);
@@ -410,15 +399,17 @@ plan_key(struct step *s, struct backlog_segment *g)
     uint64_t low_bytes = max_u64(window.low_bytes, min_bytes);
     uint64_t bytes = measure_before(s, &walk, g, low_bytes);
     if (bytes >= low_bytes)
-        return;
-    bool is_needed_now = s->is_starved && bytes == 0;
-    bool uses_share = !s->is_starved && !keys_is_resident(s->q, key);
-    if ((!is_needed_now && !pager_may_look_ahead(s->b, s->q)) ||
-        (uses_share && s->in->share_bytes <= 0))
-        return;
+        return KEY_WAIT_SEARCH;
     bool is_ample = pager_is_below(s->b, s->q, LOOK_AHEAD_AMPLE);
-    if (!is_ample && (bytes > min_bytes || keys_is_blocked(s->q, key, g->front.order, s->now_ms)))
-        return;
+    bool has_memory = is_ample || pager_may_look_ahead(s->b, s->q);
+    if (!is_ample && (bytes > (has_memory ? min_bytes : 0) ||
+                      keys_is_blocked(s->q, key, g->front.order, s->now_ms)))
+        return KEY_WAIT_AMPLE;
+    bool uses_share = !s->is_starved && !keys_is_resident(s->q, key);
+    if (uses_share && (!has_memory || s->in->share_bytes <= 0))
+        return KEY_WAIT_SHARE;
+    if (!has_memory && !s->is_starved)
+        return KEY_WAIT_MEMORY;
     window = adapt_window(s, g);
     if (!is_ample)
         window = share_window(s, window);
@@ -427,38 +418,66 @@ plan_key(struct step *s, struct backlog_segment *g)
     window.low_bytes = max_u64(window.low_bytes, min_bytes);
     window.high_bytes = max_u64(window.high_bytes, window.low_bytes);
     (void)plan_stream(s, g, walk, bytes, window);
+    return KEY_WAIT_FETCH;
 }
 
-/* Plans the next key streams. A queue can have very many, so a pass over all of them may
- * take several steps. */
+/* Plans the key stream whose first segment is g, and moves it to a wait list that is not open. */
 static void
+plan_key(struct step *s, struct backlog_segment *g)
+{
+    bool searches = is_searching(s) && pager_may_look_ahead(s->b, s->q);
+    uint64_t lead_ms = searches ? 0 : LEAD_MS;
+    work_charge(s->b, WORK_VISIT_STEPS);
+    if (!is_due(g, s->now_ms + lead_ms)) {
+        key_plan_defer_until(s->q, g, g->front.ready_ms - lead_ms);
+    } else if (is_fetching(s->in, g)) {
+        key_plan_defer(s->q, g, KEY_WAIT_FETCH);
+    } else if (searches) {
+        (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, adapt_window(s, g));
+        key_plan_defer(s->q, g, KEY_WAIT_FETCH);
+    } else {
+        key_plan_defer(s->q, g, plan_key_window(s, g));
+    }
+}
+
+/* Returns the set of wait lists whose condition holds. */
+static unsigned
+open_lists(const struct step *s)
+{
+    bool has_memory = pager_may_look_ahead(s->b, s->q);
+    unsigned open = 1u << KEY_WAIT_NONE;
+    if (has_memory && is_searching(s))
+        return SEARCHED_LISTS;
+    if (pager_is_below(s->b, s->q, LOOK_AHEAD_AMPLE))
+        open |= 1u << KEY_WAIT_AMPLE;
+    if (s->is_starved || has_memory)
+        open |= 1u << KEY_WAIT_MEMORY;
+    if (s->is_starved || (has_memory && s->in->share_bytes > 0))
+        open |= 1u << KEY_WAIT_SHARE;
+    return open;
+}
+
+/* Plans some of the key streams that have changed or whose wait has ended
+ * (queue/backlog/key_plan.h). Returns true if more of them remain. */
+static bool
 plan_keys(struct step *s)
 {
-    struct page_in *in = s->in;
-    /* No shared stream sorts after this value, so a search from it finds the key
-     * streams. */
-    const struct backlog_stream shared = {
-        .kind = keys_keep_order(s->q) ? BACKLOG_ORDERED : BACKLOG_WAITING, .priority = UINT8_MAX};
-    struct backlog_segment *g =
-        backlog_from_stream(s->q, in->is_in_keys ? &in->next_key : &shared, false);
-    for (unsigned i = 0; g != NULL && g->stream.kind != BACKLOG_DEAD; i++) {
-        if (i == STEP_KEYS_MAX || free_fetch(s) == NULL || (i > 0 && !work_may_continue(s->b))) {
-            in->next_key = g->stream;
-            in->is_in_keys = true;
-            return;
-        }
+    struct backlog_segment *g;
+    if (!s->in->has_more_keys)
+        key_plan_repeat(s->q, KEY_WAIT_FETCH);
+    /* A receive request enlarges the window of the next key. */
+    const struct message *next = reply_bytes(s) > 0 ? waiting_ready(s->q, s->now_ms) : NULL;
+    if (next != NULL)
+        key_plan_touch(s->q, message_key(next));
+    if (is_searching(s) && !pager_may_look_ahead(s->b, s->q) &&
+        (g = key_plan_next(s->q, SEARCHED_LISTS, 0)) != NULL && is_due(g, s->now_ms))
+        s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
+    for (unsigned i = 0; (g = key_plan_next(s->q, open_lists(s), s->now_ms)) != NULL; i++) {
+        if (i == STEP_KEYS_MAX || free_fetch(s) == NULL || (i > 0 && !work_may_continue(s->b)))
+            return true;
         plan_key(s, g);
-        g = backlog_from_stream(s->q, &g->stream, true);
     }
-    in->is_in_keys = false;
-    in->key_passes -= in->key_passes > 0;
-}
-
-/* Requests that every key stream is planned once more. */
-static void
-restart_keys(struct page_in *in)
-{
-    in->key_passes = in->is_in_keys ? 2 : 1;
+    return false;
 }
 
 static void
@@ -476,10 +495,7 @@ plan(struct step *s)
     plan_look_ahead(s);
     plan_shared(s);
     plan_due_delays(s);
-    if (keys_are_active(s->q))
-        plan_keys(s);
-    else
-        in->key_passes = 0;
+    in->has_more_keys = s->q->key_plan != NULL && plan_keys(s);
 }
 
 /* --- Fetching --- */
@@ -618,8 +634,7 @@ page_in_on_demand(struct broker *b, struct leader_queue *lq)
         (!has_waiting_segments(lq->queue) ||
          (!leader_queue_has_demand(lq) && lq->queue->totals.delivered < pq->check_at_delivered)))
         return;
-    if (pq->page_in != NULL)
-        restart_keys(pq->page_in);
+    key_plan_repeat(lq->queue, KEY_WAIT_FETCH);
     timer_advance(b, &lq->timers[TIMER_PAGE_IN], 0);
 }
 
@@ -707,17 +722,15 @@ page_in_step(struct broker *b, struct leader_queue *lq)
     }
     s.in = page_in_of(b, lq);
     s.in->is_stepping = true;
-    if (s.in->key_passes == 0)
-        restart_keys(s.in);
     polls_after_page_in(b, lq);
     s.in->was_starved = s.is_starved = pager_is_starved(b, lq);
     plan(&s);
     bool is_reading = run_fetches(&s);
     if (s.has_progress)
-        restart_keys(s.in);
+        key_plan_repeat(s.q, KEY_WAIT_FETCH);
     /* If no fetch is free, planning of the key streams continues when a read
      * completes. */
-    bool continues = s.has_progress || (s.in->key_passes > 0 && free_fetch(&s) != NULL);
+    bool continues = s.has_progress || (s.in->has_more_keys && free_fetch(&s) != NULL);
     uint64_t delivered = s.q->totals.delivered;
     deliver(&s, is_reading || continues);
     s.in->is_stepping = false;

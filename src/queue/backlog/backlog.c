@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "queue/backlog/backlog_internal.h"
+#include "queue/backlog/key_plan.h"
 #include "queue/key_table.h"
 #include "queue/message/keys.h"
 #include "queue/message/waiting.h"
@@ -96,6 +97,7 @@ void
 backlog_fini(struct queue *q)
 {
     struct backlog_segment *g;
+    key_plan_fini(q);
     while ((g = backlog_file_after(q, 0)) != NULL) {
         tree_remove(backlog_is_stats(g) ? &q->stats_segments : &q->segments, &g->in_segments);
         if (!backlog_is_stats(g))
@@ -180,8 +182,10 @@ backlog_swap(struct state *s,
     account_add(&s->accounts, q->tenant->account, ACCOUNT_SEGMENTS,
                 backlog_cost_bytes(now) - backlog_cost_bytes(old));
     const struct backlog_segment *changed = now != NULL ? now : old;
-    if (changed != NULL && changed->stream.key_size > 0)
+    if (changed != NULL && changed->stream.key_size > 0) {
+        key_plan_swap(q, old, now);
         keys_segment_changed(q, backlog_stream_key(&changed->stream));
+    }
     if (now == NULL && backlog_key_table_bytes(old) > 0)
         keys_delay_segment_removed(q, old->id);
 }

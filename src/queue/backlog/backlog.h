@@ -56,6 +56,7 @@
 #ifndef HF_QUEUE_BACKLOG_H
 #define HF_QUEUE_BACKLOG_H
 
+#include "base/container/heap.h"
 #include "queue/backlog/stored_message.h"
 
 #define BACKLOG_SAMPLES 8
@@ -112,6 +113,7 @@ struct backlog_leader_fields {
 struct backlog_segment {
     struct tree_node in_segments; /* The node in q->segments or q->stats_segments. */
     struct tree_node in_streams;  /* The node in q->streams. */
+    struct heap_node in_plan;     /* The node in a wait list (queue/backlog/key_plan.h). */
     /* The reference count. The manifest and the undo log can each hold a reference. */
     uint32_t refs;
     uint32_t snapshot_generation; /* See message.snapshot_generation. */
@@ -119,6 +121,7 @@ struct backlog_segment {
     uint64_t queue; /* The queue number. */
     uint64_t id;
     struct backlog_stream stream;
+    uint8_t plan_wait; /* The enum key_wait of the list that contains in_plan. */
     /* The next three fields describe the whole file, including messages that have left. */
     uint32_t size_bytes;
     uint32_t crc;

@@ -48,6 +48,7 @@ copy_segment(const struct backlog_segment *g, uint32_t gone_bytes)
     memcpy(copy, g, offsetof(struct backlog_segment, gone));
     memcpy(copy->gone, g->gone, gone_bytes < g->gone_bytes ? gone_bytes : g->gone_bytes);
     copy->in_segments = copy->in_streams = (struct tree_node){0};
+    copy->in_plan = (struct heap_node){0};
     copy->refs = 1;
     copy->charges = charges_copy(g->charges);
     copy->key_table = g->key_table == NULL ? NULL : blob_get(g->key_table);

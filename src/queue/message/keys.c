@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "queue/backlog/backlog.h"
+#include "queue/backlog/key_plan.h"
 #include "queue/message/waiting.h"
 #include "queue/work_steps.h"
 
@@ -364,6 +365,8 @@ report_first(const struct queue *q, const struct subqueue *subqueue)
 static void
 update_eligible(const struct queue *q, struct message_key_group *key)
 {
+    if (q->key_plan != NULL && !key->is_own)
+        key_plan_touch(q, slice_of(key->name, key->size));
     for (struct subqueue *subqueue = key->subqueues; subqueue != NULL; subqueue = subqueue->next) {
         if (is_indexed_correctly(q, key, subqueue))
             continue;
@@ -465,6 +468,8 @@ keys_segment_changed(struct queue *q, struct slice key)
     /* After a snapshot is loaded, all messages with keys may be on disk. */
     if (q->keys == NULL && key.size > 0)
         (void)keys_of(q);
+    if (q->key_plan != NULL)
+        key_plan_touch(q, key);
     struct message_key_group *group =
         q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
     for (struct subqueue *subqueue = group == NULL ? NULL : group->subqueues; subqueue != NULL;
@@ -487,6 +492,7 @@ keys_delay_segment_removed(struct queue *q, uint64_t segment)
         set_state(q->keys, subqueue_of(node), SUBQUEUE_ELIGIBLE);
         *q->work_steps += WORK_VISIT_STEPS;
     }
+    key_plan_repeat(q, KEY_WAIT_AMPLE);
     /* A selective consumer may have skipped keys that keys_ready() has not visited. */
     if (q->waiting_changes != NULL)
         waiting_report_all(q->waiting_changes);

@@ -453,6 +453,9 @@ static const struct mutant mutants[] = {
     {.name = "no-delay-rule",
      .what = "a delay segment of an ordered queue holds no resident messages back",
      .broken = BROKEN_DELAY_RULE},
+    {.name = "forgotten-key",
+     .what = "the pager does not plan a message key again after its messages have left",
+     .broken = BROKEN_KEY_PLAN},
     /* The mutants of the memory admission. */
     {.name = "unadmitted-publish",
      .what = "messages are stored although memory is exhausted",

@@ -3,11 +3,13 @@
 #include "broker/backlog/pager.h"
 #include "broker/batch.h"
 #include "broker/internal.h"
+#include "queue/backlog/key_plan.h"
 #include "replica/internal.h"
 #include "store/internal.h"
 #include "tests/sim/mutant/mutant.h"
 
 WRAPPED(backlog_delay_before);
+WRAPPED(key_plan_touch);
 WRAPPED(backlog_precedes);
 WRAPPED(batch_begin);
 WRAPPED(broker_lead);
@@ -30,6 +32,13 @@ const struct backlog_segment *
 __wrap_backlog_delay_before(const struct queue *q, struct slice key, uint64_t order)
 {
     return mutant_breaks(BROKEN_DELAY_RULE) ? NULL : __real_backlog_delay_before(q, key, order);
+}
+
+void
+__wrap_key_plan_touch(const struct queue *q, struct slice key)
+{
+    if (!mutant_breaks(BROKEN_KEY_PLAN))
+        __real_key_plan_touch(q, key);
 }
 
 static bool is_paging_in;

@@ -379,6 +379,29 @@ START_TEST(skipping_keys_behind_delay_segments_takes_turns)
 }
 END_TEST
 
+/* With the smaller memory budget, the blocked keys have no read-ahead window. */
+START_TEST(a_delivery_does_not_plan_the_keys_that_have_not_changed)
+{
+    const uint32_t keys = 200;
+    begin_with(&(struct broker_options){.resident_bytes = 8 * TINY_BUDGET,
+                                        .messages_bytes = _i == 0 ? 0 : 8u << 20},
+               KEY_MODE_ORDERED);
+    for (uint32_t i = 0; i < 8 * keys; i++) {
+        publish_to_key(i / 8, (struct publication){i, .size_bytes = 4000});
+        if (i % 8 == 0)
+            (void)await_message();
+    }
+    run_for(1000, 10);
+    ck_assert_uint_eq(consume(1).count, 0);
+    ck_assert_uint_ge(demo()->segments.count, keys * 3 / 4);
+    publish(&w, (struct publication){HEALTHY, .key = "healthy"});
+    ck_assert_uint_eq(consume(1).serials[0], HEALTHY);
+    /* A pass over all keys would take several iterations of 1 ms. */
+    ck_assert_uint_le(consume(1).waited_ms, 1);
+    ck_assert_pstr_eq(world_check(&w), NULL);
+}
+END_TEST
+
 Suite *
 suite_paging_keys(void)
 {
@@ -399,6 +422,7 @@ suite_paging_keys(void)
     tcase_add_test(c, a_busy_key_does_not_starve_shared_segments);
     tcase_add_test(c, a_crowded_queue_does_not_make_a_segment_for_each_delayed_message);
     tcase_add_loop_test(c, skipping_keys_behind_delay_segments_takes_turns, 0, 3);
+    tcase_add_loop_test(c, a_delivery_does_not_plan_the_keys_that_have_not_changed, 0, 2);
     suite_add_tcase(s, c);
     return s;
 }
