@@ -7,4 +7,7 @@
 /* Returns the monotonic time in milliseconds. Any thread. */
 uint64_t now_monotonic_ms(void);
 
+/* Returns the same time in microseconds. */
+uint64_t now_monotonic_us(void);
+
 #endif

@@ -319,6 +319,12 @@ broker_config_version(const struct broker *b)
     return b->config_version;
 }
 
+bool
+broker_is_contended(const struct broker *b)
+{
+    return b->clock.mono_ms < b->contention.until_ms;
+}
+
 /* Handles the end of a connection. c is NULL if the connection is unknown or has sent
  * only API requests. */
 static void
@@ -396,6 +402,9 @@ handle_request(struct broker *b, struct client *c, struct request *r)
             consumer_update(b, c->consumer);
         return;
     }
+    if (c->role != ROLE_ADMIN)
+        contention_record(&b->contention, c->lq->queue->number, b->work.turn.account,
+                          c->role == ROLE_PUBLISHER, b->clock.mono_ms);
     switch (r->rpc.kind) {
     case RPC_PUBLISH:
         publish_handle(b, c, r);

@@ -58,6 +58,9 @@ void broker_await_gateways(struct broker *b, bool is_awaiting);
  * clients directly. */
 void broker_take_unsent(struct broker *b, struct mail_list *out);
 
+/* Returns true if independent clients are active (broker/tenant/contention.h). */
+bool broker_is_contended(const struct broker *b);
+
 /* Locates a message body in a log entry. The gateway that published it still has the
  * body in a pending request, so the entry can be sent to that node without it. */
 struct body_ref {

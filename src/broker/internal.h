@@ -41,6 +41,7 @@
 #include "broker/memory.h"
 #include "broker/publish/rejections.h"
 #include "broker/publish/transaction.h"
+#include "broker/tenant/contention.h"
 #include "broker/tenant/disk_space.h"
 #include "broker/tenant/quota.h"
 #include "broker/timer.h"
@@ -303,6 +304,7 @@ struct broker {
     struct access_keys *keys;   /* The parsed access keys (broker/tenant/authz.h), or NULL. */
     struct timer secret_expiry; /* Runs until keys->expires_ms. */
     struct parking parking;
+    struct contention contention;
     struct scans scans;
     uint32_t admin_jobs; /* The jobs of all tenants (broker/tenant/admin_jobs.h). */
     /* Limits the rate at which the segments of large queues are read to find expired

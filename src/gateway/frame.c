@@ -12,9 +12,10 @@ static void
 code_header(struct codec *c, struct gateway_header *h)
 {
     uint64_t *const numbers[] = {
-        &h->epoch,  &h->serial,          &h->round,       &h->first,      &h->count,   &h->offset,
-        &h->taken,  &h->resend_round,    &h->resend_from, &h->reattaches, &h->applied, &h->term,
-        &h->commit, &h->delivered_index, &h->awaited,     &h->clock_ms,   &h->echo_ms,
+        &h->epoch,    &h->serial,  &h->round,        &h->first,           &h->count,
+        &h->offset,   &h->taken,   &h->resend_round, &h->resend_from,     &h->reattaches,
+        &h->applied,  &h->term,    &h->commit,       &h->delivered_index, &h->awaited,
+        &h->clock_ms, &h->echo_ms, &h->target_us,
     };
     CODE_UP_TO(c, h->type, GATEWAY_TRANSFER);
     CODE(c, h->nonce);

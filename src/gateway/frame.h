@@ -83,6 +83,7 @@ struct gateway_header {
     /* The log index that a node must have applied to know the latest change to queues,
      * credentials or settings. */
     uint64_t awaited;
+    uint64_t target_us; /* In DOWN, the result of gateway_leader_target_us(). */
 
     struct slice payload; /* Set by gateway_frame_read(). Points into the frame. */
 };

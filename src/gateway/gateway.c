@@ -19,6 +19,9 @@
  * for the election timeout divided by this. */
 #define BEHIND_PART  2
 
+/* The round trip to the leader counts one and a half times, which allows for jitter. */
+#define ROUND_TRIP_US_PER_MS 1500
+
 /* Returns the time within which the leader must echo one of this node's heartbeats.
  * Otherwise the node accepts no new clients. A healthy round trip takes at most two
  * heartbeat intervals, which is 0.4 election timeouts. */
@@ -34,6 +37,7 @@ open_channel(struct gateway *g)
     channel_init(&g->channel, &g->options.sender, g->leader,
                  channel_heartbeat_ms(g->options.election_ms));
     g->nonce++;
+    g->round_trip_ms = (struct recent_min){0};
     g->serial = g->reattaches = g->hello_ms = g->current_ms = g->reported_applied =
         g->body_wait_since_ms = g->transfer_ms = 0;
 }
@@ -96,6 +100,12 @@ bool
 gateway_is_unavailable(const struct gateway *g)
 {
     return g->is_unavailable;
+}
+
+uint64_t
+gateway_target_us(const struct gateway *g)
+{
+    return g->target_us == 0 ? 0 : g->target_us + ROUND_TRIP_US_PER_MS * g->round_trip_ms.value;
 }
 
 const struct gateway_status *
@@ -320,6 +330,10 @@ gateway_receive(struct gateway *g,
     }
     if (header->awaited > g->awaited)
         g->awaited = header->awaited;
+    if (header->type == GATEWAY_DOWN)
+        g->target_us = header->target_us;
+    if (header->echo_ms != 0)
+        recent_min_add(&g->round_trip_ms, excess_u64(now_ms, header->echo_ms), now_ms);
     return header->type == GATEWAY_DOWN ? channel_receive(&g->channel, header, frame, now_ms)
                                         : ST_OK;
 }

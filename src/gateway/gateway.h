@@ -156,6 +156,9 @@ struct gateway_status {
  * reaches a leader, and after it has closed all clients under invariant W4 at the top
  * of this file. */
 bool gateway_is_unavailable(const struct gateway *g);
+/* Returns the remote leader's gateway_leader_target_us(). Unless that is 0, adds an allowance for
+ * the distance to the leader. */
+uint64_t gateway_target_us(const struct gateway *g);
 /* Returns the current status, which the gateway owns. */
 const struct gateway_status *gateway_status(const struct gateway *g);
 

@@ -2,6 +2,7 @@
 #ifndef HF_GATEWAY_INTERNAL_H
 #define HF_GATEWAY_INTERNAL_H
 
+#include "base/recent_min.h"
 #include "gateway/channel.h"
 #include "gateway/gateway.h"
 #include "rpc/reattach.h"
@@ -96,6 +97,8 @@ struct gateway {
      * node to apply the log entry with its message. 0 if no delivery is waiting. */
     uint64_t body_wait_since_ms;
     struct bytes usage;
+    uint64_t target_us;              /* From the last DOWN frame. */
+    struct recent_min round_trip_ms; /* To the leader and back. */
     /* The state for decoding messages. */
     struct codec reader;
     struct codec_words words;

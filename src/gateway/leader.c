@@ -637,6 +637,18 @@ collect_output(struct gateway_leader *h, uint64_t committed, uint64_t now_ms)
 }
 
 void
+gateway_leader_set_target(struct gateway_leader *h, uint64_t target_us)
+{
+    h->target_us = target_us;
+}
+
+uint64_t
+gateway_leader_target_us(const struct gateway_leader *h)
+{
+    return broker_is_contended(h->options.broker) ? h->target_us : 0;
+}
+
+void
 gateway_leader_flush(struct gateway_leader *h,
                      uint64_t committed,
                      uint64_t now_ms,
@@ -657,6 +669,7 @@ gateway_leader_flush(struct gateway_leader *h,
                                     .term = h->term,
                                     .commit = h->committed,
                                     .delivered_index = h->delivered_index.index,
+                                    .target_us = gateway_leader_target_us(h),
                                     .awaited = h->awaited};
     EACH_PEER (s, h) {
         header.serial = s->serial;

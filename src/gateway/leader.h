@@ -108,6 +108,12 @@ void gateway_leader_flush(struct gateway_leader *h,
  * rpc. May be called at any time. */
 void gateway_leader_deliver(struct gateway_leader *h, struct rpc_msg *rpc);
 
+/* Sets the time within which this node, as the leader, should reply to a request. May be called at
+ * any time. */
+void gateway_leader_set_target(struct gateway_leader *h, uint64_t target_us);
+/* Returns that time while the cluster is contended (broker/tenant/contention.h), and otherwise 0. */
+uint64_t gateway_leader_target_us(const struct gateway_leader *h);
+
 /* Returns the monotonic time at which a channel next needs a flush, or UINT64_MAX. */
 uint64_t gateway_leader_deadline(const struct gateway_leader *h);
 /* Returns true if the result of a committed batch must not be reported yet, because

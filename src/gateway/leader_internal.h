@@ -85,6 +85,7 @@ struct gateway_leader {
     struct output_position held_to;
     struct output_position delivered_index;
     uint64_t committed;
+    uint64_t target_us;
     /* Requests from api_new_release() that have not been passed to the broker yet. Each
      * requeues the leased messages of a RECEIVE reply that was never sent. */
     struct list releases;

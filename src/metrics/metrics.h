@@ -7,6 +7,7 @@
 #ifndef HF_METRICS_METRICS_H
 #define HF_METRICS_METRICS_H
 
+#include "base/recent_min.h"
 #include "broker/admin/events.h"
 #include "broker/tenant/quota.h"
 #include "config/memory_budget.h"
@@ -27,6 +28,11 @@ struct prom;
  * iteration is timed from its submission to its commit. */
 struct commit_watch {
     struct histogram commits;
+    struct recent_min commit_us;
+    /* The samples of sync_us are the means between two copies of the disk's histogram. */
+    struct recent_min sync_us;
+    struct histogram syncs;
+    uint64_t syncs_due_ms;
     struct {
         uint64_t index;
         uint64_t at_ns;

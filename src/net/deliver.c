@@ -29,9 +29,8 @@ matches(const void *key, const struct map_node *node)
     return CONTAINER_OF(node, const struct conn, in_map)->stream.number == *number;
 }
 
-/* Returns the connection of a client, or NULL if it is closing or closed. */
-static struct conn *
-find(struct worker *w, uint64_t client)
+struct conn *
+deliver_find_conn(struct worker *w, uint64_t client)
 {
     uint64_t number = rpc_connection(client);
     struct map_node *node = map_find(&w->by_number, map_hash_u64(number), &number, matches);
@@ -288,12 +287,14 @@ deliver_rpcs(struct worker *w, struct mail *mail)
     while (mail != NULL) {
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
-        struct conn *c = find(w, rpc->conn);
+        struct conn *c = deliver_find_conn(w, rpc->conn);
         if (c != NULL && rpc->kind == RPC_CLOSE && !rpc->is_revoked) {
             /* Before the close, send as much of the backlog as the socket accepts. */
             deliver_backlog(c);
-            c = find(w, rpc->conn);
+            c = deliver_find_conn(w, rpc->conn);
         }
+        if (!flows_is_empty(&w->flows) && rpc_is_request(rpc->kind))
+            conn_count_flow_reply(w, rpc);
         if (c != NULL && rpc_is_request(rpc->kind))
             conn_throttle_on_reply(c, rpc);
         if (c == NULL)

@@ -22,4 +22,7 @@ bool deliver_is_over_budget(const struct worker *w);
  * because no client will receive them. Takes ownership of rpc. */
 void deliver_discard(struct worker *w, struct rpc_msg *rpc);
 
+/* Returns the connection of a client, or NULL if it is closing or closed. */
+struct conn *deliver_find_conn(struct worker *w, uint64_t client);
+
 #endif

@@ -7,6 +7,7 @@ src_net_libnet_a_SOURCES = \
 	src/net/control.h \
 	src/net/deliver.c src/net/deliver.h \
 	src/net/drain.c src/net/drain.h \
+	src/net/flows.c src/net/flows.h \
 	src/net/listen.c src/net/listen.h \
 	src/net/net.c src/net/net.h \
 	src/net/preauth.c src/net/preauth.h \
@@ -22,6 +23,7 @@ src_net_libnet_a_SOURCES = \
 	src/net/worker.c src/net/worker.h \
 	src/net/conn/conn.c src/net/conn/conn.h \
 	src/net/conn/conn_copy.c \
+	src/net/conn/conn_flow.c \
 	src/net/conn/conn_handshake.c \
 	src/net/conn/conn_input_limit.c \
 	src/net/conn/conn_output_limit.c \

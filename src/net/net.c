@@ -283,6 +283,13 @@ net_set_memory(struct net *n, bool has_capacity)
     atomic_store(&n->shared.has_memory_pressure, !has_capacity);
 }
 
+void
+net_set_target_delay(struct net *n, uint64_t target_us)
+{
+    if (atomic_load(&n->shared.target_us) != target_us)
+        atomic_store(&n->shared.target_us, target_us);
+}
+
 enum status
 net_reload_certificates(struct net *n)
 {

@@ -121,6 +121,9 @@ void net_flush(struct net *n);
 /* Sets whether the node has free memory. While it has none, new clients are admitted
  * slowly and slow consumers are evicted sooner. */
 void net_set_memory(struct net *n, bool has_capacity);
+/* Sets the time within which requests should get their replies (net/flows.h). While it is 0, as
+ * after net_open(), only memory limits the pending requests. */
+void net_set_target_delay(struct net *n, uint64_t target_us);
 /* Reloads the certificate files. Returns ST_INVALID and continues with the old
  * certificate if the new files are unusable. */
 enum status net_reload_certificates(struct net *n) MUST_USE;

@@ -140,7 +140,7 @@ static void
 send_mail(struct worker *w)
 {
     struct net_shared *s = w->shared;
-    if (mailbox_put(s->core_box, &w->tick.to_core))
+    if (mailbox_put(s->core_box, &w->admitted))
         s->wakeup_cb(s->wakeup_ctx);
     for (unsigned i = 0; i < s->worker_count; i++)
         if (mailbox_put(&s->workers[i].controls, &w->hand_out[i]))
@@ -161,6 +161,7 @@ end_tick(struct worker *w)
         conn_evict(w, w->budget.pending_output_max);
     conn_wake_wait_list(w);
     conn_grant_reservations(w);
+    conn_serve_flows(w);
     reap(w);
     /* Publish the counters before the core receives the related messages. */
     worker_publish_counts(w);
@@ -168,6 +169,7 @@ end_tick(struct worker *w)
         /* A thread that is stopping sends nothing more to the core. worker_fini() frees
          * its unsent RPC messages. */
         send_mail(w);
+    timers_arm(&w->timers, worker_now_ms(w));
     w->handshakes = 0;
     w->tick.now_ms = 0;
 }

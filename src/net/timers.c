@@ -74,6 +74,12 @@ timers_run(struct timers *t, uint64_t now_ms)
         /* The callback may set the timer again only for a time after now_ms. */
         timer->cb(timer);
     }
+}
+
+void
+timers_arm(struct timers *t, uint64_t now_ms)
+{
+    const struct heap_node *first = heap_first(&t->heap);
     if (first != NULL && first->at < t->armed_ms)
         arm(t, first->at, now_ms);
 }

@@ -46,7 +46,9 @@ timer_is_set(const struct timer *timer)
 {
     return heap_is_linked(&timer->node);
 }
-/* Runs the expired timers and then sets the libevent timer for the next deadline. */
+/* Runs the expired timers. */
 void timers_run(struct timers *t, uint64_t now_ms);
+/* Makes the event loop wake up for the earliest timer. Call it before each poll. */
+void timers_arm(struct timers *t, uint64_t now_ms);
 
 #endif

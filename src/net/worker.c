@@ -75,6 +75,7 @@ worker_init(struct worker *w, struct net_shared *shared, unsigned index)
     w->index = index;
     w->next_conn = (uint64_t)index << WORKER_SHIFT;
     budget_init(&w->budget, shared->pending_output_max, shared->pending_request_max);
+    flows_init(&w->flows, shared->worker_count);
     init_lists(w);
     w->wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     w->base = new_event_base();
@@ -121,6 +122,7 @@ worker_fini(struct worker *w)
     free_controls(mailbox_take(&w->controls));
     free_rpcs(mailbox_take(&w->rpcs));
     free_rpcs(w->tick.to_core.first);
+    free_rpcs(w->admitted.first);
     for (unsigned i = 0; w->hand_out != NULL && i < w->shared->worker_count; i++)
         free_controls(w->hand_out[i].first);
     if (w->base != NULL) {
@@ -131,6 +133,7 @@ worker_fini(struct worker *w)
         (void)close(w->wakeup);
     map_fini(&w->by_number);
     budget_fini(&w->budget);
+    flows_fini(&w->flows);
     bytes_fini(&w->spare);
     free_context(w);
     mem_free(w->buffer);
@@ -140,8 +143,11 @@ worker_fini(struct worker *w)
 uint64_t
 worker_now_ms(struct worker *w)
 {
-    if (w->tick.now_ms == 0)
-        w->tick.now_ms = now_monotonic_ms();
+    if (w->tick.now_ms == 0) {
+        w->flows.now_us = now_monotonic_us();
+        w->flows.target_us = atomic_load_explicit(&w->shared->target_us, memory_order_relaxed);
+        w->tick.now_ms = w->flows.now_us / 1000;
+    }
     return w->tick.now_ms;
 }
 

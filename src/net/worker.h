@@ -8,6 +8,7 @@
 #include "net/admission.h"
 #include "net/budget.h"
 #include "net/control.h"
+#include "net/flows.h"
 #include "net/net.h"
 #include "net/preauth.h"
 #include "net/queue_cache.h"
@@ -50,6 +51,7 @@ struct net_shared {
     _Atomic bool has_memory_pressure;
     _Atomic uint64_t core_alive_ms; /* The time of the last net_report_alive(), or 0. */
     _Atomic uint64_t watchdog_delay_ms;
+    _Atomic uint64_t target_us; /* See net_set_target_delay(). */
     struct log_relay *log_relay;
     struct worker *workers;
     unsigned worker_count;
@@ -116,6 +118,10 @@ struct worker {
     struct bytes spare;   /* An unused output buffer, retained for reuse. */
     uint64_t fresh_bytes; /* The output appended since the last conn_flush_all(). */
     struct thread_budget budget;
+    struct flows flows;
+    struct timer flow_timer;
+    /* The messages from tick.to_core that go to the core at the end of this iteration. */
+    struct mail_list admitted;
     void **context; /* The protocol's thread context for each listener. */
 
     struct net_counts counts; /* The counters of this thread. */
@@ -132,7 +138,8 @@ enum status worker_init(struct worker *w, struct net_shared *shared, unsigned in
  * closed. */
 void worker_fini(struct worker *w);
 
-/* Returns the monotonic time in ms, which is constant during an iteration. */
+/* Returns the monotonic time in ms, which is constant during an iteration. The first call of an
+ * iteration also updates the inputs of w->flows. */
 uint64_t worker_now_ms(struct worker *w);
 /* Queues an RPC message for the core until the end of the iteration. Takes ownership of
  * rpc. */

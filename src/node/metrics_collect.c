@@ -42,6 +42,7 @@ watch_committed(struct commit_watch *w, const struct rlog_status *log, uint64_t 
     while (w->count > 0 && w->samples[w->first].index <= log->commit_index) {
         uint64_t took_ns = now_ns - w->samples[w->first].at_ns;
         histogram_observe(&w->commits, took_ns / NS_PER_US);
+        recent_min_add(&w->commit_us, took_ns / NS_PER_US, now_ns / NS_PER_US / 1000);
         w->first = (w->first + 1) % WATCH_SAMPLES;
         w->count--;
     }

@@ -206,6 +206,11 @@ void replica_get_status(const struct replica *r, struct replica_status *ret_stat
 bool replica_is_isolated(const struct replica *r);
 /* Returns true if this node leads, or if its gateway can reach the leader. */
 bool replica_accepts_clients(const struct replica *r);
+/* Sets the time within which this node should reply to a request if it leads. */
+void replica_set_target(struct replica *r, uint64_t target_us);
+/* Returns the time within which this node's clients should get replies from the current leader, or
+ * 0 if their requests need not be held back (net/flows.h). */
+uint64_t replica_target_us(const struct replica *r);
 /* Returns the index up to which a majority is known to have applied the same entries as
  * this node, or 0. */
 uint64_t replica_verified_index(const struct replica *r);

@@ -27,6 +27,19 @@ replica_accepts_clients(const struct replica *r)
     return r->phase == PHASE_LEADING || gateway_status(r->gateway)->accepts_clients;
 }
 
+void
+replica_set_target(struct replica *r, uint64_t target_us)
+{
+    gateway_leader_set_target(r->gateway_leader, target_us);
+}
+
+uint64_t
+replica_target_us(const struct replica *r)
+{
+    return r->phase == PHASE_LEADING ? gateway_leader_target_us(r->gateway_leader)
+                                     : gateway_target_us(r->gateway);
+}
+
 bool
 replica_is_isolated(const struct replica *r)
 {

@@ -176,3 +176,13 @@ api_request_received_bytes(const struct api_request *api_request)
         size += api_request->messages[i].body->size;
     return size;
 }
+
+size_t
+api_request_sent_bytes(const struct api_request *request)
+{
+    size_t size_bytes = 0;
+    for (unsigned i = 0; request->send != NULL && i < request->entries; i++)
+        if (request->send[i].publish.body != NULL)
+            size_bytes += request->send[i].publish.body->size;
+    return size_bytes;
+}

@@ -185,6 +185,7 @@ struct api_request {
     /* Private to the gateway. The start time of a long poll, so that a retry waits only
      * for the remaining time. */
     uint64_t poll_started_ms;
+    struct flow_ticket ticket;
 
     /* For SEND: */
     struct api_send *send;
@@ -309,6 +310,8 @@ void api_request_clear_reply(struct api_request *api_request);
 /* Frees everything that the request owns, but not the struct itself. rpc_free() calls
  * this. */
 void api_request_fini(struct api_request *api_request);
+/* Returns the total blob size of the messages to send. */
+size_t api_request_sent_bytes(const struct api_request *request);
 /* Returns the total blob size of the received or peeked messages. */
 size_t api_request_received_bytes(const struct api_request *api_request);
 

@@ -533,6 +533,16 @@ struct reply {
     bool is_detailed;
 };
 
+/* A network thread's record of a request's place in its flow (net/flows.h). It is not encoded. */
+struct flow_ticket {
+    uint64_t flow;     /* The key of the flow. */
+    uint64_t position; /* The flow's sent bytes including this request, or 0 if not counted. */
+    /* The low bits of the queue's number. A protocol sets this if one connection can log in to
+     * several queues. */
+    uint32_t queue;
+    bool has_waited; /* True if the request had to wait for a window. */
+};
+
 /* A client request and its reply. A client may attach a JSON value, called the context,
  * which the reply echoes. It is stored at the end of the same allocation. */
 struct request {
@@ -552,6 +562,7 @@ struct request {
      * client's oldest request without a reply. The leader concludes from it that the
      * gateway has the replies to all requests before that one. */
     uint32_t oldest_pending_delta;
+    struct flow_ticket ticket;
     /* The parser fills in the member that corresponds to rpc.kind. */
     union {
         /* Owned. Allocated separately because it is large and rare. */

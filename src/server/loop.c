@@ -19,6 +19,7 @@
 #include "base/version.h"
 #include "cluster/pulse.h"
 #include "net/auth_log.h"
+#include "net/flows.h"
 #include "node/bootstrap.h"
 #include "node/certificates.h"
 #include "node/http_endpoints.h"
@@ -31,6 +32,7 @@
 #include <string.h>
 
 #define STORE_CHECK_MS 20
+#define SYNC_CHECK_MS  100
 
 static void
 handle_mail(struct node *n)
@@ -149,6 +151,25 @@ watch(struct node *n)
     commit_watch_tick(&n->watch, &log, uv_hrtime());
 }
 
+/* Derives this node's target delay from its commit and fsync times, and passes the leader's target
+ * to the network threads. */
+static void
+update_target_delay(struct node *n, uint64_t now_ms)
+{
+    struct commit_watch *w = &n->watch;
+    if (now_ms >= w->syncs_due_ms) {
+        struct disk_status disk;
+        disk_get_status(n->disk, &disk);
+        uint64_t count = histogram_count(&disk.syncs) - histogram_count(&w->syncs);
+        if (count > 0)
+            recent_min_add(&w->sync_us, (disk.syncs.sum_us - w->syncs.sum_us) / count, now_ms);
+        w->syncs = disk.syncs;
+        w->syncs_due_ms = now_ms + SYNC_CHECK_MS;
+        replica_set_target(n->replica, flows_target_us(w->sync_us.value, w->commit_us.value));
+    }
+    net_set_target_delay(n->net, replica_target_us(n->replica));
+}
+
 static void
 watch_stores(struct node *n, uint64_t now_ms)
 {
@@ -209,6 +230,7 @@ tick_cb(uv_prepare_t *prepare)
     node_count_connections(n, now);
     update_serving(n);
     net_report_alive(n->net);
+    update_target_delay(n, now);
     watch_stores(n, now);
     node_watch_disk(n);
     node_watch_memory(n, now);

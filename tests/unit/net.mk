@@ -8,6 +8,7 @@ tests_unit_test_net_SOURCES = \
 	tests/unit/net/rig.c tests/unit/net/rig.h \
 	tests/unit/net/suites.h \
 	tests/unit/net/test_flow.c \
+	tests/unit/net/test_windows.c \
 	tests/unit/net/test_invalid_input.c \
 	tests/unit/net/test_limits.c \
 	tests/unit/net/test_line.c \

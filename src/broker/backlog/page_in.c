@@ -21,6 +21,7 @@
 #include "broker/backlog/backlog_reader.h"
 #include "broker/backlog/resident_walk.h"
 #include "broker/delivery/dispatch.h"
+#include "broker/gateways.h"
 #include "broker/internal.h"
 
 #define FETCHES_MAX     16
@@ -509,6 +510,8 @@ limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_
     }
     if (allowed_bytes < min_bytes || fetch->quota_bytes == 0)
         return (struct page_in_limits){0, 0};
+    if (broker_is_contended(s->b))
+        max_bytes = min_u64(max_bytes, PAGER_CONTENDED_BYTES);
     return (struct page_in_limits){min_u64(fetch->quota_bytes, max_bytes), allowed_bytes};
 }
 

@@ -14,6 +14,7 @@
 
 #include "broker/backlog/pager_status.h"
 #include "broker/delivery/delay.h"
+#include "broker/gateways.h"
 #include "broker/internal.h"
 
 #include <assert.h>
@@ -280,13 +281,19 @@ selected_count(const struct selection *selection)
     return selection->messages.size / sizeof(struct selected_message);
 }
 
+static uint64_t
+step_bytes(const struct broker *b)
+{
+    return broker_is_contended(b) ? PAGER_CONTENDED_BYTES : RECORD_BYTES;
+}
+
 /* Appends the ids of the next messages that were selected for page-out to `ids`, up to
  * the capacity of one PAGE_OUT record. Returns the memory that those messages use. Sets
  * ret_needs_sync if any of them has durability 2. */
 static uint64_t
 take_ids(struct broker *b, struct selection *selection, struct bytes *ids, bool *ret_needs_sync)
 {
-    uint64_t max_bytes = min_u64(RECORD_BYTES, b->pager.limits.segment_bytes);
+    uint64_t max_bytes = min_u64(step_bytes(b), b->pager.limits.segment_bytes);
     uint64_t file_bytes = 0;
     uint64_t memory_bytes = 0;
     for (; selection->next < selected_count(selection) &&
@@ -411,7 +418,7 @@ current_quota_bytes(struct broker *b, uint64_t growth_bytes)
 {
     struct pager *p = &b->pager;
     if (!p->is_store_busy && !commit_window_is_full(b, &p->out_window, 4 * RECORD_BYTES))
-        return RECORD_BYTES + growth_bytes;
+        return step_bytes(b) + growth_bytes;
     return growth_bytes < RECORD_BYTES ? 0 : growth_bytes;
 }
 

@@ -22,6 +22,8 @@
 /* No segment is created while the node has this many. */
 #define PAGER_SEGMENTS_MAX     131072
 #define PAGER_WINDOW_MAX_BYTES (4u << 20)
+/* The size of one step of page-out or page-in while broker_is_contended(). */
+#define PAGER_CONTENDED_BYTES  (256u << 10)
 /* The number of size classes into which page-out sorts the queues. */
 #define PAGER_RANKS            48
 

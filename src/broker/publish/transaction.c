@@ -436,12 +436,17 @@ dispatch_all(const struct commit *x, bool is_committed)
         if (c == NULL || (i > 0 && t->settlements[i].client == t->settlements[i - 1].client))
             continue;
         settle_record_response(x->b, c);
+        contention_record(&x->b->contention, c->lq->queue->number, c->tenant->account, false,
+                          x->b->clock.mono_ms);
         consumer_update(x->b, c->consumer);
         dispatch_soon(x->b, c->lq);
     }
-    for (uint32_t i = 0; is_committed && i < t->target_count; i++)
+    for (uint32_t i = 0; is_committed && i < t->target_count; i++) {
+        contention_record(&x->b->contention, x->queues[i]->queue->number, x->b->work.turn.account,
+                          true, x->b->clock.mono_ms);
         if (x->queues[i]->queue->topic == NULL)
             dispatch_soon(x->b, x->queues[i]);
+    }
     dispatch_dirty(x->b);
 }
 

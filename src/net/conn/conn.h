@@ -6,6 +6,7 @@
  *   conn_protocol.c      calls into the protocol, and its callbacks
  *   conn_write.c         output, delivery progress and shutdown
  *   conn_copy.c          memory limit for converted messages
+ *   conn_flow.c          requests that wait for the window of their flow
  *   conn_input_limit.c   memory limit for requests
  *   conn_output_limit.c  memory limit for pending output
  *   conn_preauth.c       memory limit before login
@@ -118,6 +119,12 @@ struct conn {
     /* The limit on stream.pending_bytes. It is below LIMIT_PENDING_BYTES only because of a rate
      * quota (conn_throttle.c). */
     size_t window_bytes;
+    /* The messages for the core that wait for a window (conn_flow.c), and their cost. If there are
+     * any, in_flow is in the waiters of the first one's flow. */
+    struct mail_list held;
+    size_t held_bytes;
+    size_t turn_bytes; /* The cost of those that were sent since in_flow was linked. */
+    struct list_node in_flow;
     /* A reference to the tenant whose budget is charged for the connection. Never NULL. */
     struct budget_tenant *tenant;
     /* The tenant that this thread expects for the pending login, before the leader has

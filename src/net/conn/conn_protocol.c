@@ -86,6 +86,7 @@ conn_parse(struct conn *c, uint8_t *data, size_t size)
     if (s->partial.max_bytes == 0 || (is_another && !s->partial.continues))
         /* The long message was discarded or now counts as a pending request. */
         conn_release_input(c);
+    conn_admit_requests(c->worker);
     act_on(c, start);
     if (s->partial.since_ms != since_ms && conn_is_reading(c))
         conn_set_deadline(c);

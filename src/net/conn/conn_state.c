@@ -317,18 +317,20 @@ coming_bytes(const struct conn *c)
 }
 
 /* Returns this connection's limit on pending request bytes. Unless the connection is
- * throttled, the limit is at least 1, so that every client makes progress when the budget is
- * exhausted. */
+ * throttled or waits for its flow, the limit is at least 1, so that every client makes progress
+ * when the budget is exhausted. */
 static size_t
 pending_end(const struct conn *c)
 {
-    if (c->throttled_until_ms != 0)
+    if (c->throttled_until_ms != 0 || c->held_bytes >= CONN_TURN_BYTES)
         return 0;
     const struct thread_budget *budget = &c->worker->budget;
     uint64_t others = budget_request_load(budget, c->tenant) - c->stream.pending_bytes;
     if (budget_must_yield(budget, c->tenant) || others > budget->pending_request_max)
         return 1;
     uint64_t left = budget->pending_request_max - others + 1;
+    if (c->worker->flows.target_us != 0)
+        left = min_u64(left, c->stream.pending_bytes + CONN_TURN_BYTES - c->held_bytes);
     return left < c->window_bytes ? left : c->window_bytes;
 }
 
@@ -353,7 +355,7 @@ conn_is_drained(const struct conn *c)
 {
     return !c->stream.is_busy && c->stream.large_reply_bytes == 0 &&
            c->stream.pending_requests <= LIMIT_PENDING_REQUESTS / DRAINED_FRACTION &&
-           c->throttled_until_ms == 0 &&
+           c->throttled_until_ms == 0 && c->held_bytes == 0 &&
            c->stream.pending_bytes <= c->window_bytes / DRAINED_FRACTION &&
            coming_bytes(c) <= conn_max_unsent_bytes(c) / 2 / DRAINED_FRACTION &&
            is_within_budget(c) &&
@@ -431,6 +433,7 @@ forget_input(struct conn *c)
     conn_release_input(c);
     conn_end_reservation(c);
     conn_leave_wait_list(c);
+    conn_leave_flow(c);
     c->stream.pending_bytes = 0;
     conn_account_pending(c);
     (void)!conn_charge_preauth(c, 0); /* Releasing memory cannot fail. */

@@ -82,6 +82,21 @@ bool conn_may_expand_input(struct conn *c);
  * end of an iteration. */
 void conn_wake_wait_list(struct worker *w);
 
+/* --- conn_flow.c --- */
+
+/* A connection stalls when it holds requests of this cost, and sends as much in one turn. */
+#define CONN_TURN_BYTES (64u << 10)
+
+/* Moves each message in tick.to_core to worker.admitted, or makes it wait in its connection. */
+void conn_admit_requests(struct worker *w);
+/* Works like conn_admit_requests(), and then admits the waiting requests that fit their windows.
+ * Called at the end of an iteration. */
+void conn_serve_flows(struct worker *w);
+/* Reports a reply to its flow. rpc is borrowed and must satisfy rpc_is_request(). */
+void conn_count_flow_reply(struct worker *w, struct rpc_msg *rpc);
+/* Admits all waiting messages of a connection that is closing. */
+void conn_leave_flow(struct conn *c);
+
 /* --- conn_copy.c --- */
 
 /* Returns true if there is memory for c to convert a long message from another protocol

@@ -62,16 +62,6 @@ pause_input(struct conn *c, uint64_t rejections, size_t request_bytes, uint64_t 
     conn_set_deadline(c);
 }
 
-static size_t
-sent_bytes(const struct api_request *request)
-{
-    size_t size_bytes = 0;
-    for (unsigned i = 0; request->send != NULL && i < request->entries; i++)
-        if (request->send[i].publish.body != NULL)
-            size_bytes += request->send[i].publish.body->size;
-    return size_bytes;
-}
-
 void
 conn_reduce_window(struct conn *c)
 {
@@ -86,7 +76,7 @@ conn_throttle_on_reply(struct conn *c, const struct rpc_msg *rpc)
         /* An HTTP connection has one pending request at most, so its window has no effect. */
         const struct api_request *request = CONTAINER_OF(rpc, const struct api_request, rpc);
         if (failure_is_rate(request->code))
-            pause_input(c, 1, sent_bytes(request), 0);
+            pause_input(c, 1, api_request_sent_bytes(request), 0);
         return;
     }
     const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);

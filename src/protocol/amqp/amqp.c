@@ -254,6 +254,8 @@ static void
 on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
 {
     link->pending_requests--;
+    if (r->rpc.kind == RPC_LOGIN)
+        link->queue = (uint32_t)r->login->login_token.queue;
     if (r->rpc.kind == RPC_TRANSACTION && link->is_coordinator)
         amqp_commit_replied(a, link, r);
     else if (r->rpc.kind == RPC_PUBLISH || r->rpc.kind == RPC_TRANSACTION)

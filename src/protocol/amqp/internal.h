@@ -152,6 +152,7 @@ struct amqp_link {
     bool is_relay;
     /* The limit on the sum of the credit and the pending requests, or 0 before the first credit. */
     uint16_t credit_window;
+    uint32_t queue;        /* See flow_ticket.queue. 0 until the login has succeeded. */
     bool forbids_rejected; /* True if the client's source lists outcomes, but not "rejected". */
     /* The stored name of the link's queue or topic. A message that is sent in a transaction
      * carries this name. NULL until the broker has accepted the link, and after a detach. */

@@ -97,6 +97,7 @@ amqp_link_request(
         s->ending = ENDING_NO_MEMORY;
         return NULL;
     }
+    r->ticket.queue = link->queue;
     a->logins += kind == RPC_LOGIN;
     link->pending_requests++;
     return r;

@@ -13,7 +13,7 @@
 
 #include <string.h>
 
-/* The first credit of a client that has a rate quota. */
+/* The first credit of a client that has a rate quota, and the lowest credit of a busy link. */
 #define LIMITED_CREDIT 64
 
 void
@@ -41,13 +41,17 @@ amqp_resume_credit(struct amqp *a)
     }
 }
 
-/* Adjusts the link's credit window after a message for which the sender must wait for wait_ms. */
+/* Adjusts the link's credit window after a message for which the sender must wait for wait_ms.
+ * has_waited is true if the message was held back for its flow. The excess should then wait in the
+ * client, because in the socket it would delay the connection's other links. */
 static void
-pace(struct amqp *a, struct amqp_link *link, uint64_t wait_ms)
+pace(struct amqp *a, struct amqp_link *link, uint64_t wait_ms, bool has_waited)
 {
     if (wait_ms > 0) {
         a->credit_due_ms = a->stream->tick->now_ms + wait_ms;
         link->credit_window = 1;
+    } else if (has_waited && link->credit_window > LIMITED_CREDIT) {
+        link->credit_window--;
     } else if (link->credit_window < LIMIT_AMQP_CREDIT) {
         link->credit_window++;
     }
@@ -151,7 +155,7 @@ publish_by_name(struct amqp *a,
                  target.options, &fields))
         return;
     if (t != NULL)
-        pace(a, link, 0);
+        pace(a, link, 0, false);
     if (t == NULL)
         amqp_relay_publish(a, link, &target, &fields);
     else if ((error = amqp_transaction_send(a, t, &target, &fields)).condition != NULL)
@@ -217,7 +221,7 @@ amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct reques
         reject_with_reply(a, link, &transfer, &r->reply);
     else if (!transfer.is_settled)
         amqp_settle(a, link, transfer.id, AMQP_ACCEPTED);
-    pace(a, link, request_rate_wait_ms(r));
+    pace(a, link, request_rate_wait_ms(r), r->ticket.has_waited);
     amqp_grant_credit(a, link);
 }
 

@@ -1,6 +1,7 @@
 /* Tests the gateways and the leader's side of request forwarding: timeouts,
  * unresponsive nodes and body references. */
 #include "base/mem.h"
+#include "broker/tenant/contention.h"
 #include "broker/topic/topics.h"
 #include "gateway/internal.h"
 #include "replica/internal.h"
@@ -44,6 +45,28 @@ START_TEST(clients_wait_ten_seconds_for_a_leader)
     rig_send(HOME, rig_receive(2));
     expect_reported(HOME, "2:close");
     ck_assert_uint_eq(rig_status(HOME)->clients + rig_status(HOME)->pending_requests, 0);
+}
+END_TEST
+
+START_TEST(all_nodes_have_a_target_delay_while_two_queues_are_active)
+{
+    (void)rig_create("quiet");
+    rig_run(50);
+    replica_set_target(rig_replica(OLD), 5000);
+    rig_log_in(HOME, 1, ROLE_PUBLISHER);
+    rig_publish(HOME, 1, "a");
+    rig_publish(HOME, 1, "b");
+    ck_assert_uint_eq(replica_target_us(rig_replica(HOME)), 0);
+    rig_send(OTHER, api_request_new(API_DELETE, 2, slice_from_text("quiet"), 1));
+    rig_run(20);
+    rig_publish(HOME, 1, "c");
+    ck_assert_uint_eq(replica_target_us(rig_replica(OLD)), 5000);
+    ck_assert_uint_ge(replica_target_us(rig_replica(HOME)), 5000);
+    ck_assert_uint_lt(replica_target_us(rig_replica(HOME)), 15000);
+    rig_run(CONTENTION_MS);
+    rig_publish(HOME, 1, "d");
+    ck_assert_uint_eq(replica_target_us(rig_replica(OLD)), 0);
+    ck_assert_uint_eq(replica_target_us(rig_replica(HOME)), 0);
 }
 END_TEST
 
@@ -591,6 +614,7 @@ gateway_leader_suite(void)
     TCase *t = tcase_create("leader");
     tcase_add_checked_fixture(t, set_up, rig_end);
     tcase_add_test(t, clients_wait_ten_seconds_for_a_leader);
+    tcase_add_test(t, all_nodes_have_a_target_delay_while_two_queues_are_active);
     tcase_add_test(t, the_clients_of_a_crashed_node_end_immediately);
     tcase_add_test(t, a_silent_gateway_times_out_and_restarts);
     tcase_add_test(t, a_brief_link_failure_closes_no_client);

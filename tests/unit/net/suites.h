@@ -9,6 +9,7 @@ Suite *suite_line(void);
 Suite *suite_login(void);
 Suite *suite_limits(void);
 Suite *suite_flow(void);
+Suite *suite_windows(void);
 Suite *suite_memory(void);
 Suite *suite_waiting(void);
 Suite *suite_tickets(void);

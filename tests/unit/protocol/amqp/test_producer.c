@@ -130,6 +130,19 @@ START_TEST(credit_comes_back_with_outcomes_and_is_enforced)
 }
 END_TEST
 
+START_TEST(credit_shrinks_while_publishes_wait_for_their_flow)
+{
+    for (unsigned id = 0; id < LIMIT_AMQP_CREDIT; id++)
+        send_frames("TRANSFER(0 %u _ _ yes)", id);
+    for (struct mail *mail = rig.sockets.tick.to_core.first; mail != NULL; mail = mail->next) {
+        struct request *r = CONTAINER_OF(mail, struct request, rpc.mail);
+        ck_assert_uint_eq(r->ticket.queue, demo()->number);
+        r->ticket.has_waited = true;
+    }
+    EXPECT("FLOW(1024 * 0 1024 64 _ no)");
+}
+END_TEST
+
 START_TEST(full_queue_rejects_and_deleted_queue_detaches)
 {
     const struct record_settings_set one = {1, {{SETTING_MAX_MESSAGES, 1}}};
@@ -166,6 +179,7 @@ suite_producer(void)
     tcase_add_test(tc, transfers_of_two_links_can_interleave_and_be_aborted);
     tcase_add_test(tc, incomplete_messages_are_bounded_and_accounted);
     tcase_add_test(tc, credit_comes_back_with_outcomes_and_is_enforced);
+    tcase_add_test(tc, credit_shrinks_while_publishes_wait_for_their_flow);
     tcase_add_test(tc, full_queue_rejects_and_deleted_queue_detaches);
     tcase_add_test(tc, resumed_transfer_is_stored_only_if_it_has_a_payload);
     suite_add_tcase(suite, tc);

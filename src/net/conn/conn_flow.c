@@ -1,0 +1,174 @@
+/* Makes requests wait while the window of their flow is full (net/flows.h).
+ *
+ * Only a parsed request shows its flow, and one frame can contain thousands of requests. The check
+ * therefore comes after the protocol. A request that does not fit is held in its connection, and
+ * so are the connection's later messages, which keeps their order. A connection that holds
+ * CONN_TURN_BYTES stalls, so the rest waits in the socket. The connections of a flow take turns.
+ *
+ * Held requests count as pending for the memory limits. A reply frees the window when it reaches
+ * this thread, so a client that does not read cannot block its flow. */
+#include "net/conn/conn_steps.h"
+
+#include "net/deliver.h"
+#include "rpc/api_request.h"
+#include "rpc/client_batch.h"
+
+/* The cost of an API request and of each of its entries, in addition to the message bodies. */
+#define API_REQUEST_BYTES 2048
+#define API_ENTRY_BYTES   512
+
+/* A receive that may become a long poll costs nothing. The deletes that follow it pace its client. */
+static size_t
+api_cost_bytes(const struct api_request *r)
+{
+    if (r->operation > API_EXTEND || api_is_release(&r->rpc) ||
+        (r->operation == API_RECEIVE && (!r->has_wait || r->wait_secs > 0)))
+        return 0;
+    return API_REQUEST_BYTES + (size_t)r->entries * API_ENTRY_BYTES + api_request_sent_bytes(r);
+}
+
+/* Returns the bytes that a message takes of its flow's window, or 0 if it belongs to no flow. */
+static size_t
+cost_bytes(const struct rpc_msg *rpc)
+{
+    if (rpc->kind == RPC_API_REQUEST)
+        return api_cost_bytes(CONTAINER_OF(rpc, const struct api_request, rpc));
+    if (!rpc_is_request(rpc->kind) || rpc->kind == RPC_LOGIN || rpc->kind == RPC_ADMIN)
+        return 0;
+    return CONTAINER_OF(rpc, const struct request, rpc)->charged_bytes;
+}
+
+static struct flow_ticket *
+ticket_of(struct rpc_msg *rpc)
+{
+    return rpc->kind == RPC_API_REQUEST ? &CONTAINER_OF(rpc, struct api_request, rpc)->ticket
+                                        : &CONTAINER_OF(rpc, struct request, rpc)->ticket;
+}
+
+static struct request_flow *
+flow_of(const struct conn *c, const struct rpc_msg *rpc)
+{
+    struct flows *s = &c->worker->flows;
+    uint64_t tenant = c->tenant->number;
+    if (rpc->kind == RPC_API_REQUEST) {
+        const struct api_request *api = CONTAINER_OF(rpc, const struct api_request, rpc);
+        return flows_get(s, tenant, map_hash(api->queue, api->queue_size),
+                         api->operation == API_SEND);
+    }
+    const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
+    if (rpc->kind == RPC_TRANSACTION && r->transaction->target_count > 0) {
+        const struct transaction_target *first = r->transaction->targets;
+        return flows_get(s, tenant, map_hash(first->name, first->name_size), true);
+    }
+    return flows_get(s, tenant, c->queue != NULL ? c->queue->number : r->ticket.queue,
+                     rpc->kind == RPC_PUBLISH ||
+                         (rpc->kind == RPC_BATCH && r->batch->publishes != NULL));
+}
+
+/* Counts a request in its flow and returns true, or makes c wait for that flow. `turn` is the flow
+ * in which c is ahead of the other waiters, or NULL. */
+static bool
+enter_flow(struct conn *c, struct rpc_msg *rpc, size_t size_bytes, const struct request_flow *turn)
+{
+    struct flows *s = &c->worker->flows;
+    if (size_bytes == 0 || s->target_us == 0)
+        return true;
+    struct request_flow *f = flow_of(c, rpc);
+    bool has_turn = f == turn && c->turn_bytes < CONN_TURN_BYTES;
+    if (flows_may_send(s, f) && (has_turn || list_is_empty(&f->waiters))) {
+        flows_send(s, f, size_bytes, ticket_of(rpc));
+        return true;
+    }
+    if (has_turn) {
+        list_push_front(&f->waiters, &c->in_flow);
+    } else {
+        list_push_back(&f->waiters, &c->in_flow);
+        c->turn_bytes = 0;
+    }
+    return false;
+}
+
+void
+conn_admit_requests(struct worker *w)
+{
+    if (w->flows.target_us == 0 && flows_is_empty(&w->flows)) {
+        rpc_list_move(&w->admitted, &w->tick.to_core);
+        return;
+    }
+    struct conn *c = NULL;
+    for (struct mail *mail = w->tick.to_core.first, *next; mail != NULL; mail = next) {
+        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
+        size_t size_bytes = cost_bytes(rpc);
+        next = mail->next;
+        if (c == NULL || c->stream.number != rpc_connection(rpc->conn))
+            c = deliver_find_conn(w, rpc->conn);
+        if (c == NULL || (c->held.first == NULL && enter_flow(c, rpc, size_bytes, NULL))) {
+            mail_list_add(&w->admitted, mail);
+            continue;
+        }
+        mail_list_add(&c->held, mail);
+        c->held_bytes += size_bytes;
+        if (size_bytes > 0)
+            ticket_of(rpc)->has_waited = true;
+    }
+    w->tick.to_core = (struct mail_list){NULL, NULL};
+}
+
+/* Admits the held messages of a connection that was the first waiter of f, until one must wait. */
+static void
+take_turn(struct conn *c, const struct request_flow *f)
+{
+    while (c->held.first != NULL) {
+        struct rpc_msg *rpc = CONTAINER_OF(c->held.first, struct rpc_msg, mail);
+        size_t size_bytes = cost_bytes(rpc);
+        if (!enter_flow(c, rpc, size_bytes, f))
+            return;
+        c->held.first = rpc->mail.next;
+        c->held_bytes -= size_bytes;
+        c->turn_bytes += size_bytes;
+        mail_list_add(&c->worker->admitted, &rpc->mail);
+    }
+    c->held.last = NULL;
+    assert(c->held_bytes == 0);
+    (void)conn_is_over_limit(c); /* Restores the limits that the protocol sees. */
+    if (c->is_stalled)
+        conn_mark_ready(c);
+}
+
+static void
+on_flow_timer(struct timer *timer)
+{
+    flows_expire(&CONTAINER_OF(timer, struct worker, flow_timer)->flows);
+}
+
+void
+conn_serve_flows(struct worker *w)
+{
+    conn_admit_requests(w);
+    if (flows_is_empty(&w->flows))
+        return;
+    for (struct request_flow *f;
+         (f = flows_pop_open(&w->flows)) != NULL;) /* bound: the held messages */
+        while (flows_may_send(&w->flows, f) && !list_is_empty(&f->waiters))
+            take_turn(CONTAINER_OF(list_pop_front(&f->waiters), struct conn, in_flow), f);
+    if (timer_is_set(&w->flow_timer))
+        return;
+    w->flow_timer.cb = on_flow_timer;
+    timers_set(&w->timers, &w->flow_timer, worker_now_ms(w) + FLOW_PATIENCE_US / 1000);
+}
+
+void
+conn_count_flow_reply(struct worker *w, struct rpc_msg *rpc)
+{
+    (void)worker_now_ms(w);
+    flows_reply(&w->flows, ticket_of(rpc));
+}
+
+void
+conn_leave_flow(struct conn *c)
+{
+    if (list_is_linked(&c->in_flow))
+        list_remove(&c->in_flow);
+    rpc_list_move(&c->worker->admitted, &c->held);
+    c->held_bytes = 0;
+}

@@ -1,0 +1,108 @@
+/* Admission by delay: limits the pending requests of busy clients, so that the requests of other
+ * clients do not queue behind them (decision 186).
+ *
+ * A flow is one tenant's publishes to one queue, or its settlements there. Each flow has a window
+ * of pending bytes, which its connections share. One request of a flow is timed at a time. If its
+ * reply takes longer than the target delay, the window shrinks. Otherwise a full window grows.
+ *
+ * The path to the leader is first in, first out. A reply therefore frees the window of all earlier
+ * requests of its flow, including those that are parked or will never get a reply.
+ *
+ * Invariants:
+ *
+ *   F1 A flow without pending bytes admits a request of any size.
+ *   F2 No flow stays full. If no reply arrives, flows_expire() frees the window.
+ *   F3 A tenant's busy flows share one minimum window.
+ *
+ * Each network thread has its own flows. The module does no I/O and reads no clock. */
+#ifndef HF_NET_FLOWS_H
+#define HF_NET_FLOWS_H
+
+#include "base/container/list.h"
+#include "base/container/map.h"
+#include "rpc/rpc.h"
+
+/* The minimum window of a tenant on one node. */
+#define FLOW_MIN_BYTES    (192u << 10)
+/* No window is smaller. A flow that has this much pending is busy. */
+#define FLOW_BUSY_BYTES   (4u << 10)
+/* Pending requests stop counting if their flow gets no reply for this long plus twice the target. */
+#define FLOW_PATIENCE_US  100000
+#define FLOW_IDLE_US      1000000
+/* Above this number of flows, the further flows of each tenant are merged. */
+#define FLOWS_MAX         4096
+#define FLOW_TENANT_SLOTS 1021
+
+struct request_flow {
+    struct map_node in_map; /* The hash is the flow's key. */
+    struct list_node in_all;
+    struct list_node in_open;
+    struct list waiters; /* The caller's list of the connections that wait for this flow. */
+    uint64_t window_bytes;
+    /* The bytes between these two positions are pending. */
+    uint64_t sent;
+    uint64_t replied;
+    uint64_t progress_us; /* When `replied` last advanced, or the flow stopped being empty. */
+    uint64_t timed;       /* The position of the request that is being timed, or 0. */
+    uint64_t timed_us;
+    uint64_t peak_bytes; /* The most pending bytes since timed_us. */
+    uint32_t tenant_slot;
+    bool is_busy;
+};
+
+struct flows {
+    /* The caller keeps these two inputs current. A target of 0 admits everything. */
+    uint64_t now_us;
+    uint64_t target_us;
+
+    struct map by_key;
+    struct list all;
+    struct list open;   /* The flows with waiters whose pending bytes have fallen. */
+    uint64_t min_bytes; /* This thread's part of FLOW_MIN_BYTES. */
+    /* The bytes of all flows. A new flow starts at this position, which is beyond the tickets of
+     * any earlier flow with its key. */
+    uint64_t sent;
+    /* The number of busy flows by tenant. Tenants in the same slot share their minimum. */
+    uint32_t busy[FLOW_TENANT_SLOTS];
+};
+
+/* Returns the target delay for a leader with these fsync and commit times without queueing. */
+uint64_t flows_target_us(uint64_t sync_us, uint64_t commit_us);
+
+/* Initializes the flows of one of `threads` network threads. */
+void flows_init(struct flows *s, unsigned threads);
+
+/* Frees all flows, which must have no waiters. */
+void flows_fini(struct flows *s);
+
+/* Returns a flow, and creates it if necessary. `queue` is any number that identifies the queue. The
+ * flow is valid until flows_expire(), and for as long as it has waiters. */
+struct request_flow *flows_get(struct flows *s, uint64_t tenant, uint64_t queue, bool is_publish);
+
+/* Counts a request as pending, and fills in its ticket. size_bytes must not be 0. */
+void
+flows_send(struct flows *s, struct request_flow *f, size_t size_bytes, struct flow_ticket *ticket);
+
+/* Counts the reply to a request. Ignores a ticket that is zeroed or no longer pending. */
+void flows_reply(struct flows *s, const struct flow_ticket *ticket);
+
+/* Frees the windows of flows that get no replies, and removes idle flows. Call it every
+ * FLOW_PATIENCE_US while there are flows. O(flows). */
+void flows_expire(struct flows *s);
+
+/* Removes and returns a flow whose waiters may be able to continue, or returns NULL. */
+struct request_flow *flows_pop_open(struct flows *s);
+
+static inline bool
+flows_may_send(const struct flows *s, const struct request_flow *f)
+{
+    return f->sent - f->replied < f->window_bytes || s->target_us == 0;
+}
+
+static inline bool
+flows_is_empty(const struct flows *s)
+{
+    return s->by_key.count == 0;
+}
+
+#endif

@@ -1,0 +1,279 @@
+/* Tests admission by delay (net/flows.h): first the controller alone, and then over real sockets. */
+#include "client.h"
+#include "rig.h"
+#include "suites.h"
+
+#include "base/recent_min.h"
+#include "broker/tenant/contention.h"
+#include "net/conn/conn_steps.h"
+
+#define REQUEST_BYTES 1024
+#define TARGET_US     5000
+/* With this target, no window expires or shrinks during a test. */
+#define HOUR_US       UINT64_C(3600000000)
+#define BURST         1000
+
+static struct flows flows;
+static struct rig rig;
+
+static void
+setup(void)
+{
+    flows_init(&flows, 1);
+    flows.target_us = TARGET_US;
+}
+
+static void
+teardown(void)
+{
+    flows_fini(&flows);
+}
+
+/* Fills the window and returns the ticket of the last request. */
+static struct flow_ticket
+fill(struct request_flow *f)
+{
+    struct flow_ticket ticket = {0};
+    while (flows_may_send(&flows, f))
+        flows_send(&flows, f, REQUEST_BYTES, &ticket);
+    return ticket;
+}
+
+/* Floods a server that needs base_us, and request_us for each request. Returns the last delay. */
+static uint64_t
+flood(struct request_flow *f, uint64_t base_us, uint64_t request_us)
+{
+    uint64_t delay_us = 0;
+    for (int round = 0; round < 50; round++) {
+        struct flow_ticket ticket = fill(f);
+        delay_us = base_us + (f->sent - f->replied) / REQUEST_BYTES * request_us;
+        flows.now_us += delay_us;
+        flows_reply(&flows, &ticket);
+    }
+    return delay_us;
+}
+
+START_TEST(window_follows_the_target_delay)
+{
+    static const uint64_t syncs_us[] = {200, 4000, 200};
+    struct request_flow *f = flows_get(&flows, 1, 1, true);
+    for (size_t i = 0; i < 3; i++) {
+        flows.target_us = flows_target_us(syncs_us[i], 100);
+        uint64_t delay_us = flood(f, syncs_us[i], 5);
+        ck_assert_uint_gt(delay_us, flows.target_us * 3 / 4);
+        ck_assert_uint_lt(delay_us, flows.target_us * 5 / 4);
+    }
+}
+END_TEST
+
+START_TEST(unused_window_does_not_grow)
+{
+    struct request_flow *f = flows_get(&flows, 1, 1, true);
+    struct flow_ticket ticket;
+    flows_send(&flows, f, REQUEST_BYTES, &ticket);
+    flows_reply(&flows, &ticket);
+    ck_assert_uint_eq(f->window_bytes, FLOW_MIN_BYTES);
+}
+END_TEST
+
+START_TEST(full_flow_blocks_no_other_queue_tenant_or_ack)
+{
+    (void)fill(flows_get(&flows, 1, 1, true));
+    ck_assert(!flows_may_send(&flows, flows_get(&flows, 1, 1, true)));
+    ck_assert(flows_may_send(&flows, flows_get(&flows, 1, 2, true)));
+    ck_assert(flows_may_send(&flows, flows_get(&flows, 2, 1, true)));
+    ck_assert(flows_may_send(&flows, flows_get(&flows, 1, 1, false)));
+    flows.target_us = 0;
+    ck_assert(flows_may_send(&flows, flows_get(&flows, 1, 1, true)));
+}
+END_TEST
+
+START_TEST(busy_flows_of_a_tenant_share_one_minimum)
+{
+    struct flow_ticket quiet;
+    flows_send(&flows, flows_get(&flows, 1, 9, true), REQUEST_BYTES, &quiet);
+    for (uint64_t i = 0; i < 8; i++)
+        (void)flood(flows_get(&flows, 1, i % 4, true), TARGET_US, 1);
+    (void)flood(flows_get(&flows, 2, 0, true), TARGET_US, 1);
+    ck_assert_uint_eq(flows_get(&flows, 1, 0, true)->window_bytes, FLOW_MIN_BYTES / 4);
+    ck_assert_uint_eq(flows_get(&flows, 2, 0, true)->window_bytes, FLOW_MIN_BYTES);
+}
+END_TEST
+
+START_TEST(requests_without_a_reply_stop_counting)
+{
+    struct list_node waiter = {0};
+    struct request_flow *f = flows_get(&flows, 1, 1, true);
+    struct flow_ticket late = fill(f);
+    list_push_back(&f->waiters, &waiter);
+    flows.now_us += FLOW_PATIENCE_US;
+    flows_expire(&flows);
+    ck_assert(flows_pop_open(&flows) == NULL);
+    flows.now_us += FLOW_PATIENCE_US;
+    flows_expire(&flows);
+    ck_assert(flows_pop_open(&flows) == f && flows_may_send(&flows, f));
+    list_remove(&waiter);
+    flows.now_us += FLOW_IDLE_US;
+    flows_expire(&flows);
+    ck_assert(flows_is_empty(&flows));
+    /* The late reply does not count for the next flow with the same key. */
+    f = flows_get(&flows, 1, 1, true);
+    (void)fill(f);
+    flows_reply(&flows, &late);
+    ck_assert(!flows_may_send(&flows, f));
+}
+END_TEST
+
+START_TEST(number_of_flows_is_bounded)
+{
+    for (uint64_t queue = 0; queue < 100000; queue++)
+        (void)flows_get(&flows, 1, queue, true);
+    ck_assert_uint_eq(flows.by_key.count, FLOWS_MAX + 1);
+    (void)fill(flows_get(&flows, 1, 99999, true));
+    ck_assert(flows_may_send(&flows, flows_get(&flows, 2, 99999, true)));
+}
+END_TEST
+
+START_TEST(base_time_ignores_queueing_and_follows_a_lasting_change)
+{
+    struct recent_min m = {0};
+    recent_min_add(&m, 10, 0);
+    recent_min_add(&m, 90, 1);
+    recent_min_add(&m, 40, RECENT_MIN_PERIOD_MS);
+    ck_assert_uint_eq(m.value, 10);
+    recent_min_add(&m, 50, UINT64_C(2) * RECENT_MIN_PERIOD_MS);
+    ck_assert_uint_eq(m.value, 40);
+}
+END_TEST
+
+START_TEST(only_independent_clients_contend)
+{
+    static const struct {
+        uint64_t queue, account;
+        bool is_publish, contends;
+    } cases[] = {{1, 1, true, false},
+                 {1, 2, false, false},
+                 {1, 2, true, true},
+                 {2, 1, true, true},
+                 {2, 1, false, true}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct contention c = {0};
+        contention_record(&c, cases[i].queue, cases[i].account, cases[i].is_publish, 10);
+        contention_record(&c, 1, 1, true, 20);
+        contention_record(&c, 1, 1, true, 1000);
+        ck_assert_uint_eq(c.until_ms, cases[i].contends ? 10 + CONTENTION_MS : 0);
+    }
+}
+END_TEST
+
+/* --- Over sockets --- */
+
+static void
+send_burst(struct client *c, unsigned count)
+{
+    struct bytes out = {0};
+    for (unsigned i = 0; i < count; i++) {
+        char text[64];
+        int size = snprintf(text, sizeof text, "{\"body\":\"b\",\"context\":%u}", BURST + i);
+        client_put_frame(&out, FRAME_TEXT, text, (size_t)size);
+    }
+    ck_assert(client_send(c, out.data, out.size));
+    bytes_fini(&out);
+}
+
+static void
+expect_burst(struct client *c, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        char text[64];
+        snprintf(text, sizeof text, "{\"context\":%u,\"status\":\"Success.\"}", BURST + i);
+        client_expect(c, text);
+    }
+}
+
+/* Returns when the network thread has parsed the client's earlier input. */
+static void
+ping(struct client *c)
+{
+    ck_assert(client_send_frame(c, FRAME_PING, "p", 1));
+    ck_assert_int_eq(client_read(c).opcode, FRAME_PONG & 15);
+}
+
+START_TEST(excess_waits_while_another_tenant_passes)
+{
+    struct client deep, shallow, closing, quiet;
+    uint64_t each =
+        sizeof "{'body':'b','context':1000}" - 1 + sizeof(struct request) + STREAM_REQUEST_BYTES;
+    uint64_t window = (FLOW_MIN_BYTES + each - 1) / each;
+    uint64_t turn = (CONN_TURN_BYTES + each - 1) / each;
+    rig_open(&rig, NULL);
+    net_set_target_delay(rig.net, HOUR_US);
+    client_login(&deep, rig.port, "publisher");
+    client_login(&shallow, rig.port, "publisher");
+    client_login(&closing, rig.port, "publisher");
+    rig_set_tenant(&rig, 77);
+    client_login(&quiet, rig.port, "publisher");
+    rig_hold(&rig);
+    send_burst(&deep, BURST);
+    AWAIT(rig_counts(&rig).pending_request_bytes >= (window + turn) * each);
+    send_burst(&shallow, 1);
+    ping(&shallow);
+    send_burst(&closing, 3);
+    ping(&closing);
+    send_burst(&quiet, 1);
+    rig_await_held(&rig, window + 1);
+    ck_assert_uint_eq(rig_read(&rig, &rig.held_count), window + 1);
+    ck_assert_uint_eq(rig_counts(&rig).pending_request_bytes, (window + turn + 5) * each);
+    /* A connection's requests reach the core before the signal that it has closed. */
+    client_free(&closing);
+    rig_await_closed(&rig, 1);
+    ck_assert_uint_eq(rig_read(&rig, &rig.held_count), window + 4);
+    if (_i == 1)
+        net_set_target_delay(rig.net, 0);
+    rig_release(&rig);
+    expect_burst(&quiet, 1);
+    expect_burst(&shallow, 1);
+    expect_burst(&deep, BURST);
+    client_free(&deep);
+    client_free(&shallow);
+    client_free(&quiet);
+    rig_close(&rig);
+}
+END_TEST
+
+START_TEST(flow_continues_without_any_reply)
+{
+    struct client c;
+    rig_open(&rig, NULL);
+    net_set_target_delay(rig.net, 1);
+    client_login(&c, rig.port, "publisher");
+    rig_hold(&rig);
+    send_burst(&c, BURST);
+    rig_await_held(&rig, BURST);
+    rig_release(&rig);
+    expect_burst(&c, BURST);
+    client_free(&c);
+    rig_close(&rig);
+}
+END_TEST
+
+Suite *
+suite_windows(void)
+{
+    Suite *s = suite_create("windows");
+    TCase *t = tcase_create("windows");
+    tcase_set_timeout(t, 120);
+    tcase_add_checked_fixture(t, setup, teardown);
+    tcase_add_test(t, window_follows_the_target_delay);
+    tcase_add_test(t, unused_window_does_not_grow);
+    tcase_add_test(t, full_flow_blocks_no_other_queue_tenant_or_ack);
+    tcase_add_test(t, busy_flows_of_a_tenant_share_one_minimum);
+    tcase_add_test(t, requests_without_a_reply_stop_counting);
+    tcase_add_test(t, number_of_flows_is_bounded);
+    tcase_add_test(t, base_time_ignores_queueing_and_follows_a_lasting_change);
+    tcase_add_test(t, only_independent_clients_contend);
+    tcase_add_loop_test(t, excess_waits_while_another_tenant_passes, 0, 2);
+    tcase_add_test(t, flow_continues_without_any_reply);
+    suite_add_tcase(s, t);
+    return s;
+}
