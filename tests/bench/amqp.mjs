@@ -78,6 +78,7 @@ export async function connectAmqp({
   body,
   durability,
   ignoresErrors,
+  depth = WINDOW,
   nextKey = () => undefined,
 }) {
   const { socket, on, ask } = openSocket(url, options);
@@ -124,7 +125,7 @@ export async function connectAmqp({
       };
       on.read = () => {
         const frames = Array.from(
-          { length: work.take(Math.max(0, Math.min(confirmed + WINDOW, credit, window) - sent)) },
+          { length: work.take(Math.max(0, Math.min(confirmed + depth, credit, window) - sent)) },
           nextKey,
         ).map((key) => (key === undefined ? keyless : transfer(key)));
         const all = Buffer.concat(frames);
@@ -137,7 +138,7 @@ export async function connectAmqp({
     },
     consume(work) {
       // Each message is one frame, and counts when the server has settled it.
-      const grant = () => socket.write(frame(list(FLOW, received, WIDE, sent, WIDE, RECEIVER, received, WINDOW)));
+      const grant = () => socket.write(frame(list(FLOW, received, WIDE, sent, WIDE, RECEIVER, received, depth)));
       on[TRANSFER] = () => received++;
       on[DISPOSITION] = (disposition) => {
         const [, first, last = first] = numbers(disposition);

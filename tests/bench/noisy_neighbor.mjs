@@ -1,31 +1,46 @@
-// Measures how much one access key that floods the cluster affects another key that sends 100 messages a second.
+// Measures how much a flood or a drain affects a quiet queue that gets 200 messages a second.
 //
-//   node tests/bench/noisy_neighbor.mjs [--seconds N] [--rate N] [--size BYTES] [--leader] [--only PROTOCOL,...]
+//   node tests/bench/noisy_neighbor.mjs [--seconds N] [--size BYTES] [--only REGEX] [--leader] [--apart] [--same-key]
+//                                       [--rate N]
 //
-// The flooder uses each protocol in turn for --seconds (8 by default), first with max-publish-rate set to --rate (1,000)
-// and then without a quota. The idle cluster is measured for twice as long. Both keys publish with durability 2 through
-// the same follower, or through the leader with --leader. The flooder runs at the lowest CPU priority, because it stands
-// for another machine.
+// Each load in LOADS whose name matches --only runs three times for --seconds (4 by default): alone, beside the quiet
+// queue, and beside it in a modest form with about 256 messages in flight. The output has the quiet queue's latencies
+// relative to the modest form, and the load's rate relative to being alone. With --rate, the floods instead ignore that
+// max-publish-rate, and the latencies are relative to an idle cluster.
 //
-// The benchmark fails if the quiet key gets an error. The goal for the latency is printed but not enforced. HOLDFAST_BIN
-// selects another build directory. Needs 4 GiB in the temporary directory.
+// All publishes have durability 2. The load uses a follower, or the leader with --leader. The quiet client uses the same
+// node, or another follower with --apart. It has its own access key unless --same-key is given.
+//
+// The benchmark fails if the quiet client gets an error. The goals are printed but not enforced. HOLDFAST_BIN selects
+// another build directory. Needs 4 GiB in the temporary directory.
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { parseArgs } from "node:util";
 import { Client, Cluster, REPLY_MS, sleep, until } from "../e2e/lib/harness.mjs";
-import { processorUs } from "../e2e/lib/usage.mjs";
 
 const text = { type: "string" };
+const flag = { type: "boolean" };
 const { values: options } = parseArgs({
-  options: { seconds: text, rate: text, size: text, only: text, leader: { type: "boolean" } },
+  options: { seconds: text, rate: text, size: text, only: text, leader: flag, apart: flag, "same-key": flag },
 });
-const SECONDS = Number(options.seconds ?? 8);
-const RATE = Number(options.rate ?? 1000);
+const SECONDS = Number(options.seconds ?? 4);
+const RATE = options.rate;
 const BODY = "x".repeat(options.size ?? 256);
-const PROTOCOLS = options.only?.split(",") ?? ["websocket", "sqs", "smq", "amqp"];
-const QUIET_INTERVAL_MS = 10;
-const GOAL = 3;
+const QUIET_INTERVAL_MS = 5;
+const WARM_UP_SECS = 0.5;
+const PAGED_MESSAGES = 80e6 / (256 + BODY.length); // Every flood adds to a backlog that has reached the disk.
+const DRAIN_RATE_MAX = 120e6 / (256 + BODY.length);
+// The protocol, the connections, the messages in flight on each, and the modest form.
+const LOADS = [
+  ["websocket", 4, 1000, { depth: 64 }],
+  ["websocket", 256, 16, { connections: 16 }],
+  ["batches", 4, 4096, { depth: 64 }],
+  ["amqp", 4, 1000, { depth: 64 }],
+  ["amqp", 256, 16, { connections: 16 }],
+  ["sqs", 400, 10, { connections: 25 }],
+  ["smq", 400, 10, { connections: 25 }],
+];
 
 const quantile = (values, share) => [...values].sort((a, b) => a - b)[Math.floor(values.length * share)] ?? NaN;
 const row = (name, ...cells) => console.log(name.padEnd(22) + cells.map((cell) => String(cell).padStart(11)).join(""));
@@ -34,19 +49,17 @@ const cluster = await Cluster.up();
 const leader = await cluster.waitLeader();
 const node = cluster.info.nodes.find(({ id }) => (id === leader) === Boolean(options.leader));
 const ctl = (...args) => cluster.ctl(leader, ...args);
-const nodesUs = () => cluster.info.nodes.reduce((sum, { pid }) => sum + processorUs(pid), 0);
+const quietNode = options.apart ? cluster.info.nodes.find(({ id }) => id !== leader && id !== node.id) : node;
 
-/** Creates a queue and an access key with this name, and returns the key when the node accepts it. */
-async function createTenant(name, ...quotas) {
-  ctl("queue", "create", name);
-  ctl("queue", "set", name, "default-durability=2");
-  const key = ctl("key", "create", name, ...quotas, "--allow", `${name}:publish,consume`);
-  await until(async () => (await logIn(name, key)).drop());
+/** Creates an access key for both queues, and returns it when the quiet client's node accepts it. */
+async function createKey(name, ...quotas) {
+  const key = ctl("key", "create", name, ...quotas, "--allow", "*:publish,consume");
+  await until(async () => (await logIn(key)).drop());
   return key;
 }
 
-async function logIn(queue, key) {
-  const client = await Client.open(node.url + queue, cluster.ca, { perMessageDeflate: false });
+async function logIn(key) {
+  const client = await Client.open(`${quietNode.url}quiet`, cluster.ca, { perMessageDeflate: false });
   const reply = await client.ask({
     username: key.id,
     password: key.secret,
@@ -58,7 +71,7 @@ async function logIn(queue, key) {
 }
 
 /** Publishes at a fixed interval without waiting for confirmations, so that a stall counts for every message that it
- * delays. Returns the latencies in ms and the errors. */
+ * delays. Returns the latencies in ms. */
 async function publishQuietly(client, seconds) {
   const [sentAt, ms, errors] = [[], [], []];
   client.socket.removeAllListeners("message").on("message", (data) => {
@@ -74,76 +87,79 @@ async function publishQuietly(client, seconds) {
   }
   const deadline = performance.now() + REPLY_MS;
   while (ms.length < sentAt.length && client.closeCode === undefined && performance.now() < deadline) await sleep(10);
-  return { ms, errors: [...errors, ...sentAt.slice(ms.length).map(() => "no confirmation")] };
+  assert.deepEqual([...new Set(errors)], [], "the quiet client got errors");
+  assert.equal(ms.length, sentAt.length, "confirmations are missing");
+  return ms;
 }
 
-/** Measures the quiet key, and the CPU usage of all nodes together. */
-async function measure(quietKey, seconds) {
-  const client = await logIn("quiet", quietKey);
-  const [began, beganUs] = [performance.now(), nodesUs()];
-  const result = await publishQuietly(client, seconds);
-  const cpuPercent = Math.round((nodesUs() - beganUs) / (performance.now() - began) / 10);
-  await client.drop();
-  return { ...result, cpuPercent, stored: 0, rejected: 0 };
-}
-
-/** Measures the quiet key during a flood, and adds the flooder's stored and rejected messages per second. */
-async function measureFlood(quietKey, protocol, rate) {
-  const key = await createTenant("flood", `max-publish-rate=${rate}`);
-  const site = { protocol, node, ca: cluster.info.ca, key, queue: "flood", body: BODY };
+/** Starts a flooder, and returns the result of use(passed). passed() returns the flooder's number of messages. */
+async function withFlooder(load, use) {
+  const site = { ...load, node, ca: cluster.info.ca, queue: "flood", body: BODY };
   const flooder = fork(new URL("flooder.mjs", import.meta.url), [JSON.stringify(site)]);
   const exited = once(flooder, "exit");
-  try {
-    await Promise.race([once(flooder, "message"), exited]);
-    const began = performance.now();
-    const result = await measure(quietKey, SECONDS);
+  async function receive() {
+    const [message] = await Promise.race([once(flooder, "message"), exited]);
     assert.equal(flooder.exitCode, null, "the flooder has failed");
-    const counts = [
-      ctl("queue", "show", "flood").messages,
-      ctl("key", "show", "flood").quotas["max-publish-rate"].rejected,
-    ];
-    const [stored, rejected] = counts.map((count) => Math.round((1000 * count) / (performance.now() - began)));
-    return { ...result, stored, rejected };
+    return message;
+  }
+  try {
+    await receive();
+    return await use(() => {
+      flooder.send("report");
+      return receive();
+    });
   } finally {
     flooder.kill();
     await exited;
   }
 }
 
+/** Returns the load's messages per second, and the latencies of the quiet client if there is one. */
+async function measure(load, quiet) {
+  const stored = () => ctl("queue", "show", "flood").messages;
+  const missing = (load.drains ? DRAIN_RATE_MAX * (SECONDS + WARM_UP_SECS) : PAGED_MESSAGES) - stored();
+  if (missing > 0 && RATE === undefined)
+    await withFlooder({ key: load.key, protocol: "websocket", connections: 4, depth: 1024 }, async (passed) => {
+      while ((await passed()) < missing) await sleep(100);
+    });
+  const wait = (seconds) => (quiet ? publishQuietly(quiet, seconds) : sleep(1000 * seconds));
+  if (!quiet) await sleep(1000); // The cluster must forget the quiet client.
+  return withFlooder(load, async (passed) => {
+    const count = RATE === undefined ? passed : stored;
+    await wait(WARM_UP_SECS);
+    const [before, began] = [await count(), performance.now()];
+    const ms = await wait(SECONDS);
+    const rate = Math.round((1000 * ((await count()) - before)) / (performance.now() - began));
+    assert.ok(stored() > 0, "the backlog was too short: raise DRAIN_RATE_MAX");
+    return { ms, rate };
+  });
+}
+
 async function run() {
-  const quietKey = await createTenant("quiet");
-  await measure(quietKey, 1); // Warms up the client and the nodes.
-  const idle = await measure(quietKey, 2 * SECONDS);
-  const errors = [];
-  function report(name, result, goal = "") {
-    const [p50, p99] = [0.5, 0.99].map((share) => quantile(result.ms, share));
-    const ratio = p99 / quantile(idle.ms, 0.99);
-    row(
-      name,
-      result.errors.length,
-      p50.toFixed(2),
-      p99.toFixed(2),
-      ratio.toFixed(2),
-      goal,
-      result.stored,
-      result.rejected,
-      result.cpuPercent,
-    );
-    errors.push(...result.errors);
-  }
-  row("", "quiet key", "", "", "", "", "flooder", "", "nodes");
-  row("flood", "errors", "p50 ms", "p99 ms", "p99 ratio", "goal", "stored/s", "rejected/s", "CPU %");
-  report("none", idle);
-  // The floods without a quota come last, because the snapshots that they cause would disturb later measurements.
-  for (const rate of [RATE, "unlimited"]) {
-    for (const protocol of PROTOCOLS) {
-      report(`${protocol}, ${rate}`, await measureFlood(quietKey, protocol, rate), rate === RATE ? GOAL : "");
-      // Deleting the key also discards the requests that the node has not read yet.
-      ctl("key", "delete", "flood", "--yes");
-      ctl("queue", "delete", "flood", "--yes");
+  for (const queue of ["quiet", "flood"]) ctl("queue", "create", queue, "default-durability=2", "max-tasks=1000");
+  const key = await createKey("flood", `max-publish-rate=${RATE ?? "unlimited"}`);
+  const quiet = await logIn(options["same-key"] ? key : await createKey("quiet"));
+  await publishQuietly(quiet, WARM_UP_SECS);
+  const idle = RATE && { ms: await publishQuietly(quiet, SECONDS) };
+  row("load", "p50 ms", "ratio", "p99 ms", "ratio", "messages/s", "alone", "ratio");
+  row("goal", "", "<= 3", "", "<= 3", "", "", ">= 0.7");
+  for (const drains of RATE ? [false] : [false, true]) {
+    for (const [protocol, connections, depth, modest] of LOADS) {
+      const name = `${drains ? "drain" : "flood"} ${protocol} ${connections}x${depth}`;
+      if (!name.match(options.only ?? "") || (drains && protocol === "batches")) continue;
+      const load = { key, protocol, connections, drains, depth: RATE ? undefined : depth };
+      const beside = await measure(load, quiet);
+      const alone = RATE ? undefined : (await measure(load)).rate;
+      const reference = idle ?? (await measure({ ...load, ...modest }, quiet));
+      const latencies = [0.5, 0.99].flatMap((share) => {
+        const ms = quantile(beside.ms, share);
+        return [ms.toFixed(2), (ms / quantile(reference.ms, share)).toFixed(2)];
+      });
+      row(name, ...latencies, beside.rate, ...(alone ? [alone, (beside.rate / alone).toFixed(2)] : []));
+      if (!drains) ctl("msg", "purge", "--all", "--yes", "--queue", "flood");
     }
   }
-  assert.deepEqual([...new Set(errors)], [], "the quiet key got errors");
+  await quiet.drop();
 }
 
 try {
