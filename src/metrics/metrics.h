@@ -29,8 +29,8 @@ struct prom;
 struct commit_watch {
     struct histogram commits;
     struct recent_min commit_us;
-    /* The samples of sync_us are the means between two copies of the disk's histogram. */
-    struct recent_min sync_us;
+    /* The median fsync time. Each sample is the mean since `syncs` was copied from the disk. */
+    uint64_t sync_us;
     struct histogram syncs;
     uint64_t syncs_due_ms;
     struct {

@@ -7,12 +7,18 @@
 #include <assert.h>
 
 /* The part of the target delay that is left for processing. */
-#define TARGET_WORK_US 2000
+#define TARGET_WORK_US 3000
 #define STEP_DIVISOR   8
 /* A round trip of this many times the target halves the window. */
 #define LATE_FACTOR    4
 /* The minimum is divided among at most this many threads, because a flow may use only one. */
 #define SHARES_MAX     4
+
+uint64_t
+flows_track_median(uint64_t estimate, uint64_t sample)
+{
+    return estimate == 0 ? sample : clamp_u64(sample, estimate * 3 / 4, estimate * 4 / 3 + 1);
+}
 
 /* With overlapping batches, a request waits for the previous commit and then for its own. The
  * fastest commit may have needed no fsync, and the fsync of a large batch takes longer. */

@@ -23,7 +23,7 @@
 #include "rpc/rpc.h"
 
 /* The minimum window of a tenant on one node. */
-#define FLOW_MIN_BYTES    (192u << 10)
+#define FLOW_MIN_BYTES    (384u << 10)
 /* No window is smaller. A flow that has this much pending is busy. */
 #define FLOW_BUSY_BYTES   (4u << 10)
 /* Pending requests stop counting if their flow gets no reply for this long plus twice the target. */
@@ -66,7 +66,11 @@ struct flows {
     uint32_t busy[FLOW_TENANT_SLOTS];
 };
 
-/* Returns the target delay for a leader with these fsync and commit times without queueing. */
+/* Moves an estimate of a median by a limited step towards a sample, and returns the result. The
+ * estimate is 0 before the first sample. */
+uint64_t flows_track_median(uint64_t estimate, uint64_t sample);
+
+/* Returns the target delay for a leader with this median fsync time and shortest commit time. */
 uint64_t flows_target_us(uint64_t sync_us, uint64_t commit_us);
 
 /* Initializes the flows of one of `threads` network threads. */

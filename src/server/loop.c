@@ -162,10 +162,11 @@ update_target_delay(struct node *n, uint64_t now_ms)
         disk_get_status(n->disk, &disk);
         uint64_t count = histogram_count(&disk.syncs) - histogram_count(&w->syncs);
         if (count > 0)
-            recent_min_add(&w->sync_us, (disk.syncs.sum_us - w->syncs.sum_us) / count, now_ms);
+            w->sync_us =
+                flows_track_median(w->sync_us, (disk.syncs.sum_us - w->syncs.sum_us) / count);
         w->syncs = disk.syncs;
         w->syncs_due_ms = now_ms + SYNC_CHECK_MS;
-        replica_set_target(n->replica, flows_target_us(w->sync_us.value, w->commit_us.value));
+        replica_set_target(n->replica, flows_target_us(w->sync_us, w->commit_us.value));
     }
     net_set_target_delay(n->net, replica_target_us(n->replica));
 }

@@ -143,6 +143,9 @@ START_TEST(base_time_ignores_queueing_and_follows_a_lasting_change)
     ck_assert_uint_eq(m.value, 10);
     recent_min_add(&m, 50, UINT64_C(2) * RECENT_MIN_PERIOD_MS);
     ck_assert_uint_eq(m.value, 40);
+    ck_assert_uint_eq(flows_track_median(0, 300), 300);
+    ck_assert_uint_eq(flows_track_median(300, 1000000), 401);
+    ck_assert_uint_eq(flows_track_median(401, 300), 300);
 }
 END_TEST
 
