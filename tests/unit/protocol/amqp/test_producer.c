@@ -139,7 +139,7 @@ START_TEST(credit_shrinks_while_publishes_wait_for_their_flow)
         ck_assert_uint_eq(r->ticket.queue, demo()->number);
         r->ticket.has_waited = true;
     }
-    EXPECT("FLOW(1024 * 0 1024 64 _ no)");
+    EXPECT("FLOW(1024 * 0 1024 32 _ no); FLOW(1024 * 0 1024 64 _ no)");
 }
 END_TEST
 
