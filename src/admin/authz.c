@@ -192,7 +192,7 @@ grant_is_valid(const struct node *n, const struct grant *grant)
     const struct state *s = replica_state(n->replica);
     if (grant->credential.key == KEY_NONE) {
         const struct queue *q = state_queue(s, grant->queue);
-        return q != NULL && login_accepts(&q->logins[ROLE_ADMIN], grant->credential);
+        return q != NULL && login_accepts(q, ROLE_ADMIN, grant->credential);
     }
     const struct access_key *key = access_key_of(n->keyring.keys, grant->credential);
     for (size_t at = 0; key != NULL && at < grant->checks.size;) {

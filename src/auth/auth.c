@@ -73,7 +73,7 @@ add_failure(struct auth *a, const struct verify *v, uint64_t now_ms)
 enum status
 auth_check(struct auth *a, const struct verify *v, uint64_t now_ms)
 {
-    enum status st = auth_compare(v->secret, v->username, v->password);
+    enum status st = auth_compare(&v->secret, v->username, v->password);
     if (st == ST_DENIED && v->previous != NULL)
         st = auth_compare(v->previous, v->username, v->password);
     if (st == ST_DENIED)

@@ -541,8 +541,10 @@ describe(const struct exporter *e, uint8_t index, struct import_queue *out)
     out->create.owner = slice_from_text(q->tenant->id);
     out->create.tier = q->tier;
     memcpy(out->create.settings, q->settings, sizeof q->settings);
-    memcpy(out->create.logins, q->logins, sizeof q->logins);
-    memcpy(out->previous_logins, q->previous_logins, sizeof q->previous_logins);
+    for (enum login_role role = 0; role < ROLE_COUNT; role++) {
+        out->create.logins[role] = queue_login(q, role);
+        out->previous_logins[role] = *queue_previous_login(q, role);
+    }
     out->dead_letter_queue = name_of(e, q->settings[SETTING_DEAD_LETTER_QUEUE]);
     out->metadata = metadata_slice(q->metadata);
     out->is_paused = q->is_paused;

@@ -249,7 +249,7 @@ struct verify {
     /* Identifies the client and its gateway. Pass it to broker_verified(). */
     uint64_t conn;
     uint64_t queue;
-    const struct login_secret *secret;   /* The role's current credentials. Never NULL. */
+    struct login_secret secret;          /* The role's current credentials. */
     const struct login_secret *previous; /* The previous credentials if still valid, or NULL. */
     const uint8_t *source;               /* The client's address, LOGIN_SOURCE_BYTES long. */
     const char *address;                 /* The client's address and port as text, for the log. */

@@ -137,7 +137,7 @@ struct leader_queue {
      * matched_body identifies that message and is never dereferenced. It is NULL if
      * nothing is cached. */
     const struct blob *matched_body;
-    uint8_t matches[MATCHES_BYTES];
+    uint8_t *matches; /* MATCHES_BYTES, or NULL before the first publish. */
     /* For a subscription, a cached pointer to its dead-letter queue NAME.dlq, or NULL.
      * The pointer is valid while dlq_version equals state.queue_cache_version. */
     const struct queue *dlq;
@@ -150,8 +150,8 @@ struct leader_queue {
     uint64_t presettled_bytes;
     struct admitted admitted;
     uint64_t delayed;
-    uint64_t retrying; /* The delayed messages that this queue has delivered before. */
-    struct failures failures;
+    uint64_t retrying;         /* The delayed messages that this queue has delivered before. */
+    struct failures *failures; /* NULL unless the last delivery has failed. */
     /* True while the scan for delays that have ended is unfinished. */
     bool is_scanning_due;
     struct waiting_walk due;

@@ -139,6 +139,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     if (list_is_linked(&lq->in_dirty))
         list_remove(&lq->in_dirty);
     bytes_fini(&lq->import_pending);
+    mem_free(lq->matches);
     q->leader = NULL;
     mem_free(lq);
 }

@@ -25,8 +25,8 @@ broker_earliest_timestamp_ms(const struct broker *b, uint64_t wall_ms)
 static bool
 may_have_deadline(const struct queue *q, uint64_t now_ms)
 {
-    for (int role = 0; role < ROLE_COUNT; role++)
-        if (q->previous_logins[role].until_ms > now_ms)
+    for (enum login_role role = 0; role < ROLE_COUNT; role++)
+        if (queue_previous_login(q, role)->until_ms > now_ms)
             return true;
     return q->messages.count > 0 || q->dead.count > 0 || q->counts.saved_sessions > 0 ||
            (q->topic != NULL && q->topic->count > 0);

@@ -97,7 +97,7 @@ collect_queue(const struct broker *b,
 {
     struct queue_live live;
     broker_queue_live(b, q, &live);
-    memcpy(to->name, q->name, sizeof to->name);
+    memcpy(to->name, q->name, strlen(q->name) + 1);
     to->counts = q->counts;
     to->totals = q->totals;
     for (enum removal_reason reason = 0; reason < REMOVAL_UNPROCESSED_REASONS; reason++)

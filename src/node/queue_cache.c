@@ -32,7 +32,7 @@ set_queue(struct node *n, const struct queue *q)
         .max_connections = clamp_u32(q->settings[SETTING_MAX_TASKS]),
         .message_timeout_secs = clamp_u32(q->settings[SETTING_MESSAGE_TIMEOUT_SECS]),
     };
-    memcpy(out.name, q->name, sizeof out.name);
+    memcpy(out.name, q->name, strlen(q->name) + 1);
     memcpy(out.owner, q->tenant->id, sizeof out.owner);
     net_set_queue(n->net, &out);
 }

@@ -31,14 +31,13 @@ queue_create(struct state *s,
     assert(create->name.size > 0 && create->name.size <= STORED_NAME_BYTES);
     assert(s->queue_count < LIMIT_QUEUES && "a snapshot cannot hold more queues");
     assert(state_queue_by_name(s, create->name) == NULL && "a queue with this name already exists");
-    struct queue *q = queue_new(number);
+    struct queue *q = queue_new(number, create->name);
     tenant_adopt(s, q, create->owner);
     q->tier = create->tier;
     q->snapshot_generation = s->snapshot_generation;
-    memcpy(q->name, create->name.data, create->name.size);
     q->created_ms = q->changed_ms = now_ms;
     memcpy(q->settings, create->settings, sizeof q->settings);
-    memcpy(q->logins, create->logins, sizeof q->logins);
+    queue_store_logins(q, create->logins);
     struct undo_record *undo = undo_log_add(s, UNDO_QUEUE_NEW);
     if (undo != NULL) {
         undo->queue.queue = q;
@@ -68,20 +67,19 @@ queue_delete(struct state *s, struct queue *q)
 void
 queue_set_login(struct state *s, struct queue *q, const struct record_login_set *set)
 {
-    struct login_secret *login = &q->logins[set->role];
-    struct previous_login *stored = &q->previous_logins[set->role];
+    struct previous_login replaced = {queue_login(q, set->role), set->keep_until_ms};
     struct undo_record *undo = undo_log_add(s, UNDO_LOGIN);
     if (undo != NULL) {
         undo->login.queue = q;
         undo->login.role = set->role;
-        undo->login.old = mem_alloc(2 * sizeof *stored);
-        undo->login.old[0] = (struct previous_login){.login = *login};
-        undo->login.old[1] = *stored;
+        undo->login.old = mem_alloc(2 * sizeof replaced);
+        undo->login.old[0] = replaced;
+        undo->login.old[1] = *queue_previous_login(q, set->role);
     }
-    *stored = (struct previous_login){.until_ms = set->keep_until_ms};
-    if (stored->until_ms != 0)
-        stored->login = *login;
-    *login = set->login;
+    if (replaced.until_ms == 0)
+        replaced = (struct previous_login){0};
+    queue_store_previous_login(q, set->role, &replaced);
+    queue_store_login(q, set->role, &set->login);
     s->queue_cache_version++;
 }
 

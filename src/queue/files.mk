@@ -57,7 +57,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/tenant/access.c src/queue/tenant/access.h \
 	src/queue/tenant/account.c src/queue/tenant/account.h \
 	src/queue/tenant/credential.h \
-	src/queue/tenant/login.h \
+	src/queue/tenant/login.c src/queue/tenant/login.h \
 	src/queue/tenant/quota_fields.h \
 	src/queue/tenant/tenant.c src/queue/tenant/tenant.h \
 	src/queue/topic/bookmark.c src/queue/topic/bookmark.h \

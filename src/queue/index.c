@@ -411,10 +411,11 @@ queue_compare_names(const struct tree_node *a, const struct tree_node *b)
 }
 
 struct queue *
-queue_new(uint64_t number)
+queue_new(uint64_t number, struct slice name)
 {
     assert(number > 0);
-    struct queue *q = mem_calloc(1, sizeof *q);
+    struct queue *q = mem_calloc(1, sizeof *q + name.size + 1);
+    memcpy(q->name, name.data, name.size);
     q->number = number;
     map_init(&q->by_id);
     map_init(&q->by_session);
@@ -559,6 +560,8 @@ queue_unpin(struct state *s, struct queue *q)
     producers_fini(q);
     backlog_fini(q);
     mem_free(q->tasks);
+    blob_put(q->logins);
+    mem_free(q->previous_logins);
     blob_put(metadata_swap(s, q, NULL));
     topic_free(s, q->topic);
     map_fini(&q->by_id);

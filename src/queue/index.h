@@ -126,7 +126,7 @@ void index_remove_session(struct session *x);
 void session_set_fields(struct session *x, const struct session_fields *fields);
 
 /* Allocates a queue that has no references (pins) and does not belong to a state. */
-struct queue *queue_new(uint64_t number) __attribute__((returns_nonnull));
+struct queue *queue_new(uint64_t number, struct slice name) __attribute__((returns_nonnull));
 /* Compares two queues for state->dead_sources. */
 int queue_compare_dead_targets(const struct tree_node *a, const struct tree_node *b);
 /* Compares two queues by name, for state->names. */

@@ -268,8 +268,6 @@ struct queue {
      * hold a reference. */
     uint32_t pins;
     enum queue_tier tier;
-    /* The stored name, which starts with TOPIC_NAME_PREFIX for a topic (base/topic_name.h). */
-    char name[STORED_NAME_BYTES + 1];
     /* A reference to the queue's owner, or to a tenant of its own if it has no owner
      * (queue/tenant/tenant.h). It is never NULL and never changes. */
     struct tenant *tenant;
@@ -282,10 +280,10 @@ struct queue {
     struct queue_fence fence; /* The state of a move to another cluster (queue/fence.h). */
     /* The tags and stored attributes (queue/metadata_fields.h), or NULL if there are none. */
     struct blob *metadata;
-    struct login_secret logins[ROLE_COUNT];
-    struct previous_login previous_logins[ROLE_COUNT];
-    struct map by_session; /* Sessions by id. */
-    struct map by_prev;    /* Sessions by previous id. */
+    struct blob *logins; /* The encoded credentials of all roles. See queue_login(). */
+    struct previous_login *previous_logins; /* May be NULL. See queue_previous_login(). */
+    struct map by_session;                  /* Sessions by id. */
+    struct map by_prev;                     /* Sessions by previous id. */
     /* The following indexes of messages contain only resident messages. */
     struct map by_id;
     struct tree messages; /* Waiting and in-flight messages by id. */
@@ -351,6 +349,8 @@ struct queue {
     uint64_t changed;
     /* The broker's leader-only state for this queue. NULL on followers. */
     void *leader;
+    /* The stored name, which starts with TOPIC_NAME_PREFIX for a topic (base/topic_name.h). */
+    char name[];
 };
 
 /* Returns true if an import (broker/admin/import.h) has created the queue and has not yet

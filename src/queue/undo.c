@@ -324,8 +324,8 @@ undo_one(struct state *s, const struct undo_record *undo)
         events_undo(s, undo);
         break;
     case UNDO_LOGIN:
-        undo->login.queue->logins[undo->login.role] = undo->login.old[0].login;
-        undo->login.queue->previous_logins[undo->login.role] = undo->login.old[1];
+        queue_store_login(undo->login.queue, undo->login.role, &undo->login.old[0].login);
+        queue_store_previous_login(undo->login.queue, undo->login.role, &undo->login.old[1]);
         mem_free(undo->login.old);
         s->queue_cache_version++;
         break;

@@ -30,9 +30,9 @@ static void
 list_of_queue(struct command *command, struct json_writer *w, const struct queue *q)
 {
     for (int i = 0; i < ROLE_COUNT; i++) {
-        const struct login_secret *login = &q->logins[i];
+        const struct login_secret login = queue_login(q, (enum login_role)i);
         uint64_t connected = broker_logged_in(q, (enum login_role)i);
-        struct slice name = slice_of(login->username, login->username_size);
+        struct slice name = slice_of(login.username, login.username_size);
         json_object_begin(w, NULL);
         json_put_string(w, "queue", q->name);
         json_put_string(w, "role", command_role_name((enum login_role)i));
@@ -118,14 +118,14 @@ handle_login_rotate(struct command *command)
     if (q == NULL)
         return;
     struct rotation *r = mem_calloc(1, sizeof *r);
-    const struct login_secret *old = &q->logins[role];
+    const struct login_secret old = queue_login(q, (enum login_role)role);
     r->command = command;
     r->role = r->set.role = (enum login_role)role;
     r->is_close = o->is_close;
     r->keep_secs = (uint32_t)o->keep_secs;
     (void)snprintf(r->queue, sizeof r->queue, "%s", q->name);
-    if (old->username_size > 0)
-        memcpy(r->username, old->username, old->username_size);
+    if (old.username_size > 0)
+        memcpy(r->username, old.username, old.username_size);
     else /* A queue created through SQS or SMQ has no credentials yet. */
         command_login_name(q->name, r->role, r->username);
     rotate(r);

@@ -271,7 +271,7 @@ handle_delete(struct command *command)
         return;
     }
     char stored[STORED_NAME_BYTES + 1]; /* The deletion can free q. */
-    const char *name = name_plain_text(memcpy(stored, q->name, sizeof stored));
+    const char *name = name_plain_text(memcpy(stored, q->name, strlen(q->name) + 1));
     /* A queue and a topic can have the same name, so a repeated `queue delete` can reach
      * the topic. That mistake must not destroy subscriptions or archived messages. */
     if (q->topic != NULL && command_noun_kind(command) != KIND_TOPIC &&

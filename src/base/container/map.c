@@ -20,7 +20,7 @@
 #include <assert.h>
 #include <string.h>
 
-#define BUCKETS_FIRST      16
+#define BUCKETS_FIRST      4
 #define MOVE_STEP          4
 /* A map with fewer nodes than 1/SPARSE_DIVISOR of its buckets keeps 1/SHRINK_DIVISOR of them. */
 #define SPARSE_DIVISOR     16

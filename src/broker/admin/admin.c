@@ -335,7 +335,7 @@ pass_to_node(struct broker *b, struct client *c, struct request *r)
     remote->credential = client_credential(c);
     remote->actor = b->actor;
     remote->queue_number = c->lq->queue->number;
-    memcpy(remote->queue, c->lq->queue->name, sizeof remote->queue);
+    memcpy(remote->queue, c->lq->queue->name, strlen(c->lq->queue->name) + 1);
     reply_ok(b, c, r, REPLY_STATUS, batch_barrier(b));
 }
 

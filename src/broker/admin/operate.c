@@ -313,7 +313,7 @@ set_login(struct broker *b,
     for (unsigned i = 0; queues[i] != NULL; i++) {
         record.queue = queues[i]->number;
         record.login.login.revocations =
-            queues[i]->logins[set->role].revocations + (ret_closed != NULL);
+            queue_login(queues[i], set->role).revocations + (ret_closed != NULL);
         *ret_batch = operate_apply(b, &record);
     }
     batch_unpin(b);

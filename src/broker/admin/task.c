@@ -692,7 +692,7 @@ plan_move(const struct broker *b,
     if (target == NULL || target == q || target->topic != NULL)
         return FAILURE_NO_TARGET;
     task->target = target->number;
-    memcpy(task->target_name, target->name, sizeof task->target_name - 1);
+    memcpy(task->target_name, target->name, strnlen(target->name, sizeof task->target_name - 1));
     return 0;
 }
 
@@ -735,7 +735,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
      * changes, and each queue has its own counter. Store the generation of the queue on
      * which the task runs. */
     if (task.credential.key == KEY_NONE && task.credential.generation != 0)
-        task.credential.generation = login_generation(&q->logins[ROLE_ADMIN]);
+        task.credential.generation = login_generation(q, ROLE_ADMIN);
     copy_filters(spec, &task);
     unsigned code =
         task_is_replay(task.kind) ? plan_replay(b, q, spec, &task) : plan_move(b, q, spec, &task);

@@ -122,9 +122,8 @@ client_log_in(struct broker *b, struct leader_queue *lq, struct request *login)
     token->queue = lq->queue->number;
     const struct link_fields *link = &login->login->link;
     token->key = link->name_size > 0 ? link->key : KEY_NONE;
-    token->generation = link->name_size > 0
-                            ? link->generation
-                            : login_generation(&lq->queue->logins[login->login->role]);
+    token->generation =
+        link->name_size > 0 ? link->generation : login_generation(lq->queue, login->login->role);
     token->tenant = tenant_number(token->key, lq->queue);
     const struct reattach_state reattach_state = {
         .login_token = *token,
@@ -230,11 +229,11 @@ broker_take_verify(struct broker *b, struct verify *ret_verify)
         return false;
     const struct client *c = CONTAINER_OF(node, struct client, in_verify);
     const struct login_fields *login = c->login->login;
-    const struct previous_login *previous = &c->lq->queue->previous_logins[c->role];
+    const struct previous_login *previous = queue_previous_login(c->lq->queue, c->role);
     *ret_verify = (struct verify){
         .conn = client_verify_number(c),
         .queue = c->lq->queue->number,
-        .secret = &c->lq->queue->logins[c->role],
+        .secret = queue_login(c->lq->queue, c->role),
         .previous = previous->until_ms > broker_cluster_time_ms(b) ? &previous->login : NULL,
         .source = login->source,
         .address = login->identity.address,

@@ -226,8 +226,8 @@ broker_verified(struct broker *b, uint64_t conn, bool is_valid)
     if (r == NULL)
         return;
     /* The password may have been revoked while it was being checked. */
-    if (!is_valid || (c->key == KEY_NONE &&
-                      !login_accepts(&c->lq->queue->logins[c->role], client_credential(c)))) {
+    if (!is_valid ||
+        (c->key == KEY_NONE && !login_accepts(c->lq->queue, c->role, client_credential(c)))) {
         refuse(b, c, r, FAILURE_LOGIN);
         return;
     }

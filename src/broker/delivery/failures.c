@@ -2,6 +2,7 @@
  * failed for a long time. */
 #include "broker/delivery/failures.h"
 
+#include "base/mem.h"
 #include "base/minmax.h"
 #include "broker/internal.h"
 #include "queue/message/keys.h"
@@ -60,15 +61,16 @@ void
 failures_add(const struct message *m, uint8_t kind, uint64_t now_ms)
 {
     struct leader_queue *lq = leader_queue_of(m->queue);
-    struct failures *f = &lq->failures;
     enum delivery_failure cause = cause_of(m, kind);
     uint64_t session = m->state == MESSAGE_UNACKED ? m->consumer->number : 0;
     if (cause == DELIVERY_NO_FAILURE)
         return;
     if (failures_current(m->queue, now_ms) == NULL) {
         failures_clear(lq);
-        f->since_ms = now_ms;
+        lq->failures = mem_calloc(1, sizeof *lq->failures);
+        lq->failures->since_ms = now_ms;
     }
+    struct failures *f = lq->failures;
     m->queue->totals.failed++;
     f->deliveries++;
     f->events += cause != DELIVERY_CONSUMER_LOST || cause != f->cause || session != f->session;
@@ -85,37 +87,38 @@ failures_add(const struct message *m, uint8_t kind, uint64_t now_ms)
 void
 failures_message_waits(const struct message *m, uint64_t now_ms)
 {
-    struct failures *f = &leader_queue_of(m->queue)->failures;
+    struct failures *f = leader_queue_of(m->queue)->failures;
     uint64_t max_ms = now_ms + 1000 * m->queue->settings[SETTING_RETRY_DELAY_MAX_SECS];
-    if (f->deliveries > 0 && m->ready_ms > now_ms)
+    if (f != NULL && m->ready_ms > now_ms)
         f->due_ms = max_u64(f->due_ms, min_u64(m->ready_ms, max_ms));
 }
 
 void
 failures_set_text(struct leader_queue *lq, struct blob *text)
 {
-    if (lq->failures.deliveries == 0)
+    if (lq->failures == NULL)
         return;
-    blob_put(lq->failures.text);
-    lq->failures.text = blob_get(text);
+    blob_put(lq->failures->text);
+    lq->failures->text = blob_get(text);
 }
 
 void
 failures_clear(struct leader_queue *lq)
 {
-    if (lq->failures.deliveries == 0)
+    if (lq->failures == NULL)
         return;
-    blob_put(lq->failures.text);
-    lq->failures = (struct failures){.deliveries = 0};
+    blob_put(lq->failures->text);
+    mem_free(lq->failures);
+    lq->failures = NULL;
 }
 
 const struct failures *
 failures_current(const struct queue *q, uint64_t now_ms)
 {
     const struct leader_queue *lq = leader_queue_of(q);
-    if (lq == NULL || lq->failures.deliveries == 0)
+    if (lq == NULL || lq->failures == NULL)
         return NULL;
-    return now_ms < lq->failures.due_ms + SERIES_MS ? &lq->failures : NULL;
+    return now_ms < lq->failures->due_ms + SERIES_MS ? lq->failures : NULL;
 }
 
 bool

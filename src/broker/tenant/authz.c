@@ -76,11 +76,11 @@ authz_key_id(const struct broker *b, const struct client *c)
 void
 authz_actor(const struct broker *b, const struct client *c, struct actor *ret_actor)
 {
-    const struct login_secret *own = &c->lq->queue->logins[ROLE_ADMIN];
+    const struct login_secret own = queue_login(c->lq->queue, ROLE_ADMIN);
     if (c->key != KEY_NONE)
         actor_set(ret_actor, ACTOR_KEY, VIA_WSS, authz_key_id(b, c));
     else
-        actor_set(ret_actor, ACTOR_LOGIN, VIA_WSS, slice_of(own->username, own->username_size));
+        actor_set(ret_actor, ACTOR_LOGIN, VIA_WSS, slice_of(own.username, own.username_size));
 }
 
 uint8_t
@@ -127,7 +127,7 @@ permits(struct broker *b,
     if (credential.key == KEY_ANONYMOUS || credential_pack(credential) == 0)
         return true;
     if (credential.key == KEY_NONE)
-        return login_accepts(&state_queue_by_name(b->state, slice_from_text(name))->logins[role],
+        return login_accepts(state_queue_by_name(b->state, slice_from_text(name)), role,
                              credential);
     const struct access_key *key = access_key_of(keys_of(b), credential);
     if (needed == ACCESS_CONSUME && name_is_subscriber(slice_from_text(name))) {

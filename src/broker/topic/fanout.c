@@ -8,6 +8,7 @@
  *   filter, so nodes with different versions of the matcher still have the same state. */
 #include "broker/topic/fanout.h"
 
+#include "base/mem.h"
 #include "broker/admin/audit.h"
 #include "broker/client/jms_subscriber.h"
 #include "broker/internal.h"
@@ -126,7 +127,9 @@ match_filters(const struct broker *b,
     fields.body_size = body->size - fields.key_size - fields.attributes_size;
     fields.received_ms = b->clock.time_ms;
     filter_view_init(&view, message_source_of(body->data, &fields, labels));
-    memset(lq->matches, 0, sizeof lq->matches);
+    if (lq->matches == NULL)
+        lq->matches = mem_alloc(MATCHES_BYTES);
+    memset(lq->matches, 0, MATCHES_BYTES);
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         struct subscription *sub = t->subscriptions[i];
         if (t->filter_slots[i] == TOPIC_UNFILTERED)
@@ -335,7 +338,7 @@ leave_full_ones_behind(struct broker *b,
 static void
 add_matches(struct broker *b, struct leader_queue *lq)
 {
-    size_t size = sizeof lq->matches;
+    size_t size = MATCHES_BYTES;
     static const uint8_t none[MATCHES_BYTES];
     if (memcmp(lq->matches, none, size) == 0)
         return;

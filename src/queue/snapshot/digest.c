@@ -78,11 +78,11 @@ digest_queue(const struct queue *q)
     h = digest_mix(h, q->changed_ms);
     for (unsigned i = 0; i < SETTING_COUNT; i++)
         h = digest_mix(h, q->settings[i]);
-    for (int i = 0; i < ROLE_COUNT; i++) {
-        h = mix_login(h, &q->logins[i]);
-        if (q->previous_logins[i].until_ms != 0)
-            h = mix_login(digest_mix(h, q->previous_logins[i].until_ms),
-                          &q->previous_logins[i].login);
+    h = digest_mix_bytes(h, blob_slice(q->logins));
+    for (enum login_role role = 0; role < ROLE_COUNT; role++) {
+        const struct previous_login *previous = queue_previous_login(q, role);
+        if (previous->until_ms != 0)
+            h = mix_login(digest_mix(h, previous->until_ms), &previous->login);
     }
     if (q->metadata != NULL)
         h = digest_mix_bytes(h, blob_slice(q->metadata));

@@ -296,12 +296,7 @@ load_access(struct snapshot_loader *l, struct reader *r)
 static enum status
 read_queue_body(struct state *s, struct reader *r, struct queue *q)
 {
-    uint8_t tier = read_u8(r);
-    uint64_t name_size = read_varint(r);
-    if (r->bad || tier > TIER_DEV || name_size == 0 || name_size > STORED_NAME_BYTES)
-        return ST_CORRUPT;
-    q->tier = (enum queue_tier)tier;
-    read_copy(r, q->name, name_size);
+    struct login_secret logins[ROLE_COUNT] = {0};
     q->created_ms = read_u64(r);
     q->next_order = read_u64(r);
     q->next_session = read_u64(r);
@@ -310,7 +305,8 @@ read_queue_body(struct state *s, struct reader *r, struct queue *q)
     if (status != ST_OK)
         return status;
     for (int i = 0; i < ROLE_COUNT; i++)
-        login_secret_decode(r, &q->logins[i]);
+        login_secret_decode(r, &logins[i]);
+    queue_store_logins(q, logins);
     q->ledger.entered = read_varint(r);
     ledger_removed_get(r, q->ledger.removed);
     bool has_pause = reader_left(r) > 0;
@@ -320,9 +316,8 @@ read_queue_body(struct state *s, struct reader *r, struct queue *q)
         return ST_CORRUPT;
     q->is_paused = is_paused;
     tenant_adopt(s, q, owner);
-    bool is_valid = reader_done(r) && strlen(q->name) == name_size &&
-                    q->created_ms < RECORD_TIME_LIMIT && q->changed_ms < RECORD_TIME_LIMIT &&
-                    q->next_order <= 2 * RECORD_NUMBER_LIMIT &&
+    bool is_valid = reader_done(r) && q->created_ms < RECORD_TIME_LIMIT &&
+                    q->changed_ms < RECORD_TIME_LIMIT && q->next_order <= 2 * RECORD_NUMBER_LIMIT &&
                     q->next_session <= RECORD_NUMBER_LIMIT;
     return is_valid ? ST_OK : ST_CORRUPT;
 }
@@ -335,10 +330,16 @@ load_queue(struct snapshot_loader *l, struct reader *r)
     if (r->bad || number == 0 || number >= s->next_queue || state_queue(s, number) != NULL ||
         s->queue_count >= LIMIT_QUEUES)
         return ST_CORRUPT;
-    struct queue *q = queue_new(number);
+    uint8_t tier = read_u8(r);
+    uint64_t name_size = read_varint(r);
+    if (tier > TIER_DEV || name_size == 0 || name_size > STORED_NAME_BYTES)
+        return ST_CORRUPT;
+    struct slice name = read_slice(r, name_size);
+    if (r->bad || memchr(name.data, 0, name.size) != NULL || state_queue_by_name(s, name) != NULL)
+        return ST_CORRUPT;
+    struct queue *q = queue_new(number, name);
+    q->tier = (enum queue_tier)tier;
     enum status status = read_queue_body(s, r, q);
-    if (status == ST_OK && state_queue_by_name(s, slice_from_text(q->name)) != NULL)
-        status = ST_CORRUPT;
     if (status != ST_OK) {
         q->pins = 1;
         queue_unpin(s, q);
@@ -449,12 +450,13 @@ static enum status
 load_previous_login(struct snapshot_loader *l, struct reader *r)
 {
     uint8_t role = read_u8(r);
-    if (l->queue == NULL || role >= ROLE_COUNT || l->queue->previous_logins[role].until_ms != 0)
+    if (l->queue == NULL || role >= ROLE_COUNT ||
+        queue_previous_login(l->queue, role)->until_ms != 0)
         return ST_CORRUPT;
-    struct previous_login *stored = &l->queue->previous_logins[role];
-    stored->until_ms = read_u64(r);
-    login_secret_decode(r, &stored->login);
-    bool is_valid = reader_done(r) && stored->until_ms != 0 && stored->until_ms < RECORD_TIME_LIMIT;
+    struct previous_login stored = {.until_ms = read_u64(r)};
+    login_secret_decode(r, &stored.login);
+    queue_store_previous_login(l->queue, role, &stored);
+    bool is_valid = reader_done(r) && stored.until_ms != 0 && stored.until_ms < RECORD_TIME_LIMIT;
     return is_valid ? ST_OK : ST_CORRUPT;
 }
 

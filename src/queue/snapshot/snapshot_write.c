@@ -219,12 +219,13 @@ write_history(struct snapshot *snapshot, const struct queue *q, bool is_usage)
 static void
 write_previous_logins(struct snapshot *snapshot, const struct queue *q)
 {
-    for (int i = 0; i < ROLE_COUNT; i++) {
-        if (q->previous_logins[i].until_ms == 0)
+    for (enum login_role i = 0; i < ROLE_COUNT; i++) {
+        const struct previous_login *previous = queue_previous_login(q, i);
+        if (previous->until_ms == 0)
             continue;
         bytes_put_u8(&snapshot->scratch, (uint8_t)i);
-        bytes_put_u64(&snapshot->scratch, q->previous_logins[i].until_ms);
-        login_secret_encode(&snapshot->scratch, &q->previous_logins[i].login);
+        bytes_put_u64(&snapshot->scratch, previous->until_ms);
+        login_secret_encode(&snapshot->scratch, &previous->login);
         write_frame(snapshot, SNAPSHOT_PREVIOUS_LOGIN, slice_of(NULL, 0));
     }
 }
@@ -254,8 +255,7 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     bytes_put_u64(b, q->next_session);
     bytes_put_u64(b, q->changed_ms);
     settings_put(b, q->settings);
-    for (int i = 0; i < ROLE_COUNT; i++)
-        login_secret_encode(b, &q->logins[i]);
+    bytes_put_slice(b, blob_slice(q->logins));
     bytes_put_varint(b, q->ledger.entered);
     ledger_removed_put(b, q->ledger.removed);
     if (q->is_paused || q->tenant->queue == 0)

@@ -5,6 +5,8 @@
 
 #include "queue/tenant/credential.h"
 
+struct queue;
+
 enum login_role { ROLE_PUBLISHER, ROLE_SUBSCRIBER, ROLE_ADMIN, ROLE_COUNT };
 
 #define LOGIN_SALT_BYTES 16
@@ -28,25 +30,43 @@ struct previous_login {
     uint64_t until_ms;
 };
 
-/* Returns the credential.generation of a client that logs in with this password now. */
+/* Returns a copy of the role's current credentials. */
+struct login_secret queue_login(const struct queue *q, enum login_role role);
+
+/* Returns the role's previous credentials, borrowed from q. Never returns NULL. */
+const struct previous_login *queue_previous_login(const struct queue *q, enum login_role role);
+
+/* Returns the credential.generation of a client that logs in with the role's password now. */
 static inline uint32_t
-login_generation(const struct login_secret *login)
+login_generation(const struct queue *q, enum login_role role)
 {
-    return login->revocations + 1;
+    return queue_login(q, role).revocations + 1;
 }
 
 /* Returns true if `credential` is still valid, and false if a password rotation with
- * --close has revoked it. `credential` must come from a login to the queue and role to
- * which `login` belongs. */
+ * --close has revoked it. `credential` must come from a login to this queue and role. */
 static inline bool
-login_accepts(const struct login_secret *login, struct credential credential)
+login_accepts(const struct queue *q, enum login_role role, struct credential credential)
 {
-    return credential.generation == login_generation(login);
+    return credential.generation == login_generation(q, role);
 }
 
 /* Appends credentials in the encoding that records and snapshots share. */
 void login_secret_encode(struct bytes *out, const struct login_secret *login);
 /* Decodes credentials. Sets r->bad if the input is malformed. */
 void login_secret_decode(struct reader *r, struct login_secret *ret_login);
+
+/* --- Internal to src/queue. These functions add no undo record --- */
+
+/* Replaces the current credentials of all roles. */
+void queue_store_logins(struct queue *q, const struct login_secret logins[ROLE_COUNT]);
+
+/* Replaces the current credentials of one role. */
+void queue_store_login(struct queue *q, enum login_role role, const struct login_secret *login);
+
+/* Replaces the previous credentials of one role. */
+void queue_store_previous_login(struct queue *q,
+                                enum login_role role,
+                                const struct previous_login *previous);
 
 #endif

@@ -34,7 +34,7 @@ check(uint8_t from, uint64_t conn, const char *name, const char *given)
     const uint8_t source[LOGIN_SOURCE_BYTES] = {4, 10, 0, 0, from};
     struct verify v = {.conn = conn,
                        .queue = 1,
-                       .secret = &secret,
+                       .secret = secret,
                        .previous = previous,
                        .source = source,
                        .username = slice_from_text(name),

@@ -43,7 +43,8 @@ START_TEST(a_password_is_verified_against_its_roles_login)
     ck_assert(broker_take_verify(w.b, &verify));
     ck_assert_uint_eq(verify.conn, 1);
     ck_assert_uint_eq(verify.queue, world_queue(&w)->number);
-    ck_assert_ptr_eq(verify.secret, &world_queue(&w)->logins[ROLE_PUBLISHER]);
+    struct login_secret stored = queue_login(world_queue(&w), ROLE_PUBLISHER);
+    ck_assert_mem_eq(verify.secret.hash, stored.hash, LOGIN_HASH_BYTES);
     ck_assert(slice_equal(verify.username, slice_from_text("anna")));
     ck_assert(slice_equal(verify.password, slice_from_text("secret")));
     ck_assert_uint_eq(verify.source[0], 6);
@@ -157,7 +158,7 @@ START_TEST(new_credentials_take_effect_immediately)
     world_send(&w, named_login(1));
     struct verify verify;
     ck_assert(broker_take_verify(w.b, &verify));
-    ck_assert_uint_eq(verify.secret->username_size, 5);
+    ck_assert_uint_eq(verify.secret.username_size, 5);
     broker_verified(w.b, 1, false);
     /* The login is rejected only after the change of credentials has committed. */
     ck_assert_uint_eq(world_drain(&w), 0);
