@@ -32,6 +32,19 @@ state_new(void)
     return s;
 }
 
+/* Frees a subscription, or the last queue if there is none. */
+static void
+free_last(struct state *s)
+{
+    struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
+    if (s->subscriptions.count > 0) {
+        subscriptions_free_last(s);
+        return;
+    }
+    index_remove_queue(s, q);
+    queue_unpin(s, q);
+}
+
 void
 state_free(struct state *s)
 {
@@ -42,12 +55,8 @@ state_free(struct state *s)
         state_drop_volatile(s);
         undo_log_rollback(s);
     }
-    subscriptions_fini(s);
-    while (!list_is_empty(&s->queues)) {
-        struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
-        index_remove_queue(s, q);
-        queue_unpin(s, q);
-    }
+    while (!list_is_empty(&s->queues))
+        free_last(s);
     map_fini(&s->by_name);
     map_fini(&s->by_number);
     access_fini(s);
@@ -59,20 +68,20 @@ state_free(struct state *s)
 }
 
 bool
-state_free_step(struct state *s, uint32_t messages)
+state_free_step(struct state *s, uint32_t objects)
 {
     assert(s->snapshot == NULL && s->undo_log == NULL);
-    LIST_FOREACH (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        for (; messages > 0 && q->by_id.count > 0; messages--) {
-            struct tree *ids = q->messages.count > 0 ? &q->messages : &q->dead;
-            message_remove(s, CONTAINER_OF(tree_first(ids), struct message, in_ids),
-                           REMOVED_DELETED);
-        }
-        for (; messages > 0 && q->dedups.count > 0; messages--)
+    for (; objects > 0 && !list_is_empty(&s->queues); objects--) {
+        struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
+        struct tree_node *first = tree_first(q->messages.count > 0 ? &q->messages : &q->dead);
+        if (first != NULL)
+            message_remove(s, CONTAINER_OF(first, struct message, in_ids), REMOVED_DELETED);
+        else if (q->dedups.count > 0)
             dedups_forget(s, q, 1);
+        else
+            free_last(s);
     }
-    if (messages == 0)
+    if (objects == 0)
         return false;
     state_free(s);
     return true;

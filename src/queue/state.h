@@ -177,10 +177,10 @@ struct state *state_new(void);
 /* Frees a state after rolling back its uncommitted changes. Does not free the undo log
  * itself. No snapshot may be in progress. s may be NULL. */
 void state_free(struct state *s);
-/* Frees a state incrementally, removing at most `messages` messages and deduplication
- * ids per call. The state must be out of use and have no undo log. Returns true once s
+/* Frees a state incrementally, removing at most `objects` messages, deduplication ids,
+ * subscriptions and queues per call. The state must be out of use and have no undo log. Returns true once s
  * has been freed. */
-bool state_free_step(struct state *s, uint32_t messages) MUST_USE;
+bool state_free_step(struct state *s, uint32_t objects) MUST_USE;
 
 /* Applies all records of a log entry. `index` must be above s->applied. It may skip the
  * indexes of Raft's own entries, which contain no records. Aborts with a message on

@@ -368,7 +368,7 @@ snapshot_producer_put(struct bytes *out, const struct producer *p)
 }
 
 enum status
-snapshot_producer_get(struct state *s, struct queue *q, struct reader *r)
+snapshot_producer_get(struct state *s, struct queue *q, struct reader *r, uint64_t *digest)
 {
     struct record_producer fields;
     record_producer_get(r, &fields);
@@ -389,5 +389,6 @@ snapshot_producer_get(struct state *s, struct queue *q, struct reader *r)
         append(p, &publish);
     }
     insert(s, q, p);
+    *digest += digest_producer(q, p);
     return ST_OK;
 }

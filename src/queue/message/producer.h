@@ -139,8 +139,11 @@ const char *producers_find_fault(const struct queue *q);
 
 /* Appends the contents of the producer's snapshot frame. */
 void snapshot_producer_put(struct bytes *out, const struct producer *p);
-/* Loads a producer from a snapshot frame into q. Returns ST_CORRUPT if q is NULL, or if
+/* Loads a producer from a snapshot frame into q, and adds its digest to *digest. Returns ST_CORRUPT if q is NULL, or if
  * the producer is invalid or a duplicate. */
-enum status snapshot_producer_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+enum status snapshot_producer_get(struct state *s,
+                                  struct queue *q,
+                                  struct reader *r,
+                                  uint64_t *digest) MUST_USE;
 
 #endif

@@ -131,7 +131,8 @@ digest_frame(const struct state *s)
     return digest_events(h, s);
 }
 
-uint64_t
+/* Returns the sum of the digests of all queues, sessions, producers and subscriptions. */
+static uint64_t
 digest_all_queues(const struct state *s)
 {
     uint64_t sum = 0;

@@ -42,10 +42,8 @@ uint64_t digest_frame(const struct state *s);
 uint64_t digest_queue(const struct queue *q);
 /* Returns the digest of a session without its messages. */
 uint64_t digest_session(const struct session *x);
-/* Returns the sum of the digests of all queues, sessions, producers and subscriptions. */
-uint64_t digest_all_queues(const struct state *s);
-/* Returns the state digest, given the result of digest_frame() and the sum of digest_all_queues()
- * and the digests of all messages, deduplication ids and backlog segments. */
+/* Returns the state digest, given the result of digest_frame() and the sum of the digests of all
+ * queues and of their objects. */
 uint64_t digest_join(uint64_t frame, uint64_t objects);
 
 #endif

@@ -177,7 +177,8 @@ struct snapshot_loader {
      * end. */
     struct bytes unlinked;
     struct snapshot_counts counts;
-    uint64_t messages_digest;
+    /* The sum of the digests of all loaded objects except `queue`, which can get more fields. */
+    uint64_t objects_digest;
     struct message *last; /* The most recently loaded message, or NULL. */
     /* The error text for an unsupported format version. */
     char needs[FORMAT_VERSION_TEXT_BYTES];
@@ -322,6 +323,15 @@ read_queue_body(struct state *s, struct reader *r, struct queue *q)
     return is_valid ? ST_OK : ST_CORRUPT;
 }
 
+/* Ends the frames that belong to the most recently loaded queue. */
+static void
+finish_queue(struct snapshot_loader *l)
+{
+    if (l->queue != NULL)
+        l->objects_digest += digest_queue(l->queue);
+    l->queue = NULL;
+}
+
 static enum status
 load_queue(struct snapshot_loader *l, struct reader *r)
 {
@@ -348,6 +358,7 @@ load_queue(struct snapshot_loader *l, struct reader *r)
     index_add_queue(s, q);
     list_remove(&q->in_state);
     bytes_put(&l->unlinked, &q, sizeof(struct queue *));
+    finish_queue(l);
     l->queue = q;
     l->counts.queues++;
     return ST_OK;
@@ -398,6 +409,7 @@ load_session(struct snapshot_loader *l, struct reader *r)
         return ST_CORRUPT;
     }
     index_add_session(x);
+    l->objects_digest += digest_session(x);
     l->counts.sessions++;
     return ST_OK;
 }
@@ -427,7 +439,7 @@ load_msg_history(struct snapshot_loader *l, struct reader *r)
     if (status != ST_OK)
         return status;
     msg_history_recount(m);
-    l->messages_digest += digest_message(m) - without;
+    l->objects_digest += digest_message(m) - without;
     return ST_OK;
 }
 
@@ -440,7 +452,7 @@ load_delivery(struct snapshot_loader *l, struct reader *r)
         return ST_CORRUPT;
     uint64_t without = digest_message(m);
     snapshot_delivery_get(r, m);
-    l->messages_digest += digest_message(m) - without;
+    l->objects_digest += digest_message(m) - without;
     bool is_valid = reader_done(r) && message_was_delivered(m);
     return is_valid ? ST_OK : ST_CORRUPT;
 }
@@ -502,10 +514,10 @@ load_message(struct snapshot_loader *l, struct reader *r, bool is_copy)
         return status;
     }
     l->last = m;
-    l->queue = NULL;
+    finish_queue(l);
     raise_max_id(&l->state->max_untracked_id, &m->id);
     l->message_bytes += SNAPSHOT_FRAME_HEADER_BYTES + size;
-    l->messages_digest += digest_message(m);
+    l->objects_digest += digest_message(m);
     l->counts.messages++;
     reserve_ids(l, m->queue);
     return ST_OK;
@@ -520,10 +532,10 @@ load_trailer(struct snapshot_loader *l, struct reader *r)
     counts.blocks = read_u64(r);
     counts.messages = read_u64(r);
     uint64_t digest = read_u64(r);
+    finish_queue(l);
     link_queues(l);
     if (!reader_done(r) || memcmp(&counts, &l->counts, sizeof counts) != 0 ||
-        digest !=
-            digest_join(digest_frame(l->state), digest_all_queues(l->state) + l->messages_digest))
+        digest != digest_join(digest_frame(l->state), l->objects_digest))
         return ST_CORRUPT;
     l->has_trailer = true;
     return ST_OK;
@@ -552,7 +564,7 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     case SNAPSHOT_SEGMENT:
         return snapshot_segment_get(l->queue, &r);
     case SNAPSHOT_SUBSCRIPTION:
-        return snapshot_subscription_get(l->state, read_queue(l, &r), &r);
+        return snapshot_subscription_get(l->state, read_queue(l, &r), &r, &l->objects_digest);
     case SNAPSHOT_DEDICATED:
         return load_dedicated(l->queue, &r);
     case SNAPSHOT_FENCE:
@@ -580,11 +592,11 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     case SNAPSHOT_ACCESS:
         return load_access(l, &r);
     case SNAPSHOT_DEDUP:
-        return snapshot_dedup_get(l->state, &r, &l->messages_digest);
+        return snapshot_dedup_get(l->state, &r, &l->objects_digest);
     case SNAPSHOT_BACKLOG:
-        return snapshot_backlog_get(l->state, &r, &l->messages_digest);
+        return snapshot_backlog_get(l->state, &r, &l->objects_digest);
     case SNAPSHOT_PRODUCER:
-        return snapshot_producer_get(l->state, read_queue(l, &r), &r);
+        return snapshot_producer_get(l->state, read_queue(l, &r), &r, &l->objects_digest);
     case SNAPSHOT_TASK:
         return snapshot_task_get(l->state, l->queue, &r);
     }

@@ -331,13 +331,11 @@ subscriptions_init(struct state *s)
 }
 
 void
-subscriptions_fini(struct state *s)
+subscriptions_free_last(struct state *s)
 {
-    struct subscription *sub;
-    while ((sub = subscription_of(tree_last(&s->subscriptions))) != NULL) {
-        unlink_subscription(s, sub);
-        subscription_free(s, sub);
-    }
+    struct subscription *sub = subscription_of(tree_last(&s->subscriptions));
+    unlink_subscription(s, sub);
+    subscription_free(s, sub);
 }
 
 void
@@ -590,14 +588,14 @@ snapshot_subscription_put(struct bytes *out, const struct subscription *sub)
 }
 
 enum status
-snapshot_subscription_get(struct state *s, struct queue *topic, struct reader *r)
+snapshot_subscription_get(struct state *s, struct queue *topic, struct reader *r, uint64_t *digest)
 {
     struct subscription_fields fields;
     subscription_decode(r, RECORD_SUBSCRIPTION_SET, &fields);
     if (!reader_done(r) || !record_subscription_is_valid(RECORD_SUBSCRIPTION_SET, &fields) ||
         topic == NULL || !fits(topic, &fields) || subscription_find(topic, fields.queue) != NULL)
         return ST_CORRUPT;
-    (void)subscription_set(s, topic, &fields);
+    *digest += digest_subscription(subscription_set(s, topic, &fields));
     return ST_OK;
 }
 

@@ -195,8 +195,8 @@ struct undo_record;
 
 /* Initializes the empty set of subscriptions in s. */
 void subscriptions_init(struct state *s);
-/* Frees all subscriptions of a state that has no uncommitted changes. */
-void subscriptions_fini(struct state *s);
+/* Frees the last subscription of a state that has at least one, and no uncommitted changes. */
+void subscriptions_free_last(struct state *s);
 /* Connects the subscriptions that name q to it if is_present is true, and otherwise disconnects
  * them. Call it when q enters or leaves the state. */
 void subscriptions_connect(struct state *s, struct queue *q, bool is_present);
@@ -229,10 +229,12 @@ void subscription_decode(struct reader *r,
                          struct subscription_fields *ret_fields);
 /* Appends the contents of a SNAPSHOT_SUBSCRIPTION frame. */
 void snapshot_subscription_put(struct bytes *out, const struct subscription *sub);
-/* Loads a subscription frame for `topic`, the most recently loaded queue. Returns ST_CORRUPT
- * if that is NULL or not a topic, or if the frame is invalid or conflicts with the topic. */
-enum status
-snapshot_subscription_get(struct state *s, struct queue *topic, struct reader *r) MUST_USE;
+/* Loads a subscription frame for `topic`, and adds its digest to *digest. Returns ST_CORRUPT
+ * if `topic` is NULL or not a topic, or if the frame is invalid or conflicts with the topic. */
+enum status snapshot_subscription_get(struct state *s,
+                                      struct queue *topic,
+                                      struct reader *r,
+                                      uint64_t *digest) MUST_USE;
 
 /* Returns the digest of a subscription. */
 uint64_t digest_subscription(const struct subscription *sub);
