@@ -130,6 +130,7 @@ queue_add_stats(struct state *s, struct queue *q, const struct record_stats_row 
 {
     struct stats_history_row stored = {.at_secs = row->at_secs};
     memcpy(stored.columns, row->columns, sizeof row->columns);
+    stored.columns[STATS_COLUMNS] = q->settings[SETTING_STATS_FREQUENCY_SECS];
     add_row(s, q->stats, &stored);
 }
 
@@ -139,6 +140,7 @@ queue_add_usage(struct state *s, struct queue *q, const struct record_usage_row 
     struct stats_history_row stored = {.at_secs = row->at_secs};
     memcpy(stored.columns, row->columns, sizeof row->columns);
     stored.columns[USAGE_COLUMNS] = row->has_ipv4;
+    stored.columns[USAGE_COLUMNS + 1] = q->settings[SETTING_USAGE_FREQUENCY_SECS];
     add_row(s, q->usage, &stored);
 }
 

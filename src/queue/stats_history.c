@@ -9,7 +9,7 @@
 #include <string.h>
 
 /* The buffer grows in small steps, because every queue has two of them. */
-#define GROWTH_BYTES   256
+#define GROWTH_DIVISOR 16
 /* The decoder's limit, which is far above what a leader keeps in memory. */
 #define ROWS_MAX_BYTES (1u << 20)
 
@@ -46,15 +46,18 @@ unzigzag(uint64_t v)
 void
 stats_history_add(struct stats_history *h, const struct stats_history_row *row)
 {
+    uint8_t buffer[2 * STATS_ROW_MAX_BYTES]; /* It is large enough never to be reallocated. */
+    struct bytes encoded = {.data = buffer, .capacity = sizeof buffer};
     struct bytes *out = &h->rows;
     assert(row->at_secs >= h->last.at_secs && "rows must be added in time order");
-    if (out->size + STATS_ROW_MAX_BYTES > out->capacity) {
-        out->capacity += GROWTH_BYTES;
+    bytes_put_varint(&encoded, row->at_secs - h->last.at_secs);
+    for (uint32_t i = 0; i < h->columns; i++)
+        bytes_put_varint(&encoded, zigzag(row->columns[i] - h->last.columns[i]));
+    if (out->size + encoded.size > out->capacity) {
+        out->capacity = out->size + encoded.size + out->size / GROWTH_DIVISOR;
         out->data = mem_realloc(out->data, out->capacity);
     }
-    bytes_put_varint(out, row->at_secs - h->last.at_secs);
-    for (uint32_t i = 0; i < h->columns; i++)
-        bytes_put_varint(out, zigzag(row->columns[i] - h->last.columns[i]));
+    bytes_put(out, buffer, encoded.size);
     h->last.at_secs = row->at_secs;
     memcpy(h->last.columns, row->columns, h->columns * sizeof row->columns[0]);
     h->row_count++;

@@ -4,14 +4,17 @@
  * row. A STATS_SEAL record moves the rows of both of a queue's histories into one block of a
  * statistics segment (queue/backlog/backlog.h). Each history keeps its last row, so the next block
  * begins with a repetition of that row. A block can therefore be interpreted on its own, and a
- * reader can tell if rows are missing before it. This module does no I/O. */
+ * reader can tell if rows are missing before it.
+ *
+ * In a queue's histories, the last column is the interval between rows in seconds that was set when
+ * the row was added. This module does no I/O. */
 #ifndef HF_QUEUE_STATS_HISTORY_H
 #define HF_QUEUE_STATS_HISTORY_H
 
 #include "base/blob.h"
 #include "base/bytes.h"
 
-#define STATS_HISTORY_COLUMNS_MAX 9
+#define STATS_HISTORY_COLUMNS_MAX 10
 #define STATS_ROW_MAX_BYTES       (10u * (STATS_HISTORY_COLUMNS_MAX + 1))
 
 struct stats_history_row {

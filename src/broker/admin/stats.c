@@ -111,7 +111,8 @@ choose_segment(struct broker *b, const struct queue *q)
     const struct backlog_segment *g = backlog_stats_last(q);
     uint64_t years =
         max_u64(q->settings[SETTING_STATS_RETENTION_YRS], q->settings[SETTING_USAGE_RETENTION_YRS]);
-    uint64_t span_days = years * DAYS_OF_YEAR / RETENTION_SEGMENTS;
+    uint64_t span_days = years * DAYS_OF_YEAR /
+                         (b->state->stats_segments < STATS_MANY_SEGMENTS ? RETENTION_SEGMENTS : 1);
     uint64_t open_id = g != NULL && g->size_bytes < b->pager.limits.segment_bytes ? g->id : 0;
     if (!disk_space_allows_stats(b))
         return 0;
@@ -187,22 +188,27 @@ trim(struct broker *b, struct leader_queue *lq, bool is_usage)
 }
 
 bool
-stats_are_zero(const uint64_t *columns, uint32_t count)
+stats_row_is_idle(const uint64_t *columns, bool is_usage)
 {
-    uint64_t any = 0;
-    for (uint32_t i = 0; i < count; i++)
-        any |= columns[i];
-    return any == 0;
+    if (!is_usage)
+        return (columns[STATS_PUBLISHERS] | columns[STATS_SUBSCRIBERS] | columns[STATS_ADMINS]) ==
+               0;
+    uint64_t traffic = 0;
+    for (uint32_t i = 0; i < USAGE_STORED_BYTES; i++)
+        traffic |= columns[i];
+    return traffic == 0;
 }
 
-/* Returns true if this row and the previous row are both all zero. Such a row is not
- * stored, and stats_query.c reconstructs it for readers. Idle queues therefore do not
- * grow. */
+/* Returns true if the row is idle and repeats the last stored row at the same interval. */
 static bool
-is_idle(const struct stats_history *rows, const uint64_t *columns, uint32_t count)
+is_repetition(const struct queue *q, const uint64_t *columns, bool is_usage)
 {
-    return rows->row_count > 0 && stats_are_zero(rows->last.columns, count) &&
-           stats_are_zero(columns, count);
+    const struct stats_history *h = is_usage ? q->usage : q->stats;
+    enum setting_id period = is_usage ? SETTING_USAGE_FREQUENCY_SECS : SETTING_STATS_FREQUENCY_SECS;
+    size_t size_bytes = (is_usage ? USAGE_COLUMNS : STATS_COLUMNS) * sizeof *columns;
+    return h->row_count > 0 && stats_row_is_idle(columns, is_usage) &&
+           h->last.columns[h->columns - 1] == q->settings[period] &&
+           memcmp(h->last.columns, columns, size_bytes) == 0;
 }
 
 void
@@ -213,7 +219,7 @@ stats_row(struct broker *b, struct leader_queue *lq)
     record.queue = lq->queue->number;
     record.stats.at_secs = row_time(b, lq, SETTING_STATS_FREQUENCY_SECS);
     leader_queue_live(b, lq, record.stats.columns);
-    if (!is_idle(lq->queue->stats, record.stats.columns, STATS_COLUMNS))
+    if (!is_repetition(lq->queue, record.stats.columns, false))
         stats_add_row(b, lq->queue, &record);
     trim(b, lq, false);
     drop_expired(b, lq);
@@ -232,7 +238,7 @@ usage_row(struct broker *b, struct leader_queue *lq)
         .has_ipv4 = b->has_ipv4,
     };
     lq->net_sent = lq->net_received = lq->written = 0;
-    if (!is_idle(lq->queue->usage, record.usage.columns, USAGE_COLUMNS))
+    if (!is_repetition(lq->queue, record.usage.columns, true))
         stats_add_row(b, lq->queue, &record);
     trim(b, lq, true);
     schedule(b, lq, TIMER_USAGE, SETTING_USAGE_FREQUENCY_SECS);

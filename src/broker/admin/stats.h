@@ -4,6 +4,9 @@
  * times. A new leader writes a row that was lost with the previous leader or was due
  * during the election. A longer time without a leader leaves a gap.
  *
+ * The repetitions of an idle row are neither logged nor stored. stats_query.c reconstructs them,
+ * also for a time without a leader. An idle queue therefore does not grow, even if it has messages.
+ *
  * A queue has at most QUEUE_STATS_BYTES of rows in memory, which were admitted with the queue. The
  * leader seals them, which means that it moves them to a segment file (queue/stats_history.h),
  * when they reach about half of that. While the disks are full, the rows use the other half, and
@@ -13,7 +16,11 @@
 
 #include "rpc/rpc.h"
 
-#define STATS_DAY_MS ((uint64_t)86400000)
+#define STATS_DAY_MS        ((uint64_t)86400000)
+/* The index of the usage column for stored bytes. The columns before it count traffic. */
+#define USAGE_STORED_BYTES  4
+/* From this number of statistics segments on, a segment covers a whole retention period. */
+#define STATS_MANY_SEGMENTS 16384
 
 struct broker;
 struct leader_queue;
@@ -38,8 +45,8 @@ void usage_row(struct broker *b, struct leader_queue *lq);
 /* Logs a STATS_ROW or USAGE_ROW record for q, after sealing the earlier rows if necessary. */
 void stats_add_row(struct broker *b, struct queue *q, const struct record *row);
 
-/* Returns true if the first `count` columns are 0, as they are for an idle queue. */
-bool stats_are_zero(const uint64_t *columns, uint32_t count);
+/* Returns true if a statistics row shows no client, or a usage row shows no traffic. */
+bool stats_row_is_idle(const uint64_t *columns, bool is_usage);
 
 /* Returns how many rows this broker has discarded because it could not seal them. */
 uint64_t broker_stats_discarded(const struct broker *b);

@@ -11,11 +11,9 @@
 
 #include <assert.h>
 
-/* The index of the usage column for stored bytes, which is averaged and not summed. */
-#define USAGE_STORED_BYTES 4
-#define DAY_SECS           (STATS_DAY_MS / 1000)
-#define ROWS_FIRST         64
-#define CHUNK_BYTES        (256u << 10)
+#define DAY_SECS    (STATS_DAY_MS / 1000)
+#define ROWS_FIRST  64
+#define CHUNK_BYTES (256u << 10)
 
 struct stats_query {
     bool is_usage;
@@ -23,7 +21,6 @@ struct stats_query {
     bool lacks_memory;
     uint64_t first_secs;           /* The start of the day. */
     uint64_t end_secs;             /* The start of the next day. */
-    uint64_t period_secs;          /* The interval between rows. */
     struct stats_history_row last; /* The previous stored row, or zeroed. */
     struct stats_row_view *rows;
     uint32_t count;
@@ -64,18 +61,30 @@ collect(struct stats_query *query, const struct stats_history_row *row)
         view->has_ipv4 = (uint8_t)row->columns[USAGE_COLUMNS];
 }
 
-/* Reconstructs the all-zero rows that were omitted while the queue was idle. */
+/* Reconstructs the omitted repetitions of the previous row, up to and including until_secs. */
 static void
-collect_idle(struct stats_query *query, uint64_t before_secs)
+collect_idle(struct stats_query *query, const struct stats_history *h, uint64_t until_secs)
 {
     struct stats_history_row row = query->last;
-    uint64_t period = query->period_secs;
+    uint64_t period = max_u64(1, min_u64(row.columns[h->columns - 1], DAY_SECS));
     if (row.at_secs == 0 || row.at_secs >= query->end_secs ||
-        !stats_are_zero(row.columns, column_count(query)))
+        !stats_row_is_idle(row.columns, query->is_usage))
         return;
     row.at_secs = (max_u64(row.at_secs + 1, query->first_secs) + period - 1) / period * period;
-    for (; row.at_secs < min_u64(before_secs, query->end_secs); row.at_secs += period)
+    for (; row.at_secs <= min_u64(until_secs, query->end_secs); row.at_secs += period)
         collect(query, &row);
+}
+
+/* Returns the time of the last row that the leader has stored or omitted. A row whose timer is late
+ * may still differ from its predecessor. */
+static uint64_t
+sampled_secs(const struct broker *b, const struct queue *q, bool is_usage)
+{
+    uint64_t period = max_u64(
+        1, q->settings[is_usage ? SETTING_USAGE_FREQUENCY_SECS : SETTING_STATS_FREQUENCY_SECS]);
+    bool is_late =
+        timer_is_due(b, &leader_queue_of(q)->timers[is_usage ? TIMER_USAGE : TIMER_STATS]);
+    return excess_u64(b->clock.time_ms / 1000 / period, is_late) * period;
 }
 
 /* Collects the encoded rows of a block or of the history h. The first of them normally repeats the
@@ -87,7 +96,7 @@ collect_rows(struct stats_query *query, const struct stats_history *h, struct sl
     struct stats_history_row row = {0};
     for (bool is_first = true; stats_rows_next(&r, h->columns, &row); is_first = false) {
         if (!is_first)
-            collect_idle(query, row.at_secs);
+            collect_idle(query, h, excess_u64(row.at_secs, row.columns[h->columns - 1]));
         if (!is_first || row.at_secs != query->last.at_secs)
             collect(query, &row);
         query->last = row;
@@ -143,7 +152,7 @@ advance(struct broker *b, const struct queue *q, struct stats_query *query)
     }
     if (!query->is_complete)
         collect_rows(query, h, stats_history_rows(h));
-    collect_idle(query, b->clock.time_ms / 1000 + 1);
+    collect_idle(query, h, sampled_secs(b, q, query->is_usage));
     return query->lacks_memory ? ST_NOMEM : ST_OK;
 }
 
@@ -155,8 +164,6 @@ query_new(struct broker *b, const struct queue *q, bool is_usage, uint64_t day)
     query->is_complete = day < (is_usage ? q->usage : q->stats)->first_day;
     query->first_secs = day * DAY_SECS;
     query->end_secs = query->first_secs + DAY_SECS;
-    query->period_secs = max_u64(
-        1, q->settings[is_usage ? SETTING_USAGE_FREQUENCY_SECS : SETTING_STATS_FREQUENCY_SECS]);
     backlog_reader_init(&query->reader, READ_SCAN, &b->parking.timer);
     query->reader.skips_corrupt = true;
     return query;

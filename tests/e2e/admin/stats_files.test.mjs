@@ -40,9 +40,8 @@ before(
     t.cluster = await Cluster.up({ set: { "stats-frequency-secs": 1, "usage-frequency-secs": 1 } });
     await t.cluster.leadBy(1);
     t.node = 0;
-    const publisher = await t.cluster.publisher();
+    const publisher = await t.cluster.publisher({ node: 0 }); // Without a client, equal rows are not stored.
     await publisher.ask({ body: "keeps the queue busy", durability: 2 });
-    await publisher.drop();
     firstRows = await until(() => {
       day = new Date();
       return rows();

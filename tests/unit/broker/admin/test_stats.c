@@ -8,6 +8,7 @@
 #include "broker/admin/stats_query.h"
 #include "broker/backlog/segment_recovery.h"
 #include "broker/internal.h"
+#include "queue/snapshot/digest.h"
 #include "queue/stats_history.h"
 
 #define PERIOD_MS 300000
@@ -70,11 +71,11 @@ START_TEST(an_idle_queue_stores_one_row_and_reports_every_period)
     struct api_receipt_handle handle = receive(&w);
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
     advance(7);
-    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 5);
+    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 3);
     ck_assert_uint_eq(read_today(&count), 3);
     ck_assert_uint_eq(count, 30);
     advance(288); /* The queue was idle yesterday, and no row is stored today. */
-    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 5);
+    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 3);
     ck_assert_uint_eq(read_today(&count), 0);
     ck_assert_uint_eq(count, 30 + 1); /* This includes the row at midnight. */
 }
@@ -173,6 +174,16 @@ advance_days(int days)
     ck_assert_uint_le(max_bytes, QUEUE_STATS_BYTES);
 }
 
+/* Adds a message and a client. The queue then stores every statistics row. */
+static void
+make_busy(void)
+{
+    world_log_in(&w, world_login(&w, 5, ROLE_PUBLISHER), true);
+    world_commit(&w);
+    world_drain(&w);
+    send_text(&w, "one", 0);
+}
+
 static void
 remove_message(void)
 {
@@ -183,9 +194,10 @@ remove_message(void)
 START_TEST(busy_and_idle_days_are_read_from_one_file_after_failovers)
 {
     for (int round = 0; round < 3; round++) {
-        send_text(&w, "one", 0);
+        make_busy();
         advance_days(3);
         remove_message();
+        world_fail_over(&w); /* This disconnects the client. */
         advance_days(3);
         world_fail_over(&w);
     }
@@ -204,7 +216,7 @@ START_TEST(each_retention_period_applies_and_expired_files_are_deleted)
 {
     set_setting(&w, SETTING_STATS_RETENTION_YRS, 1);
     set_setting(&w, SETTING_USAGE_RETENTION_YRS, 2);
-    send_text(&w, "one", 0);
+    make_busy();
     advance_days(1200);
     ck_assert_uint_eq(w.file_count, 5);
     ck_assert_uint_eq(read_day(1200 - 367).rows, 0);
@@ -224,6 +236,45 @@ START_TEST(a_queue_that_is_idle_for_longer_than_the_retention_reports_every_peri
 }
 END_TEST
 
+START_TEST(an_idle_queue_with_a_message_logs_nothing_and_needs_no_file)
+{
+    send_text(&w, "one", 0);
+    advance_days(1);
+    uint64_t digest = digest_queue(world_queue(&w));
+    advance_days(5);
+    ck_assert_uint_eq(digest_queue(world_queue(&w)), digest);
+    ck_assert_uint_eq(w.file_count, 0);
+    ck_assert_uint_eq(read_day(3).busy, DAY_ROWS);
+    ck_assert_uint_eq(await_day(request_day(ADMIN_GETUSAGE, 3)).rows, 48);
+}
+END_TEST
+
+START_TEST(a_new_interval_does_not_change_earlier_idle_days)
+{
+    static const uint32_t periods[] = {300, 3600, 600};
+    for (int i = 0; i < 3; i++) {
+        set_setting(&w, SETTING_STATS_FREQUENCY_SECS, periods[i]);
+        advance_days(3);
+    }
+    for (unsigned i = 0; i < 3; i++)
+        ck_assert_uint_eq(read_day(3 * i + 1).rows, 86400 / periods[i]);
+}
+END_TEST
+
+START_TEST(a_cluster_with_many_files_uses_one_per_retention_period)
+{
+    set_setting(&w, SETTING_STATS_RETENTION_YRS, 1);
+    set_setting(&w, SETTING_USAGE_RETENTION_YRS, 1);
+    make_busy();
+    w.state->stats_segments += STATS_MANY_SEGMENTS;
+    advance_days(100);
+    w.state->stats_segments -= STATS_MANY_SEGMENTS;
+    ck_assert_uint_eq(w.file_count, 1);
+    advance_days(1);
+    ck_assert_uint_eq(w.file_count, 2);
+}
+END_TEST
+
 /* Starts or ends one of three kinds of shortage. */
 static void
 set_shortage(int kind, bool is_short)
@@ -239,7 +290,7 @@ set_shortage(int kind, bool is_short)
 
 START_TEST(a_long_shortage_discards_the_oldest_rows_in_memory)
 {
-    send_text(&w, "one", 0);
+    make_busy();
     set_shortage(_i, true);
     advance_days(1);
     ck_assert_uint_eq(broker_stats_discarded(w.b), 0);
@@ -256,7 +307,7 @@ END_TEST
 
 START_TEST(an_uncommitted_seal_is_rolled_back)
 {
-    send_text(&w, "one", 0);
+    make_busy();
     while (w.state->stats_segments == 0) {
         world_commit(&w);
         world_tick(&w, PERIOD_MS);
@@ -271,7 +322,7 @@ END_TEST
 
 START_TEST(corruption_is_repaired_or_loses_only_its_block)
 {
-    send_text(&w, "one", 0);
+    make_busy();
     advance_days(4);
     w.files[0].is_unavailable = true;
     ck_assert_uint_eq(read_day(1).code, FAILURE_BACKLOG_READ);
@@ -286,7 +337,7 @@ END_TEST
 
 START_TEST(dropping_a_statistics_segment_recovers_no_messages)
 {
-    send_text(&w, "one", 0);
+    make_busy();
     advance_days(2);
     broker_recovery_start(w.b, world_queue(&w)->number, w.files[0].segment);
     while (broker_recovery_progress(w.b)->stage == RECOVERY_READING)
@@ -302,7 +353,7 @@ END_TEST
 START_TEST(deleting_a_queue_deletes_its_statistics_and_ends_a_query)
 {
     uint64_t batch;
-    send_text(&w, "one", 0);
+    make_busy();
     advance_days(2);
     struct request *r = request_day(ADMIN_GETSTATS, 0);
     world_tick(&w, 1);
@@ -326,6 +377,9 @@ suite_stats(void)
     tcase_add_test(tc, busy_and_idle_days_are_read_from_one_file_after_failovers);
     tcase_add_test(tc, each_retention_period_applies_and_expired_files_are_deleted);
     tcase_add_test(tc, a_queue_that_is_idle_for_longer_than_the_retention_reports_every_period);
+    tcase_add_test(tc, an_idle_queue_with_a_message_logs_nothing_and_needs_no_file);
+    tcase_add_test(tc, a_new_interval_does_not_change_earlier_idle_days);
+    tcase_add_test(tc, a_cluster_with_many_files_uses_one_per_retention_period);
     tcase_add_loop_test(tc, a_long_shortage_discards_the_oldest_rows_in_memory, 0, 3);
     tcase_add_test(tc, an_uncommitted_seal_is_rolled_back);
     tcase_add_test(tc, corruption_is_repaired_or_loses_only_its_block);
