@@ -251,7 +251,7 @@ broker_finish_move(struct broker *b, const struct fence_group *group)
     char(*names)[STORED_NAME_BYTES + 1] = mem_calloc(group->count, sizeof *names);
     fence.phase = FENCE_MOVED;
     for (uint32_t i = 0; i < group->count; i++)
-        memcpy(names[i], group->members[i]->name, sizeof *names);
+        memcpy(names[i], group->members[i]->name, strlen(group->members[i]->name) + 1);
     batch_pin(b);
     /* Ignore errors from broker_delete_queue(). It always refuses to delete NAME.dlq,
      * the dead-letter queue of a dedicated queue (queue/topic/subscription.h), but deleting
