@@ -540,7 +540,7 @@ describe(const struct exporter *e, uint8_t index, struct import_queue *out)
     out->create.name = slice_from_text(e->names[index]);
     out->create.owner = slice_from_text(q->tenant->id);
     out->create.tier = q->tier;
-    memcpy(out->create.settings, q->settings, sizeof q->settings);
+    memcpy(out->create.settings, q->settings, sizeof out->create.settings);
     for (enum login_role role = 0; role < ROLE_COUNT; role++) {
         out->create.logins[role] = queue_login(q, role);
         out->previous_logins[role] = *queue_previous_login(q, role);

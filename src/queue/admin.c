@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/index.h"
+#include "queue/shared_settings.h"
 #include "queue/stats_history.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
@@ -36,7 +37,7 @@ queue_create(struct state *s,
     q->tier = create->tier;
     q->snapshot_generation = s->snapshot_generation;
     q->created_ms = q->changed_ms = now_ms;
-    memcpy(q->settings, create->settings, sizeof q->settings);
+    q->settings = shared_settings_get(s, create->settings);
     queue_store_logins(q, create->logins);
     struct undo_record *undo = undo_log_add(s, UNDO_QUEUE_NEW);
     if (undo != NULL) {

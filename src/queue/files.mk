@@ -15,6 +15,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/number.h \
 	src/queue/ops.h \
 	src/queue/settings.c src/queue/settings.h \
+	src/queue/shared_settings.c src/queue/shared_settings.h \
 	src/queue/state.c src/queue/state.h \
 	src/queue/state_check.c \
 	src/queue/stats_history.c src/queue/stats_history.h \

@@ -22,6 +22,7 @@
 #include "queue/message/producer.h"
 #include "queue/message/waiting.h"
 #include "queue/metadata.h"
+#include "queue/shared_settings.h"
 #include "queue/stats_history.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/shared.h"
@@ -501,7 +502,11 @@ index_set_setting(struct state *s, struct queue *q, enum setting_id id, uint64_t
 {
     assert((id != SETTING_KEY_MODE || q->settings[id] == value || q->counts.messages == 0) &&
            "key-mode can change only while the queue is empty");
-    q->settings[id] = value;
+    uint64_t values[SETTING_COUNT];
+    memcpy(values, q->settings, sizeof values);
+    values[id] = value;
+    shared_settings_put(s, q->settings);
+    q->settings = shared_settings_get(s, values);
     if (id == SETTING_KEY_LIMIT)
         keys_limit_changed(q);
     else if (id == SETTING_DEAD_LETTER_QUEUE)
@@ -568,6 +573,7 @@ queue_unpin(struct state *s, struct queue *q)
     map_fini(&q->by_id);
     map_fini(&q->by_session);
     map_fini(&q->by_prev);
+    shared_settings_put(s, q->settings);
     stats_history_free(q->stats);
     stats_history_free(q->usage);
     if (q->tenant != NULL) /* A queue from a corrupt snapshot may have none. */

@@ -273,7 +273,8 @@ struct queue {
     struct tenant *tenant;
     uint64_t created_ms;
     uint64_t changed_ms; /* The time of the last settings change. */
-    uint64_t settings[SETTING_COUNT];
+    /* SETTING_COUNT values (queue/shared_settings.h). A change replaces the pointer. */
+    const uint64_t *settings;
     /* True while an operator has paused delivery. This is independent of a subscription's
      * own pause, which stops it from receiving the messages of its topic. */
     bool is_paused;

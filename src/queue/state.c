@@ -24,6 +24,7 @@ state_new(void)
     tree_init(&s->dead_sources, queue_compare_dead_targets);
     subscriptions_init(s);
     tenants_init(s);
+    map_init(&s->shared_settings);
     access_init(s);
     accounts_init(&s->accounts);
     s->events = events_new();
@@ -59,6 +60,7 @@ state_free(struct state *s)
         free_last(s);
     map_fini(&s->by_name);
     map_fini(&s->by_number);
+    map_fini(&s->shared_settings);
     access_fini(s);
     tenants_fini(s);
     events_free(s->events);

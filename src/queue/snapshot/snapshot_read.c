@@ -26,6 +26,7 @@
 #include "queue/metadata.h"
 #include "queue/record/format_version.h"
 #include "queue/record/record_check.h"
+#include "queue/shared_settings.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
 #include "queue/stats_history.h"
@@ -302,9 +303,11 @@ read_queue_body(struct state *s, struct reader *r, struct queue *q)
     q->next_order = read_u64(r);
     q->next_session = read_u64(r);
     q->changed_ms = read_u64(r);
-    enum status status = settings_get(r, q->tier, q->settings);
+    uint64_t settings[SETTING_COUNT] = {0};
+    enum status status = settings_get(r, q->tier, settings);
     if (status != ST_OK)
         return status;
+    q->settings = shared_settings_get(s, settings);
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_decode(r, &logins[i]);
     queue_store_logins(q, logins);

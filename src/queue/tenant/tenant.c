@@ -16,9 +16,10 @@ has_id(const void *key, const struct map_node *node)
 }
 
 static struct tenant *
-tenant_new(struct state *s)
+tenant_new(struct state *s, struct slice id)
 {
-    struct tenant *t = mem_calloc(1, sizeof *t);
+    struct tenant *t = mem_calloc(1, sizeof *t + id.size + 1);
+    t->id = id.size == 0 ? "" : memcpy(t + 1, id.data, id.size);
     t->refs = 1;
     list_init(&t->timers.timers);
     list_init(&t->searches.timers);
@@ -41,8 +42,7 @@ tenant_acquire(struct state *s, struct slice id)
     struct tenant *t = tenant_find(s, id);
     if (t != NULL)
         return tenant_get(t);
-    t = tenant_new(s);
-    memcpy(t->id, id.data, id.size);
+    t = tenant_new(s, id);
     t->account = account_id_of_key(id);
     map_insert(&s->tenants_by_id, &t->in_by_id, map_hash(id.data, id.size));
     return t;
@@ -114,7 +114,7 @@ void
 tenant_adopt(struct state *s, struct queue *q, struct slice owner)
 {
     assert(q->tenant == NULL);
-    q->tenant = owner.size > 0 ? tenant_acquire(s, owner) : tenant_new(s);
+    q->tenant = owner.size > 0 ? tenant_acquire(s, owner) : tenant_new(s, owner);
     if (owner.size == 0) {
         q->tenant->queue = q->number;
         q->tenant->account = account_id_of_queue(q->number);

@@ -44,7 +44,7 @@ struct tenant {
     struct map_node in_by_id;    /* Not linked if the id is empty. */
     uint32_t refs;
     /* The access key's id, or TENANT_ANONYMOUS_ID. Empty for a queue without an owner. */
-    char id[LIMIT_ACCESS_ID_BYTES + 1];
+    const char *id;
     uint64_t queue; /* If the id is empty, the number of the queue. Otherwise 0. */
     uint64_t
         account; /* The id of the account that counts its stored bytes (queue/tenant/account.h). */

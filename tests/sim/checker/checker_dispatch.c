@@ -200,7 +200,7 @@ __wrap_dispatch(struct broker *b, struct leader_queue *lq)
 void
 __wrap_ack_timeouts_expire(struct broker *b, struct leader_queue *lq)
 {
-    uint64_t *secs = &lq->queue->settings[SETTING_ACK_TIMEOUT_SECS];
+    uint64_t *secs = (uint64_t *)(uintptr_t)&lq->queue->settings[SETTING_ACK_TIMEOUT_SECS];
     *secs += mutant_breaks(BROKEN_ACK_TIMEOUT);
     __real_ack_timeouts_expire(b, lq);
     *secs -= mutant_breaks(BROKEN_ACK_TIMEOUT);

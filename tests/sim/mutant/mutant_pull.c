@@ -25,10 +25,11 @@ __wrap_queue_create(struct state *s,
                     uint64_t now_ms)
 {
     struct queue *q = __real_queue_create(s, number, create, now_ms);
-    uint64_t *secs = &q->settings[SETTING_RETENTION_SECS];
+    uint64_t *settings = (uint64_t *)(uintptr_t)q->settings;
+    uint64_t *secs = &settings[SETTING_RETENTION_SECS];
     *secs += *secs != 0 && mutant_breaks(BROKEN_LATE);
     if (mutant_breaks(BROKEN_DEAD_LIMIT))
-        q->settings[SETTING_MAX_MESSAGES] = setting_info(SETTING_MAX_MESSAGES)->max;
+        settings[SETTING_MAX_MESSAGES] = setting_info(SETTING_MAX_MESSAGES)->max;
     return q;
 }
 

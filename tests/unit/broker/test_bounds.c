@@ -199,9 +199,10 @@ END_TEST
 
 START_TEST(initial_settings_out_of_range_are_harmless)
 {
-    world_queue(&w)->settings[SETTING_MAX_SUBSCRIBER_CAPACITY] = 5000;
-    world_queue(&w)->settings[SETTING_MAX_MESSAGES_MEMORY] = 1u << 30;
-    world_queue(&w)->settings[SETTING_STATS_FREQUENCY_SECS] = 0;
+    uint64_t *settings = (uint64_t *)(uintptr_t)world_queue(&w)->settings;
+    settings[SETTING_MAX_SUBSCRIBER_CAPACITY] = 5000;
+    settings[SETTING_MAX_MESSAGES_MEMORY] = 1u << 30;
+    settings[SETTING_STATS_FREQUENCY_SECS] = 0;
     subscribe(100, 2000);
     ck_assert_uint_eq(live(2), 0);
     subscribe(101, 1024);
@@ -215,9 +216,9 @@ START_TEST(initial_settings_out_of_range_are_harmless)
     world_tick(&w, 400000);
     world_commit(&w);
     world_drain(&w);
-    memcpy(world_queue(&w)->settings,
+    memcpy((uint64_t *)(uintptr_t)world_queue(&w)->settings,
            state_queue_by_name(w.other, slice_from_text("demo"))->settings,
-           sizeof world_queue(&w)->settings);
+           SETTING_COUNT * sizeof *settings);
 }
 END_TEST
 
@@ -246,8 +247,8 @@ START_TEST(a_restored_state_with_extreme_values_is_rejected)
     expect_out_of_range(&w.other->timestamp_ms, WORLD_WALL_MS, "row is later");
     expect_out_of_range(&q->next_order, RECORD_NUMBER_LIMIT, "next message order");
     expect_out_of_range(&q->next_session, RECORD_NUMBER_LIMIT, "next session id");
-    expect_out_of_range(&q->settings[SETTING_STATS_FREQUENCY_SECS], UINT64_C(1) << 61,
-                        "stats-frequency-secs is 2305843009213693952");
+    expect_out_of_range((uint64_t *)(uintptr_t)&q->settings[SETTING_STATS_FREQUENCY_SECS],
+                        UINT64_C(1) << 61, "stats-frequency-secs is 2305843009213693952");
 }
 END_TEST
 
