@@ -23,7 +23,7 @@ check_delayed(const struct broker *b, const struct leader_queue *lq)
         if (m->ready_ms > b->clock.time_ms && !is_marked)
             return "a delayed message is not marked as delayed";
         if (m->ready_ms <= b->clock.time_ms && is_marked && !lq->is_scanning_due &&
-            !timer_is_due(b, &lq->timers[TIMER_DELAY]))
+            !timer_is_due(b, queue_timer_peek(lq, TIMER_DELAY)))
             return "a message is still marked as delayed after its delay ended";
         marked += is_marked;
         retrying += is_marked && message_own_deliveries(m) > 0;
@@ -32,7 +32,7 @@ check_delayed(const struct broker *b, const struct leader_queue *lq)
         return "the count of retrying messages is wrong";
     if (marked != lq->delayed)
         return "the count of delayed messages is wrong";
-    if (marked > 0 && !timer_is_set(&lq->timers[TIMER_DELAY]))
+    if (marked > 0 && !timer_is_set(queue_timer_peek(lq, TIMER_DELAY)))
         return "messages are delayed but the delay timer is not set";
     return NULL;
 }
@@ -79,7 +79,7 @@ check_consumer(const struct leader_queue *lq, const struct session *x)
     if (timer_is_set(&consumer->restriction_end) != (consumer->restriction != RESTRICTION_NONE))
         return "a consumer's timer does not match its restriction";
     if (x->unacked_count > 0 && lq->queue->settings[SETTING_ACK_TIMEOUT_SECS] > 0 &&
-        !timer_is_set(&lq->timers[TIMER_ACKS]))
+        !timer_is_set(queue_timer_peek(lq, TIMER_ACKS)))
         return "messages are unacked but the timer for their timeout is not set";
     return check_emission(consumer);
 }
@@ -125,7 +125,7 @@ check_clients(const struct leader_queue *lq)
 static const char *
 check_leases(const struct broker *b, const struct leader_queue *lq)
 {
-    const struct timer *timer = &lq->timers[TIMER_LEASES];
+    const struct timer *timer = queue_timer_peek(lq, TIMER_LEASES);
     const struct message *first = leased_first(lq->queue);
     if (first == NULL)
         return NULL;
@@ -161,7 +161,7 @@ check_leader_queue(const struct broker *b, const struct leader_queue *lq)
         fault = "a consumer tree is corrupt";
     if (fault == NULL && saved != lq->saved.count)
         fault = "the saved tree contains unexpected consumers";
-    if (fault == NULL && saved > 0 && !timer_is_set(&lq->timers[TIMER_SAVED]))
+    if (fault == NULL && saved > 0 && !timer_is_set(queue_timer_peek(lq, TIMER_SAVED)))
         fault = "sessions are saved but their timer is not set";
     if (fault == NULL)
         fault = check_leases(b, lq);

@@ -125,7 +125,9 @@ struct leader_queue {
      * requests. */
     uint64_t handles_pass;
     struct list_node in_dirty; /* The node in broker.dirty. */
-    struct timer timers[LEADER_QUEUE_TIMERS];
+    struct timer timers[EMBEDDED_TIMERS];
+    /* The queue's other timers. Each is NULL until its first use (queue_timer()). */
+    struct timer *lazy_timers[LEADER_QUEUE_TIMERS - EMBEDDED_TIMERS];
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
     /* During an import (broker/admin/import.h), the bytes of a frame that has not yet arrived
@@ -163,6 +165,22 @@ struct leader_queue {
     uint64_t trim_bytes;
     uint64_t trim_event_at_ms; /* The earliest time for the next such event. */
 };
+
+/* Returns one of the queue's timers, and allocates it if necessary. It lives as long as lq. */
+struct timer *queue_timer(struct leader_queue *lq, enum timer_kind kind);
+
+/* Returns one of the queue's timers for reading, without allocating it. Never returns NULL. */
+static inline const struct timer *
+queue_timer_peek(const struct leader_queue *lq, enum timer_kind kind)
+{
+    static const struct timer unused;
+    const struct timer *timer =
+        kind < EMBEDDED_TIMERS ? &lq->timers[kind] : lq->lazy_timers[kind - EMBEDDED_TIMERS];
+    return timer != NULL ? timer : &unused;
+}
+
+/* Stops one of the queue's timers if it is running. */
+void queue_timer_cancel(struct broker *b, struct leader_queue *lq, enum timer_kind kind);
 
 /* The cause of the end of an AMQP link. */
 enum link_end {

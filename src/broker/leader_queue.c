@@ -80,11 +80,8 @@ leader_queue_new(struct broker *b, struct queue *q)
     lq->used_ms = b->clock.time_ms;
     tree_init(&lq->ready_consumers, compare_ready);
     tree_init(&lq->saved, compare_saved);
-    for (unsigned kind = 0; kind < LEADER_QUEUE_TIMERS; kind++) {
-        lq->timers[kind].kind = (enum timer_kind)kind;
-        lq->timers[kind].owner = lq;
-        lq->timers[kind].tenant = q->tenant;
-    }
+    for (enum timer_kind kind = 0; kind < EMBEDDED_TIMERS; kind++)
+        lq->timers[kind] = (struct timer){.kind = kind, .owner = lq, .tenant = q->tenant};
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
         struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         clear_in_flight_marks(x);
@@ -134,14 +131,37 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
         x->leader = NULL;
     }
     selective_queue_fini(b, lq);
-    for (unsigned kind = 0; kind < LEADER_QUEUE_TIMERS; kind++)
-        timer_cancel(b, &lq->timers[kind]);
+    for (enum timer_kind kind = 0; kind < LEADER_QUEUE_TIMERS; kind++) {
+        queue_timer_cancel(b, lq, kind);
+        if (kind >= EMBEDDED_TIMERS)
+            mem_free(lq->lazy_timers[kind - EMBEDDED_TIMERS]);
+    }
     if (list_is_linked(&lq->in_dirty))
         list_remove(&lq->in_dirty);
     bytes_fini(&lq->import_pending);
     mem_free(lq->matches);
     q->leader = NULL;
     mem_free(lq);
+}
+
+struct timer *
+queue_timer(struct leader_queue *lq, enum timer_kind kind)
+{
+    if (kind < EMBEDDED_TIMERS)
+        return &lq->timers[kind];
+    struct timer **timer = &lq->lazy_timers[kind - EMBEDDED_TIMERS];
+    if (*timer == NULL) {
+        *timer = mem_alloc(sizeof **timer);
+        **timer = (struct timer){.kind = kind, .owner = lq, .tenant = lq->queue->tenant};
+    }
+    return *timer;
+}
+
+void
+queue_timer_cancel(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
+{
+    if (timer_is_set(queue_timer_peek(lq, kind)))
+        timer_cancel(b, queue_timer(lq, kind));
 }
 
 enum status

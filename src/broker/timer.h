@@ -20,7 +20,9 @@ enum timer_kind {
 #include "broker/timers.def"
 #undef TIMER
 };
-/* The timer kinds below this value belong to a queue and index leader_queue.timers. */
+/* The timer kinds below this value index leader_queue.timers. */
+#define EMBEDDED_TIMERS     TIMER_DELAY
+/* The timer kinds below this value belong to a queue. */
 #define LEADER_QUEUE_TIMERS TIMER_PUSH
 
 enum timer_flag {

@@ -597,7 +597,7 @@ notifications_schedule(struct broker *b, struct leader_queue *lq)
     uint64_t expired_ms = due_ms(q, unreported_expired(q), q->notified.expired_ms);
     uint64_t at_ms = min_u64(min_u64(dead_ms, missed_ms), expired_ms);
     if (at_ms != UINT64_MAX)
-        timer_set(b, &lq->timers[TIMER_NOTIFICATION], at_ms);
+        timer_set(b, queue_timer(lq, TIMER_NOTIFICATION), at_ms);
 }
 
 static void

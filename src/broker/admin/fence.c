@@ -295,7 +295,7 @@ void
 fence_schedule(struct broker *b, struct leader_queue *lq)
 {
     if (lq->queue->fence.phase >= FENCE_CLOSED && !fence_is_settled(lq->queue))
-        timer_set(b, &lq->timers[TIMER_FENCE], b->clock.time_ms + STEP_RETRY_MS);
+        timer_set(b, queue_timer(lq, TIMER_FENCE), b->clock.time_ms + STEP_RETRY_MS);
 }
 
 /* Replaces a waiting or leased durability-0 message with a waiting message of durability 1 that has

@@ -53,7 +53,7 @@ bulk(struct broker *b, struct leader_queue *lq)
 {
     struct purge *purge = lq->purge;
     if (!expiry_forget(b, lq, &purge->last)) {
-        timer_set(b, &lq->timers[TIMER_PURGE], b->clock.time_ms);
+        timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms);
         return;
     }
     struct bulk bulk = {
@@ -68,7 +68,7 @@ bulk(struct broker *b, struct leader_queue *lq)
     enum status status = bulk_execute(b, lq, &bulk, false, &result);
     broker_set_actor(b, NULL);
     if (status == ST_AGAIN) {
-        timer_set(b, &lq->timers[TIMER_PURGE], b->clock.time_ms);
+        timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms);
         return;
     }
     /* A purge is allowed even on a full disk, so only its scan can fail. */
@@ -80,7 +80,7 @@ bulk(struct broker *b, struct leader_queue *lq)
     purge->has_seen = true;
     purge->seen = result.seen;
     if (result.has_more)
-        timer_set(b, &lq->timers[TIMER_PURGE], b->clock.time_ms);
+        timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms);
     else
         api_reply(b, end(lq), result.batch);
 }
@@ -106,7 +106,7 @@ purge_enforce(struct broker *b, struct leader_queue *lq)
     unsigned code = lq->purge == NULL ? 0 : api_authorize(b, lq->queue, lq->purge->request);
     if (code == 0)
         return;
-    timer_cancel(b, &lq->timers[TIMER_PURGE]);
+    queue_timer_cancel(b, lq, TIMER_PURGE);
     lq->purged_ms = 0; /* Another client may purge at once. */
     api_refuse(b, end(lq), code);
 }

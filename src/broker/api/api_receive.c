@@ -505,7 +505,7 @@ polls_after_page_in(struct broker *b, struct leader_queue *lq)
             list_push_back(&lq->polls, node);
         }
         if (!work_may_continue(b)) {
-            timer_advance(b, &lq->timers[TIMER_PAGE_IN], 0);
+            timer_advance(b, queue_timer(lq, TIMER_PAGE_IN), 0);
             return;
         }
     }

@@ -103,7 +103,7 @@ drop_expired(struct broker *b, struct leader_queue *lq)
 void
 backlog_expiry_begin(struct broker *b, struct leader_queue *lq)
 {
-    struct timer *timer = &lq->timers[TIMER_BACKLOG_EXPIRY];
+    struct timer *timer = queue_timer(lq, TIMER_BACKLOG_EXPIRY);
     work_charge(b, WORK_VISIT_STEPS * lq->queue->segments.count);
     drop_expired(b, lq);
     if (lq->backlog_expiry != NULL || next_due(lq->queue, 0, b->clock.time_ms) == NULL)
@@ -119,7 +119,7 @@ backlog_expiry_end(struct broker *b, struct leader_queue *lq)
     if (lq->backlog_expiry == NULL)
         return;
     backlog_reader_release(b, &lq->backlog_expiry->reader);
-    timer_cancel(b, &lq->timers[TIMER_BACKLOG_EXPIRY]);
+    queue_timer_cancel(b, lq, TIMER_BACKLOG_EXPIRY);
     mem_free(lq->backlog_expiry);
     lq->backlog_expiry = NULL;
 }
@@ -226,7 +226,7 @@ backlog_expiry_step(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     struct backlog_expiry *pass = lq->backlog_expiry;
-    struct timer *timer = &lq->timers[TIMER_BACKLOG_EXPIRY];
+    struct timer *timer = queue_timer(lq, TIMER_BACKLOG_EXPIRY);
     uint64_t now_ms = b->clock.time_ms;
     if (b->is_quiet) {
         timer_set(b, timer, now_ms + QUIET_RETRY_MS);

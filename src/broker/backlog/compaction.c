@@ -39,7 +39,7 @@ compaction_of(struct leader_queue *lq)
 void
 compaction_schedule(struct broker *b, struct leader_queue *lq)
 {
-    timer_advance(b, &lq->timers[TIMER_COMPACT],
+    timer_advance(b, queue_timer(lq, TIMER_COMPACT),
                   b->clock.time_ms + b->pager.limits.compact_after_ms / 10);
 }
 
@@ -57,9 +57,9 @@ begin(struct broker *b, struct leader_queue *lq, const struct backlog_segment *g
 {
     struct backlog_reader *reader = &compaction_of(lq)->reader;
     backlog_reader_release(b, reader);
-    backlog_reader_init(reader, READ_BACKGROUND, &lq->timers[TIMER_COMPACT]);
+    backlog_reader_init(reader, READ_BACKGROUND, queue_timer(lq, TIMER_COMPACT));
     backlog_reader_seek(b, reader, g, g->front.offset, CHUNK_BYTES);
-    timer_advance(b, &lq->timers[TIMER_COMPACT], 0);
+    timer_advance(b, queue_timer(lq, TIMER_COMPACT), 0);
 }
 
 static void
@@ -68,7 +68,7 @@ end(struct broker *b, struct leader_queue *lq)
     struct compaction *c = lq->pager.compaction;
     backlog_reader_release(b, &c->reader);
     c->reader.segment = 0;
-    timer_advance(b, &lq->timers[TIMER_COMPACT], b->clock.time_ms + STEP_PAUSE_MS);
+    timer_advance(b, queue_timer(lq, TIMER_COMPACT), b->clock.time_ms + STEP_PAUSE_MS);
 }
 
 /* --- Finding a segment --- */
@@ -121,7 +121,7 @@ search(struct broker *b, struct leader_queue *lq)
             return;
         }
     }
-    timer_advance(b, &lq->timers[TIMER_COMPACT], b->clock.time_ms + BLOCKED_MS);
+    timer_advance(b, queue_timer(lq, TIMER_COMPACT), b->clock.time_ms + BLOCKED_MS);
 }
 
 /* --- Emptying a segment --- */
@@ -157,7 +157,7 @@ continue_segment(struct broker *b, struct leader_queue *lq)
         return;
     }
     if (b->is_quiet || b->clock.time_ms < c->next_ms || pager_is_throttled(b)) {
-        timer_advance(b, &lq->timers[TIMER_COMPACT], b->clock.time_ms + STEP_PAUSE_MS);
+        timer_advance(b, queue_timer(lq, TIMER_COMPACT), b->clock.time_ms + STEP_PAUSE_MS);
         return;
     }
     c->next_ms = b->clock.time_ms + STEP_PAUSE_MS;

@@ -124,7 +124,7 @@ end_fetch(struct broker *b, struct leader_queue *lq, struct fetch *fetch)
 {
     backlog_reader_release(b, &fetch->reader);
     *fetch = (struct fetch){.quota_bytes = 0};
-    backlog_reader_init(&fetch->reader, READ_PAGE_IN, &lq->timers[TIMER_PAGE_IN]);
+    backlog_reader_init(&fetch->reader, READ_PAGE_IN, queue_timer(lq, TIMER_PAGE_IN));
 }
 
 /* Returns a free entry of page_in.fetches. If there is none, frees an entry that has
@@ -548,7 +548,7 @@ run_fetch(struct step *s,
     }
     /* No read is pending, so only the timer can lead to an attempt with a more urgent need. */
     if (builder.refused_bytes > 0)
-        timer_advance(s->b, &s->lq->timers[TIMER_PAGE_IN], 0);
+        timer_advance(s->b, queue_timer(s->lq, TIMER_PAGE_IN), 0);
     /* What plan_due_delays() reads beyond the limit must be able to move to shared segments. */
     if (backlog_is_delay_stream(s->q, &g->stream) && is_due(g, s->now_ms) &&
         !pager_may_look_ahead(s->b, s->q))
@@ -571,7 +571,7 @@ may_linger(const struct step *s, const struct fetch *fetch)
 static bool
 run_fetches(struct step *s)
 {
-    struct timer *timer = &s->lq->timers[TIMER_PAGE_IN];
+    struct timer *timer = queue_timer(s->lq, TIMER_PAGE_IN);
     bool is_reading = false;
     for (struct fetch *fetch = s->in->fetches; fetch < s->in->fetches + FETCHES_MAX; fetch++) {
         if (fetch->reader.segment == 0)
@@ -620,7 +620,7 @@ page_in_on_demand(struct broker *b, struct leader_queue *lq)
         return;
     if (pq->page_in != NULL)
         restart_keys(pq->page_in);
-    timer_advance(b, &lq->timers[TIMER_PAGE_IN], 0);
+    timer_advance(b, queue_timer(lq, TIMER_PAGE_IN), 0);
 }
 
 static bool
@@ -691,7 +691,7 @@ deliver(struct step *s, bool is_reading)
 void
 page_in_step(struct broker *b, struct leader_queue *lq)
 {
-    struct timer *timer = &lq->timers[TIMER_PAGE_IN];
+    struct timer *timer = queue_timer(lq, TIMER_PAGE_IN);
     struct step s = {.b = b, .lq = lq, .q = lq->queue, .now_ms = b->clock.time_ms};
     if (b->is_quiet) {
         timer_set(b, timer, 0);

@@ -365,7 +365,7 @@ continue_selection(struct broker *b)
         if (lq->ready_selective > 0)
             dispatch_soon(b, lq);
         if (pager_has_consumers(b, lq))
-            timer_advance(b, &lq->timers[TIMER_PAGE_IN], 0);
+            timer_advance(b, queue_timer(lq, TIMER_PAGE_IN), 0);
     }
     if (bytes == 0 || selection->next == selected_count(selection)) {
         selection_fini(selection);

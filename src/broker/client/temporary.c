@@ -151,7 +151,7 @@ void
 temporary_check_soon(struct broker *b, struct leader_queue *lq)
 {
     if (name_is_reserved(slice_from_text(lq->queue->name)))
-        timer_advance(b, &lq->timers[TIMER_LIFETIME], b->clock.time_ms);
+        timer_advance(b, queue_timer(lq, TIMER_LIFETIME), b->clock.time_ms);
 }
 
 void
@@ -160,7 +160,7 @@ temporary_check(struct broker *b, struct leader_queue *lq)
     uint64_t batch;
     (void)subscriber_unbind_orphan(b, lq->queue);
     bool has_ended = temporary_has_ended(b, lq);
-    timer_set(b, &lq->timers[TIMER_LIFETIME], b->clock.time_ms + (has_ended ? 1 : CHECK_MS));
+    timer_set(b, queue_timer(lq, TIMER_LIFETIME), b->clock.time_ms + (has_ended ? 1 : CHECK_MS));
     if (has_ended)
         (void)!broker_delete_queue(b, slice_from_text(lq->queue->name), &batch);
 }

@@ -36,7 +36,7 @@ ack_timeouts_begin(struct broker *b, struct leader_queue *lq)
         }
     }
     if (timeout_ms(lq) > 0 && lq->queue->counts.in_flight > 0)
-        timer_set(b, &lq->timers[TIMER_ACKS],
+        timer_set(b, queue_timer(lq, TIMER_ACKS),
                   now_ms + min_u64(timeout_ms(lq), LIMIT_FAILOVER_WAIT_MS));
 }
 
@@ -44,16 +44,16 @@ void
 ack_timeouts_reschedule(struct broker *b, struct leader_queue *lq)
 {
     if (timeout_ms(lq) > 0)
-        timer_set(b, &lq->timers[TIMER_ACKS], 0);
+        timer_set(b, queue_timer(lq, TIMER_ACKS), 0);
     else
-        timer_cancel(b, &lq->timers[TIMER_ACKS]);
+        queue_timer_cancel(b, lq, TIMER_ACKS);
 }
 
 void
 ack_timeout_start(struct broker *b, struct leader_queue *lq)
 {
-    if (!timer_is_set(&lq->timers[TIMER_ACKS]))
-        timer_set(b, &lq->timers[TIMER_ACKS], b->clock.time_ms + timeout_ms(lq));
+    if (!timer_is_set(queue_timer_peek(lq, TIMER_ACKS)))
+        timer_set(b, queue_timer(lq, TIMER_ACKS), b->clock.time_ms + timeout_ms(lq));
 }
 
 static bool
@@ -158,5 +158,5 @@ ack_timeouts_expire(struct broker *b, struct leader_queue *lq)
     if (next_ms > now_ms && next_ms < now_ms + SCAN_INTERVAL_MS)
         next_ms = now_ms + SCAN_INTERVAL_MS;
     if (next_ms != UINT64_MAX)
-        timer_set(b, &lq->timers[TIMER_ACKS], next_ms);
+        timer_set(b, queue_timer(lq, TIMER_ACKS), next_ms);
 }

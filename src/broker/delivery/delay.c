@@ -13,7 +13,7 @@
 static uint64_t
 marked_after_ms(const struct leader_queue *lq)
 {
-    return lq->is_scanning_due ? lq->due.after_ms : lq->timers[TIMER_DELAY].node.at - 1;
+    return lq->is_scanning_due ? lq->due.after_ms : queue_timer_peek(lq, TIMER_DELAY)->node.at - 1;
 }
 
 /* Sets the timer for the end of the next delay. */
@@ -26,9 +26,9 @@ schedule(struct broker *b, struct leader_queue *lq)
     else if (lq->delayed > 0)
         next_ms = waiting_next_ms(lq->queue, b->clock.time_ms);
     if (next_ms != UINT64_MAX)
-        timer_set(b, &lq->timers[TIMER_DELAY], next_ms);
+        timer_set(b, queue_timer(lq, TIMER_DELAY), next_ms);
     else
-        timer_cancel(b, &lq->timers[TIMER_DELAY]);
+        queue_timer_cancel(b, lq, TIMER_DELAY);
 }
 
 void
@@ -41,7 +41,7 @@ delay_message_waits(struct broker *b, struct leader_queue *lq, struct message *m
     m->sent_seq = MARK_DELAYED;
     lq->delayed++;
     lq->retrying += message_own_deliveries(m) > 0;
-    timer_advance(b, &lq->timers[TIMER_DELAY], m->ready_ms);
+    timer_advance(b, queue_timer(lq, TIMER_DELAY), m->ready_ms);
 }
 
 void

@@ -511,7 +511,7 @@ bool
 dispatch_is_scheduled(const struct broker *b, const struct leader_queue *lq)
 {
     return list_is_linked(&lq->in_dirty) || timer_is_set(&lq->timers[TIMER_DISPATCH]) ||
-           timer_is_due(b, &lq->timers[TIMER_DELAY]) || expiry_is_due(b, lq);
+           timer_is_due(b, queue_timer_peek(lq, TIMER_DELAY)) || expiry_is_due(b, lq);
 }
 
 void

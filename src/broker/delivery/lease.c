@@ -16,7 +16,7 @@
 static void
 await_end(struct broker *b, struct leader_queue *lq, uint64_t until_ms)
 {
-    timer_advance(b, &lq->timers[TIMER_LEASES], until_ms);
+    timer_advance(b, queue_timer(lq, TIMER_LEASES), until_ms);
 }
 
 void
@@ -24,9 +24,9 @@ leases_schedule(struct broker *b, struct leader_queue *lq)
 {
     const struct message *first = leased_first(lq->queue);
     if (first == NULL)
-        timer_cancel(b, &lq->timers[TIMER_LEASES]);
+        queue_timer_cancel(b, lq, TIMER_LEASES);
     else
-        timer_set(b, &lq->timers[TIMER_LEASES], first->until_ms);
+        timer_set(b, queue_timer(lq, TIMER_LEASES), first->until_ms);
 }
 
 static uint64_t

@@ -426,7 +426,7 @@ check_cursors(const struct broker *b, const struct selective *s)
         if (ended & priority_bit)
             continue;
         if (!has_passed(&s->cursors[m->fields.priority], m)) {
-            if (s->is_idle && !timer_is_due(b, &s->consumer->lq->timers[TIMER_DELAY]))
+            if (s->is_idle && !timer_is_due(b, queue_timer_peek(s->consumer->lq, TIMER_DELAY)))
                 return "an idle selective consumer has not examined a ready message";
         } else if (!s->has_forgotten && waiting_key_allows(m, now_ms) && rules_would_accept(s, m)) {
             return "a selective consumer has skipped a message that it accepts";

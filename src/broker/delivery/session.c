@@ -107,11 +107,11 @@ sessions_schedule(struct broker *b, struct leader_queue *lq)
 {
     struct tree_node *first = tree_first(&lq->saved);
     if (first == NULL) {
-        timer_cancel(b, &lq->timers[TIMER_SAVED]);
+        queue_timer_cancel(b, lq, TIMER_SAVED);
         return;
     }
     const struct session *x = CONTAINER_OF(first, struct consumer, in_saved)->session;
-    timer_set(b, &lq->timers[TIMER_SAVED], session_deadline_ms(x));
+    timer_set(b, queue_timer(lq, TIMER_SAVED), session_deadline_ms(x));
 }
 
 struct consumer *

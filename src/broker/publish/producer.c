@@ -91,7 +91,7 @@ static void
 schedule_expiry(struct broker *b, struct leader_queue *lq)
 {
     if (lq->queue->producers.count > 0)
-        timer_set(b, &lq->timers[TIMER_PRODUCERS],
+        timer_set(b, queue_timer(lq, TIMER_PRODUCERS),
                   b->clock.time_ms + MIN(retention_ms(lq) / 4, EXPIRY_EVERY_MAX_MS));
 }
 
@@ -150,7 +150,7 @@ producers_expire(struct broker *b, struct leader_queue *lq)
         left--;
     }
     if (left == 0)
-        timer_set(b, &lq->timers[TIMER_PRODUCERS], now_ms);
+        timer_set(b, queue_timer(lq, TIMER_PRODUCERS), now_ms);
     else
         schedule_expiry(b, lq);
 }

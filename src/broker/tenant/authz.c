@@ -289,7 +289,7 @@ authz_enforce_leases(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     if (!grants_enforce(b, q)) {
-        timer_set(b, &lq->timers[TIMER_REVOKE], b->clock.time_ms);
+        timer_set(b, queue_timer(lq, TIMER_REVOKE), b->clock.time_ms);
         return;
     }
     uint64_t permitted = 0; /* The last credential that has passed the check. */
@@ -298,7 +298,7 @@ authz_enforce_leases(struct broker *b, struct leader_queue *lq)
         lq->revoke_until_ms = m->until_ms;
         lq->revoke_order = m->order;
         if (!work_may_continue(b)) {
-            timer_set(b, &lq->timers[TIMER_REVOKE], b->clock.time_ms);
+            timer_set(b, queue_timer(lq, TIMER_REVOKE), b->clock.time_ms);
             return;
         }
         work_charge(b, WORK_VISIT_STEPS);

@@ -167,7 +167,7 @@ check_grant(struct sim *s, const struct broker *b, const struct subscription *su
 {
     if (sub != NULL && sub->fields.grantor.size > 0 && !has_grantor(b) &&
         !sub->fields.position.is_paused &&
-        !timer_is_set(&leader_queue_of(sub->topic)->timers[TIMER_REVOKE]))
+        !timer_is_set(queue_timer_peek(leader_queue_of(sub->topic), TIMER_REVOKE)))
         sim_violation(s, "binding-grant: %s still reads %s", subscription_queue_name(sub),
                       sub->topic->name);
 }
