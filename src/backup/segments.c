@@ -256,10 +256,14 @@ backup_each_segment(const struct backup_options *o,
     return code;
 }
 
+/* A restore fsyncs this many files one by one, and all further files at once. */
+#define SYNC_FILES_MAX 64
+
 struct destination {
     const struct backup_options *options;
     enum store_kind kind;
     struct store_files files;
+    uint64_t file_count;
 };
 
 static int
@@ -274,9 +278,11 @@ check_written(const struct destination *d, enum status st)
 static int
 write_segment(void *ctx, const struct listed_segment *s, struct slice bytes)
 {
-    const struct destination *d = ctx;
+    struct destination *d = ctx;
     enum status st = d->files.write(d->files.ctx, s->name, 0, bytes);
-    return check_written(d, st == ST_OK ? d->files.sync(d->files.ctx, s->name) : st);
+    if (st == ST_OK && ++d->file_count <= SYNC_FILES_MAX)
+        st = d->files.sync(d->files.ctx, s->name);
+    return check_written(d, st);
 }
 
 uint32_t
@@ -318,8 +324,10 @@ backup_restore_segments(const struct backup_options *o, struct loaded_backup *l)
         }
     }
     for (enum store_kind kind = 0; kind < STORE_KINDS && code == EXIT_DONE; kind++) {
-        struct destination d = {o, kind, store_dir(o->config->data_dir, kind)};
+        struct destination d = {o, kind, store_dir(o->config->data_dir, kind), 0};
         code = backup_each_segment(o, l, kind, write_segment, &d);
+        if (code == EXIT_DONE && d.file_count > SYNC_FILES_MAX)
+            code = check_written(&d, d.files.sync_all(d.files.ctx));
         if (code == EXIT_DONE)
             code = check_written(&d, d.files.sync_names(d.files.ctx));
     }

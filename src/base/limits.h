@@ -167,7 +167,7 @@
 #define LIMIT_SUBSCRIPTIONS            2000
 /* The maximum memory of all subscriptions with their filters, without any messages. If a quarter of
  * the leader's memory limit for messages is smaller, that quarter is the maximum. */
-#define LIMIT_SUBSCRIPTIONS_BYTES      (64u << 20)
+#define LIMIT_SUBSCRIPTIONS_BYTES      (128u << 20)
 /* The maximum size of the opaque data that a protocol such as SNS stores with a subscription. */
 #define LIMIT_SUBSCRIPTION_NOTES_BYTES 4096
 /* The maximum size of a topic message's kind, which is a category such as "article". */

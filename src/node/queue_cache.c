@@ -33,7 +33,7 @@ set_queue(struct node *n, const struct queue *q)
         .message_timeout_secs = clamp_u32(q->settings[SETTING_MESSAGE_TIMEOUT_SECS]),
     };
     memcpy(out.name, q->name, strlen(q->name) + 1);
-    memcpy(out.owner, q->tenant->id, sizeof out.owner);
+    memcpy(out.owner, q->tenant->id, strlen(q->tenant->id) + 1);
     net_set_queue(n->net, &out);
 }
 

@@ -157,6 +157,12 @@ reply(const struct creation *c, unsigned code)
     } else if (code == FAILURE_QUEUES) {
         command_refuse(command, code,
                        "the cluster has the maximum number of queues: delete one first");
+    } else if (code == FAILURE_NO_MEMORY) {
+        command_refuse(
+            command, code,
+            "cannot create '%.200s': the leader's memory budget is used up (each queue or "
+            "topic counts as %u KiB): delete unused queues or give the nodes more memory",
+            name, QUEUE_COST_BYTES >> 10);
     } else if (code == FAILURE_RANGE) {
         command_refuse_range(command, state_topic_by_name(s, c->spec.topic), c->spec.from_ms, 0);
     } else {

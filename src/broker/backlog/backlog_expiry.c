@@ -103,12 +103,12 @@ drop_expired(struct broker *b, struct leader_queue *lq)
 void
 backlog_expiry_begin(struct broker *b, struct leader_queue *lq)
 {
-    struct timer *timer = queue_timer(lq, TIMER_BACKLOG_EXPIRY);
     work_charge(b, WORK_VISIT_STEPS * lq->queue->segments.count);
     drop_expired(b, lq);
     if (lq->backlog_expiry != NULL || next_due(lq->queue, 0, b->clock.time_ms) == NULL)
         return;
     lq->backlog_expiry = mem_calloc(1, sizeof *lq->backlog_expiry);
+    struct timer *timer = queue_timer(lq, TIMER_BACKLOG_EXPIRY);
     backlog_reader_init(&lq->backlog_expiry->reader, READ_BACKGROUND, timer);
     timer_set(b, timer, b->clock.time_ms);
 }

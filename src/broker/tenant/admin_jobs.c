@@ -64,7 +64,7 @@ admin_job_begin(struct broker *b, struct admin_job *job, struct tenant *t)
         return;
     job->owner = admin_job_owner(t);
     job->queue = t->queue;
-    memcpy(job->id, t->id, sizeof job->id);
+    memcpy(job->id, t->id, strlen(t->id) + 1);
     t->usage[QUOTA_ADMIN_JOBS]++;
     b->admin_jobs++;
 }

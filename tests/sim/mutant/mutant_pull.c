@@ -24,13 +24,13 @@ __wrap_queue_create(struct state *s,
                     const struct record_queue_create *create,
                     uint64_t now_ms)
 {
-    struct queue *q = __real_queue_create(s, number, create, now_ms);
-    uint64_t *settings = (uint64_t *)(uintptr_t)q->settings;
+    struct record_queue_create changed = *create;
+    uint64_t *settings = changed.settings;
     uint64_t *secs = &settings[SETTING_RETENTION_SECS];
     *secs += *secs != 0 && mutant_breaks(BROKEN_LATE);
     if (mutant_breaks(BROKEN_DEAD_LIMIT))
         settings[SETTING_MAX_MESSAGES] = setting_info(SETTING_MAX_MESSAGES)->max;
-    return q;
+    return __real_queue_create(s, number, &changed, now_ms);
 }
 
 WRAPPED(dedup_find);

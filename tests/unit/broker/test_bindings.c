@@ -491,6 +491,15 @@ START_TEST(an_operator_key_may_be_deleted_but_loses_its_grants_when_it_is_demote
 }
 END_TEST
 
+START_TEST(the_subscriptions_of_one_queue_are_limited)
+{
+    world_queue(&n.w)->subscription_count += LIMIT_QUEUE_SUBSCRIPTIONS - 1;
+    ck_assert_uint_eq(bind_queue("news", "demo", RAW), 0);
+    ck_assert_uint_eq(bind_queue("sport", "demo", RAW), FAILURE_SUBSCRIPTIONS);
+    world_queue(&n.w)->subscription_count -= LIMIT_QUEUE_SUBSCRIPTIONS - 1;
+}
+END_TEST
+
 Suite *
 suite_bindings(void)
 {
@@ -514,6 +523,7 @@ suite_bindings(void)
     tcase_add_test(tc, a_filter_counts_against_the_creators_stored_bytes);
     tcase_add_loop_test(tc, an_operator_key_may_be_deleted_but_loses_its_grants_when_it_is_demoted,
                         0, 3);
+    tcase_add_test(tc, the_subscriptions_of_one_queue_are_limited);
     suite_add_tcase(suite, tc);
 
     tc = tcase_create("little_memory");

@@ -3,7 +3,11 @@
 #include "tests/unit/broker/support/api_helpers.h"
 
 #include "base/mem.h"
+#include "broker/internal.h"
+#include "queue/topic/topic.h"
 
+#include <malloc.h>
+#include <stdio.h>
 #include <string.h>
 
 static struct world w;
@@ -225,6 +229,42 @@ START_TEST(a_dead_letter_queue_lists_its_source_queues)
 }
 END_TEST
 
+START_TEST(an_idle_queue_is_small_and_the_charge_covers_a_busy_one)
+{
+    enum { QUEUES = 200, PAIR_BYTES = 8 << 10, DIAGNOSTICS_BYTES = 1536 };
+    size_t before = mallinfo2().uordblks; /* A sanitizer's allocator always reports 0. */
+    for (int i = 0; i < QUEUES; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "q%d", i);
+        create_queue(&w, name);
+    }
+    /* The fixture has a leader and a follower. */
+    ck_assert_uint_le((mallinfo2().uordblks - before) / QUEUES, PAIR_BYTES);
+    size_t fixed = sizeof(struct queue) + sizeof(struct leader_queue) + sizeof(struct tenant) +
+                   sizeof(struct account) + sizeof(struct topic) + MATCHES_BYTES;
+    size_t optional = STORED_NAME_BYTES + SETTING_COUNT * sizeof(uint64_t) +
+                      ROLE_COUNT * sizeof(struct login_secret) +
+                      (LEADER_QUEUE_TIMERS - EMBEDDED_TIMERS) * sizeof(struct timer);
+    ck_assert_uint_le(fixed + optional + DIAGNOSTICS_BYTES + QUEUE_STATS_BYTES, QUEUE_COST_BYTES);
+}
+END_TEST
+
+START_TEST(a_replaced_state_is_freed_a_few_queues_at_a_time)
+{
+    struct state *s = state_new();
+    for (unsigned i = 1; i <= 25; i++) {
+        char name = (char)('a' + i);
+        struct record record = {.type = RECORD_QUEUE_CREATE, .queue = i};
+        record.create.name = slice_of(&name, 1);
+        state_apply_record(s, &record, 1);
+    }
+    ck_assert_uint_eq(s->shared_settings.count, 1);
+    ck_assert(!state_free_step(s, 10));
+    ck_assert_uint_eq(s->queue_count, 15);
+    ck_assert(state_free_step(s, 16));
+}
+END_TEST
+
 Suite *
 suite_queues(void)
 {
@@ -238,6 +278,8 @@ suite_queues(void)
     tcase_add_test(tc, listing_is_sorted_paginated_and_filtered_by_permissions);
     tcase_add_test(tc, a_listing_can_include_the_settings_and_the_counts);
     tcase_add_test(tc, a_dead_letter_queue_lists_its_source_queues);
+    tcase_add_test(tc, an_idle_queue_is_small_and_the_charge_covers_a_busy_one);
+    tcase_add_test(tc, a_replaced_state_is_freed_a_few_queues_at_a_time);
     suite_add_tcase(suite, tc);
     return suite;
 }
