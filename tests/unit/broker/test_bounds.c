@@ -266,7 +266,8 @@ START_TEST(a_slow_copy_consumer_is_closed)
     struct rpc_msg *rpc;
     unsigned deliveries[2] = {0, 0};
     unsigned closes[2] = {0, 0};
-    uint64_t *max = &world_queue(&w)->settings[SETTING_MAX_WRITE_QUEUE_BYTES];
+    uint64_t *max =
+        (uint64_t *)(uintptr_t)&world_queue(&w)->settings[SETTING_MAX_WRITE_QUEUE_BYTES];
     uint64_t before = *max;
     *max = 100;
     log_in_copy(10, ROLE_SUBSCRIBER);

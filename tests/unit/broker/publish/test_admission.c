@@ -177,7 +177,7 @@ END_TEST
 
 START_TEST(a_full_queue_is_reported_before_a_full_disk)
 {
-    uint64_t *max = &world_queue(&w)->settings[SETTING_MAX_MESSAGES];
+    uint64_t *max = (uint64_t *)(uintptr_t)&world_queue(&w)->settings[SETTING_MAX_MESSAGES];
     uint64_t before = *max;
     *max = 0;
     broker_set_disk_space(w.b, false);

@@ -7,6 +7,7 @@
 #include "broker/tenant/access.h"
 #include "broker/topic/topics.h"
 #include "queue/backlog/backlog.h"
+#include "queue/index.h"
 #include "queue/message/producer.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -450,12 +451,14 @@ START_TEST(dead_letters_stay_in_their_queue_while_the_target_is_full)
     set_setting(&n.w, SETTING_MAX_DELIVERIES, 1);
     set_setting(&n.w, SETTING_MAX_MESSAGES, 3);
     set_setting(&n.w, SETTING_DEAD_LETTER_QUEUE, target->number);
-    if (_i == 0)
+    if (_i == 0) {
         news_set(&n, "other", SETTING_MAX_MESSAGES, 2);
-    else /* This is below the setting's minimum, which would need many more messages. */
-        news_queue(&n, "other")->settings[SETTING_MAX_MESSAGES_MEMORY] =
-            state_queue(n.w.other, target->number)->settings[SETTING_MAX_MESSAGES_MEMORY] =
-                3 * COST_BYTES - 1;
+    } else { /* This is below the setting's minimum, which would need many more messages. */
+        index_set_setting(n.w.state, state_queue(n.w.state, target->number),
+                          SETTING_MAX_MESSAGES_MEMORY, 3 * COST_BYTES - 1);
+        index_set_setting(n.w.other, state_queue(n.w.other, target->number),
+                          SETTING_MAX_MESSAGES_MEMORY, 3 * COST_BYTES - 1);
+    }
     /* Followers do not have this message, so it must not affect the outcome. */
     news_set(&n, "other", SETTING_DEFAULT_DURABILITY, 0);
     send_several("QUIET", "other", 1);
