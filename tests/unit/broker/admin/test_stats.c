@@ -355,6 +355,7 @@ START_TEST(deleting_a_queue_deletes_its_statistics_and_ends_a_query)
     uint64_t batch;
     make_busy();
     advance_days(2);
+    world_fail_over(&w); /* This disconnects the client, which the deletion would notify. */
     struct request *r = request_day(ADMIN_GETSTATS, 0);
     world_tick(&w, 1);
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
