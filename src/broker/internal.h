@@ -133,7 +133,9 @@ struct leader_queue {
      * requests. */
     uint64_t handles_pass;
     struct list_node in_dirty; /* The node in broker.dirty. */
-    struct timer timers[LEADER_QUEUE_TIMERS];
+    struct timer timers[EMBEDDED_TIMERS];
+    /* The queue's other timers. Each is NULL until its first use (queue_timer()). */
+    struct timer *lazy_timers[LEADER_QUEUE_TIMERS - EMBEDDED_TIMERS];
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
     /* During an import (broker/admin/import.h), the bytes of a frame that has not yet arrived
@@ -145,7 +147,7 @@ struct leader_queue {
      * matched_body identifies that message and is never dereferenced. It is NULL if
      * nothing is cached. */
     const struct blob *matched_body;
-    uint8_t matches[MATCHES_BYTES];
+    uint8_t *matches; /* MATCHES_BYTES, or NULL before the first publish. */
     /* For a subscription, a cached pointer to its dead-letter queue NAME.dlq, or NULL.
      * The pointer is valid while dlq_version equals state.queue_cache_version. */
     const struct queue *dlq;
@@ -158,8 +160,8 @@ struct leader_queue {
     uint64_t presettled_bytes;
     struct admitted admitted;
     uint64_t delayed;
-    uint64_t retrying; /* The delayed messages that this queue has delivered before. */
-    struct failures failures;
+    uint64_t retrying;         /* The delayed messages that this queue has delivered before. */
+    struct failures *failures; /* NULL unless the last delivery has failed. */
     /* True while the scan for delays that have ended is unfinished. */
     bool is_scanning_due;
     struct waiting_walk due;
@@ -171,6 +173,22 @@ struct leader_queue {
     uint64_t trim_bytes;
     uint64_t trim_event_at_ms; /* The earliest time for the next such event. */
 };
+
+/* Returns one of the queue's timers, and allocates it if necessary. It lives as long as lq. */
+struct timer *queue_timer(struct leader_queue *lq, enum timer_kind kind);
+
+/* Returns one of the queue's timers for reading, without allocating it. Never returns NULL. */
+static inline const struct timer *
+queue_timer_peek(const struct leader_queue *lq, enum timer_kind kind)
+{
+    static const struct timer unused;
+    const struct timer *timer =
+        kind < EMBEDDED_TIMERS ? &lq->timers[kind] : lq->lazy_timers[kind - EMBEDDED_TIMERS];
+    return timer != NULL ? timer : &unused;
+}
+
+/* Stops one of the queue's timers if it is running. */
+void queue_timer_cancel(struct broker *b, struct leader_queue *lq, enum timer_kind kind);
 
 /* The cause of the end of an AMQP link. */
 enum link_end {

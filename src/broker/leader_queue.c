@@ -66,11 +66,23 @@ clear_in_flight_marks(struct session *x)
     }
 }
 
+/* Frees what an idle queue still owns. None of its timers may be in the scheduler. */
+static void
+free_storage(void *leader)
+{
+    struct leader_queue *lq = leader;
+    for (enum timer_kind kind = EMBEDDED_TIMERS; kind < LEADER_QUEUE_TIMERS; kind++)
+        mem_free(lq->lazy_timers[kind - EMBEDDED_TIMERS]);
+    mem_free(lq->matches);
+    mem_free(lq);
+}
+
 struct leader_queue *
 leader_queue_new(struct broker *b, struct queue *q)
 {
     assert(leader_queue_peek(q) == NULL);
-    mem_free(q->leader);
+    if (q->leader != NULL)
+        free_storage(q->leader);
     struct leader_queue *lq = mem_calloc(1, sizeof *lq);
     lq->queue = q;
     q->leader = lq;
@@ -87,11 +99,8 @@ leader_queue_new(struct broker *b, struct queue *q)
     lq->used_ms = b->clock.time_ms;
     tree_init(&lq->ready_consumers, compare_ready);
     tree_init(&lq->saved, compare_saved);
-    for (unsigned kind = 0; kind < LEADER_QUEUE_TIMERS; kind++) {
-        lq->timers[kind].kind = (enum timer_kind)kind;
-        lq->timers[kind].owner = lq;
-        lq->timers[kind].tenant = q->tenant;
-    }
+    for (enum timer_kind kind = 0; kind < EMBEDDED_TIMERS; kind++)
+        lq->timers[kind] = (struct timer){.kind = kind, .owner = lq, .tenant = q->tenant};
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
         struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         clear_in_flight_marks(x);
@@ -141,8 +150,8 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
         x->leader = NULL;
     }
     selective_queue_fini(b, lq);
-    for (unsigned kind = 0; kind < LEADER_QUEUE_TIMERS; kind++)
-        timer_cancel(b, &lq->timers[kind]);
+    for (enum timer_kind kind = 0; kind < LEADER_QUEUE_TIMERS; kind++)
+        queue_timer_cancel(b, lq, kind);
     if (list_is_linked(&lq->in_dirty))
         list_remove(&lq->in_dirty);
     bytes_fini(&lq->import_pending);
@@ -150,7 +159,27 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     if (b->queues.next == q)
         b->queues.next = state_queue_after(b->state, q);
     q->leader = NULL;
-    mem_free(lq);
+    free_storage(lq);
+}
+
+struct timer *
+queue_timer(struct leader_queue *lq, enum timer_kind kind)
+{
+    if (kind < EMBEDDED_TIMERS)
+        return &lq->timers[kind];
+    struct timer **timer = &lq->lazy_timers[kind - EMBEDDED_TIMERS];
+    if (*timer == NULL) {
+        *timer = mem_alloc(sizeof **timer);
+        **timer = (struct timer){.kind = kind, .owner = lq, .tenant = lq->queue->tenant};
+    }
+    return *timer;
+}
+
+void
+queue_timer_cancel(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
+{
+    if (timer_is_set(queue_timer_peek(lq, kind)))
+        timer_cancel(b, queue_timer(lq, kind));
 }
 
 /* --- Active and idle queues --- */
@@ -188,7 +217,7 @@ leader_queue_activate(const struct queue *q)
     struct leader_queue *lq = activate(q);
     /* A revocation must not wait for the pass if the queue is in use. */
     if (lq != NULL && timer_is_set(&b->queues.pass) && (grants_exist(q) || q->counts.leased > 0))
-        timer_set_due(b, &lq->timers[TIMER_REVOKE]);
+        timer_set_due(b, queue_timer(lq, TIMER_REVOKE));
     return lq;
 }
 
@@ -225,7 +254,7 @@ leader_queue_may_idle(const struct broker *b, const struct leader_queue *lq)
            lq->attempts == NULL && lq->purge == NULL && lq->backlog_expiry == NULL &&
            list_is_empty(&lq->catch_ups) && lq->pager.page_in == NULL &&
            lq->pager.compaction == NULL && b->pager.selection.lq != lq && lq->delayed == 0 &&
-           lq->failures.deliveries == 0 && lq->searches == NULL && !list_is_linked(&lq->in_dirty) &&
+           lq->failures == NULL && lq->searches == NULL && !list_is_linked(&lq->in_dirty) &&
            lq->import_pending.data == NULL && lq->trim_bytes == 0 && !lq->pager.has_had_unreadable;
 }
 
@@ -259,6 +288,7 @@ leader_queues_begin(struct broker *b)
 {
     struct state *s = b->state;
     s->leader = b;
+    s->free_leader_cb = free_storage;
     s->lead_count++;
     b->queues.lead_ms = b->clock.time_ms;
     SUBSET_FOREACH (q, s, SUBSET_SESSIONS)

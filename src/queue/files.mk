@@ -15,6 +15,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/number.h \
 	src/queue/ops.h \
 	src/queue/settings.c src/queue/settings.h \
+	src/queue/shared_settings.c src/queue/shared_settings.h \
 	src/queue/state.c src/queue/state.h \
 	src/queue/state_check.c \
 	src/queue/stats_history.c src/queue/stats_history.h \
@@ -59,7 +60,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/tenant/access.c src/queue/tenant/access.h \
 	src/queue/tenant/account.c src/queue/tenant/account.h \
 	src/queue/tenant/credential.h \
-	src/queue/tenant/login.h \
+	src/queue/tenant/login.c src/queue/tenant/login.h \
 	src/queue/tenant/quota_fields.h \
 	src/queue/tenant/tenant.c src/queue/tenant/tenant.h \
 	src/queue/topic/bookmark.c src/queue/topic/bookmark.h \

@@ -22,6 +22,7 @@
 #include "queue/message/producer.h"
 #include "queue/message/waiting.h"
 #include "queue/metadata.h"
+#include "queue/shared_settings.h"
 #include "queue/stats_history.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/shared.h"
@@ -376,9 +377,10 @@ index_remove_session(struct session *x)
  * commits, and a snapshot in progress holds a pin while it reads messages. Deleting a
  * large queue therefore neither stalls nor breaks a snapshot. */
 
-/* The number of columns in a stored usage row. The extra last column stores the
- * record's has_ipv4 flag. */
-#define USAGE_HISTORY_COLUMNS (USAGE_COLUMNS + 1)
+/* A stored row ends with the interval between rows. A usage row has the record's has_ipv4 flag
+ * before that. */
+#define STATS_HISTORY_COLUMNS (STATS_COLUMNS + 1)
+#define USAGE_HISTORY_COLUMNS (USAGE_COLUMNS + 2)
 
 static int
 compare_ids(const struct tree_node *a, const struct tree_node *b)
@@ -424,10 +426,11 @@ queue_compare_names(const struct tree_node *a, const struct tree_node *b)
 }
 
 struct queue *
-queue_new(uint64_t number)
+queue_new(uint64_t number, struct slice name)
 {
     assert(number > 0);
-    struct queue *q = mem_calloc(1, sizeof *q);
+    struct queue *q = mem_calloc(1, sizeof *q + name.size + 1);
+    memcpy(q->name, name.data, name.size);
     q->number = number;
     map_init(&q->by_id);
     map_init(&q->by_session);
@@ -442,7 +445,7 @@ queue_new(uint64_t number)
     tree_init(&q->session_order, compare_sessions);
     q->next_order = 1;
     q->next_session = 1;
-    q->stats = stats_history_new(STATS_COLUMNS);
+    q->stats = stats_history_new(STATS_HISTORY_COLUMNS);
     q->usage = stats_history_new(USAGE_HISTORY_COLUMNS);
     return q;
 }
@@ -523,7 +526,11 @@ index_set_setting(struct state *s, struct queue *q, enum setting_id id, uint64_t
 {
     assert((id != SETTING_KEY_MODE || q->settings[id] == value || q->counts.messages == 0) &&
            "key-mode can change only while the queue is empty");
-    q->settings[id] = value;
+    uint64_t values[SETTING_COUNT];
+    memcpy(values, q->settings, sizeof values);
+    values[id] = value;
+    shared_settings_put(s, q->settings);
+    q->settings = shared_settings_get(s, values);
     if (id == SETTING_KEY_LIMIT)
         keys_limit_changed(q);
     else if (id == SETTING_DEAD_LETTER_QUEUE)
@@ -583,12 +590,16 @@ queue_unpin(struct state *s, struct queue *q)
     producers_fini(q);
     backlog_fini(q);
     mem_free(q->tasks);
-    mem_free(q->leader);
+    if (q->leader != NULL)
+        s->free_leader_cb(q->leader);
+    blob_put(q->logins);
+    mem_free(q->previous_logins);
     blob_put(metadata_swap(s, q, NULL));
     topic_free(s, q->topic);
     map_fini(&q->by_id);
     map_fini(&q->by_session);
     map_fini(&q->by_prev);
+    shared_settings_put(s, q->settings);
     stats_history_free(q->stats);
     stats_history_free(q->usage);
     if (q->tenant != NULL) /* A queue from a corrupt snapshot may have none. */

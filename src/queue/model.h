@@ -270,24 +270,23 @@ struct queue {
      * hold a reference. */
     uint32_t pins;
     enum queue_tier tier;
-    /* The stored name, which starts with TOPIC_NAME_PREFIX for a topic (base/topic_name.h). */
-    char name[STORED_NAME_BYTES + 1];
     /* A reference to the queue's owner, or to a tenant of its own if it has no owner
      * (queue/tenant/tenant.h). It is never NULL and never changes. */
     struct tenant *tenant;
     uint64_t created_ms;
     uint64_t changed_ms; /* The time of the last settings change. */
-    uint64_t settings[SETTING_COUNT];
+    /* SETTING_COUNT values (queue/shared_settings.h). A change replaces the pointer. */
+    const uint64_t *settings;
     /* True while an operator has paused delivery. This is independent of a subscription's
      * own pause, which stops it from receiving the messages of its topic. */
     bool is_paused;
     struct queue_fence fence; /* The state of a move to another cluster (queue/fence.h). */
     /* The tags and stored attributes (queue/metadata_fields.h), or NULL if there are none. */
     struct blob *metadata;
-    struct login_secret logins[ROLE_COUNT];
-    struct previous_login previous_logins[ROLE_COUNT];
-    struct map by_session; /* Sessions by id. */
-    struct map by_prev;    /* Sessions by previous id. */
+    struct blob *logins; /* The encoded credentials of all roles. See queue_login(). */
+    struct previous_login *previous_logins; /* May be NULL. See queue_previous_login(). */
+    struct map by_session;                  /* Sessions by id. */
+    struct map by_prev;                     /* Sessions by previous id. */
     /* The following indexes of messages contain only resident messages. */
     struct map by_id;
     struct tree messages; /* Waiting and in-flight messages by id. */
@@ -359,8 +358,10 @@ struct queue {
     struct list_node in_subsets[SUBSETS];
     bool has_had_handles; /* True if a message has arrived with a lease number (SUBSET_HANDLES). */
     /* The broker's state for this queue (broker/leader_queue.h), or NULL. After the node's
-     * leadership it may remain as a plain allocation, which is freed with the queue. */
+     * leadership it may remain until state.free_leader_cb frees it with the queue. */
     void *leader;
+    /* The stored name, which starts with TOPIC_NAME_PREFIX for a topic (base/topic_name.h). */
+    char name[];
 };
 
 /* Returns true if an import (broker/admin/import.h) has created the queue and has not yet

@@ -26,12 +26,26 @@ state_new(void)
         list_init(&s->subsets[subset]);
     subscriptions_init(s);
     tenants_init(s);
+    map_init(&s->shared_settings);
     access_init(s);
     accounts_init(&s->accounts);
     s->events = events_new();
     s->next_queue = 1;
     s->format_version = FORMAT_VERSION_FIRST;
     return s;
+}
+
+/* Frees a subscription, or the last queue if there is none. */
+static void
+free_last(struct state *s)
+{
+    struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
+    if (s->subscriptions.count > 0) {
+        subscriptions_free_last(s);
+        return;
+    }
+    index_remove_queue(s, q);
+    queue_unpin(s, q);
 }
 
 void
@@ -44,15 +58,12 @@ state_free(struct state *s)
         state_drop_volatile(s);
         undo_log_rollback(s);
     }
-    subscriptions_fini(s);
-    while (!list_is_empty(&s->queues)) {
-        struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
-        index_remove_queue(s, q);
-        queue_unpin(s, q);
-    }
+    while (!list_is_empty(&s->queues))
+        free_last(s);
     map_fini(&s->by_name);
     map_fini(&s->by_number);
     bytes_fini(&s->changed_topics);
+    map_fini(&s->shared_settings);
     access_fini(s);
     tenants_fini(s);
     events_free(s->events);
@@ -62,20 +73,20 @@ state_free(struct state *s)
 }
 
 bool
-state_free_step(struct state *s, uint32_t messages)
+state_free_step(struct state *s, uint32_t objects)
 {
     assert(s->snapshot == NULL && s->undo_log == NULL);
-    LIST_FOREACH (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        for (; messages > 0 && q->by_id.count > 0; messages--) {
-            struct tree *ids = q->messages.count > 0 ? &q->messages : &q->dead;
-            message_remove(s, CONTAINER_OF(tree_first(ids), struct message, in_ids),
-                           REMOVED_DELETED);
-        }
-        for (; messages > 0 && q->dedups.count > 0; messages--)
+    for (; objects > 0 && !list_is_empty(&s->queues); objects--) {
+        struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
+        struct tree_node *first = tree_first(q->messages.count > 0 ? &q->messages : &q->dead);
+        if (first != NULL)
+            message_remove(s, CONTAINER_OF(first, struct message, in_ids), REMOVED_DELETED);
+        else if (q->dedups.count > 0)
             dedups_forget(s, q, 1);
+        else
+            free_last(s);
     }
-    if (messages == 0)
+    if (objects == 0)
         return false;
     state_free(s);
     return true;

@@ -84,8 +84,9 @@ struct state {
     struct list subsets[SUBSETS]; /* See queue/subset.h. */
     struct tree access;           /* The access keys (queue/tenant/access.h). */
     struct map access_by_number;
-    uint32_t next_key;   /* The number for the next new access key. */
-    struct list tenants; /* All tenants (queue/tenant/tenant.h), in no particular order. */
+    struct map shared_settings; /* See queue/shared_settings.h. */
+    uint32_t next_key;          /* The number for the next new access key. */
+    struct list tenants;        /* All tenants (queue/tenant/tenant.h), in no particular order. */
     struct map tenants_by_id;
     struct tenant *anonymous; /* The tenant of anonymous AMQP clients. */
     struct message_pool pool;
@@ -140,6 +141,7 @@ struct state {
     struct undo_log *undo_log;
     void *leader;        /* The broker while it leads, otherwise NULL. */
     uint64_t lead_count; /* How often a broker has begun to lead with this state. */
+    void (*free_leader_cb)(void *leader); /* Frees a queue.leader that has outlived its leadership. */
     /* Leader only. The tenants that have published recently (broker/tenant/publish_rate.h). */
     struct list publishing_tenants;
     /* The work of the current turn (broker/work.h). It is counted here, so that the undo log can
@@ -186,10 +188,10 @@ struct state *state_new(void);
 /* Frees a state after rolling back its uncommitted changes. Does not free the undo log
  * itself. No snapshot may be in progress. s may be NULL. */
 void state_free(struct state *s);
-/* Frees a state incrementally, removing at most `messages` messages and deduplication
- * ids per call. The state must be out of use and have no undo log. Returns true once s
+/* Frees a state incrementally, removing at most `objects` messages, deduplication ids,
+ * subscriptions and queues per call. The state must be out of use and have no undo log. Returns true once s
  * has been freed. */
-bool state_free_step(struct state *s, uint32_t messages) MUST_USE;
+bool state_free_step(struct state *s, uint32_t objects) MUST_USE;
 
 /* Applies all records of a log entry. `index` must be above s->applied. It may skip the
  * indexes of Raft's own entries, which contain no records. Aborts with a message on

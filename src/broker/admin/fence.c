@@ -259,7 +259,7 @@ broker_finish_move(struct broker *b, const struct fence_group *group)
     char(*names)[STORED_NAME_BYTES + 1] = mem_calloc(group->count, sizeof *names);
     fence.phase = FENCE_MOVED;
     for (uint32_t i = 0; i < group->count; i++)
-        memcpy(names[i], group->members[i]->name, sizeof *names);
+        memcpy(names[i], group->members[i]->name, strlen(group->members[i]->name) + 1);
     batch_pin(b);
     /* Ignore errors from broker_delete_queue(). It always refuses to delete NAME.dlq,
      * the dead-letter queue of a dedicated queue (queue/topic/subscription.h), but deleting
@@ -303,7 +303,7 @@ void
 fence_schedule(struct broker *b, struct leader_queue *lq)
 {
     if (lq->queue->fence.phase >= FENCE_CLOSED && !fence_is_settled(lq->queue))
-        timer_set(b, &lq->timers[TIMER_FENCE], b->clock.time_ms + STEP_RETRY_MS);
+        timer_set(b, queue_timer(lq, TIMER_FENCE), b->clock.time_ms + STEP_RETRY_MS);
 }
 
 /* Replaces a waiting or leased durability-0 message with a waiting message of durability 1 that has

@@ -26,6 +26,7 @@
 #include "queue/metadata.h"
 #include "queue/record/format_version.h"
 #include "queue/record/record_check.h"
+#include "queue/shared_settings.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
 #include "queue/stats_history.h"
@@ -177,7 +178,8 @@ struct snapshot_loader {
      * end. */
     struct bytes unlinked;
     struct snapshot_counts counts;
-    uint64_t messages_digest;
+    /* The sum of the digests of all loaded objects except `queue`, which can get more fields. */
+    uint64_t objects_digest;
     struct message *last; /* The most recently loaded message, or NULL. */
     /* The error text for an unsupported format version. */
     char needs[FORMAT_VERSION_TEXT_BYTES];
@@ -296,21 +298,19 @@ load_access(struct snapshot_loader *l, struct reader *r)
 static enum status
 read_queue_body(struct state *s, struct reader *r, struct queue *q)
 {
-    uint8_t tier = read_u8(r);
-    uint64_t name_size = read_varint(r);
-    if (r->bad || tier > TIER_DEV || name_size == 0 || name_size > STORED_NAME_BYTES)
-        return ST_CORRUPT;
-    q->tier = (enum queue_tier)tier;
-    read_copy(r, q->name, name_size);
+    struct login_secret logins[ROLE_COUNT] = {0};
     q->created_ms = read_u64(r);
     q->next_order = read_u64(r);
     q->next_session = read_u64(r);
     q->changed_ms = read_u64(r);
-    enum status status = settings_get(r, q->tier, q->settings);
+    uint64_t settings[SETTING_COUNT] = {0};
+    enum status status = settings_get(r, q->tier, settings);
     if (status != ST_OK)
         return status;
+    q->settings = shared_settings_get(s, settings);
     for (int i = 0; i < ROLE_COUNT; i++)
-        login_secret_decode(r, &q->logins[i]);
+        login_secret_decode(r, &logins[i]);
+    queue_store_logins(q, logins);
     q->ledger.entered = read_varint(r);
     ledger_removed_get(r, q->ledger.removed);
     bool has_pause = reader_left(r) > 0;
@@ -320,11 +320,19 @@ read_queue_body(struct state *s, struct reader *r, struct queue *q)
         return ST_CORRUPT;
     q->is_paused = is_paused;
     tenant_adopt(s, q, owner);
-    bool is_valid = reader_done(r) && strlen(q->name) == name_size &&
-                    q->created_ms < RECORD_TIME_LIMIT && q->changed_ms < RECORD_TIME_LIMIT &&
-                    q->next_order <= 2 * RECORD_NUMBER_LIMIT &&
+    bool is_valid = reader_done(r) && q->created_ms < RECORD_TIME_LIMIT &&
+                    q->changed_ms < RECORD_TIME_LIMIT && q->next_order <= 2 * RECORD_NUMBER_LIMIT &&
                     q->next_session <= RECORD_NUMBER_LIMIT;
     return is_valid ? ST_OK : ST_CORRUPT;
+}
+
+/* Ends the frames that belong to the most recently loaded queue. */
+static void
+finish_queue(struct snapshot_loader *l)
+{
+    if (l->queue != NULL)
+        l->objects_digest += digest_queue(l->queue);
+    l->queue = NULL;
 }
 
 static enum status
@@ -335,10 +343,16 @@ load_queue(struct snapshot_loader *l, struct reader *r)
     if (r->bad || number == 0 || number >= s->next_queue || state_queue(s, number) != NULL ||
         s->queue_count >= LIMIT_QUEUES)
         return ST_CORRUPT;
-    struct queue *q = queue_new(number);
+    uint8_t tier = read_u8(r);
+    uint64_t name_size = read_varint(r);
+    if (tier > TIER_DEV || name_size == 0 || name_size > STORED_NAME_BYTES)
+        return ST_CORRUPT;
+    struct slice name = read_slice(r, name_size);
+    if (r->bad || memchr(name.data, 0, name.size) != NULL || state_queue_by_name(s, name) != NULL)
+        return ST_CORRUPT;
+    struct queue *q = queue_new(number, name);
+    q->tier = (enum queue_tier)tier;
     enum status status = read_queue_body(s, r, q);
-    if (status == ST_OK && state_queue_by_name(s, slice_from_text(q->name)) != NULL)
-        status = ST_CORRUPT;
     if (status != ST_OK) {
         q->pins = 1;
         queue_unpin(s, q);
@@ -347,6 +361,7 @@ load_queue(struct snapshot_loader *l, struct reader *r)
     index_add_queue(s, q);
     list_remove(&q->in_state);
     bytes_put(&l->unlinked, &q, sizeof(struct queue *));
+    finish_queue(l);
     l->queue = q;
     l->counts.queues++;
     return ST_OK;
@@ -397,6 +412,7 @@ load_session(struct snapshot_loader *l, struct reader *r)
         return ST_CORRUPT;
     }
     index_add_session(x);
+    l->objects_digest += digest_session(x);
     l->counts.sessions++;
     return ST_OK;
 }
@@ -426,7 +442,7 @@ load_msg_history(struct snapshot_loader *l, struct reader *r)
     if (status != ST_OK)
         return status;
     msg_history_recount(m);
-    l->messages_digest += digest_message(m) - without;
+    l->objects_digest += digest_message(m) - without;
     return ST_OK;
 }
 
@@ -441,7 +457,7 @@ load_delivery(struct snapshot_loader *l, struct reader *r)
     snapshot_delivery_get(r, m);
     if (m->delivery.lease > 0)
         index_note_handle(m->queue);
-    l->messages_digest += digest_message(m) - without;
+    l->objects_digest += digest_message(m) - without;
     bool is_valid = reader_done(r) && message_was_delivered(m);
     return is_valid ? ST_OK : ST_CORRUPT;
 }
@@ -451,12 +467,13 @@ static enum status
 load_previous_login(struct snapshot_loader *l, struct reader *r)
 {
     uint8_t role = read_u8(r);
-    if (l->queue == NULL || role >= ROLE_COUNT || l->queue->previous_logins[role].until_ms != 0)
+    if (l->queue == NULL || role >= ROLE_COUNT ||
+        queue_previous_login(l->queue, role)->until_ms != 0)
         return ST_CORRUPT;
-    struct previous_login *stored = &l->queue->previous_logins[role];
-    stored->until_ms = read_u64(r);
-    login_secret_decode(r, &stored->login);
-    bool is_valid = reader_done(r) && stored->until_ms != 0 && stored->until_ms < RECORD_TIME_LIMIT;
+    struct previous_login stored = {.until_ms = read_u64(r)};
+    login_secret_decode(r, &stored.login);
+    queue_store_previous_login(l->queue, role, &stored);
+    bool is_valid = reader_done(r) && stored.until_ms != 0 && stored.until_ms < RECORD_TIME_LIMIT;
     return is_valid ? ST_OK : ST_CORRUPT;
 }
 
@@ -502,10 +519,10 @@ load_message(struct snapshot_loader *l, struct reader *r, bool is_copy)
         return status;
     }
     l->last = m;
-    l->queue = NULL;
+    finish_queue(l);
     raise_max_id(&l->state->max_untracked_id, &m->id);
     l->message_bytes += SNAPSHOT_FRAME_HEADER_BYTES + size;
-    l->messages_digest += digest_message(m);
+    l->objects_digest += digest_message(m);
     l->counts.messages++;
     reserve_ids(l, m->queue);
     return ST_OK;
@@ -520,10 +537,10 @@ load_trailer(struct snapshot_loader *l, struct reader *r)
     counts.blocks = read_u64(r);
     counts.messages = read_u64(r);
     uint64_t digest = read_u64(r);
+    finish_queue(l);
     link_queues(l);
     if (!reader_done(r) || memcmp(&counts, &l->counts, sizeof counts) != 0 ||
-        digest !=
-            digest_join(digest_frame(l->state), digest_all_queues(l->state) + l->messages_digest))
+        digest != digest_join(digest_frame(l->state), l->objects_digest))
         return ST_CORRUPT;
     l->has_trailer = true;
     return ST_OK;
@@ -552,7 +569,7 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     case SNAPSHOT_SEGMENT:
         return snapshot_segment_get(l->queue, &r);
     case SNAPSHOT_SUBSCRIPTION:
-        return snapshot_subscription_get(l->state, read_queue(l, &r), &r);
+        return snapshot_subscription_get(l->state, read_queue(l, &r), &r, &l->objects_digest);
     case SNAPSHOT_DEDICATED:
         return load_dedicated(l->queue, &r);
     case SNAPSHOT_FENCE:
@@ -580,11 +597,11 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     case SNAPSHOT_ACCESS:
         return load_access(l, &r);
     case SNAPSHOT_DEDUP:
-        return snapshot_dedup_get(l->state, &r, &l->messages_digest);
+        return snapshot_dedup_get(l->state, &r, &l->objects_digest);
     case SNAPSHOT_BACKLOG:
-        return snapshot_backlog_get(l->state, &r, &l->messages_digest);
+        return snapshot_backlog_get(l->state, &r, &l->objects_digest);
     case SNAPSHOT_PRODUCER:
-        return snapshot_producer_get(l->state, read_queue(l, &r), &r);
+        return snapshot_producer_get(l->state, read_queue(l, &r), &r, &l->objects_digest);
     case SNAPSHOT_TASK:
         return snapshot_task_get(l->state, l->queue, &r);
     }
