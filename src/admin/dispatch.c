@@ -156,7 +156,7 @@ route(struct dispatcher *e, struct command *command)
     else if (!n->is_removed && status.log.leader != 0 && status.log.leader != n->config->node_id)
         forward(e, command, status.log.leader);
     else if (routing == COMMAND_AT_LEADER_IF_ANY)
-        command_run(command);
+        act(command, command_run);
     else
         command_fail(command, EXIT_NO_LEADER,
                      "there is no leader: a quorum of nodes must be running and connected");
@@ -300,6 +300,17 @@ command_has_scanned(struct command *command,
     command->lead_count = replica_lead_count(n->replica);
     list_push_back(&control_dispatcher(n->control)->scanning, &command->link);
     return false;
+}
+
+void
+command_yield(struct command *command)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    /* Spend the rest of the budget, so that tick_over_budget() stops. */
+    work_charge(b, excess_u64(WORK_TURN_STEPS, work_turn_steps(b)));
+    bytes_clear(&command->json);
+    bytes_clear(&command->text);
+    list_push_back(&control_dispatcher(command->node->control)->over_budget, &command->link);
 }
 
 uint64_t

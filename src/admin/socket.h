@@ -160,6 +160,9 @@ bool command_is_abandoned(const struct command *command);
 /* Takes ownership of the command. When the batch commits, calls then_cb or sends the
  * reply. Fails the command if leadership is lost or the deadline passes first. */
 void command_wait_batch(struct command *command, uint64_t batch);
+/* Discards the output of a command that has changed nothing, and runs the command again in a later
+ * iteration. Keeps command->job. Takes ownership of the command. */
+void command_yield(struct command *command);
 /* Handles `status`, the result of a scan of messages (broker/backlog/scan.h). Returns true if
  * the command's handler can continue. If `status` is ST_AGAIN, ST_TIMEOUT or ST_IO,
  * this function takes ownership of the command, discards the command's output and

@@ -1,141 +1,136 @@
-/* Stores one ring buffer of samples for each queue that has recently had messages. The
- * replicated state and the history both order their queues by number, so sampling
- * merges the two sequences in one pass.
+/* Stores the changes of each queue, and derives the steps between them when the history is read.
  *
  * Only values that a follower can read are recorded. The depth is not divided into
  * ready and delayed messages, because only the leader counts delayed messages. */
 #include "diagnostics/depths.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "broker/delivery/dead_letters.h"
-#include "broker/work.h"
 #include "diagnostics/sample.h"
 #include "queue/backlog/backlog.h"
 
 #include <assert.h>
+#include <string.h>
 
 enum series { SERIES_DEPTH, SERIES_DEAD, SERIES_OLDEST_SECS, SERIES_UNACKED_SECS, SERIES_COUNT };
 
-struct queue_depths {
-    struct tree_node in_depths;
-    uint64_t number;    /* The queue's number. */
-    uint64_t used_step; /* The last step in which the queue had a message. */
-    uint32_t values[DEPTHS_STEPS][SERIES_COUNT]; /* Larger values saturate. */
+/* The values of a queue, in a form that does not depend on the time. */
+struct depth_level {
+    uint32_t depth;
+    uint32_t dead;
+    uint64_t ready_ms;
+    uint64_t received_ms;
 };
 
-static struct queue_depths *
-ring_of(const struct tree_node *node)
+struct depth_change {
+    uint64_t step;
+    uint32_t peaks[SERIES_COUNT]; /* The highest values of the step's earlier levels. */
+    struct depth_level level;     /* Applies until the next change. */
+};
+
+static const struct depth_level EMPTY = {0, 0, UINT64_MAX, UINT64_MAX};
+
+static uint32_t
+saturate(uint64_t value)
 {
-    return node == NULL ? NULL : CONTAINER_OF(node, struct queue_depths, in_depths);
+    return (uint32_t)min_u64(value, UINT32_MAX);
 }
 
-static int
-by_number_cb(const void *key, const struct tree_node *node)
+static uint64_t
+value_at(const struct depth_level *level, enum series series, uint64_t at_ms)
 {
-    uint64_t a = *(const uint64_t *)key;
-    uint64_t b = CONTAINER_OF(node, struct queue_depths, in_depths)->number;
-    return (a > b) - (a < b);
-}
-
-static int
-compare_cb(const struct tree_node *a, const struct tree_node *b)
-{
-    return by_number_cb(&CONTAINER_OF(a, struct queue_depths, in_depths)->number, b);
-}
-
-void
-depths_init(struct depths *d)
-{
-    *d = (struct depths){.steps = {0}};
-    tree_init(&d->queues, compare_cb);
-}
-
-/* Frees a ring and returns the next one, or NULL. */
-static struct queue_depths *
-drop(struct depths *d, struct queue_depths *ring)
-{
-    struct queue_depths *next = ring_of(tree_next(&ring->in_depths));
-    tree_remove(&d->queues, &ring->in_depths);
-    mem_free(ring);
-    return next;
+    if (series == SERIES_DEPTH || series == SERIES_DEAD)
+        return series == SERIES_DEPTH ? level->depth : level->dead;
+    return sample_age_ms(series == SERIES_OLDEST_SECS ? level->ready_ms : level->received_ms,
+                         at_ms) /
+           1000;
 }
 
 void
-depths_fini(struct depths *d)
+depths_begin(struct depths *d, uint64_t now_ms, bool is_valid)
 {
-    struct queue_depths *ring = ring_of(tree_first(&d->queues));
-    while (ring != NULL)
-        ring = drop(d, ring);
+    d->previous_ms = d->is_valid ? d->now_ms : 0;
+    d->now_ms = now_ms;
+    d->is_valid = is_valid;
+    if (is_valid)
+        d->sampled_ms[now_ms / DEPTHS_STEP_MS % DEPTHS_STEPS] = now_ms;
 }
 
-/* Stores the highest values of one step (time interval) of the history. The step's
- * first sample overwrites the values that the ring buffer still has from an earlier
- * hour. */
 static void
-store(uint32_t *stored, const uint64_t *sample, bool is_first)
+resize(struct depths *d, struct queue_depths *h, uint32_t count)
 {
-    for (enum series i = 0; i < SERIES_COUNT; i++) {
-        uint32_t value = sample[i] < UINT32_MAX ? (uint32_t)sample[i] : UINT32_MAX;
-        if (is_first || value > stored[i])
-            stored[i] = value;
+    d->change_count = d->change_count - h->count + count;
+    h->count = count;
+    if (count > 0) {
+        h->changes = mem_realloc(h->changes, count * sizeof *h->changes);
+    } else {
+        mem_free(h->changes);
+        *h = (struct queue_depths){.count = 0};
     }
 }
 
 void
-depths_sample(struct depths *d, const struct state *s, const struct broker *b, uint64_t now_ms)
+depths_forget(struct depths *d, struct queue_depths *h)
 {
-    if (d->next_queue == 0)
-        d->step = now_ms / DEPTHS_STEP_MS;
-    uint64_t step = d->step;
-    bool is_first = d->steps[step % DEPTHS_STEPS] != step;
-    struct queue_depths *ring =
-        ring_of(tree_lower(&d->queues, &d->next_queue, false, by_number_cb));
-    for (const struct queue *q = state_queue_resume(s, d->next_queue); q != NULL;
-         q = state_queue_after(s, q)) {
-        while (ring != NULL && ring->number < q->number)
-            ring = drop(d, ring);
-        if (!work_may_continue(b)) {
-            d->next_queue = q->number;
-            return;
+    resize(d, h, 0);
+}
+
+static void
+drop_oldest(struct depths *d, struct queue_depths *h)
+{
+    memmove(h->changes, h->changes + 1, (h->count - 1) * sizeof *h->changes);
+    resize(d, h, h->count - 1);
+}
+
+/* Drops the changes that do not affect the last hour. Changes are in the future if the clock was
+ * set back. */
+static void
+trim(struct depths *d, struct queue_depths *h, uint64_t step)
+{
+    while (h->count > 0 && h->changes[h->count - 1].step > step)
+        resize(d, h, h->count - 1);
+    while (h->count > 1 && h->changes[1].step + DEPTHS_STEPS <= step)
+        drop_oldest(d, h);
+    if (h->count == 1 && h->changes[0].step + DEPTHS_STEPS <= step &&
+        memcmp(&h->changes[0].level, &EMPTY, sizeof EMPTY) == 0)
+        depths_forget(d, h);
+}
+
+void
+depths_add(struct depths *d, struct queue_depths *h, const struct state *s, const struct queue *q)
+{
+    uint64_t step = d->now_ms / DEPTHS_STEP_MS;
+    const struct depth_level level = {saturate(q->counts.messages - q->counts.dead),
+                                      saturate(dead_letters_count(s, q)), backlog_first_ready_ms(q),
+                                      backlog_first_received_ms(q)};
+    trim(d, h, step);
+    const struct depth_level old = h->count > 0 ? h->changes[h->count - 1].level : EMPTY;
+    if (memcmp(&level, &old, sizeof level) == 0)
+        return;
+    if (h->count == 0 || h->changes[h->count - 1].step != step) {
+        if (h->count > 1 && d->change_count >= DEPTHS_CHANGES_MAX) {
+            drop_oldest(d, h);
+            h->is_truncated = true;
         }
-        work_charge(b, WORK_DECISION_STEPS + WORK_VISIT_STEPS * q->segments.count);
-        const uint64_t sample[SERIES_COUNT] = {
-            [SERIES_DEPTH] = q->counts.messages - q->counts.dead,
-            [SERIES_DEAD] = dead_letters_count(s, q),
-            [SERIES_OLDEST_SECS] = sample_age_ms(backlog_first_ready_ms(q), now_ms) / 1000,
-            [SERIES_UNACKED_SECS] = sample_age_ms(backlog_first_received_ms(q), now_ms) / 1000,
-        };
-        bool is_used = sample[SERIES_DEPTH] + sample[SERIES_DEAD] > 0;
-        if (ring == NULL || ring->number != q->number) {
-            struct queue_depths *added = is_used ? mem_try_calloc(1, sizeof *added) : NULL;
-            if (added == NULL)
-                continue;
-            added->number = q->number;
-            tree_insert(&d->queues, &added->in_depths);
-            ring = added;
-        }
-        store(ring->values[step % DEPTHS_STEPS], sample, is_first);
-        if (is_used)
-            ring->used_step = step;
-        ring = step >= ring->used_step + DEPTHS_STEPS ? drop(d, ring)
-                                                      : ring_of(tree_next(&ring->in_depths));
+        resize(d, h, h->count + 1);
+        h->changes[h->count - 1] = (struct depth_change){.step = step};
     }
-    while (ring != NULL)
-        ring = drop(d, ring);
-    d->next_queue = 0;
-    d->steps[step % DEPTHS_STEPS] = step;
+    struct depth_change *last = &h->changes[h->count - 1];
+    for (enum series i = 0; d->previous_ms / DEPTHS_STEP_MS == step && i < SERIES_COUNT; i++)
+        last->peaks[i] = saturate(max_u64(last->peaks[i], value_at(&old, i, d->previous_ms)));
+    last->level = level;
 }
 
 void
 depths_put_history(struct json_writer *w,
                    const struct depths *d,
-                   const struct queue *q,
+                   const struct queue_depths *h,
                    uint32_t step_count,
                    uint64_t now_ms)
 {
     static const char *const names[SERIES_COUNT] = {"depth", "dead", "oldest_age_secs",
                                                     "unacked_age_secs"};
-    const struct queue_depths *ring = ring_of(tree_find(&d->queues, &q->number, by_number_cb));
     uint64_t first = now_ms / DEPTHS_STEP_MS + 1 - step_count;
     assert(step_count <= DEPTHS_STEPS);
     json_object_begin(w, "depth_history");
@@ -143,12 +138,18 @@ depths_put_history(struct json_writer *w,
     json_put_u64(w, "step_ms", DEPTHS_STEP_MS);
     for (enum series i = 0; i < SERIES_COUNT; i++) {
         json_array_begin(w, names[i]);
+        const struct depth_change *c = &(const struct depth_change){.level = EMPTY};
+        uint32_t next = 0;
         for (uint64_t step = first; step != first + step_count; step++) {
-            size_t position = step % DEPTHS_STEPS;
-            if (d->steps[position] != step)
+            uint64_t at_ms = d->sampled_ms[step % DEPTHS_STEPS];
+            while (next < h->count && h->changes[next].step <= step)
+                c = &h->changes[next++];
+            if (at_ms / DEPTHS_STEP_MS != step || (next == 0 && h->is_truncated))
                 json_put_raw(w, NULL, slice_from_text("null"));
             else
-                json_put_u64(w, NULL, ring == NULL ? 0 : ring->values[position][i]);
+                json_put_u64(
+                    w, NULL,
+                    max_u64(c->step == step ? c->peaks[i] : 0, value_at(&c->level, i, at_ms)));
         }
         json_array_end(w);
     }

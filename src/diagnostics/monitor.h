@@ -1,24 +1,37 @@
-/* Implements the health monitor, which scans the cluster and all queues once per
+/* Implements the health monitor, which scans the cluster and the queues once per
  * second. It stores the resulting samples, rates and problems, and diagnostic commands
  * read them from here.
  *
  * The monitor's data is not replicated. A new leader starts its rates from scratch and reports when
- * it began measuring. A scan costs O(queues + subscriptions), regardless of the number of messages
- * and sessions, and takes as many turns of the work budget (broker/work.h) as it needs. Core thread
- * only. */
+ * it began measuring. Other nodes record only counts and the depth history.
+ *
+ * A scan visits the queues that have changed (queue_request_scan()), those that have reached a time
+ * limit of a problem rule, and a share of the others, so that each is visited once a minute. It
+ * takes as many turns of the work budget (broker/work.h) as it needs. Core thread only. */
 #ifndef HF_DIAGNOSTICS_MONITOR_H
 #define HF_DIAGNOSTICS_MONITOR_H
 
 #include "diagnostics/cache.h"
+#include "diagnostics/depths.h"
 #include "diagnostics/problems.h"
 #include "diagnostics/rates.h"
 
-#define MONITOR_SCAN_MS 1000
+#define MONITOR_SCAN_MS     1000
+/* The maximum number of scans from one visit of a queue to the next. */
+#define MONITOR_SLOTS       60
+/* A scan visits up to this many unchanged queues, unless MONITOR_SLOTS requires more. */
+#define MONITOR_IDLE_QUEUES 128
 
 struct monitored_queue {
     struct tree_node in_monitor;
+    struct list_node in_schedule; /* The node in monitor.due or in one of monitor.slots. */
     /* The queue's number. The queue may have been deleted since the last scan. */
     uint64_t number;
+    uint64_t generation; /* The monitor's generation at the last visit. */
+    uint64_t visited_ms;
+    uint64_t incidents; /* The result of sample_incidents(), and when it last changed. */
+    uint64_t incident_ms;
+    struct queue_depths depths;
     struct queue_sample sample;
     struct rates rates;
     struct problems problems;
@@ -36,7 +49,7 @@ struct monitored_queue {
 };
 
 /* The results of the health monitor's scans. Other modules may read all fields but may
- * modify only `cache`. */
+ * modify only `cache` and `depths`. */
 struct monitor {
     struct cluster_sample cluster;
     struct problems cluster_problems;
@@ -44,27 +57,39 @@ struct monitor {
     struct tree queues;                         /* Ordered by queue number. */
     uint64_t since_ms;   /* The time of the first queue scan, or 0 if there was none. */
     uint64_t at_ms;      /* The time at which the last queue scan ended. */
-    uint64_t next_queue; /* The number at which an unfinished scan continues, or 0. */
-    /* The last time at which a running import advanced, according to the last complete scan [0] and
-     * to the current one [1]. 0 if it has found no import. */
-    uint64_t imports_ms[2];
-    struct cache cache; /* Cleared by every scan. */
+    uint64_t begun_ms;   /* The time at which the latest scan began. */
+    bool is_scanning;    /* True if that scan is unfinished. */
+    uint64_t generation; /* Increases with each monitor_restart(). */
+    struct list due;     /* The entries that the current scan has yet to visit. */
+    /* The other entries. The slot (tick + N) % MONITOR_SLOTS is due in N seconds. */
+    struct list slots[MONITOR_SLOTS];
+    uint64_t tick;
+    uint64_t imports_ms; /* The last time at which any import advanced. */
+    uint32_t queue_problems[PROBLEM_KIND_COUNT][SEVERITY_COUNT]; /* The sum over all entries. */
+    struct depths depths; /* The caller of monitor_queues() begins its samples. */
+    struct cache cache;   /* Cleared by the first scan from cache_until_ms onwards. */
+    uint64_t cache_until_ms;
 };
 
 /* Initializes an empty monitor. */
 void monitor_init(struct monitor *v);
-/* Frees all data and leaves the monitor empty and usable. Call it when leadership
- * begins or ends. */
+/* Frees all data and leaves the monitor empty and usable. */
 void monitor_clear(struct monitor *v);
+/* Makes the next scan visit all queues and discard their rates and problems. Takes constant time.
+ * Call it when leadership begins or ends. */
+void monitor_restart(struct monitor *v);
+/* Discards the cluster sample and the problems of the cluster and its nodes. */
+void monitor_clear_cluster(struct monitor *v);
+/* Frees the entry of a deleted queue, if there is one. */
+void monitor_forget(struct monitor *v, uint64_t number);
 
 /* Stores a copy of the cluster sample and updates the problems of the cluster and its
  * nodes. */
 void monitor_cluster(struct monitor *v, const struct cluster_sample *sample, uint64_t now_ms);
-/* Starts or continues a scan of all queues, until the current turn of the work budget ends. Clears
- * the cache if the scan is complete, and otherwise sets v->next_queue. If the broker is not
+/* Starts or continues a scan, until the current turn of the work budget ends. Clears
+ * the cache if the scan is complete, and otherwise sets v->is_scanning. If the broker is not
  * leading, the scan updates only the counts and computes no rates or problems. */
-void
-monitor_queues(struct monitor *v, const struct state *s, const struct broker *b, uint64_t now_ms);
+void monitor_queues(struct monitor *v, struct state *s, const struct broker *b, uint64_t now_ms);
 
 /* Records that the command that moves q to another cluster is making progress. */
 void monitor_move_advanced(struct monitor *v, const struct queue *q);
@@ -75,7 +100,12 @@ const struct monitored_queue *monitor_find(const struct monitor *v, const struct
  * `after` is NULL. Returns NULL at the end. */
 const struct monitored_queue *monitor_next(const struct monitor *v,
                                            const struct monitored_queue *after);
-/* Adds the number of current problems of each kind and severity to counts. */
+/* Returns the first entry whose queue number is at least `number`, or NULL. */
+const struct monitored_queue *monitor_from(const struct monitor *v, uint64_t number);
+/* Returns a copy of an entry whose ages and rates are advanced to the time of the last scan. The
+ * copy borrows the entry's histories. */
+struct monitored_queue monitor_read(const struct monitor *v, const struct monitored_queue *sq);
+/* Stores the number of current problems of each kind and severity in counts. */
 void monitor_count(const struct monitor *v, uint32_t counts[PROBLEM_KIND_COUNT][SEVERITY_COUNT]);
 
 #endif

@@ -54,7 +54,7 @@ static void
 set(struct problems *p, enum problem_kind kind, enum severity severity, uint64_t since_ms)
 {
     if (severity != SEVERITY_NONE && p->severity[kind] == SEVERITY_NONE)
-        p->since_ms[kind] = since_ms;
+        p->since_ms[kind % PROBLEM_SLOTS] = since_ms;
     p->severity[kind] = (uint8_t)severity;
     if (severity > p->worst)
         p->worst = severity;
@@ -236,6 +236,30 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     set(p, PROBLEM_SUSPENDED, warn_if(f->has_suspended_binding || f->has_suspended_target), now_ms);
     set(p, PROBLEM_PAUSED, warn_if(is_paused), now_ms);
     set(p, PROBLEM_TASK_FAILED, warn_if(is_recent(f->task_failed_ms, now_ms)), f->task_failed_ms);
+}
+
+uint64_t
+problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms)
+{
+    bool is_moving = f->move_phase != FENCE_NONE || !uuid_is_zero(&f->import_task);
+    const uint64_t times_ms[] = {
+        f->waiting > 0 ? now_ms - f->oldest_age_ms + WAIT_MS : 0,
+        f->waiting > 0 ? now_ms - f->oldest_age_ms + BACKLOG_MS : 0,
+        f->oldest_age_ms >= WAIT_MS ? f->delivered_ms + WAIT_MS : 0,
+        f->in_flight > 0 ? now_ms - f->slowest_age_ms + PROBLEM_STUCK_MS : 0,
+        f->lag > 0 ? f->caught_up_ms + WAIT_MS : 0,
+        is_moving ? f->advanced_ms + STALLED_MS : 0,
+        f->outage_ms + FAILING_MS,
+        f->failing_since_ms + FAILING_MS,
+        f->dead_lettered_ms + RECENT_MS,
+        f->missed_ms + RECENT_MS,
+        f->task_failed_ms + RECENT_MS,
+    };
+    uint64_t next_ms = UINT64_MAX;
+    for (size_t i = 0; i < sizeof times_ms / sizeof times_ms[0]; i++)
+        if (times_ms[i] > now_ms && times_ms[i] < next_ms)
+            next_ms = times_ms[i];
+    return next_ms;
 }
 
 const char *

@@ -64,12 +64,17 @@ enum severity {
     SEVERITY_COUNT
 };
 
+/* The kinds from PROBLEM_UNREADABLE onwards concern a queue. Nothing has problems from both parts
+ * of the list, so they share their storage. */
+#define PROBLEM_SLOTS (PROBLEM_KIND_COUNT - PROBLEM_UNREADABLE)
+_Static_assert(PROBLEM_UNREADABLE <= PROBLEM_SLOTS, "each problem of a node needs its own slot");
+
 /* The problems of the cluster, one node or one queue. A zeroed struct has no
  * problems. */
 struct problems {
     enum severity worst;
     uint8_t severity[PROBLEM_KIND_COUNT];
-    uint64_t since_ms[PROBLEM_KIND_COUNT];
+    uint64_t since_ms[PROBLEM_SLOTS]; /* Indexed by the kind modulo PROBLEM_SLOTS. */
 };
 
 /* Updates the cluster's problems in p from a sample. A continuing problem retains its
@@ -86,6 +91,10 @@ void problems_check_node(struct problems *p,
 /* Updates a queue's problems in p from a sample. A continuing problem retains its
  * since_ms. */
 void problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t now_ms);
+
+/* Returns the next time at which the problems of a queue can change although the queue does not, or
+ * UINT64_MAX. */
+uint64_t problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms);
 
 /* Returns the index in f->health of the node's certificate that expires first. */
 enum health problems_first_certificate(const struct node_sample *f);

@@ -9,7 +9,8 @@
 struct ranked {
     uint64_t score;
     const void *item;
-    uint32_t part; /* An optional index within the item, defined by the caller. */
+    uint32_t part;  /* An optional index within the item, defined by the caller. */
+    uint64_t queue; /* A queue's number, in place of an item that could be deleted. */
 };
 
 /* To initialize a ranking, set max and zero the other fields. */

@@ -6,15 +6,18 @@
 #include "diagnostics/rates.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
-#define BASE_MS 5000
+#define BASE_MS UINT64_C(5000)
 
 struct rates_minute {
-    uint32_t measured_ms;
+    uint32_t minute; /* Counted from 1970. */
+    /* The start of the measured time, relative to the start of the minute. */
+    int32_t from_ms;
     uint32_t counts[FLOWS];
 };
 
@@ -31,37 +34,55 @@ rates_fini(struct rates *t)
     mem_free(t->minutes);
 }
 
-/* Allocates the history. The idle part of the current minute counts as measured
- * time. */
 static void
-allocate_minutes(struct rates *t)
+drop_old_minutes(struct rates *t, uint64_t minute)
 {
-    uint64_t minute = t->last.at_ms / MINUTE_MS;
-    uint64_t from_ms = minute * MINUTE_MS > t->since_ms ? minute * MINUTE_MS : t->since_ms;
-    t->minutes = mem_calloc(RATES_MINUTES, sizeof *t->minutes);
-    t->minutes[minute % RATES_MINUTES].measured_ms = (uint32_t)(t->last.at_ms - from_ms);
+    while (t->minute_count > 0 && t->minutes[0].minute + RATES_MINUTES <= minute)
+        memmove(t->minutes, t->minutes + 1, --t->minute_count * sizeof *t->minutes);
+    if (t->minute_count == 0) {
+        mem_free(t->minutes);
+        t->minutes = NULL;
+    }
 }
 
+/* Adds traffic to the history. The idle part of the minute counts as measured time. */
 static void
 add_to_minute(struct rates *t, const struct rates_reading *reading)
 {
     uint64_t minute = reading->at_ms / MINUTE_MS;
-    uint64_t begun = minute - t->last.at_ms / MINUTE_MS;
-    for (uint64_t i = 0; i < begun && i < RATES_MINUTES; i++)
-        t->minutes[(minute - i) % RATES_MINUTES] = (struct rates_minute){0};
-    struct rates_minute *to = &t->minutes[minute % RATES_MINUTES];
-    to->measured_ms += (uint32_t)(reading->at_ms - t->last.at_ms);
+    if (t->minute_count == 0 || t->minutes[t->minute_count - 1].minute != minute) {
+        uint64_t from_ms = min_u64(t->last.at_ms, max_u64(minute * MINUTE_MS, t->since_ms));
+        t->minutes = mem_realloc(t->minutes, (t->minute_count + 1) * sizeof *t->minutes);
+        t->minutes[t->minute_count++] = (struct rates_minute){
+            .minute = (uint32_t)minute, .from_ms = (int32_t)(from_ms - minute * MINUTE_MS)};
+    }
+    struct rates_minute *to = &t->minutes[t->minute_count - 1];
     for (enum flow flow = 0; flow < FLOWS; flow++)
         to->counts[flow] += (uint32_t)(reading->totals[flow] - t->last.totals[flow]);
+}
+
+void
+rates_skip(struct rates *t, uint64_t at_ms)
+{
+    if (at_ms <= t->last.at_ms)
+        return;
+    uint64_t periods = (at_ms - t->next_base.at_ms) / BASE_MS;
+    uint64_t next_ms = t->next_base.at_ms + periods * BASE_MS;
+    t->last.at_ms = at_ms;
+    if (periods == 0)
+        return;
+    t->base = periods == 1 ? t->next_base : t->last;
+    t->base.at_ms = next_ms - BASE_MS;
+    t->next_base = t->last;
+    t->next_base.at_ms = next_ms;
 }
 
 void
 rates_add(struct rates *t, const struct rates_reading *reading)
 {
     assert(reading->at_ms >= t->last.at_ms);
-    if (t->minutes == NULL && memcmp(reading->totals, t->last.totals, sizeof reading->totals) != 0)
-        allocate_minutes(t);
-    if (t->minutes != NULL)
+    drop_old_minutes(t, reading->at_ms / MINUTE_MS);
+    if (memcmp(reading->totals, t->last.totals, sizeof reading->totals) != 0)
         add_to_minute(t, reading);
     if (reading->at_ms >= t->next_base.at_ms + BASE_MS) {
         t->base = t->next_base;
@@ -101,14 +122,19 @@ static void
 put_minute(struct json_writer *w, const struct rates *t, enum flow flow, uint64_t minute)
 {
     struct rates_minute m = {0};
-    if (t->minutes != NULL)
-        m = t->minutes[minute % RATES_MINUTES];
+    int64_t until_ms = (int64_t)min_u64(t->last.at_ms - minute * MINUTE_MS, MINUTE_MS);
+    for (uint32_t i = 0; i < t->minute_count; i++) {
+        if (t->minutes[i].minute == minute)
+            m = t->minutes[i];
+        else if (t->minutes[i].minute == minute + 1)
+            until_ms += t->minutes[i].from_ms;
+    }
     if (minute < t->since_ms / MINUTE_MS || !rates_has_rates(t))
         json_put_raw(w, NULL, slice_from_text("null"));
     else if (flow == FLOW_DEAD)
         json_put_u64(w, NULL, m.counts[flow]);
     else
-        rates_put_rate(w, NULL, rate_of(m.counts[flow], m.measured_ms));
+        rates_put_rate(w, NULL, rate_of(m.counts[flow], (uint64_t)(until_ms - m.from_ms)));
 }
 
 void

@@ -2,8 +2,8 @@
  * hour.
  *
  * The rates come from periodic readings of counters that the leader already maintains,
- * so they add no cost per message. The per-minute history takes 960 bytes and is
- * allocated when the queue first has traffic. */
+ * so they add no cost per message. The per-minute history takes 20 bytes for each
+ * minute with traffic. A queue without traffic needs no readings. */
 #ifndef HF_DIAGNOSTICS_RATES_H
 #define HF_DIAGNOSTICS_RATES_H
 
@@ -30,9 +30,9 @@ struct rates {
     struct rates_reading last;
     struct rates_reading base;      /* The start of the window for the current rates. */
     struct rates_reading next_base; /* The reading that will replace `base`. */
-    /* The per-minute history, as a ring indexed by minutes since 1970. NULL until the
-     * queue has traffic. */
+    /* The minutes of the last hour that had traffic, oldest first. NULL if there are none. */
     struct rates_minute *minutes;
+    uint32_t minute_count;
 };
 
 /* Initializes t. Rates are measured from the given reading. */
@@ -43,6 +43,10 @@ void rates_fini(struct rates *t);
 /* Adds a reading. Its time and its totals must not be lower than in the previous
  * reading. */
 void rates_add(struct rates *t, const struct rates_reading *reading);
+
+/* Records that there was no traffic from the last reading until at_ms. Changes only *t, so it may
+ * be used on a copy. */
+void rates_skip(struct rates *t, uint64_t at_ms);
 
 /* Returns true once the readings span enough time to compute a rate. */
 bool rates_has_rates(const struct rates *t);

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/admin/operate.h"
+#include "broker/work.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/groups.h"
@@ -24,10 +25,23 @@
 #define TOPIC_HOURS      168
 
 const struct queue *
-report_visible_queue(const struct report *r, const struct monitored_queue *sq)
+report_visible_queue(const struct report *r, uint64_t number)
 {
-    const struct queue *q = state_queue(r->state, sq->number);
+    const struct queue *q = state_queue(r->state, number);
     return q != NULL && r->can_see_cb(r->ctx, q) ? q : NULL;
+}
+
+/* Returns a ranked queue and the current values of its entry. Returns NULL if the queue is no
+ * longer visible. */
+static const struct queue *
+read_ranked(const struct report *r, const struct ranked *ranked, struct monitored_queue *ret_sq)
+{
+    const struct queue *q = report_visible_queue(r, ranked->queue);
+    const struct monitored_queue *sq = q != NULL ? monitor_find(r->monitor, q) : NULL;
+    if (sq == NULL)
+        return NULL;
+    *ret_sq = monitor_read(r->monitor, sq);
+    return q;
 }
 
 static void
@@ -39,36 +53,18 @@ put_severity(struct json_writer *w, enum severity severity)
 
 /* --- Problems --- */
 
+/* Offers the problems of a queue, or else those of cluster.nodes[node - 1]. If both are 0, the
+ * problems are those of the cluster. */
 static void
-offer_problems(struct ranking *ranking, const struct problems *p)
+offer_problems(struct ranking *ranking, const struct problems *p, uint64_t queue, uint32_t node)
 {
-    for (uint32_t kind = 0; kind < PROBLEM_KIND_COUNT; kind++) {
+    for (uint32_t kind = 0; p->worst != SEVERITY_NONE && kind < PROBLEM_KIND_COUNT; kind++) {
         uint64_t severity = p->severity[kind];
         if (severity != SEVERITY_NONE)
-            ranking_offer(ranking, (struct ranked){severity * PROBLEM_KIND_COUNT - kind, p, kind});
+            ranking_offer(ranking, (struct ranked){.score = severity * PROBLEM_KIND_COUNT - kind,
+                                                   .queue = queue,
+                                                   .part = node * PROBLEM_KIND_COUNT + kind});
     }
-}
-
-/* Fills ret_of with the cluster, node or queue that p belongs to. Returns the queue, or
- * NULL for the cluster or a node. */
-static const struct queue *
-find_subject(const struct report *r, const struct problems *p, struct problem_subject *ret_of)
-{
-    const struct monitor *v = r->monitor;
-    *ret_of =
-        (struct problem_subject){.now_ms = r->now_ms, .cluster = &v->cluster, .state = r->state};
-    for (uint32_t i = 0; i < v->cluster.node_count; i++)
-        if (p == &v->node_problems[i])
-            ret_of->node = &v->cluster.nodes[i];
-    if (p == &v->cluster_problems || ret_of->node != NULL)
-        return NULL;
-    const struct monitored_queue *sq = CONTAINER_OF(p, struct monitored_queue, problems);
-    const struct queue *q = state_queue(r->state, sq->number);
-    ret_of->queue = &sq->sample;
-    ret_of->slowest = queue_session_by_number(q, sq->sample.slowest_session);
-    ret_of->name = q->name;
-    ret_of->readable = r->can_read_cb(r->ctx, q) ? q : NULL;
-    return q;
 }
 
 /* Fills of->growing with the visible queues and topics whose files have grown fastest in the
@@ -76,29 +72,40 @@ find_subject(const struct report *r, const struct problems *p, struct problem_su
 static void
 find_growing(const struct report *r, struct problem_subject *of)
 {
-    struct ranking ranking = {.max = PROBLEM_GROWING_QUEUES};
-    const struct monitored_queue *sq = NULL;
-    while ((sq = monitor_next(r->monitor, sq)) != NULL) {
-        const struct queue_sample *f = &sq->sample;
-        uint64_t secs = sample_age_ms(f->earlier_ms, r->monitor->at_ms) / 1000;
-        if (f->earlier_ms == 0 || secs == 0 || f->disk_bytes <= f->earlier_disk_bytes)
-            continue;
-        const struct queue *q = report_visible_queue(r, sq);
-        uint64_t rate = (f->disk_bytes - f->earlier_disk_bytes) * 60 / secs;
+    const struct ranking *ranking = &r->survey->growing;
+    struct growing_queue *to = of->growing;
+    for (uint32_t i = 0; i < ranking->count; i++) {
+        const struct queue *q = report_visible_queue(r, ranking->top[i].queue);
         if (q != NULL)
-            ranking_offer(&ranking, (struct ranked){.score = rate, .item = q->name});
+            *to++ = (struct growing_queue){q->name, ranking->top[i].score};
     }
-    for (uint32_t i = 0; i < ranking.count; i++)
-        of->growing[i] = (struct growing_queue){ranking.top[i].item, ranking.top[i].score};
 }
 
+/* Writes a problem, unless it has ended during the survey. */
 static void
-put_problem(struct report *r, const struct problems *p, enum problem_kind kind, struct bytes *text)
+put_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
 {
+    const struct monitor *v = r->monitor;
     struct json_writer *w = &r->w;
-    struct problem_subject of;
+    enum problem_kind kind = ranked->part % PROBLEM_KIND_COUNT;
+    uint32_t node = ranked->part / PROBLEM_KIND_COUNT;
+    struct problem_subject of = {.now_ms = r->now_ms, .cluster = &v->cluster, .state = r->state};
     struct problem_text s;
-    const struct queue *q = find_subject(r, p, &of);
+    struct monitored_queue sq;
+    const struct problems *p = &v->cluster_problems;
+    const struct queue *q = read_ranked(r, ranked, &sq);
+    if (q != NULL) {
+        p = &sq.problems;
+        of.queue = &sq.sample;
+        of.slowest = queue_session_by_number(q, sq.sample.slowest_session);
+        of.name = q->name;
+        of.readable = r->can_read_cb(r->ctx, q) ? q : NULL;
+    } else if (node != 0) {
+        p = &v->node_problems[node - 1];
+        of.node = &v->cluster.nodes[node - 1];
+    }
+    if (p->severity[kind] == SEVERITY_NONE)
+        return;
     if (kind == PROBLEM_DISK_FILLING)
         find_growing(r, &of);
     problem_text_init(&s, kind, &of);
@@ -109,7 +116,7 @@ put_problem(struct report *r, const struct problems *p, enum problem_kind kind, 
         json_put_string(w, "queue", q->name);
     if (of.node != NULL)
         json_put_u64(w, "node", of.node->id);
-    json_put_u64(w, "since_ms", p->since_ms[kind]);
+    json_put_u64(w, "since_ms", p->since_ms[kind % PROBLEM_SLOTS]);
     json_put_text(w, "text", slice_of(s.text.data, s.text.size));
     json_put_text(w, "cause", slice_of(s.cause.data, s.cause.size));
     json_put_text(w, "next", slice_of(s.next.data, s.next.size));
@@ -121,7 +128,7 @@ put_problem(struct report *r, const struct problems *p, enum problem_kind kind, 
             bytes_printf(text, "node %" PRIu64, of.node->id);
         else
             bytes_put_text(text, q != NULL ? q->name : "the cluster");
-        problem_text_print(&s, sample_age_ms(p->since_ms[kind], r->now_ms), text);
+        problem_text_print(&s, sample_age_ms(p->since_ms[kind % PROBLEM_SLOTS], r->now_ms), text);
     }
     problem_text_fini(&s);
 }
@@ -130,13 +137,10 @@ static void
 offer_all_problems(const struct report *r, struct ranking *ranking)
 {
     const struct monitor *v = r->monitor;
-    const struct monitored_queue *sq = NULL;
-    offer_problems(ranking, &v->cluster_problems);
+    *ranking = r->survey->problems;
+    offer_problems(ranking, &v->cluster_problems, 0, 0);
     for (uint32_t i = 0; r->can_see_nodes && i < v->cluster.node_count; i++)
-        offer_problems(ranking, &v->node_problems[i]);
-    while ((sq = monitor_next(v, sq)) != NULL)
-        if (sq->problems.worst != SEVERITY_NONE && report_visible_queue(r, sq) != NULL)
-            offer_problems(ranking, &sq->problems);
+        offer_problems(ranking, &v->node_problems[i], 0, i + 1);
 }
 
 void
@@ -147,10 +151,10 @@ report_problems(struct report *r, const struct queue *only, struct bytes *text)
     if (only == NULL)
         offer_all_problems(r, &ranking);
     else if ((sq = monitor_find(r->monitor, only)) != NULL)
-        offer_problems(&ranking, &sq->problems);
+        offer_problems(&ranking, &sq->problems, only->number, 0);
     json_array_begin(&r->w, "problems");
     for (uint32_t i = 0; i < ranking.count; i++)
-        put_problem(r, ranking.top[i].item, ranking.top[i].part, text);
+        put_problem(r, &ranking.top[i], text);
     json_array_end(&r->w);
     json_put_u64(&r->w, "problem_count", ranking.offered);
     if (text != NULL && ranking.offered == 0)
@@ -196,21 +200,8 @@ report_nodes(struct report *r)
 
 /* --- All queues --- */
 
-/* The counts and rates of one or more queues. */
-struct sum {
-    uint64_t queues;
-    uint64_t waiting;
-    uint64_t in_flight;
-    uint64_t delayed;
-    uint64_t retrying;
-    uint64_t dead;
-    bool has_rates;
-    double in;
-    double out;
-};
-
 static void
-sum_add(struct sum *sum, const struct monitored_queue *sq)
+sum_add(struct report_sum *sum, const struct monitored_queue *sq)
 {
     sum->queues++;
     sum->waiting += sq->sample.waiting;
@@ -224,20 +215,20 @@ sum_add(struct sum *sum, const struct monitored_queue *sq)
 }
 
 static void
-sum_subtract(struct sum *sum, const struct sum *part)
+sum_subtract(struct report_sum *sum, const struct report_sum *part)
 {
-    sum->queues -= part->queues;
-    sum->waiting -= part->waiting;
-    sum->in_flight -= part->in_flight;
-    sum->delayed -= part->delayed;
-    sum->retrying -= part->retrying;
-    sum->dead -= part->dead;
+    sum->queues = excess_u64(sum->queues, part->queues);
+    sum->waiting = excess_u64(sum->waiting, part->waiting);
+    sum->in_flight = excess_u64(sum->in_flight, part->in_flight);
+    sum->delayed = excess_u64(sum->delayed, part->delayed);
+    sum->retrying = excess_u64(sum->retrying, part->retrying);
+    sum->dead = excess_u64(sum->dead, part->dead);
     sum->in -= part->in;
     sum->out -= part->out;
 }
 
 static void
-put_counts(struct report *r, const struct sum *sum)
+put_counts(struct report *r, const struct report_sum *sum)
 {
     json_put_u64(&r->w, "waiting", sum->waiting);
     json_put_u64(&r->w, "in_flight", sum->in_flight);
@@ -253,7 +244,7 @@ put_counts(struct report *r, const struct sum *sum)
 }
 
 static void
-put_sum(struct report *r, const char *key, const struct sum *sum)
+put_sum(struct report *r, const char *key, const struct report_sum *sum)
 {
     json_object_begin(&r->w, key);
     json_put_u64(&r->w, "queues", sum->queues);
@@ -322,7 +313,7 @@ static void
 put_counters(struct report *r, const struct queue *q, const struct monitored_queue *sq)
 {
     struct json_writer *w = &r->w;
-    struct sum sum = {0};
+    struct report_sum sum = {0};
     json_put_string(w, "kind",
                     queue_is_topic_controlled(q)        ? "subscription"
                     : queue_of_dlq(r->state, q) != NULL ? "dlq"
@@ -377,7 +368,7 @@ is_listed(const struct report *r, const struct queue *q)
 static uint64_t
 traffic_score(const struct monitored_queue *sq)
 {
-    struct sum s = {0};
+    struct report_sum s = {0};
     sum_add(&s, sq);
     uint64_t messages = s.waiting + s.in_flight + s.delayed + s.retrying + s.dead;
     uint64_t rate = (uint64_t)((s.in + s.out) * 100);
@@ -386,46 +377,82 @@ traffic_score(const struct monitored_queue *sq)
 }
 
 static void
+survey_queue(struct report *r,
+             const struct queue *q,
+             const struct monitored_queue *stored,
+             const char *match)
+{
+    struct survey *y = r->survey;
+    const struct queue_sample *f = &stored->sample;
+    uint64_t secs = sample_age_ms(f->earlier_ms, r->monitor->at_ms) / 1000;
+    offer_problems(&y->problems, &stored->problems, q->number, 0);
+    if (f->earlier_ms != 0 && secs != 0 && f->disk_bytes > f->earlier_disk_bytes)
+        ranking_offer(&y->growing,
+                      (struct ranked){.score = (f->disk_bytes - f->earlier_disk_bytes) * 60 / secs,
+                                      .queue = q->number});
+    if (f->task_ms != 0)
+        ranking_offer(&y->tasks, (struct ranked){.score = f->task_ms, .queue = q->number});
+    if (match == NULL || strstr(q->name, match) == NULL || !is_listed(r, q))
+        return;
+    const struct monitored_queue sq = monitor_read(r->monitor, stored);
+    sum_add(&y->total, &sq);
+    ranking_offer(&y->worst, (struct ranked){.score = attention_score(&sq), .queue = q->number});
+    ranking_offer(&y->busiest, (struct ranked){.score = traffic_score(&sq), .queue = q->number});
+}
+
+bool
+report_survey(struct report *r, const char *match)
+{
+    struct survey *y = r->survey;
+    y->problems.max = y->tasks.max = y->worst.max = RANKING_MAX;
+    y->growing.max = PROBLEM_GROWING_QUEUES;
+    y->busiest.max = REPORT_BUSIEST_MAX;
+    const struct monitored_queue *sq = monitor_from(r->monitor, y->next_queue);
+    for (; sq != NULL && work_may_continue(r->broker); sq = monitor_next(r->monitor, sq)) {
+        const struct queue *q = report_visible_queue(r, sq->number);
+        if (q != NULL)
+            survey_queue(r, q, sq, match);
+        y->next_queue = sq->number + 1;
+        work_charge(r->broker, WORK_DECISION_STEPS);
+    }
+    return sq == NULL;
+}
+
+static void
 put_busiest(struct report *r, const struct ranking *busiest)
 {
     json_array_begin(&r->w, "busiest");
     for (uint32_t i = 0; i < busiest->count; i++) {
-        const struct monitored_queue *sq = busiest->top[i].item;
+        struct monitored_queue sq;
+        const struct queue *q = read_ranked(r, &busiest->top[i], &sq);
+        if (q == NULL)
+            continue;
         json_object_begin(&r->w, NULL);
-        put_row(r, state_queue(r->state, sq->number), sq);
+        put_row(r, q, &sq);
         json_object_end(&r->w);
     }
     json_array_end(&r->w);
 }
 
 void
-report_queues(struct report *r, const char *match)
+report_queues(struct report *r)
 {
-    struct ranking ranking = {.max = RANKING_MAX};
-    struct ranking busiest = {.max = REPORT_BUSIEST_MAX};
-    struct sum all = {0};
-    struct sum listed = {0};
-    const struct monitored_queue *sq = NULL;
-    while ((sq = monitor_next(r->monitor, sq)) != NULL) {
-        const struct queue *q = report_visible_queue(r, sq);
-        if (q == NULL || strstr(q->name, match) == NULL || !is_listed(r, q))
-            continue;
-        sum_add(&all, sq);
-        ranking_offer(&ranking, (struct ranked){.score = attention_score(sq), .item = sq});
-        ranking_offer(&busiest, (struct ranked){.score = traffic_score(sq), .item = sq});
-    }
+    struct report_sum all = r->survey->total;
+    struct report_sum listed = {0};
     json_array_begin(&r->w, "queues");
-    for (uint32_t i = 0; i < ranking.count; i++) {
-        sq = ranking.top[i].item;
-        const struct queue *q = state_queue(r->state, sq->number);
-        sum_add(&listed, sq);
+    for (uint32_t i = 0; i < r->survey->worst.count; i++) {
+        struct monitored_queue sq;
+        const struct queue *q = read_ranked(r, &r->survey->worst.top[i], &sq);
+        if (q == NULL)
+            continue;
+        sum_add(&listed, &sq);
         json_object_begin(&r->w, NULL);
-        put_row(r, q, sq);
-        depths_put_history(&r->w, r->depths, q, SPARKLINE_STEPS, r->now_ms);
+        put_row(r, q, &sq);
+        depths_put_history(&r->w, &r->monitor->depths, &sq.depths, SPARKLINE_STEPS, r->now_ms);
         json_object_end(&r->w);
     }
     json_array_end(&r->w);
-    put_busiest(r, &busiest);
+    put_busiest(r, &r->survey->busiest);
     put_sum(r, "total", &all);
     sum_subtract(&all, &listed);
     put_sum(r, "rest", &all);
@@ -439,8 +466,8 @@ static struct monitored_queue
 resample(const struct report *r, const struct queue *q)
 {
     const struct monitored_queue *found = monitor_find(r->monitor, q);
-    struct monitored_queue sq =
-        found != NULL ? *found : (struct monitored_queue){.number = q->number};
+    struct monitored_queue sq = found != NULL ? monitor_read(r->monitor, found)
+                                              : (struct monitored_queue){.number = q->number};
     sample_read_queue(&sq.sample, r->state, r->broker, q, r->now_ms);
     return sq;
 }
@@ -496,7 +523,7 @@ report_queue(struct report *r, const struct queue *q)
     put_row(r, q, &sq);
     put_bindings(r, q);
     rates_put_history(&r->w, &sq.rates, RATES_MINUTES);
-    depths_put_history(&r->w, r->depths, q, DEPTHS_STEPS, r->now_ms);
+    depths_put_history(&r->w, &r->monitor->depths, &sq.depths, DEPTHS_STEPS, r->now_ms);
     report_ledger(&r->w, q);
     report_problems(r, q, NULL);
     put_consumers(r, q, &sq.sample);
@@ -555,10 +582,10 @@ put_subscriptions(struct report *r, const struct topic *t)
 void
 report_topic(struct report *r, const struct queue *q)
 {
-    const struct monitored_queue *sq = monitor_find(r->monitor, q);
+    const struct monitored_queue sq = resample(r, q);
     json_put_string(&r->w, "topic", name_plain_text(q->name));
-    if (sq != NULL && rates_has_rates(&sq->rates))
-        rates_put_rate(&r->w, "in", rates_rate(&sq->rates, FLOW_IN));
+    if (rates_has_rates(&sq.rates))
+        rates_put_rate(&r->w, "in", rates_rate(&sq.rates, FLOW_IN));
     json_put_u64(&r->w, "archive_days", q->settings[SETTING_ARCHIVE_DAYS]);
     if (q->settings[SETTING_ARCHIVE_MAX_BYTES] != 0)
         json_put_u64(&r->w, "archive_since_ms", topic_replayable_since_ms(q, r->now_ms));

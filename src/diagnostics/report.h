@@ -7,12 +7,39 @@
 
 #include "diagnostics/depths.h"
 #include "diagnostics/monitor.h"
+#include "diagnostics/ranking.h"
 #include "diagnostics/subscriptions.h"
+
+/* The counts and rates of one or more queues. */
+struct report_sum {
+    uint64_t queues;
+    uint64_t waiting;
+    uint64_t in_flight;
+    uint64_t delayed;
+    uint64_t retrying;
+    uint64_t dead;
+    bool has_rates;
+    double in;
+    double out;
+};
+
+/* The result of a pass over all queues that the caller may see. It contains no pointers, so the
+ * pass can take several iterations. A zeroed struct has not started. */
+struct survey {
+    uint64_t next_queue;
+    struct ranking problems;
+    struct ranking growing; /* By the bytes per minute of their files. */
+    struct ranking tasks;   /* By the time at which a task last ran. */
+    /* The other fields cover only the queues whose names match. */
+    struct ranking worst;
+    struct ranking busiest;
+    struct report_sum total;
+};
 
 struct report {
     struct json_writer w;
     const struct monitor *monitor;
-    const struct depths *depths;
+    struct survey *survey; /* Must be complete for reports on all queues. */
     const struct state *state;
     const struct broker *broker;
     uint64_t now_ms;
@@ -26,8 +53,12 @@ struct report {
     const void *ctx;
 };
 
-/* Returns the queue of sq, or NULL if it was deleted or the caller may not see it. */
-const struct queue *report_visible_queue(const struct report *r, const struct monitored_queue *sq);
+/* Advances r->survey until the current turn of the work budget ends, and returns true if it is
+ * complete. A name matches if it contains the string `match`. No name matches NULL. */
+bool report_survey(struct report *r, const char *match);
+
+/* Returns the queue with this number, or NULL if it was deleted or the caller may not see it. */
+const struct queue *report_visible_queue(const struct report *r, uint64_t number);
 
 /* Writes up to RANKING_MAX problems, most severe first, and their total count. If the
  * parameter `only` is not NULL, writes just the problems of that queue. If `text` is
@@ -40,11 +71,11 @@ void report_nodes(struct report *r);
 
 #define REPORT_BUSIEST_MAX 8
 
-/* Writes up to RANKING_MAX queues whose names contain the string `match`, starting with
+/* Writes up to RANKING_MAX matching queues of the survey, starting with
  * the least healthy. Also writes the totals of all matching queues, and the totals of
  * the matching queues that are not listed. "busiest" has the REPORT_BUSIEST_MAX matching queues
  * with the most traffic. */
-void report_queues(struct report *r, const char *match);
+void report_queues(struct report *r);
 
 /* Writes where the queue's messages are stored: their size in memory and on disk, and the
  * number of paged-out messages and of segments. */

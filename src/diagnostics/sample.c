@@ -134,6 +134,17 @@ sample_read_queue(struct queue_sample *f,
 }
 
 uint64_t
+sample_incidents(const struct queue *q)
+{
+    uint64_t count = q->totals.tasks_failed;
+    for (enum rejection_reason reason = 0; reason < REJECTION_REASONS; reason++)
+        count += q->totals.rejected[reason];
+    for (enum dead_reason reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
+        count += q->totals.dead_for[reason];
+    return count;
+}
+
+uint64_t
 sample_in_flight_since_ms(const struct session *x)
 {
     if (x->unacked_count == 0)

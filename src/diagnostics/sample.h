@@ -171,6 +171,8 @@ void sample_read_queue(struct queue_sample *f,
                        const struct broker *b,
                        const struct queue *q,
                        uint64_t now_ms);
+/* Returns the total of a queue's dead letters, rejected publishes and failed tasks on this node. */
+uint64_t sample_incidents(const struct queue *q);
 /* Returns the delivery time of the session's oldest in-flight message. Returns 0 if
  * there is no such message or the time is unknown. */
 uint64_t sample_in_flight_since_ms(const struct session *x);

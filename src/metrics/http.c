@@ -2,7 +2,7 @@
  * src/protocol/http in a poll() loop. It does not use src/net, because it must work
  * while the node is loading and while the client threads are overloaded.
  *
- * At most one snapshot request to the core thread is outstanding. An HTTP request that
+ * At most one request for each kind of snapshot is outstanding. An HTTP request that
  * arrives meanwhile could be newer than that snapshot, so it waits for the next
  * snapshot. */
 #include "metrics/http.h"
@@ -31,6 +31,8 @@
 #define INPUT_BYTES       ((size_t)LIMIT_METRICS_HEADER_BYTES + LIMIT_METRICS_BODY_BYTES)
 /* A connection is not evicted before this age, so that it can send its request. */
 #define EVICT_AGE_MS      4
+/* How long a request waits while the core thread collects the queues. */
+#define COLLECT_MS        (1000 * LIMIT_METRICS_IDLE_SECS - 2 * TICK_MS)
 #define SLOTS             LIMIT_METRICS_CONNECTIONS
 #define TEXT_TYPE         "text/plain; charset=utf-8"
 
@@ -48,6 +50,18 @@ struct connection {
     /* The sequence number of the first metrics snapshot that is recent enough for this
      * connection's request. */
     uint64_t snapshot_seq;
+    struct bytes prefix;
+};
+
+/* The latest request for one kind of snapshot. */
+struct snapshot_request {
+    uint64_t seq;
+    uint64_t requested_ms;
+    bool is_pending;
+    /* The core thread also accesses the other fields. `prefix` is constant while is_pending. */
+    struct bytes prefix;
+    _Atomic(void *) snapshot;
+    _Atomic bool is_requested;
 };
 
 struct metrics_http {
@@ -68,13 +82,10 @@ struct metrics_http {
     struct mail_list to_core;
     /* The rendered page for the exchanges that are being resumed. */
     struct http_response rendered;
-    uint64_t snapshot_seq; /* The sequence number of the latest snapshot request. */
-    bool is_snapshot_pending;
+    struct snapshot_request requests[METRICS_NEEDS];
 
     /* These fields are shared with other threads. */
     int wakeup;
-    _Atomic(void *) snapshot;
-    _Atomic bool is_snapshot_requested;
     _Atomic bool is_stopping;
 };
 
@@ -111,6 +122,23 @@ find_page(const struct metrics_http *o, const struct http_request *r)
     return NULL;
 }
 
+/* Appends the parameter "prefix" to out if it is present. Returns false if it is malformed. */
+static bool
+read_prefix(struct slice query, struct bytes *out)
+{
+    struct slice name, value;
+    while (http_next_item(&query, &name, &value))
+        if (slice_equal(name, slice_from_text("prefix")))
+            return http_decode(value, true, out) == ST_OK;
+    return true;
+}
+
+static struct slice
+slice_of_prefix(const struct bytes *prefix)
+{
+    return prefix->size > 0 ? slice_of(prefix->data, prefix->size) : slice_from_text("");
+}
+
 static struct admin_request *
 step(struct http_exchange *x, struct admin_request *resumed)
 {
@@ -129,12 +157,15 @@ step(struct http_exchange *x, struct admin_request *resumed)
     if (!is_allowed || page == NULL) {
         x->response.status = is_allowed ? 404 : 405;
         refuse(x);
-    } else if (!page->needs_core) {
+    } else if (page->need == METRICS_NEED_QUEUES && !read_prefix(x->request->query, &c->prefix)) {
+        x->response.status = 400;
+        refuse(x);
+    } else if (page->need == METRICS_NEED_NOTHING) {
         x->response.status = (unsigned)page->render_cb(o->options.ctx, NULL, &x->response.body);
         put_headers(x, page->type);
     } else {
         c->page = page;
-        c->snapshot_seq = o->snapshot_seq + 1;
+        c->snapshot_seq = o->requests[page->need].seq + 1;
         return &o->suspend;
     }
     return NULL;
@@ -168,17 +199,21 @@ io_of(struct metrics_http *o, struct connection *c)
 
 /* --- Snapshots --- */
 
-/* Responds to the waiting HTTP requests that need the metrics snapshot number `seq` or
- * an earlier one, and that arrived no later than until_ms. `snapshot` is NULL if none
- * is available. Renders each page at most once. */
+/* Responds to the waiting HTTP requests that the snapshot satisfies, and that arrived no later than
+ * until_ms. `snapshot` is NULL if none is available. Renders each page at most once. */
 static void
-resume(struct metrics_http *o, const void *snapshot, uint64_t seq, uint64_t until_ms)
+resume(struct metrics_http *o, enum metrics_need need, const void *snapshot, uint64_t until_ms)
 {
+    const struct snapshot_request *r = &o->requests[need];
     for (size_t i = 0; i < o->options.page_count; i++) {
         const struct metrics_http_page *page = &o->options.pages[i];
         o->rendered.status = 0;
         for (struct connection *c = o->connections; c < o->connections + SLOTS; c++) {
-            if (c->page != page || c->snapshot_seq > seq || c->active_ms > until_ms)
+            if (c->page != page || page->need != need || c->active_ms > until_ms)
+                continue;
+            if (snapshot != NULL &&
+                (c->snapshot_seq > r->seq ||
+                 !slice_equal(slice_of_prefix(&c->prefix), slice_of_prefix(&r->prefix))))
                 continue;
             if (o->rendered.status == 0)
                 o->rendered.status =
@@ -193,30 +228,40 @@ resume(struct metrics_http *o, const void *snapshot, uint64_t seq, uint64_t unti
 /* Uses a snapshot that has arrived, responds to requests that have waited too long, and
  * requests the next snapshot if one is needed. */
 static void
-serve_waiting(struct metrics_http *o)
+serve_waiting(struct metrics_http *o, enum metrics_need need)
 {
-    void *snapshot = atomic_exchange(&o->snapshot, NULL);
+    struct snapshot_request *r = &o->requests[need];
+    void *snapshot = atomic_exchange(&r->snapshot, NULL);
     if (snapshot != NULL) {
-        resume(o, snapshot, o->snapshot_seq, UINT64_MAX);
+        resume(o, need, snapshot, UINT64_MAX);
         o->options.free_cb(snapshot);
-        o->is_snapshot_pending = false;
+        r->is_pending = false;
     }
-    if (o->now_ms > LIMIT_METRICS_CORE_MS)
-        resume(o, NULL, UINT64_MAX, o->now_ms + TICK_MS - LIMIT_METRICS_CORE_MS);
-    bool is_needed = false;
-    for (size_t i = 0; i < SLOTS; i++)
-        is_needed = is_needed || o->connections[i].page != NULL;
-    if (!is_needed || o->is_snapshot_pending)
+    bool is_collecting = need == METRICS_NEED_QUEUES &&
+                         (!atomic_load(&r->is_requested) ||
+                          o->now_ms + TICK_MS < r->requested_ms + LIMIT_METRICS_CORE_MS);
+    uint64_t wait_ms = is_collecting ? COLLECT_MS : LIMIT_METRICS_CORE_MS;
+    if (o->now_ms > wait_ms)
+        resume(o, need, NULL, o->now_ms + TICK_MS - wait_ms);
+    const struct connection *first = NULL;
+    for (const struct connection *c = o->connections; c < o->connections + SLOTS; c++)
+        if (c->page != NULL && c->page->need == need &&
+            (first == NULL || c->active_ms < first->active_ms))
+            first = c;
+    if (first == NULL || r->is_pending)
         return;
-    o->snapshot_seq++;
-    o->is_snapshot_pending = true;
-    atomic_store(&o->is_snapshot_requested, true);
+    r->seq++;
+    r->is_pending = true;
+    r->requested_ms = o->now_ms;
+    bytes_clear(&r->prefix);
+    bytes_put_slice(&r->prefix, slice_of_prefix(&first->prefix));
+    atomic_store(&r->is_requested, true);
     if (o->options.request_cb(o->options.ctx))
         return;
     /* The core thread cannot reply at present. Withdraw the snapshot request, unless
      * the core thread has just accepted it. */
-    o->is_snapshot_pending = !atomic_exchange(&o->is_snapshot_requested, false);
-    resume(o, NULL, UINT64_MAX, UINT64_MAX);
+    r->is_pending = !atomic_exchange(&r->is_requested, false);
+    resume(o, need, NULL, UINT64_MAX);
 }
 
 /* --- Connections --- */
@@ -238,6 +283,7 @@ close_connection(struct metrics_http *o, struct connection *c)
     (void)setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
     (void)close(c->fd);
     bytes_fini(&c->in);
+    bytes_fini(&c->prefix);
     bytes_fini(&c->out);
     *c = (struct connection){.http = NULL};
 }
@@ -336,7 +382,8 @@ run(void *ctx)
                                     o->now_ms - c->accepted_ms > LIMIT_METRICS_LIFE_MS))
                 close_connection(o, c);
         }
-        serve_waiting(o);
+        serve_waiting(o, METRICS_NEED_NODE);
+        serve_waiting(o, METRICS_NEED_QUEUES);
         if (fds[SLOTS].revents != 0)
             accept_connection(o);
     }
@@ -411,8 +458,11 @@ metrics_http_close(struct metrics_http *o)
     }
     for (size_t i = 0; i < SLOTS; i++)
         close_connection(o, &o->connections[i]);
-    if (o->snapshot != NULL)
-        o->options.free_cb(o->snapshot);
+    for (struct snapshot_request *r = o->requests; r < o->requests + METRICS_NEEDS; r++) {
+        if (r->snapshot != NULL)
+            o->options.free_cb(r->snapshot);
+        bytes_fini(&r->prefix);
+    }
     http_context_fini(&o->context);
     if (o->listener >= 0)
         (void)close(o->listener);
@@ -428,15 +478,21 @@ metrics_http_port(const struct metrics_http *o)
 }
 
 bool
-metrics_http_wants_snapshot(struct metrics_http *o)
+metrics_http_wants_snapshot(struct metrics_http *o, enum metrics_need need)
 {
-    return atomic_load_explicit(&o->is_snapshot_requested, memory_order_relaxed) &&
-           atomic_exchange(&o->is_snapshot_requested, false);
+    return atomic_load_explicit(&o->requests[need].is_requested, memory_order_relaxed) &&
+           atomic_exchange(&o->requests[need].is_requested, false);
+}
+
+struct slice
+metrics_http_prefix(const struct metrics_http *o)
+{
+    return slice_of_prefix(&o->requests[METRICS_NEED_QUEUES].prefix);
 }
 
 void
-metrics_http_reply(struct metrics_http *o, void *snapshot)
+metrics_http_reply(struct metrics_http *o, enum metrics_need need, void *snapshot)
 {
-    atomic_store(&o->snapshot, snapshot);
+    atomic_store(&o->requests[need].snapshot, snapshot);
     (void)eventfd_write(o->wakeup, 1);
 }

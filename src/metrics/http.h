@@ -18,10 +18,21 @@
 
 struct metrics_http;
 
+/* What a page needs from the core thread. Each kind of snapshot is requested independently, so a
+ * health check never waits for a scrape. */
+enum metrics_need {
+    METRICS_NEED_NOTHING,
+    METRICS_NEED_NODE,
+    /* A snapshot for the query parameter "prefix". Once the core thread has begun to collect it,
+     * the listener waits for almost LIMIT_METRICS_IDLE_SECS. */
+    METRICS_NEED_QUEUES,
+    METRICS_NEEDS
+};
+
 struct metrics_http_page {
     const char *path; /* For example, "/metrics". */
     const char *type; /* The Content-Type. */
-    bool needs_core;
+    enum metrics_need need;
     /* Appends the response body to out and returns the HTTP status code. snapshot is
      * NULL if the page needs none or the core thread did not supply one. Runs on the
      * metrics thread. */
@@ -57,10 +68,14 @@ uint16_t metrics_http_port(const struct metrics_http *o);
 /* Returns true if a snapshot was requested, and clears the request. The caller must
  * then call metrics_http_reply(). The core thread calls this function once per event
  * loop iteration. */
-bool metrics_http_wants_snapshot(struct metrics_http *o);
+bool metrics_http_wants_snapshot(struct metrics_http *o, enum metrics_need need);
+
+/* Returns the prefix of the accepted request for METRICS_NEED_QUEUES, which may be empty. It is
+ * valid until metrics_http_reply(). Core thread only. */
+struct slice metrics_http_prefix(const struct metrics_http *o);
 
 /* Passes the requested snapshot to the metrics thread. Takes ownership of snapshot.
  * Core thread only. */
-void metrics_http_reply(struct metrics_http *o, void *snapshot);
+void metrics_http_reply(struct metrics_http *o, enum metrics_need need, void *snapshot);
 
 #endif

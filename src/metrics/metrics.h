@@ -47,6 +47,7 @@ void commit_watch_tick(struct commit_watch *w, const struct rlog_status *log, ui
 /* --- the snapshot --- */
 
 struct metrics_queue {
+    uint64_t number; /* 0 for a row that sums up other queues. */
     char name[STORED_NAME_BYTES + 1];
     struct queue_counts counts;
     struct queue_totals totals;
@@ -152,14 +153,15 @@ struct metrics {
     struct metrics_subscription *subscriptions; /* The snapshot owns the array. */
     size_t subscription_count;
     size_t quota_count;
+    bool has_prefix; /* True if the request has selected the rows by a prefix. */
     uint32_t queues_total;
-    uint32_t queue_count; /* The number of elements in queues, at most queues_total. */
+    uint32_t queue_count; /* The number of elements in queues. */
     struct metrics_queue queues[];
 };
 
-/* Collects a snapshot of the node's metrics. The caller frees it with metrics_free().
- * Core thread only. */
-struct metrics *metrics_collect(struct node *n);
+/* Fills in a snapshot, except for its queues, subscriptions and quotas (node/metrics_rows.h). Core
+ * thread only. */
+void metrics_collect(struct node *n, struct metrics *m);
 
 /* Frees a snapshot on any thread. Accepts NULL. */
 void metrics_free(struct metrics *m);

@@ -1,5 +1,4 @@
-/* Formats the metrics of tenants. The number of series is bounded by the numbers of access keys
- * and queues, and series without information are omitted. */
+/* Formats the metrics of tenants. Series without information are omitted. */
 #include "metrics/metrics.h"
 
 #include "metrics/prometheus.h"

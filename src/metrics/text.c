@@ -126,7 +126,6 @@ metrics_put_topics(struct prom *p, const struct metrics *m)
         put_topic_family(p, m, family);
     for (const struct family *family = OF_SUBSCRIPTIONS; family->name != NULL; family++)
         put_subscription_family(p, m, family);
-    put_events(p, &m->events);
 }
 
 static const char *const ROLE_NAMES[ROLE_COUNT] = {"publisher", "subscriber", "admin"};
@@ -628,8 +627,6 @@ put_queues(struct prom *p, const struct metrics *m)
     struct metrics none = {.queue_count = 0};
     bool is_leader = m->replica.log.role == RLOG_LEADER;
     uint32_t count = is_leader ? m->queue_count : 0;
-    prom_single(p, "holdfast_queues", PROM_GAUGE, "Number of queues in the cluster.",
-                m->queues_total);
     put_messages(p, m, count);
     put_failing(p, m, count);
     put_queue_connections(p, m, count);
@@ -788,6 +785,11 @@ metrics_text(const struct metrics *m, const struct process_status *process, stru
 {
     struct prom p;
     prom_init(&p, out);
+    put_queues(&p, m);
+    metrics_put_topics(&p, m);
+    metrics_put_tenants(&p, m);
+    if (m->has_prefix)
+        return;
     put_build(&p, m);
     put_raft(&p, m);
     put_disk(&p, m);
@@ -795,9 +797,9 @@ metrics_text(const struct metrics *m, const struct process_status *process, stru
     put_archives(&p, m);
     put_backlog(&p, m);
     put_net(&p, m);
-    put_queues(&p, m);
-    metrics_put_topics(&p, m);
-    metrics_put_tenants(&p, m);
+    prom_single(&p, "holdfast_queues", PROM_GAUGE, "Number of queues in the cluster.",
+                m->queues_total);
+    put_events(&p, &m->events);
     put_certificates(&p, m);
     put_process(&p, process);
     put_memory(&p, m);

@@ -331,14 +331,14 @@ net_get_counts(const struct net *n, struct net_counts *ret_counts)
         atomic_load(&n->shared.admission.count) + atomic_load(&n->shared.admin_reserve.count);
 }
 
-enum status
-net_get_traffic(struct net *n, uint64_t queue, uint64_t *ret_sent, uint64_t *ret_received)
+void
+net_report_traffic(struct net *n, net_traffic_cb *report_cb, void *ctx)
 {
-    struct cached_queue *q = queue_cache_find_number(&n->shared.queue_cache, queue);
-    if (q == NULL)
-        return ST_NOTFOUND;
-    *ret_sent = atomic_load_explicit(&q->sent_bytes, memory_order_relaxed);
-    *ret_received = atomic_load_explicit(&q->received_bytes, memory_order_relaxed);
-    queue_cache_put(q);
-    return ST_OK;
+    queue_cache_report_traffic(&n->shared.queue_cache, report_cb, ctx);
+}
+
+void
+net_list_queues(struct net *n, struct bytes *numbers)
+{
+    queue_cache_list(&n->shared.queue_cache, numbers);
 }

@@ -160,10 +160,13 @@ struct net_counts {
 
 /* Returns the current counters in ret_counts. */
 void net_get_counts(const struct net *n, struct net_counts *ret_counts);
-/* Returns the socket bytes of a queue's clients, including TLS overhead, since the
- * queue was added to the cache. Used for usage statistics. Returns ST_NOTFOUND if the
- * queue is unknown. */
-enum status
-net_get_traffic(struct net *n, uint64_t queue, uint64_t *ret_sent, uint64_t *ret_received) MUST_USE;
+
+typedef void net_traffic_cb(void *ctx, uint64_t queue, uint64_t sent, uint64_t received);
+
+/* Calls report_cb for each queue whose clients have had traffic since the last call, with their
+ * socket bytes, including TLS overhead. report_cb must not call into this module. */
+void net_report_traffic(struct net *n, net_traffic_cb *report_cb, void *ctx);
+/* Appends the number of each cached queue with bytes_put_u64(). */
+void net_list_queues(struct net *n, struct bytes *numbers);
 
 #endif

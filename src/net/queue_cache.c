@@ -22,6 +22,8 @@ queue_cache_init(struct queue_cache *d)
     assert(result == 0);
     map_init(&d->by_name);
     map_init(&d->by_number);
+    list_init(&d->busy);
+    list_init(&d->quiet);
     atomic_init(&d->longest_login_secs, LOGIN_SECS_DEFAULT);
     memset(d->login_secs, 0, sizeof d->login_secs);
 }
@@ -68,6 +70,8 @@ count_login(struct queue_cache *d, uint32_t secs, bool is_more)
     uint32_t longest = LOGIN_SECS_MAX;
     uint32_t *count = &d->login_secs[secs < LOGIN_SECS_MAX ? secs : LOGIN_SECS_MAX];
     *count = is_more ? *count + 1 : *count - 1;
+    if (*count > 1)
+        return;
     while (longest > 0 && d->login_secs[longest] == 0)
         longest--;
     atomic_store(&d->longest_login_secs, longest == 0 ? LOGIN_SECS_DEFAULT : longest);
@@ -76,11 +80,13 @@ count_login(struct queue_cache *d, uint32_t secs, bool is_more)
 static struct cached_queue *
 add(struct queue_cache *d, const struct net_queue *queue)
 {
-    struct cached_queue *q = mem_calloc(1, sizeof(*q));
+    size_t name_size = strnlen(queue->name, STORED_NAME_BYTES);
+    struct cached_queue *q = mem_calloc(1, sizeof(*q) + name_size + 1);
     atomic_init(&q->refs, 1);
     q->number = queue->number;
-    memcpy(q->name, queue->name, sizeof(q->name));
-    q->name[sizeof(q->name) - 1] = '\0';
+    q->cache = d;
+    list_push_back(&d->quiet, &q->in_cache);
+    memcpy(q->name, queue->name, name_size);
     memcpy(q->owner, queue->owner, sizeof(q->owner) - 1);
     map_insert(&d->by_number, &q->in_by_number, map_hash_u64(q->number));
     map_insert(&d->by_name, &q->in_by_name, map_hash(q->name, strlen(q->name)));
@@ -119,6 +125,7 @@ queue_cache_remove(struct queue_cache *d, uint64_t number)
     if (q != NULL) {
         map_remove(&d->by_number, &q->in_by_number);
         map_remove(&d->by_name, &q->in_by_name);
+        list_remove(&q->in_cache);
         count_login(d, limit_load(&q->login_timeout_secs), false);
     }
     (void)pthread_mutex_unlock(&d->lock);
@@ -160,6 +167,50 @@ queue_cache_find_number(struct queue_cache *d, uint64_t number)
     struct cached_queue *q = get(by_number(d, number));
     (void)pthread_mutex_unlock(&d->lock);
     return q;
+}
+
+/* No bytes stay unreported, because this function adds them before it reads is_busy, and the
+ * report clears is_busy before it takes them. */
+void
+queue_cache_add_traffic(struct cached_queue *q, uint64_t sent, uint64_t received)
+{
+    atomic_fetch_add(&q->sent_bytes, sent);
+    atomic_fetch_add(&q->received_bytes, received);
+    if (atomic_load(&q->is_busy))
+        return;
+    (void)pthread_mutex_lock(&q->cache->lock);
+    atomic_store(&q->is_busy, true);
+    if (list_is_linked(&q->in_cache)) {
+        list_remove(&q->in_cache);
+        list_push_back(&q->cache->busy, &q->in_cache);
+    }
+    (void)pthread_mutex_unlock(&q->cache->lock);
+}
+
+void
+queue_cache_report_traffic(struct queue_cache *d, net_traffic_cb *report_cb, void *ctx)
+{
+    struct list_node *node;
+    (void)pthread_mutex_lock(&d->lock);
+    while ((node = list_pop_front(&d->busy)) != NULL) {
+        struct cached_queue *q = CONTAINER_OF(node, struct cached_queue, in_cache);
+        list_push_back(&d->quiet, node);
+        atomic_store(&q->is_busy, false);
+        report_cb(ctx, q->number, atomic_exchange(&q->sent_bytes, 0),
+                  atomic_exchange(&q->received_bytes, 0));
+    }
+    (void)pthread_mutex_unlock(&d->lock);
+}
+
+void
+queue_cache_list(struct queue_cache *d, struct bytes *numbers)
+{
+    (void)pthread_mutex_lock(&d->lock);
+    LIST_FOREACH (node, &d->busy)
+        bytes_put_u64(numbers, CONTAINER_OF(node, struct cached_queue, in_cache)->number);
+    LIST_FOREACH (node, &d->quiet)
+        bytes_put_u64(numbers, CONTAINER_OF(node, struct cached_queue, in_cache)->number);
+    (void)pthread_mutex_unlock(&d->lock);
 }
 
 void

@@ -7,6 +7,7 @@
 #define HF_NET_QUEUE_CACHE_H
 
 #include "base/bytes.h"
+#include "base/container/list.h"
 #include "base/container/map.h"
 #include "net/net.h"
 
@@ -16,9 +17,10 @@
 struct cached_queue {
     struct map_node in_by_name;
     struct map_node in_by_number;
+    struct list_node in_cache; /* The node in `quiet` or `busy`. Not linked after the removal. */
+    struct queue_cache *cache;
     _Atomic uint32_t refs;
     uint64_t number;
-    char name[STORED_NAME_BYTES + 1];
     char owner[LIMIT_ACCESS_ID_BYTES + 1]; /* See net_queue.owner. */
     _Atomic uint32_t max_message_bytes;
     _Atomic uint32_t login_timeout_secs;
@@ -26,15 +28,19 @@ struct cached_queue {
     _Atomic uint32_t message_timeout_secs;
     _Atomic uint32_t max_connections; /* 0 means no limit. */
     _Atomic uint32_t connections;     /* The authenticated connections on all threads. */
-    /* The total socket bytes of the queue's connections. */
+    /* The socket bytes of the queue's connections since they were last reported. */
     _Atomic uint64_t received_bytes;
     _Atomic uint64_t sent_bytes;
+    _Atomic bool is_busy;
+    char name[];
 };
 
 #define LOGIN_SECS_MAX 300 /* A larger no-reply-timeout-secs counts as this value. */
 
 struct queue_cache {
-    pthread_mutex_t lock; /* Protects both maps. */
+    pthread_mutex_t lock; /* Protects the maps and lists. */
+    struct list busy;     /* The queues with unreported traffic. */
+    struct list quiet;    /* The other queues. */
     struct map by_name;
     struct map by_number;
     /* The longest login timeout of any queue. It applies until a connection's queue is
@@ -64,6 +70,13 @@ struct cached_queue *queue_cache_find(struct queue_cache *d, struct slice name);
 /* Returns a new reference to the queue with this id, or NULL. Any thread. */
 struct cached_queue *queue_cache_find_number(struct queue_cache *d, uint64_t number);
 void queue_cache_put(struct cached_queue *q); /* Releases a reference. Accepts NULL. */
+
+/* Adds socket bytes to a queue's traffic. Any thread. */
+void queue_cache_add_traffic(struct cached_queue *q, uint64_t sent, uint64_t received);
+/* Implements net_report_traffic(). */
+void queue_cache_report_traffic(struct queue_cache *d, net_traffic_cb *report_cb, void *ctx);
+/* Implements net_list_queues(). */
+void queue_cache_list(struct queue_cache *d, struct bytes *numbers);
 
 /* Reads a limit with relaxed memory order. */
 static inline uint32_t

@@ -4,18 +4,22 @@
 
 #include "broker/tenant/quota.h"
 
-#define REPORT_MS 200
+#define REPORT_MS      200
+/* The interval grows by 1 ms for this many tenants with connections, which bounds the CPU time. */
+#define TENANTS_PER_MS 5
 
 static void
 report_cb(void *ctx, uint64_t number, uint64_t connections, uint64_t rejected)
 {
-    const struct state *s = ctx;
+    struct state *s = ctx;
     struct tenant *t = number >= TENANT_OF_QUEUE
                            ? tenant_of_key(s, KEY_NONE, state_queue(s, number - TENANT_OF_QUEUE))
                            : tenant_of_key(s, (uint32_t)number, NULL);
     if (t == NULL)
         return; /* The access key or queue was deleted. */
     t->usage[QUOTA_CONNECTIONS] += connections;
+    if (!list_is_linked(&t->in_connected))
+        list_push_back(&s->connected_tenants, &t->in_connected);
     (void)quota_reject(t, QUOTA_CONNECTIONS, rejected);
 }
 
@@ -25,8 +29,12 @@ node_count_connections(struct node *n, uint64_t now_ms)
     const struct state *s = replica_state(n->replica);
     if (now_ms < n->connections_at_ms)
         return;
-    n->connections_at_ms = now_ms + REPORT_MS;
-    LIST_FOREACH (node, &s->tenants)
-        CONTAINER_OF(node, struct tenant, in_tenants)->usage[QUOTA_CONNECTIONS] = 0;
+    uint64_t count = 0;
+    LIST_FOREACH_SAFE (node, &s->connected_tenants) {
+        CONTAINER_OF(node, struct tenant, in_connected)->usage[QUOTA_CONNECTIONS] = 0;
+        list_remove(node);
+        count++;
+    }
+    n->connections_at_ms = now_ms + REPORT_MS + count / TENANTS_PER_MS;
     net_report_tenants(n->net, report_cb, (void *)(uintptr_t)s);
 }

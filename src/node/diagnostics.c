@@ -1,8 +1,6 @@
 /* Collects this node's health values and drives the health monitor.
  *
- * A node that is not the leader scans its queues for the monitor only on request, so that
- * scanning adds no work during an election. Every node that is in contact with a leader
- * records the depth history. */
+ * Every node scans its queues, so a new leader already has their counts and depth history. */
 #include "node/diagnostics.h"
 
 #include "base/text/text.h"
@@ -238,14 +236,12 @@ diagnostics_init(struct diagnostics *r)
 {
     *r = (struct diagnostics){.leadership = 0};
     monitor_init(&r->monitor);
-    depths_init(&r->depths);
 }
 
 void
 diagnostics_fini(struct diagnostics *r)
 {
     monitor_clear(&r->monitor);
-    depths_fini(&r->depths);
 }
 
 uint64_t
@@ -255,10 +251,25 @@ diagnostics_time_ms(const struct node *n)
     return broker_is_leading(b) ? broker_cluster_time_ms(b) : node_wall_ms();
 }
 
+/* Begins a sample of the depth history. It is not valid if this node cannot reach the leader or is
+ * catching up, because it would show messages that are long gone. */
+static void
+begin_depths(struct node *n)
+{
+    struct replica_status status;
+    replica_get_status(n->replica, &status);
+    depths_begin(&n->diagnostics.monitor.depths,
+                 (uint64_t)((int64_t)node_wall_ms() - status.node_skew_ms),
+                 replica_accepts_clients(n->replica) && !status.log.is_recovering &&
+                     !status.log.is_rejoining);
+}
+
 static void
 scan_queues(struct node *n)
 {
     struct broker *b = replica_broker(n->replica);
+    if (!n->diagnostics.monitor.is_scanning)
+        begin_depths(n);
     work_start(b, WORK_MONITOR, "health-monitor");
     monitor_queues(&n->diagnostics.monitor, replica_state(n->replica), b, diagnostics_time_ms(n));
     work_stop(b);
@@ -272,7 +283,7 @@ follow_leadership(struct node *n)
         broker_is_leading(replica_broker(n->replica)) ? replica_lead_count(n->replica) : 0;
     if (leadership == r->leadership)
         return;
-    monitor_clear(&r->monitor);
+    monitor_restart(&r->monitor);
     r->leadership = leadership;
     r->count = r->due_ms = 0;
 }
@@ -286,40 +297,10 @@ measure_disk(struct node *n, uint64_t now_ms)
         forecast_add(&n->diagnostics.forecast, now_ms, disk.free_bytes, disk.log_bytes);
 }
 
-/* Samples the queues for the depth history, unless this node's state may be out of
- * date. A node that cannot reach the leader or is catching up would record messages
- * that are long gone. */
-static void
-measure_depths(struct node *n, const struct replica_status *status)
-{
-    const struct rlog_status *log = &status->log;
-    if (!replica_accepts_clients(n->replica) || log->is_recovering || log->is_rejoining) {
-        n->diagnostics.depths.next_queue = 0;
-        return;
-    }
-    uint64_t time_ms = (uint64_t)((int64_t)node_wall_ms() - status->node_skew_ms);
-    struct broker *b = replica_broker(n->replica);
-    work_start(b, WORK_MONITOR, "depth-history");
-    depths_sample(&n->diagnostics.depths, replica_state(n->replica), b, time_ms);
-    work_stop(b);
-}
-
 bool
 diagnostics_is_scanning(const struct diagnostics *r)
 {
-    return r->monitor.next_queue != 0 || r->depths.next_queue != 0;
-}
-
-static void
-continue_scans(struct node *n)
-{
-    if (n->diagnostics.depths.next_queue != 0) {
-        struct replica_status status;
-        replica_get_status(n->replica, &status);
-        measure_depths(n, &status);
-    }
-    if (n->diagnostics.monitor.next_queue != 0)
-        scan_queues(n);
+    return r->monitor.is_scanning;
 }
 
 bool
@@ -328,21 +309,18 @@ node_diagnostics_tick(struct node *n, uint64_t now_ms)
     struct diagnostics *r = &n->diagnostics;
     struct replica_status status;
     follow_leadership(n);
-    if (now_ms < r->due_ms) {
-        continue_scans(n);
+    if (now_ms >= r->due_ms || r->monitor.is_scanning)
+        scan_queues(n);
+    if (now_ms < r->due_ms)
         return false;
-    }
     r->due_ms = now_ms + MONITOR_SCAN_MS;
     measure_disk(n, now_ms);
     replica_get_status(n->replica, &status);
-    measure_depths(n, &status);
     if (r->leadership == 0 && status.log.leader != 0 && !n->is_removed) {
-        monitor_clear(&r->monitor);
+        monitor_clear_cluster(&r->monitor);
         return false;
     }
     scan_cluster(n, &status, now_ms);
-    if (r->leadership != 0)
-        scan_queues(n);
     r->log_ends[r->count % DIAGNOSTICS_SAMPLES].at_ms = now_ms;
     r->log_ends[r->count % DIAGNOSTICS_SAMPLES].last_index = status.log.last_index;
     return r->count++ % HEALTH_POLL_SCANS == 0;
@@ -356,12 +334,8 @@ diagnostics_monitor(struct node *n)
     follow_leadership(n);
     replica_get_status(n->replica, &status);
     scan_cluster(n, &status, node_now_ms());
-    if (r->monitor.at_ms == 0 ||
-        (r->leadership == 0 && diagnostics_time_ms(n) - r->monitor.at_ms >= MONITOR_SCAN_MS)) {
-        /* The command needs a complete scan. Its report visits every queue anyway. */
-        do
-            scan_queues(n);
-        while (r->monitor.next_queue != 0);
+    if (r->monitor.at_ms == 0 && !r->monitor.is_scanning) {
+        scan_queues(n);
         work_start(replica_broker(n->replica), WORK_COMMANDS, "admin-command");
     }
     return &r->monitor;

@@ -1,5 +1,5 @@
-/* Runs the health monitor (diagnostics/monitor.h) while this node is the leader or
- * knows no leader.
+/* Runs the health monitor (diagnostics/monitor.h). It checks the cluster only while this node is
+ * the leader or knows no leader.
  *
  * The admin layer requests the health values of the other nodes, and this module stores
  * their replies. Core thread only. */
@@ -7,7 +7,6 @@
 #define HF_NODE_DIAGNOSTICS_H
 
 #include "base/histogram.h"
-#include "diagnostics/depths.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/monitor.h"
 
@@ -38,7 +37,6 @@ struct diagnostics {
     struct histogram syncs; /* The fsync histogram when sync_us was last computed. */
     uint64_t sync_us;
     struct forecast forecast; /* Every node measures its own disk, in any role. */
-    struct depths depths;     /* Every node also records the depths of the queues. */
 };
 
 /* Initializes the diagnostics state with an empty monitor. */
@@ -52,7 +50,7 @@ bool node_diagnostics_tick(struct node *n, uint64_t now_ms);
 /* Returns true if a scan is unfinished, so the next iteration should follow at once. */
 bool diagnostics_is_scanning(const struct diagnostics *r);
 /* Returns the monitor for a command that runs on this node. Refreshes the cluster
- * sample, and scans the queues if their data is missing or out of date. */
+ * sample, and begins the first scan of the queues if necessary. */
 const struct monitor *diagnostics_monitor(struct node *n);
 /* Returns this node's best estimate of cluster time. */
 uint64_t diagnostics_time_ms(const struct node *n);

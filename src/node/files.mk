@@ -12,6 +12,7 @@ src_node_libnode_a_SOURCES = \
 	src/node/members.c src/node/members.h \
 	src/node/memory_watch.c \
 	src/node/metrics_collect.c \
+	src/node/metrics_rows.c src/node/metrics_rows.h \
 	src/node/node.c src/node/node.h \
 	src/node/parts.h \
 	src/node/progress.c src/node/progress.h \

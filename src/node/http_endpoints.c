@@ -4,9 +4,11 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "broker/work.h"
 #include "metrics/http.h"
 #include "metrics/metrics.h"
 #include "metrics/prometheus.h"
+#include "node/metrics_rows.h"
 #include "node/node.h"
 
 #include <stdatomic.h>
@@ -19,6 +21,8 @@
 struct endpoints {
     struct node *node; /* Core thread only, except for node->wakeup. */
     struct metrics_http *http;
+    struct metrics_rows *rows; /* Core thread only, like is_collecting. */
+    bool is_collecting;
     _Atomic bool has_started;
     _Atomic uint64_t tick_ms;    /* The monotonic time of the last iteration. */
     _Atomic(const char *) stage; /* The startup stage, as a static string. */
@@ -117,9 +121,11 @@ metrics_cb(void *ctx, const void *snapshot, struct bytes *out)
 }
 
 static const struct metrics_http_page ENDPOINTS[] = {
-    {"/metrics", PROM_CONTENT_TYPE, true, metrics_cb}, {"/livez", TEXT_TYPE, false, livez_cb},
-    {"/readyz", TEXT_TYPE, true, readyz_cb},           {"/startupz", TEXT_TYPE, false, startupz_cb},
-    {"/status", "application/json", true, status_cb},
+    {"/metrics", PROM_CONTENT_TYPE, METRICS_NEED_QUEUES, metrics_cb},
+    {"/livez", TEXT_TYPE, METRICS_NEED_NOTHING, livez_cb},
+    {"/readyz", TEXT_TYPE, METRICS_NEED_NODE, readyz_cb},
+    {"/startupz", TEXT_TYPE, METRICS_NEED_NOTHING, startupz_cb},
+    {"/status", "application/json", METRICS_NEED_QUEUES, status_cb},
 };
 
 static bool
@@ -171,6 +177,7 @@ endpoints_open(struct node *n, struct endpoints **ret_endpoints)
         mem_free(p);
         return st;
     }
+    p->rows = metrics_rows_new();
     *ret_endpoints = p;
     return ST_OK;
 }
@@ -181,6 +188,7 @@ endpoints_close(struct endpoints *p)
     if (p == NULL)
         return;
     metrics_http_close(p->http);
+    metrics_rows_free(p->rows);
     mem_free(p);
 }
 
@@ -204,11 +212,50 @@ endpoints_started(struct endpoints *p)
 }
 
 void
-endpoints_tick(struct endpoints *p, uint64_t now_ms)
+endpoints_queue_changed(struct endpoints *p, const struct queue *q, enum queue_change change)
+{
+    if (p != NULL)
+        metrics_rows_queue_changed(p->rows, q, change);
+}
+
+void
+endpoints_state_replaced(struct endpoints *p)
 {
     if (p == NULL)
         return;
+    metrics_rows_free(p->rows);
+    p->rows = metrics_rows_new();
+}
+
+static void
+collect_rows(struct endpoints *p)
+{
+    struct node *n = p->node;
+    struct broker *b = replica_broker(n->replica);
+    const struct metrics_source source = {replica_state(n->replica), b, &n->diagnostics.monitor,
+                                          diagnostics_time_ms(n), metrics_http_prefix(p->http)};
+    work_start(b, WORK_MONITOR, "metrics");
+    struct metrics *m = metrics_rows_step(p->rows, &source);
+    work_stop(b);
+    p->is_collecting = m == NULL;
+    if (m == NULL)
+        return;
+    metrics_collect(n, m);
+    metrics_http_reply(p->http, METRICS_NEED_QUEUES, m);
+}
+
+bool
+endpoints_tick(struct endpoints *p, uint64_t now_ms)
+{
+    if (p == NULL)
+        return false;
     atomic_store_explicit(&p->tick_ms, now_ms, memory_order_relaxed);
-    if (metrics_http_wants_snapshot(p->http))
-        metrics_http_reply(p->http, metrics_collect(p->node));
+    if (metrics_http_wants_snapshot(p->http, METRICS_NEED_NODE)) {
+        struct metrics *m = mem_calloc(1, sizeof *m);
+        metrics_collect(p->node, m);
+        metrics_http_reply(p->http, METRICS_NEED_NODE, m);
+    }
+    if (p->is_collecting || metrics_http_wants_snapshot(p->http, METRICS_NEED_QUEUES))
+        collect_rows(p);
+    return p->is_collecting;
 }

@@ -16,6 +16,7 @@
 #define HF_NODE_HTTP_ENDPOINTS_H
 
 #include "base/status.h"
+#include "queue/state.h"
 
 #include <stdint.h>
 
@@ -37,7 +38,13 @@ void endpoints_progress(struct endpoints *p, const char *stage, uint64_t done, u
 /* Marks startup as complete. */
 void endpoints_started(struct endpoints *p);
 /* Records that the event loop is alive, and collects a metrics snapshot if one was
- * requested. Call it in every iteration. */
-void endpoints_tick(struct endpoints *p, uint64_t now_ms);
+ * requested. Call it in every iteration.
+ * Returns true if the next iteration should follow at once. */
+bool endpoints_tick(struct endpoints *p, uint64_t now_ms);
+
+/* Passes on a call of state.queue_cb, for the totals of the metrics. */
+void endpoints_queue_changed(struct endpoints *p, const struct queue *q, enum queue_change change);
+/* Restarts those totals after a snapshot has replaced the state. */
+void endpoints_state_replaced(struct endpoints *p);
 
 #endif

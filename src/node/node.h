@@ -27,7 +27,6 @@ struct backup;
 struct command_handlers;
 struct control;
 struct http_dispatcher;
-struct queue_cache_row;
 struct endpoints;
 struct log_failure;
 
@@ -90,14 +89,11 @@ struct node {
     uint64_t members_committed;
     uint64_t members_at_ms; /* When to check next whether this node was removed. */
     bool is_removed;        /* True if the peers reject this node as a non-member. */
-    uint64_t queue_cache_version;
-    /* The queue names and limits as they were last sent to the network threads. */
-    struct queue_cache_row *queue_cache;
-    size_t queue_cache_count;
+    /* The numbers of the queues that the network threads have yet to be told about. */
+    struct bytes changed_queues;
     struct keyring keyring;     /* The access keys, shared with the network threads. */
     uint64_t connections_at_ms; /* When to run node_count_connections() next. */
     uint64_t traffic_at_ms;     /* When to collect the per-queue byte counts next. */
-    uint64_t traffic_bytes;     /* The total client traffic at the last collection. */
     uint64_t started_ms;        /* The start of the process, in UNIX time. */
     struct memory memory;
     uint64_t memory_at_ms; /* When to check memory use next. */

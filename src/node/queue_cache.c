@@ -2,18 +2,14 @@
  * traffic to the broker. */
 #include "node/queue_cache.h"
 
-#include "base/mem.h"
+#include "node/http_endpoints.h"
 #include "queue/tenant/tenant.h"
 
 #include <string.h>
 
-#define TRAFFIC_MS 1000
-
-struct queue_cache_row {
-    uint64_t number;
-    uint64_t sent; /* The byte totals that were already reported to the broker. */
-    uint64_t received;
-};
+#define TRAFFIC_MS  1000
+/* Marks a removal in node.changed_queues. After a rollback, another queue can have the number. */
+#define WAS_REMOVED (UINT64_C(1) << 63)
 
 static uint32_t
 clamp_u32(uint64_t v)
@@ -37,34 +33,52 @@ set_queue(struct node *n, const struct queue *q)
     net_set_queue(n->net, &out);
 }
 
-/* The rows of n->queue_cache and the queues of the replicated state are both sorted by
- * queue number, so one pass finds all differences. */
+static void
+queue_changed_cb(void *ctx, const struct queue *q, enum queue_change change)
+{
+    struct node *n = ctx;
+    bytes_put_u64(&n->changed_queues, q->number | (change == QUEUE_REMOVED ? WAS_REMOVED : 0));
+    endpoints_queue_changed(n->endpoints, q, change);
+}
+
+/* Starts to observe a new state, in which any queue may differ from the cache. */
+static void
+observe(struct node *n, struct state *s)
+{
+    s->queue_cb = queue_changed_cb;
+    s->queue_ctx = n;
+    net_list_queues(n->net, &n->changed_queues);
+    LIST_FOREACH (node, &s->queues)
+        bytes_put_u64(&n->changed_queues, CONTAINER_OF(node, struct queue, in_state)->number);
+    endpoints_state_replaced(n->endpoints);
+}
+
 void
 node_sync_queue_cache(struct node *n)
 {
-    const struct state *s = replica_state(n->replica);
-    struct queue_cache_row *old = n->queue_cache;
-    const struct queue_cache_row *end = old == NULL ? NULL : old + n->queue_cache_count;
-    uint64_t known = n->queue_cache_version;
-    if (known == s->queue_cache_version)
+    struct state *s = replica_state(n->replica);
+    if (s->queue_cb == NULL)
+        observe(n, s);
+    if (n->changed_queues.size == 0)
         return;
-    n->queue_cache_version = s->queue_cache_version;
-    n->queue_cache_count = 0;
-    n->queue_cache = mem_calloc(s->queue_count + 1u, sizeof *n->queue_cache);
-    const struct queue_cache_row *next = old;
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        struct queue_cache_row *row = &n->queue_cache[n->queue_cache_count++];
-        for (; next < end && next->number < q->number; next++)
-            net_remove_queue(n->net, next->number);
-        bool is_known = next < end && next->number == q->number;
-        *row = is_known ? *next++ : (struct queue_cache_row){.number = q->number};
-        if (!is_known || q->changed > known)
+    struct reader r = reader_of(slice_of(n->changed_queues.data, n->changed_queues.size));
+    for (size_t left = n->changed_queues.size / sizeof(uint64_t); left > 0; left--) {
+        uint64_t number = read_u64(&r);
+        const struct queue *q = (number & WAS_REMOVED) != 0 ? NULL : state_queue(s, number);
+        if (q != NULL) {
             set_queue(n, q);
+        } else {
+            net_remove_queue(n->net, number & ~WAS_REMOVED);
+            monitor_forget(&n->diagnostics.monitor, number & ~WAS_REMOVED);
+        }
     }
-    for (; next < end; next++)
-        net_remove_queue(n->net, next->number);
-    mem_free(old);
+    bytes_fini(&n->changed_queues);
+}
+
+static void
+traffic_cb(void *replica, uint64_t queue, uint64_t sent, uint64_t received)
+{
+    replica_add_usage(replica, queue, sent, received);
 }
 
 void
@@ -73,20 +87,5 @@ node_count_traffic(struct node *n, uint64_t now_ms)
     if (now_ms < n->traffic_at_ms)
         return;
     n->traffic_at_ms = now_ms + TRAFFIC_MS;
-    struct net_counts counts;
-    net_get_counts(n->net, &counts);
-    uint64_t total = counts.received_bytes_total + counts.sent_bytes_total;
-    if (total == n->traffic_bytes)
-        return; /* No queue has had traffic. */
-    n->traffic_bytes = total;
-    for (size_t i = 0; i < n->queue_cache_count; i++) {
-        struct queue_cache_row *row = &n->queue_cache[i];
-        uint64_t sent = 0;
-        uint64_t received = 0;
-        if (net_get_traffic(n->net, row->number, &sent, &received) != ST_OK)
-            continue;
-        replica_add_usage(n->replica, row->number, sent - row->sent, received - row->received);
-        row->sent = sent;
-        row->received = received;
-    }
+    net_report_traffic(n->net, traffic_cb, n->replica);
 }

@@ -5,8 +5,8 @@
 
 #include "node/node.h"
 
-/* Sends created, changed and deleted queues to the network threads. Does nothing if
- * state->queue_cache_version is unchanged.
+/* Sends created, changed and deleted queues to the network threads. Visits all queues only
+ * after a snapshot has replaced the state.
  *
  * Call it in every iteration, before sending RPC messages. A setting then takes effect
  * on all threads before the reply that confirms it. */

@@ -29,8 +29,9 @@ log_quotas(struct node *n, uint64_t now_ms)
     uint64_t rows = 0;
     uint64_t most = 0;
     uint64_t unlisted = 0;
-    LIST_FOREACH (node, &s->tenants) {
-        struct tenant *t = CONTAINER_OF(node, struct tenant, in_tenants);
+    LIST_FOREACH_SAFE (node, &s->unlogged_tenants) {
+        struct tenant *t = CONTAINER_OF(node, struct tenant, in_unlogged);
+        list_remove(node);
         for (enum quota_id id = 0; id < QUOTA_COUNT; id++) {
             uint64_t count = t->rejected[id] - t->logged[id];
             if (count == 0)

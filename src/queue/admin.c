@@ -104,7 +104,7 @@ queue_set_settings(struct state *s,
     }
     if (set->count > 0)
         q->changed_ms = now_ms;
-    q->changed = ++s->queue_cache_version;
+    s->queue_cache_version++;
 }
 
 void

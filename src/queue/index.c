@@ -244,8 +244,11 @@ index_move_message(struct message *m, const struct message_position *to)
         keys_leave(m->queue, m, q == m->queue ? to->state : MESSAGE_NONE);
     unlink_from_state(m->queue, m);
     move_ids(m, q, to->state);
-    if (q != m->queue && m->state != MESSAGE_NONE)
+    if (q != m->queue && m->state != MESSAGE_NONE) {
         raise_max_id(&m->queue->max_moved_id, &m->id);
+        queue_request_scan(m->queue);
+    }
+    queue_request_scan(q);
     m->queue = q;
     m->order = to->order;
     m->ready_ms = to->ready_ms;
@@ -434,6 +437,17 @@ queue_new(uint64_t number)
     return q;
 }
 
+static void
+report_change(struct state *s, struct queue *q, enum queue_change change)
+{
+    if (list_is_linked(&q->in_unscanned))
+        list_remove(&q->in_unscanned);
+    q->unscanned = q->is_deleted ? NULL : &s->unscanned;
+    queue_request_scan(q);
+    if (s->queue_cb != NULL)
+        s->queue_cb(s->queue_ctx, q, change);
+}
+
 void
 index_add_queue(struct state *s, struct queue *q)
 {
@@ -464,7 +478,8 @@ index_add_queue(struct state *s, struct queue *q)
     q->pins++;
     s->queue_count++;
     q->tenant->usage[QUOTA_QUEUES]++;
-    q->changed = ++s->queue_cache_version;
+    s->queue_cache_version++;
+    report_change(s, q, QUEUE_ADDED);
 }
 
 void
@@ -492,6 +507,7 @@ index_remove_queue(struct state *s, struct queue *q)
     s->producers -= q->producers.count;
     s->producers_bytes -= q->producers_bytes;
     s->queue_cache_version++;
+    report_change(s, q, QUEUE_REMOVED);
 }
 
 void
@@ -500,6 +516,7 @@ index_set_setting(struct state *s, struct queue *q, enum setting_id id, uint64_t
     assert((id != SETTING_KEY_MODE || q->settings[id] == value || q->counts.messages == 0) &&
            "key-mode can change only while the queue is empty");
     q->settings[id] = value;
+    report_change(s, q, QUEUE_CONFIGURED);
     if (id == SETTING_KEY_LIMIT)
         keys_limit_changed(q);
     else if (id == SETTING_DEAD_LETTER_QUEUE)

@@ -345,13 +345,20 @@ struct queue {
     uint32_t snapshot_generation;
     /* True if the queue was removed from the state but is still referenced (`pins`). */
     bool is_deleted;
-    /* The value of state->queue_cache_version when the queue was added or its settings
-     * last changed. It shows which entries of the network threads' queue cache are
-     * outdated. */
-    uint64_t changed;
+    struct list_node in_unscanned; /* The node in state->unscanned or state->scanning. */
+    struct list *unscanned; /* Points to state->unscanned. NULL while the queue is deleted. */
     /* The broker's leader-only state for this queue. NULL on followers. */
     void *leader;
 };
+
+/* Makes the health monitor (diagnostics/monitor.h) visit the queue in its next scan. Without this
+ * call, the monitor can take a minute to notice a change. */
+static inline void
+queue_request_scan(struct queue *q)
+{
+    if (!list_is_linked(&q->in_unscanned) && q->unscanned != NULL)
+        list_push_back(q->unscanned, &q->in_unscanned);
+}
 
 /* Returns true if an import (broker/admin/import.h) has created the queue and has not yet
  * finished. */

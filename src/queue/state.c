@@ -28,6 +28,8 @@ state_new(void)
     accounts_init(&s->accounts);
     s->events = events_new();
     s->next_queue = 1;
+    list_init(&s->unscanned);
+    list_init(&s->scanning);
     s->format_version = FORMAT_VERSION_FIRST;
     return s;
 }
@@ -38,6 +40,7 @@ state_free(struct state *s)
     if (s == NULL)
         return;
     assert(s->snapshot == NULL && "a snapshot is still in progress");
+    s->queue_cb = NULL;
     if (s->undo_log != NULL && !undo_log_is_empty(s->undo_log)) {
         state_drop_volatile(s);
         undo_log_rollback(s);

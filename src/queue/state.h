@@ -74,6 +74,8 @@ struct apply_position {
     uint32_t record;
 };
 
+enum queue_change { QUEUE_ADDED, QUEUE_CONFIGURED, QUEUE_REMOVED };
+
 struct state {
     struct list queues; /* Ordered by queue number. */
     struct map by_name;
@@ -117,7 +119,7 @@ struct state {
     uint64_t metadata_bytes;
     uint32_t format_version; /* See queue/record/format_version.h. */
     uint64_t next_queue;     /* The number for the next new queue. */
-    /* A counter that shows when the network threads' cache of queues is outdated. It
+    /* A counter that shows when a cached pointer to a queue may be outdated. It
      * increases when queues, settings or credentials change, including by a rollback.
      * Not replicated. */
     uint64_t queue_cache_version;
@@ -152,6 +154,18 @@ struct state {
      * commits. It must not change the state. May be NULL. */
     void (*backlog_cb)(void *ctx, const struct backlog_change *change);
     void *backlog_ctx;
+    /* Called when a queue is added or removed or gets a new setting, including by a rollback. It
+     * must not change the state. May be NULL. */
+    void (*queue_cb)(void *ctx, const struct queue *q, enum queue_change change);
+    void *queue_ctx;
+    /* The queues for the health monitor's next scan (queue_request_scan()) and for its current
+     * one. Not replicated. */
+    struct list unscanned;
+    struct list scanning;
+    /* The tenants with rejections that this node has not logged, and those with connections to
+     * this node. Not replicated. */
+    struct list unlogged_tenants;
+    struct list connected_tenants;
     struct apply_position applying;
     /* For queue_may_have_moved(): a message with an id up to this one may have moved
      * between queues although no queue's max_moved_id shows it. This covers moves

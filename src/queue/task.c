@@ -131,6 +131,7 @@ task_set(struct state *s, struct queue *q, const struct queue_task *task)
 {
     if (s->snapshot != NULL)
         snapshot_touch_queue(s->snapshot, q);
+    queue_request_scan(q);
     const struct queue_task *old = task_by_id(q, &task->id);
     assert((task->state != TASK_RUNNING || task_running(q, task->kind) == old) &&
            "the record starts a second task of the same kind");
@@ -202,6 +203,7 @@ task_set_daily(struct state *s, struct queue *q, const struct daily_tasks *count
 {
     if (s->snapshot != NULL)
         snapshot_touch_queue(s->snapshot, q);
+    queue_request_scan(q);
     struct undo_record *undo = undo_log_add(s, UNDO_DAILY_TASKS);
     if (undo != NULL) {
         undo->daily_tasks.queue = q;

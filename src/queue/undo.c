@@ -332,7 +332,7 @@ undo_one(struct state *s, const struct undo_record *undo)
     case UNDO_SETTING:
         index_set_setting(s, undo->setting.queue, undo->setting.id, undo->setting.old);
         undo->setting.queue->changed_ms = undo->setting.old_changed_ms;
-        undo->setting.queue->changed = ++s->queue_cache_version;
+        s->queue_cache_version++;
         break;
     case UNDO_FENCE:
         undo->fence.queue->fence = undo->fence.old;

@@ -21,8 +21,6 @@ install_state(struct replica *r, struct state *fresh)
     r->state = fresh;
     state_skip(fresh, index);
     fresh->queue_cache_version = old->queue_cache_version + 1;
-    LIST_FOREACH (node, &fresh->queues)
-        CONTAINER_OF(node, struct queue, in_state)->changed = fresh->queue_cache_version;
     fresh->access_version += old->access_version + 1;
     broker_set_state(r->broker, fresh);
     gateway_set_state(r->gateway, fresh);

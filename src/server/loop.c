@@ -218,7 +218,7 @@ tick_cb(uv_prepare_t *prepare)
     has_work = control_tick(n->control, now) || has_work;
     has_work = http_dispatcher_tick(n->http_dispatcher) || has_work;
     certificates_tick(n, now);
-    endpoints_tick(n->endpoints, now);
+    has_work = endpoints_tick(n->endpoints, now) || has_work;
     node_watch_start(n, now);
     node_shutdown_step(n, now);
     has_work = has_work || diagnostics_is_scanning(&n->diagnostics);

@@ -413,6 +413,7 @@ node_close(struct node *n)
         return;
     /* Stop the metrics thread first, because it can wake the event loop. */
     endpoints_close(n->endpoints);
+    n->endpoints = NULL;
     if (n->net != NULL)
         net_close(n->net);
     n->net = NULL; /* Commands that end after this point cannot reply to clients. */
@@ -449,6 +450,6 @@ node_close(struct node *n)
     notify_close(&n->notify);
     keyring_fini(&n->keyring);
     diagnostics_fini(&n->diagnostics);
-    mem_free(n->queue_cache);
+    bytes_fini(&n->changed_queues);
     mem_free(n);
 }

@@ -68,6 +68,7 @@ handle_cluster_status(struct command *command)
     (void)snprintf(hash, sizeof hash, "%016llx", (unsigned long long)s.log.applied_hash);
     json_put_string(&w, "applied_hash", hash);
     json_put_bool(&w, "serving", s.is_serving);
+    json_put_u64(&w, "queues", replica_state(command->node->replica)->queue_count);
     json_put_bool(&w, "ready", is_ready);
     json_put_bool(&w, "recovering", s.log.is_recovering);
     json_put_bool(&w, "rejoining", s.log.is_rejoining);

@@ -12,6 +12,7 @@
 #include "admin/commands/table.h"
 #include "admin/commands/tags.h"
 #include "admin/commands/task.h"
+#include "base/mem.h"
 #include "base/text/quantity.h"
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
@@ -58,7 +59,6 @@ begin(struct command *command)
     struct node *n = command->node;
     struct report r = {
         .monitor = diagnostics_monitor(n),
-        .depths = &n->diagnostics.depths,
         .state = replica_state(n->replica),
         .broker = replica_broker(n->replica),
         .now_ms = diagnostics_time_ms(n),
@@ -96,7 +96,8 @@ rank_tasks(struct ranking *ranking, const struct queue *q, uint64_t ended_after_
         bool is_running = task->state == TASK_RUNNING;
         uint64_t score = (uint64_t)is_running << 63 | task->started_ms;
         if (task->kind != TASK_DRY_REPLAY && (is_running || task->ended_ms > ended_after_ms))
-            ranking_offer(ranking, (struct ranked){score, q, age});
+            ranking_offer(ranking,
+                          (struct ranked){.score = score, .queue = q->number, .part = age});
     }
 }
 
@@ -105,7 +106,8 @@ put_tasks(struct command *command, struct json_writer *w, const struct ranking *
 {
     json_array_begin(w, "tasks");
     for (uint32_t i = 0; i < ranking->count; i++) {
-        const struct queue *q = ranking->top[i].item;
+        const struct queue *q =
+            state_queue(replica_state(command->node->replica), ranking->top[i].queue);
         const struct queue_task *task = task_by_age(q, ranking->top[i].part);
         if (caller_may_see_task(command, q, task))
             command_put_task(command, w, NULL, q, task);
@@ -118,10 +120,9 @@ static void
 put_recent_tasks(struct command *command, struct report *r)
 {
     struct ranking ranking = {.max = TASKS_LISTED};
-    const struct monitored_queue *sq = NULL;
     uint64_t after_ms = r->now_ms - TASK_LISTED_MS;
-    while ((sq = monitor_next(r->monitor, sq)) != NULL) {
-        const struct queue *q = sq->sample.task_ms > after_ms ? report_visible_queue(r, sq) : NULL;
+    for (uint32_t i = 0; i < r->survey->tasks.count; i++) {
+        const struct queue *q = report_visible_queue(r, r->survey->tasks.top[i].queue);
         if (q != NULL)
             rank_tasks(&ranking, q, after_ms);
     }
@@ -130,10 +131,26 @@ put_recent_tasks(struct command *command, struct report *r)
 
 /* --- The cluster --- */
 
+/* Advances the command's survey of all queues. If it is not complete, yields the command and
+ * returns false. */
+static bool
+has_surveyed(struct command *command, struct report *r, const char *match)
+{
+    if (command->job == NULL)
+        command->job = mem_calloc(1, sizeof(struct survey));
+    r->survey = command->job;
+    /* A new leader must first have visited every queue. */
+    if (r->monitor->at_ms != 0 && report_survey(r, match))
+        return true;
+    command_yield(command);
+    return false;
+}
+
 /* Writes the fields of the cluster overview that require a pass over all queues. They
  * depend only on the caller's permissions and on the queue name filter `match`. They
- * are therefore cached for each such pair until the health monitor's next scan. */
-static void
+ * are therefore cached for each such pair in the health monitor. Returns false if
+ * the command has yielded. */
+static bool
 put_monitored(struct command *command, struct report *r, const char *match)
 {
     struct cache *cache = &command->node->diagnostics.monitor.cache;
@@ -146,15 +163,17 @@ put_monitored(struct command *command, struct report *r, const char *match)
         access_rules_format(command->caller, &words);
     struct slice cache_key = slice_of(words.data, words.size);
     struct slice reply = cache_find(cache, cache_key);
+    bool is_done = reply.size > 0 || has_surveyed(command, r, match);
     if (reply.size > 0) {
         bytes_put_slice(json, reply);
-    } else {
+    } else if (is_done) {
         report_problems(r, NULL, NULL);
-        report_queues(r, match);
+        report_queues(r);
         put_recent_tasks(command, r);
         cache_add(cache, cache_key, slice_of(json->data + start, json->size - start));
     }
     bytes_fini(&words);
+    return is_done;
 }
 
 void
@@ -164,7 +183,8 @@ handle_overview_show(struct command *command)
     struct report r = begin(command);
     put_source(&r);
     report_nodes(&r);
-    put_monitored(command, &r, command->options.match != NULL ? command->options.match : "");
+    if (!put_monitored(command, &r, command->options.match != NULL ? command->options.match : ""))
+        return;
     json_array_begin(&r.w, "recent");
     if (r.monitor->cluster.is_serving)
         broker_read_latest(r.broker, LATEST_AUDIT, EVENTS_LISTED, &viewer, &r.w);
@@ -182,6 +202,8 @@ handle_problem_list(struct command *command)
 {
     struct report r = begin(command);
     put_source(&r);
+    if (!has_surveyed(command, &r, NULL))
+        return;
     report_problems(&r, NULL, &command->text);
     json_object_end(&r.w);
     command_done(command);

@@ -293,6 +293,7 @@ poll_begin(struct broker *b,
     list_push_back(origin_is_paused(b, request->rpc.origin) ? &lq->paused_polls : list,
                    &poll->in_leader_queue);
     lq->poll_count++;
+    queue_request_scan(lq->queue);
     uint64_t wait_ms =
         (b->clock.is_slowed ? 500 : 1000) * (poll->is_short ? SHORT_WAIT_SECS : secs);
     timer_set(b, &poll->timer, b->clock.time_ms + wait_ms);
@@ -306,6 +307,7 @@ poll_take(struct broker *b, struct poll *poll)
     timer_cancel(b, &poll->timer);
     list_remove(&poll->in_leader_queue);
     poll->lq->poll_count--;
+    queue_request_scan(poll->lq->queue);
     poll->tenant->usage[QUOTA_LONG_POLLS] -= !poll->is_short;
     tenant_put(b->state, poll->tenant);
     map_remove(&b->polls, &poll->in_polls);

@@ -150,6 +150,7 @@ client_open(struct client *c)
     assert(c->phase == CLIENT_VERIFYING);
     c->phase = CLIENT_OPEN;
     c->lq->logged_in[c->type][c->role]++;
+    queue_request_scan(c->lq->queue);
     c->lq->tasks++;
     client_share_add(c);
     if (c->type == QUEUE_COPY && c->role == ROLE_SUBSCRIBER)
@@ -191,6 +192,7 @@ client_free(struct broker *b, struct client *c)
     assert(c->consumer == NULL);
     if (c->phase != CLIENT_VERIFYING) {
         c->lq->logged_in[c->type][c->role]--;
+        queue_request_scan(c->lq->queue);
         c->lq->tasks--;
     }
     if (c->producer != NULL)

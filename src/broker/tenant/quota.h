@@ -17,6 +17,8 @@ static inline unsigned
 quota_reject(struct tenant *t, enum quota_id id, uint64_t count)
 {
     t->rejected[id] += count;
+    if (count > 0 && !list_is_linked(&t->in_unlogged))
+        list_push_back(t->unlogged, &t->in_unlogged);
     return failure_of_quota(id);
 }
 

@@ -27,6 +27,9 @@
 #define ALT_SCREEN_ON  "\033[?1049h\033[?25l"
 #define ALT_SCREEN_OFF "\033[?25h\033[?1049l"
 
+/* With more queues than this, top shows the overview's selection instead of listing them all. */
+#define LISTED_MAX 1000
+
 /* A queue's totals at the previous poll. */
 struct past {
     char name[STORED_NAME_BYTES + 1];
@@ -46,6 +49,7 @@ struct top {
     struct control_reply status;
     struct control_reply members;
     struct control_reply queues;
+    bool is_overview; /* True if `queues` is the reply to "overview show". */
 };
 
 static bool
@@ -72,14 +76,19 @@ poll_cluster(struct top *t)
     static const char *const status[] = {"cluster", "status"};
     static const char *const members[] = {"cluster", "members"};
     static const char *const queues[] = {"queue", "list"};
+    static const char *const overview[] = {"overview", "show"};
+    struct json_object parsed;
     struct options plain = *t->o; /* Do not pass --count to the node. */
     memset(plain.given, 0, sizeof plain.given);
     forget(t);
     enum ctl_exit code = control_request(&plain, 2, status, &t->status);
+    json_object_init(&parsed);
+    t->is_overview = parse(&t->status, &parsed) && reply_u64(&parsed, "queues") > LISTED_MAX;
+    json_object_fini(&parsed);
     if (code == CTL_DONE)
         code = control_request(&plain, 2, members, &t->members);
     if (code == CTL_DONE)
-        code = control_request(&plain, 2, queues, &t->queues);
+        code = control_request(&plain, 2, t->is_overview ? overview : queues, &t->queues);
     t->now_ms = now_monotonic_ms();
     return code;
 }
@@ -117,7 +126,7 @@ rates_of(struct top *t, const struct json_object *q)
     uint64_t received = reply_u64(q, "received_total");
     uint64_t acked = reply_u64(q, "acked_total");
     struct top_rates r = {.is_known = false};
-    if (name.size == 0 || name.size > STORED_NAME_BYTES || t->next_count == LIMIT_QUEUES)
+    if (name.size == 0 || name.size > STORED_NAME_BYTES || t->next_count == LISTED_MAX)
         return r;
     struct past *now = &t->next[t->next_count++];
     *now = (struct past){.received = received, .acked = acked};
@@ -152,6 +161,47 @@ put_rate(struct grid *g, bool is_known, uint64_t value)
 }
 
 static void
+put_overview_row(struct grid *g, struct slice name, const struct json_object *q)
+{
+    grid_put(g, name);
+    grid_put_u64(g, reply_u64(q, "waiting") + reply_u64(q, "delayed") + reply_u64(q, "retrying") +
+                        reply_u64(q, "in_flight") + reply_u64(q, "dead"));
+    grid_put_u64(g, reply_u64(q, "in_flight"));
+    grid_put_u64(g, reply_u64(q, "dead"));
+    for (int i = 0; i < 2; i++) {
+        const struct json_member *m = json_find(q, i == 0 ? "in" : "out");
+        grid_put(g, m != NULL ? m->value : slice_from_text("-"));
+    }
+    put_rate(g, json_find(q, "consumers") != NULL,
+             reply_u64(q, "consumers") + reply_u64(q, "polls"));
+}
+
+/* Writes the total, the busiest queues, and then the other queues in the worst condition. */
+static void
+put_overview(struct grid *g, const struct json_object *overview)
+{
+    const struct json_member *total = json_find(overview, "total");
+    struct bytes shown = {0}; /* Each name is enclosed in spaces. */
+    struct json_object q;
+    struct slice element;
+    json_object_init(&q);
+    if (total != NULL && json_parse(&q, total->value) == JSON_IS_OBJECT)
+        put_overview_row(g, slice_from_text("(total)"), &q);
+    for (int i = 0; i < 2; i++) {
+        struct slice rest = reply_array(overview, i == 0 ? "busiest" : "queues");
+        while (reply_next(&rest, &element) && json_parse(&q, element) == JSON_IS_OBJECT) {
+            struct slice name = reply_text(&q, "queue");
+            size_t size = shown.size;
+            bytes_printf(&shown, " %.*s ", (int)name.size, (const char *)name.data);
+            if (memmem(shown.data, size, shown.data + size, shown.size - size) == NULL)
+                put_overview_row(g, name, &q);
+        }
+    }
+    json_object_fini(&q);
+    bytes_fini(&shown);
+}
+
+static void
 put_queues(struct top *t, size_t width, struct bytes *out)
 {
     static const char *const headers[] = {"queue", "messages", "in flight", "dead",
@@ -164,10 +214,12 @@ put_queues(struct top *t, size_t width, struct bytes *out)
     json_object_init(&q);
     grid_init(&g, 7, 0x7e);
     for (size_t i = 0; i < 7; i++)
-        grid_put_text(&g, headers[i]);
+        grid_put_text(&g, t->is_overview && i == 6 ? "consumers" : headers[i]);
     bool is_there = parse(&t->queues, &document);
     struct slice rest = reply_array(&document, "queues");
-    while (is_there && reply_next(&rest, &element)) {
+    if (is_there && t->is_overview)
+        put_overview(&g, &document);
+    while (is_there && !t->is_overview && reply_next(&rest, &element)) {
         if (json_parse(&q, element) != JSON_IS_OBJECT)
             continue;
         struct slice kind = reply_text(&q, "kind");
@@ -317,7 +369,7 @@ show(struct top *t)
         json_object_begin(&w, NULL);
         put_reply(&w, "status", &t->status);
         put_reply(&w, "members", &t->members);
-        put_reply(&w, "queues", &t->queues);
+        put_reply(&w, t->is_overview ? "overview" : "queues", &t->queues);
         json_object_end(&w);
         ctl_reply_line(t->o, slice_of(out.data, out.size), slice_of(NULL, 0));
     } else {
@@ -404,8 +456,8 @@ ctl_top(const struct options *o, int argc, char **argv)
     struct termios old;
     (void)argc;
     (void)argv;
-    t.past = mem_calloc(LIMIT_QUEUES, sizeof *t.past);
-    t.next = mem_calloc(LIMIT_QUEUES, sizeof *t.next);
+    t.past = mem_calloc(LISTED_MAX, sizeof *t.past);
+    t.next = mem_calloc(LISTED_MAX, sizeof *t.next);
     t.is_view = !o->is_json && isatty(STDOUT_FILENO) != 0 && isatty(STDIN_FILENO) != 0 &&
                 tcgetattr(STDIN_FILENO, &old) == 0;
     hold_signals();

@@ -188,8 +188,7 @@ join(struct conn *c, struct cached_queue *q)
     conn_account(c);
     c->queue = q;
     c->stream.max_message_bytes = &q->max_message_bytes;
-    atomic_fetch_add(&q->received_bytes, c->socket_read);
-    atomic_fetch_add(&q->sent_bytes, c->socket_written);
+    queue_cache_add_traffic(q, c->socket_written, c->socket_read);
     conn_advance(c, ADMISSION_AWAITING_LOGIN);
     conn_set_deadline(c);
 }

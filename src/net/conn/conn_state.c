@@ -369,8 +369,7 @@ conn_count_bytes(struct conn *c, uint64_t read, uint64_t written)
     c->worker->counts.sent_bytes_total += written;
     if (c->queue == NULL)
         return;
-    atomic_fetch_add_explicit(&c->queue->received_bytes, read, memory_order_relaxed);
-    atomic_fetch_add_explicit(&c->queue->sent_bytes, written, memory_order_relaxed);
+    queue_cache_add_traffic(c->queue, written, read);
 }
 
 void

@@ -116,6 +116,7 @@ install(struct state *s, struct queue *q, struct segment_update *update)
 {
     if (s->snapshot != NULL && update->old != NULL)
         snapshot_touch_segment(s->snapshot, q, update->old);
+    queue_request_scan(q);
     backlog_swap(s, q, update->old, update->now);
     if (update->now != NULL) {
         update->now->refs++;

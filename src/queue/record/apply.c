@@ -443,6 +443,8 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
     assert(q != NULL && "the record refers to an unknown queue");
     if (s->snapshot != NULL)
         snapshot_touch_queue(s->snapshot, q);
+    if (record->type != RECORD_STATS_ROW && record->type != RECORD_USAGE_ROW)
+        queue_request_scan(q);
     apply_in_queue(s, q, record, timestamp_ms);
 }
 

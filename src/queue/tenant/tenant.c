@@ -20,6 +20,7 @@ tenant_new(struct state *s)
 {
     struct tenant *t = mem_calloc(1, sizeof *t);
     t->refs = 1;
+    t->unlogged = &s->unlogged_tenants;
     list_init(&t->timers.timers);
     list_init(&t->searches.timers);
     t->accounts = &s->accounts;
@@ -63,6 +64,10 @@ tenant_put(struct state *s, struct tenant *t)
     list_remove(&t->in_tenants);
     if (t->queue == 0)
         map_remove(&s->tenants_by_id, &t->in_by_id);
+    if (list_is_linked(&t->in_unlogged))
+        list_remove(&t->in_unlogged);
+    if (list_is_linked(&t->in_connected))
+        list_remove(&t->in_connected);
     mem_free(t);
 }
 
@@ -99,6 +104,8 @@ tenants_init(struct state *s)
 {
     list_init(&s->tenants);
     map_init(&s->tenants_by_id);
+    list_init(&s->unlogged_tenants);
+    list_init(&s->connected_tenants);
     s->anonymous = tenant_acquire(s, slice_from_text(TENANT_ANONYMOUS_ID));
 }
 

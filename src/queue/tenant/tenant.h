@@ -73,6 +73,10 @@ struct tenant {
     uint64_t logged[QUOTA_COUNT];
     /* The monotonic time at which the node last logged rejections for each quota, or 0. */
     uint64_t logged_ms[QUOTA_COUNT];
+    struct list *unlogged; /* Points to state->unlogged_tenants. */
+    struct list_node in_unlogged;
+    struct list_node in_connected; /* The node in state->connected_tenants. */
+    uint64_t metrics_serial;       /* The last collection of metrics that has visited the tenant. */
 };
 
 /* Returns a reference to the tenant with this id, and creates the tenant if necessary. The id

@@ -348,6 +348,7 @@ subscriptions_connect(struct state *s, struct queue *q, bool is_present)
     q->subscription_count = 0;
     for (; sub != NULL; sub = subscription_next_of(sub)) {
         sub->queue = is_present ? q : NULL;
+        queue_request_scan(sub->topic);
         q->subscription_count += is_present;
     }
 }
@@ -440,6 +441,8 @@ subscription_seek(struct state *s,
     if (sub->queue != NULL && position->missed > sub->fields.position.missed)
         events_count_missed(s, sub->queue, position->missed - sub->fields.position.missed);
     sub->fields.position = *position;
+    if (sub->queue != NULL)
+        queue_request_scan(sub->queue);
 }
 
 void

@@ -250,6 +250,7 @@ topic_publish(struct state *s,
     else
         t->since_ms = t->last_ms + 1;
     t->end.sequence++;
+    queue_request_scan(q);
     if (!topic_is_placeholder(publish)) {
         if (publish->dedup.size > 0)
             dedup_add(s, q, publish);

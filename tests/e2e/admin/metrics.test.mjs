@@ -169,6 +169,21 @@ test("the alert rules and the dashboard use existing metrics with the correct ty
       assert.ok(family.samples.length > 0, `${name} has no sample on any node`);
 });
 
+test("every alert rule on queues, subscriptions or quotas is tested with more of them than a scrape has", () => {
+  const tested = readFileSync(join(root, "tests/unit/metrics/test_rows.c"), "utf8");
+  for (const { where, expr } of expressions(root))
+    if (where.startsWith("the alert") && /holdfast_(queue|topic|subscription|quota)_/.test(expr))
+      assert.ok(tested.includes(`"${where.split(" ").at(-1)}"`), where);
+});
+
+test("concurrent scrapes get the queues of their own prefixes, and no metrics of the node", async () => {
+  const pages = await Promise.all(["de%6d", "x", "", "%"].map((p) => get(`${leader.metrics}/metrics?prefix=${p}`)));
+  assert.deepEqual(
+    pages.map((page) => `${page.status} ${/queue="demo"/.test(page.text)} ${/holdfast_serving/.test(page.text)}`),
+    ["200 true false", "200 false false", "200 true true", "400 false false"],
+  );
+});
+
 test("promtool accepts the metrics, rules and configuration", async (t) => {
   if (spawnSync("promtool", ["--version"]).error) return t.skip("promtool is not installed");
   const page = await get(`${leader.metrics}/metrics`);

@@ -5,6 +5,7 @@
 
 #include "broker/admin/fence.h"
 #include "broker/admin/import.h"
+#include "broker/work.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/problem_text.h"
 #include "diagnostics/report.h"
@@ -15,7 +16,7 @@
 
 static struct world w;
 static struct monitor monitor;
-static struct depths depths;
+static struct survey survey;
 static struct report report;
 static struct bytes out;
 
@@ -26,8 +27,10 @@ pass(uint64_t ms)
     world_tick(&w, ms);
     world_commit(&w);
     world_drain(&w);
+    if (!monitor.is_scanning)
+        depths_begin(&monitor.depths, broker_cluster_time_ms(w.b), true);
+    work_start(w.b, WORK_MONITOR, "test");
     monitor_queues(&monitor, w.state, w.b, broker_cluster_time_ms(w.b));
-    depths_sample(&depths, w.state, w.b, broker_cluster_time_ms(w.b));
 }
 
 static void
@@ -35,7 +38,6 @@ setup(void)
 {
     fixture_begin(&w);
     monitor_init(&monitor);
-    depths_init(&depths);
     monitor_cluster(&monitor, &(struct cluster_sample){.is_serving = true, .has_disk_space = true},
                     WORLD_WALL_MS);
     pass(0);
@@ -45,7 +47,6 @@ static void
 teardown(void)
 {
     monitor_clear(&monitor);
-    depths_fini(&depths);
     bytes_fini(&out);
     fixture_end(&w);
 }
@@ -67,10 +68,10 @@ always_cb(const void *ctx, const struct queue *q)
 }
 
 static struct report *
-new_report(void)
+new_report_of(const char *match)
 {
     report = (struct report){.monitor = &monitor,
-                             .depths = &depths,
+                             .survey = &survey,
                              .state = w.state,
                              .broker = w.b,
                              .now_ms = broker_cluster_time_ms(w.b),
@@ -79,7 +80,18 @@ new_report(void)
                              .can_see_subscription_cb = sees_subscription_cb};
     bytes_clear(&out);
     json_write_begin(&report.w, &out);
+    survey = (struct survey){.next_queue = 0};
+    do
+        work_start(w.b, WORK_MONITOR, "test");
+    while (!report_survey(&report, match));
+    work_stop(w.b);
     return &report;
+}
+
+static struct report *
+new_report(void)
+{
+    return new_report_of("");
 }
 
 /* Asserts that the output contains fragment, in which ' stands for ". */
@@ -262,16 +274,15 @@ END_TEST
 static void
 put_depths(uint32_t steps)
 {
-    depths_put_history(&new_report()->w, &depths,
-                       state_queue_by_name(w.state, slice_from_text("demo")), steps,
-                       broker_cluster_time_ms(w.b));
+    depths_put_history(&new_report()->w, &monitor.depths, &monitor_next(&monitor, NULL)->depths,
+                       steps, broker_cluster_time_ms(w.b));
 }
 
 START_TEST(the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused)
 {
     uint64_t batch;
     pass(DEPTHS_STEP_MS - broker_cluster_time_ms(w.b) % DEPTHS_STEP_MS);
-    ck_assert_uint_eq(depths.queues.count, 0);
+    ck_assert_uint_eq(monitor.depths.change_count, 0);
     send_text(&w, "x", 0);
     send_text(&w, "y", 0);
     pass(DEPTHS_STEP_MS);
@@ -287,7 +298,7 @@ START_TEST(the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused)
 
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
     pass(1000);
-    ck_assert_uint_eq(depths.queues.count, 0);
+    ck_assert_uint_eq(monitor.depths.change_count, 0);
 
     create_queue(&w, "demo");
     send_text(&w, "x", 0);
@@ -301,7 +312,7 @@ START_TEST(the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused)
     put_depths(1);
     expect("'depth':[1]");
     pass(DEPTHS_STEPS * DEPTHS_STEP_MS);
-    ck_assert_uint_eq(depths.queues.count, 0);
+    ck_assert_uint_eq(monitor.depths.change_count, 0);
 }
 END_TEST
 
@@ -414,14 +425,83 @@ START_TEST(a_scan_of_many_queues_resumes_after_its_next_queue_is_deleted)
     }
     pass(1000);
     ck_assert_uint_lt(monitor.queues.count, QUEUES / 2);
-    for (; monitor.next_queue != 0; turns++) {
+    for (; monitor.is_scanning; turns++) {
         ck_assert_uint_eq(monitor.at_ms, last_ms);
-        const struct queue *next = state_queue(w.state, monitor.next_queue);
+        const struct queue *next =
+            CONTAINER_OF(list_first(&w.state->scanning), struct queue, in_unscanned);
         ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text(next->name), &batch), ST_OK);
         pass(1);
     }
     ck_assert_uint_eq(monitor.queues.count, QUEUES - (turns - 1));
     ck_assert_uint_gt(monitor.at_ms, last_ms);
+}
+END_TEST
+
+/* Runs one complete scan per second. Returns the number of queues that the last one visited. */
+static unsigned
+pass_seconds(int seconds)
+{
+    unsigned visited = 0;
+    for (; seconds > 0; seconds--)
+        for (pass(1000); monitor.is_scanning;)
+            pass(0);
+    for (const struct monitored_queue *sq = NULL; (sq = monitor_next(&monitor, sq)) != NULL;)
+        visited += sq->visited_ms == monitor.at_ms;
+    return visited;
+}
+
+START_TEST(idle_queues_are_visited_rarely_but_problems_begin_and_end_on_time)
+{
+    const uint32_t *count = &monitor.queue_problems[PROBLEM_NO_CONSUMER][SEVERITY_WARN];
+    for (int i = 1; i < 3000; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "q%d", i);
+        create_queue(&w, name);
+    }
+    ck_assert_uint_le(pass_seconds(2), MONITOR_IDLE_QUEUES);
+    send_text(&w, "x", 0);
+    pass_seconds(1);
+    report_queues(new_report());
+    expect("'total':{'queues':3000,'waiting':1,");
+    pass_seconds(11);
+    report_queues(new_report_of("demo"));
+    expect("'in':0,'out':0,'oldest_age_ms':12000,");
+    pass_seconds(47);
+    ck_assert_uint_eq(*count, 0);
+    pass_seconds(1);
+    ck_assert_uint_eq(*count, 1);
+    put_depths(3);
+    expect("'depth':[1,1,1]");
+    subscribe(&w, 5);
+    pass_seconds(1);
+    ck_assert_uint_eq(*count, 0);
+
+    monitor_restart(&monitor);
+    ck_assert_uint_eq(pass_seconds(1), 3000);
+    ck_assert_uint_le(pass_seconds(1), MONITOR_IDLE_QUEUES);
+}
+END_TEST
+
+START_TEST(the_histories_of_an_idle_queue_do_not_grow)
+{
+    send_text(&w, "x", 0);
+    for (int minute = 0; minute < 90; minute++)
+        pass(MINUTE_MS);
+    ck_assert_uint_eq(monitor.depths.change_count, 1);
+    ck_assert_ptr_null(monitor_next(&monitor, NULL)->rates.minutes);
+    ck_assert_uint_le(sizeof(struct monitored_queue), 832);
+}
+END_TEST
+
+START_TEST(depth_histories_become_shorter_when_their_memory_is_used_up)
+{
+    monitor.depths.change_count += DEPTHS_CHANGES_MAX;
+    for (int i = 0; i < 4; i++) {
+        send_text(&w, "x", 0);
+        pass(DEPTHS_STEP_MS);
+    }
+    put_depths(4);
+    expect("'depth':[null,null,3,4]");
 }
 END_TEST
 
@@ -435,21 +515,21 @@ START_TEST(the_worst_queues_are_listed_and_the_rest_is_summed)
     }
     pass(1000);
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
-    report_queues(new_report(), "");
+    report_queues(new_report());
     expect("'total':{'queues':60,");
     create_queue(&w, "demo");
     send_text(&w, "x", 0);
     pass(1000);
     ck_assert_uint_eq(monitor.queues.count, 61);
     ck_assert_ptr_null(monitor_next(&monitor, NULL)->rates.minutes);
-    report_queues(new_report(), "");
+    report_queues(new_report());
     expect("'queues':[{'queue':'demo','kind':'queue','paused':false,'waiting':1,");
     expect("'total':{'queues':61,'waiting':1,'in_flight':0,'dead':0,'retrying':0,'"
            "delayed':0,'in':1."
            "00,");
     expect("'busiest':[{'queue':'demo',");
     expect("'rest':{'queues':11,'waiting':0,");
-    report_queues(new_report(), "q5");
+    report_queues(new_report_of("q5"));
     expect("'total':{'queues':11,");
 }
 END_TEST
@@ -521,6 +601,9 @@ suite_monitor(void)
     tcase_add_test(tc, a_shutdown_is_not_a_failure);
     tcase_add_test(tc, the_third_lost_consumer_is_an_outage);
     tcase_add_test(tc, a_scan_of_many_queues_resumes_after_its_next_queue_is_deleted);
+    tcase_add_test(tc, idle_queues_are_visited_rarely_but_problems_begin_and_end_on_time);
+    tcase_add_test(tc, the_histories_of_an_idle_queue_do_not_grow);
+    tcase_add_test(tc, depth_histories_become_shorter_when_their_memory_is_used_up);
     tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);
     tcase_add_test(tc, a_long_queue_is_sampled_and_searched_in_steps);
     tcase_add_test(tc, certificate_expiry_ignores_the_skew_of_cluster_time);

@@ -8,6 +8,7 @@ main(void)
 {
     SRunner *runner = srunner_create(metrics_suite());
     srunner_add_suite(runner, suite_prometheus());
+    srunner_add_suite(runner, suite_rows());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

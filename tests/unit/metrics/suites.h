@@ -6,5 +6,6 @@
 
 Suite *metrics_suite(void);
 Suite *suite_prometheus(void);
+Suite *suite_rows(void);
 
 #endif

@@ -59,9 +59,9 @@ big_cb(void *ctx, const void *snapshot, struct bytes *out)
 }
 
 static const struct metrics_http_page PAGES[] = {
-    {"/number", "text/plain", true, number_cb},
-    {"/plain", "text/plain", false, plain_cb},
-    {"/big", "text/plain", false, big_cb},
+    {"/number", "text/plain", METRICS_NEED_QUEUES, number_cb},
+    {"/plain", "text/plain", METRICS_NEED_NOTHING, plain_cb},
+    {"/big", "text/plain", METRICS_NEED_NOTHING, big_cb},
 };
 
 static bool
@@ -139,11 +139,11 @@ finish(int fd, bool is_core_answering)
     for (;;) {
         struct pollfd p = {.fd = fd, .events = POLLIN};
         ck_assert_msg(test_now_ms() < until, "timed out waiting for the response to end");
-        if (is_core_answering && metrics_http_wants_snapshot(listener)) {
+        if (is_core_answering && metrics_http_wants_snapshot(listener, METRICS_NEED_QUEUES)) {
             struct number *n = mem_calloc(1, sizeof *n);
             n->value = ++value;
             live++;
-            metrics_http_reply(listener, n);
+            metrics_http_reply(listener, METRICS_NEED_QUEUES, n);
         }
         if (poll(&p, 1, 1) != 1)
             continue;

@@ -214,12 +214,23 @@ START_TEST(a_drain_closes_all_within_its_time)
 }
 END_TEST
 
+static void
+add_traffic_cb(void *ctx, uint64_t queue, uint64_t sent, uint64_t received)
+{
+    uint64_t **sums = ctx;
+    ck_assert_uint_eq(queue, RIG_QUEUE);
+    *sums[0] += sent;
+    *sums[1] += received;
+}
+
 START_TEST(traffic_of_a_queue_is_counted_with_tls)
 {
     uint64_t sent = 0;
     uint64_t received = 0;
+    uint64_t *sums[] = {&sent, &received};
+    net_set_queue(rig.net, &(struct net_queue){.number = 99, .name = "without-traffic"});
     client_login(&client, rig.port, "publisher");
-    ck_assert_int_eq(net_get_traffic(rig.net, RIG_QUEUE, &sent, &received), ST_OK);
+    net_report_traffic(rig.net, add_traffic_cb, sums);
     ck_assert_uint_gt(sent, 500); /* The count includes the TLS handshake. */
     ck_assert_uint_gt(received, 300);
     uint64_t before = received;
@@ -227,10 +238,9 @@ START_TEST(traffic_of_a_queue_is_counted_with_tls)
     memset(body, 'x', sizeof(body));
     ck_assert(client_send_frame(&client, FRAME_TEXT, body, sizeof(body)));
     client_expect(&client, LOGIN_OK);
-    ck_assert_int_eq(net_get_traffic(rig.net, RIG_QUEUE, &sent, &received), ST_OK);
+    net_report_traffic(rig.net, add_traffic_cb, sums);
     ck_assert_uint_ge(received - before, sizeof(body));
     ck_assert_uint_lt(received - before, sizeof(body) + 300);
-    ck_assert_int_eq(net_get_traffic(rig.net, 99, &sent, &received), ST_NOTFOUND);
     /* With a single client, the node's total equals the queue's count. */
     AWAIT(rig_counts(&rig).received_bytes_total == received);
 }
