@@ -154,7 +154,7 @@ collect_queue(const struct broker *b,
 {
     struct queue_live live;
     broker_queue_live(b, q, &live);
-    memcpy(to->name, q->name, sizeof to->name);
+    memcpy(to->name, q->name, strlen(q->name) + 1);
     to->number = q->number;
     to->counts = q->counts;
     to->totals = q->totals;

@@ -269,6 +269,8 @@ add_counts(struct state *s, const struct subscription *sub, uint64_t sign)
         sub->tenant->usage[QUOTA_QUEUES] += sign;
     if (sub->queue != NULL)
         sub->queue->subscription_count += (uint32_t)sign;
+    if (sub->queue != NULL)
+        queue_request_scan(sub->queue);
 }
 
 static struct queue *

@@ -184,9 +184,13 @@ START_TEST(subscriptions_and_quotas_are_bounded_and_keep_their_alerts)
             queues[i]->tenant->rejected[id] = queues[i]->tenant->logged[id] = 1;
     }
     (void)quota_reject(last->tenant, QUOTA_QUEUES, 1);
-    last->counts.dead = sub->topic->topic->end.sequence = sub->fields.position.is_behind = true;
+    const struct subscription_position position = sub->fields.position;
+    last->counts.dead = 1;
+    sub->fields.position.is_behind = true;
+    sub->fields.position.cursor.sequence = sub->topic->topic->end.sequence - 1;
     scrape();
-    last->counts.dead = sub->topic->topic->end.sequence = sub->fields.position.is_behind = false;
+    last->counts.dead = 0;
+    sub->fields.position = position;
 
     ck_assert_uint_eq(m->subscription_count, METRICS_SUBSCRIPTIONS + 1);
     const struct metrics_subscription *other = &m->subscriptions[METRICS_SUBSCRIPTIONS];
