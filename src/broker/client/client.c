@@ -149,6 +149,7 @@ client_open(struct client *c)
     assert(c->phase == CLIENT_VERIFYING);
     c->phase = CLIENT_OPEN;
     c->lq->logged_in[c->type][c->role]++;
+    queue_request_scan(c->lq->queue);
     c->lq->tasks++;
     client_share_add(c);
     if (c->type == QUEUE_COPY && c->role == ROLE_SUBSCRIBER)
@@ -190,6 +191,7 @@ client_free(struct broker *b, struct client *c)
     assert(c->consumer == NULL);
     if (c->phase != CLIENT_VERIFYING) {
         c->lq->logged_in[c->type][c->role]--;
+        queue_request_scan(c->lq->queue);
         c->lq->tasks--;
     }
     if (c->producer != NULL)

@@ -21,6 +21,7 @@ tenant_new(struct state *s, struct slice id)
     struct tenant *t = mem_calloc(1, sizeof *t + id.size + 1);
     t->id = id.size == 0 ? "" : memcpy(t + 1, id.data, id.size);
     t->refs = 1;
+    t->unlogged = &s->unlogged_tenants;
     list_init(&t->timers.timers);
     list_init(&t->searches.timers);
     t->accounts = &s->accounts;
@@ -65,6 +66,10 @@ tenant_put(struct state *s, struct tenant *t)
         list_remove(&t->in_publishing);
     if (t->queue == 0)
         map_remove(&s->tenants_by_id, &t->in_by_id);
+    if (list_is_linked(&t->in_unlogged))
+        list_remove(&t->in_unlogged);
+    if (list_is_linked(&t->in_connected))
+        list_remove(&t->in_connected);
     mem_free(t);
 }
 
@@ -102,6 +107,8 @@ tenants_init(struct state *s)
     list_init(&s->tenants);
     map_init(&s->tenants_by_id);
     list_init(&s->publishing_tenants);
+    list_init(&s->unlogged_tenants);
+    list_init(&s->connected_tenants);
     s->anonymous = tenant_acquire(s, slice_from_text(TENANT_ANONYMOUS_ID));
 }
 
