@@ -158,7 +158,11 @@
 #define LIMIT_ENTRY_CLOSE_BYTES        (256u << 10)
 /* The maximum size of a log entry. One message needs at most about 6 MiB. */
 #define LIMIT_ENTRY_BYTES              (8u << 20)
-#define LIMIT_QUEUES                   10000
+/* The maximum number of queues and topics. It allows 100,000 queues that each have a dead-letter
+ * queue within the automatic quota of one tenant. The memory budget may allow fewer. */
+#define LIMIT_QUEUES                   250000
+/* The maximum number of topics to which one queue subscribes. */
+#define LIMIT_QUEUE_SUBSCRIPTIONS      10000
 /* The maximum number of subscriptions per topic. */
 #define LIMIT_SUBSCRIPTIONS            2000
 /* The maximum memory of all subscriptions with their filters, without any messages. If a quarter of

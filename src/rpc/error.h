@@ -222,7 +222,7 @@ enum failure_kind {
       "A queue, topic or subscription with this name already exists.")                 \
     X(FAILURE_TOPIC_FILTER, 634, REQUEST, "The filter is invalid.")         \
     X(FAILURE_SUBSCRIPTIONS, 635, CONFLICT,                                            \
-      "The topic or the cluster has reached its maximum number of subscriptions.")                    \
+      "The topic, queue or cluster has reached its maximum number of subscriptions.")  \
     X(FAILURE_RANGE, 636, REQUEST,                                                     \
       "The time range must not start before the archive, in the future, or after "     \
       "its own end.")                                                                  \

@@ -208,8 +208,7 @@ subscription_move(struct broker *b,
     catch_up_update(b, sub);
 }
 
-/* A queue has at most one subscription to each topic. */
-_Static_assert(LIMIT_QUEUES *(BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES) <=
+_Static_assert(LIMIT_QUEUE_SUBSCRIPTIONS *(BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES) <=
                    BATCH_GROUP_MAX_BYTES / 2,
                "the records of subscriptions_skip_lag() could exceed the size limit of "
                "a log entry");

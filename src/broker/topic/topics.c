@@ -155,6 +155,20 @@ new_id(struct broker *b, uint16_t slot)
     return subscription_id_from_mask(mask);
 }
 
+/* Returns the number of subscriptions for this queue name, which can outlive their queue. */
+static uint32_t
+count_subscriptions(const struct state *s, struct slice queue)
+{
+    const struct queue *q = state_queue_by_name(s, queue);
+    if (q != NULL)
+        return q->subscription_count;
+    uint32_t count = 0;
+    const struct subscription *sub = subscription_first_of(s, queue);
+    for (; sub != NULL; sub = subscription_next_of(sub)) /* bound: LIMIT_QUEUE_SUBSCRIPTIONS */
+        count++;
+    return count;
+}
+
 /* Builds the SUBSCRIPTION_SET record of a new subscription, but leaves the record's
  * owner field for the caller to set. Returns 0 or an error code. */
 static unsigned
@@ -171,7 +185,8 @@ plan_subscription(struct broker *b,
         return FAILURE_NO_TOPIC;
     if (subscription_find(topic, queue) != NULL)
         return FAILURE_BOUND;
-    if (topic->topic->subscription_count >= LIMIT_SUBSCRIPTIONS)
+    if (topic->topic->subscription_count >= LIMIT_SUBSCRIPTIONS ||
+        count_subscriptions(b->state, queue) >= LIMIT_QUEUE_SUBSCRIPTIONS)
         return FAILURE_SUBSCRIPTIONS;
     if (from_ms != 0 && !topic_reaches_back(b, topic, from_ms))
         return FAILURE_RANGE;
