@@ -95,6 +95,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/tenant/disk_space.c src/broker/tenant/disk_space.h \
 	src/broker/tenant/filter_pace.h \
 	src/broker/tenant/grants.c src/broker/tenant/grants.h \
+	src/broker/tenant/name_walk.c src/broker/tenant/name_walk.h \
 	src/broker/tenant/publish_rate.c src/broker/tenant/publish_rate.h \
 	src/broker/tenant/quota.c src/broker/tenant/quota.h \
 	src/broker/tenant/storage_quota.c src/broker/tenant/storage_quota.h \

@@ -390,7 +390,7 @@ queue_compare_dead_targets(const struct tree_node *a, const struct tree_node *b)
     uint64_t y_target = y->settings[SETTING_DEAD_LETTER_QUEUE];
     if (x_target != y_target)
         return x_target > y_target ? 1 : -1;
-    return (x->number > y->number) - (x->number < y->number);
+    return strcmp(x->name, y->name);
 }
 
 /* Updates s->dead_sources after q was added or removed, or got another dead-letter queue. */
@@ -401,6 +401,22 @@ update_dead_sources(struct state *s, struct queue *q)
         tree_remove(&s->dead_sources, &q->in_dead_sources);
     if (!q->is_deleted && q->settings[SETTING_DEAD_LETTER_QUEUE] != 0)
         tree_insert(&s->dead_sources, &q->in_dead_sources);
+}
+
+int
+queue_compare_task_queues(const struct tree_node *a, const struct tree_node *b)
+{
+    return strcmp(CONTAINER_OF(a, struct queue, in_task_queues)->name,
+                  CONTAINER_OF(b, struct queue, in_task_queues)->name);
+}
+
+void
+index_update_tasks(struct state *s, struct queue *q)
+{
+    if (tree_is_linked(&q->in_task_queues))
+        tree_remove(&s->task_queues, &q->in_task_queues);
+    if (!q->is_deleted && q->tasks != NULL)
+        tree_insert(&s->task_queues, &q->in_task_queues);
 }
 
 int
@@ -447,6 +463,7 @@ index_add_queue(struct state *s, struct queue *q)
     tree_insert(&s->names, &q->in_names);
     s->deleted_queues -= q->is_deleted;
     q->is_deleted = false;
+    index_update_tasks(s, q);
     update_dead_sources(s, q);
     q->accounts = &s->accounts;
     q->work_steps = &s->work_steps;
@@ -477,6 +494,7 @@ index_remove_queue(struct state *s, struct queue *q)
     map_remove(&s->by_number, &q->in_by_number);
     tree_remove(&s->names, &q->in_names);
     q->is_deleted = true;
+    index_update_tasks(s, q);
     update_dead_sources(s, q);
     s->deleted_queues++;
     raise_max_id(&s->max_untracked_id, &q->max_moved_id);

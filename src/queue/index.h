@@ -129,6 +129,10 @@ void session_set_fields(struct session *x, const struct session_fields *fields);
 struct queue *queue_new(uint64_t number) __attribute__((returns_nonnull));
 /* Compares two queues for state->dead_sources. */
 int queue_compare_dead_targets(const struct tree_node *a, const struct tree_node *b);
+/* Compares two queues for state->task_queues. */
+int queue_compare_task_queues(const struct tree_node *a, const struct tree_node *b);
+/* Updates s->task_queues after q was added or removed, or its tasks were replaced. */
+void index_update_tasks(struct state *s, struct queue *q);
 /* Compares two queues by name, for state->names. */
 int queue_compare_names(const struct tree_node *a, const struct tree_node *b);
 /* Adds a queue to the state, which takes a reference (pin) to it. */

@@ -312,6 +312,7 @@ struct queue {
     /* The running and recent redrives, moves and replays (queue/task.h). May be
      * NULL. */
     struct task_list *tasks;
+    struct tree_node in_task_queues;
     struct topic *topic; /* NULL unless this is a topic. */
     /* The number of subscriptions that deliver to this queue (queue/topic/subscription.h). */
     uint32_t subscription_count;

@@ -20,6 +20,7 @@ state_new(void)
     list_init(&s->queues);
     map_init(&s->by_name);
     map_init(&s->by_number);
+    tree_init(&s->task_queues, queue_compare_task_queues);
     tree_init(&s->names, queue_compare_names);
     tree_init(&s->dead_sources, queue_compare_dead_targets);
     subscriptions_init(s);

@@ -78,8 +78,10 @@ struct state {
     struct list queues; /* Ordered by queue number. */
     struct map by_name;
     struct map by_number;
+    /* The queues that have running or ended tasks, ordered by name. */
+    struct tree task_queues;
     struct tree names; /* The queues, ordered by name. */
-    /* The queues that have a dead-letter queue, ordered by its number and then by their own. */
+    /* The queues that have a dead-letter queue, ordered by its number and then by name. */
     struct tree dead_sources;
     struct tree access; /* The access keys (queue/tenant/access.h). */
     struct map access_by_number;

@@ -335,6 +335,7 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
     uint64_t segments = 0;
     uint64_t segment_bytes = 0;
     ret_fault[0] = '\0';
+    uint64_t task_queues = 0;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->number <= last)
@@ -345,6 +346,7 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
         bytes += queue_resident_bytes(q) - q->counts.shared_bytes;
         segments += q->segments.count + q->stats_segments.count;
         segment_bytes += q->counts.segment_bytes + q->stats_bytes;
+        task_queues += q->tasks != NULL;
         dedups += q->dedups.count;
         producers += q->producers.count;
         producers_bytes += q->producers_bytes;
@@ -364,6 +366,7 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
            check_count(&walk, "segments of all queues", backlog_file_count(s), segments) &&
            check_count(&walk, "segment bytes of all queues", backlog_file_bytes(s),
                        segment_bytes) &&
+           check_count(&walk, "queues with tasks", s->task_queues.count, task_queues) &&
            check_count(&walk, "queue names", s->by_name.count, count) &&
            check_count(&walk, "queues in the name tree", s->names.count, count) &&
            check_count(&walk, "queue numbers", s->by_number.count, count);

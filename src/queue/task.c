@@ -3,6 +3,7 @@
 #include "queue/task.h"
 
 #include "base/mem.h"
+#include "queue/index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
@@ -157,6 +158,7 @@ task_set(struct state *s, struct queue *q, const struct queue_task *task)
         mem_free(q->tasks);
     }
     q->tasks = tasks;
+    index_update_tasks(s, q);
 }
 
 void

@@ -367,6 +367,7 @@ undo_one(struct state *s, const struct undo_record *undo)
     case UNDO_TASKS:
         mem_free(undo->tasks.queue->tasks);
         undo->tasks.queue->tasks = undo->tasks.old;
+        index_update_tasks(s, undo->tasks.queue);
         break;
     case UNDO_TOPIC:
         topic_undo(undo);

@@ -11,6 +11,7 @@
 #include "broker/delivery/delay.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
+#include "broker/tenant/name_walk.h"
 
 #include <string.h>
 
@@ -300,40 +301,23 @@ static void delete (struct broker *b, struct api_request *request)
 
 /* --- Lists --- */
 
-static bool
-begins_with(const char *name, struct slice prefix)
-{
-    return strlen(name) >= prefix.size &&
-           (prefix.size == 0 || memcmp(name, prefix.data, prefix.size) == 0);
-}
-
-/* Returns true if q belongs in the listing, which omits topics and requires the client's access key
- * to have a permission on q. If source_of is not NULL, only queues that use source_of as their
- * dead-letter queue are listed. */
-static bool
-is_listed(const struct state *s,
-          const struct api_request *request,
-          const struct queue *q,
-          const struct queue *source_of)
-{
-    struct access_verdict verdict;
-    if (name_is_topic(slice_from_text(q->name)) || name_is_reserved(slice_from_text(q->name)))
-        return false;
-    if (source_of != NULL && q->settings[SETTING_DEAD_LETTER_QUEUE] != source_of->number)
-        return false;
-    return request->viewer == NULL ||
-           (access_check(request->viewer, slice_from_text(q->name), UINT8_MAX, &verdict) &&
-            !access_denies(s, q, &verdict));
-}
-
 /* Replies with one page of queue names in sorted order, and with their descriptions if the request
  * asks for them. Unlike get(), this function does not first remove expired messages, because a
- * page can have 1,000 queues. */
+ * page can have 1,000 queues. If source_of is not NULL, lists only the queues that use it as their dead-letter queue. */
 static void
 list(struct broker *b, const struct queue *source_of, struct api_request *request)
 {
-    struct slice prefix = slice_of(request->prefix, request->prefix_size);
-    struct slice after = slice_of(request->after, request->after_size);
+    struct name_walk walk = {
+        .broker = b,
+        .index = source_of != NULL ? NAMES_OF_DEAD_SOURCES : NAMES_OF_QUEUES,
+        .dead_target = source_of != NULL ? source_of->number : 0,
+        .prefix = slice_of(request->prefix, request->prefix_size),
+        .viewer = request->viewer,
+        .permissions = ACCESS_ANY,
+        .omits_topics = true,
+        .omits_reserved = true,
+        .at = {.name = slice_of(request->after, request->after_size), .part = NAME_LAST_PART},
+    };
     uint32_t left =
         request->count == 0 || request->count > API_LIST_COUNT ? API_LIST_COUNT : request->count;
     if (request->operation == API_QUEUE_LIST && request->wants_metadata) {
@@ -343,13 +327,10 @@ list(struct broker *b, const struct queue *source_of, struct api_request *reques
             return;
         }
     }
-    const struct queue *q = state_queue_from(b->state, prefix, false);
-    const struct queue *next = after.size == 0 ? q : state_queue_from(b->state, after, true);
-    if (q != NULL && next != NULL && strcmp(next->name, q->name) > 0)
-        q = next;
-    for (; q != NULL && next != NULL && begins_with(q->name, prefix); q = state_queue_next(q)) {
-        work_charge(b, WORK_VISIT_STEPS);
-        if (!is_listed(b->state, request, q, source_of))
+    while (name_walk_next(&walk)) {
+        const struct queue *q = walk.at.queue;
+        if (request->viewer != NULL &&
+            !access_allows(b->state, request->viewer, q->name, ACCESS_ANY))
             continue;
         request->has_more = left == 0;
         if (left-- == 0)

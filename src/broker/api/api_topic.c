@@ -7,6 +7,7 @@
 #include "broker/admin/metadata.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
+#include "broker/tenant/name_walk.h"
 #include "broker/topic/topics.h"
 
 #include <string.h>
@@ -78,17 +79,21 @@ static void
 list(const struct broker *b, struct api_request *request)
 {
     uint32_t left = API_TOPIC_PAGE;
-    const struct queue *q = api_topic_from(b, slice_of(request->after, request->after_size), true);
-    for (; q != NULL && q->topic != NULL; q = state_queue_next(q)) {
-        work_charge(b, WORK_VISIT_STEPS);
-        if (name_is_reserved(slice_from_text(q->name)) ||
-            (request->viewer != NULL &&
-             !access_allows(b->state, request->viewer, q->name, ACCESS_ANY)))
-            continue;
+    char stored[STORED_NAME_BYTES + 1];
+    struct slice after = name_of_topic(slice_of(request->after, request->after_size), stored);
+    struct name_walk walk = {
+        .broker = b,
+        .prefix = slice_from_text(TOPIC_NAME_PREFIX),
+        .viewer = request->viewer,
+        .permissions = ACCESS_ANY,
+        .omits_reserved = true,
+        .at = {.name = after, .part = NAME_LAST_PART},
+    };
+    while (after.size > 0 && name_walk_next(&walk)) {
         request->has_more = left == 0;
         if (left-- == 0)
             break;
-        bytes_put_block(&request->names, name_plain(slice_from_text(q->name)));
+        bytes_put_block(&request->names, name_plain(walk.at.name));
     }
 }
 

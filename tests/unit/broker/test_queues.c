@@ -3,7 +3,10 @@
 #include "tests/unit/broker/support/api_helpers.h"
 
 #include "base/mem.h"
+#include "broker/tenant/name_walk.h"
+#include "broker/work.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static struct world w;
@@ -225,6 +228,50 @@ START_TEST(a_dead_letter_queue_lists_its_source_queues)
 }
 END_TEST
 
+START_TEST(source_queues_are_sorted_by_name_and_not_by_age)
+{
+    static const char *const names[] = {"c", "a", "d", "b"};
+    for (int i = 0; i < 4; i++) {
+        struct api_request *api_request = queue_request(API_QUEUE_CREATE, names[i]);
+        set_target(api_request, i == 2 ? "c" : "demo");
+        ck_assert_uint_eq(code_of(api_request), 0);
+    }
+    assert_listed(queue_request(API_QUEUE_SOURCES, "demo"), "a b c ");
+    assert_listed(queue_request(API_QUEUE_SOURCES, "c"), "d ");
+}
+END_TEST
+
+/* Returns the work of a walk for a key that may see two queues. */
+static uint64_t
+steps_of_walk(void)
+{
+    struct access_key key = {0};
+    const char *error;
+    unsigned count = 0;
+    ck_assert_int_eq(access_rules_parse(slice_from_text("demo:publish z*:publish"), &key, &error),
+                     ST_OK);
+    struct name_walk walk = {.broker = w.b, .viewer = &key, .permissions = ACCESS_ANY};
+    uint64_t before = work_turn_steps(w.b);
+    while (name_walk_next(&walk))
+        count++;
+    ck_assert_uint_eq(count, 2);
+    return work_turn_steps(w.b) - before;
+}
+
+START_TEST(hidden_queues_add_no_work_to_a_listing)
+{
+    ck_assert_uint_eq(create("hidden", SETTING_WAIT_SECS, 3), 0);
+    ck_assert_uint_eq(create("z", SETTING_WAIT_SECS, 3), 0);
+    uint64_t steps = steps_of_walk();
+    for (int i = 0; i < 30; i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "hidden%d", i);
+        ck_assert_uint_eq(create(name, SETTING_WAIT_SECS, 3), 0);
+    }
+    ck_assert_uint_eq(steps_of_walk(), steps);
+}
+END_TEST
+
 Suite *
 suite_queues(void)
 {
@@ -238,6 +285,8 @@ suite_queues(void)
     tcase_add_test(tc, listing_is_sorted_paginated_and_filtered_by_permissions);
     tcase_add_test(tc, a_listing_can_include_the_settings_and_the_counts);
     tcase_add_test(tc, a_dead_letter_queue_lists_its_source_queues);
+    tcase_add_test(tc, source_queues_are_sorted_by_name_and_not_by_age);
+    tcase_add_test(tc, hidden_queues_add_no_work_to_a_listing);
     suite_add_tcase(suite, tc);
     return suite;
 }
