@@ -260,31 +260,3 @@ command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES])
         text[0] = '\0';
     (void)snprintf(ret_text, COMMAND_TIME_BYTES, "%.24s.%03uZ", text, (unsigned)(ms % 1000));
 }
-
-void
-command_list(struct command *command, const char *name, command_put_cb *put_cb)
-{
-    const struct state *s = replica_state(command->node->replica);
-    const char *named = command->options.queue;
-    const struct queue *only = NULL;
-    struct json_writer w;
-    if (named != NULL && (only = command_find(command, KIND_QUEUE, named)) == NULL)
-        return;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
-    json_array_begin(&w, name);
-    size_t empty_bytes = command->json.size;
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if ((only == NULL || only == q) &&
-            (command->queue_permissions != 0
-                 ? caller_has(command, command->queue_permissions, q->name)
-                 : caller_may_see(command, q)))
-            put_cb(command, &w, q);
-    }
-    json_array_end(&w);
-    json_object_end(&w);
-    if (command->json.size == empty_bytes + strlen("]}") && command->text.size == 0)
-        bytes_printf(&command->text, "there are no %ss", command->argv[0]);
-    command_reply_query(command);
-}

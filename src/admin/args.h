@@ -47,13 +47,6 @@ void command_reply(struct command *command);
  * command_reply(). The operator on the control socket gets the reply immediately, and
  * can therefore inspect a cluster that is unable to commit. */
 void command_reply_query(struct command *command);
-/* Appends the JSON and text for one queue to a reply. */
-typedef void command_put_cb(struct command *command, struct json_writer *w, const struct queue *q);
-
-/* Replies to a list command with a JSON array whose member name is `name`. Calls put_cb
- * for each queue that the caller may see. --queue selects a single queue. Takes
- * ownership of the command. */
-void command_list(struct command *command, const char *name, command_put_cb *put_cb);
 /* Fails and frees the command with the error that corresponds to a broker status.
  * not_found is the message for ST_NOTFOUND. */
 void command_fail_status(struct command *command, enum status st, const char *not_found);

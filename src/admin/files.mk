@@ -10,6 +10,7 @@ src_admin_libadmin_a_SOURCES = \
 	src/admin/http_dispatch.c src/admin/http_dispatch.h \
 	src/admin/json_request.c src/admin/json_request.h \
 	src/admin/openapi.c src/admin/openapi.h \
+	src/admin/page.c src/admin/page.h \
 	src/admin/registry.c src/admin/registry.h \
 	src/admin/socket.c src/admin/socket.h \
 	src/admin/stream.c src/admin/stream.h

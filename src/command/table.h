@@ -9,6 +9,9 @@
 #define COMMAND_NODE_ID_MAX 1000000
 #define COMMAND_NUMBER_MAX  ((UINT64_C(1) << 53) - 1)
 
+/* The maximum size of the "next" value of a page. */
+#define COMMAND_POSITION_BYTES 1024
+
 /* Flags for the kinds of handler that a command has. commands.def describes each
  * kind. */
 #define HAS_SERVER (1u << 0)
@@ -33,8 +36,7 @@ enum permission_scope {
     /* The caller needs one of the permissions in any_of on all queue names (the pattern
      * "*"). */
     PERMISSION_ON_ALL,
-    /* command_find() requires one of the permissions on the queue, and command_list()
-     * omits the queues on which the caller has none. */
+    /* command_find() requires one of the permissions on the queue. */
     PERMISSION_ON_QUEUE,
     /* The handler checks the permissions, or shows only data that the caller may
      * see. */
@@ -82,6 +84,7 @@ struct command_def {
      * NULL, the reply is an empty object. */
     const struct reply_field *reply;
     const char *reply_schema;
+    bool is_paged; /* True if the first field of the reply is one page of a list (admin/page.h). */
     const char *api_help; /* Further sentences for the OpenAPI document, or NULL. */
     bool is_api_only;     /* True if holdfastctl does not offer the command to users. */
     bool is_argv_only;    /* True if it is not available as POST /v1/NOUN/VERB. */

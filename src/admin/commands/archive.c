@@ -5,6 +5,7 @@
 #include "admin/commands/archive_scan.h"
 #include "admin/commands/store_status.h"
 #include "admin/commands/table.h"
+#include "admin/page.h"
 #include "base/mem.h"
 #include "base/text/plural.h"
 #include "base/text/text.h"
@@ -44,6 +45,13 @@ put_topic(struct bytes *text, struct json_writer *w, const struct queue *q)
 }
 
 static void
+list_topic(struct page *p, const struct name_entry *e)
+{
+    if (page_add(p, e->part))
+        put_topic(&p->command->text, &p->w, e->queue);
+}
+
+static void
 put_lost(struct command *command, struct json_writer *w, struct segment_name name)
 {
     const struct queue *q = state_queue(replica_state(command->node->replica), name.queue);
@@ -73,18 +81,14 @@ status_cb(void *ctx, struct command *command, const struct store_listing *listin
     struct replica *r = command->node->replica;
     const struct store_status *status = storage_status(r, STORE_ARCHIVE);
     struct bytes *text = &command->text;
-    struct json_writer w;
+    struct page p = {.command = command, .is_of_topics = true, .rows_cb = list_topic};
     (void)ctx;
     (void)listing;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
-    json_array_begin(&w, "topics");
-    for (const struct queue *q = state_queue_from(replica_state(r), slice_from_text(""), false);
-         q != NULL; q = state_queue_next(q))
-        if (q->topic != NULL)
-            put_topic(text, &w, q);
-    json_array_end(&w);
-    bool has_topics = text->size > 0;
+    if (!page_write(&p, "topics"))
+        return;
+    struct json_writer w = p.w;
+    size_t rows_bytes = text->size;
+    bool has_topics = !page_is_empty_list(&p);
     if (!has_topics)
         bytes_put_text(text, "there are no topics\n");
     store_status_put_nodes(command, &w, STORE_ARCHIVE, has_topics);
@@ -103,15 +107,20 @@ status_cb(void *ctx, struct command *command, const struct store_listing *listin
                      "Copy an intact version of each lost file into %s/archive, or drop it and "
                      "all older segments of its topic with: holdfastctl archive drop FILE\n",
                      command->node->config->data_dir);
-    text->size--; /* Remove the final newline. */
+    if (p.has_more) /* Only the text of the last page describes the nodes. */
+        text->size = rows_bytes;
+    text->size -= text->size > 0; /* Remove the final newline. */
     command_done(command);
 }
 
 void
 handle_archive_status(struct command *command)
 {
-    archive_scan_begin(command, &(struct archive_scope){.topic = 0},
-                       &(struct archive_scan_callbacks){.reply_cb = status_cb});
+    if (command->options.after != NULL) /* The first page has waited for the disk. */
+        status_cb(NULL, command, NULL);
+    else
+        archive_scan_begin(command, &(struct archive_scope){.topic = 0},
+                           &(struct archive_scan_callbacks){.reply_cb = status_cb});
 }
 
 static void

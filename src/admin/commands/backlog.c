@@ -11,6 +11,7 @@
 #include "broker/admin/audit.h"
 #include "broker/backlog/pager_status.h"
 #include "broker/backlog/segment_recovery.h"
+#include "broker/work.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
 #include "replica/storage.h"
@@ -153,6 +154,7 @@ handle_backlog_status(struct command *command)
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_u64(&w, "node", command->node->config->node_id);
+    work_charge(replica_broker(r), 2 * WORK_VISIT_STEPS * replica_state(r)->queue_count);
     put_queues(command, &w, replica_state(r));
     store_status_put_nodes(command, &w, STORE_BACKLOG, backlog_file_count(replica_state(r)) > 0);
     unsigned unreadable = put_all_unreadable(command, &w, status);

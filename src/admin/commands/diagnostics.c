@@ -15,6 +15,7 @@
 #include "base/text/quantity.h"
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
+#include "broker/tenant/name_walk.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
@@ -486,12 +487,18 @@ static const struct queue *
 next_with(const struct command *command, const struct queue *after, const struct uuid *id)
 {
     const struct state *s = replica_state(command->node->replica);
-    const struct queue *q =
-        after != NULL ? state_queue_next(after) : state_queue_from(s, slice_from_text(""), false);
-    for (; q != NULL; q = state_queue_next(q))
-        if (message_history_find(s, q, id) != NULL && command_kind_of(command, q) != KIND_DLQ &&
-            reads_cb(command, q))
+    struct name_walk walk = {
+        .broker = replica_broker(command->node->replica),
+        .viewer = command->caller,
+        .permissions = ACCESS_TO_READ,
+        .omits_topics = true,
+        .at = {.name = slice_from_text(after != NULL ? after->name : ""), .part = NAME_LAST_PART},
+    };
+    while (name_walk_next(&walk)) {
+        const struct queue *q = walk.at.queue;
+        if (message_history_find(s, q, id) != NULL && command_kind_of(command, q) != KIND_DLQ)
             return q;
+    }
     return NULL;
 }
 

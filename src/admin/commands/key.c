@@ -7,6 +7,7 @@
 #include "admin/authz.h"
 #include "admin/commands/key_quotas.h"
 #include "admin/commands/table.h"
+#include "admin/page.h"
 #include "auth/auth.h"
 #include "base/json/json.h"
 #include "base/mem.h"
@@ -18,31 +19,33 @@
 
 #include <string.h>
 
+static void
+list_key(struct page *p, const struct name_entry *e)
+{
+    struct command *command = p->command;
+    const struct record_access *key = &e->key->fields;
+    uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
+    if (!page_add(p, e->part))
+        return;
+    json_object_begin(&p->w, NULL);
+    json_put_text(&p->w, "id", key->id);
+    json_put_text(&p->w, "allow", key->rules);
+    if (key->until_ms > now_ms)
+        json_put_u64(&p->w, "old_secret_until_ms", key->until_ms);
+    key_quotas_summarize(&p->w, e->key->tenant);
+    json_object_end(&p->w);
+    bytes_printf(&command->text, "%s%-24.*s %.*s", command->text.size > 0 ? "\n" : "",
+                 (int)key->id.size, (const char *)key->id.data, (int)key->rules.size,
+                 (const char *)key->rules.data);
+}
+
 void
 handle_key_list(struct command *command)
 {
-    const struct state *s = replica_state(command->node->replica);
-    uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
-    json_array_begin(&w, "keys");
-    for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
-        const struct stored_access *stored = CONTAINER_OF(n, struct stored_access, in_access);
-        const struct record_access *key = &stored->fields;
-        json_object_begin(&w, NULL);
-        json_put_text(&w, "id", key->id);
-        json_put_text(&w, "allow", key->rules);
-        if (key->until_ms > now_ms)
-            json_put_u64(&w, "old_secret_until_ms", key->until_ms);
-        key_quotas_summarize(&w, stored->tenant);
-        json_object_end(&w);
-        bytes_printf(&command->text, "%s%-24.*s %.*s", command->text.size > 0 ? "\n" : "",
-                     (int)key->id.size, (const char *)key->id.data, (int)key->rules.size,
-                     (const char *)key->rules.data);
-    }
-    json_array_end(&w);
-    json_object_end(&w);
+    struct page p = {.command = command, .index = NAMES_OF_KEYS, .rows_cb = list_key};
+    if (!page_write(&p, "keys"))
+        return;
+    json_object_end(&p.w);
     command_done(command);
 }
 

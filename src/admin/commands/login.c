@@ -7,6 +7,7 @@
  * ends those connections and their sessions and tasks. */
 #include "admin/args.h"
 #include "admin/commands/table.h"
+#include "admin/page.h"
 #include "auth/auth.h"
 #include "base/json/json.h"
 #include "base/mem.h"
@@ -27,9 +28,14 @@ struct rotation {
 };
 
 static void
-list_of_queue(struct command *command, struct json_writer *w, const struct queue *q)
+list_of_queue(struct page *p, const struct name_entry *e)
 {
+    struct command *command = p->command;
+    const struct queue *q = e->queue;
+    struct json_writer *w = &p->w;
     for (int i = 0; i < ROLE_COUNT; i++) {
+        if (!page_add(p, (uint64_t)i + 1))
+            continue;
         const struct login_secret *login = &q->logins[i];
         uint64_t connected = broker_logged_in(q, (enum login_role)i);
         struct slice name = slice_of(login->username, login->username_size);
@@ -49,7 +55,7 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
 void
 handle_login_list(struct command *command)
 {
-    command_list(command, "logins", list_of_queue);
+    page_reply_for_queues(&(struct page){.command = command, .rows_cb = list_of_queue}, "logins");
 }
 
 static void

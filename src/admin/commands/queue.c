@@ -6,6 +6,7 @@
 #include "admin/commands/table.h"
 #include "admin/commands/tags.h"
 #include "admin/commands/topic.h"
+#include "admin/page.h"
 #include "broker/delivery/dead_letters.h"
 #include "diagnostics/report.h"
 #include "queue/fence.h"
@@ -15,8 +16,8 @@
 
 #include <string.h>
 
-/* If there are more queues than this, queue list omits their ledgers and settings, because a
- * forwarded reply must fit in one frame. queue show still returns them. */
+/* If there are more queues than this, queue list omits their ledgers and settings, which are most
+ * of the size of a row. queue show still returns them. */
 #define SETTINGS_LISTED_MAX 1000
 
 static void
@@ -63,40 +64,40 @@ put_settings(struct json_writer *w, const struct command *command, const struct 
     json_object_end(w);
 }
 
+static void
+list_queue(struct page *p, const struct name_entry *e)
+{
+    struct command *command = p->command;
+    const struct queue *q = e->queue;
+    const struct state *s = replica_state(command->node->replica);
+    if (!caller_may_see(command, q) || !page_add(p, e->part))
+        return;
+    json_object_begin(&p->w, NULL);
+    put_queue(&p->w, command, q);
+    if (s->queue_count <= SETTINGS_LISTED_MAX) {
+        report_ledger(&p->w, q);
+        put_settings(&p->w, command, q);
+    }
+    json_object_end(&p->w);
+    bytes_printf(&command->text, "%s%-24s %10llu messages %8llu in flight %8llu dead%s",
+                 command->text.size > 0 ? "\n" : "", q->name,
+                 (unsigned long long)q->counts.messages, (unsigned long long)q->counts.in_flight,
+                 (unsigned long long)dead_letters_count(s, q), q->is_paused ? ", paused" : "");
+    if (q->fence.phase != FENCE_NONE)
+        bytes_put_text(&command->text, q->fence.phase == FENCE_MOVED ? ", moved" : ", moving");
+    const char *purpose = reserved_name_purpose(slice_from_text(q->name));
+    if (purpose != NULL)
+        bytes_printf(&command->text, ", %s (AMQP)", purpose);
+}
+
 void
 handle_queue_list(struct command *command)
 {
-    struct node *n = command->node;
-    const struct state *s = replica_state(n->replica);
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
-    json_array_begin(&w, "queues");
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (!caller_may_see(command, q))
-            continue;
-        json_object_begin(&w, NULL);
-        put_queue(&w, command, q);
-        if (s->queue_count <= SETTINGS_LISTED_MAX) {
-            report_ledger(&w, q);
-            put_settings(&w, command, q);
-        }
-        json_object_end(&w);
-        bytes_printf(&command->text, "%s%-24s %10llu messages %8llu in flight %8llu dead%s",
-                     command->text.size > 0 ? "\n" : "", q->name,
-                     (unsigned long long)q->counts.messages,
-                     (unsigned long long)q->counts.in_flight,
-                     (unsigned long long)dead_letters_count(s, q), q->is_paused ? ", paused" : "");
-        if (q->fence.phase != FENCE_NONE)
-            bytes_put_text(&command->text, q->fence.phase == FENCE_MOVED ? ", moved" : ", moving");
-        const char *purpose = reserved_name_purpose(slice_from_text(q->name));
-        if (purpose != NULL)
-            bytes_printf(&command->text, ", %s (AMQP)", purpose);
-    }
-    json_array_end(&w);
-    json_object_end(&w);
-    if (command->text.size == 0)
+    struct page p = {.command = command, .follows_topics = true, .rows_cb = list_queue};
+    if (!page_write(&p, "queues"))
+        return;
+    json_object_end(&p.w);
+    if (page_is_empty_list(&p))
         bytes_put_text(&command->text, caller_has(command, ACCESS_TO_SEE, ALL_NAMES)
                                            ? "there are no queues"
                                            : "there are no queues that this key may inspect");

@@ -3,14 +3,17 @@
  * consumer can resume the session with it. */
 #include "admin/args.h"
 #include "admin/commands/table.h"
+#include "admin/page.h"
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "broker/admin/operate.h"
+#include "broker/work.h"
 #include "diagnostics/consumers.h"
 
-/* A list ends when its JSON reaches this size, because the JSON and the text together must
- * fit in LIMIT_CONTROL_LINE_BYTES. */
-#define LIST_MAX_BYTES (LIMIT_CONTROL_LINE_BYTES * 3 / 8)
+#include <stdlib.h>
+
+/* In a list, the pollers of a queue follow its sessions. */
+#define FIRST_POLLER_PART (UINT64_C(1) << 63)
 
 static uint64_t
 now_ms(const struct command *command)
@@ -18,49 +21,62 @@ now_ms(const struct command *command)
     return broker_cluster_time_ms(replica_broker(command->node->replica));
 }
 
-/* Adds a consumer to the reply. Returns false without adding it if the reply is full. */
-static bool
-put_row(struct command *command,
-        struct json_writer *w,
-        const struct queue *q,
-        const struct consumer_row *row)
+static uint64_t
+part_of(const struct consumer_row *row)
 {
-    struct bytes *text = &command->text;
-    if (command->json.size >= LIST_MAX_BYTES)
-        return false;
-    consumer_put(w, row, now_ms(command));
+    return row->session != NULL ? row->session->number : FIRST_POLLER_PART + row->poller->number;
+}
+
+static int
+compare_parts_cb(const void *a, const void *b)
+{
+    return (part_of(a) > part_of(b)) - (part_of(a) < part_of(b));
+}
+
+static void
+put_row(struct page *p, const struct queue *q, const struct consumer_row *row)
+{
+    struct bytes *text = &p->command->text;
+    work_charge(replica_broker(p->command->node->replica), WORK_VISIT_STEPS);
+    if (!page_add(p, part_of(row)))
+        return;
+    consumer_put(&p->w, row, now_ms(p->command));
     bytes_printf(text, "%s%s: %s", text->size > 0 ? "\n" : "", q->name, consumer_protocol(row));
     if (row->session != NULL)
         bytes_printf(text, " consumer %llu", (unsigned long long)row->session->number);
     consumer_put_label(text, row->identity);
     bytes_printf(text, ", %s, in flight %llu", consumer_state(row),
                  (unsigned long long)row->in_flight);
-    return true;
 }
 
 static void
-list_of_queue(struct command *command, struct json_writer *w, const struct queue *q)
+list_of_queue(struct page *p, const struct name_entry *e)
 {
-    struct poller_rows pollers = {.count = 0};
-    bool fits = command->json.size < LIST_MAX_BYTES;
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL && fits; n = tree_next(n)) {
+    const struct queue *q = e->queue;
+    const struct session *listed = queue_session_by_number(q, p->listed_part);
+    const struct tree_node *n =
+        listed != NULL ? &listed->in_session_order : tree_first(&q->session_order);
+    for (; n != NULL && !p->has_more && p->listed_part < FIRST_POLLER_PART; n = tree_next(n)) {
         struct consumer_row row =
             consumer_row_of(CONTAINER_OF(n, struct session, in_session_order));
-        fits = put_row(command, w, q, &row);
+        put_row(p, q, &row);
     }
-    if (fits)
-        pollers = consumer_find_pollers(q, now_ms(command));
-    for (size_t i = 0; i < pollers.count && fits; i++)
-        fits = put_row(command, w, q, &pollers.rows[i]);
+    if (p->has_more)
+        return;
+    struct poller_rows pollers = consumer_find_pollers(q, now_ms(p->command));
+    work_charge(replica_broker(p->command->node->replica),
+                WORK_VISIT_STEPS * (q->counts.leased - pollers.unattributed));
+    if (pollers.count > 0)
+        qsort(pollers.rows, pollers.count, sizeof *pollers.rows, compare_parts_cb);
+    for (size_t i = 0; i < pollers.count; i++)
+        put_row(p, q, &pollers.rows[i]);
     mem_free(pollers.rows);
-    if (!fits && (q->session_order.count > 0 || poller_next(q, NULL) != NULL))
-        bytes_printf(&command->text, "\n... and more in queue %s", q->name);
 }
 
 void
 handle_consumer_list(struct command *command)
 {
-    command_list(command, "sessions", list_of_queue);
+    page_reply_for_queues(&(struct page){.command = command, .rows_cb = list_of_queue}, "sessions");
 }
 
 void

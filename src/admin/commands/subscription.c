@@ -10,6 +10,7 @@
 #include "admin/commands/table.h"
 #include "admin/commands/task.h"
 #include "admin/commands/topic.h"
+#include "admin/page.h"
 #include "base/text/plural.h"
 #include "base/text/text.h"
 #include "broker/delivery/dead_letters.h"
@@ -19,9 +20,6 @@
 #include <string.h>
 
 #define DAY_MS            86400000
-/* `subscription list` omits further subscriptions when its JSON has reached this size, because a
- * forwarded reply must fit in one frame. */
-#define LIST_MAX_BYTES    (LIMIT_CONTROL_LINE_BYTES * 3 / 4)
 /* The text of a reply shows this much of a filter policy. The JSON of a show command has all of
  * it. */
 #define POLICY_TEXT_BYTES 4096
@@ -433,42 +431,19 @@ handle_subscription_show(struct command *command)
 
 /* --- list --- */
 
-/* The reply to `subscription list` while it is being written. */
-struct subscription_list {
-    struct command *command;
-    struct json_writer w;
-    uint64_t listed;
-    uint64_t omitted;
-};
-
 static void
-list_one(struct subscription_list *list, const struct subscription *sub)
+list_one(struct page *p, const struct name_entry *e)
 {
-    if (sub == NULL || !caller_may_see_subscription(list->command, sub))
-        return;
-    if (list->command->json.size >= LIST_MAX_BYTES) {
-        list->omitted++;
-        return;
-    }
-    put_row(list->command, &list->w, sub);
-    list->listed++;
-}
-
-static void
-list_of_topic(struct subscription_list *list, const struct queue *topic)
-{
-    const char *queue = list->command->options.queue;
-    if (queue != NULL)
-        list_one(list, subscription_find(topic, slice_from_text(queue)));
-    for (uint32_t i = 0; queue == NULL && i < topic->topic->subscription_count; i++)
-        list_one(list, topic->topic->subscriptions[i]);
+    const struct subscription *sub = e->subscription;
+    if ((p->only_topic == NULL || sub->topic == p->only_topic) &&
+        caller_may_see_subscription(p->command, sub) && page_add(p, e->part))
+        put_row(p->command, &p->w, sub);
 }
 
 void
 handle_subscription_list(struct command *command)
 {
     const struct options *o = &command->options;
-    struct subscription_list list = {.command = command};
     const struct queue *topic = NULL;
     if (o->topic != NULL && (topic = command_find(command, KIND_TOPIC, o->topic)) == NULL)
         return;
@@ -484,26 +459,13 @@ handle_subscription_list(struct command *command)
             return;
         }
     }
-    json_write_begin(&list.w, &command->json);
-    json_object_begin(&list.w, NULL);
-    json_array_begin(&list.w, "subscriptions");
-    LIST_FOREACH (node, &state_of(command)->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q->topic != NULL && (topic == NULL || q == topic))
-            list_of_topic(&list, q);
-    }
-    json_array_end(&list.w);
-    if (list.omitted > 0) {
-        bytes_printf(&command->text,
-                     "%llu more subscriptions are not listed: narrow the list with "
-                     "--topic or --queue",
-                     (unsigned long long)list.omitted);
-        json_put_text(&list.w, "note", slice_of(command->text.data, command->text.size));
-    } else if (list.listed == 0) {
-        bytes_put_text(&command->text, "there are no subscriptions");
-    }
-    json_object_end(&list.w);
-    command_reply_query(command);
+    struct page p = {.command = command,
+                     .index = NAMES_OF_SUBSCRIPTIONS,
+                     .follows_topics = true,
+                     .only_queue = o->queue,
+                     .only_topic = topic,
+                     .rows_cb = list_one};
+    page_reply(&p, "subscriptions");
 }
 
 /* --- Changes --- */

@@ -46,7 +46,8 @@ void command_show_subscriptions(struct command *command,
                                 const struct queue *q,
                                 const struct subscription *only);
 /* Appends the list of a topic's subscriptions to the JSON and text of `topic show`. */
-command_put_cb command_show_subscribers;
+void
+command_show_subscribers(struct command *command, struct json_writer *w, const struct queue *q);
 /* Replies to a show command with the description of the queue or topic q, and frees the command.
  * `only` is passed to command_show_subscriptions(). */
 void

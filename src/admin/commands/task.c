@@ -6,6 +6,7 @@
 
 #include "admin/authz.h"
 #include "admin/commands/table.h"
+#include "admin/page.h"
 #include "base/text/plural.h"
 #include "broker/delivery/dead_letters.h"
 
@@ -188,14 +189,15 @@ command_reply_start(struct command *command,
 static const struct queue *
 find_task(struct command *command, struct uuid *ret_id)
 {
-    const struct state *s = replica_state(command->node->replica);
+    struct name_walk walk = {.broker = replica_broker(command->node->replica),
+                             .index = NAMES_OF_TASK_QUEUES};
     if (!command_read_id(command->args[0], ret_id)) {
         command_fail(command, EXIT_USAGE, "'%s' is not a valid task id: see 'task list'",
                      command->args[0]);
         return NULL;
     }
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    while (name_walk_next(&walk)) {
+        const struct queue *q = walk.at.queue;
         const struct queue_task *task = task_by_id(q, ret_id);
         if (task != NULL && caller_may_see_task(command, q, task))
             return q;
@@ -254,17 +256,13 @@ handle_task_cancel(struct command *command)
                      task_state_name(task_by_id(q, &id)->state));
 }
 
-/* Adds a queue's tasks to the reply, which must fit in LIMIT_CONTROL_LINE_BYTES. As the
- * reply grows, tasks that have ended are omitted first, and then running tasks too. */
 static void
-list_of_queue(struct command *command, struct json_writer *w, const struct queue *q)
+list_of_queue(struct page *p, const struct name_entry *e)
 {
     const struct queue_task *task;
-    for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++) {
-        size_t max = LIMIT_CONTROL_LINE_BYTES / (task->state == TASK_RUNNING ? 3 : 6);
-        if (command->json.size < max && caller_may_see_task(command, q, task))
-            command_put_task(command, w, NULL, q, task);
-    }
+    for (uint32_t age = 0; (task = task_by_age(e->queue, age)) != NULL; age++)
+        if (caller_may_see_task(p->command, e->queue, task) && page_add(p, age + 1))
+            command_put_task(p->command, &p->w, NULL, e->queue, task);
 }
 
 /* Returns true if the caller may see a subscription of the named queue. */
@@ -278,33 +276,23 @@ sees_subscription_of(const struct command *command, const char *name)
     return sub != NULL;
 }
 
-/* This function does not use command_list(), because the
- * owner of a topic sees the replays from that topic even in a queue that is otherwise hidden. */
+/* The owner of a topic sees the replays from that topic even in a queue that is otherwise hidden. */
 void
 handle_task_list(struct command *command)
 {
     const struct options *o = &command->options;
     const char *name = o->subscription != NULL ? o->subscription : o->queue;
-    const struct state *s = replica_state(command->node->replica);
-    const struct queue *only = NULL;
-    struct json_writer w;
-    if (name != NULL && sees_subscription_of(command, name))
-        only = state_queue_by_name(s, slice_from_text(name));
-    else if (name != NULL &&
-             (only = command_find(command, o->subscription != NULL ? KIND_SUBSCRIPTION : KIND_QUEUE,
-                                  name)) == NULL)
-        return;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
-    json_array_begin(&w, "tasks");
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (name == NULL || q == only)
-            list_of_queue(command, &w, q);
+    struct page p = {.command = command,
+                     .index = NAMES_OF_TASK_QUEUES,
+                     .follows_topics = true,
+                     .only_queue = name,
+                     .rows_cb = list_of_queue};
+    if (name != NULL && !sees_subscription_of(command, name)) {
+        const struct queue *q =
+            command_find(command, o->subscription != NULL ? KIND_SUBSCRIPTION : KIND_QUEUE, name);
+        if (q == NULL)
+            return;
+        p.only_queue = q->name;
     }
-    json_array_end(&w);
-    json_object_end(&w);
-    if (command->text.size == 0)
-        bytes_put_text(&command->text, "there are no tasks");
-    command_reply_query(command);
+    page_reply(&p, "tasks");
 }

@@ -6,6 +6,7 @@
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
 #include "admin/commands/task.h"
+#include "admin/page.h"
 #include "base/text/plural.h"
 #include "broker/time_lag.h"
 #include "broker/topic/topics.h"
@@ -54,19 +55,20 @@ command_show_topic(struct command *command, struct json_writer *w, const struct 
 }
 
 static void
-list_topic(struct command *command, struct json_writer *w, const struct queue *q)
+list_topic(struct page *p, const struct name_entry *e)
 {
-    if (q->topic == NULL)
+    if (!page_add(p, e->part))
         return;
-    json_object_begin(w, NULL);
-    put_topic(command, w, q);
-    json_object_end(w);
+    json_object_begin(&p->w, NULL);
+    put_topic(p->command, &p->w, e->queue);
+    json_object_end(&p->w);
 }
 
 void
 handle_topic_list(struct command *command)
 {
-    command_list(command, "topics", list_topic);
+    page_reply(&(struct page){.command = command, .is_of_topics = true, .rows_cb = list_topic},
+               "topics");
 }
 
 /* --- Replays --- */

@@ -6,7 +6,7 @@
 #include "admin/args.h"
 
 /* Appends the JSON members and text lines that the show command adds for a topic. */
-command_put_cb command_show_topic;
+void command_show_topic(struct command *command, struct json_writer *w, const struct queue *q);
 /* Fails and frees the command with FAILURE_RANGE. The message gives the time range of
  * the topic's archive. to_ms is 0 if the requested range has no end. */
 void command_refuse_range(struct command *command,

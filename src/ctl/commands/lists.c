@@ -219,6 +219,10 @@ make_table(const struct list *l, struct control_reply *a)
         struct slice note = reply_text(&document, "note");
         if (note.size > 0)
             bytes_printf(&a->text, "\n%.*s", (int)note.size, (const char *)note.data);
+        struct slice next = reply_text(&document, "next");
+        if (next.size > 0)
+            bytes_printf(&a->text, "\ncontinue with --after %.*s", (int)next.size,
+                         (const char *)next.data);
     }
     grid_fini(&g);
     json_object_fini(&row);

@@ -7,6 +7,7 @@
 #include "ctl/cli/answer.h"
 #include "ctl/cli/progress.h"
 #include "ctl/transport/https.h"
+#include "ctl/transport/pages.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -255,11 +256,11 @@ control_begin(const struct options *o,
     return code;
 }
 
-enum ctl_exit
-control_request(const struct options *o,
-                int argc,
-                const char *const *argv,
-                struct control_reply *ret_reply)
+static enum ctl_exit
+request_once(const struct options *o,
+             int argc,
+             const char *const *argv,
+             struct control_reply *ret_reply)
 {
     if (o->state->request_cb != NULL)
         return o->state->request_cb(o, argc, argv, ret_reply);
@@ -287,6 +288,17 @@ control_request(const struct options *o,
     else
         control_reply_fini(&answer);
     return code;
+}
+
+enum ctl_exit
+control_request(const struct options *o,
+                int argc,
+                const char *const *argv,
+                struct control_reply *ret_reply)
+{
+    const struct command_def *c = argc == 2 ? command_def_find(argv[0], argv[1]) : NULL;
+    return c != NULL && c->is_paged ? pages_request(o, c, request_once, ret_reply)
+                                    : request_once(o, argc, argv, ret_reply);
 }
 
 /* Returns true if the node does not know the command, which means that it runs an older

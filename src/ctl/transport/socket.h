@@ -29,7 +29,8 @@ bool control_socket_exists(const struct options *o);
 void control_reply_fini(struct control_reply *a);
 /* Sends argv and the node options to the node, and waits for the reply. Returns
  * CTL_DONE if any reply arrived, even an error reply. The caller then releases it with
- * control_reply_fini(). On failure, prints an error and returns the exit code. */
+ * control_reply_fini(). On failure, prints an error and returns the exit code. The reply to
+ * a list command has all its pages (pages.h). */
 enum ctl_exit control_request(const struct options *o,
                               int argc,
                               const char *const *argv,

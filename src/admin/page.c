@@ -1,0 +1,253 @@
+/* Selects the rows of a page, and converts its position from and to text. */
+#include "admin/page.h"
+
+#include "admin/args.h"
+#include "admin/authz.h"
+#include "broker/work.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define PAGE_ROWS_MAX 1000
+/* The JSON and the escaped text together must fit in one line. */
+#define PAGE_BYTES    (LIMIT_CONTROL_LINE_BYTES / 2)
+#define PAGE_STEPS    (WORK_TURN_STEPS / 2)
+
+static const struct broker *
+broker_of(const struct page *p)
+{
+    return replica_broker(p->command->node->replica);
+}
+
+static const struct state *
+state_of(const struct page *p)
+{
+    return replica_state(p->command->node->replica);
+}
+
+static bool
+read_position(const char *text, struct page_position *ret_position)
+{
+    size_t size = strcspn(text, ",");
+    char *end = NULL;
+    *ret_position = (struct page_position){.name = slice_of(text, size), .part = NAME_LAST_PART};
+    if (text[size] == '\0')
+        return true;
+    ret_position->part = strtoull(text + size + 1, &end, 10);
+    if (*end == ',')
+        ret_position->topic = slice_from_text(end + 1);
+    return end > text + size + 1 && (*end == '\0' || name_is_topic(ret_position->topic));
+}
+
+static void
+put_next(struct page *p)
+{
+    struct bytes text = {0};
+    bytes_put_slice(&text, p->is_of_topics ? name_plain(p->last.name) : p->last.name);
+    if (p->last.part != NAME_LAST_PART || p->last.topic.size > 0)
+        bytes_printf(&text, ",%" PRIu64 "%s", p->last.part, p->last.topic.size > 0 ? "," : "");
+    bytes_put_slice(&text, p->last.topic);
+    json_put_text(&p->w, "next", slice_of(text.data, text.size));
+    bytes_fini(&text);
+}
+
+bool
+page_add(struct page *p, uint64_t part)
+{
+    const struct command *c = p->command;
+    if (part <= p->listed_part)
+        return false;
+    if (p->rows == PAGE_ROWS_MAX || c->json.size + c->text.size >= PAGE_BYTES ||
+        (c->options.given[OPTION_COUNT] && p->rows == c->options.count)) {
+        p->has_more = true;
+        return false;
+    }
+    p->rows++;
+    p->last = p->current;
+    p->last.part = part;
+    return true;
+}
+
+/* Records that everything up to the position is listed. Ends the page there if it has used up its
+ * work. Every page therefore advances. */
+static void
+pass(struct page *p, struct page_position position)
+{
+    if (p->has_more)
+        return;
+    p->last = position;
+    p->has_more = work_turn_steps(broker_of(p)) >= p->end_steps;
+}
+
+static void
+visit(struct page *p, struct slice topic, const struct name_entry *e)
+{
+    bool is_resumed = slice_equal(topic, p->after.topic) && slice_equal(e->name, p->after.name);
+    p->current = (struct page_position){topic, e->name, e->part};
+    p->listed_part = is_resumed ? p->after.part : 0;
+    p->rows_cb(p, e);
+}
+
+static struct name_walk
+walk_of(const struct page *p, enum name_index index, struct slice prefix)
+{
+    return (struct name_walk){.broker = broker_of(p),
+                              .index = index,
+                              .prefix = prefix,
+                              .viewer = index == NAMES_OF_KEYS ? NULL : p->command->caller,
+                              .permissions = ACCESS_TO_SEE,
+                              .at = {.name = p->after.name, .part = p->after.part}};
+}
+
+static void
+list_by_name(struct page *p)
+{
+    struct name_walk walk = walk_of(p, p->index, p->prefix);
+    while (!p->has_more && name_walk_next(&walk)) {
+        visit(p, slice_of(NULL, 0), &walk.at);
+        pass(p, p->current);
+    }
+}
+
+/* Lists the entries of one name, which the handler has authorized. */
+static void
+list_only_queue(struct page *p)
+{
+    struct name_walk walk = walk_of(p, p->index, slice_from_text(p->only_queue));
+    walk.viewer = NULL;
+    while (!p->has_more && name_has_prefix(walk.prefix, p->prefix) && name_walk_next(&walk) &&
+           slice_equal(walk.at.name, walk.prefix))
+        visit(p, slice_of(NULL, 0), &walk.at);
+}
+
+/* Returns true if the subscription's entry is listed neither by name nor under another topic. */
+static bool
+is_listed_under_topic(const struct page *p, const struct subscription *sub)
+{
+    if (caller_has(p->command, ACCESS_TO_SEE, subscription_queue_name(sub)))
+        return false;
+    if (p->index == NAMES_OF_SUBSCRIPTIONS)
+        return true;
+    const struct subscription *first = subscription_first_of(state_of(p), sub->fields.queue);
+    while (first != sub && !caller_has(p->command, ACCESS_TO_SEE, first->topic->name))
+        first = subscription_next_of(first);
+    return first == sub && sub->queue != NULL;
+}
+
+/* Lists the entries of a topic's subscriptions. `topic` is the topic's name in positions. */
+static void
+list_of_topic(struct page *p, const struct topic *t, struct slice topic)
+{
+    uint32_t i = topic_subscription_from(t, p->prefix, false);
+    if (slice_equal(topic, p->after.topic) && slice_compare(p->after.name, p->prefix) >= 0)
+        i = topic_subscription_from(t, p->after.name, p->after.part == NAME_LAST_PART);
+    for (; i < t->subscription_count && !p->has_more; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        struct name_entry e = {.name = sub->fields.queue, .part = NAME_LAST_PART};
+        if (!name_has_prefix(e.name, p->prefix))
+            break;
+        if (p->index == NAMES_OF_SUBSCRIPTIONS)
+            e.subscription = sub;
+        else
+            e.queue = sub->queue;
+        if (p->only_topic != NULL || is_listed_under_topic(p, sub))
+            visit(p, topic, &e);
+        pass(p, (struct page_position){topic, e.name, e.part});
+    }
+}
+
+static void
+list_by_topic(struct page *p)
+{
+    struct name_walk walk = walk_of(p, NAMES_OF_QUEUES, slice_from_text(TOPIC_NAME_PREFIX));
+    walk.at = (struct name_entry){.name = p->after.topic};
+    while (!p->has_more && name_walk_next(&walk)) {
+        if (!slice_equal(walk.at.name, p->after.topic))
+            pass(p, (struct page_position){.topic = walk.at.name});
+        list_of_topic(p, walk.at.queue->topic, walk.at.name);
+    }
+}
+
+static void
+list(struct page *p)
+{
+    if (p->only_queue != NULL) {
+        list_only_queue(p);
+    } else if (p->only_topic != NULL) {
+        list_of_topic(p, p->only_topic->topic, slice_of(NULL, 0));
+    } else {
+        if (p->after.topic.size == 0)
+            list_by_name(p);
+        if (p->follows_topics && !caller_has(p->command, ACCESS_TO_SEE, ALL_NAMES))
+            list_by_topic(p);
+    }
+}
+
+/* Returns the stored form of a topic's name or prefix. The result borrows from `buffer`. */
+static struct slice
+stored_form(struct slice name, struct bytes *buffer)
+{
+    bytes_put_text(buffer, TOPIC_NAME_PREFIX);
+    bytes_put_slice(buffer, name_plain(name));
+    return slice_of(buffer->data, buffer->size);
+}
+
+bool
+page_write(struct page *p, const char *array)
+{
+    const struct options *o = &p->command->options;
+    struct bytes prefix = {0}, after = {0};
+    if (!read_position(o->after != NULL ? o->after : "", &p->after)) {
+        command_fail(p->command, EXIT_USAGE,
+                     "--after must be a name, or the \"next\" value of the previous page");
+        return false;
+    }
+    p->prefix = slice_from_text(o->prefix != NULL ? o->prefix : "");
+    if (p->is_of_topics) {
+        p->prefix = stored_form(p->prefix, &prefix);
+        p->after.name = stored_form(p->after.name, &after);
+    }
+    p->end_steps = work_turn_steps(broker_of(p)) + PAGE_STEPS;
+    json_write_begin(&p->w, &p->command->json);
+    json_object_begin(&p->w, NULL);
+    json_array_begin(&p->w, array);
+    list(p);
+    json_array_end(&p->w);
+    if (p->has_more)
+        put_next(p);
+    bytes_fini(&prefix);
+    bytes_fini(&after);
+    return true;
+}
+
+bool
+page_is_empty_list(const struct page *p)
+{
+    return p->rows == 0 && !p->has_more && p->command->options.after == NULL &&
+           p->command->options.prefix == NULL;
+}
+
+void
+page_reply(struct page *p, const char *array)
+{
+    if (!page_write(p, array))
+        return;
+    json_object_end(&p->w);
+    if (page_is_empty_list(p))
+        bytes_printf(&p->command->text, "there are no %ss",
+                     command_resolve_noun(p->command->argv[0], p->command->argv[1]));
+    command_reply_query(p->command);
+}
+
+void
+page_reply_for_queues(struct page *p, const char *array)
+{
+    const char *name = p->command->options.queue;
+    if (name != NULL) {
+        const struct queue *q = command_find(p->command, KIND_QUEUE, name);
+        if (q == NULL)
+            return;
+        p->only_queue = q->name;
+    }
+    page_reply(p, array);
+}

@@ -1,0 +1,66 @@
+/* Writes one page of a list, for all commands that have PAGE_OPTIONS (decision 190).
+ *
+ * A page walks over the names that the caller may see, and calls rows_cb for each entry. It then
+ * walks over the subscriptions of the caller's topics, for the entries that only a topic makes
+ * visible. It ends at a limit on rows, bytes or work, and returns its position as "next". The node
+ * keeps no state between pages.
+ *
+ * A position never contains a name that is hidden from the caller, and remains valid if its entry
+ * is deleted. Core thread only. */
+#ifndef HF_ADMIN_PAGE_H
+#define HF_ADMIN_PAGE_H
+
+#include "admin/socket.h"
+#include "base/json/json.h"
+#include "broker/tenant/name_walk.h"
+
+/* The text form is NAME[,PART[,TOPIC]]. */
+struct page_position {
+    struct slice topic; /* Empty until the walk over the caller's topics has begun. */
+    struct slice name;
+    uint64_t part;
+};
+
+struct page {
+    /* The handler sets these fields. */
+    struct command *command;
+    enum name_index index;
+    bool is_of_topics; /* Lists only topics. The prefix applies to their plain names. */
+    /* Also lists the queues that are bound to the caller's topics. rows_cb must then check what the
+     * caller may see of a queue. */
+    bool follows_topics;
+    const char *only_queue;         /* Restricts the list to one name, or is NULL. */
+    const struct queue *only_topic; /* Restricts subscriptions to one topic, or is NULL. */
+    /* Writes the rows of one entry to w, and calls page_add() before each of them. */
+    void (*rows_cb)(struct page *p, const struct name_entry *e);
+
+    struct json_writer w;
+    uint64_t rows;
+    bool has_more;
+    /* Earlier pages have listed the current entry's rows up to this part. */
+    uint64_t listed_part;
+
+    /* Private. */
+    struct slice prefix;
+    struct page_position after, current, last;
+    uint64_t end_steps;
+};
+
+/* Returns true if the caller must write the row now. `part` identifies the row within its entry,
+ * is above 0 and increases from row to row. An entry with one row passes its own part. */
+bool page_add(struct page *p, uint64_t part) MUST_USE;
+
+/* Opens the reply's JSON object, and writes the page as the member `array`, followed by "next". If
+ * --after is malformed, sends an error reply, frees the command and returns false. */
+bool page_write(struct page *p, const char *array) MUST_USE;
+
+/* Returns true if the written page is the whole list and has no rows. */
+bool page_is_empty_list(const struct page *p);
+
+/* Replies with the page, like command_reply_query(). Takes ownership of the command. */
+void page_reply(struct page *p, const char *array);
+
+/* Like page_reply(), but lists only the queue that --queue names, if that option is given. */
+void page_reply_for_queues(struct page *p, const char *array);
+
+#endif

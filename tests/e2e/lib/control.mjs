@@ -1,0 +1,19 @@
+// Sends commands to a node's control socket without starting holdfastctl.
+import assert from "node:assert/strict";
+import net from "node:net";
+import { createInterface } from "node:readline";
+
+/** Runs the commands, each an array of words, with up to `parallel` at a time. Asserts that they succeed. */
+export async function runAll(path, commands, parallel = 12) {
+  const pending = commands.values();
+  async function work() {
+    for (const argv of pending) {
+      const socket = net.connect(path);
+      socket.write(`${JSON.stringify({ argv })}\n`);
+      const { value } = await createInterface({ input: socket })[Symbol.asyncIterator]().next();
+      socket.destroy();
+      assert.equal(JSON.parse(value).exit, 0, `${argv.join(" ")}: ${value}`);
+    }
+  }
+  await Promise.all(Array.from({ length: parallel }, work));
+}
