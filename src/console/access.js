@@ -3,6 +3,7 @@ import { ApiError, runCommand, parseRules, self } from "./api.js";
 import { storeKey } from "./credentials.js";
 import { h } from "./dom.js";
 import { date } from "./format.js";
+import { pager } from "./pager.js";
 import {
   buttonRow,
   confirmAction,
@@ -134,10 +135,11 @@ export function accessScreen() {
     button("New secret", () => openRotateDialog(id), { "aria-label": `New secret for ${id}` }),
     button("Revoke", () => confirmRevoke(id), { "aria-label": `Revoke ${id}` }),
   ];
-  const view = ({ keys }) =>
+  const list = pager("key/list", "keys");
+  const view = (page) =>
     h(
       "div.column",
-      head(h("h1", "Access keys"), mainButton("New key", openNewKeyDialog)),
+      head(h("h1", "Access keys"), list.filter(), mainButton("New key", openNewKeyDialog)),
       table({
         label: "Access keys",
         columns: [
@@ -146,9 +148,11 @@ export function accessScreen() {
           { title: "Usage", kind: "mid", cell: usageCell },
           { kind: "do", cell: buttons },
         ],
-        rows: keys,
+        rows: page.rows,
         key: (key) => key.id,
+        empty: list.empty("There are no access keys."),
       }),
+      list.buttons(page),
     );
-  return { title: "Access keys", load: () => runCommand("key/list"), view };
+  return { title: "Access keys", load: list.load, view };
 }

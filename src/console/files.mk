@@ -20,6 +20,7 @@ console_files = \
 	src/console/message.js \
 	src/console/messages.js \
 	src/console/overview.js \
+	src/console/pager.js \
 	src/console/parts.js \
 	src/console/problems.js \
 	src/console/queue.js \

@@ -17,7 +17,7 @@ import { tasksScreen } from "./tasks.js";
 import { refresh, showToast, showScreen, shownAt } from "./screen.js";
 import { startSearch } from "./search.js";
 import { showAccount, signInScreen, signOut } from "./sign-in.js";
-import { topicScreen, topicsScreen } from "./topics.js";
+import { subscriptionsScreen, topicScreen, topicsScreen } from "./topics.js";
 
 // "#/queue/emails" maps to queueScreen("emails"). Routes with a title appear in the navigation bar. For the other
 // routes, "under" names the navigation entry to highlight.
@@ -28,6 +28,7 @@ const ROUTES = [
   { path: "message", screen: messageScreen, under: "queues" },
   { path: "topics", screen: topicsScreen, title: "Topics", shortcut: "t" },
   { path: "topic", screen: topicScreen, under: "topics" },
+  { path: "subscriptions", screen: subscriptionsScreen, under: "topics" },
   { path: "tasks", screen: tasksScreen, title: "Tasks", shortcut: "r" },
   { path: "access", screen: accessScreen, title: "Access", shortcut: "a", isOffered: mayAdministerCluster },
   { path: "audit", screen: auditScreen, title: "Audit", shortcut: "l" },

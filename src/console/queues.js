@@ -1,12 +1,13 @@
 // The list of queues. The server sends the queues with the most severe problems, and totals for the rest. The filter
-// searches all queues.
+// searches all queues. A second screen lists all queues by name, one page at a time.
 import { runCommand, maySomewhere } from "./api.js";
 import { sparkline } from "./charts.js";
 import { connection } from "./connection.js";
 import { openNewQueueDialog } from "./create.js";
 import { h } from "./dom.js";
 import { count, duration, number, rate, route, size } from "./format.js";
-import { amount, buttonRow, filterField, head, mainButton, mark, section, table } from "./parts.js";
+import { pager } from "./pager.js";
+import { amount, buttonRow, filterField, head, mainButton, mark, queueLink, section, table } from "./parts.js";
 import { draw, refresh } from "./screen.js";
 
 export const oldest = (queue) => (queue.waiting > 0 ? duration(queue.oldest_age_ms) : amount(null));
@@ -85,7 +86,8 @@ export function queueTable({ isBrief = false } = {}) {
       rest.queues > 0 &&
         h(
           "p.empty",
-          `Not listed: ${count(rest.queues, "more queue")}, with ${number(rest.waiting)} waiting and ${number(rest.dead)} dead. Find them by name.`,
+          `Not listed: ${count(rest.queues, "more queue")}, with ${number(rest.waiting)} waiting and ${number(rest.dead)} dead. `,
+          h("a", { href: route("queues", "all") }, "All queues by name"),
         ),
     ],
   };
@@ -101,7 +103,34 @@ export function noQueues() {
   );
 }
 
-export function queuesScreen() {
+const total = () => count(connection.overview.total.queues, "queue");
+
+function allQueuesScreen() {
+  const list = pager("queue/list", "queues");
+  const view = (page) => [
+    head(h("h1", "Queues by name"), h("span.soft", total()), list.filter()),
+    table({
+      label: "Queues",
+      columns: [
+        { title: "Queue", kind: "name", cell: (row) => [queueLink(row.queue), " ", badges(row)] },
+        { title: "Messages", kind: "n", cell: (row) => amount(row.messages) },
+        { title: "In flight", kind: "n mid", cell: (row) => amount(row.unacknowledged) },
+        { title: "Retrying", kind: "n mid", cell: (row) => amount(row.retrying, "warn") },
+        { title: "Dead", kind: "n", cell: (row) => amount(row.dead_letter) },
+        { title: "Consumers", kind: "n mid", cell: (row) => amount(row.subscribers + row.polls) },
+        { title: "On disk", kind: "n wide", cell: (row) => bytes(row.disk_bytes) },
+      ],
+      rows: page.rows,
+      key: (row) => row.queue,
+      empty: list.empty("There are no queues that this key can view."),
+    }),
+    list.buttons(page),
+  ];
+  return { title: "Queues", load: list.load, view };
+}
+
+export function queuesScreen(which) {
+  if (which === "all") return allQueuesScreen();
   const queues = queueTable();
   let match = "";
 
@@ -115,6 +144,7 @@ export function queuesScreen() {
     return [
       head(
         h("h1", "Queues"),
+        connection.overview.rest.queues > 0 && h("a", { href: route("queues", "all") }, `All ${total()}`),
         filterField("Filter by name", match, filter),
         maySomewhere("admin") && mainButton("New queue", openNewQueueDialog),
       ),

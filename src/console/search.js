@@ -1,20 +1,33 @@
 // The search field in the header. It finds queues by part of their name, pages by title, and messages by id.
 import { runCommand } from "./api.js";
+import { connection } from "./connection.js";
 import { byId, fill, h } from "./dom.js";
 import { route } from "./format.js";
+import { fetchRows } from "./pager.js";
 import { showToast } from "./screen.js";
 
 const MESSAGE_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 const MAX_QUEUES = 7;
+const MANY_QUEUES = 1000;
 
 const input = byId("search");
 let results = [];
 let chosen = 0;
 let searching; // the promise of the latest search
 
+/** A search for a part of a name examines every queue, so a large cluster is first searched by prefix. */
+async function findQueues(text) {
+  if (connection.overview?.total.queues > MANY_QUEUES) {
+    const { rows } = await fetchRows("queue/list", "queues", { prefix: text, count: MAX_QUEUES });
+    const queues = rows.filter(({ kind }) => kind !== "topic");
+    if (queues.length > 0) return queues;
+  }
+  return (await runCommand("overview/show", { match: text })).queues;
+}
+
 async function find(text, pages) {
   if (!text) return [];
-  const { queues } = await runCommand("overview/show", { match: text }).catch(() => ({ queues: [] }));
+  const queues = await findQueues(text).catch(() => []);
   queues.sort((a, b) => a.queue.length - b.queue.length); // the closest match first
   return [
     ...queues.slice(0, MAX_QUEUES).map(({ queue, kind }) => ({ name: queue, kind, address: route("queue", queue) })),
@@ -51,6 +64,8 @@ function visit({ address }) {
 
 async function search(pages) {
   const typed = input.value;
+  await searching; // Only one search runs at a time, and outdated ones are skipped.
+  if (input.value !== typed) return;
   const found = await find(typed.trim(), pages);
   if (input.value === typed) show(found);
 }

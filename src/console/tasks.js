@@ -2,6 +2,7 @@
 import { runCommand, may } from "./api.js";
 import { h } from "./dom.js";
 import { MINUTE, ago, count, now, number, period, sentence } from "./format.js";
+import { pager } from "./pager.js";
 import { button, head, mark, queueLink } from "./parts.js";
 import { action, showToast } from "./screen.js";
 
@@ -58,17 +59,19 @@ function taskItem(task) {
 export const taskList = (tasks) => h("ul", { "data-steady": true }, tasks.map(taskItem));
 
 export function tasksScreen() {
-  function view(reply) {
-    const tasks = reply.tasks.filter(isReal).sort((a, b) => isRunning(b) - isRunning(a) || b.started_ms - a.started_ms);
+  const list = pager("task/list", "tasks", { count: MAX_LISTED });
+  function view(page) {
+    const tasks = page.rows.filter(isReal).sort((a, b) => isRunning(b) - isRunning(a) || b.started_ms - a.started_ms);
     return h(
       "div.column",
-      head(h("h1", "Tasks")),
+      head(h("h1", "Tasks"), list.filter("Queue name begins with")),
       h(
         "p.intro",
         "Replays and large retries run in the cluster and continue if you close this page. The latest tasks are listed.",
       ),
-      tasks.length > 0 ? taskList(tasks.slice(0, MAX_LISTED)) : h("p.empty", "There are no tasks yet."),
+      tasks.length > 0 ? taskList(tasks) : h("p.empty", list.empty("There are no tasks yet.")),
+      list.buttons(page),
     );
   }
-  return { title: "Tasks", load: () => runCommand("task/list"), view };
+  return { title: "Tasks", load: list.load, view };
 }

@@ -5,6 +5,7 @@ import { connection } from "./connection.js";
 import { openNewSubscriptionDialog, openNewTopicDialog, deleteButton } from "./create.js";
 import { h } from "./dom.js";
 import { count, number, rate, route, size, topicName } from "./format.js";
+import { pager } from "./pager.js";
 import { amount, button, head, localButton, mainButton, mark, queueLink, section, table } from "./parts.js";
 import { archiveChart, openReplayDialog } from "./replay.js";
 import { openBindDialog, ownsTopic, subscriptionButtons, subscriptionNotes } from "./subscriptions.js";
@@ -13,10 +14,11 @@ import { tagList } from "./tags.js";
 import { openTestMessageDialog } from "./test-message.js";
 
 export function topicsScreen() {
-  const view = ({ topics }) =>
+  const list = pager("topic/list", "topics");
+  const view = (page) =>
     h(
       "div.column",
-      head(h("h1", "Topics"), maySomewhere("admin") && mainButton("New topic", openNewTopicDialog)),
+      head(h("h1", "Topics"), list.filter(), maySomewhere("admin") && mainButton("New topic", openNewTopicDialog)),
       h("p.intro", "A topic copies each message to its matching subscriptions and stores it in an archive for replay."),
       table({
         label: "Topics",
@@ -27,12 +29,13 @@ export function topicsScreen() {
           { title: "Archived", kind: "n", cell: (row) => amount(row.archive_messages) },
           { title: "Size", kind: "n mid", cell: (row) => size(row.archive_bytes ?? 0) },
         ],
-        rows: topics,
+        rows: page.rows,
         key: (row) => row.topic,
-        empty: "There are no topics that this key can view.",
+        empty: list.empty("There are no topics that this key can view."),
       }),
+      list.buttons(page),
     );
-  return { title: "Topics", load: () => runCommand("topic/list"), view };
+  return { title: "Topics", load: list.load, view };
 }
 
 function subscriptionName(row) {
@@ -63,8 +66,37 @@ function subscriptions(topic) {
       key: (row) => row.queue,
       empty: "This topic has no subscriptions.",
     }),
-    all > rows.length && h("p.empty", `And ${number(all - rows.length)} more. Find them by name.`),
+    all > rows.length &&
+      h(
+        "p.empty",
+        `And ${number(all - rows.length)} more. `,
+        h("a", { href: route("subscriptions", name) }, "All subscriptions"),
+      ),
   );
+}
+
+export function subscriptionsScreen(topic) {
+  const list = pager("subscription/list", "subscriptions", { topic });
+  const title = `Subscriptions of ${topic}`;
+  const name = (row) => [row.messages == null ? row.subscription : queueLink(row.subscription), subscriptionNotes(row)];
+  const view = (page) =>
+    h(
+      "div.column",
+      head(h("h1", title), list.filter()),
+      table({
+        label: "Subscriptions",
+        columns: [
+          { title: "Subscription", kind: "name", cell: name },
+          { title: "Messages", kind: "n", cell: (row) => amount(row.messages) },
+          { title: "Dead", kind: "n", cell: (row) => amount(row.dead_letter) },
+        ],
+        rows: page.rows,
+        key: (row) => row.subscription,
+        empty: list.empty("This topic has no subscriptions."),
+      }),
+      list.buttons(page),
+    );
+  return { title, load: list.load, view };
 }
 
 export function topicScreen(name) {

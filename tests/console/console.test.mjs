@@ -642,5 +642,17 @@ describe("the console", () => {
     await tab.visit("queues", /Not listed: \d+ more queue/);
     await tab.fill({ "Filter by name": "zone-60" });
     await tab.sees(/Out \/s zone-60 0(?!.*Not listed)/);
+    await tab.visit("queues/all", "Page 1");
+    await tab.fill({ "Name begins with": "zone-" });
+    await tab.sees(/On disk zone-10 .* zone-59 [^z]*Page 1/);
+    await tab.click("Next page");
+    await tab.sees(/On disk zone-60 .*Page 2/);
+    await tab.examine("queues-by-name");
+    await tab.click("Previous page");
+    await tab.sees("On disk zone-10");
+    ctl("topic", "create", "zones");
+    ctl("subscription", "bind", "zone-10", "--topic", "zones");
+    await tab.visit("subscriptions/zones", "Dead zone-10");
+    await tab.examine("subscriptions");
   });
 });

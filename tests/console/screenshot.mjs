@@ -3,21 +3,29 @@
 //   node tests/console/screenshot.mjs docs/console.png [MINUTES]
 //
 // The incident needs at least 6 minutes to show all its problems.
+//
+//   node tests/console/screenshot.mjs FILE.png --queues 100000
+//
+// This form creates that many queues (at least 100), prints the time that each screen takes, and shows the queue list.
 // `tests/run console` installs the packages. The font is Debian's fonts-inter.
 import { Cluster } from "../e2e/lib/harness.mjs";
 import { Tab, launch } from "./browser.mjs";
 import { runIncident } from "./incident.mjs";
+import { createQueues, timeScreens } from "./scale.mjs";
 
-const [path, minutes = 15] = process.argv.slice(2);
-if (!path) throw new Error("usage: screenshot.mjs FILE.png [MINUTES]");
+const [path, minutes = 15, count] = process.argv.slice(2);
+const queues = process.argv.includes("--queues") && Number(count);
+if (!path) throw new Error("usage: screenshot.mjs FILE.png [MINUTES | --queues COUNT]");
 
 const cluster = await Cluster.up();
 let browser;
 try {
-  await runIncident(cluster, minutes);
+  if (queues) await createQueues(cluster, queues);
+  else await runIncident(cluster, minutes);
   browser = await launch();
   const tab = await Tab.open(browser, cluster.info.nodes[0].admin);
   await tab.signIn(cluster.info.access_key);
+  if (queues) await timeScreens(tab, queues);
   await tab.page.mouse.move(0, 0);
   await tab.page.screenshot({ path });
 } finally {

@@ -1,0 +1,54 @@
+// Shows a list command one page at a time, with a filter on the start of the names.
+import { runCommand } from "./api.js";
+import { h } from "./dom.js";
+import { button, buttonRow, filterField } from "./parts.js";
+import { refresh } from "./screen.js";
+
+/**
+ * Returns up to `count` rows of a list as { rows, next }. `array` is the member of the reply that has the rows. A node
+ * may end a page early, so this function can send several requests.
+ */
+export async function fetchRows(command, array, { count, after, ...fields }) {
+  const rows = [];
+  let next = after;
+  do {
+    const reply = await runCommand(command, { ...fields, after: next, count: count - rows.length });
+    rows.push(...reply[array]);
+    next = reply.next;
+  } while (next && rows.length < count);
+  return { rows, next };
+}
+
+/** Returns the state and the controls of a paged list. `fields` are added to each request. */
+export function pager(command, array, fields = {}) {
+  let prefix = "";
+  let starts = []; // The "after" values of the pages from the second to the current one.
+
+  function go(pages) {
+    starts = pages;
+    scrollTo(0, 0);
+    refresh();
+  }
+
+  function filter(text) {
+    prefix = text.trim();
+    go([]);
+  }
+
+  return {
+    async load() {
+      const pages = starts;
+      return { pages, ...(await fetchRows(command, array, { count: 50, ...fields, prefix, after: pages.at(-1) })) };
+    },
+    filter: (label = "Name begins with") => filterField(label, prefix, filter),
+    /** Returns the text for a page without rows. `text` applies if the whole list is empty. */
+    empty: (text) => (starts.length > 0 ? "The list has ended." : prefix ? "No name begins with this text." : text),
+    buttons: ({ pages, next }) =>
+      (pages.length > 0 || next) &&
+      buttonRow(
+        button("Previous page", () => go(pages.slice(0, -1)), pages.length === 0 && { disabled: true }),
+        button("Next page", () => go([...pages, next]), !next && { disabled: true }),
+        h("span.soft", `Page ${pages.length + 1}`),
+      ),
+  };
+}
