@@ -40,7 +40,7 @@ async function oneByOne(client, command, array, fields) {
 }
 
 test("the pages of every list add up to the list, and a prefix selects names", async () => {
-  const consumers = [await cluster.subscriber(1), await cluster.subscriber(1)];
+  await Promise.all([cluster.subscriber(1), cluster.subscriber(1)]);
   const from = ctl("topic show n1").archive_since_ms;
   for (const name of ["s1", "s2", "s2"])
     ctl(`replay start --subscription ${name} --topic n1 --from ${new Date(from).toISOString()}`);
@@ -62,7 +62,6 @@ test("the pages of every list add up to the list, and a prefix selects names", a
     const matching = ids(await oneByOne(api, command, array, { ...fields, prefix }));
     assert.deepEqual([command, matching.length, matching], [command, count, all.filter((id) => id.startsWith(prefix))]);
   }
-  for (const consumer of consumers) consumer.close();
 });
 
 test("a key gets each visible entry once, and no hidden name", async () => {

@@ -17,3 +17,14 @@ export async function runAll(path, commands, parallel = 12) {
   }
   await Promise.all(Array.from({ length: parallel }, work));
 }
+
+/** Returns the rows of all pages of a list. fetchPage(after) returns the reply that has the member `array`. */
+export async function allRows(array, fetchPage) {
+  const rows = [];
+  let page;
+  do {
+    page = await fetchPage(page?.next);
+    rows.push(...page[array]);
+  } while (page.next);
+  return rows;
+}

@@ -1,4 +1,5 @@
 // The last phase of the pressure test, in which healthy consumers must be able to empty every queue.
+import { allRows } from "../../lib/control.mjs";
 import { sleep } from "../../lib/harness.mjs";
 import { EXIT_NOT_FOUND, Failure, HANG_MS } from "../nodes.mjs";
 import { attempt, receive } from "./tenant.mjs";
@@ -6,6 +7,9 @@ import { attempt, receive } from "./tenant.mjs";
 const CREDIT = 20;
 // Each concurrent admin request needs a TLS connection. Opening hundreds at once blocks this process until they time out.
 const REQUESTS_MAX = 8;
+
+const list = (nodes, noun) =>
+  allRows(`${noun}s`, (after) => nodes.command([noun, "list", ...(after ? ["--after", after] : [])]));
 
 /** Ends the connections and leases of the greedy tenants. */
 async function release(nodes, tenants) {
@@ -24,7 +28,7 @@ async function release(nodes, tenants) {
 
 /** Gives up the restores that the backup action has interrupted. Their incomplete queues accept no consumer. */
 async function cancelImports(nodes) {
-  const { tasks } = await nodes.command(["task", "list"]);
+  const tasks = await list(nodes, "task");
   for (const { task, kind, state } of tasks) {
     if (kind === "import" && state === "running") await nodes.command(["task", "cancel", task], EXIT_NOT_FOUND);
   }
@@ -34,10 +38,7 @@ const sizeOf = ({ messages = 0, dead_letter: dead = 0, lag = 0 }) => messages + 
 
 /** Returns the counters of the queues and subscriptions that still have messages. */
 async function listBacklogs(nodes) {
-  const [{ subscriptions }, { queues }] = [
-    await nodes.command(["subscription", "list"]),
-    await nodes.command(["queue", "list"]),
-  ];
+  const [subscriptions, queues] = [await list(nodes, "subscription"), await list(nodes, "queue")];
   const byName = new Map();
   for (const { queue, subscription, settings, ...counters } of [...subscriptions, ...queues]) {
     const name = queue ?? subscription;

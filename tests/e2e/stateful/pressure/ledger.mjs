@@ -1,6 +1,7 @@
 // Checks that each message that has entered a queue is still in it, or is counted as removed.
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { allRows } from "../../lib/control.mjs";
 import { Cluster } from "../../lib/harness.mjs";
 import { Failure, mustSucceed } from "../nodes.mjs";
 import { attempt } from "./tenant.mjs";
@@ -13,8 +14,10 @@ function checkBalance({ queue, messages, ledger }) {
 
 /** Checks all queues, or only the named one if there are so many that their list has no ledgers. */
 export async function checkLedgers(operator, name) {
-  const { queues } = (await attempt(operator.admin("queue list", {}))) ?? {};
-  for (const queue of queues?.[0].ledger ? queues : [await attempt(operator.admin("queue show", { name }))])
+  const queues = await attempt(allRows("queues", (after) => operator.admin("queue list", { after })));
+  for (const queue of queues?.every((row) => row.ledger)
+    ? queues
+    : [await attempt(operator.admin("queue show", { name }))])
     if (queue) checkBalance(queue);
 }
 

@@ -1,4 +1,5 @@
 // The pressure test: greedy tenants combine all features on nodes with little memory and small disks. README.md explains it.
+import { allRows } from "../../lib/control.mjs";
 import { sleep } from "../../lib/harness.mjs";
 import { Admin } from "../admin.mjs";
 import { Failure } from "../nodes.mjs";
@@ -118,7 +119,8 @@ class Pressure extends Runner {
   async #cleanUp(tenant) {
     this.log(`${tenant.name} disconnects and purges its large queues`);
     tenant.disconnect();
-    for (const { queue, memory_bytes: bytes } of (await attempt(tenant.admin("queue list", {})))?.queues ?? []) {
+    const queues = await attempt(allRows("queues", (after) => tenant.admin("queue list", { after })));
+    for (const { queue, memory_bytes: bytes } of queues ?? []) {
       if (bytes > 3 * MIB) await attempt(tenant.admin("msg purge", { queue, all: true }));
     }
   }
