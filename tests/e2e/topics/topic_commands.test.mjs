@@ -36,12 +36,12 @@ test("queues, topics and subscriptions are listed with their kind and their appl
   const has = (q) =>
     ["archive-days", "max-replays-per-day", "lease-secs", "dead-letter-queue"].filter((s) => s in q.settings).join(" ");
   assert.deepEqual(
-    queues.slice(0, 4).map((q) => [q.queue, q.kind, has(q)]),
+    queues.slice(-4).map((q) => [q.queue, q.kind, has(q)]),
     [
+      ["cms", "subscription", "max-replays-per-day lease-secs"],
+      ["cms.dlq", "dlq", "lease-secs"],
       ["demo", "queue", "lease-secs dead-letter-queue"],
       ["topics/news", "topic", "archive-days"],
-      ["cms.dlq", "dlq", "lease-secs"],
-      ["cms", "subscription", "max-replays-per-day lease-secs"],
     ],
   );
   assert.match((await t.ctl("topic list")).out, /^news +2 +2 +2 /m);
