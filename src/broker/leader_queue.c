@@ -293,9 +293,11 @@ leader_queues_begin(struct broker *b)
     b->queues.lead_ms = b->clock.time_ms;
     SUBSET_FOREACH (q, s, SUBSET_SESSIONS)
         (void)leader_queue_of(q);
-    SUBSET_FOREACH (q, s, SUBSET_TASKS)
+    for (struct tree_node *n = tree_first(&s->task_queues); n != NULL; n = tree_next(n)) {
+        const struct queue *q = CONTAINER_OF(n, struct queue, in_task_queues);
         if (has_running_task(q))
             (void)leader_queue_of(q);
+    }
     if (!s->has_damaged)
         return;
     LIST_FOREACH (node, &s->queues)

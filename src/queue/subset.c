@@ -10,8 +10,6 @@ has_property(const struct queue *q, enum subset subset)
     switch (subset) {
     case SUBSET_SESSIONS:
         return q->session_order.count > 0;
-    case SUBSET_TASKS:
-        return q->tasks != NULL;
     case SUBSET_PRODUCERS:
         return q->producers.count > 0;
     case SUBSET_MOVING:

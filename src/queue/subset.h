@@ -13,7 +13,6 @@ struct state;
 
 enum subset {
     SUBSET_SESSIONS,
-    SUBSET_TASKS, /* The queues with running or recent tasks. */
     SUBSET_PRODUCERS,
     SUBSET_MOVING,   /* The queues that are part of a move to another cluster. */
     SUBSET_VOLATILE, /* The queues with durability-0 messages, or with unlogged counts of them. */

@@ -3,6 +3,7 @@
 #include "queue/task.h"
 
 #include "base/mem.h"
+#include "queue/index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
@@ -158,7 +159,7 @@ task_set(struct state *s, struct queue *q, const struct queue_task *task)
         mem_free(q->tasks);
     }
     q->tasks = tasks;
-    subset_add(q, SUBSET_TASKS);
+    index_update_tasks(s, q);
 }
 
 void
