@@ -42,7 +42,7 @@ struct task_runner {
     /* The batch that contains the previous step's record. The next step waits for its
      * commit. */
     uint64_t batch;
-    uint64_t progress_ms; /* The time of the last progress. */
+    uint64_t progress_ms; /* The monotonic time of the last progress. */
     /* True if a message was skipped because its destination queue is unknown or
      * deleted. */
     bool has_strays;
@@ -111,7 +111,7 @@ task_runner_new(struct broker *b, struct leader_queue *lq, const struct queue_ta
                                               .topic = task->topic,
                                               .timer = &task_runner->timer,
                                               .progress_ms = b->clock.time_ms};
-    task_runner->progress_ms = b->clock.time_ms;
+    task_runner->progress_ms = b->clock.mono_ms;
     timer_set(b, &task_runner->timer, b->clock.time_ms + share_ms(task, step_messages(task)));
 }
 
@@ -454,7 +454,7 @@ walk(struct step *step)
     task_runner->seen = progress.seen;
     task_runner->examined += step->examined + progress.skipped;
     if (step->examined > 0 || (progress.skipped > 0 && step->error == 0))
-        task_runner->progress_ms = b->clock.time_ms;
+        task_runner->progress_ms = b->clock.mono_ms;
     return steer_own_pass(step, move_chosen(step, &range) && progress.is_end);
 }
 
@@ -528,7 +528,7 @@ move_step(struct broker *b, struct task_runner *task_runner)
         failure = step.error == FAILURE_TARGET_FULL ? FAILURE_QUEUE_FULL : step.error;
     else if (task.max != 0 && task_runner->examined >= TASK_SCAN_MAX)
         failure = FAILURE_LONG_SEARCH;
-    else if (now_ms >= task_runner->progress_ms + TASK_STALL_TIMEOUT_MS)
+    else if (b->clock.mono_ms >= task_runner->progress_ms + TASK_STALL_TIMEOUT_MS)
         failure = step.error;
     if (is_done || failure != 0) {
         end(b, task_runner, failure == 0 ? TASK_FINISHED : TASK_FAILED, failure);

@@ -68,7 +68,7 @@ struct page_in {
     int64_t share_bytes;
     /* totals.delivered when share_bytes was last increased. */
     uint64_t delivered;
-    uint64_t progress_ms; /* When the last message was paged in, or reading began. */
+    uint64_t progress_ms; /* The monotonic time of the last page-in, or when reading began. */
     /* The time of the last page_in_step() if a consumer was still waiting for a read
      * afterwards, and otherwise 0. */
     uint64_t starved_ms;
@@ -665,7 +665,7 @@ page_in_of(struct broker *b, struct leader_queue *lq)
     for (unsigned i = 0; i < FETCHES_MAX; i++)
         end_fetch(b, lq, &in->fetches[i]);
     in->delivered = lq->queue->totals.delivered;
-    in->progress_ms = b->clock.time_ms;
+    in->progress_ms = b->clock.mono_ms;
     lq->pager.page_in = in;
     return in;
 }
@@ -677,9 +677,9 @@ deliver(struct step *s, bool is_reading)
 {
     struct page_in *in = s->in;
     if (s->has_progress || !is_reading || !s->is_starved)
-        in->progress_ms = s->now_ms;
+        in->progress_ms = s->b->clock.mono_ms;
     /* A read that hangs must not hold an AMQP drain forever. */
-    in->is_finished = !is_reading || s->now_ms >= in->progress_ms + READER_UNAVAILABLE_MS;
+    in->is_finished = !is_reading || s->b->clock.mono_ms >= in->progress_ms + READER_UNAVAILABLE_MS;
     polls_after_page_in(s->b, s->lq);
     dispatch(s->b, s->lq);
     in->is_finished = false;

@@ -559,7 +559,7 @@ advance(struct broker *b, struct backfill *f, struct step *step)
     enum status status = use_reading(b, f, step);
     f->is_suspect = status == ST_CORRUPT;
     if (status == ST_CORRUPT || status == ST_NOTFOUND) {
-        f->failing_ms = f->failing_ms == 0 ? now_ms : f->failing_ms;
+        f->failing_ms = f->failing_ms == 0 ? b->clock.mono_ms : f->failing_ms;
         return AGAIN_MAX_MS;
     }
     f->failing_ms = 0;
@@ -616,7 +616,7 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
     const struct archive_segment *segment = topic_segment_at(t, task->cursor.position);
     if (segment == NULL || segment->first_ms >= task->before_ms)
         return (struct backfill_result){.is_done = true};
-    if (f->failing_ms != 0 && b->clock.time_ms >= f->failing_ms + TASK_STALL_TIMEOUT_MS)
+    if (f->failing_ms != 0 && b->clock.mono_ms >= f->failing_ms + TASK_STALL_TIMEOUT_MS)
         return (struct backfill_result){.is_done = true, .failure = FAILURE_ARCHIVE_READ};
 
     uint64_t ready = q->waiting.count - f->lq->delayed;

@@ -35,7 +35,7 @@ struct backfill {
      * commit. */
     uint64_t batch;
     uint64_t progress_ms; /* When the backfill last advanced in the archive. */
-    uint64_t failing_ms;  /* The time since which reads have failed, or 0. */
+    uint64_t failing_ms;  /* The monotonic time since which reads have failed, or 0. */
     /* If the last read ended inside a message, the full size of that message. Otherwise
      * 0. */
     uint32_t need_bytes;

@@ -198,6 +198,18 @@ START_TEST(corrupt_data_is_not_delivered_and_the_replay_resumes_after_repair)
 }
 END_TEST
 
+START_TEST(a_clock_step_does_not_fail_a_replay_that_waits_for_a_repair)
+{
+    archive(3);
+    n.is_lost = true;
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_advance(&n, 10);
+    broker_tick(n.w.b, n.w.now_ms, broker_cluster_time_ms(n.w.b) + TASK_STALL_TIMEOUT_MS);
+    news_advance(&n, 10);
+    expect(TASK_RUNNING, 0, 0);
+}
+END_TEST
+
 START_TEST(S1_a_replay_fails_when_the_archive_cannot_be_read_or_is_dropped)
 {
     archive(3);
@@ -431,6 +443,7 @@ suite_replay(void)
     tcase_add_test(tc, P9_a_dry_replay_counts_without_delivering);
     tcase_add_loop_test(tc, corrupt_data_is_not_delivered_and_the_replay_resumes_after_repair, 0,
                         sizeof DAMAGED_AT / sizeof DAMAGED_AT[0]);
+    tcase_add_test(tc, a_clock_step_does_not_fail_a_replay_that_waits_for_a_repair);
     tcase_add_test(tc, S1_a_replay_fails_when_the_archive_cannot_be_read_or_is_dropped);
     tcase_add_test(tc, L2_daily_task_limits_survive_a_failover);
     tcase_add_test(tc, D7_dead_letter_retention_starts_at_dead_lettering);

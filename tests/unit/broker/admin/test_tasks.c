@@ -236,6 +236,20 @@ START_TEST(a_redrive_drains_a_queue_that_is_full_of_its_own_dead_letters)
 }
 END_TEST
 
+START_TEST(a_clock_step_does_not_fail_a_waiting_task)
+{
+    struct world w;
+    begin(&w, TASK_MOVE, 3);
+    set_setting(&w, SETTING_MAX_MESSAGES, 1);
+    ck_assert_uint_eq(start(&w, TASK_MOVE, 0), 0);
+    advance(&w, 5, 1000);
+    broker_tick(w.b, w.now_ms, broker_cluster_time_ms(w.b) + TASK_STALL_TIMEOUT_MS);
+    advance(&w, 5, 1000);
+    expect(&w, "dlq", TASK_RUNNING, 1);
+    fixture_end(&w);
+}
+END_TEST
+
 START_TEST(a_task_waits_for_capacity_and_eventually_fails)
 {
     struct world w;
@@ -384,6 +398,7 @@ suite_tasks(void)
     tcase_add_loop_test(tc, only_an_ordered_queue_restarts_the_retention_of_a_dead_letter, 0, 2);
     tcase_add_test(tc, a_redrive_passes_many_other_messages_in_a_shared_queue);
     tcase_add_test(tc, a_redrive_drains_a_queue_that_is_full_of_its_own_dead_letters);
+    tcase_add_test(tc, a_clock_step_does_not_fail_a_waiting_task);
     tcase_add_test(tc, a_task_waits_for_capacity_and_eventually_fails);
     tcase_add_test(tc, a_task_fails_without_a_target_queue);
     tcase_add_test(tc, recent_and_running_tasks_survive_a_snapshot);
