@@ -1,6 +1,7 @@
 /* Parses chunks of a segment file and decides which read comes next. */
 #include "broker/backlog/backlog_reader.h"
 
+#include "base/minmax.h"
 #include "broker/internal.h"
 
 #include <assert.h>
@@ -8,6 +9,7 @@
 /* The start of a stored message, which contains its size and its offset. */
 #define PREFIX_BYTES    8
 #define CHUNK_MIN_BYTES 256
+#define REPAIR_MIN_MS   100
 #define RETRY_MAX_MS    500
 /* The delay before the reader rereads a message header that is corrupt on all nodes.
  * The delay is long because each retry makes the store verify the whole file. */
@@ -68,14 +70,19 @@ request_chunk(struct broker *b, struct backlog_reader *reader, const struct back
 }
 
 bool
-backlog_reader_has_failed_for(const struct broker *b,
-                              const struct backlog_reader *reader,
-                              uint64_t duration_ms)
+backlog_reader_fails_at(struct broker *b, struct backlog_reader *reader, uint64_t deadline_ms)
 {
-    /* Only a failed read advances retry_ms, so the wait for a slow read does not count. */
-    uint64_t end_ms = reader->failing_ms + duration_ms;
-    return reader->failing_ms != 0 && reader->read.bytes == NULL && b->clock.time_ms >= end_ms &&
-           reader->retry_ms >= end_ms;
+    uint64_t end_ms = max_u64(deadline_ms, reader->failing_ms + REPAIR_MIN_MS);
+    if (reader->failing_ms == 0 || reader->read.bytes != NULL || b->clock.mono_ms < end_ms)
+        return false;
+    if (reader->failed_ms >= end_ms)
+        return true;
+    /* The segment may have been repaired since the last read. */
+    if (reader->retry_ms > b->clock.time_ms) {
+        reader->retry_ms = b->clock.time_ms;
+        timer_advance(b, reader->read.timer, reader->retry_ms);
+    }
+    return false;
 }
 
 /* Starts to read the next chunk unless a read is pending. If a failed read may not be
@@ -93,18 +100,18 @@ await_chunk(struct broker *b, struct backlog_reader *reader, const struct backlo
     else if (reader->read.state == READ_IDLE)
         request_chunk(b, reader, g);
     bool is_unavailable =
-        reader->failing_ms != 0 && now_ms >= reader->failing_ms + READER_UNAVAILABLE_MS;
+        reader->failing_ms != 0 && b->clock.mono_ms >= reader->failing_ms + READER_UNAVAILABLE_MS;
     return reader->is_lost || is_unavailable ? READER_UNREADABLE : READER_WAIT;
 }
 
 static void
 on_unavailable(const struct broker *b, struct backlog_reader *reader)
 {
-    uint64_t now_ms = b->clock.time_ms;
+    reader->failed_ms = b->clock.mono_ms;
     if (reader->failing_ms == 0)
-        reader->failing_ms = now_ms;
-    uint64_t pause_ms = 1 + (now_ms - reader->failing_ms) / 2;
-    reader->retry_ms = now_ms + (pause_ms < RETRY_MAX_MS ? pause_ms : RETRY_MAX_MS);
+        reader->failing_ms = reader->failed_ms;
+    uint64_t pause_ms = 1 + (reader->failed_ms - reader->failing_ms) / 2;
+    reader->retry_ms = b->clock.time_ms + min_u64(pause_ms, RETRY_MAX_MS);
 }
 
 /* Decodes the message at the reader's offset. `rest` is the part of the chunk from that

@@ -15,9 +15,8 @@
 #include <assert.h>
 
 /* How long a request waits for the repair of a segment. The store needs one second to bypass a silent peer.
- * The time behind other requests counts, so that their waits do not add up, but every repair gets REPAIR_MIN_MS. */
+ * The time behind other requests counts, so that their waits do not add up. */
 #define REPAIR_MAX_MS 2000
-#define REPAIR_MIN_MS 100
 
 struct parked {
     struct list_node in_parking;
@@ -170,11 +169,10 @@ parked_arrival_ms(const struct broker *b)
 }
 
 bool
-parked_is_repair_overdue(const struct broker *b, const struct backlog_reader *reader)
+parked_is_repair_overdue(struct broker *b, struct backlog_reader *reader)
 {
     const struct parked *p = b->parking.current;
-    return p != NULL && b->clock.mono_ms - p->created_mono_ms >= REPAIR_MAX_MS &&
-           backlog_reader_has_failed_for(b, reader, REPAIR_MIN_MS);
+    return p != NULL && backlog_reader_fails_at(b, reader, p->created_mono_ms + REPAIR_MAX_MS);
 }
 
 struct stats_query **

@@ -72,7 +72,7 @@ uint64_t parked_arrival_ms(const struct broker *b);
 
 /* Returns true if the request that is being retried must fail instead of waiting any longer for the repair
  * of the reader's segment. Returns false outside a retry. */
-bool parked_is_repair_overdue(const struct broker *b, const struct backlog_reader *reader);
+bool parked_is_repair_overdue(struct broker *b, struct backlog_reader *reader);
 
 /* Returns where the request that is being retried keeps its query (broker/admin/stats_query.h), or
  * NULL outside a retry. The query is freed when the request ends. */

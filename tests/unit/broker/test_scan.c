@@ -411,6 +411,40 @@ START_TEST(requests_for_an_unavailable_segment_wait_two_seconds_together)
 }
 END_TEST
 
+/* Requests a message whose segment is repaired after repair_ms. Cluster time steps by step_ms during the wait. */
+static void
+expect_reply_after_repair(int repair_ms, uint64_t step_ms)
+{
+    struct rpc_msg *reply = NULL;
+    publish_many(3, 10);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
+    struct request *r = admin_request(ADMIN_GETMSG, &ids[1]);
+    world_send(&w, r);
+    for (int ms = 0; reply == NULL; ms += 10) {
+        ck_assert_int_le(ms, 2100);
+        w.files[0].is_unavailable = ms < repair_ms;
+        world_tick(&w, 10);
+        if (ms == 100)
+            broker_tick(w.b, w.now_ms, broker_cluster_time_ms(w.b) + step_ms);
+        world_commit(&w);
+        reply = world_rpc(&w, &outgoing);
+    }
+    ck_assert_uint_eq(r->reply.code, 0);
+    rpc_free(reply);
+}
+
+START_TEST(a_request_sees_a_repair_just_before_its_deadline)
+{
+    expect_reply_after_repair(1980, 0);
+}
+END_TEST
+
+START_TEST(a_clock_step_does_not_end_the_wait_for_a_repair)
+{
+    expect_reply_after_repair(500, 60000);
+}
+END_TEST
+
 START_TEST(a_slow_read_after_one_failed_read_does_not_fail_a_request)
 {
     struct segment_read read;
@@ -950,6 +984,8 @@ suite_scan(void)
     tcase_add_loop_test(tc, a_list_spans_windows_and_reads_a_sorted_backlog_about_once, 0, 2);
     tcase_add_test(tc, sqs_inspection_visits_all_messages_and_wraps_around);
     tcase_add_test(tc, requests_for_an_unavailable_segment_wait_two_seconds_together);
+    tcase_add_test(tc, a_request_sees_a_repair_just_before_its_deadline);
+    tcase_add_test(tc, a_clock_step_does_not_end_the_wait_for_a_repair);
     tcase_add_test(tc, a_slow_read_after_one_failed_read_does_not_fail_a_request);
     tcase_add_test(tc, a_slow_search_fails_and_its_retry_continues_it);
     tcase_add_test(tc, an_abandoned_search_does_not_delay_the_next_handle);
