@@ -237,7 +237,7 @@ static void
 advance(struct archive_scan *t, uint64_t now_ms)
 {
     struct replica *r = t->node->replica;
-    if (t->stage == TASK_LISTING && !replica_is_transferring(r))
+    if (t->stage == TASK_LISTING && replica_accepts_commands(r))
         list(t);
     if (t->stage == TASK_COMMITTING)
         await_commit(t);

@@ -22,6 +22,8 @@ has_queue(struct sim *s)
     struct broker *b = replica_broker(n->replica);
     if (state_queue_by_name(replica_state(n->replica), spec.name) != NULL)
         return true;
+    if (!replica_accepts_commands(n->replica))
+        return false;
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
     struct pull_world world = pull_world(s);
     struct slice dead_name = slice_from_text(PULL_DEAD_QUEUE);
