@@ -28,6 +28,8 @@ void producer_number(struct sim_client *c, struct op *op, struct request *r);
  * that have no reply. */
 void
 producer_reply(struct sim *s, struct sim_client *c, const struct op *op, const struct request *r);
+/* Returns true if the client's login may have to create a producer. */
+bool producer_may_be_new(struct sim *s, const struct sim_client *c);
 /* Checks the rejection of a publish with a sequence number. Returns true if its code is
  * specific to producers, so that the caller need not check it further. */
 bool producer_check_rejection(struct sim *s, const struct op *op, unsigned code);

@@ -374,6 +374,7 @@ struct sim {
     struct segment_model *segments; /* segments.h */
     struct oracle *oracle;
     struct sim_counts counts;
+    uint64_t producers_short_us; /* When a leader last had no memory for a new producer, or 0. */
 };
 
 /* world.c */
@@ -440,6 +441,8 @@ void sim_check_memory(struct sim *s, struct sim_node *n);
 void sim_check_ledgers(struct sim *s, const struct sim_node *n);
 /* Returns true if the error code reports a lack of memory, and a leader has recently had one. */
 bool sim_lacked_memory(const struct sim *s, unsigned code);
+/* Returns true if a recent shortage in the pool for producers explains the error code. */
+bool sim_lacked_producers(const struct sim *s, unsigned code);
 
 /* disk.c, snapshots in disk_snapshot.c */
 struct sim_disk *sim_disk_new(struct sim *s, uint32_t node);

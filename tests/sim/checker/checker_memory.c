@@ -5,6 +5,7 @@
  * meet the admission, and a growth that bypasses it soon exceeds the budget. The periods depend
  * only on the seed and the time. */
 #include "broker/internal.h"
+#include "queue/message/producer.h"
 #include "tests/sim/mutant/mutant.h"
 #include "tests/sim/sim.h"
 
@@ -49,6 +50,10 @@ sim_check_memory(struct sim *s, struct sim_node *n)
         memory_init(&b->memory, lead == 0 ? 0 : choose_budget(s, period, admitted_bytes));
     if (memory_is_short(b))
         s->memory_short_us = s->now_us;
+    /* A tenant can reach its share only if less than half of the pool would stay free. */
+    if (b->state->accounts.sum.bytes[ACCOUNT_PRODUCERS] + PRODUCER_COST_BYTES >
+        memory_pool_bytes(b, ACCOUNT_PRODUCERS) / 2)
+        s->producers_short_us = s->now_us;
     *m = (struct sim_memory){lead, n->incarnation, period, admitted_bytes};
 }
 
@@ -58,6 +63,13 @@ sim_lacked_memory(const struct sim *s, unsigned code)
     return (code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE ||
             code == FAILURE_QUEUE_MEMORY) &&
            s->memory_short_us != 0 && s->now_us < s->memory_short_us + REPLY_LATE_US;
+}
+
+bool
+sim_lacked_producers(const struct sim *s, unsigned code)
+{
+    return code == FAILURE_NO_MEMORY && s->producers_short_us != 0 &&
+           s->now_us < s->producers_short_us + REPLY_LATE_US;
 }
 
 /* --- Mutants. mutant_wrap.c explains the wrapping --- */

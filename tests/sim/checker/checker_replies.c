@@ -109,7 +109,7 @@ reported_login(struct checker *k,
         checker_not_resumed(k, s, conn, op);
         return;
     }
-    if (reply->code != 0)
+    if (reply->code != 0 && !(producer_may_be_new(s, c) && sim_lacked_producers(s, reply->code)))
         sim_violation(s, "client %u: login refused with %u", c->id, reply->code);
     if (c->kind != CLIENT_SUBSCRIBER)
         return;

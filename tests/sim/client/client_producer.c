@@ -49,6 +49,12 @@ retry(struct sim *s, struct sim_client *c, uint64_t seq)
     batches_add(s, c, r);
 }
 
+bool
+producer_may_be_new(struct sim *s, const struct sim_client *c)
+{
+    return c->producer.is_used && (uuid_is_zero(&c->producer.id) || may_have_expired(s));
+}
+
 void
 producer_reply(struct sim *s, struct sim_client *c, const struct op *op, const struct request *r)
 {
@@ -58,7 +64,7 @@ producer_reply(struct sim *s, struct sim_client *c, const struct op *op, const s
     if (op->kind != OP_LOGIN || r->reply.code != 0)
         return;
     if (uuid_compare(&p->id, &r->reply.id) != 0) {
-        if (!uuid_is_zero(&p->id) && !may_have_expired(s))
+        if (!producer_may_be_new(s, c))
             sim_violation(s, "producer-kept: client %u gets a new producer id", c->id);
         p->id = r->reply.id;
         p->replied_seq = p->last_seq;
