@@ -112,8 +112,8 @@ bool segments_are_corrupt(struct sim *s);
  * in the mask `sources`. */
 void segments_note_degraded(struct sim *s, uint32_t sources);
 
-/* Returns true if the error code reports an unavailable segment, and a corrupt file has recently been
- * unrepairable without a faulty or unreachable member. */
+/* Returns true if the error code reports an unavailable segment, and a corrupt or lost file has
+ * recently been unrepairable without a faulty or unreachable member. */
 bool segments_were_unavailable(const struct sim *s, unsigned code);
 
 /* Corrupts some backlog files of the node, but only bytes of which another member has a

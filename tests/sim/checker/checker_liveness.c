@@ -10,17 +10,20 @@
  *                  link to the serving leader. At least one node of the majority accepts them.
  *   live-replies   A request to such a node gets its reply within BOUND_US, plus the wait of a long
  *                  poll. The node may instead close the connection, but only for the reasons that
- *                  checker_failover.c allows.
+ *                  checker_failover.c allows. If the majority cannot rebuild a segment, a new leader
+ *                  has REPAIR_US to fail the requests that search it.
  *
  * BOUND_US starts again at each new fault, because a series of faults can hit every new leader. */
 #include "base/io_watch.h"
 #include "base/minmax.h"
+#include "broker/internal.h"
 #include "raft/wire.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/segments.h"
 
 #define SERVICE_US  5000000
 #define BOUND_US    3000000
+#define REPAIR_US   2500000
 #define INTERVAL_US 100000
 
 /* A set of nodes is a mask with the bit 1 << id for each node. */
@@ -127,12 +130,25 @@ sim_liveness_sent(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
             UINT64_C(2000000) * CONTAINER_OF(rpc, const struct api_request, rpc)->wait_secs;
 }
 
+/* Returns true if the client's request may be waiting on a new leader for a segment that the healthy nodes
+ * cannot rebuild. */
+static bool
+may_await_repair(struct sim *s, const struct sim_client *client)
+{
+    const struct sim_node *n = sim_leader(s);
+    bool may_search = client->kind == CLIENT_ADMIN || client->kind == CLIENT_PULL ||
+                      client->kind == CLIENT_BACKLOG;
+    return may_search && n != NULL && s->now_us < s->epochs[n->epoch].began_us + REPAIR_US &&
+           segments_were_unavailable(s, FAILURE_BACKLOG_READ) &&
+           !list_is_empty(&replica_broker(n->replica)->parking.requests);
+}
+
 static void
 check_replies(struct sim *s, const struct sim_client *client)
 {
     const struct sim_conn *c = client->conn;
     if (c != NULL && sim_conn_is_open(c) && c->answers < c->timed_request &&
-        is_overdue(s, &s->nodes[c->node], c->timed_us, c->poll_us))
+        is_overdue(s, &s->nodes[c->node], c->timed_us, c->poll_us) && !may_await_repair(s, client))
         sim_violation(s,
                       "live-replies: node %u is in a healthy majority, but its client %u (kind %u) "
                       "has waited since %llu us",

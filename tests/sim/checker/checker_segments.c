@@ -367,14 +367,28 @@ can_rebuild(const struct sim *s, const struct model_segment *g, uint32_t nodes)
     return true;
 }
 
+/* Returns true if a fault has destroyed a copy of the segment, and a serving leader has yet to fetch it. */
+static bool
+is_missing_after_loss(const struct sim *s, const struct model_segment *g)
+{
+    for (uint32_t i = 1; g->excused != 0 && i <= s->node_count; i++) {
+        const struct sim_node *n = &s->nodes[i];
+        if (n->is_alive && n->is_serving && !can_rebuild(s, g, bit_of(n)))
+            return true;
+    }
+    return false;
+}
+
 void
 segments_note_degraded(struct sim *s, uint32_t sources)
 {
     const uint64_t reply_late_us = 3000000;
     find_files(s);
-    LIST_FOREACH (node, &s->segments->needed)
-        if (needed_segment(node)->corrupted != 0 && !can_rebuild(s, needed_segment(node), sources))
+    LIST_FOREACH (node, &s->segments->needed) {
+        const struct model_segment *g = needed_segment(node);
+        if ((g->corrupted != 0 || is_missing_after_loss(s, g)) && !can_rebuild(s, g, sources))
             s->segments->unavailable_until_us = s->now_us + reply_late_us;
+    }
 }
 
 bool
