@@ -68,7 +68,7 @@ clear_in_flight_marks(struct session *x)
 
 /* Frees what an idle queue still owns. None of its timers may be in the scheduler. */
 static void
-free_storage(void *leader)
+free_memory_cb(void *leader)
 {
     struct leader_queue *lq = leader;
     for (enum timer_kind kind = EMBEDDED_TIMERS; kind < LEADER_QUEUE_TIMERS; kind++)
@@ -82,7 +82,7 @@ leader_queue_new(struct broker *b, struct queue *q)
 {
     assert(leader_queue_peek(q) == NULL);
     if (q->leader != NULL)
-        free_storage(q->leader);
+        free_memory_cb(q->leader);
     struct leader_queue *lq = mem_calloc(1, sizeof *lq);
     lq->queue = q;
     q->leader = lq;
@@ -159,7 +159,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     if (b->queues.next == q)
         b->queues.next = state_queue_after(b->state, q);
     q->leader = NULL;
-    free_storage(lq);
+    free_memory_cb(lq);
 }
 
 struct timer *
@@ -288,7 +288,7 @@ leader_queues_begin(struct broker *b)
 {
     struct state *s = b->state;
     s->leader = b;
-    s->free_leader_cb = free_storage;
+    s->free_leader_cb = free_memory_cb;
     s->lead_count++;
     b->queues.lead_ms = b->clock.time_ms;
     SUBSET_FOREACH (q, s, SUBSET_SESSIONS)

@@ -80,6 +80,7 @@ bool
 state_free_step(struct state *s, uint32_t objects)
 {
     assert(s->snapshot == NULL && s->undo_log == NULL);
+    s->queue_cb = NULL; /* The queues live on in the state that has replaced s. */
     for (; objects > 0 && !list_is_empty(&s->queues); objects--) {
         struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
         struct tree_node *first = tree_first(q->messages.count > 0 ? &q->messages : &q->dead);

@@ -145,7 +145,8 @@ struct state {
     struct undo_log *undo_log;
     void *leader;        /* The broker while it leads, otherwise NULL. */
     uint64_t lead_count; /* How often a broker has begun to lead with this state. */
-    void (*free_leader_cb)(void *leader); /* Frees a queue.leader that has outlived its leadership. */
+    void (*free_leader_cb)(
+        void *leader); /* Frees a queue.leader that has outlived its leadership. */
     /* Leader only. The tenants that have published recently (broker/tenant/publish_rate.h). */
     struct list publishing_tenants;
     /* The work of the current turn (broker/work.h). It is counted here, so that the undo log can

@@ -85,7 +85,7 @@ find_import(struct import *x, const struct uuid *id)
 {
     assert(x->b->is_leading);
     for (struct tree_node *n = tree_first(&x->b->state->task_queues); n != NULL; n = tree_next(n)) {
-        const struct queue *q = CONTAINER_OF(n, struct queue, in_task_queues);
+        struct queue *q = CONTAINER_OF(n, struct queue, in_task_queues);
         const struct queue_task *task = task_by_id(q, id);
         if (task != NULL && task->kind == TASK_IMPORT)
             return load_import(x, q);

@@ -173,7 +173,8 @@ temporary_check(struct broker *b, struct leader_queue *lq)
     (void)subscriber_unbind_orphan(b, lq->queue);
     bool has_ended = temporary_has_ended(b, lq);
     if (has_ended || !is_stable(b, lq))
-        timer_set(b, queue_timer(lq, TIMER_LIFETIME), b->clock.time_ms + (has_ended ? 1 : CHECK_MS));
+        timer_set(b, queue_timer(lq, TIMER_LIFETIME),
+                  b->clock.time_ms + (has_ended ? 1 : CHECK_MS));
     if (has_ended)
         (void)!broker_delete_queue(b, slice_from_text(lq->queue->name), &batch);
 }
