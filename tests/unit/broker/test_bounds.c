@@ -203,6 +203,8 @@ START_TEST(initial_settings_out_of_range_are_harmless)
     settings[SETTING_MAX_SUBSCRIBER_CAPACITY] = 5000;
     settings[SETTING_MAX_MESSAGES_MEMORY] = 1u << 30;
     settings[SETTING_STATS_FREQUENCY_SECS] = 0;
+    memcpy((uint64_t *)(uintptr_t)state_queue_by_name(w.other, slice_from_text("demo"))->settings,
+           settings, SETTING_COUNT * sizeof *settings);
     subscribe(100, 2000);
     ck_assert_uint_eq(live(2), 0);
     subscribe(101, 1024);
@@ -216,9 +218,6 @@ START_TEST(initial_settings_out_of_range_are_harmless)
     world_tick(&w, 400000);
     world_commit(&w);
     world_drain(&w);
-    memcpy((uint64_t *)(uintptr_t)world_queue(&w)->settings,
-           state_queue_by_name(w.other, slice_from_text("demo"))->settings,
-           SETTING_COUNT * sizeof *settings);
 }
 END_TEST
 
