@@ -105,6 +105,7 @@ async function connectHttp(requests) {
     return () => consumer.consume(work);
   }
   const connection = await HttpConnection.open(node.sqs_tls, { ca: site.cluster.ca });
+  await connection.ask(requests(site).hello()); // Ends the login timeout.
   const request = requests(site).send(BATCH);
   if (depth === undefined) return repeat(connection.socket, request);
   return async () => {
@@ -128,7 +129,8 @@ const connect = {
 process.on("disconnect", () => process.exit()); // The flood ends with the benchmark, however that ends.
 process.on("message", () => process.send(Number.MAX_SAFE_INTEGER - work.unfinished));
 const starters = [];
-while (starters.length < connections) starters.push(await connect());
+while (starters.length < connections)
+  starters.push(...(await Promise.all(Array.from({ length: Math.min(32, connections - starters.length) }, connect))));
 if (depth === undefined) setPriority(constants.priority.PRIORITY_LOW);
 process.send("started");
 for (const start of starters) start();
