@@ -241,6 +241,7 @@ set_config(struct broker *b, struct client *c, struct request *r)
         refuse(b, c, r, FAILURE_INTERNAL);
         return;
     }
+    stats_end_intervals(b, c->lq->queue, &record.settings);
     uint64_t timestamp_ms = batch_begin(b, true);
     audit_record(b, &record);
     state_apply_record(b->state, &record, timestamp_ms);

@@ -10,6 +10,7 @@
 #include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/import.h"
+#include "broker/admin/stats.h"
 #include "broker/admin/task.h"
 #include "broker/api/api.h"
 #include "broker/broker.h"
@@ -384,6 +385,7 @@ broker_set_settings(struct broker *b,
             return ST_CONFLICT;
     }
     retry_complete_settings(&record.settings, q->settings, false);
+    stats_end_intervals(b, q, set);
     const struct queue *old_dlq = queue_dead_target(b->state, q);
     batch_pin(b);
     *ret_batch = operate_apply(b, &record);

@@ -199,16 +199,61 @@ stats_row_is_idle(const uint64_t *columns, bool is_usage)
     return traffic == 0;
 }
 
+static enum setting_id
+period_setting(bool is_usage)
+{
+    return is_usage ? SETTING_USAGE_FREQUENCY_SECS : SETTING_STATS_FREQUENCY_SECS;
+}
+
 /* Returns true if the row is idle and repeats the last stored row at the same interval. */
 static bool
 is_repetition(const struct queue *q, const uint64_t *columns, bool is_usage)
 {
     const struct stats_history *h = is_usage ? q->usage : q->stats;
-    enum setting_id period = is_usage ? SETTING_USAGE_FREQUENCY_SECS : SETTING_STATS_FREQUENCY_SECS;
     size_t size_bytes = (is_usage ? USAGE_COLUMNS : STATS_COLUMNS) * sizeof *columns;
     return h->row_count > 0 && stats_row_is_idle(columns, is_usage) &&
-           h->last.columns[h->columns - 1] == q->settings[period] &&
+           h->last.columns[h->columns - 1] == q->settings[period_setting(is_usage)] &&
            memcmp(h->last.columns, columns, size_bytes) == 0;
+}
+
+uint64_t
+stats_sampled_secs(const struct broker *b, const struct queue *q, bool is_usage)
+{
+    const struct leader_queue *lq = leader_queue_of(q);
+    uint64_t period = period_secs(lq, period_setting(is_usage));
+    bool is_late = timer_is_due(b, &lq->timers[is_usage ? TIMER_USAGE : TIMER_STATS]);
+    return excess_u64(b->clock.time_ms / 1000 / period, is_late) * period;
+}
+
+static void
+store_last_omitted(struct broker *b, struct queue *q, bool is_usage)
+{
+    const struct stats_history_row *last = &(is_usage ? q->usage : q->stats)->last;
+    uint64_t at_secs = stats_sampled_secs(b, q, is_usage);
+    if (at_secs <= last->at_secs || !is_repetition(q, last->columns, is_usage))
+        return;
+    struct record record = {.type = is_usage ? RECORD_USAGE_ROW : RECORD_STATS_ROW,
+                            .queue = q->number};
+    if (is_usage) {
+        record.usage.at_secs = at_secs;
+        record.usage.has_ipv4 = last->columns[USAGE_COLUMNS] != 0;
+        memcpy(record.usage.columns, last->columns, sizeof record.usage.columns);
+    } else {
+        record.stats.at_secs = at_secs;
+        memcpy(record.stats.columns, last->columns, sizeof record.stats.columns);
+    }
+    stats_add_row(b, q, &record);
+}
+
+void
+stats_end_intervals(struct broker *b, struct queue *q, const struct record_settings_set *set)
+{
+    for (uint32_t i = 0; i < set->count; i++) {
+        enum setting_id id = set->items[i].id;
+        bool is_usage = id == SETTING_USAGE_FREQUENCY_SECS;
+        if (id == period_setting(is_usage) && set->items[i].value != q->settings[id])
+            store_last_omitted(b, q, is_usage);
+    }
 }
 
 void
@@ -238,7 +283,8 @@ usage_row(struct broker *b, struct leader_queue *lq)
         .has_ipv4 = b->has_ipv4,
     };
     lq->net_sent = lq->net_received = lq->written = 0;
-    if (!is_repetition(lq->queue, record.usage.columns, true))
+    if (!is_repetition(lq->queue, record.usage.columns, true) ||
+        lq->queue->usage->last.columns[USAGE_COLUMNS] != b->has_ipv4)
         stats_add_row(b, lq->queue, &record);
     trim(b, lq, true);
     schedule(b, lq, TIMER_USAGE, SETTING_USAGE_FREQUENCY_SECS);

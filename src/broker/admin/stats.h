@@ -26,6 +26,7 @@ struct broker;
 struct leader_queue;
 struct queue;
 struct record;
+struct record_settings_set;
 
 /* Fills in the nine columns of getlivestats. */
 void leader_queue_live(const struct broker *b,
@@ -44,6 +45,14 @@ void usage_row(struct broker *b, struct leader_queue *lq);
 
 /* Logs a STATS_ROW or USAGE_ROW record for q, after sealing the earlier rows if necessary. */
 void stats_add_row(struct broker *b, struct queue *q, const struct record *row);
+
+/* Returns the time of the last row that the leader has stored or omitted. A row whose timer is late
+ * may still differ from its predecessor. */
+uint64_t stats_sampled_secs(const struct broker *b, const struct queue *q, bool is_usage);
+
+/* Call this before `set` is applied to q. If it changes an interval, stores the last omitted row,
+ * which tells readers where the old interval ends. */
+void stats_end_intervals(struct broker *b, struct queue *q, const struct record_settings_set *set);
 
 /* Returns true if a statistics row shows no client, or a usage row shows no traffic. */
 bool stats_row_is_idle(const uint64_t *columns, bool is_usage);

@@ -75,18 +75,6 @@ collect_idle(struct stats_query *query, const struct stats_history *h, uint64_t 
         collect(query, &row);
 }
 
-/* Returns the time of the last row that the leader has stored or omitted. A row whose timer is late
- * may still differ from its predecessor. */
-static uint64_t
-sampled_secs(const struct broker *b, const struct queue *q, bool is_usage)
-{
-    uint64_t period = max_u64(
-        1, q->settings[is_usage ? SETTING_USAGE_FREQUENCY_SECS : SETTING_STATS_FREQUENCY_SECS]);
-    bool is_late =
-        timer_is_due(b, &leader_queue_of(q)->timers[is_usage ? TIMER_USAGE : TIMER_STATS]);
-    return excess_u64(b->clock.time_ms / 1000 / period, is_late) * period;
-}
-
 /* Collects the encoded rows of a block or of the history h. The first of them normally repeats the
  * previous row. If it does not, the rows in between are lost, and must not be reported as idle. */
 static void
@@ -152,7 +140,7 @@ advance(struct broker *b, const struct queue *q, struct stats_query *query)
     }
     if (!query->is_complete)
         collect_rows(query, h, stats_history_rows(h));
-    collect_idle(query, h, sampled_secs(b, q, query->is_usage));
+    collect_idle(query, h, stats_sampled_secs(b, q, query->is_usage));
     return query->lacks_memory ? ST_NOMEM : ST_OK;
 }
 

@@ -261,6 +261,28 @@ START_TEST(a_new_interval_does_not_change_earlier_idle_days)
 }
 END_TEST
 
+START_TEST(a_longer_interval_keeps_the_idle_rows_just_before_the_change)
+{
+    send_text(&w, "one", 0);
+    advance(23);
+    set_setting(&w, SETTING_STATS_FREQUENCY_SECS, 3600);
+    set_setting(&w, SETTING_USAGE_FREQUENCY_SECS, 86400);
+    ck_assert_uint_eq(read_day(0).busy, 23);
+    advance_days(1);
+    ck_assert_uint_eq(read_day(0).busy, 23 + 22);
+    ck_assert_uint_eq(await_day(request_day(ADMIN_GETUSAGE, 0)).rows, 3);
+}
+END_TEST
+
+START_TEST(an_idle_queue_records_a_change_of_the_ipv4_column)
+{
+    advance(20);
+    w.b->has_ipv4 ^= 1;
+    advance(6);
+    ck_assert_uint_eq(world_queue(&w)->usage->last.columns[USAGE_COLUMNS], w.b->has_ipv4);
+}
+END_TEST
+
 START_TEST(a_cluster_with_many_files_uses_one_per_retention_period)
 {
     set_setting(&w, SETTING_STATS_RETENTION_YRS, 1);
@@ -380,6 +402,8 @@ suite_stats(void)
     tcase_add_test(tc, a_queue_that_is_idle_for_longer_than_the_retention_reports_every_period);
     tcase_add_test(tc, an_idle_queue_with_a_message_logs_nothing_and_needs_no_file);
     tcase_add_test(tc, a_new_interval_does_not_change_earlier_idle_days);
+    tcase_add_test(tc, a_longer_interval_keeps_the_idle_rows_just_before_the_change);
+    tcase_add_test(tc, an_idle_queue_records_a_change_of_the_ipv4_column);
     tcase_add_test(tc, a_cluster_with_many_files_uses_one_per_retention_period);
     tcase_add_loop_test(tc, a_long_shortage_discards_the_oldest_rows_in_memory, 0, 3);
     tcase_add_test(tc, an_uncommitted_seal_is_rolled_back);
