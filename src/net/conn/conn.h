@@ -120,7 +120,7 @@ struct conn {
      * quota (conn_throttle.c). */
     size_t window_bytes;
     /* The messages for the core that wait for a window (conn_flow.c), and their cost. If there are
-     * any, in_flow is in the waiters of the first one's flow. */
+     * any, in_flow is in the waiters of a flow. */
     struct mail_list held;
     size_t held_bytes;
     size_t turn_bytes; /* The cost of those that were sent since in_flow was linked. */

@@ -66,21 +66,25 @@ flow_of(const struct conn *c, const struct rpc_msg *rpc)
 }
 
 /* Counts a request in its flow and returns true, or makes c wait for that flow. `turn` is the flow
- * in which c is ahead of the other waiters, or NULL. */
+ * in which c is ahead of the other waiters, or NULL.
+ *
+ * During a turn, a request that would wait for another flow counts in `turn` instead. Otherwise a
+ * connection that alternates between two full flows would send only one request in each round. */
 static bool
-enter_flow(struct conn *c, struct rpc_msg *rpc, size_t size_bytes, const struct request_flow *turn)
+enter_flow(struct conn *c, struct rpc_msg *rpc, size_t size_bytes, struct request_flow *turn)
 {
     struct flows *s = &c->worker->flows;
     if (size_bytes == 0 || s->target_us == 0)
         return true;
     struct request_flow *f = flow_of(c, rpc);
-    bool has_turn = f == turn && c->turn_bytes < CONN_TURN_BYTES;
-    if (flows_may_send(s, f) && (has_turn || list_is_empty(&f->waiters))) {
-        flows_send(s, f, size_bytes, ticket_of(rpc));
+    bool is_free = flows_may_send(s, f) && list_is_empty(&f->waiters);
+    bool has_turn = turn != NULL && c->turn_bytes < CONN_TURN_BYTES;
+    if (is_free || (has_turn && flows_may_send(s, turn))) {
+        flows_send(s, is_free ? f : turn, size_bytes, ticket_of(rpc));
         return true;
     }
     if (has_turn) {
-        list_push_front(&f->waiters, &c->in_flow);
+        list_push_front(&turn->waiters, &c->in_flow);
     } else {
         list_push_back(&f->waiters, &c->in_flow);
         c->turn_bytes = 0;
@@ -116,7 +120,7 @@ conn_admit_requests(struct worker *w)
 
 /* Admits the held messages of a connection that was the first waiter of f, until one must wait. */
 static void
-take_turn(struct conn *c, const struct request_flow *f)
+take_turn(struct conn *c, struct request_flow *f)
 {
     while (c->held.first != NULL) {
         struct rpc_msg *rpc = CONTAINER_OF(c->held.first, struct rpc_msg, mail);

@@ -169,6 +169,40 @@ START_TEST(only_independent_clients_contend)
 }
 END_TEST
 
+/* An AMQP connection that forwards messages alternates between publishes and acks. */
+START_TEST(connection_gets_a_whole_turn_across_two_full_flows)
+{
+    enum { TURN = CONN_TURN_BYTES / REQUEST_BYTES };
+    static struct worker w = {.tick.now_ms = 1};
+    static struct conn c = {.worker = &w, .tenant = &w.budget.unauthenticated, .state = CONN_OPEN};
+    static struct request requests[TURN + 1];
+    struct flow_ticket tickets[2];
+    flows_init(&w.flows, 1);
+    w.flows.target_us = TARGET_US;
+    heap_init(&w.timers.heap);
+    map_insert(&w.by_number, &c.in_map, map_hash_u64(0));
+    for (int i = 0; i < 2; i++)
+        flows_send(&w.flows, flows_get(&w.flows, 0, 0, i == 0), FLOW_MIN_BYTES, &tickets[i]);
+    for (int i = 0; i <= TURN; i++) {
+        requests[i].rpc.kind = i % 2 == 0 && i < TURN ? RPC_PUBLISH : RPC_SETTLE;
+        requests[i].charged_bytes = REQUEST_BYTES;
+        worker_send(&w, &requests[i].rpc);
+    }
+    conn_serve_flows(&w);
+    ck_assert(w.admitted.first == NULL);
+    flows_reply(&w.flows, &tickets[0]);
+    conn_serve_flows(&w);
+    ck_assert_uint_eq(c.held_bytes, REQUEST_BYTES);
+    ck_assert(list_first(&flows_get(&w.flows, 0, 0, false)->waiters) == &c.in_flow);
+    conn_leave_flow(&c);
+    map_remove(&w.by_number, &c.in_map);
+    map_fini(&w.by_number);
+    timers_clear(&w.timers, &w.flow_timer);
+    heap_fini(&w.timers.heap);
+    flows_fini(&w.flows);
+}
+END_TEST
+
 /* --- Over sockets --- */
 
 static void
@@ -275,6 +309,7 @@ suite_windows(void)
     tcase_add_test(t, number_of_flows_is_bounded);
     tcase_add_test(t, base_time_ignores_queueing_and_follows_a_lasting_change);
     tcase_add_test(t, only_independent_clients_contend);
+    tcase_add_test(t, connection_gets_a_whole_turn_across_two_full_flows);
     tcase_add_loop_test(t, excess_waits_while_another_tenant_passes, 0, 2);
     tcase_add_test(t, flow_continues_without_any_reply);
     suite_add_tcase(s, t);
