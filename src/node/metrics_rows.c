@@ -446,15 +446,17 @@ visit(struct metrics_rows *c, const struct metrics_source *from, const struct qu
      * are never used again. */
     if (!name_is_transient(name))
         offer_queue(c, from, q);
+    /* A subscription is offered with its topic if possible. Its queue can appear or disappear
+     * between two turns. */
     for (; sub != NULL; sub = subscription_next_of(sub))
-        offer_subscription(&c->now, from, sub);
+        if (!has_prefix(sub->topic->name, from->prefix))
+            offer_subscription(&c->now, from, sub);
     for (uint32_t i = 0; i < subscribers; i++)
-        if (q->topic->subscriptions[i]->queue == NULL)
-            offer_subscription(&c->now, from, q->topic->subscriptions[i]);
+        offer_subscription(&c->now, from, q->topic->subscriptions[i]);
     offer_tenant(c, from, q->tenant);
     memcpy(c->now.last_name, q->name, name.size + 1);
-    work_charge(from->broker,
-                WORK_DECISION_STEPS + WORK_VISIT_STEPS * (q->segments.count + subscribers));
+    work_charge(from->broker, WORK_DECISION_STEPS +
+                                  WORK_VISIT_STEPS * (q->segments.count + q->subscription_count));
 }
 
 static void
@@ -464,7 +466,7 @@ begin_collection(struct metrics_rows *c, const struct metrics_source *from)
     c->serial++;
     c->now.is_running = true;
     c->now.is_ranked = from->prefix.size == 0 && s->queue_count > METRICS_QUEUES;
-    c->now.others[0].is_used = c->now.is_ranked;
+    c->now.others[0].is_used = c->now.others[1].is_used = c->now.is_ranked;
     memcpy(c->now.all, c->deleted, sizeof c->deleted);
     if (has_prefix(s->anonymous->id, from->prefix))
         offer_tenant(c, from, s->anonymous);

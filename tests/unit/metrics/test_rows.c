@@ -163,6 +163,46 @@ START_TEST(each_increase_is_counted_once_while_rows_change)
 }
 END_TEST
 
+static struct queue *
+create_topic(void)
+{
+    struct queue_spec spec;
+    world_spec(&spec, "news");
+    ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
+    world_commit(&w);
+    return state_topic_by_name(w.state, spec.name);
+}
+
+START_TEST(the_first_rejection_of_the_only_topic_is_counted)
+{
+    struct queue *topic = create_topic();
+    for (int i = 0; i < QUEUES; i++)
+        queues[i]->totals.received = 1000;
+    scrape();
+    ck_assert_ptr_null(row(topic->name));
+    topic->totals.rejected[0] = 1;
+    scrape();
+    ck_assert_ptr_nonnull(row(topic->name));
+    const struct metrics_queue *other = row(TOPIC_NAME_PREFIX METRICS_OTHER);
+    ck_assert(other != NULL && other->totals.rejected[0] == 1);
+}
+END_TEST
+
+START_TEST(a_subscription_has_one_row_if_its_queue_is_deleted_during_a_scrape)
+{
+    ck_assert_uint_eq(broker_bind(w.b, create_topic(), slice_from_text(queues[0]->name),
+                                  &(struct subscription_options){.outlives_queue = true}, 0),
+                      0);
+    world_commit(&w);
+    ck_assert(step("a000"));
+    ck_assert_uint_eq(m->subscription_count, 1);
+    ck_assert(!step(""));
+    delete_queue(queues[0]);
+    scrape();
+    ck_assert_uint_eq(m->subscription_count, 1);
+}
+END_TEST
+
 START_TEST(subscriptions_and_quotas_are_bounded_and_keep_their_alerts)
 {
     struct subscription *sub = NULL;
@@ -214,6 +254,8 @@ suite_rows(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, every_alert_condition_is_visible_although_all_queues_have_problems);
     tcase_add_test(tc, each_increase_is_counted_once_while_rows_change);
+    tcase_add_test(tc, the_first_rejection_of_the_only_topic_is_counted);
+    tcase_add_test(tc, a_subscription_has_one_row_if_its_queue_is_deleted_during_a_scrape);
     tcase_add_test(tc, subscriptions_and_quotas_are_bounded_and_keep_their_alerts);
     suite_add_tcase(suite, tc);
     return suite;
