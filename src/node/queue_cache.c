@@ -64,9 +64,10 @@ node_sync_queue_cache(struct node *n)
     struct reader r = reader_of(slice_of(n->changed_queues.data, n->changed_queues.size));
     for (size_t left = n->changed_queues.size / sizeof(uint64_t); left > 0; left--) {
         uint64_t number = read_u64(&r);
-        const struct queue *q = (number & WAS_REMOVED) != 0 ? NULL : state_queue(s, number);
+        struct queue *q = (number & WAS_REMOVED) != 0 ? NULL : state_queue(s, number);
         if (q != NULL) {
             set_queue(n, q);
+            queue_request_scan(q); /* An earlier removal may have freed the monitor's new entry. */
         } else {
             net_remove_queue(n->net, number & ~WAS_REMOVED);
             monitor_forget(&n->diagnostics.monitor, number & ~WAS_REMOVED);
