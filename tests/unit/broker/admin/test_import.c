@@ -1,5 +1,4 @@
 /* Tests how the leader imports a queue or topic (broker/admin/import.h). */
-#include "base/crc32c.h"
 #include "base/mem.h"
 #include "broker/admin/fence.h"
 #include "broker/admin/import.h"
@@ -14,14 +13,11 @@
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/import_frames.h"
 #include "tests/unit/broker/support/news.h"
 
 #include <stdio.h>
 #include <string.h>
-
-#define TOPIC   TOPIC_NAME_PREFIX "news"
-/* The time of the imported data, which is at the start of an hour. */
-#define PAST_MS (WORLD_WALL_MS - HOUR_MS)
 
 /* The frames of one import, and the progress that the leader has last reported. */
 struct stream {
@@ -127,97 +123,19 @@ finish(struct stream *s)
     world_commit(w);
 }
 
-/* --- Frames --- */
-
-static struct uuid
-id_of(uint16_t number)
-{
-    return uuid7_make(PAST_MS, number, number);
-}
-
-static struct message_fields
-fields_of_empty_body(uint64_t received_ms)
-{
-    struct message_fields fields = message_fields_default();
-    fields.received_ms = received_ms;
-    fields.body_crc = crc32c(0, "", 0);
-    return fields;
-}
-
-/* Appends the frame with a waiting message that has the id and the delivery details of `m`. */
-static void
-put_message_in(struct import_frame frame, struct message m)
-{
-    struct queue source = {.number = 1};
-    struct bytes stored = {0};
-    m.fields = fields_of_empty_body(PAST_MS);
-    m.ready_ms = PAST_MS;
-    m.queue = &source;
-    m.body = blob_copy(slice_from_text(""));
-    m.state = MESSAGE_WAITING;
-    (void)stored_message_put(&stored, &m, 0, 0, 0);
-    frame.message.stored.encoded = slice_of(stored.data, stored.size);
-    import_frame_put(&queue.frames, &frame);
-    bytes_fini(&stored);
-    blob_put(m.body);
-}
+/* --- Messages --- */
 
 static void
 put_message(struct message m)
 {
-    put_message_in((struct import_frame){.type = IMPORT_MESSAGE}, m);
+    put_message_in(&queue.frames, (struct import_frame){.type = IMPORT_MESSAGE}, m);
 }
-
-static void
-put_position(uint64_t sequence, uint64_t last_ms)
-{
-    import_frame_put(
-        &topic.frames,
-        &(struct import_frame){.type = IMPORT_POSITION,
-                               .position = {sequence, last_ms, min_u64(last_ms, PAST_MS)}});
-}
-
-static void
-put_archived(uint64_t sequence, uint16_t id_number, uint64_t received_ms)
-{
-    uint8_t envelope[ENVELOPE_HEADER_BYTES] = {0};
-    struct bytes encoded = {0};
-    struct import_frame frame = {.type = IMPORT_ARCHIVED};
-    struct record record = {.type = RECORD_PUBLISH,
-                            .queue = 1,
-                            .publish = {.id = id_of(id_number),
-                                        .fields = fields_of_empty_body(received_ms),
-                                        .envelope = slice_of(envelope, sizeof envelope),
-                                        .location.is_archived = true}};
-    put_u64(envelope, sequence);
-    record.publish.fields.envelope_size = sizeof envelope;
-    entry_begin(&encoded, 0);
-    entry_add(&encoded, &record);
-    frame.archived.encoded =
-        slice_of(encoded.data + ENTRY_HEADER_BYTES, encoded.size - ENTRY_HEADER_BYTES);
-    import_frame_put(&topic.frames, &frame);
-    bytes_fini(&encoded);
-}
-
-/* Appends a subscription of "demo" to "news" that needs the messages from from_ms on. */
-static void
-put_binding(uint64_t from_ms)
-{
-    import_frame_put(&queue.frames,
-                     &(struct import_frame){
-                         .type = IMPORT_BINDING,
-                         .name = slice_from_text(TOPIC),
-                         .binding = {.queue = slice_from_text("demo"), .id.b[UUID_SIZE - 1] = 1},
-                         .topic.backup_ms = from_ms});
-}
-
-/* --- Messages --- */
 
 START_TEST(a_delivery_count_that_could_overflow_is_rejected)
 {
     begin(&queue, 1);
     put_message((struct message){
-        .id = id_of(1), .deliveries = UINT32_MAX, .delivery.deliveries_before = 1});
+        .id = past_id(1), .deliveries = UINT32_MAX, .delivery.deliveries_before = 1});
     ck_assert_uint_eq(send_frames(&queue), FAILURE_IMPORT_DATA);
 }
 END_TEST
@@ -227,7 +145,7 @@ START_TEST(an_import_adds_the_time_lag_up_to_the_age_of_the_backup)
     uint64_t expected_ms = _i == 0 ? PAST_MS + 5000 : w->b->clock.time_ms;
     queue.time_lag_ms = _i == 0 ? 5000 : UINT64_MAX;
     begin(&queue, 1);
-    put_message((struct message){.id = id_of(1)});
+    put_message((struct message){.id = past_id(1)});
     finish(&queue);
     ck_assert_uint_eq(backlog_first_received_ms(world_queue(w)), expected_ms);
 }
@@ -237,9 +155,9 @@ START_TEST(a_replay_allows_for_the_time_lag_of_an_imported_archive)
 {
     topic.time_lag_ms = 5000;
     begin(&topic, 1);
-    put_position(1, PAST_MS);
-    put_archived(1, 1, PAST_MS + 1000);
-    put_position(2, PAST_MS + 1000);
+    put_position(&topic.frames, 1, PAST_MS);
+    put_archived(&topic.frames, 1, 1, PAST_MS + 1000);
+    put_position(&topic.frames, 2, PAST_MS + 1000);
     finish(&topic);
     world_fail_over(w);
     const struct queue *q = state_queue_by_name(w->b->state, slice_from_text(TOPIC));
@@ -256,8 +174,8 @@ START_TEST(an_imported_archive_does_not_age_by_its_time_lag)
     uint64_t old_ms = PAST_MS - spec.settings[SETTING_ARCHIVE_DAYS] * DAY_MS + HOUR_MS / 2;
     topic.time_lag_ms = _i == 0 ? HOUR_MS : HOUR_MS / 4;
     begin(&topic, 1);
-    put_position(1, old_ms);
-    put_archived(1, 1, old_ms);
+    put_position(&topic.frames, 1, old_ms);
+    put_archived(&topic.frames, 1, 1, old_ms);
     finish(&topic);
     struct queue *q = state_queue_by_name(w->b->state, slice_from_text(TOPIC));
     fanout_trim(w->b, leader_queue_of(q));
@@ -270,7 +188,7 @@ END_TEST
 START_TEST(an_imported_lease_number_can_wrap_around)
 {
     begin(&queue, 1);
-    put_message((struct message){.id = id_of(1), .delivery.lease = UINT32_MAX});
+    put_message((struct message){.id = past_id(1), .delivery.lease = UINT32_MAX});
     finish(&queue);
     struct api_receipt_handle handle = receive(w);
     ck_assert_uint_eq(delete_message(w, &handle), 0);
@@ -282,8 +200,8 @@ END_TEST
 START_TEST(dead_letters_with_one_id_from_two_missing_queues_both_return)
 {
     begin(&queue, 2);
-    put_message((struct message){.id = id_of(1), .delivery.source_queue = 7});
-    put_message((struct message){.id = id_of(1), .delivery.source_queue = 8});
+    put_message((struct message){.id = past_id(1), .delivery.source_queue = 7});
+    put_message((struct message){.id = past_id(1), .delivery.source_queue = 8});
     finish(&queue);
     ck_assert_uint_eq(world_queue(w)->counts.messages, 2);
 }
@@ -292,7 +210,7 @@ END_TEST
 /* If the copies got consecutive ids, each copy would have to try the ids of all earlier ones. */
 START_TEST(many_messages_with_one_id_do_not_get_consecutive_ids)
 {
-    struct uuid id = id_of(1);
+    struct uuid id = past_id(1);
     begin(&queue, 1000);
     for (int i = 0; i < 1000; i++)
         put_message((struct message){.id = id, .delivery.source_queue = 7});
@@ -358,7 +276,7 @@ START_TEST(partial_frames_of_other_imports_are_discarded_at_the_memory_limit)
     mem_free(part);
     /* An import whose partial frame was discarded continues from the start of that frame. */
     queue.progress = imports[0].progress;
-    put_message((struct message){.id = id_of(1)});
+    put_message((struct message){.id = past_id(1)});
     finish(&queue);
     ck_assert_uint_eq(news_queue(&n, "q0")->counts.messages, 1);
 }
@@ -369,7 +287,7 @@ START_TEST(an_import_waits_while_the_node_is_full)
     static const unsigned codes[] = {FAILURE_NO_DISK_SPACE, FAILURE_NO_MEMORY};
     bool *is_full = _i == 0 ? &w->b->is_full : &w->b->memory.has_pressure;
     begin(&queue, 1);
-    put_message((struct message){.id = id_of(1)});
+    put_message((struct message){.id = past_id(1)});
     *is_full = true;
     ck_assert_uint_eq(send_frames(&queue), 0);
     ck_assert_uint_eq(queue.progress.waits_for, codes[_i]);
@@ -386,9 +304,10 @@ START_TEST(imported_producers_stay_within_their_pool)
     w->b->memory.budget_bytes = 32 * 100 * PRODUCER_COST_BYTES;
     begin(&queue, 0);
     for (uint16_t i = 1; i <= 200; i++)
-        import_frame_put(&queue.frames, &(struct import_frame){
-                                            .type = IMPORT_PRODUCER,
-                                            .producer = {id_of(i), 1, w->b->clock.time_ms, 4, 0}});
+        import_frame_put(
+            &queue.frames,
+            &(struct import_frame){.type = IMPORT_PRODUCER,
+                                   .producer = {past_id(i), 1, w->b->clock.time_ms, 4, 0}});
     ck_assert_uint_eq(send_frames(&queue), 0);
     world_commit(w);
     ck_assert_uint_eq(w->state->producers, 90);
@@ -431,16 +350,16 @@ publish_returns_id(uint64_t seq, const char *dedup, struct uuid expected)
 
 START_TEST(a_retry_of_an_imported_publish_is_a_duplicate)
 {
-    struct uuid producer = id_of(9);
+    struct uuid producer = past_id(9);
     /* In the last run, the deduplication id would have expired without the correction. */
     queue.time_lag_ms = _i == 2 ? HOUR_MS : 0;
     uint64_t now_ms = w->b->clock.time_ms - queue.time_lag_ms;
     const struct import_frame frames[] = {
         {.type = IMPORT_PUBLISHED,
-         .published = {.id = id_of(1), .received_ms = now_ms, .dedup = slice_from_text("once")}},
+         .published = {.id = past_id(1), .received_ms = now_ms, .dedup = slice_from_text("once")}},
         {.type = IMPORT_PRODUCER, .producer = {producer, 1, now_ms, 4, 0}},
         {.type = IMPORT_PUBLISHED,
-         .published = {.id = id_of(2),
+         .published = {.id = past_id(2),
                        .received_ms = now_ms,
                        .producer = uuid7_sequence(&producer),
                        .seq = 5}},
@@ -455,10 +374,10 @@ START_TEST(a_retry_of_an_imported_publish_is_a_duplicate)
     login->login->has_producer = true;
     login->login->producer_id = producer;
     (void)id_in_reply(login);
-    ck_assert(publish_returns_id(0, "once", id_of(1)));
-    ck_assert(publish_returns_id(5, "", id_of(2)));
+    ck_assert(publish_returns_id(0, "once", past_id(1)));
+    ck_assert(publish_returns_id(5, "", past_id(2)));
     ck_assert_uint_eq(world_queue(w)->counts.messages, 0);
-    ck_assert(!publish_returns_id(6, "", id_of(2)));
+    ck_assert(!publish_returns_id(6, "", past_id(2)));
     ck_assert_uint_eq(world_queue(w)->counts.messages, 1);
 }
 END_TEST
@@ -469,12 +388,12 @@ START_TEST(a_topic_message_follows_the_imported_messages_after_a_failover)
 {
     ck_assert_uint_eq(news_create_topic(&n), 0);
     begin(&queue, 2);
-    put_binding(0);
+    put_binding(&queue.frames, 0);
     flush(&queue);
     world_fail_over(w);
     news_publish_many(&n, 1);
-    put_message((struct message){.id = id_of(1)});
-    put_message((struct message){.id = id_of(2)});
+    put_message((struct message){.id = past_id(1)});
+    put_message((struct message){.id = past_id(2)});
     finish(&queue);
     for (uint64_t order = 1; order <= 3; order++) {
         struct api_receipt_handle handle = receive(w);
@@ -486,11 +405,11 @@ END_TEST
 START_TEST(a_position_and_an_archived_message_roll_back_exactly)
 {
     begin(&topic, 2);
-    put_position(1, PAST_MS);
-    put_archived(1, 1, PAST_MS);
+    put_position(&topic.frames, 1, PAST_MS);
+    put_archived(&topic.frames, 1, 1, PAST_MS);
     flush(&topic);
-    put_position(2, PAST_MS + 10);
-    put_archived(2, 2, PAST_MS + 10);
+    put_position(&topic.frames, 2, PAST_MS + 10);
+    put_archived(&topic.frames, 2, 2, PAST_MS + 10);
     ck_assert_uint_eq(send_frames(&topic), 0);
     world_fail_over(w);
     ck_assert_pstr_eq(world_check(w), NULL);
@@ -500,13 +419,13 @@ END_TEST
 START_TEST(an_archive_that_repeats_an_id_delivers_both_messages)
 {
     begin(&topic, 3);
-    put_position(1, PAST_MS);
-    put_archived(1, 1, PAST_MS);
-    put_archived(2, 2, PAST_MS);
-    put_archived(3, 1, PAST_MS);
+    put_position(&topic.frames, 1, PAST_MS);
+    put_archived(&topic.frames, 1, 1, PAST_MS);
+    put_archived(&topic.frames, 2, 2, PAST_MS);
+    put_archived(&topic.frames, 3, 1, PAST_MS);
     finish(&topic);
     begin(&queue, 0);
-    put_binding(PAST_MS);
+    put_binding(&queue.frames, PAST_MS);
     finish(&queue);
     ck_assert_str_eq(news_consume(&n), "1 2 3");
 }
@@ -517,10 +436,10 @@ static const struct subscription *
 import_subscription(struct subscription_position position, const char *grantor)
 {
     begin(&topic, 3);
-    put_position(1, PAST_MS);
+    put_position(&topic.frames, 1, PAST_MS);
     for (uint16_t i = 1; i <= 3; i++)
-        put_archived(i, i, PAST_MS + i);
-    put_position(4, PAST_MS + 3);
+        put_archived(&topic.frames, i, i, PAST_MS + i);
+    put_position(&topic.frames, 4, PAST_MS + 3);
     begin(&queue, 0);
     finish(&queue);
     const struct queue *news = state_queue_by_name(w->b->state, slice_from_text(TOPIC));
@@ -562,7 +481,7 @@ START_TEST(an_export_restarts_the_retention_of_what_a_rewind_repeats)
         .is_paused = true, .is_behind = true, .rewind = {.is_set = true, .origin.sequence = 2}};
     const struct subscription *sub = import_subscription(position, "");
     uint8_t envelope[ENVELOPE_HEADER_BYTES] = {0};
-    struct record_publish publish = {.id = id_of(1),
+    struct record_publish publish = {.id = past_id(1),
                                      .fields = fields_of_empty_body(PAST_MS),
                                      .envelope = slice_of(envelope, sizeof envelope)};
     struct bytes out = {0};
@@ -620,8 +539,8 @@ START_TEST(an_archive_with_too_many_small_segments_is_rejected)
     unsigned code = 0;
     begin(&topic, messages);
     for (uint64_t i = 1; i <= messages; i++) {
-        put_position(2 * i, PAST_MS);
-        put_archived(2 * i, (uint16_t)i, PAST_MS);
+        put_position(&topic.frames, 2 * i, PAST_MS);
+        put_archived(&topic.frames, 2 * i, (uint16_t)i, PAST_MS);
     }
     while (code == 0 && topic.progress.offset < topic.frames.size) {
         code = send_frames(&topic);
@@ -640,9 +559,9 @@ START_TEST(an_archive_with_two_years_of_hourly_segments_is_imported)
     const uint64_t hours = 2 * 365 * 24;
     const uint64_t first_ms = PAST_MS - hours * HOUR_MS;
     begin(&topic, hours);
-    put_position(1, first_ms);
+    put_position(&topic.frames, 1, first_ms);
     for (uint64_t i = 1; i <= hours; i++)
-        put_archived(i, (uint16_t)i, first_ms + i * HOUR_MS);
+        put_archived(&topic.frames, i, (uint16_t)i, first_ms + i * HOUR_MS);
     while (topic.progress.offset < topic.frames.size) {
         ck_assert_uint_eq(send_frames(&topic), 0);
         world_commit(w);
@@ -656,14 +575,14 @@ START_TEST(a_queue_and_its_topic_can_be_imported_at_the_same_time)
 {
     begin(&topic, 1);
     begin(&queue, 0);
-    put_binding(PAST_MS);
+    put_binding(&queue.frames, PAST_MS);
     for (int frame = 0; frame < 3; frame++) {
         if (frame == _i)
             ck_assert_uint_eq(send_frames(&queue), 0);
         if (frame == 1)
-            put_archived(1, 1, PAST_MS);
+            put_archived(&topic.frames, 1, 1, PAST_MS);
         else
-            put_position(frame == 0 ? 1 : 2, PAST_MS);
+            put_position(&topic.frames, frame == 0 ? 1 : 2, PAST_MS);
         flush(&topic);
     }
     finish(&topic);
@@ -694,9 +613,9 @@ import_news(void)
 {
     struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
     begin(&topic, 2);
-    put_position(3, PAST_MS);
-    put_archived(3, 3, PAST_MS);
-    put_archived(4, 4, PAST_MS);
+    put_position(&topic.frames, 3, PAST_MS);
+    put_archived(&topic.frames, 3, 3, PAST_MS);
+    put_archived(&topic.frames, 4, 4, PAST_MS);
     import_frame_put(&topic.frames, &binding);
     finish(&topic);
 }
@@ -710,7 +629,8 @@ import_unread(void)
     for (uint16_t i = 1; i <= 5; i++) {
         uint64_t offset = queue.frames.size;
         if (i < 5)
-            put_message_in(reader_frame(IMPORT_UNREAD, i), (struct message){.id = id_of(i)});
+            put_message_in(&queue.frames, reader_frame(IMPORT_UNREAD, i),
+                           (struct message){.id = past_id(i)});
         else
             import_frame_put(&queue.frames, &binding);
         ck_assert_uint_eq(send_frames(&queue), 0);
@@ -726,7 +646,7 @@ static void
 assert_delivers_unread_once(void)
 {
     for (uint16_t i = 1; i <= 4; i++) {
-        struct uuid id = id_of(i);
+        struct uuid id = past_id(i);
         news_advance(&n, 20);
         struct api_receipt_handle handle = receive(w);
         ck_assert_mem_eq(&handle.id, &id, sizeof id);
@@ -751,10 +671,10 @@ import_all_news(struct import_frame binding)
 {
     bytes_clear(&topic.frames);
     begin(&topic, 4);
-    put_position(1, PAST_MS);
+    put_position(&topic.frames, 1, PAST_MS);
     for (uint16_t i = 1; i <= 4; i++)
-        put_archived(i, i, PAST_MS);
-    put_position(5, binding.topic.last_ms);
+        put_archived(&topic.frames, i, i, PAST_MS);
+    put_position(&topic.frames, 5, binding.topic.last_ms);
     import_frame_put(&topic.frames, &binding);
     finish(&topic);
 }
@@ -875,7 +795,7 @@ START_TEST(an_import_waits_for_memory_for_its_bookmark)
 {
     struct import_frame frame = reader_frame(IMPORT_UNREAD, 2);
     frame.unread = UNREAD_HELD;
-    put_message_in(frame, (struct message){.id = id_of(2)});
+    put_message_in(&queue.frames, frame, (struct message){.id = past_id(2)});
     frame = reader_frame(IMPORT_BINDING, 2);
     import_frame_put(&queue.frames, &frame);
     begin(&queue, 1);
@@ -907,7 +827,7 @@ END_TEST
 
 START_TEST(only_a_move_makes_an_attaching_client_reconnect)
 {
-    struct uuid move = id_of(1);
+    struct uuid move = past_id(1);
     queue.move = _i == 1 ? &move : NULL;
     begin(&queue, 0);
     world_fail_over(w);
@@ -925,10 +845,10 @@ START_TEST(a_dedicated_queue_leaves_a_large_lag_to_its_topic)
     queue.is_dedicated = true;
     begin(&queue, count);
     w->b->memory.budget_bytes = 2 << 20;
-    put_position(1, PAST_MS);
+    put_position(&topic.frames, 1, PAST_MS);
     for (uint16_t i = 1; i <= count; i++, frame.sequence++) {
-        put_message_in(frame, (struct message){.id = id_of(i)});
-        put_archived(i, i, PAST_MS);
+        put_message_in(&queue.frames, frame, (struct message){.id = past_id(i)});
+        put_archived(&topic.frames, i, i, PAST_MS);
     }
     import_frame_put(&queue.frames, &binding);
     import_frame_put(&topic.frames, &binding);
@@ -944,14 +864,14 @@ END_TEST
 START_TEST(a_disk_shortage_does_not_trim_an_archive_during_its_import)
 {
     begin(&topic, 1001);
-    put_position(1, PAST_MS);
+    put_position(&topic.frames, 1, PAST_MS);
     for (uint16_t i = 1; i <= 1000; i++)
-        put_archived(i, i, PAST_MS);
+        put_archived(&topic.frames, i, i, PAST_MS);
     flush(&topic);
     broker_set_free_space(w->b, STORE_ARCHIVE, (struct disk_space){1000, 1});
     news_advance(&n, 20);
     ck_assert_uint_eq(broker_trimmed_bytes(w->b), 0);
-    put_archived(1001, 1001, PAST_MS);
+    put_archived(&topic.frames, 1001, 1001, PAST_MS);
     ck_assert_uint_eq(send_frames(&topic), 0);
     ck_assert_uint_ne(topic.progress.waits_for, 0);
     broker_set_free_space(w->b, STORE_ARCHIVE, (struct disk_space){0});
@@ -969,9 +889,9 @@ START_TEST(an_imported_topic_keeps_the_lag_until_its_subscription_arrives)
     finish(&queue);
     topic.lacks_archive = _i == 1;
     begin(&topic, 4);
-    put_position(1, PAST_MS);
+    put_position(&topic.frames, 1, PAST_MS);
     for (uint16_t i = 1; i <= 4; i++)
-        put_archived(i, i, PAST_MS);
+        put_archived(&topic.frames, i, i, PAST_MS);
     flush(&topic);
     world_tick(w, HOUR_MS);
     import_frame_put(&topic.frames, &binding);
@@ -985,9 +905,9 @@ START_TEST(an_overflow_is_not_abandoned_before_its_import_ends)
 {
     topic.lacks_archive = true;
     begin(&topic, 1000);
-    put_position(1, PAST_MS);
+    put_position(&topic.frames, 1, PAST_MS);
     for (uint16_t i = 1; i <= 1000; i++)
-        put_archived(i, i, PAST_MS);
+        put_archived(&topic.frames, i, i, PAST_MS);
     flush(&topic);
     uint64_t size_bytes = topic_archive_bytes(news_queue(&n, "news")->topic);
     broker_set_free_space(w->b, STORE_ARCHIVE, (struct disk_space){2 * (int64_t)size_bytes, 1});
@@ -1003,7 +923,8 @@ START_TEST(unread_messages_that_expire_before_the_binding_arrives_are_not_skippe
     world_tick(w, 7 * DAY_MS - 2 * HOUR_MS);
     begin(&queue, 4);
     for (uint16_t i = 1; i <= 4; i++)
-        put_message_in(reader_frame(IMPORT_UNREAD, i), (struct message){.id = id_of(i)});
+        put_message_in(&queue.frames, reader_frame(IMPORT_UNREAD, i),
+                       (struct message){.id = past_id(i)});
     flush(&queue);
     world_tick(w, 2 * HOUR_MS);
     import_frame_put(&queue.frames, &binding);
@@ -1019,7 +940,7 @@ START_TEST(a_lag_that_does_not_fit_in_memory_asks_for_its_topic)
                                  .sequence = 1,
                                  .topic = {PAST_MS, PAST_MS, 2, PAST_MS, 0}};
     begin(&queue, 1);
-    put_message_in(frame, (struct message){.id = id_of(1)});
+    put_message_in(&queue.frames, frame, (struct message){.id = past_id(1)});
     broker_set_memory(w->b, false);
     ck_assert_uint_eq(send_frames(&queue), 0);
     ck_assert(queue.progress.needs_topic);
