@@ -2,6 +2,7 @@
  * how the node reacts to them. */
 #include "node/parts.h"
 #include "raft/rlog.h"
+#include "replica/snapshot.h"
 
 #include <inttypes.h>
 
@@ -50,9 +51,6 @@ uint64_t
 node_snapshot_bytes(const struct node *n)
 {
     struct disk_status s;
-    uint64_t min = n->config->snapshot_min_bytes;
     disk_get_status(n->disk, &s);
-    if (s.capacity_bytes != 0 && min > s.capacity_bytes / 8)
-        min = s.capacity_bytes / 8;
-    return min;
+    return snapshotter_min_bytes(n->config->snapshot_min_bytes, s.capacity_bytes);
 }

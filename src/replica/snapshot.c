@@ -26,10 +26,17 @@
 #define ENTRY_BUDGET_BYTES 2048
 #define LOG_ENTRIES_MAX    1000000
 
+uint64_t
+snapshotter_min_bytes(uint64_t configured_bytes, uint64_t capacity_bytes)
+{
+    uint64_t bytes = configured_bytes != 0 ? configured_bytes : SNAPSHOT_BYTES;
+    return capacity_bytes != 0 ? min_u64(bytes, capacity_bytes / 8) : bytes;
+}
+
 void
 snapshotter_init(struct snapshotter *m, uint64_t min_bytes, uint64_t budget_bytes)
 {
-    *m = (struct snapshotter){.min_bytes = min_bytes != 0 ? min_bytes : SNAPSHOT_BYTES,
+    *m = (struct snapshotter){.min_bytes = snapshotter_min_bytes(min_bytes, 0),
                               .max_entries = LOG_ENTRIES_MAX};
     if (budget_bytes != 0)
         m->max_entries = min_u64(m->max_entries, budget_bytes / ENTRY_BUDGET_BYTES);

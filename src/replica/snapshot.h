@@ -26,6 +26,9 @@ struct snapshotter {
     char needs[FORMAT_VERSION_TEXT_BYTES];
 };
 
+/* Returns configured_bytes, or the default if that is 0, but at most an eighth of the file system.
+ * capacity_bytes is 0 if the size of the file system is unknown. */
+uint64_t snapshotter_min_bytes(uint64_t configured_bytes, uint64_t capacity_bytes);
 /* Initializes the snapshotter. A min_bytes of 0 selects the default of 64 MiB. budget_bytes is the
  * node's memory budget, or 0 for none. */
 void snapshotter_init(struct snapshotter *m, uint64_t min_bytes, uint64_t budget_bytes);

@@ -156,6 +156,16 @@ START_TEST(a_large_snapshot_is_postponed_if_disk_and_memory_allow_it)
 }
 END_TEST
 
+START_TEST(a_small_file_system_limits_the_log_growth_between_snapshots)
+{
+    ck_assert_uint_eq(snapshotter_min_bytes(0, 128 << 20), 16 << 20);
+    ck_assert_uint_eq(snapshotter_min_bytes(32 << 20, 128 << 20), 16 << 20);
+    ck_assert_uint_eq(snapshotter_min_bytes(4096, 128 << 20), 4096);
+    ck_assert_uint_eq(snapshotter_min_bytes(0, 1 << 30), 64 << 20);
+    ck_assert_uint_eq(snapshotter_min_bytes(0, 0), 64 << 20);
+}
+END_TEST
+
 Suite *
 replica_disk_suite(void)
 {
@@ -169,6 +179,7 @@ replica_disk_suite(void)
     tcase_add_test(t, leadership_settles_if_every_leader_is_slow_until_one_hangs);
     tcase_add_loop_test(t, a_large_snapshot_is_postponed_if_disk_and_memory_allow_it, 0,
                         sizeof due_cases / sizeof *due_cases);
+    tcase_add_test(t, a_small_file_system_limits_the_log_growth_between_snapshots);
     suite_add_tcase(s, t);
     return s;
 }
