@@ -99,3 +99,27 @@ test("holdfastctl prints all pages unless it has --count", async () => {
   assert.deepEqual(first.logins, all.logins.slice(0, 1003));
   assert.deepEqual(ctl(`login list --prefix many --after ${first.next}`).logins, all.logins.slice(1003));
 });
+
+test("a page that ends at its work limit can be empty, and the next one continues there", async () => {
+  // Under each of its topics, the list examines the older subscriptions of "hub" to the hidden topics.
+  const numbered = (prefix, length) => Array.from({ length }, (_, n) => `${prefix}${100 + n}`);
+  const [hidden, own] = [numbered("hidden", 180), numbered("own", 100)];
+  await run(["queue create hub"]);
+  for (const lines of [
+    hidden.map((topic) => `topic create ${topic}`),
+    own.map((topic) => `topic create ${topic}`),
+    [...hidden, ...own].map((topic) => `subscription bind hub --topic ${topic}`),
+    own.map((topic) => `subscription create of-${topic} --topic ${topic}`),
+  ])
+    await run(lines, 12);
+  const client = await api.withKey("owner", "topics/own*:inspect");
+  for (const [command, array, expected] of [
+    ["task/list", "tasks", []],
+    ["queue/list", "queues", [...own.map((topic) => `topics/${topic}`), ...own.map((topic) => `of-${topic}`)]],
+  ]) {
+    const first = await client.ok(command);
+    assert.match(first.next, /^(|hub|of-own\d+),\d+,topics\/own\d+$/);
+    const second = await client.ok(command, { after: first.next });
+    assert.deepEqual([names([...first[array], ...second[array]]), second.next], [expected, undefined]);
+  }
+});
