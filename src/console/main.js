@@ -14,7 +14,7 @@ import { announceProblems } from "./problems.js";
 import { queueScreen } from "./queue.js";
 import { queuesScreen } from "./queues.js";
 import { tasksScreen } from "./tasks.js";
-import { refresh, showToast, showScreen, shownAt } from "./screen.js";
+import { refresh, scheduleUpdate, showToast, showScreen, shownAt } from "./screen.js";
 import { startSearch } from "./search.js";
 import { showAccount, signInScreen, signOut } from "./sign-in.js";
 import { subscriptionsScreen, topicScreen, topicsScreen } from "./topics.js";
@@ -89,7 +89,8 @@ connection.onchange = (before) => {
   if (isLive() && before === "no-leader") showToast(`Node ${connection.overview.leader} is now the leader.`);
   if (isLive()) announceProblems(connection.overview);
   drawFrame();
-  refresh();
+  if (isLive() && before === "live") scheduleUpdate();
+  else refresh();
 };
 
 // A reload discards all data that was loaded with the previous key.

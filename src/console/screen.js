@@ -12,12 +12,15 @@ import { byId, fill, h } from "./dom.js";
 import { SECOND, clock, now } from "./format.js";
 
 const TOAST_DURATION = 8 * SECOND;
+const MAX_UPDATE_DELAY = 5 * SECOND;
 
 // This module adds these fields to both objects: data, loadedAt, loadError, isLoading, isOutdated, isActing and
 // actionError.
 let screen = null;
 let dialog = null;
 let screensShown = 0;
+let drawDuration = 0;
+let updateTimer = null;
 let toastTimer;
 let toastText = "";
 
@@ -76,16 +79,33 @@ function drawDialog() {
 }
 
 export function draw() {
+  const start = performance.now();
   const problems = isLive() && connection.overview.problem_count;
   document.title = `${problems ? `(${problems}) ` : ""}${screen.title} · Holdfast`;
   fill("main", h("div", { "data-key": screensShown }, screenContent()));
   if (dialog) drawDialog();
+  drawDuration = performance.now() - start;
 }
 
 export function refresh() {
   load(screen);
   load(dialog);
   draw();
+}
+
+function update() {
+  updateTimer = null;
+  if (!screen.load || screen.isLoading) draw(); // Otherwise load() draws.
+  load(screen);
+  load(dialog);
+}
+
+/**
+ * Refreshes the screen after an overview. Overviews that arrive in the meantime share the update. The delay leaves a
+ * slow browser time for input and replies.
+ */
+export function scheduleUpdate() {
+  updateTimer ??= setTimeout(update, Math.min(2 * drawDuration, MAX_UPDATE_DELAY));
 }
 
 export function showScreen(next) {

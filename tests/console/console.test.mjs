@@ -655,4 +655,21 @@ describe("the console", () => {
     await tab.visit("subscriptions/zones", "Dead zone-10");
     await tab.examine("subscriptions");
   });
+
+  it("draws a backlog of overviews only once", async () => {
+    const draws = await tab.page.evaluate(async () => {
+      const [{ connection }, { showScreen }] = await Promise.all([import("./connection.js"), import("./screen.js")]);
+      let loads = 0;
+      let draws = 0;
+      return new Promise((done) => {
+        function view(loaded) {
+          draws++;
+          if (loaded > 1) done(draws - 1);
+          else if (draws === 1) for (let n = 0; n < 10; n++) connection.onchange("live");
+        }
+        showScreen({ title: "Test", load: () => ++loads, view });
+      });
+    });
+    assert.equal(draws, 1);
+  });
 });
