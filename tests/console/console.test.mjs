@@ -656,20 +656,17 @@ describe("the console", () => {
     await tab.examine("subscriptions");
   });
 
-  it("draws a backlog of overviews only once", async () => {
-    const draws = await tab.page.evaluate(async () => {
-      const [{ connection }, { showScreen }] = await Promise.all([import("./connection.js"), import("./screen.js")]);
-      let loads = 0;
+  it("does not draw each overview of a backlog", async () => {
+    const draws = await page.evaluate(async () => {
+      const { connection, isLive } = await import("./connection.js");
+      const { showScreen } = await import("./screen.js");
+      while (!isLive()) await new Promise(requestAnimationFrame);
       let draws = 0;
-      return new Promise((done) => {
-        function view(loaded) {
-          draws++;
-          if (loaded > 1) done(draws - 1);
-          else if (draws === 1) for (let n = 0; n < 10; n++) connection.onchange("live");
-        }
-        showScreen({ title: "Test", load: () => ++loads, view });
-      });
+      showScreen({ title: "Test", view: () => (++draws > 1 ? "Updated" : "") });
+      for (let n = 0; n < 10; n++) connection.onchange("live");
+      return draws;
     });
     assert.equal(draws, 1);
+    await tab.sees("Updated");
   });
 });
