@@ -655,4 +655,18 @@ describe("the console", () => {
     await tab.visit("subscriptions/zones", "Dead zone-10");
     await tab.examine("subscriptions");
   });
+
+  it("does not draw each overview of a backlog", async () => {
+    const draws = await page.evaluate(async () => {
+      const { connection, isLive } = await import("./connection.js");
+      const { showScreen } = await import("./screen.js");
+      while (!isLive()) await new Promise(requestAnimationFrame);
+      let draws = 0;
+      showScreen({ title: "Test", view: () => (++draws > 1 ? "Updated" : "") });
+      for (let n = 0; n < 10; n++) connection.onchange("live");
+      return draws;
+    });
+    assert.equal(draws, 1);
+    await tab.sees("Updated");
+  });
 });
