@@ -50,9 +50,9 @@ sim_check_memory(struct sim *s, struct sim_node *n)
         memory_init(&b->memory, lead == 0 ? 0 : choose_budget(s, period, admitted_bytes));
     if (memory_is_short(b))
         s->memory_short_us = s->now_us;
-    /* A tenant can reach its share only if less than half of the pool would stay free. */
+    /* A tenant can reach its share only if less than a tenth of the pool would stay free. */
     if (b->state->accounts.sum.bytes[ACCOUNT_PRODUCERS] + PRODUCER_COST_BYTES >
-        memory_pool_bytes(b, ACCOUNT_PRODUCERS) / 2)
+        memory_pool_bytes(b, ACCOUNT_PRODUCERS) / 10 * 9)
         s->producers_short_us = s->now_us;
     *m = (struct sim_memory){lead, n->incarnation, period, admitted_bytes};
 }
