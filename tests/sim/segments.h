@@ -48,7 +48,7 @@ struct segment_model {
     struct map ids;
     struct list all;
     struct list needed;
-    uint64_t unavailable_until_us; /* Requests may fail for lack of a segment before this time. */
+    uint64_t unavailable_us; /* When a needed segment was last unavailable, or 0. */
 };
 
 enum walk_scope {

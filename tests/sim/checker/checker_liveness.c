@@ -139,7 +139,7 @@ may_await_repair(struct sim *s, const struct sim_client *client)
     bool may_search = client->kind == CLIENT_ADMIN || client->kind == CLIENT_PULL ||
                       client->kind == CLIENT_BACKLOG;
     return may_search && n != NULL && s->now_us < s->epochs[n->epoch].began_us + REPAIR_US &&
-           segments_were_unavailable(s, FAILURE_BACKLOG_READ) &&
+           s->segments->unavailable_us >= s->epochs[n->epoch].began_us &&
            !list_is_empty(&replica_broker(n->replica)->parking.requests);
 }
 

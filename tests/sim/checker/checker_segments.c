@@ -382,19 +382,20 @@ is_missing_after_loss(const struct sim *s, const struct model_segment *g)
 void
 segments_note_degraded(struct sim *s, uint32_t sources)
 {
-    const uint64_t reply_late_us = 3000000;
     find_files(s);
     LIST_FOREACH (node, &s->segments->needed) {
         const struct model_segment *g = needed_segment(node);
         if ((g->corrupted != 0 || is_missing_after_loss(s, g)) && !can_rebuild(s, g, sources))
-            s->segments->unavailable_until_us = s->now_us + reply_late_us;
+            s->segments->unavailable_us = s->now_us;
     }
 }
 
 bool
 segments_were_unavailable(const struct sim *s, unsigned code)
 {
-    return code == FAILURE_BACKLOG_READ && s->now_us < s->segments->unavailable_until_us;
+    const uint64_t reply_late_us = 3000000;
+    return code == FAILURE_BACKLOG_READ && s->segments->unavailable_us != 0 &&
+           s->now_us < s->segments->unavailable_us + reply_late_us;
 }
 
 /* Returns true if another member than n has all messages that overlap this range. A
