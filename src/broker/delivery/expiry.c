@@ -332,7 +332,6 @@ expiry_step(struct broker *b, struct leader_queue *lq)
     }
     schedule_periodic(b, lq, EXPIRY_EVERY_MS);
     attempts_drop_if_empty(lq);
-    leader_queue_try_idle(b, lq);
 }
 
 /* --- Idle queues --- */

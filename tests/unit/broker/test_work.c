@@ -235,6 +235,23 @@ START_TEST(an_idle_queue_has_no_expiry_step_until_something_can_expire)
 }
 END_TEST
 
+START_TEST(a_long_poll_that_expires_messages_keeps_its_queue_active)
+{
+    set_setting(&w, SETTING_RETENTION_SECS, 60);
+    (void)send_text(&w, "x", 0);
+    iterate(59999);
+    iterate(2);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
+    struct api_request *poll = demo_request(API_RECEIVE, 1, 1);
+    poll->has_wait = true;
+    poll->wait_secs = 20;
+    broker_handle(w.b, &poll->rpc);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
+    ck_assert_uint_eq(count_active(), 1);
+    world_fail_over(&w);
+}
+END_TEST
+
 START_TEST(a_new_leader_starts_its_queues_in_steps_or_on_their_first_use)
 {
     const struct queue *all[QUEUES];
@@ -308,6 +325,7 @@ suite_work(void)
     tcase_add_loop_test(tc, a_quiet_tenant_does_not_wait_for_the_timers_of_a_busy_one, 0, 2);
     tcase_add_loop_test(tc, an_idle_queue_has_no_expiry_step_until_something_can_expire, 0, 2);
     tcase_add_loop_test(tc, a_new_leader_starts_its_queues_in_steps_or_on_their_first_use, 0, 2);
+    tcase_add_test(tc, a_long_poll_that_expires_messages_keeps_its_queue_active);
     tcase_add_test(tc, a_leader_resigns_while_timers_of_idle_queues_wait_for_their_turn);
     tcase_add_test(tc, an_unknown_receipt_handle_does_not_search_idle_queues);
     suite_add_tcase(suite, tc);
