@@ -158,3 +158,26 @@ grants_exist(const struct queue *q)
     return q->topic == NULL ? q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && q->metadata != NULL
                             : q->topic->subscription_count > 0;
 }
+
+/* --- Uses that precede the enforcement --- */
+
+bool
+grants_may_be_stale(const struct broker *b, const struct queue *q)
+{
+    const struct leader_queue *lq = leader_queue_peek(q);
+    return lq == NULL || timer_is_set(&b->queues.pass) || timer_is_set(&lq->timers[TIMER_REVOKE]);
+}
+
+bool
+grants_await_suspension(struct broker *b, const struct subscription *sub)
+{
+    return !sub->fields.position.is_paused && grants_may_be_stale(b, sub->topic) &&
+           !may_bind(b, sub->fields.grantor, sub);
+}
+
+void
+grants_refresh_dead_target(struct broker *b, const struct queue *q)
+{
+    if (q->topic == NULL && grants_exist(q) && grants_may_be_stale(b, q))
+        grants_enforce_dead_target(b, q);
+}

@@ -39,6 +39,14 @@ void grants_adopt_dead_target(struct broker *b, const struct queue *q);
  * the grantor, ends a suspension and updates *sub. Returns true if the binding is now permitted. */
 bool broker_adopt_binding(struct broker *b, const struct subscription **sub);
 
+/* Returns true if grants_enforce() may not have seen q since the access keys last changed. */
+bool grants_may_be_stale(const struct broker *b, const struct queue *q);
+/* Returns true if the binding has lost its permission, but is not suspended yet. It must get no
+ * message. */
+bool grants_await_suspension(struct broker *b, const struct subscription *sub);
+/* Calls grants_enforce_dead_target() if that is outstanding. It can add a record. */
+void grants_refresh_dead_target(struct broker *b, const struct queue *q);
+
 /* Returns false if grants_enforce() has nothing to check in q. */
 bool grants_exist(const struct queue *q);
 

@@ -21,6 +21,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
 #include "broker/tenant/filter_pace.h"
+#include "broker/tenant/grants.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/time_lag.h"
 #include "broker/topic/overflow.h"
@@ -609,6 +610,8 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
     struct subscription *sub = subscription_of_task(b->state, q, task);
     if (sub == NULL)
         return (struct backfill_result){.is_done = true, .failure = FAILURE_NO_SUBSCRIPTION};
+    if (grants_await_suspension(b, sub)) /* The suspension will cancel the replay. */
+        return (struct backfill_result){.pause_ms = AGAIN_MAX_MS};
     const struct topic *t = sub->topic->topic;
     if (next_retained(t, task->cursor).sequence != task->cursor.sequence)
         return (struct backfill_result){.is_done = true, .failure = FAILURE_ARCHIVE_GONE};
@@ -731,6 +734,10 @@ catch_up_step(struct broker *b, struct catch_up *catch_up)
     /* An import compares its messages with the cursor, which therefore must not move. */
     if (queue_is_importing(f->lq->queue)) {
         timer_set(b, f->timer, b->clock.time_ms + AGAIN_MAX_MS);
+        return;
+    }
+    if (grants_await_suspension(b, sub)) {
+        grants_enforce_binding(b, sub); /* This frees catch_up. */
         return;
     }
     const struct topic *t = sub->topic->topic;

@@ -12,6 +12,7 @@
 #include "broker/client/jms_subscriber.h"
 #include "broker/internal.h"
 #include "broker/tenant/filter_pace.h"
+#include "broker/tenant/grants.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/archive.h"
 #include "broker/topic/backfill.h"
@@ -295,6 +296,29 @@ fanout_max_bytes(const struct queue *topic, unsigned count)
            (uint64_t)count * (BATCH_RECORD_FIXED_BYTES + MATCHES_BYTES);
 }
 
+static void
+leave_behind(struct broker *b, const struct subscription *sub)
+{
+    struct subscription_position position = sub->fields.position;
+    position.is_behind = true;
+    position.cursor = sub->topic->topic->end;
+    subscription_move(b, sub, &position, false);
+}
+
+/* Keeps the message from the bindings that await their suspension. The records of a suspension
+ * would exceed fanout_max_bytes(). */
+static void
+leave_revoked_ones_behind(struct broker *b, const struct leader_queue *lq)
+{
+    const struct topic *t = lq->queue->topic;
+    work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        if (!sub->fields.position.is_behind && grants_await_suspension(b, sub))
+            leave_behind(b, sub);
+    }
+}
+
 /* Marks a subscription as behind if it would receive the message, but its queue is
  * full or its tenant has exceeded the rate limit for filter evaluation. Such a
  * subscription catches up from the archive later. A subscription also falls behind at the end of
@@ -323,10 +347,7 @@ leave_full_ones_behind(struct broker *b,
             order = q != NULL && q->next_order > order ? q->next_order : order;
             continue;
         }
-        struct subscription_position position = sub->fields.position;
-        position.is_behind = true;
-        position.cursor = t->end;
-        subscription_move(b, sub, &position, false);
+        leave_behind(b, sub);
     }
     return order;
 }
@@ -375,6 +396,8 @@ fanout_publish(struct broker *b,
     if (lq->matched_body != body)
         (void)match_filters(b, lq, body, &p->fields, labels);
     lq->matched_body = NULL;
+    if (grants_may_be_stale(b, q))
+        leave_revoked_ones_behind(b, lq);
     p->order = leave_full_ones_behind(b, lq, &p->fields);
     p->envelope = envelope_write(envelope, t->end.sequence, labels,
                                  subscriber_container_to_archive(b, q), slice_from_text(""));

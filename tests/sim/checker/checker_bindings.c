@@ -7,6 +7,7 @@
  *   binding-form     A copy has the delivery form of its subscription, and the id and envelope of that form.
  *   binding-order    An ordered queue delivers the messages of one topic and key in the order of the topic.
  *   binding-grant    A subscription is paused while its access key is deleted (client_bindings.c).
+ *                    No publish reaches it, even before the leader has paused it.
  *   binding-drained  At the end, no queue has a message for its consumers, and no subscription is behind.
  *
  * A subscription that is behind applies its options when it reaches a message. If the operator
@@ -66,6 +67,10 @@ expect(const struct state *state, struct bound_publish *p, const struct subscrip
     const struct subscription_options *options = &sub->fields.options;
     struct bound_copies *own = &p->copies[bound_queue_named(subscription_queue_name(sub))];
     bool is_missing = state_queue_by_name(state, sub->fields.queue) == NULL;
+    if (sub->fields.grantor.size > 0 && !sub->fields.position.is_behind &&
+        access_find(state, slice_from_text(BOUND_GRANTOR)) == NULL)
+        sim_violation(checker_world(), "binding-grant: n%u reaches %s", p->number,
+                      subscription_queue_name(sub));
     if (is_missing && sub->fields.position.is_behind)
         own->is_excused = p->copies[BOUND_FALLBACK].is_excused = true;
     else if (bound_matches(options->language, p->number) &&

@@ -165,9 +165,13 @@ toggle_grantor(struct broker *b)
 static void
 check_grant(struct sim *s, const struct broker *b, const struct subscription *sub)
 {
-    if (sub != NULL && sub->fields.grantor.size > 0 && !has_grantor(b) &&
-        !sub->fields.position.is_paused && !timer_is_set(&b->queues.pass) &&
-        !timer_is_set(&leader_queue_peek(sub->topic)->timers[TIMER_REVOKE]))
+    if (sub == NULL || sub->fields.grantor.size == 0 || has_grantor(b) ||
+        sub->fields.position.is_paused)
+        return;
+    const struct leader_queue *lq = leader_queue_peek(sub->topic);
+    if ((lq == NULL || !list_is_linked(&lq->in_active)) && timer_is_set(&b->queues.pass))
+        return;
+    if (lq == NULL || !timer_is_set(&lq->timers[TIMER_REVOKE]))
         sim_violation(s, "binding-grant: %s still reads %s", subscription_queue_name(sub),
                       sub->topic->name);
 }

@@ -378,6 +378,55 @@ START_TEST(what_a_key_sets_up_after_its_revocation_starts_suspended)
 }
 END_TEST
 
+/* Deletes the key of act_as_key() while all queues are idle, in a turn that has no time for them. */
+static void
+revoke_while_idle(void)
+{
+    uint64_t batch;
+    world_commit(&n.w);
+    world_tick(&n.w, 20000);
+    n.w.state->work_steps = UINT32_MAX;
+    ck_assert_int_eq(broker_delete_access(n.w.b, slice_from_text("TEAM"), &batch), ST_OK);
+    n.w.state->work_steps = 0;
+}
+
+START_TEST(a_revoked_binding_gets_no_copy_before_it_is_suspended)
+{
+    const char *topic = _i == 0 ? "news" : "sport";
+    act_as_key(QUOTA_QUEUES, 10);
+    ck_assert_uint_eq(bind_queue(topic, "demo", NATIVE), 0);
+    revoke_while_idle();
+    ck_assert(!find(topic, "demo")->fields.position.is_suspended);
+    publish(topic, "");
+    ck_assert_uint_eq(count_in("demo"), 0);
+    /* The catch-up must not depend on the other timers being first. */
+    timer_cancel(n.w.b, &leader_queue_of(news_queue(&n, topic))->timers[TIMER_REVOKE]);
+    timer_set(n.w.b, &n.w.b->queues.pass, n.w.b->clock.time_ms + 1000);
+    world_tick(&n.w, 1);
+    ck_assert(find(topic, "demo")->fields.position.is_suspended);
+    ck_assert_uint_eq(subscription_lag(find(topic, "demo")), 1);
+    ck_assert_uint_gt(topic_archive_bytes(news_queue(&n, topic)->topic), 0);
+}
+END_TEST
+
+START_TEST(a_receive_first_suspends_a_revoked_dead_letter_queue)
+{
+    uint64_t batch;
+    struct record_access key = {.id = slice_from_text("TEAM"),
+                                .secrets = {slice_from_text("secret")},
+                                .rules = slice_from_text("*:manage,publish")};
+    create_queue(&n.w, "failed");
+    publish("demo", "");
+    act_as_key(QUOTA_QUEUES, 10);
+    ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
+    set_setting(&n.w, SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "failed")->number);
+    revoke_while_idle();
+    ck_assert(!queue_dead_target_is_suspended(news_queue(&n, "demo")));
+    broker_handle(n.w.b, &demo_request(API_RECEIVE, 1, 1)->rpc);
+    ck_assert(queue_dead_target_is_suspended(news_queue(&n, "demo")));
+}
+END_TEST
+
 START_TEST(a_filter_counts_against_the_creators_stored_bytes)
 {
     struct subscription_options filtered = with_filter("article,video news/");
@@ -511,6 +560,8 @@ suite_bindings(void)
     tcase_add_test(tc, a_leader_rolls_back_uncommitted_changes_of_subscriptions);
     tcase_add_test(tc, a_subscription_counts_against_the_creators_max_queues);
     tcase_add_loop_test(tc, what_a_key_sets_up_after_its_revocation_starts_suspended, 0, 2);
+    tcase_add_loop_test(tc, a_revoked_binding_gets_no_copy_before_it_is_suspended, 0, 2);
+    tcase_add_test(tc, a_receive_first_suspends_a_revoked_dead_letter_queue);
     tcase_add_test(tc, a_filter_counts_against_the_creators_stored_bytes);
     tcase_add_loop_test(tc, an_operator_key_may_be_deleted_but_loses_its_grants_when_it_is_demoted,
                         0, 3);
