@@ -187,7 +187,8 @@ broker_check(const struct broker *b)
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         const struct leader_queue *lq = leader_queue_peek(q);
         if (b->is_leading && lq == NULL &&
-            (q->session_order.count > 0 || !timer_is_set(&b->queues.pass)))
+            (q->session_order.count > 0 || !timer_is_set(&b->queues.pass) ||
+             b->queues.next == NULL || q->number < b->queues.next->number))
             return "the leader has not started a queue";
         if (lq == NULL)
             continue;

@@ -10,7 +10,9 @@
 #include <assert.h>
 
 /* The cost of moving a timer from the heap to its run queue. */
-#define COLLECT_STEPS (4 * WORK_VISIT_STEPS)
+#define COLLECT_STEPS      (4 * WORK_VISIT_STEPS)
+/* The number of abandoned timers that are checked for a leak. */
+#define ABANDON_CHECKS_MAX 1024
 
 static const struct {
     const char *name;
@@ -49,8 +51,8 @@ void
 scheduler_abandon(struct broker *b)
 {
     struct scheduler *all = &b->scheduler;
-    const struct heap_node *first = heap_first(&all->pending);
-    assert(first == NULL || CONTAINER_OF(first, struct timer, node)->kind < LEADER_QUEUE_TIMERS);
+    for (size_t i = 0; i < min_u64(all->pending.count, ABANDON_CHECKS_MAX); i++)
+        assert(CONTAINER_OF(all->pending.nodes[i], struct timer, node)->kind < LEADER_QUEUE_TIMERS);
     assert(all->searching.count == 0 && list_is_empty(&all->shared.timers));
     for (size_t i = 0; i < all->runnable.count; i++) {
         struct tenant *t = CONTAINER_OF(all->runnable.nodes[i], struct tenant, timers.node);

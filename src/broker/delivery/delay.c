@@ -35,8 +35,10 @@ void
 delay_message_waits(struct broker *b, struct leader_queue *lq, struct message *m)
 {
     /* If the arrival of m has started the queue, delays_begin() has already counted m. */
-    if (m->sent_seq == MARK_DELAYED)
+    if (m->sent_seq == MARK_DELAYED) {
+        assert(m->state == MESSAGE_WAITING && m->ready_ms > b->clock.time_ms && lq->delayed > 0);
         return;
+    }
     assert(m->state == MESSAGE_WAITING && m->sent_seq == 0);
     m->is_read_ahead = false;
     if (m->ready_ms <= b->clock.time_ms)
