@@ -423,6 +423,13 @@ queue_compare_names(const struct tree_node *a, const struct tree_node *b)
                   CONTAINER_OF(b, struct queue, in_names)->name);
 }
 
+int
+queue_compare_numbers(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_u64(CONTAINER_OF(a, struct queue, in_numbers)->number,
+                       CONTAINER_OF(b, struct queue, in_numbers)->number);
+}
+
 struct queue *
 queue_new(uint64_t number)
 {
@@ -450,12 +457,9 @@ queue_new(uint64_t number)
 void
 index_add_queue(struct state *s, struct queue *q)
 {
-    /* A rollback undoes the newest change first, so the former neighbour is in the list. */
-    struct list_node *after = q->is_deleted ? q->deleted_after : s->queues.head.prev;
-    while (after != &s->queues.head &&
-           CONTAINER_OF(after, struct queue, in_state)->number > q->number)
-        after = after->prev;
-    list_insert_before(after->next, &q->in_state);
+    struct queue *next = state_queue_resume(s, q->number);
+    list_insert_before(next == NULL ? &s->queues.head : &next->in_state, &q->in_state);
+    tree_insert(&s->numbers, &q->in_numbers);
     map_insert(&s->by_name, &q->in_by_name, map_hash(q->name, strlen(q->name)));
     map_insert(&s->by_number, &q->in_by_number, map_hash_serial(q->number));
     tree_insert(&s->names, &q->in_names);
@@ -491,7 +495,7 @@ index_remove_queue(struct state *s, struct queue *q)
 {
     assert(!q->is_deleted && q->pins > 0);
     assert((q->topic == NULL || q->topic->subscription_count == 0));
-    q->deleted_after = q->in_state.prev;
+    tree_remove(&s->numbers, &q->in_numbers);
     list_remove(&q->in_state);
     map_remove(&s->by_name, &q->in_by_name);
     map_remove(&s->by_number, &q->in_by_number);

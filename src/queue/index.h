@@ -131,6 +131,8 @@ struct queue *queue_new(uint64_t number) __attribute__((returns_nonnull));
 int queue_compare_dead_targets(const struct tree_node *a, const struct tree_node *b);
 /* Compares two queues by name, for state->names. */
 int queue_compare_names(const struct tree_node *a, const struct tree_node *b);
+/* Compares two queues for state->numbers. */
+int queue_compare_numbers(const struct tree_node *a, const struct tree_node *b);
 /* Adds a queue to the state, which takes a reference (pin) to it. */
 void index_add_queue(struct state *s, struct queue *q);
 

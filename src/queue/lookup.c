@@ -1,4 +1,5 @@
 /* Finds queues, messages and sessions by name, number or id. */
+#include "base/minmax.h"
 #include "queue/metadata_fields.h"
 #include "queue/state.h"
 
@@ -121,16 +122,18 @@ queue_is_dead_target(const struct state *s, const struct queue *q)
     return tree_find(&s->dead_sources, &q->number, compare_dead_target) != NULL;
 }
 
+static int
+compare_queue_number(const void *key, const struct tree_node *node)
+{
+    return compare_u64(*(const uint64_t *)key,
+                       CONTAINER_OF(node, struct queue, in_numbers)->number);
+}
+
 struct queue *
 state_queue_resume(const struct state *s, uint64_t number)
 {
-    struct queue *q = state_queue(s, number);
-    if (q != NULL)
-        return q;
-    LIST_FOREACH (node, &s->queues)
-        if (CONTAINER_OF(node, struct queue, in_state)->number > number)
-            return CONTAINER_OF(node, struct queue, in_state);
-    return NULL;
+    struct tree_node *node = tree_lower(&s->numbers, &number, false, compare_queue_number);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct queue, in_numbers);
 }
 
 struct queue *

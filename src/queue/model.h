@@ -351,8 +351,7 @@ struct queue {
      * outdated. */
     uint64_t changed;
     struct state *state;
-    /* For a deleted queue, the node before it in state->queues. Only a rollback may use it. */
-    struct list_node *deleted_after;
+    struct tree_node in_numbers;
     struct list_node in_subsets[SUBSETS];
     bool has_had_handles; /* True if a message has arrived with a lease number (SUBSET_HANDLES). */
     /* The broker's state for this queue (broker/leader_queue.h), or NULL. After the node's

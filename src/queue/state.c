@@ -18,6 +18,7 @@ state_new(void)
 {
     struct state *s = mem_calloc(1, sizeof *s);
     list_init(&s->queues);
+    tree_init(&s->numbers, queue_compare_numbers);
     map_init(&s->by_name);
     map_init(&s->by_number);
     tree_init(&s->names, queue_compare_names);

@@ -75,7 +75,8 @@ struct apply_position {
 };
 
 struct state {
-    struct list queues; /* Ordered by queue number. */
+    struct tree numbers; /* Finds a position in `queues`. */
+    struct list queues;  /* Ordered by queue number. */
     struct map by_name;
     struct map by_number;
     struct tree names; /* The queues, ordered by name. */
@@ -244,7 +245,7 @@ uint64_t queue_dead_letters(const struct state *s, const struct queue *q);
 /* Returns true if any queue names q as its dead-letter queue. */
 bool queue_is_dead_target(const struct state *s, const struct queue *q);
 /* Returns the queue with the lowest number that is at least `number`, or NULL. It resumes a walk
- * over s->queues, and takes O(queues) only if the queue with that number has been deleted. */
+ * over s->queues in O(log queues). */
 struct queue *state_queue_resume(const struct state *s, uint64_t number);
 /* Returns the queue that follows q in s->queues, or NULL. */
 struct queue *state_queue_after(const struct state *s, const struct queue *q);

@@ -337,7 +337,7 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
     ret_fault[0] = '\0';
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q->number <= last)
+        if (q->number <= last || state_queue_resume(s, last + 1) != q)
             return fails(&walk, "queue %" PRIu64 " is listed after queue %" PRIu64, q->number,
                          last);
         last = q->number;
