@@ -135,6 +135,8 @@ int queue_compare_task_queues(const struct tree_node *a, const struct tree_node 
 void index_update_tasks(struct state *s, struct queue *q);
 /* Compares two queues by name, for state->names. */
 int queue_compare_names(const struct tree_node *a, const struct tree_node *b);
+/* Compares two queues for state->numbers. */
+int queue_compare_numbers(const struct tree_node *a, const struct tree_node *b);
 /* Adds a queue to the state, which takes a reference (pin) to it. */
 void index_add_queue(struct state *s, struct queue *q);
 
