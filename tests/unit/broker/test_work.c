@@ -239,6 +239,7 @@ START_TEST(a_long_poll_that_expires_messages_keeps_its_queue_active)
 {
     set_setting(&w, SETTING_RETENTION_SECS, 60);
     (void)send_text(&w, "x", 0);
+    broker_pause_queue(w.b, world_queue(&w), true); /* A search for messages would activate it. */
     iterate(59999);
     iterate(2);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
