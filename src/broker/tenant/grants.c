@@ -165,7 +165,8 @@ bool
 grants_may_be_stale(const struct broker *b, const struct queue *q)
 {
     const struct leader_queue *lq = leader_queue_peek(q);
-    return lq == NULL || timer_is_set(&b->queues.pass) || timer_is_set(queue_timer_peek(lq, TIMER_REVOKE));
+    return lq == NULL || timer_is_set(&b->queues.pass) ||
+           timer_is_set(queue_timer_peek(lq, TIMER_REVOKE));
 }
 
 bool

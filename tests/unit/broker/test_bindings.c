@@ -400,7 +400,7 @@ START_TEST(a_revoked_binding_gets_no_copy_before_it_is_suspended)
     publish(topic, "");
     ck_assert_uint_eq(count_in("demo"), 0);
     /* The catch-up must not depend on the other timers being first. */
-    timer_cancel(n.w.b, &leader_queue_of(news_queue(&n, topic))->timers[TIMER_REVOKE]);
+    queue_timer_cancel(n.w.b, leader_queue_of(news_queue(&n, topic)), TIMER_REVOKE);
     timer_set(n.w.b, &n.w.b->queues.pass, n.w.b->clock.time_ms + 1000);
     world_tick(&n.w, 1);
     ck_assert(find(topic, "demo")->fields.position.is_suspended);
