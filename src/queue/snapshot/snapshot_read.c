@@ -38,7 +38,6 @@
 #include "queue/topic/topic.h"
 
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 
 /* Returns true if the session can accept another unacknowledged message whose
@@ -173,10 +172,6 @@ struct snapshot_loader {
     struct bytes pending;
     /* The most recently loaded queue, or NULL if a message has followed it. */
     struct queue *queue;
-    /* Pointers to the loaded queues. They arrive in any order, and inserting each into the sorted
-     * list state->queues would take quadratic time, so link_queues() builds that list at the
-     * end. */
-    struct bytes unlinked;
     struct snapshot_counts counts;
     /* The sum of the digests of all loaded objects except `queue`, which can get more fields. */
     uint64_t objects_digest;
@@ -199,32 +194,11 @@ snapshot_loader_expect(struct snapshot_loader *l, uint64_t size_bytes)
     l->expected_bytes = size_bytes;
 }
 
-static int
-compare_numbers_cb(const void *a, const void *b)
-{
-    uint64_t x = (*(struct queue *const *)a)->number;
-    uint64_t y = (*(struct queue *const *)b)->number;
-    return (x > y) - (x < y);
-}
-
-static void
-link_queues(struct snapshot_loader *l)
-{
-    struct queue **queues = (void *)l->unlinked.data;
-    size_t count = l->unlinked.size / sizeof(struct queue *);
-    if (count > 0)
-        qsort(queues, count, sizeof(struct queue *), compare_numbers_cb);
-    for (size_t i = 0; i < count; i++)
-        list_push_back(&l->state->queues, &queues[i]->in_state);
-    bytes_fini(&l->unlinked);
-}
-
 void
 snapshot_loader_free(struct snapshot_loader *l)
 {
     if (l == NULL)
         return;
-    link_queues(l);
     state_free(l->state);
     bytes_fini(&l->pending);
     mem_free(l);
@@ -359,8 +333,6 @@ load_queue(struct snapshot_loader *l, struct reader *r)
         return status;
     }
     index_add_queue(s, q);
-    list_remove(&q->in_state);
-    bytes_put(&l->unlinked, &q, sizeof(struct queue *));
     finish_queue(l);
     l->queue = q;
     l->counts.queues++;
@@ -538,7 +510,6 @@ load_trailer(struct snapshot_loader *l, struct reader *r)
     counts.messages = read_u64(r);
     uint64_t digest = read_u64(r);
     finish_queue(l);
-    link_queues(l);
     if (!reader_done(r) || memcmp(&counts, &l->counts, sizeof counts) != 0 ||
         digest != digest_join(digest_frame(l->state), l->objects_digest))
         return ST_CORRUPT;
