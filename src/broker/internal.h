@@ -134,8 +134,8 @@ struct leader_queue {
     uint64_t handles_pass;
     struct list_node in_dirty; /* The node in broker.dirty. */
     struct timer timers[EMBEDDED_TIMERS];
-    /* The queue's other timers. Each is NULL until its first use (queue_timer()). */
-    struct timer *lazy_timers[LEADER_QUEUE_TIMERS - EMBEDDED_TIMERS];
+    /* The queue's other timers. queue_timer() allocates the array and each timer. */
+    struct timer **lazy_timers;
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
     /* During an import (broker/admin/import.h), the bytes of a frame that has not yet arrived
@@ -182,8 +182,9 @@ static inline const struct timer *
 queue_timer_peek(const struct leader_queue *lq, enum timer_kind kind)
 {
     static const struct timer unused;
-    const struct timer *timer =
-        kind < EMBEDDED_TIMERS ? &lq->timers[kind] : lq->lazy_timers[kind - EMBEDDED_TIMERS];
+    const struct timer *timer = kind < EMBEDDED_TIMERS    ? &lq->timers[kind]
+                                : lq->lazy_timers == NULL ? NULL
+                                                          : lq->lazy_timers[kind - EMBEDDED_TIMERS];
     return timer != NULL ? timer : &unused;
 }
 

@@ -71,8 +71,10 @@ static void
 free_memory_cb(void *leader)
 {
     struct leader_queue *lq = leader;
-    for (enum timer_kind kind = EMBEDDED_TIMERS; kind < LEADER_QUEUE_TIMERS; kind++)
+    for (enum timer_kind kind = EMBEDDED_TIMERS;
+         lq->lazy_timers != NULL && kind < LEADER_QUEUE_TIMERS; kind++)
         mem_free(lq->lazy_timers[kind - EMBEDDED_TIMERS]);
+    mem_free(lq->lazy_timers);
     mem_free(lq->matches);
     mem_free(lq);
 }
@@ -167,6 +169,8 @@ queue_timer(struct leader_queue *lq, enum timer_kind kind)
 {
     if (kind < EMBEDDED_TIMERS)
         return &lq->timers[kind];
+    if (lq->lazy_timers == NULL)
+        lq->lazy_timers = mem_calloc(LEADER_QUEUE_TIMERS - EMBEDDED_TIMERS, sizeof(struct timer *));
     struct timer **timer = &lq->lazy_timers[kind - EMBEDDED_TIMERS];
     if (*timer == NULL) {
         *timer = mem_alloc(sizeof **timer);

@@ -70,10 +70,13 @@ struct queue_sample {
 
     /* The next four fields combine all subscriptions of the queue. is_paused is true if any of
      * them is paused, and the counts are sums. */
-    bool is_paused;
     uint64_t lag;
     uint64_t missed;
     uint64_t missed_ms; /* When a subscription last missed messages. */
+    bool is_paused;
+    /* True if a subscription, or dead-letter-queue, is suspended (broker/tenant/grants.h). */
+    bool has_suspended_binding;
+    bool has_suspended_target;
     /* For a topic, the number of its subscriptions whose queue does not exist. */
     uint32_t missing_queues;
 
@@ -83,9 +86,6 @@ struct queue_sample {
     uint64_t delivered_ms;     /* No message has been delivered since this time. */
     /* The last time at which the subscription had no lag behind its topic. */
     uint64_t caught_up_ms;
-    /* True if a subscription, or dead-letter-queue, is suspended (broker/tenant/grants.h). */
-    bool has_suspended_binding;
-    bool has_suspended_target;
     uint64_t advanced_ms; /* When the move or import last made progress. */
     /* The time of an earlier scan, one to two minutes ago. It is used to detect a
      * growing backlog. */

@@ -31,13 +31,14 @@ log_quotas(struct node *n, uint64_t now_ms)
     uint64_t unlisted = 0;
     LIST_FOREACH_SAFE (node, &s->unlogged_tenants) {
         struct tenant *t = CONTAINER_OF(node, struct tenant, in_unlogged);
+        struct tenant_rejections *r = tenant_edit_rejections(t);
         list_remove(node);
         for (enum quota_id id = 0; id < QUOTA_COUNT; id++) {
-            uint64_t count = t->rejected[id] - t->logged[id];
+            uint64_t count = r->rejected[id] - r->logged[id];
             if (count == 0)
                 continue;
-            t->logged[id] = t->rejected[id];
-            t->logged_ms[id] = now_ms;
+            r->logged[id] = r->rejected[id];
+            r->logged_ms[id] = now_ms;
             if (rows++ < REJECTION_ROWS)
                 log_quota(s, t, id, count);
             else

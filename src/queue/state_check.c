@@ -396,8 +396,8 @@ check_queue_ranges(const struct state *s, const struct queue *q, char *fault)
         if (q->settings[id] > setting_hard_max(id))
             return fails(&walk, "%s is %" PRIu64 ", but the maximum is %" PRIu64,
                          setting_info(id)->name, q->settings[id], setting_hard_max(id));
-    if (q->stats->last.at_secs > s->timestamp_ms / 1000 ||
-        q->usage->last.at_secs > s->timestamp_ms / 1000)
+    if (stats_history_last(q->stats).at_secs > s->timestamp_ms / 1000 ||
+        stats_history_last(q->usage).at_secs > s->timestamp_ms / 1000)
         return fails(&walk, "a statistics or usage row is later than the cluster time");
     if (t != NULL &&
         !(check_headroom(&walk, "the last publish time", t->last_ms, RECORD_TIME_LIMIT) &&

@@ -10,6 +10,8 @@
 
 /* The buffer grows in small steps, because every queue has two of them. */
 #define GROWTH_DIVISOR 16
+/* Up to this number of rows, as in an idle queue, the last row is decoded on demand. */
+#define UNCACHED_ROWS  4
 /* The decoder's limit, which is far above what a leader keeps in memory. */
 #define ROWS_MAX_BYTES (1u << 20)
 
@@ -28,6 +30,7 @@ stats_history_free(struct stats_history *h)
     if (h == NULL)
         return;
     bytes_fini(&h->rows);
+    mem_free(h->cached);
     mem_free(h);
 }
 
@@ -43,24 +46,44 @@ unzigzag(uint64_t v)
     return v >> 1 ^ (0 - (v & 1));
 }
 
+static struct stats_history_row
+read_rows(const struct stats_history *h, struct reader *r)
+{
+    struct stats_history_row row = {0};
+    for (uint32_t i = 0; i < h->row_count; i++)
+        (void)stats_rows_next(r, h->columns, &row);
+    return row;
+}
+
+struct stats_history_row
+stats_history_last(const struct stats_history *h)
+{
+    struct reader r = reader_of(stats_history_rows(h));
+    return h->cached != NULL ? *h->cached : read_rows(h, &r);
+}
+
 void
 stats_history_add(struct stats_history *h, const struct stats_history_row *row)
 {
     uint8_t buffer[2 * STATS_ROW_MAX_BYTES]; /* It is large enough never to be reallocated. */
     struct bytes encoded = {.data = buffer, .capacity = sizeof buffer};
     struct bytes *out = &h->rows;
-    assert(row->at_secs >= h->last.at_secs && "rows must be added in time order");
-    bytes_put_varint(&encoded, row->at_secs - h->last.at_secs);
+    const struct stats_history_row last = stats_history_last(h);
+    assert(row->at_secs >= last.at_secs && "rows must be added in time order");
+    bytes_put_varint(&encoded, row->at_secs - last.at_secs);
     for (uint32_t i = 0; i < h->columns; i++)
-        bytes_put_varint(&encoded, zigzag(row->columns[i] - h->last.columns[i]));
+        bytes_put_varint(&encoded, zigzag(row->columns[i] - last.columns[i]));
     if (out->size + encoded.size > out->capacity) {
         out->capacity = out->size + encoded.size + out->size / GROWTH_DIVISOR;
         out->data = mem_realloc(out->data, out->capacity);
     }
     bytes_put(out, buffer, encoded.size);
-    h->last.at_secs = row->at_secs;
-    memcpy(h->last.columns, row->columns, h->columns * sizeof row->columns[0]);
-    h->row_count++;
+    if (++h->row_count > UNCACHED_ROWS && h->cached == NULL)
+        h->cached = mem_calloc(1, sizeof *h->cached);
+    if (h->cached != NULL) {
+        h->cached->at_secs = row->at_secs;
+        memcpy(h->cached->columns, row->columns, h->columns * sizeof row->columns[0]);
+    }
 }
 
 struct slice
@@ -89,9 +112,9 @@ stats_history_remove_last(struct stats_history *h)
     struct reader r = reader_of(stats_history_rows(h));
     assert(h->row_count > 0);
     h->row_count--;
-    h->last = (struct stats_history_row){0};
-    for (uint32_t i = 0; i < h->row_count; i++)
-        (void)stats_rows_next(&r, h->columns, &h->last);
+    const struct stats_history_row last = read_rows(h, &r);
+    if (h->cached != NULL)
+        *h->cached = last;
     h->rows.size -= reader_left(&r);
 }
 

@@ -29,7 +29,7 @@ struct stats_history {
     /* The rows before this day (days since 1970) have expired, whether in memory or sealed. */
     uint64_t first_day;
     struct bytes rows;
-    struct stats_history_row last; /* The last row, or zeroed if there is none. */
+    struct stats_history_row *cached; /* The last row, or NULL if the history is short. */
 };
 
 /* Allocates an empty history with 1 to STATS_HISTORY_COLUMNS_MAX columns. */
@@ -37,6 +37,9 @@ struct stats_history *stats_history_new(uint32_t columns);
 
 /* Frees a history. h may be NULL. */
 void stats_history_free(struct stats_history *h);
+
+/* Returns the last row, or a zeroed row if there is none. Takes constant time. */
+struct stats_history_row stats_history_last(const struct stats_history *h);
 
 /* Appends a row, whose time must not be before that of the last row. */
 void stats_history_add(struct stats_history *h, const struct stats_history_row *row);

@@ -76,12 +76,12 @@ show_quota(struct command *command, struct json_writer *w, const struct tenant *
     json_put_bool(w, "explicit", quota_get(&t->quotas, id) != QUOTA_AUTO);
     if (is_known)
         json_put_u64(w, "usage", tenant_usage(t, id));
-    json_put_u64(w, "rejected", t->rejected[id]);
+    json_put_u64(w, "rejected", tenant_rejections(t)->rejected[id]);
     json_put_string(w, "help", quota_info(id)->help);
     json_object_end(w);
     bytes_printf(&command->text, "\n%-22s  %14s  %14s  %10" PRIu64, quota_info(id)->name,
                  quota_format(limit).text, is_known ? quota_format(tenant_usage(t, id)).text : "-",
-                 t->rejected[id]);
+                 tenant_rejections(t)->rejected[id]);
 }
 
 void
@@ -113,8 +113,9 @@ key_quotas_summarize(struct json_writer *w, const struct tenant *t)
         if (value != QUOTA_AUTO)
             bytes_printf(&limits, "%s%s=%s", limits.size > 0 ? " " : "", quota_info(id)->name,
                          quota_format(value).text);
-        if (t->rejected[id] != t->logged[id] ||
-            (t->logged_ms[id] != 0 && node_now_ms() < t->logged_ms[id] + QUOTA_RECENT_MS))
+        if (tenant_rejections(t)->rejected[id] != tenant_rejections(t)->logged[id] ||
+            (tenant_rejections(t)->logged_ms[id] != 0 &&
+             node_now_ms() < tenant_rejections(t)->logged_ms[id] + QUOTA_RECENT_MS))
             exceeded = id;
     }
     json_put_u64(w, "queues", t->usage[QUOTA_QUEUES]);

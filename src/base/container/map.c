@@ -169,14 +169,15 @@ start_resize(struct map *m, struct map_node **buckets, size_t size)
     m->old_mask = m->mask;
     m->moved = 0;
     m->buckets = buckets;
-    m->mask = size - 1;
+    assert(size <= UINT32_MAX);
+    m->mask = (uint32_t)(size - 1);
     m->any = 0;
 }
 
 static void
 start_growing(struct map *m)
 {
-    size_t size = m->buckets == NULL ? BUCKETS_FIRST : (m->mask + 1) * 2;
+    size_t size = m->buckets == NULL ? BUCKETS_FIRST : ((size_t)m->mask + 1) * 2;
     start_resize(m, mem_calloc(size, sizeof(struct map_node *)), size);
 }
 
@@ -188,7 +189,7 @@ move_buckets(struct map *m, int count)
         m->old[m->moved++] = NULL;
         while (node != NULL) {
             struct map_node *next = node->next;
-            size_t index = node->hash & m->mask;
+            uint32_t index = (uint32_t)node->hash & m->mask;
             push(&m->buckets[index], node);
             m->any = index < m->any ? index : m->any;
             node = next;
@@ -221,7 +222,7 @@ map_insert(struct map *m, struct map_node *node, uint64_t hash)
     struct map_node **list = bucket_of(m, hash);
     push(list, node);
     if ((hash & m->mask) < m->any)
-        m->any = hash & m->mask;
+        m->any = (uint32_t)hash & m->mask;
     m->count++;
 }
 
@@ -253,7 +254,8 @@ map_reserve(struct map *m, size_t count)
     m->old = NULL;
     m->any = 0;
     m->buckets = mem_calloc(size, sizeof(struct map_node *));
-    m->mask = size - 1;
+    assert(size <= UINT32_MAX);
+    m->mask = (uint32_t)(size - 1);
     if (before.buckets != NULL)
         move_all(m, before.buckets, before.mask + 1);
     if (before.old != NULL)

@@ -18,11 +18,11 @@ struct map_node {
 struct map {
     struct map_node **buckets; /* NULL until the first insert. */
     struct map_node **old;     /* The previous buckets during a resize, or NULL. */
-    size_t mask;
-    size_t old_mask;
-    size_t moved; /* The number of old buckets that have been moved. */
     size_t count;
-    size_t any; /* All buckets below this index are empty. */
+    uint32_t mask;
+    uint32_t old_mask;
+    uint32_t moved; /* The number of old buckets that have been moved. */
+    uint32_t any;   /* All buckets below this index are empty. */
 };
 
 /* Returns true if node has the given key. */

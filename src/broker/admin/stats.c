@@ -66,7 +66,7 @@ is_missing(const struct broker *b,
            enum setting_id id)
 {
     uint64_t period_ms = 1000 * period_secs(lq, id);
-    uint64_t last_ms = 1000 * rows->last.at_secs;
+    uint64_t last_ms = 1000 * stats_history_last(rows).at_secs;
     if (last_ms < lq->queue->created_ms)
         last_ms = lq->queue->created_ms;
     return b->clock.time_ms % period_ms < MISSED_MS &&
@@ -210,10 +210,11 @@ static bool
 is_repetition(const struct queue *q, const uint64_t *columns, bool is_usage)
 {
     const struct stats_history *h = is_usage ? q->usage : q->stats;
+    const struct stats_history_row last = stats_history_last(h);
     size_t size_bytes = (is_usage ? USAGE_COLUMNS : STATS_COLUMNS) * sizeof *columns;
     return h->row_count > 0 && stats_row_is_idle(columns, is_usage) &&
-           h->last.columns[h->columns - 1] == q->settings[period_setting(is_usage)] &&
-           memcmp(h->last.columns, columns, size_bytes) == 0;
+           last.columns[h->columns - 1] == q->settings[period_setting(is_usage)] &&
+           memcmp(last.columns, columns, size_bytes) == 0;
 }
 
 uint64_t
@@ -228,19 +229,19 @@ stats_sampled_secs(const struct broker *b, const struct queue *q, bool is_usage)
 static void
 store_last_omitted(struct broker *b, struct queue *q, bool is_usage)
 {
-    const struct stats_history_row *last = &(is_usage ? q->usage : q->stats)->last;
+    const struct stats_history_row last = stats_history_last(is_usage ? q->usage : q->stats);
     uint64_t at_secs = stats_sampled_secs(b, q, is_usage);
-    if (at_secs <= last->at_secs || !is_repetition(q, last->columns, is_usage))
+    if (at_secs <= last.at_secs || !is_repetition(q, last.columns, is_usage))
         return;
     struct record record = {.type = is_usage ? RECORD_USAGE_ROW : RECORD_STATS_ROW,
                             .queue = q->number};
     if (is_usage) {
         record.usage.at_secs = at_secs;
-        record.usage.has_ipv4 = last->columns[USAGE_COLUMNS] != 0;
-        memcpy(record.usage.columns, last->columns, sizeof record.usage.columns);
+        record.usage.has_ipv4 = last.columns[USAGE_COLUMNS] != 0;
+        memcpy(record.usage.columns, last.columns, sizeof record.usage.columns);
     } else {
         record.stats.at_secs = at_secs;
-        memcpy(record.stats.columns, last->columns, sizeof record.stats.columns);
+        memcpy(record.stats.columns, last.columns, sizeof record.stats.columns);
     }
     stats_add_row(b, q, &record);
 }
@@ -284,7 +285,7 @@ usage_row(struct broker *b, struct leader_queue *lq)
     };
     lq->net_sent = lq->net_received = lq->written = 0;
     if (!is_repetition(lq->queue, record.usage.columns, true) ||
-        lq->queue->usage->last.columns[USAGE_COLUMNS] != b->has_ipv4)
+        stats_history_last(lq->queue->usage).columns[USAGE_COLUMNS] != b->has_ipv4)
         stats_add_row(b, lq->queue, &record);
     trim(b, lq, true);
     schedule(b, lq, TIMER_USAGE, SETTING_USAGE_FREQUENCY_SECS);

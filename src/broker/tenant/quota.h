@@ -16,7 +16,7 @@ _Static_assert(FAILURE_QUOTA_LAST - FAILURE_QUOTA_FIRST + 1 == QUOTA_COUNT,
 static inline unsigned
 quota_reject(struct tenant *t, enum quota_id id, uint64_t count)
 {
-    t->rejected[id] += count;
+    tenant_edit_rejections(t)->rejected[id] += count;
     if (count > 0 && !list_is_linked(&t->in_unlogged))
         list_push_back(t->unlogged, &t->in_unlogged);
     return failure_of_quota(id);

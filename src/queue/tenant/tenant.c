@@ -70,7 +70,23 @@ tenant_put(struct state *s, struct tenant *t)
         list_remove(&t->in_unlogged);
     if (list_is_linked(&t->in_connected))
         list_remove(&t->in_connected);
+    mem_free(t->rejections);
     mem_free(t);
+}
+
+const struct tenant_rejections *
+tenant_rejections(const struct tenant *t)
+{
+    static const struct tenant_rejections none;
+    return t->rejections != NULL ? t->rejections : &none;
+}
+
+struct tenant_rejections *
+tenant_edit_rejections(struct tenant *t)
+{
+    if (t->rejections == NULL)
+        t->rejections = mem_calloc(1, sizeof *t->rejections);
+    return t->rejections;
 }
 
 struct tenant *

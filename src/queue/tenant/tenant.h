@@ -39,6 +39,15 @@ struct run_queue {
     uint64_t served;
 };
 
+struct tenant_rejections {
+    /* The requests that this node has rejected because of each quota (broker/tenant/quota.h). */
+    uint64_t rejected[QUOTA_COUNT];
+    /* The values of `rejected` when the node last logged them. */
+    uint64_t logged[QUOTA_COUNT];
+    /* The monotonic time at which the node last logged rejections for each quota, or 0. */
+    uint64_t logged_ms[QUOTA_COUNT];
+};
+
 struct tenant {
     struct list_node in_tenants; /* The node in state->tenants. */
     struct map_node in_by_id;    /* Not linked if the id is empty. */
@@ -67,18 +76,19 @@ struct tenant {
     uint64_t publish_filter_pace_ns;
     uint64_t archive_filter_pace_ns;
     struct run_queue timers;
-    struct run_queue searches; /* The timers of selectors and browsers. */
-    /* The requests that this node has rejected because of each quota (broker/tenant/quota.h). */
-    uint64_t rejected[QUOTA_COUNT];
-    /* The values of `rejected` when the node last logged them. */
-    uint64_t logged[QUOTA_COUNT];
-    /* The monotonic time at which the node last logged rejections for each quota, or 0. */
-    uint64_t logged_ms[QUOTA_COUNT];
-    struct list *unlogged; /* Points to state->unlogged_tenants. */
+    struct run_queue searches;            /* The timers of selectors and browsers. */
+    struct tenant_rejections *rejections; /* NULL until the first rejection. */
+    struct list *unlogged;                /* Points to state->unlogged_tenants. */
     struct list_node in_unlogged;
     struct list_node in_connected; /* The node in state->connected_tenants. */
     uint64_t metrics_serial;       /* The last collection of metrics that has visited the tenant. */
 };
+
+/* Returns the tenant's rejection counters for reading. Never returns NULL. */
+const struct tenant_rejections *tenant_rejections(const struct tenant *t);
+
+/* Returns the tenant's rejection counters for writing, and allocates them if necessary. */
+struct tenant_rejections *tenant_edit_rejections(struct tenant *t);
 
 /* Returns a reference to the tenant with this id, and creates the tenant if necessary. The id
  * has 1 to LIMIT_ACCESS_ID_BYTES bytes. */

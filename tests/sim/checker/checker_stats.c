@@ -31,12 +31,12 @@ sim_add_stats(struct sim *s, struct sim_node *n)
      * prevents the leader from discarding rows during a shortage. */
     if (q == NULL || sim_durability(s, 2) != 2 || q->stats->rows.size > QUEUE_STATS_BYTES / 4 * 3)
         return;
-    const struct stats_history_row *last = &q->stats->last;
+    const struct stats_history_row last = stats_history_last(q->stats);
     struct record row = {.type = RECORD_STATS_ROW, .queue = q->number};
-    row.stats.at_secs = max_u64(last->at_secs, q->created_ms / 1000);
+    row.stats.at_secs = max_u64(last.at_secs, q->created_ms / 1000);
     row.stats.columns[COLUMN_MARK] = MARK;
-    row.stats.columns[COLUMN_PREVIOUS_DAY] = last->at_secs / DAY_SECS;
-    row.stats.columns[COLUMN_PREVIOUS_ID] = last->columns[COLUMN_ID];
+    row.stats.columns[COLUMN_PREVIOUS_DAY] = last.at_secs / DAY_SECS;
+    row.stats.columns[COLUMN_PREVIOUS_ID] = last.columns[COLUMN_ID];
     for (int i = COLUMN_ID; i < STATS_COLUMNS; i++)
         row.stats.columns[i] = sim_range(s, 1, INT64_MAX);
     s->stats_us = s->now_us;

@@ -221,7 +221,8 @@ START_TEST(subscriptions_and_quotas_are_bounded_and_keep_their_alerts)
         world_commit(&w);
         sub = subscription_first_of(w.state, slice_from_text(name));
         for (enum quota_id id = 0; id < 2; id++)
-            queues[i]->tenant->rejected[id] = queues[i]->tenant->logged[id] = 1;
+            tenant_edit_rejections(queues[i]->tenant)->rejected[id] =
+                tenant_edit_rejections(queues[i]->tenant)->logged[id] = 1;
     }
     (void)quota_reject(last->tenant, QUOTA_QUEUES, 1);
     const struct subscription_position position = sub->fields.position;

@@ -38,7 +38,8 @@ expect_rows(const struct stats_history *h, uint32_t first, uint32_t end)
         ck_assert_mem_eq(&row, &expected, sizeof row);
     }
     ck_assert(reader_done(&r));
-    ck_assert_mem_eq(&row, &h->last, sizeof row);
+    const struct stats_history_row last = stats_history_last(h);
+    ck_assert_mem_eq(&row, &last, sizeof row);
 }
 
 START_TEST(removing_the_last_row_restores_the_previous_state)

@@ -279,7 +279,8 @@ START_TEST(an_idle_queue_records_a_change_of_the_ipv4_column)
     advance(20);
     w.b->has_ipv4 ^= 1;
     advance(6);
-    ck_assert_uint_eq(world_queue(&w)->usage->last.columns[USAGE_COLUMNS], w.b->has_ipv4);
+    ck_assert_uint_eq(stats_history_last(world_queue(&w)->usage).columns[USAGE_COLUMNS],
+                      w.b->has_ipv4);
 }
 END_TEST
 

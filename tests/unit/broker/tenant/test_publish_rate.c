@@ -85,7 +85,7 @@ START_TEST(the_bucket_refills_at_the_rate_and_holds_one_second)
     world_tick(w, 60000);
     ck_assert_uint_eq(count_until(RATE_ERROR), 10);
     ck_assert_uint_eq(world_queue(w)->counts.messages, 33);
-    ck_assert_uint_eq(tenant("SHOP")->rejected[QUOTA_PUBLISH_RATE], 4);
+    ck_assert_uint_eq(tenant_rejections(tenant("SHOP"))->rejected[QUOTA_PUBLISH_RATE], 4);
 }
 END_TEST
 

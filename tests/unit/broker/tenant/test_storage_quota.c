@@ -128,7 +128,7 @@ START_TEST(the_quota_covers_all_queues_and_only_the_keys_own_messages)
     set_key("QUIET", 2 * COST_BYTES);
     ck_assert_uint_eq(flood("FLOOD"), FAILURE_QUOTA_STORED_BYTES);
     ck_assert_uint_eq(usage("FLOOD"), 10 * COST_BYTES);
-    ck_assert_uint_eq(tenant("FLOOD")->rejected[QUOTA_STORED_BYTES], 1);
+    ck_assert_uint_eq(tenant_rejections(tenant("FLOOD"))->rejected[QUOTA_STORED_BYTES], 1);
     ck_assert_uint_eq(send_as("QUIET", "demo", NULL), 0);
     ck_assert_uint_eq(send_as("QUIET", "quiet", NULL), 0);
     ck_assert_uint_eq(send_as("QUIET", "quiet", NULL), FAILURE_QUOTA_STORED_BYTES);
