@@ -18,6 +18,8 @@ has_property(const struct queue *q, enum subset subset)
         return q->volatile_ledger.entered > 0 || q->counts.messages > q->counts.durable;
     case SUBSET_ARCHIVES: /* This includes trimmed segments that a rollback can restore. */
         return q->topic != NULL && q->topic->count > 0;
+    case SUBSET_BACKLOGS:
+        return q->segments.count > 0;
     case SUBSET_HANDLES:
         return q->has_had_handles && q->by_id.count > 0;
     case SUBSETS:

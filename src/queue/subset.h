@@ -17,6 +17,7 @@ enum subset {
     SUBSET_MOVING,   /* The queues that are part of a move to another cluster. */
     SUBSET_VOLATILE, /* The queues with durability-0 messages, or with unlogged counts of them. */
     SUBSET_ARCHIVES, /* The topics with segments. */
+    SUBSET_BACKLOGS, /* The queues with paged-out messages. */
     /* The queues with a resident message that may have a receipt handle of another queue. */
     SUBSET_HANDLES,
     SUBSETS

@@ -183,8 +183,8 @@ next_segment(const struct state *state,
     if (g != NULL || s->queue != 0)
         q = state_queue(state, g != NULL ? g->queue : s->queue);
     else
-        q = state_queue_from(state, slice_from_text(""), false);
-    while (q != NULL) { /* bound: LIMIT_QUEUES */
+        q = subset_next(state, SUBSET_BACKLOGS, NULL);
+    while (q != NULL) { /* bound: the queues with segments */
         struct tree_node *n = g != NULL ? tree_next(&g->in_segments) : tree_first(&q->segments);
         for (; n != NULL; n = tree_next(n)) {
             g = CONTAINER_OF(n, struct backlog_segment, in_segments);
@@ -193,7 +193,7 @@ next_segment(const struct state *state,
         }
         g = NULL;
         if (s->queue == 0)
-            q = state_queue_next(q);
+            q = subset_next(state, SUBSET_BACKLOGS, q);
         else
             q = s->source != 0 && q->number == s->queue ? state_queue(state, s->source) : NULL;
     }
@@ -686,7 +686,7 @@ find_window(const struct broker *b, const struct scan_selection *s)
 static bool
 admit_walk(struct broker *b, const struct scan_selection *s)
 {
-    uint64_t steps = s->queue == 0 ? b->state->queue_count + b->state->backlog_segments
+    uint64_t steps = s->queue == 0 ? b->state->backlog_segments
                                    : state_queue(b->state, s->queue)->segments.count;
     if (s->class == SCAN_FOR_HANDLES && steps > SHORT_WALK_STEPS) {
         if (is_used_up(b, b->scans.walks_us))

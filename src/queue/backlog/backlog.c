@@ -176,6 +176,7 @@ backlog_swap(struct state *s,
         tree_insert(&q->streams, &now->in_streams);
         add_counts(&q->counts, now, 1);
         s->backlog_segments++;
+        subset_add(q, SUBSET_BACKLOGS);
         s->backlog_bytes += now->size_bytes;
         charges_apply(&s->accounts, now->charges, ACCOUNT_BACKLOG, 1);
     }
