@@ -295,6 +295,8 @@ deliver_rpcs(struct worker *w, struct mail *mail)
         }
         if (!flows_is_empty(&w->flows) && rpc_is_request(rpc->kind))
             conn_count_flow_reply(w, rpc);
+        if (c != NULL && rpc->kind == RPC_API_REQUEST)
+            conn_detect_short_poll(c, rpc);
         if (c != NULL && rpc_is_request(rpc->kind))
             conn_throttle_on_reply(c, rpc);
         if (c == NULL)

@@ -540,7 +540,8 @@ struct flow_ticket {
     /* The low bits of the queue's number. A protocol sets this if one connection can log in to
      * several queues. */
     uint32_t queue;
-    bool has_waited; /* True if the request had to wait for a window. */
+    bool has_waited;    /* True if the request had to wait for a window. */
+    bool is_short_poll; /* True if a receive with the queue's wait is not expected to wait. */
 };
 
 /* A client request and its reply. A client may attach a JSON value, called the context,

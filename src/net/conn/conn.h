@@ -125,6 +125,9 @@ struct conn {
     size_t held_bytes;
     size_t turn_bytes; /* The cost of those that were sent since in_flow was linked. */
     struct list_node in_flow;
+    /* When the last receive with the queue's wait arrived, and whether it was a short poll. */
+    uint64_t receive_us;
+    bool has_short_polled;
     /* A reference to the tenant whose budget is charged for the connection. Never NULL. */
     struct budget_tenant *tenant;
     /* The tenant that this thread expects for the pending login, before the leader has

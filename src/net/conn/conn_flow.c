@@ -16,13 +16,25 @@
 /* The cost of an API request and of each of its entries, in addition to the message bodies. */
 #define API_REQUEST_BYTES 2048
 #define API_ENTRY_BYTES   512
+/* A long poll without messages takes at least a second. */
+#define SHORT_POLL_US     500000
+
+static bool
+uses_queue_wait(const struct rpc_msg *rpc)
+{
+    if (rpc->kind != RPC_API_REQUEST)
+        return false;
+    const struct api_request *r = CONTAINER_OF(rpc, const struct api_request, rpc);
+    return r->operation == API_RECEIVE && !r->has_wait;
+}
 
 /* A receive that may become a long poll costs nothing. The deletes that follow it pace its client. */
 static size_t
 api_cost_bytes(const struct api_request *r)
 {
     if (r->operation > API_EXTEND || api_is_release(&r->rpc) ||
-        (r->operation == API_RECEIVE && (!r->has_wait || r->wait_secs > 0)))
+        (r->operation == API_RECEIVE &&
+         (r->has_wait ? r->wait_secs > 0 : !r->ticket.is_short_poll)))
         return 0;
     return API_REQUEST_BYTES + (size_t)r->entries * API_ENTRY_BYTES + api_request_sent_bytes(r);
 }
@@ -102,10 +114,14 @@ conn_admit_requests(struct worker *w)
     struct conn *c = NULL;
     for (struct mail *mail = w->tick.to_core.first, *next; mail != NULL; mail = next) {
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
-        size_t size_bytes = cost_bytes(rpc);
         next = mail->next;
         if (c == NULL || c->stream.number != rpc_connection(rpc->conn))
             c = deliver_find_conn(w, rpc->conn);
+        if (c != NULL && uses_queue_wait(rpc)) {
+            ticket_of(rpc)->is_short_poll = c->has_short_polled;
+            c->receive_us = w->flows.now_us;
+        }
+        size_t size_bytes = cost_bytes(rpc);
         if (c == NULL || (c->held.first == NULL && enter_flow(c, rpc, size_bytes, NULL))) {
             mail_list_add(&w->admitted, mail);
             continue;
@@ -166,6 +182,19 @@ conn_count_flow_reply(struct worker *w, struct rpc_msg *rpc)
 {
     (void)worker_now_ms(w);
     flows_reply(&w->flows, ticket_of(rpc));
+}
+
+void
+conn_detect_short_poll(struct conn *c, const struct rpc_msg *rpc)
+{
+    if (c->receive_us == 0 || !uses_queue_wait(rpc))
+        return;
+    const struct api_request *r = CONTAINER_OF(rpc, const struct api_request, rpc);
+    (void)worker_now_ms(c->worker);
+    if (c->worker->flows.now_us - c->receive_us >= SHORT_POLL_US)
+        c->has_short_polled = false;
+    else if (r->code == 0 && r->message_count == 0)
+        c->has_short_polled = true;
 }
 
 void

@@ -6,6 +6,7 @@
 #include "base/recent_min.h"
 #include "broker/tenant/contention.h"
 #include "net/conn/conn_steps.h"
+#include "rpc/api_request.h"
 
 #define REQUEST_BYTES 1024
 #define TARGET_US     5000
@@ -203,6 +204,29 @@ START_TEST(connection_gets_a_whole_turn_across_two_full_flows)
 }
 END_TEST
 
+START_TEST(a_receive_with_the_queues_wait_counts_after_a_prompt_empty_reply)
+{
+    static struct worker w = {.tick.now_ms = 1};
+    static struct conn c = {.worker = &w, .tenant = &w.budget.unauthenticated, .state = CONN_OPEN};
+    static struct api_request requests[4];
+    flows_init(&w.flows, 1);
+    w.flows.now_us = w.flows.target_us = TARGET_US;
+    map_insert(&w.by_number, &c.in_map, map_hash_u64(0));
+    for (int i = 0; i < 4; i++) {
+        requests[i].rpc.kind = RPC_API_REQUEST;
+        requests[i].operation = API_RECEIVE;
+        worker_send(&w, &requests[i].rpc);
+        conn_admit_requests(&w);
+        ck_assert_int_eq(requests[i].ticket.position > 0, i == 2);
+        w.flows.now_us += i == 1 ? 1000 : 1000000;
+        conn_detect_short_poll(&c, &requests[i].rpc);
+    }
+    map_remove(&w.by_number, &c.in_map);
+    map_fini(&w.by_number);
+    flows_fini(&w.flows);
+}
+END_TEST
+
 /* --- Over sockets --- */
 
 static void
@@ -310,6 +334,7 @@ suite_windows(void)
     tcase_add_test(t, base_time_ignores_queueing_and_follows_a_lasting_change);
     tcase_add_test(t, only_independent_clients_contend);
     tcase_add_test(t, connection_gets_a_whole_turn_across_two_full_flows);
+    tcase_add_test(t, a_receive_with_the_queues_wait_counts_after_a_prompt_empty_reply);
     tcase_add_loop_test(t, excess_waits_while_another_tenant_passes, 0, 2);
     tcase_add_test(t, flow_continues_without_any_reply);
     suite_add_tcase(s, t);
