@@ -38,6 +38,7 @@
 #include "broker/tenant/publish_rate.h"
 #include "broker/timer.h"
 #include "broker/topic/subscription_budget.h"
+#include "queue/topic/subscription.h"
 #include "queue/undo.h"
 #include "rpc/transaction.h"
 
@@ -309,6 +310,22 @@ broker_config_version(const struct broker *b)
     return b->config_version;
 }
 
+void
+broker_record_consumer(struct broker *b, const struct queue *q, uint64_t account)
+{
+    uint64_t job = q->number;
+    uint64_t published = b->contention.sides[true].queue;
+    if (q->subscription_count > 0 && published != job) {
+        struct slice name = slice_from_text(q->name);
+        const struct queue *source = state_queue(b->state, published);
+        const struct subscription *sub =
+            source != NULL && source->topic != NULL ? subscription_find(source, name) : NULL;
+        job = sub != NULL ? published : subscription_first_of(b->state, name)->topic->number;
+        account = 0; /* Each subscription can have its own tenant. */
+    }
+    contention_record(&b->contention, job, account, false, b->clock.mono_ms);
+}
+
 bool
 broker_is_contended(const struct broker *b)
 {
@@ -392,9 +409,11 @@ handle_request(struct broker *b, struct client *c, struct request *r)
             consumer_update(b, c->consumer);
         return;
     }
-    if (c->role != ROLE_ADMIN)
-        contention_record(&b->contention, c->lq->queue->number, b->work.turn.account,
-                          c->role == ROLE_PUBLISHER, b->clock.mono_ms);
+    if (c->role == ROLE_PUBLISHER)
+        contention_record(&b->contention, c->lq->queue->number, b->work.turn.account, true,
+                          b->clock.mono_ms);
+    else if (c->role != ROLE_ADMIN)
+        broker_record_consumer(b, c->lq->queue, b->work.turn.account);
     switch (r->rpc.kind) {
     case RPC_PUBLISH:
         publish_handle(b, c, r);

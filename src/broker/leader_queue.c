@@ -290,6 +290,7 @@ leader_queues_begin(struct broker *b)
     s->leader = b;
     s->free_leader_cb = free_memory_cb;
     s->lead_count++;
+    b->queues.may_have_demotions = true; /* The previous leader may not have finished its pass. */
     b->queues.lead_ms = b->clock.time_ms;
     SUBSET_FOREACH (q, s, SUBSET_SESSIONS)
         (void)leader_queue_of(q);

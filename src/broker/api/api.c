@@ -125,9 +125,10 @@ api_handle(struct broker *b, struct api_request *request)
         return;
     }
     leader_queue_of(q)->used_ms = b->clock.time_ms;
-    if (request->operation == API_SEND || request->operation == API_DELETE)
-        contention_record(&b->contention, q->number, b->work.turn.account,
-                          request->operation == API_SEND, b->clock.mono_ms);
+    if (request->operation == API_SEND)
+        contention_record(&b->contention, q->number, b->work.turn.account, true, b->clock.mono_ms);
+    else if (request->operation == API_DELETE)
+        broker_record_consumer(b, q, b->work.turn.account);
     switch (request->operation) {
     case API_SEND:
         api_send(b, leader_queue_of(q), request);

@@ -530,6 +530,8 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
     uint64_t wait_secs = request->has_wait ? request->wait_secs : q->settings[SETTING_WAIT_SECS];
     if (wait_secs > LIMIT_WAIT_SECS)
         wait_secs = LIMIT_WAIT_SECS;
+    if (wait_secs == 0 && request->operation == API_RECEIVE)
+        broker_record_consumer(b, q, b->work.turn.account);
     lq->polled_ms = b->clock.time_ms;
     api_catch_up(b, lq);
     /* A repeated request (broker/api/receive_attempts.h) leases no additional messages, so it is

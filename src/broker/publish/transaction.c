@@ -13,6 +13,7 @@
 #include "broker/outbox.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/authz.h"
+#include "broker/tenant/grants.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/topic/fanout.h"
 #include "queue/topic/subscription.h"
@@ -436,8 +437,7 @@ dispatch_all(const struct commit *x, bool is_committed)
         if (c == NULL || (i > 0 && t->settlements[i].client == t->settlements[i - 1].client))
             continue;
         settle_record_response(x->b, c);
-        contention_record(&x->b->contention, c->lq->queue->number, c->tenant->account, false,
-                          x->b->clock.mono_ms);
+        broker_record_consumer(x->b, c->lq->queue, c->tenant->account);
         consumer_update(x->b, c->consumer);
         dispatch_soon(x->b, c->lq);
     }
@@ -468,6 +468,9 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     work_set_tenant(b, x.tenant);
     work_charge(b, WORK_DECISION_STEPS * (t->target_count + t->send_count + t->settlement_count));
     unsigned code = check(&x);
+    /* A suspension must not enlarge the transaction's log entry. */
+    for (uint32_t i = 0; code == 0 && i < t->settlement_count; i++)
+        grants_refresh_dead_target(b, consumer_client(&x, i)->lq->queue);
     batch_tie(b, code == 0 && x.is_sync);
     if (code == 0)
         apply(&x);

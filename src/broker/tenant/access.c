@@ -4,6 +4,7 @@
 #include "broker/admin/operate.h"
 #include "broker/internal.h"
 #include "broker/tenant/authz.h"
+#include "broker/tenant/grants.h"
 #include "queue/record/record_check.h"
 #include "queue/topic/subscription.h"
 
@@ -110,6 +111,8 @@ broker_set_access(struct broker *b, const struct record_access *access, uint64_t
         (access_permissions(&key, slice_from_text("*")) & ACCESS_ADMIN) != 0;
     if (!record_decodes(&record))
         return ST_CORRUPT;
+    if (old != NULL && old->fields.quotas.is_exempt && !record.access.quotas.is_exempt)
+        b->queues.may_have_demotions = true;
     *ret_batch = operate_apply(b, &record);
     authz_keys_changed(b);
     return ST_OK;
@@ -120,8 +123,11 @@ broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch)
 {
     if (!b->is_leading)
         return ST_NOTLEADER;
-    if (access_find(b->state, id) == NULL)
+    const struct stored_access *key = access_find(b->state, id);
+    if (key == NULL)
         return ST_NOTFOUND;
+    if (!key->fields.quotas.is_exempt)
+        grants_store_demotions(b);
     struct record record;
     record.type = RECORD_ACCESS_DELETE;
     record.queue = 0;

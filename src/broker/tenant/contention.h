@@ -3,7 +3,7 @@
  *
  * The cluster is contended if two queues were in use recently, or if two tenants have published, or
  * two have consumed. The publishers and consumers of one queue are a single job, even if the two
- * sides have different access keys. */
+ * sides have different access keys. So are a topic and the consumers of its subscriptions. */
 #ifndef HF_BROKER_CONTENTION_H
 #define HF_BROKER_CONTENTION_H
 
@@ -38,5 +38,11 @@ contention_record(
         c->until_ms = other->until_ms;
     *own = (struct contention_side){queue, account, now_ms + CONTENTION_MS};
 }
+
+struct broker;
+struct queue;
+
+/* Calls contention_record() for a consumer of q, or of the topic that feeds q. */
+void broker_record_consumer(struct broker *b, const struct queue *q, uint64_t account);
 
 #endif

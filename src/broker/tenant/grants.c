@@ -182,3 +182,23 @@ grants_refresh_dead_target(struct broker *b, const struct queue *q)
     if (q->topic == NULL && grants_exist(q) && grants_may_be_stale(b, q))
         grants_enforce_dead_target(b, q);
 }
+
+void
+grants_store_demotions(struct broker *b)
+{
+    if (!b->queues.may_have_demotions)
+        return;
+    b->queues.may_have_demotions = false;
+    LIST_FOREACH (node, &b->state->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (!grants_exist(q) || !grants_may_be_stale(b, q))
+            continue;
+        uint32_t count = q->topic != NULL ? q->topic->subscription_count : 0;
+        work_charge(b, WORK_VISIT_STEPS * (1 + count));
+        for (uint32_t i = 0; i < count; i++)
+            (void)store_demotion(b, q->topic->subscriptions[i]);
+        if (q->topic == NULL &&
+            grantor_is_operator(metadata_dead_grant(metadata_slice(q->metadata)).grantor))
+            grants_enforce_dead_target(b, q);
+    }
+}

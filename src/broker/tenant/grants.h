@@ -47,6 +47,10 @@ bool grants_await_suspension(struct broker *b, const struct subscription *sub);
 /* Calls grants_enforce_dead_target() if that is outstanding. It can add a record. */
 void grants_refresh_dead_target(struct broker *b, const struct queue *q);
 
+/* Stores the demotions that the pass has not reached. Call it before deleting a key that is not an
+ * operator key. It visits all queues, but only once per demotion or leadership. */
+void grants_store_demotions(struct broker *b);
+
 /* Returns false if grants_enforce() has nothing to check in q. */
 bool grants_exist(const struct queue *q);
 

@@ -1,6 +1,10 @@
 /* Tests subscriptions whose queues exist by themselves: several topics per queue, delivery forms,
  * missing queues, paging and quotas. test_topics.c tests dedicated queues. */
+#include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
+#include "broker/backlog/scan_window.h"
+#include "broker/delivery/settle.h"
+#include "broker/gateways.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "queue/tenant/tenant.h"
@@ -409,7 +413,7 @@ START_TEST(a_revoked_binding_gets_no_copy_before_it_is_suspended)
 }
 END_TEST
 
-START_TEST(a_receive_first_suspends_a_revoked_dead_letter_queue)
+START_TEST(a_request_first_suspends_a_revoked_dead_letter_queue)
 {
     uint64_t batch;
     struct record_access key = {.id = slice_from_text("TEAM"),
@@ -417,12 +421,22 @@ START_TEST(a_receive_first_suspends_a_revoked_dead_letter_queue)
                                 .rules = slice_from_text("*:manage,publish")};
     create_queue(&n.w, "failed");
     publish("demo", "");
+    struct message *m = waiting_first(news_queue(&n, "demo"));
+    if (_i == 2)
+        subscribe(&n.w, 7);
     act_as_key(QUOTA_QUEUES, 10);
     ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
     set_setting(&n.w, SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "failed")->number);
     revoke_while_idle();
     ck_assert(!queue_dead_target_is_suspended(news_queue(&n, "demo")));
-    broker_handle(n.w.b, &demo_request(API_RECEIVE, 1, 1)->rpc);
+    struct queue *q = news_queue(&n, "demo");
+    if (_i == 0)
+        broker_handle(n.w.b, &demo_request(API_RECEIVE, 1, 1)->rpc);
+    else if (_i == 1)
+        (void)admin_revoke(n.w.b, leader_queue_of(q), m, REMOVED_MOVED);
+    else
+        (void)settle_message(n.w.b, leader_queue_of(q), m, false);
+    ck_assert_uint_eq(count_in("failed"), 0);
     ck_assert(queue_dead_target_is_suspended(news_queue(&n, "demo")));
 }
 END_TEST
@@ -540,6 +554,68 @@ START_TEST(an_operator_key_may_be_deleted_but_loses_its_grants_when_it_is_demote
 }
 END_TEST
 
+START_TEST(a_demotion_outlasts_a_deletion_that_precedes_the_pass)
+{
+    uint64_t batch;
+    struct actor actor;
+    struct record_access key = {.id = slice_from_text("ROOT"),
+                                .secrets = {slice_from_text("secret")},
+                                .rules = slice_from_text("*:admin")};
+    create_queue(&n.w, "failed");
+    if (_i == 1) { /* This is not the leader's first deletion. */
+        act_as_key(QUOTA_QUEUES, 10);
+        revoke_while_idle();
+    }
+    ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
+    actor_set(&actor, ACTOR_KEY, VIA_WSS, key.id);
+    broker_set_actor(n.w.b, &actor);
+    ck_assert_uint_eq(bind_queue("news", "demo", NATIVE), 0);
+    broker_set_actor(n.w.b, &actor);
+    set_setting(&n.w, SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "failed")->number);
+    world_commit(&n.w);
+    world_tick(&n.w, 20000);
+    n.w.state->work_steps = UINT32_MAX;
+    key.rules = slice_from_text("*:manage,publish");
+    ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
+    ck_assert_int_eq(broker_delete_access(n.w.b, key.id, &batch), ST_OK);
+    n.w.state->work_steps = 0;
+    world_tick(&n.w, 1);
+    ck_assert(find("news", "demo")->fields.position.is_suspended);
+    ck_assert(queue_dead_target_is_suspended(news_queue(&n, "demo")));
+}
+END_TEST
+
+START_TEST(only_short_polls_of_unrelated_queues_contend_with_a_topic)
+{
+    create_queue(&n.w, "first");
+    create_queue(&n.w, "second");
+    news_set(&n, "demo", SETTING_WAIT_SECS, (uint64_t)_i);
+    ck_assert_uint_eq(bind_queue("news", "first", NATIVE), 0);
+    ck_assert_uint_eq(bind_queue("sport", "first", NATIVE), 0);
+    ck_assert_uint_eq(bind_queue("sport", "second", NATIVE), 0);
+    publish("sport", "");
+    broker_record_consumer(n.w.b, news_queue(&n, "first"), 1);
+    broker_record_consumer(n.w.b, news_queue(&n, "second"), 2);
+    publish("sport", "");
+    ck_assert(!broker_is_contended(n.w.b));
+    struct api_request *request = demo_request(API_RECEIVE, 1, 1);
+    request->has_wait = false;
+    broker_handle(n.w.b, &request->rpc);
+    ck_assert_int_eq(broker_is_contended(n.w.b), _i == 0);
+}
+END_TEST
+
+START_TEST(a_search_of_all_queues_skips_those_without_segments)
+{
+    struct scan_selection all = {.class = SCAN_FOR_HANDLES, .has_live = true};
+    struct window_view view;
+    uint64_t steps = work_turn_steps(n.w.b);
+    ck_assert_int_eq(scan_window_request(n.w.b, &all, &view), ST_OK);
+    ck_assert_uint_eq(work_turn_steps(n.w.b), steps);
+    ck_assert_ptr_null(subset_next(n.w.state, SUBSET_BACKLOGS, NULL));
+}
+END_TEST
+
 START_TEST(the_subscriptions_of_one_queue_are_limited)
 {
     world_queue(&n.w)->subscription_count += LIMIT_QUEUE_SUBSCRIPTIONS - 1;
@@ -570,7 +646,10 @@ suite_bindings(void)
     tcase_add_test(tc, a_subscription_counts_against_the_creators_max_queues);
     tcase_add_loop_test(tc, what_a_key_sets_up_after_its_revocation_starts_suspended, 0, 2);
     tcase_add_loop_test(tc, a_revoked_binding_gets_no_copy_before_it_is_suspended, 0, 2);
-    tcase_add_test(tc, a_receive_first_suspends_a_revoked_dead_letter_queue);
+    tcase_add_loop_test(tc, a_request_first_suspends_a_revoked_dead_letter_queue, 0, 3);
+    tcase_add_loop_test(tc, a_demotion_outlasts_a_deletion_that_precedes_the_pass, 0, 2);
+    tcase_add_loop_test(tc, only_short_polls_of_unrelated_queues_contend_with_a_topic, 0, 2);
+    tcase_add_test(tc, a_search_of_all_queues_skips_those_without_segments);
     tcase_add_test(tc, a_filter_counts_against_the_creators_stored_bytes);
     tcase_add_loop_test(tc, an_operator_key_may_be_deleted_but_loses_its_grants_when_it_is_demoted,
                         0, 3);
