@@ -402,6 +402,7 @@ offer_subscription(struct collection *now,
 static void
 offer_tenant(struct metrics_rows *c, const struct metrics_source *from, struct tenant *t)
 {
+    const struct tenant_rejections *r = tenant_rejections(t);
     if (t->metrics_serial == c->serial)
         return;
     t->metrics_serial = c->serial;
@@ -410,16 +411,14 @@ offer_tenant(struct metrics_rows *c, const struct metrics_source *from, struct t
             t->queue == 0 && (broker_is_leading(from->broker) || id == QUOTA_CONNECTIONS);
         uint64_t usage = is_reporter ? tenant_usage(t, id) : 0;
         uint64_t limit = is_reporter ? quota_get(&t->quotas, id) : QUOTA_AUTO;
-        if (usage == 0 && limit > QUOTA_MAX && tenant_rejections(t)->rejected[id] == 0)
+        if (usage == 0 && limit > QUOTA_MAX && r->rejected[id] == 0)
             continue;
         struct candidate *x = mem_calloc(1, sizeof *x);
         x->quota = (struct metrics_quota){quota_tenant_name(from->state, t), id, usage, limit,
-                                          tenant_rejections(t)->rejected[id]};
-        uint64_t score = tenant_rejections(t)->rejected[id] != tenant_rejections(t)->logged[id]
-                             ? UINT32_MAX
-                         : tenant_rejections(t)->rejected[id] > 0
-                             ? 256 + tenant_rejections(t)->logged_ms[id] / MINUTE_MS
-                             : (limit <= QUOTA_MAX ? 128 : 0) + magnitude(usage);
+                                          r->rejected[id]};
+        uint64_t score = r->rejected[id] != r->logged[id] ? UINT32_MAX
+                         : r->rejected[id] > 0            ? 256 + r->logged_ms[id] / MINUTE_MS
+                                               : (limit <= QUOTA_MAX ? 128 : 0) + magnitude(usage);
         x = offer(&c->now, &c->now.quotas, METRICS_QUOTAS, x, score);
         if (x != NULL)
             c->now.other_usage[x->quota.quota] += x->quota.usage;

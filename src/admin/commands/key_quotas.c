@@ -106,6 +106,7 @@ key_quotas_show(struct command *command, struct json_writer *w, const struct ten
 void
 key_quotas_summarize(struct json_writer *w, const struct tenant *t)
 {
+    const struct tenant_rejections *r = tenant_rejections(t);
     struct bytes limits = {0};
     enum quota_id exceeded = QUOTA_COUNT;
     for (enum quota_id id = 0; id < QUOTA_COUNT; id++) {
@@ -113,9 +114,8 @@ key_quotas_summarize(struct json_writer *w, const struct tenant *t)
         if (value != QUOTA_AUTO)
             bytes_printf(&limits, "%s%s=%s", limits.size > 0 ? " " : "", quota_info(id)->name,
                          quota_format(value).text);
-        if (tenant_rejections(t)->rejected[id] != tenant_rejections(t)->logged[id] ||
-            (tenant_rejections(t)->logged_ms[id] != 0 &&
-             node_now_ms() < tenant_rejections(t)->logged_ms[id] + QUOTA_RECENT_MS))
+        if (r->rejected[id] != r->logged[id] ||
+            (r->logged_ms[id] != 0 && node_now_ms() < r->logged_ms[id] + QUOTA_RECENT_MS))
             exceeded = id;
     }
     json_put_u64(w, "queues", t->usage[QUOTA_QUEUES]);
