@@ -467,10 +467,15 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     x.tenant = tenant_of_key(b->state, x.credential.key, NULL);
     work_set_tenant(b, x.tenant);
     work_charge(b, WORK_DECISION_STEPS * (t->target_count + t->send_count + t->settlement_count));
+    /* A suspension must not enlarge the transaction's log entry. The request has had no effect
+     * yet, so the batch may still close. */
+    for (uint32_t i = 0; r->code == 0 && i < t->settlement_count; i++) {
+        const struct client *consumer = consumer_client(&x, i);
+        if (consumer != NULL)
+            grants_refresh_dead_target(b, consumer->lq->queue);
+        batch_untie(b);
+    }
     unsigned code = check(&x);
-    /* A suspension must not enlarge the transaction's log entry. */
-    for (uint32_t i = 0; code == 0 && i < t->settlement_count; i++)
-        grants_refresh_dead_target(b, consumer_client(&x, i)->lq->queue);
     batch_tie(b, code == 0 && x.is_sync);
     if (code == 0)
         apply(&x);

@@ -2,6 +2,7 @@
 #include "broker/tenant/grants.h"
 
 #include "broker/admin/metadata.h"
+#include "broker/admin/audit.h"
 #include "broker/admin/operate.h"
 #include "broker/client/jms_subscriber.h"
 #include "broker/internal.h"
@@ -179,8 +180,12 @@ grants_await_suspension(struct broker *b, const struct subscription *sub)
 void
 grants_refresh_dead_target(struct broker *b, const struct queue *q)
 {
-    if (q->topic == NULL && grants_exist(q) && grants_may_be_stale(b, q))
-        grants_enforce_dead_target(b, q);
+    if (q->topic != NULL || !grants_exist(q) || !grants_may_be_stale(b, q))
+        return;
+    const struct actor actor = b->actor;
+    broker_set_actor(b, NULL); /* The current client has not made this change. */
+    grants_enforce_dead_target(b, q);
+    broker_set_actor(b, &actor);
 }
 
 void
