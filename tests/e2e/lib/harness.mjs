@@ -82,7 +82,7 @@ async function freeBase() {
 
 /** Runs holdfastctl and returns its standard output. Throws an error with its standard error if it fails. */
 export const printed = (...args) =>
-  execFileSync(program("ctl", "holdfastctl"), args, { encoding: "utf8", stdio: "pipe" });
+  execFileSync(program("ctl", "holdfastctl"), args, { encoding: "utf8", maxBuffer: 64 << 20, stdio: "pipe" });
 
 export class Cluster {
   #limited = ["-c", 'exec "$0" "$@"', script]; // The arguments of sh that run local-cluster under the limits of the nodes.
