@@ -1,8 +1,8 @@
 /* Compares the grantors of bindings and dead-letter-queue settings with the current access keys. */
 #include "broker/tenant/grants.h"
 
-#include "broker/admin/metadata.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
 #include "broker/client/jms_subscriber.h"
 #include "broker/internal.h"
