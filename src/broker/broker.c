@@ -409,10 +409,12 @@ handle_request(struct broker *b, struct client *c, struct request *r)
             consumer_update(b, c->consumer);
         return;
     }
+    /* A consumer that has settled in this millisecond is already recorded. */
     if (c->role == ROLE_PUBLISHER)
         contention_record(&b->contention, c->lq->queue->number, b->work.turn.account, true,
                           b->clock.mono_ms);
-    else if (c->role != ROLE_ADMIN)
+    else if (c->consumer != NULL ? c->consumer->settled_ms != b->clock.time_ms
+                                 : c->role != ROLE_ADMIN)
         broker_record_consumer(b, c->lq->queue, b->work.turn.account);
     switch (r->rpc.kind) {
     case RPC_PUBLISH:

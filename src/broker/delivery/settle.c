@@ -110,10 +110,10 @@ settle_message(struct broker *b, struct leader_queue *lq, struct message *m, boo
         lq->acked_ms = b->clock.time_ms;
     totals->acked += is_ack;
     totals->nacked += !is_ack;
-    if (is_ack)
-        failures_clear(lq);
-    else
+    if (!is_ack)
         failures_add(m, MSG_HISTORY_NACKED, b->clock.time_ms);
+    else if (lq->failures != NULL)
+        failures_clear(lq);
     if (m->fields.durability == 0) {
         message_remove(b->state, m, is_ack ? REMOVED_ACKED : REMOVED_DISCARDED);
         return b->volatile_batch;
@@ -141,7 +141,10 @@ settle_message(struct broker *b, struct leader_queue *lq, struct message *m, boo
 
 /* Applies the requested outcome and returns the batch that the reply must wait for. */
 static uint64_t
-apply_outcome(struct broker *b, struct message *m, const struct settle_fields *settle)
+apply_outcome(struct broker *b,
+              struct leader_queue *lq,
+              struct message *m,
+              const struct settle_fields *settle)
 {
     if (settle->outcome == OUTCOME_UNSEEN)
         return requeue_in_place(b, m);
@@ -149,7 +152,7 @@ apply_outcome(struct broker *b, struct message *m, const struct settle_fields *s
         return requeue_interrupted(b, m, MSG_HISTORY_RELEASED);
     if (settle->outcome == OUTCOME_FAILED || settle->outcome == OUTCOME_RELEASE)
         return retry_message(b, m, settle);
-    return settle_message(b, leader_queue_of(m->queue), m, settle->outcome == OUTCOME_ACK);
+    return settle_message(b, lq, m, settle->outcome == OUTCOME_ACK);
 }
 
 /* Stores the consumer's reason with the message, which may now be in the dead-letter
@@ -184,7 +187,7 @@ settle_apply(struct broker *b,
     consumer_message_leaves(c->consumer, m);
     if (settle->is_undeliverable_here && c->is_link)
         selective_exclude(b, c->consumer, &m->id);
-    uint64_t required_batch = apply_outcome(b, m, settle);
+    uint64_t required_batch = apply_outcome(b, c->lq, m, settle);
     if (settle->reason == NULL)
         return required_batch;
     failures_set_text(c->lq, settle->reason);
