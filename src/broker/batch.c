@@ -104,7 +104,7 @@ close_open(struct broker *b)
     *batch_slot(s, s->open) = (struct batch_slot){0};
 }
 
-static uint64_t
+static inline uint64_t
 begin(struct broker *b, bool is_sync, bool must_close)
 {
     struct batches *s = &b->batches;

@@ -51,7 +51,7 @@ unsent_bytes(const struct client *c)
     return c->charged > c->sent ? c->charged - c->sent : 0;
 }
 
-static bool
+static inline bool
 may_emit(const struct client *c)
 {
     uint64_t unsent = unsent_bytes(c);
