@@ -46,7 +46,10 @@ test("D1 each subscription has its own dead letters, which the dlq commands find
     /deliveries +1\nreason +nack\ndead since +.* UTC\nfailure +.*no such author.*\n\n0/,
   );
   assert.equal((await t.json(`msg history ${ids[0]} --queue d1`)).state, "dead");
-  assert.match((await t.ctl("top --count 1")).out, /^d1 +0 +0 +5 .*^topics\/d1-topic +- +- +- /ms);
+  assert.match(
+    (await t.ctl("top --count 1")).out,
+    /^d1 +0 +0 +5 .*\nd1-other .*\ndemo .*\ntopics\/d1-topic +- +- +- /m,
+  );
 
   await t.json(`dlq delete ${ids[0]} --queue d1 --yes`);
   const purged = async (...more) => (await t.json("dlq purge --queue d1 --yes", ...more)).purged;
