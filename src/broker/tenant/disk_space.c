@@ -19,6 +19,8 @@
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
+#include <stdlib.h>
+
 /* A queue or topic may use this multiple of the free space, not counting the margin
  * that is reserved for the Raft log. A single queue can therefore fill 16/17 of the
  * usable space, and a single archive is trimmed to 8/9 of that space. */
@@ -222,11 +224,27 @@ protected_from(struct broker *b, const struct queue *topic)
     return topic_needed_from_except(topic->topic, is_denied_cb, b);
 }
 
+/* The tenants that have less than a quarter of their max-stored-bytes left, sorted by account. */
+struct short_tenants {
+    size_t count;
+    struct short_tenant {
+        uint64_t account;
+        const struct tenant *tenant;
+    } items[LIMIT_ACCESS_KEYS];
+};
+
+/* Compares account ids, or short tenants, which begin with one. */
+static int
+compare_accounts_cb(const void *a, const void *b)
+{
+    return compare_u64(*(const uint64_t *)a, *(const uint64_t *)b);
+}
+
 /* Returns true if the topic keeps its oldest segment only for revoked subscriptions, and the main
  * publisher of that segment has less quota left than both the archive's size and a quarter of its
  * max-stored-bytes. */
 static bool
-strains_quota(struct broker *b, const struct queue *topic)
+strains_quota(struct broker *b, const struct short_tenants *tenants, const struct queue *topic)
 {
     const struct topic *t = topic->topic;
     if (t->first == t->count || queue_is_importing(topic))
@@ -235,18 +253,15 @@ strains_quota(struct broker *b, const struct queue *topic)
     if (topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 &&
         oldest->last_ms >= topic_replayable_since_ms(topic, b->clock.time_ms))
         return false;
-    if (topic_needed_from(t) == TOPIC_NOT_NEEDED ||
-        !has_unneeded_segment(t, protected_from(b, topic)))
-        return false;
     uint64_t account = charges_largest(oldest->charges);
-    for (struct tree_node *n = tree_first(&b->state->access); n != NULL; n = tree_next(n)) {
-        const struct tenant *publisher = CONTAINER_OF(n, struct stored_access, in_access)->tenant;
-        if (publisher->account == account)
-            return storage_quota_left(b, publisher) <
-                   min_u64(topic_archive_bytes(t),
-                           quota_get(&publisher->quotas, QUOTA_STORED_BYTES) / 4);
-    }
-    return false;
+    const struct short_tenant *publisher =
+        bsearch(&account, tenants->items, tenants->count, sizeof *publisher, compare_accounts_cb);
+    return publisher != NULL &&
+           storage_quota_left(b, publisher->tenant) <
+               min_u64(topic_archive_bytes(t),
+                       quota_get(&publisher->tenant->quotas, QUOTA_STORED_BYTES) / 4) &&
+           topic_needed_from(t) != TOPIC_NOT_NEEDED &&
+           has_unneeded_segment(t, protected_from(b, topic));
 }
 
 void
@@ -264,42 +279,86 @@ struct candidate {
     struct queue *queue;
     uint64_t needed_from;
     uint64_t protected_from;
+    /* rank() sets the other fields. */
+    bool loses_lag; /* True if a revoked subscription needs the oldest segment. */
+    uint64_t size_bytes;
+    uint64_t archive_bytes;
 };
 
-/* Returns true if topic x must be trimmed before topic y. */
+/* Updates the candidate's rank. Returns true if its topic must and can be trimmed. */
 static bool
-is_larger(const struct broker *b, const struct queue *x, const struct queue *y)
+rank(const struct broker *b, struct candidate *c)
 {
-    uint64_t x_bytes = trim_size_bytes(b, x);
-    uint64_t y_bytes = trim_size_bytes(b, y);
-    return x_bytes != y_bytes ? x_bytes > y_bytes
-                              : topic_archive_bytes(x->topic) > topic_archive_bytes(y->topic);
+    const struct topic *t = c->queue->topic;
+    c->loses_lag = !has_unneeded_segment(t, c->needed_from);
+    c->size_bytes = trim_size_bytes(b, c->queue);
+    c->archive_bytes = topic_archive_bytes(t);
+    return has_unneeded_segment(t, c->protected_from) && is_over_threshold(b, c->queue);
 }
 
-/* Returns the candidate with the largest archive that must and can be trimmed, or NULL. The lag of
- * a revoked subscription can be trimmed only if may_lose_lag is set. */
-static struct queue *
-find_largest(const struct broker *b,
-             const struct candidate *candidates,
-             size_t count,
-             bool may_lose_lag)
+/* Sorts in the order of trimming. Messages that every subscription has read go first. */
+static int
+compare_ranks_cb(const void *left, const void *right)
 {
-    struct queue *largest = NULL;
-    for (const struct candidate *c = candidates; c < candidates + count; c++) {
-        const struct topic *t = c->queue->topic;
-        if (has_unneeded_segment(t, may_lose_lag ? c->protected_from : c->needed_from) &&
-            (largest == NULL || is_larger(b, c->queue, largest)) && is_over_threshold(b, c->queue))
-            largest = c->queue;
+    const struct candidate *x = left;
+    const struct candidate *y = right;
+    if (x->loses_lag != y->loses_lag)
+        return x->loses_lag - y->loses_lag;
+    if (x->size_bytes != y->size_bytes)
+        return compare_u64(y->size_bytes, x->size_bytes);
+    if (x->archive_bytes != y->archive_bytes)
+        return compare_u64(y->archive_bytes, x->archive_bytes);
+    return compare_u64(x->queue->number, y->queue->number);
+}
+
+/* One turn chooses among this many candidates, which is more than it can trim. */
+#define CANDIDATES_MAX 192
+
+struct candidates {
+    size_t count;
+    struct candidate items[2 * CANDIDATES_MAX];
+    struct candidate omitted; /* The first one that did not fit. Its queue is NULL if all did. */
+};
+
+static void
+keep_first_candidates(struct candidates *all)
+{
+    if (all->count <= CANDIDATES_MAX)
+        return;
+    qsort(all->items, all->count, sizeof *all->items, compare_ranks_cb);
+    all->count = CANDIDATES_MAX;
+    all->omitted = all->items[CANDIDATES_MAX];
+}
+
+static void
+find_candidates(struct broker *b, struct candidates *all)
+{
+    SUBSET_FOREACH (q, b->state, SUBSET_ARCHIVES) {
+        if (!is_over_threshold(b, q))
+            continue;
+        struct candidate c = {.queue = q,
+                              .needed_from = archive_needed_from(q),
+                              .protected_from = protected_from(b, q)};
+        if (rank(b, &c) && (all->omitted.queue == NULL || compare_ranks_cb(&c, &all->omitted) < 0))
+            all->items[all->count++] = c;
+        if (all->count == 2 * CANDIDATES_MAX)
+            keep_first_candidates(all);
     }
-    return largest;
+    keep_first_candidates(all);
+    /* Each trim lowers the rank of all topics of its tenant. Without this tolerance, two tenants of
+     * equal size would need a new search after each trim. */
+    all->omitted.size_bytes -= all->omitted.size_bytes / 16;
 }
 
-/* Returns the topic to trim next, or NULL. Messages that every subscription has read go first. */
+/* Returns the topic to trim next, or NULL if there is none or it may be an omitted one. */
 static struct queue *
-find_next(const struct broker *b, const struct candidate *candidates, size_t count)
+find_next(const struct broker *b, struct candidates *all)
 {
-    struct queue *q = find_largest(b, candidates, count, false);
-    return q != NULL ? q : find_largest(b, candidates, count, true);
+    const struct candidate *first = &all->omitted;
+    for (struct candidate *c = all->items; c < all->items + all->count; c++)
+        if (rank(b, c) && (first->queue == NULL || compare_ranks_cb(c, first) < 0))
+            first = c;
+    return first == &all->omitted ? NULL : first->queue;
 }
 
 /* Counts and reports the trimmed lag of paused subscriptions. A catch-up does that for the others,
@@ -340,45 +399,55 @@ disk_space_trim_segment(struct broker *b, struct queue *topic, size_t candidate_
     return size_bytes;
 }
 
-/* Returns false if strains_quota() is false for every topic. */
-static bool
-is_any_quota_short(const struct broker *b)
+/* Any tenant can fill its quota, so a call examines only some thousand topics. The next call
+ * continues with the others. */
+static void
+trim_for_quotas(struct broker *b)
 {
-    for (struct tree_node *n = tree_first(&b->state->access); n != NULL; n = tree_next(n)) {
+    struct short_tenants tenants;
+    tenants.count = 0;
+    for (struct tree_node *n = tree_first(&b->state->access);
+         n != NULL && tenants.count < LIMIT_ACCESS_KEYS; n = tree_next(n)) {
         const struct tenant *t = CONTAINER_OF(n, struct stored_access, in_access)->tenant;
         if (storage_quota_left(b, t) < quota_get(&t->quotas, QUOTA_STORED_BYTES) / 4)
-            return true;
+            tenants.items[tenants.count++] = (struct short_tenant){t->account, t};
     }
-    return false;
+    if (tenants.count == 0)
+        return;
+    qsort(tenants.items, tenants.count, sizeof *tenants.items, compare_accounts_cb);
+    uint64_t left = 1 + b->work.limits[WORK_STORAGE].turn_steps / (4 * WORK_DECISION_STEPS);
+    SUBSET_FOREACH (q, b->state, SUBSET_ARCHIVES) {
+        if (left-- == 0) { /* Rotate the subset, so that it begins with q. */
+            struct list_node *head = &b->state->subsets[SUBSET_ARCHIVES].head;
+            list_remove(head);
+            list_insert_before(&q->in_subsets[SUBSET_ARCHIVES], head);
+            return;
+        }
+        while (strains_quota(b, &tenants, q) && work_may_continue(b))
+            (void)disk_space_trim_segment(b, q, 1);
+    }
 }
 
-/* Trims segments for one turn. Returns true if more must be trimmed. */
+/* Trims segments for one turn. Returns true if more may have to be trimmed. */
 static bool
 trim_largest(struct broker *b)
 {
     const struct queue *any = subset_next(b->state, SUBSET_ARCHIVES, NULL);
     if (any == NULL)
         return false;
+    trim_for_quotas(b);
     /* All topics have the same share, and no trim_size_bytes() exceeds the sum of all files. */
     const uint64_t *sum = b->state->accounts.sum.bytes;
-    bool is_quota_short = is_any_quota_short(b);
-    if (!is_quota_short &&
-        !exceeds_share(b, any, 2 * (sum[ACCOUNT_ARCHIVE] + sum[ACCOUNT_BACKLOG])))
+    if (!exceeds_share(b, any, 2 * (sum[ACCOUNT_ARCHIVE] + sum[ACCOUNT_BACKLOG])))
         return false;
-    struct candidate *candidates = mem_alloc(b->state->queue_count * sizeof *candidates);
-    size_t count = 0;
-    SUBSET_FOREACH (q, b->state, SUBSET_ARCHIVES) {
-        while (is_quota_short && strains_quota(b, q) && work_may_continue(b))
-            (void)disk_space_trim_segment(b, q, b->state->access.count);
-        if (is_over_threshold(b, q))
-            candidates[count++] =
-                (struct candidate){q, archive_needed_from(q), protected_from(b, q)};
-    }
+    struct candidates *all = mem_calloc(1, sizeof *all);
     struct queue *q;
-    while ((q = find_next(b, candidates, count)) != NULL && work_may_continue(b))
-        (void)disk_space_trim_segment(b, q, count);
-    mem_free(candidates);
-    return q != NULL;
+    find_candidates(b, all);
+    while ((q = find_next(b, all)) != NULL && work_may_continue(b))
+        (void)disk_space_trim_segment(b, q, all->count);
+    bool has_more = q != NULL || all->omitted.queue != NULL;
+    mem_free(all);
+    return has_more;
 }
 
 /* Adds an EVENT_TRIMMED event for each topic that has trims which are not yet reported.

@@ -1,6 +1,7 @@
 /* Derives the overflow from the positions of the subscriptions, so it has no replicated state. */
 #include "broker/topic/overflow.h"
 
+#include "base/container/heap.h"
 #include "base/mem.h"
 #include "broker/internal.h"
 #include "broker/topic/backfill.h"
@@ -111,39 +112,74 @@ abandoned_bytes(const struct broker *b, const struct queue *topic)
 struct candidate {
     struct queue *topic;
     uint64_t abandoned_bytes;
+    uint64_t account; /* The account of the topic's owner. */
+    struct heap_node in_owner;
+};
+
+struct owner {
+    uint64_t abandoned_bytes;
+    struct heap_node in_owners;
+    struct candidate *first; /* Its candidates that are not yet in `topics`. */
+    size_t count;
+    struct heap topics;
 };
 
 static int
 compare_by_owner(const void *left, const void *right)
 {
-    const struct queue *x = ((const struct candidate *)left)->topic;
-    const struct queue *y = ((const struct candidate *)right)->topic;
-    if (x->tenant->account != y->tenant->account)
-        return x->tenant->account < y->tenant->account ? -1 : 1;
-    return (x->number > y->number) - (x->number < y->number);
+    const struct candidate *x = left;
+    const struct candidate *y = right;
+    return x->account != y->account ? compare_u64(x->account, y->account)
+                                    : compare_u64(x->topic->number, y->topic->number);
 }
 
-/* Returns the largest candidate of the owner whose candidates are the largest in sum. They must be
- * sorted by owner, and one of them must have abandoned bytes. */
-static struct candidate *
-find_largest(struct candidate *candidates, size_t count)
+/* Inserts or moves a node, so that the node with the most bytes comes first. */
+static void
+set_rank(struct heap *h, struct heap_node *node, uint64_t size_bytes)
 {
-    struct candidate *result = NULL;
-    uint64_t most_bytes = 0;
+    heap_remove(h, node);
+    heap_insert(h, node, UINT64_MAX - size_bytes);
+}
+
+/* Trims one segment of the owner's largest candidate. */
+static void
+trim_owner(struct broker *b, struct owner *o)
+{
+    for (; o->count > 0; o->count--, o->first++)
+        set_rank(&o->topics, &o->first->in_owner, o->first->abandoned_bytes);
+    struct candidate *c = CONTAINER_OF(heap_first(&o->topics), struct candidate, in_owner);
+    uint64_t size_bytes = disk_space_trim_segment(b, c->topic, 1);
+    c->abandoned_bytes -= size_bytes;
+    o->abandoned_bytes -= size_bytes;
+    b->disk.overflow_bytes -= size_bytes;
+    set_rank(&o->topics, &c->in_owner, c->abandoned_bytes);
+}
+
+/* Trims for one turn, always from the owner whose candidates are the largest in sum. */
+static void
+trim_candidates(struct broker *b, struct candidate *candidates, size_t count, uint64_t max_bytes)
+{
+    struct owner *owners = mem_alloc(count * sizeof *owners);
+    struct heap largest;
+    heap_init(&largest);
+    qsort(candidates, count, sizeof *candidates, compare_by_owner);
     for (struct candidate *c = candidates; c < candidates + count;) {
-        struct candidate *largest = c;
-        uint64_t owner_bytes = 0;
-        for (; c < candidates + count && c->topic->tenant == largest->topic->tenant; c++) {
-            owner_bytes += c->abandoned_bytes;
-            if (c->abandoned_bytes > largest->abandoned_bytes)
-                largest = c;
-        }
-        if (owner_bytes > most_bytes) {
-            most_bytes = owner_bytes;
-            result = largest;
-        }
+        struct owner *o = &owners[largest.count];
+        *o = (struct owner){.first = c};
+        heap_init(&o->topics);
+        for (; c < candidates + count && c->account == o->first->account; c++, o->count++)
+            o->abandoned_bytes += c->abandoned_bytes;
+        set_rank(&largest, &o->in_owners, o->abandoned_bytes);
     }
-    return result;
+    while (b->disk.overflow_bytes > max_bytes && work_may_continue(b)) {
+        struct owner *o = CONTAINER_OF(heap_first(&largest), struct owner, in_owners);
+        trim_owner(b, o);
+        set_rank(&largest, &o->in_owners, o->abandoned_bytes);
+    }
+    for (size_t i = 0; i < largest.count; i++)
+        heap_fini(&owners[i].topics);
+    heap_fini(&largest);
+    mem_free(owners);
 }
 
 /* Drops the segments that no subscriber needs, which would otherwise remain until the topic's next
@@ -175,16 +211,12 @@ overflow_trim(struct broker *b)
         if (overflow_bytes(q) == 0)
             continue;
         drop_unneeded(b, q);
-        candidates[count] = (struct candidate){q, abandoned_bytes(b, q)};
+        candidates[count] = (struct candidate){
+            .topic = q, .abandoned_bytes = abandoned_bytes(b, q), .account = q->tenant->account};
         b->disk.overflow_bytes += candidates[count++].abandoned_bytes;
     }
-    qsort(candidates, count, sizeof *candidates, compare_by_owner);
-    while (b->disk.overflow_bytes > max_bytes && work_may_continue(b)) {
-        struct candidate *c = find_largest(candidates, count);
-        uint64_t size_bytes = disk_space_trim_segment(b, c->topic, count);
-        c->abandoned_bytes -= size_bytes;
-        b->disk.overflow_bytes -= size_bytes;
-    }
+    if (b->disk.overflow_bytes > max_bytes)
+        trim_candidates(b, candidates, count, max_bytes);
     mem_free(candidates);
     return b->disk.overflow_bytes > max_bytes;
 }

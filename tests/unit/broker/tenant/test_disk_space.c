@@ -171,8 +171,10 @@ START_TEST(a_revoked_subscription_misses_messages_instead_of_blocking_its_topic)
 {
     bool was_paused = _i == 1;
     bool has_archive = _i < 2;
-    bool has_quota = _i == 3;
+    bool has_quota = _i >= 3;
     uint64_t batch;
+    if (_i == 4) /* A turn examines only one topic, and "busy" is not the first. */
+        n.w.b->work.limits[WORK_STORAGE].turn_steps = 3 * WORK_DECISION_STEPS;
     create_topic("busy", true);
     struct record_settings_set set = {1, {{SETTING_ARCHIVE_MAX_BYTES, 0}}};
     if (!has_archive)
@@ -266,6 +268,49 @@ START_TEST(the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation)
 }
 END_TEST
 
+/* Each topic has one segment, whose size is unrelated to the order of creation. If _i is 1, the
+ * segments are the overflows of abandoned subscribers. */
+START_TEST(one_search_of_many_topics_trims_many_of_the_largest)
+{
+    enum { TOPICS = 500 };
+    static char names[TOPICS][16];
+    const struct slice subscriber = slice_from_text(DURABLE_PREFIX "app.d");
+    struct broker *b = n.w.b;
+    set_space(100 * SPACE_BYTES);
+    for (unsigned i = 0; i < TOPICS; i++) {
+        unsigned rank = i * 7 % TOPICS;
+        char *name = names[rank];
+        (void)snprintf(name, sizeof names[0], "t%03u", rank);
+        create_topic(name, false);
+        if (_i == 1 && i == 0)
+            ck_assert_uint_eq(link_create(b, subscriber, 0, news_queue(&n, name)), 0);
+        if (_i == 1) {
+            news_set(&n, name, SETTING_ARCHIVE_MAX_BYTES, 0);
+            ck_assert_uint_eq(broker_bind(b, news_queue(&n, name), subscriber,
+                                          &(struct subscription_options){.form = FORM_NATIVE}, 0),
+                              0);
+            broker_set_paused(b, subscription_find(news_queue(&n, name), subscriber), true);
+        }
+        ck_assert_uint_eq(news_publish_to(&n, name, "", "", 1000 - rank), 0);
+        world_commit(&n.w);
+        world_drain(&n.w);
+    }
+    broker_set_free_space(b, STORE_ARCHIVE, (struct disk_space){-SPACE_BYTES, 1});
+    for (unsigned turn = 1; turn <= 3; turn++) {
+        unsigned trimmed = 0;
+        ck_assert(b->disk.is_trim_due || archive_bytes(names[TOPICS - 1]) == 0);
+        work_start(b, WORK_STORAGE, "archive-trim");
+        disk_space_trim(b);
+        world_commit(&n.w);
+        while (trimmed < TOPICS && archive_bytes(names[trimmed]) == 0)
+            trimmed++;
+        ck_assert_uint_ge(trimmed, turn * TOPICS / 3);
+        for (unsigned i = trimmed; i < TOPICS; i++)
+            ck_assert_uint_gt(archive_bytes(names[i]), 0);
+    }
+}
+END_TEST
+
 Suite *
 suite_disk_space(void)
 {
@@ -278,10 +323,11 @@ suite_disk_space(void)
     tcase_add_test(tc, a_small_topic_keeps_working_while_the_log_uses_the_margin);
     tcase_add_test(tc, segments_are_trimmed_only_after_their_subscriptions_have_received_them);
     tcase_add_loop_test(tc, a_revoked_subscription_misses_messages_instead_of_blocking_its_topic, 0,
-                        4);
+                        5);
     tcase_add_test(tc, delivered_messages_are_trimmed_before_the_lag_of_a_revoked_subscription);
     tcase_add_test(tc, a_small_revoked_lag_survives_a_backlog_of_its_publisher);
     tcase_add_test(tc, the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation);
+    tcase_add_loop_test(tc, one_search_of_many_topics_trims_many_of_the_largest, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
