@@ -64,14 +64,12 @@ drop_listing(struct archiving *a)
     a->listing = NULL;
 }
 
-/* Only a complete listing removes the files that were pinned. It also updates needed_from of
- * unchanged topics, which the store needs before it evicts files. */
+/* Only a complete listing removes the files that were pinned. */
 static bool
 may_be_partial(const struct replica *r)
 {
     const struct archiving *a = &r->archiving;
-    return a->is_reported_current && !r->state->has_untracked_topics && !a->has_reported_pins &&
-           a->short_since_ms == 0;
+    return a->is_reported_current && !r->state->has_untracked_topics && !a->has_reported_pins;
 }
 
 static void
@@ -80,6 +78,8 @@ begin_listing(struct replica *r, bool is_from_install)
     struct archiving *a = &r->archiving;
     a->listing = store_job_new(STORE_JOB_LIST);
     struct store_listing *l = &a->listing->listing;
+    if (a->short_since_ms != 0) /* The store needs needed_from before it evicts files. */
+        archive_changes_add_needed(r->state, a->reported, a->reported_count);
     bool has_changed =
         may_be_partial(r)
             ? archive_listing_make_partial(r->state, a->reported, a->reported_count, l)

@@ -116,6 +116,32 @@ archive_listing_make_partial(struct state *s,
 }
 
 void
+archive_listing_make_topic(const struct state *s,
+                           uint64_t number,
+                           struct store_listing *ret_listing)
+{
+    const struct queue *q = state_queue(s, number);
+    struct bytes segments = {0};
+    if (q != NULL && q->topic != NULL)
+        put_segments(&segments, q, topic_seek(q->topic, 0).position);
+    *ret_listing =
+        (struct store_listing){.segments = (void *)segments.data,
+                               .segment_count = segments.size / sizeof(struct listed_segment)};
+}
+
+void
+archive_changes_add_needed(struct state *s,
+                           const struct listed_topic *previous,
+                           size_t previous_count)
+{
+    SUBSET_FOREACH (q, s, SUBSET_ARCHIVES) {
+        const struct listed_topic *old = find_topic(previous, previous_count, q->number);
+        if (old == NULL || old->needed_from != topic_listed(q).needed_from)
+            topic_note_change(q);
+    }
+}
+
+void
 archive_changes_clear(struct state *s)
 {
     const uint64_t *numbers = (const void *)s->changed_topics.data;

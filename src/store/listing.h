@@ -21,6 +21,17 @@ bool archive_listing_make_partial(struct state *s,
                                   size_t previous_count,
                                   struct store_listing *ret_listing);
 
+/* Lists only the segments of the topic with this number, or nothing if there is no such topic. */
+void archive_listing_make_topic(const struct state *s,
+                                uint64_t number,
+                                struct store_listing *ret_listing);
+
+/* Adds the topics whose needed_from differs from `previous` to s->changed_topics. Visits the topics
+ * that have segments. */
+void archive_changes_add_needed(struct state *s,
+                                const struct listed_topic *previous,
+                                size_t previous_count);
+
 /* Empties s->changed_topics. Call it when a listing for the store has been made. */
 void archive_changes_clear(struct state *s);
 

@@ -4,6 +4,7 @@
 #include "broker/topic/fanout.h"
 #include "broker/topic/topics.h"
 #include "replica/archiving.h"
+#include "replica/internal.h"
 #include "store/frame.h"
 #include "store/listing.h"
 #include "suites.h"
@@ -61,7 +62,7 @@ publish(int count)
 }
 
 static uint64_t
-snapshot_index(void)
+last_snapshot(void)
 {
     struct replica_status status;
     replica_get_status(leader->replica, &status);
@@ -73,7 +74,7 @@ START_TEST(without_topics_the_store_gets_no_job)
     leader_worker->is_stuck = true;
     replica_request_snapshot(leader->replica, 1);
     three_run(&t, 2000);
-    ck_assert_uint_gt(snapshot_index(), 0);
+    ck_assert_uint_gt(last_snapshot(), 0);
     ck_assert_ptr_null(mailbox_take(&leader_worker->jobs));
 }
 END_TEST
@@ -127,9 +128,9 @@ START_TEST(a_snapshot_waits_for_the_sync_of_the_archives)
     leader_worker->is_stuck = true;
     replica_request_snapshot(leader->replica, 1);
     three_run(&t, 2000);
-    ck_assert_uint_eq(snapshot_index(), 0);
+    ck_assert_uint_eq(last_snapshot(), 0);
     leader_worker->is_stuck = false;
-    while (snapshot_index() == 0)
+    while (last_snapshot() == 0)
         three_run(&t, 1);
     memfiles_power_cut(&leader_worker->files, 1);
     workers_assert_complete(workers);
@@ -186,6 +187,33 @@ START_TEST(a_node_evicts_unreceived_messages_only_if_a_majority_keeps_them)
     for (int i = 0; i < NODES; i++)
         ck_assert_int_eq(storage_status(t.nodes[i].replica, STORE_ARCHIVE)->evicted_total > 0,
                          _i == 1 && i == 0);
+}
+END_TEST
+
+/* Only a complete listing would report the empty topic. */
+START_TEST(a_disk_shortage_lists_only_the_topics_whose_needs_have_changed)
+{
+    struct broker *b = replica_broker(leader->replica);
+    struct three_node *follower = &t.nodes[leader->id % NODES];
+    const struct archiving *a = &follower->replica->archiving;
+    struct subscription_spec spec = {.queue.name = slice_from_text("paused"),
+                                     .topic = slice_from_text("news")};
+    settings_defaults(TIER_STANDARD, 1u << 30, spec.queue.settings);
+    publish(0);
+    ck_assert_uint_eq(broker_create_subscription(b, &spec), 0);
+    const struct queue *q = state_queue_or_topic(b->state, spec.queue.name);
+    broker_set_paused(b, queue_only_subscription(b->state, q), true);
+    publish(3);
+    three_run(&t, 2000);
+    ck_assert_uint_eq(a->reported[0].needed_from, 0);
+    uint64_t batch;
+    ck_assert_int_eq(broker_delete_queue(b, spec.queue.name, &batch), ST_OK);
+    spec.queue.name = slice_from_text("empty");
+    ck_assert_uint_eq(broker_create_topic(b, &spec.queue), 0);
+    workers[follower->id - 1].files.total_bytes = 4 * BODY_BYTES;
+    three_run(&t, 4000);
+    ck_assert_uint_eq(a->reported[0].needed_from, topic()->topic->end.position);
+    ck_assert_uint_eq(a->reported_count, 1);
 }
 END_TEST
 
@@ -262,7 +290,7 @@ START_TEST(a_leader_with_a_broken_archive_transfers_leadership_and_snapshots)
     replica_request_snapshot(leader->replica, 1);
     three_run(&t, 15000);
     ck_assert_ptr_ne(three_leader(&t), leader);
-    ck_assert_uint_gt(snapshot_index(), 0);
+    ck_assert_uint_gt(last_snapshot(), 0);
     *is_broken = false;
     three_run(&t, 5000);
     workers_assert_complete(workers);
@@ -278,7 +306,7 @@ START_TEST(the_log_is_kept_while_no_majority_has_the_archives)
     three_run(&t, 200);
     replica_request_snapshot(leader->replica, 1);
     three_run(&t, 15000);
-    ck_assert_uint_eq(snapshot_index(), 0);
+    ck_assert_uint_eq(last_snapshot(), 0);
 }
 END_TEST
 
@@ -342,6 +370,7 @@ archiving_suite(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, without_topics_the_store_gets_no_job);
     tcase_add_test(tc, a_periodic_listing_contains_only_the_changed_topics);
+    tcase_add_test(tc, a_disk_shortage_lists_only_the_topics_whose_needs_have_changed);
     tcase_add_test(tc, files_follow_the_commit_and_not_the_leaders_state);
     tcase_add_test(tc, a_snapshot_waits_for_the_sync_of_the_archives);
     tcase_add_test(tc, P8_a_leader_accepts_no_requests_while_its_store_is_backlogged);
