@@ -76,14 +76,13 @@ put_lost(struct command *command, struct json_writer *w, struct segment_name nam
 }
 
 static void
-status_cb(void *ctx, struct command *command, const struct store_listing *listing)
+status_cb(void *ctx, struct command *command)
 {
     struct replica *r = command->node->replica;
     const struct store_status *status = storage_status(r, STORE_ARCHIVE);
     struct bytes *text = &command->text;
     struct page p = {.command = command, .is_of_topics = true, .rows_cb = list_topic};
     (void)ctx;
-    (void)listing;
     if (!page_write(&p, "topics"))
         return;
     struct json_writer w = p.w;
@@ -117,7 +116,7 @@ void
 handle_archive_status(struct command *command)
 {
     if (command->options.after != NULL) /* The first page has waited for the disk. */
-        status_cb(NULL, command, NULL);
+        status_cb(NULL, command);
     else
         archive_scan_begin(command, &(struct archive_scope){.topic = 0},
                            &(struct archive_scan_callbacks){.reply_cb = status_cb});
@@ -306,10 +305,9 @@ verified_cb(void *ctx, const struct listed_segment *s, enum segment_finding find
 }
 
 static void
-reply_verify_cb(void *ctx, struct command *command, const struct store_listing *listing)
+reply_verify_cb(void *ctx, struct command *command)
 {
     struct verification *v = ctx;
-    (void)listing;
     json_array_end(&v->draft.w);
     json_put_u64(&v->draft.w, "segments", v->segment_count);
     bytes_printf(&v->draft.text, "node %" PRIu64 ": %" PRIu64 " %s the manifest",
@@ -459,11 +457,10 @@ searched_cb(void *ctx,
 }
 
 static void
-reply_find_cb(void *ctx, struct command *command, const struct store_listing *listing)
+reply_find_cb(void *ctx, struct command *command)
 {
     struct search *s = ctx;
     char next[COMMAND_TIME_BYTES];
-    (void)listing;
     json_array_end(&s->draft.w);
     json_put_u64(&s->draft.w, "read_bytes", s->read_bytes);
     bytes_printf(&s->draft.text, "%u message%s", s->count, plural(s->count));

@@ -85,7 +85,7 @@ end(struct archive_scan *t)
 static void
 reply(struct archive_scan *t)
 {
-    t->callbacks.reply_cb(t->callbacks.ctx, t->command, &t->listing);
+    t->callbacks.reply_cb(t->callbacks.ctx, t->command);
     (void)end(t);
 }
 
@@ -195,7 +195,7 @@ static bool
 is_in_scope(const struct archive_scan *t, const struct listed_segment *s)
 {
     const struct archive_scope *scope = &t->scope;
-    return (scope->topic == 0 || scope->topic == s->name.queue) && s->last_ms >= scope->from_ms &&
+    return s->last_ms >= scope->from_ms &&
            (scope->before_ms == 0 || in_manifest(t, s->name)->first_ms < scope->before_ms);
 }
 
@@ -206,7 +206,11 @@ list(struct archive_scan *t)
     struct store_listing *l = &t->listing;
     size_t count = 0;
     store_listing_fini(l);
-    (void)archive_listing_make(replica_state(r), NULL, 0, l);
+    *l = (struct store_listing){0};
+    if (t->scope.topic != 0)
+        archive_listing_make_topic(replica_state(r), t->scope.topic, l);
+    else if (t->callbacks.read_cb != NULL)
+        (void)archive_listing_make(replica_state(r), NULL, 0, l);
     t->total_bytes = 0;
     for (size_t i = 0; i < l->segment_count; i++)
         if (is_in_scope(t, &l->segments[i])) {

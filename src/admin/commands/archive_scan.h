@@ -41,8 +41,8 @@ struct archive_scan_callbacks {
                      enum segment_finding finding,
                      bool is_last);
     /* Replies to the command when the scan is complete. It is not called if the scan
-     * has failed. `listing` contains the segments that the scan's scope selected. */
-    void (*reply_cb)(void *ctx, struct command *command, const struct store_listing *listing);
+     * has failed. */
+    void (*reply_cb)(void *ctx, struct command *command);
     void (*free_cb)(void *ctx); /* Called once at the end. May be NULL. */
     void *ctx;
 };

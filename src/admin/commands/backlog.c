@@ -64,11 +64,10 @@ put_queues(struct command *command, struct json_writer *w, const struct state *s
     struct ranking ranking = {.max = RANKING_MAX};
     uint64_t budget_bytes = broker_resident_budget(replica_broker(command->node->replica));
     uint64_t resident_bytes = s->messages_bytes + s->shared_bytes;
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q->segments.count > 0)
-            ranking_offer(&ranking, (struct ranked){.score = q->counts.segment_bytes, .item = q});
-    }
+    SUBSET_FOREACH (q, s, SUBSET_BACKLOGS)
+        ranking_offer(&ranking, (struct ranked){.score = q->counts.segment_bytes, .item = q});
+    /* The charge includes the visits of put_all_unreadable(). */
+    work_charge(replica_broker(command->node->replica), 2 * WORK_VISIT_STEPS * ranking.offered);
     json_array_begin(w, "queues");
     for (uint32_t i = 0; i < ranking.count; i++)
         put_queue(&command->text, w, ranking.top[i].item);
@@ -134,8 +133,7 @@ put_all_unreadable(struct command *command,
     json_array_begin(w, "unreadable");
     for (size_t i = 0; i < status->report.lost && i < STORE_LOST_NAMES; i++)
         count += put_unreadable(command, w, status->lost[i], true);
-    LIST_FOREACH (node, &replica_state(r)->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    SUBSET_FOREACH (q, replica_state(r), SUBSET_BACKLOGS) {
         const struct segment_name name = {q->number, broker_queue_paging(q).first_unreadable};
         if (count < UNREADABLE_MAX && name.id != 0 && !is_listed_as_lost(status, name))
             count += put_unreadable(command, w, name, false);
@@ -154,7 +152,6 @@ handle_backlog_status(struct command *command)
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_u64(&w, "node", command->node->config->node_id);
-    work_charge(replica_broker(r), 2 * WORK_VISIT_STEPS * replica_state(r)->queue_count);
     put_queues(command, &w, replica_state(r));
     store_status_put_nodes(command, &w, STORE_BACKLOG, backlog_file_count(replica_state(r)) > 0);
     unsigned unreadable = put_all_unreadable(command, &w, status);

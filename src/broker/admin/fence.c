@@ -45,6 +45,22 @@ is_member(const struct fence_group *group, const struct queue *q)
     return false;
 }
 
+static int
+compare_addresses(const void *a, const void *b)
+{
+    const struct queue *x = *(const struct queue *const *)a;
+    const struct queue *y = *(const struct queue *const *)b;
+    return compare_u64((uintptr_t)x, (uintptr_t)y);
+}
+
+/* Works like is_member() for a group that is sorted by address, in logarithmic time. */
+static bool
+is_in_sorted(const struct fence_group *sorted, const struct queue *q)
+{
+    return q != NULL && bsearch(&q, sorted->members, sorted->count, sizeof(struct queue *),
+                                compare_addresses) != NULL;
+}
+
 /* Adds q to the group, unless q is NULL or already in the group. Returns false if the group
  * is full. */
 static bool
@@ -103,19 +119,19 @@ check_member(const struct queue *root, const struct queue *q)
 /* Checks that q, which is outside the group of moving queues and topics, cannot send
  * messages to any of them. */
 static struct fence_obstacle
-check_outsider(const struct state *s, const struct fence_group *group, const struct queue *q)
+check_outsider(const struct state *s, const struct fence_group *sorted, const struct queue *q)
 {
     const struct queue *to = queue_dead_target(s, q);
-    if (is_member(group, to))
+    if (is_in_sorted(sorted, to))
         return (struct fence_obstacle){OBSTACLE_DEAD_LETTERS, to, q};
     const struct queue_task *task = task_running(q, TASK_MOVE);
     to = task == NULL ? NULL : state_queue(s, task->target);
-    if (is_member(group, to))
+    if (is_in_sorted(sorted, to))
         return (struct fence_obstacle){OBSTACLE_TASK, to, q};
     for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
         const struct subscription *sub = q->topic->subscriptions[i];
-        to = is_member(group, sub->queue) ? sub->queue : fallback_of(s, sub);
-        if (is_member(group, to))
+        to = is_in_sorted(sorted, sub->queue) ? sub->queue : fallback_of(s, sub);
+        if (is_in_sorted(sorted, to))
             return (struct fence_obstacle){OBSTACLE_SUBSCRIPTION, to, q};
     }
     return (struct fence_obstacle){OBSTACLE_NONE, NULL, NULL};
@@ -130,10 +146,11 @@ fence_plan(const struct state *s, const struct queue *root, struct fence_group *
     for (uint32_t i = 0; i < ret_group->count; i++)
         if (!add_receivers(s, ret_group, ret_group->members[i]))
             return (struct fence_obstacle){OBSTACLE_SIZE, root, NULL};
+    struct fence_group sorted = *ret_group;
+    qsort(sorted.members, sorted.count, sizeof(struct queue *), compare_addresses);
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        obstacle =
-            is_member(ret_group, q) ? check_member(root, q) : check_outsider(s, ret_group, q);
+        obstacle = is_in_sorted(&sorted, q) ? check_member(root, q) : check_outsider(s, &sorted, q);
         if (obstacle.kind != OBSTACLE_NONE)
             break;
     }

@@ -131,21 +131,17 @@ digest_frame(const struct state *s)
     return digest_events(h, s);
 }
 
-/* Returns the sum of the digests of all queues, sessions, producers and subscriptions. */
+/* Returns the sum of the digests of a queue and its sessions, producers and subscriptions. */
 static uint64_t
-digest_all_queues(const struct state *s)
+sum_queue(const struct queue *q)
 {
-    uint64_t sum = 0;
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        sum += digest_queue(q);
-        for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n))
-            sum += digest_session(CONTAINER_OF(n, struct session, in_session_order));
-        for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;)
-            sum += digest_producer(q, p);
-        for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++)
-            sum += digest_subscription(q->topic->subscriptions[i]);
-    }
+    uint64_t sum = digest_queue(q);
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n))
+        sum += digest_session(CONTAINER_OF(n, struct session, in_session_order));
+    for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;)
+        sum += digest_producer(q, p);
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++)
+        sum += digest_subscription(q->topic->subscriptions[i]);
     return sum;
 }
 
@@ -190,11 +186,11 @@ digest_join(uint64_t frame, uint64_t objects)
 uint64_t
 state_digest(const struct state *s)
 {
-    uint64_t sum = digest_all_queues(s);
+    uint64_t sum = 0;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        sum +=
-            sum_messages(&q->messages) + sum_messages(&q->dead) + sum_dedups(q) + sum_segments(q);
+        sum += sum_queue(q) + sum_messages(&q->messages) + sum_messages(&q->dead) + sum_dedups(q) +
+               sum_segments(q);
     }
     return digest_join(digest_frame(s), sum);
 }
