@@ -47,7 +47,12 @@ observe(struct node *n, struct state *s)
 {
     s->queue_cb = queue_changed_cb;
     s->queue_ctx = n;
-    net_list_queues(n->net, &n->changed_queues);
+    struct bytes cached = {0};
+    net_list_queues(n->net, &cached);
+    for (size_t at = 0; at < cached.size; at += sizeof(uint64_t))
+        if (state_queue(s, get_u64(cached.data + at)) == NULL)
+            bytes_put_u64(&n->changed_queues, get_u64(cached.data + at) | WAS_REMOVED);
+    bytes_fini(&cached);
     LIST_FOREACH (node, &s->queues)
         bytes_put_u64(&n->changed_queues, CONTAINER_OF(node, struct queue, in_state)->number);
     endpoints_state_replaced(n->endpoints);

@@ -5,6 +5,7 @@ tests_unit_test_node_SOURCES = \
 	tests/unit/node/suites.h \
 	tests/unit/node/test_http_endpoints.c \
 	tests/unit/node/test_notify.c \
+	tests/unit/node/test_queue_cache.c \
 	tests/unit/replica/three.c tests/unit/replica/three.h \
 	tests/unit/raft/memdisk.c tests/unit/raft/memdisk.h
 tests_unit_test_node_LDADD = $(SERVER_LIBS) $(UNIT_LIBS)

@@ -6,5 +6,6 @@
 
 Suite *http_endpoints_suite(void);
 Suite *notify_suite(void);
+Suite *queue_cache_suite(void);
 
 #endif
