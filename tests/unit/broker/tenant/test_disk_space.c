@@ -296,9 +296,10 @@ START_TEST(one_search_of_many_topics_trims_many_of_the_largest)
         world_drain(&n.w);
     }
     broker_set_free_space(b, STORE_ARCHIVE, (struct disk_space){-SPACE_BYTES, 1});
-    for (unsigned turn = 1; turn <= 3; turn++) {
+    /* The overflows may keep a quarter of the disk, so they need no third turn. */
+    for (unsigned turn = 1; turn <= (_i == 1 ? 2 : 3); turn++) {
         unsigned trimmed = 0;
-        ck_assert(b->disk.is_trim_due || archive_bytes(names[TOPICS - 1]) == 0);
+        ck_assert(b->disk.is_trim_due);
         work_start(b, WORK_STORAGE, "archive-trim");
         disk_space_trim(b);
         world_commit(&n.w);
