@@ -19,7 +19,9 @@
 #define LOG_MULTIPLE       8
 #define LONG_LOG_BYTES     (512u << 20)
 #define LONG_LOG_MULTIPLE  5
-/* Such a log may be as large as 1/FREE_DIVISOR of the free space above the stores' margin. */
+/* A queue is small in a snapshot, but takes as long to write as this many bytes of messages. */
+#define QUEUE_WRITE_BYTES  2048
+/* A long log may be as large as 1/FREE_DIVISOR of the free space above the stores' margin. */
 #define FREE_DIVISOR       4
 /* It may have one entry for each ENTRY_BUDGET_BYTES of the memory budget. The index of an entry
  * needs at most a sixteenth of that. LOG_ENTRIES_MAX limits the time to replay small entries. */
@@ -45,6 +47,7 @@ snapshotter_init(struct snapshotter *m, uint64_t min_bytes, uint64_t budget_byte
 uint64_t
 snapshotter_due_bytes(const struct snapshotter *m,
                       uint64_t state_bytes,
+                      uint64_t queue_count,
                       uint64_t entries,
                       uint64_t free_bytes)
 {
@@ -52,7 +55,7 @@ snapshotter_due_bytes(const struct snapshotter *m,
     if (m->min_bytes < SNAPSHOT_BYTES || entries >= m->max_entries)
         return min_bytes;
     /* If the state has shrunk, the next snapshot is cheaper than the last one. */
-    uint64_t size_bytes = min_u64(m->bytes, state_bytes);
+    uint64_t size_bytes = max_u64(min_u64(m->bytes, state_bytes), queue_count * QUEUE_WRITE_BYTES);
     uint64_t wanted_bytes =
         clamp_u64(LONG_LOG_BYTES, LONG_LOG_MULTIPLE * size_bytes, LOG_MULTIPLE * size_bytes);
     uint64_t allowed_bytes = excess_u64(free_bytes, STORE_MARGIN_BYTES) / FREE_DIVISOR;
@@ -67,7 +70,8 @@ snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog, const s
     return m->is_wanted ||
            rlog_log_bytes(rlog) >=
                snapshotter_due_bytes(m, account_admitted_bytes(&state->accounts.sum),
-                                     rlog_log_entries(rlog), rlog_free_bytes(rlog));
+                                     state->queue_count, rlog_log_entries(rlog),
+                                     rlog_free_bytes(rlog));
 }
 
 bool

@@ -35,9 +35,11 @@ void snapshotter_init(struct snapshotter *m, uint64_t min_bytes, uint64_t budget
 /* Returns the log growth after which the next snapshot is due. It is at least m->min_bytes and the
  * size of the last snapshot. A large snapshot is postponed further, so that it adds at most a fifth
  * to the writes. That requires enough free disk space, fewer than m->max_entries entries since the
- * last snapshot, and at least the default min_bytes. state_bytes is the memory of the state. */
+ * last snapshot, and at least the default min_bytes. state_bytes is the memory of the state.
+ * A snapshot of many queues counts as large, because of its CPU time. */
 uint64_t snapshotter_due_bytes(const struct snapshotter *m,
                                uint64_t state_bytes,
+                               uint64_t queue_count,
                                uint64_t entries,
                                uint64_t free_bytes);
 /* Returns true if no snapshot is being written, and either m->is_wanted is set or the log has grown

@@ -145,13 +145,23 @@ static const struct due_case {
     {1000, 4000, 50, 90, 1000, 99000, 1000},
 };
 
+START_TEST(a_snapshot_of_many_queues_counts_as_large)
+{
+    struct snapshotter m;
+    snapshotter_init(&m, 0, 0);
+    m.bytes = 50u << 20;
+    ck_assert_uint_eq(snapshotter_due_bytes(&m, m.bytes, 102400, 1, UINT64_MAX), 1000u << 20);
+    ck_assert_uint_eq(snapshotter_due_bytes(&m, m.bytes, 102400, 1, 900u << 20), 64u << 20);
+}
+END_TEST
+
 START_TEST(a_large_snapshot_is_postponed_if_disk_and_memory_allow_it)
 {
     const struct due_case *c = &due_cases[_i];
     struct snapshotter m;
     snapshotter_init(&m, c->min << 20, c->budget << 20);
     m.bytes = c->snapshot << 20;
-    ck_assert_uint_eq(snapshotter_due_bytes(&m, c->state << 20, c->entries, c->free << 20),
+    ck_assert_uint_eq(snapshotter_due_bytes(&m, c->state << 20, 1, c->entries, c->free << 20),
                       c->due << 20);
 }
 END_TEST
@@ -177,6 +187,7 @@ replica_disk_suite(void)
     tcase_add_test(t, a_requested_snapshot_is_taken_once_regardless_of_the_log_size);
     tcase_add_test(t, a_requested_snapshot_waits_until_its_index_is_applied);
     tcase_add_test(t, leadership_settles_if_every_leader_is_slow_until_one_hangs);
+    tcase_add_test(t, a_snapshot_of_many_queues_counts_as_large);
     tcase_add_loop_test(t, a_large_snapshot_is_postponed_if_disk_and_memory_allow_it, 0,
                         sizeof due_cases / sizeof *due_cases);
     tcase_add_test(t, a_small_file_system_limits_the_log_growth_between_snapshots);
