@@ -7,6 +7,7 @@
 #include "queue/message/waiting.h"
 #include "queue/task.h"
 #include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
 
 #include <string.h>
 
@@ -226,6 +227,10 @@ record_changes(struct monitored_queue *sq, const struct queue *q, uint64_t now_m
     sq->delivered = q->totals.delivered;
     if (f->lag == 0)
         f->caught_up_ms = now_ms;
+    /* The checkpoint of an unused queue is old, but its values applied until the previous scan. */
+    if (sq->checkpoint_ms != 0 && now_ms > sq->checkpoint_ms + 2 * MINUTE_MS &&
+        sq->checkpoint_waiting == 0)
+        sq->checkpoint_ms = now_ms - MINUTE_MS;
     if (now_ms >= sq->checkpoint_ms + MINUTE_MS) {
         f->earlier_ms = sq->checkpoint_ms != 0 ? sq->checkpoint_ms : now_ms;
         f->earlier_waiting = sq->checkpoint_ms != 0 ? sq->checkpoint_waiting : f->waiting;
@@ -294,11 +299,22 @@ next_change_ms(const struct monitored_queue *sq, const struct queue *q, uint64_t
     return next_ms;
 }
 
+/* Returns true if the sample of q depends on no message, consumer or other queue. */
+static bool
+is_unused(const struct monitored_queue *sq, const struct queue *q)
+{
+    const struct queue_sample *f = &sq->sample;
+    return q->counts.messages == 0 && f->dead + f->dead_elsewhere == 0 && f->consumers == 0 &&
+           q->subscription_count == 0 && (q->topic == NULL || q->topic->subscription_count == 0) &&
+           sq->problems.worst == SEVERITY_NONE;
+}
+
 /* Schedules the next visit for due_ms or earlier. The queue numbers spread the regular visits. */
 static void
-schedule(struct monitor *v, struct monitored_queue *sq, uint64_t queue_count, uint64_t due_ms)
+schedule(struct monitor *v, struct monitored_queue *sq, const struct queue *q, uint64_t due_ms)
 {
-    uint64_t period = min_u64(1 + queue_count / MONITOR_IDLE_QUEUES, MONITOR_SLOTS);
+    uint64_t period = min_u64(1 + q->state->queue_count / MONITOR_IDLE_QUEUES,
+                              is_unused(sq, q) ? MONITOR_SLOTS : MONITOR_USED_SCANS);
     uint64_t ticks =
         min_u64(period - (v->tick + sq->number) % period,
                 max_u64(excess_u64(due_ms / MONITOR_SCAN_MS, v->begun_ms / MONITOR_SCAN_MS), 1));
@@ -331,8 +347,7 @@ visit(struct monitor *v,
         sq->incident_ms = now_ms;
     sq->incidents = incidents;
     sq->visited_ms = now_ms;
-    schedule(v, sq, s->queue_count,
-             broker_is_leading(b) ? next_change_ms(sq, q, now_ms) : UINT64_MAX);
+    schedule(v, sq, q, broker_is_leading(b) ? next_change_ms(sq, q, now_ms) : UINT64_MAX);
 }
 
 /* Makes the entry of q the first that is due, and returns it. Creates it if necessary. */

@@ -6,8 +6,9 @@
  * it began measuring. Other nodes record only counts and the depth history.
  *
  * A scan visits the queues that have changed (queue_request_scan()), those that have reached a time
- * limit of a problem rule, and a share of the others, so that each is visited once a minute. It
- * takes as many turns of the work budget (broker/work.h) as it needs. Core thread only. */
+ * limit of a problem rule, and a share of the others, so that each is visited once a minute, or
+ * every ten minutes if it is unused. It takes as many turns of the work budget (broker/work.h) as
+ * it needs. Core thread only. */
 #ifndef HF_DIAGNOSTICS_MONITOR_H
 #define HF_DIAGNOSTICS_MONITOR_H
 
@@ -17,9 +18,10 @@
 #include "diagnostics/rates.h"
 
 #define MONITOR_SCAN_MS     1000
-/* The maximum number of scans from one visit of a queue to the next. */
-#define MONITOR_SLOTS       60
-/* A scan visits up to this many unchanged queues, unless MONITOR_SLOTS requires more. */
+/* The maximum number of scans between two visits of a queue that is in use, and of any queue. */
+#define MONITOR_USED_SCANS  60
+#define MONITOR_SLOTS       600
+/* A scan visits up to this many unchanged queues, unless these limits require more. */
 #define MONITOR_IDLE_QUEUES 128
 
 struct monitored_queue {

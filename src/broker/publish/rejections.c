@@ -9,6 +9,7 @@ rejections_add(struct broker *b, struct queue *q, unsigned code, unsigned messag
     struct rejections *r = &b->rejections;
     uint32_t i = 0;
     q->totals.rejected[rejection_reason_of(code)] += messages;
+    queue_request_scan(q);
     while (i < r->row_count && (r->rows[i].queue != q->number || r->rows[i].code != code))
         i++;
     if (i == REJECTION_ROWS) {

@@ -5,6 +5,7 @@
 
 #include "broker/admin/fence.h"
 #include "broker/admin/import.h"
+#include "broker/publish/rejections.h"
 #include "broker/work.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/problem_text.h"
@@ -482,6 +483,23 @@ START_TEST(idle_queues_are_visited_rarely_but_problems_begin_and_end_on_time)
 }
 END_TEST
 
+START_TEST(more_unused_queues_cause_no_more_visits_and_a_rejection_is_noticed_at_once)
+{
+    for (int i = 1; i < 70 * MONITOR_IDLE_QUEUES; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "q%d", i);
+        create_queue(&w, name);
+    }
+    ck_assert_uint_le(pass_seconds(2), MONITOR_IDLE_QUEUES);
+    const struct monitored_queue *sq = monitor_next(&monitor, NULL);
+    for (uint64_t count = 1; count <= 2; count++) {
+        rejections_add(w.b, state_queue(w.state, sq->number), FAILURE_FIRST, 1);
+        pass_seconds(1);
+        ck_assert_uint_eq(sq->incidents, count);
+    }
+}
+END_TEST
+
 START_TEST(the_histories_of_an_idle_queue_do_not_grow)
 {
     send_text(&w, "x", 0);
@@ -602,6 +620,7 @@ suite_monitor(void)
     tcase_add_test(tc, the_third_lost_consumer_is_an_outage);
     tcase_add_test(tc, a_scan_of_many_queues_resumes_after_its_next_queue_is_deleted);
     tcase_add_test(tc, idle_queues_are_visited_rarely_but_problems_begin_and_end_on_time);
+    tcase_add_test(tc, more_unused_queues_cause_no_more_visits_and_a_rejection_is_noticed_at_once);
     tcase_add_test(tc, the_histories_of_an_idle_queue_do_not_grow);
     tcase_add_test(tc, depth_histories_become_shorter_when_their_memory_is_used_up);
     tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);
