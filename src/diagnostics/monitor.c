@@ -299,12 +299,14 @@ next_change_ms(const struct monitored_queue *sq, const struct queue *q, uint64_t
     return next_ms;
 }
 
-/* Returns true if the sample of q depends on no message, consumer or other queue. */
+/* Returns true if the sample of q depends on no message, file, consumer or other queue, and did not
+ * at its checkpoint. */
 static bool
 is_unused(const struct monitored_queue *sq, const struct queue *q)
 {
     const struct queue_sample *f = &sq->sample;
     return q->counts.messages == 0 && f->dead + f->dead_elsewhere == 0 && f->consumers == 0 &&
+           f->disk_bytes + sq->checkpoint_disk_bytes + sq->checkpoint_waiting == 0 &&
            q->subscription_count == 0 && (q->topic == NULL || q->topic->subscription_count == 0) &&
            sq->problems.worst == SEVERITY_NONE;
 }

@@ -500,6 +500,21 @@ START_TEST(more_unused_queues_cause_no_more_visits_and_a_rejection_is_noticed_at
 }
 END_TEST
 
+START_TEST(the_growth_of_a_topic_without_subscriptions_ends_within_three_minutes)
+{
+    /* The scan only reads these counters. Like such a topic, the queue has files but no message. */
+    uint32_t queue_count = w.state->queue_count;
+    uint64_t now_ms = broker_cluster_time_ms(w.b);
+    w.state->queue_count = LIMIT_QUEUES;
+    world_queue(&w)->counts.segment_bytes = 2u << 20;
+    for (uint64_t ms = 1000; ms <= 3 * MINUTE_MS; ms += 1000)
+        monitor_queues(&monitor, w.state, w.b, now_ms + ms);
+    world_queue(&w)->counts.segment_bytes = 0;
+    w.state->queue_count = queue_count;
+    ck_assert_uint_eq(monitor_next(&monitor, NULL)->sample.earlier_disk_bytes, 2u << 20);
+}
+END_TEST
+
 START_TEST(the_histories_of_an_idle_queue_do_not_grow)
 {
     send_text(&w, "x", 0);
@@ -621,6 +636,7 @@ suite_monitor(void)
     tcase_add_test(tc, a_scan_of_many_queues_resumes_after_its_next_queue_is_deleted);
     tcase_add_test(tc, idle_queues_are_visited_rarely_but_problems_begin_and_end_on_time);
     tcase_add_test(tc, more_unused_queues_cause_no_more_visits_and_a_rejection_is_noticed_at_once);
+    tcase_add_test(tc, the_growth_of_a_topic_without_subscriptions_ends_within_three_minutes);
     tcase_add_test(tc, the_histories_of_an_idle_queue_do_not_grow);
     tcase_add_test(tc, depth_histories_become_shorter_when_their_memory_is_used_up);
     tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);
