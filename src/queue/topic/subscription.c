@@ -414,6 +414,7 @@ subscription_set(struct state *s, struct queue *topic, const struct subscription
     assert(fits(topic, fields) && "the record has an invalid topic, slot or cursor");
     struct subscription *sub = subscription_new(s, topic, fields);
     replace(s, subscription_find(topic, fields->queue), sub);
+    queue_request_scan(topic);
     return sub;
 }
 
@@ -421,6 +422,7 @@ void
 subscription_delete(struct state *s, struct subscription *sub)
 {
     assert(sub != NULL && "the record deletes an unknown subscription");
+    queue_request_scan(sub->topic);
     replace(s, sub, NULL);
 }
 

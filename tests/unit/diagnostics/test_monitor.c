@@ -6,6 +6,7 @@
 #include "broker/admin/fence.h"
 #include "broker/admin/import.h"
 #include "broker/publish/rejections.h"
+#include "broker/topic/topics.h"
 #include "broker/work.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/problem_text.h"
@@ -515,6 +516,22 @@ START_TEST(the_growth_of_a_topic_without_subscriptions_ends_within_three_minutes
 }
 END_TEST
 
+START_TEST(a_subscription_without_a_queue_requests_a_scan_of_its_topic)
+{
+    struct queue_spec spec;
+    const struct subscription_options options = {.form = FORM_NATIVE, .outlives_queue = true};
+    world_spec(&spec, "news");
+    ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
+    pass_seconds(1);
+    struct queue *topic = state_queue_or_topic(w.state, spec.name);
+    ck_assert(!list_is_linked(&topic->in_unscanned));
+    ck_assert_uint_eq(broker_bind(w.b, topic, slice_from_text("absent"), &options, 0), 0);
+    ck_assert(list_is_linked(&topic->in_unscanned));
+    pass_seconds(1);
+    ck_assert_uint_eq(monitor.queue_problems[PROBLEM_QUEUE_MISSING][SEVERITY_WARN], 1);
+}
+END_TEST
+
 START_TEST(the_histories_of_an_idle_queue_do_not_grow)
 {
     send_text(&w, "x", 0);
@@ -637,6 +654,7 @@ suite_monitor(void)
     tcase_add_test(tc, idle_queues_are_visited_rarely_but_problems_begin_and_end_on_time);
     tcase_add_test(tc, more_unused_queues_cause_no_more_visits_and_a_rejection_is_noticed_at_once);
     tcase_add_test(tc, the_growth_of_a_topic_without_subscriptions_ends_within_three_minutes);
+    tcase_add_test(tc, a_subscription_without_a_queue_requests_a_scan_of_its_topic);
     tcase_add_test(tc, the_histories_of_an_idle_queue_do_not_grow);
     tcase_add_test(tc, depth_histories_become_shorter_when_their_memory_is_used_up);
     tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);
