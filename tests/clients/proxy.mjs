@@ -178,6 +178,7 @@ export class Proxy {
   onlyHost; // If this is set, the addresses of other hosts refuse connections.
   urls = [];
   #servers = [];
+  #hasAccepted = false; // True if this turn of the event loop has accepted a connection.
 
   /** `host` is the host of all addresses, or a list with one host for each node. */
   static async start(cluster, host = "localhost") {
@@ -219,7 +220,15 @@ export class Proxy {
 
   #accept(socket, node, host, secureContext) {
     const refused = this.isDown || host !== (this.onlyHost ?? host);
-    this.events.push({ event: "attempt", node: node.id, refused, at: performance.now() });
+    this.events.push({
+      event: "attempt",
+      node: node.id,
+      refused,
+      concurrent: this.#hasAccepted,
+      at: performance.now(),
+    });
+    this.#hasAccepted = true;
+    setImmediate(() => (this.#hasAccepted = false));
     if (refused) return socket.destroy();
     if (this.ignoresNext) {
       this.ignoresNext = false;

@@ -272,12 +272,18 @@ export class ScenarioRun {
     assert.ok(listed.includes(reason), listed);
   }
 
+  /**
+   * While the proxy is stalled, a client may try further addresses in parallel. The proxy then accepts those connections
+   * in one turn and in an arbitrary order, so they count as one attempt.
+   */
   backsOff({ attempts, atLeastSeconds }) {
-    const refused = this.#events("proxy", { refused: true }).slice(0, attempts);
+    const all = this.#events("proxy", { refused: true });
+    const isAlone = (i) => !all[i].concurrent && !all[i + 1]?.concurrent;
     assert.ok(
-      refused.every(({ node }, i) => node !== refused[i - 1]?.node),
+      !all.some(({ node }, i) => node === all[i - 1]?.node && isAlone(i - 1) && isAlone(i)),
       "the same address twice in a row",
     );
+    const refused = all.filter(({ concurrent }) => !concurrent).slice(0, attempts);
     const ms = refused.at(-1).at - refused[0].at;
     assert.ok(ms >= atLeastSeconds * 1000, `${attempts} attempts in ${ms} ms`);
   }
