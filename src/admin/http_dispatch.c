@@ -187,6 +187,8 @@ status_of(const struct command *command)
         return 404;
     case EXIT_EXISTS:
     case EXIT_REFUSED:
+        if (command->code != 0 && failure_kind(command->code) == FAILURE_KIND_SERVER)
+            return 503;
         return failure_is_quota(command->code) ? 429 : 409;
     case EXIT_NO_LEADER:
         return 503;

@@ -4,17 +4,19 @@ import { storedKey } from "./credentials.js";
 import { SECOND, sentence, splitName } from "./format.js";
 
 const REQUEST_TIMEOUT = 15 * SECOND; // longer than a node waits for a reply from the leader
+const EXIT_REFUSED = 7;
 
 export class ApiError extends Error {
-  /** status is the HTTP status, or 0 if there was no response. */
-  constructor(status, message) {
+  /** status is the HTTP status, or 0 if there was no response. exit is the command's exit status, if it is known. */
+  constructor(status, message, exit) {
     super(sentence(message));
     this.status = status;
+    this.exit = exit;
   }
 
   /** True if the server rejected the command, which then had no effect. After other errors it may have run. */
   get isRejection() {
-    return this.status >= 400 && this.status < 500;
+    return (this.status >= 400 && this.status < 500) || this.exit === EXIT_REFUSED;
   }
 }
 
@@ -69,7 +71,11 @@ async function request(path, options, key = storedKey()) {
   const response = await fetch(`v1/${path}`, { ...options, headers, cache: "no-store" });
   if (response.ok) return response;
   const reply = await response.json().catch(() => ({}));
-  throw new ApiError(response.status, reply.error ?? `the node responded with HTTP status ${response.status}`);
+  throw new ApiError(
+    response.status,
+    reply.error ?? `the node responded with HTTP status ${response.status}`,
+    reply.exit,
+  );
 }
 
 /** Runs an admin command, such as runCommand("queue/show", { name }), and returns its reply. Throws an ApiError. */

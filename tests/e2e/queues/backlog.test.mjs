@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { Api } from "../lib/api.mjs";
 import { Cluster, sleep, until } from "../lib/harness.mjs";
 import { readLog, scrape, value } from "../lib/monitoring.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
@@ -147,7 +148,9 @@ test("without an intact copy, a problem names the queue, other queues go on, and
     listed.messages,
   );
 
+  const search = new Api(t.cluster, 1).status("msg/search", { queue: "broken" });
   await fill("healthy");
+  assert.equal(await search, 503);
   assert.deepEqual(numbers(await t.consume("healthy", COUNT)), range(0, COUNT));
   assert.equal(received.length, 150);
 
