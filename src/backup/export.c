@@ -576,7 +576,10 @@ put_header(struct exporter *e)
     header.source = slice_of(source.data, source.size);
     for (uint8_t i = 0; i < header.count; i++)
         describe(e, i, &header.queues[i]);
-    header.origin_ms = e->queues[0]->topic != NULL ? import_origin_ms(e->queues[0]) : 0;
+    if (e->queues[0]->topic != NULL) {
+        header.origin_ms = import_origin_ms(e->queues[0]);
+        header.past_lag = import_past_lag_of(e->state, e->queues[0]);
+    }
     header.queues[0].messages += put_readers(e, true);
     import_header_put(&e->out, &header);
     flush(e);

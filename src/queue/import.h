@@ -69,6 +69,13 @@ struct import_queue {
     uint64_t removed[REMOVAL_REASONS]; /* The removals in the queue's ledger. */
 };
 
+/* The lags of cluster time that have ended, but have left early timestamps in a topic's archive.
+ * Both fields are 0 if there are none. */
+struct import_past_lag {
+    uint64_t ms;        /* Their sum. */
+    uint64_t before_ms; /* They only affect messages that were accepted before this time. */
+};
+
 struct import_header {
     uint32_t format_version; /* The format version of the exported state. */
     /* Identifies the data from which the stream was exported, so that an interrupted
@@ -78,6 +85,7 @@ struct import_header {
     uint64_t origin_ms;   /* For a topic, see struct import_topic. */
     uint64_t time_ms;     /* The cluster time of the exported state. */
     uint64_t time_lag_ms; /* How far that time may have been behind the clocks. */
+    struct import_past_lag past_lag;
     /* 2 for a dedicated queue (queue/topic/subscription.h), whose NAME.dlq is then the second
      * element of `queues`. Otherwise 1. */
     uint8_t count;
@@ -138,8 +146,12 @@ const struct queue_task *import_task_of(const struct queue *q);
 uint64_t import_shifted_ms(const struct queue_task *task, uint64_t time_ms);
 
 /* Returns the earliest timestamp that a topic's message can have if it was accepted at or after
- * time_ms. An imported archive keeps its timestamps, which may be too early by shift_ms. */
+ * time_ms. An imported archive keeps its timestamps, which may be too early by shift_ms and
+ * by its past lag. */
 uint64_t import_earliest_archived_ms(const struct queue *topic, uint64_t time_ms);
+
+/* Returns the past lag of a topic, which comes from steps of cluster time and from its import. */
+struct import_past_lag import_past_lag_of(const struct state *s, const struct queue *topic);
 
 /* Returns import_topic.origin_ms for a topic. */
 uint64_t import_origin_ms(const struct queue *topic);

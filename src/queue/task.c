@@ -285,6 +285,8 @@ code_task(struct record_codec c, struct queue_task *task)
     if (task->kind == TASK_IMPORT) {
         code_import(c, &task->import);
         CODE_U64(c, task->remaining[REMAINING_ARCHIVED]);
+        if (task->before_ms != 0)
+            CODE_U64(c, task->import.past_lag_ms);
     }
     if (task->kind == TASK_REDRIVE) {
         CODE_U32(c, task->max);

@@ -10,6 +10,7 @@
 #include "base/text/plural.h"
 #include "base/text/text.h"
 #include "broker/time_lag.h"
+#include "queue/import.h"
 #include "queue/topic/envelope.h"
 #include "queue/topic/topic.h"
 #include "replica/storage.h"
@@ -344,6 +345,8 @@ read_scope(struct command *command, struct archive_scope *ret_scope)
     if (o->to == NULL || ret_scope->from_ms < ret_scope->before_ms) {
         ret_scope->from_ms = broker_earliest_timestamp_ms(replica_broker(command->node->replica),
                                                           ret_scope->from_ms);
+        if (q != NULL)
+            ret_scope->from_ms = import_earliest_archived_ms(q, ret_scope->from_ms);
         return true;
     }
     command_fail(command, EXIT_USAGE, "--to must be later than --from");

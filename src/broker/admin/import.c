@@ -262,6 +262,8 @@ begin_queue(struct import *x, const struct import_header *header, int index, uin
     struct broker *b = x->b;
     /* The lag is only an upper bound, so the shift must not move the backup into the future. */
     uint64_t shift_ms = min_u64(header->time_lag_ms, excess_u64(b->clock.time_ms, header->time_ms));
+    /* A lag that ends in the future would keep the archive beyond archive-days until then. */
+    uint64_t before_ms = min_u64(header->past_lag.before_ms, b->clock.time_ms + 1);
     const struct import_queue *from = &header->queues[index];
     bool is_dedicated = header->count == 2 && index == 0;
     bool is_topic = name_is_topic(from->create.name);
@@ -286,10 +288,13 @@ begin_queue(struct import *x, const struct import_header *header, int index, uin
                                           .kind = TASK_IMPORT,
                                           .started_ms = b->clock.time_ms,
                                           .total = from->messages,
+                                          .before_ms = before_ms,
                                           .shift_ms = shift_ms,
                                           .cursor.sequence = fingerprint};
     x->tasks[index].import =
-        (struct task_import){.origin_ms = header->origin_ms, .is_move = x->move != NULL};
+        (struct task_import){.origin_ms = header->origin_ms,
+                             .past_lag_ms = min_u64(header->past_lag.ms, before_ms),
+                             .is_move = x->move != NULL};
     if (x->move != NULL)
         memcpy(x->tasks[index].id.b, x->move->b, IMPORT_MOVE_ID_BYTES);
     store_task(b, q, &x->tasks[index]);

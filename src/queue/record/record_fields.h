@@ -291,6 +291,7 @@ struct task_import {
     /* For a topic, its origin (struct import_topic) and the time of its last imported message. */
     uint64_t origin_ms;
     uint64_t last_ms;
+    uint64_t past_lag_ms; /* For a topic, import_past_lag.ms. It is 0 if before_ms is 0. */
     /* For a queue, `sequence` and `missed` of the first IMPORT_UNREAD frame that was skipped for
      * the next subscription or replay in the stream. Both are 0 if none was skipped. */
     uint64_t skipped_from;
@@ -334,7 +335,7 @@ struct queue_task {
     uint64_t total;
     /* The task selects only messages from before this time. A redrive compares the time
      * of dead-lettering, a move the arrival time, and a replay the time at which the
-     * message was accepted. */
+     * message was accepted. For an import, this is import_past_lag.before_ms. */
     uint64_t before_ms;
     union {
         /* For a replay, messages that were accepted before this time are skipped. */

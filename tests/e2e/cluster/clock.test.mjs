@@ -70,6 +70,7 @@ test(
     });
     const file = `${cluster.dir}/lagging.backup`;
     await t.json("backup --queue brief", file);
+    await t.json("backup --with-archive", `${file}.all`);
     assert.ok(Math.abs((await t.json("cluster step-time --yes")).step_ms / 1000 - OUTAGE_SECS) < 60);
     assert.match(await planMove(nodes[0], `topics/${topic}`), /"exit":0/);
     assert.match((await t.ctl("audit")).out, /cluster\.step_time/);
@@ -92,6 +93,21 @@ test(
       await t.json(`queue restore brief ${file} --as restored`);
       const { messages, delayed } = await t.show("restored");
       assert.deepEqual({ messages, delayed }, { messages: 2, delayed: 1 });
+    });
+    await context.test("another cluster allows for the lag after the step and after a second export", async (sub) => {
+      await t.json(`topic restore ${topic} ${file}.all --as copy`);
+      await t.json("backup --with-archive", `${file}.stepped`);
+      const target = await Topics.up(1);
+      sub.after(() => target.cluster.down());
+      await target.cluster.command("kill", "1");
+      startWithClock(target.cluster, 1, OUTAGE_SECS);
+      await target.cluster.waitLeader();
+      for (const [name, count] of Object.entries({ [topic]: 5, copy: 2 })) {
+        await target.json(`topic restore ${name} ${file}.stepped`);
+        await target.json(`subscription create of-${name} --topic ${name}`);
+        assert.equal((await target.json(`replay start --subscription of-${name} --from`, from)).total, count);
+        await target.consume(`of-${name}`, count);
+      }
     });
 
     // When both clocks go back, cluster time stays ahead of them and that is a problem of the cluster.

@@ -3,6 +3,7 @@
 #include "broker/admin/fence.h"
 #include "broker/admin/import.h"
 #include "broker/internal.h"
+#include "broker/time_lag.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/rewind.h"
@@ -28,6 +29,7 @@ struct stream {
     const struct uuid *move;
     struct slice metadata;
     uint64_t time_lag_ms;
+    struct import_past_lag past_lag;
 };
 
 static struct news n;
@@ -64,7 +66,8 @@ static void
 begin_named(struct stream *s, const char *name, const char *dead_letter_queue, uint64_t messages)
 {
     struct import_header header = {FORMAT_VERSION_FIRST, .time_ms = PAST_MS,
-                                   .time_lag_ms = s->time_lag_ms, .count = 1};
+                                   .time_lag_ms = s->time_lag_ms, .past_lag = s->past_lag,
+                                   .count = 1};
     struct import_queue *q = &header.queues[0];
     struct queue_spec spec;
     struct bytes out = {0};
@@ -164,6 +167,39 @@ START_TEST(a_replay_allows_for_the_time_lag_of_an_imported_archive)
     ck_assert_uint_eq(topic_start_ms(w->b, q, PAST_MS + 6000), PAST_MS + 1000);
     ck_assert_uint_eq(topic_start_ms(w->b, q, PAST_MS + 6001), PAST_MS + 6001);
     ck_assert_uint_eq(topic_start_ms(w->b, q, PAST_MS + 1), PAST_MS);
+}
+END_TEST
+
+START_TEST(a_past_lag_widens_only_earlier_ranges_and_is_exported_again)
+{
+    topic.time_lag_ms = 100;
+    topic.past_lag = (struct import_past_lag){5000, PAST_MS + 7000};
+    begin(&topic, 0);
+    put_position(&topic.frames, 1, PAST_MS);
+    put_position(&topic.frames, 1, PAST_MS + 9000);
+    finish(&topic);
+    world_fail_over(w);
+    const struct queue *q = state_queue_by_name(w->b->state, slice_from_text(TOPIC));
+    ck_assert_uint_eq(import_earliest_archived_ms(q, PAST_MS + 7099), PAST_MS + 1999);
+    ck_assert_uint_eq(import_earliest_archived_ms(q, PAST_MS + 7100), PAST_MS + 7000);
+
+    /* A step counts only if the topic existed at that time. */
+    uint64_t step_at_ms = _i == 0 ? q->created_ms - 1 : q->created_ms;
+    broker_set_time_lag(w->b, (struct time_lag){.stepped_ms = 20, .stepped_to_ms = step_at_ms});
+    world_commit(w);
+    struct import_past_lag lag = import_past_lag_of(w->b->state, q);
+    ck_assert_uint_eq(lag.ms, _i == 0 ? 5100 : 5120);
+    ck_assert_uint_eq(lag.before_ms, _i == 0 ? PAST_MS + 9101 : step_at_ms + 1);
+}
+END_TEST
+
+START_TEST(a_past_lag_cannot_end_in_the_future)
+{
+    topic.past_lag = (struct import_past_lag){UINT64_MAX, UINT64_MAX};
+    begin(&topic, 0);
+    const struct queue *q = state_queue_by_name(w->b->state, slice_from_text(TOPIC));
+    uint64_t next_ms = w->b->clock.time_ms + 1;
+    ck_assert_uint_eq(import_earliest_archived_ms(q, next_ms), next_ms);
 }
 END_TEST
 
@@ -961,6 +997,8 @@ suite_import(void)
     tcase_add_test(tc, a_lag_that_does_not_fit_in_memory_asks_for_its_topic);
     tcase_add_loop_test(tc, an_import_adds_the_time_lag_up_to_the_age_of_the_backup, 0, 2);
     tcase_add_test(tc, a_replay_allows_for_the_time_lag_of_an_imported_archive);
+    tcase_add_loop_test(tc, a_past_lag_widens_only_earlier_ranges_and_is_exported_again, 0, 2);
+    tcase_add_test(tc, a_past_lag_cannot_end_in_the_future);
     tcase_add_loop_test(tc, an_imported_archive_does_not_age_by_its_time_lag, 0, 2);
     tcase_add_test(tc, an_imported_lease_number_can_wrap_around);
     tcase_add_test(tc, dead_letters_with_one_id_from_two_missing_queues_both_return);
