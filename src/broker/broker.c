@@ -504,7 +504,7 @@ handle(struct broker *b, struct rpc_msg *rpc)
         client_progress(b, c, (struct signal *)(void *)rpc);
         rpc_free(rpc);
     } else if (c->parked != NULL) {
-        park_behind(c, rpc);
+        park_behind(b, c, rpc);
     } else if (c->phase == CLIENT_OPEN) {
         handle_request(b, c, (struct request *)(void *)rpc);
     } else {

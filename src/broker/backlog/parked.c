@@ -18,6 +18,13 @@
  * The time behind other requests counts, so that their waits do not add up. */
 #define REPAIR_MAX_MS 2000
 
+/* A request that waits behind the parked request of its client. */
+struct queued_request {
+    struct list_node in_behind;
+    struct rpc_msg *rpc;
+    uint64_t received_mono_ms;
+};
+
 struct parked {
     struct list_node in_parking;
     struct rpc_msg *rpc; /* NULL while the request is being handled. */
@@ -25,13 +32,13 @@ struct parked {
     uint64_t pass; /* The last pass that has reached this request. */
     /* The logged-in client, or NULL for an API request or an operator's request. */
     struct client *client;
-    struct mail_list behind; /* The client's later requests. */
+    struct list behind; /* The client's later requests. */
     struct actor actor;
     struct stats_query *stats_query; /* The progress of stats_read(), or NULL. */
     struct admin_job job;            /* Zeroed for an API request. */
     uint64_t arrival_ms;             /* In cluster time. */
     uint64_t arrival_mono_ms;        /* In monotonic time. */
-    uint64_t created_mono_ms;        /* The arrival of the first request of this entry. */
+    uint64_t received_mono_ms;       /* Earlier if the request has waited behind another. */
 };
 
 void
@@ -47,6 +54,20 @@ parked_of(struct list_node *node)
     return CONTAINER_OF(node, struct parked, in_parking);
 }
 
+/* Removes and returns the client's next request, or returns NULL. Updates received_mono_ms. */
+static struct rpc_msg *
+pop_behind(struct parked *p)
+{
+    struct list_node *node = list_pop_front(&p->behind);
+    if (node == NULL)
+        return NULL;
+    struct queued_request *next = CONTAINER_OF(node, struct queued_request, in_behind);
+    struct rpc_msg *rpc = next->rpc;
+    p->received_mono_ms = next->received_mono_ms;
+    mem_free(next);
+    return rpc;
+}
+
 static void
 parked_free(struct broker *b, struct parked *p)
 {
@@ -56,7 +77,8 @@ parked_free(struct broker *b, struct parked *p)
         p->client->parked = NULL;
     if (p->rpc != NULL)
         rpc_free(p->rpc);
-    rpc_list_free(&p->behind);
+    for (struct rpc_msg *rpc; (rpc = pop_behind(p)) != NULL;)
+        rpc_free(rpc);
     list_remove(&p->in_parking);
     mem_free(p);
 }
@@ -113,7 +135,8 @@ park(struct broker *b,
         p->queue = lq->queue->number;
         p->client = c;
         p->actor = b->actor;
-        p->created_mono_ms = b->clock.mono_ms;
+        list_init(&p->behind);
+        p->received_mono_ms = b->clock.mono_ms;
         set_arrival(b, p);
         list_push_back(&parking->requests, &p->in_parking);
         if (!timer_is_set(&parking->timer))
@@ -156,9 +179,12 @@ park_or_refuse_api(struct broker *b,
 }
 
 void
-park_behind(struct client *c, struct rpc_msg *rpc)
+park_behind(const struct broker *b, struct client *c, struct rpc_msg *rpc)
 {
-    mail_list_add(&c->parked->behind, &rpc->mail);
+    struct queued_request *last = mem_calloc(1, sizeof *last);
+    last->rpc = rpc;
+    last->received_mono_ms = b->clock.mono_ms;
+    list_push_back(&c->parked->behind, &last->in_behind);
 }
 
 uint64_t
@@ -172,7 +198,7 @@ bool
 parked_is_repair_overdue(struct broker *b, struct backlog_reader *reader)
 {
     const struct parked *p = b->parking.current;
-    return p != NULL && backlog_reader_fails_at(b, reader, p->created_mono_ms + REPAIR_MAX_MS);
+    return p != NULL && backlog_reader_fails_at(b, reader, p->received_mono_ms + REPAIR_MAX_MS);
 }
 
 struct stats_query **
@@ -194,20 +220,6 @@ handle_for_operator(struct broker *b, const struct parked *p, struct request *r)
     assert(status == ST_OK);
     (void)status;
     broker_set_actor(b, NULL);
-}
-
-/* Removes and returns the client's next request, or returns NULL. */
-static struct rpc_msg *
-pop_behind(struct parked *p)
-{
-    struct mail *mail = p->behind.first;
-    if (mail == NULL)
-        return NULL;
-    p->behind.first = mail->next;
-    if (mail->next == NULL)
-        p->behind = (struct mail_list){.first = NULL};
-    mail->next = NULL;
-    return CONTAINER_OF(mail, struct rpc_msg, mail);
 }
 
 /* Handles the parked request p again, and then the requests that its client sent after

@@ -64,7 +64,7 @@ void park_or_refuse_api(struct broker *b,
                         enum status status);
 
 /* Queues a request behind the parked request of c, and takes ownership of it. */
-void park_behind(struct client *c, struct rpc_msg *rpc);
+void park_behind(const struct broker *b, struct client *c, struct rpc_msg *rpc);
 
 /* Returns the cluster time at which the broker first tried to handle the current
  * request. */

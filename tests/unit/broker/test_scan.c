@@ -389,7 +389,8 @@ START_TEST(an_unreadable_segment_is_an_error_and_not_a_missing_message)
 }
 END_TEST
 
-START_TEST(requests_for_an_unavailable_segment_wait_two_seconds_together)
+/* Three requests arrive together, and a fourth after 1.5 seconds. */
+START_TEST(requests_for_an_unavailable_segment_wait_two_seconds_from_their_arrival)
 {
     int replies = 0;
     publish_many(3, 10);
@@ -397,12 +398,14 @@ START_TEST(requests_for_an_unavailable_segment_wait_two_seconds_together)
     w.files[0].is_unavailable = true;
     for (int i = 0; i < 3; i++)
         world_send(&w, admin_request(ADMIN_GETMSG, &ids[i]));
-    for (int ms = 10; replies < 3; ms += 10) {
-        ck_assert_int_le(ms, 2500);
+    for (int ms = 10; replies < 4; ms += 10) {
+        ck_assert_int_le(ms, replies < 3 ? 2500 : 3700);
         world_tick(&w, 10);
+        if (ms == 1500)
+            world_send(&w, admin_request(ADMIN_GETMSG, &ids[0]));
         world_commit(&w);
         for (struct rpc_msg *rpc; (rpc = world_rpc(&w, &outgoing)) != NULL; replies++) {
-            ck_assert_int_ge(ms, 2000);
+            ck_assert_int_ge(ms, replies < 3 ? 2000 : 3500);
             ck_assert_uint_eq(CONTAINER_OF(rpc, struct request, rpc)->reply.code,
                               FAILURE_BACKLOG_READ);
             rpc_free(rpc);
@@ -983,7 +986,7 @@ suite_scan(void)
     tcase_add_test(tc, a_search_finds_a_message_that_is_paged_out_meanwhile);
     tcase_add_loop_test(tc, a_list_spans_windows_and_reads_a_sorted_backlog_about_once, 0, 2);
     tcase_add_test(tc, sqs_inspection_visits_all_messages_and_wraps_around);
-    tcase_add_test(tc, requests_for_an_unavailable_segment_wait_two_seconds_together);
+    tcase_add_test(tc, requests_for_an_unavailable_segment_wait_two_seconds_from_their_arrival);
     tcase_add_test(tc, a_request_sees_a_repair_just_before_its_deadline);
     tcase_add_test(tc, a_clock_step_does_not_end_the_wait_for_a_repair);
     tcase_add_test(tc, a_slow_read_after_one_failed_read_does_not_fail_a_request);
