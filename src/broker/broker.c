@@ -245,7 +245,7 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
         scheduler_run(b, fire_cb);
     work_start(b, WORK_STORAGE, "page-out");
     page_out_tick(b);
-    if (b->disk.is_trim_due) {
+    if (b->disk.is_trim_due && !b->is_quiet) {
         work_start(b, WORK_STORAGE, "archive-trim");
         disk_space_trim(b);
     }

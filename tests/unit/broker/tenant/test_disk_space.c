@@ -139,6 +139,20 @@ START_TEST(a_flooding_queue_is_rejected_and_displaces_only_a_large_archive)
 }
 END_TEST
 
+START_TEST(no_archive_is_trimmed_while_a_snapshot_waits)
+{
+    create_topic("large", false);
+    while (archive_bytes("large") < SPACE_BYTES / 4 * 3)
+        ck_assert_uint_eq(publish("large"), 0);
+    broker_set_quiet(n.w.b, true);
+    set_space(0);
+    ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
+    broker_set_quiet(n.w.b, false);
+    world_tick(&n.w, 1);
+    ck_assert_uint_gt(broker_trimmed_bytes(n.w.b), 0);
+}
+END_TEST
+
 START_TEST(a_small_topic_keeps_working_while_the_log_uses_the_margin)
 {
     set_paused("demo", false);
@@ -275,6 +289,7 @@ suite_disk_space(void)
     tcase_add_loop_test(tc, a_flood_is_trimmed_or_rejected_before_the_disk_is_full, 0,
                         sizeof FLOODS / sizeof FLOODS[0]);
     tcase_add_test(tc, a_flooding_queue_is_rejected_and_displaces_only_a_large_archive);
+    tcase_add_test(tc, no_archive_is_trimmed_while_a_snapshot_waits);
     tcase_add_test(tc, a_small_topic_keeps_working_while_the_log_uses_the_margin);
     tcase_add_test(tc, segments_are_trimmed_only_after_their_subscriptions_have_received_them);
     tcase_add_loop_test(tc, a_revoked_subscription_misses_messages_instead_of_blocking_its_topic, 0,
