@@ -172,7 +172,8 @@ struct sim_epoch {
     uint64_t term;
     uint64_t began_ms;                            /* The start of the epoch in cluster time. */
     uint64_t last_ms;                             /* The cluster time at the leader's last tick. */
-    uint64_t last_us;                             /* The true time of that tick. */
+    uint64_t timers_ms;                           /* The same for the last tick that ran timers. */
+    uint64_t timers_us;                           /* The true time of that tick. */
     struct sim_clock_step steps[SIM_CLOCK_STEPS]; /* A ring of the latest steps. */
     uint32_t step_count;
     /* True if the leader received a publish to the copy queue in this epoch. */
@@ -414,8 +415,9 @@ uint64_t sim_clock_gain_us(const struct sim *s);
 /* Checks the bounds and the monotonicity of cluster time after a node's tick. */
 void sim_check_clock(struct sim *s, const struct sim_node *n);
 /* Returns the cluster time from from_ms to to_ms without the intervals that the epoch's leader
- * has skipped, or 0 if to_ms is earlier. A check for lateness must use this, because the leader
- * could do no work in those intervals. */
+ * has skipped, or 0 if to_ms is earlier. A leader skips a step of cluster time. It also skips all but
+ * the first 100 ms of a pause, a transfer or a snapshot's wait for the last commit, which
+ * checker_liveness.c bounds. A check for lateness must use this, because no timer can run in those intervals. */
 uint64_t sim_elapsed_ms(const struct sim_epoch *epoch, uint64_t from_ms, uint64_t to_ms);
 /* Checks that cluster time converges after the faults have ended. Call it periodically. */
 void sim_check_convergence(struct sim *s);

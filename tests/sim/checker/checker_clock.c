@@ -12,12 +12,14 @@
  *                    catch up.
  *
  * All comparisons use offsets. An offset is a clock's time minus the true time. */
+#include "broker/internal.h"
 #include "replica/clock.h"
 #include "tests/sim/sim.h"
 
 #define START_MS    UINT64_C(1790000000000)
 /* The tolerance for rounding, because each leader epoch may add 1 ms. */
 #define ROUNDING_MS 20
+#define TICK_MS     100 /* The longest interval between the ticks of a running leader. */
 #define LATE_MS     (LATE_FRAME_US / 1000)
 /* The time that the leader may need to react to a clock change. It needs a clock report
  * from each voter, and then waits to see that the difference lasts. */
@@ -75,20 +77,21 @@ offset_ms_of(const struct sim *s, const struct sim_node *n)
 }
 
 static void
-record_tick(struct sim_epoch *epoch, uint64_t now_us, uint64_t time_ms)
+record_timers(struct sim_epoch *epoch, uint64_t now_us, uint64_t time_ms)
 {
-    uint64_t expected_ms = max_u64(epoch->last_ms, epoch->began_ms) +
-                           (now_us - max_u64(epoch->last_us, epoch->began_us)) / 1000;
+    uint64_t gap_ms = (now_us - max_u64(epoch->timers_us, epoch->began_us)) / 1000;
+    uint64_t expected_ms = max_u64(epoch->timers_ms, epoch->began_ms) + min_u64(gap_ms, TICK_MS);
     if (time_ms > expected_ms + ROUNDING_MS)
         epoch->steps[epoch->step_count++ % SIM_CLOCK_STEPS] =
             (struct sim_clock_step){expected_ms, time_ms};
-    epoch->last_ms = time_ms;
-    epoch->last_us = now_us;
+    epoch->timers_ms = time_ms;
+    epoch->timers_us = now_us;
 }
 
 uint64_t
 sim_elapsed_ms(const struct sim_epoch *epoch, uint64_t from_ms, uint64_t to_ms)
 {
+    to_ms = min_u64(to_ms, epoch->timers_ms + TICK_MS);
     uint64_t elapsed_ms = excess_u64(to_ms, from_ms);
     for (unsigned i = 0; i < SIM_CLOCK_STEPS; i++)
         elapsed_ms -= excess_u64(min_u64(to_ms, epoch->steps[i].to_ms),
@@ -135,7 +138,9 @@ sim_check_clock(struct sim *s, const struct sim_node *n)
     int64_t offset_ms = offset_ms_of(s, n);
     if (time_ms < epoch->last_ms || time_ms < replica_state(n->replica)->timestamp_ms)
         sim_violation(s, "clock-monotonic: cluster time went back on node %u", n->id);
-    record_tick(epoch, s->now_us, time_ms);
+    epoch->last_ms = time_ms;
+    if (!replica_broker(n->replica)->is_quiet)
+        record_timers(epoch, s->now_us, time_ms);
     if (n->epoch == s->epoch_count)
         check_steady(s, n, offset_ms);
     if (offset_ms > s->clock.max_offset_ms + ROUNDING_MS)
