@@ -114,6 +114,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=ledger_add,--wrap=message_uncount \
 	-Wl,--wrap=message_lacks_dead_space,--wrap=retry_message,--wrap=requeue_released,--wrap=content_dedup_set_id \
 	-Wl,--wrap=stats_block_new,--wrap=replica_accepts_commands \
+	-Wl,--wrap=backlog_reader_fails_at \
 	-Wl,--wrap=rlog_submit,--wrap=io_watch_end_read,--wrap=replica_receive \
 	-Wl,--wrap=rlog_read_unapplied -Wl,--wrap=rlog_commit_held \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \

@@ -108,8 +108,8 @@ bool segments_may_lose(struct sim *s, const struct sim_node *n);
 /* Returns true if some member has a corrupt file that it may not have noticed. */
 bool segments_are_corrupt(struct sim *s);
 
-/* Records that a member is faulty or unreachable now, so that a repair can rely only on the nodes
- * in the mask `sources`. */
+/* Records that a repair can now rely only on the nodes in the mask `sources`, for example because
+ * the others are faulty or unreachable. */
 void segments_note_degraded(struct sim *s, uint32_t sources);
 
 /* Returns true if the error code reports an unavailable segment, and a corrupt or lost file has

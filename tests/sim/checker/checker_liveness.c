@@ -16,6 +16,7 @@
  * BOUND_US starts again at each new fault, because a series of faults can hit every new leader. */
 #include "base/io_watch.h"
 #include "base/minmax.h"
+#include "broker/backlog/backlog_reader.h"
 #include "broker/internal.h"
 #include "raft/wire.h"
 #include "tests/sim/client/client.h"
@@ -25,6 +26,8 @@
 #define BOUND_US    3000000
 #define REPAIR_US   2500000
 #define INTERVAL_US 100000
+/* The time that a repair may need to bypass a silent peer and to fetch the file from another. */
+#define BYPASS_MS   1500
 
 /* A set of nodes is a mask with the bit 1 << id for each node. */
 static bool
@@ -168,6 +171,25 @@ repair_sources(const struct sim *s, uint32_t healthy)
                 sources &= ~(1u << j);
     }
     return sources;
+}
+
+WRAPPED(backlog_reader_fails_at);
+
+/* A request may have spent most of its two seconds on other files or behind other requests
+ * (docs/internals/backlog.md). If less than BYPASS_MS remained for a repair, no peer counts as a source. */
+bool
+__wrap_backlog_reader_fails_at(struct broker *b,
+                               struct backlog_reader *reader,
+                               uint64_t deadline_ms)
+{
+    struct sim *s = checker_world();
+    if (!__real_backlog_reader_fails_at(b, reader, deadline_ms))
+        return false;
+    bool is_cut_short = reader->failed_ms < reader->failing_ms + BYPASS_MS;
+    for (uint32_t i = 1; is_cut_short && i <= s->node_count; i++)
+        if (s->nodes[i].is_alive && replica_broker(s->nodes[i].replica) == b)
+            segments_note_degraded(s, 1u << i);
+    return true;
 }
 
 void
