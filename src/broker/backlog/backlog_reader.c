@@ -66,6 +66,7 @@ request_chunk(struct broker *b, struct backlog_reader *reader, const struct back
         .size_bytes = size_bytes,
         .is_suspect = reader->is_suspect,
     };
+    reader->started_ms = b->clock.mono_ms;
     read_start(b, &reader->read);
 }
 
@@ -107,10 +108,10 @@ await_chunk(struct broker *b, struct backlog_reader *reader, const struct backlo
 static void
 on_unavailable(const struct broker *b, struct backlog_reader *reader)
 {
-    reader->failed_ms = b->clock.mono_ms;
+    reader->failed_ms = reader->started_ms;
     if (reader->failing_ms == 0)
-        reader->failing_ms = reader->failed_ms;
-    uint64_t pause_ms = 1 + (reader->failed_ms - reader->failing_ms) / 2;
+        reader->failing_ms = b->clock.mono_ms;
+    uint64_t pause_ms = 1 + (b->clock.mono_ms - reader->failing_ms) / 2;
     reader->retry_ms = b->clock.time_ms + min_u64(pause_ms, RETRY_MAX_MS);
 }
 

@@ -44,7 +44,8 @@ struct backlog_reader {
     bool is_lost;        /* True if the header at `offset` is permanently corrupt. */
     uint32_t need_bytes; /* The size of the next message if it is known, or 0. */
     uint64_t failing_ms; /* The monotonic time since which reads have failed, or 0. */
-    uint64_t failed_ms;  /* The monotonic time of the last failed read. */
+    uint64_t started_ms; /* The monotonic time at which the last read started. */
+    uint64_t failed_ms;  /* The same for the last read that failed. */
     uint64_t retry_ms;   /* The earliest time for the next read. */
     struct read read;
 };
@@ -73,8 +74,8 @@ enum reader_result backlog_reader_next(struct broker *b,
                                        const struct backlog_segment *g,
                                        struct stored_message *ret_stored);
 
-/* Returns true if a read has failed at or after deadline_ms, in monotonic time. The deadline is extended so that
- * every repair gets 100 ms. Once it has passed, the reader retries without its usual pause. */
+/* Returns true if a read that started at or after deadline_ms, in monotonic time, has failed. The deadline is
+ * extended so that every repair gets 100 ms. Once it has passed, the reader retries without its usual pause. */
 bool backlog_reader_fails_at(struct broker *b, struct backlog_reader *reader, uint64_t deadline_ms);
 
 /* Cancels the reader's read or frees its chunk. The reader keeps its position and

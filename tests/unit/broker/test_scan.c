@@ -470,6 +470,32 @@ START_TEST(a_slow_read_after_one_failed_read_does_not_fail_a_request)
 }
 END_TEST
 
+/* A read fails early, but a waiting snapshot keeps the broker from seeing that until after the deadline. */
+START_TEST(a_read_from_before_the_deadline_is_not_the_last_one)
+{
+    struct segment_read read;
+    struct rpc_msg *reply = NULL;
+    publish_many(3, 10);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
+    struct request *r = admin_request(ADMIN_GETMSG, &ids[1]);
+    world_send(&w, r);
+    for (int i = 0; i < 2; i++) {
+        while (!broker_take_segment_read(w.b, &read))
+            world_tick(&w, 1);
+        broker_segment_was_read(w.b, read.id, NULL);
+    }
+    for (int ms = 0; reply == NULL; ms += 10) {
+        ck_assert_int_le(ms, 2600);
+        broker_set_quiet(w.b, ms < 2500);
+        world_tick(&w, 10);
+        world_commit(&w);
+        reply = world_rpc(&w, &outgoing);
+    }
+    ck_assert_uint_eq(r->reply.code, 0);
+    rpc_free(reply);
+}
+END_TEST
+
 /* Each read takes half a second, and the message is at the end of a 6 MB segment. */
 START_TEST(a_slow_search_fails_and_its_retry_continues_it)
 {
@@ -990,6 +1016,7 @@ suite_scan(void)
     tcase_add_test(tc, a_request_sees_a_repair_just_before_its_deadline);
     tcase_add_test(tc, a_clock_step_does_not_end_the_wait_for_a_repair);
     tcase_add_test(tc, a_slow_read_after_one_failed_read_does_not_fail_a_request);
+    tcase_add_test(tc, a_read_from_before_the_deadline_is_not_the_last_one);
     tcase_add_test(tc, a_slow_search_fails_and_its_retry_continues_it);
     tcase_add_test(tc, an_abandoned_search_does_not_delay_the_next_handle);
     tcase_add_test(tc, a_late_delete_removes_a_paged_out_message);
