@@ -11,6 +11,7 @@
 #include "queue/topic/topic.h"
 #include "store/store.h"
 #include "tests/sim/disk.h"
+#include "tests/sim/segments.h"
 #include "tests/unit/store/memfiles.h"
 
 #include <stdio.h>
@@ -78,6 +79,18 @@ event_cb(void *ctx, const char *event, const char *fields)
 }
 
 static void
+begin_sync(struct sim *s, struct sim_store *a)
+{
+    uint64_t now_ms = sim_node_now_ms(s);
+    uint64_t us =
+        sim_range(s, 0, sim_disk_is_disturbed(a->node->disk) ? DISTURBED_SYNC_US : SYNC_US);
+    a->busy_until_us = s->now_us + us;
+    if (a->files.kind == STORE_BACKLOG && us > SYNC_US)
+        s->segments->stalls[s->segments->stall_count++ % MODEL_STALLS] =
+            (struct store_stall){now_ms, now_ms + us / 1000};
+}
+
+static void
 post(void *ctx, struct store_job *job)
 {
     struct sim_store *a = ctx;
@@ -98,9 +111,7 @@ post(void *ctx, struct store_job *job)
         return;
     }
     if (job->kind == STORE_JOB_SYNC)
-        a->busy_until_us =
-            s->now_us +
-            sim_range(s, 0, sim_disk_is_disturbed(n->disk) ? DISTURBED_SYNC_US : SYNC_US);
+        begin_sync(s, a);
     else if (job->kind == STORE_JOB_READ && a->files.kind == STORE_BACKLOG && sim_chance(s, 300))
         a->busy_until_us =
             s->now_us +

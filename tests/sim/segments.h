@@ -40,15 +40,24 @@ struct model_segment {
      * in an injected fault. */
     uint8_t excused;
     uint8_t corrupted; /* One bit for each node whose file awaits a repair. */
+    bool was_excused;  /* True if `excused` has ever been set. */
     /* Each node's file, or NULL. Valid only within checker_segments.c. */
     struct memfile *files[SIM_NODES_MAX + 1];
 };
+
+#define MODEL_STALLS 64
 
 struct segment_model {
     struct map ids;
     struct list all;
     struct list needed;
     uint64_t unavailable_us; /* When a needed segment was last unavailable, or 0. */
+    /* A ring of the latest long fsyncs of backlog stores, in the nodes' monotonic time. */
+    struct store_stall {
+        uint64_t from_ms;
+        uint64_t to_ms;
+    } stalls[MODEL_STALLS];
+    uint32_t stall_count;
 };
 
 enum walk_scope {
@@ -108,12 +117,12 @@ bool segments_may_lose(struct sim *s, const struct sim_node *n);
 /* Returns true if some member has a corrupt file that it may not have noticed. */
 bool segments_are_corrupt(struct sim *s);
 
-/* Records that a repair can now rely only on the nodes in the mask `sources`, for example because
- * the others are faulty or unreachable. */
+/* Records that a member is faulty or unreachable now, so that a repair can rely only on the nodes
+ * in the mask `sources`. */
 void segments_note_degraded(struct sim *s, uint32_t sources);
 
 /* Returns true if the error code reports an unavailable segment, and a corrupt or lost file has
- * recently been unrepairable without a faulty or unreachable member. */
+ * recently been unrepairable without a faulty or unreachable member, or in the time that a request had left. */
 bool segments_were_unavailable(const struct sim *s, unsigned code);
 
 /* Corrupts some backlog files of the node, but only bytes of which another member has a

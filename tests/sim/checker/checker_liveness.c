@@ -12,6 +12,10 @@
  *                  poll. The node may instead close the connection, but only for the reasons that
  *                  checker_failover.c allows. If the majority cannot rebuild a segment, a new leader
  *                  has REPAIR_US to fail the requests that search it.
+ *   live-repair    A request waits for a repair until its deadline, and at least GRACE_MS. If the
+ *                  majority can rebuild the segment, the request may then fail only if a fault had
+ *                  hit that segment and the repair had less than BYPASS_MS. Long fsyncs do not
+ *                  count, because a store neither fetches nor serves during an fsync.
  *
  * BOUND_US starts again at each new fault, because a series of faults can hit every new leader. */
 #include "base/io_watch.h"
@@ -28,6 +32,7 @@
 #define INTERVAL_US 100000
 /* The time that a repair may need to bypass a silent peer and to fetch the file from another. */
 #define BYPASS_MS   1500
+#define GRACE_MS    100
 
 /* A set of nodes is a mask with the bit 1 << id for each node. */
 static bool
@@ -173,10 +178,24 @@ repair_sources(const struct sim *s, uint32_t healthy)
     return sources;
 }
 
+/* Returns the time from from_ms to to_ms in which no backlog store was in a long fsync. */
+static uint64_t
+unstalled_ms(const struct segment_model *m, uint64_t from_ms, uint64_t to_ms)
+{
+    uint64_t total_ms = 0;
+    for (uint64_t ms = from_ms; ms < to_ms; ms++) {
+        bool is_stalled = false;
+        for (unsigned i = 0; i < MODEL_STALLS && !is_stalled; i++)
+            is_stalled = m->stalls[i].from_ms <= ms && ms < m->stalls[i].to_ms;
+        total_ms += !is_stalled;
+    }
+    return total_ms;
+}
+
 WRAPPED(backlog_reader_fails_at);
 
-/* A request may have spent most of its two seconds on other files or behind other requests
- * (docs/internals/backlog.md). If less than BYPASS_MS remained for a repair, no peer counts as a source. */
+/* Applies live-repair. A request may have spent most of its two seconds on other files or behind other
+ * requests (docs/internals/backlog.md). */
 bool
 __wrap_backlog_reader_fails_at(struct broker *b,
                                struct backlog_reader *reader,
@@ -185,10 +204,12 @@ __wrap_backlog_reader_fails_at(struct broker *b,
     struct sim *s = checker_world();
     if (!__real_backlog_reader_fails_at(b, reader, deadline_ms))
         return false;
-    bool is_cut_short = reader->failed_ms < reader->failing_ms + BYPASS_MS;
-    for (uint32_t i = 1; is_cut_short && i <= s->node_count; i++)
-        if (s->nodes[i].is_alive && replica_broker(s->nodes[i].replica) == b)
-            segments_note_degraded(s, 1u << i);
+    if (reader->failed_ms < max_u64(deadline_ms, reader->failing_ms + GRACE_MS))
+        sim_violation(s, "live-repair: a request fails without a read after its deadline");
+    const struct model_segment *g = segment_model_find(s, reader->segment);
+    if (g != NULL && g->was_excused &&
+        unstalled_ms(s->segments, reader->failing_ms, reader->failed_ms) < BYPASS_MS)
+        s->segments->unavailable_us = s->now_us;
     return true;
 }
 

@@ -259,6 +259,7 @@ update_node(struct sim *s, struct model_segment *g, const struct sim_node *n, bo
         g->excused &= (uint8_t)~bit;
         g->corrupted &= (uint8_t)~bit;
     }
+    g->was_excused = g->was_excused || g->excused != 0;
 }
 
 /* Returns true if m has durability 1 and the node has written its PAGE_OUT entry. That
