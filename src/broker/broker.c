@@ -245,7 +245,7 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
         scheduler_run(b, fire_cb);
     work_start(b, WORK_STORAGE, "page-out");
     page_out_tick(b);
-    if (b->disk.is_trim_due) {
+    if (b->disk.is_trim_due && !b->is_quiet) {
         work_start(b, WORK_STORAGE, "archive-trim");
         disk_space_trim(b);
     }
@@ -504,7 +504,7 @@ handle(struct broker *b, struct rpc_msg *rpc)
         client_progress(b, c, (struct signal *)(void *)rpc);
         rpc_free(rpc);
     } else if (c->parked != NULL) {
-        park_behind(c, rpc);
+        park_behind(b, c, rpc);
     } else if (c->phase == CLIENT_OPEN) {
         handle_request(b, c, (struct request *)(void *)rpc);
     } else {
