@@ -96,8 +96,14 @@ struct rlog_peer {
     bool has_reported;
     bool is_full;
     bool is_slow;
+    bool is_busy;
     uint64_t slow_at_ms; /* When the peer last reported a slow disk, or 0. */
     uint64_t busy_at_ms; /* When the peer last reported a busy disk, or 0. */
+    /* An entry that the peer had stored at lag_since_ms and this leader has not, or 0. */
+    uint64_t lag_index;
+    uint64_t lag_since_ms;
+    uint64_t
+        lag_ms; /* The sum of the long lags behind this peer since the local disk became busy. */
     /* True if sent entries may have been lost. Sending then restarts at the index that
      * the Raft library gives in its next message. */
     bool must_rewind;
@@ -468,9 +474,12 @@ void rlog_tick_transfer(struct rlog *r);
  * in docs/internals/raft.md). */
 void rlog_tick_stall(struct rlog *r);
 /* Returns the connected voter that is best suited to lead, or 0 if there is none. It
- * prefers a voter with a healthy disk, and then the highest match index. If `wanted` is
- * not 0, only the node with that id is considered. */
+ * prefers a voter that is not silent, then a healthy disk, and then the highest match index. If
+ * `wanted` is not 0, only the node with that id is considered. */
 uint64_t rlog_choose_target(const struct rlog *r, uint64_t wanted);
+
+/* Returns true if the peer has not replied to this leader for an election timeout. */
+bool rlog_is_silent(const struct rlog *r, const struct rlog_peer *p);
 
 /* Polls the health of the local disk, at most once per millisecond. */
 void rlog_check_disk(struct rlog *r);

@@ -8,8 +8,15 @@
  * same time for SHARED_HOLD_MS, unless its own disk recovers, fills up or hangs.
  *
  * A disk is busy if an operation of the log takes as long as a slow read (base/io_watch.h).
- * A follower with a busy disk would read no faster, so such a run alone does not make it leader. */
+ * A follower with a busy disk would read no faster, so such a run alone does not make it leader.
+ *
+ * All nodes store the same entries, so their logs can be compared. A peer is faster if its disk is
+ * not busy and the leader's busy disk has lagged behind it for LAG_MS in total. That outweighs the
+ * peer's earlier slow operations. It also makes the leader's disk slow if a voter is silent, because
+ * the peer may reach that voter and commit without this disk (rule LOG_LAG in
+ * docs/internals/raft.md). */
 #include "base/io_watch.h"
+#include "base/minmax.h"
 #include "raft/internal.h"
 
 /* The disk counts as slow if a single operation takes at least this long. */
@@ -17,6 +24,7 @@
 #define SLOW_HOLD_MS   30000
 #define SHARED_HOLD_MS 600000
 #define BUSY_HOLD_MS   1000
+#define LAG_MS         1500
 #define HUNG_MS        10000
 #define ROUNDS         3
 
@@ -26,6 +34,7 @@ mark_slow(struct rlog *r, uint64_t busy_ms)
     if (!rlog_is_slow(r))
         r->slow_since_ms = r->now_ms;
     r->slow_until_ms = r->now_ms + SLOW_HOLD_MS;
+    r->busy_until_ms = r->now_ms + BUSY_HOLD_MS;
     r->slow_ms = busy_ms;
 }
 
@@ -54,6 +63,56 @@ rlog_report_full(struct rlog *r, bool is_full)
     r->is_full = r->is_log_full || is_full;
 }
 
+static uint64_t
+total_lag_ms(const struct rlog *r, const struct rlog_peer *p)
+{
+    return p->lag_ms + (p->lag_index == 0 ? 0 : r->now_ms - p->lag_since_ms);
+}
+
+/* Times how much later than the peer this leader stores an entry, for one entry at a time. */
+static void
+measure_lag(const struct rlog *r, struct rlog_peer *p)
+{
+    if (r->now_ms >= r->busy_until_ms) {
+        p->lag_index = p->lag_ms = 0;
+        return;
+    }
+    /* A fault of all disks does not end everywhere at once, so most of the lag must come later. */
+    if (p->is_busy) {
+        p->lag_ms = min_u64(total_lag_ms(r, p), LAG_MS - SLOW_MS);
+        p->lag_index = 0;
+    }
+    if (p->lag_index > r->stored)
+        return;
+    if (p->lag_index != 0 && r->now_ms >= p->lag_since_ms + IO_WATCH_READ_MS)
+        p->lag_ms = total_lag_ms(r, p);
+    p->lag_index = p->acked > r->stored ? p->acked : 0;
+    p->lag_since_ms = r->now_ms;
+}
+
+static bool
+is_faster(const struct rlog *r, const struct rlog_peer *p)
+{
+    return total_lag_ms(r, p) >= LAG_MS && !p->is_busy && !rlog_is_silent(r, p);
+}
+
+static void
+compare_logs(struct rlog *r)
+{
+    bool has_faster = false;
+    bool has_silent = false;
+    for (struct rlog_peer *p = r->peers; p < r->peers + RLOG_PEERS_MAX; p++) {
+        const struct raft_server *s = p->id == 0 ? NULL : rlog_server(r, p->id);
+        measure_lag(r, p);
+        if (s == NULL || s->role != RAFT_VOTER || !p->is_connected)
+            continue;
+        has_faster = has_faster || is_faster(r, p);
+        has_silent = has_silent || rlog_is_silent(r, p);
+    }
+    if (has_faster && has_silent && !rlog_is_slow(r))
+        rlog_report_slow(r, LAG_MS);
+}
+
 void
 rlog_check_disk(struct rlog *r)
 {
@@ -69,6 +128,8 @@ rlog_check_disk(struct rlog *r)
     /* The stores do not count here, because their large fsyncs are long on healthy disks too. */
     if (health.busy_ms >= IO_WATCH_READ_MS)
         r->busy_until_ms = r->now_ms + BUSY_HOLD_MS;
+    if (rlog_is_leader(r))
+        compare_logs(r);
     if (!r->is_full && !rlog_is_slow(r))
         r->unhealthy_since_ms = 0;
     else if (r->unhealthy_since_ms == 0)
@@ -152,7 +213,8 @@ rlog_has_healthy_disk(const struct rlog *r, const struct rlog_peer *p)
     bool shares_fault = rlog_is_slow(r) && !r->is_full && r->slow_ms < HUNG_MS &&
                         p->slow_at_ms > r->slow_since_ms &&
                         r->now_ms < p->slow_at_ms + SHARED_HOLD_MS;
-    return !p->is_full && !p->is_slow && !shares_fault && !shares_slow_reads(r, p);
+    return !p->is_full &&
+           (is_faster(r, p) || (!p->is_slow && !shares_fault && !shares_slow_reads(r, p)));
 }
 
 uint64_t
@@ -168,7 +230,8 @@ rlog_better_leader(const struct rlog *r)
     uint64_t target = rlog_choose_target(r, 0);
     const struct rlog_peer *p = target == 0 ? NULL : rlog_peer_find_const(r, target);
     raft_index match = 0;
-    bool is_better = p != NULL && p->has_reported && rlog_has_healthy_disk(r, p) &&
+    bool is_better = p != NULL && p->has_reported && !rlog_is_silent(r, p) &&
+                     rlog_has_healthy_disk(r, p) &&
                      raft_match_index(&r->raft, target, &match) == 0 && match >= r->commit;
     return is_better ? target : 0;
 }

@@ -240,7 +240,8 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
         p->is_slow = (disk & RLOG_WIRE_SLOW) != 0;
         if (p->is_slow)
             p->slow_at_ms = r->now_ms;
-        if ((disk & RLOG_WIRE_BUSY) != 0)
+        p->is_busy = (disk & RLOG_WIRE_BUSY) != 0;
+        if (p->is_busy)
             p->busy_at_ms = r->now_ms;
         record_reply(r, p, result, timestamp_ms);
         if (!bound_rejection(r, peer, result))

@@ -46,7 +46,8 @@ rlog_reset_cursors(struct rlog *r)
         p->sent = p->want = p->acked = 0;
         p->must_rewind = true;
         p->heard_ms = p->margin_ms = 0;
-        p->has_reported = p->is_full = p->is_slow = false;
+        p->has_reported = p->is_full = p->is_slow = p->is_busy = false;
+        p->lag_index = p->lag_ms = 0;
         p->commit_sent = 0;
         p->progress_ms = r->now_ms;
     }

@@ -184,12 +184,18 @@ can_take_over(const struct rlog *r, uint64_t id, uint64_t *ret_match)
     return true;
 }
 
+bool
+rlog_is_silent(const struct rlog *r, const struct rlog_peer *p)
+{
+    return r->now_ms > p->heard_ms + r->options.election_ms;
+}
+
 uint64_t
 rlog_choose_target(const struct rlog *r, uint64_t wanted)
 {
     uint64_t best = 0;
     uint64_t best_match = 0;
-    bool is_best_well = false;
+    unsigned best_rank = 0;
     for (unsigned i = 0; i < r->raft.configuration.n; i++) {
         const struct raft_server *s = &r->raft.configuration.servers[i];
         uint64_t match;
@@ -197,12 +203,12 @@ rlog_choose_target(const struct rlog *r, uint64_t wanted)
             !can_take_over(r, s->id, &match))
             continue;
         const struct rlog_peer *p = rlog_peer_find_const(r, s->id);
-        bool is_well = rlog_has_healthy_disk(r, p);
-        if (best != 0 && (is_well != is_best_well ? is_best_well : match <= best_match))
+        unsigned rank = (rlog_is_silent(r, p) ? 0u : 2u) + rlog_has_healthy_disk(r, p);
+        if (best != 0 && (rank != best_rank ? rank < best_rank : match <= best_match))
             continue;
         best = s->id;
         best_match = match;
-        is_best_well = is_well;
+        best_rank = rank;
     }
     return best;
 }
@@ -244,7 +250,7 @@ find_voter_ahead(const struct rlog *r, bool *ret_has_silent)
         uint64_t match;
         if (s->role != RAFT_VOTER || s->id == r->options.id)
             continue;
-        if (!can_take_over(r, s->id, &match) || r->now_ms > p->heard_ms + r->options.election_ms) {
+        if (!can_take_over(r, s->id, &match) || rlog_is_silent(r, p)) {
             *ret_has_silent = true;
         } else if (match > best_match && !p->is_full) {
             best = s->id;

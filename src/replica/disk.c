@@ -7,15 +7,17 @@
 #include <stdio.h>
 
 /* The delay after a snapshot failed for lack of space. */
-#define SNAPSHOT_RETRY_MS 5000
+#define SNAPSHOT_RETRY_MS   5000
 /* On a full disk, an extra snapshot is taken to free the old log entries that the
  * previous snapshot left in place. This is the minimum time between the two
  * snapshots. */
-#define SNAPSHOT_AGAIN_MS 10000
+#define SNAPSHOT_AGAIN_MS   10000
 /* On a full disk, snapshots are taken earlier: the log growth that triggers one is
  * snapshotter.min_bytes divided by this number. */
-#define SNAPSHOT_PART     16
-#define MOVE_RETRY_MS     5000
+#define SNAPSHOT_PART       16
+/* The election timeouts between two leadership transfers. One that fails pauses requests for up to
+ * two of them. */
+#define MOVE_RETRY_TIMEOUTS 5
 
 static void
 log_transfer(struct replica *r, uint64_t target, enum leader_reason reason)
@@ -30,7 +32,7 @@ log_transfer(struct replica *r, uint64_t target, enum leader_reason reason)
 static void
 move(struct replica *r, uint64_t target, enum leader_reason reason)
 {
-    r->move_at_ms = r->now_ms + MOVE_RETRY_MS;
+    r->move_at_ms = r->now_ms + MOVE_RETRY_TIMEOUTS * r->election_ms;
     if (replica_transfer_for(r, reason, target, r->now_ms) == ST_OK)
         log_transfer(r, target, reason);
 }

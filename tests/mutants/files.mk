@@ -10,6 +10,7 @@ MUTANTS = \
 	tests/mutants/raft/rlog_snapshot.c \
 	tests/mutants/raft/rlog_step.c \
 	tests/mutants/raft/rlog_store.c \
+	tests/mutants/raft/rlog_disk_health.c \
 	tests/mutants/raft/rlog_submit.c
 REPLICA_MUTANTS = tests/mutants/src/replica/replica.c
 CLEANFILES += $(MUTANTS) $(REPLICA_MUTANTS)

@@ -630,6 +630,10 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_STALLED,
      .plan = "1000 mark leader, 1000 stall m1 1300, 1000 stall m2 1300, 3000 stall m0 6000, "
              "3000 cut m2>m0 6000"},
+    {.name = "log-lag",
+     .what = "a leader with a hung disk avoids followers whose disks have recovered",
+     .broken = BROKEN_LOG_LAG,
+     .plan = "1000 mark leader, 1000 stall m1 1300, 1000 stall m2 1300, 4000 stall m0 6000"},
     /* The mutants of ledgers. */
     {.name = "ledger-drop",
      .what = "the messages of a dropped segment are not counted",

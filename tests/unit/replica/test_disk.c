@@ -127,6 +127,95 @@ START_TEST(leadership_settles_if_every_leader_is_slow_until_one_hangs)
 }
 END_TEST
 
+/* Commits entries for up to 3 s while each of the leader's writes takes write_ms. Returns true if it
+ * still leads. */
+static bool
+leads_with_slow_writes(struct three *t, struct three_node *leader, uint64_t write_ms)
+{
+    for (uint64_t ms = 0; ms < 3000 && leader->is_serving; ms++) {
+        if (ms % 50 == 0 && replica_accepts_requests(leader->replica))
+            (void)broker_barrier(replica_broker(leader->replica));
+        leader->disk.health.busy_ms = ms % write_ms;
+        leader->is_disk_stopped = ms % write_ms != 0;
+        three_run(t, 1);
+    }
+    return leader->is_serving;
+}
+
+static const struct lag_case {
+    uint64_t write_ms;    /* The leader's writes. */
+    uint64_t peer_log_ms; /* The followers' log operations. */
+    bool were_peers_slow;
+    bool has_silent;
+    bool moves;
+} lag_cases
+    [] =
+        {
+            {9000, 0, true, false, true},   {9000, 200, true, false, false},
+            {500, 0, true, true, true},     {500, 0, false, true, true},
+            {500, 0, false, false, false}, /* The followers commit without the leader. */
+            {500, 200, false, true, false}, {50, 0, false, true, false},
+};
+
+START_TEST(a_leader_whose_log_lags_transfers_leadership_to_a_faster_follower)
+{
+    const struct lag_case *c = &lag_cases[_i];
+    struct three t;
+    three_start(&t);
+    struct three_node *leader = three_leader(&t);
+    for (uint64_t i = 0; i < 2; i++) {
+        struct three_node *n = &t.nodes[(leader->id + i) % NODES];
+        rlog_report_slow(replica_rlog(n->replica), c->were_peers_slow ? 1100 : 0);
+        n->disk.health.busy_ms = c->peer_log_ms;
+    }
+    three_run(&t, 200);
+    t.nodes[leader->id % NODES].cut_to = c->has_silent ? leader->id : 0;
+    ck_assert_int_eq(leads_with_slow_writes(&t, leader, c->write_ms), !c->moves);
+    /* The leadership stays when the faults end, even if the followers recover a little earlier. */
+    uint64_t id = three_leader(&t)->id;
+    for (uint64_t i = 0; i < NODES; i++) {
+        t.nodes[(leader->id + i) % NODES].disk.health.busy_ms = 0;
+        three_run(&t, 200);
+        leader->is_disk_stopped = false;
+    }
+    ck_assert_uint_eq(leader_changes(&t, 3000, id), 0);
+    three_end(&t);
+}
+END_TEST
+
+START_TEST(a_silent_follower_is_not_chosen_as_the_next_leader)
+{
+    struct three t;
+    three_start(&t);
+    struct three_node *leader = three_leader(&t);
+    three_run(&t, 200);
+    t.nodes[(leader->id + (unsigned)_i) % NODES].has_failed = true;
+    three_run(&t, 2000);
+    leader->disk.health.busy_ms = 1100;
+    ck_assert_uint_eq(leader_changes(&t, 1000, leader->id), 1);
+    three_end(&t);
+}
+END_TEST
+
+START_TEST(a_failed_transfer_is_repeated_after_five_election_timeouts)
+{
+    struct three t;
+    three_start(&t);
+    t.election_ms = _i == 0 ? 500 : 3000;
+    for (int i = 0; i < NODES; i++)
+        three_node_reopen(&t.nodes[i]);
+    struct three_node *leader = three_leader(&t);
+    three_run(&t, 2000);
+    leader->disk.health.busy_ms = 1100;
+    t.drops_timeout_now = true;
+    three_run(&t, 1000);
+    t.drops_timeout_now = false;
+    ck_assert_uint_eq(leader_changes(&t, 5 * t.election_ms - 1000, leader->id), 0);
+    ck_assert_uint_eq(leader_changes(&t, 1000, leader->id), 1);
+    three_end(&t);
+}
+END_TEST
+
 /* All sizes are in MiB. */
 static const struct due_case {
     uint64_t min, budget, snapshot, state, entries, free, due;
@@ -177,6 +266,10 @@ replica_disk_suite(void)
     tcase_add_test(t, a_requested_snapshot_is_taken_once_regardless_of_the_log_size);
     tcase_add_test(t, a_requested_snapshot_waits_until_its_index_is_applied);
     tcase_add_test(t, leadership_settles_if_every_leader_is_slow_until_one_hangs);
+    tcase_add_loop_test(t, a_leader_whose_log_lags_transfers_leadership_to_a_faster_follower, 0,
+                        sizeof lag_cases / sizeof *lag_cases);
+    tcase_add_loop_test(t, a_silent_follower_is_not_chosen_as_the_next_leader, 0, 2);
+    tcase_add_loop_test(t, a_failed_transfer_is_repeated_after_five_election_timeouts, 0, 2);
     tcase_add_loop_test(t, a_large_snapshot_is_postponed_if_disk_and_memory_allow_it, 0,
                         sizeof due_cases / sizeof *due_cases);
     tcase_add_test(t, a_small_file_system_limits_the_log_growth_between_snapshots);

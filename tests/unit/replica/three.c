@@ -26,6 +26,8 @@ send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
     struct three_node *n = ctx;
     struct bytes body = {0};
+    if (peer == n->cut_to)
+        return;
     if (frame->kind == RLOG_FRAME_VOTE && n->three->only_candidate != 0 &&
         n->three->only_candidate != n->id)
         return;
@@ -78,7 +80,7 @@ three_node_open(struct three_node *n)
 {
     const struct replica_options options = {
         .rlog = {.id = n->id,
-                 .election_ms = 1000,
+                 .election_ms = n->three->election_ms,
                  .heartbeat_ms = 100,
                  .sync_ms = 50,
                  .grace_ms = 30000,
@@ -119,6 +121,7 @@ three_start(struct three *t)
     struct rlog_members members = {.count = NODES};
     memset(t, 0, sizeof *t);
     t->now_ms = START_MS;
+    t->election_ms = 1000;
     t->last = &t->first;
     for (uint32_t i = 0; i < NODES; i++)
         members.members[i] = (struct rlog_member){.id = i + 1, .is_voter = true};

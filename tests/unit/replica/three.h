@@ -21,6 +21,7 @@ struct three_node {
     /* The segment stores that the node uses from its next start on. */
     struct store_worker stores[STORE_KINDS];
     int64_t skew_ms; /* The node's wall clock minus the true time. */
+    uint64_t cut_to; /* The peer that does not receive this node's frames, or 0. */
     bool is_serving;
     bool is_disk_stopped; /* If set, disk operations do not complete. */
     /* If set, a fatal error stops the node instead of failing the test. */
@@ -44,6 +45,7 @@ struct sent {
 
 struct three {
     uint64_t now_ms;
+    uint32_t election_ms;    /* The election timeout of the nodes that start from now on. */
     uint64_t only_candidate; /* The only node that can be elected, or 0 for any node. */
     bool drops_timeout_now;  /* If set, leadership transfers never reach their target. */
     struct three_node nodes[NODES];
