@@ -102,8 +102,8 @@ struct rlog_peer {
     /* An entry that the peer had stored at lag_since_ms and this leader has not, or 0. */
     uint64_t lag_index;
     uint64_t lag_since_ms;
-    uint64_t
-        lag_ms; /* The sum of the long lags behind this peer since the local disk became busy. */
+    /* The sum of the long lags behind this peer since the local disk became busy. */
+    uint64_t lag_ms;
     /* True if sent entries may have been lost. Sending then restarts at the index that
      * the Raft library gives in its next message. */
     bool must_rewind;
@@ -283,6 +283,8 @@ struct rlog {
     uint64_t slow_reads_at_ms;        /* When the last run of slow reads ended, or 0. */
     uint64_t slow_operation_until_ms; /* Like slow_until_ms, but without runs of slow reads. */
     uint64_t busy_until_ms;
+    uint64_t lag_term;     /* The last term in which this node was slow and a peer was faster. */
+    uint64_t lag_retry_ms; /* Until then, the logs are not compared in later terms. */
     uint64_t free_bytes;
     bool is_full;
     bool is_log_full;      /* True if the disk module reports a full disk. */

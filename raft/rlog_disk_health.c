@@ -73,7 +73,8 @@ total_lag_ms(const struct rlog *r, const struct rlog_peer *p)
 static void
 measure_lag(const struct rlog *r, struct rlog_peer *p)
 {
-    if (r->now_ms >= r->busy_until_ms) {
+    /* A pause of this process makes every peer silent, so it does not count as a lag. */
+    if (r->now_ms >= r->busy_until_ms || rlog_is_silent(r, p)) {
         p->lag_index = p->lag_ms = 0;
         return;
     }
@@ -101,6 +102,9 @@ compare_logs(struct rlog *r)
 {
     bool has_faster = false;
     bool has_silent = false;
+    /* The work of leading can cause the lag, which would then follow the leadership forever. */
+    if (r->now_ms < r->lag_retry_ms && r->lag_term != raft_current_term(&r->raft))
+        return;
     for (struct rlog_peer *p = r->peers; p < r->peers + RLOG_PEERS_MAX; p++) {
         const struct raft_server *s = p->id == 0 ? NULL : rlog_server(r, p->id);
         measure_lag(r, p);
@@ -111,6 +115,10 @@ compare_logs(struct rlog *r)
     }
     if (has_faster && has_silent && !rlog_is_slow(r))
         rlog_report_slow(r, LAG_MS);
+    if (has_faster && rlog_is_slow(r)) {
+        r->lag_term = raft_current_term(&r->raft);
+        r->lag_retry_ms = r->now_ms + SHARED_HOLD_MS;
+    }
 }
 
 void

@@ -183,6 +183,46 @@ START_TEST(a_leader_whose_log_lags_transfers_leadership_to_a_faster_follower)
 }
 END_TEST
 
+/* Backlog reads saturate the disk of whichever node leads, and delay its log writes too. */
+START_TEST(leadership_settles_if_the_log_of_every_leader_lags)
+{
+    struct three t;
+    unsigned changes = 0;
+    three_start(&t);
+    for (int round = 0; round < 20; round++) {
+        struct three_node *leader = three_leader(&t);
+        rlog_report_slow_reads(replica_rlog(leader->replica), 2000);
+        changes += !leads_with_slow_writes(&t, leader, 300);
+        leader->disk.health.busy_ms = 0;
+        leader->is_disk_stopped = false;
+    }
+    ck_assert_uint_le(changes, NODES);
+    three_end(&t);
+}
+END_TEST
+
+START_TEST(a_pause_of_all_nodes_is_not_a_lag)
+{
+    struct three t;
+    three_start(&t);
+    struct three_node *leader = three_leader(&t);
+    struct three_node *late = &t.nodes[leader->id % NODES];
+    three_run(&t, 3000);
+    leader->disk.health.busy_ms = 100;
+    leader->is_disk_stopped = true;
+    (void)broker_barrier(replica_broker(leader->replica));
+    three_run(&t, 100);
+    t.now_ms += 1500;
+    leader->is_disk_stopped = false;
+    late->cut_to = leader->id;
+    three_run(&t, 20);
+    leader->disk.health.busy_ms = 0;
+    late->cut_to = 0;
+    ck_assert_uint_eq(leader_changes(&t, 3000, leader->id), 0);
+    three_end(&t);
+}
+END_TEST
+
 START_TEST(a_silent_follower_is_not_chosen_as_the_next_leader)
 {
     struct three t;
@@ -268,6 +308,8 @@ replica_disk_suite(void)
     tcase_add_test(t, leadership_settles_if_every_leader_is_slow_until_one_hangs);
     tcase_add_loop_test(t, a_leader_whose_log_lags_transfers_leadership_to_a_faster_follower, 0,
                         sizeof lag_cases / sizeof *lag_cases);
+    tcase_add_test(t, leadership_settles_if_the_log_of_every_leader_lags);
+    tcase_add_test(t, a_pause_of_all_nodes_is_not_a_lag);
     tcase_add_loop_test(t, a_silent_follower_is_not_chosen_as_the_next_leader, 0, 2);
     tcase_add_loop_test(t, a_failed_transfer_is_repeated_after_five_election_timeouts, 0, 2);
     tcase_add_loop_test(t, a_large_snapshot_is_postponed_if_disk_and_memory_allow_it, 0,
