@@ -64,11 +64,10 @@ struct snapshot {
      * visit. */
     uint64_t work_bytes;
     uint64_t max_work_bytes;
-    uint64_t last_event; /* The number of the last event that a step has visited. */
-    uint64_t max_event;  /* The events with higher numbers are newer than the snapshot. */
-    uint64_t end_queue;  /* The queues from this number on are newer than the snapshot. */
-    /* The queue of state->queues before which all queues are marked, or NULL if all are. */
-    struct queue *next_queue;
+    uint64_t last_event;  /* The number of the last event that a step has visited. */
+    uint64_t max_event;   /* The events with higher numbers are newer than the snapshot. */
+    uint64_t end_queue;   /* The queues from this number on are newer than the snapshot. */
+    uint64_t next_queue;  /* The queues with lower numbers are marked. */
     struct bytes pending; /* A stack of pointers to the pending queues. */
     struct queue *queue;  /* The pending queue that the cursor has taken from the stack, or NULL. */
     enum walk at;         /* The kind of object that the cursor is visiting. */
@@ -336,16 +335,6 @@ write_trailer(struct snapshot *snapshot)
     snapshot->is_complete = true;
 }
 
-/* Sets next_queue to the queue that follows `node` in state->queues. */
-static void
-pass_queue(struct snapshot *snapshot, const struct list_node *node)
-{
-    struct queue *q = node->next == &snapshot->state->queues.head
-                          ? NULL
-                          : CONTAINER_OF(node->next, struct queue, in_state);
-    snapshot->next_queue = q != NULL && q->number < snapshot->end_queue ? q : NULL;
-}
-
 struct snapshot *
 snapshot_begin(struct state *s)
 {
@@ -358,7 +347,6 @@ snapshot_begin(struct state *s)
     snapshot->max_event = newest == NULL ? 0 : newest->number;
     snapshot->end_queue = s->next_queue;
     snapshot->has_uncommitted = s->undo_log != NULL && !undo_log_is_empty(s->undo_log);
-    pass_queue(snapshot, &s->queues.head);
     list_init(&snapshot->ready);
     s->snapshot = snapshot;
     s->snapshot_generation++;
@@ -381,9 +369,6 @@ mark(const struct snapshot *snapshot, uint32_t *generation)
 void
 snapshot_touch_queue(struct snapshot *snapshot, struct queue *q)
 {
-    /* A deletion also touches its queue, so next_queue never leaves the state's list. */
-    if (q == snapshot->next_queue)
-        pass_queue(snapshot, &q->in_state);
     if (!mark(snapshot, &q->snapshot_generation))
         return;
     write_queue(snapshot, q);
@@ -617,6 +602,18 @@ step_queue(struct snapshot *snapshot)
     release_queue(snapshot);
 }
 
+/* Visits the own fields of the next queue. Returns false if there is none. */
+static bool
+visit_queue(struct snapshot *snapshot)
+{
+    struct queue *q = state_queue_resume(snapshot->state, snapshot->next_queue);
+    if (q == NULL || q->number >= snapshot->end_queue)
+        return false;
+    snapshot->next_queue = q->number + 1;
+    snapshot_touch_queue(snapshot, q);
+    return true;
+}
+
 static void
 step_events(struct snapshot *snapshot)
 {
@@ -636,9 +633,7 @@ snapshot_step(struct snapshot *snapshot, uint32_t objects)
             step_events(snapshot);
         else if (current_queue(snapshot) != NULL)
             step_queue(snapshot);
-        else if (snapshot->next_queue != NULL)
-            snapshot_touch_queue(snapshot, snapshot->next_queue);
-        else
+        else if (!visit_queue(snapshot))
             write_trailer(snapshot);
         charge(snapshot, SNAPSHOT_OBJECT_BYTES);
     }

@@ -4,6 +4,7 @@
 
 #include "base/limits.h"
 #include "queue/events.h"
+#include "queue/topic/topic.h"
 #include "rig.h"
 #include "suites.h"
 
@@ -168,6 +169,44 @@ START_TEST(a_queue_deleted_during_a_snapshot_is_included)
     ck_assert_int_eq(load(slice_of(out.data, out.size), 7, &loaded), ST_OK);
     ck_assert_uint_eq(state_digest(loaded), digest);
     ck_assert_uint_eq(state_queue(loaded, 1)->counts.messages, 13);
+    state_free(loaded);
+    bytes_fini(&out);
+    rig_fini(&rig);
+}
+END_TEST
+
+/* The deletion touches its own queue and then the preceding one, which is the next to be visited.
+ * Variant 0 deletes the subscribed queue. Variant 1 deletes the topic, which leaves a bookmark. */
+START_TEST(a_deletion_that_changes_the_preceding_queue_does_not_hide_later_queues)
+{
+    struct rig rig;
+    struct bytes out = {0};
+    struct state *loaded = NULL;
+    rig_init(&rig, 12);
+    rig_begin(&rig);
+    struct queue *first = rig_queue(&rig, _i == 0 ? "topics/t" : "q", 10);
+    struct queue *second = rig_queue(&rig, _i == 0 ? "q" : "topics/t", 10);
+    struct queue *topic = _i == 0 ? first : second;
+    rig_publish(&rig, rig_queue(&rig, "later", 10), 1, "x");
+    rig_apply(&rig, &(struct record){.type = RECORD_TOPIC_CREATE, .queue = topic->number});
+    struct record record = rig_sample(RECORD_SUBSCRIPTION_SET);
+    record.queue = topic->number;
+    rig_apply(&rig, &record);
+    rig_end(&rig);
+    rig_commit(&rig, 1);
+    /* Only a topic that has had an archive leaves bookmarks. */
+    topic->topic->end.position = state_queue(rig.b, topic->number)->topic->end.position = 1;
+    uint64_t digest = state_digest(rig.a);
+    struct snapshot *snapshot = snapshot_begin(rig.a);
+    rig_begin(&rig);
+    rig_apply(&rig, &(struct record){.type = RECORD_QUEUE_DELETE, .queue = second->number});
+    rig_end(&rig);
+    rig_commit(&rig, 1);
+    snapshot_step(snapshot, UINT32_MAX);
+    drain(snapshot, &out);
+    snapshot_end(snapshot);
+    ck_assert_int_eq(load(slice_of(out.data, out.size), SIZE_MAX, &loaded), ST_OK);
+    ck_assert_uint_eq(state_digest(loaded), digest);
     state_free(loaded);
     bytes_fini(&out);
     rig_fini(&rig);
@@ -440,6 +479,8 @@ suite_snapshot(void)
     tcase_add_loop_test(tc, a_follower_continues_from_a_snapshot, 0, 10);
     tcase_add_test(tc, a_snapshot_can_be_aborted_at_any_time);
     tcase_add_test(tc, a_queue_deleted_during_a_snapshot_is_included);
+    tcase_add_loop_test(tc, a_deletion_that_changes_the_preceding_queue_does_not_hide_later_queues,
+                        0, 2);
     tcase_add_test(tc, a_queue_restored_by_a_rollback_is_not_added_to_a_running_snapshot);
     tcase_add_test(tc, large_bodies_span_chunks);
     tcase_add_test(tc, thousands_of_messages_are_loaded_and_freed_in_steps);
