@@ -68,6 +68,7 @@ struct snapshot {
     uint64_t max_event;   /* The events with higher numbers are newer than the snapshot. */
     uint64_t end_queue;   /* The queues from this number on are newer than the snapshot. */
     uint64_t next_queue;  /* The queues with lower numbers are marked. */
+    uint64_t queue_count; /* The number of queues when the snapshot began. */
     struct bytes pending; /* A stack of pointers to the pending queues. */
     struct queue *queue;  /* The pending queue that the cursor has taken from the stack, or NULL. */
     enum walk at;         /* The kind of object that the cursor is visiting. */
@@ -324,6 +325,8 @@ static void
 write_trailer(struct snapshot *snapshot)
 {
     struct bytes *b = &snapshot->scratch;
+    /* The loader would notice a missing queue only after the log has been trimmed. */
+    assert(snapshot->counts.queues == snapshot->queue_count);
     bytes_put_u64(b, snapshot->counts.queues);
     bytes_put_u64(b, snapshot->counts.sessions);
     bytes_put_u64(b, snapshot->counts.blocks);
@@ -346,6 +349,7 @@ snapshot_begin(struct state *s)
     snapshot->frame_digest = digest_frame(s);
     snapshot->max_event = newest == NULL ? 0 : newest->number;
     snapshot->end_queue = s->next_queue;
+    snapshot->queue_count = s->queue_count;
     snapshot->has_uncommitted = s->undo_log != NULL && !undo_log_is_empty(s->undo_log);
     list_init(&snapshot->ready);
     s->snapshot = snapshot;
