@@ -236,6 +236,9 @@ memory_admit_objects(const struct broker *b,
                      enum account_counter counter,
                      uint64_t size_bytes)
 {
+    /* Only deleting queues frees this pool, so the error must not invite a retry. */
+    if (counter == ACCOUNT_QUEUES && !memory_pool_allows(b, counter, account_id(t), size_bytes))
+        return FAILURE_QUEUES;
     /* Queues have a quota of their own. */
     struct memory_charge charge = {.resident_bytes = size_bytes,
                                    .stored_bytes = counter == ACCOUNT_QUEUES ? 0 : size_bytes};

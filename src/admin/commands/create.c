@@ -155,8 +155,12 @@ reply(const struct creation *c, unsigned code)
                        name, command_kind_name(c->kind),
                        c->kind == KIND_TOPIC ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES - suffix);
     } else if (code == FAILURE_QUEUES) {
-        command_refuse(command, code,
-                       "the cluster has the maximum number of queues: delete one first");
+        command_refuse(
+            command, code,
+            "cannot create '%.200s': the cluster or this access key has the maximum number "
+            "of queues (one for each %u KiB of its share of memory, and at most %u): "
+            "delete unused queues or give the nodes more memory",
+            name, QUEUE_COST_BYTES >> 10, (unsigned)LIMIT_QUEUES);
     } else if (code == FAILURE_NO_MEMORY) {
         command_refuse(
             command, code,

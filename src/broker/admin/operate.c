@@ -202,7 +202,9 @@ broker_create_queue(struct broker *b, const struct queue_spec *spec, uint64_t *r
         return status;
     unsigned code = operate_admit_queues(b, 1);
     if (code != 0)
-        return code == FAILURE_QUOTA_QUEUES ? ST_DENIED : ST_NOMEM;
+        return code == FAILURE_QUOTA_QUEUES ? ST_DENIED
+               : code == FAILURE_QUEUES     ? ST_RANGE
+                                            : ST_NOMEM;
     batch_pin(b);
     const struct queue *q = operate_create_queue(b, spec);
     audit_creation(b, q);

@@ -582,7 +582,10 @@ START_TEST(empty_queues_leave_memory_for_messages_and_for_the_queues_of_other_ke
     begin();
     while ((status = try_create_queue("FLOOD", name_of(count).text)) == ST_OK)
         count++;
-    ck_assert_int_eq(status, ST_NOMEM);
+    ck_assert_int_eq(status, ST_RANGE);
+    /* Topics and subscriptions get the same error. */
+    tenant_act_as(w, "FLOOD");
+    ck_assert_uint_eq(operate_admit_queues(w->b, 1), FAILURE_QUEUES);
     ck_assert_uint_gt(count, BUDGET_BYTES / 3 / QUEUE_COST_BYTES);
     ck_assert_int_eq(try_create_queue("QUIET", "another"), ST_OK);
     send_to("q0", 100, LARGE_BYTES);
