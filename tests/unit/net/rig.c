@@ -56,8 +56,13 @@ reply_login(struct request *q)
 }
 
 static void
-reply(struct rig *r, struct request *q)
+reply(struct rig *r, struct rpc_msg *rpc)
 {
+    if (rpc->kind == RPC_API_REQUEST) {
+        net_send(r->net, rpc);
+        return;
+    }
+    struct request *q = CONTAINER_OF(rpc, struct request, rpc);
     q->reply.code = q->code;
     if (q->rpc.kind == RPC_LOGIN) {
         reply_login(q);
@@ -72,9 +77,10 @@ reply(struct rig *r, struct request *q)
 }
 
 static void
-on_request(struct rig *r, struct request *q)
+on_request(struct rig *r, struct rpc_msg *rpc)
 {
-    bool is_login = q->rpc.kind == RPC_LOGIN;
+    struct request *q = CONTAINER_OF(rpc, struct request, rpc); /* Unused for an API request. */
+    bool is_login = rpc->kind == RPC_LOGIN;
     if (is_login) {
         r->logins++;
         q->login->login_token.tenant = r->tenant;
@@ -83,13 +89,13 @@ on_request(struct rig *r, struct request *q)
     } else {
         r->requests++;
     }
-    if (q->rpc.kind == RPC_PUBLISH && q->publish.body != NULL)
+    if (rpc->kind == RPC_PUBLISH && q->publish.body != NULL)
         r->request_bytes_total += q->publish.body->size;
     if (is_login ? r->holds_logins : r->is_holding) {
-        mail_list_add(&r->held, &q->rpc.mail);
+        mail_list_add(&r->held, &rpc->mail);
         r->held_count++;
     } else {
-        reply(r, q);
+        reply(r, rpc);
     }
 }
 
@@ -116,7 +122,7 @@ on_mail(struct rig *r, struct mail *mail)
         if (rpc->kind == RPC_CLOSED || rpc->kind == RPC_PROGRESS)
             on_signal(r, CONTAINER_OF(rpc, struct signal, rpc));
         else
-            on_request(r, CONTAINER_OF(rpc, struct request, rpc));
+            on_request(r, rpc);
     }
     net_flush(r->net);
     pthread_cond_broadcast(&r->changed);
@@ -171,10 +177,12 @@ open_net(struct rig *r, const struct rig_options *options)
     snprintf(key_file, sizeof(key_file), "%s/key.pem", r->dir);
     const struct websocket_options websocket = {
         "demo", "", OR_DEFAULT(options->allowed_origins, ""), {"self-hosted", "local"}, {0}};
-    const struct net_listener protocols[] = {
+    struct net_listener protocols[] = {
         {"websocket", websocket_protocol(), &websocket, false, false, false, addresses, 1},
         {"line", line_protocol(), NULL, true, false, false, addresses, 1},
     };
+    if (options->listener != NULL)
+        protocols[1] = *options->listener;
     struct net_options net = {
         .cluster_token = "test",
         .listeners = protocols,
@@ -277,7 +285,7 @@ reply_held(struct rig *r)
     while (mail != NULL) {
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
-        reply(r, CONTAINER_OF(rpc, struct request, rpc));
+        reply(r, rpc);
     }
     net_flush(r->net);
 }

@@ -6,7 +6,10 @@
 #include "base/recent_min.h"
 #include "broker/tenant/contention.h"
 #include "net/conn/conn_steps.h"
+#include "protocol/http/http.h"
 #include "rpc/api_request.h"
+
+#include <stdatomic.h>
 
 #define REQUEST_BYTES 1024
 #define TARGET_US     5000
@@ -318,6 +321,107 @@ START_TEST(flow_continues_without_any_reply)
 }
 END_TEST
 
+/* --- Over HTTP, with a handler that builds the same API requests as SQS and SMQ --- */
+
+static atomic_uint parsed_count;
+
+static bool
+is_for_any(const struct http_request *r)
+{
+    (void)r;
+    return true;
+}
+
+/* The path names the queue. One message fills the window, even after the window has grown. */
+static struct api_request *
+build_send(struct http_exchange *x)
+{
+    struct api_request *r = api_request_new(API_SEND, x->conn, x->request->path, 1);
+    r->send[0].publish.body = rig_body_new((size_t)2 * FLOW_MIN_BYTES);
+    parsed_count++;
+    return r;
+}
+
+static void
+build_success(struct http_exchange *x, struct api_request *r)
+{
+    (void)r;
+    x->response.status = 200;
+}
+
+static uint64_t
+constant_cb(void *context)
+{
+    (void)context;
+    return 1;
+}
+
+static struct access_keys *
+no_keys_cb(void *context)
+{
+    (void)context;
+    return access_keys_new(0);
+}
+
+/* Returns when the network thread has parsed the request. */
+static void
+http_send(struct client *c, const char *queue)
+{
+    char text[64];
+    unsigned before = parsed_count;
+    int size = snprintf(text, sizeof text, "GET /%s HTTP/1.1\r\nHost: x\r\n\r\n", queue);
+    client_connect(c, rig.line_port);
+    client_send_raw(c, text, (size_t)size);
+    AWAIT(parsed_count > before);
+}
+
+static void
+http_finish(struct client *c)
+{
+    char text[sizeof "HTTP/1.1 200"] = "";
+    client_read_plain(c, text, sizeof text - 1);
+    ck_assert_str_eq(text, "HTTP/1.1 200");
+    client_free(c);
+}
+
+START_TEST(http_requests_wait_for_the_replies_of_their_queue)
+{
+    const struct http_handler handler = {.name = "send",
+                                         .is_for = is_for_any,
+                                         .build_request = build_send,
+                                         .build_response = build_success};
+    const struct http_handler *handlers[] = {&handler};
+    const struct http_options http = {.handlers = handlers,
+                                      .handler_count = 1,
+                                      .wall_ms_cb = constant_cb,
+                                      .random_cb = constant_cb,
+                                      .keys_cb = no_keys_cb};
+    const char *addresses[] = {"127.0.0.1:0"};
+    const struct net_listener listener = {"http", http_protocol(), &http,     true,
+                                          false,  false,           addresses, 1};
+    struct client busy[3], closing, quiet;
+    rig_open(&rig, &(struct rig_options){.listener = &listener});
+    net_set_target_delay(rig.net, HOUR_US);
+    rig_hold(&rig);
+    for (int i = 0; i < 3; i++)
+        http_send(&busy[i], "busy");
+    http_send(&closing, "busy");
+    http_send(&quiet, "quiet");
+    /* Each reply admits the request of the next connection. */
+    for (unsigned i = 0; i < 2; i++) {
+        rig_await_requests(&rig, 2 + i);
+        ck_assert_uint_eq(rig_release_and_hold(&rig), 2 + i);
+        http_finish(&busy[i]);
+    }
+    http_finish(&quiet);
+    client_reset(&closing);
+    rig_release(&rig);
+    rig_await_requests(&rig, 5);
+    http_finish(&busy[2]);
+    rig_close(&rig);
+}
+END_TEST
+
 Suite *
 suite_windows(void)
 {
@@ -337,6 +441,7 @@ suite_windows(void)
     tcase_add_test(t, a_receive_with_the_queues_wait_counts_after_a_prompt_empty_reply);
     tcase_add_loop_test(t, excess_waits_while_another_tenant_passes, 0, 2);
     tcase_add_test(t, flow_continues_without_any_reply);
+    tcase_add_test(t, http_requests_wait_for_the_replies_of_their_queue);
     suite_add_tcase(s, t);
     return s;
 }
