@@ -243,6 +243,7 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
      * snapshot would never begin, and all requests would wait for it. */
     if (!b->is_quiet)
         scheduler_run(b, fire_cb);
+    reply_log_tick(b);
     work_start(b, WORK_STORAGE, "page-out");
     page_out_tick(b);
     if (b->disk.is_trim_due && !b->is_quiet) {

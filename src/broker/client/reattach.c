@@ -221,6 +221,7 @@ broker_await_gateways(struct broker *b, bool is_awaiting)
 void
 broker_close_origin(struct broker *b, uint16_t origin)
 {
+    uint64_t gateway = origin_gateway(b, origin);
     reply_log_close_origin(b, origin);
     parked_forget(b, origin, NULL);
     connections_drop(b, &origin);
@@ -230,6 +231,7 @@ broker_close_origin(struct broker *b, uint16_t origin)
             struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
             if (c->origin != origin)
                 continue;
+            reply_log_orphan(b, c, gateway);
             client_gone(b, c, c->is_link ? c->delivered : c->frames_sent);
             dispatch_soon(b, lq);
         }

@@ -334,6 +334,8 @@ store(struct broker *b, struct client *c, struct publish_fields *publish)
     if (first != NULL)
         return duplicate_of(b, &first->id, false);
     struct publish_result result = {.is_stored = true};
+    if (publish->fields.durability == 0)
+        c->has_published_volatile = true;
     result.id = publish_message(b, c->lq, c->tenant, publish, &result.required_batch);
     return result;
 }

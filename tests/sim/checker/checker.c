@@ -226,10 +226,7 @@ duplicate_of(struct checker *k,
     uint8_t durability = m->fields.durability;
     if (duplicate != NULL && duplicate->body_key == m->key)
         return duplicate;
-    /* A second copy of a durability-0 message is allowed if its publisher had
-     * disconnected. The leader then drops the reply that it kept for a leadership
-     * transfer. */
-    bool is_left = has_message(leader, &m->id) && (durability > 0 || !m->has_no_publisher);
+    bool is_left = has_message(leader, &m->id);
     if (++m->duplicates >= m->publish_requests || durability == 2 || is_left ||
         (durability == 1 && !commits_may_be_undone(s)))
         sim_violation(s, "published-once: m%llu (d%u) has two ids", (unsigned long long)m->key,

@@ -59,11 +59,8 @@ struct known {
     uint64_t got_conn; /* The connection that has the message in flight, or 0. */
     /* The last connection that was sent a revocation of the message. */
     uint64_t revoked_conn;
-    uint32_t publish_requests; /* The number of publish requests that reached a broker. */
-    uint32_t duplicates;       /* The number of duplicates that those requests created. */
-    /* True if a leader already considered the publisher disconnected when the last
-     * publish request arrived. */
-    bool has_no_publisher;
+    uint32_t publish_requests;    /* The number of publish requests that reached a broker. */
+    uint32_t duplicates;          /* The number of duplicates that those requests created. */
     struct message_fields fields; /* The fields with which the message was published. */
     /* The number of acks, nacks, deletes and moves that were sent and not rejected. */
     uint32_t tries;

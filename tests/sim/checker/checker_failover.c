@@ -67,7 +67,6 @@ checker_on_request(struct checker *k, struct sim *s, const struct rpc_msg *rpc)
         return;
     struct known *m = checker_by_body(k, s, body);
     m->publish_requests++;
-    m->has_no_publisher = conn->doubt_us != 0;
 }
 
 void
