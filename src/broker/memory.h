@@ -90,7 +90,8 @@ uint64_t memory_available(const struct broker *b,
 unsigned memory_admit(const struct broker *b, struct tenant *t, struct memory_charge charge);
 
 /* Works like memory_admit() for size_bytes of objects in the pool that `counter` names, which is
- * ACCOUNT_METADATA, ACCOUNT_SUBSCRIPTIONS or ACCOUNT_QUEUES. */
+ * ACCOUNT_METADATA, ACCOUNT_SUBSCRIPTIONS or ACCOUNT_QUEUES. A full pool of queues gives
+ * FAILURE_QUEUES. */
 unsigned memory_admit_objects(const struct broker *b,
                               struct tenant *t,
                               enum account_counter counter,

@@ -92,7 +92,7 @@ uint64_t operate_apply(struct broker *b, const struct record *record);
  * or NULL if they get no owner. */
 struct tenant *operate_creator(const struct broker *b);
 /* Returns 0 if the current actor's max-queues and its memory allow `count` more queues. Otherwise
- * returns FAILURE_QUOTA_QUEUES or an error of memory_admit(). Private to src/broker. */
+ * returns FAILURE_QUOTA_QUEUES or an error of memory_admit_objects(). Private to src/broker. */
 unsigned operate_admit_queues(const struct broker *b, uint32_t count) MUST_USE;
 /* Returns true if count more queue ids can be assigned. An id is never reused. */
 bool operate_has_queue_ids(const struct broker *b, uint32_t count);
