@@ -62,7 +62,7 @@ async function request(line) {
   return JSON.parse(reply);
 }
 
-/** Returns the options for a control socket that calls edit(argv, json) on each reply of node 1. */
+/** Returns the options for a control socket that calls edit(argv, json, reply) on each reply of node 1. */
 async function edited(t, edit) {
   const server = net.createServer(async (socket) => {
     socket.on("error", () => {}); // An interrupted drill does not read the reply.
@@ -70,7 +70,7 @@ async function edited(t, edit) {
     const [line] = await once(lines, "line");
     lines.close();
     const reply = await request(line);
-    edit(JSON.parse(line).argv.join(" "), reply.json);
+    edit(JSON.parse(line).argv.join(" "), reply.json, reply);
     socket.end(`${JSON.stringify(reply)}\n`);
   });
   await once(server.listen(path("edited.sock")), "listening");
@@ -133,7 +133,7 @@ test("a problem of a node stops the drill before the next transfer, unlike a pro
     if (command.startsWith("cluster step-down")) problems.push({ kind: "disk-slow", node: 3, text: "slow disk" });
   });
   const { status, error, transfers } = await start(socket).ended;
-  assert.match(error, /unhealthy cluster: slow disk/);
+  assert.match(error, /unhealthy cluster: node 3: slow disk/);
   assert.deepEqual([status, transfers.length, queues()], [EXIT.refused, 1, ["demo"]]);
 });
 
@@ -154,6 +154,17 @@ test("a listener must present the certificate that its node has reported", async
   const { status, error } = await start(["--watch", ...socket], { SSL_CERT_FILE: cluster.info.ca }).ended;
   assert.match(error, /cannot probe node 1: .*certificate/);
   assert.deepEqual([status, queues()], [EXIT.unreachable, ["demo"]]);
+});
+
+test("only --watch skips a connected node that does not respond", async (t) => {
+  const silent = cluster.ctl(1, "cluster", "leader").leader === 2 ? 3 : 2;
+  const socket = await edited(t, (command, json, reply) => {
+    if (command === "problem list") json.problems = [];
+    if (command === `node endpoint ${silent}`) Object.assign(reply, { exit: EXIT.refused, text: "no endpoint" });
+  });
+  assert.equal((await start(socket).ended).error, "no endpoint");
+  const { status, nodes } = await watch(socket, () => {});
+  assert.deepEqual([status, column(nodes, "id")], [0, [1, 2, 3].filter((id) => id !== silent)]);
 });
 
 test("the drill requires a cluster administrator", async () => {

@@ -63,15 +63,21 @@ try_request(struct drill_cluster *c, const char *const *words)
     return code;
 }
 
+/* Prints the error of try_request(), if there is one. */
 static enum ctl_exit
-request(struct drill_cluster *c, const char *const *words)
+print_failure(struct drill_cluster *c, enum ctl_exit code)
 {
-    enum ctl_exit code = try_request(c, words);
     if (code == CTL_DONE)
         return code;
     /* A signal ends the wait for a reply. */
     return interrupt_is_pending() ? ctl_fail(&c->o, CTL_FAILED, DRILL_INTERRUPTED)
                                   : ctl_fail(&c->o, code, "%s", c->o.state->silenced);
+}
+
+static enum ctl_exit
+request(struct drill_cluster *c, const char *const *words)
+{
+    return print_failure(c, try_request(c, words));
 }
 
 /* Parses the next element of an array in the latest reply into c->fields. */
@@ -121,9 +127,12 @@ drill_check_health(struct drill_cluster *c)
     for (struct slice rest = reply_array(&c->fields, "problems"); next_element(c, &rest);) {
         struct slice text = reply_text(&c->fields, "text");
         text.size -= text.size > 0 && text.data[text.size - 1] == '.';
+        char node[sizeof "node : " + NUMBER_BYTES] = "";
+        if (json_find(&c->fields, "node") != NULL)
+            (void)snprintf(node, sizeof node, "node %" PRIu64 ": ", reply_u64(&c->fields, "node"));
         if (is_risk(&c->fields))
-            return ctl_fail(&c->o, CTL_REFUSED, UNHEALTHY "%.*s" UNHEALTHY_ADVICE, (int)text.size,
-                            (const char *)text.data);
+            return ctl_fail(&c->o, CTL_REFUSED, UNHEALTHY "%s%.*s" UNHEALTHY_ADVICE, node,
+                            (int)text.size, (const char *)text.data);
         listed++;
     }
     /* If the list is cut off among the critical problems, it hides the warnings about nodes. */
@@ -145,17 +154,22 @@ read_address(const struct json_object *o, const char *key, struct dial_address *
            dial_parse(slice_from_text(url), ret_address) == NULL;
 }
 
-/* Replaces the node's cluster address with that of its WebSocket listener. The host remains if the
- * listener is bound to all addresses. */
+/* Adds a node to c->nodes with the address of its WebSocket listener. The host of its cluster
+ * address remains if the listener is bound to all addresses. */
 static enum ctl_exit
-find_listener(struct drill_cluster *c, struct drill_node *n)
+add_node(struct drill_cluster *c, struct drill_node *n)
 {
     char id[NUMBER_BYTES];
     struct dial_address bound;
     (void)snprintf(id, sizeof id, "%" PRIu64, n->id);
-    enum ctl_exit code = request(c, WORDS("node", "endpoint", id));
+    enum ctl_exit code = try_request(c, WORDS("node", "endpoint", id));
+    /* A frozen node still counts as connected. */
+    if (c->o.is_watch && n->id != c->first_leader && (code == CTL_REFUSED || code == CTL_TIMEOUT)) {
+        ctl_note(&c->o, "node %s does not respond and gets no probes", id);
+        return CTL_DONE;
+    }
     if (code != CTL_DONE)
-        return code;
+        return print_failure(c, code);
     if (!read_address(&c->fields, "websocket", &bound))
         return ctl_fail(&c->o, CTL_FAILED, "cannot parse the websocket-listen of node %s", id);
     if (strcmp(bound.host, "0.0.0.0") == 0 || strcmp(bound.host, "::") == 0)
@@ -163,6 +177,7 @@ find_listener(struct drill_cluster *c, struct drill_node *n)
     n->address = bound;
     (void)reply_copy_text(&c->fields, "certificate", n->certificate.text,
                           sizeof n->certificate.text);
+    c->nodes[c->count++] = *n;
     return CTL_DONE;
 }
 
@@ -203,18 +218,20 @@ drill_find_nodes(struct drill_cluster *c)
     if (c->first_leader == 0)
         return ctl_fail(&c->o, CTL_NO_LEADER, "there is no leader: see 'holdfastctl problems'");
     struct slice rest = reply_array(&c->fields, "members");
-    while (c->count < LIMIT_PEERS && next_element(c, &rest)) {
+    struct drill_node connected[LIMIT_PEERS];
+    size_t count = 0;
+    while (count < LIMIT_PEERS && next_element(c, &rest)) {
         struct drill_node n = {.id = reply_u64(&c->fields, "id"),
                                .is_voter = !has_text(&c->fields, "role", "standby")};
         if (!read_address(&c->fields, "address", &n.address)) /* A single node needs none. */
             n.address = (struct dial_address){.host = "localhost"};
         if (reply_bool(&c->fields, "connected"))
-            c->nodes[c->count++] = n;
+            connected[count++] = n;
         else
             ctl_note(&c->o, "node %" PRIu64 " is not connected and gets no probes", n.id);
     }
-    for (size_t i = 0; i < c->count && code == CTL_DONE; i++)
-        code = find_listener(c, &c->nodes[i]);
+    for (size_t i = 0; i < count && code == CTL_DONE; i++)
+        code = add_node(c, &connected[i]);
     if (code == CTL_DONE && c->o.state->https != NULL)
         prefer_named_hosts(c, c->o.state->https);
     return code;

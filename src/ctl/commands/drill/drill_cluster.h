@@ -23,7 +23,7 @@ struct drill_cluster {
     struct control_reply reply; /* The latest reply. */
     struct json_object fields;  /* The members of that reply. */
 
-    struct drill_node nodes[LIMIT_PEERS]; /* The members that were connected at the start. */
+    struct drill_node nodes[LIMIT_PEERS]; /* The members that responded at the start. */
     size_t count;
     uint64_t first_leader;
     /* True if the hosts come from the user's URLs, so that the user's CA verifies them. Otherwise,
