@@ -176,27 +176,38 @@ put_overview_row(struct grid *g, struct slice name, const struct json_object *q)
              reply_u64(q, "consumers") + reply_u64(q, "polls"));
 }
 
-/* Writes the total, the busiest queues, and then the other queues in the worst condition. */
+/* Writes the total, the busiest queues, and then the other queues in the worst condition.
+ * A note on the omitted queues goes to `above`, because a terminal cuts off the end of the table. */
 static void
-put_overview(struct grid *g, const struct json_object *overview)
+put_overview(struct grid *g, const struct json_object *overview, struct bytes *above)
 {
     const struct json_member *total = json_find(overview, "total");
     struct bytes shown = {0}; /* Each name is enclosed in spaces. */
     struct json_object q;
     struct slice element;
+    uint64_t count = 0;
+    uint64_t rows = 0;
     json_object_init(&q);
-    if (total != NULL && json_parse(&q, total->value) == JSON_IS_OBJECT)
+    if (total != NULL && json_parse(&q, total->value) == JSON_IS_OBJECT) {
         put_overview_row(g, slice_from_text("(total)"), &q);
+        count = reply_u64(&q, "queues");
+    }
     for (int i = 0; i < 2; i++) {
         struct slice rest = reply_array(overview, i == 0 ? "busiest" : "queues");
         while (reply_next(&rest, &element) && json_parse(&q, element) == JSON_IS_OBJECT) {
             struct slice name = reply_text(&q, "queue");
             size_t size = shown.size;
             bytes_printf(&shown, " %.*s ", (int)name.size, (const char *)name.data);
-            if (memmem(shown.data, size, shown.data + size, shown.size - size) == NULL)
+            if (memmem(shown.data, size, shown.data + size, shown.size - size) == NULL) {
                 put_overview_row(g, name, &q);
+                rows++;
+            }
         }
     }
+    if (rows < count)
+        bytes_printf(above,
+                     "%llu of %llu queues not shown: see 'holdfastctl problems' and 'queue list'\n",
+                     (unsigned long long)(count - rows), (unsigned long long)count);
     json_object_fini(&q);
     bytes_fini(&shown);
 }
@@ -218,7 +229,7 @@ put_queues(struct top *t, size_t width, struct bytes *out)
     bool is_there = parse(&t->queues, &document);
     struct slice rest = reply_array(&document, "queues");
     if (is_there && t->is_overview)
-        put_overview(&g, &document);
+        put_overview(&g, &document, out);
     while (is_there && !t->is_overview && reply_next(&rest, &element)) {
         if (json_parse(&q, element) != JSON_IS_OBJECT)
             continue;

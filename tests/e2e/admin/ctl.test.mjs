@@ -684,17 +684,25 @@ test("streaming commands print one JSON document per line", async () => {
 });
 
 /** Starts a fake control socket that replies with this exit code, or never replies if the code is null. */
-async function fakeNode(code, text = "said") {
+async function fakeNode(code, text = "said", json = () => ({ error: text, exit: code })) {
   const path = join(home, `fake${code}.sock`);
   const server = net.createServer((c) => {
     c.on("error", () => {});
-    c.on("data", () => {
-      if (code !== null) c.write(`${JSON.stringify({ exit: code, json: { error: text, exit: code }, text })}\n`);
+    c.on("data", (request) => {
+      if (code !== null) c.write(`${JSON.stringify({ exit: code, json: json(request), text })}\n`);
     });
   });
   await new Promise((done) => server.listen(path, done));
   return { path, close: () => server.close() };
 }
+
+test("top says how many queues it omits", async (t) => {
+  const overview = { total: { queues: 2501 }, busiest: [{ queue: "a" }], queues: [{ queue: "b" }, { queue: "a" }] };
+  const fake = await fakeNode(0, "", (request) => (request.includes("overview") ? overview : { queues: 2502 }));
+  t.after(fake.close);
+  const { stdout } = await ctlAsync(["top", "--count", "1", "--socket", fake.path]);
+  assert.match(stdout, /^2499 of 2501 queues not shown: see 'holdfastctl problems'.*\nqueue /im);
+});
 
 test("each kind of failure has its exit code", async () => {
   for (const code of [1, 3, 5]) {
