@@ -1,12 +1,13 @@
 // Measures how much a flood or a drain affects a quiet queue that gets 200 messages a second.
 //
 //   node tests/bench/noisy_neighbor.mjs [--seconds N] [--size BYTES] [--only REGEX] [--leader] [--apart] [--same-key]
-//                                       [--rate N]
+//                                       [--rate N] [--rounds N]
 //
-// Each load in LOADS whose name matches --only runs three times for --seconds (4 by default): alone, beside the quiet
-// queue, and beside it in a modest form with about 256 messages in flight. The output has the quiet queue's latencies
-// relative to the modest form, and the load's rate relative to being alone. With --rate, the floods instead ignore that
-// max-publish-rate, and the latencies are relative to an idle cluster.
+// In each of --rounds (3 by default), each load in LOADS whose name matches --only runs three times for --seconds (2 by
+// default): alone, beside the quiet queue, and beside it in a modest form with about 256 messages in flight. The output
+// has the medians of the rounds: the quiet queue's latencies relative to the modest form, and the load's rate relative
+// to being alone. With --rate, the floods instead ignore that max-publish-rate, and the latencies are relative to an
+// idle cluster.
 //
 // All publishes have durability 2. The load uses a follower, or the leader with --leader. The quiet client uses the same
 // node, or another follower with --apart. It has its own access key unless --same-key is given.
@@ -22,9 +23,19 @@ import { Client, Cluster, REPLY_MS, sleep, until } from "../e2e/lib/harness.mjs"
 const text = { type: "string" };
 const flag = { type: "boolean" };
 const { values: options } = parseArgs({
-  options: { seconds: text, rate: text, size: text, only: text, leader: flag, apart: flag, "same-key": flag },
+  options: {
+    seconds: text,
+    rounds: text,
+    rate: text,
+    size: text,
+    only: text,
+    leader: flag,
+    apart: flag,
+    "same-key": flag,
+  },
 });
-const SECONDS = Number(options.seconds ?? 4);
+const SECONDS = Number(options.seconds ?? 2);
+const ROUNDS = Number(options.rounds ?? 3);
 const RATE = options.rate;
 const BODY = "x".repeat(options.size ?? 256);
 const QUIET_INTERVAL_MS = 5;
@@ -43,6 +54,7 @@ const LOADS = [
 ];
 
 const quantile = (values, share) => [...values].sort((a, b) => a - b)[Math.floor(values.length * share)] ?? NaN;
+const median = (values) => quantile(values, 0.5);
 const row = (name, ...cells) => console.log(name.padEnd(22) + cells.map((cell) => String(cell).padStart(11)).join(""));
 
 const cluster = await Cluster.up();
@@ -135,27 +147,36 @@ async function measure(load, quiet) {
   });
 }
 
+/** Measures a load in its three forms, and prints its row. */
+async function compare(name, load, modest, quiet, idle) {
+  const [beside, alone, reference] = [[], [], []];
+  for (let round = 0; round < ROUNDS; round++) {
+    beside.push(await measure(load, quiet));
+    if (!idle) alone.push(await measure(load));
+    reference.push(idle ?? (await measure({ ...load, ...modest }, quiet)));
+  }
+  const latencies = [0.5, 0.99].flatMap((share) => {
+    const [ms, referenceMs] = [beside, reference].map((runs) => median(runs.map((run) => quantile(run.ms, share))));
+    return [ms.toFixed(2), (ms / referenceMs).toFixed(2)];
+  });
+  const [rate, aloneRate, modestRate] = [beside, alone, reference].map((runs) => median(runs.map((run) => run.rate)));
+  row(name, ...latencies, rate, ...(idle ? [] : [aloneRate, (rate / aloneRate).toFixed(2), modestRate]));
+}
+
 async function run() {
   for (const queue of ["quiet", "flood"]) ctl("queue", "create", queue, "default-durability=2", "max-tasks=1000");
   const key = await createKey("flood", `max-publish-rate=${RATE ?? "unlimited"}`);
   const quiet = await logIn(options["same-key"] ? key : await createKey("quiet"));
   await publishQuietly(quiet, WARM_UP_SECS);
   const idle = RATE && { ms: await publishQuietly(quiet, SECONDS) };
-  row("load", "p50 ms", "ratio", "p99 ms", "ratio", "messages/s", "alone", "ratio");
+  row("load", "p50 ms", "ratio", "p99 ms", "ratio", "messages/s", "alone", "ratio", "modest");
   row("goal", "", "<= 3", "", "<= 3", "", "", ">= 0.7");
   for (const drains of RATE ? [false] : [false, true]) {
     for (const [protocol, connections, depth, modest] of LOADS) {
       const name = `${drains ? "drain" : "flood"} ${protocol} ${connections}x${depth}`;
       if (!name.match(options.only ?? "") || (drains && protocol === "batches")) continue;
       const load = { key, protocol, connections, drains, depth: RATE ? undefined : depth };
-      const beside = await measure(load, quiet);
-      const alone = RATE ? undefined : (await measure(load)).rate;
-      const reference = idle ?? (await measure({ ...load, ...modest }, quiet));
-      const latencies = [0.5, 0.99].flatMap((share) => {
-        const ms = quantile(beside.ms, share);
-        return [ms.toFixed(2), (ms / quantile(reference.ms, share)).toFixed(2)];
-      });
-      row(name, ...latencies, beside.rate, ...(alone ? [alone, (beside.rate / alone).toFixed(2)] : []));
+      await compare(name, load, modest, quiet, idle);
       if (!drains) ctl("msg", "purge", "--all", "--yes", "--queue", "flood");
     }
   }
