@@ -81,7 +81,8 @@ find(const struct flows *s, uint64_t key)
 static uint64_t
 min_window_bytes(const struct flows *s, const struct request_flow *f)
 {
-    return max_u64(s->min_bytes / (s->busy[f->tenant_slot] + !f->is_busy), FLOW_BUSY_BYTES);
+    uint64_t bytes = f->is_publish ? s->min_bytes : s->min_bytes / 3 * 2;
+    return max_u64(bytes / (s->busy[f->tenant_slot] + !f->is_busy), FLOW_BUSY_BYTES);
 }
 
 struct request_flow *
@@ -99,6 +100,7 @@ flows_get(struct flows *s, uint64_t tenant, uint64_t queue, bool is_publish)
     f = mem_calloc(1, sizeof *f);
     f->sent = f->replied = s->sent;
     f->tenant_slot = (uint32_t)(tenant % FLOW_TENANT_SLOTS);
+    f->is_publish = is_publish;
     f->window_bytes = min_window_bytes(s, f);
     list_init(&f->waiters);
     list_push_back(&s->all, &f->in_all);

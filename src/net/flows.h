@@ -22,8 +22,9 @@
 #include "base/container/map.h"
 #include "rpc/rpc.h"
 
-/* The minimum window of a tenant on one node. */
-#define FLOW_MIN_BYTES    (384u << 10)
+/* The minimum window of a tenant on one node. Settlements get two thirds of it, because each of
+ * them also causes a delivery. docs/performance.md shows the effect of other sizes. */
+#define FLOW_MIN_BYTES    (576u << 10)
 /* No window is smaller. A flow that has this much pending is busy. */
 #define FLOW_BUSY_BYTES   (4u << 10)
 /* Pending requests stop counting if their flow gets no reply for this long plus twice the target. */
@@ -47,6 +48,7 @@ struct request_flow {
     uint64_t timed_us;
     uint64_t peak_bytes; /* The most pending bytes since timed_us. */
     uint32_t tenant_slot;
+    bool is_publish;
     bool is_busy;
 };
 

@@ -101,6 +101,7 @@ START_TEST(busy_flows_of_a_tenant_share_one_minimum)
     (void)flood(flows_get(&flows, 2, 0, true), TARGET_US, 1);
     ck_assert_uint_eq(flows_get(&flows, 1, 0, true)->window_bytes, FLOW_MIN_BYTES / 4);
     ck_assert_uint_eq(flows_get(&flows, 2, 0, true)->window_bytes, FLOW_MIN_BYTES);
+    ck_assert_uint_lt(flows_get(&flows, 3, 0, false)->window_bytes, FLOW_MIN_BYTES);
 }
 END_TEST
 
