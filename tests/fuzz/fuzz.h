@@ -21,7 +21,14 @@ require_at(bool holds, const char *file, int line)
 /* Aborts if a property that must hold for every input is false. */
 #define require(...) require_at((__VA_ARGS__), __FILE__, __LINE__)
 
-#if defined(__has_feature)
+#if defined(__SANITIZE_ADDRESS__)
+/* gcc has these functions, but not their header. */
+int __sanitizer_get_ownership(const volatile void *block);
+size_t __sanitizer_get_allocated_size(const volatile void *block);
+int __sanitizer_install_malloc_and_free_hooks(void (*on_malloc)(const volatile void *, size_t),
+                                              void (*on_free)(const volatile void *));
+#define FUZZ_COUNTS_MEMORY 1
+#elif defined(__has_feature)
 #if __has_feature(address_sanitizer)
 #include <sanitizer/allocator_interface.h>
 #define FUZZ_COUNTS_MEMORY 1

@@ -1,53 +1,53 @@
-# The libFuzzer targets of the WebSocket, SQS and AMQP protocols. Included only with --enable-fuzz.
+# The fuzz targets of the WebSocket, SQS and AMQP protocols.
 check_PROGRAMS += tests/fuzz/fuzz-handshake tests/fuzz/fuzz-frames tests/fuzz/fuzz-request \
 	tests/fuzz/fuzz-inflate tests/fuzz/fuzz-websocket
 
 tests_fuzz_fuzz_handshake_SOURCES = tests/fuzz/fuzz_handshake.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_handshake_LDADD = $(WEBSOCKET_LIBS)
-tests_fuzz_fuzz_handshake_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_handshake_LDADD = $(FUZZ_LIBS) $(WEBSOCKET_LIBS)
+tests_fuzz_fuzz_handshake_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 tests_fuzz_fuzz_frames_SOURCES = tests/fuzz/fuzz_frames.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_frames_LDADD = $(WEBSOCKET_LIBS)
-tests_fuzz_fuzz_frames_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_frames_LDADD = $(FUZZ_LIBS) $(WEBSOCKET_LIBS)
+tests_fuzz_fuzz_frames_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 tests_fuzz_fuzz_request_SOURCES = tests/fuzz/fuzz_request.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_request_LDADD = $(WEBSOCKET_LIBS)
-tests_fuzz_fuzz_request_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_request_LDADD = $(FUZZ_LIBS) $(WEBSOCKET_LIBS)
+tests_fuzz_fuzz_request_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 tests_fuzz_fuzz_inflate_SOURCES = tests/fuzz/fuzz_inflate.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_inflate_LDADD = $(WEBSOCKET_LIBS)
-tests_fuzz_fuzz_inflate_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_inflate_LDADD = $(FUZZ_LIBS) $(WEBSOCKET_LIBS)
+tests_fuzz_fuzz_inflate_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 check_PROGRAMS += tests/fuzz/fuzz-batch
 tests_fuzz_fuzz_batch_SOURCES = tests/fuzz/fuzz_batch.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_batch_LDADD = $(WEBSOCKET_LIBS)
-tests_fuzz_fuzz_batch_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_batch_LDADD = $(FUZZ_LIBS) $(WEBSOCKET_LIBS)
+tests_fuzz_fuzz_batch_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 check_PROGRAMS += tests/fuzz/fuzz-sns
 tests_fuzz_fuzz_sns_SOURCES = tests/fuzz/fuzz_sns.c tests/fuzz/aws_signing.h tests/fuzz/fuzz.h
-tests_fuzz_fuzz_sns_LDADD = $(SNS_LIBS)
-tests_fuzz_fuzz_sns_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_sns_LDADD = $(FUZZ_LIBS) $(SNS_LIBS)
+tests_fuzz_fuzz_sns_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 check_PROGRAMS += tests/fuzz/fuzz-sqs
 tests_fuzz_fuzz_sqs_SOURCES = tests/fuzz/fuzz_sqs.c tests/fuzz/aws_signing.h tests/fuzz/fuzz.h tests/unit/protocol/sqs/core.c tests/unit/protocol/sqs/core.h
-tests_fuzz_fuzz_sqs_LDADD = src/broker/libbroker.a $(SQS_LIBS)
-tests_fuzz_fuzz_sqs_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_sqs_LDADD = $(FUZZ_LIBS) src/broker/libbroker.a $(SQS_LIBS)
+tests_fuzz_fuzz_sqs_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 tests_fuzz_fuzz_websocket_SOURCES = tests/fuzz/fuzz_websocket.c tests/fuzz/fuzz.h \
 	tests/unit/protocol/sockets.c tests/unit/protocol/sockets.h
-tests_fuzz_fuzz_websocket_LDADD = $(WEBSOCKET_LIBS)
-tests_fuzz_fuzz_websocket_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_websocket_LDADD = $(FUZZ_LIBS) $(WEBSOCKET_LIBS)
+tests_fuzz_fuzz_websocket_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 check_PROGRAMS += tests/fuzz/fuzz-amqp
 tests_fuzz_fuzz_amqp_SOURCES = tests/fuzz/fuzz_amqp.c tests/fuzz/fuzz.h $(AMQP_RIG)
-tests_fuzz_fuzz_amqp_LDADD = src/broker/libbroker.a $(AMQP_LIBS)
-tests_fuzz_fuzz_amqp_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_amqp_LDADD = $(FUZZ_LIBS) src/broker/libbroker.a $(AMQP_LIBS)
+tests_fuzz_fuzz_amqp_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 check_PROGRAMS += tests/fuzz/fuzz-coordinator
 tests_fuzz_fuzz_coordinator_SOURCES = tests/fuzz/fuzz_coordinator.c tests/fuzz/fuzz.h $(AMQP_RIG) \
 	tests/unit/protocol/amqp/notation.c tests/unit/protocol/amqp/notation.h
-tests_fuzz_fuzz_coordinator_LDADD = src/broker/libbroker.a $(AMQP_LIBS)
-tests_fuzz_fuzz_coordinator_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_coordinator_LDADD = $(FUZZ_LIBS) src/broker/libbroker.a $(AMQP_LIBS)
+tests_fuzz_fuzz_coordinator_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 check_PROGRAMS += tests/fuzz/fuzz-client
 tests_fuzz_fuzz_client_SOURCES = tests/fuzz/fuzz_client.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_client_LDADD = src/client/libclient.a $(BASE_LIBS)
-tests_fuzz_fuzz_client_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_client_LDADD = $(FUZZ_LIBS) src/client/libclient.a $(BASE_LIBS)
+tests_fuzz_fuzz_client_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)

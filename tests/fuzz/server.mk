@@ -1,27 +1,26 @@
-# The libFuzzer targets of the admin port, the archive, backups, the configuration and the gateway. Included only with
-# --enable-fuzz.
+# The fuzz targets of the admin port, the archive, backups, the configuration and the gateway.
 check_PROGRAMS += tests/fuzz/fuzz-admin tests/fuzz/fuzz-archive tests/fuzz/fuzz-backup tests/fuzz/fuzz-command tests/fuzz/fuzz-config
 check_PROGRAMS += tests/fuzz/fuzz-gateway
 
 tests_fuzz_fuzz_backup_SOURCES = tests/fuzz/fuzz_backup.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_backup_LDADD = $(SERVER_LIBS)
-tests_fuzz_fuzz_backup_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_backup_LDADD = $(FUZZ_LIBS) $(SERVER_LIBS)
+tests_fuzz_fuzz_backup_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 tests_fuzz_fuzz_admin_SOURCES = tests/fuzz/fuzz_admin.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_admin_LDADD = $(SERVER_LIBS)
-tests_fuzz_fuzz_admin_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_admin_LDADD = $(FUZZ_LIBS) $(SERVER_LIBS)
+tests_fuzz_fuzz_admin_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 tests_fuzz_fuzz_command_SOURCES = tests/fuzz/fuzz_command.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_command_LDADD = $(SERVER_LIBS)
-tests_fuzz_fuzz_command_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_command_LDADD = $(FUZZ_LIBS) $(SERVER_LIBS)
+tests_fuzz_fuzz_command_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 tests_fuzz_fuzz_config_SOURCES = tests/fuzz/fuzz_config.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_config_LDADD = $(SERVER_LIBS)
-tests_fuzz_fuzz_config_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_config_LDADD = $(FUZZ_LIBS) $(SERVER_LIBS)
+tests_fuzz_fuzz_config_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 tests_fuzz_fuzz_archive_SOURCES = tests/fuzz/fuzz_archive.c tests/fuzz/fuzz.h $(STORE_FIXTURE)
-tests_fuzz_fuzz_archive_LDADD = $(STORE_LIBS)
-tests_fuzz_fuzz_archive_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_archive_LDADD = $(FUZZ_LIBS) $(STORE_LIBS)
+tests_fuzz_fuzz_archive_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 tests_fuzz_fuzz_gateway_SOURCES = tests/fuzz/fuzz_gateway.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_gateway_LDADD = $(GATEWAY_LIBS)
-tests_fuzz_fuzz_gateway_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_gateway_LDADD = $(FUZZ_LIBS) $(GATEWAY_LIBS)
+tests_fuzz_fuzz_gateway_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)

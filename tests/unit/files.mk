@@ -2,11 +2,20 @@
 # shared helpers and must be last in the link line. marks.c is in a library so that only programs with assertions link
 # its wrapper.
 check_LIBRARIES += tests/unit/libunit.a
-tests_unit_libunit_a_SOURCES = tests/unit/temp_dir.c tests/unit/temp_dir.h tests/unit/marks.c
+tests_unit_libunit_a_SOURCES = tests/unit/temp_dir.c tests/unit/temp_dir.h tests/unit/marks.c tests/unit/slow.c
 UNIT_LIBS = tests/unit/libunit.a $(CHECK_LIBS)
 
 # Optimizing the test cases takes longer than running them. The support code keeps the normal flags.
 tests/unit/%.o: CFLAGS += $(if $(filter test_%,$(@F)),$(HF_TEST_CFLAGS))
+
+# With sanitizers, the same is true of these directories, in which the tests spend little time.
+if ENABLE_SANITIZERS
+if !ENABLE_FUZZ
+COLD_DIRS = admin backup client command config ctl diagnostics metrics node offline server
+COLD_OBJECTS = $(foreach name,$(COLD_DIRS),src/$(name)/%.o)
+$(COLD_OBJECTS): CFLAGS += $(HF_TEST_CFLAGS)
+endif
+endif
 
 .PHONY: unit-programs
 unit-programs: $(filter tests/unit/% tests/trace/%,$(check_PROGRAMS))
