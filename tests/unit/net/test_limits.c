@@ -95,15 +95,19 @@ END_TEST
 
 START_TEST(timely_login_gets_its_reply_after_the_timeout)
 {
-    open_with((struct net_queue){.login_timeout_secs = 1});
+    open_with((struct net_queue){.login_timeout_secs = 300});
     rig_hold_logins(&rig);
-    uint64_t start = test_now_ms();
     client_connect(&client, rig.port);
     client_upgrade(&client, "localhost", "");
     client_send_login(&client, "publisher", "good");
     rig_await_held(&rig, 1);
-    while (test_now_ms() < start + 1300)
-        test_nap();
+    /* The timeout becomes short only after the login has arrived. It has passed when a
+     * younger connection times out. */
+    rig_set_queue(&rig, &(struct net_queue){.login_timeout_secs = 1});
+    struct client silent;
+    client_connect(&silent, rig.port);
+    ck_assert_uint_eq(client_read_plain(&silent, (char[1]){0}, 1), 0);
+    client_free(&silent);
     rig_release(&rig);
     client_expect(&client, LOGIN_OK);
     close_all();
