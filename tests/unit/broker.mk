@@ -4,6 +4,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/main.c tests/unit/broker/suites.h \
 	tests/unit/broker/support/api_helpers.c tests/unit/broker/support/api_helpers.h \
 	tests/unit/broker/support/segment_helpers.c tests/unit/broker/support/segment_helpers.h \
+	tests/unit/broker/support/scan_helpers.c tests/unit/broker/support/scan_helpers.h \
 	tests/unit/broker/support/import_frames.c tests/unit/broker/support/import_frames.h \
 	tests/unit/broker/support/model.c tests/unit/broker/support/model.h \
 	tests/unit/broker/support/model_events.c \

@@ -5,6 +5,7 @@
 #include "queue/message/ledger.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/support/scan_helpers.h"
 #include "tests/unit/broker/support/segment_helpers.h"
 
 #include "base/mem.h"
@@ -18,7 +19,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ADMIN        9 /* The connection of the admin client. */
 #define MESSAGES_MAX 12500
 #define WAIT_MAX_MS  20000
 
@@ -98,18 +98,6 @@ call(struct api_request *request)
 }
 
 static struct request *
-admin_request(enum admin_command command, const struct uuid *id)
-{
-    struct request *r = world_request(RPC_ADMIN, ADMIN);
-    r->admin->command = command;
-    r->admin->has_id = id != NULL;
-    r->admin->is_open = id == NULL;
-    if (id != NULL)
-        r->admin->id = *id;
-    return r;
-}
-
-static struct request *
 run_admin(struct request *r)
 {
     world_send(&w, r);
@@ -169,64 +157,12 @@ describe_counts(struct bytes *out)
                  (unsigned long long)q->totals.redriven);
 }
 
-static void
-describe_id(struct bytes *out, const struct uuid *id)
-{
-    uint32_t i = 0;
-    while (i < id_count && uuid_compare(&ids[i], id) != 0)
-        i++;
-    bytes_printf(out, " #%u", i);
-}
-
-static void
-describe_reply(struct bytes *out, const struct request *r)
-{
-    const struct reply *reply = &r->reply;
-    const struct history_report *history = reply->history_report;
-    bytes_printf(out, "%d: %u %llu %d", r->admin->command, reply->code,
-                 (unsigned long long)reply->number, reply->has_more);
-    /* A purge that drops whole segments does not scan their ids. */
-    if (reply->has_more || r->admin->command != ADMIN_PURGE)
-        describe_id(out, &reply->id);
-    for (uint32_t i = 0; i < reply->row_count; i++) {
-        describe_id(out, &reply->rows[i].id);
-        bytes_printf(out, ":%u:%u", reply->rows[i].fields.body_size,
-                     reply->rows[i].body == NULL ? 0 : reply->rows[i].body->size);
-    }
-    for (uint32_t i = 0; history != NULL && i < history->count; i++)
-        bytes_printf(out, " %s/%s", history->state, history->events[i].name);
-}
-
-static struct request *
-random_admin_request(uint64_t *seed)
-{
-    static const enum admin_command commands[] = {
-        ADMIN_GETMSG,    ADMIN_GETDLQMSG,  ADMIN_HISTORY,   ADMIN_DELMSG,
-        ADMIN_MOVETODLQ, ADMIN_MOVETODLQ,  ADMIN_MOVETODLQ, ADMIN_DELDLQMSG,
-        ADMIN_GETMSGS,   ADMIN_GETDLQMSGS, ADMIN_REDRIVE,   ADMIN_PURGE};
-    enum admin_command command = commands[seeded_below(seed, sizeof commands / sizeof *commands)];
-    struct request *r = admin_request(command, &ids[seeded_below(seed, id_count)]);
-    struct admin_fields *f = r->admin;
-    f->count = seeded_below(seed, 12);
-    f->is_before = seeded_below(seed, 2) == 0;
-    f->is_open = seeded_below(seed, 4) == 0;
-    f->is_detailed = command == ADMIN_GETDLQMSGS;
-    f->bulk.scope = command == ADMIN_REDRIVE ? BULK_DLQ : (enum bulk_scope)seeded_below(seed, 3);
-    f->bulk.is_one = command == ADMIN_REDRIVE && seeded_below(seed, 2) == 0;
-    f->bulk.is_dry = seeded_below(seed, 2) == 0;
-    f->bulk.has_after = seeded_below(seed, 2) == 0;
-    f->bulk.after = ids[seeded_below(seed, id_count)];
-    f->bulk.key_size = command != ADMIN_GETMSGS && seeded_below(seed, 2) == 0;
-    f->bulk.key[0] = (uint8_t)('a' + seeded_below(seed, 3));
-    return r;
-}
-
 /* Runs a random request. A purge that has dropped segments ends its step early if it must
  * read another segment, so a purge without a count is continued as a client would do it. */
 static struct request *
 run_random_admin(uint64_t *seed)
 {
-    struct request *r = run_admin(random_admin_request(seed));
+    struct request *r = run_admin(random_admin_request(seed, ids, id_count));
     while (r->admin->command == ADMIN_PURGE && r->admin->count == 0 && r->reply.has_more) {
         struct request *next = admin_request(ADMIN_PURGE, NULL);
         next->admin->bulk = r->admin->bulk;
@@ -261,7 +197,7 @@ describe_deliveries(struct bytes *out)
         request->lease_secs = 3600;
         count = call(request)->message_count;
         for (uint32_t i = 0; i < count; i++)
-            describe_id(out, &request->messages[i].handle.id);
+            describe_id(out, &request->messages[i].handle.id, ids, id_count);
         rpc_free(&request->rpc);
     }
 }
@@ -291,7 +227,7 @@ run_history(uint64_t seed, enum paging paging)
             run_task("demo", spec, &out);
         } else {
             struct request *r = run_random_admin(&seed);
-            describe_reply(&out, r);
+            describe_reply(&out, r, ids, id_count);
             rpc_free(&r->rpc);
         }
         describe_counts(&out);
