@@ -376,6 +376,7 @@ struct sim {
     struct oracle *oracle;
     struct sim_counts counts;
     uint64_t producers_short_us; /* When a leader last had no memory for a new producer, or 0. */
+    uint64_t queues_short_us;    /* The same for the pool of queues. */
 };
 
 /* world.c */

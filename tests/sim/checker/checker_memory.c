@@ -54,12 +54,18 @@ sim_check_memory(struct sim *s, struct sim_node *n)
     if (b->state->accounts.sum.bytes[ACCOUNT_PRODUCERS] + PRODUCER_COST_BYTES >
         memory_pool_bytes(b, ACCOUNT_PRODUCERS) / 10 * 9)
         s->producers_short_us = s->now_us;
+    /* A subscription creates two queues. */
+    if (b->state->accounts.sum.bytes[ACCOUNT_QUEUES] + 2 * QUEUE_COST_BYTES >
+        memory_pool_bytes(b, ACCOUNT_QUEUES) / 10 * 9)
+        s->queues_short_us = s->now_us;
     *m = (struct sim_memory){lead, n->incarnation, period, admitted_bytes};
 }
 
 bool
 sim_lacked_memory(const struct sim *s, unsigned code)
 {
+    if (code == FAILURE_QUEUES)
+        return s->queues_short_us != 0 && s->now_us < s->queues_short_us + REPLY_LATE_US;
     return (code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE ||
             code == FAILURE_QUEUE_MEMORY) &&
            s->memory_short_us != 0 && s->now_us < s->memory_short_us + REPLY_LATE_US;
