@@ -15,7 +15,7 @@
 #define TARGET_US     5000
 /* With this target, no window expires or shrinks during a test. */
 #define HOUR_US       UINT64_C(3600000000)
-#define BURST         1000
+#define BURST         1500 /* More requests than fit into a window and a turn. */
 
 static struct flows flows;
 static struct rig rig;
