@@ -446,6 +446,8 @@ void sim_check_ledgers(struct sim *s, const struct sim_node *n);
 bool sim_lacked_memory(const struct sim *s, unsigned code);
 /* Returns true if a recent shortage in the pool for producers explains the error code. */
 bool sim_lacked_producers(const struct sim *s, unsigned code);
+/* The same for the pool of queues. */
+bool sim_lacked_queues(const struct sim *s, unsigned code);
 
 /* disk.c, snapshots in disk_snapshot.c */
 struct sim_disk *sim_disk_new(struct sim *s, uint32_t node);

@@ -64,8 +64,6 @@ sim_check_memory(struct sim *s, struct sim_node *n)
 bool
 sim_lacked_memory(const struct sim *s, unsigned code)
 {
-    if (code == FAILURE_QUEUES)
-        return s->queues_short_us != 0 && s->now_us < s->queues_short_us + REPLY_LATE_US;
     return (code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE ||
             code == FAILURE_QUEUE_MEMORY) &&
            s->memory_short_us != 0 && s->now_us < s->memory_short_us + REPLY_LATE_US;
@@ -76,6 +74,13 @@ sim_lacked_producers(const struct sim *s, unsigned code)
 {
     return code == FAILURE_NO_MEMORY && s->producers_short_us != 0 &&
            s->now_us < s->producers_short_us + REPLY_LATE_US;
+}
+
+bool
+sim_lacked_queues(const struct sim *s, unsigned code)
+{
+    return code == FAILURE_QUEUES && s->queues_short_us != 0 &&
+           s->now_us < s->queues_short_us + REPLY_LATE_US;
 }
 
 /* --- Mutants. mutant_wrap.c explains the wrapping --- */

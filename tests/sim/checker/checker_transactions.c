@@ -27,6 +27,7 @@ ledger_replied(struct sim *s, struct ledger_client *k, const struct request *r)
         sim_violation(s, "transaction-order: the reply to t%u is late or repeated", index);
     k->next_reply = index + 1;
     bool is_allowed = code == FAILURE_NO_DISK_SPACE || sim_lacked_memory(s, code) ||
+                      sim_lacked_queues(s, code) ||
                       (known->is_move && code == FAILURE_DELIVERY_ENDED) ||
                       code == (known->is_invalid ? FAILURE_BODY_SIZE : 0);
     if (!is_allowed)

@@ -190,7 +190,8 @@ sim_importer_event(struct sim *s)
         return;
     unsigned code = send_next(s, replica_broker(n->replica), &progress);
     bytes_fini(&progress.notes);
-    if (code != 0 && code != FAILURE_NO_DISK_SPACE && !sim_lacked_memory(s, code))
+    if (code != 0 && code != FAILURE_NO_DISK_SPACE && !sim_lacked_memory(s, code) &&
+        !sim_lacked_queues(s, code))
         sim_violation(s, "import-accepted: the leader replies with error %u", code);
     if (code == 0)
         check_messages(s, progress.queue);
