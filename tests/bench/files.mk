@@ -48,7 +48,7 @@ bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/gaps.mjs $(if $(BENCH),5,50)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/reconnect.mjs $(if $(BENCH),--rounds 1)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/protocols.mjs $(BENCH)
-	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/noisy_neighbor.mjs $(if $(BENCH),--seconds 2)
+	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/noisy_neighbor.mjs $(if $(BENCH),--rounds 1)
 	tests/bench/bench-leases $(if $(BENCH),100000)
 	tests/bench/bench-fanout
 	tests/bench/bench-filters
