@@ -171,7 +171,7 @@ enum failure_kind {
     X(FAILURE_QUEUE_DIFFERS, 601, CONFLICT,                                            \
       "The queue already exists with different settings.")                             \
     X(FAILURE_QUEUES, 602, CONFLICT,                                                   \
-      "The cluster has reached its maximum number of queues. Delete unused queues.")   \
+      "The cluster or this tenant has no room for more queues. Delete unused ones.")   \
     X(FAILURE_NO_TARGET, 603, ABSENT,                                                  \
       "The target queue does not exist or is the same as the source queue.")           \
     X(FAILURE_NO_LEASE, 604, CONFLICT,                                                 \
