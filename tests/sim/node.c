@@ -449,6 +449,7 @@ iterate(struct sim *s, struct sim_node *n)
     if (n->is_dying)
         return;
     sim_check_clock(s, n);
+    sim_check_snapshot_wait(s, n);
     create_queue(s, n);
     take_requests(s, n);
     replica_end_iteration(n->replica, sim_node_now_ms(s));

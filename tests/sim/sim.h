@@ -170,10 +170,13 @@ struct sim_epoch {
     uint64_t began_us;
     uint64_t ended_us; /* When the epoch ended, or 0 while it continues. */
     uint64_t term;
-    uint64_t began_ms;                            /* The start of the epoch in cluster time. */
-    uint64_t last_ms;                             /* The cluster time at the leader's last tick. */
-    uint64_t timers_ms;                           /* The same for the last tick that ran timers. */
-    uint64_t timers_us;                           /* The true time of that tick. */
+    uint64_t began_ms;  /* The start of the epoch in cluster time. */
+    uint64_t last_ms;   /* The cluster time at the leader's last tick. */
+    uint64_t timers_ms; /* The same for the last tick that ran timers. */
+    uint64_t timers_us; /* The true time of that tick. */
+    /* While a snapshot waits: the last index that it had to await, and how often that was raised. */
+    uint64_t awaited_index;
+    uint32_t awaited_rounds;
     struct sim_clock_step steps[SIM_CLOCK_STEPS]; /* A ring of the latest steps. */
     uint32_t step_count;
     /* True if the leader received a publish to the copy queue in this epoch. */
@@ -415,6 +418,8 @@ void sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms);
 uint64_t sim_clock_gain_us(const struct sim *s);
 /* Checks the bounds and the monotonicity of cluster time after a node's tick. */
 void sim_check_clock(struct sim *s, const struct sim_node *n);
+/* Checks after a node's tick that new entries do not keep a leader's snapshot waiting. */
+void sim_check_snapshot_wait(struct sim *s, const struct sim_node *n);
 /* Returns the cluster time from from_ms to to_ms without the intervals that the epoch's leader
  * has skipped, or 0 if to_ms is earlier. A leader skips a step of cluster time. It also skips all but
  * the first 100 ms of a pause, a transfer or a snapshot's wait for the last commit, which

@@ -16,6 +16,8 @@
  *                  majority can rebuild the segment, the request may then fail only if a fault had
  *                  hit that segment and the repair had less than BYPASS_MS. Long fsyncs do not
  *                  count, because a store neither fetches nor serves during an fsync.
+ *   live-snapshot  A snapshot suspends the leader's requests and timers for at most WAIT_ROUNDS
+ *                  consecutive commits, however slow the disks are.
  *
  * BOUND_US starts again at each new fault, because a series of faults can hit every new leader. */
 #include "base/io_watch.h"
@@ -33,6 +35,7 @@
 /* The time that a repair may need to bypass a silent peer and to fetch the file from another. */
 #define BYPASS_MS   1500
 #define GRACE_MS    100
+#define WAIT_ROUNDS 5
 
 /* A set of nodes is a mask with the bit 1 << id for each node. */
 static bool
@@ -161,6 +164,25 @@ check_replies(struct sim *s, const struct sim_client *client)
                       "live-replies: node %u is in a healthy majority, but its client %u (kind %u) "
                       "has waited since %llu us",
                       c->node, client->id, client->kind, (unsigned long long)c->timed_us);
+}
+
+void
+sim_check_snapshot_wait(struct sim *s, const struct sim_node *n)
+{
+    if (!n->is_serving)
+        return;
+    struct sim_epoch *epoch = &s->epochs[n->epoch];
+    struct rlog_status log;
+    if (!replica_broker(n->replica)->is_quiet || replica_is_transferring(n->replica)) {
+        epoch->awaited_index = epoch->awaited_rounds = 0;
+        return;
+    }
+    rlog_get_status(replica_rlog(n->replica), &log);
+    if (log.applied_index < epoch->awaited_index || log.applied_index == log.last_index)
+        return;
+    epoch->awaited_index = log.last_index;
+    if (++epoch->awaited_rounds > WAIT_ROUNDS)
+        sim_violation(s, "live-snapshot: new entries keep the snapshot of node %u waiting", n->id);
 }
 
 /* Returns the nodes of `healthy` from which every serving leader can repair a file. */
