@@ -211,8 +211,9 @@ enum status rlog_transfer(struct rlog *r, uint64_t target, uint64_t now_ms) MUST
 enum status rlog_can_transfer(struct rlog *r, uint64_t target) MUST_USE;
 /* Returns a voter that should replace this leader because the local disk is full or
  * slow. That voter is connected, has a healthy disk and has all committed entries.
- * Returns 0 if the local disk is healthy or no voter qualifies. */
-uint64_t rlog_better_leader(const struct rlog *r);
+ * Returns 0 if the local disk is healthy or no voter qualifies. If `wanted` is not 0,
+ * only that voter is considered. */
+uint64_t rlog_better_leader(const struct rlog *r, uint64_t wanted);
 
 /* ---- Members ---- */
 

@@ -226,7 +226,7 @@ rlog_has_healthy_disk(const struct rlog *r, const struct rlog_peer *p)
 }
 
 uint64_t
-rlog_better_leader(const struct rlog *r)
+rlog_better_leader(const struct rlog *r, uint64_t wanted)
 {
     /* Name no better leader until the local disk has been unhealthy for a few
      * heartbeats. If the fault affects all nodes, they have all reported it by then,
@@ -235,7 +235,7 @@ rlog_better_leader(const struct rlog *r)
         r->unhealthy_since_ms == 0 ||
         r->now_ms < r->unhealthy_since_ms + ROUNDS * r->options.heartbeat_ms)
         return 0;
-    uint64_t target = rlog_choose_target(r, 0);
+    uint64_t target = rlog_choose_target(r, wanted);
     const struct rlog_peer *p = target == 0 ? NULL : rlog_peer_find_const(r, target);
     raft_index match = 0;
     bool is_better = p != NULL && p->has_reported && !rlog_is_silent(r, p) &&

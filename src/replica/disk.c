@@ -74,7 +74,7 @@ replica_watch_disk(struct replica *r)
     broker_set_disk_space(r->broker, rlog_has_capacity(r->rlog));
     if (r->now_ms < r->move_at_ms || replica_is_transferring(r))
         return;
-    uint64_t target = rlog_better_leader(r->rlog);
+    uint64_t target = storage_healthier_leader(r);
     if (target != 0)
         move(r, target, rlog_is_full(r->rlog) ? LEADER_DISK_FULL : LEADER_DISK_SLOW);
     else if (r->stores[STORE_BACKLOG].is_active && (target = storage_better_leader(r)) != 0)

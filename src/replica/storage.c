@@ -333,6 +333,22 @@ storage_better_leader(const struct replica *r)
     return 0;
 }
 
+uint64_t
+storage_healthier_leader(const struct replica *r)
+{
+    struct rlog_status log;
+    uint64_t target = rlog_better_leader(r->rlog, 0);
+    if (target == 0 || !r->stores[STORE_BACKLOG].is_active)
+        return target;
+    rlog_get_status(r->rlog, &log);
+    if (!may_lack(r, STORE_BACKLOG, &log, target))
+        return target;
+    for (const struct rlog_peer_status *p = log.peers; p < log.peers + log.peer_count; p++)
+        if (!may_lack(r, STORE_BACKLOG, &log, p->id) && rlog_better_leader(r->rlog, p->id) != 0)
+            return p->id;
+    return target;
+}
+
 /* --- Event loop iterations --- */
 
 static bool

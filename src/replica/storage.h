@@ -147,6 +147,8 @@ storage_find_peer(const struct replica *r, enum store_kind kind, uint64_t node);
  * segments, or 0. That voter lacks no segment and has a healthy disk, so it has no
  * reason to pass the leadership on. */
 uint64_t storage_better_leader(const struct replica *r);
+/* Works like rlog_better_leader(), but prefers a voter that lacks no backlog segment. */
+uint64_t storage_healthier_leader(const struct replica *r);
 
 /* Processes an ARCHIVE_FRAME or BACKLOG_FRAME from a peer. body is borrowed. Returns
  * ST_INVALID if it is malformed. */

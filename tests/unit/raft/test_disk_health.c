@@ -75,18 +75,18 @@ END_TEST
 
 START_TEST(a_full_leader_finds_a_better_leader)
 {
-    ck_assert_uint_eq(rlog_better_leader(leader->r), 0);
+    ck_assert_uint_eq(rlog_better_leader(leader->r, 0), 0);
     fill(others[0], true);
-    ck_assert_uint_eq(rlog_better_leader(leader->r), 0);
+    ck_assert_uint_eq(rlog_better_leader(leader->r, 0), 0);
     fill(leader, true);
-    ck_assert_uint_eq(rlog_better_leader(leader->r), others[1]->id);
-    ck_assert_uint_eq(rlog_better_leader(others[1]->r), 0);
+    ck_assert_uint_eq(rlog_better_leader(leader->r, 0), others[1]->id);
+    ck_assert_uint_eq(rlog_better_leader(others[1]->r, 0), 0);
     fill(others[1], true);
     /* A node whose disk is full too is not a better leader. */
-    ck_assert_uint_eq(rlog_better_leader(leader->r), 0);
+    ck_assert_uint_eq(rlog_better_leader(leader->r, 0), 0);
     ck_assert(rig_status(leader).peers[0].is_full && rig_status(leader).is_full);
     fill(others[0], false);
-    ck_assert_uint_eq(rlog_better_leader(leader->r), others[0]->id);
+    ck_assert_uint_eq(rlog_better_leader(leader->r, 0), others[0]->id);
 }
 END_TEST
 
@@ -98,9 +98,9 @@ START_TEST(a_lagging_follower_is_not_a_better_leader)
     ck_assert_int_eq(rig_submit(leader, 100, false, &index), ST_OK);
     rig_run(rig, 100);
     ck_assert_uint_eq(rig_status(leader).commit_index, index);
-    ck_assert_uint_eq(rlog_better_leader(leader->r), others[1]->id);
+    ck_assert_uint_eq(rlog_better_leader(leader->r, 0), others[1]->id);
     fill(others[1], true);
-    ck_assert_uint_eq(rlog_better_leader(leader->r), 0);
+    ck_assert_uint_eq(rlog_better_leader(leader->r, 0), 0);
 }
 END_TEST
 
@@ -114,7 +114,7 @@ START_TEST(a_slow_disk_is_avoided_for_a_while)
     ck_assert_uint_eq(rlog_slow_ms(leader->r), 1000);
     leader->disk.health.busy_ms = 0;
     struct rig_node *slow = leader;
-    uint64_t target = rlog_better_leader(leader->r);
+    uint64_t target = rlog_better_leader(leader->r, 0);
     ck_assert_uint_ne(target, 0);
     ck_assert_int_eq(rlog_transfer(leader->r, target, rig->now_ms), ST_OK);
     rig_run(rig, 500);
@@ -125,7 +125,7 @@ START_TEST(a_slow_disk_is_avoided_for_a_while)
      * the node with the slow disk. */
     leader->disk.health.is_full = true;
     rig_run(rig, 10000);
-    target = rlog_better_leader(leader->r);
+    target = rlog_better_leader(leader->r, 0);
     ck_assert(target != 0 && target != slow->id);
     /* A transfer without a target also avoids the slow node. */
     ck_assert_int_eq(rlog_transfer(leader->r, 0, rig->now_ms), ST_OK);
@@ -144,14 +144,14 @@ START_TEST(slow_reads_do_not_move_leadership_to_a_disk_that_is_as_busy)
     rlog_report_slow_reads(leader->r, 2100);
     rig_run(rig, 500);
     ck_assert_uint_eq(rlog_slow_ms(leader->r), 2100);
-    ck_assert_uint_eq(rlog_better_leader(leader->r), 0);
+    ck_assert_uint_eq(rlog_better_leader(leader->r, 0), 0);
     others[1]->disk.health.busy_ms = 0;
     rig_run(rig, 2000);
-    ck_assert_uint_eq(rlog_better_leader(leader->r), 0);
+    ck_assert_uint_eq(rlog_better_leader(leader->r, 0), 0);
     rlog_report_slow(leader->r, _i == 1 ? 1000 : 0);
     rlog_report_slow_reads(leader->r, _i == 0 ? 2100 : 0);
     fill(leader, _i == 2);
-    uint64_t target = rlog_better_leader(leader->r);
+    uint64_t target = rlog_better_leader(leader->r, 0);
     ck_assert(_i == 0 ? target == others[1]->id : target != 0);
 }
 END_TEST
@@ -165,7 +165,7 @@ START_TEST(a_leader_whose_disk_hangs_still_commits_and_transfers_leadership)
     leader->disk.health.busy_ms = 1200;
     rig_run(rig, 500);
     ck_assert_uint_ge(rig_status(leader).commit_index, index);
-    uint64_t target = rlog_better_leader(leader->r);
+    uint64_t target = rlog_better_leader(leader->r, 0);
     ck_assert_uint_ne(target, 0);
     ck_assert_int_eq(rlog_transfer(leader->r, target, rig->now_ms), ST_OK);
     rig_run(rig, 500);
@@ -182,7 +182,7 @@ START_TEST(a_single_node_depends_only_on_its_own_space)
     n->disk.health.is_full = true;
     rig_run(one, 300);
     ck_assert(!rlog_has_capacity(n->r) && rlog_is_full(n->r));
-    ck_assert_uint_eq(rlog_better_leader(n->r), 0);
+    ck_assert_uint_eq(rlog_better_leader(n->r, 0), 0);
     rig_free(one);
 }
 END_TEST

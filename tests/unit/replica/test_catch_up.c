@@ -458,6 +458,19 @@ START_TEST(leadership_moves_only_to_a_node_that_has_all_segments)
 }
 END_TEST
 
+START_TEST(a_slow_leader_prefers_a_successor_that_has_all_segments)
+{
+    unsigned lacking = (unsigned)(leader->node->id + (unsigned)_i) % NODES;
+    unsigned complete = (unsigned)(leader->node->id + 1 - (unsigned)_i) % NODES;
+    change(1, BODY_BYTES);
+    lose_file(&workers[lacking], 1);
+    three_run(&t, 2000);
+    leader->node->disk.health.busy_ms = 1100;
+    three_run(&t, 1000);
+    ck_assert_ptr_eq(three_leader(&t), workers[complete].node);
+}
+END_TEST
+
 START_TEST(a_pin_keeps_removed_files_until_it_is_narrowed_or_the_disk_is_full)
 {
     struct backlog_pin pin;
@@ -559,6 +572,7 @@ catch_up_suite(void)
     tcase_add_test(tc, a_disk_that_rejects_the_appends_is_awaited_for_the_grace_period);
     tcase_add_test(tc, an_empty_node_installs_at_once_and_keeps_its_files);
     tcase_add_test(tc, a_second_snapshot_in_a_row_is_installed_at_once);
+    tcase_add_loop_test(tc, a_slow_leader_prefers_a_successor_that_has_all_segments, 0, 2);
     tcase_add_test(tc, leadership_moves_only_to_a_node_that_has_all_segments);
     tcase_add_loop_test(tc, a_pin_keeps_removed_files_until_it_is_narrowed_or_the_disk_is_full, 0,
                         2);
