@@ -119,15 +119,30 @@ scan_idle_queues(struct broker *b)
     }
 }
 
-/* Continues or starts the pass that measures the active queues. The pause between two passes
- * grows with their number, so the average cost per iteration is constant. */
+/* The pause between two passes grows with the number of queues, so the average cost per iteration
+ * is constant. While the state does not change, they are measured as rarely as idle ones. */
+static bool
+is_pass_due(const struct broker *b)
+{
+    const struct pager *p = &b->pager;
+    bool is_urgent = broker_stored_bytes(b) != p->scan_stored_bytes ||
+                     batch_open_number(b) != p->scan_batch || memory_is_short(b) || b->is_full;
+    return b->clock.mono_ms >=
+           p->scan_end_ms + p->queue_count / (is_urgent ? SCAN_QUEUES_PER_MS : 1);
+}
+
+/* Continues or starts the pass that measures the active queues. */
 static void
 scan_queues(struct broker *b)
 {
     struct pager *p = &b->pager;
     scan_idle_queues(b);
-    if (p->scan_left == 0 && b->clock.mono_ms < p->scan_at_ms)
+    if (p->scan_left == 0 && !is_pass_due(b))
         return;
+    if (p->scan_left == 0) {
+        p->scan_stored_bytes = broker_stored_bytes(b);
+        p->scan_batch = batch_open_number(b);
+    }
     if (p->scan_left == 0 || p->scan_left > p->queue_count)
         p->scan_left = p->queue_count;
     for (unsigned i = 0; i < SCAN_QUEUES_MAX && p->scan_left > 0; i++, p->scan_left--)
@@ -135,7 +150,7 @@ scan_queues(struct broker *b)
     if (p->scan_left > 0)
         return;
     p->fixed_bytes = excess_u64(broker_stored_bytes(b), p->pageable_bytes);
-    p->scan_at_ms = b->clock.mono_ms + p->queue_count / SCAN_QUEUES_PER_MS;
+    p->scan_end_ms = b->clock.mono_ms;
 }
 
 /* Returns the memory that pageable messages may use now. The queues that are never

@@ -84,9 +84,11 @@ struct pager {
     uint32_t queue_count; /* The length of `queues`. */
     /* The idle queues that have resident messages. This list is rotated much more slowly. */
     struct list idle;
-    uint64_t idle_scan_ms;   /* When it was last rotated. */
-    uint64_t pageable_bytes; /* The sum of pager_queue.pageable_bytes. */
-    uint64_t scan_at_ms;     /* The earliest time for the next pass. */
+    uint64_t idle_scan_ms;      /* When it was last rotated. */
+    uint64_t pageable_bytes;    /* The sum of pager_queue.pageable_bytes. */
+    uint64_t scan_end_ms;       /* When the last pass ended. */
+    uint64_t scan_stored_bytes; /* broker_stored_bytes() when it began. */
+    uint64_t scan_batch;        /* The batch that was open then. */
     /* The resident bytes that could not be paged out at the end of the last pass. */
     uint64_t fixed_bytes;
     /* The queues that have messages to page out, by the logarithm of their size. */
