@@ -35,8 +35,9 @@ struct startup {
     struct progress progress;
     uint64_t replay_from; /* The applied index when the log was opened. */
     uint64_t replay_done; /* The current applied index. */
-    uint64_t replay_poll; /* The pending storage_poll() that follows the replay, or 0. */
+    uint64_t replay_poll; /* The storage_poll() that follows the replay, or 0 if there is none. */
     uint64_t replay_to;   /* The last index when the log was opened. */
+    bool is_trimmed;      /* True after the temporary memory of the start was released. */
     bool is_replaying;
 };
 

@@ -74,11 +74,11 @@ node_watch_start(struct node *n, uint64_t now_ms)
 {
     if (n->startup.is_replaying)
         watch_replay(n, now_ms);
-    /* The replay queues its appends faster than the store handles them. Return that memory to the
-     * system when the store has caught up. */
-    if (n->startup.replay_poll != 0 &&
+    /* Opening the log reads whole segments, and the replay queues its appends faster than the store
+     * handles them. Return that memory to the system when the store has caught up. */
+    if (!n->startup.is_replaying && !n->startup.is_trimmed &&
         storage_has_polled(n->replica, STORE_BACKLOG, n->startup.replay_poll)) {
-        n->startup.replay_poll = 0;
+        n->startup.is_trimmed = true;
         mem_trim();
     }
     notify_tick(&n->notify, now_ms);

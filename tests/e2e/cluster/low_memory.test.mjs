@@ -76,6 +76,22 @@ test("a node without the memory to replay its log says how much it needs", async
   assert.equal(cluster.ctl(1, "queue", "show", "demo").messages, COUNT);
 });
 
+test("a node without a backlog on disk releases the memory in which it has read its log", async (t) => {
+  const cluster = await Cluster.up({ nodes: 1, set: { "resident-bytes": 0, "snapshot-min-bytes": 1 << 30 } });
+  t.after(() => cluster.down());
+  const heapKiB = () => {
+    const pid = Number(readFileSync(join(cluster.dir, "node1", "pid"), "utf8"));
+    return Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]);
+  };
+  const before = heapKiB();
+  publish(cluster, 1);
+  cluster.ctl(1, "msg", "purge", "--queue", "demo", "--yes");
+  cluster.run("kill", "1");
+  cluster.run("start", "1");
+  await cluster.waitLeader();
+  await until(() => heapKiB() < before + 8192);
+});
+
 test("a backup needs less memory than one segment", async (t) => {
   const SEGMENT_KIB = 16 << 10;
   const cluster = await Cluster.up({ nodes: 1, set: { "resident-bytes": 1000000 } });
