@@ -296,7 +296,7 @@ deliver_rpcs(struct worker *w, struct mail *mail)
         if (!flows_is_empty(&w->flows) && rpc_is_request(rpc->kind))
             conn_count_flow_reply(w, rpc);
         if (c != NULL && rpc->kind == RPC_API_REQUEST)
-            conn_detect_short_poll(c, rpc);
+            conn_predict_next_receive(c, rpc);
         if (c != NULL && rpc_is_request(rpc->kind))
             conn_throttle_on_reply(c, rpc);
         if (c == NULL)

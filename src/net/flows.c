@@ -85,20 +85,32 @@ min_window_bytes(const struct flows *s, const struct request_flow *f)
     return max_u64(bytes / (s->busy[f->tenant_slot] + !f->is_busy), FLOW_BUSY_BYTES);
 }
 
+static uint64_t
+merged_key_of(uint64_t tenant, bool is_publish)
+{
+    return map_hash_serial(tenant) + is_publish;
+}
+
+static uint64_t
+key_of(uint64_t tenant, uint64_t queue, bool is_publish)
+{
+    return map_hash_serial(merged_key_of(tenant, is_publish) + 2 * queue);
+}
+
 struct request_flow *
 flows_get(struct flows *s, uint64_t tenant, uint64_t queue, bool is_publish)
 {
-    uint64_t merged_key = map_hash_serial(tenant) + is_publish;
-    uint64_t key = map_hash_serial(merged_key + 2 * queue);
+    uint64_t key = key_of(tenant, queue, is_publish);
     struct request_flow *f = find(s, key);
     if (f == NULL && s->by_key.count >= FLOWS_MAX) {
-        key = merged_key;
+        key = merged_key_of(tenant, is_publish);
         f = find(s, key);
     }
     if (f != NULL)
         return f;
     f = mem_calloc(1, sizeof *f);
     f->sent = f->replied = s->sent;
+    f->progress_us = s->now_us;
     f->tenant_slot = (uint32_t)(tenant % FLOW_TENANT_SLOTS);
     f->is_publish = is_publish;
     f->window_bytes = min_window_bytes(s, f);
@@ -106,6 +118,23 @@ flows_get(struct flows *s, uint64_t tenant, uint64_t queue, bool is_publish)
     list_push_back(&s->all, &f->in_all);
     map_insert(&s->by_key, &f->in_map, key);
     return f;
+}
+
+void
+flows_set_backlog(struct flows *s, uint64_t tenant, uint64_t queue, bool has_backlog)
+{
+    if (has_backlog)
+        (void)flows_get(s, tenant, queue, false);
+    struct request_flow *f = find(s, key_of(tenant, queue, false));
+    if (f != NULL)
+        f->has_backlog = has_backlog;
+}
+
+bool
+flows_has_backlog(const struct flows *s, uint64_t tenant, uint64_t queue)
+{
+    const struct request_flow *f = find(s, key_of(tenant, queue, false));
+    return f != NULL && f->has_backlog;
 }
 
 void
@@ -169,10 +198,13 @@ flows_expire(struct flows *s)
     LIST_FOREACH_SAFE (node, &s->all) {
         struct request_flow *f = CONTAINER_OF(node, struct request_flow, in_all);
         uint64_t silent_us = s->now_us - f->progress_us;
-        if (f->sent != f->replied && silent_us >= FLOW_PATIENCE_US + 2 * s->target_us)
+        if (f->sent != f->replied && silent_us >= FLOW_PATIENCE_US + 2 * s->target_us) {
+            f->has_backlog = false;
             advance(s, f, f->sent);
-        else if (f->sent == f->replied && silent_us >= FLOW_IDLE_US && list_is_empty(&f->waiters))
+        } else if (f->sent == f->replied && silent_us >= FLOW_IDLE_US &&
+                   list_is_empty(&f->waiters)) {
             free_flow(s, f);
+        }
     }
 }
 

@@ -1,9 +1,10 @@
 /* Admission by delay: limits the pending requests of busy clients, so that the requests of other
  * clients do not queue behind them (decision 186).
  *
- * A flow is one tenant's publishes to one queue, or its settlements there. Each flow has a window
- * of pending bytes, which its connections share. One request of a flow is timed at a time. If its
- * reply takes longer than the target delay, the window shrinks. Otherwise a full window grows.
+ * A flow is one tenant's publishes to one queue, its settlements there, or its receives. Each flow
+ * has a window of pending bytes, which its connections share. One request of a flow is timed at a
+ * time. If its reply takes longer than the target delay, the window shrinks. Otherwise a full
+ * window grows.
  *
  * The path to the leader is first in, first out. A reply therefore frees the window of all earlier
  * requests of its flow, including those that are parked or will never get a reply.
@@ -22,8 +23,8 @@
 #include "base/container/map.h"
 #include "rpc/rpc.h"
 
-/* The minimum window of a tenant on one node. Settlements get two thirds of it, because each of
- * them also causes a delivery. docs/performance.md shows the effect of other sizes. */
+/* The minimum window of a tenant on one node. Settlements and receives get two thirds of it,
+ * because they cause deliveries. docs/performance.md shows the effect of other sizes. */
 #define FLOW_MIN_BYTES    (576u << 10)
 /* No window is smaller. A flow that has this much pending is busy. */
 #define FLOW_BUSY_BYTES   (4u << 10)
@@ -50,6 +51,7 @@ struct request_flow {
     uint32_t tenant_slot;
     bool is_publish;
     bool is_busy;
+    bool has_backlog; /* See flows_set_backlog(). */
 };
 
 struct flows {
@@ -84,6 +86,13 @@ void flows_fini(struct flows *s);
 /* Returns a flow, and creates it if necessary. `queue` is any number that identifies the queue. The
  * flow is valid until flows_expire(), and for as long as it has waiters. */
 struct request_flow *flows_get(struct flows *s, uint64_t tenant, uint64_t queue, bool is_publish);
+
+/* Records whether the last reply in a flow of receives reported a backlog. The mark ends when the
+ * flow expires. A merged flow is never marked. */
+void flows_set_backlog(struct flows *s, uint64_t tenant, uint64_t queue, bool has_backlog);
+
+/* Returns true if flows_set_backlog() has marked the flow. Does not create it. */
+bool flows_has_backlog(const struct flows *s, uint64_t tenant, uint64_t queue);
 
 /* Counts a request as pending, and fills in its ticket. size_bytes must not be 0. */
 void

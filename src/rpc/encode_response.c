@@ -329,6 +329,7 @@ code_api_reply(struct codec *c, struct api_request *api_request)
     CODE_UP_TO(c, api_request->code, FAILURE_END - 1);
     if (api_request->operation == API_RECEIVE || api_request->operation == API_PEEK) {
         CODE(c, api_request->flags);
+        CODE(c, api_request->has_backlog);
         code_all_received(c, api_request);
         return;
     }

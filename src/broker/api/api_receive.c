@@ -122,6 +122,18 @@ repeat_messages(struct broker *b, const struct queue *q, struct api_request *req
     return required_batch;
 }
 
+/* Paged-out messages count only if no message key can block them. */
+static bool
+has_backlog(const struct broker *b, const struct queue *q)
+{
+    uint64_t mode = q->settings[SETTING_KEY_MODE];
+    if (!list_is_empty(&leader_queue_of(q)->polls))
+        return false;
+    return waiting_ready(q, b->clock.time_ms) != NULL ||
+           (q->counts.paged > 0 && (mode == KEY_MODE_NONE || key_mode_is_fair(mode)) &&
+            backlog_first_due(q, slice_of(NULL, 0), b->clock.time_ms) != NULL);
+}
+
 static uint64_t
 lease_messages(struct broker *b, const struct queue *q, struct api_request *request)
 {
@@ -141,6 +153,7 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
     }
     if (request->attempt != 0 && request->message_count > 0)
         attempts_add(b, leader_queue_of(q), request);
+    request->has_backlog = m != NULL && has_backlog(b, q);
     return required_batch;
 }
 

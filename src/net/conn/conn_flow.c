@@ -28,13 +28,29 @@ uses_queue_wait(const struct rpc_msg *rpc)
     return r->operation == API_RECEIVE && !r->has_wait;
 }
 
-/* A receive that may become a long poll costs nothing. The deletes that follow it pace its client. */
+/* Receives have their own flow, so that polls that wait unexpectedly do not delay deletes. */
+static uint64_t
+api_flow_queue(const struct api_request *r)
+{
+    return map_hash(r->queue, r->queue_size) + (r->operation == API_RECEIVE);
+}
+
+/* Such a poll does not count, because it would block its flow while it waits at the leader. */
+static bool
+is_likely_long_poll(const struct conn *c, const struct rpc_msg *rpc)
+{
+    if (rpc->kind != RPC_API_REQUEST)
+        return false;
+    const struct api_request *r = CONTAINER_OF(rpc, const struct api_request, rpc);
+    return r->operation == API_RECEIVE &&
+           (r->has_wait ? r->wait_secs > 0 : !r->ticket.is_short_poll) &&
+           !flows_has_backlog(&c->worker->flows, c->tenant->number, api_flow_queue(r));
+}
+
 static size_t
 api_cost_bytes(const struct api_request *r)
 {
-    if (r->operation > API_EXTEND || api_is_release(&r->rpc) ||
-        (r->operation == API_RECEIVE &&
-         (r->has_wait ? r->wait_secs > 0 : !r->ticket.is_short_poll)))
+    if (r->operation > API_EXTEND || api_is_release(&r->rpc))
         return 0;
     return API_REQUEST_BYTES + (size_t)r->entries * API_ENTRY_BYTES + api_request_sent_bytes(r);
 }
@@ -64,8 +80,7 @@ flow_of(const struct conn *c, const struct rpc_msg *rpc)
     uint64_t tenant = c->tenant->number;
     if (rpc->kind == RPC_API_REQUEST) {
         const struct api_request *api = CONTAINER_OF(rpc, const struct api_request, rpc);
-        return flows_get(s, tenant, map_hash(api->queue, api->queue_size),
-                         api->operation == API_SEND);
+        return flows_get(s, tenant, api_flow_queue(api), api->operation == API_SEND);
     }
     const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
     if (rpc->kind == RPC_TRANSACTION && r->transaction->target_count > 0) {
@@ -86,7 +101,7 @@ static bool
 enter_flow(struct conn *c, struct rpc_msg *rpc, size_t size_bytes, struct request_flow *turn)
 {
     struct flows *s = &c->worker->flows;
-    if (size_bytes == 0 || s->target_us == 0)
+    if (size_bytes == 0 || s->target_us == 0 || is_likely_long_poll(c, rpc))
         return true;
     struct request_flow *f = flow_of(c, rpc);
     bool is_free = flows_may_send(s, f) && list_is_empty(&f->waiters);
@@ -185,11 +200,13 @@ conn_count_flow_reply(struct worker *w, struct rpc_msg *rpc)
 }
 
 void
-conn_detect_short_poll(struct conn *c, const struct rpc_msg *rpc)
+conn_predict_next_receive(struct conn *c, const struct rpc_msg *rpc)
 {
+    const struct api_request *r = CONTAINER_OF(rpc, const struct api_request, rpc);
+    if (r->operation == API_RECEIVE && c->worker->flows.target_us != 0)
+        flows_set_backlog(&c->worker->flows, c->tenant->number, api_flow_queue(r), r->has_backlog);
     if (c->receive_us == 0 || !uses_queue_wait(rpc))
         return;
-    const struct api_request *r = CONTAINER_OF(rpc, const struct api_request, rpc);
     (void)worker_now_ms(c->worker);
     if (c->worker->flows.now_us - c->receive_us >= SHORT_POLL_US)
         c->has_short_polled = false;

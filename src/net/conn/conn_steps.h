@@ -94,8 +94,9 @@ void conn_admit_requests(struct worker *w);
 void conn_serve_flows(struct worker *w);
 /* Reports a reply to its flow. rpc is borrowed and must satisfy rpc_is_request(). */
 void conn_count_flow_reply(struct worker *w, struct rpc_msg *rpc);
-/* Infers from a prompt, empty reply that the queue's wait is 0. The next receives then count. */
-void conn_detect_short_poll(struct conn *c, const struct rpc_msg *rpc);
+/* Infers from an API reply whether the next receive will return at once, and therefore counts in
+ * its flow. It will if the queue has a backlog, or if a prompt, empty reply shows a wait of 0. */
+void conn_predict_next_receive(struct conn *c, const struct rpc_msg *rpc);
 /* Admits all waiting messages of a connection that is closing. */
 void conn_leave_flow(struct conn *c);
 

@@ -55,6 +55,7 @@ describe_api_reply(char *text, size_t size, const struct api_request *api_reques
                      api_request->messages->fields.body_size);
     rig.delivered = api_request->messages->handle.id;
     rig.lease = api_request->messages->handle.lease;
+    rig.has_backlog = api_request->has_backlog;
 }
 
 static void

@@ -205,6 +205,22 @@ START_TEST(requests_of_a_node_that_cannot_hear_the_leader_get_no_messages)
 }
 END_TEST
 
+START_TEST(a_forwarded_receive_reports_a_backlog_until_the_last_message)
+{
+    rig_log_in(OLD, 9, ROLE_PUBLISHER);
+    rig_publish(OLD, 9, "a");
+    rig_publish(OLD, 9, "b");
+    rig_send(HOME, rig_receive(1));
+    rig_run(100);
+    expect_reported(HOME, "1:got(a)");
+    ck_assert(rig->has_backlog);
+    rig_send(HOME, rig_receive(1));
+    rig_run(100);
+    expect_reported(HOME, "1:got(b)");
+    ck_assert(!rig->has_backlog);
+}
+END_TEST
+
 START_TEST(deliveries_pause_at_once_when_the_link_goes_down)
 {
     rig_log_in(OLD, 9, ROLE_PUBLISHER);
@@ -621,6 +637,7 @@ gateway_leader_suite(void)
     tcase_add_loop_test(t, an_unresponsive_node_gets_no_deliveries_until_it_is_back, CUT_UP,
                         CUT_BOTH + 1);
     tcase_add_test(t, requests_of_a_node_that_cannot_hear_the_leader_get_no_messages);
+    tcase_add_test(t, a_forwarded_receive_reports_a_backlog_until_the_last_message);
     tcase_add_test(t, deliveries_pause_at_once_when_the_link_goes_down);
     tcase_add_loop_test(t, only_replies_that_were_never_sent_are_released, 0, 2);
     tcase_add_test(t, link_deliveries_that_were_never_sent_do_not_count);

@@ -223,10 +223,94 @@ START_TEST(a_receive_with_the_queues_wait_counts_after_a_prompt_empty_reply)
         conn_admit_requests(&w);
         ck_assert_int_eq(requests[i].ticket.position > 0, i == 2);
         w.flows.now_us += i == 1 ? 1000 : 1000000;
-        conn_detect_short_poll(&c, &requests[i].rpc);
+        conn_predict_next_receive(&c, &requests[i].rpc);
     }
     map_remove(&w.by_number, &c.in_map);
     map_fini(&w.by_number);
+    flows_fini(&w.flows);
+}
+END_TEST
+
+START_TEST(a_long_poll_counts_while_its_queue_has_a_backlog)
+{
+    static struct worker w = {.tick.now_ms = 1};
+    static struct conn c = {.worker = &w, .tenant = &w.budget.unauthenticated, .state = CONN_OPEN};
+    static const struct {
+        const char *queue;
+        bool counts;
+        bool has_backlog;
+    } steps[] = {
+        {"a", false, true}, {"a", true, true},   {"b", false, false},
+        {"a", true, false}, {"a", false, false},
+    };
+    flows_init(&w.flows, 1);
+    w.flows.now_us = w.flows.target_us = TARGET_US;
+    map_insert(&w.by_number, &c.in_map, map_hash_u64(0));
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        struct api_request *r = api_request_new(API_RECEIVE, 0, slice_from_text(steps[i].queue), 1);
+        r->has_wait = true;
+        r->wait_secs = 20;
+        worker_send(&w, &r->rpc);
+        conn_admit_requests(&w);
+        ck_assert_int_eq(r->ticket.position > 0, steps[i].counts);
+        r->has_backlog = steps[i].has_backlog;
+        conn_predict_next_receive(&c, &r->rpc);
+        w.admitted = (struct mail_list){NULL, NULL};
+        rpc_free(&r->rpc);
+    }
+    ck_assert_uint_eq(w.flows.by_key.count, 1);
+    map_remove(&w.by_number, &c.in_map);
+    map_fini(&w.by_number);
+    flows_fini(&w.flows);
+}
+END_TEST
+
+/* The end of the backlog shows in a reply, or in the lack of one if another node's client took it. */
+START_TEST(held_long_polls_pass_together_when_the_backlog_ends)
+{
+    static struct worker w;
+    static struct conn c;
+    static struct api_request polls[1000];
+    w = (struct worker){.tick.now_ms = 1};
+    c = (struct conn){.worker = &w, .tenant = &w.budget.unauthenticated, .state = CONN_OPEN};
+    struct api_request reply = {.rpc.kind = RPC_API_REQUEST,
+                                .operation = API_RECEIVE,
+                                .has_wait = true,
+                                .wait_secs = 20,
+                                .has_backlog = true};
+    struct api_request ack = {.rpc.kind = RPC_API_REQUEST, .operation = API_DELETE};
+    struct api_request send = {.rpc.kind = RPC_API_REQUEST, .operation = API_SEND};
+    struct flow_ticket ticket;
+    flows_init(&w.flows, 1);
+    w.flows.now_us = w.flows.target_us = TARGET_US;
+    map_insert(&w.by_number, &c.in_map, map_hash_u64(0));
+    conn_predict_next_receive(&c, &reply.rpc);
+    for (size_t i = 0; i < sizeof polls / sizeof polls[0]; i++) {
+        polls[i] = reply;
+        worker_send(&w, &polls[i].rpc);
+    }
+    worker_send(&w, &ack.rpc);
+    worker_send(&w, &send.rpc);
+    conn_serve_flows(&w);
+    ck_assert_uint_eq(ack.ticket.position, 0);
+    if (_i == 0) {
+        reply.has_backlog = false;
+        conn_predict_next_receive(&c, &reply.rpc);
+        flows_reply(&w.flows, &polls[0].ticket);
+    } else {
+        w.flows.now_us += 2 * FLOW_PATIENCE_US;
+        flows_expire(&w.flows);
+    }
+    /* The send stays held, because this connection has no socket to resume. */
+    flows_send(&w.flows, flows_get(&w.flows, 0, map_hash("", 0), true), FLOW_MIN_BYTES, &ticket);
+    conn_serve_flows(&w);
+    ck_assert_uint_gt(ack.ticket.position, 0);
+    ck_assert_uint_ne(ack.ticket.flow, polls[0].ticket.flow);
+    conn_leave_flow(&c);
+    map_remove(&w.by_number, &c.in_map);
+    map_fini(&w.by_number);
+    timers_clear(&w.timers, &w.flow_timer);
+    heap_fini(&w.timers.heap);
     flows_fini(&w.flows);
 }
 END_TEST
@@ -440,6 +524,8 @@ suite_windows(void)
     tcase_add_test(t, only_independent_clients_contend);
     tcase_add_test(t, connection_gets_a_whole_turn_across_two_full_flows);
     tcase_add_test(t, a_receive_with_the_queues_wait_counts_after_a_prompt_empty_reply);
+    tcase_add_test(t, a_long_poll_counts_while_its_queue_has_a_backlog);
+    tcase_add_loop_test(t, held_long_polls_pass_together_when_the_backlog_ends, 0, 2);
     tcase_add_loop_test(t, excess_waits_while_another_tenant_passes, 0, 2);
     tcase_add_test(t, flow_continues_without_any_reply);
     tcase_add_test(t, http_requests_wait_for_the_replies_of_their_queue);
