@@ -236,8 +236,8 @@ struct api_request {
      * has message_count elements. */
     struct api_message *messages;
     uint32_t message_count;
-    /* For RECEIVE, true if further messages are ready and no long poll waits. It is a hint for
-     * net/flows.h. */
+    /* For RECEIVE, true if further messages are ready and no poll waits for a new one. It is a hint
+     * for net/flows.h. */
     bool has_backlog;
     /* For GET, the description of the queue. For LIST with wants_metadata, an array of
      * listed_count descriptions in the order of `names`. Owned. */

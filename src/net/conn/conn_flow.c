@@ -203,11 +203,11 @@ void
 conn_predict_next_receive(struct conn *c, const struct rpc_msg *rpc)
 {
     const struct api_request *r = CONTAINER_OF(rpc, const struct api_request, rpc);
+    (void)worker_now_ms(c->worker);
     if (r->operation == API_RECEIVE && c->worker->flows.target_us != 0)
         flows_set_backlog(&c->worker->flows, c->tenant->number, api_flow_queue(r), r->has_backlog);
     if (c->receive_us == 0 || !uses_queue_wait(rpc))
         return;
-    (void)worker_now_ms(c->worker);
     if (c->worker->flows.now_us - c->receive_us >= SHORT_POLL_US)
         c->has_short_polled = false;
     else if (r->code == 0 && r->message_count == 0)
