@@ -97,6 +97,7 @@ include $(srcdir)/tests/sim/files.mk
 include $(srcdir)/tests/fuzz/files.mk
 include $(srcdir)/tests/bench/files.mk
 include $(srcdir)/tests/clients/files.mk
+include $(srcdir)/tests/cron/files.mk
 include $(srcdir)/tests/drills/files.mk
 include $(srcdir)/tests/checks.mk
 include $(srcdir)/deploy/files.mk

@@ -34,12 +34,14 @@ src_base_libbase_a_SOURCES = \
 	src/base/json/json.h \
 	src/base/json/json_walk.c src/base/json/json_walk.h \
 	src/base/text/calendar.c src/base/text/calendar.h \
+	src/base/text/cron.c src/base/text/cron.h \
 	src/base/text/mask.c src/base/text/mask.h \
 	src/base/text/nearest.c src/base/text/nearest.h \
 	src/base/text/plural.h \
 	src/base/text/printable.c src/base/text/printable.h \
 	src/base/text/quantity.c src/base/text/quantity.h \
-	src/base/text/text.c src/base/text/text.h
+	src/base/text/text.c src/base/text/text.h \
+	src/base/text/zone.c src/base/text/zone.h
 
 # built.h is checked on every run of make but rewritten only if the version has changed. A change recompiles one file
 # and relinks the programs.

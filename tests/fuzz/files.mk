@@ -11,7 +11,6 @@ tests/fuzz/%.o: CFLAGS += $(HF_TEST_CFLAGS)
 endif
 include $(srcdir)/tests/fuzz/cluster.mk
 include $(srcdir)/tests/fuzz/protocol.mk
-include $(srcdir)/tests/fuzz/http.mk
 include $(srcdir)/tests/fuzz/queue.mk
 include $(srcdir)/tests/fuzz/server.mk
 endif

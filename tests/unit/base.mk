@@ -7,6 +7,7 @@ tests_unit_test_base_SOURCES = \
 	tests/unit/base/test_bytes.c \
 	tests/unit/base/test_calendar.c \
 	tests/unit/base/test_crc32c.c \
+	tests/unit/base/test_cron.c \
 	tests/unit/base/test_file.c \
 	tests/unit/base/test_heap.c \
 	tests/unit/base/test_histogram.c \

@@ -40,6 +40,12 @@ calendar_day(uint32_t year, uint32_t month, uint32_t day)
     return days + day - 1;
 }
 
+uint32_t
+calendar_weekday(uint64_t day)
+{
+    return (uint32_t)((day + 4) % 7); /* 1 January 1970 was a Thursday. */
+}
+
 struct scan {
     const char *at;
     bool is_bad;

@@ -21,6 +21,8 @@ struct calendar_time calendar_time_of(uint64_t secs);
 uint32_t calendar_month_days(uint32_t year, uint32_t month);
 /* Returns the number of days since 1 January 1970. The date must not be earlier. */
 uint64_t calendar_day(uint32_t year, uint32_t month, uint32_t day);
+/* Returns the weekday of a result of calendar_day(), from 0 (Sunday) to 6. */
+uint32_t calendar_weekday(uint64_t day);
 
 /* Appends a time in the form 2026-11-09T10:00:00.000Z. */
 void calendar_put(struct bytes *out, uint64_t unix_ms);

@@ -23,7 +23,7 @@ http_date_format(uint64_t unix_ms, struct bytes *out)
 {
     uint64_t secs = unix_ms / 1000;
     struct calendar_time d = calendar_time_of(secs);
-    uint64_t weekday = (secs / DAY_SECS + 4) % 7; /* 1970 began on a Thursday. */
+    uint32_t weekday = calendar_weekday(secs / DAY_SECS);
     bytes_printf(out, "%.3s, %02u %.3s %04u %02u:%02u:%02u GMT", &weekdays[weekday * 3], d.day,
                  &months[(d.month - 1) * 3], d.year, d.hour, d.minute, d.second);
 }

@@ -19,6 +19,7 @@ main(void)
     srunner_add_suite(runner, suite_io_watch());
     srunner_add_suite(runner, suite_calendar());
     srunner_add_suite(runner, suite_crc32c());
+    srunner_add_suite(runner, suite_cron());
     srunner_add_suite(runner, suite_uuid());
     srunner_add_suite(runner, suite_mailbox());
     srunner_add_suite(runner, suite_log());
