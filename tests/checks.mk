@@ -1,6 +1,6 @@
 # The standard targets `check`, `dist` and `distcheck`, and the compilation database.
 
-# `make check` runs the tests that need only the Check library: the unit tests, the broker's transcripts and a few seeds
+# `make check` runs the tests that need only Check and tzdata: the unit tests, the broker's transcripts and a few seeds
 # of the simulator. TESTS=tests/unit/test-NAME runs only that program. tests/run has the other suites.
 TESTS = $(filter tests/unit/test-%,$(check_PROGRAMS))
 TESTS_ENVIRONMENT = CK_TIMEOUT_MULTIPLIER=20
