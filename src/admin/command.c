@@ -120,6 +120,15 @@ command_refuse(struct command *command, unsigned code, const char *format, ...)
     va_end(args);
 }
 
+bool
+command_lacks_request_id(const struct command *command)
+{
+    for (size_t i = 0; i < command->argc && strcmp(command->argv[i], "--") != 0; i++)
+        if (strcmp(command->argv[i], "--request-id") == 0)
+            return false;
+    return command_def_find(command->argv[0], command->argv[1])->needs_request_id;
+}
+
 void
 command_find_failure(struct command *command)
 {

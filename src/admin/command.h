@@ -23,6 +23,9 @@ enum status command_read(struct command *command, struct slice line) MUST_USE;
 /* Appends the command in the format of command_read(), without a newline. The output
  * includes the access key's secret. */
 void command_write(const struct command *command, struct bytes *out);
+/* Returns true if the command needs --request-id to be idempotent, and does not have it. The
+ * command must have a definition. */
+bool command_lacks_request_id(const struct command *command);
 /* Appends a progress line of the control protocol (socket.h), including the newline. */
 void command_write_progress(struct slice json, struct bytes *out);
 

@@ -449,7 +449,8 @@ static bool
 is_idempotent(const struct command *command)
 {
     const struct command_def *def = command_definition(command);
-    return def != NULL && (def->routing == COMMAND_AT_LEADER_IF_ANY || def->allows_control);
+    return def != NULL && (def->routing == COMMAND_AT_LEADER_IF_ANY || def->allows_control) &&
+           !command_lacks_request_id(command);
 }
 
 /* Sends a forwarded command to the current leader again, because the former leader may

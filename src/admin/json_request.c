@@ -134,9 +134,13 @@ add_fields(struct command *command, const struct json_object *o, bool is_wss)
 {
     const struct command_def *def = command_definition(command);
     const struct json_member *m;
+    const struct json_member *free_text = NULL;
+    const struct json_member end_of_options = {.value = slice_from_text("--"), .type = JSON_STRING};
     size_t count = 0;
     for (; (m = find_positional(def, o, count)) != NULL; count++)
-        if (!add_positional(command, command_argument(def, count), m))
+        if (command_argument(def, count)->is_free_text)
+            free_text = m;
+        else if (!add_positional(command, command_argument(def, count), m))
             return m;
     const struct parameter *rest = command_argument(def, count);
     const char *pairs = rest != NULL && rest->kind == PARAMETER_SETTINGS ? rest->name : "settings";
@@ -151,7 +155,9 @@ add_fields(struct command *command, const struct json_object *o, bool is_wss)
         else if (!(is_named(m, pairs) ? add_settings : add_option)(command, m))
             return m;
     }
-    return NULL;
+    bool is_valid = free_text == NULL || (add_value(command, &end_of_options, false) &&
+                                          add_value(command, free_text, false));
+    return is_valid ? NULL : free_text;
 }
 
 /* Converts all fields to arguments. On failure, sends an error reply, frees the command
@@ -188,6 +194,10 @@ json_request_read(struct command *command, struct slice request)
         command_fail_code(command, FAILURE_COMMAND);
     bool is_valid = is_known && read_fields(command, &o, true);
     json_object_fini(&o);
+    if (is_valid && command->own_queue == NULL && command_lacks_request_id(command)) {
+        command_fail(command, EXIT_USAGE, "this command needs the field 'request-id'");
+        return false;
+    }
     return is_valid;
 }
 

@@ -7,6 +7,7 @@
 
 #include <assert.h>
 
+/* The next codes are the values of enum holdfast_job_result, in order. */
 #define CONFIRM_DUPLICATE 1
 
 static_assert(HOLDFAST_ID_SIZE > UUID_TEXT_SIZE, "an id and its NUL must fit");
@@ -60,7 +61,10 @@ client_batch_read_confirm(struct reader *r,
 {
     ret_error->code = read_u16(r);
     ret_result->is_duplicate = ret_error->code == CONFIRM_DUPLICATE;
-    if (ret_error->code == 0 || ret_result->is_duplicate) {
+    if (ret_error->code <= CONFIRM_DUPLICATE + HOLDFAST_JOB_IN_FLIGHT) {
+        ret_result->job = ret_error->code == 0
+                              ? HOLDFAST_JOB_NONE
+                              : (enum holdfast_job_result)(ret_error->code - CONFIRM_DUPLICATE);
         ret_error->code = 0;
         read_id(r, ret_result->id);
         return !r->bad;

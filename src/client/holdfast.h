@@ -232,6 +232,11 @@ struct holdfast_publication {
     uint32_t priority; /* 1 (highest) to 16 (lowest). Default: 8. */
     /* An optional deduplication id. The library's own retries do not need one. */
     const char *dedupid;
+    uint64_t deliver_at_ms; /* The delivery time in ms since 1970, instead of delay_secs. */
+    /* An optional id that is unique among the queue's pending jobs. If it is in use, the message
+     * is dropped, unless replaces_job is set and the job is not in flight. */
+    const char *job_id;
+    bool replaces_job;
     /* kind and subject are labels that a topic's subscriptions can filter on. */
     const char *kind;
     const char *subject;
@@ -245,6 +250,15 @@ struct holdfast_publication {
     uint32_t timeout_ms; /* The publish fails after this time. Default: never. */
 };
 
+/* What a publish with a job id has done. */
+enum holdfast_job_result {
+    HOLDFAST_JOB_NONE,
+    HOLDFAST_JOB_CREATED,
+    HOLDFAST_JOB_KEPT, /* Nothing was stored, because a waiting job has the id. */
+    HOLDFAST_JOB_REPLACED,
+    HOLDFAST_JOB_IN_FLIGHT, /* Nothing was stored, because an in-flight job has the id. */
+};
+
 struct holdfast_publish_result {
     char id[HOLDFAST_ID_SIZE];
     /* In copy mode, the number of recipients. The id is then empty. */
@@ -252,6 +266,7 @@ struct holdfast_publish_result {
     /* True if nothing was stored because of the deduplication id. `id` is then that of the
      * first message, which may have been deleted. */
     bool is_duplicate;
+    enum holdfast_job_result job;
 };
 
 /* The outcome of one message of holdfast_publish_many(). */

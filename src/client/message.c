@@ -27,6 +27,9 @@ enum entry_flag {
     ENTRY_KIND = 0x100,
     ENTRY_SUBJECT = 0x200,
     ENTRY_ATTRIBUTES = 0x400,
+    ENTRY_DELIVER_AT = 0x800,
+    ENTRY_JOB_ID = 0x1000,
+    ENTRY_REPLACE = 0x2000, /* This flag has no field either. */
 };
 
 struct slice
@@ -47,7 +50,8 @@ is_text(const char *text)
 static const char *
 find_fault(const struct holdfast_publication *m)
 {
-    const char *labels[] = {m->key, m->dedupid, m->kind, m->subject, m->traceparent, m->tracestate};
+    const char *labels[] = {m->key,     m->dedupid,     m->job_id,    m->kind,
+                            m->subject, m->traceparent, m->tracestate};
     if ((m->text != NULL) + (m->json != NULL) + (m->body != NULL) > 1 ||
         (m->body == NULL && m->size > 0))
         return "set only one of text, json and body, and set size only with body";
@@ -55,7 +59,7 @@ find_fault(const struct holdfast_publication *m)
         return "the body is not UTF-8 text: set is_binary";
     for (size_t i = 0; i < sizeof labels / sizeof labels[0]; i++)
         if (labels[i] != NULL && !is_text(labels[i]))
-            return "key, dedupid, kind, subject and the trace context must be UTF-8 "
+            return "key, dedupid, job_id, kind, subject and the trace context must be UTF-8 "
                    "text";
     for (size_t i = 0; i < m->attribute_count; i++)
         if (!is_text(m->attributes[i].name) || !is_text(m->attributes[i].value))
@@ -142,6 +146,11 @@ message_put(struct json_writer *w, const struct holdfast_publication *m)
     put_string(w, "publisherkey", m->key);
     if (m->dedupid != NULL && m->dedupid[0] != '\0')
         json_put_string(w, "dedupid", m->dedupid);
+    if (m->deliver_at_ms != 0)
+        json_put_u64(w, "deliverat", m->deliver_at_ms);
+    put_string(w, "jobid", m->job_id);
+    if (m->replaces_job)
+        json_put_bool(w, "replace", true);
     put_string(w, "kind", m->kind);
     put_string(w, "topic", m->subject);
     if (has_attributes(m))
@@ -267,6 +276,13 @@ message_make_entry(const struct holdfast_publication *m,
     put_entry_label(out, ENTRY_SUBJECT, m->subject);
     if (has_attributes(m))
         put_entry_attributes(out, m);
+    if (m->deliver_at_ms != 0) {
+        set_flag(out, ENTRY_DELIVER_AT);
+        bytes_put_u64(out, m->deliver_at_ms);
+    }
+    put_entry_label(out, ENTRY_JOB_ID, m->job_id);
+    if (m->replaces_job)
+        set_flag(out, ENTRY_REPLACE);
     bytes_put_slice(out, body);
     return 0;
 }

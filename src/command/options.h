@@ -59,6 +59,8 @@ struct parameter {
     uint64_t min;
     uint64_t max;
     bool is_required;
+    /* True for a command's only argument if a JSON request may begin it with "--". */
+    bool is_free_text;
     /* An fnmatch() pattern that distinguishes an optional argument from a queue name, or NULL. */
     const char *pattern;
     bool is_option_only; /* True if an argument cannot replace this --queue option. */

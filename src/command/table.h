@@ -80,6 +80,9 @@ struct command_def {
     /* True if the command may run on a WebSocket control connection. It must then be
      * idempotent, because it is repeated after a failover. */
     bool allows_control;
+    /* True if the command is idempotent only with --request-id. A control connection requires that
+     * option. */
+    bool needs_request_id;
     /* The reply, as a list of fields or as the name of a shared schema. If both are
      * NULL, the reply is an empty object. */
     const struct reply_field *reply;

@@ -114,6 +114,8 @@ put_fields(struct json_writer *w,
     json_put_u64(w, "priority", m->fields.priority);
     if (m->fields.key_size > 0)
         json_put_text(w, "key", utf8_prefix(message_key(m), LIMIT_KEY_BYTES));
+    if (m->fields.job_size > 0)
+        json_put_text(w, "job", utf8_prefix(job_id_text(message_job_id(m)), JOB_ID_BYTES));
     if (state != BROWSE_DEAD && m->delivery.retries > 0)
         json_put_u64(w, "retries", m->delivery.retries);
     if (state == BROWSE_DELAYED || state == BROWSE_RETRYING)

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "queue/backlog/backlog_internal.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
@@ -626,6 +627,8 @@ queue_unpin(struct state *s, struct queue *q)
     free_messages(s, &q->dead);
     free_sessions(q);
     dedups_fini(q);
+    while (q->jobs != NULL)
+        job_index_free_first(s, q);
     producers_fini(q);
     backlog_fini(q);
     mem_free(q->tasks);

@@ -15,6 +15,7 @@
 #include "queue/subset.h"
 
 struct dedup;
+struct job_index;
 struct stats_history;
 struct message_key_group;
 struct key_plan;
@@ -68,6 +69,9 @@ struct delivery_info {
      * count towards max-deliveries. The number restarts at 0 in a dead-letter queue and
      * after a redrive. */
     uint8_t node_losses;
+    /* True if another message owned this message's job id when a redrive or move brought it here
+     * (queue/jobs/job_index.h). */
+    bool has_lost_job_id;
 };
 
 struct message {
@@ -110,7 +114,7 @@ struct message {
          * (broker/api/poller.h), or 0 if it is unknown. */
         uint64_t poller;
     };
-    /* The body, message key, attributes and envelope, in that order. */
+    /* The body, message key, attributes, job id and envelope, in that order. */
     struct blob *body;
     /* The message's requeues, dead-letterings and other events
      * (queue/message/message_history.h), or NULL if it has none. */
@@ -310,6 +314,7 @@ struct queue {
     struct tree session_order;  /* Sessions by number. */
     struct map dedups; /* The deduplication ids of recent publishes (queue/message/dedup.h). */
     struct tree dedup_order;
+    struct job_index *jobs;   /* The job ids (queue/jobs/job_index.h), or NULL. */
     struct tree producers;    /* The producers by number (queue/message/producer.h). */
     uint64_t producers_bytes; /* The memory that is accounted to the producers. */
     /* The running and recent redrives, moves and replays (queue/task.h). May be
@@ -383,6 +388,9 @@ struct slice message_key(const struct message *m);
 
 /* Returns the encoded attributes, borrowed from the message. They may be empty. */
 struct slice message_attributes(const struct message *m);
+
+/* Returns the stored form of the job id, borrowed from the message. It may be empty. */
+struct slice message_job_id(const struct message *m);
 
 /* Returns the encoded envelope, borrowed from the message. It is empty unless this is a
  * topic message. */

@@ -45,6 +45,8 @@ void message_lease(struct state *s,
 /* Changes the end of a lease, and possibly its number. If the message is already
  * waiting again, reinstates the lease without counting a delivery. */
 void message_extend(struct state *s, struct message *m, const struct record_lease *lease);
+/* Changes the ready time of a waiting message, which keeps its order number. */
+void message_reschedule(struct state *s, struct message *m, uint64_t ready_ms);
 /* Requeues an unacknowledged message or a dead letter. It is ready at now_ms, and
  * `order` is its new number in the delivery order. */
 void message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);

@@ -163,7 +163,7 @@ static const struct setting_info table[SETTING_COUNT] = {
         OF_ALL, IN_ALL,
         GUARD_MANAGE, 0, 1, 0, 0,
         "Whether a message with the same body as one within dedup-window-secs is "
-        "dropped as a duplicate. Messages with a deduplication id or durability 0, and "
+        "dropped as a duplicate. Messages with a deduplication id, job id or durability 0, and "
         "copies from a topic, are not compared."},
     [SETTING_DEDUP_WINDOW_SECS] = {"dedup-window-secs", SETTING_GROUP_PUBLISHING, false,
         OF_ALL, IN_ALL,

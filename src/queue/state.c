@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "queue/events.h"
 #include "queue/index.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
 #include "queue/record/format_version.h"
 #include "queue/tenant/access.h"
@@ -89,6 +90,8 @@ state_free_step(struct state *s, uint32_t objects)
             message_remove(s, CONTAINER_OF(first, struct message, in_ids), REMOVED_DELETED);
         else if (q->dedups.count > 0)
             dedups_forget(s, q, 1);
+        else if (q->jobs != NULL)
+            job_index_free_first(s, q);
         else
             free_last(s);
     }

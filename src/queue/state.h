@@ -120,6 +120,8 @@ struct state {
     uint64_t dedups;              /* The number of deduplication ids in all queues. */
     uint64_t producers;           /* The number of producers in all queues. */
     uint64_t producers_bytes;     /* The memory accounted to those producers. */
+    /* The memory of the job ids of paged-out messages. A deleted queue counts until it is freed. */
+    uint64_t jobs_bytes;
     /* The size of the metadata of all queues. A deleted queue counts until it is freed. */
     uint64_t metadata_bytes;
     uint32_t format_version; /* See queue/record/format_version.h. */

@@ -5,6 +5,7 @@
 #include "queue/backlog/backlog.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/backlog/key_plan.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
@@ -302,6 +303,13 @@ check_dedups(struct walk *walk)
 }
 
 static bool
+check_jobs(struct walk *walk)
+{
+    const char *fault = job_index_find_fault(walk->queue);
+    return fault == NULL || fails(walk, "%s", fault);
+}
+
+static bool
 check_producers(struct walk *walk)
 {
     const char *fault = producers_find_fault(walk->queue);
@@ -321,7 +329,7 @@ check_queue(const struct state *s, const struct queue *q, char *fault)
     return check_messages(&walk, &q->messages, false) && check_messages(&walk, &q->dead, true) &&
            check_waiting(&walk) && check_leased(&walk) && check_keys(&walk) &&
            check_sessions(&walk) && check_dedups(&walk) && check_producers(&walk) &&
-           check_segments(&walk) && check_counts(&walk) &&
+           check_segments(&walk) && check_counts(&walk) && check_jobs(&walk) &&
            (ledger_is_balanced(q) || fails(&walk, "the ledger is not balanced"));
 }
 

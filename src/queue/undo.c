@@ -12,6 +12,7 @@
 #include "queue/backlog/backlog_internal.h"
 #include "queue/events.h"
 #include "queue/index.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/move.h"
 #include "queue/metadata.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -210,6 +211,9 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_DEDUP:
         mem_free(undo->dedup.is_new ? NULL : undo->dedup.dedup);
         break;
+    case UNDO_JOB:
+        mem_free(undo->job.old);
+        break;
     case UNDO_PRODUCER:
         producer_commit_undo(undo);
         break;
@@ -230,6 +234,7 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_QUEUE_NEW:
     case UNDO_EVENT_NEW:
     case UNDO_NOTIFIED:
+    case UNDO_PAGED_GONE:
     case UNDO_LEDGER:
     case UNDO_SETTING:
     case UNDO_PAUSE:
@@ -362,6 +367,9 @@ undo_one(struct state *s, const struct undo_record *undo)
     case UNDO_DEDUP:
         undo_dedup(s, undo->dedup.queue, undo->dedup.dedup, undo->dedup.is_new);
         break;
+    case UNDO_JOB:
+        job_index_undo(s, undo);
+        break;
     case UNDO_PRODUCER:
         producer_undo(s, undo);
         break;
@@ -375,6 +383,9 @@ undo_one(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_BACKLOG:
         backlog_undo(s, undo);
+        break;
+    case UNDO_PAGED_GONE:
+        backlog_undo_delete(s, undo);
         break;
     case UNDO_SUBSCRIPTION:
         subscription_undo(s, undo);

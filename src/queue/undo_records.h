@@ -7,6 +7,7 @@
 #ifndef HF_QUEUE_UNDO_RECORDS_H
 #define HF_QUEUE_UNDO_RECORDS_H
 
+#include "queue/backlog/backlog.h"
 #include "queue/index.h"
 #include "queue/message/dedup.h"
 #include "queue/message/message_history.h"
@@ -40,6 +41,7 @@ enum undo_kind {
     UNDO_TEXT,         /* A message's failure reason changed. */
     UNDO_ACCESS,       /* An access key was created, replaced or deleted. */
     UNDO_DEDUP,        /* A deduplication id was added or removed. */
+    UNDO_JOB,          /* The entry for a job id was created, replaced or deleted. */
     UNDO_PRODUCER,     /* A producer was created, updated or deleted. */
     UNDO_TASKS,        /* A queue's task list was replaced. */
     UNDO_TOPIC,        /* A topic received a message or was trimmed. */
@@ -47,6 +49,7 @@ enum undo_kind {
     UNDO_POSITION,     /* A subscription's position changed. */
     UNDO_DAILY_TASKS,  /* A queue's daily counts of tasks changed. */
     UNDO_BACKLOG,      /* A segment's manifest entry was created, replaced or removed. */
+    UNDO_PAGED_GONE,   /* A paged-out message was deleted. */
 };
 
 enum producer_change {
@@ -151,6 +154,11 @@ struct undo_record {
         } dedup;
         struct {
             struct queue *queue;
+            struct job_entry *old; /* The undo record owns this entry. May be NULL. */
+            struct job_entry *now; /* The state owns this entry. May be NULL. */
+        } job;
+        struct {
+            struct queue *queue;
             /* The undo record owns the producer if `change` is PRODUCER_DELETED. */
             struct producer *producer;
             struct producer_fields old;
@@ -195,6 +203,12 @@ struct undo_record {
             struct backlog_segment *now;
             struct blob *appended;
         } backlog;
+        struct {
+            struct queue *queue;
+            struct backlog_segment *segment;
+            uint32_t number;
+            struct backlog_counts old_left;
+        } paged_gone;
         struct {
             struct message *message;
             struct msg_history_event lost;

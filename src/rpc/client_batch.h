@@ -21,9 +21,6 @@
  * as many copies as a transaction may. A protocol splits a longer batch into several requests. */
 #define CLIENT_BATCH_ENTRIES (LIMIT_TRANSACTION_COPIES / LIMIT_SUBSCRIPTIONS)
 
-/* The code that encodes a successful result with is_duplicate. No error has this code. */
-#define CLIENT_BATCH_DUPLICATE 1
-
 struct client_batch_entry {
     union {
         /* For an ack, the message to acknowledge. For a publish, the id in a successful result. */
@@ -32,8 +29,8 @@ struct client_batch_entry {
     };
     /* The error that the protocol's parser found in this publish, or 0. */
     uint16_t parser_code;
-    uint16_t code;     /* The result: 0 or an error from rpc/error.h. */
-    bool is_duplicate; /* True if a publish was dropped because of its deduplication id. */
+    uint16_t code;   /* The result: 0 or an error from rpc/error.h. */
+    uint8_t outcome; /* For a successful publish, an enum publish_outcome. */
 };
 
 struct client_batch {

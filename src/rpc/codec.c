@@ -106,6 +106,7 @@ code_message_fields(struct codec *c, struct message_fields *f)
     CODE(c, f->key_size);
     CODE(c, f->type);
     CODE(c, f->durability);
+    CODE(c, f->job_size);
     CODE(c, f->envelope_size);
 #define X(number, name, min, max) CODE(c, f->name);
     LATE_FIELDS(X)

@@ -40,12 +40,16 @@ code_publish(struct codec *c, struct publish_fields *p)
     CODE(c, p->allows_late_delay);
     CODE(c, p->may_overdraw);
     CODE(c, p->counted_bytes);
+    CODE(c, p->deliver_at_ms);
+    if (p->fields.job_size > 0)
+        CODE(c, p->replaces_job);
     size_t extra = (size_t)p->dedup_size + p->kind_size + p->path_size;
     size_t size = code_number(c, p->body == NULL ? 0 : p->body->size, reader_left(&c->in));
     if (codec_reads(c)) {
         p->body = blob_new(size + extra);
         p->body->size = (uint32_t)size;
-        c->in.bad |= size < (size_t)p->fields.key_size + p->fields.attributes_size;
+        c->in.bad |=
+            size < (size_t)p->fields.key_size + p->fields.attributes_size + p->fields.job_size;
     }
     code_bytes(c, p->body->data, size + extra);
 }

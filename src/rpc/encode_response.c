@@ -183,10 +183,10 @@ code_batch_results(struct codec *c, struct client_batch *batch)
 {
     for (uint32_t i = 0; i < batch->count; i++) {
         struct client_batch_entry *entry = &batch->entries[i];
-        uint64_t code = code_number(c, entry->is_duplicate ? CLIENT_BATCH_DUPLICATE : entry->code,
-                                    FAILURE_END - 1);
-        entry->is_duplicate = code == CLIENT_BATCH_DUPLICATE;
-        entry->code = entry->is_duplicate ? 0 : (uint16_t)code;
+        uint64_t code =
+            code_number(c, entry->code == 0 ? entry->outcome : entry->code, FAILURE_END - 1);
+        entry->outcome = code < PUBLISH_OUTCOMES ? (uint8_t)code : PUBLISH_STORED;
+        entry->code = code < PUBLISH_OUTCOMES ? 0 : (uint16_t)code;
         if (entry->code == 0 && batch->publishes != NULL)
             CODE_ID(c, entry->id);
         else if (failure_is_late_delay(entry->code))

@@ -43,9 +43,13 @@ failure_describe(unsigned code, const struct late_delay *late, char buffer[FAILU
 {
     if (!failure_is_late_delay(code))
         return failure_text(code);
-    (void)snprintf(buffer, FAILURE_TEXT_BYTES,
-                   "%s The delay is %.13g s, but the message would expire after %.13g s.",
-                   failure_text(code), (double)late->delay_ms / 1000,
-                   (double)late->lifetime_ms / 1000);
+    if (code == FAILURE_TIME_RANGE)
+        (void)snprintf(buffer, FAILURE_TEXT_BYTES, "%s It is %llu ms since 1970.",
+                       failure_text(code), (unsigned long long)late->delay_ms);
+    else
+        (void)snprintf(buffer, FAILURE_TEXT_BYTES,
+                       "%s The delay is %.13g s, but the message would expire after %.13g s.",
+                       failure_text(code), (double)late->delay_ms / 1000,
+                       (double)late->lifetime_ms / 1000);
     return buffer;
 }

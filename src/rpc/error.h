@@ -98,6 +98,18 @@ enum failure_kind {
       "queue that receives the message.")                                              \
     X(FAILURE_DELAY_TTL, 222, REQUEST,                                                 \
       "Cannot publish: the delay must be shorter than the message's time to live.")    \
+    X(FAILURE_DELIVER_AT, 223, REQUEST,                                                \
+      "Invalid deliverat. Must be an integer of milliseconds since 1970, and is not "  \
+      "allowed with delay or in copy mode.")                                           \
+    X(FAILURE_TIME_RANGE, 224, REQUEST,                                                \
+      "The delivery time must be between the year 2000 and 100 years from now.")       \
+    X(FAILURE_JOB_ID, 225, REQUEST,                                                    \
+      "Invalid jobid or replace. A job id has 1 to 128 bytes without control "         \
+      "characters, and is not allowed with durability 0, in copy mode, in a "          \
+      "transaction or for a topic. replace must be a boolean and needs a job id.")     \
+    X(FAILURE_NO_JOB, 226, ABSENT, "The queue has no pending job with this id.")       \
+    X(FAILURE_JOB_IN_FLIGHT, 227, CONFLICT,                                            \
+      "The job is already in flight, so it was not changed.")                          \
     /* Subscribers */                                                                  \
     X(FAILURE_CAPACITY, 300, REQUEST, "Invalid capacity.")                             \
     X(FAILURE_NO_MESSAGE, 301, ABSENT, "Invalid message id.")                          \
@@ -377,7 +389,7 @@ failure_is_rate(unsigned code)
 
 /* A delay that does not end before its message expires. */
 struct late_delay {
-    uint64_t delay_ms;
+    uint64_t delay_ms;    /* For FAILURE_TIME_RANGE, this counts from 1970. */
     uint64_t lifetime_ms; /* The retention period or the time to live. */
 };
 
@@ -385,7 +397,8 @@ struct late_delay {
 static inline bool
 failure_is_late_delay(unsigned code)
 {
-    return code == FAILURE_DELAY_RETENTION || code == FAILURE_DELAY_TTL;
+    return code == FAILURE_DELAY_RETENTION || code == FAILURE_DELAY_TTL ||
+           code == FAILURE_TIME_RANGE;
 }
 
 #define FAILURE_TEXT_BYTES 256

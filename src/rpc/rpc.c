@@ -50,7 +50,7 @@ bool
 publish_set_parts(struct publish_fields *publish, const struct publish_parts *parts)
 {
     assert(parts->key.size <= LIMIT_KEY_BYTES && parts->dedup.size <= DEDUP_BYTES);
-    size_t size = parts->body.size + parts->key.size + parts->attributes.size;
+    size_t size = parts->body.size + parts->key.size + parts->attributes.size + parts->job.size;
     bool has_bad_labels = !labels_are_valid(&parts->labels);
     struct labels labels = has_bad_labels ? (struct labels){.kind.size = 0} : parts->labels;
     struct blob *body =
@@ -60,12 +60,14 @@ publish_set_parts(struct publish_fields *publish, const struct publish_parts *pa
     uint8_t *at = put_part(body->data, parts->body);
     at = put_part(at, parts->key);
     at = put_part(at, parts->attributes);
+    at = put_part(at, parts->job);
     at = put_part(at, parts->dedup);
     (void)put_part(put_part(at, labels.kind), labels.subject);
     body->size = (uint32_t)size;
     publish->body = body;
     publish->fields.key_size = (uint8_t)parts->key.size;
     publish->fields.attributes_size = (uint32_t)parts->attributes.size;
+    publish->fields.job_size = (uint8_t)parts->job.size;
     publish->dedup_size = (uint8_t)parts->dedup.size;
     publish->kind_size = (uint8_t)labels.kind.size;
     publish->path_size = (uint8_t)labels.subject.size;

@@ -137,7 +137,7 @@ enum after_reply {
  * command addmsg. The acceptance time, body size and body CRC in `fields` are zero
  * until the broker sets them. */
 struct publish_fields {
-    struct blob *body; /* The body, message key and attributes, or NULL. */
+    struct blob *body; /* The body, message key, attributes and job id, or NULL. */
     struct message_fields fields;
     /* The size of the deduplication id that publish_dedup() returns. */
     uint8_t dedup_size;
@@ -161,6 +161,10 @@ struct publish_fields {
     /* The size that the queue's max-message-bytes limits, as the client's protocol
      * defines it. 0 if the broker does not apply that limit to the client. */
     uint32_t counted_bytes;
+    /* If set, the message replaces a pending job with its job id, instead of being dropped. */
+    bool replaces_job;
+    /* The delivery time in ms since 1970, from which the broker computes the delay, or 0. */
+    uint64_t deliver_at_ms;
     /* Lets the broker recognize a retried publish. The client supplies `seq`, the
      * sequence number of this publish, and `forgotten`, the sequence number up to which
      * it has received all replies. The broker fills in the number that identifies the
@@ -168,11 +172,23 @@ struct publish_fields {
     struct producer_sequence producer;
 };
 
+/* What a successful publish has done. The confirms of a batch contain these numbers. */
+enum publish_outcome {
+    PUBLISH_STORED,
+    PUBLISH_DUPLICATE, /* The message was dropped because of its deduplication id. */
+    PUBLISH_JOB_CREATED,
+    PUBLISH_JOB_KEPT, /* The message was dropped, because a waiting job has its id. */
+    PUBLISH_JOB_REPLACED,
+    PUBLISH_JOB_IN_FLIGHT, /* The message was dropped, because an in-flight job has its id. */
+    PUBLISH_OUTCOMES
+};
+
 /* The components of a message. All except the body may be empty. */
 struct publish_parts {
     struct slice body;
     struct slice key;        /* At most LIMIT_KEY_BYTES. */
     struct slice attributes; /* The caller sets fields.attributes_kind. */
+    struct slice job;        /* From job_id_store(). */
     struct slice dedup;      /* At most DEDUP_BYTES. */
     struct labels labels;    /* Not yet validated. */
 };
@@ -185,6 +201,14 @@ struct publish_parts {
  * records their sizes in *publish, except the body size. Returns false if memory is
  * exhausted. */
 bool publish_set_parts(struct publish_fields *publish, const struct publish_parts *parts) MUST_USE;
+
+/* Returns the stored form of the job id, which may be empty. */
+static inline struct slice
+publish_job_id(const struct publish_fields *publish)
+{
+    uint8_t size = publish->fields.job_size;
+    return slice_of(publish->body->data + publish->body->size - size, size);
+}
 
 /* Returns the deduplication id, which may be empty. It is in the same allocation as
  * publish->body, after the bytes that the blob's size covers, because it is not part of
@@ -501,7 +525,7 @@ struct reply {
     };
     /* The meaning depends on the reply:
      *
-     * - REPLY_ID: 1 if a publish was dropped because of its deduplication id, and otherwise 0.
+     * - REPLY_ID: the enum publish_outcome of a publish, and otherwise 0.
      * - REPLY_SUBSCRIBERS: the number of consumers.
      * - A successful publish with may_overdraw: see request_rate_wait_ms().
      * - The login of an AMQP link: the queue's max-message-bytes.

@@ -13,6 +13,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/dlq.c \
 	src/admin/commands/fence.c \
 	src/admin/commands/import.c \
+	src/admin/commands/job.c \
 	src/admin/commands/key.c \
 	src/admin/commands/key_quotas.c src/admin/commands/key_quotas.h \
 	src/admin/commands/login.c \

@@ -21,6 +21,7 @@
 #include "broker/tenant/grants.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/topics.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/producer.h"
 #include "queue/snapshot/digest.h"
 #include "queue/task.h"
@@ -349,9 +350,8 @@ broker_import_begin(struct broker *b,
 /* Checks that the node and the queue's tenant have space for cost_bytes more, and for the history
  * of a message. */
 static unsigned
-admit(const struct broker *b, const struct queue *q, uint64_t cost_bytes, bool has_dedup)
+admit(const struct broker *b, const struct queue *q, uint64_t cost_bytes, uint64_t dedup_bytes)
 {
-    uint64_t dedup_bytes = has_dedup ? DEDUP_COST_BYTES : 0;
     unsigned code =
         memory_admit(b, q->tenant,
                      (struct memory_charge){cost_bytes + dedup_bytes + MESSAGE_HISTORY_MAX_BYTES,
@@ -379,7 +379,8 @@ add_message(struct import *x, const struct import_frame *frame)
         return FAILURE_IMPORT_DATA;
     if (is_in_future(b, import_shifted_ms(task, stored->message.fields.received_ms)))
         return FAILURE_IMPORT_TIME;
-    unsigned code = admit(b, q, stored->encoded.size + MESSAGE_COST_BYTES, false);
+    unsigned code = admit(b, q, stored->encoded.size + MESSAGE_COST_BYTES,
+                          stored->job.size > 0 ? JOB_COST_BYTES : 0);
     if (code != 0)
         return code;
     struct record record;
@@ -410,7 +411,7 @@ add_producer(struct import *x, const struct record_producer *producer)
         return FAILURE_IMPORT_DATA;
     if (!memory_pool_allows(x->b, ACCOUNT_PRODUCERS, q->tenant->account, PRODUCER_COST_BYTES))
         return FAILURE_NO_MEMORY;
-    unsigned code = admit(x->b, q, PRODUCER_COST_BYTES, false);
+    unsigned code = admit(x->b, q, PRODUCER_COST_BYTES, 0);
     if (code != 0)
         return code;
     record.producer.used_ms = import_shifted_ms(&x->tasks[0], producer->used_ms);
@@ -436,7 +437,7 @@ add_published(struct import *x, struct record_published published)
         published.received_ms + 1000 * q->settings[SETTING_DEDUP_WINDOW_SECS] <=
             x->b->clock.time_ms)
         return 0;
-    unsigned code = admit(x->b, q, PRODUCER_PUBLISH_COST_BYTES, has_dedup);
+    unsigned code = admit(x->b, q, PRODUCER_PUBLISH_COST_BYTES, has_dedup ? DEDUP_COST_BYTES : 0);
     if (code == 0)
         propose(x->b, &(struct record){.type = RECORD_IMPORT_PUBLISHED,
                                        .queue = q->number,
@@ -484,7 +485,7 @@ add_archived(struct import *x, const struct record_publish *archived)
         return FAILURE_IMPORT_DATA;
     if (is_in_future(b, archived->fields.received_ms))
         return FAILURE_IMPORT_TIME;
-    unsigned code = admit(b, q, archived->encoded.size, false);
+    unsigned code = admit(b, q, archived->encoded.size, 0);
     if (code != 0)
         return code;
     struct record record = {.type = RECORD_PUBLISH, .queue = q->number, .publish = *archived};

@@ -5,6 +5,7 @@
 #include "broker/admin/admin.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
+#include "broker/delivery/expiry.h"
 #include "broker/internal.h"
 
 #include <assert.h>
@@ -117,6 +118,8 @@ pager_drop_segments(struct broker *b,
     backlog_drop(b->state, q, record.segments, reason);
     batch_add(b, lq, &record);
     bytes_fini(&encoded);
+    if (q->jobs != NULL && q->counts.paged < before)
+        expiry_hurry(b, lq); /* Expiry deletes the job ids of the dropped messages. */
     selective_wake(lq);
     dispatch_soon(b, lq);
     return before - q->counts.paged;

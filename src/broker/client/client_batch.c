@@ -43,7 +43,7 @@ handle_publishes(struct broker *b, struct client *c, struct request *r)
         else
             rejections_add(b, c->lq->queue, result.code, 1);
         entry->id = result.id;
-        entry->is_duplicate = result.is_duplicate;
+        entry->outcome = result.outcome;
         if (result.code != 0)
             publish_explain(b, c->lq, &batch->publishes[i], result.code, &entry->late);
         set_result(b, entry, result.code);

@@ -11,8 +11,10 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/requeue.h"
 #include "broker/internal.h"
+#include "broker/jobs/pending.h"
 #include "broker/leader_queue.h"
 #include "broker/topic/fanout.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
@@ -321,9 +323,10 @@ expiry_step(struct broker *b, struct leader_queue *lq)
         is_done = expire_dead(b, lq) && is_done;
     if (uuid_is_zero(&lq->dead_seen))
         is_done = expire_one_by_one(b, lq) && is_done;
-    /* These two can use up the turn in every step, so they must follow the scans. */
+    /* These three can use up the turn in every step, so they must follow the scans. */
     backlog_expiry_begin(b, lq);
     is_done = attempts_prune(b, lq, LIMIT_BULK_MESSAGES) && is_done;
+    is_done = pending_jobs_sweep(b, lq) && is_done;
     leader_queue_replicate_ledger(b, lq);
     notifications_schedule(b, lq);
     if (!is_done) {
@@ -372,6 +375,8 @@ deadline_ms(const struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     if (q->counts.with_ttl > 0 || q->dedups.count > 0 || ledger_sum(q->volatile_ledger.removed) > 0)
+        return 0;
+    if (q->jobs != NULL && job_index_count_stale(q) > 0)
         return 0;
     uint64_t at_ms = min_u64(archive_deadline_ms(q), unused_deadline_ms(lq));
     if (q->messages.count > 0) {

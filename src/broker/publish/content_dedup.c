@@ -60,7 +60,7 @@ void
 content_dedup_set_id(struct broker *b, struct publish_fields *publish)
 {
     const struct message_fields *f = &publish->fields;
-    if (publish->dedup_size > 0 || f->durability == 0)
+    if (publish->dedup_size > 0 || f->durability == 0 || f->job_size > 0)
         return;
     size_t size = excess_u64(publish->body->size, (uint64_t)f->key_size + f->attributes_size);
     struct bytes scratch = {0};

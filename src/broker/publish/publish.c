@@ -11,6 +11,7 @@
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
+#include "broker/jobs/pending.h"
 #include "broker/outbox.h"
 #include "broker/publish/content_dedup.h"
 #include "broker/publish/copy.h"
@@ -18,6 +19,7 @@
 #include "broker/tenant/publish_rate.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 
@@ -26,8 +28,14 @@
 #define ID_MARGIN_MS           200
 #define CLOCK_AFTER_MS         (LIMIT_ID_AHEAD_MS / 2)
 /* The maximum that one message adds to an entry besides its body, key and attributes: the other
- * fields of its PUBLISH record, and the TOPIC_TRIM record that may follow it. */
+ * fields of its PUBLISH record, and a TOPIC_TRIM record or the deletion of a replaced job. */
 #define MESSAGE_OVERHEAD_BYTES (3 * BATCH_RECORD_FIXED_BYTES + DEDUP_BYTES + ENVELOPE_BYTES)
+
+/* The start of the year 2000. An earlier delivery time is probably in seconds by mistake. */
+#define DELIVER_AT_MIN_MS UINT64_C(946684800000)
+/* This bit in the last byte of a job's message id is set if the job has replaced another. A
+ * producer remembers only the id, from which a retry must get the same outcome. */
+#define ID_REPLACED       1
 
 _Static_assert(BATCH_GROUP_MAX_BYTES == 15u << 19,
                "the text of FAILURE_REQUEST_SIZE and the man pages specify 7.5 MiB");
@@ -42,15 +50,14 @@ has_valid_fields(const struct publish_fields *publish)
     const struct message_fields *f = &publish->fields;
     return message_fields_are_valid(f) && (publish->dedup_size == 0 || f->durability > 0) &&
            (publish->producer.seq == 0 || producer_sequence_is_valid(&publish->producer, f)) &&
-           publish->body->size >= (uint64_t)f->key_size + f->attributes_size;
+           publish->body->size >= (uint64_t)f->key_size + f->attributes_size + f->job_size;
 }
 
 static struct slice
 key_of(const struct publish_fields *publish)
 {
     const struct message_fields *f = &publish->fields;
-    return slice_of(publish->body->data + publish->body->size - f->attributes_size - f->key_size,
-                    f->key_size);
+    return slice_of(publish_job_id(publish).data - f->attributes_size - f->key_size, f->key_size);
 }
 
 static const struct dedup *
@@ -70,6 +77,52 @@ publish_find_original(const struct broker *b,
     return publish->dedup_size == 0 ? NULL : find_dedup(b, q, publish);
 }
 
+/* Returns what a publish with a job id would do. Stores the pending job's message id in *ret_id. */
+static enum publish_outcome
+job_outcome(const struct broker *b,
+            const struct queue *q,
+            const struct publish_fields *publish,
+            struct uuid *ret_id)
+{
+    struct pending_job job = pending_job_find(b, q, publish_job_id(publish).data);
+    *ret_id = job.id;
+    if (job.state == JOB_ABSENT)
+        return PUBLISH_JOB_CREATED;
+    if (job.state == JOB_IN_FLIGHT)
+        return PUBLISH_JOB_IN_FLIGHT;
+    return publish->replaces_job ? PUBLISH_JOB_REPLACED : PUBLISH_JOB_KEPT;
+}
+
+/* Returns what a publish would do. If it would be dropped, stores the id of the original message
+ * in *ret_id. */
+static inline enum publish_outcome
+outcome_of(const struct broker *b,
+           const struct queue *q,
+           const struct publish_fields *publish,
+           struct uuid *ret_id)
+{
+    const struct dedup *first = publish_find_original(b, q, publish);
+    if (first == NULL)
+        return publish->fields.job_size <= JOB_HASH_BYTES ? PUBLISH_STORED
+                                                          : job_outcome(b, q, publish, ret_id);
+    *ret_id = first->id;
+    return PUBLISH_DUPLICATE;
+}
+
+static bool
+is_dropped(enum publish_outcome outcome)
+{
+    return outcome == PUBLISH_DUPLICATE || outcome == PUBLISH_JOB_KEPT ||
+           outcome == PUBLISH_JOB_IN_FLIGHT;
+}
+
+static bool
+replaces_job(const struct broker *b, const struct queue *q, const struct publish_fields *publish)
+{
+    struct uuid id;
+    return publish->replaces_job && outcome_of(b, q, publish, &id) == PUBLISH_JOB_REPLACED;
+}
+
 bool
 publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes)
 {
@@ -84,8 +137,8 @@ apply_default_durability(const struct queue *q, struct publish_fields *publish)
 {
     struct message_fields *f = &publish->fields;
     f->durability = (uint8_t)q->settings[SETTING_DEFAULT_DURABILITY];
-    if (f->durability == 0 && q->topic != NULL) {
-        f->durability = 1; /* Topic messages are always logged. */
+    if (f->durability == 0 && (q->topic != NULL || f->job_size > 0)) {
+        f->durability = 1; /* Topic messages and jobs with ids are always logged. */
     } else if (f->durability == 0) {
         /* A durability-0 message is not logged, so a new leader could not detect a
          * duplicate. Drop the fields that serve that purpose. */
@@ -97,8 +150,13 @@ apply_default_durability(const struct queue *q, struct publish_fields *publish)
 void
 publish_apply_defaults(struct broker *b, const struct queue *q, struct publish_fields *publish)
 {
-    if (publish->uses_default_delay)
+    if (publish->deliver_at_ms != 0) {
+        uint64_t delay_ms = excess_u64(publish->deliver_at_ms, b->clock.time_ms);
+        publish->fields.delay_secs = (uint32_t)min_u64(delay_ms / 1000, LIMIT_SCHEDULE_SECS);
+        publish->fields.delay_rest_ms = (uint16_t)(delay_ms % 1000);
+    } else if (publish->uses_default_delay) {
         publish->fields.delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
+    }
     if (publish->uses_default_durability)
         apply_default_durability(q, publish);
     if (q->settings[SETTING_CONTENT_DEDUP] != 0)
@@ -111,6 +169,29 @@ publish_check_size(const struct queue *q, const struct publish_fields *publish)
     return publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES] ? FAILURE_BODY_SIZE : 0;
 }
 
+unsigned
+publish_check_lifetime(uint64_t delay_ms,
+                       uint64_t retention_secs,
+                       uint32_t ttl_ms,
+                       struct late_delay *ret_late)
+{
+    *ret_late = (struct late_delay){delay_ms, 1000 * retention_secs};
+    if (retention_secs != 0 && delay_ms >= ret_late->lifetime_ms)
+        return FAILURE_DELAY_RETENTION;
+    ret_late->lifetime_ms = ttl_ms;
+    return ttl_ms != 0 && delay_ms >= ttl_ms ? FAILURE_DELAY_TTL : 0;
+}
+
+unsigned
+publish_check_time(const struct broker *b, uint64_t at_ms, struct late_delay *ret_late)
+{
+    *ret_late = (struct late_delay){.delay_ms = at_ms};
+    return at_ms < DELIVER_AT_MIN_MS ||
+                   at_ms > b->clock.time_ms + UINT64_C(1000) * LIMIT_SCHEDULE_SECS
+               ? FAILURE_TIME_RANGE
+               : 0;
+}
+
 /* Returns 0 if the message's delay ends before the message expires. Otherwise returns an error code
  * and stores its values in *ret_late. For a topic, fanout_check() must just have run. */
 static unsigned
@@ -120,13 +201,10 @@ check_delay(const struct broker *b,
             struct late_delay *ret_late)
 {
     const struct queue *q = lq->queue;
-    ret_late->delay_ms = message_fields_ready_ms(f) - f->received_ms;
-    ret_late->lifetime_ms = 1000 * (q->topic != NULL ? fanout_retention_secs(b, lq)
-                                                     : q->settings[SETTING_RETENTION_SECS]);
-    if (ret_late->lifetime_ms != 0 && ret_late->delay_ms >= ret_late->lifetime_ms)
-        return FAILURE_DELAY_RETENTION;
-    ret_late->lifetime_ms = f->ttl_ms;
-    return f->ttl_ms != 0 && ret_late->delay_ms >= f->ttl_ms ? FAILURE_DELAY_TTL : 0;
+    uint64_t retention_secs =
+        q->topic != NULL ? fanout_retention_secs(b, lq) : q->settings[SETTING_RETENTION_SECS];
+    return publish_check_lifetime(message_fields_ready_ms(f) - f->received_ms, retention_secs,
+                                  f->ttl_ms, ret_late);
 }
 
 void
@@ -136,14 +214,17 @@ publish_explain(const struct broker *b,
                 unsigned code,
                 struct late_delay *ret_late)
 {
-    if (failure_is_late_delay(code))
+    if (code == FAILURE_TIME_RANGE)
+        (void)publish_check_time(b, publish->deliver_at_ms, ret_late);
+    else if (failure_is_late_delay(code))
         (void)check_delay(b, lq, &publish->fields, ret_late);
 }
 
 struct memory_charge
 publish_charge(const struct publish_fields *publish)
 {
-    uint64_t dedup_bytes = publish->dedup_size > 0 ? DEDUP_COST_BYTES : 0;
+    uint64_t dedup_bytes = (publish->dedup_size > 0 ? DEDUP_COST_BYTES : 0u) +
+                           (publish->fields.job_size > 0 ? JOB_COST_BYTES : 0u);
     uint64_t bytes = publish->body->size + dedup_bytes +
                      (publish->producer.seq != 0 ? PRODUCER_PUBLISH_COST_BYTES : 0);
     return (struct memory_charge){
@@ -180,9 +261,13 @@ publish_check_capacity(const struct broker *b,
                        const struct publish_fields *publish)
 {
     const struct queue *q = lq->queue;
+    struct late_delay late;
+    if (publish->deliver_at_ms != 0 && publish_check_time(b, publish->deliver_at_ms, &late) != 0)
+        return FAILURE_TIME_RANGE;
     if (!publish_fits_entry(q, 1, publish->body->size))
         return FAILURE_REQUEST_SIZE;
-    if (q->counts.messages + lq->admitted.messages >= q->settings[SETTING_MAX_MESSAGES])
+    if (q->counts.messages + lq->admitted.messages >= q->settings[SETTING_MAX_MESSAGES] &&
+        !replaces_job(b, q, publish))
         return FAILURE_QUEUE_FULL;
     uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
     uint64_t added_bytes = lq->presettled_bytes + lq->admitted.memory_bytes + cost;
@@ -192,6 +277,8 @@ publish_check_capacity(const struct broker *b,
         return FAILURE_INTERNAL;
     if (q->topic != NULL && publish->has_bad_labels)
         return FAILURE_LABELS;
+    if (q->topic != NULL && publish->fields.job_size > 0)
+        return FAILURE_JOB_ID;
     unsigned code =
         publish->fields.durability > 0 || q->topic != NULL ? check_disk(b, lq, tenant, cost) : 0;
     if (code != 0)
@@ -204,7 +291,6 @@ publish_check_capacity(const struct broker *b,
     const struct message_fields *f = &publish->fields;
     if ((f->delay_secs == 0 && f->delay_rest_ms == 0) || code != 0 || publish->allows_late_delay)
         return code;
-    struct late_delay late;
     return check_delay(b, lq, f, &late);
 }
 
@@ -213,7 +299,8 @@ publish_check(const struct broker *b, const struct client *c, const struct publi
 {
     assert(publish->body != NULL);
     const struct queue *q = c->lq->queue;
-    if (c->type != QUEUE_COPY && publish_find_original(b, q, publish) != NULL)
+    struct uuid id;
+    if (c->type != QUEUE_COPY && is_dropped(outcome_of(b, q, publish, &id)))
         return 0; /* A duplicate needs no capacity. */
     unsigned code = publish_rate_admit(b, c->tenant, 1, publish->body->size, publish->may_overdraw);
     if (code == 0)
@@ -258,7 +345,7 @@ publish_message(struct broker *b,
     struct queue *q = lq->queue;
     struct blob *body = publish->body;
     const struct message_fields *f = &publish->fields;
-    uint32_t body_size = body->size - f->key_size - f->attributes_size;
+    uint32_t body_size = body->size - f->key_size - f->attributes_size - f->job_size;
     struct record_publish record = {
         .id = clock_message_id(&b->clock),
         .order = q->next_order,
@@ -271,6 +358,12 @@ publish_message(struct broker *b,
     record_publish_set_attributes(
         &record, f->attributes_kind,
         slice_of(body->data + body_size + f->key_size, f->attributes_size));
+    if (f->job_size > 0) {
+        record.job = publish_job_id(publish);
+        record.fields.job_size = f->job_size;
+        record.id.b[UUID_SIZE - 1] &= (uint8_t)~ID_REPLACED;
+        record.id.b[UUID_SIZE - 1] |= publish->replaces_job ? ID_REPLACED : 0;
+    }
     uint8_t scoped[DEDUP_SCOPED_BYTES];
     if (publish->dedup_size > 0)
         record.dedup =
@@ -313,10 +406,10 @@ publish_dispatch(struct broker *b, struct leader_queue *lq)
 
 /* Returns the result of a publish that repeats the stored message `id`. */
 static struct publish_result
-duplicate_of(struct broker *b, const struct uuid *id, bool is_retry)
+duplicate_of(struct broker *b, const struct uuid *id, enum publish_outcome outcome)
 {
     return (struct publish_result){
-        .is_duplicate = !is_retry, .id = *id, .required_batch = batch_barrier(b)};
+        .outcome = (uint8_t)outcome, .id = *id, .required_batch = batch_barrier(b)};
 }
 
 static struct publish_result
@@ -326,17 +419,39 @@ reject(struct broker *b, const struct client *c, unsigned code)
     return (struct publish_result){.code = code, .required_batch = batch_required_for_read(b)};
 }
 
+/* Stores a job, and deletes the replaced or expired owner of its id in the same log entry. */
+static void
+store_job(struct broker *b,
+          struct client *c,
+          struct publish_fields *publish,
+          struct publish_result *result)
+{
+    const uint8_t *hash = publish_job_id(publish).data;
+    bool has_owner = job_index_find(c->lq->queue, hash) != NULL;
+    publish->replaces_job = result->outcome == PUBLISH_JOB_REPLACED;
+    if (has_owner) {
+        batch_pin(b);
+        pending_job_delete(b, c->lq, hash);
+    }
+    result->id = publish_message(b, c->lq, c->tenant, publish, &result->required_batch);
+    if (has_owner)
+        batch_unpin(b);
+}
+
 /* Stores a message that has passed publish_check(), unless it is a duplicate. */
 static struct publish_result
 store(struct broker *b, struct client *c, struct publish_fields *publish)
 {
-    const struct dedup *first = publish_find_original(b, c->lq->queue, publish);
-    if (first != NULL)
-        return duplicate_of(b, &first->id, false);
     struct publish_result result = {.is_stored = true};
+    result.outcome = (uint8_t)outcome_of(b, c->lq->queue, publish, &result.id);
+    if (is_dropped(result.outcome))
+        return duplicate_of(b, &result.id, result.outcome);
     if (publish->fields.durability == 0)
         c->has_published_volatile = true;
-    result.id = publish_message(b, c->lq, c->tenant, publish, &result.required_batch);
+    if (result.outcome != PUBLISH_STORED)
+        store_job(b, c, publish, &result);
+    else
+        result.id = publish_message(b, c->lq, c->tenant, publish, &result.required_batch);
     return result;
 }
 
@@ -346,8 +461,7 @@ reply_and_dispatch(struct broker *b,
                    struct request *r,
                    struct publish_result result)
 {
-    if (result.is_duplicate)
-        r->reply.number = 1;
+    r->reply.number = result.outcome;
     if (result.code != 0)
         reply_refuse(b, c, r, result.code, result.required_batch);
     else
@@ -389,10 +503,12 @@ admit_sequence(struct broker *b,
     }
     enum producer_outcome outcome = producer_outcome(c->producer, publish->producer.seq, &id);
     if (outcome == PRODUCER_STORED) {
-        *ret_result = duplicate_of(b, &id, true);
+        bool has_replaced = (id.b[UUID_SIZE - 1] & ID_REPLACED) != 0;
+        enum publish_outcome of_job = has_replaced ? PUBLISH_JOB_REPLACED : PUBLISH_JOB_CREATED;
+        *ret_result = duplicate_of(b, &id, publish->fields.job_size > 0 ? of_job : PUBLISH_STORED);
         return false;
     }
-    if (outcome == PRODUCER_NEW || publish_find_original(b, c->lq->queue, publish) != NULL) {
+    if (outcome == PRODUCER_NEW || is_dropped(outcome_of(b, c->lq->queue, publish, &id))) {
         producer_complete_sequence(b, c, &publish->producer);
         return true;
     }

@@ -23,6 +23,15 @@ void
 publish_apply_defaults(struct broker *b, const struct queue *q, struct publish_fields *publish);
 /* Returns FAILURE_BODY_SIZE if the message exceeds the max-message-bytes of q, or else 0. */
 unsigned publish_check_size(const struct queue *q, const struct publish_fields *publish);
+/* Returns 0 if a delay ends before its message expires. A retention period or time to live of 0 is
+ * unlimited. Otherwise returns an error code and stores its values in *ret_late. */
+unsigned publish_check_lifetime(uint64_t delay_ms,
+                                uint64_t retention_secs,
+                                uint32_t ttl_ms,
+                                struct late_delay *ret_late);
+/* Returns 0 if at_ms is a plausible delivery time. Otherwise returns FAILURE_TIME_RANGE and stores
+ * its value in *ret_late. */
+unsigned publish_check_time(const struct broker *b, uint64_t at_ms, struct late_delay *ret_late);
 /* Stores the values for the error text in *ret_late if failure_is_late_delay(code). Call it
  * directly after the check that has returned `code` for this publish. */
 void publish_explain(const struct broker *b,
@@ -72,9 +81,8 @@ void publish_accept(struct broker *b,
 struct publish_result {
     unsigned code;  /* 0 or an error code. */
     bool is_stored; /* True if the message is new, so that it needs publish_dispatch(). */
-    /* True if the deduplication id was known. A producer's retry of a stored publish does not
-     * count. */
-    bool is_duplicate;
+    /* An enum publish_outcome. A producer's retry of a stored publish gets the first outcome. */
+    uint8_t outcome;
     struct uuid id;          /* The message id, or that of the original message for a duplicate. */
     uint64_t required_batch; /* The batch that the reply must wait for. */
 };

@@ -1,6 +1,7 @@
 /* Implements pub, which publishes its argument or each line of standard input. Each
  * message is confirmed before the next is sent, so no line after a failed one is
  * stored. It uses the client library, or the admin request "addmsg" on a control socket. */
+#include "base/text/calendar.h"
 #include "base/text/text.h"
 #include "base/topic_name.h"
 #include "client/message.h"
@@ -15,19 +16,35 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 struct pub {
     const struct options *o;
     struct library library;
     uint64_t count; /* The number of confirmed messages. */
+    uint64_t at_ms; /* The value of --at, or 0. */
+};
+
+static const struct {
+    const char *name;
+    const char *note;
+} JOB_RESULTS[] = {
+    [HOLDFAST_JOB_CREATED] = {"created", NULL},
+    [HOLDFAST_JOB_KEPT] = {"kept", "kept: nothing was stored, because this job is pending"},
+    [HOLDFAST_JOB_REPLACED] = {"replaced", "replaced: the pending job with this id was deleted"},
+    [HOLDFAST_JOB_IN_FLIGHT] = {"in_flight",
+                                "in flight: nothing was stored, because a consumer has this job"},
 };
 
 static struct holdfast_publication
 publication_of(const struct options *o, struct slice body)
 {
-    struct holdfast_publication m = {
-        .body = body.data, .size = body.size, .is_binary = o->is_binary};
+    struct holdfast_publication m = {.body = body.data,
+                                     .size = body.size,
+                                     .is_binary = o->is_binary,
+                                     .job_id = o->job_id,
+                                     .replaces_job = o->is_replace};
     if (o->is_copy)
         return m;
     if (o->given[OPTION_DURABILITY])
@@ -63,6 +80,11 @@ send_to_socket(const struct options *o,
     if (code == CTL_DONE && !reply_copy_text(&a.fields, "id", result->id, sizeof result->id))
         code = ctl_fail(o, CTL_FAILED, "cannot parse the reply");
     result->is_duplicate = code == CTL_DONE && reply_bool(&a.fields, "duplicate");
+    char job[16];
+    if (code == CTL_DONE && reply_copy_text(&a.fields, "job", job, sizeof job))
+        for (enum holdfast_job_result i = HOLDFAST_JOB_CREATED; i <= HOLDFAST_JOB_IN_FLIGHT; i++)
+            if (strcmp(job, JOB_RESULTS[i].name) == 0)
+                result->job = i;
     admin_end(&a);
     bytes_fini(&request);
     return code;
@@ -91,12 +113,18 @@ print_result(const struct options *o, const struct holdfast_publish_result *resu
     if (o->is_copy) {
         (void)snprintf(text, sizeof text, "%u", result->subscribers);
         (void)snprintf(json, sizeof json, "{\"status\":\"Success.\",\"subscribers\":%s}", text);
+    } else if (result->job != HOLDFAST_JOB_NONE) {
+        (void)snprintf(text, sizeof text, "%s", result->id);
+        (void)snprintf(json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\",\"job\":\"%s\"}",
+                       text, JOB_RESULTS[result->job].name);
     } else {
         (void)snprintf(text, sizeof text, "%s", result->id);
         (void)snprintf(json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\"%s}", text,
                        result->is_duplicate ? ",\"duplicate\":true" : "");
     }
     ctl_reply_line(o, slice_from_text(json), slice_from_text(text));
+    if (JOB_RESULTS[result->job].note != NULL)
+        ctl_note(o, "%s", JOB_RESULTS[result->job].note);
     if (result->is_duplicate)
         ctl_note(o, "duplicate: nothing was stored, and the id is that of the first message");
 }
@@ -106,6 +134,7 @@ publish_body(struct pub *p, struct slice body)
 {
     struct holdfast_publication m = publication_of(p->o, body);
     struct holdfast_publish_result result = {.id = ""};
+    m.deliver_at_ms = p->at_ms;
     if (!p->o->is_binary && !utf8_is_valid(body))
         return ctl_fail(p->o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
     enum ctl_exit code = p->o->state->is_client ? send_to_library(p, &m, &result)
@@ -182,6 +211,11 @@ publish_all(const struct options *o, int argc, char **argv)
         return ctl_fail(o, CTL_USAGE,
                         "the argument can be a queue or a body: use 'pub QUEUE -' to publish "
                         "standard input, or 'pub QUEUE BODY'");
+    if (o->at != NULL &&
+        (calendar_parse(o->at, 1000 * (uint64_t)time(NULL), &p.at_ms) != ST_OK || p.at_ms == 0))
+        return ctl_fail(o, CTL_USAGE,
+                        "invalid time '%.64s': use a time with a zone, such as 2027-11-09T10:00Z",
+                        o->at);
     enum ctl_exit code = open_transport(&p);
     if (code == CTL_DONE && (argc == 0 || strcmp(argv[0], "-") == 0))
         code = publish_lines(&p);

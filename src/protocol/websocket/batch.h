@@ -23,8 +23,8 @@ enum ws_batch_kind {
     WS_BATCH_ACK_RESULTS,
 };
 
-/* The flags of a publish entry. Each flag except WS_BATCH_BINARY means that the entry
- * contains the corresponding optional field. */
+/* The flags of a publish entry. Each flag except WS_BATCH_BINARY and WS_BATCH_REPLACE means that
+ * the entry contains the corresponding optional field. */
 enum ws_batch_flag {
     WS_BATCH_BINARY = 1 << 0,
     WS_BATCH_SEQ = 1 << 1,
@@ -37,6 +37,9 @@ enum ws_batch_flag {
     WS_BATCH_KIND = 1 << 8,
     WS_BATCH_SUBJECT = 1 << 9,
     WS_BATCH_ATTRIBUTES = 1 << 10,
+    WS_BATCH_DELIVER_AT = 1 << 11,
+    WS_BATCH_JOB = 1 << 12,
+    WS_BATCH_REPLACE = 1 << 13,
 };
 
 /* Parses a batch from a publisher or subscriber in distribute mode (each message goes

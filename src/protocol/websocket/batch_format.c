@@ -16,7 +16,7 @@ put_confirm(const struct client_batch_entry *entry, unsigned code, struct bytes 
 {
     if (code == 0) {
         uint8_t *at = bytes_extend(out, sizeof(uint16_t) + UUID_SIZE);
-        put_u16(at, entry->is_duplicate ? CLIENT_BATCH_DUPLICATE : 0);
+        put_u16(at, entry->outcome);
         memcpy(at + sizeof(uint16_t), entry->id.b, UUID_SIZE);
         return;
     }

@@ -10,7 +10,7 @@
 #include "base/text/text.h"
 #include "protocol/websocket/fields.h"
 
-#define KNOWN_FLAGS (2 * WS_BATCH_ATTRIBUTES - 1)
+#define KNOWN_FLAGS (2 * WS_BATCH_REPLACE - 1)
 
 /* The state of reading one publish. */
 struct entry_parser {
@@ -100,6 +100,24 @@ read_texts(struct entry_parser *e)
         read_attributes(e);
 }
 
+/* Reads the delivery time, and the job id into `buffer`. */
+static void
+read_job(struct entry_parser *e, uint8_t buffer[JOB_STORED_BYTES])
+{
+    struct publish_fields *publish = e->publish;
+    if (e->flags & WS_BATCH_DELIVER_AT) {
+        publish->deliver_at_ms = read_u64(e->in);
+        if (publish->deliver_at_ms == 0 || (e->flags & WS_BATCH_DELAY))
+            code_add(&e->code, FAILURE_DELIVER_AT);
+    }
+    if (e->flags & WS_BATCH_JOB)
+        e->parts.job = job_id_store(read_text(e->in), buffer);
+    publish->replaces_job = (e->flags & WS_BATCH_REPLACE) != 0;
+    if ((e->flags & (WS_BATCH_JOB | WS_BATCH_REPLACE)) &&
+        (e->parts.job.size == 0 || publish->fields.durability == 0))
+        code_add(&e->code, FAILURE_JOB_ID);
+}
+
 /* Reads publish i of the batch. `forgotten` is the sequence number up to which the
  * client will not retry any publish. It comes from the field "producerack" in the batch
  * header. Returns false if memory is exhausted. */
@@ -109,6 +127,7 @@ read_publish(struct reader *in, uint64_t forgotten, struct client_batch *batch, 
     struct publish_fields *publish = &batch->publishes[i];
     struct entry_parser e = {.in = in, .flags = read_u16(in), .publish = publish};
     uint32_t body_bytes = read_u32(in);
+    uint8_t job[JOB_STORED_BYTES];
     in->bad |= e.flags > KNOWN_FLAGS;
     publish->fields = message_fields_default();
     publish->fields.type = e.flags & WS_BATCH_BINARY ? BODY_RAW_BINARY : BODY_RAW_TEXT;
@@ -116,6 +135,8 @@ read_publish(struct reader *in, uint64_t forgotten, struct client_batch *batch, 
     publish->uses_default_delay = !(e.flags & WS_BATCH_DELAY);
     read_numbers(&e);
     read_texts(&e);
+    if (e.flags >= WS_BATCH_DELIVER_AT)
+        read_job(&e, job);
     e.parts.body = read_slice(in, body_bytes);
     if (e.flags & WS_BATCH_SEQ) {
         publish->producer.forgotten = forgotten;

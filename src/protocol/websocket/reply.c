@@ -24,6 +24,14 @@
 #define HISTORY_ROW_MAX (10 * (DECIMAL_MAX + 1) + 2)
 #define USAGE_FIGURES   5
 
+static const char *const OUTCOME_FIELDS[PUBLISH_OUTCOMES] = {
+    [PUBLISH_DUPLICATE] = ",\"duplicate\":true",
+    [PUBLISH_JOB_CREATED] = ",\"job\":\"created\"",
+    [PUBLISH_JOB_KEPT] = ",\"job\":\"kept\"",
+    [PUBLISH_JOB_REPLACED] = ",\"job\":\"replaced\"",
+    [PUBLISH_JOB_IN_FLIGHT] = ",\"job\":\"in_flight\"",
+};
+
 /* Writes the opening brace and the request's context, if any. */
 static void
 put_begin(const struct request *r, struct bytes *out)
@@ -336,8 +344,8 @@ reply_format(const struct request *request, const struct reply_names *names, str
         break;
     case REPLY_ID:
         put_id_field(out, "\"id\":\"", &reply->id, "\"," SUCCESS);
-        if (reply->number != 0)
-            bytes_put_text(out, ",\"duplicate\":true");
+        if (reply->number != PUBLISH_STORED && reply->number < PUBLISH_OUTCOMES)
+            bytes_put_text(out, OUTCOME_FIELDS[reply->number]);
         break;
     case REPLY_SESSION:
         put_id_field(out, SUCCESS ",\"sessionid\":\"", &reply->id, "\"");

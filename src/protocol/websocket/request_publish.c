@@ -26,6 +26,9 @@ struct members {
     const struct json_member *attributes;
     const struct json_member *ttl;
     const struct json_member *dedup;
+    const struct json_member *deliver_at;
+    const struct json_member *job;
+    const struct json_member *replace;
     const struct json_member *kind;
     const struct json_member *path;
     const struct json_member *context;
@@ -63,16 +66,24 @@ find_members(const struct json_object *o)
                 found.delay = m;
             else if (is_key(m, "topic"))
                 found.path = m;
+            else if (is_key(m, "jobid"))
+                found.job = m;
             break;
         case 7:
             if (is_key(m, "context"))
                 found.context = m;
             else if (is_key(m, "dedupid"))
                 found.dedup = m;
+            else if (is_key(m, "replace"))
+                found.replace = m;
             break;
         case 8:
             if (is_key(m, "priority"))
                 found.priority = m;
+            break;
+        case 9:
+            if (is_key(m, "deliverat"))
+                found.deliver_at = m;
             break;
         case 10:
             if (is_key(m, "durability"))
@@ -221,7 +232,7 @@ read_options(const struct members *m,
 }
 
 static bool
-field_seq(const struct json_member *m, uint64_t *ret_value)
+field_u64(const struct json_member *m, uint64_t *ret_value)
 {
     int64_t value;
     if (m == NULL || m->type != JSON_NUMBER || json_integer(m->value, &value) != ST_OK || value < 0)
@@ -235,8 +246,8 @@ field_seq(const struct json_member *m, uint64_t *ret_value)
 static void
 read_sequence(const struct members *m, struct publish_fields *f, uint16_t *code)
 {
-    if (!field_seq(m->seq, &f->producer.seq) ||
-        (m->ack != NULL && !field_seq(m->ack, &f->producer.forgotten)) ||
+    if (!field_u64(m->seq, &f->producer.seq) ||
+        (m->ack != NULL && !field_u64(m->ack, &f->producer.forgotten)) ||
         !producer_sequence_is_valid(&f->producer, &f->fields))
         code_add(code, FAILURE_SEQUENCE);
 }
@@ -320,6 +331,26 @@ set_counted_bytes(const struct request_source *source,
     f->counted_bytes = (uint32_t)counted_bytes;
 }
 
+/* Reads jobid and replace. Returns the stored form of the id in `buffer`, or an empty slice. */
+static struct slice
+read_job(struct request_parser *p,
+         const struct members *m,
+         const struct request_source *source,
+         struct publish_fields *f,
+         uint8_t buffer[JOB_STORED_BYTES],
+         uint16_t *code)
+{
+    struct slice text;
+    struct slice job = slice_of(NULL, 0);
+    if (source->type == QUEUE_DISTRIBUTE && source->role != ROLE_SUBSCRIBER &&
+        f->fields.durability > 0 && field_text(p, m->job, JOB_ID_BYTES, &text))
+        job = job_id_store(text, buffer);
+    if ((m->replace != NULL && !field_bool(m->replace, &f->replaces_job)) ||
+        (job.size == 0 && (m->job != NULL || f->replaces_job)))
+        code_add(code, FAILURE_JOB_ID);
+    return job;
+}
+
 static bool
 read_fields(struct request_parser *p,
             const struct members *m,
@@ -333,6 +364,7 @@ read_fields(struct request_parser *p,
     size_t counted_bytes = 0;
     uint8_t key[LIMIT_KEY_BYTES];
     uint8_t dedup[DEDUP_BYTES];
+    uint8_t job[JOB_STORED_BYTES];
     uint8_t kind[LIMIT_KIND_BYTES];
     uint8_t path[LIMIT_PATH_BYTES];
     if (m->type != NULL && !field_byte(m->type, BODY_TEXT, BODY_BINARY, &f.fields.type))
@@ -350,6 +382,11 @@ read_fields(struct request_parser *p,
         if (parts.dedup.size == 0 || type == QUEUE_COPY || f.fields.durability == 0)
             code_add(code, FAILURE_DEDUP);
     }
+    if (m->deliver_at != NULL && (!field_u64(m->deliver_at, &f.deliver_at_ms) ||
+                                  f.deliver_at_ms == 0 || m->delay != NULL || type == QUEUE_COPY))
+        code_add(code, FAILURE_DELIVER_AT);
+    if (m->job != NULL || m->replace != NULL)
+        parts.job = read_job(p, m, source, &f, job, code);
     if (m->seq != NULL || m->ack != NULL)
         read_sequence(m, &f, code);
     if (m->kind != NULL)

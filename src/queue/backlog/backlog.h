@@ -34,8 +34,8 @@
  * Invariants:
  *
  *   P1 A message is resident or in one segment, and this is the same on every node. All
- *      other records concern only resident messages. A queue's counters include both
- *      kinds.
+ *      other records except JOBS_DELETE concern only resident messages. A queue's
+ *      counters include both kinds.
  *   P2 Applying a record never reads a file. A node without any segment file is still a
  *      correct follower.
  *   P3 The bytes of a segment follow from the replicated state, so they are equal on all
@@ -70,6 +70,7 @@ struct backlog_counts {
     /* Waiting messages that this queue has delivered before. They are retrying until they are
      * due. */
     uint32_t delivered;
+    uint32_t jobs; /* Messages that own a job id (queue/jobs/job_index.h). */
     uint32_t dead_for[DEAD_REASONS];
     uint32_t stored_bytes; /* The size of the messages in the file. */
     /* The memory that the messages would use if they were paged in

@@ -154,7 +154,7 @@ counts_are_valid(const struct backlog_segment *g)
         remaining -= !backlog_has_message(g, number);
     return left->messages > 0 && left->messages == remaining && left->with_ttl <= left->messages &&
            left->with_handle <= left->messages && left->delivered <= left->messages &&
-           left->dead_for[0] == 0 &&
+           left->jobs <= left->messages && left->dead_for[0] == 0 &&
            dead == (g->stream.kind == BACKLOG_DEAD ? left->messages : 0) &&
            left->stored_bytes <= g->size_bytes - g->front.offset &&
            /* The factor is 2 because a message's history can be twice as large in
@@ -205,6 +205,7 @@ snapshot_backlog_put(struct bytes *out, const struct backlog_segment *g)
     bytes_put_u32(out, g->left.with_ttl);
     bytes_put_u32(out, g->left.with_handle);
     bytes_put_u32(out, g->left.delivered);
+    bytes_put_u32(out, g->left.jobs);
     for (int reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
         bytes_put_u32(out, g->left.dead_for[reason]);
     bytes_put_u32(out, g->left.stored_bytes);
@@ -247,6 +248,7 @@ snapshot_backlog_get_fields(struct reader *r, struct backlog_segment *ret_segmen
     g->left.with_ttl = read_u32(r);
     g->left.with_handle = read_u32(r);
     g->left.delivered = read_u32(r);
+    g->left.jobs = read_u32(r);
     for (int reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
         g->left.dead_for[reason] = read_u32(r);
     g->left.stored_bytes = read_u32(r);

@@ -57,6 +57,20 @@ void backlog_commit_undo(struct state *s, const struct undo_record *undo);
 /* Rolls back an UNDO_BACKLOG record. */
 void backlog_undo(struct state *s, const struct undo_record *undo);
 
+/* Returns what a message of stored_bytes adds to the counters of its segment. */
+struct backlog_counts backlog_counts_of(const struct message *m, size_t stored_bytes);
+
+/* Deletes a waiting message that remains in a segment, without reading it. `counts` is the
+ * message's backlog_counts_of(). The record must be synced (invariant P6). */
+void backlog_delete_message(struct state *s,
+                            struct queue *q,
+                            uint64_t segment,
+                            uint32_t number,
+                            const struct backlog_counts *counts);
+
+/* Rolls back an UNDO_PAGED_GONE record. */
+void backlog_undo_delete(struct state *s, const struct undo_record *undo);
+
 /* --- Encodings (backlog_format.c) --- */
 
 /* Appends the fields of a PAGE_OUT record. */

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/import.h"
+#include "queue/jobs/job_index.h"
 #include "queue/key_table.h"
 #include "queue/message/keys.h"
 #include "queue/message/ledger.h"
@@ -76,9 +77,18 @@ count_message(struct backlog_counts *left,
     left->with_ttl += sign * (m->fields.ttl_ms > 0);
     left->with_handle += sign * (m->delivery.lease > 0);
     left->delivered += sign * (m->state == MESSAGE_WAITING && message_own_deliveries(m) > 0);
+    left->jobs += sign * message_owns_job_id(m);
     left->dead_for[m->dead_reason] += sign * (m->state == MESSAGE_DEAD);
     left->stored_bytes += sign * (uint32_t)stored_bytes;
     left->memory_bytes += sign * (uint32_t)resident_cost_bytes(m);
+}
+
+struct backlog_counts
+backlog_counts_of(const struct message *m, size_t stored_bytes)
+{
+    struct backlog_counts counts = {0};
+    count_message(&counts, m, stored_bytes, 1);
+    return counts;
 }
 
 /* --- Installing an entry --- */
@@ -384,9 +394,13 @@ finish_page_out(struct state *s,
                 const struct record_page_out *page,
                 struct segment_update *update)
 {
-    for (size_t i = 0; i < page->ids.size / UUID_SIZE; i++) {
+    const uint8_t *stored = update->appended->data;
+    uint32_t first = update->old == NULL ? 0 : update->old->count;
+    for (uint32_t i = 0; i < page->ids.size / UUID_SIZE; i++, stored += get_u32(stored)) {
         struct message *m = listed_message(q, page, i);
         assert(m != NULL && "the record lists a message twice");
+        if (message_owns_job_id(m))
+            job_index_page_out(s, m, page->segment, first + i, get_u32(stored));
         message_unload(s, m);
     }
     install(s, q, update);
@@ -606,6 +620,67 @@ backlog_page_in(struct state *s,
         else if (resident_cb != NULL)
             resident_cb(ctx, m);
     }
+}
+
+/* --- Deleting one message --- */
+
+/* Flips a message's bit in the `gone` bitmap and sets the counters. The entry changes in place,
+ * because the undo log would otherwise hold a copy of the bitmap for each deletion. */
+static void
+flip_gone(struct state *s,
+          struct queue *q,
+          struct backlog_segment *g,
+          uint32_t number,
+          const struct backlog_counts *left)
+{
+    backlog_swap(s, q, g, NULL);
+    g->gone[number / 8] ^= (uint8_t)(1u << number % 8);
+    g->left = *left;
+    backlog_swap(s, q, NULL, g);
+}
+
+void
+backlog_delete_message(struct state *s,
+                       struct queue *q,
+                       uint64_t segment,
+                       uint32_t number,
+                       const struct backlog_counts *counts)
+{
+    struct backlog_segment *g = backlog_find(q, segment);
+    struct backlog_counts left = g->left;
+    ledger_add(s, q, &(struct ledger){.removed[REMOVED_DELETED] = 1});
+    if (--left.messages == 0) {
+        install(s, q, &(struct segment_update){.old = g});
+        return;
+    }
+    if (number / 8 >= g->gone_bytes) {
+        install(s, q,
+                &(struct segment_update){.old = g, .now = copy_segment(g, (g->count + 7) / 8)});
+        g = backlog_find(q, segment);
+    }
+    if (s->snapshot != NULL)
+        snapshot_touch_segment(s->snapshot, q, g);
+    struct undo_record *undo = undo_log_add(s, UNDO_PAGED_GONE);
+    if (undo != NULL) {
+        undo->paged_gone.queue = q;
+        undo->paged_gone.segment = g;
+        undo->paged_gone.number = number;
+        undo->paged_gone.old_left = g->left;
+    }
+    left.with_ttl -= counts->with_ttl;
+    left.with_handle -= counts->with_handle;
+    left.delivered -= counts->delivered;
+    left.jobs -= counts->jobs;
+    left.stored_bytes -= counts->stored_bytes;
+    left.memory_bytes -= counts->memory_bytes;
+    flip_gone(s, q, g, number, &left);
+}
+
+void
+backlog_undo_delete(struct state *s, const struct undo_record *undo)
+{
+    flip_gone(s, undo->paged_gone.queue, undo->paged_gone.segment, undo->paged_gone.number,
+              &undo->paged_gone.old_left);
 }
 
 /* --- Dropping segments --- */

@@ -120,6 +120,7 @@ decode_contents(struct reader *r, struct stored_message *stored)
     stored->body = slice_of(in.body_and_key.data, m->fields.body_size);
     stored->key = slice_of(slice_end(stored->body), m->fields.key_size);
     stored->attributes = in.attributes;
+    stored->job = in.job;
     stored->envelope = in.envelope;
     if (history_size > 0 && !msg_history_is_valid(stored->history))
         return false;
@@ -170,6 +171,7 @@ stored_message_load(struct state *s, struct queue *q, const struct stored_messag
     const struct record_publish parts = {.body = stored->body,
                                          .key = stored->key,
                                          .attributes = stored->attributes,
+                                         .job = stored->job,
                                          .envelope = stored->envelope};
     struct message *m = message_new(s);
     *m = stored->message;

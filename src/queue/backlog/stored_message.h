@@ -32,6 +32,7 @@ struct stored_message {
     struct slice body;
     struct slice key;
     struct slice attributes;
+    struct slice job;
     struct slice envelope;
     struct slice history; /* The encoded history, or an empty slice. */
 };

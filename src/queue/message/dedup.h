@@ -27,13 +27,13 @@ struct dedup {
     uint8_t bytes[];
 };
 
-/* Returns the memory that the messages, deduplication ids, producers, metadata and
+/* Returns the memory that the messages, deduplication ids, job ids, producers, metadata and
  * subscriptions of all queues use. */
 static inline uint64_t
 state_stored_bytes(const struct state *s)
 {
     return s->messages_bytes + s->shared_bytes + s->dedups * DEDUP_COST_BYTES + s->producers_bytes +
-           s->metadata_bytes + s->subscriptions_bytes;
+           s->jobs_bytes + s->metadata_bytes + s->subscriptions_bytes;
 }
 
 /* Returns the size of the queue's messages and deduplication ids, which

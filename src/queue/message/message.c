@@ -155,6 +155,15 @@ message_extend(struct state *s, struct message *m, const struct record_lease *le
 }
 
 void
+message_reschedule(struct state *s, struct message *m, uint64_t ready_ms)
+{
+    assert(m->state == MESSAGE_WAITING && "only a waiting message can be rescheduled");
+    struct message_position position = message_position(m);
+    position.ready_ms = ready_ms;
+    message_move(s, m, &position, NULL);
+}
+
+void
 message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms)
 {
     assert(m->state == MESSAGE_UNACKED || m->state == MESSAGE_DEAD);
@@ -292,6 +301,12 @@ message_attributes(const struct message *m)
 }
 
 struct slice
+message_job_id(const struct message *m)
+{
+    return slice_of(slice_end(message_attributes(m)), m->fields.job_size);
+}
+
+struct slice
 message_envelope(const struct message *m)
 {
     return slice_of(m->body->data + m->body->size - m->fields.envelope_size,
@@ -308,6 +323,7 @@ message_publish(const struct message *m)
         .key = message_key(m),
         .body = message_body(m),
         .attributes = message_attributes(m),
+        .job = message_job_id(m),
         .envelope = message_envelope(m),
     };
 }

@@ -26,6 +26,7 @@
 #define LATE_LOCATION   131 /* The archive location, which only log records contain. */
 /* The producer and the sequence number, which only log records contain. */
 #define LATE_PRODUCER   132
+#define LATE_JOB        133
 
 #define LOCATION_BYTES 12
 #define PRODUCER_BYTES 24
@@ -42,6 +43,7 @@ struct late_blocks {
     struct slice envelope;
     struct slice location;
     struct slice producer;
+    struct slice job;
 };
 
 #define IS_WRITTEN(f, name) ((f)->name != message_fields_default().name)
@@ -76,7 +78,8 @@ static uint8_t
 count_blocks(const struct late_blocks *blocks)
 {
     return (uint8_t)((blocks->attributes.size > 0) + (blocks->dedup.size > 0) +
-                     (blocks->envelope.size > 0) + (blocks->location.size > 0));
+                     (blocks->envelope.size > 0) + (blocks->location.size > 0) +
+                     (blocks->job.size > 0));
 }
 
 static void
@@ -116,6 +119,8 @@ get_block(struct reader *r, uint8_t number, uint64_t size, struct late_blocks *b
         blocks->location = block;
     else if (number == LATE_PRODUCER)
         blocks->producer = block;
+    else if (number == LATE_JOB)
+        blocks->job = block;
     else
         return ST_VERSION;
     return ST_OK;
@@ -160,6 +165,9 @@ get_all_late(struct reader *r, uint8_t count, struct message_fields *f, struct l
     }
     f->attributes_size = (uint32_t)blocks->attributes.size;
     f->envelope_size = (uint16_t)blocks->envelope.size;
+    f->job_size = (uint8_t)blocks->job.size;
+    if (blocks->job.size > JOB_STORED_BYTES)
+        return ST_CORRUPT;
     return blocks->location.size == 0 || blocks->location.size == LOCATION_BYTES ? all : ST_CORRUPT;
 }
 
@@ -170,6 +178,9 @@ message_fields_are_valid(const struct message_fields *f)
     if (!is_within(f->name, min, max))                                                             \
         return false;
     LATE_FIELDS(CHECK)
+    if (f->job_size > 0 && (!is_within(f->job_size, JOB_HASH_BYTES + 1, JOB_STORED_BYTES) ||
+                            f->durability == 0 || f->envelope_size > 0))
+        return false;
     return f->received_ms < RECORD_TIME_LIMIT && f->delay_secs <= LIMIT_SCHEDULE_SECS &&
            f->key_size <= LIMIT_KEY_BYTES && is_within(f->type, BODY_TEXT, BODY_RAW_BINARY) &&
            f->durability <= 2 && (f->attributes_kind != 0) == (f->attributes_size != 0);
@@ -204,10 +215,11 @@ record_publish_set_body(struct record_publish *publish, struct slice key, struct
     publish->fields.key_size = (uint8_t)key.size;
     publish->fields.body_size = (uint32_t)body.size;
     publish->fields.body_crc = crc32c(0, body.data, body.size);
-    publish->dedup = publish->envelope = slice_of(NULL, 0);
+    publish->job = publish->dedup = publish->envelope = slice_of(NULL, 0);
     publish->location.is_archived = false;
     publish->producer.seq = 0;
     publish->fields.envelope_size = 0;
+    publish->fields.job_size = 0;
     record_publish_set_attributes(publish, 0, slice_of(NULL, 0));
 }
 
@@ -232,8 +244,10 @@ record_publish_put(struct bytes *out, size_t fields_at, const struct record_publ
 {
     const struct message_fields *f = &publish->fields;
     uint8_t location[LOCATION_BYTES];
-    struct late_blocks blocks = {
-        .attributes = publish->attributes, .dedup = publish->dedup, .envelope = publish->envelope};
+    struct late_blocks blocks = {.attributes = publish->attributes,
+                                 .dedup = publish->dedup,
+                                 .envelope = publish->envelope,
+                                 .job = publish->job};
     bool has_producer = publish->producer.seq != 0;
     if (publish->location.is_archived) {
         put_u64(location, publish->location.segment);
@@ -258,6 +272,7 @@ record_publish_put(struct bytes *out, size_t fields_at, const struct record_publ
     put_blocks(out, &blocks);
     if (has_producer)
         put_producer(out, &publish->producer);
+    put_block(out, LATE_JOB, publish->job);
     bytes_put_slice(out, publish->key);
     size_t after_at = crc_at + sizeof crc;
     put_u32(out->data + crc_at, crc32c(crc, out->data + after_at, out->size - after_at));
@@ -285,6 +300,7 @@ record_publish_get(struct reader *r, const uint8_t *fields, struct record_publis
     const uint8_t *rest = r->at;
     enum status status = get_all_late(r, late_count, f, &blocks);
     ret_publish->attributes = blocks.attributes;
+    ret_publish->job = blocks.job;
     ret_publish->dedup = blocks.dedup;
     ret_publish->envelope = blocks.envelope;
     ret_publish->location =
@@ -330,7 +346,8 @@ snapshot_message_put(struct bytes *out, const struct message *m)
 {
     const struct message_fields *f = &m->fields;
     const struct late_blocks blocks = {.attributes = message_attributes(m),
-                                       .envelope = message_envelope(m)};
+                                       .envelope = message_envelope(m),
+                                       .job = message_job_id(m)};
     size_t before = out->size;
     assert(f->durability > 0 && m->state != MESSAGE_NONE);
     queue_number_put(out, m->queue->number);
@@ -356,6 +373,7 @@ snapshot_message_put(struct bytes *out, const struct message *m)
            SNAPSHOT_MESSAGE_HEADER_BYTES + queue_number_extra_bytes(m->queue->number));
     put_late(out, f);
     put_blocks(out, &blocks);
+    put_block(out, LATE_JOB, blocks.job);
 }
 
 enum status
@@ -388,6 +406,7 @@ snapshot_message_get(struct reader *r,
     if (status != ST_OK)
         return status;
     ret_rest->attributes = blocks.attributes;
+    ret_rest->job = blocks.job;
     ret_rest->envelope = blocks.envelope;
     ret_rest->body_and_key = read_slice(r, reader_left(r));
     m->is_damaged = is_damaged != 0;
@@ -403,13 +422,15 @@ snapshot_message_get(struct reader *r,
 }
 
 /* The flags in the encoded delivery details. */
-#define DELIVERY_BLOCKED 1
-#define DELIVERY_FLAGS   DELIVERY_BLOCKED
+#define DELIVERY_BLOCKED     1
+#define DELIVERY_LOST_JOB_ID 2
+#define DELIVERY_FLAGS       (DELIVERY_BLOCKED | DELIVERY_LOST_JOB_ID)
 
 static uint8_t
 delivery_flags(const struct delivery_info *delivery)
 {
-    return delivery->is_blocked ? DELIVERY_BLOCKED : 0;
+    return (uint8_t)((delivery->is_blocked ? DELIVERY_BLOCKED : 0) |
+                     (delivery->has_lost_job_id ? DELIVERY_LOST_JOB_ID : 0));
 }
 
 /* Returns true if the encoded delivery details end with the retry count, the flags and the
@@ -462,6 +483,7 @@ snapshot_delivery_get(struct reader *r, struct message *m)
         m->delivery.retries = read_u16(r);
         flags = read_u8(r);
         m->delivery.is_blocked = (flags & DELIVERY_BLOCKED) != 0;
+        m->delivery.has_lost_job_id = (flags & DELIVERY_LOST_JOB_ID) != 0;
         m->delivery.shared_losses = read_u8(r);
         m->delivery.solo_losses = read_u8(r);
     }
@@ -498,6 +520,8 @@ digest_message(const struct message *m)
         h = digest_mix_bytes(h, message_key(m));
     if (f->attributes_size > 0)
         h = digest_mix_bytes(h, message_attributes(m));
+    if (f->job_size > 0)
+        h = digest_mix_bytes(h, message_job_id(m));
     if (f->envelope_size > 0)
         h = digest_mix_bytes(h, message_envelope(m));
     if (m->state == MESSAGE_UNACKED)

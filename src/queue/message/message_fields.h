@@ -8,6 +8,7 @@
 #define HF_QUEUE_MESSAGE_FIELDS_H
 
 #include "base/limits.h"
+#include "base/text/job_id.h"
 #include "base/uuid.h"
 #include "encoding/kinds.h"
 #include "queue/tenant/account.h"
@@ -35,7 +36,9 @@ struct message_fields {
     uint32_t delay_secs;  /* The publish delay in seconds, counted from received_ms. */
     /* The milliseconds of the delay in addition to delay_secs, 0 to 999. */
     uint16_t delay_rest_ms;
-    uint16_t form;   /* An enum delivery_form. */
+    uint8_t form; /* An enum delivery_form. */
+    /* The size of the stored form of the job id (base/text/job_id.h), or 0 if there is none. */
+    uint8_t job_size;
     uint32_t ttl_ms; /* The time to live from received_ms, or 0 for no limit. */
     uint32_t body_size;
     uint32_t body_crc; /* The CRC-32C of the body. */
@@ -83,7 +86,8 @@ message_fields_ready_ms(const struct message_fields *f)
 static inline uint64_t
 message_fields_blob_bytes(const struct message_fields *f)
 {
-    return (uint64_t)f->body_size + f->key_size + f->attributes_size + f->envelope_size;
+    return (uint64_t)f->body_size + f->key_size + f->attributes_size + f->job_size +
+           f->envelope_size;
 }
 
 /* Returns true if every field is within its range. */
@@ -129,6 +133,7 @@ struct record_publish {
     struct slice key;
     struct slice body;
     struct slice attributes;
+    struct slice job;      /* The stored form of the job id, or empty. */
     struct slice dedup;    /* The deduplication id, or empty. */
     struct slice envelope; /* Empty unless this is a topic message. */
     struct archive_location location;
@@ -139,7 +144,7 @@ struct record_publish {
 };
 
 /* Sets the message key and body with their sizes and the body's CRC. Clears the
- * attributes, deduplication id, envelope, archive location and sequence number. */
+ * attributes, job id, deduplication id, envelope, archive location and sequence number. */
 void record_publish_set_body(struct record_publish *publish, struct slice key, struct slice body);
 
 /* Sets the attributes of a publish, and records their size and their encoding `kind`
@@ -181,6 +186,7 @@ struct snapshot_message {
     uint64_t consumer;
     uint8_t state;
     struct slice body_and_key;
+    struct slice job;
     struct slice envelope;
     struct slice attributes;
 };

@@ -9,6 +9,7 @@
  * Durability-0 messages skip steps 1 and 2, because they are not replicated. */
 #include "queue/message/move.h"
 
+#include "queue/jobs/job_index.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
 
@@ -61,6 +62,12 @@ message_move(struct state *s,
              const struct message_position *to,
              const struct msg_history_event *event)
 {
+    struct message_position with_job;
+    if (m->fields.job_size > 0) {
+        with_job = *to;
+        with_job.delivery.has_lost_job_id = job_index_move(s, m, to);
+        to = &with_job;
+    }
     if (s->snapshot != NULL)
         snapshot_touch(s->snapshot, m);
     if (event != NULL)

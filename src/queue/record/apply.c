@@ -11,6 +11,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/import.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
@@ -231,6 +232,12 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
     case RECORD_MOVE_TO_DLQ:
     case RECORD_DLQ_DELETE:
         apply_message(s, q, record, now_ms);
+        break;
+    case RECORD_RESCHEDULE:
+        message_reschedule(s, need_message(q, &record->message.id), record->message.ready_ms);
+        break;
+    case RECORD_JOBS_DELETE:
+        job_index_delete(s, q, record->jobs);
         break;
     case RECORD_REASON:
         msg_history_set_text(s, need_message(q, &record->reason.id), record->reason.text);
@@ -504,6 +511,8 @@ state_missing_dependency(const struct state *s, const struct record *record)
         return "the record refers to an unknown message";
     if (type == RECORD_ASSIGN && queue_session_by_number(q, record->message.session) == NULL)
         return "the record refers to an unknown session";
+    if (type == RECORD_RESCHEDULE && m->state != MESSAGE_WAITING)
+        return "the record reschedules a message that is not waiting";
     bool ends_delivery = type == RECORD_ACK || type == RECORD_NACK || type == RECORD_RETURN;
     return ends_delivery && m->state != MESSAGE_UNACKED && m->state != MESSAGE_LEASED
                ? "the record ends the delivery of a message that is not in flight"

@@ -361,6 +361,13 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
     case RECORD_RETURN:
         code_return(c, &record->back);
         return ST_OK;
+    case RECORD_RESCHEDULE:
+        code_uuid(c, &record->message.id);
+        CODE_U64(c, record->message.ready_ms);
+        return ST_OK;
+    case RECORD_JOBS_DELETE:
+        code_rest(c, &record->jobs);
+        return ST_OK;
     case RECORD_DEDUPS_FORGET:
     case RECORD_TOPIC_TRIM:
         CODE_U32(c, record->count);

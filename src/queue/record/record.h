@@ -76,6 +76,7 @@ struct record {
             uint8_t segments_removal; /* An enum removal_reason. */
         };
         struct record_ledger ledger;
+        struct slice jobs;     /* For JOBS_DELETE, the hashes of the job ids. */
         struct slice metadata; /* For METADATA_SET, the encoded map. */
         struct record_stats_row stats;
         struct record_usage_row usage;

@@ -75,7 +75,7 @@ record_publish_is_valid(const struct record_publish *publish)
     return message_fields_are_valid(f) && is_number(publish->order) &&
            f->body_size < LIMIT_ENTRY_BYTES && f->body_size == publish->body.size &&
            f->key_size == publish->key.size && f->attributes_size == publish->attributes.size &&
-           publish->dedup.size <= DEDUP_BYTES &&
+           f->job_size == publish->job.size && publish->dedup.size <= DEDUP_BYTES &&
            (publish->producer.seq == 0 || producer_sequence_is_valid(&publish->producer, f)) &&
            (publish->envelope.size > 0 || !publish->location.is_archived) &&
            record_envelope_is_valid(publish->envelope, f) &&
@@ -339,6 +339,11 @@ fields_are_valid(const struct record *record)
                is_number(record->over.dead_order);
     case RECORD_RETURN:
         return return_is_valid(&record->back);
+    case RECORD_RESCHEDULE:
+        return is_time(record->message.ready_ms);
+    case RECORD_JOBS_DELETE:
+        return record->jobs.size % JOB_HASH_BYTES == 0 &&
+               is_bulk_count((uint32_t)(record->jobs.size / JOB_HASH_BYTES));
     case RECORD_DEDUPS_FORGET:
     case RECORD_TOPIC_TRIM:
         return is_bulk_count(record->count);

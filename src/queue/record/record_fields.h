@@ -147,7 +147,10 @@ enum move_cause {
 
 struct record_message {
     struct uuid id;
-    uint64_t session; /* For ASSIGN, the number of the receiving session. */
+    union {
+        uint64_t session;  /* For ASSIGN, the number of the receiving session. */
+        uint64_t ready_ms; /* For RESCHEDULE. */
+    };
     /* For NACK and MOVE_TO_DLQ, the message's order number in the dead-letter queue, or
      * 0 if dead letters stay in their own queue. */
     uint64_t dead_order;

@@ -13,6 +13,7 @@
 
 #include "queue/backlog/backlog_internal.h"
 #include "queue/events.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 #include "queue/stats_history.h"
@@ -191,6 +192,9 @@ state_digest(const struct state *s)
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         sum += sum_queue(q) + sum_messages(&q->messages) + sum_messages(&q->dead) + sum_dedups(q) +
                sum_segments(q);
+        for (struct job_entry *job = job_index_after(q, NULL); job != NULL;
+             job = job_index_next(job))
+            sum += digest_job(q, job);
     }
     return digest_join(digest_frame(s), sum);
 }

@@ -17,6 +17,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/index.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
 #include "queue/message/leased.h"
 #include "queue/message/ledger.h"
@@ -88,8 +89,10 @@ position_is_valid(const struct queue *q,
 static enum status
 load_blob(struct state *s, const struct snapshot_message *in, struct message *m)
 {
-    const struct record_publish parts = {
-        .body = in->body_and_key, .attributes = in->attributes, .envelope = in->envelope};
+    const struct record_publish parts = {.body = in->body_and_key,
+                                         .attributes = in->attributes,
+                                         .job = in->job,
+                                         .envelope = in->envelope};
     bool is_damaged = crc32c(0, parts.body.data, m->fields.body_size) != m->fields.body_crc;
     if (is_damaged != m->is_damaged)
         return ST_CORRUPT;
@@ -569,6 +572,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return load_access(l, &r);
     case SNAPSHOT_DEDUP:
         return snapshot_dedup_get(l->state, &r, &l->objects_digest);
+    case SNAPSHOT_JOB:
+        return snapshot_job_get(l->state, &r, &l->objects_digest);
     case SNAPSHOT_BACKLOG:
         return snapshot_backlog_get(l->state, &r, &l->objects_digest);
     case SNAPSHOT_PRODUCER:

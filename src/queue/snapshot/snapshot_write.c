@@ -21,6 +21,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/index.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
@@ -52,6 +53,7 @@ enum walk {
     WALK_MESSAGES,
     WALK_DEAD,
     WALK_DEDUPS,
+    WALK_JOBS,
     WALK_END,
 };
 
@@ -437,6 +439,17 @@ snapshot_touch_dedup(struct snapshot *snapshot, struct queue *q, struct dedup *d
 }
 
 void
+snapshot_touch_job(struct snapshot *snapshot, struct queue *q, struct job_entry *job)
+{
+    if (!mark(snapshot, &job->snapshot_generation))
+        return;
+    snapshot_touch_queue(snapshot, q);
+    snapshot_job_put(&snapshot->scratch, q, job);
+    write_frame(snapshot, SNAPSHOT_JOB, slice_of(NULL, 0));
+    snapshot->objects_digest += digest_job(q, job);
+}
+
+void
 snapshot_touch_event(struct snapshot *snapshot, struct stored_event *e)
 {
     if (mark(snapshot, &e->snapshot_generation))
@@ -564,6 +577,19 @@ visit_dedup(struct snapshot *snapshot, struct queue *q)
     return true;
 }
 
+static bool
+visit_job(struct snapshot *snapshot, struct queue *q)
+{
+    struct bytes *hash = &snapshot->last_name;
+    struct job_entry *job = job_index_after(q, snapshot->has_last ? hash->data : NULL);
+    if (job == NULL)
+        return false;
+    bytes_clear(hash);
+    bytes_put(hash, job->hash, JOB_HASH_BYTES);
+    snapshot_touch_job(snapshot, q, job);
+    return true;
+}
+
 /* Returns the queue that the cursor is in, or NULL if no queue is pending. */
 static struct queue *
 current_queue(struct snapshot *snapshot)
@@ -596,6 +622,7 @@ step_queue(struct snapshot *snapshot)
         [WALK_MESSAGES] = visit_messages,
         [WALK_DEAD] = visit_messages,
         [WALK_DEDUPS] = visit_dedup,
+        [WALK_JOBS] = visit_job,
     };
     for (; snapshot->at < WALK_END; snapshot->at++) {
         snapshot->has_last = visits[snapshot->at](snapshot, snapshot->queue);

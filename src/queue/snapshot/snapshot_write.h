@@ -59,6 +59,9 @@ void snapshot_end(struct snapshot *snapshot);
 void snapshot_touch(struct snapshot *snapshot, struct message *m);
 /* Works like snapshot_touch() for a deduplication id of q. */
 void snapshot_touch_dedup(struct snapshot *snapshot, struct queue *q, struct dedup *d);
+struct job_entry;
+/* Works like snapshot_touch() for an entry in the index of q's job ids. */
+void snapshot_touch_job(struct snapshot *snapshot, struct queue *q, struct job_entry *job);
 /* Works like snapshot_touch() for the own fields of q. state_apply_record() calls it for the
  * record's queue, so an operation needs it only if it changes another queue or the broker calls it
  * directly. */

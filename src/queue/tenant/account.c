@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "queue/backlog/backlog.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 #include "queue/snapshot/digest.h"
@@ -242,6 +243,9 @@ recount_queue(struct accounts *all, const struct queue *q)
     for (struct tree_node *n = tree_first(&q->dedup_order); n != NULL; n = tree_next(n))
         account_add(all, CONTAINER_OF(n, struct dedup, in_order)->account, ACCOUNT_DEDUPS,
                     DEDUP_COST_BYTES);
+    for (struct job_entry *job = job_index_after(q, NULL); job != NULL; job = job_index_next(job))
+        if (job->segment != 0)
+            account_add(all, job->account, ACCOUNT_DEDUPS, JOB_COST_BYTES);
     for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
         account_add(all, p->account, ACCOUNT_PRODUCERS, PRODUCER_COST_BYTES);
         account_add(all, p->account, ACCOUNT_WINDOWS,

@@ -37,7 +37,7 @@ enum account_counter {
     /* The data in ACCOUNT_SHARED, but counted once for each copy that is in memory and can be paged
      * out. Copies do not share their data on disk. */
     ACCOUNT_COPIES,
-    ACCOUNT_DEDUPS,
+    ACCOUNT_DEDUPS,    /* The deduplication ids, and the job ids of paged-out messages. */
     ACCOUNT_PRODUCERS, /* The producers, without their in-flight windows. */
     ACCOUNT_WINDOWS,   /* The in-flight windows of the producers. */
     /* The bytes in backlog files. A message counts until its file is deleted, even if it has

@@ -46,13 +46,15 @@ share_of(const struct message *m)
                                         : (void *)(m->body->data + share_offset(m->body->size));
 }
 
-/* Allocates a message blob with the body, key, attributes and envelope of p. If memory
+/* Allocates a message blob with the body, key, attributes, job id and envelope of p. If memory
  * is exhausted, returns NULL when may_fail is true and aborts otherwise. */
 static inline struct blob *
 message_blob_new(const struct record_publish *p, bool may_fail)
 {
-    const struct slice parts[] = {p->body, p->key, p->attributes, p->envelope};
-    size_t size = p->body.size + p->key.size + p->attributes.size + p->envelope.size;
+    /* A topic message has no job id. */
+    const struct slice parts[] = {p->body, p->key, p->attributes,
+                                  p->job.size > 0 ? p->job : p->envelope};
+    size_t size = p->body.size + p->key.size + p->attributes.size + parts[3].size;
     size_t capacity =
         p->envelope.size == 0 ? size : share_offset(size) + sizeof(struct shared_body);
     struct blob *blob = may_fail ? blob_try_new(capacity) : blob_new(capacity);

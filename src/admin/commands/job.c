@@ -1,0 +1,131 @@
+/* Implements job show, job cancel and job reschedule. A failure also waits for a commit, because
+ * an application may act on the news that its job is gone or has started. */
+#include "admin/args.h"
+#include "admin/commands/table.h"
+#include "broker/admin/operate.h"
+#include "broker/jobs/pending.h"
+
+/* Returns the command's queue and stores the job id in ret_job. On failure, sends an error reply,
+ * frees the command and returns NULL. */
+static const struct queue *
+read_job(struct command *command, uint8_t ret_job[JOB_STORED_BYTES])
+{
+    if (job_id_store(slice_from_text(command->args[0]), ret_job).size > 0)
+        return command_find_queue(command);
+    command_fail(command, EXIT_USAGE,
+                 "invalid job id: use 1 to %d bytes without control characters", JOB_ID_BYTES);
+    return NULL;
+}
+
+static void
+refuse_absent_cb(struct command *command)
+{
+    command_refuse(command, FAILURE_NO_JOB, "the queue has no pending job '%s'", command->args[0]);
+}
+
+static void
+refuse_in_flight_cb(struct command *command)
+{
+    command_refuse(command, FAILURE_JOB_IN_FLIGHT,
+                   "job '%s' is already in flight, so it was not changed", command->args[0]);
+}
+
+/* Writes a reply in which `field` has `value`. Omits the message of an absent job, and a ready time
+ * of 0. */
+static void
+put_job(struct command *command,
+        const struct queue *q,
+        const struct pending_job *job,
+        const char *field,
+        const char *value)
+{
+    char id[UUID_TEXT_SIZE + 1] = {0};
+    char time[COMMAND_TIME_BYTES];
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", q->name);
+    json_put_string(&w, "job", command->args[0]);
+    json_put_string(&w, field, value);
+    bytes_printf(&command->text, "job %s in queue %s: %s", command->args[0], q->name,
+                 job->state == JOB_IN_FLIGHT ? "in flight" : value);
+    if (job->ready_ms != 0) {
+        command_time(job->ready_ms, time);
+        json_put_u64(&w, "ready_ms", job->ready_ms);
+        bytes_printf(&command->text, ", due %s", time);
+    }
+    if (job->state != JOB_ABSENT) {
+        uuid_format(&job->id, id);
+        json_put_string(&w, "id", id);
+        bytes_printf(&command->text, ", message %s", id);
+    }
+    json_object_end(&w);
+}
+
+void
+handle_job_show(struct command *command)
+{
+    static const char *const states[] = {[JOB_WAITING] = "waiting",
+                                         [JOB_DELAYED] = "delayed",
+                                         [JOB_RETRYING] = "retrying",
+                                         [JOB_IN_FLIGHT] = "in_flight"};
+    struct broker *b = replica_broker(command->node->replica);
+    uint8_t stored[JOB_STORED_BYTES];
+    const struct queue *q = read_job(command, stored);
+    if (q == NULL)
+        return;
+    struct pending_job job = pending_job_find(b, q, stored);
+    if (job.state == JOB_ABSENT)
+        command->then_cb = refuse_absent_cb;
+    else
+        put_job(command, q, &job, "state", states[job.state]);
+    command_wait_batch(command, broker_barrier(b));
+}
+
+/* Reschedules the job to at_ms, or cancels it if at_ms is 0. */
+static void
+change_job(struct command *command, uint64_t at_ms)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    char text[FAILURE_TEXT_BYTES];
+    uint8_t stored[JOB_STORED_BYTES];
+    struct job_change change = {.hash = stored, .at_ms = at_ms};
+    const struct queue *q = read_job(command, stored);
+    if (q == NULL)
+        return;
+    if (command->options.request_id != NULL)
+        change.request_id = slice_from_text(command->options.request_id);
+    enum status status = pending_job_change(b, q, &change);
+    if (!command_has_scanned(command, status, command_run))
+        return;
+    unsigned code = status == ST_OK ? change.code : FAILURE_NO_MEMORY;
+    if (code == FAILURE_NO_JOB || code == FAILURE_JOB_IN_FLIGHT) {
+        command->then_cb = code == FAILURE_NO_JOB ? refuse_absent_cb : refuse_in_flight_cb;
+    } else if (code != 0) {
+        command_refuse(command, code, "%s", failure_describe(code, &change.late, text));
+        return;
+    } else {
+        if (at_ms == 0)
+            change.job.ready_ms = 0;
+        put_job(command, q, &change.job, "result", at_ms == 0 ? "cancelled" : "rescheduled");
+    }
+    command_wait_batch(command, broker_barrier(b));
+}
+
+void
+handle_job_cancel(struct command *command)
+{
+    change_job(command, 0);
+}
+
+void
+handle_job_reschedule(struct command *command)
+{
+    const struct options *o = &command->options;
+    uint64_t at_ms =
+        broker_cluster_time_ms(replica_broker(command->node->replica)) + 1000 * o->delay_secs;
+    if (o->given[OPTION_AT] == o->given[OPTION_DELAY])
+        command_fail(command, EXIT_USAGE, "job reschedule needs either --at or --delay");
+    else if (o->at == NULL || command_read_time(command, o->at, &at_ms))
+        change_job(command, at_ms);
+}

@@ -1,0 +1,204 @@
+/* Changes resident jobs with the records for messages, and deletes paged-out jobs with
+ * JOBS_DELETE. */
+#include "broker/jobs/pending.h"
+
+#include "broker/admin/admin.h"
+#include "broker/backlog/scan.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/internal.h"
+#include "broker/publish/publish.h"
+#include "queue/jobs/job_index.h"
+
+#include <string.h>
+
+/* The first bytes of the deduplication ids of requests. UTF-8 text never contains them. */
+#define MARK_CANCEL     0xfe
+#define MARK_RESCHEDULE 0xfd
+
+/* Adds a record that the state applies by itself. The caller has called batch_begin(). */
+static void
+propose(struct broker *b, struct leader_queue *lq, struct record *record)
+{
+    record->queue = lq->queue->number;
+    state_apply_record(b->state, record, b->clock.time_ms);
+    batch_add(b, lq, record);
+}
+
+static enum job_state
+waiting_state(const struct broker *b, uint64_t ready_ms, bool was_delivered)
+{
+    if (ready_ms <= b->clock.time_ms)
+        return JOB_WAITING;
+    return was_delivered ? JOB_RETRYING : JOB_DELAYED;
+}
+
+struct pending_job
+pending_job_find(const struct broker *b, const struct queue *q, const uint8_t *hash)
+{
+    const struct job_entry *job = job_index_find(q, hash);
+    work_charge(b, WORK_DECISION_STEPS);
+    if (job != NULL && job->segment != 0)
+        return (struct pending_job){waiting_state(b, job->ready_ms, job->was_delivered), job->id,
+                                    job->ready_ms};
+    const struct message *m = job == NULL ? NULL : queue_message(q, &job->id);
+    if (m != NULL && m->state != MESSAGE_WAITING)
+        return (struct pending_job){JOB_IN_FLIGHT, m->id, m->ready_ms};
+    if (m == NULL || message_is_expired(m, b->clock.time_ms))
+        return (struct pending_job){.state = JOB_ABSENT};
+    return (struct pending_job){waiting_state(b, m->ready_ms, message_own_deliveries(m) > 0), m->id,
+                                m->ready_ms};
+}
+
+void
+pending_job_delete(struct broker *b, struct leader_queue *lq, const uint8_t *hash)
+{
+    const struct job_entry *job = job_index_find(lq->queue, hash);
+    batch_begin(b, true);
+    if (job->segment == 0) {
+        struct message *m = queue_message(lq->queue, &job->id);
+        bool is_expired = message_is_expired(m, b->clock.time_ms);
+        admin_revoke(b, lq, m, is_expired ? REMOVED_EXPIRED : REMOVED_DELETED);
+    } else {
+        /* The job may be the message for which the pager had no memory. */
+        backlog_find(lq->queue, job->segment)->leader.refused_bytes = 0;
+        propose(b, lq,
+                &(struct record){.type = RECORD_JOBS_DELETE, .jobs = {hash, JOB_HASH_BYTES}});
+    }
+    selective_wake(lq);
+    dispatch_soon(b, lq);
+}
+
+/* Returns 0 if m may be rescheduled, or else an error code. */
+static unsigned
+check_lifetime(const struct message *m, struct job_change *change)
+{
+    return publish_check_lifetime(excess_u64(change->at_ms, message_retained_since_ms(m)),
+                                  m->queue->settings[SETTING_RETENTION_SECS], m->fields.ttl_ms,
+                                  &change->late);
+}
+
+static void
+reschedule(struct broker *b, struct leader_queue *lq, struct message *m, uint64_t ready_ms)
+{
+    delay_message_leaves(lq, m);
+    propose(b, lq,
+            &(struct record){.type = RECORD_RESCHEDULE,
+                             .message = {.id = m->id, .ready_ms = ready_ms}});
+    delay_message_waits(b, lq, m);
+    selective_wake(lq);
+    dispatch_soon(b, lq);
+}
+
+/* Returns the deduplication id of a request, which is stored in `buffer`, or an empty slice. */
+static struct slice
+dedup_of(const struct broker *b,
+         const struct queue *q,
+         const struct job_change *change,
+         uint8_t buffer[DEDUP_BYTES])
+{
+    uint8_t *id = buffer + DEDUP_SCOPED_BYTES;
+    if (change->request_id.size == 0)
+        return change->request_id;
+    id[0] = change->at_ms == 0 ? MARK_CANCEL : MARK_RESCHEDULE;
+    uint8_t *end = mempcpy(mempcpy(id + 1, change->hash, JOB_HASH_BYTES), change->request_id.data,
+                           change->request_id.size);
+    return dedup_scoped_id(q, slice_of(id, (size_t)(end - id)), slice_of(NULL, 0), b->clock.time_ms,
+                           buffer);
+}
+
+/* Stores a request's deduplication id if there is memory for it. A tenant without memory must still
+ * be able to cancel its jobs. */
+static void
+remember(struct broker *b, struct leader_queue *lq, struct slice dedup)
+{
+    uint64_t account = lq->queue->tenant->account;
+    if (dedup.size == 0 || memory_available(b, MEMORY_PROGRESS, account, NULL) < DEDUP_COST_BYTES ||
+        !memory_pool_allows(b, ACCOUNT_DEDUPS, account, DEDUP_COST_BYTES))
+        return;
+    propose(b, lq,
+            &(struct record){.type = RECORD_IMPORT_PUBLISHED,
+                             .published = {.id = clock_message_id(&b->clock),
+                                           .received_ms = b->clock.time_ms,
+                                           .dedup = dedup}});
+}
+
+static unsigned
+check_change(const struct broker *b, struct job_change *change)
+{
+    unsigned code = change->at_ms == 0 ? 0 : publish_check_time(b, change->at_ms, &change->late);
+    if (code != 0)
+        return code;
+    if (change->job.state == JOB_ABSENT)
+        return FAILURE_NO_JOB;
+    if (change->job.state == JOB_IN_FLIGHT)
+        return FAILURE_JOB_IN_FLIGHT;
+    return change->at_ms != 0 && b->is_full ? FAILURE_NO_DISK_SPACE : 0;
+}
+
+enum status
+pending_job_change(struct broker *b, const struct queue *q, struct job_change *change)
+{
+    uint8_t buffer[DEDUP_BYTES];
+    struct slice dedup = dedup_of(b, q, change, buffer);
+    struct message *m = NULL;
+    change->code = 0;
+    change->job.state = JOB_ABSENT;
+    if (dedup.size > 0 && dedup_find(q, dedup, b->clock.time_ms) != NULL)
+        return ST_OK;
+    change->job = pending_job_find(b, q, change->hash);
+    change->code = check_change(b, change);
+    if (change->code == 0 && change->at_ms != 0) {
+        enum status status = scan_find(b, q, &change->job.id, FIND_LIVE | FIND_PAGE_IN, &m);
+        if (status != ST_OK && status != ST_NOTFOUND)
+            return status;
+        /* The page-in can reveal that the message is corrupt or has expired. */
+        bool is_pending = status == ST_OK && m->state == MESSAGE_WAITING &&
+                          !message_is_expired(m, b->clock.time_ms);
+        change->code = is_pending ? check_lifetime(m, change) : FAILURE_NO_JOB;
+    }
+    if (change->code != 0)
+        return ST_OK;
+    struct leader_queue *lq = leader_queue_of(q);
+    batch_pin(b);
+    if (m == NULL) {
+        pending_job_delete(b, lq, change->hash);
+    } else {
+        change->job.ready_ms = max_u64(change->at_ms, b->clock.time_ms);
+        reschedule(b, lq, m, change->job.ready_ms);
+    }
+    remember(b, lq, dedup);
+    batch_unpin(b);
+    return ST_OK;
+}
+
+bool
+pending_jobs_sweep(struct broker *b, struct leader_queue *lq)
+{
+    struct queue *q = lq->queue;
+    if (q->jobs == NULL || b->is_quiet)
+        return true;
+    uint64_t left = job_index_count_stale(q);
+    const struct job_entry *job = job_index_after(q, q->jobs->swept);
+    struct bytes hashes = {0};
+    work_charge(b, WORK_VISIT_STEPS * q->segments.count);
+    for (int i = 0; left > 0 && i < LIMIT_BULK_MESSAGES && (i == 0 || work_may_continue(b)); i++) {
+        if (job == NULL)
+            job = job_index_after(q, NULL);
+        work_charge(b, 2 * WORK_VISIT_STEPS);
+        if (job_index_is_stale(q, job)) {
+            work_charge(b, WORK_DECISION_STEPS + WORK_CHANGE_STEPS);
+            bytes_put(&hashes, job->hash, JOB_HASH_BYTES);
+            left--;
+        }
+        memcpy(q->jobs->swept, job->hash, JOB_HASH_BYTES);
+        job = job_index_next(job);
+    }
+    if (hashes.size > 0) {
+        batch_begin(b, false);
+        propose(b, lq,
+                &(struct record){.type = RECORD_JOBS_DELETE, .jobs = {hashes.data, hashes.size}});
+    }
+    bytes_fini(&hashes);
+    return left == 0;
+}

@@ -1,0 +1,316 @@
+/* Keeps the entries in a tree, so that a snapshot and the search for stale entries can resume from
+ * a hash. */
+#include "queue/jobs/job_index.h"
+
+#include "base/mem.h"
+#include "queue/backlog/backlog_internal.h"
+#include "queue/snapshot/digest.h"
+#include "queue/snapshot/snapshot_format.h"
+#include "queue/snapshot/snapshot_write.h"
+#include "queue/undo_records.h"
+
+#include <string.h>
+
+#define READY_MASK  ((UINT64_C(1) << 61) - 1)
+#define BYTES_MASK  ((1u << 23) - 1)
+#define NUMBER_MASK ((1u << 18) - 1)
+
+_Static_assert(sizeof(struct job_entry) + sizeof(size_t) <= JOB_COST_BYTES,
+               "an entry uses more memory than is charged");
+_Static_assert(BACKLOG_PAGE_BYTES <= BYTES_MASK &&
+                   (BACKLOG_SEGMENT_BYTES + BACKLOG_PAGE_BYTES) /
+                           (STORED_HEADER_BYTES + SNAPSHOT_MESSAGE_HEADER_BYTES) <=
+                       NUMBER_MASK,
+               "an entry cannot describe every stored message");
+
+/* --- Lookups --- */
+
+static struct job_entry *
+entry_of(const struct tree_node *node)
+{
+    return node == NULL ? NULL : CONTAINER_OF(node, struct job_entry, in_jobs);
+}
+
+static int
+compare_hash(const void *hash, const struct tree_node *node)
+{
+    return memcmp(hash, CONTAINER_OF(node, struct job_entry, in_jobs)->hash, JOB_HASH_BYTES);
+}
+
+static int
+compare_entries(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_hash(CONTAINER_OF(a, struct job_entry, in_jobs)->hash, b);
+}
+
+static struct job_entry *
+lookup(const struct queue *q, const uint8_t *hash)
+{
+    return q->jobs == NULL ? NULL : entry_of(tree_find(&q->jobs->entries, hash, compare_hash));
+}
+
+bool
+job_index_is_stale(const struct queue *q, const struct job_entry *job)
+{
+    if (job->segment == 0)
+        return false;
+    const struct backlog_segment *g = backlog_find(q, job->segment);
+    return g == NULL || !backlog_has_message(g, job->number);
+}
+
+const struct job_entry *
+job_index_find(const struct queue *q, const uint8_t *hash)
+{
+    const struct job_entry *job = lookup(q, hash);
+    return job == NULL || job_index_is_stale(q, job) ? NULL : job;
+}
+
+struct job_entry *
+job_index_after(const struct queue *q, const uint8_t *after)
+{
+    if (q->jobs == NULL)
+        return NULL;
+    return entry_of(after == NULL ? tree_first(&q->jobs->entries)
+                                  : tree_lower(&q->jobs->entries, after, true, compare_hash));
+}
+
+struct job_entry *
+job_index_next(const struct job_entry *job)
+{
+    return entry_of(tree_next(&job->in_jobs));
+}
+
+uint64_t
+job_index_count_stale(const struct queue *q)
+{
+    uint64_t count = q->jobs == NULL ? 0 : q->jobs->paged_count;
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n))
+        count -= CONTAINER_OF(n, struct backlog_segment, in_segments)->left.jobs;
+    return count;
+}
+
+/* --- Changes --- */
+
+/* Adds an entry to the counters if sign is 1, and subtracts it if sign is UINT64_MAX. */
+static void
+count_entry(struct state *s, struct queue *q, const struct job_entry *job, uint64_t sign)
+{
+    if (job->segment == 0)
+        return;
+    q->jobs->paged_count += sign;
+    s->jobs_bytes += sign * JOB_COST_BYTES;
+    account_add(&s->accounts, job->account, ACCOUNT_DEDUPS, sign * JOB_COST_BYTES);
+}
+
+/* Removes `old` and inserts `now`. Either may be NULL. */
+static void
+swap(struct state *s, struct queue *q, struct job_entry *old, struct job_entry *now)
+{
+    if (q->jobs == NULL) {
+        q->jobs = mem_calloc(1, sizeof *q->jobs);
+        tree_init(&q->jobs->entries, compare_entries);
+    }
+    if (old != NULL) {
+        tree_remove(&q->jobs->entries, &old->in_jobs);
+        count_entry(s, q, old, UINT64_MAX);
+    }
+    if (now != NULL) {
+        tree_insert(&q->jobs->entries, &now->in_jobs);
+        count_entry(s, q, now, 1);
+    }
+    if (q->jobs->entries.count == 0) {
+        mem_free(q->jobs);
+        q->jobs = NULL;
+    }
+}
+
+/* Replaces the entry for a hash with a copy of *fields, or deletes it if `fields` is NULL. */
+static void
+set_entry(struct state *s, struct queue *q, const uint8_t *hash, const struct job_entry *fields)
+{
+    struct job_entry *old = lookup(q, hash);
+    struct job_entry *now = NULL;
+    if (fields != NULL) {
+        now = mem_copy(fields, sizeof *now);
+        memcpy(now->hash, hash, JOB_HASH_BYTES);
+        now->snapshot_generation = s->snapshot_generation;
+    }
+    if (s->snapshot != NULL && old != NULL)
+        snapshot_touch_job(s->snapshot, q, old);
+    swap(s, q, old, now);
+    struct undo_record *undo = undo_log_add(s, UNDO_JOB);
+    if (undo == NULL) {
+        mem_free(old);
+        return;
+    }
+    undo->job.queue = q;
+    undo->job.old = old;
+    undo->job.now = now;
+}
+
+void
+job_index_undo(struct state *s, const struct undo_record *undo)
+{
+    swap(s, undo->job.queue, undo->job.now, undo->job.old);
+    mem_free(undo->job.now);
+}
+
+void
+job_index_free_first(struct state *s, struct queue *q)
+{
+    struct job_entry *job = job_index_after(q, NULL);
+    swap(s, q, job, NULL);
+    mem_free(job);
+}
+
+bool
+job_index_move(struct state *s, const struct message *m, const struct message_position *to)
+{
+    const uint8_t *hash = message_job_id(m).data;
+    bool was_live = m->state != MESSAGE_NONE && m->state != MESSAGE_DEAD;
+    bool is_live = to->state != MESSAGE_NONE && to->state != MESSAGE_DEAD;
+    bool is_paging_out = to->is_uncounted && to->state == MESSAGE_NONE;
+    if (is_paging_out || (was_live && is_live && to->queue == m->queue))
+        return to->delivery.has_lost_job_id;
+    if (message_owns_job_id(m))
+        set_entry(s, m->queue, hash, NULL);
+    if (!is_live || to->delivery.source_queue != 0)
+        return to->delivery.has_lost_job_id;
+    /* A message that has lost its id must not take it when it arrives ahead of the owner. */
+    if (to->delivery.has_lost_job_id || job_index_find(to->queue, hash) != NULL)
+        return true;
+    set_entry(s, to->queue, hash, &(struct job_entry){.id = m->id});
+    return false;
+}
+
+void
+job_index_page_out(struct state *s,
+                   const struct message *m,
+                   uint64_t segment,
+                   uint32_t number,
+                   uint32_t stored_bytes)
+{
+    const struct backlog_counts counts = backlog_counts_of(m, stored_bytes);
+    const struct job_entry job = {
+        .id = m->id,
+        .segment = segment,
+        .account = m->fields.account,
+        .ready_ms = m->ready_ms & READY_MASK,
+        .has_ttl = counts.with_ttl != 0,
+        .has_handle = counts.with_handle != 0,
+        .was_delivered = counts.delivered != 0,
+        .stored_bytes = counts.stored_bytes & BYTES_MASK,
+        .memory_bytes = counts.memory_bytes & BYTES_MASK,
+        .number = number & NUMBER_MASK,
+    };
+    set_entry(s, m->queue, message_job_id(m).data, &job);
+}
+
+void
+job_index_delete(struct state *s, struct queue *q, struct slice hashes)
+{
+    for (size_t at = 0; at < hashes.size; at += JOB_HASH_BYTES) {
+        const struct job_entry *job = lookup(q, hashes.data + at);
+        if (job == NULL || job->segment == 0)
+            continue;
+        const struct backlog_counts counts = {
+            .messages = 1,
+            .with_ttl = job->has_ttl,
+            .with_handle = job->has_handle,
+            .delivered = job->was_delivered,
+            .jobs = 1,
+            .stored_bytes = job->stored_bytes,
+            .memory_bytes = job->memory_bytes,
+        };
+        if (!job_index_is_stale(q, job))
+            backlog_delete_message(s, q, job->segment, job->number, &counts);
+        set_entry(s, q, hashes.data + at, NULL);
+    }
+}
+
+/* --- Check, digest and snapshot --- */
+
+const char *
+job_index_find_fault(const struct queue *q)
+{
+    uint64_t resident = 0;
+    uint64_t stale = 0;
+    for (struct job_entry *job = job_index_after(q, NULL); job != NULL; job = job_index_next(job)) {
+        resident += job->segment == 0;
+        stale += job_index_is_stale(q, job);
+    }
+    for (struct tree_node *n = tree_first(&q->messages); n != NULL; n = tree_next(n)) {
+        const struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        if (!message_owns_job_id(m))
+            continue;
+        const struct job_entry *job = lookup(q, message_job_id(m).data);
+        if (job == NULL || job->segment != 0 || uuid_compare(&job->id, &m->id) != 0)
+            return "a message cannot be found by its job id";
+        resident--;
+    }
+    return resident == 0 && stale == job_index_count_stale(q)
+               ? NULL
+               : "the index of job ids does not match the messages and segments";
+}
+
+static uint64_t
+pack_time(const struct job_entry *job)
+{
+    return (uint64_t)job->ready_ms << 3 | (uint64_t)job->was_delivered << 2 |
+           (uint64_t)job->has_handle << 1 | (uint64_t)job->has_ttl;
+}
+
+static uint64_t
+pack_place(const struct job_entry *job)
+{
+    return (uint64_t)job->number << 46 | (uint64_t)job->memory_bytes << 23 |
+           (uint64_t)job->stored_bytes;
+}
+
+uint64_t
+digest_job(const struct queue *q, const struct job_entry *job)
+{
+    uint64_t h = digest_mix_id(digest_mix(DIGEST_SEED, q->number), &job->id);
+    h = digest_mix(digest_mix(h, job->segment), job->account);
+    h = digest_mix(digest_mix(h, pack_time(job)), pack_place(job));
+    return digest_mix_bytes(h, slice_of(job->hash, JOB_HASH_BYTES));
+}
+
+void
+snapshot_job_put(struct bytes *out, const struct queue *q, const struct job_entry *job)
+{
+    queue_number_put(out, q->number);
+    bytes_put(out, job->hash, JOB_HASH_BYTES);
+    bytes_put(out, job->id.b, UUID_SIZE);
+    bytes_put_u64(out, job->segment);
+    bytes_put_u64(out, job->account);
+    bytes_put_u64(out, pack_time(job));
+    bytes_put_u64(out, pack_place(job));
+}
+
+enum status
+snapshot_job_get(struct state *s, struct reader *r, uint64_t *digest)
+{
+    struct job_entry job = {.segment = 0};
+    struct queue *q = state_queue(s, queue_number_read(r));
+    read_copy(r, job.hash, JOB_HASH_BYTES);
+    read_copy(r, job.id.b, UUID_SIZE);
+    job.segment = read_u64(r);
+    job.account = read_u64(r);
+    uint64_t time = read_u64(r);
+    uint64_t place = read_u64(r);
+    uint64_t ready_ms = time >> 3;
+    uint64_t number = place >> 46;
+    job.ready_ms = ready_ms & READY_MASK;
+    job.was_delivered = (time & 4) != 0;
+    job.has_handle = (time & 2) != 0;
+    job.has_ttl = (time & 1) != 0;
+    job.number = number & NUMBER_MASK;
+    job.memory_bytes = place >> 23 & BYTES_MASK;
+    job.stored_bytes = place & BYTES_MASK;
+    if (!reader_done(r) || q == NULL || job.account > ACCOUNT_ID_MAX || lookup(q, job.hash) != NULL)
+        return ST_CORRUPT;
+    swap(s, q, NULL, mem_copy(&job, sizeof job));
+    *digest += digest_job(q, &job);
+    return ST_OK;
+}

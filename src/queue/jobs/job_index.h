@@ -1,0 +1,115 @@
+/* Finds a queue's pending messages by the job ids that their publishers chose (decision 197).
+ *
+ * A message carries its job id for life. It owns that id while it is waiting or in flight, unless
+ * it is in a dead-letter queue, or the id had another owner when a redrive or move brought it here.
+ *
+ * The index has one immutable entry for each owner. The entry of a paged-out message has all that
+ * the manifest counts for it, so the message can be deleted without reading its file. Dropping a
+ * segment does not visit the index. Its entries become stale, lookups ignore them, and the leader
+ * deletes them in steps.
+ *
+ * Invariants, which state_check() verifies:
+ *
+ *   J1 The entries that are not stale are exactly those of the owners.
+ *   J2 Only the entries of paged-out messages are charged to an account. A page-out frees more
+ *      than that, so no change of the index needs an admission of its own.
+ *
+ * Core thread only. */
+#ifndef HF_QUEUE_JOB_INDEX_H
+#define HF_QUEUE_JOB_INDEX_H
+
+#include "queue/state.h"
+
+#define JOB_COST_BYTES 96 /* The memory of one entry, including the allocator's overhead. */
+
+struct undo_record;
+
+struct job_entry {
+    struct tree_node in_jobs;
+    uint8_t hash[JOB_HASH_BYTES];
+    uint32_t snapshot_generation; /* See message.snapshot_generation. */
+    struct uuid id;               /* The message id. */
+    /* The remaining fields are 0 while the message is resident. */
+    uint64_t segment;
+    uint64_t account;
+    uint64_t ready_ms : 61;
+    /* The next five fields are the message's part of its segment's struct backlog_counts. */
+    uint64_t has_ttl : 1;
+    uint64_t has_handle : 1;
+    uint64_t was_delivered : 1;
+    uint64_t stored_bytes : 23;
+    uint64_t memory_bytes : 23;
+    uint64_t number : 18; /* The message's number in its segment. */
+};
+
+/* A queue has an index only while it has entries. */
+struct job_index {
+    struct tree entries;  /* Ordered by hash. */
+    uint64_t paged_count; /* The entries that name a segment, including the stale ones. */
+    /* Leader only. The hash after which the search for stale entries continues. */
+    uint8_t swept[JOB_HASH_BYTES];
+};
+
+/* Returns true if m is the message that its job id names. m needs no body. */
+static inline bool
+message_owns_job_id(const struct message *m)
+{
+    return m->fields.job_size > 0 && m->state != MESSAGE_NONE && m->state != MESSAGE_DEAD &&
+           m->delivery.source_queue == 0 && !m->delivery.has_lost_job_id;
+}
+
+/* Returns the entry of the pending job with this hash, or NULL. The entry is valid until the state
+ * changes. */
+const struct job_entry *job_index_find(const struct queue *q, const uint8_t *hash);
+
+/* Returns the first entry whose hash is above `after`, or NULL. If `after` is NULL, returns the
+ * first entry. The entry may be stale. */
+struct job_entry *job_index_after(const struct queue *q, const uint8_t *after);
+
+/* Returns the entry that follows `job`, or NULL. */
+struct job_entry *job_index_next(const struct job_entry *job);
+
+/* Returns true if the entry's message no longer exists. */
+bool job_index_is_stale(const struct queue *q, const struct job_entry *job);
+
+/* Returns the number of stale entries. O(segments of the queue). */
+uint64_t job_index_count_stale(const struct queue *q);
+
+/* Applies a JOBS_DELETE record, which deletes the entries with the listed hashes and their
+ * paged-out messages. Ignores a hash that has no entry or a resident message, because an operator
+ * may have skipped an earlier record. */
+void job_index_delete(struct state *s, struct queue *q, struct slice hashes);
+
+/* --- Internal to src/queue --- */
+
+/* Updates the indexes for a message with a job id that is about to move to *to. Returns the
+ * message's new value of has_lost_job_id. */
+bool job_index_move(struct state *s, const struct message *m, const struct message_position *to);
+
+/* Records that m, which owns its job id, is being paged out to this place. */
+void job_index_page_out(struct state *s,
+                        const struct message *m,
+                        uint64_t segment,
+                        uint32_t number,
+                        uint32_t stored_bytes);
+
+/* Rolls back an UNDO_JOB record. */
+void job_index_undo(struct state *s, const struct undo_record *undo);
+
+/* Frees one entry of a queue that is being freed. q->jobs must not be NULL. */
+void job_index_free_first(struct state *s, struct queue *q);
+
+/* Returns a static description of a violation of J1, or NULL. */
+const char *job_index_find_fault(const struct queue *q);
+
+/* Returns the entry's contribution to the state digest. */
+uint64_t digest_job(const struct queue *q, const struct job_entry *job);
+
+/* Appends the contents of the entry's snapshot frame. */
+void snapshot_job_put(struct bytes *out, const struct queue *q, const struct job_entry *job);
+
+/* Loads an entry from a snapshot frame and adds its digest to *digest. Returns ST_CORRUPT if the
+ * entry is invalid or a duplicate. */
+enum status snapshot_job_get(struct state *s, struct reader *r, uint64_t *digest) MUST_USE;
+
+#endif
