@@ -16,7 +16,8 @@ check_delivery(const struct publish_fields *publish)
     static struct json_object object;
     struct delivery d = {.has_id = true, .body = publish->body, .fields = publish->fields};
     struct bytes out = {0};
-    d.fields.body_size = d.body->size - d.fields.key_size - d.fields.attributes_size;
+    d.fields.body_size =
+        d.body->size - d.fields.key_size - d.fields.attributes_size - d.fields.job_size;
     require(message_fields_are_valid(&d.fields));
     delivery_format(&d, &out);
     require(utf8_is_valid(slice_of(out.data, out.size)));

@@ -132,7 +132,8 @@ check_delivery(const struct publish_fields *f)
     struct bytes out = {0};
     struct message_view view = {.fields = f->fields};
     view.fields.received_ms = 1794233033000;
-    view.fields.body_size = f->body->size - f->fields.key_size - f->fields.attributes_size;
+    view.fields.body_size =
+        f->body->size - f->fields.key_size - f->fields.attributes_size - f->fields.job_size;
     struct delivery d = {.has_id = true, .body = f->body, .fields = view.fields};
     delivery_format(&d, &out);
     struct slice key = slice_of(f->body->data + view.fields.body_size, f->fields.key_size);
@@ -165,8 +166,8 @@ check_publish(const struct input *m, const struct publish_fields *f)
     require(message_fields_are_valid(&f->fields));
     require(f->body->size >= f->fields.key_size);
     require(f->counted_bytes <= f->body->size - f->fields.key_size);
-    struct slice body =
-        slice_of(f->body->data, f->body->size - f->fields.key_size - f->fields.attributes_size);
+    struct slice body = slice_of(f->body->data, f->body->size - f->fields.key_size -
+                                                    f->fields.attributes_size - f->fields.job_size);
     if (f->fields.type == 2)
         require(base64_is_valid(body));
     if (m->is_text && json_parse(&table, m->payload) == JSON_IS_OBJECT) {

@@ -252,6 +252,14 @@ fit_lease(const struct queue *q, enum record_type type, struct record_lease *fie
 }
 
 static bool
+fit_reschedule(const struct queue *q, struct record_message *fields)
+{
+    fit_id(&fields->id);
+    const struct message *m = queue_message(q, &fields->id);
+    return m != NULL && m->fields.durability > 0 && m->state == MESSAGE_WAITING;
+}
+
+static bool
 fit_return(const struct state *s, const struct queue *q, struct record_return *fields)
 {
     fit_id(&fields->id);
@@ -431,6 +439,10 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return fit_leases_over(fit, q, &record->over);
     case RECORD_RETURN:
         return fit_return(fit->state, q, &record->back);
+    case RECORD_RESCHEDULE:
+        return fit_reschedule(q, &record->message);
+    case RECORD_JOBS_DELETE:
+        return true;
     case RECORD_DEDUPS_FORGET:
         record->count %= (uint32_t)q->dedups.count + 1;
         return record->count > 0;

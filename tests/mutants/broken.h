@@ -162,6 +162,7 @@ enum broken {
     BROKEN_KEY_RULE,
     BROKEN_DELAY_RULE,
     BROKEN_KEY_PLAN,
+    BROKEN_JOB_CANCEL,
 
     /* The transparent failover mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_LOGGED_REPLY,

@@ -3,7 +3,8 @@
  * One publisher sends batches with priorities, delays, times to live and message keys to
  * the queue "deep". About half of the messages have the same key. Two consumers work only
  * part of the time, so the queue is usually larger than the resident budget. The publisher
- * also acts as the operator, which redrives, moves and purges. It fills and deletes a
+ * also acts as the operator, which redrives, moves and purges, and cancels and reschedules
+ * the two thirds of the messages that have job ids. It fills and deletes a
  * second queue, "spare", which only the comparisons of states and files check. */
 #ifndef HF_SIM_BACKLOG_H
 #define HF_SIM_BACKLOG_H
@@ -41,7 +42,8 @@ struct deep_message {
     struct uuid id;
     struct message_fields fields; /* The fields with which the message was sent. */
     uint64_t confirmed_us;
-    uint64_t gone_us; /* When a delete was confirmed, or 0. */
+    uint64_t gone_us;  /* When a delete was confirmed, or 0. */
+    bool is_cancelled; /* True if that delete was the cancellation of a job. */
     /* True if a client has tried to delete or purge the message, or if it can expire. */
     bool may_be_gone;
     /* True if the message was paged out to a shared segment while a consumer was idle. The
@@ -74,6 +76,15 @@ struct deep {
      * purge runs, or 0. */
     struct bulk bulk;
     uint64_t bulk_epoch;
+    /* The cancellation that waits for its commit, if `number` is not 0. */
+    struct deep_cancel {
+        uint32_t number;
+        uint32_t node;
+        uint32_t incarnation;
+        uint64_t lead;
+        uint64_t batch;
+    } cancel;
+    uint32_t rescheduling; /* The number of the job that is being read from disk, or 0. */
     uint32_t count;
     struct deep_message messages[DEEP_MESSAGES + 1];
 };
@@ -89,7 +100,10 @@ void deep_got(struct sim *s, struct sim_client *c, const struct api_request *rep
 
 /* checker_backlog.c */
 
-/* Returns the body and the message key of the message with this number, and sets their
+/* Returns the stored job id of the message with this number, or an empty slice. */
+struct slice deep_job_id(uint32_t number, uint8_t buffer[JOB_STORED_BYTES]);
+
+/* Returns the body, message key and job id of the message with this number, and sets their
  * sizes in *fields. */
 struct blob *deep_body(uint32_t number, struct message_fields *fields);
 

@@ -108,7 +108,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=waiting_report_all,--wrap=sessions_await \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \
 	-Wl,--wrap=backlog_delay_before \
-	-Wl,--wrap=key_plan_touch \
+	-Wl,--wrap=key_plan_touch,--wrap=pending_job_change \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=snapshot_begin,--wrap=snapshot_step,--wrap=snapshot_next,--wrap=snapshot_touch_session \
 	-Wl,--wrap=ledger_add,--wrap=message_uncount \

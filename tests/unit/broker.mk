@@ -29,6 +29,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/delivery/test_link.c \
 	tests/unit/broker/test_login.c \
 	tests/unit/broker/test_model.c \
+	tests/unit/broker/publish/test_job_ids.c \
 	tests/unit/broker/publish/test_producer.c \
 	tests/unit/broker/tenant/test_filter_work.c \
 	tests/unit/broker/tenant/test_publish_rate.c \

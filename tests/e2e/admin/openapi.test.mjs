@@ -51,6 +51,10 @@ test("queues, messages and sessions", async () => {
     d: "",
   });
   assert.deepEqual((await api.ok("queue/untag", { name: queue, tag: "d" })).tags, { 'a "b"': "c" });
+  await api.administer(queue, { cmd: "addmsg", body: "x", jobid: "a" });
+  await api.ok("job/reschedule", { queue, job: "a", delay: 60 });
+  await api.ok("job/show", { queue, job: "a" });
+  await api.ok("job/cancel", { queue, job: "a" });
   const id = await api.addDeadLetter(queue);
   await api.ok("msg/history", { queue, id });
   await api.ok("msg/inspect", { id });

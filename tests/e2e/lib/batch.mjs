@@ -23,6 +23,9 @@ const FIELDS = Object.entries({
   kind: text(2),
   topic: text(2),
   attributes: (value) => text(4)(JSON.stringify(value)),
+  deliverat: number(8),
+  jobid: text(2),
+  replace: () => [],
 });
 
 function encodePublish(publish) {
@@ -64,6 +67,8 @@ export const confirms = (client) =>
   takeBatch(client, 2, (read) => {
     const code = read.integer(2);
     if (code === 1) return { id: read.id(), duplicate: true };
+    const job = ["created", "kept", "replaced", "in_flight"][code - 2];
+    if (job) return { id: read.id(), job };
     return code === 0 ? { id: read.id() } : { code, reason: String(read.bytes(read.integer(2))) };
   });
 

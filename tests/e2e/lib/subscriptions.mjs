@@ -64,9 +64,9 @@ export class Topics {
     return `${name}-topic`;
   }
 
-  /** Runs holdfastctl over WebSocket with the admin credentials of `name`. */
-  remote(name, line) {
-    const { username, password } = this.made[name].logins.admin;
+  /** Runs holdfastctl over WebSocket with the credentials of a role of `name`. */
+  remote(name, line, role = "admin") {
+    const { username, password } = this.made[name].logins[role];
     return holdfastctl([...line.split(" "), "--url", this.url(name), "--ca", this.cluster.info.ca], {
       HOLDFAST_USERNAME: username,
       HOLDFAST_PASSWORD: password,

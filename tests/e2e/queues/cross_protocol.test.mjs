@@ -107,6 +107,7 @@ const EVERY_SECTION = {
 const TABLE = [
   ["text", sentText(TEXT), text(TEXT)],
   ["large text", sentText(LARGE), text(LARGE)],
+  ["a job id", { websocket: { body: CONTROLS, jobid: "j" } }, controls(CONTROLS)],
   ["control characters", { websocket: { body: CONTROLS }, amqp: { body: CONTROLS } }, controls(CONTROLS)],
   ["1 MiB of control characters, which is 6 MiB in JSON", { amqp: { body: MANY_CONTROLS } }, controls(MANY_CONTROLS)],
   ["1 MiB of control characters in a batch", { batch: { body: MANY_CONTROLS } }, controls(MANY_CONTROLS)],

@@ -2,6 +2,7 @@
  *
  *   fields-intact  A message is delivered with the body and the fields that were sent.
  *   stays-deleted  A message does not return after SQS would have confirmed its delete.
+ *   cancelled      A job is not delivered after its cancellation was confirmed.
  *   purged         A purge leaves no message that was confirmed before the request.
  *   no-circle      While a consumer is idle, no message is paged out to shared segments
  *                  twice.
@@ -18,6 +19,7 @@
 #include "tests/sim/segments.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 static uint32_t
@@ -34,14 +36,25 @@ key_of(uint32_t number)
     return (uint8_t)(mix(number) % 2 == 1 ? 'a' : 'b' + mix(number) / 1000 % 6);
 }
 
+struct slice
+deep_job_id(uint32_t number, uint8_t buffer[JOB_STORED_BYTES])
+{
+    char text[16];
+    (void)snprintf(text, sizeof text, "b%u", number);
+    return job_id_store(slice_from_text(number % 3 == 0 ? "" : text), buffer);
+}
+
 /* The body starts with the number. A tenth of the messages has no key. */
 struct blob *
 deep_body(uint32_t number, struct message_fields *fields)
 {
     fields->body_size = (uint32_t)sizeof number + mix(number) / 10 % 100;
     fields->key_size = mix(number) % 10 != 0;
-    struct blob *body = blob_new(fields->body_size + fields->key_size);
+    uint8_t job[JOB_STORED_BYTES];
+    fields->job_size = (uint8_t)deep_job_id(number, job).size;
+    struct blob *body = blob_new(message_fields_blob_bytes(fields));
     memset(body->data, key_of(number), body->size);
+    memcpy(body->data + body->size - fields->job_size, job, fields->job_size);
     put_u32(body->data, number);
     return body;
 }
@@ -95,6 +108,8 @@ reported_message(struct sim *s, const struct sim_client *c, const struct api_mes
 {
     struct deep_message *m = check_message(s, &got->handle.id, got->body, &got->fields);
     sim_log_client(s, "c%u has b%u, delivery %u", c->id, number_of(s, m), got->deliveries);
+    if (m->is_cancelled && m->gone_us < c->deep.asked_us)
+        sim_violation(s, "cancelled: b%u was cancelled and is delivered", number_of(s, m));
     if (m->gone_us != 0 && m->gone_us < c->deep.asked_us)
         sim_violation(s, "stays-deleted: b%u was deleted and is delivered again", number_of(s, m));
     /* With awaits_dead_space, check_limit() in checker_order.c checks each lease instead. */

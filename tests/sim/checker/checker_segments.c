@@ -102,7 +102,24 @@ record_drop(struct sim *s, struct model_segment *g, struct log_position at)
     s->counts.segments_dropped++;
 }
 
-/* Returns true if the record removes a segment. */
+/* Returns true if the job was in a segment. The simulator never reuses a job id. */
+static bool
+record_job_deleted(struct sim *s, const uint8_t *hash, struct log_position at)
+{
+    LIST_FOREACH (node, &s->segments->needed) {
+        struct model_segment *g = needed_segment(node);
+        for (struct model_message *m = g->messages; m < g->messages + g->count; m++) {
+            if (m->message.fields.job_size == 0 || !is_in_segment(s, m) ||
+                memcmp(message_job_id(&m->message).data, hash, JOB_HASH_BYTES) != 0)
+                continue;
+            m->left = at;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true if the record removes a segment or a paged-out job. */
 static bool
 record_change(struct sim *s, const struct record *record, struct log_position at, bool is_sync)
 {
@@ -112,6 +129,8 @@ record_change(struct sim *s, const struct record *record, struct log_position at
         sim_violation(s, "synced-append: entry %" PRIu64 " is not synced", at.index);
     if (record->type == RECORD_PAGE_IN)
         return record_page_in(s, &record->page_in, at);
+    if (record->type == RECORD_JOBS_DELETE) /* A record with several hashes deletes no message. */
+        return record_job_deleted(s, record->jobs.data, at);
     if (record->type == RECORD_SEGMENT_DROP)
         for (size_t i = 0; i < record->segments.size; i += sizeof(uint64_t))
             record_drop(s, segment_model_find(s, get_u64(record->segments.data + i)), at);

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/admin/task.h"
+#include "broker/jobs/pending.h"
 #include "queue/message/bulk.h"
 
 #include <assert.h>
@@ -102,6 +103,49 @@ purge_key(struct sim *s, struct sim_node *n)
         deep_purged(s, queue_of(n, DEEP_QUEUE), &d->bulk);
 }
 
+/* Cancels or reschedules a recent job. */
+static void
+change_job(struct sim *s, struct sim_node *n)
+{
+    struct deep *d = s->deep;
+    struct broker *b = replica_broker(n->replica);
+    uint8_t job[JOB_STORED_BYTES];
+    struct job_change change = {.hash = job};
+    uint32_t number =
+        d->rescheduling != 0 ? d->rescheduling : (uint32_t)sim_range(s, d->count / 2, d->count);
+    if (deep_job_id(number, job).size == 0 || queue_of(n, DEEP_QUEUE) == NULL)
+        return;
+    if (d->rescheduling != 0 || sim_chance(s, 250))
+        change.at_ms = broker_cluster_time_ms(b) + sim_range(s, 0, 3000);
+    enum status st = pending_job_change(b, queue_of(n, DEEP_QUEUE), &change);
+    d->rescheduling = st == ST_AGAIN ? number : 0;
+    if (change.at_ms != 0) /* The request has its own reason to page the job in. */
+        d->messages[number].was_shared = false;
+    if (st != ST_OK || change.code != 0 || change.at_ms != 0)
+        return;
+    d->messages[number].may_be_gone = true;
+    d->cancel = (struct deep_cancel){number, n->id, n->incarnation, replica_lead_count(n->replica),
+                                     broker_barrier(b)};
+}
+
+static void
+poll_cancel(struct sim *s)
+{
+    struct deep_cancel *cancel = &s->deep->cancel;
+    struct deep_message *m = &s->deep->messages[cancel->number];
+    const struct sim_node *n = &s->nodes[cancel->node];
+    enum status st = ST_CLOSED;
+    if (n->is_alive && !n->is_dying && n->incarnation == cancel->incarnation)
+        st = replica_batch_status(n->replica, cancel->lead, cancel->batch);
+    if (st == ST_OK && m->gone_us == 0) {
+        sim_log_client(s, "b%u is cancelled", cancel->number);
+        m->is_cancelled = true;
+        m->gone_us = s->now_us;
+    }
+    if (st != ST_AGAIN)
+        cancel->number = 0;
+}
+
 static void
 operate(struct sim *s, struct sim_node *n)
 {
@@ -120,6 +164,8 @@ operate(struct sim *s, struct sim_node *n)
         purge_key(s, n);
     else if (sim_chance(s, 60))
         start_task(s, n);
+    else if (d->cancel.number == 0 && sim_chance(s, 500))
+        change_job(s, n);
     sim_node_wake(s, n);
 }
 
@@ -252,6 +298,8 @@ deep_wake(struct sim *s, struct sim_client *c)
         d->is_draining = !d->is_draining;
         d->phase_ends_us = s->now_us + sim_range(s, 500000, 3000000);
     }
+    if (d->cancel.number != 0)
+        poll_cancel(s);
     if (k->is_publisher && leader != NULL && replica_accepts_commands(leader->replica))
         operate(s, leader);
     if (c->conn == NULL) {

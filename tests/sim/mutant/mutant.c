@@ -456,6 +456,9 @@ static const struct mutant mutants[] = {
     {.name = "forgotten-key",
      .what = "the pager does not plan a message key again after its messages have left",
      .broken = BROKEN_KEY_PLAN},
+    {.name = "cancel-on-disk",
+     .what = "the cancellation of a paged-out job is confirmed, but the job stays",
+     .broken = BROKEN_JOB_CANCEL},
     /* The mutants of the memory admission. */
     {.name = "unadmitted-publish",
      .what = "messages are stored although memory is exhausted",

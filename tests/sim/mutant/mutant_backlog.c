@@ -3,13 +3,16 @@
 #include "broker/backlog/pager.h"
 #include "broker/batch.h"
 #include "broker/internal.h"
+#include "broker/jobs/pending.h"
 #include "queue/backlog/key_plan.h"
+#include "queue/jobs/job_index.h"
 #include "replica/internal.h"
 #include "store/internal.h"
 #include "tests/sim/mutant/mutant.h"
 
 WRAPPED(backlog_delay_before);
 WRAPPED(key_plan_touch);
+WRAPPED(pending_job_change);
 WRAPPED(backlog_precedes);
 WRAPPED(batch_begin);
 WRAPPED(broker_lead);
@@ -39,6 +42,15 @@ __wrap_key_plan_touch(const struct queue *q, struct slice key)
 {
     if (!mutant_breaks(BROKEN_KEY_PLAN))
         __real_key_plan_touch(q, key);
+}
+
+enum status
+__wrap_pending_job_change(struct broker *b, const struct queue *q, struct job_change *change)
+{
+    const struct job_entry *job = job_index_find(q, change->hash);
+    if (job != NULL && job->segment != 0 && change->at_ms == 0 && mutant_breaks(BROKEN_JOB_CANCEL))
+        return ST_OK;
+    return __real_pending_job_change(b, q, change);
 }
 
 static bool is_paging_in;

@@ -49,6 +49,7 @@ main(void)
     srunner_add_suite(runner, suite_lease());
     srunner_add_suite(runner, suite_send());
     srunner_add_suite(runner, suite_producer());
+    srunner_add_suite(runner, suite_job_ids());
     srunner_add_suite(runner, suite_filter_work());
     srunner_add_suite(runner, suite_publish_rate());
     srunner_add_suite(runner, suite_topics());

@@ -29,6 +29,7 @@ Suite *suite_lease(void);
 Suite *suite_login(void);
 Suite *suite_model(void);
 Suite *suite_producer(void);
+Suite *suite_job_ids(void);
 Suite *suite_filter_work(void);
 Suite *suite_publish_rate(void);
 Suite *suite_paging(void);

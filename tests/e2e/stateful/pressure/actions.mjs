@@ -143,6 +143,21 @@ export const ACTIONS = {
     });
   },
 
+  async "publish job-ids"({ tenant, random, queue, size, count, repeat }) {
+    const client = await tenant.webSocket(queue, "publisher");
+    const anyJob = () => `job-${random.between(0, 20 * count)}`;
+    return repeat(count, async (batch) => {
+      const deliverat = Date.now() + random.between(0, WAIT_SECS_MAX * 1000);
+      for (let i = 0; i < 20; i++)
+        client.send({ body: text(i === 0 ? size : 1), jobid: anyJob(), replace: i % 2 === 0, deliverat });
+      for (let i = 0; i < 20; i++) await client.reply();
+      const change = { queue, job: anyJob(), "request-id": String(batch) };
+      await attempt(
+        batch % 2 ? tenant.admin("job cancel", change) : tenant.admin("job reschedule", { ...change, delay: 1 }),
+      );
+    });
+  },
+
   "publish unread-replies": ({ tenant, queue, width, repeat }) =>
     repeat(width / 10, async () => {
       const client = await tenant.webSocket(queue, "publisher");

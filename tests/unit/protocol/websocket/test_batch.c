@@ -122,7 +122,7 @@ static const struct {
      FAILURE_JSON},
     {TEXT(ONE_PUBLISH ENTRY("\0\0") "x"), FAILURE_JSON},
     {TEXT(ONE_PUBLISH "\0\0\xff\xff\xff\xff"), FAILURE_JSON},
-    {TEXT(ONE_PUBLISH ENTRY("\0\x08")), FAILURE_JSON},
+    {TEXT(ONE_PUBLISH ENTRY("\0\x40")), FAILURE_JSON},
     {TEXT(ONE_PUBLISH ENTRY("\2\0") "\0\0\0\0\0\0\0\0"), FAILURE_SEQUENCE},
     {TEXT(ONE_PUBLISH ENTRY("\6\0") "\1\0\0\0\0\0\0\0"
                                     "\0"),

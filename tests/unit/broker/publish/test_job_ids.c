@@ -1,0 +1,293 @@
+/* Tests job ids and absolute delivery times, with a budget so small that most jobs are paged
+ * out. */
+#include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/paging_helpers.h"
+
+#include "broker/admin/operate.h"
+#include "broker/internal.h"
+#include "broker/jobs/pending.h"
+#include "queue/jobs/job_index.h"
+#include "queue/message/bulk.h"
+#include "queue/snapshot/snapshot_write.h"
+
+#include <stdio.h>
+
+#define JOBS      60
+#define PUBLISHER 7
+
+/* Returns the stored id of the job with this number, which is valid until the next call. */
+static struct slice
+id_of(uint32_t job)
+{
+    static uint8_t stored[JOB_STORED_BYTES];
+    char text[16];
+    (void)snprintf(text, sizeof text, "job-%u", job);
+    return job_id_store(slice_from_text(text), stored);
+}
+
+static uint64_t
+in_ms(uint64_t ms)
+{
+    return w.b->clock.time_ms + ms;
+}
+
+static void
+log_in(void)
+{
+    world_log_in(&w, world_login(&w, PUBLISHER, ROLE_PUBLISHER), true);
+    world_commit(&w);
+    world_drain(&w);
+}
+
+static void
+setup(void)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    log_in();
+}
+
+static void
+send_job(uint32_t job, uint32_t serial, uint64_t at_ms, bool replaces)
+{
+    char body[16];
+    struct request *r = world_request(RPC_PUBLISH, PUBLISHER);
+    (void)snprintf(body, sizeof body, "%u ", serial);
+    r->publish = (struct publish_fields){
+        .fields = message_fields_default(), .deliver_at_ms = at_ms, .replaces_job = replaces};
+    ck_assert(
+        publish_set_parts(&r->publish, &(struct publish_parts){.body = slice_from_text(body),
+                                                               .key = slice_of(&"aabc"[job % 4], 1),
+                                                               .job = id_of(job)}));
+    world_send(&w, r);
+}
+
+/* Publishes a job, and returns an enum publish_outcome or an error code. */
+static uint64_t
+publish_job(uint32_t job, uint32_t serial, uint64_t at_ms, bool replaces)
+{
+    struct mail_list outgoing = {NULL, NULL};
+    send_job(job, serial, at_ms, replaces);
+    world_commit(&w);
+    struct request *r = CONTAINER_OF(world_rpc(&w, &outgoing), struct request, rpc);
+    uint64_t result = r->reply.code != 0 ? r->reply.code : r->reply.number;
+    rpc_free(&r->rpc);
+    return result;
+}
+
+static void
+fill(uint64_t at_ms)
+{
+    for (uint32_t job = 0; job < JOBS; job++)
+        ck_assert_uint_eq(publish_job(job, job, at_ms, false), PUBLISH_JOB_CREATED);
+    run_for(200, 1);
+    ck_assert_uint_gt(demo()->counts.paged, JOBS / 2);
+}
+
+/* Reschedules a job, or cancels it if at_ms is 0. Does not commit. Returns 0 or an error code. */
+static unsigned
+change(uint32_t job, uint64_t at_ms, const char *request_id)
+{
+    struct job_change c = {
+        .hash = id_of(job).data, .at_ms = at_ms, .request_id = slice_from_text(request_id)};
+    enum status status;
+    while ((status = pending_job_change(w.b, demo(), &c)) == ST_AGAIN)
+        tick(1);
+    ck_assert_int_eq(status, ST_OK);
+    return c.code;
+}
+
+static struct pending_job
+find(uint32_t job)
+{
+    return pending_job_find(w.b, demo(), id_of(job).data);
+}
+
+START_TEST(paged_jobs_are_replaced_and_cancelled_without_a_read)
+{
+    uint64_t at_ms = in_ms(3600123);
+    fill(at_ms);
+    set_setting(&w, SETTING_MAX_MESSAGES, JOBS);
+    ck_assert_uint_eq(w.state->accounts.sum.bytes[ACCOUNT_DEDUPS],
+                      demo()->counts.paged * JOB_COST_BYTES);
+    ck_assert_uint_eq(publish_job(JOBS, 0, 0, true), FAILURE_QUEUE_FULL);
+    for (uint32_t job = 0; job < JOBS; job++) {
+        ck_assert_uint_eq(publish_job(job, 0, 0, false), PUBLISH_JOB_KEPT);
+        ck_assert_uint_eq(find(job).ready_ms, at_ms);
+        ck_assert_uint_eq(publish_job(job, 0, at_ms + 1, true), PUBLISH_JOB_REPLACED);
+    }
+    run_for(200, 1);
+    for (uint32_t job = 0; job < JOBS; job++)
+        ck_assert_uint_eq(change(job, 0, ""), 0);
+    ck_assert_uint_eq(w.read_bytes + demo()->counts.messages + demo()->segments.count, 0);
+    ck_assert_ptr_null(demo()->jobs);
+}
+END_TEST
+
+START_TEST(a_repeated_cancellation_spares_a_later_job)
+{
+    (void)publish_job(1, 1, 0, false);
+    ck_assert_uint_eq(change(1, 0, "first"), 0);
+    ck_assert_uint_eq(publish_job(1, 2, 0, false), PUBLISH_JOB_CREATED);
+    fail_over();
+    ck_assert_uint_eq(change(1, 0, "first"), 0);
+    ck_assert_int_eq(find(1).state, JOB_WAITING);
+    ck_assert_uint_eq(change(1, 0, "second"), 0);
+    ck_assert_uint_eq(change(1, 0, "third"), FAILURE_NO_JOB);
+}
+END_TEST
+
+START_TEST(dropped_segments_free_their_ids)
+{
+    struct bulk_result result;
+    set_setting(&w, SETTING_RETENTION_SECS, 60);
+    fill(0);
+    if (_i == 0)
+        ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"),
+                                     &(struct bulk){.states = BULK_STATE_WAITING}, false, &result),
+                         ST_OK);
+    else
+        run_for(100000, 100);
+    for (uint32_t job = 0; job < JOBS; job++)
+        ck_assert_int_eq(find(job).state, JOB_ABSENT);
+    ck_assert_uint_eq(publish_job(JOBS / 2, 0, 0, false), PUBLISH_JOB_CREATED);
+    run_for(100, 1);
+    ck_assert_uint_eq(demo()->jobs->entries.count, 1);
+}
+END_TEST
+
+START_TEST(a_job_cannot_be_due_after_its_expiry)
+{
+    set_setting(&w, SETTING_RETENTION_SECS, 2);
+    ck_assert_uint_eq(publish_job(1, 1, in_ms(2000), false), FAILURE_DELAY_RETENTION);
+    ck_assert_uint_eq(publish_job(1, 1, in_ms(1999), false), PUBLISH_JOB_CREATED);
+    tick(1000);
+    ck_assert_uint_eq(change(1, in_ms(1000), ""), FAILURE_DELAY_RETENTION);
+    tick(1001);
+    ck_assert_uint_eq(publish_job(1, 2, 0, false), PUBLISH_JOB_CREATED);
+    ck_assert_uint_eq(demo()->counts.messages, 1);
+}
+END_TEST
+
+/* The model of each job. `serial` is 0 if the job is not pending. */
+static struct {
+    uint32_t serial;
+    uint64_t at_ms;
+} model[JOBS];
+
+static void
+consume_and_compare(uint8_t max)
+{
+    struct received r = request_messages(&w, API_RECEIVE, max);
+    for (unsigned i = 0; i < r.count; i++) {
+        uint32_t job = r.serials[i] % JOBS;
+        ck_assert_uint_eq(r.serials[i], model[job].serial);
+        ck_assert_uint_le(model[job].at_ms, in_ms(0));
+        ck_assert_uint_eq(change(job, 0, ""), FAILURE_JOB_IN_FLIGHT);
+        ck_assert_uint_eq(publish_job(job, 0, 0, true), PUBLISH_JOB_IN_FLIGHT);
+        bool fails = random_below(3) == 0;
+        settle(&w, fails ? API_EXTEND : API_DELETE, r.handles[i]);
+        model[job].serial *= fails;
+    }
+}
+
+static void
+random_step(uint32_t step)
+{
+    uint32_t job = random_below(JOBS);
+    uint32_t kind = random_below(10);
+    uint64_t at_ms = in_ms(random_below(2) == 0 ? 0 : random_below(20000));
+    bool is_pending = model[job].serial != 0;
+    if (kind < 6) {
+        bool replaces = kind < 3;
+        ck_assert_uint_eq(publish_job(job, step * JOBS + job, at_ms, replaces),
+                          !is_pending ? PUBLISH_JOB_CREATED
+                          : replaces  ? PUBLISH_JOB_REPLACED
+                                      : PUBLISH_JOB_KEPT);
+        if (is_pending && !replaces)
+            return;
+        model[job].serial = step * JOBS + job;
+    } else if (kind < 9) {
+        ck_assert_uint_eq(change(job, kind == 6 ? at_ms : 0, ""), is_pending ? 0 : FAILURE_NO_JOB);
+        model[job].serial *= kind == 6;
+    } else {
+        consume_and_compare(1);
+        return;
+    }
+    model[job].at_ms = at_ms;
+}
+
+/* Finishes a snapshot, and checks that it has the state with this digest. */
+static void
+check_snapshot(struct snapshot *snapshot, uint64_t digest)
+{
+    struct snapshot_loader *loader = snapshot_loader_new();
+    struct state *loaded;
+    (void)snapshot_step(snapshot, UINT32_MAX);
+    for (struct blob *chunk; (chunk = snapshot_next(snapshot)) != NULL; blob_put(chunk))
+        ck_assert_int_eq(snapshot_loader_feed(loader, blob_slice(chunk)), ST_OK);
+    snapshot_end(snapshot);
+    ck_assert_int_eq(snapshot_loader_finish(loader, &loaded), ST_OK);
+    ck_assert_uint_eq(state_digest(loaded), digest);
+    state_free(loaded);
+}
+
+START_TEST(random_changes_match_a_model_through_snapshots_and_rollbacks)
+{
+    set_setting(&w, SETTING_KEY_MODE, (uint64_t)_i);
+    for (uint32_t step = 1; step < 1000;) {
+        world_commit(&w);
+        uint64_t digest = state_digest(w.state);
+        struct snapshot *snapshot = snapshot_begin(w.state);
+        for (int i = 0; i < 100; i++) {
+            random_step(step++);
+            (void)snapshot_step(snapshot, 1);
+            tick(random_below(20));
+            ck_assert_pstr_eq(world_check(&w), NULL);
+        }
+        check_snapshot(snapshot, digest);
+        for (uint32_t job = 0; job < JOBS; job += 3) { /* These changes are rolled back. */
+            (void)change(job, 0, "lost");
+            send_job(job + 1, 0, 0, true);
+        }
+        fail_over();
+        log_in();
+    }
+    for (int i = 0; i < 1000 && demo()->counts.messages > 0; i++) {
+        tick(100);
+        consume_and_compare(1);
+    }
+    for (uint32_t job = 0; job < JOBS; job++)
+        ck_assert_uint_eq(model[job].serial, 0);
+    ck_assert_ptr_null(demo()->jobs);
+}
+END_TEST
+
+START_TEST(cancelling_a_delayed_job_unblocks_its_ordered_key)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    fill(in_ms(3600000));
+    (void)publish_job(JOBS + 3, 99, 0, false);
+    for (uint32_t job = 3; job < JOBS; job += 4) {
+        ck_assert_uint_eq(consume(1).count, 0);
+        ck_assert_uint_eq(change(job, 0, ""), 0);
+    }
+    consume_in_order(99, 1);
+}
+END_TEST
+
+Suite *
+suite_job_ids(void)
+{
+    Suite *suite = suite_create("job_ids");
+    TCase *tc = tcase_create("job_ids");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_test(tc, paged_jobs_are_replaced_and_cancelled_without_a_read);
+    tcase_add_test(tc, a_repeated_cancellation_spares_a_later_job);
+    tcase_add_loop_test(tc, dropped_segments_free_their_ids, 0, 2);
+    tcase_add_test(tc, a_job_cannot_be_due_after_its_expiry);
+    tcase_add_loop_test(tc, random_changes_match_a_model_through_snapshots_and_rollbacks,
+                        KEY_MODE_NONE, KEY_MODE_FAIR + 1);
+    tcase_add_test(tc, cancelling_a_delayed_job_unblocks_its_ordered_key);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
