@@ -1,5 +1,5 @@
 /* Writes the import stream (queue/import.h) in this order: the header, the messages or the
- * archive, the deduplication ids and producers, and finally the references to other queues
+ * archive, the deduplication ids, producers and schedules, and finally the references to other queues
  * and topics. The messages that a queue has yet to read from a topic precede that subscription.
  *
  * Messages are written in delivery order by merging sorted sequences. The resident
@@ -13,10 +13,12 @@
 #include "base/version.h"
 #include "queue/backlog/backlog.h"
 #include "queue/import.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 #include "queue/metadata_fields.h"
 #include "queue/task.h"
+#include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 
@@ -388,6 +390,23 @@ put_producers(struct exporter *e)
     }
 }
 
+/* The schedules of a renamed copy are paused, so that no job runs twice. A move does not copy the
+ * keys of operators, so their schedules pass to the operator of the target cluster. */
+static void
+put_schedules(struct exporter *e)
+{
+    const struct queue *q = e->queues[0];
+    for (const struct schedule *x = schedule_after(q, 0); x != NULL;
+         x = schedule_after(q, x->number)) {
+        struct import_frame frame = {.type = IMPORT_SCHEDULE, .schedule = x->fields};
+        const struct stored_access *key = access_find(e->state, x->fields.owner);
+        if (key != NULL && key->fields.quotas.is_exempt)
+            frame.schedule.owner.size = 0;
+        frame.schedule.progress.is_paused |= is_renamed(e);
+        put_frame(e, &frame);
+    }
+}
+
 /* Returns a frame that describes the subscription's topic, and the next message of the subscription
  * or, if it is not NULL, of `replay`. */
 static struct import_frame
@@ -632,6 +651,7 @@ put_stream(struct exporter *e)
     for (uint8_t i = 0; i < 2 && e->queues[i] != NULL; i++)
         put_messages(e, i);
     put_producers(e);
+    put_schedules(e);
     put_references(e);
     flush(e);
 }

@@ -29,6 +29,7 @@
 #include "broker/delivery/session.h"
 #include "broker/delivery/settle.h"
 #include "broker/internal.h"
+#include "broker/jobs/schedules.h"
 #include "broker/leader_queue.h"
 #include "broker/outbox.h"
 #include "broker/publish/producer.h"
@@ -72,6 +73,7 @@ broker_new(struct state *state, const struct broker_options *options)
     list_init(&b->dirty);
     list_init(&b->backfills);
     reads_init(&b->reads);
+    zone_cache_init(&b->zones, options->read_zone_cb);
     pager_init(b, options);
     scheduler_init(&b->scheduler);
     work_init(&b->work);
@@ -91,6 +93,7 @@ broker_free(struct broker *b)
     batches_fini(&b->batches);
     map_fini(&b->clients);
     map_fini(&b->polls);
+    zone_cache_fini(&b->zones);
     map_fini(&b->pollers.table);
     scheduler_fini(&b->scheduler);
     mem_free(b);

@@ -41,6 +41,9 @@ struct broker_options {
      * repeatable sequence is derived from seed, for tests and the simulator. */
     void (*random_cb)(void *ctx, void *out, size_t size);
     void *random_ctx;
+    /* Appends the TZif file of a time zone to `out`. The name has passed zone_name_is_valid(). If
+     * the callback is NULL, the only zone is UTC. */
+    enum status (*read_zone_cb)(const char *name, struct bytes *out);
 };
 
 /* Creates a broker that is following. state is borrowed and must outlive the broker. */

@@ -39,6 +39,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/failures.h"
 #include "broker/delivery/selective.h"
+#include "broker/jobs/occurrence.h"
 #include "broker/leader_queue.h"
 #include "broker/memory.h"
 #include "broker/publish/rejections.h"
@@ -56,6 +57,9 @@
 #define QUEUE_TYPE_COUNT 2
 /* Used in place of a batch number for output that need not wait for any commit. */
 #define BATCH_NONE       0
+
+/* Schedules wait while this many of their batches are uncommitted, because no client's window limits them. */
+#define SCHEDULE_BATCHES_MAX 8
 
 #define DAY_MS UINT64_C(86400000)
 
@@ -385,7 +389,12 @@ struct broker {
     struct pager pager;
     struct disk_budget disk;
     struct reads reads;
-    struct list backfills; /* The backfills that have a read. */
+    struct zone_cache zones;
+    uint64_t started_ms; /* For this field and the next, see schedules_configure(). */
+    uint64_t election_ms;
+    uint64_t
+        schedule_batches[SCHEDULE_BATCHES_MAX]; /* The last batches of schedules, oldest first. */
+    struct list backfills;                      /* The backfills that have a read. */
 };
 
 /* Returns the message memory of all queues, including unsent presettled deliveries. */

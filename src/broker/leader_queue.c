@@ -19,6 +19,7 @@
 #include "broker/delivery/lease.h"
 #include "broker/delivery/session.h"
 #include "broker/internal.h"
+#include "broker/jobs/schedules.h"
 #include "broker/publish/producer.h"
 #include "broker/tenant/authz.h"
 #include "broker/tenant/grants.h"
@@ -121,6 +122,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     temporary_check_soon(b, lq);
     producers_begin(b, lq);
     task_runners_begin(b, lq);
+    schedules_recheck(b, lq);
     catch_ups_begin(b, lq);
     stats_begin(b, lq);
     fence_schedule(b, lq);
@@ -345,7 +347,7 @@ visit(struct broker *b, const struct queue *q)
     work_charge(b, WORK_DECISION_STEPS);
     if (lq != NULL)
         temporary_check_soon(b, lq);
-    if (lq != NULL && !was_active && !grants_exist(q))
+    if (lq != NULL && !was_active && !grants_exist(q) && q->schedules == NULL)
         return;
     lq = leader_queue_of(q);
     /* The clients, sessions and tasks were checked when the pass was requested. */

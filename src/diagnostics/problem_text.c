@@ -7,6 +7,7 @@
 #include "base/text/text.h"
 #include "base/topic_name.h"
 #include "broker/delivery/session.h"
+#include "broker/jobs/schedules.h"
 #include "broker/tenant/quota.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/forecast.h"
@@ -843,6 +844,25 @@ suspended(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+schedule_failing(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue *q =
+        of->state == NULL ? NULL : state_queue_by_name(of->state, slice_from_text(of->name));
+    const struct schedule *x = q == NULL ? NULL : schedule_first_failing(q);
+    if (x == NULL) {
+        bytes_put_text(&s->text, "A schedule could not publish.");
+        bytes_put_text(&s->cause, "It has just recovered or was changed.");
+    } else {
+        bytes_printf(&s->text, "The schedule '%.*s' cannot publish.", (int)x->fields.name.size,
+                     (const char *)x->fields.name.data);
+        bytes_put_text(&s->cause, schedules_failure_text(x->fields.progress.failure));
+    }
+    advise(s, of,
+           "See 'holdfastctl schedule list NAME'. The schedule continues when the cause is fixed. "
+           "'schedule resume' takes it over from a revoked key.");
+}
+
+static void
 task_failed(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "The last task failed after moving %s.",
@@ -914,6 +934,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_BACKLOG_MISSING] = backlog_missing,
         [PROBLEM_UNREADABLE] = unreadable,
         [PROBLEM_SUSPENDED] = suspended,
+        [PROBLEM_SCHEDULE] = schedule_failing,
         [PROBLEM_MOVE_STALLED] = move_stalled,
         [PROBLEM_IMPORT_STALLED] = import_stalled,
         [PROBLEM_FAILING] = failing,

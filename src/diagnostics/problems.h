@@ -39,6 +39,7 @@
     X(PROBLEM_MISSED, "missed") \
     X(PROBLEM_QUEUE_MISSING, "queue-missing") \
     X(PROBLEM_SUSPENDED, "suspended") \
+    X(PROBLEM_SCHEDULE, "schedule-failing") \
     X(PROBLEM_LOOK_AHEAD, "look-ahead") \
     X(PROBLEM_NO_CONSUMER, "no-consumer") \
     X(PROBLEM_GROWING, "growing") \

@@ -7,6 +7,7 @@
 #include "broker/memory.h"
 #include "diagnostics/subscriptions.h"
 #include "queue/backlog/backlog.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
@@ -125,6 +126,7 @@ sample_read_queue(struct queue_sample *f,
     f->is_subscription_dlq = queue_of_dlq(s, q) != NULL;
     f->is_delivery_paused = q->is_paused;
     f->has_suspended_target = queue_dead_target_is_suspended(q);
+    f->has_failing_schedule = schedule_first_failing(q) != NULL;
     f->dedup_ids = q->dedups.count;
     read_failures(f, q, now_ms);
     read_tasks(f, q, now_ms);

@@ -90,7 +90,13 @@ enum events_list {
     X(EVENT_SKIP, "subscription.skip", EVENTS_AUDIT) \
     X(EVENT_EXPIRED, "msg.expired", EVENTS_NOTIFICATIONS) \
     X(EVENT_STEP_TIME, "cluster.step_time", EVENTS_AUDIT) \
-    X(EVENT_LEADER, "cluster.leader", EVENTS_NOTIFICATIONS)
+    X(EVENT_LEADER, "cluster.leader", EVENTS_NOTIFICATIONS) \
+    X(EVENT_SCHEDULE_CREATE, "schedule.create", EVENTS_AUDIT) \
+    X(EVENT_SCHEDULE_SET, "schedule.set", EVENTS_AUDIT) \
+    X(EVENT_SCHEDULE_PAUSE, "schedule.pause", EVENTS_AUDIT) \
+    X(EVENT_SCHEDULE_RESUME, "schedule.resume", EVENTS_AUDIT) \
+    X(EVENT_SCHEDULE_RUN, "schedule.run", EVENTS_AUDIT) \
+    X(EVENT_SCHEDULE_DELETE, "schedule.delete", EVENTS_AUDIT)
 
 enum event_action {
 #define X(constant, name, lists) constant,

@@ -31,6 +31,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/backlog/backlog_ops.c \
 	src/queue/backlog/key_plan.c src/queue/backlog/key_plan.h \
 	src/queue/backlog/stored_message.c src/queue/backlog/stored_message.h \
+	src/queue/jobs/schedule.c src/queue/jobs/schedule.h src/queue/jobs/schedule_fields.h \
 	src/queue/message/bulk.c src/queue/message/bulk.h \
 	src/queue/message/dedup.c src/queue/message/dedup.h \
 	src/queue/message/keys.c src/queue/message/keys.h \

@@ -4,6 +4,7 @@
 
 #include "base/topic_name.h"
 #include "queue/backlog/backlog_internal.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
 #include "queue/message/producer.h"
@@ -244,6 +245,8 @@ import_frame_put(struct bytes *out, const struct import_frame *frame)
         code_position(ENCODER(out), (struct record_topic_position *)&frame->position);
     } else if (frame->type == IMPORT_ARCHIVED) {
         bytes_put_slice(out, frame->archived.encoded);
+    } else if (frame->type == IMPORT_SCHEDULE) {
+        schedule_encode(out, RECORD_SCHEDULE_SET, &frame->schedule);
     } else if (frame->type == IMPORT_REPLAY) {
         task_encode(out, &frame->replay);
     } else if (frame->type == IMPORT_BINDING) {
@@ -310,6 +313,9 @@ get_fields(struct reader *r, struct import_frame *frame)
         subscription_decode(r, RECORD_SUBSCRIPTION_SET, &frame->binding);
         return !r->bad && frame->binding.position.missed < COUNTER_LIMIT &&
                record_subscription_is_valid(RECORD_SUBSCRIPTION_SET, &frame->binding);
+    case IMPORT_SCHEDULE:
+        schedule_decode(r, RECORD_SCHEDULE_SET, &frame->schedule);
+        return !r->bad && schedule_is_valid(RECORD_SCHEDULE_SET, &frame->schedule);
     case IMPORT_DEAD_SOURCE:
         return true;
     case IMPORT_HEADER:
@@ -326,7 +332,7 @@ import_frame_next(struct slice *bytes, struct import_frame *ret_frame)
     uint32_t size = read_u32(&r);
     if (r.bad)
         return ST_AGAIN;
-    if (type <= IMPORT_HEADER || type > IMPORT_REPLAY || size > IMPORT_FRAME_MAX_BYTES)
+    if (type <= IMPORT_HEADER || type > IMPORT_SCHEDULE || size > IMPORT_FRAME_MAX_BYTES)
         return ST_CORRUPT;
     struct reader contents = reader_of(read_slice(&r, size));
     if (r.bad)

@@ -33,6 +33,7 @@ enum import_frame_type {
     /* A message that the next IMPORT_BINDING or IMPORT_REPLAY has yet to read from its topic. */
     IMPORT_UNREAD = 9,
     IMPORT_REPLAY = 10, /* A running replay of the imported queue. */
+    IMPORT_SCHEDULE = 11,
 };
 
 /* Says how the message of an IMPORT_UNREAD frame would have reached its queue. */
@@ -121,6 +122,7 @@ struct import_frame {
         /* For IMPORT_BINDING, the subscription. binding.position.cursor is ignored. */
         struct subscription_fields binding;
         struct queue_task replay;
+        struct schedule_fields schedule;
     };
 };
 

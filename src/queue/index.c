@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "queue/backlog/backlog_internal.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
@@ -505,6 +506,7 @@ index_add_queue(struct state *s, struct queue *q)
         subset_update(q, subset);
     index_update_tasks(s, q);
     update_dead_sources(s, q);
+    schedules_index_queue(q);
     q->accounts = &s->accounts;
     q->work_steps = &s->work_steps;
     q->all_bytes = &s->messages_bytes;
@@ -542,6 +544,7 @@ index_remove_queue(struct state *s, struct queue *q)
         topic_note_change(q);
     index_update_tasks(s, q);
     update_dead_sources(s, q);
+    schedules_index_queue(q);
     s->deleted_queues++;
     raise_max_id(&s->max_untracked_id, &q->max_moved_id);
     s->queue_count--;
@@ -629,6 +632,7 @@ queue_unpin(struct state *s, struct queue *q)
     producers_fini(q);
     backlog_fini(q);
     mem_free(q->tasks);
+    schedules_fini(q);
     if (q->leader != NULL)
         s->free_leader_cb(q->leader);
     blob_put(q->logins);

@@ -316,6 +316,8 @@ struct queue {
      * NULL. */
     struct task_list *tasks;
     struct tree_node in_task_queues;
+    /* The schedules (queue/jobs/schedule.h), or NULL if there are none. */
+    struct schedule_set *schedules;
     struct topic *topic; /* NULL unless this is a topic. */
     /* The number of subscriptions that deliver to this queue (queue/topic/subscription.h). */
     uint32_t subscription_count;

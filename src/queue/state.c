@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "queue/events.h"
 #include "queue/index.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/record/format_version.h"
 #include "queue/tenant/access.h"
@@ -27,6 +28,7 @@ state_new(void)
     for (enum subset subset = 0; subset < SUBSETS; subset++)
         list_init(&s->subsets[subset]);
     subscriptions_init(s);
+    schedules_init(s);
     tenants_init(s);
     map_init(&s->shared_settings);
     access_init(s);

@@ -86,6 +86,9 @@ struct state {
     struct tree names; /* The queues, ordered by name. */
     /* The queues that have a dead-letter queue, ordered by its number and then by name. */
     struct tree dead_sources;
+    /* All schedules, ordered by name and then by the number of their queue. */
+    struct tree schedules;
+    struct tree schedule_sets;    /* The queues that have schedules, ordered by name. */
     struct list subsets[SUBSETS]; /* See queue/subset.h. */
     struct tree access;           /* The access keys (queue/tenant/access.h). */
     struct map access_by_number;
@@ -120,7 +123,7 @@ struct state {
     uint64_t dedups;              /* The number of deduplication ids in all queues. */
     uint64_t producers;           /* The number of producers in all queues. */
     uint64_t producers_bytes;     /* The memory accounted to those producers. */
-    /* The size of the metadata of all queues. A deleted queue counts until it is freed. */
+    /* The size of all metadata and schedules. A deleted queue counts until it is freed. */
     uint64_t metadata_bytes;
     uint32_t format_version; /* See queue/record/format_version.h. */
     uint64_t next_queue;     /* The number for the next new queue. */

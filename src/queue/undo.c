@@ -12,6 +12,7 @@
 #include "queue/backlog/backlog_internal.h"
 #include "queue/events.h"
 #include "queue/index.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/move.h"
 #include "queue/metadata.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -216,6 +217,9 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_TASKS:
         mem_free(undo->tasks.old);
         break;
+    case UNDO_SCHEDULE:
+        schedule_free(undo->schedule.old);
+        break;
     case UNDO_TOPIC:
         topic_commit_undo(undo);
         break;
@@ -369,6 +373,9 @@ undo_one(struct state *s, const struct undo_record *undo)
         mem_free(undo->tasks.queue->tasks);
         undo->tasks.queue->tasks = undo->tasks.old;
         index_update_tasks(s, undo->tasks.queue);
+        break;
+    case UNDO_SCHEDULE:
+        schedule_undo(undo->schedule.old, undo->schedule.now);
         break;
     case UNDO_TOPIC:
         topic_undo(undo);

@@ -42,6 +42,7 @@ enum undo_kind {
     UNDO_DEDUP,        /* A deduplication id was added or removed. */
     UNDO_PRODUCER,     /* A producer was created, updated or deleted. */
     UNDO_TASKS,        /* A queue's task list was replaced. */
+    UNDO_SCHEDULE,     /* A schedule was created, replaced or deleted. */
     UNDO_TOPIC,        /* A topic received a message or was trimmed. */
     UNDO_SUBSCRIPTION, /* A subscription was created, replaced or deleted. */
     UNDO_POSITION,     /* A subscription's position changed. */
@@ -162,6 +163,10 @@ struct undo_record {
             /* The previous task list, which the undo record owns. */
             struct task_list *old;
         } tasks;
+        struct {
+            struct schedule *old; /* Owned by the undo record. May be NULL. */
+            struct schedule *now; /* Owned by the state. May be NULL. */
+        } schedule;
         struct {
             struct topic *topic;
             struct accounts *accounts;

@@ -8,6 +8,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "broker/jobs/schedules.h"
 #include "broker/work.h"
 #include "queue/record/format_version.h"
 #include "queue/undo.h"
@@ -251,6 +252,7 @@ replica_open(const struct replica_options *options,
     r->catch_up.grace_ms = options->rlog.grace_ms;
     paging_open(r);
     r->broker = broker_new(r->state, &options->broker);
+    schedules_configure(r->broker, now_ms, r->election_ms);
     serving_open(r, options);
     const struct rlog_callbacks log_callbacks = {
         .send_cb = send_cb,

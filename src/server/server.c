@@ -5,7 +5,9 @@
 #include "admin/commands/table.h"
 #include "admin/http_dispatch.h"
 #include "admin/socket.h"
+#include "base/file.h"
 #include "base/mem.h"
+#include "base/text/zone.h"
 #include "cluster/pulse.h"
 #include "metrics/process.h"
 #include "node/bootstrap.h"
@@ -117,6 +119,16 @@ random_cb(void *ctx, void *out, size_t size)
     (void)ctx;
     if (RAND_bytes(out, (int)size) != 1)
         abort(); /* Ids would be predictable without randomness. */
+}
+
+static enum status
+read_zone_cb(const char *name, struct bytes *out)
+{
+    const char *dir = getenv("TZDIR");
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/%s",
+                   dir != NULL && dir[0] != '\0' ? dir : "/usr/share/zoneinfo", name);
+    return file_read(path, ZONE_FILE_MAX_BYTES, out);
 }
 
 static enum status
@@ -263,6 +275,7 @@ open_replica(struct node *n)
                 .resident_bytes = c->resident_bytes,
                 .has_ipv4 = has_ipv4(c),
                 .random_cb = random_cb,
+                .read_zone_cb = read_zone_cb,
             },
         .stores = {[STORE_ARCHIVE] = store_thread_worker(n->stores[STORE_ARCHIVE]),
                    [STORE_BACKLOG] = store_thread_worker(n->stores[STORE_BACKLOG])},

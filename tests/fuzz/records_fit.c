@@ -454,6 +454,9 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_LOGIN_SET:
     case RECORD_SETTINGS_SET:
     case RECORD_HISTORY_TRIM:
+    case RECORD_SCHEDULE_SET:
+    case RECORD_SCHEDULE_PROGRESS:
+    case RECORD_SCHEDULE_DELETE:
     case RECORD_METADATA_SET:
     case RECORD_QUEUE_PAUSE:
     case RECORD_QUEUE_FENCE:

@@ -367,6 +367,23 @@ audit_record(struct broker *b, const struct record *record)
 }
 
 void
+audit_schedule(struct broker *b,
+               const struct queue *q,
+               enum event_action action,
+               const struct schedule_fields *f)
+{
+    struct draft d;
+    begin(b, &d, action, q);
+    json_put_text(&d.w, "schedule", f->name);
+    put_unless_zero(&d, "every_secs", f->definition.every_secs);
+    if (f->definition.every_secs == 0) {
+        json_put_text(&d.w, "cron", f->definition.cron);
+        json_put_text(&d.w, "time_zone", f->definition.zone);
+    }
+    finish(b, &d);
+}
+
+void
 audit_format_version(struct broker *b)
 {
     struct draft d;

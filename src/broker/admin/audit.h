@@ -99,4 +99,10 @@ void notifications_schedule(struct broker *b, struct leader_queue *lq);
 /* Adds the notifications that are due when TIMER_NOTIFICATION fires. */
 void notifications_send(struct broker *b, struct leader_queue *lq);
 
+/* Records a command that changes or runs a schedule of q. */
+void audit_schedule(struct broker *b,
+                    const struct queue *q,
+                    enum event_action action,
+                    const struct schedule_fields *f);
+
 #endif

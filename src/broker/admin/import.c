@@ -16,6 +16,7 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/internal.h"
+#include "broker/jobs/schedules.h"
 #include "broker/leader_queue.h"
 #include "broker/publish/producer.h"
 #include "broker/tenant/grants.h"
@@ -444,6 +445,18 @@ add_published(struct import *x, struct record_published published)
     return code;
 }
 
+/* The times are not shifted, because occurrences belong to the calendar. */
+static unsigned
+add_schedule(struct import *x, const struct schedule_fields *f)
+{
+    const struct queue *q = x->queues[0];
+    unsigned code = schedules_admit(x->b, q, f);
+    if (code == 0)
+        propose(x->b,
+                &(struct record){.type = RECORD_SCHEDULE_SET, .queue = q->number, .schedule = *f});
+    return code;
+}
+
 static unsigned
 set_position(struct import *x, const struct record_topic_position *position)
 {
@@ -785,6 +798,8 @@ add_frame(struct import *x, const struct import_frame *frame)
         return add_unread(x, frame);
     case IMPORT_REPLAY:
         return add_replay(x, frame);
+    case IMPORT_SCHEDULE:
+        return add_schedule(x, &frame->schedule);
     case IMPORT_DEAD_SOURCE:
         return add_dead_source(x, frame->name);
     case IMPORT_HEADER:
@@ -913,6 +928,7 @@ broker_import_finish(struct broker *b,
         end_task(b, lq->queue, &x.tasks[i], TASK_FINISHED);
         bytes_fini(&lq->import_pending);
         lq->used_ms = b->clock.time_ms;
+        schedules_recheck(b, lq);
         dispatch_soon(b, lq);
     }
     batch_unpin(b);

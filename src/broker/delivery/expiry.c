@@ -270,12 +270,13 @@ is_disposable_topic(const struct queue *q)
            metadata_attribute(metadata_slice(q->metadata), METADATA_AUTO_CREATED).size > 0;
 }
 
-/* Dedicated queues and ordinary topics are never deleted for being unused, even if they have
+/* Dedicated queues, ordinary topics and the targets of schedules are never deleted for being unused, even if they have
  * inherited a time limit for unused queues from holdfast.conf. */
 static bool
 is_disposable(const struct queue *q)
 {
-    return !queue_is_topic_controlled(q) && (q->topic == NULL || is_disposable_topic(q));
+    return !queue_is_topic_controlled(q) && q->schedules == NULL &&
+           (q->topic == NULL || is_disposable_topic(q));
 }
 
 bool

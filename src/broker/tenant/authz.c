@@ -11,6 +11,7 @@
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/session.h"
 #include "broker/internal.h"
+#include "broker/jobs/schedules.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/grants.h"
 #include "queue/message/leased.h"
@@ -318,6 +319,7 @@ void
 authz_enforce_stored(struct broker *b, struct leader_queue *lq)
 {
     lq->revoke_until_ms = lq->revoke_order = 0;
+    schedules_recheck(b, lq);
     authz_enforce_leases(b, lq);
 }
 

@@ -81,7 +81,7 @@ uint32_t authz_enforce(struct broker *b, struct leader_queue *lq);
 /* Continues to enforce the queue's grants (broker/tenant/grants.h) and to end its revoked leases
  * when TIMER_REVOKE fires. */
 void authz_enforce_leases(struct broker *b, struct leader_queue *lq);
-/* Works like authz_enforce_leases(), but begins again with the first lease. */
+/* Works like authz_enforce_leases(), but begins again with the first lease. Also checks the owners of the schedules. */
 void authz_enforce_stored(struct broker *b, struct leader_queue *lq);
 /* Calls authz_enforce() for every active queue, and begins a pass over the others. Call it when an
  * access key has changed, when TIMER_SECRET fires, and when this node starts leading. The time is

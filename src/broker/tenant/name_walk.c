@@ -4,6 +4,7 @@
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/work.h"
+#include "queue/jobs/schedule.h"
 #include "queue/topic/subscription.h"
 
 #include <stdio.h>
@@ -25,6 +26,9 @@ entry_of(enum name_index index, const struct tree_node *node)
     if (index == NAMES_OF_KEYS) {
         e.key = CONTAINER_OF(node, struct stored_access, in_access);
         e.name = e.key->fields.id;
+    } else if (index == NAMES_OF_SCHEDULE_QUEUES) {
+        e.queue = CONTAINER_OF(node, struct schedule_set, in_state)->queue;
+        e.name = slice_from_text(e.queue->name);
     } else if (index == NAMES_OF_SUBSCRIPTIONS) {
         e.subscription = CONTAINER_OF(node, struct subscription, in_state);
         e.name = e.subscription->fields.queue;
@@ -68,6 +72,7 @@ seek(const struct name_walk *w, struct slice name, uint64_t part)
                                   [NAMES_OF_DEAD_SOURCES] = &s->dead_sources,
                                   [NAMES_OF_SUBSCRIPTIONS] = &s->subscriptions,
                                   [NAMES_OF_TASK_QUEUES] = &s->task_queues,
+                                  [NAMES_OF_SCHEDULE_QUEUES] = &s->schedule_sets,
                                   [NAMES_OF_KEYS] = &s->access};
     struct name_walk key = *w;
     key.at = (struct name_entry){.name = name, .part = part};

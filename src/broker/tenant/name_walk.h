@@ -12,10 +12,11 @@
 struct broker;
 
 enum name_index {
-    NAMES_OF_QUEUES,        /* Queues and topics, by stored name. */
-    NAMES_OF_DEAD_SOURCES,  /* The queues whose dead-letter queue is dead_target. */
-    NAMES_OF_TASK_QUEUES,   /* The queues that have tasks. */
-    NAMES_OF_SUBSCRIPTIONS, /* Subscriptions, by the name of their queue. */
+    NAMES_OF_QUEUES,          /* Queues and topics, by stored name. */
+    NAMES_OF_DEAD_SOURCES,    /* The queues whose dead-letter queue is dead_target. */
+    NAMES_OF_TASK_QUEUES,     /* The queues that have tasks. */
+    NAMES_OF_SCHEDULE_QUEUES, /* The queues and topics that have schedules. */
+    NAMES_OF_SUBSCRIPTIONS,   /* Subscriptions, by the name of their queue. */
     NAMES_OF_KEYS,
 };
 

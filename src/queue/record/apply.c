@@ -11,6 +11,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/import.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/bulk.h"
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
@@ -208,6 +209,11 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
         break;
     case RECORD_LOGIN_SET:
         queue_set_login(s, q, &record->login);
+        break;
+    case RECORD_SCHEDULE_SET:
+    case RECORD_SCHEDULE_PROGRESS:
+    case RECORD_SCHEDULE_DELETE:
+        schedule_apply(s, q, record);
         break;
     case RECORD_METADATA_SET:
         metadata_set(s, q, record->metadata, now_ms);

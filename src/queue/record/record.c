@@ -11,6 +11,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/import.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/ledger.h"
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
@@ -311,6 +312,11 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         return ST_OK;
     case RECORD_QUEUE_PAUSE:
         CODE_U8(c, record->is_paused);
+        return ST_OK;
+    case RECORD_SCHEDULE_SET:
+    case RECORD_SCHEDULE_PROGRESS:
+    case RECORD_SCHEDULE_DELETE:
+        CODE_WITH(c, schedule_encode, schedule_decode, record->type, &record->schedule);
         return ST_OK;
     case RECORD_METADATA_SET:
         code_rest(c, &record->metadata);

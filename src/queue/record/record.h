@@ -22,6 +22,7 @@
 #ifndef HF_QUEUE_RECORD_H
 #define HF_QUEUE_RECORD_H
 
+#include "queue/jobs/schedule_fields.h"
 #include "queue/number.h"
 #include "queue/record/record_fields.h"
 
@@ -60,6 +61,7 @@ struct record {
         struct record_bulk bulk;
         struct queue_task task;
         struct record_task_step step;
+        struct schedule_fields schedule;
         struct subscription_fields subscription;
         struct record_feed feed;
         /* For MATCHES, a bitmap of the subscriptions whose filters match, in 1 to MATCHES_BYTES

@@ -8,6 +8,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/import.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/metadata.h"
@@ -300,6 +301,10 @@ fields_are_valid(const struct record *record)
         return record->queue < QUEUE_NUMBER_LIMIT && create_is_valid(&record->create);
     case RECORD_LOGIN_SET:
         return login_is_valid(&record->login);
+    case RECORD_SCHEDULE_SET:
+    case RECORD_SCHEDULE_PROGRESS:
+    case RECORD_SCHEDULE_DELETE:
+        return schedule_is_valid(record->type, &record->schedule);
     case RECORD_METADATA_SET:
         return metadata_is_valid(record->metadata);
     case RECORD_QUEUE_FENCE:

@@ -13,6 +13,7 @@
 
 #include "queue/backlog/backlog_internal.h"
 #include "queue/events.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 #include "queue/stats_history.h"
@@ -131,7 +132,7 @@ digest_frame(const struct state *s)
     return digest_events(h, s);
 }
 
-/* Returns the sum of the digests of a queue and its sessions, producers and subscriptions. */
+/* Returns the sum of the digests of a queue and its sessions, producers, schedules and subscriptions. */
 static uint64_t
 sum_queue(const struct queue *q)
 {
@@ -140,6 +141,9 @@ sum_queue(const struct queue *q)
         sum += digest_session(CONTAINER_OF(n, struct session, in_session_order));
     for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;)
         sum += digest_producer(q, p);
+    for (const struct schedule *x = schedule_after(q, 0); x != NULL;
+         x = schedule_after(q, x->number))
+        sum += digest_schedule(x);
     for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++)
         sum += digest_subscription(q->topic->subscriptions[i]);
     return sum;

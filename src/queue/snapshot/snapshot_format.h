@@ -56,6 +56,7 @@ enum snapshot_frame {
     SNAPSHOT_DEDICATED = 24,   /* Marks the preceding queue as a dedicated queue. */
     SNAPSHOT_DAILY_TASKS = 25, /* The daily counts of the preceding queue's tasks. */
     SNAPSHOT_METADATA = 26,    /* The tags and stored attributes of the preceding queue. */
+    SNAPSHOT_SCHEDULE = 29,    /* A schedule of any earlier queue. */
     SNAPSHOT_FENCE = 30,       /* The fence of the preceding queue. */
     SNAPSHOT_TIME_LAG = 31,    /* Contains state.time_lag, and is omitted if that is 0. */
 };

@@ -17,6 +17,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/index.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/leased.h"
 #include "queue/message/ledger.h"
@@ -541,6 +542,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return snapshot_segment_get(l->queue, &r);
     case SNAPSHOT_SUBSCRIPTION:
         return snapshot_subscription_get(l->state, read_queue(l, &r), &r, &l->objects_digest);
+    case SNAPSHOT_SCHEDULE:
+        return snapshot_schedule_get(read_queue(l, &r), &r, &l->objects_digest);
     case SNAPSHOT_DEDICATED:
         return load_dedicated(l->queue, &r);
     case SNAPSHOT_FENCE:

@@ -21,6 +21,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/index.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
@@ -47,6 +48,7 @@ struct chunk {
 enum walk {
     WALK_SESSIONS,
     WALK_PRODUCERS,
+    WALK_SCHEDULES,
     WALK_SUBSCRIPTIONS,
     WALK_SEGMENTS,
     WALK_MESSAGES,
@@ -404,6 +406,17 @@ snapshot_touch_producer(struct snapshot *snapshot, struct queue *q, struct produ
 }
 
 void
+snapshot_touch_schedule(struct snapshot *snapshot, struct schedule *x)
+{
+    if (!mark(snapshot, &x->snapshot_generation))
+        return;
+    snapshot_touch_queue(snapshot, x->queue);
+    snapshot_schedule_put(&snapshot->scratch, x);
+    write_frame(snapshot, SNAPSHOT_SCHEDULE, slice_of(NULL, 0));
+    snapshot->objects_digest += digest_schedule(x);
+}
+
+void
 snapshot_touch_subscription(struct snapshot *snapshot, struct subscription *sub)
 {
     if (!mark(snapshot, &sub->snapshot_generation))
@@ -494,6 +507,17 @@ visit_producer(struct snapshot *snapshot, struct queue *q)
         return false;
     snapshot->last_number = p->number;
     snapshot_touch_producer(snapshot, q, p);
+    return true;
+}
+
+static bool
+visit_schedule(struct snapshot *snapshot, struct queue *q)
+{
+    struct schedule *x = schedule_after(q, snapshot->last_number);
+    if (x == NULL)
+        return false;
+    snapshot->last_number = x->number;
+    snapshot_touch_schedule(snapshot, x);
     return true;
 }
 
@@ -589,13 +613,10 @@ static void
 step_queue(struct snapshot *snapshot)
 {
     static bool (*const visits[WALK_END])(struct snapshot *, struct queue *) = {
-        [WALK_SESSIONS] = visit_session,
-        [WALK_PRODUCERS] = visit_producer,
-        [WALK_SUBSCRIPTIONS] = visit_subscription,
-        [WALK_SEGMENTS] = visit_segment,
-        [WALK_MESSAGES] = visit_messages,
-        [WALK_DEAD] = visit_messages,
-        [WALK_DEDUPS] = visit_dedup,
+        [WALK_SESSIONS] = visit_session,   [WALK_PRODUCERS] = visit_producer,
+        [WALK_SCHEDULES] = visit_schedule, [WALK_SUBSCRIPTIONS] = visit_subscription,
+        [WALK_SEGMENTS] = visit_segment,   [WALK_MESSAGES] = visit_messages,
+        [WALK_DEAD] = visit_messages,      [WALK_DEDUPS] = visit_dedup,
     };
     for (; snapshot->at < WALK_END; snapshot->at++) {
         snapshot->has_last = visits[snapshot->at](snapshot, snapshot->queue);

@@ -26,6 +26,7 @@
 
 struct backlog_segment;
 struct producer;
+struct schedule;
 struct stored_event;
 struct subscription;
 
@@ -67,6 +68,8 @@ void snapshot_touch_queue(struct snapshot *snapshot, struct queue *q);
 void snapshot_touch_session(struct snapshot *snapshot, struct session *x);
 /* Works like snapshot_touch() for a producer of q. */
 void snapshot_touch_producer(struct snapshot *snapshot, struct queue *q, struct producer *p);
+/* Works like snapshot_touch() for a schedule. */
+void snapshot_touch_schedule(struct snapshot *snapshot, struct schedule *x);
 /* Works like snapshot_touch() for a subscription. */
 void snapshot_touch_subscription(struct snapshot *snapshot, struct subscription *sub);
 /* Works like snapshot_touch() for a backlog segment of q. */

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "queue/backlog/backlog.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 #include "queue/snapshot/digest.h"
@@ -239,6 +240,9 @@ recount_queue(struct accounts *all, const struct queue *q)
                 q->counts.saved_sessions * SESSION_COST_BYTES);
     if (q->metadata != NULL)
         account_add(all, q->tenant->account, ACCOUNT_METADATA, q->metadata->size);
+    for (const struct schedule *x = schedule_after(q, 0); x != NULL;
+         x = schedule_after(q, x->number))
+        account_add(all, schedule_account(x), ACCOUNT_METADATA, schedule_cost_bytes(&x->fields));
     for (struct tree_node *n = tree_first(&q->dedup_order); n != NULL; n = tree_next(n))
         account_add(all, CONTAINER_OF(n, struct dedup, in_order)->account, ACCOUNT_DEDUPS,
                     DEDUP_COST_BYTES);

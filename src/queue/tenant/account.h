@@ -44,7 +44,7 @@ enum account_counter {
      * been paged in. */
     ACCOUNT_BACKLOG,
     ACCOUNT_ARCHIVE,
-    ACCOUNT_METADATA,      /* The tags and stored attributes of the tenant's queues. */
+    ACCOUNT_METADATA,      /* The tenant's tags, stored attributes and schedules. */
     ACCOUNT_SUBSCRIPTIONS, /* The subscriptions with their filters. */
     /* The bytes by which the histories of the resident messages can still grow. */
     ACCOUNT_HEADROOM,

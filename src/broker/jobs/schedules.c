@@ -1,0 +1,399 @@
+/* Publishes the occurrences of schedules, and logs their changes. */
+#include "broker/jobs/schedules.h"
+
+#include "base/text/calendar.h"
+#include "broker/admin/audit.h"
+#include "broker/backlog/scan.h"
+#include "broker/internal.h"
+#include "broker/publish/publish.h"
+#include "broker/tenant/authz.h"
+#include "broker/tenant/publish_rate.h"
+#include "queue/tenant/access.h"
+#include "queue/topic/subscription.h"
+
+#include <string.h>
+
+/* A delay is an outage if it exceeds both this time and this many election timeouts. */
+#define OUTAGE_MIN_MS    5000
+#define OUTAGE_ELECTIONS 5
+#define RETRY_MIN_MS     1000
+#define RETRY_MAX_MS     30000
+/* The time after which a schedule looks again whether a read or a commit has finished. */
+#define WAIT_MS          20
+/* The failure of a schedule whose time zone this leader lacks. No publish has this error. */
+#define FAILURE_ZONE     FAILURE_ARGUMENT
+
+/* The times for which a message is published. */
+struct occasion {
+    uint64_t scheduled_ms;
+    uint64_t missed_until_ms; /* 0 unless the message stands for several occurrences. */
+    bool is_manual;
+};
+
+void
+schedules_configure(struct broker *b, uint64_t started_ms, uint64_t election_ms)
+{
+    b->started_ms = started_ms;
+    b->election_ms = election_ms;
+}
+
+const char *
+schedules_failure_text(unsigned failure)
+{
+    if (failure == FAILURE_DENIED)
+        return "The schedule's access key was deleted or has lost the publish permission.";
+    if (failure == FAILURE_ZONE)
+        return "The leader cannot load the schedule's time zone. Install tzdata on all nodes.";
+    if (failure == FAILURE_QUEUE_FULL)
+        return "The queue is full: it has reached max-messages.";
+    return failure_text(failure);
+}
+
+bool
+schedules_allow_owner(struct broker *b, const struct queue *q, struct slice owner)
+{
+    if (owner.size == 0)
+        return true;
+    const struct stored_access *key = access_find(b->state, owner);
+    return key != NULL &&
+           (key->fields.quotas.is_exempt || authz_key_allows(b, owner, q->name, ACCESS_PUBLISH));
+}
+
+static struct tenant *
+tenant_of_owner(const struct broker *b, const struct queue *q, struct slice owner)
+{
+    struct tenant *t = owner.size == 0 ? NULL : tenant_find(b->state, owner);
+    return t != NULL ? t : q->tenant;
+}
+
+/* Logs a record. The undo log keeps the replaced schedule readable for the rest of the turn. */
+static void
+propose(struct broker *b,
+        const struct queue *q,
+        enum record_type type,
+        const struct schedule_fields *f)
+{
+    struct record record = {.type = type, .queue = q->number, .schedule = *f};
+    state_apply_record(b->state, &record, batch_begin(b, true));
+    batch_add(b, NULL, &record);
+    uint64_t *recent = b->schedule_batches;
+    if (recent[SCHEDULE_BATCHES_MAX - 1] != batch_open_number(b)) {
+        memmove(recent, recent + 1, (SCHEDULE_BATCHES_MAX - 1) * sizeof *recent);
+        recent[SCHEDULE_BATCHES_MAX - 1] = batch_open_number(b);
+    }
+}
+
+/* --- The message --- */
+
+static void
+put_attributes(struct bytes *out, struct slice name, struct occasion at)
+{
+    bytes_put_text(out, "{\"schedule\":\"");
+    bytes_put_slice(out, name);
+    bytes_put_text(out, "\",\"scheduled_time\":\"");
+    calendar_put(out, at.scheduled_ms);
+    if (at.missed_until_ms != 0) {
+        bytes_put_text(out, "\",\"missed_until\":\"");
+        calendar_put(out, at.missed_until_ms);
+    }
+    bytes_put_text(out, at.is_manual ? "\",\"manual\":\"true\"}" : "\"}");
+}
+
+/* Builds and admits a message. Returns 0 or an error code. The caller releases publish->body.
+ *
+ * Of the queue's defaults, only the delay applies. content-dedup would drop every message after the
+ * first, and a lower durability could lose one. */
+static unsigned
+prepare_message(struct broker *b,
+                const struct schedule *x,
+                struct tenant *tenant,
+                struct occasion at,
+                struct publish_fields *publish)
+{
+    const struct schedule_definition *d = &x->fields.definition;
+    struct bytes attributes = {0};
+    put_attributes(&attributes, x->fields.name, at);
+    struct publish_parts parts = {.body = d->body,
+                                  .key = d->key,
+                                  .attributes = slice_of(attributes.data, attributes.size),
+                                  .labels = {.kind = d->kind, .subject = d->subject}};
+    publish->fields = message_fields_default();
+    publish->fields.type = BODY_RAW_TEXT;
+    publish->fields.durability = 2;
+    publish->fields.attributes_kind = ATTRIBUTES_JSON;
+    publish->fields.delay_secs = (uint32_t)x->queue->settings[SETTING_DELAY_SECS];
+    publish->counted_bytes = (uint32_t)d->body.size;
+    work_charge(b, 4 * WORK_DECISION_STEPS + d->body.size / WORK_STEP_BYTES);
+    unsigned code = publish_set_parts(publish, &parts) ? publish_check_size(x->queue, publish)
+                                                       : FAILURE_NO_MEMORY;
+    bytes_fini(&attributes);
+    if (code == 0)
+        code = publish_check_capacity(b, leader_queue_of(x->queue), tenant, publish);
+    return code != 0 ? code : publish_rate_admit(b, tenant, 1, publish->body->size, false);
+}
+
+/* Logs a message and the progress in f in one entry, and charges the message to f.owner. Returns 0,
+ * or an error code without changing anything. */
+static unsigned
+publish_and_advance(struct broker *b,
+                    const struct schedule *x,
+                    struct schedule_fields f,
+                    struct occasion at)
+{
+    const struct queue *q = x->queue;
+    struct tenant *tenant = tenant_of_owner(b, q, f.owner);
+    struct publish_fields publish = {.body = NULL};
+    uint64_t batch;
+    unsigned code = prepare_message(b, x, tenant, at, &publish);
+    if (code != 0) {
+        blob_put(publish.body);
+        return code;
+    }
+    batch_pin(b);
+    f.progress.published++;
+    f.progress.last_sequence = q->topic != NULL ? q->topic->end.sequence : 0;
+    f.progress.last_id = publish_message(b, leader_queue_of(q), tenant, &publish, &batch);
+    propose(b, q, RECORD_SCHEDULE_PROGRESS, &f);
+    if (at.is_manual)
+        audit_schedule(b, q, EVENT_SCHEDULE_RUN, &f);
+    batch_unpin(b);
+    publish_dispatch(b, leader_queue_of(q));
+    return 0;
+}
+
+/* --- Overlap. These functions return ST_OK for an unfinished message, ST_NOTFOUND if there is
+ * none, or an error of scan_ids(). --- */
+
+static enum scan_action
+note_unfinished_cb(void *ctx, struct message *m)
+{
+    *(bool *)ctx |= m->state != MESSAGE_DEAD;
+    return SCAN_CONTINUE;
+}
+
+static enum status
+find_in_queue(struct broker *b, const struct queue *q, struct uuid id)
+{
+    const struct message *m = queue_message(q, &id);
+    if (m != NULL)
+        return m->state != MESSAGE_DEAD ? ST_OK : ST_NOTFOUND;
+    work_charge(b, WORK_VISIT_STEPS * (1 + q->segments.count));
+    if (!backlog_may_contain(q, &id))
+        return ST_NOTFOUND;
+    bool is_unfinished = false;
+    struct scan_ids ids = {.class = SCAN_FOR_TASK, .queue = q, .count = 1, .ids = {id}};
+    enum status status = scan_ids(b, &ids, note_unfinished_cb, &is_unfinished);
+    return status == ST_OK && !is_unfinished ? ST_NOTFOUND : status;
+}
+
+/* JMS subscribers and suspended subscriptions do not count, because their keys have no permission to
+ * stop the schedule. */
+static enum status
+find_last_message(struct broker *b, const struct schedule *x)
+{
+    const struct schedule_progress *p = &x->fields.progress;
+    const struct topic *t = x->queue->topic;
+    if (t == NULL)
+        return find_in_queue(b, x->queue, p->last_id);
+    enum status status = ST_NOTFOUND;
+    work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
+    for (uint32_t i = 0; i < t->subscription_count && status == ST_NOTFOUND; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        if (sub->queue == NULL || sub->fields.position.is_suspended ||
+            name_is_subscriber(sub->fields.queue))
+            continue;
+        if (t->end.sequence - subscription_lag(sub) <= p->last_sequence)
+            return ST_OK;
+        status = find_in_queue(b, sub->queue, subscription_copy_id(sub, &p->last_id));
+    }
+    return status;
+}
+
+/* --- Occurrences --- */
+
+/* Returns 0 or one of the failures that are known before an occurrence is due. */
+static unsigned
+check_owner_and_zone(struct broker *b, const struct queue *q, const struct schedule_fields *f)
+{
+    work_charge(b, WORK_DECISION_STEPS);
+    if (!schedules_allow_owner(b, q, f->owner))
+        return FAILURE_DENIED;
+    return occurrence_has_zone(b, &f->definition) ? 0 : FAILURE_ZONE;
+}
+
+/* Logs the failure, which may be 0, if it has changed. Then sets the time of the next attempt. */
+static void
+set_failure(struct broker *b, struct schedule *x, unsigned code)
+{
+    struct schedule_fields f = x->fields;
+    if (f.progress.failure != code) {
+        f.progress.failure = (uint16_t)code;
+        propose(b, x->queue, RECORD_SCHEDULE_PROGRESS, &f);
+        x = schedule_find(x->queue, f.name);
+    }
+    uint64_t now_ms = b->clock.time_ms;
+    uint64_t wait_ms =
+        min_u64(RETRY_MIN_MS + excess_u64(now_ms, f.progress.next_ms) / 16, RETRY_MAX_MS);
+    if (code == 0)
+        schedule_set_wake(x, f.progress.next_ms);
+    else if (f.progress.next_ms > now_ms)
+        schedule_set_wake(x, min_u64(f.progress.next_ms, now_ms + RETRY_MAX_MS));
+    else
+        schedule_set_wake(x, now_ms + wait_ms);
+}
+
+/* Returns true if an outage has delayed two consecutive occurrences. */
+static bool
+was_outage(const struct broker *b, uint64_t first_ms, uint64_t second_ms)
+{
+    uint64_t now_ms = b->clock.time_ms;
+    return second_ms <= now_ms &&
+           (now_ms - first_ms > max_u64(OUTAGE_MIN_MS, OUTAGE_ELECTIONS * b->election_ms) ||
+            now_ms - second_ms > b->clock.mono_ms - b->started_ms);
+}
+
+/* Advances f past its due occurrence, or past all that are due after an outage. */
+static struct occasion
+advance(struct broker *b, struct schedule_fields *f)
+{
+    struct schedule_progress *p = &f->progress;
+    struct occasion at = {.scheduled_ms = p->next_ms};
+    p->done_ms = p->next_ms;
+    p->next_ms = occurrence_after(b, f, p->done_ms);
+    if (was_outage(b, p->done_ms, p->next_ms)) {
+        p->done_ms = at.missed_until_ms = b->clock.time_ms;
+        p->next_ms = occurrence_after(b, f, p->done_ms);
+    }
+    return at;
+}
+
+/* Publishes, skips or postpones the due occurrence. Returns 0 or an error code. */
+static unsigned
+handle_due(struct broker *b, struct schedule *x)
+{
+    struct schedule_fields f = x->fields;
+    if (b->is_full)
+        return FAILURE_NO_DISK_SPACE;
+    f.progress.failure = 0;
+    /* If new rules of the zone have moved the occurrence, it must not run at both times. */
+    if (f.definition.every_secs == 0)
+        f.progress.next_ms = occurrence_after(b, &f, f.progress.done_ms);
+    if (f.progress.next_ms > b->clock.time_ms) {
+        propose(b, x->queue, RECORD_SCHEDULE_PROGRESS, &f);
+        return 0;
+    }
+    enum status last = f.definition.skips_overlap && f.progress.published > 0
+                           ? find_last_message(b, x)
+                           : ST_NOTFOUND;
+    if (last == ST_AGAIN) {
+        schedule_set_wake(x, b->clock.time_ms + WAIT_MS);
+        return 0;
+    }
+    struct occasion at = advance(b, &f);
+    if (last == ST_NOTFOUND)
+        return publish_and_advance(b, x, f, at);
+    if (last != ST_OK)
+        return scan_failure(last);
+    /* A skipped occurrence writes to the log too, so it counts towards max-publish-rate. */
+    unsigned code = publish_rate_admit(b, tenant_of_owner(b, x->queue, f.owner), 1, 0, false);
+    f.progress.skipped++;
+    if (code == 0)
+        propose(b, x->queue, RECORD_SCHEDULE_PROGRESS, &f);
+    return code;
+}
+
+static void
+visit(struct broker *b, struct schedule *x)
+{
+    unsigned code = check_owner_and_zone(b, x->queue, &x->fields);
+    bool is_due = x->fields.progress.next_ms <= b->clock.time_ms;
+    if (code == 0 && is_due)
+        code = handle_due(b, x);
+    if (code != 0 || !is_due)
+        set_failure(b, x, code);
+}
+
+static void
+set_timer(struct broker *b, struct leader_queue *lq)
+{
+    const struct schedule *x = schedule_first_to_wake(lq->queue);
+    if (x == NULL)
+        queue_timer_cancel(b, lq, TIMER_SCHEDULES);
+    else
+        timer_set(b, queue_timer(lq, TIMER_SCHEDULES),
+                  lq->queue->schedules->unchecked_from != 0 ? 0 : x->wake_ms);
+}
+
+void
+schedules_recheck(struct broker *b, struct leader_queue *lq)
+{
+    if (lq->queue->schedules == NULL)
+        return;
+    lq->queue->schedules->unchecked_from = 1;
+    set_timer(b, lq);
+}
+
+void
+schedules_step(struct broker *b, struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    struct schedule *x;
+    if (b->schedule_batches[0] >= b->batches.first) {
+        /* All queues try again at the same time, so that their tenants take turns. */
+        timer_set(b, queue_timer(lq, TIMER_SCHEDULES), (b->clock.time_ms / WAIT_MS + 1) * WAIT_MS);
+        return;
+    }
+    while ((x = schedule_first_to_wake(q))->wake_ms <= b->clock.time_ms && work_may_continue(b))
+        visit(b, x);
+    while (q->schedules->unchecked_from != 0 && work_may_continue(b)) {
+        x = schedule_after(q, q->schedules->unchecked_from - 1);
+        q->schedules->unchecked_from = x == NULL ? 0 : x->number + 1;
+        work_charge(b, WORK_VISIT_STEPS);
+        if (x != NULL && !x->fields.progress.is_paused)
+            visit(b, x);
+    }
+    set_timer(b, lq);
+}
+
+/* --- Commands --- */
+
+unsigned
+schedules_admit(struct broker *b, const struct queue *q, const struct schedule_fields *f)
+{
+    const struct schedule *old = schedule_find(q, f->name);
+    uint64_t bytes = schedule_cost_bytes(f);
+    if (old != NULL && slice_equal(old->fields.owner, f->owner))
+        bytes = excess_u64(bytes, schedule_cost_bytes(&old->fields));
+    if (bytes == 0)
+        return 0;
+    return b->is_full
+               ? FAILURE_NO_DISK_SPACE
+               : memory_admit_objects(b, tenant_of_owner(b, q, f->owner), ACCOUNT_METADATA, bytes);
+}
+
+void
+schedules_change(struct broker *b,
+                 const struct queue *q,
+                 enum event_action action,
+                 const struct schedule_fields *f)
+{
+    struct leader_queue *lq = leader_queue_of(q);
+    enum record_type type = action == EVENT_SCHEDULE_DELETE  ? RECORD_SCHEDULE_DELETE
+                            : action == EVENT_SCHEDULE_PAUSE ? RECORD_SCHEDULE_PROGRESS
+                                                             : RECORD_SCHEDULE_SET;
+    batch_pin(b);
+    propose(b, q, type, f);
+    audit_schedule(b, q, action, f);
+    batch_unpin(b);
+    lq->used_ms = b->clock.time_ms;
+    set_timer(b, lq);
+}
+
+unsigned
+schedules_run_now(struct broker *b, const struct schedule *x, struct slice caller)
+{
+    struct schedule_fields f = x->fields;
+    f.owner = caller;
+    return publish_and_advance(
+        b, x, f, (struct occasion){.scheduled_ms = b->clock.time_ms, .is_manual = true});
+}
