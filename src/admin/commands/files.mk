@@ -20,6 +20,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/msg.c \
 	src/admin/commands/queue.c \
 	src/admin/commands/queue_request.c \
+	src/admin/commands/schedule.c \
 	src/admin/commands/session.c \
 	src/admin/commands/settings.c src/admin/commands/settings.h \
 	src/admin/commands/store_status.c src/admin/commands/store_status.h \

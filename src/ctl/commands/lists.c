@@ -104,6 +104,17 @@ static const struct list TASKS = {{"task", "list"},
                                    {"started (UTC)", "started_ms", CELL_TIME}},
                                   7};
 
+static const struct list SCHEDULES = {{"schedule", "list"},
+                                      "schedules",
+                                      {{"name", "name", CELL_TEXT},
+                                       {"target", "queue", CELL_TEXT},
+                                       {"state", "state", CELL_TEXT},
+                                       {"next (UTC)", "next_ms", CELL_TIME},
+                                       {"every (s)", "every_secs", CELL_NUMBER},
+                                       {"cron", "cron", CELL_OPTIONAL},
+                                       {"zone", "time_zone", CELL_OPTIONAL}},
+                                      7};
+
 static const struct list TOPICS = {{"topic", "list"},
                                    "topics",
                                    {{"name", "topic", CELL_TEXT},
@@ -233,8 +244,8 @@ make_table(const struct list *l, struct control_reply *a)
 static const struct list *
 find_list(const struct command_def *c)
 {
-    static const struct list *const lists[] = {&QUEUES, &MEMBERS, &SESSIONS, &LOGINS,
-                                               &KEYS,   &TASKS,   &TOPICS,   &SUBSCRIPTIONS};
+    static const struct list *const lists[] = {&QUEUES, &MEMBERS, &SESSIONS,      &LOGINS,   &KEYS,
+                                               &TASKS,  &TOPICS,  &SUBSCRIPTIONS, &SCHEDULES};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         if (strcmp(lists[i]->words[0], c->noun) == 0 && strcmp(lists[i]->words[1], c->verb) == 0)
             return lists[i];
