@@ -18,7 +18,6 @@
 #include "queue/message/producer.h"
 #include "queue/metadata_fields.h"
 #include "queue/task.h"
-#include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 
@@ -390,18 +389,15 @@ put_producers(struct exporter *e)
     }
 }
 
-/* The schedules of a renamed copy are paused, so that no job runs twice. A move does not copy the
- * keys of operators, so their schedules pass to the operator of the target cluster. */
+/* The schedules of a renamed copy are paused, so that no job runs twice. */
 static void
 put_schedules(struct exporter *e)
 {
     const struct queue *q = e->queues[0];
+    backup_disown_schedules(e->loaded->state, q);
     for (const struct schedule *x = schedule_after(q, 0); x != NULL;
          x = schedule_after(q, x->number)) {
         struct import_frame frame = {.type = IMPORT_SCHEDULE, .schedule = x->fields};
-        const struct stored_access *key = access_find(e->state, x->fields.owner);
-        if (key != NULL && key->fields.quotas.is_exempt)
-            frame.schedule.owner.size = 0;
         frame.schedule.progress.is_paused |= is_renamed(e);
         put_frame(e, &frame);
     }

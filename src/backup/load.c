@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/text/plural.h"
 #include "queue/backlog/backlog.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/ledger.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
@@ -189,6 +190,21 @@ drop_unused_subscriptions(struct state *s, const struct topic *t)
             subscription_delete(s, t->subscriptions[i - 1]);
 }
 
+void
+backup_disown_schedules(struct state *s, const struct queue *q)
+{
+    const struct schedule *x;
+    for (uint64_t number = 0; (x = schedule_after(q, number)) != NULL;) {
+        const struct stored_access *key = access_find(s, x->fields.owner);
+        struct record record = {
+            .type = RECORD_SCHEDULE_SET, .queue = q->number, .schedule = x->fields};
+        number = x->number;
+        record.schedule.owner.size = 0;
+        if (key != NULL && key->fields.quotas.is_exempt)
+            state_apply_record(s, &record, s->timestamp_ms);
+    }
+}
+
 int
 backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
 {
@@ -212,6 +228,7 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic != NULL)
             drop_unused_subscriptions(s, q->topic);
+        backup_disown_schedules(s, q);
     }
     const struct tree_node *key;
     while ((key = tree_first(&s->access)) != NULL) {

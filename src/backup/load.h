@@ -60,6 +60,9 @@ void backup_unload(struct loaded_backup *l);
  * If `kept` is moving to another cluster, it includes every queue and topic of that
  * move. */
 bool backup_includes(const struct state *s, const struct queue *q, const struct queue *kept);
+/* Removes the owner from the schedules of q that belong to an operator's key. Such keys do not move
+ * with a queue, so the schedules would stop in another cluster. */
+void backup_disown_schedules(struct state *s, const struct queue *q);
 /* Deletes all access keys and all queues that a backup of o->queue does not include
  * from the loaded state. Does
  * nothing if o->queue is NULL. Returns EXIT_NOT_FOUND if the backup has no such
