@@ -188,6 +188,9 @@ enum broken {
     BROKEN_LEDGER_UNDO,
     BROKEN_IMPORT_RESTART, /* A new leader ignores the cursor of an import. */
     BROKEN_IMPORT_UNREAD, /* A new leader forgets the unread messages that an import has skipped. */
+    /* A new leader drops the overdue occurrences of a schedule, or repeats the last one. */
+    BROKEN_SCHEDULE_SKIP,
+    BROKEN_SCHEDULE_REPEAT,
 
     /* The mutant of client batches, which tests/sim/mutant/mutant.c describes. */
     BROKEN_BATCH_UNLOGGED,

@@ -50,6 +50,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/disk_faults.c \
 	tests/sim/disk_snapshot.c \
 	tests/sim/client/importer.c \
+	tests/sim/client/scheduler.c \
 	tests/sim/link.c \
 	tests/sim/main.c \
 	tests/sim/mutant/mutant.c tests/sim/mutant/mutant.h \
@@ -121,7 +122,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=memory_admit,--wrap=memory_available \
 	-Wl,--wrap=work_init,--wrap=work_start,--wrap=work_stop,--wrap=work_may_start,--wrap=work_may_continue \
 	-Wl,--wrap=expiry_suspend \
-	-Wl,--wrap=archive_evict,--wrap=import_reserve_orders \
+	-Wl,--wrap=archive_evict,--wrap=import_reserve_orders,--wrap=schedules_step \
 	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=temporary_check,--wrap=settle_message,--wrap=publish_handle,--wrap=msg_history_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready
 tests_sim_holdfast_sim_LDADD = tests/sim/libsmall.a $(BROKER_LIBS) $(RAFT_LIBS)

@@ -86,6 +86,7 @@ enum sim_event_type {
     EVENT_HEAL,
     EVENT_END,
     EVENT_IMPORTER,
+    EVENT_SCHEDULER,
     EVENT_SEND, /* A frame leaves a node whose event loop was blocked. */
     EVENT_LIVENESS,
 };
@@ -602,6 +603,15 @@ void sim_importer_event(struct sim *s);
 
 /* Checks the imported queue at the end of a run. */
 void sim_importer_finish(struct sim *s, const struct sim_node *leader);
+
+/* scheduler.c */
+void sim_scheduler_open(struct sim *s);
+
+/* Creates, checks or pauses the schedule. */
+void sim_scheduler_event(struct sim *s);
+
+/* Checks the schedule's messages at the end of a run. */
+void sim_scheduler_finish(struct sim *s, const struct sim_node *leader);
 
 /* operator.c */
 void sim_operator_open(struct sim *s);

@@ -218,6 +218,9 @@ dispatch(struct sim *s, struct sim_event *e)
     case EVENT_OPERATOR:
         sim_operator_event(s);
         break;
+    case EVENT_SCHEDULER:
+        sim_scheduler_event(s);
+        break;
     case EVENT_IMPORTER:
         sim_importer_event(s);
         break;
@@ -362,6 +365,7 @@ make_world(const struct sim_options *options)
     sim_nemesis_open(s);
     sim_operator_open(s);
     sim_importer_open(s);
+    sim_scheduler_open(s);
     open_world(s);
     sim_clients_open(s);
     return s;

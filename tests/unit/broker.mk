@@ -42,6 +42,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_replay.c \
 	tests/unit/broker/delivery/test_dispatch.c \
 	tests/unit/broker/delivery/test_retry.c \
+	tests/unit/broker/jobs/test_schedules.c \
 	tests/unit/broker/tenant/test_admin_jobs.c \
 	tests/unit/broker/test_scan.c \
 	tests/unit/broker/publish/test_admission.c \

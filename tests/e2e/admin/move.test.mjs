@@ -16,7 +16,7 @@ let source, target;
 
 /** Runs holdfastctl on the source's control socket, or without a socket for "context". */
 function ctl(...args) {
-  const socket = args[0] === "context" ? [] : ["--socket", source.info.nodes[0].socket];
+  const socket = args[0].endsWith("context") ? [] : ["--socket", source.info.nodes[0].socket];
   const env = { ...process.env, XDG_CONFIG_HOME: join(source.dir, "config") };
   return spawnSync(program("ctl", "holdfastctl"), [...socket, ...args], { env, cwd: source.dir, encoding: "utf8" });
 }
@@ -380,4 +380,16 @@ test("the history of a moved dead letter still gives its reason", () => {
   succeeds(move("queue", "failed", "--keys", "ignore"));
   const { event, reason } = target.ctl(1, "msg", "history", id, "--queue", "failed").events.at(-1);
   assert.deepEqual([event, reason], ["dead", "moved"]);
+});
+
+test("an operator's schedule continues in the target cluster", async () => {
+  source.ctl(1, "queue", "declare", "beats");
+  succeeds(ctl("--context", "old", "schedule", "create", "beat", "--queue", "beats", "--every", "1s", "--body", "x"));
+  source.ctl(1, "schedule", "run", "beat");
+  succeeds(move("queue", "beats", "--keys", "ignore"));
+  assert.deepEqual(source.ctl(1, "schedule", "list").schedules, []);
+  const { published, owner } = target.ctl(1, "schedule", "show", "beat");
+  assert.equal(owner, undefined);
+  await until(() => show(target, "beats").messages > published);
+  assert.equal(target.ctl(1, "schedule", "pause", "beat").published, show(target, "beats").messages);
 });

@@ -78,6 +78,17 @@ test("queues, messages and sessions", async () => {
   await api.ok("queue/delete", { name: "other" });
 });
 
+test("schedules", async () => {
+  const name = "nightly";
+  await api.ok("queue/declare", { name });
+  await api.ok("schedule/create", { name, queue: name, every: "1d", body: "x" });
+  await api.ok("schedule/declare", { name, queue: name, cron: "@yearly", body: "x", key: "k" });
+  await api.ok("schedule/set", { name, "time-zone": "Europe/Berlin" });
+  await api.ok("schedule/list");
+  for (const verb of ["pause", "run", "resume", "show", "delete"]) await api.ok(`schedule/${verb}`, { name });
+  await api.ok("queue/delete", { name });
+});
+
 test("topics, replays and archives", async () => {
   await api.ok("topic/create", { name: "news" });
   await api.ok("topic/set", { name: "news", settings: { "archive-days": 2 } });

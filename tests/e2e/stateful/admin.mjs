@@ -94,7 +94,9 @@ function otherNodeId(random, nodes) {
 const ARGUMENTS = {
   id,
   name: ({ random, pools, command }) =>
-    pools.name(random, { archive: "topic", subscription: "source" }[command.noun] ?? command.noun),
+    command.noun === "schedule"
+      ? random.text("a", "b")
+      : pools.name(random, { archive: "topic", subscription: "source" }[command.noun] ?? command.noun),
   queue: ({ queue }) => queue,
   topic: ({ random, pools }) => pools.name(random, "topic"),
   subscription: ({ random, pools }) => pools.name(random, random.chance(0.7) ? "subscription" : "queue"),
@@ -105,6 +107,9 @@ const ARGUMENTS = {
     schema.type === "integer" ? random.number(0, 1000) : pools.id(random, `message ${queue}`),
   settings: ({ random, pools }) => pools.someSettings(random),
   filter: ({ random }) => filter(random),
+  cron: ({ random }) => random.text("* * * * *", "@daily", "0 0 29 2 */7", "* 2 * 3 0#2"),
+  every: ({ random }) => random.text("1s", "3", "1h", "366d"),
+  "time-zone": ({ random }) => random.text("UTC", "America/New_York", "Europe"),
   key: ({ random }) => messageKey(random),
   kinds: ({ random }) => random.list(0, 3, () => messageKind(random)).join(","),
   prefix: ({ random }) => subject(random),

@@ -336,6 +336,7 @@ checker_finish(struct checker *k, struct sim *s)
     ledger_finish(s, replica_state(leader->replica));
     move_finish(s, replica_state(leader->replica));
     sim_importer_finish(s, leader);
+    sim_scheduler_finish(s, leader);
     deep_finish(s, replica_state(leader->replica));
     check_messages(k, s, q);
     for (uint64_t key = 1; key <= checker_count(k); key++)

@@ -36,6 +36,7 @@ main(void)
     srunner_add_suite(runner, suite_tasks());
     srunner_add_suite(runner, suite_scan());
     srunner_add_suite(runner, suite_browser());
+    srunner_add_suite(runner, suite_schedules());
     srunner_add_suite(runner, suite_admin_jobs());
     srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_link());

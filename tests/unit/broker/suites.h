@@ -44,6 +44,7 @@ Suite *suite_stats(void);
 Suite *suite_tasks(void);
 Suite *suite_scan(void);
 Suite *suite_browser(void);
+Suite *suite_schedules(void);
 Suite *suite_admin_jobs(void);
 Suite *suite_send(void);
 Suite *suite_topics(void);

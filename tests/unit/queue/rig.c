@@ -435,6 +435,11 @@ rig_sample(enum record_type type)
             .slot = 3,
             .options = {.language = 1, .filter = slice_from_text("a,b news/")},
             .position.is_behind = true};
+    } else if (type >= RECORD_SCHEDULE_SET && type <= RECORD_SCHEDULE_DELETE) {
+        record.schedule = (struct schedule_fields){
+            .name = slice_from_text("abc"),
+            .progress.next_ms = 1796000030123u,
+            .definition = {.every_secs = 2, .body = slice_from_text("tick")}};
     } else if (type == RECORD_MATCHES) {
         record.matches = slice_from_text("\5");
     } else if (type == RECORD_QUEUE_FENCE) {

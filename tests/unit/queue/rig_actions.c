@@ -341,16 +341,22 @@ static void
 act_admin(struct rig *rig, struct queue *q)
 {
     static const enum record_type types[] = {
-        RECORD_LOGIN_SET,    RECORD_SETTINGS_SET, RECORD_STATS_ROW,
-        RECORD_USAGE_ROW,    RECORD_HISTORY_TRIM, RECORD_QUEUE_PAUSE,
-        RECORD_METADATA_SET, RECORD_QUEUE_FENCE,  RECORD_STATS_SEAL};
-    struct record record = rig_sample(types[rig_random(rig, 9)]);
+        RECORD_LOGIN_SET,    RECORD_SETTINGS_SET, RECORD_STATS_ROW,         RECORD_USAGE_ROW,
+        RECORD_HISTORY_TRIM, RECORD_QUEUE_PAUSE,  RECORD_METADATA_SET,      RECORD_QUEUE_FENCE,
+        RECORD_STATS_SEAL,   RECORD_SCHEDULE_SET, RECORD_SCHEDULE_PROGRESS, RECORD_SCHEDULE_DELETE};
+    struct record record = rig_sample(types[rig_random(rig, sizeof types / sizeof types[0])]);
     record.queue = q->number;
     if (record.type == RECORD_METADATA_SET)
         /* Keep none, one or both of the sample's entries, which have 12 and 11 bytes. */
         record.metadata.size = (size_t[]){0, 12, 23}[rig_random(rig, 3)];
     if (record.type == RECORD_QUEUE_FENCE && q->fence.phase != FENCE_NONE)
         record.fence = (struct queue_fence){.phase = FENCE_NONE};
+    if (record.type >= RECORD_SCHEDULE_SET && record.type <= RECORD_SCHEDULE_DELETE) {
+        record.schedule.name.size = 1 + rig_random(rig, 2);
+        record.schedule.owner = slice_of("key", rig_random(rig, 3));
+        record.schedule.progress.next_ms = rig->now_ms;
+        record.schedule.progress.failure = (uint16_t)rig_random(rig, 2);
+    }
     if (record.type == RECORD_QUEUE_PAUSE)
         record.is_paused = !q->is_paused;
     if (record.type == RECORD_LOGIN_SET)

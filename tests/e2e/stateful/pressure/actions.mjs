@@ -115,6 +115,18 @@ export const ACTIONS = {
     return repeat(count, (i) => relay.send({ to: name("hashed"), body: data(size - (i % 100)) }));
   },
 
+  // The schedules run until the final drain. Those that allow overlap publish up to 300 KiB per second.
+  "publish schedules": ({ tenant, queue, size, width, repeat }) =>
+    repeat(width, (i) =>
+      tenant.admin("schedule declare", {
+        name: `s${i}`,
+        queue,
+        body: text(Math.min(size, 32768)),
+        overlap: i < 10 ? "allow" : "skip",
+        ...(i % 10 === 9 ? { cron: "0 0 29 2 */7", "time-zone": "Europe/Berlin" } : { every: "1s" }),
+      }),
+    ),
+
   "publish sqs": ({ tenant, queue, size, count, repeat }) =>
     repeat(count, (i) => tenant.sqs("SendMessage", queue, { MessageBody: text(size), MessageGroupId: `k${i}` })),
 

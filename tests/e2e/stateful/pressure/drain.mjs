@@ -51,6 +51,8 @@ async function listBacklogs(nodes) {
 export async function drain(nodes, operator, tenants) {
   await release(nodes, tenants);
   await cancelImports(nodes);
+  for (const { name, queue } of await list(nodes, "schedule"))
+    await nodes.command(["schedule", "delete", name, "--queue", queue], EXIT_NOT_FOUND);
   const links = new Map();
   let [connection, count, progressAt, leftMin] = [undefined, 0, Date.now(), Infinity];
   const accept = (delivery, receiver) => {
