@@ -352,6 +352,15 @@ groups:
           description: holdfastctl problems names the queue and the command that resumes or aborts the operation.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-move-or-restore-has-stalled
 
+      - alert: HoldfastScheduleFailing
+        expr: sum(holdfast_problems{kind="schedule-failing"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A schedule cannot publish
+          description: holdfastctl problems names the schedule and the cause.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-schedule-cannot-publish
+
       - alert: HoldfastAuditFlooded
         expr: sum(increase(holdfast_events_dropped_total[1h])) > 1000
         labels: {severity: warning}
