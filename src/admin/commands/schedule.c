@@ -280,8 +280,7 @@ read_timing(struct command *command, struct schedule_definition *d)
     bool has_cron = o->cron != NULL || (o->every == NULL && d->cron.size > 0);
     if (o->every != NULL && (!quantity_parse(slice_from_text(o->every), UNIT_SECS, &secs) ||
                              secs == 0 || secs > EVERY_MAX_SECS)) {
-        command_fail(command, EXIT_USAGE,
-                     "invalid interval '%.64s': --every takes whole seconds, as %s", o->every,
+        command_fail(command, EXIT_USAGE, "invalid interval '%.64s': --every takes %s", o->every,
                      quantity_describe(1, EVERY_MAX_SECS, UNIT_SECS).text);
         return false;
     }
