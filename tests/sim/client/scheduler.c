@@ -96,7 +96,8 @@ void
 __wrap_schedules_step(struct broker *b, struct leader_queue *lq)
 {
     struct schedule_fields f = schedule_after(lq->queue, 0)->fields;
-    bool is_inherited = f.progress.published > 0 && f.progress.next_ms < b->queues.lead_ms;
+    bool is_inherited = f.progress.published > 0 && f.progress.done_ms < f.progress.next_ms &&
+                        f.progress.next_ms < b->queues.lead_ms;
     if (is_inherited &&
         (mutant_breaks(BROKEN_SCHEDULE_SKIP) || mutant_breaks(BROKEN_SCHEDULE_REPEAT))) {
         f.progress.next_ms = mutant_breaks(BROKEN_SCHEDULE_SKIP)
