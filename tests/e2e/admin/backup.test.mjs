@@ -107,6 +107,7 @@ test(
     shared.dead = dead.id;
     admin.drop();
     publisher.drop();
+    shared.schedule = cluster.ctl(leader, ..."schedule create s --queue demo --every 1d --body x".split(" "));
     const load = publishing();
     for (const [name, id] of [
       ["of-follower", follower],
@@ -329,6 +330,7 @@ test(
     const admin = await until(() => cluster.admin(), 30000, 300); // The password from before the backup still works.
     const cfg = await admin.ask({ cmd: "getcfg" });
     assert.equal(cfg["max-ws-msg-len"][1], 200000);
+    assert.deepEqual(cluster.ctl(1, "schedule", "show", "s"), shared.schedule);
     assert.match((await admin.ask({ cmd: "getdlqmsgs", after: "", count: 10 })).csv, new RegExp(`^${shared.dead},`));
     const bodies = new Set();
     const subscriber = await until(() => cluster.subscriber(200, { node: 2 }));
