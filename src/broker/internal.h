@@ -395,6 +395,11 @@ struct broker {
     uint64_t
         schedule_batches[SCHEDULE_BATCHES_MAX]; /* The last batches of schedules, oldest first. */
     struct list backfills;                      /* The backfills that have a read. */
+
+    struct {
+        uint64_t max_ms;
+        uint64_t confirmed_ms;
+    } schedule_lag; /* See schedules_set_lag(). */
 };
 
 /* Returns the message memory of all queues, including unsent presettled deliveries. */

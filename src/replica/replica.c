@@ -361,6 +361,8 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
     try_epoch(r);
     replica_watch_space(r);
     broker_set_quiet(r->broker, r->snapshotter.is_wanted);
+    schedules_set_lag(r->broker, r->time.lag_ms,
+                      r->time.lag_ms == 0 ? 0 : cluster_clock_confirmed_lag_ms(&r->time, now_ms));
     if (r->phase == PHASE_LEADING && !replica_is_transferring(r)) {
         broker_set_slowed(r->broker, r->time.is_slowed);
         broker_tick(r->broker, now_ms, cluster_clock_time_ms(&r->time, now_ms));

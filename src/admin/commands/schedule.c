@@ -234,8 +234,7 @@ put_upcoming(struct command *command,
         put_line(&command->text, i == 1 ? "next" : "", slice_from_text(text));
         if (i == count || !work_may_continue(b))
             break;
-        at_ms =
-            occurrence_after(b, f, max_u64(at_ms, from_ms != 0 ? 0 : broker_cluster_time_ms(b)));
+        at_ms = occurrence_after(b, f, max_u64(at_ms, from_ms != 0 ? 0 : schedules_now_ms(b, f)));
     }
     json_array_end(w);
 }
@@ -348,7 +347,7 @@ start_from_now(struct command *command, struct schedule_fields *f)
     struct broker *b = broker_of(command);
     if (!check_cron(command, d))
         return false;
-    f->progress.done_ms = broker_cluster_time_ms(b);
+    f->progress.done_ms = schedules_now_ms(b, f);
     f->progress.next_ms = occurrence_after(b, f, f->progress.done_ms);
     if (f->progress.next_ms != SCHEDULE_NEVER_MS)
         return true;

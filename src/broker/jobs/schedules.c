@@ -20,6 +20,8 @@
 #define RETRY_MAX_MS     30000
 /* The time after which a schedule looks again whether a read or a commit has finished. */
 #define WAIT_MS          20
+/* A smaller growth of the confirmed lag is not worth a visit of all schedules. */
+#define LAG_JITTER_MS    250
 /* The failure of a schedule whose time zone this leader lacks. No publish has this error. */
 #define FAILURE_ZONE     FAILURE_ARGUMENT
 
@@ -35,6 +37,40 @@ schedules_configure(struct broker *b, uint64_t started_ms, uint64_t election_ms)
 {
     b->started_ms = started_ms;
     b->election_ms = election_ms;
+}
+
+void
+schedules_set_lag(struct broker *b, uint64_t max_ms, uint64_t confirmed_ms)
+{
+    if (max_ms == b->schedule_lag.max_ms &&
+        confirmed_ms <= b->schedule_lag.confirmed_ms + LAG_JITTER_MS)
+        return;
+    b->schedule_lag.max_ms = max_ms;
+    b->schedule_lag.confirmed_ms = confirmed_ms;
+    if (!b->is_leading || b->state->schedules.count == 0)
+        return;
+    /* The pass corrects the timers. Its first step must wait for a tick that may add entries. */
+    timer_advance(b, &b->queues.pass, b->clock.time_ms);
+    leader_queues_begin_pass(b);
+}
+
+static uint64_t
+lag_ms(const struct broker *b, const struct schedule_fields *f)
+{
+    return f->definition.every_secs == 0 ? b->schedule_lag.confirmed_ms : 0;
+}
+
+uint64_t
+schedules_now_ms(const struct broker *b, const struct schedule_fields *f)
+{
+    return b->clock.time_ms + lag_ms(b, f);
+}
+
+/* Returns the cluster time of the next occurrence. */
+static uint64_t
+due_ms(const struct broker *b, const struct schedule_fields *f)
+{
+    return excess_u64(f->progress.next_ms, lag_ms(b, f));
 }
 
 const char *
@@ -76,6 +112,8 @@ propose(struct broker *b,
     struct record record = {.type = type, .queue = q->number, .schedule = *f};
     state_apply_record(b->state, &record, batch_begin(b, true));
     batch_add(b, NULL, &record);
+    if (lag_ms(b, f) != 0 && type != RECORD_SCHEDULE_DELETE && !f->progress.is_paused)
+        schedule_set_wake(schedule_find(q, f->name), due_ms(b, f));
     uint64_t *recent = b->schedule_batches;
     if (recent[SCHEDULE_BATCHES_MAX - 1] != batch_open_number(b)) {
         memmove(recent, recent + 1, (SCHEDULE_BATCHES_MAX - 1) * sizeof *recent);
@@ -232,21 +270,20 @@ set_failure(struct broker *b, struct schedule *x, unsigned code)
         x = schedule_find(x->queue, f.name);
     }
     uint64_t now_ms = b->clock.time_ms;
-    uint64_t wait_ms =
-        min_u64(RETRY_MIN_MS + excess_u64(now_ms, f.progress.next_ms) / 16, RETRY_MAX_MS);
+    uint64_t next_ms = due_ms(b, &f);
+    uint64_t wait_ms = min_u64(RETRY_MIN_MS + excess_u64(now_ms, next_ms) / 16, RETRY_MAX_MS);
     if (code == 0)
-        schedule_set_wake(x, f.progress.next_ms);
-    else if (f.progress.next_ms > now_ms)
-        schedule_set_wake(x, min_u64(f.progress.next_ms, now_ms + RETRY_MAX_MS));
+        schedule_set_wake(x, next_ms);
+    else if (next_ms > now_ms)
+        schedule_set_wake(x, min_u64(next_ms, now_ms + RETRY_MAX_MS));
     else
         schedule_set_wake(x, now_ms + wait_ms);
 }
 
 /* Returns true if an outage has delayed two consecutive occurrences. */
 static bool
-was_outage(const struct broker *b, uint64_t first_ms, uint64_t second_ms)
+was_outage(const struct broker *b, uint64_t first_ms, uint64_t second_ms, uint64_t now_ms)
 {
-    uint64_t now_ms = b->clock.time_ms;
     return second_ms <= now_ms &&
            (now_ms - first_ms > max_u64(OUTAGE_MIN_MS, OUTAGE_ELECTIONS * b->election_ms) ||
             now_ms - second_ms > b->clock.mono_ms - b->started_ms);
@@ -258,10 +295,11 @@ advance(struct broker *b, struct schedule_fields *f)
 {
     struct schedule_progress *p = &f->progress;
     struct occasion at = {.scheduled_ms = p->next_ms};
+    uint64_t now_ms = schedules_now_ms(b, f);
     p->done_ms = p->next_ms;
     p->next_ms = occurrence_after(b, f, p->done_ms);
-    if (was_outage(b, p->done_ms, p->next_ms)) {
-        p->done_ms = at.missed_until_ms = b->clock.time_ms;
+    if (was_outage(b, p->done_ms, p->next_ms, now_ms)) {
+        p->done_ms = at.missed_until_ms = now_ms;
         p->next_ms = occurrence_after(b, f, p->done_ms);
     }
     return at;
@@ -278,7 +316,7 @@ handle_due(struct broker *b, struct schedule *x)
     /* If new rules of the zone have moved the occurrence, it must not run at both times. */
     if (f.definition.every_secs == 0)
         f.progress.next_ms = occurrence_after(b, &f, f.progress.done_ms);
-    if (f.progress.next_ms > b->clock.time_ms) {
+    if (due_ms(b, &f) > b->clock.time_ms) {
         propose(b, x->queue, RECORD_SCHEDULE_PROGRESS, &f);
         return 0;
     }
@@ -306,7 +344,7 @@ static void
 visit(struct broker *b, struct schedule *x)
 {
     unsigned code = check_owner_and_zone(b, x->queue, &x->fields);
-    bool is_due = x->fields.progress.next_ms <= b->clock.time_ms;
+    bool is_due = due_ms(b, &x->fields) <= b->clock.time_ms;
     if (code == 0 && is_due)
         code = handle_due(b, x);
     if (code != 0 || !is_due)
@@ -395,5 +433,5 @@ schedules_run_now(struct broker *b, const struct schedule *x, struct slice calle
     struct schedule_fields f = x->fields;
     f.owner = caller;
     return publish_and_advance(
-        b, x, f, (struct occasion){.scheduled_ms = b->clock.time_ms, .is_manual = true});
+        b, x, f, (struct occasion){.scheduled_ms = schedules_now_ms(b, &f), .is_manual = true});
 }

@@ -21,8 +21,8 @@ struct schedule {
     struct list_node in_failing;
     struct queue *queue;
     uint64_t number; /* Orders the schedules of a queue by their creation. It is above 0. */
-    /* When the leader next looks at the schedule. This is next_ms, unless the schedule is paused or
-     * waits for a retry. Not replicated. */
+    /* The cluster time at which the leader next looks at the schedule. This is next_ms, unless the
+     * schedule is paused or waits for a retry, or cluster time lags. Not replicated. */
     uint64_t wake_ms;
     uint32_t snapshot_generation;
     struct blob *encoded; /* The fields of the last SCHEDULE_SET, from which `fields` borrows. */

@@ -17,7 +17,7 @@ struct schedule_definition {
     struct slice subject;
 };
 
-/* What changes while a schedule runs. All times are cluster times. */
+/* What changes while a schedule runs. schedules_now_ms() defines the clock of its times. */
 struct schedule_progress {
     uint64_t done_ms; /* No occurrence up to this time will be published any more. */
     uint64_t next_ms; /* The first occurrence after done_ms, or SCHEDULE_NEVER_MS. */

@@ -60,10 +60,15 @@ test(
       await t.consume("news", count);
     };
 
+    await t.json("queue create hourly");
+    await t.json("schedule create hourly --queue hourly --cron @hourly --body x");
     setClock(cluster, 1, OUTAGE_SECS);
     // The cluster holds a message, so only an operator may step cluster time.
     await until(async () => (await problems()).some((p) => JSON.stringify(p).includes("cluster step-time")));
     await context.test("a replay from a wall clock time includes the messages of the lag", () => replay(from, 2));
+    await context.test("a cron schedule follows the corrected clocks without a step", () =>
+      until(async () => (await t.json("schedule show hourly")).next_ms > Date.parse(from)),
+    );
     await context.test("only an archive prevents a move", async () => {
       assert.match(await planMove(nodes[0], `topics/${topic}`), /cannot move \S+ cluster time/);
       assert.match(await planMove(nodes[0], "demo"), /"exit":0/);
