@@ -13,6 +13,7 @@
 #include "queue/events.h"
 #include "queue/index.h"
 #include "queue/jobs/job_index.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/move.h"
 #include "queue/metadata.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -220,6 +221,9 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_TASKS:
         mem_free(undo->tasks.old);
         break;
+    case UNDO_SCHEDULE:
+        schedule_free(undo->schedule.old);
+        break;
     case UNDO_TOPIC:
         topic_commit_undo(undo);
         break;
@@ -377,6 +381,9 @@ undo_one(struct state *s, const struct undo_record *undo)
         mem_free(undo->tasks.queue->tasks);
         undo->tasks.queue->tasks = undo->tasks.old;
         index_update_tasks(s, undo->tasks.queue);
+        break;
+    case UNDO_SCHEDULE:
+        schedule_undo(undo->schedule.old, undo->schedule.now);
         break;
     case UNDO_TOPIC:
         topic_undo(undo);

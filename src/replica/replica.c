@@ -8,6 +8,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "broker/jobs/schedules.h"
 #include "broker/work.h"
 #include "queue/record/format_version.h"
 #include "queue/undo.h"
@@ -251,6 +252,7 @@ replica_open(const struct replica_options *options,
     r->catch_up.grace_ms = options->rlog.grace_ms;
     paging_open(r);
     r->broker = broker_new(r->state, &options->broker);
+    schedules_configure(r->broker, now_ms, r->election_ms);
     serving_open(r, options);
     const struct rlog_callbacks log_callbacks = {
         .send_cb = send_cb,
@@ -359,6 +361,8 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
     try_epoch(r);
     replica_watch_space(r);
     broker_set_quiet(r->broker, r->snapshotter.is_wanted);
+    schedules_set_lag(r->broker, r->time.lag_ms,
+                      r->time.lag_ms == 0 ? 0 : cluster_clock_confirmed_lag_ms(&r->time, now_ms));
     if (r->phase == PHASE_LEADING && !replica_is_transferring(r)) {
         broker_set_slowed(r->broker, r->time.is_slowed);
         broker_tick(r->broker, now_ms, cluster_clock_time_ms(&r->time, now_ms));

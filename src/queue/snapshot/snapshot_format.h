@@ -59,6 +59,7 @@ enum snapshot_frame {
     SNAPSHOT_JOB = 29,         /* An entry of the index of job ids. */
     SNAPSHOT_FENCE = 30,       /* The fence of the preceding queue. */
     SNAPSHOT_TIME_LAG = 31,    /* Contains state.time_lag, and is omitted if that is 0. */
+    SNAPSHOT_SCHEDULE = 32,    /* A schedule of any earlier queue. */
 };
 
 struct snapshot_counts {
