@@ -8,6 +8,7 @@ import {
   buttonRow,
   confirmAction,
   button,
+  checkField,
   closeButton,
   copyButton,
   detailList,
@@ -58,8 +59,7 @@ function openNewKeyDialog() {
       .map((pattern) => `${pattern}:${permissions}`);
     showSecret(await runCommand("key/create", { name, allow: rules.join(" ") }));
   }
-  const checkbox = ([name, meaning]) =>
-    h("label.check", h("input", { type: "checkbox", name }), h("span", name, h("small", meaning)));
+  const checkbox = ([name, meaning]) => checkField(h("span", name, h("small", meaning)), { name });
   openDialog({
     title: "New access key",
     view: () =>

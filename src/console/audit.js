@@ -9,7 +9,7 @@ import { refresh } from "./screen.js";
 const PAGE_SIZE = 50;
 const INITIAL_STRIDE = 200;
 // These details are omitted because the description of the action already includes them or does not need them.
-const OMITTED_DETAILS = ["task", "kind", "state", "count", "format_version", "role"];
+const OMITTED_DETAILS = ["task", "kind", "state", "count", "format_version", "role", "schedule"];
 
 const taskKind = ({ kind }) => TASK_KINDS[kind]?.toLowerCase() ?? kind;
 const TASK_OUTCOMES = { finished: "finished", cancelled: "stopped", failed: "could not finish" };
@@ -40,6 +40,12 @@ const ACTION_TEXTS = {
   "queue.delete": () => "deleted the queue",
   "task.end": (details) => `${TASK_OUTCOMES[details.state]} a ${taskKind(details)} in`,
   "task.start": (details) => `started a ${taskKind(details)} in`,
+  "schedule.create": ({ schedule }) => `created the schedule ${schedule} of`,
+  "schedule.delete": ({ schedule }) => `deleted the schedule ${schedule} of`,
+  "schedule.pause": ({ schedule }) => `paused the schedule ${schedule} of`,
+  "schedule.resume": ({ schedule }) => `resumed the schedule ${schedule} of`,
+  "schedule.run": ({ schedule }) => `ran the schedule ${schedule} of`,
+  "schedule.set": ({ schedule }) => `changed the schedule ${schedule} of`,
   "settings.set": () => "changed the settings of",
   "subscription.create": () => "created the subscription",
   "subscription.delete": () => "deleted the subscription",

@@ -29,6 +29,7 @@ console_files = \
 	src/console/replay.js \
 	src/console/tags.js \
 	src/console/tasks.js \
+	src/console/schedules.js \
 	src/console/screen.js \
 	src/console/search.js \
 	src/console/settings.js \

@@ -22,6 +22,7 @@ export const rate = (n) => (n < 100 ? n.toFixed(1) : number(n));
 export const count = (n, one, many = `${one}s`) => `${number(n)} ${Math.round(n) === 1 ? one : many}`;
 export const clock = (time) => CLOCK.format(time);
 export const date = (time) => DATE.format(time);
+export const exactDate = (time) => PERIOD.format(time);
 export const period = (from, to) => PERIOD.formatRange(from, to);
 export const ago = (time) => (now() - time < 5 * SECOND ? "just now" : `${duration(now() - time)} ago`);
 export const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
@@ -46,6 +47,12 @@ export const topicName = (name) => `topics/${name}`;
 
 /** Splits a name or pattern into "queues", "topics" or undefined, and the rest after the slash. */
 export const splitName = (name) => /^(?:(queues|topics)\/)?(.*)$/s.exec(name).slice(1);
+
+/** Returns the parts of a route that identify a queue or topic, such as ["topic", "news"] for "topics/news". */
+export function targetParts(name) {
+  const [scope, plain] = splitName(name);
+  return [scope === "topics" ? "topic" : "queue", plain];
+}
 
 /** Returns the URL fragment of a screen. For example, route("queue", "emails") returns "#/queue/emails". */
 export const route = (...parts) => `#/${parts.map(encodeURIComponent).join("/")}`;

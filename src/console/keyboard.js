@@ -2,7 +2,7 @@
 import { storedKey } from "./credentials.js";
 import { byId, h } from "./dom.js";
 import { route } from "./format.js";
-import { buttonRow, closeButton } from "./parts.js";
+import { buttonRow, checkField, closeButton } from "./parts.js";
 import { openDialog } from "./screen.js";
 
 const STORED_CHOICE = "holdfast-shortcuts";
@@ -30,7 +30,7 @@ function showShortcuts(pages) {
           h("dd", meaning),
         ]),
       ),
-      h("label.check", h("input", { type: "checkbox", checked: areOn(), onchange }), "Use shortcuts in this browser"),
+      checkField("Use shortcuts in this browser", { checked: areOn(), onchange }),
       buttonRow(closeButton("Close", { autofocus: true })),
     ],
   });

@@ -13,6 +13,7 @@ import { localButton, mark } from "./parts.js";
 import { announceProblems } from "./problems.js";
 import { queueScreen } from "./queue.js";
 import { queuesScreen } from "./queues.js";
+import { scheduleScreen, schedulesScreen } from "./schedules.js";
 import { tasksScreen } from "./tasks.js";
 import { refresh, scheduleUpdate, showToast, showScreen, shownAt } from "./screen.js";
 import { startSearch } from "./search.js";
@@ -29,6 +30,8 @@ const ROUTES = [
   { path: "topics", screen: topicsScreen, title: "Topics", shortcut: "t" },
   { path: "topic", screen: topicScreen, under: "topics" },
   { path: "subscriptions", screen: subscriptionsScreen, under: "topics" },
+  { path: "schedules", screen: schedulesScreen, title: "Schedules", shortcut: "s" },
+  { path: "schedule", screen: scheduleScreen, under: "schedules" },
   { path: "tasks", screen: tasksScreen, title: "Tasks", shortcut: "r" },
   { path: "access", screen: accessScreen, title: "Access", shortcut: "a", isOffered: mayAdministerCluster },
   { path: "audit", screen: auditScreen, title: "Audit", shortcut: "l" },

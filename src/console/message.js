@@ -9,7 +9,9 @@ import {
   confirmAction,
   button,
   copyButton,
+  dateField,
   detailList,
+  form,
   head,
   localButton,
   mainButton,
@@ -17,7 +19,7 @@ import {
   queueLink,
   section,
 } from "./parts.js";
-import { action, draw, showToast } from "./screen.js";
+import { action, closeDialog, draw, openDialog, showToast } from "./screen.js";
 
 const EVENTS = {
   received: "Published",
@@ -136,6 +138,7 @@ function attributes(message) {
       null,
       detailList([
         ["Published", date(message.received_ms)],
+        ["Job id", message.job],
         ["Key", message.key],
         ["Kind", message.kind],
         ["Subject", message.path],
@@ -173,6 +176,44 @@ function buttons({ id, queue, state, reason }) {
   ];
 }
 
+/** Runs a job command, unless the job id has passed to another message, for example through a replacement. */
+async function changeJob(verb, { id, queue, job }, fields) {
+  const pending = await runCommand("job/show", { queue, job });
+  if (pending.id !== id) throw new ApiError(409, "Nothing was changed, because another message now has this job id.");
+  return runCommand(`job/${verb}`, { queue, job, ...fields });
+}
+
+function jobButtons(message) {
+  const { queue, job, state } = message;
+  if (!job || !["waiting", "delayed", "retrying"].includes(state) || !may(queue, "publish", "manage")) return null;
+  async function reschedule({ at }) {
+    const { ready_ms } = await changeJob("reschedule", message, { at: new Date(at).toISOString() });
+    closeDialog();
+    showToast(`${job} is due on ${date(ready_ms)}.`);
+  }
+  const time = () =>
+    dateField(
+      "Delivery time",
+      { name: "at", required: true, autofocus: true },
+      "In your local time. A past time means now.",
+    );
+  const dialog = { title: `Reschedule the job ${job}`, view: () => form("Reschedule", reschedule, time()) };
+  const confirmation = {
+    title: `Cancel the job ${job}?`,
+    text: "Its message is deleted, unless it is already in flight. This cannot be undone.",
+    verb: "Delete the job",
+    async work() {
+      await changeJob("cancel", message);
+      location.hash = route("queue", queue);
+      return `Cancelled ${job}.`;
+    },
+  };
+  return [
+    button("Reschedule", () => openDialog({ ...dialog })),
+    button("Cancel the job", () => confirmAction(confirmation)),
+  ];
+}
+
 function crumbs({ id, queue }) {
   const position = lastListed.findIndex((other) => other.id === id && other.queue === queue);
   const link = (other, rel, text) =>
@@ -198,7 +239,12 @@ export function messageScreen(id, queue) {
     if (formatted === undefined) formatted = isText ? formatJson(message.body) : null;
     return [
       crumbs(message),
-      head(h("h1.id", id), buttons(message), copyButton("Copy as JSON", JSON.stringify(message, null, 2))),
+      head(
+        h("h1.id", id),
+        jobButtons(message),
+        buttons(message),
+        copyButton("Copy as JSON", JSON.stringify(message, null, 2)),
+      ),
       h("p.lead", describeState(message)),
       h(
         "div.split.turned",

@@ -5,6 +5,7 @@ import { byId, h } from "./dom.js";
 import { DAY, ago, clock, date, now, number, route, size } from "./format.js";
 import { amount, buttonRow, button, filterField, head, table } from "./parts.js";
 import { refresh } from "./screen.js";
+import { openFindJobDialog } from "./search.js";
 
 const PAGE_SIZE = 12;
 
@@ -29,9 +30,9 @@ const STATES = {
 /** The most recently listed messages. The message screen uses them for its Previous and Next links. */
 export let lastListed = [];
 
-function preview({ id, queue, body, encoding, body_bytes }) {
+function preview({ id, queue, job, body, encoding, body_bytes }) {
   const text = encoding === "text" ? body.trim() || "(blank)" : `(binary, ${size(body_bytes)})`;
-  return h("a.row", { href: route("message", id, queue) }, text);
+  return h("a.row", { href: route("message", id, queue) }, job && [h("span.badge", `Job ${job}`), " "], text);
 }
 
 const published = ({ received_ms: time }) => (now() - time < DAY ? clock(time) : ago(time));
@@ -96,6 +97,7 @@ export function messageList(name) {
         { role: "group", "aria-label": "Message state" },
         Object.keys(STATES).map(tab),
         filterField("Id, key, reason or text", query.match, (text) => change({ match: text })),
+        button("Find a job", () => openFindJobDialog(name)),
       ),
       group &&
         h(

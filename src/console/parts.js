@@ -1,7 +1,7 @@
 // The components that screens and dialogs share.
 import { isLive } from "./connection.js";
 import { h } from "./dom.js";
-import { number, route, splitName } from "./format.js";
+import { number, route, targetParts } from "./format.js";
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
 const MARKS = {
@@ -23,10 +23,7 @@ export function mark(severity = "fine") {
 export const head = (...children) => h("div.head", children);
 export const section = (title, extra, ...children) => h("section", head(h("h2", title), extra), children);
 export const amount = (n, severity) => h("span", { class: n ? severity : "zero" }, n == null ? "–" : number(n));
-export function queueLink(name) {
-  const [scope, plain] = splitName(name);
-  return h("a", { href: route(scope === "topics" ? "topic" : "queue", plain) }, name);
-}
+export const queueLink = (name) => h("a", { href: route(...targetParts(name)) }, name);
 
 /** Returns a description list of [name, value] pairs. Pairs without a value are omitted. */
 export function detailList(pairs) {
@@ -92,6 +89,15 @@ export function field(label, attributes, hint) {
   const input = h("input", { autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes });
   return h("label.field", label, input, hint && h("small", hint));
 }
+
+export const textField = (label, attributes, text) =>
+  h("label.field", label, h("textarea", { spellcheck: "false", ...attributes }, text));
+export const checkField = (label, attributes) =>
+  h("label.check", h("input", { type: "checkbox", ...attributes }), label);
+
+/** Returns a field for a local date and time. Date.parse() accepts its value. */
+export const dateField = (label, attributes, hint) =>
+  field(label, { type: "datetime-local", max: "9999-12-31T00:00", ...attributes }, hint);
 
 /** Returns a labelled list of choices. The first choice is the default, unless `chosen` is given. */
 export function selectField(label, attributes, choices, chosen) {

@@ -3,7 +3,7 @@
 import { may } from "./api.js";
 import { redriveHandler } from "./dead-letters.js";
 import { h } from "./dom.js";
-import { capitalize, count, duration, now, number } from "./format.js";
+import { capitalize, count, duration, now, number, route, targetParts } from "./format.js";
 import { button, localButton, mark, queueLink } from "./parts.js";
 import { announce, draw } from "./screen.js";
 import { isRedriving } from "./tasks.js";
@@ -41,9 +41,13 @@ const generalStep = ({ next, queue }) => (queue ? next.replaceAll(` ${queue}`, "
 const isSameAdvice = (a, b) => a.cause === b.cause && generalStep(a) === generalStep(b);
 
 /** Returns a problem's cause and next step. Commands, which the server encloses in quotes, are shown as code. */
-export const advice = ({ cause, next }) => [
+export const advice = ({ kind, queue, cause, next }) => [
   `${cause} `,
   next.split(/'(holdfastctl [^']+)'/).map((part, index) => (index % 2 === 1 ? h("code", part) : part)),
+  kind === "schedule-failing" && [
+    " ",
+    h("a", { href: route("schedules", ...targetParts(queue)) }, "Show the schedules"),
+  ],
 ];
 
 /** Returns true for a critical problem of the cluster or a node. Such a problem can affect every queue. */

@@ -11,6 +11,7 @@ import { messageList } from "./messages.js";
 import { amount, confirmAction, button, head, localButton, mainButton, mark, section } from "./parts.js";
 import { advice } from "./problems.js";
 import { badges, bytes, oldest } from "./queues.js";
+import { newScheduleButton, scheduleSection } from "./schedules.js";
 import { action, showToast } from "./screen.js";
 import { isRecent, taskList } from "./tasks.js";
 import { settingsList } from "./settings.js";
@@ -115,9 +116,11 @@ export function queueScreen(name) {
   let ports;
   const messages = messageList(name);
   const settings = settingsList(name);
+  const schedules = scheduleSection(name);
 
   async function load() {
     const queue = await runCommand("queue/inspect", { name });
+    await schedules.load();
     const targetName = queue.settings.find((setting) => setting.name === "dead-letter-queue")?.value;
     const target = targetName && maySee(targetName) && (await runCommand("queue/inspect", { name: targetName }));
     if (isUnused(queue)) ports ??= await loadPorts();
@@ -137,6 +140,7 @@ export function queueScreen(name) {
         h("div.title", h("h1", name), badges(queue)),
         localButton("Connect", () => openConnectDialog(name, queue.kind)),
         maySend && button("Send a test message", () => openTestMessageDialog(name)),
+        queue.kind !== "dlq" && newScheduleButton(name),
         mayBind && button("Bind to a topic", () => openBindDialog({ name })),
         may(name, "manage") && [pauseButton(queue), button("Purge", purgeHandler(queue))],
       ),
@@ -149,6 +153,7 @@ export function queueScreen(name) {
         h(
           "div",
           topicsOfQueue(queue),
+          schedules.view(),
           consumerTable(queue),
           tasks.length > 0 && section("Tasks", null, taskList(tasks)),
           queue.reasons?.total > 0 && deadLetters(queue, messages.showDead),

@@ -4,7 +4,7 @@ import { runCommand } from "./api.js";
 import { axis, drawing } from "./charts.js";
 import { h } from "./dom.js";
 import { HOUR, MINUTE, count, date, duration, now, number, period } from "./format.js";
-import { buttonRow, closeButton, field, form, localButton, mainButton } from "./parts.js";
+import { buttonRow, closeButton, dateField, field, form, localButton, mainButton } from "./parts.js";
 import { action, closeDialog, draw, openDialog, showToast } from "./screen.js";
 
 const MIN_HOURS = 24;
@@ -88,13 +88,7 @@ export function openReplayDialog(subscription, topicName, topic) {
 
   function timeField(label, end, required) {
     const onchange = (event) => choose({ [end]: Date.parse(event.target.value) || undefined });
-    return field(label, {
-      type: "datetime-local",
-      value: localTime(range[end]) ?? "",
-      max: "9999-12-31T00:00",
-      required,
-      onchange,
-    });
+    return dateField(label, { value: localTime(range[end]) ?? "", required, onchange });
   }
 
   async function countMessages(values) {

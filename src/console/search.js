@@ -1,10 +1,12 @@
 // The search field in the header. It finds queues by part of their name, pages by title, and messages by id.
+// A job id is unique only within its queue, so a separate dialog finds jobs.
 import { runCommand } from "./api.js";
 import { connection } from "./connection.js";
 import { byId, fill, h } from "./dom.js";
 import { route } from "./format.js";
 import { fetchRows } from "./pager.js";
-import { showToast } from "./screen.js";
+import { field, form } from "./parts.js";
+import { openDialog, showToast } from "./screen.js";
 
 const MESSAGE_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 const MAX_QUEUES = 7;
@@ -82,6 +84,18 @@ async function onKey(event) {
     if (results.length > 0) visit(results[chosen]);
     else showToast("Nothing was found. To find a message, enter its complete id.");
   }
+}
+
+export function openFindJobDialog(queue) {
+  async function open({ job }) {
+    const { id } = await runCommand("job/show", { queue, job });
+    location.hash = route("message", id, queue);
+  }
+  const hint = "The id that the publisher chose. Only pending jobs can be found.";
+  openDialog({
+    title: `Find a job in ${queue}`,
+    view: () => form("Find", open, field("Job id", { name: "job", required: true, autofocus: true }, hint)),
+  });
 }
 
 /** Installs the search field's handlers. pages() must return the pages in the navigation bar. */

@@ -1,21 +1,27 @@
 // The dialogs that send a test message and track its delivery.
-import { sendAdminRequest, may } from "./api.js";
+import { ApiError, sendAdminRequest, may } from "./api.js";
 import { h } from "./dom.js";
 import { now, route, topicName } from "./format.js";
 import { followMessage, messageHistory, describeState } from "./message.js";
-import { buttonRow, closeButton, field, form, selectField } from "./parts.js";
+import { buttonRow, checkField, closeButton, dateField, field, form, selectField, textField } from "./parts.js";
 import { closeDialog, openDialog, showToast } from "./screen.js";
 
 const UNIT_SECS = { seconds: 1, minutes: 60, hours: 3600, days: 86400 };
 
-function watchMessage(id, queue) {
+/** The results of a publish with a job id that store no message, and their explanations. */
+const NOT_STORED = {
+  kept: "Nothing was sent, because a pending job already has this id.",
+  in_flight: "Nothing was sent, because the job with this id is in flight.",
+};
+
+function watchMessage(id, queue, result) {
   // A fast consumer may acknowledge the message before the first poll, so start with a placeholder.
   const sent = { queue, events: [{ event: "received", at_ms: now() }] };
   openDialog({
     title: `Sent to ${queue}`,
     load: followMessage(id, queue, sent),
     view: (message) => [
-      h("p", { role: "status" }, "Accepted. ", message && describeState(message)),
+      h("p", { role: "status" }, `${result}. `, message && describeState(message)),
       messageHistory(message ?? sent),
       buttonRow(
         closeButton("Close", { autofocus: true }),
@@ -27,17 +33,23 @@ function watchMessage(id, queue) {
 }
 
 export function openTestMessageDialog(name, { isTopic = false } = {}) {
-  async function send({ body = "", delay, unit, ...labels }) {
+  async function send({ body = "", delay, unit, at, replace, ...labels }) {
+    if (delay && at) throw new ApiError(400, "Enter either a delay or a delivery time.");
+    if (replace && !labels.jobid) throw new ApiError(400, "Enter the id of the job to replace.");
     const target = isTopic ? topicName(name) : name;
-    const { id } = await sendAdminRequest(target, {
+    const { id, job } = await sendAdminRequest(target, {
       cmd: "addmsg",
       body,
       delay: delay && delay * UNIT_SECS[unit],
+      deliverat: at && Date.parse(at),
+      replace: replace && true,
       ...labels,
     });
-    if (!isTopic && may(name, "inspect", "manage")) return watchMessage(id, name);
+    if (job in NOT_STORED) throw new ApiError(409, NOT_STORED[job]);
+    const result = job === "replaced" ? "Accepted in place of the pending job" : "Accepted";
+    if (!isTopic && may(name, "inspect", "manage")) return watchMessage(id, name, result);
     closeDialog();
-    showToast(`Accepted as ${id}.`);
+    showToast(`${result} as ${id}.`);
   }
   openDialog({
     title: `Send a test message to ${name}`,
@@ -46,11 +58,7 @@ export function openTestMessageDialog(name, { isTopic = false } = {}) {
       form(
         "Send",
         send,
-        h(
-          "label.field",
-          "Body",
-          h("textarea", { name: "body", rows: 5, autofocus: true, spellcheck: "false" }, '{"test":true}'),
-        ),
+        textField("Body", { name: "body", rows: 5, autofocus: true }, '{"test":true}'),
         field("Message key (optional)", { name: "publisherkey" }),
         h(
           "div.pair",
@@ -58,6 +66,11 @@ export function openTestMessageDialog(name, { isTopic = false } = {}) {
           selectField("Unit", { name: "unit" }, Object.keys(UNIT_SECS), "seconds"),
           isTopic && [field("Kind (optional)", { name: "kind" }), field("Subject (optional)", { name: "topic" })],
         ),
+        dateField("Delivery time (optional)", { name: "at" }, "In your local time. Use it instead of a delay."),
+        !isTopic && [
+          field("Job id (optional)", { name: "jobid" }, "Only one pending message of the queue can have this id."),
+          checkField("Replace a pending job with this id", { name: "replace" }),
+        ],
       ),
     ],
   });

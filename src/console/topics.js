@@ -8,6 +8,7 @@ import { count, number, rate, route, size, topicName } from "./format.js";
 import { pager } from "./pager.js";
 import { amount, button, head, localButton, mainButton, mark, queueLink, section, table } from "./parts.js";
 import { archiveChart, openReplayDialog } from "./replay.js";
+import { newScheduleButton, scheduleSection } from "./schedules.js";
 import { openBindDialog, ownsTopic, subscriptionButtons, subscriptionNotes } from "./subscriptions.js";
 import { isRecent, taskList } from "./tasks.js";
 import { tagList } from "./tags.js";
@@ -100,6 +101,14 @@ export function subscriptionsScreen(topic) {
 }
 
 export function topicScreen(name) {
+  const schedules = scheduleSection(topicName(name));
+
+  async function load() {
+    const topic = await runCommand("topic/inspect", { name });
+    await schedules.load();
+    return topic;
+  }
+
   function view(topic) {
     const isSubscribed = (task) => topic.subscriptions.some(({ queue }) => queue === task.queue);
     const isOwn = (task) => (task.topic ? task.topic === name : isSubscribed(task));
@@ -116,6 +125,7 @@ export function topicScreen(name) {
         localButton("Connect", () => openConnectDialog(name, "topic")),
         may(topicName(name), "publish") &&
           button("Send a test message", () => openTestMessageDialog(name, { isTopic: true })),
+        newScheduleButton(topicName(name)),
       ),
       h(
         "p.lead",
@@ -124,10 +134,11 @@ export function topicScreen(name) {
       ),
       topic.archive_since_ms && archiveChart(topic),
       subscriptions(topic),
+      schedules.view(),
       tasks.length > 0 && section("Tasks", null, taskList(tasks)),
       tagList(topic),
       may(topicName(name), "admin") && deleteButton("topic", name, contents),
     );
   }
-  return { title: name, load: () => runCommand("topic/inspect", { name }), view };
+  return { title: name, load, view };
 }

@@ -423,6 +423,135 @@ describe("the console", () => {
     await until(() => search.show().topic === "films");
   });
 
+  it("creates, edits, runs, pauses, resumes and deletes a schedule", async () => {
+    const queue = newQueue("reports");
+    const show = () => ctl("schedule", "show", "yearly");
+    await tab.visit("queue/reports", "New schedule");
+    await tab.click("New schedule");
+    await tab.fill({ Name: "yearly", Cron: "61 2 1 1 *", "Time zone": "Asia/Tokyo", "Message key": "eu" });
+    await page.getByLabel(/^Skip an/).check();
+    await tab.click("Create");
+    await tab.dialog.getByRole("alert").getByText("61").waitFor();
+    await tab.examineIfFull("new-schedule");
+    await tab.fill({ Cron: "0 2 1 1 *", Body: '{"report":"sales"}' });
+    await tab.answer("Create");
+    await tab.sees(/(31 Dec \d{4}, 22:30:00 in .*){5} Asia\/Tokyo Overlap Skipped .* Key eu Body {"report":"sales"}/);
+    await tab.click("Run now");
+    await tab.answer("Run now");
+    assert.equal(queue.show().messages, 1);
+    await tab.examine("schedule");
+
+    await tab.click("Edit");
+    ctl("schedule", "set", "yearly", "--body", "concurrent");
+    await tab.dialog.getByRole("combobox").selectOption("at an interval");
+    await tab.fill({ Interval: "1h30m", "Message key": "" });
+    await page.getByLabel(/^Skip an/).uncheck();
+    await tab.examineIfFull("edit-schedule");
+    await tab.answer("Save");
+    const { every_secs, key, overlap, body } = show();
+    assert.deepEqual([every_secs, key, overlap, body], [5400, undefined, "allow", "concurrent"]);
+
+    await tab.click("Pause");
+    await tab.answer("Pause");
+    await tab.visit("queue/reports", /yearly Every 90m .* Paused/);
+    await tab.examineIfFull("queue-with-schedule");
+    await tab.link("yearly").click();
+    await tab.click("Resume");
+    await tab.sees("The next message is due in");
+    await tab.click("Delete");
+    await tab.answer("Delete");
+    await tab.sees("There are no schedules");
+    const verbs = ["deleted", "resumed", "paused", "changed", "ran", "created"];
+    await tab.visit(
+      "audit",
+      new RegExp(verbs.map((verb) => `local ${verb} the schedule yearly of reports`).join(".*")),
+    );
+    ctl("queue", "delete", "reports", "--yes");
+  });
+
+  it("leads from a problem to a topic's schedule, and takes it over from a revoked key", ONLY_FULL, async () => {
+    ctl("topic", "create", "clock");
+    newQueue("clock");
+    for (const name of ["tick", "W".repeat(120), ..."abcdefghi"])
+      ctl("schedule", "create", name, "--queue", "clock", "--cron", "0 2 * * *", "--body", "x");
+    await tab.switchKey(newKey("timer", "clock:publish,inspect"));
+    await tab.visit("queue/clock", "All schedules");
+    await tab.link("All schedules").click();
+    await tab.link("i").click();
+    await tab.sees("Next occurrences");
+    assert.equal(await page.locator("main button").count(), 0, "Only its owner or a manager can change a schedule.");
+    await tab.visit("schedules", "tick clock");
+    await tab.click("New schedule");
+    await tab.dialog.getByRole("combobox").selectOption("at an interval");
+    await tab.fill({ Name: "tick", "Queue or topic": "topics/clock", Interval: "1s", Kind: "beat" });
+    await tab.examine("new-schedule-anywhere");
+    await tab.answer("Create");
+    await tab.sees(/Run now Edit Pause Delete .* Owner timer .* Kind beat/);
+    await tab.switchKey(cluster.info.access_key);
+    ctl("key", "delete", "timer", "--yes");
+
+    await tab.visit("topic/clock", "tick The schedule's access key was deleted");
+    await tab.examine("topic-with-schedule");
+    await tab.visit("schedules", "topics/clock Every 1s");
+    await tab.examine("schedules");
+    await tab.fill({ "Queue name": "topics/cl" });
+    await tab.sees(/Next tick The schedule's(?!.*UTC)/);
+    await tab.visit("", "Schedule failing");
+    await tab.click("Schedule failing");
+    await tab.examine("schedule-problem");
+    await tab.link("Show the schedules").click();
+    await tab.link("tick").click();
+    await tab.sees("The schedule cannot publish.");
+    await tab.examine("schedule-failing");
+    await tab.click("Resume");
+    await tab.sees(/The next message is due .* Owner local/);
+    for (const kind of ["topic", "queue"]) ctl(kind, "delete", "clock", "--yes");
+  });
+
+  it("publishes, replaces, finds, reschedules and cancels a job by its id", async () => {
+    const queue = newQueue("trials");
+    const job = "end/<b>ü 42";
+    const show = () => ctl("job", "show", "trials", job);
+    const day = new Date(Date.now() + 2 * 86400000).toISOString().slice(0, 10);
+    await queue.publish(1, () => ({ body: "first", jobid: job, delay: 3600 }));
+    await tab.visit("queue/trials", `Job ${job} first`);
+    await tab.examineIfFull("queue-with-job");
+    await tab.click("Send a test message");
+    await tab.fill({ Body: "second", "Job id": job, "Delivery time": `${day}T10:00` });
+    await tab.click("Send");
+    await tab.sees("Nothing was sent, because a pending job already has this id.");
+    await tab.examineIfFull("job-kept");
+    await page.getByLabel(/^Replace/).check();
+    await tab.click("Send");
+    await tab.sees("Accepted in place of the pending job. The message is delayed");
+    assert.equal(show().ready_ms, Date.parse(`${day}T04:30Z`));
+    await tab.answer("Close");
+
+    await tab.click("Find a job");
+    await tab.fill({ "Job id": "other" });
+    await tab.click("Find");
+    await tab.sees("no pending job 'other'");
+    await tab.fill({ "Job id": job });
+    await tab.answer("Find");
+    await tab.sees(new RegExp(`second .* Job id ${job}`));
+    await tab.examineIfFull("job");
+    await tab.click("Reschedule");
+    await tab.fill({ "Delivery time": `${day}T12:00` });
+    await tab.examineIfFull("job-reschedule");
+    await tab.answer("Reschedule");
+    assert.equal(show().ready_ms, Date.parse(`${day}T06:30Z`));
+
+    await tab.click("Cancel the job");
+    const [third] = await queue.publish(1, () => ({ body: "third", jobid: job, replace: true }));
+    await tab.click("Delete the job");
+    await tab.sees("another message now has this job id");
+    await tab.visit(`message/${third}/trials`, "third");
+    await tab.click("Cancel the job");
+    await tab.answer("Delete the job");
+    assert.equal(queue.show().messages, 0);
+    ctl("queue", "delete", "trials", "--yes");
+  });
+
   it("keeps the result of an action visible when a problem is announced", async () => {
     const text = await tab.page.evaluate(async () => {
       const load = (name) => import(new URL(name, document.querySelector("script[type=module]").src));

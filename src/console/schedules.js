@@ -1,0 +1,299 @@
+// The lists of schedules, the screen for one schedule, and the dialog that creates or edits one. A schedule belongs to
+// its target, which is the name of a queue or the result of topicName().
+import { runCommand, may, mayAdministerCluster, maySomewhere, self } from "./api.js";
+import { h } from "./dom.js";
+import { ago, duration, exactDate, now, number, route, splitName, targetParts, topicName } from "./format.js";
+import { fetchRows, pager } from "./pager.js";
+import {
+  amount,
+  button,
+  checkField,
+  confirmAction,
+  detailList,
+  field,
+  form,
+  head,
+  mainButton,
+  mark,
+  queueLink,
+  section,
+  selectField,
+  table,
+  textField,
+} from "./parts.js";
+import { action, closeDialog, draw, openDialog, showToast } from "./screen.js";
+
+const MAX_IN_SECTION = 10;
+const UNIT_SECS = { d: 86400, h: 3600, m: 60, s: 1 };
+const [BY_CRON, BY_INTERVAL] = ["by a cron expression", "at an interval"];
+
+const targetOf = (kind, name) => (kind === "topic" ? topicName(name) : name);
+const isTopic = (target) => splitName(target)[0] === "topics";
+const scheduleRoute = ({ queue, name }) => route("schedule", ...targetParts(queue), name);
+const mayPublish = (target) => may(target, "publish") || mayAdministerCluster();
+const fromNow = (time) => (time > now() ? `in ${duration(time - now())}` : "now");
+
+/** Formats an interval without rounding, in the syntax of the server. */
+function interval(secs) {
+  const [unit, size] = Object.entries(UNIT_SECS).find(([, size]) => secs % size === 0);
+  return `${secs / size}${unit}`;
+}
+
+const timing = ({ cron, time_zone, every_secs }) =>
+  cron ? [h("code", cron), ` ${time_zone}`] : `Every ${interval(every_secs)}`;
+
+// --- Creating and editing ---
+
+/** Returns the values that the form has before it is edited. A text area converts all line breaks to "\n". */
+const formValues = ({ cron, time_zone, every_secs, body, key, kind, subject, overlap }) => ({
+  cron,
+  "time-zone": time_zone,
+  every: every_secs && interval(every_secs),
+  body: body?.replace(/\r\n?/g, "\n") ?? "",
+  key: key ?? "",
+  kind: kind ?? "",
+  subject: subject ?? "",
+  overlap,
+});
+
+function timingFields(repeat, old) {
+  const input = (name, fallback) => ({ name, value: old[name] ?? fallback, required: true });
+  return h(
+    "div.pair",
+    { "data-key": repeat },
+    repeat === BY_INTERVAL
+      ? field("Interval", input("every"), "For example, 30s, 1h30m or 7d.")
+      : [
+          field("Cron expression", input("cron"), "Minute, hour, day, month and weekday. 0 2 * * * is daily at 02:00."),
+          field("Time zone", input("time-zone", "UTC"), "For example, Europe/Berlin."),
+        ],
+  );
+}
+
+/** Edits a schedule. If `schedule` has no name, creates one, and also asks for the target if it has no `queue`. */
+function openScheduleDialog(schedule) {
+  const { name, queue } = schedule;
+  const old = formValues(schedule);
+  let repeat = old.every ? BY_INTERVAL : BY_CRON;
+
+  async function create(values) {
+    const created = await runCommand("schedule/create", { queue, body: "", ...values });
+    closeDialog();
+    location.hash = scheduleRoute(created);
+  }
+
+  // Only edited fields are sent, which preserves concurrent changes and the fields that this key cannot read.
+  async function save(values) {
+    const all = { body: "", key: "", kind: "", subject: "", overlap: "allow", ...values };
+    const edited = Object.entries(all).filter(([option, value]) => value !== old[option]);
+    if (edited.length > 0) await runCommand("schedule/set", { queue, name, ...Object.fromEntries(edited) });
+    closeDialog();
+    showToast(edited.length > 0 ? `Saved ${name}.` : "Nothing was changed.");
+  }
+
+  function onchange({ target }) {
+    repeat = target.value;
+    draw();
+  }
+
+  const optional = (label, option) => field(`${label} (optional)`, { name: option, value: old[option] });
+  const hasLabels = !queue || isTopic(queue) || Boolean(old.kind || old.subject);
+  const takesOver = name && schedule.owner !== self.id && !mayAdministerCluster();
+  openDialog({
+    title: name ? `Edit ${name}` : `New schedule${queue ? ` for ${queue}` : ""}`,
+    view: () =>
+      form(
+        name ? "Save" : "Create",
+        name ? save : create,
+        takesOver && h("p", "If you save a change, your access key becomes the owner of this schedule."),
+        h(
+          "div.pair",
+          !name && field("Name", { name: "name", required: true, autofocus: true, maxlength: 120 }),
+          !queue && field("Queue or topic", { name: "queue", required: true }, "Write a topic as topics/NAME."),
+        ),
+        selectField("Repeat", { onchange }, [BY_CRON, BY_INTERVAL], repeat),
+        timingFields(repeat, old),
+        (!name || "body" in schedule) && [
+          textField("Body", { name: "body", rows: 3 }, old.body),
+          optional("Message key", "key"),
+          hasLabels && h("div.pair", optional("Kind", "kind"), optional("Subject", "subject")),
+        ],
+        checkField("Skip an occurrence while the previous message is unfinished", {
+          name: "overlap",
+          value: "skip",
+          checked: old.overlap === "skip",
+        }),
+      ),
+  });
+}
+
+/** Returns a button if the key may create a schedule. If `target` is undefined, the dialog asks for it. */
+export function newScheduleButton(target, kindOfButton = button) {
+  const isOffered = target ? mayPublish(target) : maySomewhere("publish") || mayAdministerCluster();
+  return isOffered && kindOfButton("New schedule", () => openScheduleDialog({ queue: target }));
+}
+
+// --- Lists ---
+
+function scheduleTable(rows, { showsTarget, empty }) {
+  const name = (row) =>
+    h(
+      "div.marked",
+      mark(row.failure && "critical"),
+      h(
+        "div",
+        h("a.row", { href: scheduleRoute(row) }, row.name),
+        showsTarget && h("small.narrow", row.queue),
+        row.failure && h("small.critical", row.failure),
+      ),
+    );
+  const next = ({ state, next_ms }) =>
+    state === "paused" ? h("span.badge.paused", "Paused") : next_ms ? fromNow(next_ms) : amount(null);
+  return table({
+    label: "Schedules",
+    columns: [
+      { title: "Schedule", kind: "name", cell: name },
+      showsTarget && { title: "Queue or topic", kind: "mid", cell: (row) => row.queue },
+      { title: "Repeats", kind: "mid", cell: timing },
+      { title: "Last", kind: "n wide", cell: (row) => (row.last_ms ? ago(row.last_ms) : amount(null)) },
+      { title: "Next", kind: "n", cell: next },
+    ],
+    rows,
+    key: scheduleRoute,
+    empty,
+  });
+}
+
+/** Returns the section of a queue's or topic's screen. It is hidden if the target has no schedules. */
+export function scheduleSection(target) {
+  let page;
+  return {
+    async load() {
+      page = await fetchRows("schedule/list", "schedules", { queue: target, count: MAX_IN_SECTION });
+    },
+    view: () =>
+      page.rows.length > 0 &&
+      section(
+        "Schedules",
+        page.next && h("a", { href: route("schedules", ...targetParts(target)) }, "All schedules"),
+        scheduleTable(page.rows, {}),
+      ),
+  };
+}
+
+/** Lists the schedules of one target, or of all targets if there are no arguments. */
+export function schedulesScreen(kind, name) {
+  const target = name && targetOf(kind, name);
+  const list = pager("schedule/list", "schedules", { queue: target });
+  const title = target ? `Schedules of ${target}` : "Schedules";
+  const view = (page) =>
+    h(
+      "div.column",
+      head(h("h1", title), !target && list.filter("Queue name begins with"), newScheduleButton(target, mainButton)),
+      h("p.intro", "A schedule publishes a message to a queue or topic at fixed times or at an interval."),
+      scheduleTable(page.rows, {
+        showsTarget: !target,
+        empty: list.empty("There are no schedules that this key can view."),
+      }),
+      list.buttons(page),
+    );
+  return { title, load: list.load, view };
+}
+
+// --- One schedule ---
+
+function buttons(schedule) {
+  const { name, queue, state, owner } = schedule;
+  if (!may(queue, "manage", "admin") && !(owner === self.id && may(queue, "publish"))) return null;
+  const send = (verb) => runCommand(`schedule/${verb}`, { queue, name });
+  const confirmed = (verb, title, text, work) => button(verb, () => confirmAction({ title, text, verb, work }));
+  const resume = action(async () => {
+    const { failure } = await send("resume");
+    showToast(failure ? `${name} still cannot publish. ${failure}` : `Resumed ${name}.`);
+  });
+  const run = async () => `Published as ${(await send("run")).last_id}.`;
+  async function pause() {
+    await send("pause");
+    return `${name} is paused.`;
+  }
+  async function remove() {
+    await send("delete");
+    location.hash = route("schedules");
+    return `Deleted ${name}.`;
+  }
+  return [
+    mayPublish(queue) && [
+      state !== "active" && mainButton("Resume", resume),
+      confirmed("Run now", `Run ${name} now?`, `This publishes one extra message to ${queue}.`, run),
+      button("Edit", () => openScheduleDialog(schedule)),
+    ],
+    state !== "paused" && confirmed("Pause", `Pause ${name}?`, "Occurrences during the pause are dropped.", pause),
+    confirmed("Delete", `Delete the schedule ${name}?`, "Its messages remain. This cannot be undone.", remove),
+  ];
+}
+
+function describeState({ state, failure, next_ms }) {
+  if (state === "paused") return "The schedule is paused and publishes nothing.";
+  if (!failure) return next_ms ? `The next message is due ${fromNow(next_ms)}.` : "No further message is due.";
+  return [
+    mark("critical"),
+    ` The schedule cannot publish. ${failure}`,
+    h("small", "It continues when the cause is fixed. If its access key was revoked, Resume makes your key the owner."),
+  ];
+}
+
+function details(schedule) {
+  const { queue, last_id: id, last_ms: time } = schedule;
+  const mayOpen = !isTopic(queue) && may(queue, "inspect", "manage");
+  return detailList([
+    ["Repeats", timing(schedule)],
+    ["Overlap", schedule.overlap === "skip" ? "Skipped while the previous message is unfinished" : "Allowed"],
+    ["Owner", schedule.owner],
+    ["Published", number(schedule.published)],
+    ["Skipped", number(schedule.skipped)],
+    [
+      "Last message",
+      id && (mayOpen ? h("a", { href: route("message", id, queue) }, exactDate(time)) : exactDate(time)),
+    ],
+    ["Key", schedule.key],
+    ["Kind", schedule.kind],
+    ["Subject", schedule.subject],
+  ]);
+}
+
+const occurrences = ({ upcoming }) =>
+  table({
+    label: "Next occurrences",
+    columns: [
+      { title: "Your local time", cell: exactDate },
+      { title: "Due", kind: "n", cell: fromNow },
+    ],
+    rows: upcoming.map(Date.parse),
+    key: String,
+    empty: "There are none.",
+  });
+
+export function scheduleScreen(kind, targetName, name) {
+  const queue = targetOf(kind, targetName);
+  const view = (schedule) => [
+    head(h("p.soft", queueLink(queue), " / schedule")),
+    head(h("h1", name), buttons(schedule)),
+    h("p.lead", describeState(schedule)),
+    h(
+      "div.split.turned",
+      section("Next occurrences", null, occurrences(schedule)),
+      h(
+        "div",
+        section("Details", null, details(schedule)),
+        section(
+          "Body",
+          null,
+          "body" in schedule
+            ? h("pre", { tabindex: 0, role: "region", "aria-label": "Body" }, schedule.body)
+            : h("p.empty", "You need the inspect or manage permission to view the message."),
+        ),
+      ),
+    ),
+  ];
+  return { title: name ?? "Schedule", load: () => runCommand("schedule/show", { queue, name }), view };
+}
