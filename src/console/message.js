@@ -138,6 +138,7 @@ function attributes(message) {
       null,
       detailList([
         ["Published", date(message.received_ms)],
+        ["Due", message.state === "delayed" ? date(message.ready_ms) : null],
         ["Job id", message.job],
         ["Key", message.key],
         ["Kind", message.kind],

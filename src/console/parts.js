@@ -90,8 +90,10 @@ export function field(label, attributes, hint) {
   return h("label.field", label, input, hint && h("small", hint));
 }
 
+/** Returns a text area. A text node keeps h() from escaping characters, which the form would then submit. */
 export const textField = (label, attributes, text) =>
-  h("label.field", label, h("textarea", { spellcheck: "false", ...attributes }, text));
+  h("label.field", label, h("textarea", { spellcheck: "false", ...attributes }, new Text(text)));
+
 export const checkField = (label, attributes) =>
   h("label.check", h("input", { type: "checkbox", ...attributes }), label);
 

@@ -2,7 +2,7 @@
 // its target, which is the name of a queue or the result of topicName().
 import { runCommand, may, mayAdministerCluster, maySomewhere, self } from "./api.js";
 import { h } from "./dom.js";
-import { ago, duration, exactDate, now, number, route, splitName, targetParts, topicName } from "./format.js";
+import { SECOND, ago, duration, exactDate, now, number, route, splitName, targetParts, topicName } from "./format.js";
 import { fetchRows, pager } from "./pager.js";
 import {
   amount,
@@ -24,6 +24,7 @@ import {
 import { action, closeDialog, draw, openDialog, showToast } from "./screen.js";
 
 const MAX_IN_SECTION = 10;
+const OVERDUE_AFTER = 5 * SECOND;
 const UNIT_SECS = { d: 86400, h: 3600, m: 60, s: 1 };
 const [BY_CRON, BY_INTERVAL] = ["by a cron expression", "at an interval"];
 
@@ -31,7 +32,11 @@ const targetOf = (kind, name) => (kind === "topic" ? topicName(name) : name);
 const isTopic = (target) => splitName(target)[0] === "topics";
 const scheduleRoute = ({ queue, name }) => route("schedule", ...targetParts(queue), name);
 const mayPublish = (target) => may(target, "publish") || mayAdministerCluster();
-const fromNow = (time) => (time > now() ? `in ${duration(time - now())}` : "now");
+
+function fromNow(time) {
+  if (time < now() - OVERDUE_AFTER) return "overdue";
+  return time > now() ? `in ${duration(time - now())}` : "now";
+}
 
 /** Formats an interval without rounding, in the syntax of the server. */
 function interval(secs) {
@@ -154,7 +159,7 @@ function scheduleTable(rows, { showsTarget, empty }) {
     columns: [
       { title: "Schedule", kind: "name", cell: name },
       showsTarget && { title: "Queue or topic", kind: "mid", cell: (row) => row.queue },
-      { title: "Repeats", kind: "mid", cell: timing },
+      { title: "Repeats", kind: "mid timing", cell: timing },
       { title: "Last", kind: "n wide", cell: (row) => (row.last_ms ? ago(row.last_ms) : amount(null)) },
       { title: "Next", kind: "n", cell: next },
     ],
@@ -234,7 +239,8 @@ function buttons(schedule) {
 
 function describeState({ state, failure, next_ms }) {
   if (state === "paused") return "The schedule is paused and publishes nothing.";
-  if (!failure) return next_ms ? `The next message is due ${fromNow(next_ms)}.` : "No further message is due.";
+  if (!failure && !next_ms) return "No further message is due.";
+  if (!failure) return `The next message is due ${next_ms > now() ? fromNow(next_ms) : "now"}.`;
   return [
     mark("critical"),
     ` The schedule cannot publish. ${failure}`,

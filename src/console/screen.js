@@ -168,5 +168,6 @@ export function action(work) {
       panel.isActing = false;
     }
     refresh();
+    byId("dialog").querySelector(".error")?.scrollIntoView({ block: "nearest" });
   };
 }
