@@ -13,8 +13,9 @@
 #include <string.h>
 
 #define SPACES        " \t\n"
-#define NUMBER_DIGITS 18 /* A longer value might not fit in 64 bits. */
-#define SETTING_BYTES 64 /* The size limit of a setting's name, with its NUL. */
+#define NUMBER_DIGITS 18    /* A longer value might not fit in 64 bits. */
+#define SETTING_BYTES 64    /* The size limit of a setting's name, with its NUL. */
+#define REQUEST_BYTES 16384 /* The server closes a control connection at a longer message. */
 
 struct control {
     struct connection connection;
@@ -24,6 +25,7 @@ struct control {
     /* The settings in which an existing object differs from the declaration, as a JSON
      * object. Empty if the reply reports none. */
     struct bytes differences;
+    struct bytes *result; /* Receives the result of the request, unless it is NULL. */
     struct holdfast_error error;
 };
 
@@ -82,6 +84,8 @@ handle_frame_cb(struct connection *l, const struct fields *frame)
     if (code != 0)
         c->error = error;
     const struct slice *raw = fields_find(frame, "result", JSON_OBJECT);
+    if (raw != NULL && c->result != NULL)
+        bytes_put_slice(c->result, *raw);
     if (raw != NULL && fields_parse(&result, *raw))
         raw = fields_find(&result, "differences", JSON_OBJECT);
     if (raw != NULL && fields_parse(&result, *raw) && result.count > 0)
@@ -109,6 +113,10 @@ execute(struct holdfast *client, struct control *c)
         .lost_cb = lost_cb,
         .fail_cb = fail_cb,
     };
+    if (c->request.size > REQUEST_BYTES)
+        return client_fail(&c->error, HOLDFAST_TOO_LARGE,
+                           "the request has %zu bytes, but the limit is %d", c->request.size,
+                           REQUEST_BYTES);
     c->connection = (struct connection){.client = client, .role = &role, .is_needed = true};
     c->deadline_ms = now_monotonic_ms() + client->options.connect_timeout_ms;
     client_lock(client);
@@ -129,6 +137,18 @@ control_check_login(struct holdfast *client, struct holdfast_error *error)
                            "the cluster rejected the access key %s: the key is "
                            "unknown or has expired, or its secret is wrong",
                            client->login.username);
+    return code != 0 ? client_fail(error, code, "%s", c.error.reason) : 0;
+}
+
+int
+control_request(struct holdfast *client,
+                struct slice request,
+                struct bytes *result,
+                struct holdfast_error *error)
+{
+    struct control c = {.request = request, .result = result};
+    int code = execute(client, &c);
+    bytes_fini(&c.differences);
     return code != 0 ? client_fail(error, code, "%s", c.error.reason) : 0;
 }
 

@@ -12,6 +12,7 @@ src_client_libclient_a_SOURCES = \
 	src/client/fields.c src/client/fields.h \
 	src/client/unacked.c src/client/unacked.h \
 	src/client/holdfast.c \
+	src/client/jobs.c \
 	src/client/connection.c src/client/connection.h \
 	src/client/message.c src/client/message.h \
 	src/client/handlers.c \

@@ -172,6 +172,8 @@ holdfast_publish_on_ack(struct holdfast_message *message,
     if (to == NULL || to[0] == '\0' || !utf8_is_valid(slice_from_text(to)))
         return client_fail(error, HOLDFAST_INVALID,
                            "cannot add an output: `to` must name a queue or topic");
+    if (output->job_id != NULL || output->replaces_job)
+        return client_fail(error, HOLDFAST_INVALID, "cannot add an output that has a job id");
     struct holdfast_publication m = *output;
     struct holdfast_span span = {.operation = HOLDFAST_SEND,
                                  .queue = to,

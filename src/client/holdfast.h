@@ -24,11 +24,14 @@ enum holdfast_code {
     HOLDFAST_WRONG_LOGIN = 107, /* The access key is unknown, wrong or expired. */
     HOLDFAST_QUEUE_FULL = 210,
     HOLDFAST_QUEUE_MEMORY_FULL = 211,
+    HOLDFAST_NO_SUCH_JOB = 226, /* No pending job has this id. */
+    HOLDFAST_JOB_BUSY = 227,    /* The job is in flight, and was not changed. */
     /* A consumer's concurrency * batch_size + prefetch exceeds 1024 or the queue's
      * max-subscriber-capacity. */
     HOLDFAST_TOO_MANY_SLOTS = 300,
     HOLDFAST_NO_SUCH_QUEUE = 600,
     HOLDFAST_TOO_LARGE = 605,
+    HOLDFAST_NOT_FOUND = 609, /* An object such as a schedule does not exist. */
     /* The access key has used its share of the server's memory. */
     HOLDFAST_MEMORY_SHARE = 649,
     HOLDFAST_NOT_PERMITTED = 660, /* The access key lacks a permission. */
@@ -310,6 +313,111 @@ int holdfast_publish_async(struct holdfast *client,
 /* Waits until no publish is pending. The outcome of each publish is reported to its
  * callback. */
 int holdfast_flush(struct holdfast *client, struct holdfast_error *error);
+
+/* --- Pending jobs --- */
+
+enum holdfast_job_state {
+    HOLDFAST_STATE_WAITING,
+    HOLDFAST_STATE_DELAYED,
+    HOLDFAST_STATE_RETRYING,
+    HOLDFAST_STATE_IN_FLIGHT,
+};
+
+struct holdfast_job {
+    char id[HOLDFAST_ID_SIZE]; /* The message id. */
+    enum holdfast_job_state state;
+    uint64_t ready_at_ms; /* The job can be delivered from this time, in ms since 1970. */
+};
+
+/* Looks up a pending job. ret_job may be NULL. Returns HOLDFAST_NO_SUCH_JOB if none has this id. */
+int holdfast_get_job(struct holdfast *client,
+                     const char *queue,
+                     const char *job_id,
+                     struct holdfast_job *ret_job,
+                     struct holdfast_error *error);
+/* Deletes a pending job. Returns HOLDFAST_NO_SUCH_JOB or HOLDFAST_JOB_BUSY if it is too late. */
+int holdfast_cancel_job(struct holdfast *client,
+                        const char *queue,
+                        const char *job_id,
+                        struct holdfast_error *error);
+/* Sets the delivery time of a pending job, in ms since 1970. Fails like holdfast_cancel_job(). */
+int holdfast_reschedule_job(struct holdfast *client,
+                            const char *queue,
+                            const char *job_id,
+                            uint64_t deliver_at_ms,
+                            struct holdfast_error *error);
+/* Works like holdfast_reschedule_job(), with a delay from now of up to 365 days. */
+int holdfast_reschedule_job_after(struct holdfast *client,
+                                  const char *queue,
+                                  const char *job_id,
+                                  uint32_t delay_secs,
+                                  struct holdfast_error *error);
+
+/* --- Schedules. A target is the name of a queue, or "topics/NAME". --- */
+
+/* Set text, and either cron or every_secs. */
+struct holdfast_schedule {
+    const char *cron;      /* A cron expression, such as "0 2 * * *". */
+    const char *time_zone; /* The zone of cron, such as "Europe/Berlin". Default: UTC. */
+    uint32_t every_secs;   /* An interval of up to 366 days. */
+    bool skips_overlap;    /* Skips an occurrence while the previous message is unfinished. */
+    /* The message, as in struct holdfast_publication. */
+    const char *text;
+    const char *key;
+    const char *kind;
+    const char *subject;
+};
+
+enum holdfast_schedule_state {
+    HOLDFAST_SCHEDULE_ACTIVE,
+    HOLDFAST_SCHEDULE_PAUSED,
+    HOLDFAST_SCHEDULE_FAILING,
+};
+
+/* The progress of a schedule. Times are in ms since 1970. Absent fields are empty or 0. */
+struct holdfast_schedule_status {
+    enum holdfast_schedule_state state;
+    char failure[256]; /* The reason why the schedule cannot publish. */
+    uint64_t next_at_ms;
+    uint64_t last_at_ms;
+    char last_id[HOLDFAST_ID_SIZE]; /* The id of the last message. */
+    uint64_t published;
+    uint64_t skipped;
+    /* The effect of holdfast_declare_schedule(). */
+    bool is_created;
+    bool is_changed;
+};
+
+/* Creates a schedule or replaces its definition. An equal definition changes nothing, and a paused
+ * schedule stays paused. ret_status may be NULL. */
+int holdfast_declare_schedule(struct holdfast *client,
+                              const char *target,
+                              const char *name,
+                              const struct holdfast_schedule *schedule,
+                              struct holdfast_schedule_status *ret_status,
+                              struct holdfast_error *error);
+/* Looks up a schedule. ret_status may be NULL. Returns HOLDFAST_NOT_FOUND if it does not exist. */
+int holdfast_get_schedule(struct holdfast *client,
+                          const char *target,
+                          const char *name,
+                          struct holdfast_schedule_status *ret_status,
+                          struct holdfast_error *error);
+/* Stops a schedule until holdfast_resume_schedule(). The occurrences in between are dropped. */
+int holdfast_pause_schedule(struct holdfast *client,
+                            const char *target,
+                            const char *name,
+                            struct holdfast_error *error);
+/* Continues a paused schedule with its next occurrence. */
+int holdfast_resume_schedule(struct holdfast *client,
+                             const char *target,
+                             const char *name,
+                             struct holdfast_error *error);
+/* Deletes a schedule, but not its messages. Returns HOLDFAST_NOT_FOUND if the schedule is already
+ * gone, which can also be the result of the library's own retry. */
+int holdfast_delete_schedule(struct holdfast *client,
+                             const char *target,
+                             const char *name,
+                             struct holdfast_error *error);
 
 /* --- Handling messages --- */
 

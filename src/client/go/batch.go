@@ -36,6 +36,9 @@ const (
 	flagKind
 	flagSubject
 	flagAttributes
+	flagDeliverAt
+	flagJobID
+	flagReplace
 )
 
 const (
@@ -49,6 +52,9 @@ const (
 	confirmDuplicate = 1       // the code of a confirm for which nothing was stored
 	idBytes          = 16
 )
+
+// jobResults is indexed by the code of a successful confirm.
+var jobResults = [...]JobResult{2: JobCreated, JobKept, JobReplaced, JobInFlight}
 
 var le = binary.LittleEndian
 
@@ -114,6 +120,13 @@ func encodeEntry(body []byte, options *PublishOptions) ([]byte, error) {
 	if len(options.Attributes) > 0 {
 		text := encode(options.Attributes)
 		w.flags, w.entry = w.flags|flagAttributes, append(le.AppendUint32(w.entry, uint32(len(text))), text...)
+	}
+	if !options.DeliverAt.IsZero() {
+		w.flags, w.entry = w.flags|flagDeliverAt, le.AppendUint64(w.entry, uint64(max(options.DeliverAt.UnixMilli(), 0)))
+	}
+	w.putLabel(flagJobID, options.JobID)
+	if options.Replace {
+		w.flags |= flagReplace
 	}
 	size := entryHeaderBytes + len(w.entry) + len(body)
 	if size > maxEntryBytes {
@@ -196,15 +209,16 @@ func (r *batchReader) delivery() *frame {
 type outcome struct {
 	id          string // the message id of a confirmed publish
 	isDuplicate bool
+	job         JobResult
 	err         *Error
 }
 
 func (r *batchReader) confirm() outcome {
 	code := r.number(2)
-	if code > confirmDuplicate {
+	if code >= uint64(len(jobResults)) {
 		return outcome{err: &Error{Code: int(code), Reason: string(r.bytes(r.number(2)))}}
 	}
-	return outcome{id: r.id(), isDuplicate: code == confirmDuplicate}
+	return outcome{id: r.id(), isDuplicate: code == confirmDuplicate, job: jobResults[code]}
 }
 
 func (r *batchReader) ackResult() outcome {

@@ -37,7 +37,7 @@ type frame struct {
 		ConsumerTimeoutSecs int64 `json:"consumer-timeout-secs"`
 		MaxCapacity         int   `json:"max-subscriber-capacity"`
 	}
-	Result          struct{ Differences map[string]json.RawMessage }
+	Result          json.RawMessage
 	Batch, TimedOut bool
 	outcomes        []outcome // set in the reply to a batch, unless the batch failed as a whole
 

@@ -2,9 +2,13 @@ package holdfast
 
 import (
 	"context"
+	"encoding/json"
 	"strings"
 	"sync"
 )
+
+// The server closes a control connection at a longer message.
+const maxCommandBytes = 16 << 10
 
 // Settings maps the names of settings in holdfastctl(8) to integers or strings, for example
 // Settings{"max-failures": 5, "key-mode": "ordered"}. It may be nil.
@@ -91,9 +95,10 @@ func (c *Client) declare(ctx context.Context, request command) error {
 	} else if reply.Code != 0 {
 		return errorf(reply.Code, "%s %s: %s", request.Cmd, request.Name, reply.Reason)
 	}
-	if len(reply.Result.Differences) > 0 {
+	var result struct{ Differences map[string]json.RawMessage }
+	if json.Unmarshal(reply.Result, &result) == nil && len(result.Differences) > 0 {
 		c.config.log().Warn("holdfast: the declared object already exists with other settings and was not changed",
-			"name", request.Name, "actual", string(encode(reply.Result.Differences)))
+			"name", request.Name, "actual", string(encode(result.Differences)))
 	}
 	return nil
 }
@@ -109,6 +114,9 @@ type controlRequest struct {
 
 // runCommand returns the reply to a command. If text is nil, it only verifies the certificate and the access key.
 func (c *config) runCommand(ctx context.Context, text []byte) (*frame, error) {
+	if len(text) > maxCommandBytes {
+		return nil, errorf(CodeTooLarge, "the request has %d bytes, but the limit is %d", len(text), maxCommandBytes)
+	}
 	ctx, cancel := context.WithTimeout(ctx, c.ConnectTimeout)
 	defer cancel()
 	request := &controlRequest{text: text}

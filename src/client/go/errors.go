@@ -12,8 +12,11 @@ const (
 	CodeWrongLogin      = 107
 	CodeQueueFull       = 210
 	CodeQueueMemoryFull = 211
+	CodeNoSuchJob       = 226
+	CodeJobInFlight     = 227
 	CodeNoSuchQueue     = 600
 	CodeTooLarge        = 605
+	CodeNotFound        = 609
 	CodeNotPermitted    = 660
 	CodeInvalid         = 901
 	CodeClosed          = 902
@@ -52,8 +55,11 @@ var (
 	ErrWrongLogin      error = errorf(CodeWrongLogin, "the access key does not exist or its secret is wrong")
 	ErrQueueFull       error = errorf(CodeQueueFull, "the queue has reached max-messages")
 	ErrQueueMemoryFull error = errorf(CodeQueueMemoryFull, "the queue has reached max-messages-memory")
+	ErrNoSuchJob       error = errorf(CodeNoSuchJob, "no pending job has this id")
+	ErrJobInFlight     error = errorf(CodeJobInFlight, "the job is in flight, and was not changed")
 	ErrNoSuchQueue     error = errorf(CodeNoSuchQueue, "the queue or topic does not exist")
 	ErrTooLarge        error = errorf(CodeTooLarge, "the message is too large")
+	ErrNotFound        error = errorf(CodeNotFound, "the schedule or other object does not exist")
 	ErrNotPermitted    error = errorf(CodeNotPermitted, "the access key lacks the permission")
 	ErrInvalid         error = errorf(CodeInvalid, "an argument or option is invalid")
 	ErrClosed          error = errorf(CodeClosed, "the client is closed")

@@ -31,6 +31,12 @@ type PublishOptions struct {
 	// Delay is the time before the first delivery, up to 365 days. The default is the queue's delay-secs, and a
 	// negative value means no delay.
 	Delay time.Duration
+	// DeliverAt is the time of the first delivery, instead of Delay. A past time means now.
+	DeliverAt time.Time
+	// JobID has up to 128 bytes and is unique among the queue's pending jobs. If it is in use, nothing is stored, unless
+	// Replace is set and the job is not in flight. [Result.Job] reports what has happened.
+	JobID   string
+	Replace bool
 	// TTL is the time after which the message expires.
 	TTL        time.Duration
 	Durability Durability
@@ -57,6 +63,8 @@ type Result struct {
 	Err error
 	// IsDuplicate means that nothing was stored because of the deduplication id. ID is then that of the first message.
 	IsDuplicate bool
+	// Job is empty if the message has no job id or is a duplicate.
+	Job JobResult
 }
 
 // A Destination is the part of a [Queue] or [Topic] that publishes. Messages are stored once and in call order.
@@ -176,6 +184,9 @@ func encodeOutput(to string, body []byte, options PublishOptions) ([]byte, error
 	if err := checkSize(body, &options); err != nil {
 		return nil, err
 	}
+	if options.JobID != "" || options.Replace {
+		return nil, errorf(CodeInvalid, "a message that is published with an ack cannot have a job id")
+	}
 	request := struct {
 		To         string            `json:"to"`
 		Body       string            `json:"body"`
@@ -183,6 +194,7 @@ func encodeOutput(to string, body []byte, options PublishOptions) ([]byte, error
 		Key        string            `json:"publisherkey,omitempty"`
 		Attributes map[string]string `json:"attributes,omitempty"`
 		Delay      any               `json:"delay,omitempty"`
+		DeliverAt  any               `json:"deliverat,omitempty"`
 		Durability any               `json:"durability,omitempty"`
 		TTL        int64             `json:"ttl,omitempty"`
 		Priority   int               `json:"priority,omitempty"`
@@ -200,6 +212,9 @@ func encodeOutput(to string, body []byte, options PublishOptions) ([]byte, error
 	}
 	if options.Delay != 0 {
 		request.Delay = wholeSeconds(max(options.Delay, 0))
+	}
+	if !options.DeliverAt.IsZero() {
+		request.DeliverAt = options.DeliverAt.UnixMilli()
 	}
 	if options.Durability != 0 {
 		request.Durability = max(options.Durability, 0)

@@ -157,7 +157,7 @@ func (p *publisher) onOutcome(message *publish, o outcome) {
 	p.inFlight--
 	switch {
 	case o.err == nil:
-		p.finish(message, Result{ID: o.id, IsDuplicate: o.isDuplicate})
+		p.finish(message, Result{ID: o.id, IsDuplicate: o.isDuplicate, Job: o.job})
 	case o.err.Code == codeOutcomeForgotten:
 		p.finish(message, Result{Err: ErrUncertain})
 	default:

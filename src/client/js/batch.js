@@ -12,6 +12,7 @@ const ID_BYTES = 16;
 const MAX_ENTRY_BYTES = 6 * 1024 * 1024; // The server closes the connection at a slightly longer message.
 const MAX_LABEL_CHARACTERS = 1024; // This exceeds the server's limit for every label.
 const CONFIRM_DUPLICATE = 1;
+const JOB_RESULTS = { 2: "created", 3: "kept", 4: "replaced", 5: "in_flight" }; // The keys are confirm codes.
 const TYPE_TEXT = 1;
 const FLAG_BINARY = 0x1;
 const FLAG_SEQUENCE = 0x2;
@@ -48,10 +49,19 @@ const FIELDS = [
   { flag: 0x100, name: "kind", encode: label("kind") },
   { flag: 0x200, name: "topic", encode: label("subject") },
   { flag: 0x400, name: "attributes", encode: (value) => withLength(4, JSON.stringify(value)) },
+  { flag: 0x800, name: "deliverat", encode: encodeTime },
+  { flag: 0x1000, name: "jobid", encode: label("jobId") },
+  { flag: 0x2000, name: "replace", encode: () => Buffer.alloc(0) },
 ];
 
 function writeU64(bytes, value, at) {
   return bytes.writeUInt32LE(Math.floor(value / 2 ** 32), bytes.writeUInt32LE(value % 2 ** 32, at));
+}
+
+function encodeTime(ms) {
+  const bytes = Buffer.allocUnsafe(8);
+  writeU64(bytes, Math.max(ms, 0), 0);
+  return bytes;
 }
 
 function formatId(bytes, at) {
@@ -149,6 +159,7 @@ function readDelivery(reader) {
 const ENTRY_READERS = {
   [Kind.CONFIRMS](reader) {
     const code = reader.number(2);
+    if (code in JOB_RESULTS) return { id: reader.id(), isDuplicate: false, job: JOB_RESULTS[code] };
     if (code > CONFIRM_DUPLICATE) return { code, reason: reader.text(reader.number(2)) };
     return { id: reader.id(), isDuplicate: code === CONFIRM_DUPLICATE };
   },

@@ -3,11 +3,18 @@
 import { Reconnector, after, isTransient, serverError } from "./connection.js";
 import { Code, HoldfastError } from "./errors.js";
 
+const MAX_COMMAND_BYTES = 16 * 1024; // The server closes a control connection at a longer message.
+
 /**
  * Sends a command and resolves with its result. Without a command, it only verifies the certificate and the access key.
  * It fails with the code TIMEOUT after connectTimeout.
  */
 export async function runCommand(config, command) {
+  const text = command ? JSON.stringify(command) : "";
+  const size = Buffer.byteLength(text);
+  if (size > MAX_COMMAND_BYTES) {
+    throw new HoldfastError(Code.TOO_LARGE, `the request has ${size} bytes, but the limit is ${MAX_COMMAND_BYTES}`);
+  }
   let reply;
   const onReply = (connection, received) => {
     if (isTransient(received.code)) return connection.end(serverError(received));
@@ -17,7 +24,7 @@ export async function runCommand(config, command) {
   const reconnector = new Reconnector({ ...config, outageTimeout: Infinity }, undefined, {
     login: () => ({}),
     loggedIn(connection, loginReply) {
-      if (command) connection.request(JSON.stringify(command), (received) => onReply(connection, received));
+      if (command) connection.request(text, (received) => onReply(connection, received));
       else onReply(connection, loginReply);
     },
     lost(error) {
@@ -30,7 +37,8 @@ export async function runCommand(config, command) {
   const error = await reconnector.done;
   clearTimeout(timer);
   if (error) throw error;
-  if (reply.code) throw new HoldfastError(reply.code, `${command.cmd} ${command.name}: ${reply.reason}`);
+  if (reply.code)
+    throw new HoldfastError(reply.code, `${command.cmd} ${command.name ?? command.job ?? command.id}: ${reply.reason}`);
   return reply.result;
 }
 

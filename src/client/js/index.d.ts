@@ -134,7 +134,7 @@ export interface Topic<T = any> {
    * order. During an outage, the call waits unless `signal` or `outageTimeout` ends it.
    */
   publish(body: Body<T>, options?: PublishOptions): Promise<string>;
-  /** Works like publish(), and also reports whether the message was a duplicate. */
+  /** Works like publish(), and also reports whether the message was a duplicate, and the effect of a job id. */
   publishWithResult(body: Body<T>, options?: PublishOptions): Promise<Confirm>;
   /**
    * Publishes the messages in order, without waiting for each confirmation. Resolves with one result for each message,
@@ -149,6 +149,48 @@ export interface Topic<T = any> {
    * ready() to limit its memory use.
    */
   ready(): Promise<void>;
+  /**
+   * Makes the cluster publish a text or JSON body at each occurrence. Creates the schedule or replaces its definition.
+   * An equal definition changes nothing, and a paused schedule stays paused.
+   */
+  declareSchedule(
+    name: string,
+    body: T | string,
+    options: ScheduleOptions,
+  ): Promise<ScheduleStatus & { created: boolean; changed: boolean }>;
+  /** Resolves with null if the schedule does not exist. */
+  getSchedule(name: string): Promise<ScheduleStatus | null>;
+  /** Stops a schedule until resumeSchedule(). The occurrences in between are dropped. */
+  pauseSchedule(name: string): Promise<void>;
+  /** Continues a paused schedule with its next occurrence. */
+  resumeSchedule(name: string): Promise<void>;
+  /** Resolves with false if the schedule is already gone, which can also be the result of the library's own retry. */
+  deleteSchedule(name: string): Promise<boolean>;
+}
+
+/** Set either `cron` or `every`. */
+export interface ScheduleOptions extends Pick<PublishOptions, "key" | "kind" | "subject"> {
+  /** A cron expression, such as "0 2 * * *". */
+  cron?: string;
+  /** The zone of `cron`, such as "Europe/Berlin". The default is UTC. */
+  timeZone?: string;
+  /** An interval of up to 366 days. */
+  every?: number;
+  /** Skips an occurrence while the previous message is unfinished. */
+  skipOverlap?: boolean;
+}
+
+export interface ScheduleStatus {
+  state: "active" | "paused" | "failing";
+  /** The reason why the schedule cannot publish. */
+  failure?: string;
+  /** The next occurrence, unless the schedule is paused. */
+  nextAt?: Date;
+  lastAt?: Date;
+  /** The id of the last message. */
+  lastId?: string;
+  published: number;
+  skipped: number;
 }
 
 export interface PublishOptions {
@@ -157,6 +199,12 @@ export interface PublishOptions {
   attributes?: Record<string, string>;
   /** The time before the first delivery, up to 365 days. The default is the queue's `delay-secs`. */
   delay?: number;
+  /** The time of the first delivery, instead of `delay`. A past time means now. */
+  deliverAt?: Date;
+  /** An id of 1 to 128 bytes that is unique among a queue's pending jobs. If it is in use, nothing is stored. */
+  jobId?: string;
+  /** Replaces the pending job that has `jobId`, unless it is in flight. */
+  replace?: boolean;
   /** The time after which the message expires. */
   ttl?: number;
   /** 0: in the leader's memory. 1: written by a quorum. 2: fsynced by a quorum. The default is the queue's. */
@@ -179,10 +227,13 @@ export interface Confirm {
   id: string;
   /** True if nothing was stored because of the deduplication id. `id` is then that of the first message. */
   isDuplicate: boolean;
+  /** The effect of `jobId`. After "kept" and "in_flight", nothing was stored, and `id` is that of the existing job. */
+  job?: "created" | "kept" | "replaced" | "in_flight";
 }
 
 export type PublishResult =
-  (Confirm & { error?: undefined }) | { id?: undefined; isDuplicate?: undefined; error: HoldfastError };
+  | (Confirm & { error?: undefined })
+  | { id?: undefined; isDuplicate?: undefined; job?: undefined; error: HoldfastError };
 
 export interface Queue<T = any> extends Topic<T> {
   /**
@@ -200,6 +251,24 @@ export interface Queue<T = any> extends Topic<T> {
     handler: (messages: Message<T>[], signal: AbortSignal) => unknown,
     options?: BatchOptions,
   ): Promise<Consumer>;
+  /** Resolves with null if no pending job has this id. */
+  getJob(jobId: string): Promise<Job | null>;
+  /** Deletes a pending job, unless it is in flight. */
+  cancelJob(jobId: string): Promise<"cancelled" | "not_found" | "in_flight">;
+  /** Changes the delivery time of a pending job, unless it is in flight. */
+  rescheduleJob(
+    jobId: string,
+    options: { deliverAt: Date } | { delay: number },
+  ): Promise<"rescheduled" | "not_found" | "in_flight">;
+}
+
+/** A pending message that has a job id. */
+export interface Job {
+  /** The message id. */
+  id: string;
+  state: "waiting" | "delayed" | "retrying" | "in_flight";
+  /** The time from which the job can be delivered. */
+  readyAt: Date;
 }
 
 export interface ConsumeOptions {
@@ -276,7 +345,11 @@ export interface Message<T = any> {
    * When a batch handler returns, the messages that it has not settled and their added messages form one atomic
    * request. Throws INVALID if the application has already settled this message.
    */
-  publishOnAck<U>(destination: Topic<U>, body: Body<U>, options?: Omit<PublishOptions, "signal">): void;
+  publishOnAck<U>(
+    destination: Topic<U>,
+    body: Body<U>,
+    options?: Omit<PublishOptions, "signal" | "jobId" | "replace">,
+  ): void;
   /** Acknowledges the message. Like retry() and reject(), returns false if it is already settled or revoked. */
   ack(): boolean;
   /** Requests a new delivery, after `after` seconds or else after the queue's backoff. */
@@ -315,6 +388,8 @@ export const Code: {
   readonly NO_SUCH_QUEUE: 600;
   /** The message exceeds the queue's `max-message-bytes`. */
   readonly TOO_LARGE: 605;
+  /** An object such as a schedule does not exist. */
+  readonly NOT_FOUND: 609;
   /** The access key lacks the permission. */
   readonly NOT_PERMITTED: 660;
   /** The access key has used its share of the server's memory. */

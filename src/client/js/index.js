@@ -4,6 +4,7 @@ import { after } from "./connection.js";
 import { Consumer, readConsumeOptions } from "./consumer.js";
 import { declare, runCommand } from "./control.js";
 import { Code, HoldfastError, check } from "./errors.js";
+import * as jobs from "./jobs.js";
 import { addresses, encodeMessage } from "./message.js";
 import { readOptions } from "./options.js";
 import { Publisher } from "./publisher.js";
@@ -31,6 +32,12 @@ class Connections {
 
   checkOpen() {
     if (this.#closing) throw closedError();
+  }
+
+  /** Returns a function that sends a command for this queue or topic. */
+  commandsFor({ kind, name }) {
+    this.checkOpen();
+    return (command) => runCommand(this.config, { ...command, [kind]: name });
   }
 
   publisher(target) {
@@ -175,6 +182,30 @@ class Destination {
     await this.#connections.publisher(this.#target).ready();
   }
 
+  async declareSchedule(name, body, options = {}) {
+    return jobs.declareSchedule(this.#run, name, body, options);
+  }
+
+  async getSchedule(name) {
+    return jobs.getSchedule(this.#run, name);
+  }
+
+  async pauseSchedule(name) {
+    await this.#run({ cmd: "schedule pause", name });
+  }
+
+  async resumeSchedule(name) {
+    await this.#run({ cmd: "schedule resume", name });
+  }
+
+  async deleteSchedule(name) {
+    return jobs.deleteSchedule(this.#run, name);
+  }
+
+  get #run() {
+    return this.#connections.commandsFor(this.#target);
+  }
+
   async #publishOneOfMany(message, common) {
     try {
       check(message?.body !== undefined, "each message of publishMany must have the form { body, ...options }");
@@ -200,6 +231,22 @@ class Queue extends Destination {
 
   async consumeBatch(handler, options = {}) {
     return this.#connections.consume(this.name, readConsumeOptions(handler, options, true));
+  }
+
+  async getJob(jobId) {
+    return jobs.getJob(this.#run, jobId);
+  }
+
+  async cancelJob(jobId) {
+    return jobs.cancelJob(this.#run, jobId);
+  }
+
+  async rescheduleJob(jobId, options = {}) {
+    return jobs.rescheduleJob(this.#run, jobId, options);
+  }
+
+  get #run() {
+    return this.#connections.commandsFor({ kind: "queue", name: this.name });
   }
 }
 

@@ -7,7 +7,8 @@ const MAX_REASON_BYTES = 256;
 
 /** Returns the publish request for a body and the options of publish(). Its body is a string or a Uint8Array. */
 export function encodeMessage(body, options) {
-  const { key, attributes, delay, ttl, durability, priority, dedupId, kind, subject, json, ...unknown } = options;
+  const { key, attributes, delay, ttl, durability, priority, dedupId, kind, subject, json, ...others } = options;
+  const { deliverAt, jobId, replace, ...unknown } = others;
   checkNoOthers(unknown, "publish");
   const isJson = json || !(typeof body === "string" || body instanceof Uint8Array);
   const content = isJson ? toJson(body) : body;
@@ -28,11 +29,15 @@ export function encodeMessage(body, options) {
     dedupid: dedupId,
     kind,
     topic: subject,
+    deliverat: timeOf("deliverAt", deliverAt),
+    jobid: jobId,
+    replace: replace ? true : undefined,
   };
 }
 
 /** Returns a request from encodeMessage() in the JSON form that an output of an ack needs. */
 function toOutput(to, { body, ...fields }) {
+  check(fields.jobid === undefined && !fields.replace, "a message that is published with an ack cannot have a job id");
   const content = typeof body === "string" ? { body } : { body: Buffer.from(body).toString("base64"), type: BINARY };
   return { to, ...content, ...fields };
 }
@@ -51,7 +56,14 @@ function toJson(value) {
   return text;
 }
 
-function wholeSeconds(name, value) {
+/** Returns the milliseconds of a Date. A number is rejected, because the library's other numbers are seconds. */
+export function timeOf(name, value) {
+  if (value === undefined) return undefined;
+  check(value instanceof Date && !Number.isNaN(value.getTime()), `${name} must be a valid Date, but is ${value}`);
+  return value.getTime();
+}
+
+export function wholeSeconds(name, value) {
   if (value === undefined) return undefined;
   check(Number.isFinite(value), `${name} must be a number of seconds, but is ${value}`);
   return Math.ceil(value);
@@ -90,7 +102,7 @@ export const Settlement = {
 /** Maps the handle of each queue and topic to the name by which a request addresses it. */
 export const addresses = new WeakMap();
 
-const dateOf = (ms) => (ms === undefined ? undefined : new Date(ms));
+export const dateOf = (ms) => (ms === undefined ? undefined : new Date(ms));
 
 export class Message {
   #signal;

@@ -16,6 +16,7 @@ publishes without creating duplicates. All times are in seconds. The library log
 from ._async import AsyncClient, AsyncConsumer, AsyncQueue, AsyncTopic, connect_async
 from ._batch import MessageId
 from ._errors import Code, HoldfastError, PublishManyError, UsageError
+from ._jobs import Job, ScheduleOptions, ScheduleStatus
 from ._message import Message, Reject, Retry
 from ._options import VERSION, ClientOptions, Event
 from ._outgoing import Body, Outgoing, PublishOptions
@@ -35,6 +36,7 @@ __all__ = [
     "Consumer",
     "Event",
     "HoldfastError",
+    "Job",
     "Message",
     "MessageId",
     "Outgoing",
@@ -43,6 +45,8 @@ __all__ = [
     "Queue",
     "Reject",
     "Retry",
+    "ScheduleOptions",
+    "ScheduleStatus",
     "Topic",
     "UsageError",
     "connect",

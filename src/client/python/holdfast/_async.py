@@ -3,15 +3,17 @@
 import asyncio
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import datetime
 from typing import Any, Self, Unpack
 
-from . import _control
+from . import _control, _jobs
 from ._batch import MessageId, to_json
 from ._consumer import ConsumerOptions, Dispatcher
 from ._control import Setting
 from ._errors import Code, HoldfastError, UsageError, check
+from ._jobs import CancelResult, Job, RescheduleResult, ScheduleBody, ScheduleOptions, ScheduleStatus
 from ._message import Message
-from ._options import ClientOptions, Options, logger, read_options, to_seconds
+from ._options import ClientOptions, Duration, Options, logger, read_options, to_seconds
 from ._outgoing import Body, Outgoing, PublishOptions
 from ._publisher import Publisher
 from ._reconnector import TOPIC_PREFIX, Cluster
@@ -97,6 +99,32 @@ class AsyncTopic:
         check(not isinstance(messages, str | bytes | dict), "publish_many needs a list of messages, not one message")
         return await self._client._publisher(self._prefix + self.name).publish_many(messages, options, timeout)
 
+    async def declare_schedule(
+        self, name: str, body: ScheduleBody, **options: Unpack[ScheduleOptions]
+    ) -> ScheduleStatus:
+        """Makes the cluster publish the body at each occurrence. ScheduleOptions describes the options.
+
+        Creates the schedule or replaces its definition. An equal definition changes nothing, and a paused schedule
+        stays paused.
+        """
+        return await _jobs.declare_schedule(self._client._open_cluster(), self._prefix + self.name, name, body, options)
+
+    async def get_schedule(self, name: str) -> ScheduleStatus | None:
+        """Returns the status of a schedule, or None if it does not exist."""
+        return await _jobs.get_schedule(self._client._open_cluster(), self._prefix + self.name, name)
+
+    async def pause_schedule(self, name: str) -> None:
+        """Stops a schedule until resume_schedule(). The occurrences in between are dropped."""
+        await _jobs.call_schedule(self._client._open_cluster(), "pause", self._prefix + self.name, name)
+
+    async def resume_schedule(self, name: str) -> None:
+        """Continues a paused schedule with its next occurrence."""
+        await _jobs.call_schedule(self._client._open_cluster(), "resume", self._prefix + self.name, name)
+
+    async def delete_schedule(self, name: str) -> bool:
+        """Deletes a schedule. Returns False if it is already gone, which the library's own retry can also cause."""
+        return await _jobs.delete_schedule(self._client._open_cluster(), self._prefix + self.name, name)
+
 
 class AsyncQueue(AsyncTopic):
     """A handle for a queue or a subscription. Creating a handle costs nothing, and it needs no closing."""
@@ -142,6 +170,20 @@ class AsyncQueue(AsyncTopic):
         """
         options = ConsumerOptions(handler, concurrency, timeout, manual_ack, True, max_size, max_wait)
         return await self._client._consume(self.name, options)
+
+    async def get_job(self, job_id: str) -> Job | None:
+        """Returns the pending job that has this id, or None."""
+        return await _jobs.get_job(self._client._open_cluster(), self.name, job_id)
+
+    async def cancel_job(self, job_id: str) -> CancelResult:
+        """Deletes a pending job. Returns "cancelled", or else "not_found" or "in_flight"."""
+        return await _jobs.cancel_job(self._client._open_cluster(), self.name, job_id)
+
+    async def reschedule_job(
+        self, job_id: str, *, deliver_at: datetime | None = None, delay: Duration | None = None
+    ) -> RescheduleResult:
+        """Changes the delivery time of a pending job. Returns "rescheduled", or else "not_found" or "in_flight"."""
+        return await _jobs.reschedule_job(self._client._open_cluster(), self.name, job_id, deliver_at, delay)
 
     async def info(self) -> dict[str, Any]:
         """Returns the counters and settings that `holdfastctl queue show --json` prints."""

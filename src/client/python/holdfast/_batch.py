@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from struct import Struct, pack
-from typing import Any
+from typing import Any, Literal
 
 Frame = dict[str, Any]
 to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
@@ -18,6 +18,8 @@ TYPE_TEXT, TYPE_BINARY = 1, 2
 FLAG_BINARY, FLAG_SEQUENCE = 0x1, 0x2
 ID_BYTES = 16
 CONFIRM_DUPLICATE = 1
+JobResult = Literal["created", "kept", "replaced", "in_flight"]
+JOB_RESULTS: dict[int, JobResult] = {2: "created", 3: "kept", 4: "replaced", 5: "in_flight"}  # by confirm code
 
 _HEADER = Struct("<BH")
 _ENTRY = Struct("<HI")
@@ -31,9 +33,12 @@ class MessageId(str):
 
     is_duplicate is True if nothing was stored because of the deduplication id. The id is then that of the first
     message, which may have been deleted.
+
+    job is the effect of a job id. After "kept" and "in_flight", nothing was stored, and the id is the existing job's.
     """
 
     is_duplicate = False
+    job: JobResult | None = None
 
 
 def _number(size: int) -> Callable[[int], bytes]:
@@ -62,6 +67,9 @@ _FIELDS: list[tuple[int, str, Callable[[Any], bytes]]] = [
     (0x100, "kind", _label),
     (0x200, "topic", _label),
     (0x400, "attributes", lambda attributes: _with_length(4, to_json(attributes))),
+    (0x800, "deliverat", _number(8)),
+    (0x1000, "jobid", _label),
+    (0x2000, "replace", lambda _: b""),
 ]
 
 
@@ -98,13 +106,14 @@ def _format_id(data: bytes) -> str:
 
 def _read_confirm(batch: bytes, at: int) -> tuple[Frame, int]:
     code = _U16.unpack_from(batch, at)[0]
-    if code > CONFIRM_DUPLICATE:
+    if code > CONFIRM_DUPLICATE and code not in JOB_RESULTS:
         end = at + 4 + _U16.unpack_from(batch, at + 2)[0]
         return {"code": code, "reason": batch[at + 4 : end].decode(errors="replace")}, end
     end = at + 2 + ID_BYTES
     message_id = MessageId(_format_id(batch[at + 2 : end]))
     if code:
-        message_id.is_duplicate = True
+        message_id.is_duplicate = code == CONFIRM_DUPLICATE
+        message_id.job = JOB_RESULTS.get(code)
     return {"id": message_id}, end
 
 

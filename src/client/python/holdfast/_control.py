@@ -15,6 +15,8 @@ from ._options import logger
 from ._reconnector import TRANSIENT_CODES, Cluster, Reconnector
 from ._threads import resolve
 
+MAX_REQUEST_BYTES = 16 * 1024  # the server closes a control connection at a longer message
+
 Setting = int | str
 
 
@@ -24,7 +26,7 @@ class _Request:
     Without a request, the login's reply is the result.
     """
 
-    def __init__(self, text: str | None) -> None:
+    def __init__(self, text: str) -> None:
         self.reply: asyncio.Future[Frame] = asyncio.Future()
         self._text = text
 
@@ -50,9 +52,13 @@ class _Request:
 async def request(cluster: Cluster, action: str, frame: Frame | None = None) -> Frame:
     """Sends the request and returns its result. action describes the request in error messages."""
     try:
-        role = _Request(to_json(frame) if frame else None)
+        text = to_json(frame) if frame else ""
+        size = len(text.encode())
     except (TypeError, ValueError) as cause:
         raise HoldfastError(Code.INVALID, f"cannot {action}: {cause}") from cause
+    if size > MAX_REQUEST_BYTES:
+        raise HoldfastError(Code.TOO_LARGE, f"cannot {action}: the request has {size} bytes, but the limit is 16 KiB")
+    role = _Request(text)
     reconnector = Reconnector(cluster, None, role)
     await reconnector.wait_for(role.reply, action, reconnector.stop)
     reconnector.stop()

@@ -178,7 +178,7 @@ class Message:
         self._cancelled.set()
 
 
-def _from_milliseconds(milliseconds: int | None) -> datetime | None:
+def from_milliseconds(milliseconds: int | None) -> datetime | None:
     return datetime.fromtimestamp(milliseconds / 1000, UTC) if milliseconds else None
 
 
@@ -194,9 +194,9 @@ def parse_delivery(queue: str, frame: Frame) -> Message:
         sequence_number=frame.get("sequence_number"),
         kind=frame.get("kind"),
         subject=frame.get("topic"),
-        accepted_at=_from_milliseconds(frame.get("accepted_at")),
+        accepted_at=from_milliseconds(frame.get("accepted_at")),
         replayed=frame.get("replayed", False),
         dead_deliveries=frame.get("dead_deliveries"),
         dead_reason=frame.get("dead_reason"),
-        dead_at=_from_milliseconds(frame.get("dead_at")),
+        dead_at=from_milliseconds(frame.get("dead_at")),
     )

@@ -5,7 +5,7 @@ import math
 import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Literal, TypedDict
 from urllib.parse import urlsplit
@@ -132,3 +132,10 @@ def to_whole_seconds(name: str, value: Duration) -> int:
     seconds = to_seconds(name, value.total_seconds() if isinstance(value, timedelta) else value)
     check(math.isfinite(seconds), f"{name} must be finite")
     return math.ceil(seconds)
+
+
+def to_utc(name: str, value: datetime) -> datetime:
+    """Converts the named argument to UTC. A naive datetime is rejected, because it could be local time or UTC."""
+    is_aware = isinstance(value, datetime) and value.utcoffset() is not None
+    check(is_aware, f"{name} must be a datetime with a time zone, such as datetime.now(UTC), not {value!r}")
+    return value.astimezone(UTC)

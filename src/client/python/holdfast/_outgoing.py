@@ -2,17 +2,25 @@
 
 from base64 import b64encode
 from collections.abc import Mapping
+from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, TypedDict, Unpack
 
 from ._batch import TYPE_BINARY, Frame, to_json
 from ._errors import Code, HoldfastError, check
-from ._options import Duration, to_whole_seconds
+from ._options import Duration, to_utc, to_whole_seconds
 
 MAX_MESSAGE_BYTES = 1024 * 1024
 # A bound for the other options. It exceeds every limit of the server, which reports the precise rule.
 MAX_OPTION_BYTES = 1024
-LABELS = {"publisherkey", "dedupid", "kind", "topic"}
-WIRE_NAMES = {"key": "publisherkey", "dedup_id": "dedupid", "subject": "topic"}
+LABELS = {"publisherkey", "dedupid", "jobid", "kind", "topic"}
+WIRE_NAMES = {
+    "key": "publisherkey",
+    "dedup_id": "dedupid",
+    "subject": "topic",
+    "deliver_at": "deliverat",
+    "job_id": "jobid",
+}
+EPOCH = datetime.fromtimestamp(0, UTC)
 
 Body = str | bytes | dict[str, Any] | list[Any]
 """A message body. A dict or a list is sent as JSON, with the attribute content-type: application/json."""
@@ -24,6 +32,9 @@ class PublishOptions(TypedDict, total=False):
     key          The message key, which a queue with a key-mode uses for ordering or fairness. At most 128 bytes.
     attributes   Strings that the consumer receives with the body.
     delay        The time before the first delivery, at most 365 days. The default is the queue's delay-secs.
+    deliver_at   The time of the first delivery, instead of delay. It needs a time zone. A past time means now.
+    job_id       An id of at most 128 bytes that is unique among a queue's pending jobs. See MessageId.job.
+    replace      If True, the message replaces the pending job that has job_id. By default, that job is kept.
     ttl          The time after which the message expires.
     priority     From 1 (delivered first) to 16. The default is 8.
     durability   0 (memory), 1 (written by a quorum) or 2 (fsynced). The default is the queue's default-durability.
@@ -38,6 +49,9 @@ class PublishOptions(TypedDict, total=False):
     key: str | None
     attributes: Mapping[str, str] | None
     delay: Duration | None
+    deliver_at: datetime | None
+    job_id: str | None
+    replace: bool | None
     ttl: Duration | None
     priority: int | None
     durability: Literal[0, 1, 2] | None
@@ -65,6 +79,7 @@ def to_frame(body: Body, options: PublishOptions) -> Frame:
 
 def to_output(to: str, frame: Frame) -> Frame:
     """Returns a request from to_frame() in the JSON form that an output of an ack needs."""
+    check(not frame.keys() & {"jobid", "replace"}, "a message that is published with an ack cannot have a job id")
     if isinstance(frame["body"], str):
         return {"to": to, **frame}
     return {"to": to, **frame, "body": b64encode(frame["body"]).decode(), "type": TYPE_BINARY}
@@ -77,14 +92,19 @@ def _to_fields(options: PublishOptions) -> Frame:
     attributes = dict(frame.pop("attributes", {}))
     if traceparent := frame.pop("traceparent", None):
         attributes["traceparent"] = traceparent
+    replaces = frame.pop("replace", False)
     for name, value in frame.items():
         if name in LABELS:
             check(isinstance(value, str), f"the option {name} must be a string")
             check(len(value.encode()) <= MAX_OPTION_BYTES, f"the option {name} is too long")
         elif name in ("delay", "ttl"):
             frame[name] = to_whole_seconds(name, value)
+        elif name == "deliverat":
+            frame[name] = (to_utc("deliver_at", value) - EPOCH) // timedelta(milliseconds=1)
         else:
             check(type(value) is not bool and isinstance(value, int), f"the option {name} must be an integer")
+    if replaces:
+        frame["replace"] = True
     if attributes:
         frame["attributes"] = attributes
     return frame

@@ -5,6 +5,7 @@ import concurrent.futures
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext, suppress
+from datetime import datetime
 from typing import Any, Self, TypeVar, Unpack
 
 from ._async import AsyncClient, AsyncConsumer, AsyncTopic, check_name, check_not_in_handler
@@ -12,8 +13,9 @@ from ._background import Background, process_identity
 from ._batch import MessageId
 from ._control import Setting
 from ._errors import check
+from ._jobs import CancelResult, Job, RescheduleResult, ScheduleBody, ScheduleOptions, ScheduleStatus
 from ._message import Message
-from ._options import ClientOptions, logger, read_options
+from ._options import ClientOptions, Duration, logger, read_options
 from ._outgoing import Body, Outgoing, PublishOptions
 from ._signals import stop_on_signals
 from ._threads import call_on_loop
@@ -99,6 +101,30 @@ class Topic:
         items = list(messages)
         return self._client._call(lambda client: self._handle(client).publish_many(items, timeout=timeout, **options))
 
+    def declare_schedule(self, name: str, body: ScheduleBody, **options: Unpack[ScheduleOptions]) -> ScheduleStatus:
+        """Makes the cluster publish the body at each occurrence. ScheduleOptions describes the options.
+
+        Creates the schedule or replaces its definition. An equal definition changes nothing, and a paused schedule
+        stays paused.
+        """
+        return self._client._call(lambda client: self._handle(client).declare_schedule(name, body, **options))
+
+    def get_schedule(self, name: str) -> ScheduleStatus | None:
+        """Returns the status of a schedule, or None if it does not exist."""
+        return self._client._call(lambda client: self._handle(client).get_schedule(name))
+
+    def pause_schedule(self, name: str) -> None:
+        """Stops a schedule until resume_schedule(). The occurrences in between are dropped."""
+        self._client._call(lambda client: self._handle(client).pause_schedule(name))
+
+    def resume_schedule(self, name: str) -> None:
+        """Continues a paused schedule with its next occurrence."""
+        self._client._call(lambda client: self._handle(client).resume_schedule(name))
+
+    def delete_schedule(self, name: str) -> bool:
+        """Deletes a schedule. Returns False if it is already gone, which the library's own retry can also cause."""
+        return self._client._call(lambda client: self._handle(client).delete_schedule(name))
+
 
 class Queue(Topic):
     """A handle for a queue or a subscription. It needs no closing, and it works in every thread and after a fork."""
@@ -156,6 +182,22 @@ class Queue(Topic):
                 timeout=timeout,
                 manual_ack=manual_ack,
             )
+        )
+
+    def get_job(self, job_id: str) -> Job | None:
+        """Returns the pending job that has this id, or None."""
+        return self._client._call(lambda client: client.queue(self.name).get_job(job_id))
+
+    def cancel_job(self, job_id: str) -> CancelResult:
+        """Deletes a pending job. Returns "cancelled", or else "not_found" or "in_flight"."""
+        return self._client._call(lambda client: client.queue(self.name).cancel_job(job_id))
+
+    def reschedule_job(
+        self, job_id: str, *, deliver_at: datetime | None = None, delay: Duration | None = None
+    ) -> RescheduleResult:
+        """Changes the delivery time of a pending job. Returns "rescheduled", or else "not_found" or "in_flight"."""
+        return self._client._call(
+            lambda client: client.queue(self.name).reschedule_job(job_id, deliver_at=deliver_at, delay=delay)
         )
 
     def info(self) -> dict[str, Any]:

@@ -1,0 +1,57 @@
+// The commands for pending jobs and schedules. In each function, `run` sends a command for one queue or topic.
+import { randomUUID } from "node:crypto";
+import { Code, check, checkNoOthers } from "./errors.js";
+import { dateOf, encodeMessage, timeOf, wholeSeconds } from "./message.js";
+
+const NO_SUCH_JOB = 226;
+const JOB_IN_FLIGHT = 227;
+
+/** Returns an error handler that converts the codes in `values` to results. */
+const expect = (values) => (error) => {
+  if (error.code in values) return values[error.code];
+  throw error;
+};
+
+export function getJob(run, job) {
+  const decode = ({ id, state, ready_ms }) => ({ id, state, readyAt: dateOf(ready_ms) });
+  return run({ cmd: "job show", job }).then(decode, expect({ [NO_SUCH_JOB]: null }));
+}
+
+/** The request id lets the server recognize a retry, which could otherwise change a newer job with the same id. */
+function changeJob(run, command) {
+  const tooLate = expect({ [NO_SUCH_JOB]: "not_found", [JOB_IN_FLIGHT]: "in_flight" });
+  return run({ ...command, "request-id": randomUUID() }).then(({ result }) => result, tooLate);
+}
+
+export const cancelJob = (run, job) => changeJob(run, { cmd: "job cancel", job });
+
+export function rescheduleJob(run, job, { deliverAt, delay, ...unknown }) {
+  checkNoOthers(unknown, "rescheduleJob");
+  check((deliverAt === undefined) !== (delay === undefined), "rescheduleJob needs either { deliverAt } or { delay }");
+  const at = dateOf(timeOf("deliverAt", deliverAt))?.toISOString();
+  return changeJob(run, { cmd: "job reschedule", job, at, delay: wholeSeconds("delay", delay) });
+}
+
+function decodeStatus({ state, failure, next_ms, last_ms, last_id, published, skipped }) {
+  return { state, failure, nextAt: dateOf(next_ms), lastAt: dateOf(last_ms), lastId: last_id, published, skipped };
+}
+
+export async function declareSchedule(run, name, content, options) {
+  const { cron, timeZone, every, skipOverlap, key, kind, subject, ...unknown } = options;
+  checkNoOthers(unknown, "declareSchedule");
+  check((cron === undefined) !== (every === undefined), "declareSchedule needs either the option cron or every");
+  const { body } = encodeMessage(content, {});
+  check(typeof body === "string", "the body of a schedule must be text or JSON, not binary data");
+  const timing = { cron, "time-zone": timeZone, every: wholeSeconds("every", every) };
+  const overlap = skipOverlap ? "skip" : undefined;
+  const result = await run({ cmd: "schedule declare", name, ...timing, overlap, body, key, kind, subject });
+  return { ...decodeStatus(result), created: result.created, changed: result.changed };
+}
+
+export function getSchedule(run, name) {
+  return run({ cmd: "schedule show", name }).then(decodeStatus, expect({ [Code.NOT_FOUND]: null }));
+}
+
+export function deleteSchedule(run, name) {
+  return run({ cmd: "schedule delete", name }).then(() => true, expect({ [Code.NOT_FOUND]: false }));
+}
