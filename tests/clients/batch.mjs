@@ -13,6 +13,8 @@ const PUBLISH_FIELDS = [
   ["kind", 2, true],
   ["topic", 2, true],
   ["attributes", 4, true],
+  ["deliverat", 8],
+  ["jobid", 2, true],
 ];
 
 /** Returns the entries of a batch as the equivalent JSON frames, each with the number of entries in `batchSize`. */
@@ -37,6 +39,7 @@ export function decodeBatch(batch) {
   function confirm() {
     const code = number(2);
     if (code === 1) return { ...reply(0), id: id(), duplicate: true };
+    if (code >= 2 && code <= 5) return { ...reply(0), id: id() }; // The result of a job id.
     return code ? { ...reply(code), reason: String(take(number(2))) } : { ...reply(code), id: id() };
   }
 

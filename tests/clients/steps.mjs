@@ -84,6 +84,21 @@ export class ScenarioRun {
     await this.ends("declarer", { event: "declared" });
   }
 
+  startCalls(calls, { body = "", ...options } = {}) {
+    this.#start("caller", "call", { calls: calls.join(","), body: expandBodies([body])[0], ...options });
+  }
+
+  async calls(pairs, options) {
+    this.startCalls(
+      pairs.map(([call]) => call),
+      options,
+    );
+    await this.ends("caller");
+    const results = this.#events("caller", { event: "result" });
+    for (const [n, [call, pattern]] of pairs.entries())
+      assert.ok(results[n] && matches(results[n], pattern), `${call} returned ${JSON.stringify(results[n])}`);
+  }
+
   async ownKey() {
     const { secret } = await this.shared.ctl(
       "key",
@@ -310,6 +325,11 @@ export class ScenarioRun {
       "not stored in the order of publishing",
     );
     assert.ok(lost > 0 || handled.length === stored.size, `handled twice within one session: ${counts}`);
+  }
+
+  async schedule(name, target, pattern) {
+    const shown = await this.shared.ctl("schedule", "show", name, "--queue", target);
+    assert.ok(matches(shown, pattern), JSON.stringify(shown));
   }
 
   confirmedIds(bodies) {

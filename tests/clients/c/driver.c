@@ -1,7 +1,7 @@
 /* The libholdfast driver for scenarios.json. It publishes, consumes or declares, and
  * prints each event as a line of JSON. ../README.md specifies its interface.
  *
- * Usage: driver publish|consume|declare NAME=VALUE... */
+ * Usage: driver publish|consume|declare|call NAME=VALUE... */
 #include "base/json/json.h"
 #include "client/holdfast.h"
 
@@ -145,6 +145,99 @@ declare(struct holdfast_error *error)
     return code;
 }
 
+/* --- Jobs and schedules --- */
+
+static uint64_t
+deliver_at_ms(void)
+{
+    const char *text = option("deliverat");
+    return text != NULL ? strtoull(text, NULL, 10) : 0;
+}
+
+static int
+get_job(const char *name, struct event *e, struct holdfast_error *error)
+{
+    static const char *const states[] = {"waiting", "delayed", "retrying", "in_flight"};
+    struct holdfast_job job;
+    int code = holdfast_get_job(client, queues[0], name, &job, error);
+    if (code != 0)
+        return code;
+    event_put(e, "id", job.id);
+    event_put(e, "state", states[job.state]);
+    json_put_u64(&e->w, "readyAt", job.ready_at_ms);
+    return 0;
+}
+
+static int
+call_schedule(const char *verb, const char *name, struct event *e, struct holdfast_error *error)
+{
+    static const char *const states[] = {"active", "paused", "failing"};
+    const struct holdfast_schedule schedule = {
+        .cron = option("cron"),
+        .time_zone = option("time-zone"),
+        .every_secs = number("every"),
+        .skips_overlap = number("skip-overlap") != 0,
+        .text = option("body"),
+        .key = option("key"),
+        .kind = option("kind"),
+        .subject = option("topic"),
+    };
+    struct holdfast_schedule_status s;
+    char target[300];
+    (void)snprintf(target, sizeof target, "%s%s", option("what") != NULL ? "topics/" : "",
+                   queues[0]);
+    if (strcmp(verb, "pause") == 0)
+        return holdfast_pause_schedule(client, target, name, error);
+    if (strcmp(verb, "resume") == 0)
+        return holdfast_resume_schedule(client, target, name, error);
+    if (strcmp(verb, "delete") == 0)
+        return holdfast_delete_schedule(client, target, name, error);
+    int code = strcmp(verb, "declare") == 0
+                   ? holdfast_declare_schedule(client, target, name, &schedule, &s, error)
+                   : holdfast_get_schedule(client, target, name, &s, error);
+    if (code != 0)
+        return code;
+    event_put(e, "state", states[s.state]);
+    event_put(e, "failure", s.failure);
+    event_put(e, "lastId", s.last_id);
+    json_put_u64(&e->w, "nextAt", s.next_at_ms);
+    json_put_u64(&e->w, "lastAt", s.last_at_ms);
+    json_put_u64(&e->w, "published", s.published);
+    json_put_bool(&e->w, "created", s.is_created);
+    json_put_bool(&e->w, "changed", s.is_changed);
+    return 0;
+}
+
+static int
+call_one(const char *verb, const char *name, struct event *e, struct holdfast_error *error)
+{
+    if (strcmp(verb, "job") == 0)
+        return get_job(name, e, error);
+    if (strcmp(verb, "cancel") == 0)
+        return holdfast_cancel_job(client, queues[0], name, error);
+    if (strcmp(verb, "at") == 0)
+        return holdfast_reschedule_job(client, queues[0], name, deliver_at_ms(), error);
+    if (strcmp(verb, "after") == 0)
+        return holdfast_reschedule_job_after(client, queues[0], name, number("delay"), error);
+    return call_schedule(verb, name, e, error);
+}
+
+static int
+call(struct holdfast_error *error)
+{
+    for (char *calls = option("calls"); calls != NULL;) {
+        char *name = strsep(&calls, ",");
+        const char *verb = strsep(&name, ":");
+        struct event e;
+        event_begin(&e, "result", NULL);
+        int code = call_one(verb, name, &e, error);
+        json_put_i64(&e.w, "code", code);
+        event_put(&e, "reason", code != 0 ? error->reason : NULL);
+        event_print(&e);
+    }
+    return 0;
+}
+
 /* --- Publishing --- */
 
 static void
@@ -152,11 +245,13 @@ confirm_cb(const struct holdfast_publish_result *result,
            const struct holdfast_error *error,
            void *n)
 {
+    static const char *const jobs[] = {NULL, "created", "kept", "replaced", "in_flight"};
     struct event e;
     event_begin(&e, error == NULL ? "published" : "failed", error);
     json_put_u64(&e.w, "n", (uintptr_t)n);
     event_put(&e, "id", result != NULL ? result->id : NULL);
     json_put_bool(&e.w, "duplicate", result != NULL && result->is_duplicate);
+    event_put(&e, "job", result != NULL ? jobs[result->job] : NULL);
     event_print(&e);
     pending--;
 }
@@ -220,6 +315,9 @@ publish(struct holdfast_error *error)
         .ttl_secs = number("ttl"),
         .priority = number("priority"),
         .dedupid = option("dedupid"),
+        .deliver_at_ms = deliver_at_ms(),
+        .job_id = option("jobid"),
+        .replaces_job = number("replace") != 0,
         .kind = option("kind"),
         .subject = option("topic"),
         .traceparent = option("traceparent"),
@@ -297,7 +395,8 @@ static void
 receive(struct holdfast_message *m)
 {
     char topic[300];
-    struct holdfast_publication output = {.body = m->body, .size = m->size, .key = m->id};
+    struct holdfast_publication output = {
+        .body = m->body, .size = m->size, .key = m->id, .deliver_at_ms = deliver_at_ms()};
     if (option("forward") != NULL &&
         holdfast_publish_on_ack(m, option("forward"), &output, NULL) != 0)
         abort();
@@ -484,6 +583,7 @@ main(int argc, char **argv)
     if (code == 0 && !is_stopped)
         code = strcmp(argv[1], "publish") == 0   ? publish(&error)
                : strcmp(argv[1], "consume") == 0 ? consume(&error)
+               : strcmp(argv[1], "call") == 0    ? call(&error)
                                                  : declare(&error);
     if (code != 0)
         emit("error", &error);

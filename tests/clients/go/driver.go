@@ -75,9 +75,65 @@ func declare(ctx context.Context, client *holdfast.Client) (err error) {
 	return err
 }
 
+func deliverAt() (at time.Time) {
+	if ms, err := strconv.ParseInt(args["deliverat"], 10, 64); err == nil {
+		at = time.UnixMilli(ms).In(time.FixedZone("", 3600))
+	}
+	return at
+}
+
+func statusFields(s holdfast.ScheduleStatus, err error) (fields, error) {
+	return fields{
+		"state": s.State, "failure": s.Failure, "nextAt": max(s.NextAt.UnixMilli(), 0), "lastAt": max(s.LastAt.UnixMilli(), 0),
+		"lastId": s.LastID, "published": s.Published, "created": s.Created, "changed": s.Changed,
+	}, err
+}
+
+func callOne(ctx context.Context, client *holdfast.Client, verb, name string) (fields, error) {
+	queue := client.Queue(args["queue"])
+	target := queue.Destination
+	if args["what"] == "topic" {
+		target = client.Topic(args["queue"]).Destination
+	}
+	switch verb {
+	case "job":
+		job, err := queue.GetJob(ctx, name)
+		return fields{"id": job.ID, "state": job.State, "readyAt": job.ReadyAt.UnixMilli()}, err
+	case "cancel":
+		return fields{}, queue.CancelJob(ctx, name)
+	case "at":
+		return fields{}, queue.RescheduleJob(ctx, name, deliverAt())
+	case "after":
+		return fields{}, queue.RescheduleJobAfter(ctx, name, seconds("delay"))
+	case "declare":
+		return statusFields(target.DeclareSchedule(ctx, name, []byte(args["body"]), holdfast.ScheduleOptions{
+			Cron: args["cron"], TimeZone: args["time-zone"], Every: seconds("every"), SkipOverlap: args["skip-overlap"] != "",
+			Key: args["key"], Kind: args["kind"], Subject: args["topic"],
+		}))
+	case "pause":
+		return fields{}, target.PauseSchedule(ctx, name)
+	case "resume":
+		return fields{}, target.ResumeSchedule(ctx, name)
+	case "delete":
+		return fields{}, target.DeleteSchedule(ctx, name)
+	}
+	return statusFields(target.GetSchedule(ctx, name))
+}
+
+func call(ctx context.Context, client *holdfast.Client) error {
+	for _, text := range strings.Split(args["calls"], ",") {
+		verb, name, _ := strings.Cut(text, ":")
+		line, err := callOne(ctx, client, verb, name)
+		line["code"] = 0
+		emit("result", line, err)
+	}
+	return nil
+}
+
 func readMessages() (messages []holdfast.Outgoing) {
 	options := holdfast.PublishOptions{
 		Key: args["key"], DedupID: args["dedupid"], Attributes: map[string]string{},
+		DeliverAt: deliverAt(), JobID: args["jobid"], Replace: args["replace"] != "",
 		Delay: seconds("delay"), TTL: seconds("ttl"), Priority: number("priority"),
 		Durability: holdfast.Durability(number("durability")),
 		Kind:       args["kind"], Subject: args["topic"], Binary: args["hex"] != "",
@@ -111,7 +167,7 @@ func report(n int, result holdfast.Result) {
 	if result.Err != nil {
 		emit("failed", fields{"n": n}, result.Err)
 	} else {
-		emit("published", fields{"n": n, "id": result.ID, "duplicate": result.IsDuplicate}, nil)
+		emit("published", fields{"n": n, "id": result.ID, "duplicate": result.IsDuplicate, "job": result.Job}, nil)
 	}
 }
 
@@ -155,7 +211,7 @@ var forward, announce holdfast.Target
 
 // receive adds the outputs that the options request, and prints the message.
 func receive(m *holdfast.Message) {
-	if forward != nil && m.PublishOnAck(forward, m.Body, holdfast.PublishOptions{Key: m.ID}) != nil ||
+	if forward != nil && m.PublishOnAck(forward, m.Body, holdfast.PublishOptions{Key: m.ID, DeliverAt: deliverAt()}) != nil ||
 		announce != nil && m.PublishOnAck(announce, m.Body, holdfast.PublishOptions{}) != nil {
 		panic("cannot add an output")
 	}
@@ -309,7 +365,9 @@ func main() {
 	} else {
 		context.AfterFunc(terminated, func() { client.Close() })
 	}
-	jobs := map[string]func(context.Context, *holdfast.Client) error{"declare": declare, "publish": publish, "consume": consume}
+	jobs := map[string]func(context.Context, *holdfast.Client) error{
+		"declare": declare, "publish": publish, "consume": consume, "call": call,
+	}
 	if err := jobs[os.Args[1]](ctx, client); err != nil {
 		emit("error", fields{}, err)
 	}

@@ -11,6 +11,7 @@ const [job, ...pairs] = process.argv.slice(2);
 const args = Object.fromEntries(pairs.map((pair) => pair.split(/=(.*)/)));
 const names = args.queue.split(",");
 const number = (name) => args[name] && Number(args[name]);
+const deliverAt = args.deliverat && new Date(number("deliverat"));
 const emit = (event, fields = {}) => process.stdout.write(JSON.stringify({ event, ...fields }) + "\n");
 const terminated = once(process, "SIGTERM");
 let isStopped = false;
@@ -35,6 +36,36 @@ async function declare(client) {
   emit("declared");
 }
 
+/** @param {Client} client */
+async function call(client) {
+  const queue = client.queue(args.queue);
+  const target = args.what === "topic" ? client.topic(args.queue) : queue;
+  const timing = { cron: args.cron, timeZone: args["time-zone"], every: number("every") };
+  const options = {
+    ...timing,
+    skipOverlap: "skip-overlap" in args,
+    key: args.key,
+    kind: args.kind,
+    subject: args.topic,
+  };
+  const codes = { cancelled: 0, rescheduled: 0, not_found: 226, in_flight: 227 };
+  const verbs = {
+    job: async (name) => (await queue.getJob(name)) ?? { code: 226 },
+    cancel: async (name) => ({ code: codes[await queue.cancelJob(name)] }),
+    at: async (name) => ({ code: codes[await queue.rescheduleJob(name, { deliverAt })] }),
+    after: async (name) => ({ code: codes[await queue.rescheduleJob(name, { delay: number("delay") })] }),
+    declare: (name) => target.declareSchedule(name, args.body, options),
+    schedule: async (name) => (await target.getSchedule(name)) ?? { code: 609 },
+    pause: (name) => target.pauseSchedule(name),
+    resume: (name) => target.resumeSchedule(name),
+    delete: async (name) => ({ code: (await target.deleteSchedule(name)) ? 0 : 609 }),
+  };
+  for (const [verb, name] of args.calls.split(",").map((text) => text.split(":"))) {
+    const result = await verbs[verb](name).catch((error) => ({ ...failure(error), thrown: true }));
+    emit("result", { code: 0, ...result, readyAt: result?.readyAt?.getTime() });
+  }
+}
+
 /** @returns {import("holdfast").PublishOptions} */
 function publishOptions() {
   const attributes = Object.fromEntries(args.attribute ? [args.attribute.split(":")] : []);
@@ -47,6 +78,9 @@ function publishOptions() {
     durability: number("durability"),
     priority: number("priority"),
     dedupId: args.dedupid,
+    deliverAt,
+    jobId: args.jobid,
+    replace: Boolean(args.replace),
     kind: args.kind,
     subject: args.topic,
     signal: args.timeout && AbortSignal.timeout(number("timeout") * 1000),
@@ -58,8 +92,8 @@ async function publish(client) {
   const targets = names.map((name) => (args.what === "topic" ? client.topic(name) : client.queue(name)));
   const lines = readFileSync(args.bodies, "utf8").split("\n").slice(0, -1);
   const bodies = lines.map((line) => (args.hex ? Buffer.from(line, "hex") : args.json ? JSON.parse(line) : line));
-  const report = ({ id, isDuplicate, error }, n) =>
-    error ? emit("failed", { n, ...failure(error) }) : emit("published", { n, id, duplicate: isDuplicate });
+  const report = ({ id, isDuplicate, job = "", error }, n) =>
+    error ? emit("failed", { n, ...failure(error) }) : emit("published", { n, id, duplicate: isDuplicate, job });
   if (args.many) {
     const messages = bodies.map((body) => ({ body }));
     return (await targets[0].publishMany(messages, publishOptions())).forEach(report);
@@ -79,7 +113,7 @@ async function publish(client) {
 /** Adds the outputs that the options request, and prints the message. @param {Message} message */
 function receive(message) {
   const { body, attributes, receivedAt, acceptedAt, subject, ...rest } = message;
-  if (args.forward) message.publishOnAck(client.queue(args.forward), body, { key: message.id });
+  if (args.forward) message.publishOnAck(client.queue(args.forward), body, { key: message.id, deliverAt });
   if (args.announce) message.publishOnAck(client.topic(args.announce), body);
   emit("message", {
     ...rest,
@@ -172,7 +206,7 @@ try {
     heartbeat: number("heartbeat"),
     maxPending: number("max-pending"),
   });
-  const finished = { declare, publish, consume }[job]?.(client);
+  const finished = { declare, publish, consume, call }[job]?.(client);
   await (args.cancel ? finished : Promise.race([terminated, finished]));
 } catch (error) {
   emit("error", failure(error));

@@ -45,6 +45,10 @@ test("mistakes in arguments are reported as INVALID", async (t) => {
   await assert.rejects(connect({ accessKey: "" }), invalid(/HOLDFAST_ACCESS_KEY/));
   const client = await open(t);
   const queue = client.queue("js-unused");
+  await assert.rejects(queue.publish("a", { deliverAt: Date.now() }), invalid(/valid Date/));
+  await assert.rejects(queue.rescheduleJob("a", new Date()), invalid(/either/));
+  await assert.rejects(queue.declareSchedule("s", Buffer.from("a"), { every: 5 }), invalid(/binary/));
+  await assert.rejects(queue.declareSchedule("s", "a", { cron: "0 2 * * *", tz: "UTC" }), invalid(/unknown.*tz/));
   assert.throws(() => client.queue(""), invalid(/name/));
   assert.throws(() => new Retry("busy", { after: -1 }), invalid(/retry delay/));
   assert.throws(() => new Retry("busy", { after: "2" }), invalid(/retry delay '2' is not a number/));

@@ -12,6 +12,7 @@ import sys
 import threading
 import time
 from concurrent.futures import Future, wait
+from datetime import datetime, timedelta, timezone
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -22,6 +23,8 @@ from holdfast import HoldfastError, Message
 job = sys.argv[1]
 args = dict(pair.split("=", 1) for pair in sys.argv[2:])
 names = args["queue"].split(",")
+ZONE = timezone(timedelta(hours=1))
+deliver_at = datetime.fromtimestamp(int(args["deliverat"]) / 1000, ZONE) if "deliverat" in args else None
 output_lock = threading.Lock()
 destinations: dict[str, holdfast.Topic] = {}  # the handles for the options forward and announce
 
@@ -61,6 +64,47 @@ def declare(client: holdfast.Client) -> None:
     emit("declared")
 
 
+def call_for_job(queue: holdfast.Queue, verb: str, name: str) -> dict[str, Any]:
+    codes = {"cancelled": 0, "rescheduled": 0, "not_found": 226, "in_flight": 227}
+    if verb == "cancel":
+        return {"code": codes[queue.cancel_job(name)]}
+    if verb == "at":
+        return {"code": codes[queue.reschedule_job(name, deliver_at=deliver_at)]}
+    if verb == "after":
+        return {"code": codes[queue.reschedule_job(name, delay=int(args["delay"]))]}
+    if found := queue.get_job(name):
+        return {"id": found.id, "state": found.state, "readyAt": round(found.ready_at.timestamp() * 1000)}
+    return {"code": 226}
+
+
+def call_for_schedule(target: holdfast.Topic, verb: str, name: str) -> dict[str, Any]:
+    if verb in ("pause", "resume"):
+        (target.pause_schedule if verb == "pause" else target.resume_schedule)(name)
+        return {}
+    if verb == "delete":
+        return {"code": 0 if target.delete_schedule(name) else 609}
+    options = numbers("every", "skip-overlap")
+    options.update((option, args.get(option)) for option in ("cron", "key", "kind"))
+    options.update(time_zone=args.get("time-zone"), subject=args.get("topic"))
+    status = target.declare_schedule(name, args["body"], **options) if verb == "declare" else target.get_schedule(name)
+    if not status:
+        return {"code": 609}
+    fields = {field: getattr(status, field) for field in ("state", "failure", "published", "created", "changed")}
+    return {**fields, "nextAt": bool(status.next_at), "lastAt": bool(status.last_at), "lastId": status.last_id}
+
+
+def call(client: holdfast.Client) -> None:
+    queue = client.queue(names[0])
+    target = client.topic(names[0]) if args.get("what") == "topic" else queue
+    for verb, name in (text.split(":") for text in args["calls"].split(",")):
+        try:
+            is_job = verb in ("job", "cancel", "at", "after")
+            result = call_for_job(queue, verb, name) if is_job else call_for_schedule(target, verb, name)
+            emit("result", **{"code": 0, **result})
+        except HoldfastError as error:
+            emit("result", code=error.code, reason=error.reason, thrown=True)
+
+
 def report(n: int, result: object) -> None:
     if isinstance(result, Future):
         result = result.exception() or result.result()
@@ -68,13 +112,14 @@ def report(n: int, result: object) -> None:
         emit("failed", n=n, code=result.code, reason=result.reason)
     else:
         assert isinstance(result, holdfast.MessageId)
-        emit("published", n=n, id=result, duplicate=result.is_duplicate)
+        emit("published", n=n, id=result, duplicate=result.is_duplicate, job=result.job)
 
 
 def publish(client: holdfast.Client) -> None:
     options = numbers("delay", "ttl", "durability", "priority")
     options.update((name, args.get(name)) for name in ("key", "traceparent", "kind"))
     options.update(dedup_id=args.get("dedupid"), subject=args.get("topic"))
+    options.update(deliver_at=deliver_at, job_id=args.get("jobid"), replace="replace" in args)
     if "attribute" in args:
         options["attributes"] = dict([args["attribute"].split(":")])
     targets = [client.topic(name) if args.get("what") == "topic" else client.queue(name) for name in names]
@@ -105,7 +150,7 @@ def publish(client: holdfast.Client) -> None:
 def receive(message: Message) -> str:
     """Adds the outputs that the options request, prints the message and returns its text."""
     if "forward" in destinations:
-        message.publish_on_ack(destinations["forward"], message.body, key=message.id)
+        message.publish_on_ack(destinations["forward"], message.body, key=message.id, deliver_at=deliver_at)
     if "announce" in destinations:
         message.publish_on_ack(destinations["announce"], message.body)
     text = message.body if isinstance(message.body, str) else ""
@@ -225,7 +270,7 @@ def main() -> None:
     )
     try:
         signal.signal(signal.SIGTERM, on_sigterm)
-        {"declare": declare, "publish": publish, "consume": consume}[job](client)
+        {"declare": declare, "publish": publish, "consume": consume, "call": call}[job](client)
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
     except Terminated:
         pass

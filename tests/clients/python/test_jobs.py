@@ -1,0 +1,32 @@
+"""Tests the argument types that only the Python library has for jobs and schedules."""
+
+import asyncio
+import json
+from datetime import UTC, datetime, timedelta
+
+from support import WAIT_SECS, Case, ctl
+
+import holdfast
+
+
+class Jobs(Case):
+    def test_mistakes_in_arguments_are_invalid(self):
+        for reason, call in [
+            ("time zone", lambda: self.queue.publish("a", deliver_at=datetime(2100, 1, 1))),
+            ("time zone", lambda: self.queue.reschedule_job("a", deliver_at=4102444800)),
+            ("either", lambda: self.queue.reschedule_job("a", deliver_at=datetime.now(UTC), delay=0)),
+            ("job id", lambda: holdfast.Message("a").publish_on_ack(self.queue, "b", job_id="c")),
+            ("option: timezone", lambda: self.queue.declare_schedule("s", "a", cron="0 2 * * *", timezone="UTC")),
+            ("not bytes", lambda: self.queue.declare_schedule("s", b"a", every=5)),
+        ]:
+            with self.assertRaisesRegex(holdfast.HoldfastError, f"{reason}.*901"):
+                call()
+
+    def test_an_async_client_declares_a_schedule_with_json_and_a_timedelta(self):
+        async def declare():
+            async with holdfast.AsyncClient(connect_timeout=WAIT_SECS) as client:
+                return await client.queue(self.queue.name).declare_schedule("s", {"a": 1}, every=timedelta(days=365))
+
+        next_ms = round(asyncio.run(declare()).next_at.timestamp() * 1000)
+        shown = json.loads(ctl("schedule", "show", "s", "--queue", self.queue.name))
+        self.assertEqual((shown["body"], shown["every_secs"], shown["next_ms"]), ('{"a":1}', 365 * 86400, next_ms))
