@@ -62,6 +62,8 @@ void message_remove(struct state *s, struct message *m, enum removal_reason reas
  * returns that message. It has the same blob. */
 struct message *
 message_make_durable(struct state *s, struct message *m, const struct record_publish *publish);
+/* Makes a waiting message ready at now_ms, with this order number. */
+void message_promote(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);
 /* Makes a durable message a dead letter in its own queue. */
 void message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint64_t now_ms);
 
@@ -93,7 +95,7 @@ struct requeue {
     /* The event to add to the history of each requeued message, as an enum
      * msg_history_kind. */
     uint8_t kind;
-    /* If set, the message was never sent, so the delivery does not count. */
+    /* If set, the message was never sent or is snoozed, so the delivery does not count. */
     bool is_unseen;
     bool is_retry;       /* If set, the failed delivery counts towards max-failures. */
     bool is_node_loss;   /* If set, the delivery does not count towards max-deliveries. */
@@ -123,7 +125,7 @@ void message_return(struct state *s,
                     struct requeue *how);
 /* Returns the delay before a message's nth delayed retry, counted
  * from 1. It starts at retry-delay-secs, or at 1 second if that is 0, and doubles with each
- * retry up to retry-delay-max-secs. */
+ * retry up to retry-delay-max-secs. The result includes the jitter. */
 uint64_t message_backoff_ms(const struct message *m, uint32_t nth);
 /* Applies the queue's dead-letter policy. The message becomes a dead letter in its own
  * queue, moves to the dead-letter queue, or is removed. With the reason DEAD_DAMAGED, it is

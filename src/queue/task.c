@@ -71,6 +71,14 @@ task_message(const struct state *s,
     return m != NULL && m->state == MESSAGE_DEAD ? m : queue_message(task_source(s, q, kind), id);
 }
 
+/* Returns the time of the last change to a message. If it is delayed, its delay began then. */
+static uint64_t
+changed_ms(const struct message *m)
+{
+    return m->history == NULL ? m->fields.received_ms
+                              : m->history->events[m->history->count - 1].at_ms;
+}
+
 bool
 task_selects(const struct queue_task *task, const struct message *m)
 {
@@ -80,7 +88,12 @@ task_selects(const struct queue_task *task, const struct message *m)
         .key = slice_of(task->key, task->key_size),
     };
     const struct slice text = slice_of(task->text, task->text_size);
-    uint64_t since_ms = task->kind == TASK_MOVE ? msg_history_arrival_ms(m) : 0;
+    uint64_t since_ms = task->kind == TASK_MOVE                        ? msg_history_arrival_ms(m)
+                        : task->kind == TASK_PROMOTE && task->max == 0 ? changed_ms(m)
+                                                                       : 0;
+    if (task->scope != PROMOTE_ANY &&
+        (task->scope == PROMOTE_RETRYING) != (message_own_deliveries(m) > 0))
+        return false;
     if (task->kind == TASK_REDRIVE &&
         (task->reasons >> msg_history_dead_reason(m, &since_ms) & 1) == 0 && task->reasons != 0)
         return false;
@@ -91,8 +104,9 @@ task_selects(const struct queue_task *task, const struct message *m)
 bool
 task_matches(const struct queue_task *task, const struct message *m)
 {
-    return (m->state == MESSAGE_WAITING || m->state == MESSAGE_DEAD) && m->fields.durability > 0 &&
-           !m->is_damaged && task_selects(task, m);
+    return (m->state == MESSAGE_WAITING || m->state == MESSAGE_DEAD) &&
+           (m->fields.durability > 0 || task->kind == TASK_PROMOTE) && !m->is_damaged &&
+           task_selects(task, m);
 }
 
 const char *
@@ -100,7 +114,7 @@ task_kind_name(enum task_kind kind)
 {
     static const char *const names[] = {
         [TASK_REDRIVE] = "redrive",       [TASK_MOVE] = "move",     [TASK_REPLAY] = "replay",
-        [TASK_DRY_REPLAY] = "dry-replay", [TASK_IMPORT] = "import",
+        [TASK_DRY_REPLAY] = "dry-replay", [TASK_IMPORT] = "import", [TASK_PROMOTE] = "promote",
     };
     return names[kind];
 }
@@ -120,7 +134,7 @@ task_state_name(enum task_state state)
 struct queue *
 task_destination(const struct state *s, const struct queue_task *task, const struct message *m)
 {
-    if (m->state == MESSAGE_DEAD)
+    if (m->state == MESSAGE_DEAD || task->kind == TASK_PROMOTE)
         return m->queue;
     return state_queue(s, task->target != 0 ? task->target : m->delivery.source_queue);
 }
@@ -195,7 +209,10 @@ task_step(struct state *s, struct queue *q, const struct record_task_step *step,
         struct queue *to = m == NULL ? NULL : task_destination(s, task, m);
         assert(to != NULL && "the task step refers to an unknown message or queue");
         merged += to != m->queue && !queue_id_is_free(to, &id);
-        message_redrive(s, m, to, read_u64(&moves), now_ms);
+        if (task->kind == TASK_PROMOTE)
+            message_promote(s, m, read_u64(&moves), now_ms);
+        else
+            message_redrive(s, m, to, read_u64(&moves), now_ms);
     }
     task_count(s, q, task, moved, merged);
 }
@@ -288,7 +305,9 @@ code_task(struct record_codec c, struct queue_task *task)
         if (task->before_ms != 0)
             CODE_U64(c, task->import.past_lag_ms);
     }
-    if (task->kind == TASK_REDRIVE) {
+    if (task->kind == TASK_PROMOTE)
+        CODE_U8(c, task->scope);
+    if (task_has_max_and_text(task->kind)) {
         CODE_U32(c, task->max);
         uint16_t text_size = task->has_text ? task->text_size : NO_TEXT;
         CODE_U16(c, text_size);

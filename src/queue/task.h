@@ -1,4 +1,4 @@
-/* Stores tasks, which are redrives, moves and replays that the cluster performs in the
+/* Stores tasks, which are redrives, moves, promotions and replays that the cluster performs in the
  * background.
  *
  *   TASK_SET ──► running ──TASK_SET──► finished, cancelled or failed
@@ -47,6 +47,13 @@ task_is_replay(enum task_kind kind)
     return kind == TASK_REPLAY || kind == TASK_DRY_REPLAY;
 }
 
+/* Returns true if tasks of this kind use queue_task.max and queue_task.text. */
+static inline bool
+task_has_max_and_text(enum task_kind kind)
+{
+    return kind == TASK_REDRIVE || kind == TASK_PROMOTE;
+}
+
 /* Returns true if tasks of this kind use queue_task.cursor. */
 static inline bool
 task_has_cursor(enum task_kind kind)
@@ -83,7 +90,7 @@ const char *task_state_name(enum task_state state);
  * for the import that created the queue. */
 void task_set(struct state *s, struct queue *q, const struct queue_task *task);
 /* Applies a TASK_STEP record. The leader achieves the same result by calling
- * message_redrive() and task_count(). */
+ * message_redrive() or message_promote(), and task_count(). */
 void
 task_step(struct state *s, struct queue *q, const struct record_task_step *step, uint64_t now_ms);
 

@@ -217,6 +217,7 @@ enum outcome {
      * or max-failures. The message returns to its old position, unless the queue has a retry
      * delay. */
     OUTCOME_FAILED,
+    OUTCOME_SNOOZE, /* Postpones the message by retry_ms. The delivery does not count. */
     /* The protocol could not send the message, or the consumer has not started to process
      * it. The message returns to its old position, and the delivery does not count. */
     OUTCOME_UNSEEN,
@@ -225,7 +226,8 @@ enum outcome {
 struct settle_fields {
     struct uuid id;
     bool has_id;
-    /* If set, for OUTCOME_RELEASE, retry_ms overrides the queue's retry delay. */
+    /* If set, for OUTCOME_RELEASE, retry_ms overrides the queue's retry delay. Always set
+     * for OUTCOME_SNOOZE. */
     bool has_retry;
     /* If set, the message is not delivered to this AMQP link again. */
     bool is_undeliverable_here;

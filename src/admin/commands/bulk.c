@@ -57,8 +57,7 @@ read_older(struct bulk *bulk, const char *value, uint64_t now_ms)
     return true;
 }
 
-/* Parses one NAME=VALUE term of --filter. All terms can select dead letters, but only
- * `key=` can select other messages. */
+/* Parses one NAME=VALUE term of --filter. Only `key=` applies to every operation. */
 static bool
 read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
 {
@@ -70,6 +69,10 @@ read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
     if (strcmp(pair, "key") == 0) {
         bulk->key = slice_from_text(value);
         return bulk->key.size <= LIMIT_KEY_BYTES;
+    }
+    if (bulk->is_promotion && strcmp(pair, "state") == 0) {
+        bulk->scope = strcmp(value, "delayed") == 0 ? PROMOTE_DELAYED : PROMOTE_RETRYING;
+        return bulk->scope == PROMOTE_DELAYED || strcmp(value, "retrying") == 0;
     }
     if (is_dead && strcmp(pair, "reason") == 0)
         return read_reason(bulk, value);
@@ -83,7 +86,7 @@ read_filters(struct bulk *bulk, struct filter_storage *storage, const char *filt
         return false;
     memcpy(storage->terms, filter, strlen(filter) + 1);
     const char *text = option_filter_text(storage->terms);
-    if (text != NULL && bulk->states == BULK_STATE_DEAD) {
+    if (text != NULL && (bulk->states == BULK_STATE_DEAD || bulk->is_promotion)) {
         storage->text = slice_from_text(text + strlen(FILTER_TEXT));
         bulk->text = &storage->text;
         storage->terms[text - storage->terms] = '\0';
@@ -104,12 +107,14 @@ command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filt
     uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
     if (filter == NULL || read_filters(bulk, storage, filter, now_ms))
         return true;
-    command_fail(command, EXIT_USAGE,
-                 bulk->states == BULK_STATE_DEAD
-                     ? "--filter takes a comma-separated list of "
-                       "reason=nack|moved|damaged|attempts, key=PUBLISHERKEY, "
-                       "older=DURATION and text=TEXT, where text= must be last"
-                     : "--filter takes key=PUBLISHERKEY");
+    command_fail(
+        command, EXIT_USAGE,
+        bulk->states == BULK_STATE_DEAD ? "--filter takes a comma-separated list of "
+                                          "reason=nack|moved|damaged|attempts, key=PUBLISHERKEY, "
+                                          "older=DURATION and text=TEXT, where text= must be last"
+        : bulk->is_promotion ? "--filter takes a comma-separated list of state=delayed|retrying, "
+                               "key=PUBLISHERKEY and text=TEXT, where text= must be last"
+                             : "--filter takes key=PUBLISHERKEY");
     return false;
 }
 
@@ -197,12 +202,12 @@ step(struct command *command)
 /* Creates the job and parses --filter. On failure, sends an error reply, frees the
  * command and returns NULL. */
 static struct bulk_job *
-job_new(struct command *command, const struct queue *q, uint8_t states)
+job_new(struct command *command, const struct queue *q, struct bulk bulk)
 {
     const struct options *o = &command->options;
     struct bulk_job *job = mem_calloc(1, sizeof *job);
     command->job = job; /* The command frees the job. */
-    job->bulk.states = states;
+    job->bulk = bulk;
     job->is_all = o->count == 0;
     job->left = (uint32_t)o->count;
     job->is_dry = o->is_dry_run;
@@ -214,7 +219,7 @@ void
 command_bulk(struct command *command, bool is_redrive, uint8_t states)
 {
     const struct queue *q = command_find_queue(command);
-    struct bulk_job *job = q == NULL ? NULL : job_new(command, q, states);
+    struct bulk_job *job = q == NULL ? NULL : job_new(command, q, (struct bulk){.states = states});
     if (job == NULL || !command_begin_job(command))
         return;
     job->bulk.is_redrive = is_redrive;
@@ -233,7 +238,8 @@ command_bulk_task(struct command *command, enum task_kind kind)
     if (kind == TASK_REDRIVE && o->count > 0 &&
         !command_has_scanned(command, broker_prepare_redrive(b, q), command_run))
         return;
-    const struct bulk_job *job = job_new(command, q, states);
+    const struct bulk_job *job =
+        job_new(command, q, (struct bulk){.states = states, .is_promotion = kind == TASK_PROMOTE});
     if (job == NULL)
         return;
     struct task_spec spec = {
@@ -243,6 +249,7 @@ command_bulk_task(struct command *command, enum task_kind kind)
         .target = slice_from_text(o->to != NULL ? o->to : ""),
         .key = job->bulk.key,
         .reasons = job->bulk.reasons,
+        .scope = job->bulk.scope,
         .before_ms = job->bulk.before_ms,
         .max = (uint32_t)o->count,
         .text = job->bulk.text,

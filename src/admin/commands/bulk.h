@@ -24,7 +24,7 @@ bool command_read_bulk_filter(struct command *command,
  * between. The reply follows the last record. states is a mask of the BULK_STATE_
  * values in queue/message/bulk.h. */
 void command_bulk(struct command *command, bool is_redrive, uint8_t states);
-/* Starts a redrive or move as a background task, using --queue, --filter, --count,
+/* Starts a redrive, move or promotion as a background task, using --queue, --filter, --count,
  * --rate and --to. Takes ownership of the command and replies with the new task. */
 void command_bulk_task(struct command *command, enum task_kind kind);
 

@@ -1,5 +1,5 @@
-/* Implements msg purge, msg move and msg history. Reading and adding messages uses the
- * admin requests of the base protocol, which queue_request.c handles. */
+/* Implements msg purge, msg move, msg promote and msg history. Reading and adding messages uses
+ * the admin requests of the base protocol, which queue_request.c handles. */
 #include "admin/authz.h"
 #include "admin/commands/bulk.h"
 #include "admin/commands/table.h"
@@ -131,4 +131,50 @@ handle_msg_move(struct command *command)
 {
     if (command->options.to == NULL || caller_require(command, ACCESS_PUBLISH, command->options.to))
         command_bulk_task(command, TASK_MOVE);
+}
+
+/* A message that is ready or in flight is not an error, because its delay can end at any moment. */
+static void
+promote_one(struct command *command, const struct queue *q)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    struct task_spec spec = {
+        .kind = TASK_PROMOTE, .credential = command->grant.credential, .max = 1};
+    struct uuid id;
+    if (!command_read_id(command->args[0], &id)) {
+        command_fail(command, EXIT_USAGE, "'%s' is not a valid message id", command->args[0]);
+        return;
+    }
+    if (!command_has_scanned(command, scan_find(b, q, &id, FIND_LIVE | FIND_PAGE_IN, &spec.only),
+                             command_run))
+        return;
+    /* The task counts against max-admin-jobs in place of the command. */
+    admin_job_end(b, &command->charge);
+    if (spec.only == NULL)
+        command_fail(command, EXIT_NOT_FOUND,
+                     "there is no pending message %s in queue %s: see 'msg history'",
+                     command->args[0], q->name);
+    else
+        command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
+}
+
+void
+handle_msg_promote(struct command *command)
+{
+    const struct options *o = &command->options;
+    if ((command->args[0] != NULL) == o->is_all ||
+        (!o->is_all && (o->filter != NULL || o->rate != 0))) {
+        command_fail(command, EXIT_USAGE,
+                     "specify either ID or --all; --filter and --rate require --all");
+        return;
+    }
+    const struct queue *q = command_find_queue(command);
+    if (q == NULL)
+        return;
+    if (q->topic != NULL)
+        command_fail_code(command, FAILURE_IS_TOPIC);
+    else if (o->is_all)
+        command_bulk_task(command, TASK_PROMOTE);
+    else
+        promote_one(command, q);
 }

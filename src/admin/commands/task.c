@@ -109,6 +109,8 @@ command_put_task(struct command *command,
      * field. */
     if (task->kind == TASK_REDRIVE)
         json_put_u64(w, "redriven", task->moved);
+    if (task->kind == TASK_PROMOTE)
+        json_put_u64(w, "promoted", task->moved);
     if (task->rate != 0)
         json_put_u64(w, "rate", task->rate);
     if (task->target != 0)
@@ -125,9 +127,11 @@ command_put_task(struct command *command,
     else
         bytes_printf(text, " of %llu message%s of queue %s %s%s%s", (unsigned long long)task->total,
                      plural(task->total), q->name,
-                     task->kind == TASK_REDRIVE ? "redriven" : "moved",
+                     task->kind == TASK_REDRIVE   ? "redriven"
+                     : task->kind == TASK_PROMOTE ? "promoted"
+                                                  : "moved",
                      task->target != 0 ? " to " : "", task->target_name);
-    if (!task_has_cursor(task->kind))
+    if (task->kind == TASK_REDRIVE || task->kind == TASK_MOVE)
         put_outcome(text, w, task);
     if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED && task == task_by_age(q, 0))
         dead_letters_report_left(replica_state(command->node->replica), q, w, "; ", text);
@@ -172,7 +176,8 @@ command_reply_start(struct command *command,
         reply(command, q, task_by_age(q, 0));
     else if (code == FAILURE_TASK_RUNNING)
         command_refuse(command, code, "a %s of queue %s is already running: see 'task list'",
-                       task_kind_name(spec->kind), q->name);
+                       spec->kind == TASK_PROMOTE ? "promotion" : task_kind_name(spec->kind),
+                       q->name);
     else if (code == FAILURE_NO_TARGET)
         command_refuse(command, code, "--to: there is no other queue '%.*s'",
                        (int)spec->target.size, (const char *)spec->target.data);

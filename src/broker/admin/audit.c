@@ -518,6 +518,8 @@ audit_task(struct broker *b, const struct queue *q, const struct queue_task *tas
     json_put_u64(&d.w, "to_ms", task->before_ms);
     put_unless_zero(&d, "rate", task->rate);
     put_choice(&d, slice_of(task->key, task->key_size), task->reasons, is_by_text);
+    if (task->scope != PROMOTE_ANY)
+        json_put_string(&d.w, "scope", task->scope == PROMOTE_DELAYED ? "delayed" : "retrying");
     if (task->target != 0)
         json_put_string(&d.w, "target", task->target_name);
     if (task->state == TASK_FAILED)

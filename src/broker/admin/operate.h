@@ -17,6 +17,9 @@ struct bulk {
     bool is_redrive; /* False for a purge. A redrive requires BULK_STATE_DEAD. */
     uint8_t states;  /* A mask of BULK_STATE values (queue/message/bulk.h). */
     uint8_t reasons;
+    /* If set, the struct only carries the filter of a TASK_PROMOTE, which includes `scope`. */
+    bool is_promotion;
+    enum promote_scope scope;
     /* True for automatic expiry, which is not audited and selects only resident
      * messages. */
     bool is_expiry;

@@ -1,6 +1,6 @@
 /* Runs tasks. A redrive or move scans the queue's messages in id order (broker/backlog/scan.h),
  * and pages in only those that it moves. A replay reads the archive with a backfill
- * (broker/topic/backfill.h).
+ * (broker/topic/backfill.h). A promotion works like a move within one queue.
  *
  * A step starts only after the previous step is committed, so a task cannot fill the
  * log faster than the cluster writes it. A rate-limited task waits before its first
@@ -8,6 +8,7 @@
 #include "broker/admin/task.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/fence.h"
 #include "broker/backlog/page_records.h"
@@ -39,6 +40,9 @@ struct task_runner {
      * before that. The task ignores messages with higher ids. */
     struct uuid last;
     uint64_t examined; /* The number of messages that this runner has examined. */
+    /* The promoted durability-0 messages. They are in no record, so the task counts them when it
+     * ends. */
+    uint64_t unlogged;
     /* The batch that contains the previous step's record. The next step waits for its
      * commit. */
     uint64_t batch;
@@ -72,6 +76,7 @@ struct step {
     bool has_paged_in; /* True if one of the chosen messages was paged out. */
     struct bytes moves;
     uint32_t moved;
+    uint32_t logged; /* How many of the moved messages are listed in `moves`. */
     uint32_t merged;
     uint64_t timestamp_ms;
     bool is_waiting; /* True if the step could not start because a scan is reading. */
@@ -180,9 +185,11 @@ end(struct broker *b, struct task_runner *task_runner, enum task_state state, un
     task.state = state;
     task.failure = (uint16_t)failure;
     task.ended_ms = b->clock.time_ms;
-    /* The initial total of these tasks includes the messages of other queues. */
+    task.moved += task_runner->unlogged;
+    task.total = max_u64(task.total, task.moved);
+    /* The initial total of these tasks includes messages that they do not select. */
     bool is_estimate =
-        task_is_replay(task.kind) ||
+        task.kind == TASK_PROMOTE || task_is_replay(task.kind) ||
         (task.kind == TASK_REDRIVE && dead_letters_shared_queue(b->state, q) != NULL);
     if (state == TASK_FINISHED && is_estimate)
         task.total = task.moved;
@@ -248,16 +255,38 @@ check_capacity(const struct broker *b, const struct message *m, const struct que
     return is_full && to != m->queue ? FAILURE_TARGET_FULL : 0;
 }
 
-/* Moves the message m to the queue `to`, as part of a task step. The step's batch is
- * always fsynced, because it begins before it is known whether the step includes a
- * durability-2 message. Dispatch is deferred, so that the records that assign the moved
- * messages to consumers come after the step's record. */
+/* Lists m in the step's record. The step's batch is always fsynced, because it begins before it is
+ * known whether the step includes a durability-2 message. */
+static void
+log_move(struct step *step, const struct message *m, uint64_t order)
+{
+    if (step->logged++ == 0)
+        step->timestamp_ms = batch_begin_now(step->b, true);
+    task_move_encode(&step->moves, &m->id, order);
+}
+
+/* Ends the delay of m. It keeps its place among the messages of an ordered key. */
+static void
+promote(struct broker *b, struct message *m, struct step *step)
+{
+    struct leader_queue *lq = step->task_runner->lq;
+    bool is_ordered = m->queue->settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED;
+    uint64_t order = is_ordered ? m->order : m->queue->next_order;
+    if (m->fields.durability > 0)
+        log_move(step, m, order);
+    else
+        step->task_runner->unlogged++;
+    delay_message_leaves(lq, m);
+    message_promote(b->state, m, order, step->timestamp_ms);
+    dispatch_soon(b, lq);
+}
+
+/* Moves the message m to the queue `to`, as part of a task step. Dispatch is deferred, so that the
+ * records that assign the moved messages to consumers come after the step's record. */
 static void
 move(struct broker *b, struct message *m, struct queue *to, struct step *step)
 {
-    if (step->moved++ == 0)
-        step->timestamp_ms = batch_begin_now(b, true);
-    task_move_encode(&step->moves, &m->id, to->next_order);
+    log_move(step, m, to->next_order);
     delay_message_leaves(leader_queue_of(m->queue), m);
     bool is_merged = to != m->queue && !queue_id_is_free(to, &m->id);
     bool was_delayed = m->ready_ms > step->timestamp_ms;
@@ -287,6 +316,8 @@ destination_of(const struct step *step, const struct message *m)
     if ((m->state == MESSAGE_DEAD) != is_from_dead || !task_matches(step->task, m) ||
         message_is_expired(m, step->b->clock.time_ms) ||
         (m->queue != q && m->delivery.source_queue != q->number))
+        return NULL;
+    if (step->task->kind == TASK_PROMOTE && m->ready_ms <= step->b->clock.time_ms)
         return NULL;
     struct queue *to = task_destination(step->b->state, step->task, m);
     if (to == NULL)
@@ -372,7 +403,11 @@ move_between(struct step *step,
         step->error = check_capacity(step->b, m, to);
         if (step->error != 0)
             return false;
-        move(step->b, m, to, step);
+        step->moved++;
+        if (step->task->kind == TASK_PROMOTE)
+            promote(step->b, m, step);
+        else
+            move(step->b, m, to, step);
     }
     return true;
 }
@@ -396,7 +431,7 @@ move_chosen(struct step *step, const struct scan_range *range)
         }
     }
     /* The scan may have stopped between two copies with the same id. */
-    if (step->moved > 0)
+    if (step->logged > 0)
         (void)scan_step_id(&step->task_runner->seen, true);
     return true;
 }
@@ -470,10 +505,11 @@ add_step(struct broker *b,
     record.queue = q->number;
     record.step.id = task->id;
     record.step.moves = slice_of(step->moves.data, step->moves.size);
-    task_count(b->state, q, task, step->moved, step->merged);
+    task_count(b->state, q, task, step->logged, step->merged);
     batch_add(b, task_runner->lq, &record);
     task_runner->batch = batch_open_number(b);
-    q->totals.redriven += step->moved;
+    if (task->kind != TASK_PROMOTE)
+        q->totals.redriven += step->moved;
     /* Moving a message away may let the next message with its key be delivered. */
     dispatch_soon(b, leader_queue_of(task_source(b->state, q, task->kind)));
 }
@@ -512,12 +548,12 @@ move_step(struct broker *b, struct task_runner *task_runner)
     /* Work on a copy, because the step reallocates the queue's task list. */
     const struct queue_task task = *task_running(task_runner->lq->queue, task_runner->kind);
     uint64_t now_ms = b->clock.time_ms;
-    struct step step = {b, task_runner, &task, .max = step_messages(&task)};
+    struct step step = {b, task_runner, &task, .max = step_messages(&task), .timestamp_ms = now_ms};
     uint64_t left = task.moved < task.max ? task.max - task.moved : 0;
     if (task.max != 0 && left < step.max)
         step.max = (uint32_t)left;
     bool is_done = walk(&step) || (task.max != 0 && step.moved == left);
-    if (step.moved > 0)
+    if (step.logged > 0)
         add_step(b, task_runner, &task, &step);
     bytes_fini(&step.chosen);
     bytes_fini(&step.moves);
@@ -576,7 +612,7 @@ broker_prepare_redrive(struct broker *b, const struct queue *q)
     return scan_range(b, &range, stop_cb, NULL, &progress);
 }
 
-/* Runs a new redrive that has task_spec.max until it ends or must wait for the disk. */
+/* Runs a new task that has task_spec.max until it ends or must wait for the disk. */
 static void
 move_some(struct broker *b, struct task_runner *task_runner, const struct message *only)
 {
@@ -610,6 +646,16 @@ admit(const struct broker *b,
     uint64_t max = q->settings[kind == TASK_REPLAY ? SETTING_MAX_REPLAYS_PER_DAY
                                                    : SETTING_MAX_REDRIVES_PER_DAY];
     return ++*count > max && max != 0 ? FAILURE_DAY_LIMIT : 0;
+}
+
+/* Returns the queue whose daily limits apply to a task of q, or NULL. They apply to all replays, and
+ * to the redrives of dedicated queues. */
+static const struct queue *
+limited_queue(const struct broker *b, const struct queue *q, enum task_kind kind)
+{
+    if (kind == TASK_PROMOTE)
+        return NULL;
+    return queue_owns_dlq(q) || task_is_replay(kind) ? q : queue_of_dlq(b->state, q);
 }
 
 /* Applies and adds a DAILY_TASKS record if the counts of q have changed. */
@@ -682,6 +728,8 @@ plan_move(const struct broker *b,
     const struct queue *from = task_source(b->state, q, spec->kind);
     if (spec->kind == TASK_REDRIVE)
         task->total = q->counts.dead;
+    if (spec->kind == TASK_PROMOTE)
+        task->total = spec->only != NULL ? 1 : delays_count(b, leader_queue_of(q));
     if (spec->kind == TASK_MOVE || from != q)
         task->total += from->counts.messages - from->counts.dead - from->counts.in_flight;
     if (spec->max != 0 && spec->max < task->total)
@@ -699,6 +747,7 @@ plan_move(const struct broker *b,
 static void
 copy_filters(const struct task_spec *spec, struct queue_task *task)
 {
+    task->scope = (uint8_t)spec->scope;
     task->key_size = (uint8_t)spec->key.size;
     if (task->key_size > 0)
         memcpy(task->key, spec->key.data, task->key_size);
@@ -718,8 +767,9 @@ unsigned
 broker_start_task(struct broker *b, const struct queue *q, const struct task_spec *spec)
 {
     assert(b->is_leading && spec->key.size <= LIMIT_KEY_BYTES);
-    assert(spec->text == NULL || spec->kind == TASK_REDRIVE);
-    assert(spec->max == 0 || (spec->kind == TASK_REDRIVE && spec->max <= TASK_STEP_MESSAGES));
+    assert(spec->text == NULL || task_has_max_and_text(spec->kind));
+    assert(spec->max == 0 ||
+           (task_has_max_and_text(spec->kind) && spec->max <= TASK_STEP_MESSAGES));
     struct queue_task task = {
         .kind = spec->kind,
         .state = TASK_RUNNING,
@@ -752,9 +802,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     code = admin_job_admit(b, admin_job_task_tenant(b, q, spec->credential));
     if (code != 0)
         return code;
-    /* The daily limits apply to all replays, and to the redrives of dedicated queues. */
-    const struct queue *limited =
-        queue_owns_dlq(q) || task_is_replay(task.kind) ? q : queue_of_dlq(b->state, q);
+    const struct queue *limited = limited_queue(b, q, task.kind);
     struct daily_tasks counts;
     if (limited != NULL) {
         if (queue_is_suspended(b->state, limited))

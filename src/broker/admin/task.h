@@ -1,4 +1,4 @@
-/* Runs tasks on the leader. A task is a long redrive, move or replay of messages
+/* Runs tasks on the leader. A task is a long redrive, move, promotion or replay of messages
  * (queue/task.h). Each running task has one runner, which holds its leader-only state.
  * The runner is created when the task starts or when this node becomes the leader. */
 #ifndef HF_BROKER_TASK_H
@@ -30,16 +30,17 @@ struct task_spec {
     struct slice key; /* A message key filter of at most LIMIT_KEY_BYTES. */
     /* For TASK_REDRIVE, a bit mask of enum dead_reason. 0 matches any reason. */
     uint8_t reasons;
+    enum promote_scope scope;
     uint64_t before_ms; /* The end of the time range, or 0 for now. */
     uint64_t from_ms;   /* Replays: the earliest acceptance time. */
     /* For TASK_REDRIVE, the maximum number of dead letters to redrive, oldest first, or
      * 0 for all. Must not exceed TASK_STEP_MESSAGES. A task with such a limit runs to
      * completion within broker_start_task(), unless it must wait for the disk. */
     uint32_t max;
-    /* If not NULL, the task redrives only this dead letter, which must be resident.
+    /* If not NULL, the task redrives or promotes only this message, which must be resident.
      * Used only if `max` is set. */
     struct message *only;
-    /* If not NULL, selects only dead letters whose last failure reason from a consumer
+    /* If not NULL, selects only messages whose last failure reason from a consumer
      * equals this text. */
     const struct slice *text;
 };

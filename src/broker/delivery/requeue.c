@@ -1,6 +1,7 @@
 /* Returns in-flight messages to their queue, and logs each return. */
 #include "broker/delivery/requeue.h"
 
+#include "base/minmax.h"
 #include "broker/admin/audit.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
@@ -12,14 +13,24 @@
 
 #include <assert.h>
 
+/* No limit ends a series of snoozes, so without a minimum it could be a busy loop. */
+#define SNOOZE_MIN_MS 1000
+
 static void
-on_requeued(void *ctx, struct message *m)
+on_waiting(void *ctx, struct message *m)
 {
     struct broker *b = ctx;
     struct leader_queue *lq = leader_queue_of(m->queue);
     delay_message_waits(b, lq, m);
-    failures_message_waits(m, b->clock.time_ms);
     dispatch_soon(b, lq);
+}
+
+static void
+on_requeued(void *ctx, struct message *m)
+{
+    const struct broker *b = ctx;
+    on_waiting(ctx, m);
+    failures_message_waits(m, b->clock.time_ms);
 }
 
 static void
@@ -68,6 +79,8 @@ return_one(struct broker *b, struct message *m, const struct record_return *back
     record.back.dead_order = how.dead_order;
     if (back->cause == RETURN_INTERRUPTED || back->cause == RETURN_NODE_LOSS)
         how.counts_cb = NULL; /* The delivery counts, but it has not failed. */
+    if (back->cause == RETURN_SNOOZED)
+        how.waits_cb = on_waiting; /* A snooze does not prolong a series of failures. */
     message_return(b->state, m, &record.back, &how);
     q->totals.requeued++;
     if (!is_durable)
@@ -123,6 +136,19 @@ requeue_released(struct broker *b, struct message *m, enum return_cause cause, u
         .ready_ms = ready_ms,
         .order = m->queue->next_order,
         .cause = (uint8_t)cause,
+    };
+    return return_one(b, m, &back);
+}
+
+uint64_t
+requeue_snoozed(struct broker *b, struct message *m, uint64_t delay_ms)
+{
+    struct record_return back = {
+        .id = m->id,
+        .ready_ms = b->clock.time_ms + max_u64(delay_ms, SNOOZE_MIN_MS),
+        .order = m->queue->next_order,
+        .cause = RETURN_SNOOZED,
+        .history_kind = MSG_HISTORY_SNOOZED,
     };
     return return_one(b, m, &back);
 }

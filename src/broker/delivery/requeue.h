@@ -31,6 +31,9 @@ void requeue_after_node_loss(struct broker *b, struct message *m);
  * dispatch(). */
 uint64_t
 requeue_released(struct broker *b, struct message *m, enum return_cause cause, uint64_t ready_ms);
+/* Postpones an unacked message by delay_ms, but at least a second, without counting the delivery.
+ * Returns the batch that the reply must wait for. */
+uint64_t requeue_snoozed(struct broker *b, struct message *m, uint64_t delay_ms);
 /* Requeues or dead-letters an unacked message whose delivery has failed. The message keeps its
  * position if its consumer's policy says so and the queue has no retry
  * delay. Otherwise it goes to the back of the queue. `kind`

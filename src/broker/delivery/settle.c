@@ -148,6 +148,8 @@ apply_outcome(struct broker *b,
 {
     if (settle->outcome == OUTCOME_UNSEEN)
         return requeue_in_place(b, m);
+    if (settle->outcome == OUTCOME_SNOOZE)
+        return requeue_snoozed(b, m, settle->retry_ms);
     if (settle->outcome == OUTCOME_INTERRUPTED)
         return requeue_interrupted(b, m, MSG_HISTORY_RELEASED);
     if (settle->outcome == OUTCOME_FAILED || settle->outcome == OUTCOME_RELEASE)
@@ -190,7 +192,8 @@ settle_apply(struct broker *b,
     uint64_t required_batch = apply_outcome(b, c->lq, m, settle);
     if (settle->reason == NULL)
         return required_batch;
-    failures_set_text(c->lq, settle->reason);
+    if (settle->outcome != OUTCOME_SNOOZE)
+        failures_set_text(c->lq, settle->reason);
     return store_reason(b, c->lq->queue, settle) ? batch_open_number(b) : required_batch;
 }
 

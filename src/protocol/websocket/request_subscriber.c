@@ -34,8 +34,8 @@ read_flag(const struct request_parser *p, const char *name, uint16_t *code)
 }
 
 /* Reads the nack fields that extend the base protocol. The outcome is determined by
- * "unseen", "requeue" or "retry", in that order of precedence. "reason" is the failure
- * text of a retry or a rejection. */
+ * "unseen", "requeue", "snooze" or "retry", in that order of precedence. "reason" is the
+ * explanation of a snooze, a retry or a rejection. */
 static void
 read_nack(struct request_parser *p,
           const struct request_source *source,
@@ -50,13 +50,16 @@ read_nack(struct request_parser *p,
         settle->outcome = OUTCOME_INTERRUPTED;
         return;
     }
-    const struct json_member *retry = json_find(&p->object, "retry");
+    const struct json_member *snooze = json_find(&p->object, "snooze");
+    const struct json_member *retry = snooze != NULL ? snooze : json_find(&p->object, "retry");
     const struct json_member *reason = json_find(&p->object, "reason");
     struct slice text;
     uint32_t secs = 0;
     uint32_t max_secs = source->is_extended ? LIMIT_EXTENDED_DELAY_SECS : LIMIT_RETRY_DELAY_SECS;
-    settle->outcome = retry != NULL ? OUTCOME_RELEASE : OUTCOME_REJECT;
-    settle->has_retry = retry != NULL && retry->type != JSON_TRUE;
+    settle->outcome = snooze != NULL  ? OUTCOME_SNOOZE
+                      : retry != NULL ? OUTCOME_RELEASE
+                                      : OUTCOME_REJECT;
+    settle->has_retry = snooze != NULL || (retry != NULL && retry->type != JSON_TRUE);
     if (settle->has_retry && !field_integer(retry, 0, max_secs, &secs))
         code_add(code, FAILURE_RETRY);
     settle->retry_ms = (uint64_t)1000 * secs;

@@ -168,6 +168,17 @@ message_release(struct state *s, struct message *m, uint64_t order, uint64_t now
 }
 
 void
+message_promote(struct state *s, struct message *m, uint64_t order, uint64_t now_ms)
+{
+    assert(m->state == MESSAGE_WAITING);
+    struct message_position position = message_position(m);
+    position.order = order;
+    position.ready_ms = now_ms;
+    struct msg_history_event event = {now_ms, 0, MSG_HISTORY_PROMOTED};
+    message_move(s, m, &position, &event);
+}
+
+void
 message_redrive(
     struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms)
 {

@@ -46,6 +46,8 @@ static const struct {
     [MSG_HISTORY_ATTEMPT] = {"delivered", ""},
     [MSG_HISTORY_NODE_LOST] = {"returned", "node-lost"},
     [MSG_HISTORY_TRANSFERRED] = {"redriven", "moved"},
+    [MSG_HISTORY_SNOOZED] = {"returned", "snoozed"},
+    [MSG_HISTORY_PROMOTED] = {"promoted", ""},
 };
 
 const char *
@@ -102,7 +104,8 @@ msg_history_arrival_ms(const struct message *m)
     uint64_t at_ms = m->fields.received_ms;
     for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++) {
         const struct msg_history_event *event = &m->history->events[i];
-        if (!msg_history_is_delivery(event->kind) && !msg_history_is_return(event->kind))
+        if (!msg_history_is_delivery(event->kind) && !msg_history_is_return(event->kind) &&
+            event->kind != MSG_HISTORY_PROMOTED)
             at_ms = event->at_ms;
     }
     return at_ms < m->ready_ms ? at_ms : m->ready_ms;

@@ -22,11 +22,13 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "queue/events.h"
 #include "queue/message/dedup.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
 #include "queue/message/move.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/state.h"
 #include "queue/undo_records.h"
@@ -66,32 +68,37 @@ is_exhausted(const struct message *m, const struct requeue *how)
 }
 
 /* Returns the delay after a message's nth failure. The delay starts at secs and doubles
- * with each failure up to retry-delay-max-secs. */
+ * with each failure up to retry-delay-max-secs.
+ *
+ * Jitter adds up to a quarter. Near the maximum, its range moves down instead, but never below
+ * secs. The jitter is a hash, because every node must compute the same delay. */
 static uint64_t
-doubled_delay_ms(const struct queue *q, uint64_t secs, uint32_t nth)
+doubled_delay_ms(const struct message *m, uint64_t secs, uint32_t nth)
 {
-    uint64_t max = q->settings[SETTING_RETRY_DELAY_MAX_SECS];
-    if (max > LIMIT_RETRY_DELAY_SECS)
-        max = LIMIT_RETRY_DELAY_SECS;
     if (secs == 0)
         return 0;
-    for (uint32_t times = 1; times < nth && secs < max; times++)
-        secs *= 2; /* The delay reaches its maximum after at most 20 doublings. */
-    return 1000 * (secs < max ? secs : max);
+    uint64_t max_secs =
+        min_u64(m->queue->settings[SETTING_RETRY_DELAY_MAX_SECS], LIMIT_RETRY_DELAY_SECS);
+    uint64_t first_ms = 1000 * min_u64(secs, max_secs);
+    uint64_t delay_ms = first_ms;
+    for (uint32_t times = 1; times < nth && delay_ms < 1000 * max_secs; times++)
+        delay_ms *= 2; /* The delay reaches its maximum after at most 20 doublings. */
+    uint64_t high_ms = min_u64(delay_ms + delay_ms / 4, 1000 * max_secs);
+    uint64_t low_ms = max_u64(high_ms - high_ms / 5, first_ms);
+    return low_ms + digest_mix_id(nth, &m->id) % (high_ms - low_ms + 1);
 }
 
 static uint64_t
 retry_delay_ms(const struct message *m)
 {
-    return doubled_delay_ms(m->queue, m->queue->settings[SETTING_RETRY_DELAY_SECS],
-                            message_attempts(m));
+    return doubled_delay_ms(m, m->queue->settings[SETTING_RETRY_DELAY_SECS], message_attempts(m));
 }
 
 uint64_t
 message_backoff_ms(const struct message *m, uint32_t nth)
 {
     uint64_t secs = m->queue->settings[SETTING_RETRY_DELAY_SECS];
-    return doubled_delay_ms(m->queue, secs > 0 ? secs : 1, nth);
+    return doubled_delay_ms(m, secs > 0 ? secs : 1, nth);
 }
 
 static void
@@ -128,9 +135,10 @@ count_loss(struct delivery_info *delivery, const struct requeue *how)
         delivery->shared_losses++;
     if (how->is_node_loss && delivery->node_losses < UINT8_MAX)
         delivery->node_losses++;
-    /* If the consumer itself has reported the failure, the message did not crash it.
+    /* If the consumer itself has returned the message, the message did not crash it.
      * The message is then no longer blamed for the consumers that were lost earlier. */
-    if (how->blame == BLAME_FAILURE && !how->is_unseen && how->kind != MSG_HISTORY_OVERDUE)
+    if (how->kind == MSG_HISTORY_SNOOZED ||
+        (how->blame == BLAME_FAILURE && !how->is_unseen && how->kind != MSG_HISTORY_OVERDUE))
         delivery->shared_losses = delivery->solo_losses = 0;
 }
 
@@ -233,7 +241,7 @@ message_return(struct state *s,
     how->order = back->order;
     how->dead_order = back->dead_order;
     how->kind = back->history_kind != 0 ? back->history_kind : MSG_HISTORY_RELEASED;
-    how->is_unseen = back->cause == RETURN_UNSEEN;
+    how->is_unseen = back->cause == RETURN_UNSEEN || back->cause == RETURN_SNOOZED;
     how->is_retry = back->cause == RETURN_RETRY || back->cause == RETURN_OUTAGE;
     how->is_node_loss = back->cause == RETURN_NODE_LOSS;
     bool is_blameless =

@@ -121,7 +121,7 @@ record_task_is_valid(const struct queue_task *task)
            is_time(task->ended_ms) && is_time(task->before_ms) && task->moved <= task->total &&
            task->merged <= task->moved && is_number(task->total) &&
            task->reasons < 1u << DEAD_REASONS && task->key_size <= sizeof task->key &&
-           task->text_size <= sizeof task->text &&
+           task->text_size <= sizeof task->text && task->scope < PROMOTE_SCOPES &&
            memchr(task->target_name, '\0', sizeof task->target_name) != NULL &&
            (!task_has_cursor(task->kind) || is_cursor(task->cursor));
 }

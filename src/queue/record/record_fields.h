@@ -198,6 +198,8 @@ enum return_cause {
     /* Like RETURN_RETRY, but the message is not dead-lettered, because all deliveries of its queue
      * are failing. */
     RETURN_OUTAGE,
+    /* The consumer has postponed the message, so the delivery does not count. */
+    RETURN_SNOOZED,
     RETURN_CAUSES
 };
 
@@ -276,7 +278,16 @@ enum task_kind {
     TASK_DRY_REPLAY,
     /* Fills a new queue or topic with data that a client sends (broker/admin/import.h). */
     TASK_IMPORT,
+    TASK_PROMOTE, /* Ends the delays of waiting messages. */
     TASK_KINDS
+};
+
+/* The messages that a promotion selects. */
+enum promote_scope {
+    PROMOTE_ANY,
+    PROMOTE_DELAYED, /* Only messages that have no counted delivery. */
+    PROMOTE_RETRYING,
+    PROMOTE_SCOPES
 };
 
 enum task_state {
@@ -335,7 +346,8 @@ struct queue_task {
     uint64_t total;
     /* The task selects only messages from before this time. A redrive compares the time
      * of dead-lettering, a move the arrival time, and a replay the time at which the
-     * message was accepted. For an import, this is import_past_lag.before_ms. */
+     * message was accepted. A promotion compares the start of the delay.
+     * For an import, this is import_past_lag.before_ms. */
     uint64_t before_ms;
     union {
         /* For a replay, messages that were accepted before this time are skipped. */
@@ -353,9 +365,10 @@ struct queue_task {
     uint8_t reasons;
     uint8_t key_size;
     uint8_t key[LIMIT_KEY_BYTES];
-    /* For TASK_REDRIVE, the maximum number of messages to move, or 0 for no limit. */
+    uint8_t scope; /* For TASK_PROMOTE, an enum promote_scope. */
+    /* For a redrive or promotion, the maximum number of messages, or 0 for no limit. */
     uint32_t max;
-    /* If has_text is set, a redrive selects only dead letters whose last failure reason
+    /* If has_text is set, the task selects only messages whose last failure reason
      * from a consumer is `text`, which may be empty. */
     bool has_text;
     uint16_t text_size;
