@@ -43,10 +43,12 @@ check_arguments(const struct options *o, const struct command_def *c, int argc, 
 }
 
 /* Validates --filter first, so that the error message is the same for every
- * transport. */
+ * transport. If a command has no WebSocket form, only the node parses its filter. */
 static enum ctl_exit
 check_filter(const struct options *o, const struct command_def *c)
 {
+    if ((command_transports(c) & ON_WSS) == 0)
+        return CTL_DONE;
     struct bytes members = {0};
     bool is_dead = strcmp(c->noun, "dlq") == 0 ||
                    (o->message_state != NULL && strcmp(o->message_state, "dead") == 0);

@@ -67,6 +67,16 @@ is_exhausted(const struct message *m, const struct requeue *how)
     return how->is_retry && max_failures > 0 && m->delivery.retries + 1u >= max_failures;
 }
 
+/* Without a retry-delay-secs, the messages of one link share their jitter, so that a rolled-back
+ * transaction returns in its order. */
+static uint64_t
+jitter_hash(const struct message *m, uint32_t nth)
+{
+    bool is_shared = m->state == MESSAGE_UNACKED && m->consumer->is_link &&
+                     m->queue->settings[SETTING_RETRY_DELAY_SECS] == 0;
+    return is_shared ? digest_mix(nth, m->consumer->number) : digest_mix_id(nth, &m->id);
+}
+
 /* Returns the delay after a message's nth failure. The delay starts at secs and doubles
  * with each failure up to retry-delay-max-secs.
  *
@@ -85,7 +95,7 @@ doubled_delay_ms(const struct message *m, uint64_t secs, uint32_t nth)
         delay_ms *= 2; /* The delay reaches its maximum after at most 20 doublings. */
     uint64_t high_ms = min_u64(delay_ms + delay_ms / 4, 1000 * max_secs);
     uint64_t low_ms = max_u64(high_ms - high_ms / 5, first_ms);
-    return low_ms + digest_mix_id(nth, &m->id) % (high_ms - low_ms + 1);
+    return low_ms + jitter_hash(m, nth) % (high_ms - low_ms + 1);
 }
 
 static uint64_t
