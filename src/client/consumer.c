@@ -482,7 +482,7 @@ send_nack(struct holdfast_consumer *c, struct unacked *x)
     json_put_string(&w, "id", x->id);
     json_put_u64(&w, "ack", 0);
     if (x->verdict == VERDICT_RETRY && x->details.has_delay)
-        json_put_u64(&w, "retry", x->details.delay_secs);
+        json_put_u64(&w, x->details.is_snooze ? "snooze" : "retry", x->details.delay_secs);
     else if (x->verdict == VERDICT_RETRY)
         json_put_bool(&w, "retry", true);
     else if (x->verdict == VERDICT_REQUEUE)

@@ -1,4 +1,4 @@
-/* Implements the login check of holdfast_connect() and the declarations.
+/* Implements the login check of holdfast_connect(), the declarations and holdfast_promote().
  *
  * Each call opens its own control connection, sends at most one request and closes the
  * connection. Applications declare their queues only at startup, so a permanent
@@ -282,4 +282,32 @@ holdfast_bind(struct holdfast *client,
                            "holdfast_bind() accepts no settings: pass them to "
                            "holdfast_declare_queue()");
     return declare(client, "subscription", "bind", queue, subscription, error);
+}
+
+int
+holdfast_promote(struct holdfast *client,
+                 const char *queue,
+                 const char *id,
+                 struct holdfast_error *error)
+{
+    struct bytes request = {0};
+    struct json_writer w;
+    int code = client_check_queue(queue != NULL ? queue : "", error);
+    if (code != 0)
+        return code;
+    if (id == NULL || !utf8_is_valid(slice_from_text(id)))
+        return client_fail(error, HOLDFAST_INVALID, "the message id must be UTF-8 text");
+    json_write_begin(&w, &request);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "cmd", "msg promote");
+    json_put_string(&w, "queue", queue);
+    json_put_string(&w, "id", id);
+    json_object_end(&w);
+    struct control c = {.request = slice_of(request.data, request.size)};
+    if (execute(client, &c) != 0)
+        code = client_fail(error, c.error.code, "cannot promote the message %s: %s", id,
+                           c.error.reason);
+    bytes_fini(&c.differences);
+    bytes_fini(&request);
+    return code;
 }

@@ -292,6 +292,14 @@ holdfast_retry_after(struct holdfast_message *message, uint32_t delay_secs, cons
 }
 
 enum holdfast_verdict
+holdfast_snooze(struct holdfast_message *message, uint32_t delay_secs, const char *reason)
+{
+    enum holdfast_verdict verdict = holdfast_retry_after(message, delay_secs, reason);
+    delivery_of_message(message)->details.is_snooze = true;
+    return verdict;
+}
+
+enum holdfast_verdict
 holdfast_reject(struct holdfast_message *message, const char *reason)
 {
     store_details(message, reason);

@@ -200,6 +200,13 @@ int holdfast_bind(struct holdfast *client,
                   const struct holdfast_subscription *subscription,
                   struct holdfast_error *error);
 
+/* Makes the delayed or retrying message with this id ready now, which requires the manage
+ * permission. Does nothing if the message is already ready or in flight. */
+int holdfast_promote(struct holdfast *client,
+                     const char *queue,
+                     const char *id,
+                     struct holdfast_error *error);
+
 /* --- Publishing --- */
 
 #define HOLDFAST_ID_SIZE 37 /* Includes the terminating NUL. */
@@ -356,6 +363,10 @@ enum holdfast_verdict holdfast_retry(struct holdfast_message *message, const cha
  * 365 days. */
 enum holdfast_verdict
 holdfast_retry_after(struct holdfast_message *message, uint32_t delay_secs, const char *reason);
+/* Works like holdfast_retry_after(), but uses no attempt and does not count as a delivery. The delay
+ * is at least one second. */
+enum holdfast_verdict
+holdfast_snooze(struct holdfast_message *message, uint32_t delay_secs, const char *reason);
 /* Stores a reason like holdfast_retry(), and returns HOLDFAST_REJECT. */
 enum holdfast_verdict holdfast_reject(struct holdfast_message *message, const char *reason);
 /* Adds `output` to the messages that are published atomically with the ack of

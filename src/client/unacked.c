@@ -128,11 +128,12 @@ unacked_set_forget_all(struct unacked_set *h, enum unacked_state state)
 
 /* Returns true if x is a redelivery that the nack of `known` has caused, and false if
  * the server has only resent `known` after a reconnect. A redelivery has a higher
- * delivery count, except after VERDICT_UNSEEN, which leaves the count unchanged. */
+ * delivery count, except after VERDICT_UNSEEN or a snooze, which leave the count unchanged. */
 static bool
 is_next_attempt(const struct unacked *known, const struct unacked *x)
 {
-    if (known->verdict == VERDICT_UNSEEN)
+    if (known->verdict == VERDICT_UNSEEN ||
+        (known->verdict == VERDICT_RETRY && known->details.is_snooze))
         return true;
     return (known->verdict == VERDICT_RETRY || known->verdict == VERDICT_REQUEUE) &&
            x->deliveries > known->deliveries;

@@ -38,6 +38,7 @@ enum unacked_verdict {
 struct nack_details {
     char reason[LIMIT_REASON_BYTES + 1];
     bool has_delay; /* If false, a retry uses the queue's backoff. */
+    bool is_snooze; /* If set, the retry has a delay and uses no attempt. */
     uint32_t delay_secs;
 };
 

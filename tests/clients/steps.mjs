@@ -212,6 +212,11 @@ export class ScenarioRun {
     await this.shared.ctl("msg", "purge", "--all", "--queue", this.queueName, "--yes");
   }
 
+  async promoteFirst() {
+    const [{ id }] = this.#events("consumer", { event: "message" });
+    await this.declare({ what: "promotion", id });
+  }
+
   async deleteFirst() {
     const [{ id }] = this.#events("consumer", { event: "message" });
     await this.shared.ctl("msg", "delete", id, "--queue", this.queueName, "--yes");

@@ -8,6 +8,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 static struct holdfast *client;
 
@@ -29,8 +30,10 @@ send_email(struct holdfast_message *message, void *context)
     /* The queue retries a failed message with a growing delay, up to max-failures. */
     if (strstr(message->body, "flaky") != NULL && message->deliveries == 1)
         return holdfast_retry(message, "SmtpError: the mail server is unavailable");
-    if (strstr(message->body, "throttled") != NULL && message->deliveries == 1)
-        return holdfast_retry_after(message, 1, "the mail server limits the rate");
+    /* A rate limit is not the message's fault, so a snooze uses no attempt. */
+    if (strstr(message->body, "throttled") != NULL &&
+        (uint64_t)time(NULL) < message->received_at_secs + 2)
+        return holdfast_snooze(message, 1, "the mail server limits the rate");
     /* Slow work should end when the message is cancelled. The library then ignores the
      * verdict, and the message is delivered again. */
     if (holdfast_sleep(message, 100) != HOLDFAST_NOT_CANCELLED)

@@ -8,8 +8,8 @@ import (
 // A Handler processes one message.
 //
 // Returning nil acknowledges the message. Returning the result of [Reject] dead-letters it, and returning the result of
-// [RetryAfter] retries it after that delay. Any other error, or a panic, is logged and retries the message with the
-// queue's backoff.
+// [RetryAfter] or [Snooze] retries it after that delay. Any other error, or a panic, is logged and retries the
+// message with the queue's backoff.
 //
 // ctx is cancelled when the handler's result no longer counts. [context.Cause] then matches [ErrTimeout] after the
 // handler's timeout, [ErrRevoked] after a revocation or a lost session, and [ErrClosed] after the grace period of a

@@ -77,6 +77,19 @@ func (c *Client) Bind(ctx context.Context, queue string, options SubscriptionOpt
 	return c.declare(ctx, options.command("subscription bind", queue))
 }
 
+// Promote makes the delayed or retrying message with this id ready now, which requires the manage permission. It does
+// nothing if the message is already ready or in flight.
+func (c *Client) Promote(ctx context.Context, queue, id string) error {
+	if c.closed.Err() != nil {
+		return ErrClosed
+	}
+	reply, err := c.config.runCommand(ctx, encode(fields{"cmd": "msg promote", "queue": queue, "id": id}))
+	if err == nil && reply.Code != 0 {
+		return errorf(reply.Code, "msg promote %s: %s", id, reply.Reason)
+	}
+	return err
+}
+
 func (c *Client) declare(ctx context.Context, request command) error {
 	if c.closed.Err() != nil {
 		return ErrClosed

@@ -107,6 +107,11 @@ func RetryAfter(delay time.Duration, cause error) error {
 	return &nackError{retryAfter(delay, textOf(cause)), cause}
 }
 
+// Snooze works like [RetryAfter], but uses no attempt and does not count as a delivery. The delay is at least a second.
+func Snooze(delay time.Duration, cause error) error {
+	return &nackError{snooze(delay, textOf(cause)), cause}
+}
+
 // Reject returns an error with which a handler dead-letters its message. The text of cause is stored as the reason.
 func Reject(cause error) error { return &nackError{reject(textOf(cause)), cause} }
 

@@ -105,6 +105,11 @@ func (m *Message) RetryAfter(delay time.Duration, reason string) error {
 	return m.settleAs(retryAfter(delay, reason))
 }
 
+// Snooze works like [Message.RetryAfter], but uses no attempt and does not count as a delivery.
+func (m *Message) Snooze(delay time.Duration, reason string) error {
+	return m.settleAs(snooze(delay, reason))
+}
+
 // Reject dead-letters the message.
 func (m *Message) Reject(reason string) error { return m.settleAs(reject(reason)) }
 
@@ -120,7 +125,8 @@ func (m *Message) settleAs(how settlement) error {
 type settlement struct {
 	ID      string `json:"id"`
 	Ack     int    `json:"ack"`
-	Retry   any    `json:"retry,omitempty"` // true for the queue's backoff, or a number of seconds
+	Retry   any    `json:"retry,omitempty"`  // true for the queue's backoff, or a number of seconds
+	Snooze  any    `json:"snooze,omitempty"` // a number of seconds
 	Unseen  bool   `json:"unseen,omitempty"`
 	Requeue bool   `json:"requeue,omitempty"`
 	Reason  string `json:"reason,omitempty"`
@@ -164,8 +170,12 @@ func retryAfter(delay time.Duration, reason string) settlement {
 	return settlement{Retry: wholeSeconds(min(max(delay, 0), maxRetryDelay)), Reason: encodeReason(reason)}
 }
 
+func snooze(delay time.Duration, reason string) settlement {
+	return settlement{Snooze: retryAfter(delay, "").Retry, Reason: encodeReason(reason)}
+}
+
 func (s settlement) isRejection() bool {
-	return s.Ack == 0 && s.Retry == nil && !s.Unseen && !s.Requeue
+	return s.Ack == 0 && s.Retry == nil && s.Snooze == nil && !s.Unseen && !s.Requeue
 }
 
 // encodeReason returns a reason that the server accepts: one line of valid UTF-8 with at most maxReasonBytes bytes.

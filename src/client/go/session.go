@@ -33,7 +33,8 @@ type delivery struct {
 // isNewAttempt reports whether f is a redelivery that the nack of d has caused. Otherwise the server has only resent d
 // after a resume.
 func (d *delivery) isNewAttempt(f *frame) bool {
-	return d.settlement != nil && d.settlement.Ack == 0 && (d.settlement.Unseen || f.Deliveries > d.deliveries)
+	how := d.settlement
+	return how != nil && how.Ack == 0 && (how.Unseen || how.Snooze != nil || f.Deliveries > d.deliveries)
 }
 
 // A sessionOwner decides which handler runs when. Its methods are called with the session's lock held.

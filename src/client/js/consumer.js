@@ -8,7 +8,7 @@
 // handler with size 1.
 import { inspect } from "node:util";
 import { after } from "./connection.js";
-import { Code, HoldfastError, Reject, Retry, check, checkNoOthers, describe } from "./errors.js";
+import { Code, HoldfastError, Reject, Retry, Snooze, check, checkNoOthers, describe } from "./errors.js";
 import { Message, Settlement } from "./message.js";
 import { Session } from "./session.js";
 
@@ -197,6 +197,7 @@ export class Consumer {
   }
 
   #onFailure(call, error) {
+    if (error instanceof Snooze) return this.#settleAll(call, Settlement.snooze(error));
     if (error instanceof Retry) return this.#settleAll(call, Settlement.retry(error.message, error.after));
     if (error instanceof Reject) return this.#settleAll(call, Settlement.reject(error.message));
     const { aborted, reason } = call.controller.signal;

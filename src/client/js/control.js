@@ -30,7 +30,7 @@ export async function runCommand(config, command) {
   const error = await reconnector.done;
   clearTimeout(timer);
   if (error) throw error;
-  if (reply.code) throw new HoldfastError(reply.code, `${command.cmd} ${command.name}: ${reply.reason}`);
+  if (reply.code) throw new HoldfastError(reply.code, `${command.cmd} ${command.name ?? command.id}: ${reply.reason}`);
   return reply.result;
 }
 

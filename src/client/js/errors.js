@@ -46,6 +46,20 @@ export class Retry extends Error {
   }
 }
 
+export class Snooze extends Error {
+  name = "Snooze";
+
+  constructor(reason, { after = undefined } = {}) {
+    super(reason);
+    check(
+      typeof reason === "string" && after !== undefined,
+      'a snooze takes a reason and a delay: "busy", { after: 30 }',
+    );
+    checkRetryDelay(after);
+    this.after = after;
+  }
+}
+
 export class Reject extends Error {
   name = "Reject";
 }

@@ -80,6 +80,11 @@ export interface Client {
    */
   bind(queue: string, options: BindOptions): Promise<void>;
   /**
+   * Makes the delayed or retrying message with this id ready now, which requires the manage permission. Does nothing if
+   * the message is already ready or in flight.
+   */
+  promote(queue: string, id: string): Promise<void>;
+  /**
    * Stops all consumers as Consumer.stop() does, waits for pending publishes, and closes the connections. Handlers may
    * still publish while they finish. Fails with Code.TIMEOUT if something is unconfirmed after `closeTimeout`.
    * A handler may call close() but must not await it.
@@ -281,6 +286,8 @@ export interface Message<T = any> {
   ack(): boolean;
   /** Requests a new delivery, after `after` seconds or else after the queue's backoff. */
   retry(reason?: string, options?: { after?: number }): boolean;
+  /** Postpones the message by `after` seconds without using an attempt. */
+  snooze(reason: string, options: { after: number }): boolean;
   /** Dead-letters the message. */
   reject(reason?: string): boolean;
 }
@@ -290,6 +297,13 @@ export class Retry extends Error {
   /** `after` is the delay, of up to 365 days. The default is the queue's backoff. */
   constructor(reason?: string, options?: { after?: number });
   readonly after?: number;
+}
+
+/** A handler throws this to postpone its message. It uses no attempt and does not count as a delivery. */
+export class Snooze extends Error {
+  /** `after` is the delay, from one second to 365 days. */
+  constructor(reason: string, options: { after: number });
+  readonly after: number;
 }
 
 /** A handler throws this to dead-letter its message. */

@@ -8,7 +8,7 @@ import { addresses, encodeMessage } from "./message.js";
 import { readOptions } from "./options.js";
 import { Publisher } from "./publisher.js";
 
-export { Code, HoldfastError, Reject, Retry } from "./errors.js";
+export { Code, HoldfastError, Reject, Retry, Snooze } from "./errors.js";
 
 const closedError = () => new HoldfastError(Code.CLOSED, "the client is closed");
 
@@ -122,6 +122,11 @@ class Client {
     const { fields, settings } = splitSubscription("bind", options);
     check(Object.keys(settings).length === 0, `bind has no option ${Object.keys(settings)[0]}`);
     await this.#declare(this.queue(queue), "subscription", settings, { cmd: "subscription bind", ...fields });
+  }
+
+  async promote(queue, id) {
+    this.#connections.checkOpen();
+    await runCommand(this.#connections.config, { cmd: "msg promote", queue, id });
   }
 
   close() {

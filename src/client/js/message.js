@@ -1,5 +1,5 @@
 // Converts between the application's view of a message and the frames of the protocol.
-import { Code, HoldfastError, check, checkNoOthers, checkRetryDelay } from "./errors.js";
+import { Code, HoldfastError, Snooze, check, checkNoOthers, checkRetryDelay } from "./errors.js";
 
 const BINARY = 2;
 const MAX_BODY_BYTES = 1024 * 1024;
@@ -83,8 +83,10 @@ export const Settlement = {
   REQUEUE: { ack: 0, requeue: true },
   /** Without a delay, the queue's backoff applies. */
   retry: (reason, after) => ({ ack: 0, retry: wholeSeconds("after", after) ?? true, reason: encodeReason(reason) }),
+  snooze: ({ message, after }) => ({ ack: 0, snooze: wholeSeconds("after", after), reason: encodeReason(message) }),
   reject: (reason) => ({ ack: 0, reason: encodeReason(reason) }),
-  isRejection: ({ ack, retry, unseen, requeue }) => ack === 0 && retry === undefined && !unseen && !requeue,
+  isRejection: ({ ack, retry, snooze, unseen, requeue }) =>
+    ack === 0 && (retry ?? snooze) === undefined && !unseen && !requeue,
 };
 
 /** Maps the handle of each queue and topic to the name by which a request addresses it. */
@@ -149,6 +151,10 @@ export class Message {
     check(typeof reason === "string", 'the first argument of retry() is the reason: retry("busy", { after: 30 })');
     checkRetryDelay(after);
     return this.#settle(Settlement.retry(reason, after));
+  }
+
+  snooze(reason, options) {
+    return this.#settle(Settlement.snooze(new Snooze(reason, options)));
   }
 
   reject(reason = "") {

@@ -20,7 +20,7 @@ const MAX_PING_INTERVAL_SECS = 30;
 
 /** Returns true if the frame is a redelivery that a nack has caused, and false if it was only resent after a resume. */
 function isNewAttempt({ settlement, deliveries }, frame) {
-  return settlement?.ack === 0 && (settlement.unseen || frame.deliveries > deliveries);
+  return settlement?.ack === 0 && (settlement.unseen || "snooze" in settlement || frame.deliveries > deliveries);
 }
 
 export class Session {

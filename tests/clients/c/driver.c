@@ -136,6 +136,8 @@ declare(struct holdfast_error *error)
         code = holdfast_declare_queue(client, queues[0], settings, error);
     else if (strcmp(what, "topic") == 0)
         code = holdfast_declare_topic(client, queues[0], settings, error);
+    else if (strcmp(what, "promotion") == 0)
+        code = holdfast_promote(client, queues[0], option("id"), error);
     else if (strcmp(what, "binding") == 0)
         code = holdfast_bind(client, queues[0], &s, error);
     else
@@ -322,10 +324,12 @@ is_gate_open(void)
     return access(option("gate"), F_OK) == 0;
 }
 
-/* Applies the words "later" and "reject". Returns HOLDFAST_ACK for other messages. */
+/* Applies the words "snooze", "later" and "reject". Returns HOLDFAST_ACK for other messages. */
 static enum holdfast_verdict
 choose_verdict(struct holdfast_message *m)
 {
+    if (begins_with(m, "snooze") && !is_gate_open())
+        return holdfast_snooze(m, 3600, "busy");
     if (begins_with(m, "later") && m->deliveries == 1)
         return holdfast_retry_after(m, 2, NULL);
     return begins_with(m, "reject") ? holdfast_reject(m, m->body) : HOLDFAST_ACK;

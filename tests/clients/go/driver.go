@@ -64,6 +64,8 @@ func declare(ctx context.Context, client *holdfast.Client) (err error) {
 	case "subscription":
 		options := holdfast.SubscriptionOptions{Topic: args["topic"], Settings: settings}
 		_, err = client.DeclareSubscription(ctx, args["queue"], options)
+	case "promotion":
+		err = client.Promote(ctx, args["queue"], args["id"])
 	case "binding":
 		err = client.Bind(ctx, args["queue"], holdfast.SubscriptionOptions{Topic: args["topic"], Policy: args["policy"]})
 	default:
@@ -178,7 +180,7 @@ func receive(m *holdfast.Message) {
 
 // actionFor returns the word of README.md that applies to this delivery, if there is one.
 func actionFor(m *holdfast.Message) string {
-	for word, lastDelivery := range map[string]int{"wait": math.MaxInt, "reject": math.MaxInt, "fail": 2, "block": 1, "later": 1} {
+	for word, lastDelivery := range map[string]int{"wait": math.MaxInt, "reject": math.MaxInt, "fail": 2, "block": 1, "later": 1, "snooze": 1} {
 		if strings.HasPrefix(string(m.Body), word) && m.Deliveries <= lastDelivery {
 			return word
 		}
@@ -207,6 +209,10 @@ func handle(ctx context.Context, m *holdfast.Message) error {
 		emit("cancelled", fields{}, nil)
 	case "fail":
 		return DriverError(m.Body)
+	case "snooze":
+		if _, err := os.Stat(args["gate"]); err != nil {
+			return holdfast.Snooze(time.Hour, errors.New("busy"))
+		}
 	case "later":
 		return holdfast.RetryAfter(2*time.Second, nil)
 	case "reject":

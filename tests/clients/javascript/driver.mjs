@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { HoldfastError, Reject, Retry, connect } from "holdfast";
+import { HoldfastError, Reject, Retry, Snooze, connect } from "holdfast";
 
 /** @typedef {import("holdfast").Client} Client */
 /** @typedef {import("holdfast").Message} Message */
@@ -29,6 +29,7 @@ async function declare(client) {
   if (args.what === "topic") await client.declareTopic(args.queue, settings);
   else if (args.what === "subscription")
     await client.declareSubscription(args.queue, { topic: args.topic, ...settings });
+  else if (args.what === "promotion") await client.promote(args.queue, args.id);
   else if (args.what === "binding")
     await client.bind(args.queue, { topic: args.topic, policy: JSON.parse(args.policy) });
   else await client.declareQueue(args.queue, settings);
@@ -95,7 +96,7 @@ function receive(message) {
 
 /** Returns the word of README.md that applies to this delivery, if there is one. */
 function actionFor(/** @type {Message} */ message) {
-  const lastDelivery = { wait: Infinity, reject: Infinity, fail: 2, block: 1, later: 1 };
+  const lastDelivery = { wait: Infinity, reject: Infinity, fail: 2, block: 1, later: 1, snooze: 1 };
   return Object.keys(lastDelivery).find(
     (word) => message.text().startsWith(word) && message.deliveries <= lastDelivery[word],
   );
@@ -110,6 +111,7 @@ async function handle(message) {
   receive(message);
   const action = actionFor(message);
   if (action === "fail") throw new DriverError(message.text());
+  if (action === "snooze" && !existsSync(args.gate)) throw new Snooze("busy", { after: 3600 });
   if (action === "later") throw new Retry("later", { after: 2 });
   if (action === "reject") throw new Reject(message.text());
   if (action === "wait") await waitForGate();

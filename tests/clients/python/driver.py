@@ -54,6 +54,8 @@ def declare(client: holdfast.Client) -> None:
         client.declare_subscription(names[0], settings, topic=args["topic"])
     elif args.get("what") == "binding":
         client.bind(names[0], topic=args["topic"], policy=json.loads(args["policy"]))
+    elif args.get("what") == "promotion":
+        client.promote(names[0], args["id"])
     elif args.get("what") == "topic":
         client.declare_topic(names[0], settings)
     else:
@@ -156,6 +158,8 @@ def handle(message: Message) -> None:
     fail_if_requested(message, text)
     if text.startswith("later") and message.deliveries == 1:
         raise holdfast.Retry(after=2)
+    if text.startswith("snooze") and not Path(args["gate"]).exists():
+        raise holdfast.Snooze("busy", after=3600)
     if text.startswith("reject"):
         raise holdfast.Reject(text)
 

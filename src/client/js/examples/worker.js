@@ -2,13 +2,13 @@
 //
 //   node worker.js
 import { setTimeout as sleep } from "node:timers/promises";
-import { Reject, Retry, connect } from "holdfast";
+import { Reject, Snooze, connect } from "holdfast";
 
-/** Simulates a mail service. The first attempt fails for the recipients busy@... and flaky@... */
-async function sendEmail(to, attempt, signal) {
+/** Simulates a mail service. It throttles busy@... for two seconds, and fails once for flaky@... */
+async function sendEmail(to, { deliveries, receivedAt, signal }) {
   await sleep(200, undefined, { signal });
-  if (attempt === 1 && to.startsWith("flaky@")) throw new Error("the mail service closed the connection");
-  return attempt === 1 && to.startsWith("busy@") ? "rate-limited" : "sent";
+  if (deliveries === 1 && to.startsWith("flaky@")) throw new Error("the mail service closed the connection");
+  return Date.now() - receivedAt.getTime() < 2000 && to.startsWith("busy@") ? "rate-limited" : "sent";
 }
 
 /** @param {import("holdfast").Message<{ to: string }>} message */
@@ -18,8 +18,9 @@ async function handle(message) {
   if (!to.includes("@")) throw new Reject(`invalid address: ${to}`);
   console.log(`sending to ${to}`);
   // If sendEmail() throws, the library logs the error and retries the job with the queue's backoff.
-  const result = await sendEmail(to, message.deliveries, message.signal);
-  if (result === "rate-limited") throw new Retry("the mail service is busy", { after: 2 });
+  const result = await sendEmail(to, message);
+  // A rate limit is not the job's fault, so a snooze uses no attempt.
+  if (result === "rate-limited") throw new Snooze("the mail service is busy", { after: 2 });
   console.log(`sent to ${to}`);
 }
 

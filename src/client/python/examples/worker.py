@@ -2,6 +2,7 @@
 
 import logging
 import os
+import time
 
 import holdfast
 
@@ -14,8 +15,8 @@ def send_email(message: holdfast.Message) -> None:
         raise holdfast.Reject(f"invalid address: {address}")  # a retry cannot help, so the job becomes a dead letter
     if address.startswith("flaky") and message.deliveries == 1:
         raise ConnectionError("the mail server is down")  # logged, and retried with the queue's back-off
-    if address.startswith("busy") and message.deliveries == 1:
-        raise holdfast.Retry("rate limited", after=1)  # for example after an HTTP 429
+    if address.startswith("busy") and time.time() < message.received_at.timestamp() + 1:
+        raise holdfast.Snooze("rate limited", after=1)  # for example after an HTTP 429, and uses no attempt
     logging.info("sent an email to %s", address)
 
 

@@ -16,7 +16,7 @@ publishes without creating duplicates. All times are in seconds. The library log
 from ._async import AsyncClient, AsyncConsumer, AsyncQueue, AsyncTopic, connect_async
 from ._batch import MessageId
 from ._errors import Code, HoldfastError, PublishManyError, UsageError
-from ._message import Message, Reject, Retry
+from ._message import Message, Reject, Retry, Snooze
 from ._options import VERSION, ClientOptions, Event
 from ._outgoing import Body, Outgoing, PublishOptions
 from ._sync import Client, Consumer, Queue, Topic, connect
@@ -43,6 +43,7 @@ __all__ = [
     "Queue",
     "Reject",
     "Retry",
+    "Snooze",
     "Topic",
     "UsageError",
     "connect",

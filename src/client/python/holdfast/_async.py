@@ -227,6 +227,14 @@ class AsyncClient:
         await _control.declare(self._open_cluster(), "subscription", name, all_settings, **fields)
         return self.queue(name)
 
+    async def promote(self, queue: str, message_id: str, /) -> None:
+        """Makes a delayed or retrying message ready now, which requires the manage permission.
+
+        Does nothing if the message is already ready or in flight.
+        """
+        frame = {"cmd": "msg promote", "queue": queue, "id": message_id}
+        await _control.request(self._open_cluster(), f"promote the message {message_id}", frame)
+
     async def bind(
         self,
         queue: str,

@@ -44,11 +44,18 @@ class Retry(Exception):
         super().__init__(reason)
         check(
             not isinstance(reason, int | float | timedelta),
-            'the first argument of Retry is the reason: Retry("busy", after=30)',
+            f'the first argument of {type(self).__name__} is the reason: {type(self).__name__}("busy", after=30)',
         )
         self.after = None if after is None else to_whole_seconds("after", after)
         self.reason = reason
         check((self.after or 0) <= MAX_RETRY_SECS, "a retry can be delayed by at most 365 days")
+
+
+class Snooze(Retry):
+    """A Retry that uses no attempt and does not count as a delivery, for example after an HTTP 429.
+
+    The delay is at least one second, which is also the default.
+    """
 
 
 class Reject(Exception):
@@ -63,6 +70,8 @@ def settlement_for(error: BaseException) -> Frame:
     """Returns the nack for a message whose handler raised the error."""
     if isinstance(error, Reject):
         return _nack(str(error.reason))
+    if isinstance(error, Snooze):
+        return {**_nack(str(error.reason)), "snooze": error.after or 1}
     if isinstance(error, Retry):
         return {**_nack(str(error.reason)), "retry": True if error.after is None else error.after}
     try:
@@ -158,6 +167,10 @@ class Message:
     def retry(self, reason: str = "", *, after: Duration | None = None) -> None:
         """Requests a new delivery of the message. The arguments are those of Retry."""
         self._settle_once(settlement_for(Retry(reason, after=after)))
+
+    def snooze(self, reason: str = "", *, after: Duration | None = None) -> None:
+        """Postpones the message without using an attempt. The arguments are those of Snooze."""
+        self._settle_once(settlement_for(Snooze(reason, after=after)))
 
     def reject(self, reason: str = "") -> None:
         """Dead-letters the message. A message of durability 0 is deleted instead."""

@@ -43,6 +43,8 @@ class Delivery:
     def is_next_attempt(self, frame: Frame) -> bool:
         """Returns True if this delivery's nack has caused the frame, and False if it was only resent after a resume."""
         settlement = self.settlement or {}
+        if "snooze" in settlement:  # a snooze leaves the delivery count unchanged
+            return True
         is_returned = "retry" in settlement or "requeue" in settlement
         return is_returned and frame.get("deliveries", 1) > self.message.deliveries
 

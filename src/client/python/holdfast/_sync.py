@@ -239,6 +239,13 @@ class Client:
         )
         return self.queue(name)
 
+    def promote(self, queue: str, message_id: str, /) -> None:
+        """Makes a delayed or retrying message ready now, which requires the manage permission.
+
+        Does nothing if the message is already ready or in flight.
+        """
+        self._call(lambda client: client.promote(queue, message_id))
+
     def bind(
         self,
         queue: str,

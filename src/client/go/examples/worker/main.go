@@ -20,16 +20,16 @@ import (
 
 var errRateLimited = errors.New("the mail service is busy")
 
-// sendEmail simulates a mail service. The first attempt fails for the recipients busy@... and flaky@...
-func sendEmail(ctx context.Context, to string, attempt int) error {
+// sendEmail simulates a mail service. It throttles busy@... for two seconds, and fails once for flaky@...
+func sendEmail(ctx context.Context, to string, message *holdfast.Message) error {
 	select {
 	case <-time.After(200 * time.Millisecond):
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if attempt == 1 && strings.HasPrefix(to, "busy@") {
+	if time.Since(message.ReceivedAt) < 2*time.Second && strings.HasPrefix(to, "busy@") {
 		return errRateLimited
-	} else if attempt == 1 && strings.HasPrefix(to, "flaky@") {
+	} else if message.Deliveries == 1 && strings.HasPrefix(to, "flaky@") {
 		return errors.New("the mail service closed the connection")
 	}
 	return nil
@@ -44,8 +44,8 @@ func handle(ctx context.Context, message *holdfast.Message) error {
 		return holdfast.Reject(fmt.Errorf("invalid address: %s", email.To))
 	}
 	log.Printf("sending to %s", email.To)
-	if err := sendEmail(ctx, email.To, message.Deliveries); errors.Is(err, errRateLimited) {
-		return holdfast.RetryAfter(2*time.Second, err)
+	if err := sendEmail(ctx, email.To, message); errors.Is(err, errRateLimited) {
+		return holdfast.Snooze(2*time.Second, err) // A rate limit is not the job's fault, so this uses no attempt.
 	} else if err != nil {
 		return err // The library logs the error and retries the job with the queue's backoff.
 	}
