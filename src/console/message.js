@@ -4,7 +4,7 @@ import { describeReason, reasonText } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { clock, count, date, duration, route, size } from "./format.js";
 import { formatJson } from "./json.js";
-import { lastListed } from "./messages.js";
+import { PROMOTE_VERBS, lastListed } from "./messages.js";
 import {
   confirmAction,
   button,
@@ -25,6 +25,7 @@ const EVENTS = {
   returned: "Requeued",
   dead: "Dead-lettered",
   redriven: "Redriven",
+  promoted: "Promoted",
   gone: "Removed",
 };
 
@@ -36,6 +37,7 @@ const EVENT_REASONS = {
   "lease-over": "The visibility timeout expired",
   "link-end": "The consumer's AMQP link ended",
   released: "The consumer requested a retry",
+  snoozed: "The consumer postponed it without using an attempt",
   "session-end": "The consumer's session ended",
   "node-lost": "The node that the consumer was connected to shut down or failed",
   "credential-revoked": "The consumer's access key or password was revoked",
@@ -91,7 +93,7 @@ export function describeState(message) {
     case "retrying":
       return [
         mark("warn"),
-        ` The last delivery failed. The next attempt is in ${duration(message.ready_ms - message.at_ms)}.`,
+        ` A delivery has failed. The next attempt is in ${duration(message.ready_ms - message.at_ms)}.`,
       ];
     case "delayed":
       return `The message is delayed for another ${duration(message.ready_ms - message.at_ms)}.`;
@@ -156,6 +158,10 @@ function buttons({ id, queue, state, reason }) {
     await runCommand("dlq/redrive", { queue, id });
     showToast("The message is back in the queue.");
   });
+  const promote = action(async () => {
+    await runCommand("msg/promote", { queue, id });
+    showToast("The message is ready.");
+  });
   const confirmation = {
     title: "Delete this message?",
     text: "This cannot be undone.",
@@ -169,6 +175,7 @@ function buttons({ id, queue, state, reason }) {
   const mayAct = may(queue, "manage") && state !== "gone";
   return [
     mayAct && state === "dead" && reason !== "damaged" && mainButton("Redrive 1", redrive),
+    mayAct && state in PROMOTE_VERBS && mainButton(PROMOTE_VERBS[state], promote),
     mayAct && button("Delete 1", () => confirmAction(confirmation)),
   ];
 }

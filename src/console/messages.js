@@ -1,9 +1,9 @@
 // The paged list of a queue's messages, filtered by state and text.
-import { runCommand } from "./api.js";
+import { may, runCommand } from "./api.js";
 import { reasonText } from "./dead-letters.js";
 import { byId, h } from "./dom.js";
 import { DAY, ago, clock, date, now, number, route, size } from "./format.js";
-import { amount, buttonRow, button, filterField, head, table } from "./parts.js";
+import { amount, buttonRow, button, confirmAction, filterField, head, table } from "./parts.js";
 import { refresh } from "./screen.js";
 
 const PAGE_SIZE = 12;
@@ -36,6 +36,23 @@ function preview({ id, queue, body, encoding, body_bytes }) {
 
 const published = ({ received_ms: time }) => (now() - time < DAY ? clock(time) : ago(time));
 const isHoveredOrFocused = () => document.querySelector("#messages tbody:is(:hover, :focus-within)") !== null;
+
+/** The states from which a message can be promoted, and the labels of its button. */
+export const PROMOTE_VERBS = { retrying: "Retry now", delayed: "Deliver now" };
+
+function promoteAllButton(name, state) {
+  const verb = "Promote all";
+  const confirmation = {
+    title: `Promote all ${state} messages of ${name}?`,
+    text: "They become ready at once, and their due times cannot be restored.",
+    verb,
+    async work() {
+      await runCommand("msg/promote", { queue: name, all: true, filter: `state=${state}` });
+      return "The promotion has started.";
+    },
+  };
+  return button(verb, () => confirmAction(confirmation));
+}
 
 export function messageList(name) {
   // The query is { state, match, group, starts }. `group` optionally selects the dead letters with one reason. `starts`
@@ -90,6 +107,7 @@ export function messageList(name) {
       head(
         h("h2", "Messages"),
         h("span.soft", isHoveredOrFocused() ? "Updates paused" : "Viewing does not consume messages"),
+        state in PROMOTE_VERBS && queue[state] > 0 && !match && may(name, "manage") && promoteAllButton(name, state),
       ),
       h(
         "div.tabs",

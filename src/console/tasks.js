@@ -1,4 +1,4 @@
-// The list of tasks. A task is a redrive, move or replay that the cluster runs in the background.
+// The list of tasks. A task is a redrive, move, promotion or replay that the cluster runs in the background.
 import { runCommand, may } from "./api.js";
 import { h } from "./dom.js";
 import { MINUTE, ago, count, now, number, period, sentence } from "./format.js";
@@ -10,7 +10,13 @@ const RECENT = 2 * MINUTE;
 const MAX_LISTED = 200;
 
 /** The labels of the task kinds that are listed. Dry runs are omitted because they only count messages. */
-export const TASK_KINDS = { redrive: "Redrive", move: "Move", replay: "Replay", import: "Import" };
+export const TASK_KINDS = {
+  redrive: "Redrive",
+  move: "Move",
+  replay: "Replay",
+  import: "Import",
+  promote: "Promotion",
+};
 
 const isReal = (task) => task.kind in TASK_KINDS;
 const isRunning = (task) => task.state === "running";

@@ -256,6 +256,23 @@ describe("the console", () => {
     ctl("queue", "delete", "charges", "--yes");
   });
 
+  it("retries one message or all of them now", async () => {
+    const queue = newQueue("refunds", "retry-delay-secs=3600");
+    const [id] = await queue.publish(1);
+    const consumer = await queue.consumer(1);
+    const giveBack = async (how) => consumer.ask({ id: (await consumer.message()).id, ack: 0, ...how });
+    await giveBack({ retry: true });
+    await tab.visit("queue/refunds", "Retrying 1");
+    await tab.click("Promote all");
+    await tab.answer("Promote all");
+    await giveBack({ snooze: 3600 });
+    await tab.visit(`message/${id}/refunds`, /Promoted .* without using an attempt/);
+    await tab.click("Retry now");
+    assert.equal((await consumer.message()).id, id);
+    await tab.visit("queues", "refunds");
+    ctl("queue", "delete", "refunds", "--yes");
+  });
+
   it("shows connection code that publishes and consumes", ONLY_FULL, async () => {
     for (const client of ["Python", "JavaScript", "SQS", "AMQP"]) {
       const name = `with-${client}`;
