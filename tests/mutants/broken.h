@@ -83,6 +83,8 @@ enum broken {
     BROKEN_LEASE,       /* Queue: a lease is dropped at failover. */
     BROKEN_HANDLE,      /* Queue: lease numbers restart when a message is requeued. */
     BROKEN_COUNT,       /* Queue: the delivery count is reset when a lease ends. */
+    BROKEN_SNOOZE,      /* Queue: a snooze uses an attempt. */
+    BROKEN_PROMOTE,     /* Queue: a promotion skips paged-out messages. */
     BROKEN_RETRY,       /* Queue: a requeued message skips its retry delay. */
     BROKEN_BLOCKED,     /* Queue: a message is not marked as blocked behind a failed one. */
     BROKEN_RETRY_COUNT, /* Queue: a delivery resets the retry count. */

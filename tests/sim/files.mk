@@ -87,6 +87,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=clock_tick,--wrap=cluster_clock_tick,--wrap=cluster_clock_lead \
 	-Wl,--wrap=undo_log_add,--wrap=state_apply,--wrap=state_epoch,--wrap=queue_publish \
 	-Wl,--wrap=message_to_dlq,--wrap=session_end,--wrap=snapshot_loader_finish \
+	-Wl,--wrap=message_promote,--wrap=requeue_snoozed \
 	-Wl,--wrap=message_lease,--wrap=message_redrive,--wrap=queue_create,--wrap=dedup_find \
 	-Wl,--wrap=producer_outcome,--wrap=attempts_lease_value,--wrap=attempts_extend,--wrap=expiry_next_ready \
 	-Wl,--wrap=task_matches,--wrap=task_set,--wrap=task_runners_begin,--wrap=timer_set,--wrap=api_reply \

@@ -138,6 +138,7 @@ test("each permission allows exactly the documented commands", async () => {
       ["dlq/purge", { queue }],
       ["dlq/redrive", { queue, count: 1 }],
       ["msg/move", { queue }],
+      ["msg/promote", { queue, all: true }],
       ["consumer/end", { queue, id: 99 }],
       ask({ cmd: "delmsg", id: NO_MESSAGE }),
     ],

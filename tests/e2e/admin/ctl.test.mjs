@@ -316,6 +316,7 @@ function calls() {
     ["consumer list", ["--queue", "demo"]],
     ["consumer end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
     ["msg move", ["--queue", "second"]],
+    ["msg promote", ["--queue", "second", "--all"]],
     ["task list"],
     ...["show", "watch", "cancel"].map((verb) => [`task ${verb}`, [id], EXIT.notFound]),
     ["dlq groups", demo],

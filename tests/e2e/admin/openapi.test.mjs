@@ -68,6 +68,7 @@ test("queues, messages and sessions", async () => {
   await api.ok("consumer/end", { queue, id: (await api.ok("consumer/list", { queue })).sessions[0].session });
   await subscriber.closed;
   for (let i = 0; i < 40; i++) await api.administer(queue, { cmd: "addmsg", body: "slowly", durability: 1 });
+  await api.ok("msg/promote", { queue, all: true });
   const { task: run } = await api.ok("msg/move", { queue, to: "other", rate: 1 });
   await api.ok("task/cancel", { id: run });
   await api.ok("task/show", { id: run });

@@ -192,6 +192,44 @@ test("msg move keeps the due times of paged-out messages, and reports what remai
   assert.deepEqual(await due("late", "delayed"), expected);
 });
 
+for (const mode of ["none", "ordered"]) {
+  test(`msg promote ends the delays of paged-out messages with key-mode=${mode}`, async () => {
+    const name = `promote-${mode}`;
+    await t.json(`queue create ${name} key-mode=${mode}`);
+    // The delays are in the reverse order of the messages.
+    const ids = await t.publish(
+      name,
+      numbered(COUNT).map((m, i) => ({ ...m, delay: 800 - i })),
+    );
+    await pagedOut(name);
+    const promoted = async (words) => (await t.json(`msg promote ${name} ${words}`)).promoted;
+    const consumed = async (count) => (await t.consume(name, count)).map((m) => m.id);
+    assert.deepEqual([await promoted(ids[0]), await promoted(ids[0])], [1, 0]);
+    assert.deepEqual(await consumed(1), [ids[0]]);
+    await t.refused(4, /no pending message/, `msg promote ${name} ${ids[0]}`);
+    assert.equal(await promoted("--all --filter key=k2"), COUNT / 3);
+    assert.deepEqual(
+      await consumed(COUNT / 3),
+      ids.filter((_, i) => i % 3 === 2),
+    );
+    const rest = ids.filter((_, i) => i > 0 && i % 3 !== 2);
+    assert.equal(await promoted("--all"), rest.length);
+    assert.deepEqual((await consumed(rest.length)).sort(), rest);
+  });
+}
+
+test("msg promote selects the messages of a subscription by state and reason", async () => {
+  const topic = await t.pair("hooks");
+  for (const nack of [{ retry: 600, reason: "down" }, { retry: 600 }, { snooze: 600 }]) {
+    await t.publish(topic, [{ body: "job" }]);
+    await t.consume("hooks", 1, { ack: 0, ...nack });
+  }
+  for (const filter of ["text=down", "state=retrying", "state=delayed"])
+    assert.equal((await t.json(`msg promote hooks --all --filter ${filter}`)).promoted, 1, filter);
+  await t.refused(2, /state=delayed\|retrying/, "msg promote hooks --all --filter state=dead");
+  await t.refused(2, /either ID or --all/, "msg promote --queue hooks");
+});
+
 test("moved copies of a topic message arrive or are counted as merged", async () => {
   await bound("twins", ["left", "right"]);
   await t.json("queue create joined");

@@ -6,6 +6,7 @@
  *   shared-loss     The end of a link that has received several messages dead-letters none.
  *   node-loss       The loss of a node is not a failed delivery for any of its links.
  *   outage          During an outage, a default limit dead-letters no message that backs off.
+ *   snooze          A snooze delays its message and uses no attempt.
  *   max-deliveries  A message exceeds the delivery limit only after a shared loss. */
 #include "broker/delivery/ack_timeout.h"
 #include "broker/delivery/isolation.h"
@@ -223,4 +224,18 @@ __wrap_requeue_released(struct broker *b,
     if (cause == RETURN_OUTAGE && mutant_breaks(BROKEN_OUTAGE))
         cause = RETURN_RETRY;
     return __real_requeue_released(b, m, cause, ready_ms);
+}
+
+WRAPPED(requeue_snoozed);
+
+uint64_t
+__wrap_requeue_snoozed(struct broker *b, struct message *m, uint64_t delay_ms)
+{
+    const struct message old = *m;
+    uint64_t batch = __real_requeue_snoozed(b, m, delay_ms);
+    m = queue_message(old.queue, &old.id);
+    if (m == NULL || m->state != MESSAGE_WAITING || m->ready_ms <= b->clock.time_ms ||
+        m->deliveries != old.deliveries - 1 || m->delivery.retries != old.delivery.retries)
+        sim_violation(checker_world(), "snooze: the message has used an attempt or has no delay");
+    return batch;
 }

@@ -7,6 +7,7 @@
  *   task-reset      A moved message has a delivery count of 0 and is last in its queue.
  *   task-monotonic  A task's count never decreases, and an ended task never changes.
  *   one-queue       No message is in both queues. no-loss covers a message in neither.
+ *   promotion       A promotion makes all delayed messages that it selects ready, and no others.
  *   task-ends       No task is running at the end, and none has skipped a message. */
 #include "queue/task.h"
 #include "tests/sim/client/client.h"
@@ -77,6 +78,52 @@ __wrap_message_redrive(
                       m->queue->name, m->deliveries, (unsigned long long)m->order);
 }
 
+static bool
+is_to_promote(const struct queue_task *task, const struct message *m, uint64_t now_ms)
+{
+    return m->state == MESSAGE_WAITING && m->ready_ms > now_ms &&
+           m->fields.received_ms <= task->started_ms &&
+           (task->key_size == 0 ||
+            slice_equal(slice_of(task->key, task->key_size), message_key(m)));
+}
+
+WRAPPED(message_promote);
+
+void
+__wrap_message_promote(struct state *s, struct message *m, uint64_t order, uint64_t now_ms)
+{
+    const struct queue_task *task = task_running(m->queue, TASK_PROMOTE);
+    if (task == NULL || !is_to_promote(task, m, now_ms))
+        sim_violation(checker_world(), "promotion: a message is promoted that belongs to no task");
+    __real_message_promote(s, m, order, now_ms);
+}
+
+/* Returns the newest promotion of q, or its newest task of another kind, or NULL. */
+static const struct queue_task *
+newest_task(const struct queue *q, bool is_promotion)
+{
+    const struct queue_task *task;
+    for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++)
+        if ((task->kind == TASK_PROMOTE) == is_promotion)
+            break;
+    return task;
+}
+
+/* Checks the messages that still have the delay with which they were published. */
+static void
+check_promoted(struct sim *s, const struct queue *q)
+{
+    const struct queue_task *task = newest_task(q, true);
+    if (task == NULL || task->state != TASK_FINISHED)
+        return;
+    struct message_walk walk = walk_begin(q, WALK_LIVE);
+    for (const struct message *m; (m = walk_next(&walk)) != NULL;)
+        if (m->deliveries == 0 && m->ready_ms == message_fields_ready_ms(&m->fields) &&
+            m->fields.received_ms < task->started_ms && !message_is_expired(m, task->ended_ms) &&
+            is_to_promote(task, m, task->ended_ms))
+            sim_violation(s, "promotion: a finished task has skipped a message");
+}
+
 void
 tasks_reported(struct sim *s, const struct sim_client *c, const struct queue_task *task)
 {
@@ -105,13 +152,14 @@ check_queue(struct sim *s, const struct state *state, const char *name)
     const struct queue *q = state_queue_by_name(state, slice_from_text(name));
     if (q == NULL)
         return;
+    check_promoted(s, q);
     const struct queue *source = pull_source(state, q);
-    const struct queue_task *task = task_by_age(source, 0);
+    const struct queue_task *task = newest_task(source, false);
     struct message_walk walk = walk_begin(source, source == q ? WALK_DEAD : WALK_LIVE);
     for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
         if (source != q && sim_find_message(q, &m->id) != NULL)
             sim_violation(s, "one-queue: a message is in both queues");
-        if (has_skipped(task, m) || has_skipped(task_by_age(q, 0), m))
+        if (has_skipped(task, m) || has_skipped(newest_task(q, false), m))
             sim_violation(s, "task-ends: a finished task of %s has skipped a message", name);
     }
 }
@@ -126,6 +174,7 @@ tasks_check_state(struct sim *s, const struct state *state)
 void
 tasks_finish(struct sim *s, const struct queue *source)
 {
-    if (task_running(source, TASK_REDRIVE) != NULL || task_running(source, TASK_MOVE) != NULL)
+    if (task_running(source, TASK_REDRIVE) != NULL || task_running(source, TASK_MOVE) != NULL ||
+        task_running(source, TASK_PROMOTE) != NULL)
         sim_violation(s, "task-ends: a task of %s is still running at the end", source->name);
 }

@@ -74,6 +74,14 @@ start_task(struct sim *s, struct sim_node *n)
                              queue_of(n, is_move ? DEEP_DEAD_QUEUE : DEEP_QUEUE), &spec);
 }
 
+static void
+start_promotion(struct sim *s, struct sim_node *n)
+{
+    struct task_spec spec = {.kind = TASK_PROMOTE, .rate = sim_chance(s, 700) ? 0 : 30};
+    spec.key = slice_of("a", sim_range(s, 0, 1));
+    (void)!broker_start_task(replica_broker(n->replica), queue_of(n, DEEP_QUEUE), &spec);
+}
+
 /* Runs one step of a purge of the messages with a rare key. The purge ends with its
  * leader epoch. */
 static void
@@ -120,6 +128,8 @@ operate(struct sim *s, struct sim_node *n)
         purge_key(s, n);
     else if (sim_chance(s, 60))
         start_task(s, n);
+    else if (sim_chance(s, 20))
+        start_promotion(s, n);
     sim_node_wake(s, n);
 }
 

@@ -73,12 +73,14 @@ settle(struct sim *s, struct sim_client *c, struct holding *h, bool is_ack)
     op->is_ack = is_ack;
     op->is_return = !is_ack && subscriber_is_extended(c) && sim_chance(s, 700);
     op->is_retry = op->is_return && sim_chance(s, 600);
+    bool is_snooze = op->is_return && !op->is_retry && m->key % 2 == 0;
     op->was_held = checker_is_held(h, c->conn);
     checker_release(h);
     checker_try(s->checker, op);
     sim_log_client(s, "c%u -> n%u: %s m%llu", c->id, c->conn->node,
                    is_ack          ? "ack"
                    : op->is_retry  ? "retry"
+                   : is_snooze     ? "snooze"
                    : op->is_return ? "unseen"
                                    : "nack",
                    (unsigned long long)m->key);
@@ -87,9 +89,10 @@ settle(struct sim *s, struct sim_client *c, struct holding *h, bool is_ack)
     r->settle.has_id = true;
     r->settle.outcome = is_ack          ? OUTCOME_ACK
                         : op->is_retry  ? OUTCOME_RELEASE
+                        : is_snooze     ? OUTCOME_SNOOZE
                         : op->is_return ? OUTCOME_UNSEEN
                                         : OUTCOME_REJECT;
-    r->settle.has_retry = op->is_retry;
+    r->settle.has_retry = op->is_retry || is_snooze;
     r->settle.retry_ms = op->is_retry ? sim_range(s, 0, 300) : 0;
     if (is_ack)
         batches_add(s, c, r);

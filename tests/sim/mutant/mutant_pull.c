@@ -3,6 +3,7 @@
 #include "broker/admin/task.h"
 #include "broker/api/api.h"
 #include "broker/api/receive_attempts.h"
+#include "broker/backlog/scan.h"
 #include "broker/delivery/expiry.h"
 #include "broker/internal.h"
 #include "broker/publish/content_dedup.h"
@@ -59,6 +60,8 @@ WRAPPED(task_matches);
 bool
 __wrap_task_matches(const struct queue_task *task, const struct message *m)
 {
+    if (task->kind == TASK_PROMOTE && !scan_is_resident(m) && mutant_breaks(BROKEN_PROMOTE))
+        return false;
     struct queue_task changed = *task;
     if (mutant_breaks(BROKEN_SCOPE))
         changed.before_ms = UINT64_MAX;

@@ -148,6 +148,8 @@ __wrap_message_move(struct state *s,
         position.deliveries = 0;
     if (is_back && mutant_breaks(BROKEN_RETRY) && event != NULL)
         position.ready_ms = event->at_ms;
+    if (event != NULL && event->kind == MSG_HISTORY_SNOOZED && mutant_breaks(BROKEN_SNOOZE))
+        position.deliveries = m->deliveries;
     if (mutant_breaks(BROKEN_BLOCKED))
         position.delivery.is_blocked = false;
     if (mutant_breaks(BROKEN_RETRY_COUNT) && to->state == MESSAGE_UNACKED)

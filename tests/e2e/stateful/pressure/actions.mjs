@@ -353,6 +353,15 @@ export const ACTIONS = {
     return repeat(volume / queues / 200000, () => tenant.sns("Publish", { TopicArn, Message: text(200000) }));
   },
 
+  async "consumer snoozing"({ tenant, queue, fill, count }) {
+    await fill();
+    const client = await tenant.webSocket(queue, "subscriber", { capacity: 8 });
+    let snoozed = 0;
+    for (let message; snoozed < count && (message = await attempt(client.message(2000))); snoozed++)
+      client.send({ id: message.id, ack: 0, snooze: WAIT_SECS_MAX, reason: text(256) });
+    return snoozed;
+  },
+
   // --- Operators ---
 
   async "admin redrive"({ tenant, queue, consume }) {
@@ -366,6 +375,14 @@ export const ACTIONS = {
 
   "admin move": ({ tenant, name, sharedQueue: queue }) =>
     tenant.admin("msg move", { queue, to: name(queue.endsWith("plain") ? "fair" : "plain"), rate: 100000 }),
+
+  async "admin promote"({ tenant, queue, fill }) {
+    await fill((i) => ({
+      group_id: `k${i % 50}`,
+      message_annotations: { "x-opt-delivery-delay": WAIT_SECS_MAX * 1000 },
+    }));
+    return tenant.admin("msg promote", { queue, all: true });
+  },
 
   "admin purge": ({ tenant, random, sharedQueue: queue, count }) =>
     tenant.admin(random.pick(["msg purge", "msg purge", "dlq purge"]), {

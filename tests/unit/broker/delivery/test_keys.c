@@ -113,7 +113,7 @@ START_TEST(ordered_keeps_the_position_of_requeued_messages)
     ck_assert_str_eq(receive_letters(2), "ab");
     world_tick(&w, 10000); /* Both leases expire. */
     ck_assert_str_eq(receive_letters(10), "");
-    world_tick(&w, 5000);
+    world_tick(&w, 6250);
     ck_assert_str_eq(receive_letters(10), "abc");
 }
 END_TEST

@@ -350,13 +350,13 @@ START_TEST(the_retry_delay_doubles_up_to_its_maximum)
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 5);
     set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 15);
     send_text(&w, "one", 0);
-    static const uint64_t delays[] = {5, 10, 15, 15};
+    static const uint64_t delays[] = {5, 10, 12, 12}; /* The jitter adds up to a quarter. */
     for (int i = 0; i < 4; i++) {
         ck_assert_uint_gt(receive(&w).lease, 0);
         world_tick(&w, 10000);
         world_tick(&w, 1000 * delays[i] - 1);
         ck_assert_uint_eq(receive(&w).lease, 0);
-        world_tick(&w, 1);
+        world_tick(&w, 1 + 250 * delays[i]);
     }
     ck_assert_uint_gt(receive(&w).lease, 0);
 }
@@ -377,7 +377,8 @@ START_TEST(the_retry_backoff_restarts_in_the_dead_letter_queue)
     rpc_free(&execute(&w, api_request)->rpc);
     world_tick(&w, 30000);
     ck_assert_uint_eq(to->waiting.count, 1);
-    ck_assert_uint_eq(waiting_first(to)->ready_ms, broker_cluster_time_ms(w.b) + 5000);
+    ck_assert_uint_ge(waiting_first(to)->ready_ms, broker_cluster_time_ms(w.b) + 5000);
+    ck_assert_uint_le(waiting_first(to)->ready_ms, broker_cluster_time_ms(w.b) + 6250);
 }
 END_TEST
 

@@ -1,8 +1,9 @@
 /* Tests what happens to a message whose delivery fails: the back-off, max-failures, the nacks that
- * do not count as retries, and the messages that it blocks. */
+ * do not count as retries, promotions, and the messages that it blocks. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 
+#include "broker/admin/task.h"
 #include "broker/api/api.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/session.h"
@@ -51,12 +52,15 @@ nack(const struct uuid *id, enum outcome outcome)
     commit();
 }
 
-/* Asks for a retry, and checks that the message is delivered again after exactly secs. */
+/* Asks for a retry, and checks that the message is delivered again after secs plus the jitter. */
 static void
 retry_after(const struct uuid *id, uint64_t secs)
 {
     nack(id, OUTCOME_RELEASE);
-    world_tick(&w, 1000 * secs - 1);
+    uint64_t delay_ms = message(id)->ready_ms - broker_cluster_time_ms(w.b);
+    ck_assert_uint_ge(delay_ms, 1000 * secs);
+    ck_assert_uint_le(delay_ms, 1250 * secs);
+    world_tick(&w, delay_ms - 1);
     ck_assert_int_eq(message(id)->state, MESSAGE_WAITING);
     world_tick(&w, 1);
     commit();
@@ -74,11 +78,12 @@ deliver_one(void)
 
 START_TEST(the_backoff_starts_at_one_second_and_doubles_up_to_its_maximum)
 {
-    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 3);
+    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 5);
     struct uuid id = deliver_one();
     retry_after(&id, 1);
     retry_after(&id, 2);
-    retry_after(&id, 3);
+    retry_after(&id, 4);
+    retry_after(&id, 4);
 }
 END_TEST
 
@@ -88,6 +93,130 @@ START_TEST(the_backoff_starts_at_retry_delay_secs)
     struct uuid id = deliver_one();
     retry_after(&id, 5);
     retry_after(&id, 10);
+}
+END_TEST
+
+static void
+snooze(const struct uuid *id, uint64_t delay_ms)
+{
+    struct request *r = world_request(RPC_SETTLE, WORKER);
+    ck_assert_int_eq(message(id)->state, MESSAGE_UNACKED);
+    r->settle = (struct settle_fields){.id = *id,
+                                       .has_id = true,
+                                       .outcome = OUTCOME_SNOOZE,
+                                       .has_retry = true,
+                                       .retry_ms = delay_ms};
+    world_send(&w, r);
+    commit();
+}
+
+static bool
+is_delayed(const struct uuid *id)
+{
+    return message(id)->ready_ms > broker_cluster_time_ms(w.b);
+}
+
+static void
+start_promotion(uint32_t rate)
+{
+    const struct task_spec spec = {.kind = TASK_PROMOTE, .rate = rate};
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &spec), 0);
+    commit();
+}
+
+/* Returns the number of promoted messages. */
+static uint64_t
+finish_promotion(void)
+{
+    for (int i = 0; i < 10 && task_running(world_queue(&w), TASK_PROMOTE) != NULL; i++) {
+        world_tick(&w, 1000);
+        commit();
+    }
+    ck_assert_int_eq(task_by_age(world_queue(&w), 0)->state, TASK_FINISHED);
+    return task_by_age(world_queue(&w), 0)->moved;
+}
+
+START_TEST(jitter_spreads_the_retries_of_messages_that_fail_together)
+{
+    uint64_t fifths = 0;
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 20);
+    subscribe(&w, WORKER);
+    for (int i = 0; i < 50; i++) {
+        struct uuid id = send_text(&w, "job", 0);
+        nack(&id, OUTCOME_RELEASE);
+        uint64_t jitter_ms = message(&id)->ready_ms - broker_cluster_time_ms(w.b) - 20000;
+        ck_assert_uint_le(jitter_ms, 5000);
+        fifths |= 1u << jitter_ms / 1001;
+    }
+    ck_assert_uint_eq(fifths, 0x1f);
+}
+END_TEST
+
+START_TEST(a_snooze_lasts_at_least_a_second_and_is_no_failure)
+{
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    struct uuid id = deliver_one();
+    for (uint64_t secs = 0; secs < 4; secs++) {
+        snooze(&id, 1000 * secs);
+        world_tick(&w, 1000 * (secs > 0 ? secs : 1) - 1);
+        ck_assert_int_eq(message(&id)->state, MESSAGE_WAITING);
+        world_tick(&w, 1);
+        commit();
+    }
+    ck_assert_uint_eq(message(&id)->deliveries, 1);
+    ck_assert_uint_eq(message(&id)->delivery.retries, 0);
+    ck_assert_uint_eq(world_queue(&w)->totals.failed, 0);
+}
+END_TEST
+
+START_TEST(a_promotion_keeps_the_used_attempts)
+{
+    set_setting(&w, SETTING_MAX_FAILURES, 2);
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 600);
+    struct uuid id = deliver_one();
+    nack(&id, OUTCOME_RELEASE);
+    start_promotion(0);
+    ck_assert_uint_eq(finish_promotion(), 1);
+    world_tick(&w, 1);
+    commit();
+    nack(&id, OUTCOME_RELEASE);
+    ck_assert_int_eq(message(&id)->state, MESSAGE_DEAD);
+}
+END_TEST
+
+START_TEST(a_promotion_ends_each_delay_once_across_a_failover)
+{
+    struct uuid first = send_text(&w, "first", 600);
+    struct uuid second = send_text(&w, "second", 600);
+    subscribe(&w, WORKER);
+    start_promotion(1);
+    world_tick(&w, 1000);
+    world_tick(&w, 1);
+    commit();
+    snooze(&first, 600000);
+    world_tick(&w, 1000);
+    ck_assert(!is_delayed(&second));
+    world_stop(&w); /* Rolls the second step back. */
+    world_lead(&w);
+    ck_assert(is_delayed(&second));
+    ck_assert_uint_eq(finish_promotion(), 2);
+    ck_assert(is_delayed(&first) && !is_delayed(&second));
+}
+END_TEST
+
+START_TEST(a_leadership_transfer_keeps_the_promotion_and_snooze_of_durability_0)
+{
+    set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
+    struct uuid id = send_text(&w, "job", 600);
+    ck_assert_uint_eq(message(&id)->fields.durability, 0);
+    start_promotion(0);
+    ck_assert_uint_eq(finish_promotion(), 1);
+    world_transfer_leadership(&w);
+    subscribe(&w, WORKER);
+    commit();
+    snooze(&id, 600000);
+    world_transfer_leadership(&w);
+    ck_assert(is_delayed(&id));
 }
 END_TEST
 
@@ -183,6 +312,7 @@ START_TEST(paged_out_messages_are_retrying_and_keep_their_counts)
         &w, &(struct broker_options){.seed = 1, .resident_bytes = 2048, .segment_bytes = 1024});
     world_lead(&w);
     create_queue(&w, "demo");
+    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 600); /* Without jitter, the order stays. */
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 600);
     set_setting(&w, SETTING_MAX_FAILURES, 2);
     subscribe(&w, WORKER);
@@ -331,6 +461,20 @@ START_TEST(max_failures_beats_only_a_default_max_deliveries)
 }
 END_TEST
 
+START_TEST(the_messages_of_a_link_share_their_jitter)
+{
+    struct uuid ids[2];
+    attach(LINK_STANDARD_OUTCOMES);
+    for (int i = 0; i < 2; i++) {
+        ids[i] = send_text(&w, "job", 0);
+        nack(&ids[i], OUTCOME_FAILED);
+        nack(&ids[i], OUTCOME_FAILED);
+    }
+    ck_assert(is_delayed(&ids[0]));
+    ck_assert_uint_eq(message(&ids[0])->ready_ms, message(&ids[1])->ready_ms);
+}
+END_TEST
+
 START_TEST(a_plain_link_backs_off_after_one_immediate_retry)
 {
     struct uuid id = send_text(&w, "job", 0);
@@ -340,7 +484,7 @@ START_TEST(a_plain_link_backs_off_after_one_immediate_retry)
         nack(&id, OUTCOME_FAILED);
         world_tick(&w, ms - 1);
         ck_assert_int_eq(message(&id)->state, MESSAGE_WAITING);
-        world_tick(&w, 1);
+        world_tick(&w, 1 + ms / 4);
     }
 }
 END_TEST
@@ -527,6 +671,11 @@ suite_retry(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, the_backoff_starts_at_one_second_and_doubles_up_to_its_maximum);
     tcase_add_test(tc, the_backoff_starts_at_retry_delay_secs);
+    tcase_add_test(tc, jitter_spreads_the_retries_of_messages_that_fail_together);
+    tcase_add_test(tc, a_snooze_lasts_at_least_a_second_and_is_no_failure);
+    tcase_add_test(tc, a_promotion_keeps_the_used_attempts);
+    tcase_add_test(tc, a_promotion_ends_each_delay_once_across_a_failover);
+    tcase_add_test(tc, a_leadership_transfer_keeps_the_promotion_and_snooze_of_durability_0);
     tcase_add_test(tc, requeue_and_unseen_are_not_retries);
     tcase_add_test(tc, max_failures_counts_across_a_failover);
     tcase_add_test(tc, max_deliveries_replaces_max_failures);
@@ -536,6 +685,7 @@ suite_retry(void)
     tcase_add_loop_test(tc, blocked_messages_keep_their_attempts_in_any_order_of_return, 0, 4);
     tcase_add_test(tc, a_blocked_message_uses_its_attempt_when_it_fails_itself);
     tcase_add_loop_test(tc, max_failures_beats_only_a_default_max_deliveries, 0, 2);
+    tcase_add_test(tc, the_messages_of_a_link_share_their_jitter);
     tcase_add_test(tc, a_plain_link_backs_off_after_one_immediate_retry);
     tcase_add_loop_test(tc, a_short_outage_suspends_only_a_default_limit, 0, 4);
     tcase_add_test(tc, a_restricted_link_isolates_only_beyond_the_limit);

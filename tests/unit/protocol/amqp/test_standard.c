@@ -97,7 +97,7 @@ START_TEST(failed_message_waits_for_the_retry_delay)
     receive_first_of_two("'demo'");
     send_frames("DISPOSITION(yes 0 _ yes MODIFIED(yes)); " CREDIT(1, 5));
     EXPECT(MESSAGE("yes 0", "b"));
-    rig_wait(&rig, 5000);
+    rig_wait(&rig, 6250);
     EXPECT(MESSAGE("no 1", "a"));
 }
 END_TEST

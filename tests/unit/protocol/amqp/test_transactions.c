@@ -152,7 +152,7 @@ START_TEST(commit_that_the_broker_rejects_changes_nothing)
     EXPECT("DISPOSITION(yes 2 3 yes " ACK(1) ")");
     send_frames(COMMIT(1));
     EXPECT(REFUSED("transaction:rollback"));
-    rig_wait(&rig, 1000); /* A message whose target is full returns after a back-off. */
+    rig_wait(&rig, 1250); /* A message whose target is full returns after a back-off. */
     EXPECT(AGAIN("a"));
     ck_assert_uint_eq(demo()->counts.messages, 2);
 }
