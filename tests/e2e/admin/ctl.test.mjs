@@ -316,6 +316,7 @@ function calls() {
     ["consumer list", ["--queue", "demo"]],
     ["consumer end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
     ["msg move", ["--queue", "second"]],
+    ["msg promote", ["--queue", "second", "--all"]],
     ...["create", "declare"].map((verb) => [`schedule ${verb}`, ["s", "--queue=second", "--every=1d", "--body=x"]]),
     ["schedule list"],
     ...["show", "set", "pause", "resume", "run", "delete"].map((verb) => [`schedule ${verb}`, ["s"]]),

@@ -17,7 +17,7 @@ from ._async import AsyncClient, AsyncConsumer, AsyncQueue, AsyncTopic, connect_
 from ._batch import MessageId
 from ._errors import Code, HoldfastError, PublishManyError, UsageError
 from ._jobs import Job, ScheduleOptions, ScheduleStatus
-from ._message import Message, Reject, Retry
+from ._message import Message, Reject, Retry, Snooze
 from ._options import VERSION, ClientOptions, Event
 from ._outgoing import Body, Outgoing, PublishOptions
 from ._sync import Client, Consumer, Queue, Topic, connect
@@ -47,6 +47,7 @@ __all__ = [
     "Retry",
     "ScheduleOptions",
     "ScheduleStatus",
+    "Snooze",
     "Topic",
     "UsageError",
     "connect",
