@@ -213,7 +213,7 @@ groups:
 
       # Adjust this to the time that a message may wait for a consumer.
       - alert: HoldfastBacklogOld
-        expr: max by (queue) (holdfast_queue_backlog_age_seconds) > 300
+        expr: max by (queue) (holdfast_queue_backlog_age_seconds) > 300 unless on (queue) holdfast_queue_rate_limited == 1
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -28,6 +28,7 @@
 #include "broker/delivery/lease.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/settle.h"
+#include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/outbox.h"

@@ -274,6 +274,8 @@ struct queue_live {
     uint64_t tasks;
     uint64_t polls;           /* The number of long polls. */
     uint64_t ready_consumers; /* The consumers that can accept a message. */
+    /* The cluster time until which a delivery rate explains a backlog, or 0 if it does not. */
+    uint64_t rate_limited_until_ms;
 };
 
 /* Returns the live statistics of a queue. On a follower, the leader-only counts are

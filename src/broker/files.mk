@@ -81,6 +81,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/delivery/selective_internal.h src/broker/delivery/selective_rules.c \
 	src/broker/delivery/session.c src/broker/delivery/session.h \
 	src/broker/delivery/settle.c src/broker/delivery/settle.h \
+	src/broker/delivery/throttle.c src/broker/delivery/throttle.h \
 	src/broker/publish/content_dedup.c src/broker/publish/content_dedup.h \
 	src/broker/publish/copy.c src/broker/publish/copy.h \
 	src/broker/publish/producer.c src/broker/publish/producer.h \

@@ -79,6 +79,7 @@ struct leader_queue {
      * They are not in ready_consumers. */
     uint64_t ready_selective;
     struct searches *searches; /* NULL until the queue has a selective consumer. */
+    struct throttle *throttle; /* The token buckets (broker/delivery/throttle.h), or NULL. */
     struct list draining;      /* AMQP links with a drain in progress. */
     /* The counter for round-robin dispatch. To move a consumer behind the others, the
      * broker increments the counter and copies it to consumer.round_robin_seq. */

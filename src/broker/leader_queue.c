@@ -18,6 +18,7 @@
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/lease.h"
 #include "broker/delivery/session.h"
+#include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "broker/publish/producer.h"
 #include "broker/tenant/authz.h"
@@ -141,6 +142,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     catch_ups_drop(b, lq);
     pager_queue_fini(b, lq);
     delays_end(lq);
+    throttle_drop(b, lq);
     failures_clear(lq);
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
         struct session *x = CONTAINER_OF(n, struct session, in_session_order);
@@ -259,7 +261,8 @@ leader_queue_may_idle(const struct broker *b, const struct leader_queue *lq)
            list_is_empty(&lq->catch_ups) && lq->pager.page_in == NULL &&
            lq->pager.compaction == NULL && b->pager.selection.lq != lq && lq->delayed == 0 &&
            lq->failures == NULL && lq->searches == NULL && !list_is_linked(&lq->in_dirty) &&
-           lq->import_pending.data == NULL && lq->trim_bytes == 0 && !lq->pager.has_had_unreadable;
+           lq->import_pending.data == NULL && lq->trim_bytes == 0 &&
+           !lq->pager.has_had_unreadable && lq->throttle == NULL;
 }
 
 void

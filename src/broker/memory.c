@@ -51,6 +51,7 @@ static const struct pool_limits {
     [ACCOUNT_BROWSED] = {8, 64u << 20},
     [ACCOUNT_SELECTORS] = {16, 32u << 20},
     [ACCOUNT_GROUPS] = {16, 32u << 20},
+    [ACCOUNT_THROTTLES] = {16, 32u << 20},
     [ACCOUNT_SESSIONS] = {16, UNLIMITED_BYTES},
     [ACCOUNT_PRODUCERS] = {32, (uint64_t)PRODUCERS_MAX *PRODUCER_COST_BYTES},
 };

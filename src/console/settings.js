@@ -10,6 +10,7 @@ const MAIN_SETTINGS = [
   "max-deliveries",
   "retry-delay-secs",
   "ack-timeout-secs",
+  "delivery-rate",
   "max-messages",
   "key-mode",
 ];

@@ -170,7 +170,7 @@ failing_severity(const struct queue_sample *f, uint64_t now_ms)
  *
  * Dead letters from other queues are expected to wait, so they raise none of these
  * problems. Neither do messages that wait behind an unreadable segment or in a queue that is
- * paused, moving or being imported, because more consumers would not help. For the same reason,
+ * paused, at its delivery rate, moving or being imported, because more consumers would not help. For the same reason,
  * "deliveries-failing" replaces "growing" and "backlog" when it is critical.
  *
  * A consumer that uses short polling has no session or waiting poll, so a recent delivery also
@@ -183,7 +183,8 @@ check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
     uint64_t since_ms = now_ms - f->oldest_age_ms;
     bool is_late = f->oldest_age_ms >= WAIT_MS && !f->has_foreign_dead_letter &&
                    f->unreadable_segments == 0 && !f->is_delivery_paused &&
-                   f->move_phase == FENCE_NONE && uuid_is_zero(&f->import_task);
+                   f->rate_limited_until_ms <= now_ms && f->move_phase == FENCE_NONE &&
+                   uuid_is_zero(&f->import_task);
     bool has_no_consumer = f->consumers == 0 && f->polls == 0 && f->in_flight == 0 &&
                            !(f->has_key_limit && f->retrying > 0) &&
                            sample_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
@@ -209,7 +210,8 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     uint64_t percent =
         f->messages_percent > f->memory_percent ? f->messages_percent : f->memory_percent;
     bool is_paused = f->is_paused || f->is_delivery_paused;
-    bool is_behind = f->lag > 0 && sample_age_ms(f->caught_up_ms, now_ms) >= WAIT_MS;
+    bool is_behind = f->lag > 0 && sample_age_ms(f->caught_up_ms, now_ms) >= WAIT_MS &&
+                     f->rate_limited_until_ms <= now_ms;
     bool is_stalled = sample_age_ms(f->advanced_ms, now_ms) >= STALLED_MS;
     p->worst = SEVERITY_NONE;
     set(p, PROBLEM_MOVE_STALLED, warn_if(is_stalled && f->move_phase != FENCE_NONE),
@@ -249,6 +251,7 @@ problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms)
         f->in_flight > 0 ? now_ms - f->slowest_age_ms + PROBLEM_STUCK_MS : 0,
         f->lag > 0 ? f->caught_up_ms + WAIT_MS : 0,
         is_moving ? f->advanced_ms + STALLED_MS : 0,
+        f->rate_limited_until_ms,
         f->outage_ms + FAILING_MS,
         f->failing_since_ms + FAILING_MS,
         f->dead_lettered_ms + RECENT_MS,

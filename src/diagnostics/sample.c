@@ -116,6 +116,7 @@ sample_read_queue(struct queue_sample *f,
     f->consumers = live.columns[STATS_SUBSCRIBERS];
     f->consumers_ready = live.ready_consumers;
     f->polls = live.polls;
+    f->rate_limited_until_ms = live.rate_limited_until_ms;
     f->messages_percent = 100 * q->counts.messages / q->settings[SETTING_MAX_MESSAGES];
     f->memory_percent = 100 * queue_memory_bytes(q) / q->settings[SETTING_MAX_MESSAGES_MEMORY];
     f->has_foreign_dead_letter = first != NULL ? first->delivery.source_queue != 0

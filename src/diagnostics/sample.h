@@ -21,8 +21,9 @@ struct queue_sample {
     uint64_t consumers;
     uint64_t consumers_ready;
     uint64_t polls;
-    uint64_t messages_percent; /* The percentage of max-messages in use. */
-    uint64_t memory_percent;   /* The percentage of max-messages-memory in use. */
+    uint64_t rate_limited_until_ms; /* See struct queue_live. */
+    uint64_t messages_percent;      /* The percentage of max-messages in use. */
+    uint64_t memory_percent;        /* The percentage of max-messages-memory in use. */
     /* The size of the queue's resident messages, as a percentage of their limit
      * (memory_queue_max_bytes()). */
     uint64_t resident_percent;

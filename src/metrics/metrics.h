@@ -66,6 +66,7 @@ struct metrics_queue {
     enum delivery_failure failing;
     uint64_t polls;
     uint64_t paused;         /* 1 if delivery is paused. */
+    uint64_t rate_limited;   /* 1 if consumers wait for a delivery rate. */
     uint64_t oldest_age_ms;  /* The age of the oldest waiting or in-flight message. */
     uint64_t backlog_age_ms; /* How long the longest-waiting message has been ready. */
     uint64_t max_messages;

@@ -423,6 +423,8 @@ static const struct queue_family GAUGES[] = {
      FIELD(polls)},
     {"holdfast_queue_paused", "1 while an operator has paused the delivery of messages.",
      FIELD(paused)},
+    {"holdfast_queue_rate_limited",
+     "1 if a consumer has waited for a delivery rate in the last minute.", FIELD(rate_limited)},
     {"holdfast_queue_saved_sessions", "Sessions saved for disconnected consumers.",
      FIELD(counts.saved_sessions)},
     {"holdfast_queue_messages_limit",

@@ -164,6 +164,7 @@ collect_queue(const struct broker *b,
     to->delayed = live.columns[STATS_DELAYED] - live.retrying;
     to->polls = live.polls;
     to->paused = q->is_paused;
+    to->rate_limited = live.rate_limited_until_ms != 0;
     uint64_t elsewhere = q->counts.in_flight + q->counts.dead + live.columns[STATS_DELAYED];
     to->waiting = q->counts.messages > elsewhere ? q->counts.messages - elsewhere : 0;
     to->oldest_age_ms = oldest_age_ms(q, now_ms);
@@ -248,6 +249,7 @@ add_to_others(struct others *o, const struct metrics_queue *q)
     to->topic.subscriptions += q->topic.subscriptions;
     to->topic.archive_bytes += q->topic.archive_bytes;
     to->paused |= q->paused;
+    to->rate_limited |= q->rate_limited;
     for (size_t reason = 0; reason < DEAD_REASONS; reason++)
         to->counts.dead_for[reason] += q->counts.dead_for[reason];
     for (size_t role = 0; role < ROLE_COUNT; role++) {

@@ -37,7 +37,11 @@ queue_create(struct state *s,
     q->tier = create->tier;
     q->snapshot_generation = s->snapshot_generation;
     q->created_ms = q->changed_ms = now_ms;
-    q->settings = shared_settings_get(s, create->settings);
+    uint64_t settings[SETTING_COUNT];
+    memcpy(settings, create->settings, sizeof settings);
+    settings[SETTING_KEY_MODE] =
+        key_mode_for_rate(settings[SETTING_KEY_MODE], settings[SETTING_KEY_DELIVERY_RATE]);
+    q->settings = shared_settings_get(s, settings);
     queue_store_logins(q, create->logins);
     struct undo_record *undo = undo_log_add(s, UNDO_QUEUE_NEW);
     if (undo != NULL) {

@@ -562,8 +562,7 @@ index_remove_queue(struct state *s, struct queue *q)
 void
 index_set_setting(struct state *s, struct queue *q, enum setting_id id, uint64_t value)
 {
-    assert((id != SETTING_KEY_MODE || q->settings[id] == value || q->counts.messages == 0) &&
-           "key-mode can change only while the queue is empty");
+    uint64_t old = q->settings[id];
     uint64_t values[SETTING_COUNT];
     memcpy(values, q->settings, sizeof values);
     values[id] = value;
@@ -572,6 +571,10 @@ index_set_setting(struct state *s, struct queue *q, enum setting_id id, uint64_t
     report_change(s, q, QUEUE_CONFIGURED);
     if (id == SETTING_KEY_LIMIT)
         keys_limit_changed(q);
+    else if (id == SETTING_KEY_MODE && value != old)
+        keys_mode_changed(q, (enum key_mode)old);
+    else if (id == SETTING_KEY_DELIVERY_RATE && q->waiting_changes != NULL)
+        waiting_report_all(q->waiting_changes); /* See keys_allow_overtaking(). */
     else if (id == SETTING_DEAD_LETTER_QUEUE)
         update_dead_sources(s, q);
 }

@@ -9,6 +9,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/text/quantity.h"
+#include "base/text/rate.h"
 #include "queue/number.h"
 
 #include <assert.h>
@@ -185,12 +186,32 @@ static const struct setting_info table[SETTING_COUNT] = {
         "The effect of message keys. ordered delivers each key's messages one at a "
         "time, limit applies key-limit, and fair serves the least busy key first. "
         "auto is like fair, but keeps the message groups of AMQP receivers. The "
-        "queue must be empty to change it."},
+        "queue must be empty to change it, except from none to auto."},
     [SETTING_KEY_LIMIT] = {"key-limit", SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 1, LIMIT_MESSAGES, 1, 1,
         "The maximum number of in-flight messages for each message key, if key-mode "
         "is limit."},
+    [SETTING_DELIVERY_RATE] = {"delivery-rate", SETTING_GROUP_DELIVERY, false,
+        OF_QUEUES, IN_ALL,
+        GUARD_MANAGE, 0, RATE_MAX, 0, 0,
+        "The maximum rate of deliveries to all consumers together, such as 10/s, 90/m or "
+        "500/h. Retries count too."},
+    [SETTING_DELIVERY_BURST] = {"delivery-burst", SETTING_GROUP_DELIVERY, false,
+        OF_QUEUES, IN_ALL,
+        GUARD_MANAGE, 0, RATE_COUNT_MAX, 0, 0,
+        "How many messages delivery-rate allows at once after a quiet period. 0 spaces the "
+        "deliveries evenly."},
+    [SETTING_KEY_DELIVERY_RATE] = {"key-delivery-rate", SETTING_GROUP_DELIVERY, false,
+        OF_QUEUES, IN_ALL,
+        GUARD_MANAGE, 0, RATE_MAX, 0, 0,
+        "The maximum rate of deliveries for each message key, such as 10/s, 90/m or 500/h. "
+        "Setting it changes a key-mode of none to auto."},
+    [SETTING_KEY_DELIVERY_BURST] = {"key-delivery-burst", SETTING_GROUP_DELIVERY, false,
+        OF_QUEUES, IN_ALL,
+        GUARD_MANAGE, 0, RATE_COUNT_MAX, 0, 0,
+        "How many messages of one key key-delivery-rate allows at once after a quiet period. "
+        "0 spaces the deliveries evenly."},
     [SETTING_DELETE_UNUSED_SECS] = {"delete-unused-secs", SETTING_GROUP_RETENTION, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_DELETE, 0, YEAR_SECS, 0, 0,
@@ -320,6 +341,12 @@ setting_is_unlimited(enum setting_id id, uint64_t value)
            value >= table[id].max;
 }
 
+bool
+setting_is_rate(enum setting_id id)
+{
+    return id == SETTING_DELIVERY_RATE || id == SETTING_KEY_DELIVERY_RATE;
+}
+
 enum setting_id
 setting_find(struct slice name)
 {
@@ -353,6 +380,8 @@ enum status
 setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
 {
     uint64_t value = 0;
+    if (setting_is_rate(id))
+        return rate_parse(text, ret_value) ? ST_OK : ST_INVALID;
     if (setting_is_unlimited(id, table[id].max) &&
         slice_equal(text, slice_from_text(SETTING_UNLIMITED))) {
         value = table[id].max;
@@ -373,6 +402,10 @@ void
 setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
 {
     size_t size = 0;
+    if (setting_is_rate(id)) {
+        (void)snprintf(ret_text, SETTING_RANGE_BYTES, "not " RATE_RULE);
+        return;
+    }
     if (words[id][0] == NULL) {
         (void)snprintf(
             ret_text, SETTING_RANGE_BYTES, "not %s%s",

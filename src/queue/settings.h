@@ -82,6 +82,12 @@ enum setting_id {
     SETTING_DISPATCH,    /* An enum dispatch_mode. */
     SETTING_DEDUP_SCOPE, /* An enum dedup_scope. */
     SETTING_EXHAUST_ON,  /* An enum exhaust_on. */
+    /* The limits on deliveries (broker/delivery/throttle.h). base/text/rate.h encodes the rates. A
+     * burst of 0 is automatic. */
+    SETTING_DELIVERY_RATE,
+    SETTING_DELIVERY_BURST,
+    SETTING_KEY_DELIVERY_RATE,
+    SETTING_KEY_DELIVERY_BURST,
     SETTING_COUNT
 };
 
@@ -130,6 +136,14 @@ static inline bool
 key_mode_is_fair(uint64_t mode)
 {
     return mode >= KEY_MODE_FAIR;
+}
+
+/* Returns the key-mode that a queue gets if it asks for `mode` and has this key-delivery-rate. A
+ * rate for each key needs the key index. */
+static inline uint64_t
+key_mode_for_rate(uint64_t mode, uint64_t key_rate)
+{
+    return mode == KEY_MODE_NONE && key_rate != 0 ? KEY_MODE_AUTO : mode;
 }
 
 enum queue_tier {
@@ -225,7 +239,9 @@ struct slice setting_value_name(enum setting_id id, uint64_t value);
 /* Returns true if the setting is max-messages or max-messages-memory and the value is its
  * maximum. Only the disk then limits the queue. */
 bool setting_is_unlimited(enum setting_id id, uint64_t value);
-/* Parses a value name, SETTING_UNLIMITED or a number with an optional unit (base/text/quantity.h).
+/* Returns true if the setting's value is an encoded rate (base/text/rate.h). */
+bool setting_is_rate(enum setting_id id);
+/* Parses a rate, a value name, SETTING_UNLIMITED or a number with an optional unit (base/text/quantity.h).
  * Returns ST_INVALID for a malformed number, and ST_RANGE for an unknown name or a number outside
  * the setting's range. */
 enum status setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value) MUST_USE;

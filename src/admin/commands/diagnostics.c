@@ -14,6 +14,7 @@
 #include "admin/commands/task.h"
 #include "base/mem.h"
 #include "base/text/quantity.h"
+#include "base/text/rate.h"
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
 #include "broker/tenant/name_walk.h"
@@ -333,6 +334,9 @@ put_setting(const struct command *command,
     json_put_bool(w, "may_set", caller_has(command, needed.permissions, needed.name));
     if (id == SETTING_DEAD_LETTER_QUEUE) {
         json_put_string(w, "value", text);
+    } else if (setting_is_rate(id)) {
+        json_put_string(w, "value", text);
+        json_put_string(w, "range", RATE_RULE);
     } else if (setting_value_name(id, value).size > 0) {
         json_put_string(w, "value", text);
         json_array_begin(w, "words");

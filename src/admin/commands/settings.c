@@ -10,7 +10,9 @@
 #include "base/text/nearest.h"
 #include "base/text/plural.h"
 #include "base/text/quantity.h"
+#include "base/text/rate.h"
 #include "broker/admin/metadata.h"
+#include "broker/admin/operate.h"
 #include "broker/delivery/retry.h"
 #include "broker/topic/topics.h"
 #include "node/parts.h"
@@ -31,6 +33,8 @@ command_format_setting(const struct state *s,
         (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%s", q == NULL ? "" : q->name);
     } else if (setting_is_unlimited(id, value)) {
         (void)snprintf(ret_text, COMMAND_SETTING_BYTES, SETTING_UNLIMITED);
+    } else if (setting_is_rate(id)) {
+        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%.32s", rate_format(value).text);
     } else if (word.size > 0) {
         (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%.*s", (int)word.size,
                        (const char *)word.data);
@@ -48,7 +52,8 @@ command_put_setting(struct json_writer *w,
 {
     char text[COMMAND_SETTING_BYTES];
     command_format_setting(s, id, value, text);
-    if (id == SETTING_DEAD_LETTER_QUEUE || setting_value_name(id, value).size > 0)
+    if (id == SETTING_DEAD_LETTER_QUEUE || setting_is_rate(id) ||
+        setting_value_name(id, value).size > 0)
         json_put_string(w, setting_info(id)->name, text);
     else
         json_put_u64(w, setting_info(id)->name, value);
@@ -165,6 +170,7 @@ fail_unknown_setting(struct command *command, enum queue_kind kind, struct slice
         {"delivery-limit", SETTING_MAX_DELIVERIES},
         {"dead-letter", SETTING_DEAD_LETTER_QUEUE},
         {"redrivepolicy", SETTING_DEAD_LETTER_QUEUE},
+        {"rate", SETTING_DELIVERY_RATE},
         {"fifo", SETTING_KEY_MODE},
     };
     char typed[2 * NEAREST_WORD_MAX];
@@ -397,6 +403,7 @@ read_settings(struct command *command, struct record_settings_set *ret_set)
     if (command_kind_of(command, q) == KIND_QUEUE)
         command_protect_limits(ret_set, q->settings[SETTING_DELETE_UNUSED_SECS]);
     retry_complete_settings(ret_set, q->settings, false); /* The reply lists these changes too. */
+    broker_complete_key_mode(ret_set, q->settings);
     return q;
 }
 

@@ -3,6 +3,7 @@
 #include "broker/admin/audit.h"
 
 #include "base/json/json.h"
+#include "base/text/rate.h"
 #include "base/text/text.h"
 #include "broker/admin/events.h"
 #include "broker/internal.h"
@@ -134,6 +135,8 @@ put_setting(const struct broker *b, struct draft *d, enum setting_id id, uint64_
         json_put_string(&d->w, name, target == NULL ? "" : target->name);
     } else if (setting_is_unlimited(id, value)) {
         json_put_string(&d->w, name, SETTING_UNLIMITED);
+    } else if (setting_is_rate(id)) {
+        json_put_string(&d->w, name, rate_format(value).text);
     } else if (setting_value_name(id, value).size > 0) {
         json_put_text(&d->w, name, setting_value_name(id, value));
     } else {

@@ -20,6 +20,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
+#include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/outbox.h"
@@ -362,6 +363,32 @@ copy_retention_to_dlq(struct broker *b, const struct queue *q)
     admin_settings_changed(b, leader_queue_of(dlq));
 }
 
+void
+broker_complete_key_mode(struct record_settings_set *set, const uint64_t *settings)
+{
+    uint64_t rate = settings[SETTING_KEY_DELIVERY_RATE];
+    uint32_t at = set->count;
+    for (uint32_t i = 0; i < set->count; i++)
+        if (set->items[i].id == SETTING_KEY_DELIVERY_RATE)
+            rate = set->items[i].value;
+        else if (set->items[i].id == SETTING_KEY_MODE)
+            at = i;
+    uint64_t mode = at < set->count ? set->items[at].value : settings[SETTING_KEY_MODE];
+    if (mode == key_mode_for_rate(mode, rate) || at == SETTING_COUNT)
+        return;
+    set->items[at].id = SETTING_KEY_MODE;
+    set->items[at].value = key_mode_for_rate(mode, rate);
+    set->count += at == set->count;
+}
+
+static bool
+may_set_key_mode(const struct queue *q, uint64_t mode)
+{
+    uint64_t old = q->settings[SETTING_KEY_MODE];
+    return q->counts.messages == 0 || mode == old ||
+           (old == KEY_MODE_NONE && mode == KEY_MODE_AUTO);
+}
+
 enum status
 broker_set_settings(struct broker *b,
                     struct slice name,
@@ -379,8 +406,7 @@ broker_set_settings(struct broker *b,
         const struct setting_info *info = setting_info(set->items[i].id);
         if (set->items[i].value < info->min || set->items[i].value > info->max)
             return ST_RANGE;
-        if (set->items[i].id == SETTING_KEY_MODE && q->counts.messages > 0 &&
-            set->items[i].value != q->settings[SETTING_KEY_MODE])
+        if (set->items[i].id == SETTING_KEY_MODE && !may_set_key_mode(q, set->items[i].value))
             return ST_EXISTS;
         if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE &&
             (queue_owns_dlq(q) || queue_of_dlq(b->state, q) != NULL) &&
@@ -388,6 +414,7 @@ broker_set_settings(struct broker *b,
             return ST_CONFLICT;
     }
     retry_complete_settings(&record.settings, q->settings, false);
+    broker_complete_key_mode(&record.settings, q->settings);
     stats_end_intervals(b, q, set);
     const struct queue *old_dlq = queue_dead_target(b->state, q);
     batch_pin(b);
@@ -401,7 +428,8 @@ broker_set_settings(struct broker *b,
             grants_adopt_dead_target(b, q);
     batch_unpin(b);
     admin_settings_changed(b, leader_queue_of(q));
-    dispatch(b, leader_queue_of(q)); /* A higher key-limit can unblock messages. */
+    throttle_step(b, leader_queue_of(q));
+    dispatch(b, leader_queue_of(q)); /* A higher key-limit or rate can unblock messages. */
     return ST_OK;
 }
 

@@ -131,4 +131,7 @@ uint64_t broker_logged_in(const struct queue *q, enum login_role role);
 /* Returns true if a queue, but not a topic, may have this name. */
 bool operate_is_queue_name(struct slice name);
 
+/* Adds to a change of these settings the key-mode that key_mode_for_rate() requires. */
+void broker_complete_key_mode(struct record_settings_set *set, const uint64_t *settings);
+
 #endif

@@ -4,6 +4,7 @@
 #include "broker/backlog/page_records.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
+#include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "broker/timer.h"
 #include "queue/stats_history.h"
@@ -311,6 +312,7 @@ broker_queue_live(const struct broker *b, const struct queue *q, struct queue_li
     ret_live->copy_publishers = lq->logged_in[QUEUE_COPY][ROLE_PUBLISHER];
     ret_live->copy_subscribers = lq->logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
     ret_live->tasks = lq->tasks;
+    ret_live->rate_limited_until_ms = throttle_limited_until_ms(b, lq);
     ret_live->polls = lq->poll_count;
     ret_live->ready_consumers = lq->ready_consumers.count + lq->ready_selective;
 }

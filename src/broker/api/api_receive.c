@@ -14,9 +14,11 @@
 #include "broker/api/receive_attempts.h"
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/lease.h"
+#include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "broker/tenant/quota.h"
 #include "broker/timer.h"
+#include "queue/message/keys.h"
 #include "queue/message/waiting.h"
 
 #include <assert.h>
@@ -30,6 +32,9 @@
 #define SHORT_WAIT_SECS    1
 /* How long a request waits for a page-in if it could already get some messages. */
 #define FULL_REPLY_WAIT_MS 250
+/* A request without a wait time is also held if a delivery rate issues a token within this time.
+ * Many clients sleep after an empty reply, and would stay far below the rate. */
+#define TOKEN_WAIT_MS      500
 
 struct poll {
     /* Links the poll into the hash map broker.polls, which is keyed by the client's
@@ -126,25 +131,26 @@ repeat_messages(struct broker *b, const struct queue *q, struct api_request *req
 static bool
 has_backlog(const struct broker *b, const struct queue *q)
 {
-    uint64_t mode = q->settings[SETTING_KEY_MODE];
-    if (!list_is_empty(&leader_queue_of(q)->polls))
+    if (!list_is_empty(&leader_queue_of(q)->polls) || !throttle_allows(leader_queue_of(q)))
         return false;
     return waiting_ready(q, b->clock.time_ms) != NULL ||
-           (q->counts.paged > 0 && (mode == KEY_MODE_NONE || key_mode_is_fair(mode)) &&
+           (q->counts.paged > 0 && (!keys_are_used(q) || keys_allow_overtaking(q)) &&
             backlog_first_due(q, slice_of(NULL, 0), b->clock.time_ms) != NULL);
 }
 
 static uint64_t
 lease_messages(struct broker *b, const struct queue *q, struct api_request *request)
 {
+    struct leader_queue *lq = leader_queue_of(q);
     uint64_t secs = lease_secs(q, request);
-    uint64_t poller = poller_note_request(b, leader_queue_of(q), request->key, &request->identity);
+    uint64_t poller = poller_note_request(b, lq, request->key, &request->identity);
     uint64_t required_batch = BATCH_NONE;
     struct message *m = NULL;
-    while (has_reply_space(request)) {
-        m = expiry_next_ready(b, leader_queue_of(q), m);
+    while (has_reply_space(request) && throttle_allows(lq)) {
+        m = expiry_next_ready(b, lq, m);
         if (m == NULL)
             break;
+        throttle_count_delivery(b, lq, m);
         uint64_t batch =
             lease_begin(b, m, secs, api_credential(request), attempts_lease_value(request));
         m->poller = poller;
@@ -152,7 +158,7 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
         describe(b, m, &request->messages[request->message_count++]);
     }
     if (request->attempt != 0 && request->message_count > 0)
-        attempts_add(b, leader_queue_of(q), request);
+        attempts_add(b, lq, request);
     request->has_backlog = m != NULL && has_backlog(b, q);
     return required_batch;
 }
@@ -444,13 +450,13 @@ polls_drop(struct broker *b, struct leader_queue *lq)
         rpc_free(&poll_take(b, poll)->rpc);
 }
 
-/* Returns true if the request would lease messages from a paused queue. A request that only
+/* Returns true if the request would lease messages from a paused or throttled queue. A request that only
  * inspects messages still works on such a queue. */
 static bool
 must_wait_for_resume(const struct queue *q, const struct api_request *request)
 {
-    return !queue_delivers(q) && request->operation != API_PEEK &&
-           (request->flags & API_BROWSES) == 0;
+    return (!queue_delivers(q) || !throttle_allows(leader_queue_of(q))) &&
+           request->operation != API_PEEK && (request->flags & API_BROWSES) == 0;
 }
 
 /* Returns true if the request would return a message. Unlike a receive, a peek also
@@ -499,6 +505,19 @@ needs_page_in(const struct broker *b,
            page_in_is_expected(b, lq) && !(has_messages && can_fill_reply(b, lq->queue, request));
 }
 
+/* Returns true if a delivery rate is likely to release a message for the request soon. */
+static bool
+expects_token(const struct broker *b,
+              const struct leader_queue *lq,
+              const struct api_request *request)
+{
+    const struct queue *q = lq->queue;
+    return (throttle_wait_ms(b, lq) <= TOKEN_WAIT_MS || !keys_are_indexed(q)) &&
+           lq->throttle != NULL && request->operation == API_RECEIVE && queue_delivers(q) &&
+           (waiting_due(q, NULL, b->clock.time_ms) != NULL ||
+            q->counts.paged > q->counts.paged_dead);
+}
+
 void
 polls_after_page_in(struct broker *b, struct leader_queue *lq)
 {
@@ -513,7 +532,7 @@ polls_after_page_in(struct broker *b, struct leader_queue *lq)
             return;
         if (has_messages) {
             poll_serve(b, poll);
-        } else if (poll->is_short) {
+        } else if (poll->is_short && !expects_token(b, lq, poll->request)) {
             poll_end(b, poll);
         } else {
             list_remove(node);
@@ -559,6 +578,8 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
         /* Record the consumer for the admin commands, even if it receives no
          * message. */
         (void)poller_note_request(b, lq, request->key, &request->identity);
+    if (!has_messages && request->operation == API_RECEIVE)
+        throttle_note_demand(b, lq);
     /* A tenant at its quota of long polls cannot wait for new messages, but still
      * receives those that are available. */
     struct tenant *t = tenant_of_key(b->state, request->key, q);
@@ -567,7 +588,7 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
         poll_begin(b, lq, request, &lq->pager.polls, allowed_secs);
     else if (has_messages && !origin_is_paused(b, request->rpc.origin))
         serve(b, q, request);
-    else if (has_messages || allowed_secs > 0)
+    else if (has_messages || allowed_secs > 0 || (wait_secs == 0 && expects_token(b, lq, request)))
         poll_begin(b, lq, request, &lq->polls, allowed_secs);
     else if (wait_secs == 0)
         api_reply(b, request, batch_required_for_read(b));

@@ -384,7 +384,7 @@ share_window(const struct step *s, struct window window)
 static bool
 is_searching(const struct step *s)
 {
-    return key_mode_is_fair(s->q->settings[SETTING_KEY_MODE]) && selective_is_starved(s->lq);
+    return keys_allow_overtaking(s->q) && selective_is_starved(s->lq);
 }
 
 /* Fills the read-ahead window of the key stream whose first segment is g, if that is needed and

@@ -144,8 +144,7 @@ is_candidate(const struct selector *s, const struct candidates *c, const struct 
         is_delayed(s, m) != c->is_delayed)
         return false;
     if (c->stream.key_size > 0)
-        return !m->is_read_ahead || s->lq->ready_selective == 0 ||
-               !key_mode_is_fair(s->q->settings[SETTING_KEY_MODE]);
+        return !m->is_read_ahead || s->lq->ready_selective == 0 || !keys_allow_overtaking(s->q);
     /* A requeued message keeps its place in an `ordered` queue, so it would be read back at
      * once. */
     if (c->stream.kind == BACKLOG_ORDERED && m->deliveries != m->delivery.deliveries_before)
@@ -423,7 +422,8 @@ select_large_key(struct selector *s, const struct message *const *samples)
     for (unsigned i = 0; i < SAMPLES; i++) {
         const struct message *m = samples[i];
         /* The delayed messages of an `ordered` queue go only to delay segments. */
-        bool is_new = m->fields.key_size > 0 && !(keys_keep_order(s->q) && is_delayed(s, m));
+        bool is_new = m->fields.key_size > 0 && m->key != NULL &&
+                      !(keys_keep_order(s->q) && is_delayed(s, m));
         for (unsigned k = 0; k < i && is_new; k++)
             is_new = samples[k]->key != m->key ||
                      samples[k]->fields.priority != m->fields.priority ||
@@ -523,7 +523,7 @@ select_arriving_key(const struct selector *s)
     const struct tree_node *n = tree_last(&s->q->waiting);
     for (unsigned i = 0; n != NULL && i < KEY_ATTEMPTS; i++, n = tree_prev(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_waiting);
-        if (m->fields.key_size == 0 || is_delayed(s, m))
+        if (m->fields.key_size == 0 || m->key == NULL || is_delayed(s, m))
             continue;
         const struct tree *members = members_of(m);
         struct candidates c = {.stream = backlog_stream_of(m, true),
@@ -545,6 +545,7 @@ select_waiting(struct selector *s)
         return false;
     for (unsigned i = 0; i < SAMPLES; i++)
         samples[i] = sample_at(s, i);
+    (void)keys_index_earlier(s->q);
     return (keys_are_active(s->q) && select_large_key(s, samples)) || select_arriving_key(s) ||
            select_largest_shared(s, samples);
 }

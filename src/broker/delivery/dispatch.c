@@ -14,6 +14,7 @@
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/settle.h"
+#include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "queue/message/keys.h"
@@ -360,6 +361,7 @@ deliver_to(struct broker *b, struct consumer *consumer, struct message *m)
 {
     struct leader_queue *lq = consumer->lq;
     lq->prefers_polls = true;
+    throttle_count_delivery(b, lq, m);
     if (m->delivery.shared_losses > 0 || m->delivery.solo_losses > 0)
         consumer = isolation_select(b, consumer, m);
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN ||
@@ -417,7 +419,7 @@ goes_first(const struct consumer *searcher)
 static bool
 deliver_all(struct broker *b, struct leader_queue *lq)
 {
-    while (leader_queue_has_demand(lq)) {
+    while (leader_queue_has_demand(lq) && throttle_allows(lq)) {
         struct message *m =
             leader_queue_accepts_any(lq) ? waiting_ready(lq->queue, b->clock.time_ms) : NULL;
         struct consumer *searcher = lq->ready_selective > 0 ? selective_next(b, lq) : NULL;
@@ -443,7 +445,7 @@ deliver_all(struct broker *b, struct leader_queue *lq)
 static bool
 has_nothing_to_deliver(const struct broker *b, const struct leader_queue *lq)
 {
-    return !queue_delivers(lq->queue) ||
+    return !queue_delivers(lq->queue) || !throttle_allows(lq) ||
            (waiting_ready(lq->queue, b->clock.time_ms) == NULL && !page_in_is_expected(b, lq));
 }
 
@@ -460,6 +462,7 @@ end_drains(struct broker *b, struct leader_queue *lq)
         work_charge(b, WORK_VISIT_STEPS);
         if (!is_empty && (consumer->selective == NULL || !selective_is_idle(consumer)))
             continue;
+        throttle_note_demand(b, lq);
         end_drain(b, consumer);
         consumer_update(b, consumer);
     }
@@ -511,7 +514,8 @@ bool
 dispatch_is_scheduled(const struct broker *b, const struct leader_queue *lq)
 {
     return list_is_linked(&lq->in_dirty) || timer_is_set(&lq->timers[TIMER_DISPATCH]) ||
-           timer_is_due(b, queue_timer_peek(lq, TIMER_DELAY)) || expiry_is_due(b, lq);
+           timer_is_due(b, queue_timer_peek(lq, TIMER_DELAY)) || expiry_is_due(b, lq) ||
+           !throttle_allows(lq);
 }
 
 void

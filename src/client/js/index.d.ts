@@ -102,6 +102,13 @@ export interface Settings {
   defaultDurability?: 0 | 1 | 2;
   /** With `ordered`, the messages of one message key are handled one at a time and in order. */
   keyMode?: "none" | "ordered" | "limit" | "fair" | "auto";
+  /** The maximum rate of deliveries to all consumers together, such as `"10/s"`, `"90/m"` or `"500/h"`. */
+  deliveryRate?: string;
+  /** How many messages `deliveryRate` allows at once. The default is 0, which spaces the deliveries evenly. */
+  deliveryBurst?: number;
+  /** Like `deliveryRate` and `deliveryBurst`, for each message key. */
+  keyDeliveryRate?: string;
+  keyDeliveryBurst?: number;
   [setting: string]: unknown;
 }
 

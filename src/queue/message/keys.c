@@ -27,7 +27,7 @@
 #include <assert.h>
 #include <string.h>
 
-/* The number of messages that one call of index_earlier() examines. */
+/* The number of messages that one call of keys_index_earlier() examines. */
 #define EARLIER_STEP_MESSAGES 256
 
 struct keys {
@@ -42,7 +42,8 @@ struct keys {
     /* The sub-queues in the state SUBQUEUE_HELD, sorted by held_by. */
     struct tree held;
     uint64_t members;
-    struct uuid examined; /* The id of the last message that index_earlier() has examined. */
+    uint64_t throttled;   /* The number of throttled keys. */
+    struct uuid examined; /* The id of the last message that keys_index_earlier() has examined. */
     bool is_interrupted;  /* See keys_search_is_interrupted(). */
 };
 
@@ -57,7 +58,7 @@ struct sort_key {
 };
 
 enum subqueue_state {
-    /* The message key has too many messages in flight. The sub-queue is in no tree. */
+    /* The message key has too many messages in flight or is throttled. The sub-queue is in no tree. */
     SUBQUEUE_BLOCKED,
     SUBQUEUE_ELIGIBLE, /* The sub-queue is in the `eligible` tree. */
     /* An earlier message is paged out in a segment that may contain any message keys.
@@ -89,6 +90,7 @@ struct message_key_group {
     /* True if this group is for a single message without a key. `name` is then the
      * message's id. In `fair` mode, all such messages share one group with an empty name. */
     bool is_own;
+    bool is_throttled; /* If set, the group exists even without messages. */
     uint8_t size;
     uint8_t name[];
 };
@@ -234,9 +236,8 @@ find_key(const struct keys *keys, struct name name)
 }
 
 static struct message_key_group *
-add_key(struct keys *keys, const struct message *m)
+add_key(struct keys *keys, struct name name)
 {
-    struct name name = name_of(m);
     struct message_key_group *key = mem_alloc(sizeof *key + name.text.size);
     memset(key, 0, sizeof *key);
     key->is_own = name.is_own;
@@ -244,6 +245,29 @@ add_key(struct keys *keys, const struct message *m)
     memcpy(key->name, name.text.data, name.text.size);
     map_insert(&keys->by_name, &key->in_keys, map_hash(key->name, key->size));
     return key;
+}
+
+static bool
+has_messages(const struct message_key_group *key)
+{
+    return key->subqueues != NULL || key->unacked > 0;
+}
+
+static void
+free_if_unused(struct keys *keys, struct message_key_group *key)
+{
+    if (has_messages(key) || key->is_throttled)
+        return;
+    map_remove(&keys->by_name, &key->in_keys);
+    mem_free(key);
+}
+
+/* m need not be in the index. */
+static bool
+has_throttled_key(const struct message *m)
+{
+    const struct message_key_group *key = find_key(m->queue->keys, name_of(m));
+    return key != NULL && key->is_throttled;
 }
 
 /* Returns the list pointer that refers to the sub-queue for m, or the final NULL
@@ -328,7 +352,8 @@ is_eligible(const struct queue *q,
             const struct message_key_group *key,
             const struct subqueue *subqueue)
 {
-    return first_of(subqueue)->state == MESSAGE_WAITING && has_capacity(q, key);
+    return first_of(subqueue)->state == MESSAGE_WAITING && has_capacity(q, key) &&
+           !key->is_throttled;
 }
 
 static struct sort_key
@@ -403,7 +428,7 @@ keys_of(struct queue *q)
         tree_init(&q->keys->parked, compare_parked);
         tree_init(&q->keys->held, compare_held);
     }
-    assert((q->keys->mode == mode || q->keys->by_name.count == 0) &&
+    assert((q->keys->mode == mode || q->keys->by_name.count == q->keys->throttled) &&
            "key-mode can change only while the queue is empty");
     q->keys->mode = mode;
     return q->keys;
@@ -417,7 +442,7 @@ keys_enter(struct queue *q, struct message *m)
     struct keys *keys = keys_of(q);
     struct message_key_group *key = m->key != NULL ? m->key : find_key(keys, name_of(m));
     if (key == NULL)
-        key = add_key(keys, m);
+        key = add_key(keys, name_of(m));
     m->key = key;
     key->unacked += m->state != MESSAGE_WAITING;
     if (is_member(keys, m))
@@ -440,9 +465,38 @@ keys_leave(struct queue *q, struct message *m, enum message_state to)
         return;
     m->key = NULL;
     update_eligible(q, key);
-    if (key->subqueues == NULL && key->unacked == 0) {
-        map_remove(&keys->by_name, &key->in_keys);
-        mem_free(key);
+    free_if_unused(keys, key);
+}
+
+void
+keys_set_throttled(struct queue *q, struct slice key, bool is_throttled)
+{
+    if (!keys_are_active(q))
+        return;
+    struct keys *keys = keys_of(q);
+    struct message_key_group *group = find_key(keys, (struct name){false, key});
+    if (group == NULL)
+        group = add_key(keys, (struct name){false, key});
+    keys->throttled = keys->throttled - group->is_throttled + is_throttled;
+    group->is_throttled = is_throttled;
+    update_eligible(q, group);
+    free_if_unused(keys, group);
+    if (!is_throttled && q->waiting_changes != NULL &&
+        (keys_allow_overtaking(q) || !keys_are_indexed(q)))
+        waiting_report_all(q->waiting_changes);
+}
+
+void
+keys_mode_changed(struct queue *q, enum key_mode old)
+{
+    if (!keys_are_used(q)) {
+        for (struct tree_node *n = tree_first(&q->messages); n != NULL; n = tree_next(n))
+            CONTAINER_OF(n, struct message, in_ids)->key = NULL;
+        keys_free(q->keys);
+        q->keys = NULL;
+    } else if (q->counts.messages > 0) {
+        assert(old == KEY_MODE_NONE && q->settings[SETTING_KEY_MODE] == KEY_MODE_AUTO);
+        (void)keys_of(q);
     }
 }
 
@@ -478,8 +532,8 @@ keys_segment_changed(struct queue *q, struct slice key)
             set_state(q->keys, subqueue, SUBQUEUE_ELIGIBLE);
         report_first(q, subqueue);
     }
-    /* In `fair` mode, any message of the key may have become selectable. */
-    if (group != NULL && key_mode_is_fair(q->keys->mode) && q->waiting_changes != NULL)
+    /* Any message of the key may have become selectable. */
+    if (group != NULL && keys_allow_overtaking(q) && q->waiting_changes != NULL)
         waiting_report_all(q->waiting_changes);
 }
 
@@ -580,13 +634,17 @@ compare_with_id(const void *id, const struct tree_node *node)
     return uuid_compare(id, &CONTAINER_OF(node, struct message, in_ids)->id);
 }
 
-/* Indexes some of the messages that have been waiting since before the index existed. Returns true
- * if all waiting messages are in the index. */
-static bool
-index_earlier(const struct queue *q)
+bool
+keys_are_indexed(const struct queue *q)
+{
+    return q->keys == NULL || q->keys->members >= q->waiting.count;
+}
+
+bool
+keys_index_earlier(const struct queue *q)
 {
     struct keys *keys = q->keys;
-    if (keys->members >= q->waiting.count)
+    if (keys_are_indexed(q))
         return true;
     struct tree_node *n = tree_lower(&q->messages, &keys->examined, false, compare_with_id);
     for (unsigned i = 0; n != NULL && i < EARLIER_STEP_MESSAGES; i++, n = tree_next(n)) {
@@ -596,7 +654,7 @@ index_earlier(const struct queue *q)
         keys->examined = m->id;
         *q->work_steps += WORK_VISIT_STEPS;
     }
-    return keys->members >= q->waiting.count;
+    return keys_are_indexed(q);
 }
 
 /* The eligible sub-queues are sorted by rank and then by ready time, so only the first
@@ -614,11 +672,14 @@ keys_ready(const struct queue *q, uint64_t now_ms)
     const struct backlog_segment *shared = first_shared_segment(q, now_ms);
     unpark(q->keys, shared);
     q->keys->is_interrupted = false;
-    if (!index_earlier(q)) {
+    if (!keys_index_earlier(q)) {
         /* Deliver in the order of arrival until the index is complete. */
         struct message *m = waiting_due(q, NULL, now_ms);
-        if (m != NULL && !backlog_precedes(shared, m) && !is_behind_own_key(q, m, now_ms))
-            return m;
+        if (m == NULL || backlog_precedes(shared, m))
+            return NULL;
+        /* The index may still lack the first messages of the other keys. */
+        q->keys->is_interrupted = has_throttled_key(m) || is_behind_own_key(q, m, now_ms);
+        return q->keys->is_interrupted ? NULL : m;
     }
     const struct tree_node *node = tree_first(eligible);
     while (node != NULL) {
@@ -651,13 +712,14 @@ keys_ready(const struct queue *q, uint64_t now_ms)
 bool
 keys_search_is_interrupted(const struct queue *q)
 {
-    return q->keys != NULL && q->keys->is_interrupted && q->keys->eligible.count > 0;
+    return q->keys != NULL && q->keys->is_interrupted &&
+           (q->keys->eligible.count > 0 || !keys_are_indexed(q));
 }
 
 struct message *
 keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms)
 {
-    if (q->keys->mode != KEY_MODE_ORDERED)
+    if (q->keys->mode != KEY_MODE_ORDERED || m->key->is_throttled)
         return NULL;
     const struct tree_node *next = tree_next(find_member(q->keys, m->key->subqueues, m));
     struct message *beside = next == NULL ? NULL : message_of(next);
@@ -671,9 +733,11 @@ bool
 keys_is_next(const struct message *m, uint64_t now_ms)
 {
     const struct keys *keys = m->queue->keys;
+    if (m->key == NULL)
+        return !has_throttled_key(m) && !is_behind_own_key(m->queue, m, now_ms);
     const struct subqueue *subqueue = *find_subqueue(keys, m->key, m);
     return subqueue->state != SUBQUEUE_BLOCKED &&
-           (first_of(subqueue) == m || key_mode_is_fair(keys->mode)) &&
+           (first_of(subqueue) == m || keys_allow_overtaking(m->queue)) &&
            !is_behind_own_key(m->queue, m, now_ms);
 }
 
@@ -713,7 +777,9 @@ keys_have_capacity(const struct message *m)
 bool
 keys_is_resident(const struct queue *q, struct slice key)
 {
-    return q->keys != NULL && find_key(q->keys, (struct name){false, key}) != NULL;
+    const struct message_key_group *group =
+        q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
+    return group != NULL && has_messages(group);
 }
 
 bool
@@ -721,6 +787,8 @@ keys_is_blocked(const struct queue *q, struct slice key, uint64_t order, uint64_
 {
     const struct message_key_group *group =
         q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
+    if (group != NULL && group->is_throttled)
+        return true;
     if (!keys_keep_order(q))
         return group != NULL && !has_capacity(q, group);
     const struct message *first = group == NULL ? NULL : first_of(group->subqueues);
@@ -772,8 +840,9 @@ keys_check(const struct queue *q)
     const char *fault = NULL;
     uint64_t members = 0;
     if (!keys_are_active(q) || q->messages.count == 0)
-        return q->keys == NULL || q->keys->by_name.count == 0 ? NULL
-                                                              : "the key index should be empty";
+        return q->keys == NULL || q->keys->by_name.count == q->keys->throttled
+                   ? NULL
+                   : "the key index should be empty";
     if (q->keys == NULL || q->keys->mode != q->settings[SETTING_KEY_MODE])
         return "the key index does not match key-mode";
     if (!tree_check(&q->keys->eligible) || !tree_check(&q->keys->parked) ||
@@ -782,8 +851,8 @@ keys_check(const struct queue *q)
     struct tree_node *n = tree_first(&q->messages);
     for (; n != NULL && fault == NULL; n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        if (m->key == NULL && m->fields.key_size == 0 && key_mode_is_fair(q->keys->mode))
-            continue; /* See index_earlier(). */
+        if (m->key == NULL && key_mode_is_fair(q->keys->mode))
+            continue; /* See keys_index_earlier(). */
         members += is_member(q->keys, m);
         fault = check_message(q, m);
     }

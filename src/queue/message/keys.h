@@ -12,13 +12,14 @@
  * The index is derived from the messages and settings, and index_move_message() updates
  * it. It is therefore never persisted, and a rollback or snapshot load rebuilds it
  * automatically. Each update is O(log n). A queue that does not use keys has no index.
- * The mode can change only while the queue is empty.
+ * The mode can change only while the queue is empty, or from `none` to `auto`.
+ *
+ * In any mode, the leader can block a key that has reached key-delivery-rate.
  *
  * A `fair` queue gets its index when the first message with a key arrives, so that the mode costs
  * nothing until then. keys_ready() adds the messages that were already waiting, in steps.
  *
- * Only src/queue, the pager, broker/delivery/dispatch.c, broker/delivery/failures.c and
- * broker/delivery/selective_rules.c use this header. Other code uses queue/message/waiting.h. */
+ * Only src/queue, the pager and broker/delivery use this header. Other code uses queue/message/waiting.h. */
 #ifndef HF_QUEUE_KEYS_H
 #define HF_QUEUE_KEYS_H
 
@@ -46,6 +47,15 @@ keys_keep_order(const struct queue *q)
     return q->settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED;
 }
 
+/* Returns true if a selective consumer may take any message of a key, and not only the first. With
+ * a rate for each key, it would have to examine the key's backlog again for each token. */
+static inline bool
+keys_allow_overtaking(const struct queue *q)
+{
+    return key_mode_is_fair(q->settings[SETTING_KEY_MODE]) &&
+           q->settings[SETTING_KEY_DELIVERY_RATE] == 0;
+}
+
 /* Updates the queue's message key index before m changes to the state `to`, which is
  * MESSAGE_NONE if m leaves the queue. m must be in the index. The key index must not
  * be queried until keys_enter() has completed the move. */
@@ -57,6 +67,21 @@ void keys_enter(struct queue *q, struct message *m);
 /* Updates the queue's message key index after key-limit has changed. O(in-flight
  * messages). */
 void keys_limit_changed(struct queue *q);
+
+/* Updates the index after key-mode has changed. Visits the resident messages only if a change from
+ * `none` to `auto` is rolled back. */
+void keys_mode_changed(struct queue *q, enum key_mode old);
+
+/* Returns false while messages that have been waiting since before the index existed are missing
+ * from it. Their message.key is NULL. */
+bool keys_are_indexed(const struct queue *q);
+
+/* Adds a bounded number of the missing messages to the index. Returns keys_are_indexed(). */
+bool keys_index_earlier(const struct queue *q);
+
+/* Blocks or releases a message key, which need not have messages. Leader only. The leader must
+ * release all keys when it resigns. */
+void keys_set_throttled(struct queue *q, struct slice key, bool is_throttled);
 
 /* Updates the queue's message key index after a key segment of this message key
  * (queue/backlog/backlog.h) was created, changed or removed. */
@@ -70,7 +95,8 @@ void keys_free(struct keys *keys);
 
 /* Returns the next message to deliver at now_ms, or NULL if no message is deliverable. The call may
  * reorganize the index, but that never changes a later result. Also returns NULL if the turn
- * (broker/work.h) ends while the search skips keys that wait for delay segments. The next call
+ * (broker/work.h) ends while the search skips keys that wait for delay segments, or if it must
+ * complete the index to skip a throttled key. The next call
  * continues that search. */
 struct message *keys_ready(const struct queue *q, uint64_t now_ms);
 
@@ -86,7 +112,7 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
 
 /* Returns true if the waiting message m is the next one of its message key, and that key may have
  * another message in flight. Returns false if, at now_ms, m must wait for paged-out messages with
- * the same key. In `fair` mode, any resident message of a key can be the next one. */
+ * the same key. See also keys_allow_overtaking(). */
 bool keys_is_next(const struct message *m, uint64_t now_ms);
 
 /* Returns the resident message that directly precedes m in its message key, or NULL. key-mode
@@ -105,7 +131,7 @@ bool keys_have_capacity(const struct message *m);
 bool keys_is_resident(const struct queue *q, struct slice key);
 
 /* Returns true if a message with this key and order number cannot be delivered until an in-flight
- * message is settled or the delay of an earlier message ends. */
+ * message is settled, the delay of an earlier message ends, or the key is no longer throttled. */
 bool keys_is_blocked(const struct queue *q, struct slice key, uint64_t order, uint64_t now_ms);
 
 /* Returns the resident messages with this message key and priority in delivery order, or

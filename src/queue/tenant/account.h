@@ -55,6 +55,8 @@ enum account_counter {
     ACCOUNT_SELECTORS,
     ACCOUNT_GROUPS,  /* The message groups and exclusions of selective consumers. */
     ACCOUNT_BROWSED, /* The unsent deliveries to browsers. */
+    /* The token buckets of message keys (broker/delivery/throttle.h). */
+    ACCOUNT_THROTTLES,
     ACCOUNT_COUNTERS
 };
 
