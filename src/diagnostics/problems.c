@@ -170,8 +170,8 @@ failing_severity(const struct queue_sample *f, uint64_t now_ms)
  *
  * Dead letters from other queues are expected to wait, so they raise none of these
  * problems. Neither do messages that wait behind an unreadable segment or in a queue that is
- * paused, at its delivery rate, moving or being imported, because more consumers would not help. For the same reason,
- * "deliveries-failing" replaces "growing" and "backlog" when it is critical.
+ * paused, at its delivery rate, moving or being imported, because more consumers would not help.
+ * For the same reason, "deliveries-failing" replaces "growing" and "backlog" when it is critical.
  *
  * A consumer that uses short polling has no session or waiting poll, so a recent delivery also
  * counts as proof of a consumer. "no-consumer" is not raised while a retrying message

@@ -241,9 +241,9 @@ struct slice setting_value_name(enum setting_id id, uint64_t value);
 bool setting_is_unlimited(enum setting_id id, uint64_t value);
 /* Returns true if the setting's value is an encoded rate (base/text/rate.h). */
 bool setting_is_rate(enum setting_id id);
-/* Parses a rate, a value name, SETTING_UNLIMITED or a number with an optional unit (base/text/quantity.h).
- * Returns ST_INVALID for a malformed number, and ST_RANGE for an unknown name or a number outside
- * the setting's range. */
+/* Parses a rate, a value name, SETTING_UNLIMITED or a number with an optional unit
+ * (base/text/quantity.h). Returns ST_INVALID for a malformed number, and ST_RANGE for an unknown
+ * name or a number outside the setting's range. */
 enum status setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value) MUST_USE;
 #define SETTING_RANGE_BYTES 160
 

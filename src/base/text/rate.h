@@ -15,7 +15,8 @@
 #define RATE_RULE                                                                                  \
     "a rate such as 10/s, 90/m or 500/h with a count from 1 to 1000000, or 'unlimited'"
 
-/* Parses a rate. "unlimited", "0" and an empty text give 0. Returns false if the text is invalid. */
+/* Parses a rate. "unlimited", "0" and an empty text give 0. Returns false if the text is
+ * invalid. */
 bool rate_parse(struct slice text, uint64_t *ret_rate) MUST_USE;
 
 /* Formats a rate so that rate_parse() accepts the result. */

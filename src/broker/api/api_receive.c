@@ -450,8 +450,8 @@ polls_drop(struct broker *b, struct leader_queue *lq)
         rpc_free(&poll_take(b, poll)->rpc);
 }
 
-/* Returns true if the request would lease messages from a paused or throttled queue. A request that only
- * inspects messages still works on such a queue. */
+/* Returns true if the request would lease messages from a paused or throttled queue. A request that
+ * only inspects messages still works on such a queue. */
 static bool
 must_wait_for_resume(const struct queue *q, const struct api_request *request)
 {

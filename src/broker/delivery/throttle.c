@@ -2,8 +2,8 @@
  *
  * A meter counts the tokens that one rate has issued. A bucket stores only the reading of its meter
  * at which it has its next token. Buckets are therefore never refilled one by one, and a change of
- * the rate or burst visits none of them. Meters follow the monotonic clock, because a step of cluster
- * time must not issue tokens. */
+ * the rate or burst visits none of them. Meters follow the monotonic clock, because a step of
+ * cluster time must not issue tokens. */
 #include "broker/delivery/throttle.h"
 
 #include "base/mem.h"
@@ -14,7 +14,8 @@
 
 /* One token in the unit of a meter. Every rate issues a whole number of units per millisecond. */
 #define TOKEN             UINT64_C(360000000000)
-/* The automatic burst is the tokens of this time, so that a late timer does not lower a high rate. */
+/* The automatic burst is the tokens of this time, so that a late timer does not lower a high
+ * rate. */
 #define AUTO_BURST_MS     50
 /* With the automatic burst, each period is longer by this time. Deliveries take varying times to
  * arrive, so a service that counts them would otherwise often see one too many in a period. */

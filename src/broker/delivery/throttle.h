@@ -1,14 +1,15 @@
 /* Enforces delivery-rate and key-delivery-rate with token buckets (decision 195).
  *
- * Each delivery takes a token from the bucket of its queue and from that of its message key. A queue
- * or key with less than one token is throttled until TIMER_THROTTLE releases it. A throttled queue
- * delivers nothing. A throttled key is blocked in the key index (queue/message/keys.h), so dispatch
- * and the pager skip it. The waiting messages do not change.
+ * Each delivery takes a token from the bucket of its queue and from that of its message key. A
+ * queue or key with less than one token is throttled until TIMER_THROTTLE releases it. A throttled
+ * queue delivers nothing. A throttled key is blocked in the key index (queue/message/keys.h), so
+ * dispatch and the pager skip it. The waiting messages do not change.
  *
- * A full bucket is freed. The buckets of keys are charged to the pool ACCOUNT_THROTTLES. If that has
- * no space for another one, the whole queue waits, because it could otherwise exceed a rate.
+ * A full bucket is freed. The buckets of keys are charged to the pool ACCOUNT_THROTTLES. If that
+ * has no space for another one, the whole queue waits, because it could otherwise exceed a rate.
  *
- * Nothing is replicated, so a new leader starts with full buckets. Leader only, core thread only. */
+ * Nothing is replicated, so a new leader starts with full buckets. Leader only, core thread
+ * only. */
 #ifndef HF_BROKER_THROTTLE_H
 #define HF_BROKER_THROTTLE_H
 

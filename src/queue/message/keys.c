@@ -58,7 +58,8 @@ struct sort_key {
 };
 
 enum subqueue_state {
-    /* The message key has too many messages in flight or is throttled. The sub-queue is in no tree. */
+    /* The message key has too many messages in flight or is throttled. The sub-queue is in no
+     * tree. */
     SUBQUEUE_BLOCKED,
     SUBQUEUE_ELIGIBLE, /* The sub-queue is in the `eligible` tree. */
     /* An earlier message is paged out in a segment that may contain any message keys.

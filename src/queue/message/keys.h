@@ -19,7 +19,8 @@
  * A `fair` queue gets its index when the first message with a key arrives, so that the mode costs
  * nothing until then. keys_ready() adds the messages that were already waiting, in steps.
  *
- * Only src/queue, the pager and broker/delivery use this header. Other code uses queue/message/waiting.h. */
+ * Only src/queue, the pager and broker/delivery use this header. Other code uses
+ * queue/message/waiting.h. */
 #ifndef HF_QUEUE_KEYS_H
 #define HF_QUEUE_KEYS_H
 
