@@ -199,6 +199,10 @@ enum broken {
     BROKEN_ECHO_DOWN,
     BROKEN_REVOKE,
 
+    /* The mutants of tests/sim/checker/checker_throttle.c. */
+    BROKEN_DELIVERY_RATE,
+    BROKEN_KEY_RATE,
+
     /* The mutants of tests/sim/checker/checker_dispatch.c. */
     BROKEN_QUEUE_PAUSE,
     BROKEN_ACK_TIMEOUT,

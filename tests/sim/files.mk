@@ -24,6 +24,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker/checker_state.c \
 	tests/sim/checker/checker_failover.c \
 	tests/sim/checker/checker_replies.c \
+	tests/sim/checker/checker_throttle.c \
 	tests/sim/checker/checker_topics.c \
 	tests/sim/checker/checker_transactions.c tests/sim/transactions.h \
 	tests/sim/checker/checker_unresponsive.c \
@@ -109,6 +110,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \
 	-Wl,--wrap=backlog_delay_before \
 	-Wl,--wrap=key_plan_touch \
+	-Wl,--wrap=throttle_is_open,--wrap=keys_set_throttled \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=snapshot_begin,--wrap=snapshot_step,--wrap=snapshot_next,--wrap=snapshot_touch_session \
 	-Wl,--wrap=ledger_add,--wrap=message_uncount \

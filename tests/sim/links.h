@@ -143,4 +143,11 @@ void selective_check_assignment(struct sim *s, const struct message *m, const st
 /* Checks a delivery of the message with this number that a broker sends to a client. */
 void selective_check_delivery(struct sim *s, const struct sim_conn *conn, uint64_t number);
 
+/* checker_throttle.c */
+
+/* In some worlds, lets the leader n set or remove the delivery rates of queues. */
+void throttle_operate(struct sim *s, struct sim_node *n);
+/* Checks a delivery against those rates. */
+void throttle_check_delivery(struct sim *s, const struct message *m);
+
 #endif

@@ -278,6 +278,8 @@ test("queue set changes every setting, and reports the range of an invalid value
     "on-reject": "discard",
     "content-dedup": "yes",
     "key-mode": "fair",
+    "delivery-rate": "10/s",
+    "key-delivery-rate": "60/m",
     dispatch: "round-robin",
     "dedup-scope": "key",
     "exhaust-on": "delivery",
@@ -298,6 +300,8 @@ test("queue set changes every setting, and reports the range of an invalid value
       );
     await done("queue", "set", "demo", `${name}=${value}`);
   }
+  assert.equal((await done("queue", "show", "demo")).settings["key-mode"], "auto", "a key rate needs a key-mode");
+  await done("queue", "set", "demo", "key-mode=none");
   assert.deepEqual((await done("queue", "show", "demo")).settings, settings);
 });
 

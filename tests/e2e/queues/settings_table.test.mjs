@@ -223,6 +223,32 @@ for (const [settings, [ways, hasEffect], only] of ROWS) {
   });
 }
 
+for (const [rate, burst] of [
+  ["delivery-rate", "delivery-burst"],
+  ["key-delivery-rate", "key-delivery-burst"],
+]) {
+  test(`every way to receive takes from the same ${rate}`, async () => {
+    const ways = [
+      (q) => logIn(q, "subscriber", { capacity: 10 }),
+      (q) => logIn(q, "subscriber", { extended: true, capacity: 10 }),
+      (q) => sqs("ReceiveMessage", { QueueUrl: q, MaxNumberOfMessages: 10 }),
+      (q) => smq("GET", q, "?numOfMessages=10"),
+      (q) => amqp.receiver(q, { source: q, credit_window: 10 }),
+      (q) => amqp.receiver(q, { snd_settle_mode: 1, credit_window: 10 }),
+    ];
+    for (const receive of ways) {
+      const q = await create({ [rate]: "1/h", [burst]: 2 });
+      for (let i = 0; i < 4; i++) await sqs("SendMessage", { QueueUrl: q, MessageBody: "x", MessageGroupId: "a" });
+      await receive(q);
+      await until(async () => (await show(q)).delivered_total >= 2);
+      await sqs("ReceiveMessage", { QueueUrl: q });
+      const { delivered_total, settings } = await show(q);
+      assert.deepEqual([delivered_total, settings[rate]], [2, "1/h"], String(receive));
+    }
+    assert.throws(() => cluster.ctl(leader, "queue", "set", "demo", `${rate}=10/d`), /'10\/d' is not a rate such as/);
+  });
+}
+
 test("content-dedup compares decoded bodies across protocols, unless a message has its own id", async () => {
   const q = await create({ "content-dedup": "yes" });
   const body = 'a "quoted"\nbödy';

@@ -82,12 +82,14 @@ dispatch_operate(struct sim *s)
         pause_or_resume(s, n, LINKS_QUEUE);
         pause_or_resume(s, n, PULL_QUEUE);
     }
+    throttle_operate(s, n);
     sim_node_wake(s, n);
 }
 
 void
 dispatch_check_delivery(struct sim *s, const struct message *m)
 {
+    throttle_check_delivery(s, m);
     if (!queue_delivers(m->queue))
         sim_violation(s, "queue-paused: a message of %s is delivered", m->queue->name);
     if (strcmp(m->queue->name, LINKS_QUEUE) == 0 && message_attempts(m) >= LINKS_DELIVERIES &&

@@ -4,6 +4,7 @@
 #include "tests/sim/checker/checker.h"
 
 #include "broker/internal.h"
+#include "queue/message/keys.h"
 #include "queue/message/leased.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
@@ -131,7 +132,8 @@ check_fair(const struct message *m, uint64_t now_ms)
     const struct message *other = waiting_first(m->queue);
     for (; other != NULL; other = waiting_next(other))
         if (other->ready_ms <= now_ms && other->fields.priority == m->fields.priority &&
-            count_leased(other) < count_leased(m) && !may_wait_for_segment(other, now_ms))
+            count_leased(other) < count_leased(m) && !may_wait_for_segment(other, now_ms) &&
+            !keys_is_blocked(m->queue, message_key(other), other->order, now_ms))
             sim_violation(world,
                           "fair: a key with %u in-flight messages is served before a key with %u",
                           count_leased(m), count_leased(other));

@@ -90,6 +90,13 @@ static const struct {
     {{.import_task.b = {1}, .advanced_ms = NOW - 5 * MINUTE_MS + 1}, ""},
     {{.import_task.b = {1}, .advanced_ms = NOW - 5 * MINUTE_MS},
      "warn import-stalled: An import is making no progress, and clients are rejected."},
+    {{.waiting = 50, .oldest_age_ms = DAY, .rate_limited_until_ms = NOW + 1}, ""},
+    {{.waiting = 50,
+      .oldest_age_ms = DAY,
+      .consumers = 1,
+      .lag = 9,
+      .rate_limited_until_ms = NOW + 1},
+     ""},
     {{.waiting = 50, .oldest_age_ms = DAY, .is_delivery_paused = true},
      "warn paused: Delivery is paused, with 50 messages waiting."},
 };

@@ -5,7 +5,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import rhea from "rhea";
 import { program, sleep } from "../../lib/harness.mjs";
-import { holdfastctl, mustSucceed } from "../nodes.mjs";
+import { EXIT_NOT_FOUND, holdfastctl, mustSucceed } from "../nodes.mjs";
 import { MIB } from "./small_nodes.mjs";
 import { attempt, isClientError, receive, selector } from "./tenant.mjs";
 
@@ -158,6 +158,22 @@ export const ACTIONS = {
 
   "consumer rejecting": ({ consume }) =>
     consume((delivery) => delivery.reject({ condition: "amqp:internal-error", description: text(1000) })),
+
+  // The large burst keeps a bucket for each key for an hour.
+  async "consumer rate-limited"({ tenant, nodes, queue, fill, random }, keys = random.pick([1, 20, 1000])) {
+    await fill((i) => ({ group_id: `k${i % keys}`.padEnd(128, "x") }));
+    const settings = random.pick([
+      { "key-delivery-rate": "1/h", "key-delivery-burst": 1000000 },
+      { "key-delivery-rate": "200/s", "key-delivery-burst": 1, "delivery-rate": "1000/s" },
+    ]);
+    await tenant.admin("queue set", { name: queue, settings });
+    const unlimited = ["queue", "set", queue, "key-delivery-rate=unlimited", "delivery-rate=unlimited"];
+    tenant.leases.push(() => nodes.command(unlimited, EXIT_NOT_FOUND).then(() => true));
+    return receive(await tenant.amqp(), queue, 8, (delivery, receiver) => {
+      delivery.accept();
+      receiver.add_credit(1);
+    });
+  },
 
   async "consumer never-settling"({ tenant, queue, fill }) {
     await fill();

@@ -604,6 +604,9 @@ act_at_random(uint64_t *state)
 START_TEST(no_search_misses_a_message_in_any_key_mode_with_paging)
 {
     uint64_t state = (uint64_t)_i;
+    uint64_t rate;
+    ck_assert_int_eq(setting_parse(SETTING_KEY_DELIVERY_RATE, slice_from_text("20/s"), &rate),
+                     ST_OK);
     memset(ids, 0, sizeof ids);
     begin(&(struct broker_options){.seed = 1, .resident_bytes = 2048, .segment_bytes = 1024});
     w.b->pager.limits.look_ahead_bytes = 1u << 20;
@@ -612,6 +615,8 @@ START_TEST(no_search_misses_a_message_in_any_key_mode_with_paging)
     attach(3, 0, "to = 'b'", 0);
     attach(4, PLAIN, NULL, 0);
     for (unsigned step = 0; step < 600; step++) {
+        if (_i >= 20 && step % 100 == 50) /* The rate is set and removed in turn. */
+            set_setting(&w, SETTING_KEY_DELIVERY_RATE, step % 200 == 50 ? rate : 0);
         act_at_random(&state);
         (void)output_after(step % 2);
     }
@@ -626,6 +631,21 @@ START_TEST(no_search_misses_a_message_in_any_key_mode_with_paging)
     }
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
     ck_assert_uint_gt(world_queue(&w)->totals.paged_in, 0);
+}
+END_TEST
+
+START_TEST(selectors_and_drains_respect_delivery_rates)
+{
+    enum setting_id id = _i == 0 ? SETTING_DELIVERY_RATE : SETTING_KEY_DELIVERY_RATE;
+    uint64_t rate;
+    ck_assert_int_eq(setting_parse(id, slice_from_text("10/s"), &rate), ST_OK);
+    publish("a", "key", 1000);
+    set_setting(&w, id, rate);
+    attach(2, PLAIN, "to = 'a'", 10);
+    ck_assert_str_eq(output_after(90), "2:0");
+    ck_assert_str_eq(output_after(50), "2:1");
+    credit(2, 10, 1);
+    ck_assert_str_eq(output_after(1), "2:drained");
 }
 END_TEST
 
@@ -665,6 +685,7 @@ suite_selective(void)
     tcase_add_test(tc, a_delayed_message_is_found_when_it_is_due);
     tcase_add_test(tc, a_selector_respects_the_order_of_message_keys);
     tcase_add_test(tc, a_selector_survives_a_failover);
+    tcase_add_loop_test(tc, selectors_and_drains_respect_delivery_rates, 0, 2);
     tcase_add_test(tc, an_undeliverable_message_goes_only_to_another_link);
     tcase_add_test(tc, exclusions_of_removed_messages_are_freed);
     tcase_add_loop_test(tc, a_group_waits_for_its_owner_and_does_not_block_others, 0, 2);
@@ -683,7 +704,7 @@ suite_selective(void)
     tcase_add_test(tc, a_selector_finds_a_message_on_disk);
     tcase_add_loop_test(tc, a_selector_passes_other_messages_of_its_key_in_a_fair_queue, 0, 2);
     tcase_add_test(tc, a_search_on_disk_stops_at_the_look_ahead_limit_and_reports_that);
-    tcase_add_loop_test(tc, no_search_misses_a_message_in_any_key_mode_with_paging, 0, 20);
+    tcase_add_loop_test(tc, no_search_misses_a_message_in_any_key_mode_with_paging, 0, 30);
     suite_add_tcase(suite, tc);
     return suite;
 }
