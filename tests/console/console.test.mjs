@@ -324,6 +324,10 @@ describe("the console", () => {
     await tab.dialog.getByRole("combobox").selectOption("discard");
     await tab.answer("Save");
     assert.equal(queue.show().settings["on-reject"], "discard");
+    await tab.click("Change delivery-rate, now unlimited");
+    await tab.dialog.getByRole("textbox").fill("90/m");
+    await tab.answer("Save");
+    assert.equal(queue.show().settings["delivery-rate"], "90/m");
     await tab.examine("all-settings");
     await tab.visit(`message/${delayed}`, "The message is delayed for another 10 h.");
 

@@ -353,6 +353,10 @@ export class Admin {
       for (const [setting, initial] of Object.entries((await nodes.command([noun, "show", name])).settings)) {
         if (pools.settings.has(setting)) continue;
         const error = (await nodes.command([noun, "set", name, `${setting}=?`], EXIT_USAGE, EXIT_NOT_FOUND)).error;
+        if (error.includes("is not a rate")) {
+          pools.settings.set(setting, { initial, words: [initial, "1/h", "90/m", "10/s", "1000000/s"] });
+          continue;
+        }
         const [min, max] = parseRange(error);
         const words = / of ([\w-]+(?:, [\w-]+)*,? (?:and|or) [\w-]+)/.exec(error)?.[1].split(/,? and |,? or |, /);
         if (initial !== "" && max === undefined && !words)
