@@ -41,7 +41,7 @@ tests:
         exp_alerts:
           - exp_labels: {queue: jobs, severity: critical}
             exp_annotations:
-              summary: Deliveries from queue jobs are failing and nothing is acknowledged
+              summary: Most deliveries from queue jobs are failing
               description: "Latest cause: retried. holdfastctl problems shows the consumer's failure reason. Check the consumers' logs, and run holdfastctl queue pause jobs to save the messages' attempts."
               runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#deliveries-are-failing
       - eval_time: 90s
@@ -49,7 +49,24 @@ tests:
         exp_alerts:
           - exp_labels: {queue: jobs, severity: critical}
             exp_annotations:
-              summary: Deliveries from queue jobs are failing and nothing is acknowledged
+              summary: Most deliveries from queue jobs are failing
               description: "holdfastctl problems shows the consumer's failure reason. Check the consumers' logs, and run holdfastctl queue pause jobs to save the messages' attempts."
               runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#deliveries-are-failing
       - {eval_time: 5m, alertname: HoldfastDeliveriesFailing, exp_alerts: []}
+
+  - name: the share of failures matters, and not their number
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_queue_failed_total{queue="small"}', values: 0+10x12}
+      - {series: 'holdfast_queue_acked_total{queue="small"}', values: 0+20x12}
+      - {series: 'holdfast_queue_failed_total{queue="large"}', values: 0+1000x12}
+      - {series: 'holdfast_queue_acked_total{queue="large"}', values: 0+4000x12}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: HoldfastFailureShareHigh
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: small}
+            exp_annotations:
+              summary: At least a quarter of the deliveries from queue small are failing
+              description: holdfastctl problems shows the share and the latest failure reason.
+              runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#deliveries-are-failing

@@ -199,9 +199,31 @@ groups:
         expr: max by (queue) (max_over_time(holdfast_queue_failing[2m])) == 1
         labels: {severity: critical}
         annotations:
-          summary: Deliveries from queue {{ $labels.queue }} are failing and nothing is acknowledged
+          summary: Most deliveries from queue {{ $labels.queue }} are failing
           description: '{{ range printf "holdfast_queue_failing{queue=%q} == 1" $labels.queue | query }}Latest cause: {{ .Labels.cause }}. {{ end }}holdfastctl problems shows the consumer''s failure reason. Check the consumers'' logs, and run holdfastctl queue pause {{ $labels.queue }} to save the messages'' attempts.'
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#deliveries-are-failing
+
+      # The minimum of failures keeps the retries of one bad message on a quiet queue from causing the alert.
+      - alert: HoldfastFailureShareHigh
+        expr: >-
+          sum by (queue) (increase(holdfast_queue_failed_total[5m])) > 20
+          and 3 * sum by (queue) (increase(holdfast_queue_failed_total[5m]))
+          >= sum by (queue) (increase(holdfast_queue_acked_total[5m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: At least a quarter of the deliveries from queue {{ $labels.queue }} are failing
+          description: holdfastctl problems shows the share and the latest failure reason.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#deliveries-are-failing
+
+      - alert: HoldfastConsumerUnresponsive
+        expr: sum(holdfast_problems{kind="unresponsive-consumer"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A consumer has stopped sending heartbeats
+          description: holdfastctl problems names the queue, and holdfastctl consumer list names the consumer.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-consumer-is-unresponsive
 
       - alert: HoldfastDeadLetters
         expr: sum by (queue) (increase(holdfast_queue_dead_lettered_total[15m])) > 0

@@ -274,6 +274,7 @@ struct queue_live {
     uint64_t tasks;
     uint64_t polls;           /* The number of long polls. */
     uint64_t ready_consumers; /* The consumers that can accept a message. */
+    uint32_t unresponsive_consumers;
 };
 
 /* Returns the live statistics of a queue. On a follower, the leader-only counts are

@@ -107,6 +107,7 @@ struct leader_queue {
     bool prefers_polls;
     /* True if a copy-mode message was published since this node became the leader. */
     bool has_copied;
+    uint32_t unresponsive; /* The number of clients with is_unresponsive. */
     /* The position in the queue's leases at which authz_enforce_leases() continues. It
      * consists of the expiry time of a lease and the order number of its message. */
     uint64_t revoke_until_ms;
@@ -161,7 +162,9 @@ struct leader_queue {
     struct admitted admitted;
     uint64_t delayed;
     uint64_t retrying;         /* The delayed messages that this queue has delivered before. */
-    struct failures *failures; /* NULL unless the last delivery has failed. */
+    struct failures *failures; /* NULL unless a delivery has failed recently. */
+    /* A decaying count of the acks up to acked_ms (broker/delivery/failures.c). */
+    uint32_t recent_acks;
     /* True while the scan for delays that have ended is unfinished. */
     bool is_scanning_due;
     struct waiting_walk due;
@@ -313,6 +316,8 @@ struct client {
     bool is_link;
     bool is_timed_out; /* See signal.is_timed_out. */
     bool is_paused;    /* True while deliveries to the client's gateway are paused. */
+    /* True while the client, which is a consumer, misses its heartbeats. */
+    bool is_unresponsive;
 };
 
 struct broker {

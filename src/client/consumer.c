@@ -23,7 +23,7 @@
 
 /* The session is abandoned if resuming is rejected for this long. */
 #define RESUME_MS            5000
-#define SEND_INTERVAL_MAX_MS 30000
+#define SEND_INTERVAL_MAX_MS 5000
 
 static struct holdfast_consumer *
 consumer_of(struct connection *l)

@@ -32,6 +32,7 @@ function nameCell(consumer) {
   return [
     client_name ?? genericName(consumer),
     h("small", [address, ...notes].filter(Boolean).join(", ")),
+    state === "unresponsive" && h("small.warn", "Unresponsive, gets no new messages"),
     state === "saved" && h("small.warn", `Disconnected, expires in ${duration(until_ms - now())}`),
   ];
 }

@@ -106,6 +106,8 @@ consumer_state(const struct consumer_row *row)
 {
     if (row->session == NULL)
         return "polling";
+    if (broker_session_is_unresponsive(row->session))
+        return "unresponsive";
     return broker_session_is_live(row->session) ? "connected" : "saved";
 }
 

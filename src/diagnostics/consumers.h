@@ -34,7 +34,7 @@ struct poller_rows consumer_find_pollers(const struct queue *q, uint64_t now_ms)
 
 /* Returns "websocket", "amqp", "sqs" or "smq". */
 const char *consumer_protocol(const struct consumer_row *row);
-/* Returns "connected", "saved" or "polling". */
+/* Returns "connected", "unresponsive", "saved" or "polling". */
 const char *consumer_state(const struct consumer_row *row);
 /* Writes the consumer as the JSON object that the OpenAPI schema Consumer describes. */
 void consumer_put(struct json_writer *w, const struct consumer_row *row, uint64_t now_ms);

@@ -465,8 +465,11 @@ explain_stall(struct problem_text *s, const struct problem_subject *of)
     } else if (f->unreadable_segments > 0) {
         bytes_put_text(&s->cause, "Messages wait behind a backlog segment that cannot be read.");
         advise(s, of, "See 'holdfastctl backlog status'.");
-    } else if (f->outage_ms != 0) {
-        bytes_put_text(&s->cause, "Deliveries are failing, and nothing is acknowledged.");
+    } else if (f->consumers_unresponsive > 0 && f->consumers_unresponsive == f->consumers) {
+        bytes_put_text(&s->cause, "No connected consumer sends heartbeats.");
+        advise(s, of, "Restart the consumers.");
+    } else if (f->outage_ms != 0 || f->high_share_ms != 0) {
+        bytes_put_text(&s->cause, "Deliveries are failing.");
         advise(s, of, "Fix the consumers. More of them would not help.");
     } else if (f->has_key_limit && f->retrying > 0 && f->in_flight == 0) {
         bytes_put_text(&s->cause, "Messages wait for a retrying message with the same key.");
@@ -594,11 +597,16 @@ static void
 failing(struct problem_text *s, const struct problem_subject *of)
 {
     const struct queue_sample *f = of->queue;
-    bytes_printf(&s->text, "%s deliveries have failed and nothing was acknowledged for %s.",
-                 number(f->failed).text,
-                 duration(sample_age_ms(f->failing_since_ms, of->now_ms)).text);
+    if (f->high_share_ms != 0 && f->share.acked > 0)
+        bytes_printf(&s->text, "%u%% of the last %s deliveries have failed.",
+                     failure_share_percent(f->share),
+                     number(f->share.failed + f->share.acked).text);
+    else
+        bytes_printf(&s->text, "%s deliveries have failed and nothing was acknowledged for %s.",
+                     number(f->failed).text,
+                     duration(sample_age_ms(f->failing_since_ms, of->now_ms)).text);
     put_latest_failure(&s->text, of);
-    if (f->failed_messages < FAILURES_OUTAGE) {
+    if (f->high_share_ms == 0 && f->failed_messages < FAILURES_OUTAGE) {
         bytes_printf(&s->cause, "The failures concern only %s.",
                      counted(f->failed_messages, "message").text);
         if (f->blocked > 0)
@@ -616,7 +624,7 @@ failing(struct problem_text *s, const struct problem_subject *of)
                    : f->failure_cause == DELIVERY_LEASE_EXPIRED ||
                            f->failure_cause == DELIVERY_ACK_TIMEOUT
                        ? "The consumers fail, hang, or need more time than the timeout allows."
-                       : "The consumers fail on every message, probably because of a bug or a "
+                       : "The consumers report errors, probably because of a bug or a "
                          "service that they need.");
     advise(s, of,
            "Check the consumers' logs. Until they are fixed, 'holdfastctl queue pause "
@@ -785,6 +793,19 @@ backlog(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+unresponsive(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(&s->text, "%s of %s stopped sending heartbeats.",
+                 number(of->queue->consumers_unresponsive).text,
+                 counted(of->queue->consumers, "consumer").text);
+    bytes_put_text(&s->cause, "An unresponsive consumer is frozen, blocked or cut off. It gets no "
+                              "new messages until it answers.");
+    advise(s, of,
+           "Find it with 'holdfastctl consumer list --queue NAME'. To requeue its messages now, "
+           "run 'holdfastctl consumer end --queue NAME ID'.");
+}
+
+static void
 stuck_consumer(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "Consumer %" PRIu64, of->queue->slowest_session);
@@ -925,6 +946,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_NO_CONSUMER] = no_consumer,
         [PROBLEM_GROWING] = growing,
         [PROBLEM_BACKLOG] = backlog,
+        [PROBLEM_UNRESPONSIVE] = unresponsive,
         [PROBLEM_STUCK_CONSUMER] = stuck_consumer,
         [PROBLEM_BEHIND] = behind,
         [PROBLEM_PAUSED] = paused,

@@ -27,10 +27,11 @@
 #define WAIT_MS                    MINUTE_MS
 #define BACKLOG_MS                 (5 * MINUTE_MS)
 #define GROWTH_MESSAGES            10
-/* Failed deliveries become a problem if no message is acknowledged within this time.
+/* Failed deliveries become a problem when they have lasted for this time.
  * With Prometheus's usual scrape and evaluation intervals of 15 seconds, the alert then
  * fires within a minute of the failures. */
 #define FAILING_MS                 15000
+#define FAILING_CRITICAL_PERCENT   75
 #define MANY_DEAD_LETTERS          20
 /* A move or import becomes a problem if it does not advance for this long. */
 #define STALLED_MS                 (5 * MINUTE_MS)
@@ -151,19 +152,41 @@ is_recent(uint64_t then_ms, uint64_t now_ms)
     return then_ms != 0 && sample_age_ms(then_ms, now_ms) < RECENT_MS;
 }
 
-/* Returns the severity of "deliveries-failing". Failures of only one or two messages
- * are a warning, because a quiet queue may have no other messages to acknowledge. Such
- * failures are critical only if several messages with the same ordered key wait behind
- * the failing ones. */
+/* Returns the severity of the failures since the last ack. A quiet queue may have no other messages
+ * to acknowledge. Failures are therefore only a warning if they concern one or two messages, or the
+ * small remainder of otherwise successful work. They are critical even then if several messages with
+ * the same ordered key wait behind the failing ones. */
 static enum severity
-failing_severity(const struct queue_sample *f, uint64_t now_ms)
+series_severity(const struct queue_sample *f, uint64_t now_ms)
 {
-    if (f->outage_ms != 0 && sample_age_ms(f->outage_ms, now_ms) >= FAILING_MS)
+    bool is_remainder = f->waiting == 0 && failure_share_percent(f->share) < FAILURES_HIGH_PERCENT;
+    if (f->outage_ms != 0 && sample_age_ms(f->outage_ms, now_ms) >= FAILING_MS && !is_remainder)
         return SEVERITY_CRITICAL;
     if (f->failure_events < FAILURES_OUTAGE || !f->has_failed_message ||
         sample_age_ms(f->failing_since_ms, now_ms) < FAILING_MS)
         return SEVERITY_NONE;
     return critical_if(f->blocked >= FAILURES_OUTAGE, SEVERITY_WARN);
+}
+
+static enum severity
+share_severity(const struct queue_sample *f, uint64_t now_ms)
+{
+    if (f->high_share_ms == 0 || sample_age_ms(f->high_share_ms, now_ms) < FAILING_MS)
+        return SEVERITY_NONE;
+    return critical_if(failure_share_percent(f->share) >= FAILING_CRITICAL_PERCENT &&
+                           f->share.messages == FAILURES_MANY,
+                       SEVERITY_WARN);
+}
+
+static void
+check_failing(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
+{
+    enum severity series = series_severity(f, now_ms);
+    enum severity share = share_severity(f, now_ms);
+    if (share > series)
+        set(p, PROBLEM_FAILING, share, f->high_share_ms);
+    else
+        set(p, PROBLEM_FAILING, series, f->failing_since_ms);
 }
 
 /* Sets at most one of the problems "no-consumer", "growing" and "backlog".
@@ -216,7 +239,8 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
         f->advanced_ms);
     set(p, PROBLEM_IMPORT_STALLED, warn_if(is_stalled && !uuid_is_zero(&f->import_task)),
         f->advanced_ms);
-    set(p, PROBLEM_FAILING, failing_severity(f, now_ms), f->failing_since_ms);
+    check_failing(p, f, now_ms);
+    set(p, PROBLEM_UNRESPONSIVE, warn_if(f->consumers_unresponsive > 0), now_ms);
     check_waiting(p, f, now_ms);
     set(p, PROBLEM_NEARLY_FULL,
         critical_if(percent >= FULL_PERCENT || f->resident_percent >= FULL_PERCENT,
@@ -250,6 +274,7 @@ problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms)
         f->lag > 0 ? f->caught_up_ms + WAIT_MS : 0,
         is_moving ? f->advanced_ms + STALLED_MS : 0,
         f->outage_ms + FAILING_MS,
+        f->high_share_ms + FAILING_MS,
         f->failing_since_ms + FAILING_MS,
         f->dead_lettered_ms + RECENT_MS,
         f->missed_ms + RECENT_MS,

@@ -43,6 +43,7 @@
     X(PROBLEM_NO_CONSUMER, "no-consumer") \
     X(PROBLEM_GROWING, "growing") \
     X(PROBLEM_BACKLOG, "backlog") \
+    X(PROBLEM_UNRESPONSIVE, "unresponsive-consumer") \
     X(PROBLEM_STUCK_CONSUMER, "stuck-consumer") \
     X(PROBLEM_DEAD_LETTERS, "dead-letters") \
     X(PROBLEM_BEHIND, "behind") \

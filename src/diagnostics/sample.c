@@ -2,6 +2,7 @@
  * over messages. */
 #include "diagnostics/sample.h"
 
+#include "base/minmax.h"
 #include "broker/backlog/pager_status.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/memory.h"
@@ -66,8 +67,10 @@ read_failures(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
     if (failures == NULL)
         failures = &none;
     f->failed = failures->deliveries;
-    f->failure_events = failures->events;
-    f->failed_messages = failures->messages;
+    f->failure_events = (uint8_t)min_u64(failures->events, FAILURES_OUTAGE);
+    f->failed_messages = (uint8_t)failures->messages;
+    f->share = failures_share(failures);
+    f->high_share_ms = failures->high_ms;
     f->failing_since_ms = failures->since_ms;
     f->outage_ms = failures->outage_ms;
     f->failure_cause = failures->cause;
@@ -114,7 +117,8 @@ sample_read_queue(struct queue_sample *f,
     f->dead_elsewhere = !queue_owns_dlq(q) ? queue_dead_letters(s, q) - f->dead : 0;
     f->oldest_age_ms = sample_age_ms(backlog_first_ready_ms(q), now_ms);
     f->consumers = live.columns[STATS_SUBSCRIBERS];
-    f->consumers_ready = live.ready_consumers;
+    f->consumers_ready = (uint32_t)live.ready_consumers;
+    f->consumers_unresponsive = live.unresponsive_consumers;
     f->polls = live.polls;
     f->messages_percent = 100 * q->counts.messages / q->settings[SETTING_MAX_MESSAGES];
     f->memory_percent = 100 * queue_memory_bytes(q) / q->settings[SETTING_MAX_MESSAGES_MEMORY];

@@ -19,7 +19,8 @@ struct queue_sample {
     uint64_t dead_elsewhere;
     uint64_t oldest_age_ms; /* How long the longest-waiting message has been ready. */
     uint64_t consumers;
-    uint64_t consumers_ready;
+    uint32_t consumers_ready;
+    uint32_t consumers_unresponsive;
     uint64_t polls;
     uint64_t messages_percent; /* The percentage of max-messages in use. */
     uint64_t memory_percent;   /* The percentage of max-messages-memory in use. */
@@ -44,12 +45,14 @@ struct queue_sample {
     bool is_delivery_paused;  /* True after `queue pause`. */
     /* The number of deduplication ids, which count towards max-messages-memory. */
     uint64_t dedup_ids;
-    /* The following fields describe the deliveries that have failed since the queue's
-     * last ack (struct failures in broker/delivery/failures.h). They are zero if no delivery has
+    /* The following fields describe the recent failed deliveries
+     * (struct failures in broker/delivery/failures.h). They are zero if no delivery has
      * failed, and while delivery is paused. */
     uint64_t failed;
-    uint64_t failure_events;
-    uint64_t failed_messages;
+    uint8_t failure_events; /* At most FAILURES_OUTAGE. */
+    uint8_t failed_messages;
+    struct failure_share share;
+    uint64_t high_share_ms;
     uint64_t failing_since_ms;
     uint64_t outage_ms;
     enum delivery_failure failure_cause;

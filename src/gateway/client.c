@@ -177,6 +177,7 @@ record_signal(struct gateway_client *client, const struct signal *signal)
 {
     client->reattach_state.frames_sent = signal->frames_sent;
     client->reattach_state.bytes_sent = signal->bytes_sent;
+    client->reattach_state.is_unresponsive = signal->is_unresponsive;
     client->is_closed = signal->rpc.kind == RPC_CLOSED;
     client->is_timed_out = signal->is_timed_out;
     client->is_orderly = signal->is_orderly;
@@ -254,7 +255,8 @@ gateway_client_put_closed(struct gateway *g, const struct gateway_client *client
                               client->reattach_state.bytes_sent,
                               client->is_timed_out,
                               client->is_orderly,
-                              client->is_node_loss};
+                              client->is_node_loss,
+                              false};
     channel_put(&g->channel, &signal->rpc);
 }
 

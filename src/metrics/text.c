@@ -523,7 +523,7 @@ static void
 put_failing(struct prom *p, const struct metrics *m, uint32_t count)
 {
     prom_family(p, "holdfast_queue_failing", PROM_GAUGE,
-                "1 if the queue's deliveries fail and nothing is acknowledged, otherwise 0. "
+                "1 if most of the queue's deliveries fail, otherwise 0. "
                 "The label cause describes the latest failure.");
     for (uint32_t i = 0; i < count; i++) {
         begin_queue(p, &m->queues[i]);

@@ -73,6 +73,9 @@ struct protocol {
     /* Writes a frame that shows the client that the node is alive and needs no reply. May be
      * NULL if the protocol never sets stream.wants_heartbeats. */
     void (*heartbeat)(struct stream *s);
+    /* Writes a frame that the client must answer. May be NULL if the protocol never sets
+     * stream.wants_pings. */
+    void (*ping)(struct stream *s);
     /* Runs after the node's access keys have changed, and ends the connection if its
      * credential is no longer valid. May be NULL if the protocol does not check access
      * keys itself. */

@@ -116,9 +116,14 @@ struct stream {
     /* If true, src/net calls heartbeat() while the client's pings may be waiting behind its
      * other input (net/conn/conn_silence.c). */
     bool wants_heartbeats;
+    /* If true, src/net calls ping() when the client has been silent for half of unresponsive_ms. */
+    bool wants_pings;
     /* If not 0, the connection is closed when the client has sent nothing for this long
      * (net/conn/conn_silence.c). The protocol sets it together with is_authenticated. */
     uint32_t consumer_timeout_secs;
+    /* If not 0, the connection's consumers get no new messages while the client has sent nothing
+     * for this long. It is less than the consumer timeout, and is set at the same time. */
+    uint32_t unresponsive_ms;
     /* The time of the next tick(), or UINT64_MAX for none. tick() runs at the end of
      * the event loop iteration in which this time is reached. */
     uint64_t due_ms;

@@ -413,6 +413,7 @@ code_attach(struct codec *c, struct reattach *a)
     CODE(c, s->charged_bytes);
     CODE(c, s->frames_sent);
     CODE(c, s->bytes_sent);
+    CODE(c, s->is_unresponsive);
     CODE_ID(c, s->browsed);
     code_identity(c, &a->identity);
     code_blob(c, &a->selector);
@@ -433,6 +434,7 @@ code_signal(struct codec *c, struct signal *signal)
     CODE(c, signal->is_timed_out);
     CODE(c, signal->is_orderly);
     CODE(c, signal->is_node_loss);
+    CODE(c, signal->is_unresponsive);
 }
 
 /* --- Dispatch by kind. Fields that determine the allocation size come first --- */

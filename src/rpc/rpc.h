@@ -48,7 +48,7 @@ enum rpc_kind {
      * has a pending API request. */
     RPC_CLOSED,
     /* Reports that the connection has written more deliveries to its client, so the
-     * broker may send more. */
+     * broker may send more. Also reports a change of signal.is_unresponsive. */
     RPC_PROGRESS,
     /* Messages to a network thread: */
     RPC_DELIVERY, /* A message for a consumer (struct delivery). */
@@ -608,6 +608,8 @@ struct signal {
     /* For RPC_CLOSED, true if the node ended an AMQP link because the node is shutting down
      * or has lost contact with the leader. */
     bool is_node_loss;
+    /* For RPC_PROGRESS, true while the client misses its heartbeats (net/conn/conn_silence.c). */
+    bool is_unresponsive;
 };
 
 #define DELIVERY_EXTRA_BYTES 128

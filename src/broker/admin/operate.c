@@ -481,6 +481,12 @@ broker_session_is_live(const struct session *x)
     return x->leader != NULL && consumer_of(x)->client != NULL;
 }
 
+bool
+broker_session_is_unresponsive(const struct session *x)
+{
+    return broker_session_is_live(x) && consumer_of(x)->client->is_unresponsive;
+}
+
 uint64_t
 broker_logged_in(const struct queue *q, enum login_role role)
 {

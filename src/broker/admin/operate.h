@@ -124,6 +124,8 @@ enum status broker_revoke_login(struct broker *b,
                                 uint32_t *ret_closed) MUST_USE;
 /* Returns true if this node leads and the session has a connection. */
 bool broker_session_is_live(const struct session *x);
+/* Returns true if the session's client is connected but misses its heartbeats. */
+bool broker_session_is_unresponsive(const struct session *x);
 /* Returns the number of clients that are logged in to q with the given role, in either
  * distribute or copy mode. Returns 0 on a follower. */
 uint64_t broker_logged_in(const struct queue *q, enum login_role role);

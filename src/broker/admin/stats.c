@@ -311,6 +311,7 @@ broker_queue_live(const struct broker *b, const struct queue *q, struct queue_li
     ret_live->copy_publishers = lq->logged_in[QUEUE_COPY][ROLE_PUBLISHER];
     ret_live->copy_subscribers = lq->logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
     ret_live->tasks = lq->tasks;
+    ret_live->unresponsive_consumers = lq->unresponsive;
     ret_live->polls = lq->poll_count;
     ret_live->ready_consumers = lq->ready_consumers.count + lq->ready_selective;
 }

@@ -157,6 +157,19 @@ client_open(struct client *c)
 }
 
 void
+client_set_unresponsive(struct client *c, bool is_unresponsive)
+{
+    if (c->is_unresponsive == is_unresponsive)
+        return;
+    c->is_unresponsive = is_unresponsive;
+    if (is_unresponsive)
+        c->lq->unresponsive++;
+    else
+        c->lq->unresponsive--;
+    queue_request_scan(c->lq->queue);
+}
+
+void
 client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes)
 {
     b->presettled_bytes += bytes - c->presettled_bytes;
@@ -188,6 +201,7 @@ client_gone(struct broker *b, struct client *c, uint64_t frames_sent)
 void
 client_free(struct broker *b, struct client *c)
 {
+    client_set_unresponsive(c, false);
     assert(c->consumer == NULL);
     if (c->phase != CLIENT_VERIFYING) {
         c->lq->logged_in[c->type][c->role]--;

@@ -36,6 +36,8 @@ struct client *client_log_in(struct broker *b, struct leader_queue *lq, struct r
 void client_set_credential(struct broker *b, struct client *c, struct credential credential);
 /* Marks the client as logged in and adds it to the queue's counts. */
 void client_open(struct client *c);
+/* Records whether a consumer misses its heartbeats. The caller must call consumer_update(). */
+void client_set_unresponsive(struct client *c, bool is_unresponsive);
 /* Sets the number of bytes in the client's presettled (at-most-once) deliveries that
  * are not sent yet. Also updates the totals of its queue and of the broker, which count
  * towards the memory limits. */

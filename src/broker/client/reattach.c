@@ -120,6 +120,7 @@ attach_session(struct broker *b,
                struct consumer *consumer,
                const struct reattach *a)
 {
+    client_set_unresponsive(c, a->state.is_unresponsive);
     session_reattach(b, c, consumer);
     session_set_identity(b, c, &a->identity);
     if (c->is_link) {

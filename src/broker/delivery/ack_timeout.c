@@ -62,7 +62,7 @@ has_working_consumer(const struct leader_queue *lq)
     for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n)) {
         const struct consumer *consumer =
             consumer_of(CONTAINER_OF(n, struct session, in_session_order));
-        if (consumer->client != NULL && consumer->stalls == 0)
+        if (consumer->client != NULL && !consumer->client->is_unresponsive && consumer->stalls == 0)
             return true;
     }
     return false;

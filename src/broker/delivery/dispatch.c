@@ -151,7 +151,8 @@ bool
 consumer_is_ready(const struct consumer *consumer)
 {
     return consumer->client != NULL && !consumer->client->is_paused &&
-           consumer->next_emit == NULL && wants_more(consumer) && may_emit(consumer->client);
+           !consumer->client->is_unresponsive && consumer->next_emit == NULL &&
+           wants_more(consumer) && may_emit(consumer->client);
 }
 
 void
@@ -525,6 +526,7 @@ client_progress(struct broker *b, struct client *c, const struct signal *signal)
         browser_step(b, c);
     if (c->consumer == NULL)
         return;
+    client_set_unresponsive(c, signal->is_unresponsive);
     if (c->consumer->is_presettled)
         client_set_presettled_bytes(b, c, unsent_bytes(c));
     consumer_update(b, c->consumer);

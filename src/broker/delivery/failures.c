@@ -12,7 +12,13 @@
  * longest retry delay if that is later. If the series ended at once, a queue whose
  * messages are dead-lettered as they arrive would alternate between failing and
  * healthy. */
-#define SERIES_MS (UINT64_C(15) * 60 * 1000)
+#define SERIES_MS         (UINT64_C(15) * 60 * 1000)
+/* A period lasts for at least this time and this many deliveries, so that the share is meaningful
+ * for both busy and quiet queues. */
+#define PERIOD_MS         30000
+#define PERIOD_DELIVERIES 20
+/* leader_queue.recent_acks halves at this interval, so it covers about as long as two periods. */
+#define HALF_LIFE_MS      32768
 
 const char *
 delivery_failure_name(enum delivery_failure cause)
@@ -47,14 +53,70 @@ cause_of(const struct message *m, uint8_t kind)
     return causes[kind];
 }
 
-static void
-add_message(struct failures *f, const struct uuid *id)
+/* Adds an id to a set of `count` ids, unless the set is full. Returns the new count. */
+static uint32_t
+add_id(struct uuid *ids, uint32_t count, uint32_t max, const struct uuid *id)
 {
-    for (uint32_t i = 0; i < f->messages; i++)
-        if (uuid_compare(&f->ids[i], id) == 0)
-            return;
-    if (f->messages < FAILURES_OUTAGE)
-        f->ids[f->messages++] = *id;
+    for (uint32_t i = 0; i < count; i++)
+        if (count == max || uuid_compare(&ids[i], id) == 0)
+            return count;
+    ids[count] = *id;
+    return count + 1;
+}
+
+static uint32_t
+recent_acks(const struct leader_queue *lq, uint64_t now_ms)
+{
+    uint64_t halvings = now_ms / HALF_LIFE_MS - lq->acked_ms / HALF_LIFE_MS;
+    return halvings < 32 ? lq->recent_acks >> halvings : 0;
+}
+
+struct failure_share
+failures_share(const struct failures *f)
+{
+    return (struct failure_share){
+        .failed = f->previous.failed + f->current.failed,
+        .acked = f->previous.acked + f->current.acked,
+        .messages = (uint32_t)max_u64(f->previous.messages, f->current.messages),
+    };
+}
+
+uint32_t
+failure_share_percent(struct failure_share share)
+{
+    uint64_t failed = share.failed;
+    return failed == 0 ? 0 : (uint32_t)(100 * failed / (failed + share.acked));
+}
+
+/* Counts a failure of the message failed_id, or an ack if it is NULL. */
+static void
+add_to_share(struct failures *f, const struct uuid *failed_id, uint64_t now_ms)
+{
+    struct failure_share *current = &f->current;
+    if (now_ms >= f->current_ms + PERIOD_MS &&
+        current->failed + current->acked >= PERIOD_DELIVERIES) {
+        f->previous = *current;
+        *current = (struct failure_share){.failed = 0};
+        f->current_ms = now_ms;
+    }
+    if (failed_id == NULL) {
+        current->acked++;
+    } else {
+        current->failed++;
+        current->messages = add_id(f->current_ids, current->messages, FAILURES_MANY, failed_id);
+    }
+    struct failure_share share = failures_share(f);
+    if (share.failed < FAILURES_MANY || share.messages < FAILURES_OUTAGE ||
+        failure_share_percent(share) < FAILURES_HIGH_PERCENT)
+        f->high_ms = 0;
+    else if (f->high_ms == 0)
+        f->high_ms = now_ms;
+}
+
+static uint64_t
+count_given_up(const struct queue *q)
+{
+    return q->totals.nacked + q->totals.dead_for[DEAD_ATTEMPTS];
 }
 
 void
@@ -68,13 +130,22 @@ failures_add(const struct message *m, uint8_t kind, uint64_t now_ms)
     if (failures_current(m->queue, now_ms) == NULL) {
         failures_clear(lq);
         lq->failures = mem_calloc(1, sizeof *lq->failures);
-        lq->failures->since_ms = now_ms;
+        lq->failures->given_up = count_given_up(m->queue);
+        lq->failures->current_ms = now_ms;
+        lq->failures->previous.acked = recent_acks(lq, now_ms);
     }
     struct failures *f = lq->failures;
     m->queue->totals.failed++;
-    f->deliveries++;
-    f->events += cause != DELIVERY_CONSUMER_LOST || cause != f->cause || session != f->session;
-    add_message(f, &m->id);
+    bool is_event = cause != DELIVERY_CONSUMER_LOST || cause != f->cause || session != f->session;
+    if (f->deliveries++ == 0)
+        f->since_ms = now_ms;
+    f->acks = 0;
+    if (is_event)
+        add_to_share(f, &m->id, now_ms);
+    if (cause != DELIVERY_REJECTED) {
+        f->events += is_event;
+        f->messages = add_id(f->ids, f->messages, FAILURES_OUTAGE, &m->id);
+    }
     if (f->outage_ms == 0 && f->events >= FAILURES_OUTAGE && f->messages == FAILURES_OUTAGE)
         f->outage_ms = now_ms;
     f->due_ms = max_u64(f->due_ms, now_ms);
@@ -82,6 +153,38 @@ failures_add(const struct message *m, uint8_t kind, uint64_t now_ms)
     f->session = session;
     blob_put(f->text);
     f->text = NULL;
+}
+
+/* Returns true if this ack finishes the queue's work, so that no further acks could lower the share
+ * of failures. One ack is not enough if failed messages were given up. */
+static bool
+has_recovered(const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    return q->counts.messages - q->counts.dead <= 1 + lq->delayed - lq->retrying &&
+           (lq->failures->acks >= FAILURES_MANY || count_given_up(q) == lq->failures->given_up);
+}
+
+static void
+end_series(struct leader_queue *lq, uint64_t now_ms)
+{
+    struct failures *f = lq->failures;
+    f->deliveries = f->events = f->since_ms = f->outage_ms = f->messages = 0;
+    f->acks++;
+    add_to_share(f, NULL, now_ms);
+    if (failures_share(f).failed == 0 || has_recovered(lq))
+        failures_clear(lq);
+}
+
+void
+failures_add_ack(struct leader_queue *lq, uint64_t now_ms)
+{
+    if (lq->acked_ms != now_ms)
+        lq->recent_acks = recent_acks(lq, now_ms);
+    lq->recent_acks++;
+    lq->acked_ms = now_ms;
+    if (lq->failures != NULL)
+        end_series(lq, now_ms);
 }
 
 void

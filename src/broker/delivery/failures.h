@@ -1,5 +1,6 @@
-/* Tracks the deliveries of a queue that have failed since its last ack, so that the health
- * monitor can report consumers that no longer process anything.
+/* Tracks the failed deliveries of a queue for the health monitor. The series of failures since the
+ * last ack shows that consumers process nothing. The share of failures among the recent deliveries
+ * shows that they process too little.
  *
  * The data is not replicated. A new leader starts without failures. Core thread only. */
 #ifndef HF_BROKER_FAILURES_H
@@ -8,8 +9,12 @@
 #include "queue/state.h"
 
 /* The failures of a queue count as an outage when consumers have failed this many times and
- * on this many different messages. */
-#define FAILURES_OUTAGE 3
+ * on this many different messages. Rejections do not count, because they are deliberate. */
+#define FAILURES_OUTAGE       3
+/* The share of failures is high from this percentage, if there are FAILURES_MANY failures of
+ * FAILURES_OUTAGE different messages. */
+#define FAILURES_HIGH_PERCENT 25
+#define FAILURES_MANY         10
 
 struct leader_queue;
 
@@ -23,16 +28,29 @@ enum delivery_failure {
     DELIVERY_FAILURE_COUNT
 };
 
-/* A series of failed deliveries without an ack between them. All fields are zero if there is
- * no such series. */
+/* The results of the deliveries in a period. */
+struct failure_share {
+    uint32_t failed; /* The loss of a consumer counts once. */
+    uint32_t acked;
+    uint32_t messages; /* The different messages that have failed, up to FAILURES_MANY. */
+};
+
 struct failures {
+    struct failure_share previous;
+    struct failure_share current;
+    struct uuid current_ids[FAILURES_MANY];
+    uint64_t current_ms; /* The start of the current period. */
+    uint64_t high_ms;    /* Since when the share has been high, or 0 if it is not. */
+    uint64_t acks;       /* The acks since the latest failure. */
+    uint64_t given_up;   /* The queue's rejected and exhausted messages before the first failure. */
+    /* The time of the latest failure, or the end of the longest back-off if that is later. */
+    uint64_t due_ms;
+    /* The fields from here to `ids` describe the series of failures since the last ack. */
     uint64_t deliveries;
     /* The number of times that a consumer has failed. The loss of a consumer counts once,
      * however many messages it had. */
     uint64_t events;
     uint64_t since_ms; /* The time of the first failure. */
-    /* The time of the latest failure, or the end of the longest back-off if that is later. */
-    uint64_t due_ms;
     /* The time at which the failures reached the threshold FAILURES_OUTAGE, or 0 if
      * they have not. */
     uint64_t outage_ms;
@@ -60,11 +78,20 @@ void failures_message_waits(const struct message *m, uint64_t now_ms);
 /* Stores a new reference to the consumer's reason for the latest failure. */
 void failures_set_text(struct leader_queue *lq, struct blob *text);
 
-/* Ends the series of failures, for example because a message was acknowledged. */
+/* Counts an ack, which ends the series of failures, and sets lq->acked_ms. The message must still be in the queue. */
+void failures_add_ack(struct leader_queue *lq, uint64_t now_ms);
+
+/* Returns the results of the current and the previous period together. */
+struct failure_share failures_share(const struct failures *f);
+
+/* Returns the percentage of failures, rounded down, or 0 if there were none. */
+uint32_t failure_share_percent(struct failure_share share);
+
+/* Forgets all failures. */
 void failures_clear(struct leader_queue *lq);
 
-/* Returns the queue's series of failures, borrowed until the next call into the broker.
- * Returns NULL if there is none, if it is too old to matter, or on a follower. */
+/* Returns the queue's failures, borrowed until the next call into the broker.
+ * Returns NULL if there are none, if they are too old to matter, or on a follower. */
 const struct failures *failures_current(const struct queue *q, uint64_t now_ms);
 
 /* Returns true if one of the messages in f->ids is resident and still waiting or in flight. */

@@ -106,14 +106,12 @@ uint64_t
 settle_message(struct broker *b, struct leader_queue *lq, struct message *m, bool is_ack)
 {
     struct queue_totals *totals = &lq->queue->totals;
-    if (is_ack)
-        lq->acked_ms = b->clock.time_ms;
-    totals->acked += is_ack;
-    totals->nacked += !is_ack;
     if (!is_ack)
         failures_add(m, MSG_HISTORY_NACKED, b->clock.time_ms);
-    else if (lq->failures != NULL)
-        failures_clear(lq);
+    else
+        failures_add_ack(lq, b->clock.time_ms);
+    totals->acked += is_ack;
+    totals->nacked += !is_ack;
     if (m->fields.durability == 0) {
         message_remove(b->state, m, is_ack ? REMOVED_ACKED : REMOVED_DISCARDED);
         return b->volatile_batch;

@@ -13,7 +13,7 @@ import (
 
 const (
 	resumeTimeout   = 5 * time.Second
-	maxPingInterval = 30 * time.Second
+	maxPingInterval = 5 * time.Second
 	maxRequestBytes = 6<<20 + 64<<10 // The server closes the connection at a longer request.
 )
 

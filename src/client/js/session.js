@@ -16,7 +16,7 @@ const TRANSACTION_TOO_LARGE = 616;
 const DELIVERY_ENDED = 617;
 const MAX_REQUEST_BYTES = 6 * 1024 * 1024 + 64 * 1024; // The server closes the connection at a longer request.
 const RESUME_TIMEOUT_MS = 5000;
-const MAX_PING_INTERVAL_SECS = 30;
+const MAX_PING_INTERVAL_SECS = 5;
 
 /** Returns true if the frame is a redelivery that a nack has caused, and false if it was only resent after a resume. */
 function isNewAttempt({ settlement, deliveries }, frame) {

@@ -93,7 +93,8 @@ on_timer(struct timer *timer)
         c->probed_ms = 0;
         break;
     case CONN_DUE_SILENCE:
-        conn_check_silence(c);
+        if (conn_check_silence(c))
+            conn_send_ping(c);
         break;
     case CONN_DUE_HEARTBEAT:
         if (conn_take_heartbeat(c))

@@ -89,6 +89,7 @@ struct conn {
     bool has_slot : 1;   /* True if the connection is counted in queue->connections. */
     /* True if the connection counts against its tenant's max-connections (net/slots.h). */
     bool has_tenant_slot : 1;
+    bool is_unresponsive : 1; /* True after stream.unresponsive_ms without input. */
     bool write_wants_read : 1;
     bool read_wants_write : 1;
     /* The source address key, set at the first login request. */
@@ -104,11 +105,11 @@ struct conn {
     /* The time at which the unanswered liveness probe was sent, or 0 if there is
      * none. */
     uint64_t probed_ms;
-    /* The start of the client's silence, as of the last check of the consumer timeout.
+    /* The start of the client's silence, as of the last check.
      * Delays that the node has caused do not count as silence. */
     uint64_t silent_since_ms;
-    /* The time of the next check of the consumer timeout, or 0 if the connection has no
-     * such timeout. */
+    /* The time of the next check of the client's silence, or 0 if the client need not send
+     * heartbeats. */
     uint64_t silence_check_ms;
     /* If stream.wants_heartbeats is set, the time of the last attempt to read, and the time at
      * which a heartbeat may be due, or 0. */

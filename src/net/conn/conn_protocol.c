@@ -35,7 +35,7 @@ act_on(struct conn *c, uint64_t start)
         conn_account_pending(c);
     if (s->is_authenticated && c->state == CONN_PREAUTH) {
         conn_set_state(c, CONN_OPEN);
-        if (s->consumer_timeout_secs != 0)
+        if (s->unresponsive_ms != 0)
             conn_watch_silence(c);
         if (s->wants_heartbeats)
             conn_schedule_heartbeat(c);
@@ -123,6 +123,14 @@ conn_send_heartbeat(struct conn *c)
 {
     uint64_t start = output_end(&c->stream.out);
     c->listener->protocol->heartbeat(stream_of(c));
+    act_on(c, start);
+}
+
+void
+conn_send_ping(struct conn *c)
+{
+    uint64_t start = output_end(&c->stream.out);
+    c->listener->protocol->ping(stream_of(c));
     act_on(c, start);
 }
 

@@ -249,6 +249,8 @@ conn_read(struct conn *c)
         conn_account(c);
         if (size > 0) {
             c->stream.active_ms = worker_now_ms(c->worker);
+            if (c->is_unresponsive)
+                conn_watch_silence(c);
             /* Only input before the login can contain a password. */
             bool is_secret = c->state < CONN_OPEN;
             parse_input(c, c->worker->buffer, size);

@@ -1,5 +1,6 @@
-/* Closes the connection of a consumer that has sent nothing for its timeout
- * (stream.consumer_timeout_secs), so that other consumers get its messages.
+/* Detects silent consumers. After stream.unresponsive_ms without input, the leader is told to send
+ * them no new messages, until the next input. After stream.consumer_timeout_secs, the connection is
+ * closed, so that other consumers get its messages.
  *
  * A timer checks the connection several times per timeout, so reading input costs
  * nothing extra. Each check asks the kernel when the socket last received data. A
@@ -34,14 +35,31 @@ timeout_ms(const struct conn *c)
 static void
 schedule_check(struct conn *c, uint64_t now_ms)
 {
-    c->silence_check_ms =
-        min_u64(c->silent_since_ms + timeout_ms(c), now_ms + timeout_ms(c) / CHECKS_PER_TIMEOUT);
+    uint64_t half_ms = (c->stream.unresponsive_ms + 1) / 2;
+    uint64_t at_ms = now_ms + half_ms - excess_u64(now_ms, c->silent_since_ms) % half_ms;
+    if (timeout_ms(c) != 0)
+        at_ms = min_u64(at_ms, min_u64(c->silent_since_ms + timeout_ms(c),
+                                       now_ms + timeout_ms(c) / CHECKS_PER_TIMEOUT));
+    c->silence_check_ms = at_ms;
+}
+
+/* If a report fails for lack of memory, the next check repeats it. */
+static void
+set_unresponsive(struct conn *c, bool is_unresponsive)
+{
+    c->is_unresponsive = is_unresponsive;
+    LIST_FOREACH (node, &c->logins) {
+        struct login *login = CONTAINER_OF(node, struct login, in_conn);
+        if (login->account.is_unresponsive != is_unresponsive)
+            conn_report_progress(c, login);
+    }
 }
 
 void
 conn_watch_silence(struct conn *c)
 {
     c->silent_since_ms = worker_now_ms(c->worker);
+    set_unresponsive(c, false);
     schedule_check(c, c->silent_since_ms);
     conn_set_deadline(c);
 }
@@ -69,17 +87,22 @@ time_out(struct conn *c)
     conn_drop(c, "silent for consumer-timeout-secs");
 }
 
-void
+bool
 conn_check_silence(struct conn *c)
 {
     uint64_t now_ms = worker_now_ms(c->worker);
     uint64_t late_ms = now_ms - c->silence_check_ms;
     uint64_t received_ms = is_paused_by_node(c) ? now_ms : socket_last_received_ms(c->fd);
     c->silent_since_ms = max_u64(c->silent_since_ms + late_ms, received_ms);
-    if (now_ms >= c->silent_since_ms + timeout_ms(c))
+    uint64_t silent_ms = excess_u64(now_ms, c->silent_since_ms);
+    if (timeout_ms(c) != 0 && silent_ms >= timeout_ms(c)) {
         time_out(c);
-    else
-        schedule_check(c, now_ms);
+        return false;
+    }
+    set_unresponsive(c, silent_ms >= c->stream.unresponsive_ms);
+    schedule_check(c, now_ms);
+    return c->stream.wants_pings && !c->is_unresponsive &&
+           silent_ms >= c->stream.unresponsive_ms / 2;
 }
 
 void

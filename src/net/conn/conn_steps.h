@@ -55,6 +55,8 @@ void conn_deliver(struct conn *c, struct rpc_msg *rpc);
 void conn_tick(struct conn *c);
 /* Makes the protocol write a heartbeat. */
 void conn_send_heartbeat(struct conn *c);
+/* Makes the protocol write a ping. */
+void conn_send_ping(struct conn *c);
 /* Lets the protocol write its close message, and enters CONN_FLUSH. The protocol must
  * be open. */
 void conn_send_close(struct conn *c, enum close_reason reason);
@@ -122,6 +124,8 @@ void conn_after_append(struct conn *c, uint64_t start);
 /* Writes as much output as the socket accepts. Moves from CONN_FLUSH to CONN_LINGER
  * when all output is sent. */
 void conn_flush(struct conn *c);
+/* Sends an RPC_PROGRESS for the login, unless memory is exhausted. */
+void conn_report_progress(struct conn *c, struct login *login);
 
 /* --- conn_preauth.c --- */
 
@@ -170,10 +174,10 @@ void conn_end_reservation(struct conn *c);
 
 /* --- conn_silence.c --- */
 
-/* Checks the consumer timeout when silence_check_ms is reached. Drops the connection if
- * the timeout has expired, and otherwise sets the time of the next check. */
-void conn_check_silence(struct conn *c);
-/* Starts the consumer timeout of a connection that has just logged in. */
+/* Checks the client's silence when silence_check_ms is reached. Reports an unresponsive client, and
+ * drops the connection at the consumer timeout. Returns true if the caller must send a ping. */
+bool conn_check_silence(struct conn *c);
+/* Starts to measure the client's silence from now. The client then counts as responsive. */
 void conn_watch_silence(struct conn *c);
 /* Records that input is arriving on a connection with stream.wants_heartbeats. */
 void conn_schedule_heartbeat(struct conn *c);

@@ -28,23 +28,29 @@
 #define BROKEN_MS       10000
 #define REPORT_FRACTION 8
 
+void
+conn_report_progress(struct conn *c, struct login *login)
+{
+    struct signal *s = mem_try_calloc(1, sizeof(*s));
+    if (s == NULL)
+        return;
+    s->rpc.kind = RPC_PROGRESS;
+    s->rpc.conn = login->account.rpc.conn;
+    s->frames_sent = login->account.frames_sent;
+    s->bytes_sent = login->account.bytes_sent;
+    s->is_unresponsive = login->account.is_unresponsive = c->is_unresponsive;
+    login->reported_bytes = s->bytes_sent;
+    worker_send(c->worker, &s->rpc);
+}
+
 static void
 report_progress(struct conn *c, struct login *login)
 {
     uint64_t more = login->account.bytes_sent - login->reported_bytes;
     if (more == 0 || (more < conn_max_unsent_bytes(c) / REPORT_FRACTION && !login->reports_all))
         return;
-    struct signal *s = mem_try_calloc(1, sizeof(*s));
-    if (s == NULL)
-        /* Without memory, skip this report. It carries running totals, so the report
-         * after the next write makes up for it. */
-        return;
-    s->rpc.kind = RPC_PROGRESS;
-    s->rpc.conn = login->account.rpc.conn;
-    s->frames_sent = login->account.frames_sent;
-    s->bytes_sent = login->account.bytes_sent;
-    login->reported_bytes = s->bytes_sent;
-    worker_send(c->worker, &s->rpc);
+    /* Reports carry running totals, so the next one makes up for one that is skipped. */
+    conn_report_progress(c, login);
 }
 
 /* Counts the deliveries whose last byte TLS has accepted, and reports them to the core

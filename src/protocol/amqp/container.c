@@ -77,6 +77,8 @@ amqp_accept_open(struct amqp *a, struct slice container_id, const struct amqp_va
 {
     a->container = amqp_digest(a, NULL, container_id);
     a->stream->is_authenticated = true;
+    /* Some clients send a heartbeat only once per idle-time-out. */
+    a->stream->unresponsive_ms = a->context->options.idle_ms / 2 * 3;
     if (!(a->desired_capabilities & AMQP_CAP_SOLE_CONNECTION)) {
         complete_open(a);
         return;

@@ -45,6 +45,8 @@ end_frame(struct stream *s, size_t begin, enum ws_opcode opcode)
 
 /* --- Replies --- */
 
+#define UNRESPONSIVE_MAX_MS 10000
+
 /* Applies the connection limits of the extended mode. The consumer timeout is the one in
  * the login reply, from which the client derives its heartbeat interval. A later change
  * of the setting therefore does not affect this connection. */
@@ -55,6 +57,11 @@ begin_extended_mode(struct stream *s, const struct login_fields *login)
     ws->has_batches = s->wants_raw_bodies = login->has_batches;
     if (login->role == ROLE_SUBSCRIBER)
         s->consumer_timeout_secs = login->settings.consumer_timeout_secs;
+    /* A client pings after a third of the timeout. If two such intervals are too long to wait, the
+     * server asks for earlier heartbeats. */
+    uint64_t missed_ms = UINT64_C(2000) * s->consumer_timeout_secs / 3;
+    s->wants_pings = missed_ms > UNRESPONSIVE_MAX_MS;
+    s->unresponsive_ms = s->wants_pings ? UNRESPONSIVE_MAX_MS : (uint32_t)missed_ms;
     ws->has_extended_limit = true;
     s->input_expands = ws->decoder.may_compress;
 }

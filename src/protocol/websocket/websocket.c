@@ -346,6 +346,12 @@ parse(struct stream *s, uint8_t *data, size_t size)
 }
 
 static void
+ping(struct stream *s)
+{
+    websocket_put(s, WS_PING, slice_of(NULL, 0));
+}
+
+static void
 tick(struct stream *s)
 {
     if (((const struct websocket *)s->state)->control != NULL) {
@@ -355,7 +361,7 @@ tick(struct stream *s)
     uint64_t now_ms = s->tick->now_ms;
     uint64_t silent_ms = now_ms - s->active_ms;
     if (silent_ms >= PING_IDLE_MS && output_unsent_bytes(&s->out) == 0) {
-        websocket_put(s, WS_PING, slice_of(NULL, 0));
+        ping(s);
         silent_ms = 0;
     }
     s->due_ms = now_ms + (silent_ms < PING_IDLE_MS ? PING_IDLE_MS - silent_ms : PING_IDLE_MS);
@@ -422,6 +428,7 @@ websocket_protocol(void)
         .deliver = websocket_deliver,
         .tick = tick,
         .heartbeat = heartbeat,
+        .ping = ping,
         .check_access = check_access,
         .end = end,
     };

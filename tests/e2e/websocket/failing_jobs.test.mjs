@@ -99,6 +99,20 @@ describe("failing handlers", { concurrency: true }, () => {
     assert.match(failing.text, /exceeded its visibility timeout/);
   });
 
+  for (const [name, worker] of [
+    ["mostly-retried", (queue) => overWebSocket(queue, { retry: true })],
+    ["mostly-expired", (queue) => overSqs(queue, false)],
+  ])
+    test(`a queue in which nine of ten jobs fail is critical: ${name}`, async (context) => {
+      await t.json(`queue create ${name} max-deliveries=1`);
+      startWorker(context, worker(name));
+      const failing = await slowly(async () => {
+        await t.publish(name, [{ body: "good" }, ...badJobs(9)]);
+        return problem(name, "deliveries-failing").then((p) => p?.severity === "critical" && p);
+      });
+      assert.match(failing.text, /^\d\d% of the last [\d,]+ deliveries have failed\./);
+    });
+
   test("ack timeouts are an outage", async (context) => {
     await t.json("queue create hanging ack-timeout-secs=1");
     await t.publish("hanging", Array(3).fill({ body: "hang" }));

@@ -359,13 +359,88 @@ START_TEST(an_outage_lasts_through_the_backoff_and_ends_with_an_ack)
 }
 END_TEST
 
-START_TEST(an_outage_outlasts_the_dead_lettering_of_its_messages)
+/* Runs `count` jobs. The first `tenths` of every ten end with `failure`, and the others succeed. */
+static void
+run_jobs(int count, int tenths, enum outcome failure)
+{
+    for (int i = 0; i < count; i++) {
+        struct uuid id = send_text(&w, "job", 0);
+        settle(&id, i % 10 < tenths ? failure : OUTCOME_ACK);
+    }
+}
+
+START_TEST(the_severity_follows_the_share_of_failures)
+{
+    int tenths = _i / 2;
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 3600);
+    subscribe(&w, 5);
+    run_jobs(50, tenths, _i % 2 == 0 ? OUTCOME_RELEASE : OUTCOME_REJECT);
+    expect_failing_for(14000, SEVERITY_NONE);
+    expect_failing_for(MINUTE_MS, tenths >= 8   ? SEVERITY_CRITICAL
+                                  : tenths >= 3 ? SEVERITY_WARN
+                                                : SEVERITY_NONE);
+    run_jobs(20, 0, OUTCOME_ACK);
+    pass(30000);
+    run_jobs(1, 0, OUTCOME_ACK);
+    ck_assert_ptr_null(failures_current(world_queue(&w), broker_cluster_time_ms(w.b)));
+    expect_failing_for(MINUTE_MS, SEVERITY_NONE);
+}
+END_TEST
+
+START_TEST(expired_leases_count_until_their_jobs_succeed)
+{
+    send_many(&w, 2 * API_ENTRIES);
+    for (int i = 0; i < 2 * API_ENTRIES; i++)
+        (void)receive(&w);
+    pass(MINUTE_MS);
+    for (int i = 0; i < 2 * API_ENTRIES; i++) {
+        struct api_receipt_handle handle = receive(&w);
+        ck_assert_uint_eq(delete_message(&w, &handle), 0);
+        if (i == 0) {
+            expect_failing_for(3 * MINUTE_MS, SEVERITY_CRITICAL);
+            report_problems(new_report(), NULL, NULL);
+            expect("deliveries have failed. The latest exceeded its visibility timeout.");
+        }
+    }
+    expect_failing_for(MINUTE_MS, SEVERITY_NONE);
+}
+END_TEST
+
+START_TEST(failures_are_weighed_only_against_recent_acks)
+{
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 3600);
+    subscribe(&w, 5);
+    run_jobs(100, 0, OUTCOME_ACK);
+    pass(_i == 0 ? 0 : 5 * MINUTE_MS);
+    run_jobs(10, 10, OUTCOME_RELEASE);
+    expect_failing_for(3 * MINUTE_MS, _i == 0 ? SEVERITY_WARN : SEVERITY_CRITICAL);
+}
+END_TEST
+
+START_TEST(an_unresponsive_consumer_is_a_problem_until_it_answers_or_leaves)
+{
+    const uint32_t *count = &monitor.queue_problems[PROBLEM_UNRESPONSIVE][SEVERITY_WARN];
+    subscribe(&w, 5);
+    struct signal *silent = world_signal(RPC_PROGRESS, 5);
+    silent->is_unresponsive = true;
+    broker_handle(w.b, &silent->rpc);
+    send_text(&w, "job", 0);
+    pass(1000);
+    ck_assert_uint_eq(*count, 1);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 0);
+    broker_handle(w.b, &world_signal((enum rpc_kind)_i, 5)->rpc);
+    pass(1000);
+    ck_assert_uint_eq(*count, 0);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, _i == RPC_PROGRESS);
+}
+END_TEST
+
+START_TEST(ten_rejections_are_critical_but_three_are_not)
 {
     subscribe(&w, 5);
-    for (int i = 0; i < 3; i++) {
-        struct uuid id = send_text(&w, "job", 0);
-        settle(&id, OUTCOME_REJECT);
-    }
+    run_jobs(3, 10, OUTCOME_REJECT);
+    expect_failing_for(MINUTE_MS, SEVERITY_NONE);
+    run_jobs(7, 10, OUTCOME_REJECT);
     expect_failing_for(14 * MINUTE_MS, SEVERITY_CRITICAL);
     expect_failing_for(20 * MINUTE_MS, SEVERITY_NONE);
 }
@@ -644,7 +719,12 @@ suite_monitor(void)
     tcase_add_test(tc, missing_consumer_growth_and_stuck_consumer_are_reported);
     tcase_add_test(tc, the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused);
     tcase_add_test(tc, an_outage_lasts_through_the_backoff_and_ends_with_an_ack);
-    tcase_add_test(tc, an_outage_outlasts_the_dead_lettering_of_its_messages);
+    tcase_add_test(tc, ten_rejections_are_critical_but_three_are_not);
+    tcase_add_loop_test(tc, the_severity_follows_the_share_of_failures, 4, 20);
+    tcase_add_test(tc, expired_leases_count_until_their_jobs_succeed);
+    tcase_add_loop_test(tc, failures_are_weighed_only_against_recent_acks, 0, 2);
+    tcase_add_loop_test(tc, an_unresponsive_consumer_is_a_problem_until_it_answers_or_leaves,
+                        RPC_CLOSED, RPC_PROGRESS + 1);
     tcase_add_test(tc, one_failing_message_is_a_warning_until_it_is_dead_lettered);
     tcase_add_test(tc, a_move_that_stays_in_one_phase_is_reported);
     tcase_add_test(tc, an_import_with_all_its_messages_is_not_stalled_while_another_one_advances);

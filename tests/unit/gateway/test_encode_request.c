@@ -395,6 +395,7 @@ START_TEST(a_reattach_round_trips)
                                                  QUEUE_COPY,
                                                  true,
                                                  true,
+                                                 true,
                                                  9,
                                                  true,
                                                  true,
@@ -430,8 +431,9 @@ END_TEST
 START_TEST(a_signal_round_trips)
 {
     struct signal signal = {
-        {.conn = CONN, .kind = (enum rpc_kind)_i}, 1, UINT64_MAX, true, true, true};
+        {.conn = CONN, .kind = (enum rpc_kind)_i}, 1, UINT64_MAX, true, true, true, true};
     struct signal *decoded = round_trip(&signal.rpc);
+    ck_assert(decoded->is_unresponsive);
     ck_assert(decoded->frames_sent == 1 && decoded->bytes_sent == UINT64_MAX);
     ck_assert(decoded->is_timed_out && decoded->is_orderly && decoded->is_node_loss);
     rpc_free(&decoded->rpc);

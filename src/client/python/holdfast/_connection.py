@@ -25,7 +25,7 @@ from ._tls import Tls
 TICKS_PER_HEARTBEAT = 5
 MAX_SILENT_TICKS = 3 * TICKS_PER_HEARTBEAT
 PING_AT_WAITING_TICK = 3
-MAX_SEND_INTERVAL_SECS = 30.0
+MAX_SEND_INTERVAL_SECS = 5.0
 CLOSE_CODE_TOO_LARGE = 1009
 DISABLED_FEATURES: dict[str, Any] = {"compression": None, "max_size": None, "open_timeout": None, "ping_interval": None}
 

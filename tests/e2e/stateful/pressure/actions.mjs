@@ -169,6 +169,12 @@ export const ACTIONS = {
     return repeat(4, async () => (await tenant.webSocket(queue, "subscriber", { capacity: 50 })).socket.pause());
   },
 
+  async "consumer unresponsive"({ tenant, queue, fill, repeat }) {
+    await fill();
+    const login = { capacity: 50, extended: true };
+    return repeat(4, async () => (await tenant.webSocket(queue, "subscriber", login)).socket.pause());
+  },
+
   async "consumer stalled-presettled"({ tenant, queue, fill }) {
     await fill();
     const connection = await tenant.amqp();
