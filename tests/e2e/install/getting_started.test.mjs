@@ -1,4 +1,5 @@
-// Runs the commands and programs of README.md and docs/getting-started.md as a new user would, in a temporary home directory.
+// Runs the commands and programs of README.md, docs/getting-started.md and docs/guides/jobs.md as a new user would, in a
+// temporary home directory.
 //
 // Blocks marked `sh`, `js` and `python` are run in the order of the page. Blocks marked `console` are interactive or need
 // additional software, so they are not run.
@@ -7,9 +8,9 @@ import { spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { homedir, tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { root } from "../lib/harness.mjs";
+import { program, root } from "../lib/harness.mjs";
 
 const DEFAULT_PORT = 9443;
 
@@ -20,9 +21,9 @@ function blocksOf(page) {
 }
 
 /** Returns the shell command that runs a block, and saves the block's program in `home` if it has one. */
-function commandFor({ language, code }, home) {
+function commandFor({ language, code }, home, name = "program") {
   if (language === "sh") return code;
-  const file = join(home, language === "js" ? "program.mjs" : "program.py");
+  const file = join(home, language === "js" ? `${name}.mjs` : `${name}.py`);
   writeFileSync(file, code);
   return `${language === "js" ? process.execPath : "/usr/bin/python3"} ${file}\n`;
 }
@@ -90,4 +91,24 @@ test("every command and program of the tutorial works", async (t) => {
     expected,
     stdout,
   );
+});
+
+test("every command and program of the jobs guide works", (t) => {
+  const home = mkdtempSync(join(tmpdir(), "holdfast-e2e-home-"));
+  t.after(() => rmSync(home, { recursive: true, force: true }));
+  const commands = blocksOf("docs/guides/jobs.md").map((block, i) => commandFor(block, home, `block${i + 1}`));
+  assert.ok(commands.length > 0);
+  const env = {
+    ...process.env,
+    HOME: home,
+    PATH: `${dirname(program("ctl", "holdfastctl"))}:${process.env.PATH}`,
+    PYTHONPATH: join(root, "src/client/python"),
+    PYTHONDONTWRITEBYTECODE: "1",
+  };
+  const { status, stdout, stderr } = spawnSync(
+    program("server", "holdfastd"),
+    ["--dev", "--base-port", "0", "--", "timeout", "120", "sh", "-exc", commands.join("")],
+    { cwd: home, env, encoding: "utf8" },
+  );
+  assert.equal(status, 0, stdout + stderr);
 });
