@@ -1,72 +1,150 @@
-// Tests consumers that miss their heartbeats. They are connected to a follower.
+// A follower that is stopped or cut off gets no new deliveries, and reports that it is not ready.
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
-import { succeeds } from "../lib/fixture.mjs";
-import { Cluster, printed, until } from "../lib/harness.mjs";
-import { Topics } from "../lib/subscriptions.mjs";
+import { Cluster, sleep, until } from "../lib/harness.mjs";
+import { get, readLog, scrape, value } from "../lib/monitoring.mjs";
+import { PeerProxies } from "../lib/proxy.mjs";
+import { HttpConnection, elements, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
-const FOLLOWER = 3;
-let cluster;
-
-const ask = (command) => Object.assign(new Topics(), { cluster, node: FOLLOWER - 1 }).ask(command);
-const problem = async () => (await ask("queue inspect demo")).problems.find((p) => p.kind === "unresponsive-consumer");
-
-async function expectStates(queue, expected) {
-  const { sessions } = await ask(`consumer list --queue ${queue}`);
-  assert.deepEqual(
-    sessions.sort((a, b) => a.session - b.session).map((c) => `${c.state} ${c.in_flight}`),
-    expected,
-  );
-  return true;
-}
+const ELECTION_MS = 2000;
+let proxies, cluster, key, leader, follower, other, followerPid;
 
 before(async () => {
-  cluster = await Cluster.up({ set: { "amqp-idle-secs": 7 } });
-  await cluster.leadBy(1);
+  proxies = await PeerProxies.open(3);
+  cluster = await Cluster.up({ set: { "election-timeout-ms": ELECTION_MS, ...proxies.settings } });
+  key = cluster.info.access_key;
+  [follower, leader, other] = cluster.info.nodes;
+  followerPid = cluster.pids()[0];
+  for (const node of cluster.info.nodes) await until(async () => (await readyz(node)).status === 200);
 });
-after(() => cluster?.down());
+after(async () => {
+  cluster?.down();
+  await proxies?.close();
+});
 
-describe("a silent consumer gets no messages until it answers", { concurrency: true }, () => {
-  const amqp = test("AMQP", async (t) => {
-    await ask("queue create links");
-    const key = cluster.ctl(FOLLOWER, "key", "create", "worker", "--allow", "links:publish,consume");
-    const open = () => Connection.open(cluster.info.nodes[FOLLOWER - 1].amqp_login, { key });
-    const [silent, healthy] = [await open(), await open()];
-    t.after(() => [silent, healthy].forEach((connection) => connection.end()));
-    await silent.receiver("links", { credit_window: 5 });
-    await silent.sender("links"); // The credit has been sent by now.
-    await healthy.receiver("links");
-    const sender = await healthy.sender("links");
-    silent.socket.cork();
-    await until(() => expectStates("links", ["unresponsive 0", "connected 0"]));
-    await sender.send({ body: "job" });
-    await expectStates("links", ["unresponsive 0", "connected 0"]);
-    silent.socket.uncork();
-    await until(() => expectStates("links", ["connected 1", "connected 0"]));
+const readyz = (node) => get(`${node.metrics}/readyz`);
+const gauge = async (name, queue) => value(await scrape(leader), name, { queue });
+const countEvents = (event) =>
+  readLog(leader).filter((line) => line.event === event && Number(line.peer) === follower.id).length;
+const receiveRequest = (queue) =>
+  sqsRequest(key, "ReceiveMessage", {
+    QueueUrl: queue,
+    WaitTimeSeconds: 20,
+    VisibilityTimeout: 600,
+    AttributeNames: ["All"],
   });
 
-  test("WebSocket, through a change of leader", async (t) => {
-    const node = FOLLOWER - 1;
-    // This consumer sends nothing but the answers to the server's pings.
-    const healthy = await cluster.subscriber(1, { node, extended: true });
-    const silent = await cluster.subscriber(5, { node, extended: true });
-    const publisher = await cluster.publisher({ node });
-    t.after(() => [healthy, silent, publisher].forEach((client) => client.drop()));
-    silent.socket.pause();
-    assert.equal((await until(problem)).text, "1 of 2 consumers stopped sending heartbeats.");
-    await amqp;
-    for (const leader of [1, 2]) {
-      await cluster.leadBy(leader);
-      for (const body of ["a", "b"]) succeeds(await publisher.ask({ body }));
-      await expectStates("demo", ["connected 1", "unresponsive 0"]);
+async function sqs(node, action, parameters) {
+  const { status, text } = await HttpConnection.once(node.sqs, sqsRequest(key, action, parameters));
+  assert.equal(status, 200, text);
+  return JSON.parse(text);
+}
+
+const send = (queue, body) => sqs(leader, "SendMessage", { QueueUrl: queue, MessageBody: body });
+const sqsPoll = async (node, queue) =>
+  JSON.parse((await HttpConnection.once(node.sqs, receiveRequest(queue))).text).Messages?.[0];
+const smqPoll = (node, queue) =>
+  HttpConnection.once(node.sqs, smqRequest(key, "GET", `/queues/${queue}/messages?waitseconds=20`));
+
+/** Causes the fault, and waits until the leader has noticed it. */
+async function silence(fault) {
+  const earlier = countEvents("gateway.paused");
+  await fault();
+  await until(() => countEvents("gateway.paused") > earlier);
+}
+
+const FAULTS = {
+  stopped: [() => process.kill(followerPid, "SIGSTOP"), () => process.kill(followerPid, "SIGCONT")],
+  "cut off": [() => proxies.block(followerPid, [leader.id, other.id]), () => proxies.heal()],
+};
+
+for (const [name, [fault, heal]] of Object.entries(FAULTS)) {
+  test(`the long polls of a follower that is ${name} get no messages until it is back`, async () => {
+    const queue = name.replace(" ", "-");
+    await sqs(leader, "CreateQueue", { QueueName: queue });
+    const got = { [leader.id]: [], [follower.id]: [], [other.id]: [] };
+    const workers = Array.from({ length: 30 }, async (_, i) => {
+      const node = cluster.info.nodes[i % 3];
+      const body =
+        i % 2 ? (await sqsPoll(node, queue))?.Body : elements((await smqPoll(node, queue)).text, "MessageBody")[0];
+      got[node.id].push(body);
+    });
+    await until(async () => (await gauge("holdfast_queue_long_polls", queue)) === 30);
+    try {
+      await silence(fault);
+      await Promise.all(Array.from({ length: 30 }, (_, i) => send(queue, `job${i}`)));
+      await until(() => got[leader.id].length + got[other.id].length === 20);
+      const { Attributes } = await sqs(leader, "GetQueueAttributes", { QueueUrl: queue, AttributeNames: ["All"] });
+      assert.deepEqual(
+        [Attributes.ApproximateNumberOfMessages, Attributes.ApproximateNumberOfMessagesNotVisible],
+        ["10", "20"],
+      );
+    } finally {
+      await heal();
     }
-    const { socket } = cluster.info.nodes[node];
-    assert.match(printed("--socket", socket, "consumer", "list", "--queue", "demo"), /unresponsive/);
-    await until(problem);
-    silent.socket.resume();
-    await silent.message();
-    await until(() => expectStates("demo", ["connected 1", "connected 3"]));
-    await until(async () => !(await problem()));
+    await Promise.all(workers);
+    assert.equal(new Set(Object.values(got).flat().filter(Boolean)).size, 30);
   });
+}
+
+test("the WebSocket subscribers and AMQP links of a stopped follower get no messages until it is back", async () => {
+  const subscriber = await cluster.subscriber(1, { node: 0 });
+  const connection = await Connection.open(follower.amqp);
+  const links = [await connection.receiver("demo"), await connection.receiver("demo", { snd_settle_mode: 1 })];
+  const received = Promise.all([subscriber.message(), ...links.map((link) => link.receive())]);
+  await connection.sender("demo"); // The leader answers this attach after it has seen the credit.
+  const [stop, resume] = FAULTS.stopped;
+  try {
+    await silence(stop);
+    for (const body of ["a", "b", "c", "d"]) await send("demo", body);
+    assert.equal((await sqsPoll(other, "demo")).Body, "a");
+  } finally {
+    resume();
+  }
+  assert.deepEqual((await received).map(({ body }) => body).sort(), ["b", "c", "d"]);
+  await Promise.all([subscriber.drop(), connection.close()]);
+});
+
+test("a message whose client disconnected before the reply was written is released and not counted", async () => {
+  await sqs(leader, "CreateQueue", { QueueName: "abandoned" });
+  const client = await HttpConnection.open(follower.sqs);
+  client.ask(receiveRequest("abandoned"));
+  await until(async () => (await gauge("holdfast_queue_long_polls", "abandoned")) === 1);
+  try {
+    // The leader does not learn of the disconnect, and the reply arrives after it.
+    await proxies.block(followerPid, [leader.id, other.id]);
+    client.socket.end();
+    await client.closed;
+    await send("abandoned", "job");
+  } finally {
+    await proxies.heal();
+  }
+  assert.equal((await sqsPoll(other, "abandoned"))?.Attributes.ApproximateReceiveCount, "1");
+});
+
+test("a follower whose packets reach no other node is not ready after two election timeouts", async () => {
+  await until(async () => (await readyz(follower)).status === 200);
+  try {
+    await proxies.block(followerPid, [leader.id, other.id]);
+    await sleep(2 * ELECTION_MS); // A loaded machine only makes the next request later, which cannot fail the test.
+    const { status, text } = await readyz(follower);
+    assert.equal(status, 503);
+    assert.match(text, /does not acknowledge this node's heartbeats/);
+    assert.equal((await readyz(other)).status, 200);
+  } finally {
+    await proxies.heal();
+  }
+  await until(async () => (await readyz(follower)).status === 200);
+});
+
+test("a read-only command that was forwarded to a stopped leader is still answered", async () => {
+  const id = await cluster.waitLeader();
+  const pid = cluster.pids()[id - 1];
+  process.kill(pid, "SIGSTOP");
+  try {
+    assert.equal(cluster.ctl((id % 3) + 1, "cluster", "members").members.length, 3);
+  } finally {
+    process.kill(pid, "SIGCONT");
+  }
 });

@@ -1,0 +1,72 @@
+// Tests consumers that miss their heartbeats. They are connected to a follower.
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { Connection } from "../lib/amqp.mjs";
+import { succeeds } from "../lib/fixture.mjs";
+import { Cluster, printed, until } from "../lib/harness.mjs";
+import { Topics } from "../lib/subscriptions.mjs";
+
+const FOLLOWER = 3;
+let cluster;
+
+const ask = (command) => Object.assign(new Topics(), { cluster, node: FOLLOWER - 1 }).ask(command);
+const problem = async () => (await ask("queue inspect demo")).problems.find((p) => p.kind === "unresponsive-consumer");
+
+async function expectStates(queue, expected) {
+  const { sessions } = await ask(`consumer list --queue ${queue}`);
+  assert.deepEqual(
+    sessions.sort((a, b) => a.session - b.session).map((c) => `${c.state} ${c.in_flight}`),
+    expected,
+  );
+  return true;
+}
+
+before(async () => {
+  cluster = await Cluster.up({ set: { "amqp-idle-secs": 7 } });
+  await cluster.leadBy(1);
+});
+after(() => cluster?.down());
+
+describe("a silent consumer gets no messages until it answers", { concurrency: true }, () => {
+  const amqp = test("AMQP", async (t) => {
+    await ask("queue create links");
+    const key = cluster.ctl(FOLLOWER, "key", "create", "worker", "--allow", "links:publish,consume");
+    const open = () => Connection.open(cluster.info.nodes[FOLLOWER - 1].amqp_login, { key });
+    const [silent, healthy] = [await open(), await open()];
+    t.after(() => [silent, healthy].forEach((connection) => connection.end()));
+    await silent.receiver("links", { credit_window: 5 });
+    await silent.sender("links"); // The credit has been sent by now.
+    await healthy.receiver("links");
+    const sender = await healthy.sender("links");
+    silent.socket.cork();
+    await until(() => expectStates("links", ["unresponsive 0", "connected 0"]));
+    await sender.send({ body: "job" });
+    await expectStates("links", ["unresponsive 0", "connected 0"]);
+    silent.socket.uncork();
+    await until(() => expectStates("links", ["connected 1", "connected 0"]));
+  });
+
+  test("WebSocket, through a change of leader", async (t) => {
+    const node = FOLLOWER - 1;
+    // This consumer sends nothing but the answers to the server's pings.
+    const healthy = await cluster.subscriber(1, { node, extended: true });
+    const silent = await cluster.subscriber(5, { node, extended: true });
+    const publisher = await cluster.publisher({ node });
+    t.after(() => [healthy, silent, publisher].forEach((client) => client.drop()));
+    silent.socket.pause();
+    assert.equal((await until(problem)).text, "1 of 2 consumers stopped sending heartbeats.");
+    await amqp;
+    for (const leader of [1, 2]) {
+      await cluster.leadBy(leader);
+      for (const body of ["a", "b"]) succeeds(await publisher.ask({ body }));
+      await expectStates("demo", ["connected 1", "unresponsive 0"]);
+    }
+    const { socket } = cluster.info.nodes[node];
+    assert.match(printed("--socket", socket, "consumer", "list", "--queue", "demo"), /unresponsive/);
+    await until(problem);
+    silent.socket.resume();
+    await silent.message();
+    await until(() => expectStates("demo", ["connected 1", "connected 3"]));
+    await until(async () => !(await problem()));
+  });
+});
