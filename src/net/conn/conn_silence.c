@@ -93,7 +93,7 @@ conn_check_silence(struct conn *c)
     uint64_t now_ms = worker_now_ms(c->worker);
     uint64_t late_ms = now_ms - c->silence_check_ms;
     uint64_t received_ms = is_paused_by_node(c) ? now_ms : socket_last_received_ms(c->fd);
-    c->silent_since_ms = max_u64(c->silent_since_ms + late_ms, received_ms);
+    c->silent_since_ms = min_u64(max_u64(c->silent_since_ms, received_ms) + late_ms, now_ms);
     uint64_t silent_ms = excess_u64(now_ms, c->silent_since_ms);
     if (timeout_ms(c) != 0 && silent_ms >= timeout_ms(c)) {
         time_out(c);
