@@ -6,6 +6,7 @@
 #include "base/minmax.h"
 #include "broker/internal.h"
 #include "queue/message/keys.h"
+#include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
 
 /* A series of failures ends this long after its latest failure, or after the end of its
@@ -116,7 +117,8 @@ add_to_share(struct failures *f, const struct uuid *failed_id, uint64_t now_ms)
 static uint64_t
 count_given_up(const struct queue *q)
 {
-    return q->totals.nacked + q->totals.dead_for[DEAD_ATTEMPTS];
+    return q->totals.dead_for[DEAD_NACK] + q->totals.dead_for[DEAD_ATTEMPTS] +
+           ledger_removed(q, REMOVED_DISCARDED);
 }
 
 void
@@ -156,13 +158,15 @@ failures_add(const struct message *m, uint8_t kind, uint64_t now_ms)
 }
 
 /* Returns true if this ack finishes the queue's work, so that no further acks could lower the share
- * of failures. One ack is not enough if failed messages were given up. */
+ * of failures. If messages were given up, as many must have succeeded in a row, because a short
+ * run of acks occurs by chance on a busy queue. */
 static bool
 has_recovered(const struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
+    uint64_t given_up = excess_u64(count_given_up(q), lq->failures->given_up);
     return q->counts.messages - q->counts.dead <= 1 + lq->delayed - lq->retrying &&
-           (lq->failures->acks >= FAILURES_MANY || count_given_up(q) == lq->failures->given_up);
+           (given_up == 0 || lq->failures->acks >= max_u64(given_up, FAILURES_MANY));
 }
 
 static void

@@ -379,10 +379,27 @@ START_TEST(the_severity_follows_the_share_of_failures)
     expect_failing_for(MINUTE_MS, tenths >= 8   ? SEVERITY_CRITICAL
                                   : tenths >= 3 ? SEVERITY_WARN
                                                 : SEVERITY_NONE);
+    ck_assert_uint_eq(monitor.queue_problems[PROBLEM_DEAD_LETTERS][SEVERITY_CRITICAL],
+                      _i % 2 == 1 && tenths >= 8);
     run_jobs(20, 0, OUTCOME_ACK);
     pass(30000);
     run_jobs(1, 0, OUTCOME_ACK);
     ck_assert_ptr_null(failures_current(world_queue(&w), broker_cluster_time_ms(w.b)));
+    expect_failing_for(MINUTE_MS, SEVERITY_NONE);
+}
+END_TEST
+
+START_TEST(a_short_run_of_acks_does_not_hide_many_failures)
+{
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    set_setting(&w, SETTING_MAX_FAILURES, 1);
+    if (_i == 2)
+        set_setting(&w, SETTING_ON_EXHAUSTED, POLICY_DISCARD);
+    subscribe(&w, 5);
+    run_jobs(90, 10, _i == 0 ? OUTCOME_REJECT : OUTCOME_RELEASE);
+    run_jobs(10, 0, OUTCOME_ACK);
+    expect_failing_for(3 * MINUTE_MS, SEVERITY_CRITICAL);
+    run_jobs(80, 0, OUTCOME_ACK);
     expect_failing_for(MINUTE_MS, SEVERITY_NONE);
 }
 END_TEST
@@ -721,6 +738,7 @@ suite_monitor(void)
     tcase_add_test(tc, an_outage_lasts_through_the_backoff_and_ends_with_an_ack);
     tcase_add_test(tc, ten_rejections_are_critical_but_three_are_not);
     tcase_add_loop_test(tc, the_severity_follows_the_share_of_failures, 4, 20);
+    tcase_add_loop_test(tc, a_short_run_of_acks_does_not_hide_many_failures, 0, 3);
     tcase_add_test(tc, expired_leases_count_until_their_jobs_succeed);
     tcase_add_loop_test(tc, failures_are_weighed_only_against_recent_acks, 0, 2);
     tcase_add_loop_test(tc, an_unresponsive_consumer_is_a_problem_until_it_answers_or_leaves,

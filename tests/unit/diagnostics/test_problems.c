@@ -70,7 +70,7 @@ static const struct {
     {{.is_look_ahead_full = true},
      "warn look-ahead: A consumer is idle although messages are waiting on disk."},
     {{.dead = 19, .dead_lettered_ms = NOW}, "warn dead-letters: 19 dead letters."},
-    {{.dead = 20, .dead_lettered_ms = NOW}, "critical dead-letters: 20 dead letters."},
+    {{.dead = 20, .dead_lettered_ms = NOW}, "warn dead-letters: 20 dead letters."},
     {{.dead = 20, .dead_lettered_ms = NOW - HOUR_MS}, ""},
     {{.dead_lettered_ms = NOW}, ""},
     {{.dead_elsewhere = 50, .dead_lettered_ms = NOW},
