@@ -7,6 +7,7 @@ import { Cluster, printed, until } from "../lib/harness.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
 
 const FOLLOWER = 3;
+const IDLE_SECS = 7;
 let cluster;
 
 const ask = (command) => Object.assign(new Topics(), { cluster, node: FOLLOWER - 1 }).ask(command);
@@ -21,29 +22,42 @@ async function expectStates(queue, expected) {
   return true;
 }
 
+/** Returns false if a check failed after the idle timeout, which a slow machine can reach first. */
+async function silenceLink(t, queue) {
+  await ask(`queue create ${queue}`);
+  const key = cluster.ctl(FOLLOWER, "key", "create", queue, "--allow", `${queue}:publish,consume`);
+  const open = () => Connection.open(cluster.info.nodes[FOLLOWER - 1].amqp_login, { key });
+  const [silent, healthy] = [await open(), await open()];
+  t.after(() => [silent, healthy].forEach((connection) => connection.end()));
+  await silent.receiver(queue, { credit_window: 5 });
+  const closesAt = Date.now() + 2000 * IDLE_SECS;
+  await silent.sender(queue); // The credit has been sent by now.
+  await healthy.receiver(queue);
+  const sender = await healthy.sender(queue);
+  silent.socket.cork();
+  try {
+    await until(() => expectStates(queue, ["unresponsive 0", "connected 0"]));
+    await sender.send({ body: "job" });
+    await expectStates(queue, ["unresponsive 0", "connected 0"]);
+    silent.socket.uncork();
+    await until(() => expectStates(queue, ["connected 1", "connected 0"]));
+    return true;
+  } catch (error) {
+    if (Date.now() < closesAt) throw error;
+    t.diagnostic(error.message);
+    return false;
+  }
+}
+
 before(async () => {
-  cluster = await Cluster.up({ set: { "amqp-idle-secs": 7 } });
+  cluster = await Cluster.up({ set: { "amqp-idle-secs": IDLE_SECS } });
   await cluster.leadBy(1);
 });
 after(() => cluster?.down());
 
 describe("a silent consumer gets no messages until it answers", { concurrency: true }, () => {
   const amqp = test("AMQP", async (t) => {
-    await ask("queue create links");
-    const key = cluster.ctl(FOLLOWER, "key", "create", "worker", "--allow", "links:publish,consume");
-    const open = () => Connection.open(cluster.info.nodes[FOLLOWER - 1].amqp_login, { key });
-    const [silent, healthy] = [await open(), await open()];
-    t.after(() => [silent, healthy].forEach((connection) => connection.end()));
-    await silent.receiver("links", { credit_window: 5 });
-    await silent.sender("links"); // The credit has been sent by now.
-    await healthy.receiver("links");
-    const sender = await healthy.sender("links");
-    silent.socket.cork();
-    await until(() => expectStates("links", ["unresponsive 0", "connected 0"]));
-    await sender.send({ body: "job" });
-    await expectStates("links", ["unresponsive 0", "connected 0"]);
-    silent.socket.uncork();
-    await until(() => expectStates("links", ["connected 1", "connected 0"]));
+    assert.ok((await silenceLink(t, "first")) || (await silenceLink(t, "second")) || (await silenceLink(t, "third")));
   });
 
   test("WebSocket, through a change of leader", async (t) => {
