@@ -277,6 +277,7 @@ struct queue_live {
     uint64_t tasks;
     uint64_t polls;           /* The number of long polls. */
     uint64_t ready_consumers; /* The consumers that can accept a message. */
+    uint32_t unresponsive_consumers;
     /* The cluster time until which a delivery rate explains a backlog, or 0 if it does not. */
     uint64_t rate_limited_until_ms;
 };
