@@ -1,5 +1,5 @@
-/* Writes the import stream (queue/import.h) in this order: the header, the messages or the
- * archive, the deduplication ids and producers, and finally the references to other queues
+/* Writes the import stream (queue/import.h) in this order: the header, the outcomes, the messages
+ * or the archive, the deduplication ids and producers, and finally the references to other queues
  * and topics. The messages that a queue has yet to read from a topic precede that subscription.
  *
  * Messages are written in delivery order by merging sorted sequences. The resident
@@ -14,8 +14,10 @@
 #include "queue/backlog/backlog.h"
 #include "queue/import.h"
 #include "queue/message/dedup.h"
+#include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 #include "queue/metadata_fields.h"
+#include "queue/snapshot/digest.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
@@ -531,6 +533,25 @@ put_references(struct exporter *e)
     }
 }
 
+/* Writes the outcomes of the exported queue unless is_dry is true. Returns the digest of the state
+ * combined with them, because states with equal digests can have different outcomes. */
+static uint64_t
+put_outcomes(struct exporter *e, bool is_dry)
+{
+    struct outcome_walk walk = {.queue = e->queues[0]};
+    struct bytes chunk = {0};
+    uint64_t digest = e->loaded->counts.digest;
+    for (; outcomes_export_next(&walk, &chunk); bytes_clear(&chunk)) {
+        struct import_frame frame = {.type = IMPORT_OUTCOMES,
+                                     .outcomes = slice_of(chunk.data, chunk.size)};
+        digest = digest_mix_bytes(digest, frame.outcomes);
+        if (!is_dry)
+            put_frame(e, &frame);
+    }
+    bytes_fini(&chunk);
+    return digest;
+}
+
 /* --- The header --- */
 
 static void
@@ -569,7 +590,7 @@ put_header(struct exporter *e)
                                    .count = e->queues[1] != NULL ? 2 : 1};
     struct bytes source = {0};
     bytes_put(&source, l->info.cluster_id, sizeof l->info.cluster_id);
-    bytes_put_u64(&source, l->counts.digest);
+    bytes_put_u64(&source, put_outcomes(e, true));
     bytes_put_u64(&source, l->file_bytes);
     queue_number_put(&source, e->queues[0]->number);
     bytes_put_text(&source, version_text());
@@ -627,6 +648,7 @@ static void
 put_stream(struct exporter *e)
 {
     put_header(e);
+    (void)put_outcomes(e, false);
     if (e->queues[0]->topic != NULL)
         put_archive(e);
     for (uint8_t i = 0; i < 2 && e->queues[i] != NULL; i++)

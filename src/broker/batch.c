@@ -117,7 +117,7 @@ begin(struct broker *b, bool is_sync, bool must_close)
     if (s->bytes.size == 0) {
         bool expects_more = b->clock.mono_ms - s->last_urgent_ms <= BATCH_HOLD_MS;
         s->hold_until_ms = expects_more ? b->clock.mono_ms + BATCH_HOLD_MS : 0;
-        slot->timestamp_ms = b->clock.time_ms;
+        slot->timestamp_ms = b->state->outcomes.entry_ms = b->clock.time_ms;
         entry_begin(&s->bytes, slot->timestamp_ms);
     }
     if (is_sync && !slot->is_sync) {

@@ -38,6 +38,7 @@
 #include "broker/tenant/publish_rate.h"
 #include "broker/timer.h"
 #include "broker/topic/subscription_budget.h"
+#include "queue/message/outcomes.h"
 #include "queue/topic/subscription.h"
 #include "queue/undo.h"
 #include "rpc/transaction.h"
@@ -57,6 +58,7 @@ broker_new(struct state *state, const struct broker_options *options)
     b->state = state;
     b->has_ipv4 = options->has_ipv4;
     memory_init(&b->memory, options->messages_bytes);
+    outcomes_set_budget(state, options->messages_bytes);
     b->subscription_budget_bytes =
         subscription_budget_total(options->resident_bytes, b->memory.budget_bytes);
     clock_init(&b->clock, options->seed, options->random_cb, options->random_ctx);
@@ -107,6 +109,7 @@ broker_set_state(struct broker *b, struct state *state)
 {
     assert(!b->is_leading);
     b->state = state;
+    outcomes_set_budget(state, b->memory.budget_bytes);
 }
 
 bool
@@ -129,6 +132,7 @@ broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     b->volatile_batch = BATCH_NONE;
     b->config_version++;
     clock_start(&b->clock, now_ms, time_ms, s->epoch_floor_ms + LIMIT_ID_AHEAD_MS);
+    s->outcomes.clock_ms = b->clock.time_ms;
     work_start(b, WORK_OTHER, "new-leader");
     publish_rate_begin(b);
     leader_queues_begin(b);
@@ -234,6 +238,7 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     if (!b->is_leading)
         return;
     uint64_t step_ms = clock_tick(&b->clock, now_ms, time_ms);
+    b->state->outcomes.clock_ms = b->clock.time_ms;
     if (step_ms >= LARGE_STEP_MS)
         skip_unused_time(b, step_ms);
     broker_set_actor(b, NULL);

@@ -138,7 +138,10 @@ static struct rates_reading
 reading_of(const struct queue *q, uint64_t now_ms)
 {
     struct rates_reading r = {now_ms,
-                              {[FLOW_IN] = q->totals.received, [FLOW_OUT] = q->totals.acked}};
+                              {[FLOW_IN] = q->totals.received,
+                               [FLOW_OUT] = q->totals.acked,
+                               [FLOW_FAILED] = q->totals.failed},
+                              q->totals.handler_ms};
     for (enum dead_reason reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
         r.totals[FLOW_DEAD] += q->totals.dead_for[reason];
     return r;

@@ -19,6 +19,7 @@ struct rates_minute {
     /* The start of the measured time, relative to the start of the minute. */
     int32_t from_ms;
     uint32_t counts[FLOWS];
+    uint64_t handler_ms;
 };
 
 void
@@ -59,6 +60,7 @@ add_to_minute(struct rates *t, const struct rates_reading *reading)
     struct rates_minute *to = &t->minutes[t->minute_count - 1];
     for (enum flow flow = 0; flow < FLOWS; flow++)
         to->counts[flow] += (uint32_t)(reading->totals[flow] - t->last.totals[flow]);
+    to->handler_ms += reading->handler_ms - t->last.handler_ms;
 }
 
 void
@@ -137,10 +139,24 @@ put_minute(struct json_writer *w, const struct rates *t, enum flow flow, uint64_
         rates_put_rate(w, NULL, rate_of(m.counts[flow], (uint64_t)(until_ms - m.from_ms)));
 }
 
+/* Writes the mean time from delivery to ack, or null for a minute without acks. */
+static void
+put_handler_ms(struct json_writer *w, const struct rates *t, uint64_t minute)
+{
+    for (uint32_t i = 0; i < t->minute_count; i++) {
+        const struct rates_minute *m = &t->minutes[i];
+        if (m->minute == minute && m->counts[FLOW_OUT] > 0) {
+            json_put_u64(w, NULL, m->handler_ms / m->counts[FLOW_OUT]);
+            return;
+        }
+    }
+    json_put_raw(w, NULL, slice_from_text("null"));
+}
+
 void
 rates_put_history(struct json_writer *w, const struct rates *t, uint32_t minutes)
 {
-    static const char *const names[FLOWS] = {"in", "out", "dead"};
+    static const char *const names[FLOWS] = {"in", "out", "dead", "failed"};
     assert(minutes <= RATES_MINUTES);
     json_object_begin(w, "history");
     for (enum flow flow = 0; flow < FLOWS; flow++) {
@@ -149,5 +165,9 @@ rates_put_history(struct json_writer *w, const struct rates *t, uint32_t minutes
             put_minute(w, t, flow, t->last.at_ms / MINUTE_MS - ago);
         json_array_end(w);
     }
+    json_array_begin(w, "handler_ms");
+    for (uint32_t ago = minutes; ago-- > 0;)
+        put_handler_ms(w, t, t->last.at_ms / MINUTE_MS - ago);
+    json_array_end(w);
     json_object_end(w);
 }

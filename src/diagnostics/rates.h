@@ -2,7 +2,7 @@
  * hour.
  *
  * The rates come from periodic readings of counters that the leader already maintains,
- * so they add no cost per message. The per-minute history takes 20 bytes for each
+ * so they add no cost per message. The per-minute history takes 32 bytes for each
  * minute with traffic. A queue without traffic needs no readings. */
 #ifndef HF_DIAGNOSTICS_RATES_H
 #define HF_DIAGNOSTICS_RATES_H
@@ -17,12 +17,14 @@ enum flow {
     FLOW_IN,  /* Published messages. */
     FLOW_OUT, /* Acknowledged messages. */
     FLOW_DEAD,
+    FLOW_FAILED, /* Failed deliveries. */
     FLOWS
 };
 
 struct rates_reading {
     uint64_t at_ms;
     uint64_t totals[FLOWS];
+    uint64_t handler_ms; /* See queue_totals.handler_ms. */
 };
 
 struct rates {

@@ -6,6 +6,7 @@
 #include "queue/backlog/backlog_internal.h"
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
+#include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 #include "queue/metadata.h"
 #include "queue/record/format_version.h"
@@ -240,6 +241,8 @@ import_frame_put(struct bytes *out, const struct import_frame *frame)
         record_producer_put(out, &frame->producer);
     } else if (frame->type == IMPORT_PUBLISHED) {
         code_published(ENCODER(out), (struct record_published *)&frame->published);
+    } else if (frame->type == IMPORT_OUTCOMES) {
+        bytes_put_slice(out, frame->outcomes);
     } else if (frame->type == IMPORT_POSITION) {
         code_position(ENCODER(out), (struct record_topic_position *)&frame->position);
     } else if (frame->type == IMPORT_ARCHIVED) {
@@ -301,6 +304,9 @@ get_fields(struct reader *r, struct import_frame *frame)
     case IMPORT_PUBLISHED:
         code_published(DECODER(r), &frame->published);
         return published_is_valid(&frame->published);
+    case IMPORT_OUTCOMES:
+        frame->outcomes = read_slice(r, reader_left(r));
+        return outcomes_are_valid(frame->outcomes);
     case IMPORT_POSITION:
         code_position(DECODER(r), &frame->position);
         return position_is_valid(&frame->position);
@@ -326,7 +332,7 @@ import_frame_next(struct slice *bytes, struct import_frame *ret_frame)
     uint32_t size = read_u32(&r);
     if (r.bad)
         return ST_AGAIN;
-    if (type <= IMPORT_HEADER || type > IMPORT_REPLAY || size > IMPORT_FRAME_MAX_BYTES)
+    if (type <= IMPORT_HEADER || type > IMPORT_OUTCOMES || size > IMPORT_FRAME_MAX_BYTES)
         return ST_CORRUPT;
     struct reader contents = reader_of(read_slice(&r, size));
     if (r.bad)

@@ -32,7 +32,8 @@ enum import_frame_type {
     IMPORT_DEAD_SOURCE = 8,
     /* A message that the next IMPORT_BINDING or IMPORT_REPLAY has yet to read from its topic. */
     IMPORT_UNREAD = 9,
-    IMPORT_REPLAY = 10, /* A running replay of the imported queue. */
+    IMPORT_REPLAY = 10,   /* A running replay of the imported queue. */
+    IMPORT_OUTCOMES = 15, /* A chunk of outcomes (queue/message/outcomes.h). */
 };
 
 /* Says how the message of an IMPORT_UNREAD frame would have reached its queue. */
@@ -115,6 +116,7 @@ struct import_frame {
             struct stored_message stored; /* Encoding uses only stored.encoded. */
         } message;
         struct record_producer producer;
+        struct slice outcomes;
         struct record_published published;
         struct record_topic_position position;
         struct record_publish archived; /* Encoding uses only archived.encoded. */

@@ -19,6 +19,7 @@
 #include "queue/message/dedup.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
+#include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 #include "queue/message/waiting.h"
 #include "queue/metadata.h"
@@ -355,6 +356,16 @@ session_set_fields(struct session *x, const struct session_fields *fields)
 }
 
 void
+session_set_name(struct session *x, struct slice name)
+{
+    assert(name.size <= sizeof x->name);
+    if (name.size > 0)
+        memcpy(x->name, name.data, name.size);
+    x->name_size = (uint8_t)name.size;
+    x->name_chunk = 0;
+}
+
+void
 index_add_session(struct session *x)
 {
     tree_insert(&x->queue->session_order, &x->in_session_order);
@@ -625,6 +636,7 @@ queue_unpin(struct state *s, struct queue *q)
     free_messages(s, &q->messages);
     free_messages(s, &q->dead);
     free_sessions(q);
+    outcomes_free(q);
     dedups_fini(q);
     producers_fini(q);
     backlog_fini(q);

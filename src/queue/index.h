@@ -30,6 +30,8 @@ struct message_position {
     /* The next two fields describe the change for the ledger (queue/message/ledger.h). */
     uint8_t removal;   /* For MESSAGE_NONE, an enum removal_reason. */
     bool is_uncounted; /* True if the queue also holds the message in another form. */
+    bool has_outcome;  /* True if the change adds an outcome (queue/message/outcomes.h). */
+    uint8_t outcome_dead_reason; /* An enum dead_reason if the change dead-letters the message. */
 };
 
 /* The fields that can change during the life of a session. */
@@ -124,6 +126,8 @@ void index_add_session(struct session *x);
 void index_remove_session(struct session *x);
 /* Changes the fields of a session that is in its queue's indexes. */
 void session_set_fields(struct session *x, const struct session_fields *fields);
+/* Sets the name of a session, which has at most CONSUMER_NAME_BYTES. */
+void session_set_name(struct session *x, struct slice name);
 
 /* Allocates a queue that has no references (pins) and does not belong to a state. */
 struct queue *queue_new(uint64_t number, struct slice name) __attribute__((returns_nonnull));

@@ -177,7 +177,19 @@ struct session {
     bool has_received; /* True if the session has received at least one message. */
     /* The broker's leader-only state for this session's consumer. NULL on followers. */
     void *leader;
+    /* Where the queue's outcomes last stored the name (queue/message/outcomes.c), or 0. */
+    uint64_t name_chunk;
+    uint16_t name_distance;
+    uint8_t name_size;
+    uint8_t name[CONSUMER_NAME_BYTES];
 };
+
+/* Returns the name of the client that last opened or resumed the session. It may be empty. */
+static inline struct slice
+session_name(const struct session *x)
+{
+    return slice_of(x->name, x->name_size);
+}
 
 /* A queue's counters. They include the messages that are paged out (queue/backlog/backlog.h). */
 struct queue_counts {
@@ -230,6 +242,7 @@ struct queue_totals {
     uint64_t delivered;   /* Deliveries to consumers. */
     uint64_t redelivered; /* Deliveries other than a message's first. */
     uint64_t acked;
+    uint64_t handler_ms; /* The sum of the times from delivery to ack. */
     uint64_t nacked;
     uint64_t requeued; /* Messages requeued because a session or lease ended. */
     /* Deliveries that ended with a nack, an expired lease, a timeout or the loss of the
@@ -344,6 +357,7 @@ struct queue {
     struct queue_totals totals; /* The counters for metrics. Leader only. */
     struct stats_history *stats;
     struct stats_history *usage;
+    struct queue_outcomes *outcomes; /* See queue/message/outcomes.h. May be NULL. */
     /* The generation number of the last snapshot that has written the queue's own
      * fields or must skip the queue. */
     uint32_t snapshot_generation;

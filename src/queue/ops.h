@@ -62,6 +62,9 @@ void message_remove(struct state *s, struct message *m, enum removal_reason reas
  * returns that message. It has the same blob. */
 struct message *
 message_make_durable(struct state *s, struct message *m, const struct record_publish *publish);
+/* Stores a consumer's failure reason with a message that has a history. If that failure has
+ * dead-lettered the message, also stores the reason with the outcome. */
+void message_set_reason(struct state *s, struct message *m, struct slice text);
 /* Makes a durable message a dead letter in its own queue. */
 void message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint64_t now_ms);
 

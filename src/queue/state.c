@@ -5,6 +5,7 @@
 #include "queue/events.h"
 #include "queue/index.h"
 #include "queue/message/dedup.h"
+#include "queue/message/outcomes.h"
 #include "queue/record/format_version.h"
 #include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
@@ -32,6 +33,7 @@ state_new(void)
     access_init(s);
     accounts_init(&s->accounts);
     s->events = events_new();
+    outcomes_set_budget(s, 0);
     s->next_queue = 1;
     list_init(&s->unscanned);
     list_init(&s->scanning);
@@ -72,6 +74,7 @@ state_free(struct state *s)
     access_fini(s);
     tenants_fini(s);
     events_free(s->events);
+    heap_fini(&s->outcomes.victims);
     accounts_fini(&s->accounts);
     message_pool_fini(&s->pool);
     mem_free(s);

@@ -51,6 +51,7 @@
 #ifndef HF_QUEUE_STATE_H
 #define HF_QUEUE_STATE_H
 
+#include "base/container/heap.h"
 #include "queue/model.h"
 #include "queue/ops.h"
 
@@ -72,6 +73,17 @@ struct apply_position {
     /* The record's number within the entry, from 1, or 0 while the entry header is
      * checked. */
     uint32_t record;
+};
+
+/* What the outcomes of all queues share (queue/message/outcomes.h). */
+struct node_outcomes {
+    struct heap victims; /* The queues that have outcomes, in the order of eviction. */
+    uint64_t used_bytes;
+    uint64_t budget_bytes;
+    uint64_t last_serial;
+    uint64_t horizon_ms; /* The newest outcome of the queues that have lost all their outcomes. */
+    uint64_t entry_ms;   /* The timestamp of the log entry that is being applied or built. */
+    uint64_t clock_ms;   /* Leader only. The cluster time, for durability-0 messages. */
 };
 
 enum queue_change { QUEUE_ADDED, QUEUE_CONFIGURED, QUEUE_REMOVED };
@@ -178,6 +190,7 @@ struct state {
     struct list unlogged_tenants;
     struct list connected_tenants;
     struct apply_position applying;
+    struct node_outcomes outcomes;
     /* For queue_may_have_moved(): a message with an id up to this one may have moved
      * between queues although no queue's max_moved_id shows it. This covers moves
      * before the snapshot was loaded, and moves out of queues that have been deleted.

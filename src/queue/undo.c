@@ -13,6 +13,7 @@
 #include "queue/events.h"
 #include "queue/index.h"
 #include "queue/message/move.h"
+#include "queue/message/outcomes.h"
 #include "queue/metadata.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/stats_history.h"
@@ -187,6 +188,9 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_SESSION_GONE:
         mem_free(undo->session.session);
         break;
+    case UNDO_SESSION_NAME:
+        blob_put(undo->session_name.old);
+        break;
     case UNDO_QUEUE_GONE:
         backlog_report_deleted(s, undo->queue.queue);
         queue_unpin(s, undo->queue.queue);
@@ -227,6 +231,8 @@ forget(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_SESSION:
     case UNDO_SESSION_NEW:
+    case UNDO_PAGED_OUTCOME:
+    case UNDO_OUTCOMES:
     case UNDO_QUEUE_NEW:
     case UNDO_EVENT_NEW:
     case UNDO_NOTIFIED:
@@ -298,6 +304,8 @@ undo_one(struct state *s, const struct undo_record *undo)
     case UNDO_MESSAGE:
         if (undo->message.is_counted)
             message_uncount(undo);
+        if (undo->message.has_outcome)
+            outcomes_undo_add(undo->message.old.queue);
         undo_message(s, undo->message.message, &undo->message.old);
         break;
     case UNDO_LEDGER:
@@ -311,6 +319,16 @@ undo_one(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_SESSION_GONE:
         index_add_session(undo->session.session);
+        break;
+    case UNDO_SESSION_NAME:
+        session_set_name(undo->session_name.session, blob_slice(undo->session_name.old));
+        blob_put(undo->session_name.old);
+        break;
+    case UNDO_PAGED_OUTCOME:
+        outcomes_undo_add(undo->outcomes.queue);
+        break;
+    case UNDO_OUTCOMES:
+        outcomes_undo_import(undo->outcomes.queue, undo->outcomes.count);
         break;
     case UNDO_QUEUE_NEW:
         undo_queue_new(s, undo->queue.queue, undo->queue.old_next);

@@ -20,6 +20,9 @@ enum undo_kind {
     UNDO_SESSION,      /* A session's fields changed. */
     UNDO_SESSION_NEW,  /* A session was created. */
     UNDO_SESSION_GONE, /* A session was deleted. */
+    UNDO_SESSION_NAME,
+    UNDO_PAGED_OUTCOME,
+    UNDO_OUTCOMES, /* Outcomes were imported. */
     UNDO_QUEUE_NEW,
     UNDO_QUEUE_GONE,
     UNDO_EVENT_NEW,
@@ -68,6 +71,7 @@ struct undo_record {
             /* True if the message was removed. The commit then frees it. */
             bool is_gone;
             bool is_counted; /* True if the change is counted in a ledger. */
+            bool has_outcome;
             uint8_t removal; /* If the message left a queue, an enum removal_reason. */
         } message;
         struct {
@@ -80,6 +84,14 @@ struct undo_record {
             struct session *session;
             uint64_t old_next;
         } session_new;
+        struct {
+            struct session *session;
+            struct blob *old; /* The undo record owns it. */
+        } session_name;
+        struct {
+            struct queue *queue;
+            uint32_t count;
+        } outcomes;
         struct {
             struct queue *queue;
             uint64_t old_next;

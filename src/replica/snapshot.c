@@ -69,9 +69,9 @@ snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog, const s
         return false;
     return m->is_wanted ||
            rlog_log_bytes(rlog) >=
-               snapshotter_due_bytes(m, account_admitted_bytes(&state->accounts.sum),
-                                     state->queue_count, rlog_log_entries(rlog),
-                                     rlog_free_bytes(rlog));
+               snapshotter_due_bytes(
+                   m, account_admitted_bytes(&state->accounts.sum) + state->outcomes.used_bytes,
+                   state->queue_count, rlog_log_entries(rlog), rlog_free_bytes(rlog));
 }
 
 bool

@@ -284,12 +284,13 @@ struct api_request *api_new_release(const struct rpc_msg *reply) MUST_USE;
 /* Returns true if api_new_release() created the RPC message. */
 bool api_is_release(const struct rpc_msg *rpc);
 
-/* Returns true if the request can start or extend a lease. Only such a request carries the
+/* Returns true if the request can start, extend or end a lease. Only such a request carries the
  * identity of its client. */
 static inline bool
 api_has_identity(const struct api_request *api_request)
 {
-    return api_request->operation == API_RECEIVE || api_request->operation == API_EXTEND;
+    return api_request->operation == API_RECEIVE || api_request->operation == API_EXTEND ||
+           api_request->operation == API_DELETE;
 }
 
 /* Returns the credential that signed the request. */

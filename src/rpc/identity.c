@@ -2,6 +2,7 @@
 #include "rpc/identity.h"
 
 #include "base/text/printable.h"
+#include "base/text/text.h"
 
 #include <string.h>
 
@@ -40,4 +41,12 @@ identity_read_user_agent(struct client_identity *identity, struct slice header)
         return;
     const uint8_t *name = found + strlen(marker);
     IDENTITY_SET(identity->name, first_word(slice_of(name, (size_t)(slice_end(header) - name))));
+}
+
+struct slice
+identity_name(const struct client_identity *identity)
+{
+    struct slice name =
+        slice_from_text(identity->name[0] != '\0' ? identity->name : identity->address);
+    return utf8_is_valid(name) ? name : slice_of(NULL, 0);
 }

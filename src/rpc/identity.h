@@ -1,8 +1,8 @@
 /* Defines the identity of a consumer, which lets an operator find the process behind it.
  *
- * A protocol fills in the identity, and the leader stores it for the admin commands. It is
- * not replicated. The client chooses its name and library, so they must never be used for
- * a decision. Any thread may call these functions. */
+ * A protocol fills in the identity, and the leader stores it for the admin commands. Only
+ * identity_name() is replicated. The client chooses its name and library, so they must never be
+ * used for a decision. Any thread may call these functions. */
 #ifndef HF_RPC_IDENTITY_H
 #define HF_RPC_IDENTITY_H
 
@@ -35,5 +35,9 @@ void identity_set_text(char *field, size_t capacity, struct slice text);
  * word. The name is NAME in a word "app/NAME", with which AWS SDKs report the application
  * id. The other words are ignored, because they can change from request to request. */
 void identity_read_user_agent(struct client_identity *identity, struct slice header);
+
+/* Returns the client's name, or its address if it has no name. The result is borrowed, is valid
+ * UTF-8 and may be empty. */
+struct slice identity_name(const struct client_identity *identity);
 
 #endif

@@ -396,6 +396,8 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_SEGMENT_DROP:
     case RECORD_STATS_SEAL:
         return state_missing_dependency(fit->state, record) == NULL;
+    case RECORD_DISCARD_REASON:
+    case RECORD_IMPORT_OUTCOMES:
     case RECORD_PRODUCER_SET:
     case RECORD_PRODUCER_DELETE:
         return true;

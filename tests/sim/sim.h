@@ -447,6 +447,8 @@ void sim_check_memory(struct sim *s, struct sim_node *n);
 /* checker_ledger.c */
 /* Checks the ledger of each queue after an iteration of the node. */
 void sim_check_ledgers(struct sim *s, const struct sim_node *n);
+/* Compares the outcomes of two nodes that have applied the same entries. */
+void sim_check_outcomes(struct sim *s, const struct sim_node *leader, const struct sim_node *n);
 /* Returns true if the error code reports a lack of memory, and a leader has recently had one. */
 bool sim_lacked_memory(const struct sim *s, unsigned code);
 /* Returns true if a recent shortage in the pool for producers explains the error code. */

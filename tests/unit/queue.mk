@@ -19,5 +19,6 @@ tests_unit_test_queue_SOURCES = \
 	tests/unit/queue/test_salvage.c \
 	tests/unit/queue/test_settings.c \
 	tests/unit/queue/test_bulk.c \
+	tests/unit/queue/test_outcomes.c \
 	tests/unit/queue/test_message_history.c
 tests_unit_test_queue_LDADD = $(QUEUE_LIBS) $(UNIT_LIBS)

@@ -1,18 +1,26 @@
-/* Implements msg purge, msg move and msg history. Reading and adding messages uses the
- * admin requests of the base protocol, which queue_request.c handles. */
+/* Implements msg purge, msg move, msg history and msg outcomes. Reading and adding messages uses
+ * the admin requests of the base protocol, which queue_request.c handles. */
 #include "admin/authz.h"
 #include "admin/commands/bulk.h"
 #include "admin/commands/table.h"
 #include "base/json/json.h"
+#include "base/minmax.h"
 #include "base/text/plural.h"
 #include "base/text/printable.h"
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/dead_letters.h"
+#include "broker/work.h"
 #include "queue/message/bulk.h"
+#include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
+#include "queue/message/outcomes.h"
 
 #include <string.h>
+
+#define OUTCOMES_COUNT          20
+#define OUTCOMES_COUNT_MAX      1000
+#define OUTCOMES_JSON_MAX_BYTES (256u << 10)
 
 void
 handle_msg_purge(struct command *command)
@@ -54,10 +62,40 @@ put_event(struct command *command, struct json_writer *w, const struct history_r
         bytes_printf(&command->text, ", consumer %llu", (unsigned long long)e->session);
 }
 
+/* Writes the members of an outcome other than its id, and describes it in the current line. */
+static void
+put_outcome(struct command *command, struct json_writer *w, const struct message_outcome *o)
+{
+    static const char *const keys[OUTCOME_TEXTS] = {"consumer", "last_error", "job_id"};
+    static const char *const labels[OUTCOME_TEXTS] = {"consumer", "last error:", "job id"};
+    json_put_string(w, "outcome", outcome_name(o));
+    bytes_put_text(&command->text, outcome_name(o));
+    if (o->dead_reason != 0) {
+        json_put_string(w, "reason", msg_history_dead_reason_name(o->dead_reason));
+        bytes_printf(&command->text, " (%s)", msg_history_dead_reason_name(o->dead_reason));
+    }
+    json_put_u64(w, "finished_ms", o->at_ms);
+    json_put_u64(w, "attempts", o->attempts);
+    bytes_printf(&command->text, ", attempts %u", o->attempts);
+    if (o->duration_ms != OUTCOMES_NO_DURATION) {
+        json_put_u64(w, "duration_ms", o->duration_ms);
+        bytes_printf(&command->text, ", duration %u ms", o->duration_ms);
+    }
+    for (enum outcome_text which = 0; which < OUTCOME_TEXTS; which++) {
+        if (o->texts[which].size == 0)
+            continue;
+        json_put_text(w, keys[which], o->texts[which]);
+        bytes_printf(&command->text, ", %s ", labels[which]);
+        printable_put_inline(&command->text, o->texts[which]);
+    }
+}
+
+/* `outcome` may be NULL. */
 static void
 put_history_report(struct command *command,
                    const struct queue *q,
-                   const struct history_report *history_report)
+                   const struct history_report *history_report,
+                   const struct message_outcome *outcome)
 {
     char id[UUID_TEXT_SIZE + 1] = {0};
     struct json_writer w;
@@ -85,6 +123,10 @@ put_history_report(struct command *command,
         json_put_u64(&w, "lease_until_ms", history_report->lease_until_ms);
         bytes_printf(&command->text, "\n%-24s  the lease will end", time);
     }
+    if (outcome != NULL) {
+        bytes_put_text(&command->text, "\noutcome: ");
+        put_outcome(command, &w, outcome);
+    }
     if (history_report->text_size > 0) {
         json_put_text(&w, "text", slice_of(history_report->text, history_report->text_size));
         bytes_put_text(&command->text, "\nlast reason given: ");
@@ -92,6 +134,33 @@ put_history_report(struct command *command,
                              slice_of(history_report->text, history_report->text_size));
     }
     json_object_end(&w);
+}
+
+static struct history_report
+report_of_finished(const struct message_outcome *o)
+{
+    struct history_report r = {.id = o->id, .state = "finished", .deliveries = o->attempts};
+    if (o->duration_ms != OUTCOMES_NO_DURATION)
+        r.events[r.count++] = (struct history_report_event){
+            excess_u64(o->at_ms, o->duration_ms), 0, msg_history_name(MSG_HISTORY_DELIVERED), ""};
+    r.events[r.count++] = (struct history_report_event){o->at_ms, 0, "finished", ""};
+    return r;
+}
+
+static void
+fail_no_outcome(struct command *command, const struct queue *q)
+{
+    const uint64_t *removed = q->ledger.removed;
+    bool may_have_dropped =
+        removed[REMOVED_DELETED] + removed[REMOVED_EXPIRED] + removed[REMOVED_EXPIRED_UNDELIVERED] >
+        0;
+    char time[COMMAND_TIME_BYTES];
+    command_time(outcomes_horizon_ms(q), time);
+    command_fail(
+        command, EXIT_NOT_FOUND,
+        "there is no message %s in queue %s: the records of finished messages reach back to %s%s",
+        command->args[0], q->name, time,
+        may_have_dropped ? ", but can omit messages that were purged or expired on disk" : "");
 }
 
 void
@@ -113,17 +182,94 @@ handle_msg_history(struct command *command)
         flags |= FIND_SHARED;
     if (!command_has_scanned(command, scan_find(b, q, &id, flags, &m), command_run))
         return;
-    if (m == NULL) {
-        command_fail(command, EXIT_NOT_FOUND, "there is no message %s in queue %s",
-                     command->args[0], q->name);
+    struct message_outcome outcome;
+    bool has_outcome =
+        (m == NULL || m->state == MESSAGE_DEAD || m->queue != q) && outcomes_find(q, &id, &outcome);
+    if (m != NULL) {
+        message_history_report(q, m, broker_cluster_time_ms(b), &history_report);
+        scan_release(b, m);
+    } else if (has_outcome) {
+        history_report = report_of_finished(&outcome);
+    } else {
+        fail_no_outcome(command, q);
         return;
     }
-    message_history_report(q, m, broker_cluster_time_ms(b), &history_report);
-    scan_release(b, m);
-    put_history_report(command, q, &history_report);
+    put_history_report(command, q, &history_report, has_outcome ? &outcome : NULL);
     /* Wait for a barrier, a batch that commits only if this node is still the
      * leader. */
     command_wait_batch(command, broker_barrier(b));
+}
+
+/* Returns true if --outcome is absent or valid. Otherwise sends an error reply and frees the
+ * command. */
+static bool
+check_outcome_option(struct command *command)
+{
+    const char *wanted = command->options.outcome;
+    struct bytes names = {0};
+    bool is_valid = wanted == NULL || strcmp(wanted, "dead") == 0;
+    for (enum removal_reason reason = 0; !is_valid && reason < REMOVAL_REASONS; reason++) {
+        is_valid = strcmp(wanted, removal_reason_name(reason)) == 0;
+        bytes_printf(&names, ", %s", removal_reason_name(reason));
+    }
+    if (!is_valid)
+        command_fail(command, EXIT_USAGE, "'%s' is not an outcome: use one of dead%.*s", wanted,
+                     (int)names.size, (const char *)names.data);
+    bytes_fini(&names);
+    return is_valid;
+}
+
+/* Lists the newest outcomes that match. Returns true if there are more. */
+static bool
+put_outcomes(struct command *command, struct json_writer *w, const struct queue *q)
+{
+    const struct options *options = &command->options;
+    uint64_t left =
+        options->count == 0 ? OUTCOMES_COUNT : min_u64(options->count, OUTCOMES_COUNT_MAX);
+    struct outcome_walk walk = {.queue = q};
+    struct message_outcome o;
+    while (outcomes_next(&walk, &o)) {
+        char id[UUID_TEXT_SIZE + 1] = {0};
+        char time[COMMAND_TIME_BYTES];
+        if (options->outcome != NULL && strcmp(options->outcome, outcome_name(&o)) != 0)
+            continue;
+        if (left == 0 || command->json.size > OUTCOMES_JSON_MAX_BYTES)
+            return true;
+        left--;
+        uuid_format(&o.id, id);
+        command_time(o.at_ms, time);
+        bytes_printf(&command->text, "%s  %s  ", time, id);
+        json_object_begin(w, NULL);
+        json_put_string(w, "id", id);
+        put_outcome(command, w, &o);
+        json_object_end(w);
+        bytes_put_u8(&command->text, '\n');
+    }
+    return false;
+}
+
+void
+handle_msg_outcomes(struct command *command)
+{
+    const struct queue *q = check_outcome_option(command) ? command_find_queue(command) : NULL;
+    if (q == NULL)
+        return;
+    char time[COMMAND_TIME_BYTES];
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", q->name);
+    json_array_begin(&w, "outcomes");
+    bool has_more = put_outcomes(command, &w, q);
+    json_array_end(&w);
+    json_put_bool(&w, "has_more", has_more);
+    json_put_u64(&w, "horizon_ms", outcomes_horizon_ms(q));
+    json_object_end(&w);
+    command_time(outcomes_horizon_ms(q), time);
+    bytes_printf(&command->text, "%sthe records reach back to %s",
+                 has_more ? "older outcomes are not shown: " : "", time);
+    work_charge(replica_broker(command->node->replica), command->json.size);
+    command_reply_query(command);
 }
 
 void

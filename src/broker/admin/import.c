@@ -775,6 +775,11 @@ add_frame(struct import *x, const struct import_frame *frame)
         return add_producer(x, &frame->producer);
     case IMPORT_PUBLISHED:
         return add_published(x, frame->published);
+    case IMPORT_OUTCOMES:
+        propose(x->b, &(struct record){.type = RECORD_IMPORT_OUTCOMES,
+                                       .queue = x->queues[0]->number,
+                                       .outcomes = frame->outcomes});
+        return 0;
     case IMPORT_POSITION:
         return set_position(x, &frame->position);
     case IMPORT_ARCHIVED:

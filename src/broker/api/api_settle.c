@@ -239,7 +239,7 @@ extend(struct broker *b, struct message *m, struct api_request *request, unsigne
 /* Deletes m and returns the batch that the reply waits for. If a connected consumer has
  * m, that consumer is notified as it is after an administrator's delete. */
 static uint64_t
-finish(struct broker *b, struct leader_queue *lq, struct message *m)
+finish(struct broker *b, struct leader_queue *lq, struct message *m, struct slice consumer)
 {
     if (m->state == MESSAGE_UNACKED) {
         lq->queue->totals.acked++;
@@ -247,7 +247,7 @@ finish(struct broker *b, struct leader_queue *lq, struct message *m)
         return batch == BATCH_NONE ? batch_barrier(b) : batch;
     }
     delay_message_leaves(lq, m);
-    return settle_message(b, lq, m, true);
+    return settle_lease(b, lq, m, consumer);
 }
 
 void
@@ -272,7 +272,7 @@ api_settle(struct broker *b, struct leader_queue *lq, struct api_request *reques
         else if (request->operation == API_EXTEND)
             batch = extend(b, m, request, i);
         else
-            batch = finish(b, lq, m);
+            batch = finish(b, lq, m, identity_name(&request->identity));
         required_batch = batch > required_batch ? batch : required_batch;
     }
     api_reply(b, request, required_batch);

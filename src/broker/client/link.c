@@ -264,7 +264,7 @@ link_attach(struct broker *b, struct request *login)
     if (c->role == ROLE_SUBSCRIBER && (c->link_options & LINK_IS_BROWSER)) {
         browser_begin(b, c, login->login->link.selector, &(struct uuid){{0}});
     } else if (c->role == ROLE_SUBSCRIBER) {
-        session_begin(b, c, capacity_of(c));
+        session_begin(b, c, identity_name(&login->login->identity), capacity_of(c));
         c->consumer->is_presettled = login->login->link.is_presettled;
         c->consumer->link_options = c->link_options;
         c->consumer->round_robin_seq = ++lq->round_robin_seq;

@@ -18,6 +18,8 @@
 
 #include <assert.h>
 
+_Static_assert(IDENTITY_NAME_BYTES <= CONSUMER_NAME_BYTES, "a session must fit its name");
+
 static struct consumer *
 consumer_new(struct leader_queue *lq, struct session *x)
 {
@@ -59,7 +61,7 @@ session_allows_capacity(const struct client *c, uint32_t capacity)
 }
 
 void
-session_begin(struct broker *b, struct client *c, uint32_t capacity)
+session_begin(struct broker *b, struct client *c, struct slice name, uint32_t capacity)
 {
     struct leader_queue *lq = c->lq;
     batch_begin(b, false);
@@ -68,6 +70,7 @@ session_begin(struct broker *b, struct client *c, uint32_t capacity)
         .id = clock_session_id(&b->clock),
         .capacity = capacity,
         .credential = client_credential(c),
+        .name = name,
     };
     struct session *x = session_open(b->state, lq->queue, &fields, c->is_link);
     batch_add_session(b, lq, c->is_link ? RECORD_LINK_OPEN : RECORD_SESSION_OPEN, &fields);
@@ -145,6 +148,7 @@ void
 session_continue(struct broker *b,
                  struct client *c,
                  struct consumer *consumer,
+                 struct slice name,
                  uint32_t capacity,
                  bool is_replay)
 {
@@ -158,6 +162,7 @@ session_continue(struct broker *b,
         .id = clock_session_id(&b->clock),
         .capacity = capacity,
         .credential = client_credential(c),
+        .name = name,
     };
     session_resume(b->state, x, &fields);
     batch_add_session(b, consumer->lq, RECORD_SESSION_RESUME, &fields);

@@ -28,7 +28,7 @@ uint64_t session_max_capacity(const struct queue *q);
 bool session_allows_capacity(const struct client *c, uint32_t capacity);
 /* Opens a session for the client, last in the consumer order. Does not dispatch,
  * because the login reply must be posted first. */
-void session_begin(struct broker *b, struct client *c, uint32_t capacity);
+void session_begin(struct broker *b, struct client *c, struct slice name, uint32_t capacity);
 /* Stores the identity of the client, which must have a session, with that session. The
  * access key of a WebSocket client is taken from its verified login. */
 void session_set_identity(const struct broker *b,
@@ -51,6 +51,7 @@ void session_probe(struct broker *b, struct leader_queue *lq, const struct uuid 
 void session_continue(struct broker *b,
                       struct client *c,
                       struct consumer *consumer,
+                      struct slice name,
                       uint32_t capacity,
                       bool is_replay);
 /* Reconnects a saved session to the client that it had under the previous leader. The

@@ -15,6 +15,7 @@
 #include "broker/outbox.h"
 #include "broker/tenant/grants.h"
 #include "queue/message/message_history.h"
+#include "queue/message/outcomes.h"
 
 #include <assert.h>
 
@@ -102,8 +103,12 @@ overrides_discard(const struct message *m)
            consumer_of(m->consumer)->policy->reject_never_discards;
 }
 
-uint64_t
-settle_message(struct broker *b, struct leader_queue *lq, struct message *m, bool is_ack)
+static inline uint64_t
+settle_as(struct broker *b,
+          struct leader_queue *lq,
+          struct message *m,
+          bool is_ack,
+          struct slice consumer)
 {
     struct queue_totals *totals = &lq->queue->totals;
     if (is_ack)
@@ -121,7 +126,7 @@ settle_message(struct broker *b, struct leader_queue *lq, struct message *m, boo
     if (!is_ack)
         grants_refresh_dead_target(b, lq->queue);
     uint64_t timestamp_ms = batch_begin(b, m->fields.durability == 2);
-    struct record_message fields = {.id = m->id, .removal = REMOVED_ACKED};
+    struct record_message fields = {.id = m->id, .removal = REMOVED_ACKED, .consumer = consumer};
     enum record_type type = type_of(m, is_ack);
     if (is_ack) {
         message_remove(b->state, m, REMOVED_ACKED);
@@ -137,6 +142,21 @@ settle_message(struct broker *b, struct leader_queue *lq, struct message *m, boo
     }
     batch_add_message(b, lq, type, &fields);
     return batch_open_number(b);
+}
+
+uint64_t
+settle_message(struct broker *b, struct leader_queue *lq, struct message *m, bool is_ack)
+{
+    return settle_as(b, lq, m, is_ack, slice_of(NULL, 0));
+}
+
+uint64_t
+settle_lease(struct broker *b, struct leader_queue *lq, struct message *m, struct slice consumer)
+{
+    struct uuid id = m->id;
+    uint64_t required_batch = settle_as(b, lq, m, true, consumer);
+    (void)outcomes_amend(lq->queue, &id, OUTCOME_TEXT_CONSUMER, consumer);
+    return required_batch;
 }
 
 /* Applies the requested outcome and returns the batch that the reply must wait for. */
@@ -155,25 +175,45 @@ apply_outcome(struct broker *b,
     return settle_message(b, lq, m, settle->outcome == OUTCOME_ACK);
 }
 
-/* Stores the consumer's reason with the message, which may now be in the dead-letter
- * queue. Returns false if the message is gone or has no history, or if the text is
- * invalid. */
+/* Stores the consumer's reason with the outcome of a message that was just discarded. Returns true
+ * if that has added a log record. */
 static bool
-store_reason(struct broker *b, const struct queue *q, const struct settle_fields *settle)
+store_discard_reason(struct broker *b, struct queue *q, const struct uuid *id, struct slice text)
+{
+    struct message_outcome outcome;
+    if (!outcomes_next(&(struct outcome_walk){.queue = q}, &outcome) ||
+        outcome.removal != REMOVED_DISCARDED)
+        return false;
+    if (!outcome.is_volatile)
+        batch_begin(b, false);
+    (void)outcomes_amend(q, id, OUTCOME_TEXT_ERROR, text);
+    if (!outcome.is_volatile)
+        batch_add(b, leader_queue_of(q),
+                  &(struct record){
+                      .type = RECORD_DISCARD_REASON, .queue = q->number, .reason = {*id, text}});
+    return !outcome.is_volatile;
+}
+
+/* Stores the consumer's reason with the message, which may now be in the dead-letter
+ * queue. Returns true if that has added a log record. */
+static bool
+store_reason(struct broker *b, struct queue *q, const struct settle_fields *settle)
 {
     const struct queue *target = queue_dead_target(b->state, q);
     struct message *m = queue_message(q, &settle->id);
     struct slice text = blob_slice(settle->reason);
     if (m == NULL && target != NULL)
         m = queue_message(target, &settle->id);
-    if (m == NULL || m->history == NULL || !msg_history_is_text(text))
+    if (!msg_history_is_text(text) || (m != NULL && m->history == NULL))
         return false;
+    if (m == NULL)
+        return store_discard_reason(b, q, &settle->id, text);
     struct record record;
     record.type = RECORD_REASON;
     record.queue = m->queue->number;
     record.reason = (struct record_reason){m->id, text};
     batch_begin(b, false);
-    msg_history_set_text(b->state, m, text);
+    message_set_reason(b->state, m, text);
     batch_add(b, leader_queue_of(m->queue), &record);
     return true;
 }

@@ -12,6 +12,9 @@ struct leader_queue;
 /* Acks or rejects a message. Returns the batch that the reply must wait for. m may be
  * freed. */
 uint64_t settle_message(struct broker *b, struct leader_queue *lq, struct message *m, bool is_ack);
+/* Works like settle_message() for an ack from a consumer that has a name but no session. */
+uint64_t
+settle_lease(struct broker *b, struct leader_queue *lq, struct message *m, struct slice consumer);
 
 /* Returns the message of the delivery that `settle` names. Returns NULL if that delivery is no
  * longer in flight to the consumer c, even if c has received the message again. */

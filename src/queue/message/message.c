@@ -6,6 +6,7 @@
 #include "base/limits.h"
 #include "queue/message/dedup.h"
 #include "queue/message/move.h"
+#include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/topic/shared.h"
@@ -186,6 +187,8 @@ message_redrive(
     position_renew(&position, &m->fields, ready_ms);
     if (to != m->queue) {
         position.queue = to;
+        position.has_outcome = true;
+        position.removal = REMOVED_MOVED;
         position.delivery.source_queue = 0;
         position.delivery.first_ms = 0;
         position_invalidate_handle(&position);
@@ -205,6 +208,8 @@ message_remove(struct state *s, struct message *m, enum removal_reason reason)
     position.state = MESSAGE_NONE;
     position.consumer = NULL;
     position.removal = (uint8_t)reason;
+    /* A durability-0 message that a node drops may live on with the next leader. */
+    position.has_outcome = reason != REMOVED_LOST || m->fields.durability > 0;
     message_move(s, m, &position, NULL);
 }
 
@@ -230,6 +235,16 @@ message_make_durable(struct state *s, struct message *m, const struct record_pub
 }
 
 void
+message_set_reason(struct state *s, struct message *m, struct slice text)
+{
+    struct queue *from =
+        m->state == MESSAGE_DEAD ? m->queue : state_queue(s, m->delivery.source_queue);
+    msg_history_set_text(s, m, text);
+    if (from != NULL && (m->state == MESSAGE_DEAD || message_own_deliveries(m) == 0))
+        (void)outcomes_amend(from, &m->id, OUTCOME_TEXT_ERROR, text);
+}
+
+void
 message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint64_t now_ms)
 {
     assert(m->state != MESSAGE_NONE && m->state != MESSAGE_DEAD);
@@ -239,7 +254,8 @@ message_to_dlq(struct state *s, struct message *m, enum dead_reason reason, uint
     position.state = MESSAGE_DEAD;
     position.consumer = NULL;
     position.since = now_ms;
-    position.dead_reason = (uint8_t)reason;
+    position.dead_reason = position.outcome_dead_reason = (uint8_t)reason;
+    position.has_outcome = true;
     position.delivery.is_blocked = false;
     struct msg_history_event event = {now_ms, message_consumer(m),
                                       msg_history_kind_of_reason(reason)};

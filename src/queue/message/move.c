@@ -3,12 +3,13 @@
  * 1. If a snapshot in progress has not yet written the message, it writes the old
  *    version.
  * 2. The undo log saves the message's old state, queue and other mutable fields.
- * 3. The ledgers (queue/message/ledger.h) and the indexes are updated.
+ * 3. The ledgers (queue/message/ledger.h), the outcomes and the indexes are updated.
  * 4. A removed message is freed, unless a rollback may still restore it.
  *
  * Durability-0 messages skip steps 1 and 2, because they are not replicated. */
 #include "queue/message/move.h"
 
+#include "queue/message/outcomes.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
 
@@ -46,6 +47,20 @@ count(struct state *s,
     }
 }
 
+/* `undo` may be NULL. */
+static inline void
+add_outcome(struct state *s,
+            const struct message *m,
+            const struct message_position *to,
+            struct undo_record *undo)
+{
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, m->queue);
+    if (undo != NULL)
+        undo->message.has_outcome = true;
+    outcomes_add(s, m, to->removal, to->outcome_dead_reason);
+}
+
 void
 message_uncount(const struct undo_record *undo)
 {
@@ -74,6 +89,8 @@ message_move(struct state *s,
     if ((m->state == MESSAGE_NONE || to->state == MESSAGE_NONE || to->queue != m->queue) &&
         !to->is_uncounted)
         count(s, m, to, undo);
+    if (to->has_outcome)
+        add_outcome(s, m, to, undo);
     index_move_message(m, to);
     if (to->state == MESSAGE_NONE && undo == NULL)
         message_free(s, m);

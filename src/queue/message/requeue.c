@@ -282,6 +282,8 @@ message_dead_letter(struct state *s,
     struct message_position position = message_waiting_position(m, how->dead_order++, how->now_ms);
     position_invalidate_handle(&position);
     position.queue = to;
+    position.has_outcome = true;
+    position.outcome_dead_reason = (uint8_t)reason;
     position.delivery.source_queue = q->number;
     position.delivery.deliveries_before = m->deliveries;
     position.delivery.retries = 0;

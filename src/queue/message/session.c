@@ -34,6 +34,7 @@ session_open(struct state *s, struct queue *q, const struct record_session *fiel
     x->capacity = fields->capacity;
     x->credential = fields->credential;
     x->is_link = is_link;
+    session_set_name(x, fields->name);
     x->next_unacked = 1;
     x->snapshot_generation = s->snapshot_generation;
     list_init(&x->unacked);
@@ -75,6 +76,12 @@ session_resume(struct state *s, struct session *x, const struct record_session *
     fields.is_saved = false;
     fields.saved_ms = 0;
     change(s, x, &fields);
+    struct undo_record *undo = undo_log_add(s, UNDO_SESSION_NAME);
+    if (undo != NULL) {
+        undo->session_name.session = x;
+        undo->session_name.old = blob_copy(session_name(x));
+    }
+    session_set_name(x, resume->name);
 }
 
 void

@@ -15,6 +15,7 @@
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
+#include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 #include "queue/metadata.h"
 #include "queue/record/format_version.h"
@@ -121,6 +122,8 @@ apply_message(struct state *s, struct queue *q, const struct record *record, uin
                "a DLQ_DELETE record refers to a message that is not a dead letter");
         message_remove(s, m, fields->removal);
     }
+    if ((type == RECORD_ACK || type == RECORD_DELETE) && fields->consumer.size > 0)
+        (void)outcomes_amend(q, &fields->id, OUTCOME_TEXT_CONSUMER, fields->consumer);
 }
 
 static void
@@ -233,7 +236,13 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
         apply_message(s, q, record, now_ms);
         break;
     case RECORD_REASON:
-        msg_history_set_text(s, need_message(q, &record->reason.id), record->reason.text);
+        message_set_reason(s, need_message(q, &record->reason.id), record->reason.text);
+        break;
+    case RECORD_DISCARD_REASON:
+        (void)outcomes_amend(q, &record->reason.id, OUTCOME_TEXT_ERROR, record->reason.text);
+        break;
+    case RECORD_IMPORT_OUTCOMES:
+        outcomes_import(q, record->outcomes);
         break;
     case RECORD_LINK_OPEN:
     case RECORD_SESSION_OPEN:
@@ -445,6 +454,7 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
         snapshot_touch_queue(s->snapshot, q);
     if (record->type != RECORD_STATS_ROW && record->type != RECORD_USAGE_ROW)
         queue_request_scan(q);
+    s->outcomes.entry_ms = timestamp_ms;
     apply_in_queue(s, q, record, timestamp_ms);
 }
 

@@ -12,6 +12,7 @@
 #include "queue/fence.h"
 #include "queue/import.h"
 #include "queue/message/ledger.h"
+#include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
 #include "queue/task.h"
@@ -155,6 +156,18 @@ code_optional(struct record_codec c, uint64_t *field)
     }
 }
 
+/* Works like code_optional() for the name of a consumer. */
+static CODEC_INLINE void
+code_consumer_name(struct record_codec c, struct slice *name)
+{
+    if (c.is_decoding ? reader_left(c.in) > 0 : name->size > 0) {
+        CODE_SLICE(c, *name, CODE_U8);
+        code_require(c, name->size <= CONSUMER_NAME_BYTES && msg_history_is_text(*name));
+    } else if (c.is_decoding) {
+        *name = slice_of(NULL, 0);
+    }
+}
+
 static CODEC_INLINE void
 code_session(struct record_codec c, enum record_type type, struct record_session *session)
 {
@@ -164,8 +177,10 @@ code_session(struct record_codec c, enum record_type type, struct record_session
     if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME ||
         type == RECORD_SESSION_CAPACITY)
         CODE_U32(c, session->capacity);
-    if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME)
+    if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME) {
         code_credential(c, &session->credential);
+        code_consumer_name(c, &session->name);
+    }
     if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE)
         CODE_U64(c, session->order);
 }
@@ -182,6 +197,8 @@ code_message(struct record_codec c, enum record_type type, struct record_message
         CODE_U8(c, message->removal);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         code_optional(c, &message->dead_order);
+    if (type == RECORD_ACK || type == RECORD_DELETE)
+        code_consumer_name(c, &message->consumer);
 }
 
 static CODEC_INLINE void
@@ -343,6 +360,10 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
     case RECORD_LINK_OPEN:
         code_session(c, RECORD_SESSION_OPEN, &record->session);
         return ST_OK;
+    case RECORD_IMPORT_OUTCOMES:
+        code_rest(c, &record->outcomes);
+        return ST_OK;
+    case RECORD_DISCARD_REASON:
     case RECORD_REASON:
         code_uuid(c, &record->reason.id);
         code_rest(c, &record->reason.text);

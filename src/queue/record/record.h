@@ -76,6 +76,7 @@ struct record {
             uint8_t segments_removal; /* An enum removal_reason. */
         };
         struct record_ledger ledger;
+        struct slice outcomes; /* For IMPORT_OUTCOMES, an encoded chunk. */
         struct slice metadata; /* For METADATA_SET, the encoded map. */
         struct record_stats_row stats;
         struct record_usage_row usage;

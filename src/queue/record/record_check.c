@@ -10,6 +10,7 @@
 #include "queue/import.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
+#include "queue/message/outcomes.h"
 #include "queue/metadata.h"
 #include "queue/metadata_fields.h"
 #include "queue/task.h"
@@ -326,6 +327,9 @@ fields_are_valid(const struct record *record)
     case RECORD_SESSION_CLOSE:
     case RECORD_SESSION_REATTACH:
         return session_is_valid(record->type, &record->session);
+    case RECORD_IMPORT_OUTCOMES:
+        return outcomes_are_valid(record->outcomes);
+    case RECORD_DISCARD_REASON:
     case RECORD_REASON:
         return msg_history_is_text(record->reason.text);
     case RECORD_REDRIVE:

@@ -123,6 +123,8 @@ struct record_settings_set {
     } items[SETTING_COUNT];
 };
 
+#define CONSUMER_NAME_BYTES 128
+
 struct record_session {
     /* The session number, which is unique in the queue. Sessions with lower numbers are
      * offered messages first. */
@@ -131,6 +133,7 @@ struct record_session {
     /* For OPEN, RESUME and CAPACITY, the maximum number of unacknowledged messages. */
     uint32_t capacity;
     struct credential credential; /* For OPEN and RESUME, the client's credential. */
+    struct slice name;            /* For OPEN and RESUME, the client's name. May be empty. */
     /* For END and CLOSE, the order number (message.order) of the first requeued
      * message. Further messages get consecutive numbers in delivery order. */
     uint64_t order;
@@ -153,6 +156,8 @@ struct record_message {
     uint64_t dead_order;
     uint8_t cause;   /* For MOVE_TO_DLQ, an enum move_cause. */
     uint8_t removal; /* For DELETE and DLQ_DELETE, an enum removal_reason. */
+    /* For ACK and DELETE, the name of a consumer that has no session. May be empty. */
+    struct slice consumer;
 };
 
 struct record_lease {

@@ -48,6 +48,8 @@ digest_session(const struct session *x)
         h = digest_mix_id(h, &x->prev_id);
     h = digest_mix(h, flags << 32 | x->capacity);
     h = digest_mix(digest_mix(h, x->next_unacked), credential_pack(x->credential));
+    if (x->name_size > 0)
+        h = digest_mix_bytes(h, session_name(x));
     return digest_mix(h, x->is_saved ? x->saved_ms : 0);
 }
 

@@ -21,6 +21,7 @@
 #include "queue/message/leased.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
+#include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 #include "queue/message/waiting.h"
 #include "queue/metadata.h"
@@ -350,6 +351,7 @@ static bool
 session_is_valid(const struct queue *q, const struct session *x, uint8_t flags)
 {
     return x->number < q->next_session && flags < 16 &&
+           (x->name_size == 0 || msg_history_is_text(session_name(x))) &&
            x->capacity <= session_capacity_limit(x->is_link) && x->saved_ms < RECORD_TIME_LIMIT &&
            x->next_unacked > 0 && x->next_unacked <= RECORD_NUMBER_LIMIT &&
            (x->has_prev || uuid_is_zero(&x->prev_id)) &&
@@ -379,6 +381,7 @@ load_session(struct snapshot_loader *l, struct reader *r)
     x->saved_ms = read_u64(r);
     x->next_unacked = read_u64(r);
     x->credential = credential_unpack(read_u64(r));
+    session_set_name(x, read_slice(r, min_u64(reader_left(r), CONSUMER_NAME_BYTES)));
     if (!reader_done(r) || !session_is_valid(q, x, flags)) {
         mem_free(x);
         return ST_CORRUPT;
@@ -387,6 +390,27 @@ load_session(struct snapshot_loader *l, struct reader *r)
     l->objects_digest += digest_session(x);
     l->counts.sessions++;
     return ST_OK;
+}
+
+static enum status
+load_outcomes(struct snapshot_loader *l, struct reader *r)
+{
+    struct queue *q = read_queue(l, r);
+    struct slice encoded = read_slice(r, reader_left(r));
+    if (q == NULL || !outcomes_are_valid(encoded))
+        return ST_CORRUPT;
+    outcomes_import(q, encoded);
+    l->counts.blocks++;
+    return ST_OK;
+}
+
+static enum status
+load_horizon(struct state *s, struct reader *r)
+{
+    bool is_first = s->outcomes.horizon_ms == 0;
+    s->outcomes.horizon_ms = read_u64(r);
+    return reader_done(r) && is_first && s->outcomes.horizon_ms < RECORD_TIME_LIMIT ? ST_OK
+                                                                                    : ST_CORRUPT;
 }
 
 static enum status
@@ -530,6 +554,10 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return load_queue(l, &r);
     case SNAPSHOT_SESSION:
         return load_session(l, &r);
+    case SNAPSHOT_OUTCOMES:
+        return load_outcomes(l, &r);
+    case SNAPSHOT_HORIZON:
+        return load_horizon(l->state, &r);
     case SNAPSHOT_HISTORY:
         return load_history(l, &r);
     case SNAPSHOT_MESSAGE:

@@ -24,6 +24,7 @@
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
+#include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
@@ -48,6 +49,7 @@ enum walk {
     WALK_SESSIONS,
     WALK_PRODUCERS,
     WALK_SUBSCRIPTIONS,
+    WALK_OUTCOMES,
     WALK_SEGMENTS,
     WALK_MESSAGES,
     WALK_DEAD,
@@ -199,7 +201,7 @@ write_session(struct snapshot *snapshot, const struct session *x)
     bytes_put_u64(b, x->saved_ms);
     bytes_put_u64(b, x->next_unacked);
     bytes_put_u64(b, credential_pack(x->credential));
-    write_frame(snapshot, SNAPSHOT_SESSION, slice_of(NULL, 0));
+    write_frame(snapshot, SNAPSHOT_SESSION, session_name(x));
     snapshot->counts.sessions++;
 }
 
@@ -309,6 +311,10 @@ write_header(struct snapshot *snapshot, const struct state *s)
         bytes_put_u64(b, s->time_lag.stepped_to_ms);
         write_frame(snapshot, SNAPSHOT_TIME_LAG, slice_of(NULL, 0));
     }
+    if (s->outcomes.horizon_ms != 0) {
+        bytes_put_u64(b, s->outcomes.horizon_ms);
+        write_frame(snapshot, SNAPSHOT_HORIZON, slice_of(NULL, 0));
+    }
     if (s->next_key != KEY_FIRST) {
         bytes_put_u32(b, s->next_key);
         write_frame(snapshot, SNAPSHOT_NEXT_KEY, slice_of(NULL, 0));
@@ -376,6 +382,7 @@ snapshot_touch_queue(struct snapshot *snapshot, struct queue *q)
     if (!mark(snapshot, &q->snapshot_generation))
         return;
     write_queue(snapshot, q);
+    outcomes_snapshot_begin(q);
     snapshot->objects_digest += digest_queue(q);
     q->pins++;
     bytes_put(&snapshot->pending, &q, sizeof(struct queue *));
@@ -453,6 +460,18 @@ snapshot_touch(struct snapshot *snapshot, struct message *m)
     if (m->state == MESSAGE_UNACKED)
         snapshot_touch_session(snapshot, m->consumer);
     write_message(snapshot, m);
+}
+
+bool
+snapshot_write_outcomes(struct snapshot *snapshot, struct queue *q)
+{
+    queue_number_put(&snapshot->scratch, q->number);
+    bool has_chunk = outcomes_snapshot_next(q, &snapshot->scratch);
+    if (has_chunk)
+        write_frame(snapshot, SNAPSHOT_OUTCOMES, slice_of(NULL, 0));
+    bytes_clear(&snapshot->scratch);
+    snapshot->counts.blocks += has_chunk;
+    return has_chunk;
 }
 
 void
@@ -592,6 +611,7 @@ step_queue(struct snapshot *snapshot)
         [WALK_SESSIONS] = visit_session,
         [WALK_PRODUCERS] = visit_producer,
         [WALK_SUBSCRIPTIONS] = visit_subscription,
+        [WALK_OUTCOMES] = snapshot_write_outcomes,
         [WALK_SEGMENTS] = visit_segment,
         [WALK_MESSAGES] = visit_messages,
         [WALK_DEAD] = visit_messages,

@@ -73,6 +73,9 @@ void snapshot_touch_subscription(struct snapshot *snapshot, struct subscription 
 void snapshot_touch_segment(struct snapshot *snapshot, struct queue *q, struct backlog_segment *g);
 /* Works like snapshot_touch() for an event. */
 void snapshot_touch_event(struct snapshot *snapshot, struct stored_event *e);
+/* Writes the oldest chunk of outcomes that the snapshot still needs of q, which must have been
+ * touched. Returns false if there is none. */
+bool snapshot_write_outcomes(struct snapshot *snapshot, struct queue *q);
 /* Completes the snapshot if it began on a state with uncommitted changes, which a replica avoids.
  * Otherwise the rollback changes only objects that are already marked. */
 void snapshot_before_rollback(struct snapshot *snapshot);

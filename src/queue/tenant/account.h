@@ -67,7 +67,7 @@ enum account_counter {
 #define QUEUE_COST_BYTES           ((8u << 10) + QUEUE_STATS_BYTES)
 #define SEGMENT_COST_BYTES         768u
 #define ARCHIVE_SEGMENT_COST_BYTES 256u
-#define SESSION_COST_BYTES         768u
+#define SESSION_COST_BYTES         896u
 
 struct account {
     uint64_t id;

@@ -123,6 +123,7 @@ test("each permission allows exactly the documented commands", async () => {
     [
       "inspect manage",
       ["msg/history", { queue, id: NO_MESSAGE }],
+      ["msg/outcomes", { queue }],
       ["archive/find", { name: queue }],
       ask({ cmd: "getmsg", id: NO_MESSAGE }),
     ],

@@ -53,6 +53,7 @@ test("queues, messages and sessions", async () => {
   assert.deepEqual((await api.ok("queue/untag", { name: queue, tag: "d" })).tags, { 'a "b"': "c" });
   const id = await api.addDeadLetter(queue);
   await api.ok("msg/history", { queue, id });
+  await api.ok("msg/outcomes", { queue });
   await api.ok("msg/inspect", { id });
   await api.ok("msg/search", { queue, state: "dead" });
   assert.equal((await api.ok("dlq/groups", { queue })).top.length, 1);

@@ -35,7 +35,7 @@ test("the msg commands find, list, search and purge paged-out messages", async (
   assert.deepEqual([found.queue, found.body], ["deep", "41"]);
 
   await t.json(`msg delete ${ids[42]} --queue deep --yes`);
-  await t.refused(4, /no message/, `msg history ${ids[42]} --queue deep`);
+  assert.equal((await t.json(`msg history ${ids[42]} --queue deep`)).outcome, "deleted");
   await t.json(`dlq move ${ids[43]} --queue deep`);
   const purged = async (...more) => (await t.json("msg purge --queue deep --yes", ...more)).purged;
   assert.deepEqual(

@@ -258,6 +258,7 @@ check_convergence(struct sim *s, const struct sim_node *leader)
             sim_violation(s, "final-state: node %u has a different state at %llu (leader: %llu)",
                           n->id, (unsigned long long)log.applied_index,
                           (unsigned long long)replica_state(leader->replica)->applied);
+        sim_check_outcomes(s, leader, n);
     }
 }
 

@@ -641,6 +641,9 @@ static const struct mutant mutants[] = {
     {.name = "ledger-undo",
      .what = "a rollback does not restore the ledger",
      .broken = BROKEN_LEDGER_UNDO},
+    {.name = "outcome-undo",
+     .what = "a rollback keeps the outcome of a message",
+     .broken = BROKEN_OUTCOME_UNDO},
     /* The mutant of imports. */
     {.name = "import-unread",
      .what = "a new leader forgets that an import has skipped unread messages",

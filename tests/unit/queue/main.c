@@ -22,6 +22,7 @@ main(void)
     srunner_add_suite(runner, suite_salvage());
     srunner_add_suite(runner, suite_format_version());
     srunner_add_suite(runner, suite_msg_history());
+    srunner_add_suite(runner, suite_outcomes());
     srunner_add_suite(runner, suite_bulk());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);

@@ -423,7 +423,10 @@ rig_sample(enum record_type type)
         record.lease.until_ms = 1796000030123u;
     } else if (type == RECORD_LINK_OPEN) {
         record.session.capacity = 10;
-    } else if (type == RECORD_REASON) {
+    } else if (type == RECORD_IMPORT_OUTCOMES) {
+        static const uint8_t empty_chunk[] = {[16] = 0xea, 0x9a, 0x70, 0x42};
+        record.outcomes = slice_of(empty_chunk, sizeof empty_chunk);
+    } else if (type == RECORD_REASON || type == RECORD_DISCARD_REASON) {
         record.reason.text = slice_from_text("?"); /* The shortest valid text. */
     } else if (type == RECORD_DEDUPS_FORGET || type == RECORD_TOPIC_TRIM) {
         record.count = 12;

@@ -159,6 +159,21 @@ export const ACTIONS = {
   "consumer rejecting": ({ consume }) =>
     consume((delivery) => delivery.reject({ condition: "amqp:internal-error", description: text(1000) })),
 
+  // Each outcome has its own long error, and the searches read all of them.
+  async "consumer outcomes"({ tenant, name, volume, repeat }) {
+    const queue = name("outcomes");
+    await tenant.admin("queue declare", { name: queue, settings: { ...COMMON, "on-reject": "discard" } });
+    await receive(await tenant.amqp(), `queues/${queue}`, 200, (delivery, receiver) => {
+      delivery.reject({ condition: "amqp:internal-error", description: `${delivery.id} ${text(300)}` });
+      receiver.add_credit(1);
+    });
+    const relay = await (await tenant.amqp()).relay();
+    return repeat(volume / MIB, async (i) => {
+      await Promise.all(Array.from({ length: 100 }, () => relay.send({ to: queue, body: data(1) })));
+      return tenant.admin("msg outcomes", { queue, count: 1000, outcome: i % 2 ? "lost" : "discarded" });
+    });
+  },
+
   async "consumer never-settling"({ tenant, queue, fill }) {
     await fill();
     return receive(await tenant.amqp(), queue, 5000);

@@ -1,0 +1,571 @@
+/* Stores outcomes in chunks. Rows of a fixed size fill a chunk from its start, and their texts fill
+ * it from its end. A row refers to a text by its distance from the end, so rows can share a text,
+ * and a chunk is encoded by omitting the free space in its middle.
+ *
+ * Only an eviction frees a chunk or a text, so a chunk can be left without rows. */
+#include "queue/message/outcomes.h"
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "queue/message/ledger.h"
+#include "queue/snapshot/snapshot_write.h"
+#include "queue/undo_records.h"
+
+#include <assert.h>
+#include <string.h>
+
+#define BUDGET_DIVISOR   32
+#define BUDGET_MIN_BYTES (256u << 10)
+#define CHUNK_MIN_BYTES  192
+#define CHUNK_MAX_BYTES  4096
+#define MALLOC_BYTES     24 /* The allocator's overhead for each object. */
+#define TEXT_SIZE_BYTES  2
+/* A new text is compared with those of this many preceding rows. */
+#define SHARING_ROWS     8
+#define FLAG_VOLATILE    0x80u
+
+/* The offsets of a row's fields, which follow the message id. */
+enum {
+    ROW_REMOVAL = UUID_SIZE,
+    ROW_FLAGS = 17, /* The dead reason and FLAG_VOLATILE. The time follows in 48 bits. */
+    ROW_DURATION = 24,
+    ROW_ATTEMPTS = 28,
+    ROW_TEXTS = 32,
+    ROW_BYTES = ROW_TEXTS + 2 * OUTCOME_TEXTS,
+};
+
+struct outcome_chunk {
+    struct outcome_chunk *older;
+    struct outcome_chunk *newer;
+    uint64_t serial;   /* Unique within the state, and above 0. */
+    uint64_t since_ms; /* The queue's horizon when this chunk is its oldest. */
+    uint32_t size_bytes;
+    uint32_t row_bytes;
+    uint32_t text_bytes;
+    uint8_t data[];
+};
+
+/* The outcomes of a queue. It has at least one chunk. */
+struct queue_outcomes {
+    struct heap_node in_victims;
+    struct queue *queue;
+    struct outcome_chunk *oldest;
+    struct outcome_chunk *newest;
+    uint64_t chunk_bytes;
+    /* What the snapshot in progress has yet to write: the chunks from `unwritten`, which may be
+     * NULL, up to last_row_bytes of the chunk with the number last_serial. */
+    const struct outcome_chunk *unwritten;
+    uint64_t last_serial;
+    uint32_t last_row_bytes;
+};
+
+#define QUEUE_OUTCOMES_COST_BYTES (sizeof(struct queue_outcomes) + MALLOC_BYTES)
+
+/* --- Rows --- */
+
+static uint64_t
+row_at_ms(const uint8_t *row)
+{
+    return get_u64(row + ROW_REMOVAL) >> 16;
+}
+
+static uint16_t
+row_text(const uint8_t *row, size_t which)
+{
+    return get_u16(row + ROW_TEXTS + 2 * which);
+}
+
+static struct slice
+text_at(const struct outcome_chunk *c, uint16_t distance)
+{
+    const uint8_t *at = c->data + c->size_bytes - distance;
+    return distance == 0 ? slice_of(NULL, 0) : slice_of(at + TEXT_SIZE_BYTES, get_u16(at));
+}
+
+static void
+read_row(const struct outcome_chunk *c, const uint8_t *row, struct message_outcome *o)
+{
+    memcpy(o->id.b, row, UUID_SIZE);
+    o->removal = row[ROW_REMOVAL];
+    o->dead_reason = (uint8_t)(row[ROW_FLAGS] & ~FLAG_VOLATILE);
+    o->is_volatile = (row[ROW_FLAGS] & FLAG_VOLATILE) != 0;
+    o->at_ms = row_at_ms(row);
+    o->duration_ms = get_u32(row + ROW_DURATION);
+    o->attempts = get_u32(row + ROW_ATTEMPTS);
+    for (size_t which = 0; which < OUTCOME_TEXTS; which++)
+        o->texts[which] = text_at(c, row_text(row, which));
+}
+
+static inline bool
+has_space(const struct outcome_chunk *c, size_t size_bytes)
+{
+    return c->row_bytes + c->text_bytes + size_bytes <= c->size_bytes;
+}
+
+/* Stores a text unless a recent row has it, and returns its distance from the chunk's end. */
+static uint16_t
+put_text(struct outcome_chunk *c, size_t which, struct slice text)
+{
+    if (text.size == 0)
+        return 0;
+    for (size_t back = 1; back <= SHARING_ROWS && back * ROW_BYTES <= c->row_bytes; back++) {
+        uint16_t distance = row_text(c->data + c->row_bytes - back * ROW_BYTES, which);
+        if (slice_equal(text_at(c, distance), text))
+            return distance;
+    }
+    c->text_bytes += TEXT_SIZE_BYTES + (uint32_t)text.size;
+    uint8_t *at = c->data + c->size_bytes - c->text_bytes;
+    put_u16(at, (uint16_t)text.size);
+    memcpy(at + TEXT_SIZE_BYTES, text.data, text.size);
+    return (uint16_t)c->text_bytes;
+}
+
+/* --- Chunks and the budget --- */
+
+static uint64_t
+chunk_cost_bytes(const struct outcome_chunk *c)
+{
+    return sizeof *c + c->size_bytes + MALLOC_BYTES;
+}
+
+static uint64_t
+chunk_end_ms(const struct outcome_chunk *c)
+{
+    return c->row_bytes == 0 ? c->since_ms : row_at_ms(c->data + c->row_bytes - ROW_BYTES);
+}
+
+/* Sorts the queues by the size of their full chunks, and those without any by age. */
+static void
+update_victims(struct state *s, struct queue_outcomes *all)
+{
+    const uint64_t middle = UINT32_MAX;
+    uint64_t full_bytes = all->chunk_bytes - chunk_cost_bytes(all->newest);
+    heap_remove(&s->outcomes.victims, &all->in_victims);
+    heap_insert(&s->outcomes.victims, &all->in_victims,
+                full_bytes > 0 ? middle - full_bytes : middle + all->newest->serial);
+}
+
+static struct outcome_chunk *
+add_chunk(struct queue *q, size_t size_bytes, uint64_t since_ms)
+{
+    struct state *s = q->state;
+    if (q->outcomes == NULL) {
+        q->outcomes = mem_calloc(1, sizeof *q->outcomes);
+        q->outcomes->queue = q;
+        s->outcomes.used_bytes += QUEUE_OUTCOMES_COST_BYTES;
+    }
+    struct queue_outcomes *all = q->outcomes;
+    struct outcome_chunk *c = mem_alloc(sizeof *c + size_bytes);
+    *c = (struct outcome_chunk){.older = all->newest,
+                                .serial = ++s->outcomes.last_serial,
+                                .since_ms = since_ms,
+                                .size_bytes = (uint32_t)size_bytes};
+    *(c->older == NULL ? &all->oldest : &c->older->newer) = c;
+    all->newest = c;
+    all->chunk_bytes += chunk_cost_bytes(c);
+    s->outcomes.used_bytes += chunk_cost_bytes(c);
+    update_victims(s, all);
+    return c;
+}
+
+static void
+free_oldest(struct queue *q)
+{
+    struct state *s = q->state;
+    struct queue_outcomes *all = q->outcomes;
+    struct outcome_chunk *c = all->oldest;
+    all->oldest = c->newer;
+    all->chunk_bytes -= chunk_cost_bytes(c);
+    s->outcomes.used_bytes -= chunk_cost_bytes(c);
+    mem_free(c);
+    if (all->oldest != NULL) {
+        all->oldest->older = NULL;
+        update_victims(s, all);
+        return;
+    }
+    heap_remove(&s->outcomes.victims, &all->in_victims);
+    s->outcomes.used_bytes -= QUEUE_OUTCOMES_COST_BYTES;
+    mem_free(all);
+    q->outcomes = NULL;
+}
+
+void
+outcomes_free(struct queue *q)
+{
+    while (q->outcomes != NULL)
+        free_oldest(q);
+}
+
+static void
+evict(struct state *s, struct queue *q)
+{
+    const struct queue_outcomes *all = q->outcomes;
+    if (s->snapshot != NULL && !q->is_deleted)
+        snapshot_touch_queue(s->snapshot, q);
+    if (s->snapshot != NULL && q->snapshot_generation == s->snapshot_generation &&
+        all->unwritten == all->oldest)
+        (void)snapshot_write_outcomes(s->snapshot, q);
+    if (all->oldest == all->newest)
+        s->outcomes.horizon_ms = max_u64(s->outcomes.horizon_ms, chunk_end_ms(all->oldest));
+    free_oldest(q);
+}
+
+static void
+enforce_budget(struct state *s)
+{
+    while (s->outcomes.used_bytes > s->outcomes.budget_bytes) {
+        struct heap_node *first = heap_first(&s->outcomes.victims);
+        evict(s, CONTAINER_OF(first, struct queue_outcomes, in_victims)->queue);
+    }
+}
+
+static void
+enforce_limits(struct queue *q)
+{
+    while (q->outcomes != NULL && q->outcomes->chunk_bytes > OUTCOMES_QUEUE_MAX_BYTES)
+        evict(q->state, q);
+    enforce_budget(q->state);
+}
+
+void
+outcomes_set_budget(struct state *s, uint64_t messages_bytes)
+{
+    uint64_t share_bytes = messages_bytes == 0 ? UINT64_MAX : messages_bytes / BUDGET_DIVISOR;
+    s->outcomes.budget_bytes = clamp_u64(share_bytes, BUDGET_MIN_BYTES, OUTCOMES_NODE_MAX_BYTES);
+    enforce_budget(s);
+}
+
+uint64_t
+outcomes_horizon_ms(const struct queue *q)
+{
+    return q->outcomes != NULL ? q->outcomes->oldest->since_ms
+                               : max_u64(q->created_ms, q->state->outcomes.horizon_ms);
+}
+
+/* --- Adding --- */
+
+/* Appends a row with the first ROW_TEXTS bytes of `fields`, and returns it. The caller must then
+ * call enforce_limits(). */
+static const uint8_t *
+append(struct queue *q, const uint8_t *fields, const struct slice texts[OUTCOME_TEXTS])
+{
+    const struct queue_outcomes *all = q->outcomes;
+    size_t size_bytes = ROW_BYTES;
+    for (size_t which = 0; which < OUTCOME_TEXTS; which++) {
+        assert(texts[which].size <= LIMIT_REASON_BYTES);
+        size_bytes += TEXT_SIZE_BYTES + texts[which].size;
+    }
+    size_t min_bytes = max_u64(size_bytes, CHUNK_MIN_BYTES);
+    struct outcome_chunk *c =
+        all == NULL ? add_chunk(q, min_bytes, outcomes_horizon_ms(q)) : all->newest;
+    if (!has_space(c, size_bytes))
+        c = add_chunk(q, clamp_u64(q->outcomes->chunk_bytes / 4, min_bytes, CHUNK_MAX_BYTES),
+                      chunk_end_ms(c));
+    uint8_t *row = c->data + c->row_bytes;
+    memmove(row, fields, ROW_TEXTS);
+    for (size_t which = 0; which < OUTCOME_TEXTS; which++)
+        put_u16(row + ROW_TEXTS + 2 * which, put_text(c, which, texts[which]));
+    c->row_bytes += ROW_BYTES;
+    return row;
+}
+
+/* Returns the time of the message's last delivery, or 0 if it is unknown. */
+static inline uint64_t
+last_delivery_ms(const struct message *m)
+{
+    for (uint8_t i = m->history == NULL ? 0 : m->history->count; i > 0; i--)
+        if (msg_history_is_delivery(m->history->events[i - 1].kind))
+            return m->history->events[i - 1].at_ms;
+    return m->deliveries == 1 ? m->delivery.first_ms : 0;
+}
+
+/* Writes the first ROW_TEXTS bytes of a row, and adds an ack's duration to the queue's totals. */
+static inline __attribute__((always_inline)) void
+measure(const struct state *s,
+        const struct message *m,
+        uint8_t removal,
+        uint8_t dead_reason,
+        uint8_t *row)
+{
+    bool is_volatile = m->fields.durability == 0;
+    uint64_t at_ms = is_volatile ? s->outcomes.clock_ms : s->outcomes.entry_ms;
+    uint64_t flags = dead_reason | (is_volatile ? FLAG_VOLATILE : 0);
+    bool ends_delivery =
+        m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED || removal == REMOVED_ACKED;
+    uint64_t delivered_ms = ends_delivery ? last_delivery_ms(m) : 0;
+    uint64_t duration_ms = OUTCOMES_NO_DURATION;
+    if (delivered_ms != 0) {
+        duration_ms = min_u64(excess_u64(at_ms, delivered_ms), OUTCOMES_NO_DURATION - 1);
+        if (removal == REMOVED_ACKED && s->leader != NULL)
+            m->queue->totals.handler_ms += duration_ms;
+    }
+    memcpy(row, m->id.b, UUID_SIZE);
+    put_u64(row + ROW_REMOVAL, at_ms << 16 | flags << 8 | removal);
+    put_u32(row + ROW_DURATION, (uint32_t)duration_ms);
+    put_u32(row + ROW_ATTEMPTS, message_own_deliveries(m));
+}
+
+static __attribute__((noinline)) void
+add_with_texts(struct state *s, const struct message *m, uint8_t removal, uint8_t dead_reason)
+{
+    struct queue *q = m->queue;
+    struct session *x = m->state == MESSAGE_UNACKED ? m->consumer : NULL;
+    const struct slice texts[OUTCOME_TEXTS] = {
+        [OUTCOME_TEXT_CONSUMER] = x == NULL ? slice_of(NULL, 0) : session_name(x),
+        [OUTCOME_TEXT_ERROR] = msg_history_text(m),
+    };
+    uint8_t fields[ROW_TEXTS];
+    measure(s, m, removal, dead_reason, fields);
+    const uint8_t *row = append(q, fields, texts);
+    if (x != NULL) {
+        x->name_chunk = q->outcomes->newest->serial;
+        x->name_distance = row_text(row, OUTCOME_TEXT_CONSUMER);
+    }
+    enforce_limits(q);
+}
+
+/* Most outcomes have only one text, which an earlier ack of the same session has stored. */
+void
+outcomes_add(struct state *s, const struct message *m, uint8_t removal, uint8_t dead_reason)
+{
+    const struct queue_outcomes *all = m->queue->outcomes;
+    if (all == NULL || m->state != MESSAGE_UNACKED || m->history != NULL ||
+        m->consumer->name_chunk != all->newest->serial || !has_space(all->newest, ROW_BYTES)) {
+        add_with_texts(s, m, removal, dead_reason);
+        return;
+    }
+    struct outcome_chunk *c = all->newest;
+    uint8_t *row = c->data + c->row_bytes;
+    measure(s, m, removal, dead_reason, row);
+    memset(row + ROW_TEXTS, 0, ROW_BYTES - ROW_TEXTS);
+    put_u16(row + ROW_TEXTS, m->consumer->name_distance);
+    c->row_bytes += ROW_BYTES;
+}
+
+void
+outcomes_add_paged(struct queue *q,
+                   const struct uuid *id,
+                   enum removal_reason removal,
+                   struct slice job_id)
+{
+    uint8_t fields[ROW_TEXTS] = {0};
+    memcpy(fields, id->b, UUID_SIZE);
+    put_u64(fields + ROW_REMOVAL, q->state->outcomes.entry_ms << 16 | removal);
+    put_u32(fields + ROW_DURATION, OUTCOMES_NO_DURATION);
+    (void)append(q, fields, (struct slice[OUTCOME_TEXTS]){[OUTCOME_TEXT_JOB_ID] = job_id});
+    struct undo_record *undo = undo_log_add(q->state, UNDO_PAGED_OUTCOME);
+    if (undo != NULL)
+        undo->outcomes.queue = q;
+    enforce_limits(q);
+}
+
+/* Removes the newest row and returns it, or returns NULL if there is none. */
+static const uint8_t *
+pop(const struct queue *q)
+{
+    struct outcome_chunk *c = q->outcomes == NULL ? NULL : q->outcomes->newest;
+    while (c != NULL && c->row_bytes == 0)
+        c = c->older;
+    if (c == NULL)
+        return NULL;
+    c->row_bytes -= ROW_BYTES;
+    return c->data + c->row_bytes;
+}
+
+void
+outcomes_undo_add(struct queue *q)
+{
+    const uint8_t *row = pop(q);
+    while (row != NULL && (row[ROW_FLAGS] & FLAG_VOLATILE) != 0)
+        row = pop(q);
+}
+
+bool
+outcomes_amend(struct queue *q, const struct uuid *id, enum outcome_text which, struct slice text)
+{
+    struct message_outcome o;
+    if (!outcomes_next(&(struct outcome_walk){.queue = q}, &o) || uuid_compare(&o.id, id) != 0 ||
+        (!o.is_volatile && o.at_ms != q->state->outcomes.entry_ms))
+        return false;
+    const uint8_t *row = pop(q);
+    assert(row != NULL);
+    o.texts[which] = text;
+    (void)append(q, row, o.texts);
+    enforce_limits(q);
+    return true;
+}
+
+/* --- Reading --- */
+
+static inline const uint8_t *
+next_row(struct outcome_walk *walk)
+{
+    const struct queue *q = walk->queue;
+    while (walk->chunk == NULL || walk->left == 0) {
+        if (q->outcomes == NULL || walk->chunk == q->outcomes->oldest)
+            return NULL;
+        walk->chunk = walk->chunk == NULL ? q->outcomes->newest : walk->chunk->older;
+        walk->left = walk->chunk->row_bytes;
+    }
+    *q->work_steps += 1;
+    walk->left -= ROW_BYTES;
+    return walk->chunk->data + walk->left;
+}
+
+bool
+outcomes_next(struct outcome_walk *walk, struct message_outcome *ret_outcome)
+{
+    const uint8_t *row = next_row(walk);
+    if (row == NULL)
+        return false;
+    *walk->queue->work_steps += OUTCOME_TEXTS;
+    read_row(walk->chunk, row, ret_outcome);
+    return true;
+}
+
+bool
+outcomes_find(const struct queue *q, const struct uuid *id, struct message_outcome *ret_outcome)
+{
+    struct outcome_walk walk = {.queue = q};
+    const uint8_t *row = next_row(&walk);
+    while (row != NULL && memcmp(row, id->b, UUID_SIZE) != 0)
+        row = next_row(&walk);
+    if (row != NULL)
+        read_row(walk.chunk, row, ret_outcome);
+    return row != NULL;
+}
+
+bool
+outcomes_find_job(const struct queue *q, struct slice job_id, struct message_outcome *ret_outcome)
+{
+    struct outcome_walk walk = {.queue = q};
+    while (outcomes_next(&walk, ret_outcome))
+        if (slice_equal(ret_outcome->texts[OUTCOME_TEXT_JOB_ID], job_id))
+            return true;
+    return false;
+}
+
+const char *
+outcome_name(const struct message_outcome *outcome)
+{
+    return outcome->dead_reason != 0 ? "dead" : removal_reason_name(outcome->removal);
+}
+
+/* --- Encoding --- */
+
+struct encoded_chunk {
+    uint64_t since_ms;
+    struct slice rows;
+    struct slice texts;
+    uint32_t crc;
+};
+
+static void
+encode(const struct outcome_chunk *c, uint64_t row_bytes, struct bytes *out)
+{
+    size_t start = out->size;
+    bytes_put_u64(out, c->since_ms);
+    bytes_put_block(out, slice_of(c->data, row_bytes));
+    bytes_put_block(out, slice_of(c->data + c->size_bytes - c->text_bytes, c->text_bytes));
+    bytes_put_u32(out, crc32c(0, out->data + start, out->size - start));
+}
+
+static bool
+decode(struct slice encoded, struct encoded_chunk *ret_chunk)
+{
+    struct reader r = reader_of(encoded);
+    ret_chunk->since_ms = read_u64(&r);
+    ret_chunk->rows = read_block(&r, CHUNK_MAX_BYTES);
+    ret_chunk->texts = read_block(&r, CHUNK_MAX_BYTES - ret_chunk->rows.size);
+    ret_chunk->crc = read_u32(&r);
+    return reader_done(&r);
+}
+
+static bool
+row_is_valid(const uint8_t *row, struct slice texts)
+{
+    for (size_t which = 0; which < OUTCOME_TEXTS; which++) {
+        uint16_t distance = row_text(row, which);
+        if (distance > texts.size)
+            return false;
+        struct reader r = reader_of(slice_after(texts, texts.size - distance));
+        if (distance > 0 && !msg_history_is_text(read_slice(&r, read_u16(&r))))
+            return false;
+    }
+    return row[ROW_REMOVAL] < REMOVAL_REASONS && (row[ROW_FLAGS] & ~FLAG_VOLATILE) < DEAD_REASONS;
+}
+
+bool
+outcomes_are_valid(struct slice encoded)
+{
+    struct encoded_chunk in;
+    if (!decode(encoded, &in) || in.since_ms >= RECORD_TIME_LIMIT ||
+        in.rows.size % ROW_BYTES != 0 ||
+        in.crc != crc32c(0, encoded.data, encoded.size - sizeof in.crc))
+        return false;
+    for (size_t at = 0; at < in.rows.size; at += ROW_BYTES)
+        if (!row_is_valid(in.rows.data + at, in.texts))
+            return false;
+    return true;
+}
+
+void
+outcomes_import(struct queue *q, struct slice encoded)
+{
+    struct encoded_chunk in;
+    (void)decode(encoded, &in);
+    struct outcome_chunk *c = add_chunk(q, in.rows.size + in.texts.size, in.since_ms);
+    c->row_bytes = (uint32_t)in.rows.size;
+    c->text_bytes = (uint32_t)in.texts.size;
+    memcpy(c->data, in.rows.data, in.rows.size);
+    memcpy(c->data + c->row_bytes, in.texts.data, in.texts.size);
+    struct undo_record *undo = undo_log_add(q->state, UNDO_OUTCOMES);
+    if (undo != NULL) {
+        undo->outcomes.queue = q;
+        undo->outcomes.count = c->row_bytes / ROW_BYTES;
+    }
+    enforce_limits(q);
+}
+
+void
+outcomes_undo_import(struct queue *q, uint32_t count)
+{
+    for (; count > 0; count--)
+        (void)pop(q);
+}
+
+bool
+outcomes_export_next(struct outcome_walk *walk, struct bytes *out)
+{
+    const struct queue_outcomes *all = walk->queue->outcomes;
+    if (all == NULL || walk->chunk == all->newest)
+        return false;
+    walk->chunk = walk->chunk == NULL ? all->oldest : walk->chunk->newer;
+    encode(walk->chunk, walk->chunk->row_bytes, out);
+    return true;
+}
+
+void
+outcomes_snapshot_begin(struct queue *q)
+{
+    struct queue_outcomes *all = q->outcomes;
+    if (all == NULL)
+        return;
+    all->unwritten = all->oldest;
+    all->last_serial = all->newest->serial;
+    all->last_row_bytes = all->newest->row_bytes;
+}
+
+bool
+outcomes_snapshot_next(struct queue *q, struct bytes *out)
+{
+    struct queue_outcomes *all = q->outcomes;
+    if (all == NULL || all->unwritten == NULL)
+        return false;
+    const struct outcome_chunk *c = all->unwritten;
+    bool is_last = c->serial == all->last_serial;
+    all->unwritten = is_last ? NULL : c->newer;
+    encode(c, is_last ? min_u64(all->last_row_bytes, c->row_bytes) : c->row_bytes, out);
+    return true;
+}

@@ -1,0 +1,117 @@
+/* Records how the messages of each queue have finished (decision 199).
+ *
+ * Every node adds an outcome when it applies the change that removes, moves or dead-letters a
+ * message, so outcomes need no log record of their own. A queue keeps them in a list of chunks,
+ * oldest first. When the node exceeds its budget, the queue that has the most loses its oldest
+ * chunk. If every queue has only one, the oldest chunk of the node is evicted.
+ *
+ * Nodes can have different budgets, and only the leader sees durability-0 messages. Outcomes are
+ * therefore not part of the digest, and no decision may depend on them. Snapshots and the import
+ * stream carry them as encoded chunks (man/holdfast-files.5). This module does no I/O. */
+#ifndef HF_QUEUE_OUTCOMES_H
+#define HF_QUEUE_OUTCOMES_H
+
+#include "queue/state.h"
+
+#define OUTCOMES_NODE_MAX_BYTES  (32u << 20)
+/* The limit for one queue, which also bounds the work of a search. */
+#define OUTCOMES_QUEUE_MAX_BYTES (4u << 20)
+#define OUTCOMES_NO_DURATION     UINT32_MAX
+
+struct outcome_chunk;
+
+/* Each text has at most LIMIT_REASON_BYTES of UTF-8. */
+enum outcome_text {
+    OUTCOME_TEXT_CONSUMER, /* The consumer that had the message when it finished. */
+    OUTCOME_TEXT_ERROR,    /* The reason for the last failed delivery. */
+    OUTCOME_TEXT_JOB_ID,
+    OUTCOME_TEXTS
+};
+
+struct message_outcome {
+    struct uuid id;
+    uint64_t at_ms;
+    /* The time since the last delivery, or OUTCOMES_NO_DURATION if no delivery ended. */
+    uint32_t duration_ms;
+    uint32_t attempts;
+    uint8_t removal;     /* An enum removal_reason, unless dead_reason is set. */
+    uint8_t dead_reason; /* An enum dead_reason if the message was dead-lettered, otherwise 0. */
+    bool is_volatile;    /* True if the message had durability 0. */
+    /* Each is empty if it is unknown, and is borrowed until the state changes. */
+    struct slice texts[OUTCOME_TEXTS];
+};
+
+/* A position in the outcomes of a queue, which is valid until the state changes. To begin a walk,
+ * set only `queue`. */
+struct outcome_walk {
+    const struct queue *queue;
+    const struct outcome_chunk *chunk;
+    uint32_t left;
+};
+
+/* Gets the next outcome, starting with the newest. Returns false at the end. Charges its work. */
+bool outcomes_next(struct outcome_walk *walk, struct message_outcome *ret_outcome) MUST_USE;
+
+/* Gets the newest outcome of a message. Returns false if there is none. Charges its work. */
+bool outcomes_find(const struct queue *q,
+                   const struct uuid *id,
+                   struct message_outcome *ret_outcome) MUST_USE;
+
+/* Works like outcomes_find() for a job id, which must not be empty. */
+bool outcomes_find_job(const struct queue *q,
+                       struct slice job_id,
+                       struct message_outcome *ret_outcome) MUST_USE;
+
+/* Returns the time after which no outcome of q has been evicted. */
+uint64_t outcomes_horizon_ms(const struct queue *q);
+
+/* Returns "dead" or the static name of the removal reason. */
+const char *outcome_name(const struct message_outcome *outcome);
+
+/* Derives the budget for outcomes from the node's budget for messages, which is 0 if there is no
+ * limit. Evicts what exceeds it. */
+void outcomes_set_budget(struct state *s, uint64_t messages_bytes);
+
+/* Sets a text of the newest outcome of q, if the current log entry has added that outcome for the
+ * message `id`. Otherwise returns false. This is a state operation (queue/ops.h). */
+bool
+outcomes_amend(struct queue *q, const struct uuid *id, enum outcome_text which, struct slice text);
+
+/* Appends the encoding of the next chunk to out, starting with the oldest. Returns false at the
+ * end. */
+bool outcomes_export_next(struct outcome_walk *walk, struct bytes *out) MUST_USE;
+
+/* Returns true if `encoded` is a valid encoding of a chunk. */
+bool outcomes_are_valid(struct slice encoded);
+
+/* --- Internal to src/queue --- */
+
+/* Adds the outcome of m, which must still be in its last state. */
+void outcomes_add(struct state *s, const struct message *m, uint8_t removal, uint8_t dead_reason);
+
+/* Adds the outcome of a message that is removed while it is paged out. job_id may be empty. This is
+ * a state operation, and the caller must have called snapshot_touch_queue(). */
+void outcomes_add_paged(struct queue *q,
+                        const struct uuid *id,
+                        enum removal_reason removal,
+                        struct slice job_id);
+
+/* Reverts the last outcomes_add() for a durable message of q. */
+void outcomes_undo_add(struct queue *q);
+
+/* Appends a valid encoded chunk to the outcomes of q. This is a state operation. */
+void outcomes_import(struct queue *q, struct slice encoded);
+
+/* Reverts an outcomes_import() that has added `count` outcomes. */
+void outcomes_undo_import(struct queue *q, uint32_t count);
+
+/* Selects the current outcomes of q for the snapshot in progress. */
+void outcomes_snapshot_begin(struct queue *q);
+
+/* Works like outcomes_export_next() for the selected outcomes. */
+bool outcomes_snapshot_next(struct queue *q, struct bytes *out) MUST_USE;
+
+/* Frees the outcomes of q. */
+void outcomes_free(struct queue *q);
+
+#endif
