@@ -1,6 +1,6 @@
 // Charts. uPlot draws the time charts. The sparklines and bars have no axes, so they are plain SVG.
 import { fillElement, h } from "./dom.js";
-import { MINUTE, SECOND, clock, duration, number, rate } from "./format.js";
+import { MINUTE, SECOND, clock, duration, fineDuration, number, rate } from "./format.js";
 import uPlot from "./uPlot.esm.js";
 
 const HEIGHT = 150;
@@ -209,6 +209,29 @@ function ageTick(secs) {
   return secs === 0 ? "0" : `${secs / unitSecs} ${unit}`;
 }
 
+/** Returns the charts of the share of deliveries that failed, and of the time from delivery to acknowledgement. */
+function handlerCharts({ out, failed, handler_ms }, minutes) {
+  const shares = failed.map((failures, i) => (failures + out[i] > 0 ? (100 * failures) / (failures + out[i]) : null));
+  return [
+    timeChart({
+      ...minutes,
+      title: "Failure rate",
+      minScale: 4,
+      tick: (share) => `${share}%`,
+      format: (share) => `${rate(share)}%`,
+      series: [{ label: "Failed deliveries", color: "--critical", values: shares, isFilled: true }],
+    }),
+    timeChart({
+      ...minutes,
+      title: "Handler duration",
+      minScale: 10,
+      tick: fineDuration,
+      format: fineDuration,
+      series: [{ label: "Mean from delivery to ack", color: "--accent", values: handler_ms, isFilled: true }],
+    }),
+  ];
+}
+
 /** Returns the charts for the reply of "queue inspect". They omit the time before the first measurement. */
 export function queueCharts({ depth_history: depths, history: rates, delayed, at_ms, measured_since_ms }) {
   const { from_ms: from, step_ms: step } = depths;
@@ -217,6 +240,7 @@ export function queueCharts({ depth_history: depths, history: rates, delayed, at
   const measuredFrom = firstMeasured < 0 ? to : from + firstMeasured * step;
   const range = [Math.min(to - MIN_SPAN, measuredFrom), to];
   const counts = { range, increments: DECIMAL_INCREMENTS, tick: COMPACT.format };
+  const minutes = { ...counts, from: (Math.floor(at_ms / MINUTE) + 1 - rates.in.length) * MINUTE, step: MINUTE };
   return h(
     "div.charts",
     timeChart({
@@ -250,10 +274,8 @@ export function queueCharts({ depth_history: depths, history: rates, delayed, at
     h(
       "div",
       timeChart({
-        ...counts,
+        ...minutes,
         title: "Messages per second",
-        from: (Math.floor(at_ms / MINUTE) + 1 - rates.in.length) * MINUTE,
-        step: MINUTE,
         minScale: 2,
         format: rate,
         series: [
@@ -264,5 +286,6 @@ export function queueCharts({ depth_history: depths, history: rates, delayed, at
       measured_since_ms > measuredFrom + MINUTE &&
         h("small", `The current leader has measured the rates since ${clock(measured_since_ms)}.`),
     ),
+    handlerCharts(rates, minutes),
   );
 }

@@ -19,6 +19,7 @@ console_files = \
 	src/console/main.js \
 	src/console/message.js \
 	src/console/messages.js \
+	src/console/outcomes.js \
 	src/console/overview.js \
 	src/console/pager.js \
 	src/console/parts.js \

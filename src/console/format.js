@@ -4,6 +4,7 @@ export const SECOND = 1000;
 export const MINUTE = 60 * SECOND;
 export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
+export const MESSAGE_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
 const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
@@ -33,6 +34,12 @@ export function duration(time) {
   if (time < 90 * MINUTE) return `${number(time / MINUTE)} min`;
   if (time < 36 * HOUR) return `${number(time / HOUR)} h`;
   return `${number(time / DAY)} days`;
+}
+
+/** Works like duration(), but is precise for short times. */
+export function fineDuration(time) {
+  if (time < SECOND) return `${number(time)} ms`;
+  return time < 10 * SECOND ? `${rate(time / SECOND)} s` : duration(time);
 }
 
 export function size(bytes) {

@@ -5,6 +5,7 @@ import { h } from "./dom.js";
 import { clock, count, date, duration, route, size } from "./format.js";
 import { formatJson } from "./json.js";
 import { lastListed } from "./messages.js";
+import { outcomeDetails, outcomeLabel } from "./outcomes.js";
 import {
   confirmAction,
   button,
@@ -58,10 +59,17 @@ async function findMessage(id, queue) {
   }
 }
 
-/**
- * Returns a load() function that tracks a message. The server stores nothing about an acknowledged message, so the
- * function then returns the last known data with the state "gone".
- */
+/** Returns the outcome of a message with the state "gone". `known` is the last known data, if there is any. */
+async function findFinished(id, queue, known) {
+  if (!queue) throw new ApiError(404, "The message was not found. If it has finished, look it up on its queue's page.");
+  const outcome = await runCommand("msg/history", { id, queue }).catch((error) => {
+    if (!known || error.status !== 404) throw error;
+  });
+  const events = known?.events ?? outcome.events.slice(0, -1);
+  return { ...known, ...outcome, state: "gone", events: [...events, { event: "gone", at_ms: outcome?.finished_ms }] };
+}
+
+/** Returns a load() function that tracks a message until it has finished. */
 export function followMessage(id, queue, known) {
   return async () => {
     if (known?.state === "gone") return known;
@@ -69,9 +77,7 @@ export function followMessage(id, queue, known) {
     // The message may have moved to or from a dead-letter queue, so search all queues. Skip this for a topic message,
     // because the search would find the copy in another subscription.
     if (!found && known && !known.sequence) found = await findMessage(id);
-    if (!found && !known)
-      throw new ApiError(404, "The message was not found. Acknowledged and deleted messages are not stored.");
-    known = found ?? { ...known, state: "gone", events: [...known.events, { event: "gone" }] };
+    known = found ?? (await findFinished(id, known?.queue ?? queue, known));
     return known;
   };
 }
@@ -96,6 +102,7 @@ export function describeState(message) {
     case "delayed":
       return `The message is delayed for another ${duration(message.ready_ms - message.at_ms)}.`;
     case "gone":
+      if (message.outcome) return `The message has left the queue: ${outcomeLabel(message.outcome).toLowerCase()}.`;
       return "The message has left the queue. It was acknowledged, deleted or moved, or it expired.";
     default:
       return message.events.at(-1).event === "dead"
@@ -193,9 +200,20 @@ export function messageScreen(id, queue) {
     draw();
   }
 
-  function view(message) {
+  function body(message) {
     const isText = message.encoding === "text";
     if (formatted === undefined) formatted = isText ? formatJson(message.body) : null;
+    return section(
+      "Body",
+      [
+        h("span.soft", message.body_truncated && "Truncated from ", size(message.body_bytes), !isText && ", in base64"),
+        formatted && localButton(showsRaw ? "Show formatted" : "Show raw", toggleRaw, { class: "link accent" }),
+      ],
+      h("pre", { tabindex: 0, role: "region", "aria-label": "Body" }, (!showsRaw && formatted) || message.body),
+    );
+  }
+
+  function view(message) {
     return [
       crumbs(message),
       head(h("h1.id", id), buttons(message), copyButton("Copy as JSON", JSON.stringify(message, null, 2))),
@@ -205,20 +223,8 @@ export function messageScreen(id, queue) {
         section("History", null, messageHistory(message)),
         h(
           "div",
-          section(
-            "Body",
-            [
-              h(
-                "span.soft",
-                message.body_truncated && "Truncated from ",
-                size(message.body_bytes),
-                !isText && ", in base64",
-              ),
-              formatted && localButton(showsRaw ? "Show formatted" : "Show raw", toggleRaw, { class: "link accent" }),
-            ],
-            h("pre", { tabindex: 0, role: "region", "aria-label": "Body" }, (!showsRaw && formatted) || message.body),
-          ),
-          attributes(message),
+          message.outcome && section("Outcome", null, outcomeDetails(message)),
+          message.encoding && [body(message), attributes(message)],
         ),
       ),
     ];

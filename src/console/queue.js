@@ -8,6 +8,7 @@ import { deadLetterQueue, deadLetters } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { capitalize, count, number, topicName } from "./format.js";
 import { messageList } from "./messages.js";
+import { outcomeList } from "./outcomes.js";
 import { amount, confirmAction, button, head, localButton, mainButton, mark, section } from "./parts.js";
 import { advice } from "./problems.js";
 import { badges, bytes, oldest } from "./queues.js";
@@ -114,6 +115,7 @@ function summary(queue) {
 export function queueScreen(name) {
   let ports;
   const messages = messageList(name);
+  const outcomes = outcomeList(name);
   const settings = settingsList(name);
 
   async function load() {
@@ -122,10 +124,11 @@ export function queueScreen(name) {
     const target = targetName && maySee(targetName) && (await runCommand("queue/inspect", { name: targetName }));
     if (isUnused(queue)) ports ??= await loadPorts();
     // The server omits the message keys if the access key has no permission to read messages.
-    return { queue, targetName, target, page: queue.keys && (await messages.load(queue)) };
+    const [page, finished] = queue.keys ? await Promise.all([messages.load(queue), outcomes.load()]) : [];
+    return { queue, targetName, target, page, finished };
   }
 
-  function view({ queue, targetName, target, page }) {
+  function view({ queue, targetName, target, page, finished }) {
     const tasks = queue.tasks.filter(isRecent);
     const all = messageCount(queue);
     const maySend = queue.kind !== "dlq" && may(name, "publish");
@@ -156,6 +159,7 @@ export function queueScreen(name) {
           page
             ? messages.view(queue, page)
             : section("Messages", null, h("p.empty", "You need the inspect or manage permission to view messages.")),
+          finished && outcomes.view(finished),
         ),
         h(
           "div.side",

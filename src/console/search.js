@@ -2,11 +2,10 @@
 import { runCommand } from "./api.js";
 import { connection } from "./connection.js";
 import { byId, fill, h } from "./dom.js";
-import { route } from "./format.js";
+import { MESSAGE_ID, route } from "./format.js";
 import { fetchRows } from "./pager.js";
 import { showToast } from "./screen.js";
 
-const MESSAGE_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 const MAX_QUEUES = 7;
 const MANY_QUEUES = 1000;
 

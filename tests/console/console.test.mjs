@@ -108,9 +108,17 @@ describe("the console", () => {
     assert.equal(body, "is anybody there?");
     await tab.sees("The message is in flight");
     await consumer.ask({ id, ack: 1 });
-    await tab.sees("The message has left the queue");
+    await tab.sees("The message has left the queue: acknowledged");
     await tab.examineIfFull("test-message-life");
     await tab.answer("Close");
+    await tab.sees(/Failed deliveries 0\.0% .*Mean from delivery to ack \d/);
+    await tab.link("Acknowledged").waitFor();
+    await tab.click("Discarded");
+    await tab.sees("No recorded message has this outcome.");
+    await page.getByLabel("Look up an id").fill(id);
+    await tab.sees(/Attempts 1 Consumer \S+ Duration \d/);
+    await tab.examineIfFull("message-finished");
+    await tab.visit("queue/demo", "Recent outcomes");
 
     await tab.click("Delete this queue");
     await tab.answer(/^Delete it with/);
