@@ -210,8 +210,7 @@ function ageTick(secs) {
 }
 
 /** Returns the charts of the share of deliveries that failed, and of the time from delivery to acknowledgement. */
-function handlerCharts({ out, failed, handler_ms }, minutes) {
-  const shares = failed.map((failures, i) => (failures + out[i] > 0 ? (100 * failures) / (failures + out[i]) : null));
+function handlerCharts({ failed_percent, handler_ms }, minutes) {
   return [
     timeChart({
       ...minutes,
@@ -219,7 +218,7 @@ function handlerCharts({ out, failed, handler_ms }, minutes) {
       minScale: 4,
       tick: (share) => `${share}%`,
       format: (share) => `${rate(share)}%`,
-      series: [{ label: "Failed deliveries", color: "--critical", values: shares, isFilled: true }],
+      series: [{ label: "Failed deliveries", color: "--critical", values: failed_percent, isFilled: true }],
     }),
     timeChart({
       ...minutes,

@@ -22,11 +22,19 @@ struct rates_minute {
     uint64_t handler_ms;
 };
 
+static struct rates_base
+base_of(const struct rates_reading *r)
+{
+    return (struct rates_base){r->at_ms, {r->totals[FLOW_IN], r->totals[FLOW_OUT]}};
+}
+
 void
 rates_init(struct rates *t, const struct rates_reading *first)
 {
-    *t = (struct rates){
-        .since_ms = first->at_ms, .last = *first, .base = *first, .next_base = *first};
+    *t = (struct rates){.since_ms = first->at_ms,
+                        .last = *first,
+                        .base = base_of(first),
+                        .next_base = base_of(first)};
 }
 
 void
@@ -73,9 +81,9 @@ rates_skip(struct rates *t, uint64_t at_ms)
     t->last.at_ms = at_ms;
     if (periods == 0)
         return;
-    t->base = periods == 1 ? t->next_base : t->last;
+    t->base = periods == 1 ? t->next_base : base_of(&t->last);
     t->base.at_ms = next_ms - BASE_MS;
-    t->next_base = t->last;
+    t->next_base = base_of(&t->last);
     t->next_base.at_ms = next_ms;
 }
 
@@ -88,7 +96,7 @@ rates_add(struct rates *t, const struct rates_reading *reading)
         add_to_minute(t, reading);
     if (reading->at_ms >= t->next_base.at_ms + BASE_MS) {
         t->base = t->next_base;
-        t->next_base = *reading;
+        t->next_base = base_of(reading);
     }
     t->last = *reading;
 }
@@ -108,6 +116,7 @@ rates_has_rates(const struct rates *t)
 double
 rates_rate(const struct rates *t, enum flow flow)
 {
+    assert(flow <= FLOW_OUT);
     return rate_of(t->last.totals[flow] - t->base.totals[flow], t->last.at_ms - t->base.at_ms);
 }
 
@@ -131,8 +140,12 @@ put_minute(struct json_writer *w, const struct rates *t, enum flow flow, uint64_
         else if (t->minutes[i].minute == minute + 1)
             until_ms += t->minutes[i].from_ms;
     }
-    if (minute < t->since_ms / MINUTE_MS || !rates_has_rates(t))
+    uint64_t ended = (uint64_t)m.counts[FLOW_FAILED] + m.counts[FLOW_OUT];
+    if (minute < t->since_ms / MINUTE_MS || !rates_has_rates(t) ||
+        (flow == FLOW_FAILED && ended == 0))
         json_put_raw(w, NULL, slice_from_text("null"));
+    else if (flow == FLOW_FAILED)
+        rates_put_rate(w, NULL, 100.0 * m.counts[flow] / (double)ended);
     else if (flow == FLOW_DEAD)
         json_put_u64(w, NULL, m.counts[flow]);
     else
@@ -156,7 +169,7 @@ put_handler_ms(struct json_writer *w, const struct rates *t, uint64_t minute)
 void
 rates_put_history(struct json_writer *w, const struct rates *t, uint32_t minutes)
 {
-    static const char *const names[FLOWS] = {"in", "out", "dead", "failed"};
+    static const char *const names[FLOWS] = {"in", "out", "dead", "failed_percent"};
     assert(minutes <= RATES_MINUTES);
     json_object_begin(w, "history");
     for (enum flow flow = 0; flow < FLOWS; flow++) {

@@ -27,11 +27,17 @@ struct rates_reading {
     uint64_t handler_ms; /* See queue_totals.handler_ms. */
 };
 
+/* The part of a reading that the current rates need. */
+struct rates_base {
+    uint64_t at_ms;
+    uint64_t totals[FLOW_OUT + 1];
+};
+
 struct rates {
     uint64_t since_ms;
     struct rates_reading last;
-    struct rates_reading base;      /* The start of the window for the current rates. */
-    struct rates_reading next_base; /* The reading that will replace `base`. */
+    struct rates_base base;      /* The start of the window for the current rates. */
+    struct rates_base next_base; /* The reading that will replace `base`. */
     /* The minutes of the last hour that had traffic, oldest first. NULL if there are none. */
     struct rates_minute *minutes;
     uint32_t minute_count;
@@ -52,7 +58,7 @@ void rates_skip(struct rates *t, uint64_t at_ms);
 
 /* Returns true once the readings span enough time to compute a rate. */
 bool rates_has_rates(const struct rates *t);
-/* Returns the messages per second over the last five to ten seconds. */
+/* Returns the messages per second of FLOW_IN or FLOW_OUT over the last five to ten seconds. */
 double rates_rate(const struct rates *t, enum flow flow);
 
 /* Writes a rate as a JSON number with two decimal places, or as 0. */

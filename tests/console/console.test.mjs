@@ -159,7 +159,7 @@ describe("the console", () => {
     await tab.click("Next page");
     await tab.sees("reader17@");
     await tab.fill({ "Id, key": "reader9@" });
-    await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 Most frequent/);
+    await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 Recent outcomes/);
     await tab.click(/^End consumer/);
     await tab.answer("End it and requeue 3");
     await until(() => consumer.closeCode);

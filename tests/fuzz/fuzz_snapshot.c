@@ -78,7 +78,7 @@ fix_snapshot(struct bytes *snapshot, bool with_bodies, bool with_trailer)
         uint8_t type = snapshot->data[at];
         counts.queues += type == SNAPSHOT_QUEUE;
         counts.sessions += type == SNAPSHOT_SESSION;
-        counts.blocks += type == SNAPSHOT_HISTORY;
+        counts.blocks += type == SNAPSHOT_HISTORY || type == SNAPSHOT_OUTCOMES;
         counts.messages += type == SNAPSHOT_MESSAGE || type == SNAPSHOT_COPY;
         if (with_bodies && type == SNAPSHOT_MESSAGE && size >= SNAPSHOT_MESSAGE_HEADER_BYTES)
             fix_message(snapshot->data + fields, size);

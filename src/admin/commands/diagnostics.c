@@ -596,9 +596,9 @@ handle_msg_inspect(struct command *command)
     const struct queue *q = found.queue;
     struct message *m = found.message;
     if (m == NULL) {
-        command_fail(
-            command, EXIT_NOT_FOUND,
-            "there is no such message: if it has finished, 'msg history' shows its outcome");
+        command_fail(command, EXIT_NOT_FOUND,
+                     "there is no such message: if it was acknowledged or removed, "
+                     "'msg history' shows its outcome");
         return;
     }
     struct report r = begin(command);

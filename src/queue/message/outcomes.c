@@ -13,6 +13,7 @@
 #include "queue/undo_records.h"
 
 #include <assert.h>
+#include <endian.h>
 #include <string.h>
 
 #define BUDGET_DIVISOR   32
@@ -294,6 +295,7 @@ measure(const struct state *s,
     bool ends_delivery =
         m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED || removal == REMOVED_ACKED;
     uint64_t delivered_ms = ends_delivery ? last_delivery_ms(m) : 0;
+    uint64_t attempts = message_own_deliveries(m);
     uint64_t duration_ms = OUTCOMES_NO_DURATION;
     if (delivered_ms != 0) {
         duration_ms = min_u64(excess_u64(at_ms, delivered_ms), OUTCOMES_NO_DURATION - 1);
@@ -301,9 +303,10 @@ measure(const struct state *s,
             m->queue->totals.handler_ms += duration_ms;
     }
     memcpy(row, m->id.b, UUID_SIZE);
-    put_u64(row + ROW_REMOVAL, at_ms << 16 | flags << 8 | removal);
-    put_u32(row + ROW_DURATION, (uint32_t)duration_ms);
-    put_u32(row + ROW_ATTEMPTS, message_own_deliveries(m));
+    /* GCC would compile put_u64() of this value to eight stores. */
+    uint64_t packed = htole64(at_ms << 16 | flags << 8 | removal);
+    memcpy(row + ROW_REMOVAL, &packed, sizeof packed);
+    put_u64(row + ROW_DURATION, attempts << 32 | duration_ms);
 }
 
 static __attribute__((noinline)) void
@@ -330,17 +333,19 @@ void
 outcomes_add(struct state *s, const struct message *m, uint8_t removal, uint8_t dead_reason)
 {
     const struct queue_outcomes *all = m->queue->outcomes;
-    if (all == NULL || m->state != MESSAGE_UNACKED || m->history != NULL ||
-        m->consumer->name_chunk != all->newest->serial || !has_space(all->newest, ROW_BYTES)) {
+    if (all == NULL || removal != REMOVED_ACKED || m->state != MESSAGE_UNACKED ||
+        m->history != NULL || m->consumer->name_chunk != all->newest->serial ||
+        !has_space(all->newest, ROW_BYTES)) {
         add_with_texts(s, m, removal, dead_reason);
         return;
     }
     struct outcome_chunk *c = all->newest;
     uint8_t *row = c->data + c->row_bytes;
-    measure(s, m, removal, dead_reason, row);
-    memset(row + ROW_TEXTS, 0, ROW_BYTES - ROW_TEXTS);
-    put_u16(row + ROW_TEXTS, m->consumer->name_distance);
+    uint16_t name_distance = m->consumer->name_distance;
     c->row_bytes += ROW_BYTES;
+    measure(s, m, REMOVED_ACKED, 0, row);
+    memset(row + ROW_TEXTS, 0, ROW_BYTES - ROW_TEXTS);
+    put_u16(row + ROW_TEXTS, name_distance);
 }
 
 void

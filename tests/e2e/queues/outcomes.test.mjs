@@ -45,7 +45,7 @@ test("an acknowledged message has its attempts, consumer, duration and last erro
   );
   await until(async () => {
     const { history: series } = await t.ask("queue inspect jobs");
-    return series.handler_ms.includes(job.duration_ms) && series.failed.some(Boolean);
+    return series.handler_ms.includes(job.duration_ms) && series.failed_percent.some(Boolean);
   });
   const job0 = await runJob("volatile", [{ ack: 1 }], { durability: 0 });
   assert.deepEqual(summary(job0), ["acked", 1, "pod-1", undefined]);

@@ -122,14 +122,14 @@ START_TEST(per_minute_rates_start_at_the_first_reading)
     ck_assert_double_eq_tol(rates_rate(&t, FLOW_IN), 4, 0.001);
     rates_put_history(&new_report()->w, &t, 4);
     expect("{'in':[null,4.00,4.00,4.00],'out':[null,0,0,0],'dead':[null,0,1,0],"
-           "'failed':[null,2.00,2.00,2.00],'handler_ms':[null,null,null,null]}");
+           "'failed_percent':[null,100.00,100.00,100.00],'handler_ms':[null,null,null,null]}");
     for (int second = 0; second < 3600; second++) {
         reading.at_ms += 1000;
         rates_add(&t, &reading);
         ck_assert(second < 10 || rates_rate(&t, FLOW_IN) < 0.001);
     }
     rates_put_history(&new_report()->w, &t, 3);
-    expect("{'in':[0,0,0],'out':[0,0,0],'dead':[0,0,0],'failed':[0,0,0],");
+    expect("{'in':[0,0,0],'out':[0,0,0],'dead':[0,0,0],'failed_percent':[null,null,null],");
     rates_fini(&t);
 }
 END_TEST
