@@ -234,7 +234,7 @@ describe("the console", () => {
       assert.equal(queue.show().dead_letter, 26);
 
       await tab.click("Gone");
-      await tab.sees(/Deliveries \S+ Gone message 0 1 Settings/);
+      await tab.sees(/Deliveries \S+ Gone message 0 1 Recent outcomes/);
       await tab.link("message 0").click();
       await tab.click("Delete 1");
       await tab.answer("Delete 1");
