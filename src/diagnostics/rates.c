@@ -19,13 +19,22 @@ struct rates_minute {
     /* The start of the measured time, relative to the start of the minute. */
     int32_t from_ms;
     uint32_t counts[FLOWS];
+    uint64_t handler_ms;
 };
+
+static struct rates_base
+base_of(const struct rates_reading *r)
+{
+    return (struct rates_base){r->at_ms, {r->totals[FLOW_IN], r->totals[FLOW_OUT]}};
+}
 
 void
 rates_init(struct rates *t, const struct rates_reading *first)
 {
-    *t = (struct rates){
-        .since_ms = first->at_ms, .last = *first, .base = *first, .next_base = *first};
+    *t = (struct rates){.since_ms = first->at_ms,
+                        .last = *first,
+                        .base = base_of(first),
+                        .next_base = base_of(first)};
 }
 
 void
@@ -59,6 +68,7 @@ add_to_minute(struct rates *t, const struct rates_reading *reading)
     struct rates_minute *to = &t->minutes[t->minute_count - 1];
     for (enum flow flow = 0; flow < FLOWS; flow++)
         to->counts[flow] += (uint32_t)(reading->totals[flow] - t->last.totals[flow]);
+    to->handler_ms += reading->handler_ms - t->last.handler_ms;
 }
 
 void
@@ -71,9 +81,9 @@ rates_skip(struct rates *t, uint64_t at_ms)
     t->last.at_ms = at_ms;
     if (periods == 0)
         return;
-    t->base = periods == 1 ? t->next_base : t->last;
+    t->base = periods == 1 ? t->next_base : base_of(&t->last);
     t->base.at_ms = next_ms - BASE_MS;
-    t->next_base = t->last;
+    t->next_base = base_of(&t->last);
     t->next_base.at_ms = next_ms;
 }
 
@@ -86,7 +96,7 @@ rates_add(struct rates *t, const struct rates_reading *reading)
         add_to_minute(t, reading);
     if (reading->at_ms >= t->next_base.at_ms + BASE_MS) {
         t->base = t->next_base;
-        t->next_base = *reading;
+        t->next_base = base_of(reading);
     }
     t->last = *reading;
 }
@@ -106,6 +116,7 @@ rates_has_rates(const struct rates *t)
 double
 rates_rate(const struct rates *t, enum flow flow)
 {
+    assert(flow <= FLOW_OUT);
     return rate_of(t->last.totals[flow] - t->base.totals[flow], t->last.at_ms - t->base.at_ms);
 }
 
@@ -129,18 +140,36 @@ put_minute(struct json_writer *w, const struct rates *t, enum flow flow, uint64_
         else if (t->minutes[i].minute == minute + 1)
             until_ms += t->minutes[i].from_ms;
     }
-    if (minute < t->since_ms / MINUTE_MS || !rates_has_rates(t))
+    uint64_t ended = (uint64_t)m.counts[FLOW_FAILED] + m.counts[FLOW_OUT];
+    if (minute < t->since_ms / MINUTE_MS || !rates_has_rates(t) ||
+        (flow == FLOW_FAILED && ended == 0))
         json_put_raw(w, NULL, slice_from_text("null"));
+    else if (flow == FLOW_FAILED)
+        rates_put_rate(w, NULL, 100.0 * m.counts[flow] / (double)ended);
     else if (flow == FLOW_DEAD)
         json_put_u64(w, NULL, m.counts[flow]);
     else
         rates_put_rate(w, NULL, rate_of(m.counts[flow], (uint64_t)(until_ms - m.from_ms)));
 }
 
+/* Writes the mean time from delivery to ack, or null for a minute without acks. */
+static void
+put_handler_ms(struct json_writer *w, const struct rates *t, uint64_t minute)
+{
+    for (uint32_t i = 0; i < t->minute_count; i++) {
+        const struct rates_minute *m = &t->minutes[i];
+        if (m->minute == minute && m->counts[FLOW_OUT] > 0) {
+            json_put_u64(w, NULL, m->handler_ms / m->counts[FLOW_OUT]);
+            return;
+        }
+    }
+    json_put_raw(w, NULL, slice_from_text("null"));
+}
+
 void
 rates_put_history(struct json_writer *w, const struct rates *t, uint32_t minutes)
 {
-    static const char *const names[FLOWS] = {"in", "out", "dead"};
+    static const char *const names[FLOWS] = {"in", "out", "dead", "failed_percent"};
     assert(minutes <= RATES_MINUTES);
     json_object_begin(w, "history");
     for (enum flow flow = 0; flow < FLOWS; flow++) {
@@ -149,5 +178,9 @@ rates_put_history(struct json_writer *w, const struct rates *t, uint32_t minutes
             put_minute(w, t, flow, t->last.at_ms / MINUTE_MS - ago);
         json_array_end(w);
     }
+    json_array_begin(w, "handler_ms");
+    for (uint32_t ago = minutes; ago-- > 0;)
+        put_handler_ms(w, t, t->last.at_ms / MINUTE_MS - ago);
+    json_array_end(w);
     json_object_end(w);
 }

@@ -34,6 +34,7 @@ enum import_frame_type {
     IMPORT_UNREAD = 9,
     IMPORT_REPLAY = 10, /* A running replay of the imported queue. */
     IMPORT_SCHEDULE = 11,
+    IMPORT_OUTCOMES = 12, /* A chunk of outcomes (queue/message/outcomes.h). */
 };
 
 /* Says how the message of an IMPORT_UNREAD frame would have reached its queue. */
@@ -116,6 +117,7 @@ struct import_frame {
             struct stored_message stored; /* Encoding uses only stored.encoded. */
         } message;
         struct record_producer producer;
+        struct slice outcomes;
         struct record_published published;
         struct record_topic_position position;
         struct record_publish archived; /* Encoding uses only archived.encoded. */

@@ -108,9 +108,17 @@ describe("the console", () => {
     assert.equal(body, "is anybody there?");
     await tab.sees("The message is in flight");
     await consumer.ask({ id, ack: 1 });
-    await tab.sees("The message has left the queue");
+    await tab.sees("The message has left the queue: acknowledged");
     await tab.examineIfFull("test-message-life");
     await tab.answer("Close");
+    await tab.sees(/Failed deliveries 0\.0% .*Mean from delivery to ack \d/);
+    await tab.link("Acknowledged").waitFor();
+    await tab.click("Discarded");
+    await tab.sees("No recorded message has this outcome.");
+    await page.getByLabel("Look up an id").fill(id);
+    await tab.sees(/Attempts 1 Consumer \S+ Duration \d/);
+    await tab.examineIfFull("message-finished");
+    await tab.visit("queue/demo", "Recent outcomes");
 
     await tab.click("Delete this queue");
     await tab.answer(/^Delete it with/);
@@ -151,7 +159,7 @@ describe("the console", () => {
     await tab.click("Next page");
     await tab.sees("reader17@");
     await tab.fill({ "Id, key": "reader9@" });
-    await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 Most frequent/);
+    await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 Recent outcomes/);
     await tab.click(/^End consumer/);
     await tab.answer("End it and requeue 3");
     await until(() => consumer.closeCode);
@@ -226,7 +234,7 @@ describe("the console", () => {
       assert.equal(queue.show().dead_letter, 26);
 
       await tab.click("Gone");
-      await tab.sees(/Deliveries \S+ Gone message 0 1 Settings/);
+      await tab.sees(/Deliveries \S+ Gone message 0 1 Recent outcomes/);
       await tab.link("message 0").click();
       await tab.click("Delete 1");
       await tab.answer("Delete 1");

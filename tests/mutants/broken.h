@@ -189,6 +189,7 @@ enum broken {
 
     BROKEN_LEDGER_ADD,
     BROKEN_LEDGER_UNDO,
+    BROKEN_OUTCOME_UNDO,
     BROKEN_IMPORT_RESTART, /* A new leader ignores the cursor of an import. */
     BROKEN_IMPORT_UNREAD, /* A new leader forgets the unread messages that an import has skipped. */
     /* A new leader drops the overdue occurrences of a schedule, or repeats the last one. */

@@ -601,8 +601,8 @@ handle_msg_inspect(struct command *command)
     struct message *m = found.message;
     if (m == NULL) {
         command_fail(command, EXIT_NOT_FOUND,
-                     "there is no such message: acknowledged, deleted and expired "
-                     "messages are not retained");
+                     "there is no such message: if it was acknowledged or removed, "
+                     "'msg history' shows its outcome");
         return;
     }
     struct report r = begin(command);

@@ -79,6 +79,7 @@ struct record {
         };
         struct record_ledger ledger;
         struct slice jobs;     /* For JOBS_DELETE, the hashes of the job ids. */
+        struct slice outcomes; /* For IMPORT_OUTCOMES, an encoded chunk. */
         struct slice metadata; /* For METADATA_SET, the encoded map. */
         struct record_stats_row stats;
         struct record_usage_row usage;

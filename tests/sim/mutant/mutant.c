@@ -654,6 +654,9 @@ static const struct mutant mutants[] = {
     {.name = "ledger-undo",
      .what = "a rollback does not restore the ledger",
      .broken = BROKEN_LEDGER_UNDO},
+    {.name = "outcome-undo",
+     .what = "a rollback keeps the outcome of a message",
+     .broken = BROKEN_OUTCOME_UNDO},
     /* The mutant of imports. */
     {.name = "schedule-skip",
      .what = "a new leader drops the overdue occurrences of a schedule",
