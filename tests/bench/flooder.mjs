@@ -77,7 +77,8 @@ function drainWebSocket(socket) {
 }
 
 async function connectWebSocket(batch) {
-  const client = await Client.open(node.url + queue, site.cluster.ca, { perMessageDeflate: false });
+  // readFrames() ignores pings, so the one after the login must not be answered either.
+  const client = await Client.open(node.url + queue, site.cluster.ca, { perMessageDeflate: false, autoPong: false });
   const reply = await client.ask({
     username: key.id,
     password: key.secret,

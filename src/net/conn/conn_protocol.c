@@ -81,6 +81,7 @@ conn_parse(struct conn *c, uint8_t *data, size_t size)
     uint64_t start = output_end(&s->out);
     uint64_t since_ms = s->partial.since_ms;
     uint32_t pending = s->pending_requests;
+    bool wanted_pings = s->wants_pings;
     size_t used = c->listener->protocol->parse(s, data, size);
     bool is_another = s->pending_requests != pending || s->partial.max_bytes > c->reserved_bytes;
     if (s->partial.max_bytes == 0 || (is_another && !s->partial.continues))
@@ -88,6 +89,8 @@ conn_parse(struct conn *c, uint8_t *data, size_t size)
         conn_release_input(c);
     conn_admit_requests(c->worker);
     act_on(c, start);
+    if (s->wants_pings != wanted_pings && c->state == CONN_OPEN)
+        conn_watch_silence(c); /* The next check was scheduled for a longer unresponsive_ms. */
     if (s->partial.since_ms != since_ms && conn_is_reading(c))
         conn_set_deadline(c);
     return used;

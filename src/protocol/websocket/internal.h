@@ -11,6 +11,9 @@
 /* The estimated size of a short reply, and of the result of one entry of a batch. */
 #define REPLY_SMALL 128
 
+/* The maximum of stream.unresponsive_ms for a subscriber that answers pings. */
+#define PINGED_UNRESPONSIVE_MS 10000
+
 /* The most recently compressed long message. It is cached for queues of the type
  * "copy", in which every subscriber receives the same bytes. */
 struct packed_body {

@@ -45,8 +45,6 @@ end_frame(struct stream *s, size_t begin, enum ws_opcode opcode)
 
 /* --- Replies --- */
 
-#define UNRESPONSIVE_MAX_MS 10000
-
 /* Applies the connection limits of the extended mode. The consumer timeout is the one in
  * the login reply, from which the client derives its heartbeat interval. A later change
  * of the setting therefore does not affect this connection. */
@@ -57,11 +55,8 @@ begin_extended_mode(struct stream *s, const struct login_fields *login)
     ws->has_batches = s->wants_raw_bodies = login->has_batches;
     if (login->role == ROLE_SUBSCRIBER)
         s->consumer_timeout_secs = login->settings.consumer_timeout_secs;
-    /* A client pings after a third of the timeout. If two such intervals are too long to wait, the
-     * server asks for earlier heartbeats. */
-    uint64_t missed_ms = UINT64_C(2000) * s->consumer_timeout_secs / 3;
-    s->wants_pings = missed_ms > UNRESPONSIVE_MAX_MS;
-    s->unresponsive_ms = s->wants_pings ? UNRESPONSIVE_MAX_MS : (uint32_t)missed_ms;
+    /* A client sends a heartbeat after a third of the timeout, and may miss one. */
+    s->unresponsive_ms = (uint32_t)(UINT64_C(2000) * s->consumer_timeout_secs / 3);
     ws->has_extended_limit = true;
     s->input_expands = ws->decoder.may_compress;
 }
@@ -80,6 +75,9 @@ open_protocol(struct stream *s, const struct request *r)
     /* Send the reply in its own TLS record. A client that starts listening for messages
      * only after the login reply would miss deliveries that arrive in the same read. */
     output_end_record(&s->out);
+    /* Find out now whether the client answers pings, because a busy client gets no others. */
+    if (s->unresponsive_ms > PINGED_UNRESPONSIVE_MS)
+        websocket_put(s, WS_PING, slice_of(NULL, 0));
 }
 
 /* Adds the results of one part of a client's batch, and sends them all after the last part. */

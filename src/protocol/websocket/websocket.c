@@ -207,12 +207,24 @@ on_close(struct stream *s, uint16_t code)
     s->is_input_closed = true;
 }
 
+/* If a subscriber answers pings, the server need not wait for its own, less frequent heartbeats. */
+static void
+on_pong(struct stream *s)
+{
+    if (s->unresponsive_ms > PINGED_UNRESPONSIVE_MS) {
+        s->unresponsive_ms = PINGED_UNRESPONSIVE_MS;
+        s->wants_pings = true;
+    }
+}
+
 static void
 on_event(struct stream *s, const struct ws_event *e)
 {
     switch (e->kind) {
     case WS_EVENT_NONE:
+        break;
     case WS_EVENT_PONG:
+        on_pong(s);
         break;
     case WS_EVENT_MESSAGE:
         on_message(s, e);

@@ -62,25 +62,28 @@ describe("a silent consumer gets no messages until it answers", { concurrency: t
 
   test("WebSocket, through a change of leader", async (t) => {
     const node = FOLLOWER - 1;
+    // This consumer is silent for the longest time, but it has never answered a ping.
+    const pongless = await cluster.subscriber(0, { node, extended: true, socket: { autoPong: false } });
     // This consumer sends nothing but the answers to the server's pings.
     const healthy = await cluster.subscriber(1, { node, extended: true });
     const silent = await cluster.subscriber(5, { node, extended: true });
     const publisher = await cluster.publisher({ node });
-    t.after(() => [healthy, silent, publisher].forEach((client) => client.drop()));
+    t.after(() => [pongless, healthy, silent, publisher].forEach((client) => client.drop()));
+    succeeds(await silent.ask({ capacity: 5 })); // The ping after the login has been answered by now.
     silent.socket.pause();
-    assert.equal((await until(problem)).text, "1 of 2 consumers stopped sending heartbeats.");
+    assert.equal((await until(problem)).text, "1 of 3 consumers stopped sending heartbeats.");
     await amqp;
     for (const leader of [1, 2]) {
       await cluster.leadBy(leader);
       for (const body of ["a", "b"]) succeeds(await publisher.ask({ body }));
-      await expectStates("demo", ["connected 1", "unresponsive 0"]);
+      await expectStates("demo", ["connected 0", "connected 1", "unresponsive 0"]);
     }
     const { socket } = cluster.info.nodes[node];
     assert.match(printed("--socket", socket, "consumer", "list", "--queue", "demo"), /unresponsive/);
     await until(problem);
     silent.socket.resume();
     await silent.message();
-    await until(() => expectStates("demo", ["connected 1", "connected 3"]));
+    await until(() => expectStates("demo", ["connected 0", "connected 1", "connected 3"]));
     await until(async () => !(await problem()));
   });
 });

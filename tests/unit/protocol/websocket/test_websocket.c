@@ -111,6 +111,50 @@ START_TEST(request_before_the_login_reply_ends_the_connection)
 }
 END_TEST
 
+static const struct {
+    const char *role;
+    bool is_extended;
+    uint32_t timeout_secs;
+    uint32_t before_pong_ms;
+    uint32_t after_pong_ms;
+} SILENCE_LIMITS[] = {
+    {"subscriber", true, 300, 200000, 10000},
+    {"subscriber", true, 16, 10666, 10000},
+    {"subscriber", true, 15, 10000, 10000},
+    {"subscriber", true, 3, 2000, 2000},
+    {"subscriber", true, 0, 0, 0},
+    {"subscriber", false, 300, 0, 0},
+    {"publisher", true, 300, 0, 0},
+};
+
+START_TEST(only_a_pong_shortens_the_allowed_silence)
+{
+    bool is_pinged = SILENCE_LIMITS[_i].before_pong_ms != SILENCE_LIMITS[_i].after_pong_ms;
+    bytes_printf(&out,
+                 "{\"username\":\"u\",\"password\":\"p\",\"role\":\"%s\",\"capacity\":1,"
+                 "\"queuetype\":\"distribute\",\"extended\":%s}",
+                 SILENCE_LIMITS[_i].role, SILENCE_LIMITS[_i].is_extended ? "true" : "false");
+    bytes_put_text(&in, UPGRADE);
+    put_client_frame(&in, 0x81, slice_of(out.data, out.size));
+    ck_assert(send_in_steps(1000));
+    struct request *r = sockets_next(&sockets);
+    ck_assert_uint_eq(r->code, 0);
+    r->login->settings.consumer_timeout_secs = SILENCE_LIMITS[_i].timeout_secs;
+    sockets_deliver(&sockets, &r->rpc);
+    expect(is_pinged ? slice_of("}\x89\0", 3) : slice_from_text("}"));
+
+    put_client_frame(&in, 0x89, slice_from_text("ping"));
+    ck_assert(send_in_steps(1000));
+    ck_assert_uint_eq(sockets.stream.unresponsive_ms, SILENCE_LIMITS[_i].before_pong_ms);
+    ck_assert(!sockets.stream.wants_pings);
+
+    put_client_frame(&in, 0x8a, slice_from_text("pong"));
+    ck_assert(send_in_steps(1000));
+    ck_assert_uint_eq(sockets.stream.unresponsive_ms, SILENCE_LIMITS[_i].after_pong_ms);
+    ck_assert(sockets.stream.wants_pings == is_pinged);
+}
+END_TEST
+
 START_TEST(unknown_queue_gets_http_400)
 {
     bytes_put_text(&in, "GET / HTTP/1.1\r\nHost: no.queue.example\r\n\r\n");
@@ -189,6 +233,8 @@ suite_protocol(void)
     tcase_add_test(t, unknown_queue_gets_http_400);
     tcase_add_test(t, server_side_close_sends_a_close_frame);
     tcase_add_test(t, a_silent_client_is_pinged);
+    tcase_add_loop_test(t, only_a_pong_shortens_the_allowed_silence, 0,
+                        sizeof SILENCE_LIMITS / sizeof *SILENCE_LIMITS);
     tcase_add_test(t, allocation_failure_ends_the_connection);
     suite_add_tcase(s, t);
     return s;
