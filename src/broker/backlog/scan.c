@@ -465,6 +465,22 @@ find_paged(struct broker *b,
     return visit_ids(&visit, s);
 }
 
+enum status
+scan_page_in_at(struct broker *b,
+                const struct queue *q,
+                const struct uuid *id,
+                uint64_t segment,
+                uint32_t number)
+{
+    struct scan_selection s = {.queue = q->number,
+                               .has_live = true,
+                               .id_count = 1,
+                               .ids = {*id},
+                               .number = number,
+                               .segment = segment};
+    return find_paged(b, &s, NULL, FIND_PAGE_IN, NULL);
+}
+
 /* Works like scan_find(), but ignores FIND_SHARED. */
 static enum status
 find_owned(struct broker *b,

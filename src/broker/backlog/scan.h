@@ -139,6 +139,14 @@ enum status scan_find(struct broker *b,
                       unsigned flags,
                       struct message **ret_message) MUST_USE;
 
+/* Pages in q's waiting message with this id, whose segment and number in that segment are known.
+ * Reads no other segment. Has the errors of scan_range(). */
+enum status scan_page_in_at(struct broker *b,
+                            const struct queue *q,
+                            const struct uuid *id,
+                            uint64_t segment,
+                            uint32_t number) MUST_USE;
+
 /* Returns true if m is a resident message, and false if it is a temporary copy of a
  * paged-out message. */
 bool scan_is_resident(const struct message *m);

@@ -65,6 +65,7 @@ struct zone_map {
     bool is_by_position; /* True if the zones have positions instead of ids. */
     uint32_t count;
     struct zone zones[ZONES_MAX];
+    uint32_t last_numbers[ZONES_MAX]; /* The number of each zone's last message. */
 };
 
 struct extent {
@@ -180,6 +181,8 @@ next_segment(const struct state *state,
              const struct backlog_segment *g)
 {
     const struct queue *q;
+    if (s->segment != 0)
+        return g != NULL ? NULL : backlog_find(state_queue(state, s->queue), s->segment);
     if (g != NULL || s->queue != 0)
         q = state_queue(state, g != NULL ? g->queue : s->queue);
     else
@@ -207,7 +210,8 @@ serves(const struct scan_window *w, const struct scan_selection *s)
     const struct scan_selection *own = &w->selection;
     if (own->queue != s->queue || own->source != s->source || own->has_live != s->has_live ||
         own->has_dead != s->has_dead || own->is_backward != s->is_backward ||
-        own->is_by_position != s->is_by_position || own->id_count != s->id_count)
+        own->is_by_position != s->is_by_position || own->id_count != s->id_count ||
+        own->segment != s->segment || own->number != s->number)
         return false;
     if (s->id_count > 0)
         return memcmp(own->ids, s->ids, s->id_count * sizeof s->ids[0]) == 0;
@@ -267,6 +271,7 @@ map_message(struct broker *b,
         *zone = (struct zone){stored->offset, stored->offset, id, id};
     }
     zone->end = stored->offset + (uint32_t)stored->encoded.size;
+    map->last_numbers[map->count - 1] = stored->number;
     if (uuid_compare(&id, &zone->min_id) < 0)
         zone->min_id = id;
     if (uuid_compare(&id, &zone->max_id) > 0)
@@ -374,8 +379,13 @@ add_extents(const struct broker *b, struct scan_window *w, const struct backlog_
     const struct zone_map *map = find_zone_map(b, &w->selection, g);
     struct zone rest = zone_of(&w->selection, g);
     rest.offset = unmapped_offset(map, g);
-    for (uint32_t i = 0; map != NULL && i < map->count; i++)
+    for (uint32_t i = 0; map != NULL && i < map->count; i++) {
+        if (map->last_numbers[i] < w->selection.number)
+            continue;
         add_extent(w, g, map->zones[i]);
+        if (w->selection.segment != 0)
+            return;
+    }
     if (map != NULL && is_sorted(&w->selection, g))
         rest.min_id = map->zones[map->count - 1].max_id;
     add_extent(w, g, rest);
@@ -472,6 +482,8 @@ handle_message(struct broker *b,
     map_message(b, &w->selection, g, stored);
     if (backlog_has_message(g, stored->number) && selects_ids(&w->selection, &id, &id))
         add_entry(w, g->id, stored);
+    if (w->selection.segment != 0)
+        return stored->number >= w->selection.number;
     return is_sorted(&w->selection, g) && uuid_compare(&id, &w->selection.high) >= 0;
 }
 

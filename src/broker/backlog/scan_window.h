@@ -62,6 +62,9 @@ struct scan_selection {
     /* If id_count is not 0, only these ids are selected. */
     uint32_t id_count;
     struct uuid ids[SCAN_IDS_MAX];
+    /* If `segment` is not 0, the only selected message has this number in that segment. */
+    uint32_t number;
+    uint64_t segment;
 };
 
 /* Returns the id of m, or its position if the selection is by position. */

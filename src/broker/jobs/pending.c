@@ -16,12 +16,12 @@
 #define MARK_CANCEL     0xfe
 #define MARK_RESCHEDULE 0xfd
 
-/* Adds a record that the state applies by itself. The caller has called batch_begin(). */
+/* Adds a record that the state applies by itself. */
 static void
-propose(struct broker *b, struct leader_queue *lq, struct record *record)
+propose(struct broker *b, struct leader_queue *lq, bool is_sync, struct record *record)
 {
     record->queue = lq->queue->number;
-    state_apply_record(b->state, record, b->clock.time_ms);
+    state_apply_record(b->state, record, batch_begin(b, is_sync));
     batch_add(b, lq, record);
 }
 
@@ -38,6 +38,8 @@ pending_job_find(const struct broker *b, const struct queue *q, const uint8_t *h
 {
     const struct job_entry *job = job_index_find(q, hash);
     work_charge(b, WORK_DECISION_STEPS);
+    if (job != NULL && job->segment != 0 && job_index_is_expired(q, job, b->clock.time_ms))
+        return (struct pending_job){.state = JOB_ABSENT};
     if (job != NULL && job->segment != 0)
         return (struct pending_job){waiting_state(b, job->ready_ms, job->was_delivered), job->id,
                                     job->ready_ms};
@@ -54,7 +56,6 @@ void
 pending_job_delete(struct broker *b, struct leader_queue *lq, const uint8_t *hash)
 {
     const struct job_entry *job = job_index_find(lq->queue, hash);
-    batch_begin(b, true);
     if (job->segment == 0) {
         struct message *m = queue_message(lq->queue, &job->id);
         bool is_expired = message_is_expired(m, b->clock.time_ms);
@@ -62,7 +63,7 @@ pending_job_delete(struct broker *b, struct leader_queue *lq, const uint8_t *has
     } else {
         /* The job may be the message for which the pager had no memory. */
         backlog_find(lq->queue, job->segment)->leader.refused_bytes = 0;
-        propose(b, lq,
+        propose(b, lq, true,
                 &(struct record){.type = RECORD_JOBS_DELETE, .jobs = {hash, JOB_HASH_BYTES}});
     }
     selective_wake(lq);
@@ -82,7 +83,7 @@ static void
 reschedule(struct broker *b, struct leader_queue *lq, struct message *m, uint64_t ready_ms)
 {
     delay_message_leaves(lq, m);
-    propose(b, lq,
+    propose(b, lq, true,
             &(struct record){.type = RECORD_RESCHEDULE,
                              .message = {.id = m->id, .ready_ms = ready_ms}});
     delay_message_waits(b, lq, m);
@@ -116,16 +117,18 @@ remember(struct broker *b, struct leader_queue *lq, struct slice dedup)
     if (dedup.size == 0 || memory_available(b, MEMORY_PROGRESS, account, NULL) < DEDUP_COST_BYTES ||
         !memory_pool_allows(b, ACCOUNT_DEDUPS, account, DEDUP_COST_BYTES))
         return;
-    propose(b, lq,
+    propose(b, lq, true,
             &(struct record){.type = RECORD_IMPORT_PUBLISHED,
                              .published = {.id = clock_message_id(&b->clock),
                                            .received_ms = b->clock.time_ms,
                                            .dedup = dedup}});
 }
 
+/* Sets change->job. Returns 0 if that job may be changed, or else an error code. */
 static unsigned
-check_change(const struct broker *b, struct job_change *change)
+check_change(const struct broker *b, const struct queue *q, struct job_change *change)
 {
+    change->job = pending_job_find(b, q, change->hash);
     unsigned code = change->at_ms == 0 ? 0 : publish_check_time(b, change->at_ms, &change->late);
     if (code != 0)
         return code;
@@ -146,16 +149,20 @@ pending_job_change(struct broker *b, const struct queue *q, struct job_change *c
     change->job.state = JOB_ABSENT;
     if (dedup.size > 0 && dedup_find(q, dedup, b->clock.time_ms) != NULL)
         return ST_OK;
-    change->job = pending_job_find(b, q, change->hash);
-    change->code = check_change(b, change);
-    if (change->code == 0 && change->at_ms != 0) {
-        enum status status = scan_find(b, q, &change->job.id, FIND_LIVE | FIND_PAGE_IN, &m);
-        if (status != ST_OK && status != ST_NOTFOUND)
+    change->code = check_change(b, q, change);
+    const struct job_entry *job = job_index_find(q, change->hash);
+    if (change->code == 0 && change->at_ms != 0 && job->segment != 0) {
+        enum status status = scan_page_in_at(b, q, &change->job.id, job->segment, job->number);
+        if (status != ST_OK)
             return status;
-        /* The page-in can reveal that the message is corrupt or has expired. */
-        bool is_pending = status == ST_OK && m->state == MESSAGE_WAITING &&
-                          !message_is_expired(m, b->clock.time_ms);
-        change->code = is_pending ? check_lifetime(m, change) : FAILURE_NO_JOB;
+        /* The page-in can reveal that the message is corrupt. */
+        change->code = check_change(b, q, change);
+    }
+    if (change->code == 0 && change->at_ms != 0) {
+        m = queue_message(q, &change->job.id);
+        if (m == NULL || m->state != MESSAGE_WAITING)
+            return ST_IO;
+        change->code = check_lifetime(m, change);
     }
     if (change->code != 0)
         return ST_OK;
@@ -195,8 +202,7 @@ pending_jobs_sweep(struct broker *b, struct leader_queue *lq)
         job = job_index_next(job);
     }
     if (hashes.size > 0) {
-        batch_begin(b, false);
-        propose(b, lq,
+        propose(b, lq, false,
                 &(struct record){.type = RECORD_JOBS_DELETE, .jobs = {hashes.data, hashes.size}});
     }
     bytes_fini(&hashes);

@@ -36,12 +36,13 @@ struct job_change {
 struct pending_job
 pending_job_find(const struct broker *b, const struct queue *q, const uint8_t *hash);
 
-/* Deletes the message that owns a job id. The message must exist and must not be in flight. */
+/* Deletes the message that owns a job id. The message must exist and must not be in flight.
+ * The batch must be pinned. */
 void pending_job_delete(struct broker *b, struct leader_queue *lq, const uint8_t *hash);
 
 /* Cancels or reschedules a job of a queue that is not fenced, and stores the result in *change.
  * The reply must wait for broker_barrier(), also if change->code is not 0. Returns an error of
- * scan_find() if a paged-out job cannot be rescheduled now. */
+ * scan_range() if a paged-out job cannot be rescheduled now. */
 enum status
 pending_job_change(struct broker *b, const struct queue *q, struct job_change *change) MUST_USE;
 

@@ -648,7 +648,6 @@ backlog_delete_message(struct state *s,
 {
     struct backlog_segment *g = backlog_find(q, segment);
     struct backlog_counts left = g->left;
-    ledger_add(s, q, &(struct ledger){.removed[REMOVED_DELETED] = 1});
     if (--left.messages == 0) {
         install(s, q, &(struct segment_update){.old = g});
         return;

@@ -4,10 +4,12 @@
 
 #include "base/mem.h"
 #include "queue/backlog/backlog_internal.h"
+#include "queue/message/ledger.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
+#include "queue/work_steps.h"
 
 #include <string.h>
 
@@ -89,7 +91,39 @@ job_index_count_stale(const struct queue *q)
     return count;
 }
 
+static struct job_lifetime
+lifetime_of(const struct job_entry *job)
+{
+    return job->has_lifetime ? job->lifetime[0] : (struct job_lifetime){uuid7_ms(&job->id), 0};
+}
+
+bool
+job_index_is_expired(const struct queue *q, const struct job_entry *job, uint64_t now_ms)
+{
+    const struct job_lifetime lifetime = lifetime_of(job);
+    uint64_t keep_ms = 1000 * q->settings[SETTING_RETENTION_SECS];
+    return (keep_ms != 0 && lifetime.retained_ms + keep_ms < now_ms) ||
+           (lifetime.ttl_ms != 0 && lifetime.retained_ms + lifetime.ttl_ms <= now_ms);
+}
+
+uint64_t
+job_index_cost_bytes(const struct job_entry *job)
+{
+    return JOB_COST_BYTES + (job->has_lifetime ? sizeof job->lifetime[0] : 0);
+}
+
 /* --- Changes --- */
+
+/* Returns a copy of *fields on the heap. Ignores `lifetime` unless fields->has_lifetime is set. */
+static struct job_entry *
+entry_new(const struct job_entry *fields, const struct job_lifetime *lifetime)
+{
+    struct job_entry *job = mem_alloc(sizeof *job + (fields->has_lifetime ? sizeof *lifetime : 0));
+    *job = *fields;
+    if (fields->has_lifetime)
+        job->lifetime[0] = *lifetime;
+    return job;
+}
 
 /* Adds an entry to the counters if sign is 1, and subtracts it if sign is UINT64_MAX. */
 static void
@@ -98,8 +132,8 @@ count_entry(struct state *s, struct queue *q, const struct job_entry *job, uint6
     if (job->segment == 0)
         return;
     q->jobs->paged_count += sign;
-    s->jobs_bytes += sign * JOB_COST_BYTES;
-    account_add(&s->accounts, job->account, ACCOUNT_DEDUPS, sign * JOB_COST_BYTES);
+    s->jobs_bytes += sign * job_index_cost_bytes(job);
+    account_add(&s->accounts, job->account, ACCOUNT_DEDUPS, sign * job_index_cost_bytes(job));
 }
 
 /* Removes `old` and inserts `now`. Either may be NULL. */
@@ -124,14 +158,13 @@ swap(struct state *s, struct queue *q, struct job_entry *old, struct job_entry *
     }
 }
 
-/* Replaces the entry for a hash with a copy of *fields, or deletes it if `fields` is NULL. */
+/* Replaces the entry for a hash and takes ownership of `now`, which is NULL to delete it. */
 static void
-set_entry(struct state *s, struct queue *q, const uint8_t *hash, const struct job_entry *fields)
+set_entry(struct state *s, struct queue *q, const uint8_t *hash, struct job_entry *now)
 {
     struct job_entry *old = lookup(q, hash);
-    struct job_entry *now = NULL;
-    if (fields != NULL) {
-        now = mem_copy(fields, sizeof *now);
+    s->work_steps += WORK_DECISION_STEPS;
+    if (now != NULL) {
         memcpy(now->hash, hash, JOB_HASH_BYTES);
         now->snapshot_generation = s->snapshot_generation;
     }
@@ -179,7 +212,8 @@ job_index_move(struct state *s, const struct message *m, const struct message_po
     /* A message that has lost its id must not take it when it arrives ahead of the owner. */
     if (to->delivery.has_lost_job_id || job_index_find(to->queue, hash) != NULL)
         return true;
-    set_entry(s, to->queue, hash, &(struct job_entry){.id = m->id});
+    set_entry(s, to->queue, hash,
+              mem_copy(&(struct job_entry){.id = m->id}, sizeof(struct job_entry)));
     return false;
 }
 
@@ -191,23 +225,32 @@ job_index_page_out(struct state *s,
                    uint32_t stored_bytes)
 {
     const struct backlog_counts counts = backlog_counts_of(m, stored_bytes);
+    const struct job_lifetime lifetime = {message_retained_since_ms(m), m->fields.ttl_ms};
     const struct job_entry job = {
         .id = m->id,
         .segment = segment,
         .account = m->fields.account,
         .ready_ms = m->ready_ms & READY_MASK,
-        .has_ttl = counts.with_ttl != 0,
+        .has_lifetime = lifetime.ttl_ms != 0 || lifetime.retained_ms != uuid7_ms(&m->id),
         .has_handle = counts.with_handle != 0,
         .was_delivered = counts.delivered != 0,
         .stored_bytes = counts.stored_bytes & BYTES_MASK,
         .memory_bytes = counts.memory_bytes & BYTES_MASK,
         .number = number & NUMBER_MASK,
     };
-    set_entry(s, m->queue, message_job_id(m).data, &job);
+    set_entry(s, m->queue, message_job_id(m).data, entry_new(&job, &lifetime));
+}
+
+static enum removal_reason
+removal_of(const struct queue *q, const struct job_entry *job, uint64_t now_ms)
+{
+    if (!job_index_is_expired(q, job, now_ms))
+        return REMOVED_DELETED;
+    return job->was_delivered ? REMOVED_EXPIRED : REMOVED_EXPIRED_UNDELIVERED;
 }
 
 void
-job_index_delete(struct state *s, struct queue *q, struct slice hashes)
+job_index_delete(struct state *s, struct queue *q, struct slice hashes, uint64_t now_ms)
 {
     for (size_t at = 0; at < hashes.size; at += JOB_HASH_BYTES) {
         const struct job_entry *job = lookup(q, hashes.data + at);
@@ -215,15 +258,19 @@ job_index_delete(struct state *s, struct queue *q, struct slice hashes)
             continue;
         const struct backlog_counts counts = {
             .messages = 1,
-            .with_ttl = job->has_ttl,
+            .with_ttl = lifetime_of(job).ttl_ms != 0,
             .with_handle = job->has_handle,
             .delivered = job->was_delivered,
             .jobs = 1,
             .stored_bytes = job->stored_bytes,
             .memory_bytes = job->memory_bytes,
         };
-        if (!job_index_is_stale(q, job))
+        if (!job_index_is_stale(q, job)) {
+            struct ledger change = {0};
+            change.removed[removal_of(q, job, now_ms)] = 1;
+            ledger_add(s, q, &change);
             backlog_delete_message(s, q, job->segment, job->number, &counts);
+        }
         set_entry(s, q, hashes.data + at, NULL);
     }
 }
@@ -257,7 +304,7 @@ static uint64_t
 pack_time(const struct job_entry *job)
 {
     return (uint64_t)job->ready_ms << 3 | (uint64_t)job->was_delivered << 2 |
-           (uint64_t)job->has_handle << 1 | (uint64_t)job->has_ttl;
+           (uint64_t)job->has_handle << 1 | (uint64_t)job->has_lifetime;
 }
 
 static uint64_t
@@ -273,6 +320,7 @@ digest_job(const struct queue *q, const struct job_entry *job)
     uint64_t h = digest_mix_id(digest_mix(DIGEST_SEED, q->number), &job->id);
     h = digest_mix(digest_mix(h, job->segment), job->account);
     h = digest_mix(digest_mix(h, pack_time(job)), pack_place(job));
+    h = digest_mix(digest_mix(h, lifetime_of(job).retained_ms), lifetime_of(job).ttl_ms);
     return digest_mix_bytes(h, slice_of(job->hash, JOB_HASH_BYTES));
 }
 
@@ -286,6 +334,10 @@ snapshot_job_put(struct bytes *out, const struct queue *q, const struct job_entr
     bytes_put_u64(out, job->account);
     bytes_put_u64(out, pack_time(job));
     bytes_put_u64(out, pack_place(job));
+    if (job->has_lifetime) {
+        bytes_put_u64(out, job->lifetime[0].retained_ms);
+        bytes_put_u32(out, job->lifetime[0].ttl_ms);
+    }
 }
 
 enum status
@@ -304,13 +356,19 @@ snapshot_job_get(struct state *s, struct reader *r, uint64_t *digest)
     job.ready_ms = ready_ms & READY_MASK;
     job.was_delivered = (time & 4) != 0;
     job.has_handle = (time & 2) != 0;
-    job.has_ttl = (time & 1) != 0;
+    job.has_lifetime = (time & 1) != 0;
     job.number = number & NUMBER_MASK;
     job.memory_bytes = place >> 23 & BYTES_MASK;
     job.stored_bytes = place & BYTES_MASK;
+    struct job_lifetime lifetime = {0, 0};
+    if (job.has_lifetime) {
+        lifetime.retained_ms = read_u64(r);
+        lifetime.ttl_ms = read_u32(r);
+    }
     if (!reader_done(r) || q == NULL || job.account > ACCOUNT_ID_MAX || lookup(q, job.hash) != NULL)
         return ST_CORRUPT;
-    swap(s, q, NULL, mem_copy(&job, sizeof job));
-    *digest += digest_job(q, &job);
+    struct job_entry *loaded = entry_new(&job, &lifetime);
+    swap(s, q, NULL, loaded);
+    *digest += digest_job(q, loaded);
     return ST_OK;
 }

@@ -20,9 +20,16 @@
 
 #include "queue/state.h"
 
-#define JOB_COST_BYTES 96 /* The memory of one entry, including the allocator's overhead. */
+/* The memory of an entry without a lifetime, including the allocator's overhead. */
+#define JOB_COST_BYTES 96
 
 struct undo_record;
+
+/* What determines when a message expires. */
+struct job_lifetime {
+    uint64_t retained_ms; /* See message_retained_since_ms(). */
+    uint32_t ttl_ms;
+};
 
 struct job_entry {
     struct tree_node in_jobs;
@@ -33,13 +40,16 @@ struct job_entry {
     uint64_t segment;
     uint64_t account;
     uint64_t ready_ms : 61;
-    /* The next five fields are the message's part of its segment's struct backlog_counts. */
-    uint64_t has_ttl : 1;
+    uint64_t has_lifetime : 1;
+    /* The next four fields are the message's part of its segment's struct backlog_counts. */
     uint64_t has_handle : 1;
     uint64_t was_delivered : 1;
     uint64_t stored_bytes : 23;
     uint64_t memory_bytes : 23;
     uint64_t number : 18; /* The message's number in its segment. */
+    /* One element if has_lifetime is set. Otherwise the message has no time to live, and its
+     * retention period starts at the time in its id. */
+    struct job_lifetime lifetime[];
 };
 
 /* A queue has an index only while it has entries. */
@@ -72,13 +82,19 @@ struct job_entry *job_index_next(const struct job_entry *job);
 /* Returns true if the entry's message no longer exists. */
 bool job_index_is_stale(const struct queue *q, const struct job_entry *job);
 
+/* Works like message_is_expired() for the entry of a paged-out message. */
+bool job_index_is_expired(const struct queue *q, const struct job_entry *job, uint64_t now_ms);
+
+/* Returns the memory that is charged for the entry of a paged-out message. */
+uint64_t job_index_cost_bytes(const struct job_entry *job);
+
 /* Returns the number of stale entries. O(segments of the queue). */
 uint64_t job_index_count_stale(const struct queue *q);
 
 /* Applies a JOBS_DELETE record, which deletes the entries with the listed hashes and their
  * paged-out messages. Ignores a hash that has no entry or a resident message, because an operator
  * may have skipped an earlier record. */
-void job_index_delete(struct state *s, struct queue *q, struct slice hashes);
+void job_index_delete(struct state *s, struct queue *q, struct slice hashes, uint64_t now_ms);
 
 /* --- Internal to src/queue --- */
 

@@ -237,7 +237,7 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
         message_reschedule(s, need_message(q, &record->message.id), record->message.ready_ms);
         break;
     case RECORD_JOBS_DELETE:
-        job_index_delete(s, q, record->jobs);
+        job_index_delete(s, q, record->jobs, now_ms);
         break;
     case RECORD_REASON:
         msg_history_set_text(s, need_message(q, &record->reason.id), record->reason.text);

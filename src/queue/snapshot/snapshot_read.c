@@ -503,6 +503,16 @@ load_message(struct snapshot_loader *l, struct reader *r, bool is_copy)
     return ST_OK;
 }
 
+/* A job's entry can precede or follow its message, so only the complete state can be checked. */
+static bool
+job_ids_are_valid(const struct state *s)
+{
+    LIST_FOREACH (node, &s->queues)
+        if (job_index_find_fault(CONTAINER_OF(node, struct queue, in_state)) != NULL)
+            return false;
+    return true;
+}
+
 static enum status
 load_trailer(struct snapshot_loader *l, struct reader *r)
 {
@@ -514,7 +524,8 @@ load_trailer(struct snapshot_loader *l, struct reader *r)
     uint64_t digest = read_u64(r);
     finish_queue(l);
     if (!reader_done(r) || memcmp(&counts, &l->counts, sizeof counts) != 0 ||
-        digest != digest_join(digest_frame(l->state), l->objects_digest))
+        digest != digest_join(digest_frame(l->state), l->objects_digest) ||
+        !job_ids_are_valid(l->state))
         return ST_CORRUPT;
     l->has_trailer = true;
     return ST_OK;

@@ -245,7 +245,7 @@ recount_queue(struct accounts *all, const struct queue *q)
                     DEDUP_COST_BYTES);
     for (struct job_entry *job = job_index_after(q, NULL); job != NULL; job = job_index_next(job))
         if (job->segment != 0)
-            account_add(all, job->account, ACCOUNT_DEDUPS, JOB_COST_BYTES);
+            account_add(all, job->account, ACCOUNT_DEDUPS, job_index_cost_bytes(job));
     for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
         account_add(all, p->account, ACCOUNT_PRODUCERS, PRODUCER_COST_BYTES);
         account_add(all, p->account, ACCOUNT_WINDOWS,

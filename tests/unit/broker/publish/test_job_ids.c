@@ -15,6 +15,8 @@
 #define JOBS      60
 #define PUBLISHER 7
 
+static uint32_t ttl_ms; /* The time to live of new jobs. */
+
 /* Returns the stored id of the job with this number, which is valid until the next call. */
 static struct slice
 id_of(uint32_t job)
@@ -42,6 +44,7 @@ log_in(void)
 static void
 setup(void)
 {
+    ttl_ms = 0;
     begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
     log_in();
 }
@@ -54,6 +57,7 @@ send_job(uint32_t job, uint32_t serial, uint64_t at_ms, bool replaces)
     (void)snprintf(body, sizeof body, "%u ", serial);
     r->publish = (struct publish_fields){
         .fields = message_fields_default(), .deliver_at_ms = at_ms, .replaces_job = replaces};
+    r->publish.fields.ttl_ms = ttl_ms;
     ck_assert(
         publish_set_parts(&r->publish, &(struct publish_parts){.body = slice_from_text(body),
                                                                .key = slice_of(&"aabc"[job % 4], 1),
@@ -216,17 +220,23 @@ random_step(uint32_t step)
     model[job].at_ms = at_ms;
 }
 
+static enum status
+load_snapshot(struct snapshot *snapshot, struct state **ret_state)
+{
+    struct snapshot_loader *loader = snapshot_loader_new();
+    (void)snapshot_step(snapshot, UINT32_MAX);
+    for (struct blob *chunk; (chunk = snapshot_next(snapshot)) != NULL; blob_put(chunk))
+        (void)!snapshot_loader_feed(loader, blob_slice(chunk)); /* The loader keeps the error. */
+    snapshot_end(snapshot);
+    return snapshot_loader_finish(loader, ret_state);
+}
+
 /* Finishes a snapshot, and checks that it has the state with this digest. */
 static void
 check_snapshot(struct snapshot *snapshot, uint64_t digest)
 {
-    struct snapshot_loader *loader = snapshot_loader_new();
     struct state *loaded;
-    (void)snapshot_step(snapshot, UINT32_MAX);
-    for (struct blob *chunk; (chunk = snapshot_next(snapshot)) != NULL; blob_put(chunk))
-        ck_assert_int_eq(snapshot_loader_feed(loader, blob_slice(chunk)), ST_OK);
-    snapshot_end(snapshot);
-    ck_assert_int_eq(snapshot_loader_finish(loader, &loaded), ST_OK);
+    ck_assert_int_eq(load_snapshot(snapshot, &loaded), ST_OK);
     ck_assert_uint_eq(state_digest(loaded), digest);
     state_free(loaded);
 }
@@ -262,6 +272,51 @@ START_TEST(random_changes_match_a_model_through_snapshots_and_rollbacks)
 }
 END_TEST
 
+START_TEST(a_job_that_has_expired_on_disk_frees_its_id)
+{
+    ttl_ms = _i == 0 ? 1000 : 0;
+    fill(0);
+    set_setting(&w, SETTING_RETENTION_SECS, (uint64_t)_i);
+    world_commit(&w);
+    check_snapshot(snapshot_begin(w.state), state_digest(w.state));
+    ck_assert_uint_eq(publish_job(JOBS / 2, 0, 0, false), PUBLISH_JOB_KEPT);
+    tick(1001);
+    const struct job_entry *job = job_index_find(demo(), id_of(JOBS / 2).data);
+    ck_assert(job != NULL && job->segment != 0);
+    ck_assert_uint_eq(change(JOBS / 2, 0, ""), FAILURE_NO_JOB);
+    ck_assert_uint_eq(publish_job(JOBS / 2, 0, 0, false), PUBLISH_JOB_CREATED);
+    ck_assert_uint_eq(demo()->ledger.removed[REMOVED_DELETED], 0);
+    ck_assert_pstr_eq(world_check(&w), NULL);
+}
+END_TEST
+
+START_TEST(rescheduling_reads_only_the_segment_of_the_job)
+{
+    for (uint32_t job = 0; job < JOBS; job++)
+        send_job(job, job, in_ms(3600000 + random_below(3600000)), false);
+    run_for(200, 1);
+    world_drain(&w);
+    ck_assert_uint_gt(demo()->segments.count, 3);
+    for (uint32_t job = 0; job < JOBS; job++) {
+        const struct backlog_segment *g =
+            backlog_find(demo(), job_index_find(demo(), id_of(job).data)->segment);
+        uint64_t max_bytes = w.read_bytes + (g == NULL ? 0 : g->size_bytes);
+        ck_assert_uint_eq(change(job, in_ms(9000000), ""), 0);
+        ck_assert_uint_le(w.read_bytes, max_bytes);
+    }
+}
+END_TEST
+
+START_TEST(a_snapshot_with_a_wrong_index_is_rejected)
+{
+    struct state *loaded;
+    (void)publish_job(1, 1, 0, false);
+    job_index_after(demo(), NULL)->id.b[0] ^= 1;
+    ck_assert_int_eq(load_snapshot(snapshot_begin(w.state), &loaded), ST_CORRUPT);
+    job_index_after(demo(), NULL)->id.b[0] ^= 1;
+}
+END_TEST
+
 START_TEST(cancelling_a_delayed_job_unblocks_its_ordered_key)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
@@ -287,6 +342,9 @@ suite_job_ids(void)
     tcase_add_test(tc, a_job_cannot_be_due_after_its_expiry);
     tcase_add_loop_test(tc, random_changes_match_a_model_through_snapshots_and_rollbacks,
                         KEY_MODE_NONE, KEY_MODE_FAIR + 1);
+    tcase_add_loop_test(tc, a_job_that_has_expired_on_disk_frees_its_id, 0, 2);
+    tcase_add_test(tc, rescheduling_reads_only_the_segment_of_the_job);
+    tcase_add_test(tc, a_snapshot_with_a_wrong_index_is_rejected);
     tcase_add_test(tc, cancelling_a_delayed_job_unblocks_its_ordered_key);
     suite_add_tcase(suite, tc);
     return suite;
