@@ -3,8 +3,8 @@
  * One publisher sends batches with priorities, delays, times to live and message keys to
  * the queue "deep". About half of the messages have the same key. Two consumers work only
  * part of the time, so the queue is usually larger than the resident budget. The publisher
- * also acts as the operator, which redrives, moves and purges, and cancels and reschedules
- * the two thirds of the messages that have job ids. It fills and deletes a
+ * also acts as the operator, which redrives, moves and purges, and cancels, replaces and
+ * reschedules the two thirds of the messages that have job ids. It fills and deletes a
  * second queue, "spare", which only the comparisons of states and files check. */
 #ifndef HF_SIM_BACKLOG_H
 #define HF_SIM_BACKLOG_H
@@ -43,7 +43,9 @@ struct deep_message {
     struct message_fields fields; /* The fields with which the message was sent. */
     uint64_t confirmed_us;
     uint64_t gone_us;  /* When a delete was confirmed, or 0. */
-    bool is_cancelled; /* True if that delete was the cancellation of a job. */
+    bool is_cancelled; /* True if that delete was the cancellation or replacement of a job. */
+    uint32_t job;      /* The number in the job id, or 0 if there is none. */
+    uint32_t replaces; /* The message that the leader deleted to store this one, or 0. */
     /* True if a client has tried to delete or purge the message, or if it can expire. */
     bool may_be_gone;
     /* True if the message was paged out to a shared segment while a consumer was idle. The
@@ -79,6 +81,7 @@ struct deep {
     /* The cancellation that waits for its commit, if `number` is not 0. */
     struct deep_cancel {
         uint32_t number;
+        uint32_t replacement; /* The message that replaces the job, or 0. */
         uint32_t node;
         uint32_t incarnation;
         uint64_t lead;
@@ -100,12 +103,12 @@ void deep_got(struct sim *s, struct sim_client *c, const struct api_request *rep
 
 /* checker_backlog.c */
 
-/* Returns the stored job id of the message with this number, or an empty slice. */
-struct slice deep_job_id(uint32_t number, uint8_t buffer[JOB_STORED_BYTES]);
+/* Returns the stored job id for a deep_message.job, or an empty slice for 0. */
+struct slice deep_job_id(uint32_t job, uint8_t buffer[JOB_STORED_BYTES]);
 
 /* Returns the body, message key and job id of the message with this number, and sets their
  * sizes in *fields. */
-struct blob *deep_body(uint32_t number, struct message_fields *fields);
+struct blob *deep_body(uint32_t number, uint32_t job, struct message_fields *fields);
 
 /* Returns the message with this id, which a reply must have contained. */
 struct deep_message *deep_by_id(struct sim *s, const struct uuid *id);

@@ -154,6 +154,20 @@ test("a move continues the ledger, including durability 0, and does not report o
   assert.deepEqual([status, /msg.expired/.test(stdout)], [0, false]);
 });
 
+test("a moved job keeps its id and its time, and cannot be changed behind the fence", async () => {
+  source.ctl(1, "queue", "create", "pending");
+  for (const job of ["a", "b"]) succeeds(ctl("pub", "pending", "x", "--job-id", job, "--at", "2099-01-01"));
+  succeeds(ctl("job", "cancel", "pending", "b", "--request-id", "r"));
+  succeeds(ctl("pub", "pending", "x", "--job-id", "b"));
+  const shown = source.ctl(1, "job", "show", "pending", "a");
+  await fence("pending", "draining", "closed");
+  fails(ctl("job", "cancel", "pending", "a"), /moving/);
+  succeeds(move("queue", "pending"));
+  assert.deepEqual(target.ctl(1, "job", "show", "pending", "a"), shown);
+  target.ctl(1, "job", "cancel", "pending", "b", "--request-id", "r");
+  assert.equal(target.ctl(1, "pub", "pending", "y", "--job-id", "b").job, "kept");
+});
+
 test("a move that is not safe is rejected and changes nothing", () => {
   source.ctl(1, "queue", "create", "shared");
   for (const name of ["a", "b"]) source.ctl(1, "queue", "create", name, "dead-letter-queue=shared");

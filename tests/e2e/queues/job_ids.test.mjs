@@ -103,6 +103,19 @@ test("the publish permission suffices, and a repeated request has no second effe
   await control.drop();
 });
 
+test("a key that is over its quota cannot add or replace a job, but can keep and cancel one", async () => {
+  await t.json("queue create limited");
+  const key = await api.ok("key/create", { name: "small", allow: "limited:publish" });
+  const client = await t.client("limited", "publisher", { extended: true, username: key.id, password: key.secret });
+  const { id } = await client.ask({ body: "x", jobid: "a" });
+  await t.json("key set small max-stored-bytes=1");
+  for (const jobid of ["a", "b"]) assert.equal((await client.ask({ body: "y", jobid, replace: true })).code, 674);
+  assert.equal((await client.ask({ body: "y", jobid: "a" })).job, "kept");
+  const app = new Api(t.cluster, t.node + 1, key);
+  assert.equal((await app.ok("job/cancel", { queue: "limited", job: "a", "request-id": "r" })).id, id);
+  await client.drop();
+});
+
 test("a dead letter frees its id, and a redrive, move or restore never takes an id from its owner", async () => {
   await t.json("queue create graves");
   for (const [name, ...settings] of [["inner"], ["outer", "dead-letter-queue=graves"]]) {

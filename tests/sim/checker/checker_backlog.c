@@ -2,7 +2,8 @@
  *
  *   fields-intact  A message is delivered with the body and the fields that were sent.
  *   stays-deleted  A message does not return after SQS would have confirmed its delete.
- *   cancelled      A job is not delivered after its cancellation was confirmed.
+ *   cancelled      A job is not delivered after its cancellation or replacement was confirmed.
+ *   job-outcome    A publish reports the state of the message that had its job id.
  *   purged         A purge leaves no message that was confirmed before the request.
  *   no-circle      While a consumer is idle, no message is paged out to shared segments
  *                  twice.
@@ -37,24 +38,24 @@ key_of(uint32_t number)
 }
 
 struct slice
-deep_job_id(uint32_t number, uint8_t buffer[JOB_STORED_BYTES])
+deep_job_id(uint32_t job, uint8_t buffer[JOB_STORED_BYTES])
 {
     char text[16];
-    (void)snprintf(text, sizeof text, "b%u", number);
-    return job_id_store(slice_from_text(number % 3 == 0 ? "" : text), buffer);
+    (void)snprintf(text, sizeof text, "b%u", job);
+    return job_id_store(slice_from_text(job == 0 ? "" : text), buffer);
 }
 
 /* The body starts with the number. A tenth of the messages has no key. */
 struct blob *
-deep_body(uint32_t number, struct message_fields *fields)
+deep_body(uint32_t number, uint32_t job, struct message_fields *fields)
 {
     fields->body_size = (uint32_t)sizeof number + mix(number) / 10 % 100;
     fields->key_size = mix(number) % 10 != 0;
-    uint8_t job[JOB_STORED_BYTES];
-    fields->job_size = (uint8_t)deep_job_id(number, job).size;
+    uint8_t stored[JOB_STORED_BYTES];
+    fields->job_size = (uint8_t)deep_job_id(job, stored).size;
     struct blob *body = blob_new(message_fields_blob_bytes(fields));
     memset(body->data, key_of(number), body->size);
-    memcpy(body->data + body->size - fields->job_size, job, fields->job_size);
+    memcpy(body->data + body->size - fields->job_size, stored, fields->job_size);
     put_u32(body->data, number);
     return body;
 }
@@ -93,7 +94,7 @@ check_message(struct sim *s,
     if (number == 0 || number > s->deep->count)
         sim_violation(s, "no-phantom: the backlog has a message that was never sent");
     struct deep_message *m = &s->deep->messages[number];
-    struct blob *sent = deep_body(number, &m->fields);
+    struct blob *sent = deep_body(number, m->job, &m->fields);
     if (!slice_equal(blob_slice(sent), blob_slice(body)) ||
         fields->key_size != m->fields.key_size || fields->priority != m->fields.priority ||
         fields->delay_secs != m->fields.delay_secs || fields->ttl_ms != m->fields.ttl_ms)
@@ -247,8 +248,11 @@ deep_finish(struct sim *s, const struct state *state)
     count_copies(s, q, copies);
     if (source != q)
         count_copies(s, source, copies);
-    for (uint32_t number = 1; number <= s->deep->count; number++) {
+    for (uint32_t number = s->deep->count; number > 0; number--) {
         const struct deep_message *m = &s->deep->messages[number];
+        /* A replacement that was rolled back must not have deleted the job. */
+        if (m->replaces != 0 && (copies[number] > 0 || m->may_be_gone))
+            s->deep->messages[m->replaces].may_be_gone = true;
         if (copies[number] == 0 && m->confirmed_us != 0 && !m->may_be_gone)
             sim_violation(s, "no-loss: b%u is lost", number);
         if (copies[number] > (m->gone_us == 0))

@@ -21,6 +21,7 @@
  *                   statistics, is synced.
  *   synced-cover    A snapshot covers a PAGE_OUT entry only if a majority has synced it.
  *   same-bytes      A PAGE_IN record contains the bytes that were paged out. */
+#include "queue/jobs/job_index.h"
 #include "replica/storage.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/segments.h"
@@ -102,14 +103,14 @@ record_drop(struct sim *s, struct model_segment *g, struct log_position at)
     s->counts.segments_dropped++;
 }
 
-/* Returns true if the job was in a segment. The simulator never reuses a job id. */
+/* Returns true if the job was in a segment. */
 static bool
 record_job_deleted(struct sim *s, const uint8_t *hash, struct log_position at)
 {
     LIST_FOREACH (node, &s->segments->needed) {
         struct model_segment *g = needed_segment(node);
         for (struct model_message *m = g->messages; m < g->messages + g->count; m++) {
-            if (m->message.fields.job_size == 0 || !is_in_segment(s, m) ||
+            if (!message_owns_job_id(&m->message) || !is_in_segment(s, m) ||
                 memcmp(message_job_id(&m->message).data, hash, JOB_HASH_BYTES) != 0)
                 continue;
             m->left = at;

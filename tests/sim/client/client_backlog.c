@@ -4,8 +4,12 @@
 
 #include "base/mem.h"
 #include "broker/admin/task.h"
+#include "broker/internal.h"
 #include "broker/jobs/pending.h"
+#include "broker/publish/publish.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
+#include "tests/sim/segments.h"
 
 #include <assert.h>
 #include <string.h>
@@ -25,6 +29,29 @@ deep_open(struct sim *s)
     if (sim_chance(s, 250))
         d->purge_us = sim_range(s, 3000000, 12000000);
     d->phase_ends_us = sim_range(s, 2000000, 5000000);
+}
+
+/* Creates the message with this number, which is 0 for the spare queue. */
+static void
+fill_publish(struct sim *s, uint32_t number, uint32_t job, struct publish_fields *publish)
+{
+    struct message_fields *f = &publish->fields;
+    uint32_t variety = s->deep->variety;
+    publish->body = deep_body(number, job, f);
+    f->type = BODY_TEXT;
+    f->priority = message_fields_default().priority;
+    if (sim_chance(s, variety))
+        f->priority = (uint8_t)(sim_chance(s, 500) ? 1 : MESSAGE_PRIORITIES);
+    if (sim_chance(s, variety / 2))
+        f->delay_secs = (uint32_t)sim_range(s, 1, 3);
+    if (sim_chance(s, variety / 2))
+        f->ttl_ms = (uint32_t)sim_range(s, 500, 6000);
+    publish->uses_default_delay = false;
+    if (number != 0)
+        s->deep->messages[number] = (struct deep_message){
+            .fields = *f,
+            .job = job,
+            .may_be_gone = s->deep->is_purging || s->deep->retention_secs != 0 || f->ttl_ms != 0};
 }
 
 /* --- The operator, which calls the leader directly and repeats lost changes --- */
@@ -103,6 +130,72 @@ purge_key(struct sim *s, struct sim_node *n)
         deep_purged(s, queue_of(n, DEEP_QUEUE), &d->bulk);
 }
 
+/* Returns the number of the message that owns a job id, or 0. Does not use the index. Stores what
+ * a replacement must report in *ret_outcome, which may be NULL. */
+static uint32_t
+find_owner(const struct sim *s, const struct sim_node *n, uint32_t job, uint8_t *ret_outcome)
+{
+    const struct queue *q = queue_of(n, DEEP_QUEUE);
+    struct message_walk walk = walk_begin(q, WALK_LIVE);
+    uint8_t outcome = PUBLISH_JOB_CREATED;
+    uint32_t number = 0;
+    for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
+        if (!message_owns_job_id(m) || s->deep->messages[get_u32(m->body->data)].job != job)
+            continue;
+        struct message copy = *m;
+        copy.queue = state_queue(replica_state(n->replica), q->number);
+        number = get_u32(m->body->data);
+        if (m->state != MESSAGE_WAITING)
+            outcome = PUBLISH_JOB_IN_FLIGHT;
+        else if (!message_is_expired(&copy, replica_broker(n->replica)->clock.time_ms))
+            outcome = PUBLISH_JOB_REPLACED;
+    }
+    if (ret_outcome != NULL)
+        *ret_outcome = outcome;
+    return number;
+}
+
+static void
+await_cancel(struct deep *d, struct sim_node *n, uint32_t number, uint32_t replacement)
+{
+    d->cancel = (struct deep_cancel){number,
+                                     replacement,
+                                     n->id,
+                                     n->incarnation,
+                                     replica_lead_count(n->replica),
+                                     broker_barrier(replica_broker(n->replica))};
+}
+
+/* Publishes a message that replaces a recent job. */
+static void
+replace_job(struct sim *s, struct sim_node *n)
+{
+    struct deep *d = s->deep;
+    struct broker *b = replica_broker(n->replica);
+    uint32_t job = d->messages[sim_range(s, d->count / 2, d->count)].job;
+    if (job == 0 || d->count == DEEP_MESSAGES)
+        return;
+    const struct queue *q = queue_of(n, DEEP_QUEUE);
+    struct client c = {.lq = leader_queue_of(q), .tenant = q->tenant, .type = QUEUE_DISTRIBUTE};
+    struct publish_fields fields = {
+        .fields = message_fields_default(), .uses_default_durability = true, .replaces_job = true};
+    uint8_t expected;
+    uint32_t old = find_owner(s, n, job, &expected);
+    fill_publish(s, ++d->count, job, &fields);
+    struct publish_result result = publish_one(b, &c, &fields);
+    blob_put(fields.body);
+    sim_log_client(s, "b%u replaces b%u: %u, outcome %u", d->count, old, result.code,
+                   result.outcome);
+    if (result.code == 0 && result.outcome != expected)
+        sim_violation(s, "job-outcome: b%u has outcome %u instead of %u", d->count, result.outcome,
+                      expected);
+    if (!result.is_stored)
+        return;
+    d->messages[d->count].replaces = old;
+    await_cancel(d, n, old, d->count);
+    publish_dispatch(b, c.lq);
+}
+
 /* Cancels or reschedules a recent job. */
 static void
 change_job(struct sim *s, struct sim_node *n)
@@ -113,8 +206,9 @@ change_job(struct sim *s, struct sim_node *n)
     struct job_change change = {.hash = job};
     uint32_t number =
         d->rescheduling != 0 ? d->rescheduling : (uint32_t)sim_range(s, d->count / 2, d->count);
-    if (deep_job_id(number, job).size == 0 || queue_of(n, DEEP_QUEUE) == NULL)
+    if (deep_job_id(d->messages[number].job, job).size == 0)
         return;
+    number = find_owner(s, n, d->messages[number].job, NULL);
     if (d->rescheduling != 0 || sim_chance(s, 250))
         change.at_ms = broker_cluster_time_ms(b) + sim_range(s, 0, 3000);
     enum status st = pending_job_change(b, queue_of(n, DEEP_QUEUE), &change);
@@ -124,8 +218,7 @@ change_job(struct sim *s, struct sim_node *n)
     if (st != ST_OK || change.code != 0 || change.at_ms != 0)
         return;
     d->messages[number].may_be_gone = true;
-    d->cancel = (struct deep_cancel){number, n->id, n->incarnation, replica_lead_count(n->replica),
-                                     broker_barrier(b)};
+    await_cancel(d, n, number, 0);
 }
 
 static void
@@ -137,6 +230,8 @@ poll_cancel(struct sim *s)
     enum status st = ST_CLOSED;
     if (n->is_alive && !n->is_dying && n->incarnation == cancel->incarnation)
         st = replica_batch_status(n->replica, cancel->lead, cancel->batch);
+    if (st == ST_OK && cancel->replacement != 0)
+        s->deep->messages[cancel->replacement].confirmed_us = s->now_us;
     if (st == ST_OK && m->gone_us == 0) {
         sim_log_client(s, "b%u is cancelled", cancel->number);
         m->is_cancelled = true;
@@ -164,6 +259,8 @@ operate(struct sim *s, struct sim_node *n)
         purge_key(s, n);
     else if (sim_chance(s, 60))
         start_task(s, n);
+    else if (d->cancel.number == 0 && sim_chance(s, 250))
+        replace_job(s, n);
     else if (d->cancel.number == 0 && sim_chance(s, 500))
         change_job(s, n);
     sim_node_wake(s, n);
@@ -181,23 +278,6 @@ new_request(const struct sim_client *c,
         api_request_new(operation, c->conn->number, slice_from_text(name), (uint8_t)entries);
     assert(request != NULL);
     return request;
-}
-
-static void
-fill_send(struct sim *s, uint32_t number, struct api_send *send)
-{
-    struct message_fields *f = &send->publish.fields;
-    uint32_t variety = s->deep->variety;
-    send->publish.body = deep_body(number, f);
-    f->type = BODY_TEXT;
-    f->priority = message_fields_default().priority;
-    if (sim_chance(s, variety))
-        f->priority = (uint8_t)(sim_chance(s, 500) ? 1 : MESSAGE_PRIORITIES);
-    if (sim_chance(s, variety / 2))
-        f->delay_secs = (uint32_t)sim_range(s, 1, 3);
-    if (sim_chance(s, variety / 2))
-        f->ttl_ms = (uint32_t)sim_range(s, 500, 6000);
-    send->publish.uses_default_delay = false;
 }
 
 /* Creates the publisher's next request, or returns NULL if it has nothing to send. */
@@ -220,13 +300,8 @@ publish(struct sim *s, struct sim_client *c)
         new_request(c, API_SEND, is_spare ? DEEP_SPARE_QUEUE : DEEP_QUEUE, count);
     c->deep.first = is_spare ? 0 : d->count + 1;
     for (uint32_t i = 0; i < count; i++) {
-        struct api_send *send = &request->send[i];
-        fill_send(s, is_spare ? 0 : ++d->count, send);
-        if (!is_spare)
-            d->messages[d->count] =
-                (struct deep_message){.fields = send->publish.fields,
-                                      .may_be_gone = d->is_purging || d->retention_secs != 0 ||
-                                                     send->publish.fields.ttl_ms != 0};
+        uint32_t number = is_spare ? 0 : ++d->count;
+        fill_publish(s, number, number % 3 == 0 ? 0 : number, &request->send[i].publish);
     }
     return request;
 }
