@@ -2,9 +2,8 @@
 //
 //   deploy/build && node tests/bench/job_ids.mjs [COUNT]      (Run `tests/run e2e` once to install the npm packages.)
 //
-// One node gets COUNT jobs (default 1,000,000) that are due at random times within 30 days, first without ids and then,
-// on a new node, with ids. The benchmark prints the growth of the node's anonymous memory. Any backlog fills the resident
-// budget and the log cache, so it fails only if the ids add more than 150 MiB.
+// One node gets COUNT jobs (default 1,000,000) that are due at random times within 30 days. The benchmark fails if
+// the node's anonymous memory grows by more than 150 MiB.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { publish } from "../e2e/lib/batch.mjs";
@@ -28,7 +27,7 @@ async function timeCommands(t) {
 }
 
 /** Returns by how many MiB the jobs make a new node grow. */
-async function measure(hasIds) {
+async function measure() {
   const t = await Topics.up(1);
   try {
     const status = `/proc/${t.cluster.info.nodes[0].pid}/status`;
@@ -41,22 +40,19 @@ async function measure(hasIds) {
         body: "x".repeat(200),
         durability: 1,
         deliverat: Date.now() + Math.floor((1 + 29 * Math.random()) * DAY_MS),
-        ...(hasIds && { jobid: idOf(first + i) }),
+        jobid: idOf(first + i),
       }));
       for (const { id, reason } of await publish(client, jobs)) assert.ok(id, reason);
     }
     await client.drop();
     await sleep(5000);
     const grown = usedMiB() - before;
-    console.log(`${COUNT} jobs ${hasIds ? "with" : "without"} ids: ${grown.toFixed(0)} MiB`);
-    if (hasIds) await timeCommands(t);
+    console.log(`${COUNT} jobs with ids: ${grown.toFixed(0)} MiB (limit ${LIMIT_MIB})`);
+    await timeCommands(t);
     return grown;
   } finally {
     t.cluster.down();
   }
 }
 
-const plain = await measure(false);
-const added = (await measure(true)) - plain;
-console.log(`the ids add ${added.toFixed(0)} MiB (limit ${LIMIT_MIB})`);
-process.exitCode = added > LIMIT_MIB ? 1 : 0;
+process.exitCode = (await measure()) > LIMIT_MIB ? 1 : 0;
