@@ -60,8 +60,8 @@ forward_delay(const struct broker *b, const struct message *m, struct message_fi
 {
     if (max_u64(m->ready_ms, message_fields_ready_ms(fields)) <= b->clock.time_ms)
         return;
-    uint64_t delay_ms = min_u64(excess_u64(m->ready_ms, fields->received_ms),
-                                UINT64_C(1000) * LIMIT_EXTENDED_DELAY_SECS);
+    uint64_t delay_ms =
+        min_u64(excess_u64(m->ready_ms, fields->received_ms), UINT64_C(1000) * LIMIT_SCHEDULE_SECS);
     fields->delay_secs = (uint32_t)(delay_ms / 1000);
     fields->delay_rest_ms = (uint16_t)(delay_ms % 1000);
 }
