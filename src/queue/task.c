@@ -88,9 +88,9 @@ task_selects(const struct queue_task *task, const struct message *m)
         .key = slice_of(task->key, task->key_size),
     };
     const struct slice text = slice_of(task->text, task->text_size);
-    uint64_t since_ms = task->kind == TASK_MOVE                        ? msg_history_arrival_ms(m)
-                        : task->kind == TASK_PROMOTE && task->max == 0 ? changed_ms(m)
-                                                                       : 0;
+    uint64_t since_ms = task->kind == TASK_MOVE      ? msg_history_arrival_ms(m)
+                        : task->kind == TASK_PROMOTE ? changed_ms(m)
+                                                     : 0;
     if (task->scope != PROMOTE_ANY &&
         (task->scope == PROMOTE_RETRYING) != (message_own_deliveries(m) > 0))
         return false;
@@ -196,7 +196,11 @@ task_count(struct state *s,
 void
 task_step(struct state *s, struct queue *q, const struct record_task_step *step, uint64_t now_ms)
 {
+    /* The promotion of a single message has no stored task. */
+    static const struct queue_task single = {.kind = TASK_PROMOTE, .state = TASK_RUNNING};
     const struct queue_task *task = task_by_id(q, &step->id);
+    if (task == NULL && uuid_is_zero(&step->id))
+        task = &single;
     assert(task != NULL && task->state == TASK_RUNNING &&
            "the record refers to a task that is not running");
     struct reader moves = reader_of(step->moves);
@@ -214,7 +218,8 @@ task_step(struct state *s, struct queue *q, const struct record_task_step *step,
         else
             message_redrive(s, m, to, read_u64(&moves), now_ms);
     }
-    task_count(s, q, task, moved, merged);
+    if (task != &single)
+        task_count(s, q, task, moved, merged);
 }
 
 void

@@ -138,24 +138,32 @@ static void
 promote_one(struct command *command, const struct queue *q)
 {
     struct broker *b = replica_broker(command->node->replica);
-    struct task_spec spec = {
-        .kind = TASK_PROMOTE, .credential = command->grant.credential, .max = 1};
+    struct message *m = NULL;
     struct uuid id;
     if (!command_read_id(command->args[0], &id)) {
         command_fail(command, EXIT_USAGE, "'%s' is not a valid message id", command->args[0]);
         return;
     }
-    if (!command_has_scanned(command, scan_find(b, q, &id, FIND_LIVE | FIND_PAGE_IN, &spec.only),
+    if (!command_has_scanned(command, scan_find(b, q, &id, FIND_LIVE | FIND_PAGE_IN, &m),
                              command_run))
         return;
-    /* The task counts against max-admin-jobs in place of the command. */
-    admin_job_end(b, &command->charge);
-    if (spec.only == NULL)
+    if (m == NULL) {
         command_fail(command, EXIT_NOT_FOUND,
                      "there is no pending message %s in queue %s: see 'msg history'",
                      command->args[0], q->name);
-    else
-        command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
+        return;
+    }
+    bool is_promoted = broker_promote(b, m);
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", q->name);
+    json_put_string(&w, "id", command->args[0]);
+    json_put_u64(&w, "promoted", is_promoted);
+    json_object_end(&w);
+    bytes_printf(&command->text, "message %s of queue %s %s", command->args[0], q->name,
+                 is_promoted ? "promoted" : "is already ready or in flight");
+    command_reply(command);
 }
 
 void
@@ -173,6 +181,8 @@ handle_msg_promote(struct command *command)
         return;
     if (q->topic != NULL)
         command_fail_code(command, FAILURE_IS_TOPIC);
+    else if (queue_is_fenced(q))
+        command_fail_code(command, FAILURE_MOVING);
     else if (o->is_all)
         command_bulk_task(command, TASK_PROMOTE);
     else

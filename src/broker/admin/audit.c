@@ -505,7 +505,8 @@ audit_task(struct broker *b, const struct queue *q, const struct queue_task *tas
     begin(b, &d, has_ended ? EVENT_TASK_END : EVENT_TASK_START, q);
     set_topic(&d, subscription_of_task(b->state, q, task));
     uuid_format(&task->id, id);
-    json_put_string(&d.w, "task", id);
+    if (!uuid_is_zero(&task->id))
+        json_put_string(&d.w, "task", id);
     if (has_ended && b->actor.kind == ACTOR_CLUSTER)
         use_start_actor(b->state, &d, task->started_ms);
     json_put_string(&d.w, "kind", task_kind_name(task->kind));

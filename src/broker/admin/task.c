@@ -18,6 +18,7 @@
 #include "broker/internal.h"
 #include "broker/tenant/admin_jobs.h"
 #include "broker/topic/subscription_budget.h"
+#include "queue/message/keys.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
 #include "queue/topic/subscription.h"
@@ -269,13 +270,10 @@ log_move(struct step *step, const struct message *m, uint64_t order)
 static void
 promote(struct broker *b, struct message *m, struct step *step)
 {
-    struct leader_queue *lq = step->task_runner->lq;
-    bool is_ordered = m->queue->settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED;
-    uint64_t order = is_ordered ? m->order : m->queue->next_order;
+    struct leader_queue *lq = leader_queue_of(m->queue);
+    uint64_t order = keys_keep_order(m->queue) ? m->order : m->queue->next_order;
     if (m->fields.durability > 0)
         log_move(step, m, order);
-    else
-        step->task_runner->unlogged++;
     delay_message_leaves(lq, m);
     message_promote(b->state, m, order, step->timestamp_ms);
     dispatch_soon(b, lq);
@@ -553,6 +551,7 @@ move_step(struct broker *b, struct task_runner *task_runner)
     if (task.max != 0 && left < step.max)
         step.max = (uint32_t)left;
     bool is_done = walk(&step) || (task.max != 0 && step.moved == left);
+    task_runner->unlogged += step.moved - step.logged;
     if (step.logged > 0)
         add_step(b, task_runner, &task, &step);
     bytes_fini(&step.chosen);
@@ -729,7 +728,7 @@ plan_move(const struct broker *b,
     if (spec->kind == TASK_REDRIVE)
         task->total = q->counts.dead;
     if (spec->kind == TASK_PROMOTE)
-        task->total = spec->only != NULL ? 1 : delays_count(b, leader_queue_of(q));
+        task->total = delays_count(b, leader_queue_of(q));
     if (spec->kind == TASK_MOVE || from != q)
         task->total += from->counts.messages - from->counts.dead - from->counts.in_flight;
     if (spec->max != 0 && spec->max < task->total)
@@ -833,6 +832,33 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     if (is_atomic)
         batch_unpin(b);
     return 0;
+}
+
+bool
+broker_promote(struct broker *b, struct message *m)
+{
+    const struct queue *q = m->queue;
+    uint64_t now_ms = b->clock.time_ms;
+    assert(b->is_leading && !queue_is_fenced(q));
+    if (m->state != MESSAGE_WAITING || m->ready_ms <= now_ms)
+        return false;
+    struct step step = {.b = b, .timestamp_ms = now_ms};
+    batch_pin(b);
+    promote(b, m, &step);
+    struct record record = {.type = RECORD_TASK_STEP, .queue = q->number};
+    record.step = (struct record_task_step){.moves = slice_of(step.moves.data, step.moves.size)};
+    if (step.logged > 0)
+        batch_add(b, leader_queue_of(q), &record);
+    const struct queue_task audited = {.kind = TASK_PROMOTE,
+                                       .state = TASK_FINISHED,
+                                       .started_ms = now_ms,
+                                       .before_ms = now_ms,
+                                       .moved = 1,
+                                       .total = 1};
+    audit_task(b, q, &audited, false);
+    batch_unpin(b);
+    bytes_fini(&step.moves);
+    return true;
 }
 
 void

@@ -37,7 +37,7 @@ struct task_spec {
      * 0 for all. Must not exceed TASK_STEP_MESSAGES. A task with such a limit runs to
      * completion within broker_start_task(), unless it must wait for the disk. */
     uint32_t max;
-    /* If not NULL, the task redrives or promotes only this message, which must be resident.
+    /* If not NULL, the task redrives only this dead letter, which must be resident.
      * Used only if `max` is set. */
     struct message *only;
     /* If not NULL, selects only messages whose last failure reason from a consumer
@@ -69,6 +69,11 @@ enum status broker_prepare_redrive(struct broker *b, const struct queue *q) MUST
  * queue cancels. */
 unsigned
 broker_cancel_task(struct broker *b, const struct queue *q, const struct uuid *id) MUST_USE;
+
+/* Ends the delay of the resident message m, whose queue must not be fenced. Returns false if m has
+ * no delay. This starts no task, so it neither conflicts with a running task nor evicts an ended
+ * one. Leader only. A reply must wait for broker_barrier(). */
+bool broker_promote(struct broker *b, struct message *m);
 
 /* If `task` is a running replay that has made no progress for at least a second,
  * returns a static text that names what it waits for. Returns NULL otherwise, or if the

@@ -218,6 +218,24 @@ for (const mode of ["none", "ordered"]) {
   });
 }
 
+test("msg promote of one id works during a promotion of all, and keeps the order of its key", async () => {
+  await t.json("queue create urgent key-mode=ordered");
+  const ids = await t.publish(
+    "urgent",
+    numbered(COUNT).map((m) => ({ ...m, delay: 800 })),
+  );
+  await pagedOut("urgent");
+  const { task } = await t.json("msg promote urgent --all --filter key=k0 --rate 1 --no-wait");
+  assert.equal((await t.json(`msg promote urgent ${ids[61]}`)).promoted, 1);
+  await t.json(`task cancel ${task}`);
+  await t.json("msg promote urgent --all");
+  const ofKey = ids.filter((_, i) => i % 3 === 1);
+  assert.deepEqual(
+    (await t.consume("urgent", COUNT)).map((m) => m.id).filter((id) => ofKey.includes(id)),
+    ofKey,
+  );
+});
+
 test("msg promote selects the messages of a subscription by state and reason", async () => {
   const topic = await t.pair("hooks");
   for (const nack of [{ retry: 600, reason: "down" }, { retry: 600 }, { snooze: 600 }]) {

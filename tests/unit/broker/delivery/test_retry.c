@@ -204,6 +204,21 @@ START_TEST(a_promotion_ends_each_delay_once_across_a_failover)
 }
 END_TEST
 
+START_TEST(a_promotion_by_id_is_independent_of_tasks)
+{
+    struct uuid first = send_text(&w, "first", 600);
+    struct uuid second = send_text(&w, "second", 600);
+    start_promotion(1);
+    ck_assert(broker_promote(w.b, queue_message(world_queue(&w), &first)));
+    commit();
+    ck_assert(broker_promote(w.b, queue_message(world_queue(&w), &second)));
+    world_stop(&w); /* Rolls the second promotion back. */
+    world_lead(&w);
+    ck_assert(!is_delayed(&first) && is_delayed(&second));
+    ck_assert_uint_eq(finish_promotion(), 1);
+}
+END_TEST
+
 START_TEST(a_leadership_transfer_keeps_the_promotion_and_snooze_of_durability_0)
 {
     set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
@@ -675,6 +690,7 @@ suite_retry(void)
     tcase_add_test(tc, a_snooze_lasts_at_least_a_second_and_is_no_failure);
     tcase_add_test(tc, a_promotion_keeps_the_used_attempts);
     tcase_add_test(tc, a_promotion_ends_each_delay_once_across_a_failover);
+    tcase_add_test(tc, a_promotion_by_id_is_independent_of_tasks);
     tcase_add_test(tc, a_leadership_transfer_keeps_the_promotion_and_snooze_of_durability_0);
     tcase_add_test(tc, requeue_and_unseen_are_not_retries);
     tcase_add_test(tc, max_failures_counts_across_a_failover);
