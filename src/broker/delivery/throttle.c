@@ -12,7 +12,7 @@
 
 #include <string.h>
 
-/* One token in the unit of a meter. Every rate issues a whole number of units per millisecond. */
+/* One token in the unit of a meter. The unit is so small that rounding a rate is harmless. */
 #define TOKEN             UINT64_C(360000000000)
 /* The automatic burst is the tokens of this time, so that a late timer does not lower a high
  * rate. */
@@ -201,13 +201,16 @@ first_wait_ms(const struct throttle *t, const struct tree *buckets)
 
 /* --- Queues --- */
 
-/* Every queue may have one bucket, so that other queues cannot stop it completely. */
+/* A queue must leave space for a quarter as many buckets as it has. The queue with the most keys
+ * therefore waits first, and the other queues of its tenant continue. Every queue may have one
+ * bucket, so that it never stops completely. */
 static bool
 is_pool_full(const struct broker *b, const struct leader_queue *lq)
 {
-    return lq->throttle->by_key.count > 0 &&
+    uint64_t count = lq->throttle->by_key.count;
+    return count > 0 &&
            !memory_pool_allows(b, ACCOUNT_THROTTLES, lq->queue->tenant->account,
-                               bucket_cost_bytes(UINT8_MAX));
+                               bucket_cost_bytes(UINT8_MAX) + count / 4 * BUCKET_COST_BYTES);
 }
 
 /* Sets the timer for the next step. The meters must be up to date. */
@@ -223,7 +226,7 @@ schedule(struct broker *b, struct leader_queue *lq)
     t->is_pool_full = is_pool_full(b, lq);
     wait_ms = min_u64(wait_ms, t->is_pool_full ? POOL_RETRY_MS : LIMITED_MS);
     timer_advance(b, queue_timer(lq, TIMER_THROTTLE),
-                  b->clock.time_ms + (b->clock.is_slowed ? wait_ms / 2 : wait_ms));
+                  b->clock.time_ms + (b->clock.is_slowed ? (wait_ms + 1) / 2 : wait_ms));
 }
 
 bool

@@ -1,6 +1,7 @@
 /* Tests delivery-rate and key-delivery-rate. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
+#include "tests/unit/broker/support/tenant_helpers.h"
 
 #include "base/text/rate.h"
 #include "broker/internal.h"
@@ -198,6 +199,62 @@ START_TEST(the_buckets_of_keys_are_bounded_and_freed)
 }
 END_TEST
 
+/* Returns true if a message with a new key is delivered at once. */
+static bool
+delivers_new_key(const char *queue, uint32_t serial)
+{
+    char key[16];
+    (void)snprintf(key, sizeof key, "k%u", serial);
+    publish(&w, (struct publication){serial, .queue = queue, .key = key});
+    struct api_request *request = api_request_new(API_RECEIVE, 2, slice_from_text(queue), 1);
+    bool is_delivered = await_reply(&w, request)->message_count == 1;
+    rpc_free(&request->rpc);
+    return is_delivered;
+}
+
+START_TEST(a_queue_with_too_many_keys_does_not_stall_another)
+{
+    const char *const names[] = {"noisy", "quiet"};
+    begin_with(&(struct broker_options){.resident_bytes = BUDGET, .messages_bytes = 2u << 20},
+               KEY_MODE_NONE);
+    for (unsigned i = 0; i < 2; i++) {
+        struct queue_spec spec;
+        world_spec(&spec, names[i]);
+        tenant_set_key(&w, names[i], QUOTA_UNLIMITED);
+        tenant_act_as(&w, names[_i == 0 ? 0 : i]); /* One tenant owns both, or each owns one. */
+        ck_assert(rate_parse(slice_from_text("10/h"), &spec.settings[SETTING_KEY_DELIVERY_RATE]));
+        world_create(&w, &spec);
+    }
+    for (uint32_t i = 0; delivers_new_key("noisy", i); i++)
+        ck_assert_uint_lt(i, 1000);
+    for (uint32_t i = 0; i < 20; i++)
+        ck_assert_msg(delivers_new_key("quiet", i), "key %u waits", i);
+}
+END_TEST
+
+START_TEST(a_key_rate_can_be_set_with_messages_in_flight_delayed_and_on_disk)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0, .key = "a"}, 40);
+    publish_many((struct publication){40, .key = "b", .delay_secs = 1}, 20);
+    struct received r = request_messages(&w, API_RECEIVE, 2);
+    ck_assert_uint_eq(r.count, 2);
+    set_rate(SETTING_KEY_DELIVERY_RATE, "50/s");
+    check_world();
+    if (_i == 1)
+        fail_over();
+    settle(&w, API_DELETE, r.handles[0]);
+    settle(&w, API_EXTEND, r.handles[1]);
+    subscribe(&w, 7);
+    for (unsigned i = 0; i < 300; i++) {
+        tick(10);
+        (void)consume(1);
+        check_world();
+    }
+    ck_assert_uint_eq(demo()->counts.messages, demo()->counts.in_flight);
+}
+END_TEST
+
 START_TEST(a_rate_explains_a_backlog_only_while_consumers_wait_for_it)
 {
     begin(BUDGET, SEGMENT, KEY_MODE_NONE);
@@ -232,6 +289,8 @@ suite_throttle(void)
                         KEY_MODE_AUTO + 1);
     tcase_add_test(c, a_key_rate_on_a_full_queue_keeps_the_order_and_can_be_rolled_back);
     tcase_add_test(c, the_buckets_of_keys_are_bounded_and_freed);
+    tcase_add_loop_test(c, a_queue_with_too_many_keys_does_not_stall_another, 0, 2);
+    tcase_add_loop_test(c, a_key_rate_can_be_set_with_messages_in_flight_delayed_and_on_disk, 0, 2);
     tcase_add_loop_test(c, a_rate_explains_a_backlog_only_while_consumers_wait_for_it, 0, 2);
     suite_add_tcase(s, c);
     return s;
