@@ -21,6 +21,22 @@ tests:
               description: Its requests are being rejected. holdfastctl key show shows the usage of an access key, and holdfastctl key set raises its quotas.
               runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-quota-is-exceeded
 
+  - name: waiting for a delivery rate raises no alert
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_queue_rate_limited{queue="limited"}', values: 1x70}
+      - {series: 'holdfast_queue_rate_limited{queue="slow"}', values: 0x70}
+      - {series: 'holdfast_queue_backlog_age_seconds{queue="limited"}', values: 900x70}
+      - {series: 'holdfast_queue_backlog_age_seconds{queue="slow"}', values: 900x70}
+      - {series: 'holdfast_subscription_lag_messages{subscription="limited", topic="t"}', values: 9x70}
+      - {series: 'holdfast_subscription_lag_messages{subscription="slow", topic="t"}', values: 9x70}
+    promql_expr_test:
+      - expr: count by (queue, subscription) (ALERTS{alertname=~"HoldfastBacklogOld|HoldfastSubscriptionBehind"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{queue="slow"}', value: 1}
+          - {labels: '{subscription="slow"}', value: 1}
+
   - name: failing deliveries raise one alert that survives a change of the cause and of the leader
     interval: 15s
     input_series:

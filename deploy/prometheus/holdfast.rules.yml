@@ -293,7 +293,7 @@ groups:
 
       # Adjust this to the time that a subscription may be full or paused.
       - alert: HoldfastSubscriptionBehind
-        expr: max by (subscription, topic) (holdfast_subscription_lag_messages) > 0
+        expr: max by (subscription, topic) (holdfast_subscription_lag_messages) > 0 unless on (subscription) label_replace(holdfast_queue_rate_limited == 1, "subscription", "$1", "queue", "(.*)")
         for: 1h
         labels: {severity: warning}
         annotations:

@@ -249,7 +249,6 @@ add_to_others(struct others *o, const struct metrics_queue *q)
     to->topic.subscriptions += q->topic.subscriptions;
     to->topic.archive_bytes += q->topic.archive_bytes;
     to->paused |= q->paused;
-    to->rate_limited |= q->rate_limited;
     for (size_t reason = 0; reason < DEAD_REASONS; reason++)
         to->counts.dead_for[reason] += q->counts.dead_for[reason];
     for (size_t role = 0; role < ROLE_COUNT; role++) {
@@ -257,7 +256,9 @@ add_to_others(struct others *o, const struct metrics_queue *q)
         to->connections[1][role] += q->connections[1][role];
     }
     to->oldest_age_ms = max_u64(to->oldest_age_ms, q->oldest_age_ms);
-    to->backlog_age_ms = max_u64(to->backlog_age_ms, q->backlog_age_ms);
+    /* A queue at its delivery rate must neither raise nor suppress the alert for the others. */
+    if (!q->rate_limited)
+        to->backlog_age_ms = max_u64(to->backlog_age_ms, q->backlog_age_ms);
     /* 0 stands for an empty archive, and wraps around to the highest value. */
     to->topic.oldest_secs = min_u64(to->topic.oldest_secs - 1, q->topic.oldest_secs - 1) + 1;
     if (q->failing != DELIVERY_NO_FAILURE)

@@ -139,6 +139,30 @@ START_TEST(every_alert_condition_is_visible_although_all_queues_have_problems)
 }
 END_TEST
 
+START_TEST(a_queue_at_its_delivery_rate_neither_raises_nor_hides_the_alert_of_the_others)
+{
+    uint64_t rate;
+    ck_assert_int_eq(setting_parse(SETTING_DELIVERY_RATE, slice_from_text("1/h"), &rate), ST_OK);
+    set_setting(&w, SETTING_DELIVERY_RATE, rate);
+    send_many(&w, API_ENTRIES);
+    subscribe(&w, 7);
+    scrape();
+    ck_assert_uint_eq(row("demo")->rate_limited, 1);
+    for (int i = 0; i < QUEUES; i++) {
+        queues[i]->counts.messages = 1000;
+        queues[i]->is_paused = true;
+    }
+    scrape();
+    for (int i = 0; i < QUEUES; i++) {
+        queues[i]->counts.messages = 0;
+        queues[i]->is_paused = false;
+    }
+    ck_assert_ptr_null(row("demo"));
+    ck_assert_uint_eq(row(METRICS_OTHER)->rate_limited, 0);
+    ck_assert_uint_eq(row(METRICS_OTHER)->backlog_age_ms, 0);
+}
+END_TEST
+
 START_TEST(each_increase_is_counted_once_while_rows_change)
 {
     scrape();
@@ -254,6 +278,8 @@ suite_rows(void)
     tcase_set_timeout(tc, 60);
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, every_alert_condition_is_visible_although_all_queues_have_problems);
+    tcase_add_test(tc,
+                   a_queue_at_its_delivery_rate_neither_raises_nor_hides_the_alert_of_the_others);
     tcase_add_test(tc, each_increase_is_counted_once_while_rows_change);
     tcase_add_test(tc, the_first_rejection_of_the_only_topic_is_counted);
     tcase_add_test(tc, a_subscription_has_one_row_if_its_queue_is_deleted_during_a_scrape);
