@@ -835,6 +835,15 @@ check_message(const struct queue *q, const struct message *m)
     return NULL;
 }
 
+/* A message can be older than the index, but keys_index_earlier() must still reach it if it is
+ * waiting. It can have a key only after a change from `none` to `auto`. */
+static bool
+may_be_missing(const struct keys *keys, const struct message *m)
+{
+    return (m->fields.key_size == 0 ? key_mode_is_fair(keys->mode) : keys->mode == KEY_MODE_AUTO) &&
+           (m->state != MESSAGE_WAITING || uuid_compare(&m->id, &keys->examined) > 0);
+}
+
 const char *
 keys_check(const struct queue *q)
 {
@@ -852,8 +861,8 @@ keys_check(const struct queue *q)
     struct tree_node *n = tree_first(&q->messages);
     for (; n != NULL && fault == NULL; n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        if (m->key == NULL && key_mode_is_fair(q->keys->mode))
-            continue; /* See keys_index_earlier(). */
+        if (m->key == NULL && may_be_missing(q->keys, m))
+            continue;
         members += is_member(q->keys, m);
         fault = check_message(q, m);
     }
