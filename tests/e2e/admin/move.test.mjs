@@ -132,6 +132,18 @@ test("an abort reopens the queue with its messages, but is rejected after the co
   assert.equal(outcome(await sqs(target, "SendMessage", "other", { MessageBody: "x" })), "200");
 });
 
+test("a moved queue keeps its delivery rates", async () => {
+  source.ctl(1, "queue", "create", "limited");
+  for (const MessageGroupId of "aabc")
+    await sqs(source, "SendMessage", "limited", { MessageBody: "x", MessageGroupId });
+  source.ctl(1, "queue", "set", "limited", "key-delivery-rate=1/h", "delivery-rate=90/m", "delivery-burst=9");
+  const { settings } = show(source, "limited");
+  succeeds(move("queue", "limited"));
+  await sqs(target, "ReceiveMessage", "limited", { MaxNumberOfMessages: 10 });
+  const moved = show(target, "limited");
+  assert.deepEqual([moved.settings, moved.messages, moved.delivered_total], [settings, 4, 3]);
+});
+
 test("a move continues the ledger, including durability 0, and does not report old expiry again", async () => {
   source.ctl(1, "queue", "create", "counted", "default-durability=0", "retention-secs=1");
   const add = () => sqs(source, "SendMessage", "counted", { MessageBody: "x" });

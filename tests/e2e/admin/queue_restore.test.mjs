@@ -45,6 +45,7 @@ after(() => t.cluster?.down());
 
 test("a deleted queue returns with its settings, passwords, order, dead letters and in-flight messages", async () => {
   await t.json("queue create orders lease-secs=77 key-mode=ordered max-ws-msg-len=1048576");
+  await t.json("queue set orders delivery-rate=100000/s key-delivery-rate=900000/m");
   await t.json("queue tag orders team=billing");
   const sent = [...numbered(300), { body: "x".repeat(900000), publisherkey: "k0" }, { body: "later", delay: 3600 }];
   const ids = await t.publish("orders", sent);
