@@ -2,7 +2,7 @@
  * it from its end. A row refers to a text by its distance from the end, so rows can share a text,
  * and a chunk is encoded by omitting the free space in its middle.
  *
- * Only an eviction frees a chunk or a text, so a chunk can be left without rows. */
+ * A text is freed only with its chunk. A chunk can be left without rows. */
 #include "queue/message/outcomes.h"
 
 #include "base/crc32c.h"
@@ -11,6 +11,7 @@
 #include "queue/message/ledger.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
+#include "queue/work_steps.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -136,15 +137,24 @@ chunk_end_ms(const struct outcome_chunk *c)
     return c->row_bytes == 0 ? c->since_ms : row_at_ms(c->data + c->row_bytes - ROW_BYTES);
 }
 
+/* Limits a time to the present, because an imported chunk can contain any time. */
+static uint64_t
+not_in_future_ms(const struct state *s, uint64_t time_ms)
+{
+    return min_u64(time_ms,
+                   max_u64(s->timestamp_ms, max_u64(s->outcomes.entry_ms, s->outcomes.clock_ms)));
+}
+
 /* Sorts the queues by the size of their full chunks, and those without any by age. */
 static void
 update_victims(struct state *s, struct queue_outcomes *all)
 {
     const uint64_t middle = UINT32_MAX;
     uint64_t full_bytes = all->chunk_bytes - chunk_cost_bytes(all->newest);
+    uint64_t end_ms = all->newest->row_bytes == 0 ? UINT64_MAX : chunk_end_ms(all->newest);
     heap_remove(&s->outcomes.victims, &all->in_victims);
     heap_insert(&s->outcomes.victims, &all->in_victims,
-                full_bytes > 0 ? middle - full_bytes : middle + all->newest->serial);
+                full_bytes > 0 ? middle - full_bytes : middle + not_in_future_ms(s, end_ms));
 }
 
 static struct outcome_chunk *
@@ -171,17 +181,16 @@ add_chunk(struct queue *q, size_t size_bytes, uint64_t since_ms)
 }
 
 static void
-free_oldest(struct queue *q)
+free_chunk(struct queue *q, struct outcome_chunk *c)
 {
     struct state *s = q->state;
     struct queue_outcomes *all = q->outcomes;
-    struct outcome_chunk *c = all->oldest;
-    all->oldest = c->newer;
+    *(c == all->oldest ? &all->oldest : &c->older->newer) = c->newer;
+    *(c == all->newest ? &all->newest : &c->newer->older) = c->older;
     all->chunk_bytes -= chunk_cost_bytes(c);
     s->outcomes.used_bytes -= chunk_cost_bytes(c);
     mem_free(c);
     if (all->oldest != NULL) {
-        all->oldest->older = NULL;
         update_victims(s, all);
         return;
     }
@@ -195,7 +204,7 @@ void
 outcomes_free(struct queue *q)
 {
     while (q->outcomes != NULL)
-        free_oldest(q);
+        free_chunk(q, q->outcomes->oldest);
 }
 
 static void
@@ -208,8 +217,9 @@ evict(struct state *s, struct queue *q)
         all->unwritten == all->oldest)
         (void)snapshot_write_outcomes(s->snapshot, q);
     if (all->oldest == all->newest)
-        s->outcomes.horizon_ms = max_u64(s->outcomes.horizon_ms, chunk_end_ms(all->oldest));
-    free_oldest(q);
+        s->outcomes.horizon_ms =
+            max_u64(s->outcomes.horizon_ms, not_in_future_ms(s, chunk_end_ms(all->oldest)));
+    free_chunk(q, all->oldest);
 }
 
 static void
@@ -378,12 +388,24 @@ pop(const struct queue *q)
     return c->data + c->row_bytes;
 }
 
+/* Frees the chunks that a rollback has emptied, which every later pop() would have to skip. Keeps
+ * the oldest chunk for its horizon, and the chunks that a snapshot has selected. */
+static void
+free_emptied(struct queue *q)
+{
+    const struct queue_outcomes *all;
+    while ((all = q->outcomes) != NULL && all->newest != all->oldest &&
+           all->newest->row_bytes == 0 && all->newest->serial > all->last_serial)
+        free_chunk(q, all->newest);
+}
+
 void
 outcomes_undo_add(struct queue *q)
 {
     const uint8_t *row = pop(q);
     while (row != NULL && (row[ROW_FLAGS] & FLAG_VOLATILE) != 0)
         row = pop(q);
+    free_emptied(q);
 }
 
 bool
@@ -412,6 +434,7 @@ next_row(struct outcome_walk *walk)
             return NULL;
         walk->chunk = walk->chunk == NULL ? q->outcomes->newest : walk->chunk->older;
         walk->left = walk->chunk->row_bytes;
+        *q->work_steps += WORK_VISIT_STEPS;
     }
     *q->work_steps += 1;
     walk->left -= ROW_BYTES;
@@ -525,6 +548,7 @@ outcomes_import(struct queue *q, struct slice encoded)
     c->text_bytes = (uint32_t)in.texts.size;
     memcpy(c->data, in.rows.data, in.rows.size);
     memcpy(c->data + c->row_bytes, in.texts.data, in.texts.size);
+    update_victims(q->state, q->outcomes);
     struct undo_record *undo = undo_log_add(q->state, UNDO_OUTCOMES);
     if (undo != NULL) {
         undo->outcomes.queue = q;
@@ -538,6 +562,7 @@ outcomes_undo_import(struct queue *q, uint32_t count)
 {
     for (; count > 0; count--)
         (void)pop(q);
+    free_emptied(q);
 }
 
 bool

@@ -117,6 +117,59 @@ START_TEST(a_queue_that_loses_all_outcomes_keeps_a_horizon)
 }
 END_TEST
 
+START_TEST(an_imported_future_time_does_not_become_the_horizon_of_other_queues)
+{
+    enum { TIME_END_AT = 8 + 4 + 23 };
+    struct queue *hostile = rig_queue(&rig, "hostile", 10);
+    struct bytes chunk = {0};
+    (void)finish(q, 1);
+    ck_assert(outcomes_export_next(&(struct outcome_walk){.queue = q}, &chunk));
+    chunk.data[TIME_END_AT] = 0xff;
+    rig.a->outcomes.budget_bytes = 0;
+    outcomes_import(hostile, slice_of(chunk.data, chunk.size));
+    ck_assert_uint_le(outcomes_horizon_ms(q), rig.now_ms);
+    rig_rollback(&rig);
+    bytes_fini(&chunk);
+}
+END_TEST
+
+START_TEST(the_oldest_outcome_is_evicted_first_after_a_restart)
+{
+    struct queue *other = rig_queue(&rig, "other", 10);
+    struct queue *third = rig_queue(&rig, "third", 10);
+    struct uuid older = finish(other, 1);
+    rig.now_ms += 1000;
+    commit();
+    struct uuid newer = finish(q, 1);
+    (void)finish(third, 1);
+    struct state *loaded = load(snapshot_begin(rig.a));
+    struct queue *copy = state_queue(loaded, third->number);
+    loaded->outcomes.entry_ms = rig.now_ms;
+    outcomes_free(copy);
+    outcomes_add_paged(copy, &newer, REMOVED_DELETED, slice_of(NULL, 0));
+    loaded->outcomes.budget_bytes = loaded->outcomes.used_bytes - 1;
+    outcomes_add_paged(copy, &older, REMOVED_DELETED, slice_of(NULL, 0));
+    ck_assert(has(state_queue(loaded, q->number), newer));
+    ck_assert(!has(state_queue(loaded, other->number), older));
+    state_free(loaded);
+}
+END_TEST
+
+START_TEST(a_rollback_frees_the_chunks_that_it_empties)
+{
+    (void)finish(q, 10);
+    uint64_t used_bytes = rig.a->outcomes.used_bytes;
+    struct snapshot *snapshot = snapshot_begin(rig.a);
+    for (int i = 0; i < 50; i++)
+        message_remove(rig.a, rig_publish(&rig, q, 1, "x"), REMOVED_DELETED);
+    rig_rollback(&rig);
+    ck_assert_uint_eq(rig.a->outcomes.used_bytes, used_bytes);
+    struct state *loaded = load(snapshot);
+    ck_assert_uint_eq(count_after(state_queue(loaded, q->number), 0), 10);
+    state_free(loaded);
+}
+END_TEST
+
 START_TEST(a_snapshot_has_the_outcomes_at_its_start)
 {
     struct uuid last = finish(q, 300);
@@ -191,6 +244,9 @@ suite_outcomes(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_busy_queue_evicts_only_its_own_outcomes);
     tcase_add_test(tc, a_queue_that_loses_all_outcomes_keeps_a_horizon);
+    tcase_add_test(tc, an_imported_future_time_does_not_become_the_horizon_of_other_queues);
+    tcase_add_test(tc, the_oldest_outcome_is_evicted_first_after_a_restart);
+    tcase_add_test(tc, a_rollback_frees_the_chunks_that_it_empties);
     tcase_add_loop_test(tc, a_snapshot_has_the_outcomes_at_its_start, 0, 2);
     tcase_add_test(tc, a_rollback_removes_added_and_imported_outcomes);
     tcase_add_test(tc, deleting_a_queue_frees_its_outcomes);
