@@ -132,7 +132,7 @@ test("an abort reopens the queue with its messages, but is rejected after the co
   assert.equal(outcome(await sqs(target, "SendMessage", "other", { MessageBody: "x" })), "200");
 });
 
-test("a move continues the ledger, including durability 0, and does not report old expiry again", async () => {
+test("a move continues the ledger and the outcomes, including durability 0, and does not report old expiry again", async () => {
   source.ctl(1, "queue", "create", "counted", "default-durability=0", "retention-secs=1");
   const add = () => sqs(source, "SendMessage", "counted", { MessageBody: "x" });
   await add();
@@ -147,7 +147,10 @@ test("a move continues the ledger, including durability 0, and does not report o
   await add();
   assert.match(ctl("queue", "show", "counted").stdout, /^removed without an ack: deleted 1, expired_undelivered 1$/m);
   const { ledger } = show(source, "counted");
+  const finished = source.ctl(1, "msg", "outcomes", "counted");
+  assert.equal(finished.outcomes.length, 2);
   succeeds(move("queue", "counted"));
+  assert.deepEqual(target.ctl(1, "msg", "outcomes", "counted"), finished);
   assert.deepEqual(show(target, "counted").ledger, { ...ledger, entered: 3 });
   target.ctl(1, "queue", "set", "counted", "retention-secs=7200"); // This schedules the notifications that are due.
   const { status, stdout } = ctl("notifications", "--socket", target.info.nodes[0].socket);
