@@ -144,7 +144,7 @@ test("a moved queue keeps its delivery rates", async () => {
   assert.deepEqual([moved.settings, moved.messages, moved.delivered_total], [settings, 4, 3]);
 });
 
-test("a move continues the ledger, including durability 0, and does not report old expiry again", async () => {
+test("a move continues the ledger and the outcomes, including durability 0, and does not report old expiry again", async () => {
   source.ctl(1, "queue", "create", "counted", "default-durability=0", "retention-secs=1");
   const add = () => sqs(source, "SendMessage", "counted", { MessageBody: "x" });
   await add();
@@ -159,7 +159,10 @@ test("a move continues the ledger, including durability 0, and does not report o
   await add();
   assert.match(ctl("queue", "show", "counted").stdout, /^removed without an ack: deleted 1, expired_undelivered 1$/m);
   const { ledger } = show(source, "counted");
+  const finished = source.ctl(1, "msg", "outcomes", "counted");
+  assert.equal(finished.outcomes.length, 2);
   succeeds(move("queue", "counted"));
+  assert.deepEqual(target.ctl(1, "msg", "outcomes", "counted"), finished);
   assert.deepEqual(show(target, "counted").ledger, { ...ledger, entered: 3 });
   target.ctl(1, "queue", "set", "counted", "retention-secs=7200"); // This schedules the notifications that are due.
   const { status, stdout } = ctl("notifications", "--socket", target.info.nodes[0].socket);
