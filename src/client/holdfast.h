@@ -328,15 +328,25 @@ enum holdfast_job_state {
     HOLDFAST_STATE_DELAYED,
     HOLDFAST_STATE_RETRYING,
     HOLDFAST_STATE_IN_FLIGHT,
+    HOLDFAST_STATE_FINISHED,
 };
 
 struct holdfast_job {
     char id[HOLDFAST_ID_SIZE]; /* The message id. */
     enum holdfast_job_state state;
-    uint64_t ready_at_ms; /* The job can be delivered from this time, in ms since 1970. */
+    uint64_t ready_at_ms; /* A pending job can be delivered from this time, in ms since 1970. */
+    /* The remaining fields are 0 or empty unless the job has finished. */
+    char outcome[32]; /* For example "acked", "dead" or "cancelled". */
+    uint64_t finished_at_ms;
+    uint32_t attempts;
+    uint32_t duration_ms; /* The time from the last delivery to the outcome. */
+    /* These two are empty without the inspect or manage permission. */
+    char consumer[129];
+    char last_error[257];
 };
 
-/* Looks up a pending job. ret_job may be NULL. Returns HOLDFAST_NO_SUCH_JOB if none has this id. */
+/* Looks up the pending job with this id, or else the last one that has finished. ret_job may be
+ * NULL. Returns HOLDFAST_NO_SUCH_JOB if the queue has no record of either. */
 int holdfast_get_job(struct holdfast *client,
                      const char *queue,
                      const char *job_id,

@@ -81,13 +81,20 @@ holdfast_get_job(struct holdfast *client,
     call_init(&c, "job show", queue, "job", job_id);
     if (call_send(client, &c) && ret_job != NULL) {
         *ret_job = (struct holdfast_job){
-            .state = has_state(&c, "in_flight")  ? HOLDFAST_STATE_IN_FLIGHT
-                     : has_state(&c, "retrying") ? HOLDFAST_STATE_RETRYING
-                     : has_state(&c, "delayed")  ? HOLDFAST_STATE_DELAYED
-                                                 : HOLDFAST_STATE_WAITING,
+            .state = has_state(&c, "finished")    ? HOLDFAST_STATE_FINISHED
+                     : has_state(&c, "in_flight") ? HOLDFAST_STATE_IN_FLIGHT
+                     : has_state(&c, "retrying")  ? HOLDFAST_STATE_RETRYING
+                     : has_state(&c, "delayed")   ? HOLDFAST_STATE_DELAYED
+                                                  : HOLDFAST_STATE_WAITING,
             .ready_at_ms = fields_number(&c.result, "ready_ms"),
+            .finished_at_ms = fields_number(&c.result, "finished_ms"),
+            .attempts = (uint32_t)fields_number(&c.result, "attempts"),
+            .duration_ms = (uint32_t)fields_number(&c.result, "duration_ms"),
         };
         (void)fields_copy(&c.result, "id", ret_job->id, sizeof ret_job->id);
+        (void)fields_copy(&c.result, "outcome", ret_job->outcome, sizeof ret_job->outcome);
+        (void)fields_copy(&c.result, "consumer", ret_job->consumer, sizeof ret_job->consumer);
+        (void)fields_copy(&c.result, "last_error", ret_job->last_error, sizeof ret_job->last_error);
     }
     return call_fini(&c, error);
 }

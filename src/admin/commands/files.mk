@@ -18,7 +18,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/key_quotas.c src/admin/commands/key_quotas.h \
 	src/admin/commands/login.c \
 	src/admin/commands/members.c \
-	src/admin/commands/msg.c \
+	src/admin/commands/msg.c src/admin/commands/msg.h \
 	src/admin/commands/queue.c \
 	src/admin/commands/queue_request.c \
 	src/admin/commands/schedule.c \

@@ -1,16 +1,21 @@
 /* Implements job show, job cancel and job reschedule. A failure also waits for a commit, because
  * an application may act on the news that its job is gone or has started. */
 #include "admin/args.h"
+#include "admin/authz.h"
+#include "admin/commands/msg.h"
 #include "admin/commands/table.h"
+#include "base/mem.h"
 #include "broker/admin/operate.h"
 #include "broker/jobs/pending.h"
+#include "queue/jobs/job_index.h"
 
-/* Returns the command's queue and stores the job id in ret_job. On failure, sends an error reply,
+/* Returns the command's queue and the stored job id, which is in `buffer`. On failure, sends an error reply,
  * frees the command and returns NULL. */
 static const struct queue *
-read_job(struct command *command, uint8_t ret_job[JOB_STORED_BYTES])
+read_job(struct command *command, uint8_t buffer[JOB_STORED_BYTES], struct slice *ret_job_id)
 {
-    if (job_id_store(slice_from_text(command->args[0]), ret_job).size > 0)
+    *ret_job_id = job_id_store(slice_from_text(command->args[0]), buffer);
+    if (ret_job_id->size > 0)
         return command_find_queue(command);
     command_fail(command, EXIT_USAGE,
                  "invalid job id: use 1 to %d bytes without control characters", JOB_ID_BYTES);
@@ -21,6 +26,15 @@ static void
 refuse_absent_cb(struct command *command)
 {
     command_refuse(command, FAILURE_NO_JOB, "the queue has no pending job '%s'", command->args[0]);
+}
+
+static void
+refuse_unknown_cb(struct command *command)
+{
+    const struct horizon_text *horizon = command->job;
+    command_refuse(command, FAILURE_NO_JOB,
+                   "the queue has no pending job '%s' and no outcome for it: %s", command->args[0],
+                   horizon->text);
 }
 
 static void
@@ -62,6 +76,41 @@ put_job(struct command *command,
     json_object_end(&w);
 }
 
+/* Finds the outcome of the last job with an id that is not pending. An earlier job's outcome is no
+ * answer if an expired job still has the id, or if a replacement has left without an outcome. */
+static bool
+find_outcome(const struct queue *q, struct slice job_id, struct message_outcome *ret_outcome)
+{
+    return job_index_find(q, job_id.data) == NULL &&
+           outcomes_find_job(q, job_id_text(job_id), ret_outcome) &&
+           ret_outcome->removal != REMOVED_REPLACED;
+}
+
+/* A publisher may not see the consumer or the error, which can quote another publisher's body. */
+static void
+put_finished(struct command *command, const struct queue *q, struct message_outcome o)
+{
+    char id[UUID_TEXT_SIZE + 1] = {0};
+    char time[COMMAND_TIME_BYTES];
+    struct json_writer w;
+    o.texts[OUTCOME_TEXT_JOB_ID].size = 0;
+    if (!caller_has(command, ACCESS_TO_READ, q->name))
+        o.texts[OUTCOME_TEXT_CONSUMER].size = o.texts[OUTCOME_TEXT_ERROR].size = 0;
+    uuid_format(&o.id, id);
+    command_time(o.at_ms, time);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", q->name);
+    json_put_string(&w, "job", command->args[0]);
+    json_put_string(&w, "state", "finished");
+    json_put_string(&w, "id", id);
+    bytes_printf(&command->text,
+                 "job %s in queue %s: finished %s, message %s\noutcome: ", command->args[0],
+                 q->name, time, id);
+    command_put_outcome(command, &w, &o);
+    json_object_end(&w);
+}
+
 void
 handle_job_show(struct command *command)
 {
@@ -71,15 +120,32 @@ handle_job_show(struct command *command)
                                          [JOB_IN_FLIGHT] = "in_flight"};
     struct broker *b = replica_broker(command->node->replica);
     uint8_t stored[JOB_STORED_BYTES];
-    const struct queue *q = read_job(command, stored);
+    struct slice job_id;
+    struct message_outcome outcome;
+    const struct queue *q = read_job(command, stored, &job_id);
     if (q == NULL)
         return;
     struct pending_job job = pending_job_find(b, q, stored);
-    if (job.state == JOB_ABSENT)
-        command->then_cb = refuse_absent_cb;
-    else
+    if (job.state != JOB_ABSENT) {
         put_job(command, q, &job, "state", states[job.state]);
+    } else if (find_outcome(q, job_id, &outcome)) {
+        put_finished(command, q, outcome);
+    } else {
+        const struct horizon_text horizon = command_describe_horizon(q);
+        command->job = mem_copy(&horizon, sizeof horizon);
+        command->then_cb = refuse_unknown_cb;
+    }
     command_wait_batch(command, broker_barrier(b));
+}
+
+/* Returns true if the caller is a publisher that uses a library or cannot manage the queue. Such
+ * callers cancel so many jobs that they would displace all other events from the audit log. */
+static bool
+is_application(const struct command *command, const struct queue *q)
+{
+    bool uses_library = command->actor.via == VIA_WSS && command->own_queue == NULL;
+    return caller_has(command, ACCESS_PUBLISH, q->name) &&
+           (uses_library || !caller_has(command, ACCESS_MANAGE, q->name));
 }
 
 /* Reschedules the job to at_ms, or cancels it if at_ms is 0. */
@@ -89,12 +155,13 @@ change_job(struct command *command, uint64_t at_ms)
     struct broker *b = replica_broker(command->node->replica);
     char text[FAILURE_TEXT_BYTES];
     uint8_t stored[JOB_STORED_BYTES];
-    struct job_change change = {.hash = stored, .at_ms = at_ms};
-    const struct queue *q = read_job(command, stored);
+    struct job_change change = {.at_ms = at_ms};
+    const struct queue *q = read_job(command, stored, &change.job_id);
     if (q == NULL)
         return;
     if (command->options.request_id != NULL)
         change.request_id = slice_from_text(command->options.request_id);
+    change.is_audited = !is_application(command, q);
     enum status status = pending_job_change(b, q, &change);
     if (!command_has_scanned(command, status, command_run))
         return;

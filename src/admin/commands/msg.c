@@ -1,5 +1,7 @@
 /* Implements msg purge, move, promote, history and outcomes. Reading and adding messages uses the
  * admin requests of the base protocol, which queue_request.c handles. */
+#include "admin/commands/msg.h"
+
 #include "admin/authz.h"
 #include "admin/commands/bulk.h"
 #include "admin/commands/table.h"
@@ -16,6 +18,7 @@
 #include "queue/message/message_history.h"
 #include "queue/message/outcomes.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define OUTCOMES_COUNT          20
@@ -62,9 +65,8 @@ put_event(struct command *command, struct json_writer *w, const struct history_r
         bytes_printf(&command->text, ", consumer %llu", (unsigned long long)e->session);
 }
 
-/* Writes the members of an outcome other than its id, and describes it in the current line. */
-static void
-put_outcome(struct command *command, struct json_writer *w, const struct message_outcome *o)
+void
+command_put_outcome(struct command *command, struct json_writer *w, const struct message_outcome *o)
 {
     static const char *const keys[OUTCOME_TEXTS] = {"consumer", "last_error", "job_id"};
     static const char *const labels[OUTCOME_TEXTS] = {"consumer", "last error:", "job id"};
@@ -125,7 +127,7 @@ put_history_report(struct command *command,
     }
     if (outcome != NULL) {
         bytes_put_text(&command->text, "\noutcome: ");
-        put_outcome(command, &w, outcome);
+        command_put_outcome(command, &w, outcome);
     }
     if (history_report->text_size > 0) {
         json_put_text(&w, "text", slice_of(history_report->text, history_report->text_size));
@@ -147,8 +149,8 @@ report_of_finished(const struct message_outcome *o)
     return r;
 }
 
-static void
-fail_no_outcome(struct command *command, const struct queue *q)
+struct horizon_text
+command_describe_horizon(const struct queue *q)
 {
     const uint64_t *removed = q->ledger.removed;
     bool may_have_dropped =
@@ -156,11 +158,12 @@ fail_no_outcome(struct command *command, const struct queue *q)
         0;
     char time[COMMAND_TIME_BYTES];
     command_time(outcomes_horizon_ms(q), time);
-    command_fail(
-        command, EXIT_NOT_FOUND,
-        "there is no message %s in queue %s: the records of finished messages reach back to %s%s",
-        command->args[0], q->name, time,
-        may_have_dropped ? ", but can omit messages that were purged or expired on disk" : "");
+    struct horizon_text horizon;
+    (void)snprintf(horizon.text, sizeof horizon.text,
+                   "the records of finished messages reach back to %s%s", time,
+                   may_have_dropped ? ", but can omit messages that were purged or expired on disk"
+                                    : "");
+    return horizon;
 }
 
 void
@@ -191,7 +194,8 @@ handle_msg_history(struct command *command)
     } else if (has_outcome) {
         history_report = report_of_finished(&outcome);
     } else {
-        fail_no_outcome(command, q);
+        command_fail(command, EXIT_NOT_FOUND, "there is no message %s in queue %s: %s",
+                     command->args[0], q->name, command_describe_horizon(q).text);
         return;
     }
     put_history_report(command, q, &history_report, has_outcome ? &outcome : NULL);
@@ -208,9 +212,10 @@ check_outcome_option(struct command *command)
     const char *wanted = command->options.outcome;
     struct bytes names = {0};
     bool is_valid = wanted == NULL || strcmp(wanted, "dead") == 0;
-    for (enum removal_reason reason = 0; !is_valid && reason < REMOVAL_REASONS; reason++) {
-        is_valid = strcmp(wanted, removal_reason_name(reason)) == 0;
-        bytes_printf(&names, ", %s", removal_reason_name(reason));
+    for (struct message_outcome o = {.removal = 0}; !is_valid && o.removal < OUTCOME_REMOVALS;
+         o.removal++) {
+        is_valid = strcmp(wanted, outcome_name(&o)) == 0;
+        bytes_printf(&names, ", %s", outcome_name(&o));
     }
     if (!is_valid)
         command_fail(command, EXIT_USAGE, "'%s' is not an outcome: use one of dead%.*s", wanted,
@@ -241,7 +246,7 @@ put_outcomes(struct command *command, struct json_writer *w, const struct queue 
         bytes_printf(&command->text, "%s  %s  ", time, id);
         json_object_begin(w, NULL);
         json_put_string(w, "id", id);
-        put_outcome(command, w, &o);
+        command_put_outcome(command, w, &o);
         json_object_end(w);
         bytes_put_u8(&command->text, '\n');
     }

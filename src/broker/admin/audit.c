@@ -476,12 +476,12 @@ audit_bulk(struct broker *b,
 }
 
 void
-audit_delete(struct broker *b, const struct message *m)
+audit_delete(struct broker *b, const struct queue *q, const struct uuid *message_id)
 {
     struct draft d;
     char id[UUID_TEXT_SIZE + 1] = "";
-    uuid_format(&m->id, id);
-    begin(b, &d, EVENT_DELETE, m->queue);
+    uuid_format(message_id, id);
+    begin(b, &d, EVENT_DELETE, q);
     json_put_string(&d.w, "id", id);
     finish(b, &d);
 }

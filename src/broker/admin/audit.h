@@ -74,7 +74,7 @@ void audit_bulk(struct broker *b,
                 bool is_by_text,
                 uint64_t count);
 /* Adds the event for an operator's deletion of one message, before the message is removed. */
-void audit_delete(struct broker *b, const struct message *m);
+void audit_delete(struct broker *b, const struct queue *q, const struct uuid *message_id);
 /* Adds the event for `count` topic messages that the subscriptions of q skip because of a purge. */
 void audit_skip(struct broker *b, const struct queue *q, uint64_t count);
 /* Adds the event for the start or end of a task. If a task ends by itself, the event is

@@ -3,12 +3,14 @@
 #include "broker/jobs/pending.h"
 
 #include "broker/admin/admin.h"
+#include "broker/admin/audit.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
 #include "broker/publish/publish.h"
 #include "queue/jobs/job_index.h"
+#include "queue/message/outcomes.h"
 
 #include <string.h>
 
@@ -53,18 +55,25 @@ pending_job_find(const struct broker *b, const struct queue *q, const uint8_t *h
 }
 
 void
-pending_job_delete(struct broker *b, struct leader_queue *lq, const uint8_t *hash)
+pending_job_delete(struct broker *b,
+                   struct leader_queue *lq,
+                   struct slice job_id,
+                   enum removal_reason removal)
 {
-    const struct job_entry *job = job_index_find(lq->queue, hash);
+    const struct job_entry *job = job_index_find(lq->queue, job_id.data);
     if (job->segment == 0) {
         struct message *m = queue_message(lq->queue, &job->id);
         bool is_expired = message_is_expired(m, b->clock.time_ms);
-        admin_revoke(b, lq, m, is_expired ? REMOVED_EXPIRED : REMOVED_DELETED);
+        admin_revoke(b, lq, m, is_expired ? REMOVED_EXPIRED : removal);
     } else {
         /* The job may be the message for which the pager had no memory. */
         backlog_find(lq->queue, job->segment)->leader.refused_bytes = 0;
-        propose(b, lq, true,
-                &(struct record){.type = RECORD_JOBS_DELETE, .jobs = {hash, JOB_HASH_BYTES}});
+        struct bytes deletion = {0};
+        job_deletion_put(&deletion, job_id, removal);
+        propose(
+            b, lq, true,
+            &(struct record){.type = RECORD_JOBS_DELETE, .jobs = {deletion.data, deletion.size}});
+        bytes_fini(&deletion);
     }
     selective_wake(lq);
     dispatch_soon(b, lq);
@@ -102,8 +111,8 @@ dedup_of(const struct broker *b,
     if (change->request_id.size == 0)
         return change->request_id;
     id[0] = change->at_ms == 0 ? MARK_CANCEL : MARK_RESCHEDULE;
-    uint8_t *end = mempcpy(mempcpy(id + 1, change->hash, JOB_HASH_BYTES), change->request_id.data,
-                           change->request_id.size);
+    uint8_t *end = mempcpy(mempcpy(id + 1, change->job_id.data, JOB_HASH_BYTES),
+                           change->request_id.data, change->request_id.size);
     return dedup_scoped_id(q, slice_of(id, (size_t)(end - id)), slice_of(NULL, 0), b->clock.time_ms,
                            buffer);
 }
@@ -128,7 +137,7 @@ remember(struct broker *b, struct leader_queue *lq, struct slice dedup)
 static unsigned
 check_change(const struct broker *b, const struct queue *q, struct job_change *change)
 {
-    change->job = pending_job_find(b, q, change->hash);
+    change->job = pending_job_find(b, q, change->job_id.data);
     unsigned code = change->at_ms == 0 ? 0 : publish_check_time(b, change->at_ms, &change->late);
     if (code != 0)
         return code;
@@ -150,7 +159,7 @@ pending_job_change(struct broker *b, const struct queue *q, struct job_change *c
     if (dedup.size > 0 && dedup_find(q, dedup, b->clock.time_ms) != NULL)
         return ST_OK;
     change->code = check_change(b, q, change);
-    const struct job_entry *job = job_index_find(q, change->hash);
+    const struct job_entry *job = job_index_find(q, change->job_id.data);
     if (change->code == 0 && change->at_ms != 0 && job->segment != 0) {
         enum status status = scan_page_in_at(b, q, &change->job.id, job->segment, job->number);
         if (status != ST_OK)
@@ -169,7 +178,9 @@ pending_job_change(struct broker *b, const struct queue *q, struct job_change *c
     struct leader_queue *lq = leader_queue_of(q);
     batch_pin(b);
     if (m == NULL) {
-        pending_job_delete(b, lq, change->hash);
+        if (change->is_audited)
+            audit_delete(b, q, &change->job.id);
+        pending_job_delete(b, lq, change->job_id, REMOVED_CANCELLED);
     } else {
         change->job.ready_ms = max_u64(change->at_ms, b->clock.time_ms);
         reschedule(b, lq, m, change->job.ready_ms);
@@ -187,7 +198,7 @@ pending_jobs_sweep(struct broker *b, struct leader_queue *lq)
         return true;
     uint64_t left = job_index_count_stale(q);
     const struct job_entry *job = job_index_after(q, q->jobs->swept);
-    struct bytes hashes = {0};
+    struct bytes stale = {0};
     work_charge(b, WORK_VISIT_STEPS * q->segments.count);
     for (int i = 0; left > 0 && i < LIMIT_BULK_MESSAGES && (i == 0 || work_may_continue(b)); i++) {
         if (job == NULL)
@@ -195,16 +206,16 @@ pending_jobs_sweep(struct broker *b, struct leader_queue *lq)
         work_charge(b, 2 * WORK_VISIT_STEPS);
         if (job_index_is_stale(q, job)) {
             work_charge(b, WORK_DECISION_STEPS + WORK_CHANGE_STEPS);
-            bytes_put(&hashes, job->hash, JOB_HASH_BYTES);
+            job_deletion_put(&stale, slice_of(job->hash, JOB_HASH_BYTES), REMOVED_DELETED);
             left--;
         }
         memcpy(q->jobs->swept, job->hash, JOB_HASH_BYTES);
         job = job_index_next(job);
     }
-    if (hashes.size > 0) {
+    if (stale.size > 0) {
         propose(b, lq, false,
-                &(struct record){.type = RECORD_JOBS_DELETE, .jobs = {hashes.data, hashes.size}});
+                &(struct record){.type = RECORD_JOBS_DELETE, .jobs = {stale.data, stale.size}});
     }
-    bytes_fini(&hashes);
+    bytes_fini(&stale);
     return left == 0;
 }

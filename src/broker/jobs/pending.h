@@ -21,11 +21,12 @@ struct pending_job {
 
 /* A request to cancel or reschedule a job, and its result. */
 struct job_change {
-    const uint8_t *hash;
-    uint64_t at_ms; /* The new delivery time, or 0 to cancel the job. */
+    struct slice job_id; /* The stored form. */
+    uint64_t at_ms;      /* The new delivery time, or 0 to cancel the job. */
     /* Up to 64 bytes that identify the request, or empty. The queue remembers them as
      * a deduplication id, so that a retry cannot change a later job with the same id. */
     struct slice request_id;
+    bool is_audited; /* True if a cancellation is recorded in the audit log. */
     /* The remaining fields are the result. */
     unsigned code; /* 0 or an error code. */
     struct late_delay late;
@@ -36,9 +37,12 @@ struct job_change {
 struct pending_job
 pending_job_find(const struct broker *b, const struct queue *q, const uint8_t *hash);
 
-/* Deletes the message that owns a job id. The message must exist and must not be in flight.
+/* Deletes the message that owns a stored job id. The message must exist and must not be in flight.
  * The batch must be pinned. */
-void pending_job_delete(struct broker *b, struct leader_queue *lq, const uint8_t *hash);
+void pending_job_delete(struct broker *b,
+                        struct leader_queue *lq,
+                        struct slice job_id,
+                        enum removal_reason removal);
 
 /* Cancels or reschedules a job of a queue that is not fenced, and stores the result in *change.
  * The reply must wait for broker_barrier(), also if change->code is not 0. Returns an error of

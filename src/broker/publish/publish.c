@@ -21,6 +21,7 @@
 #include "broker/topic/fanout.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
+#include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 
 #include <assert.h>
@@ -426,12 +427,12 @@ store_job(struct broker *b,
           struct publish_fields *publish,
           struct publish_result *result)
 {
-    const uint8_t *hash = publish_job_id(publish).data;
-    bool has_owner = job_index_find(c->lq->queue, hash) != NULL;
+    struct slice job_id = publish_job_id(publish);
+    bool has_owner = job_index_find(c->lq->queue, job_id.data) != NULL;
     publish->replaces_job = result->outcome == PUBLISH_JOB_REPLACED;
     if (has_owner) {
         batch_pin(b);
-        pending_job_delete(b, c->lq, hash);
+        pending_job_delete(b, c->lq, job_id, REMOVED_REPLACED);
     }
     result->id = publish_message(b, c->lq, c->tenant, publish, &result->required_batch);
     if (has_owner)

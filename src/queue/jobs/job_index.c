@@ -5,6 +5,8 @@
 #include "base/mem.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/message/ledger.h"
+#include "queue/message/message_history.h"
+#include "queue/message/outcomes.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -241,19 +243,59 @@ job_index_page_out(struct state *s,
     set_entry(s, m->queue, message_job_id(m).data, entry_new(&job, &lifetime));
 }
 
-static enum removal_reason
-removal_of(const struct queue *q, const struct job_entry *job, uint64_t now_ms)
+/* --- Deletions --- */
+
+struct deletion {
+    struct slice hash;
+    uint8_t removal;
+    struct slice text;
+};
+
+void
+job_deletion_put(struct bytes *out, struct slice job, enum removal_reason removal)
+{
+    bytes_put(out, job.data, JOB_HASH_BYTES);
+    bytes_put_u8(out, (uint8_t)removal);
+    bytes_put_u8(out, (uint8_t)job_id_text(job).size);
+    bytes_put_slice(out, job_id_text(job));
+}
+
+static struct deletion
+read_deletion(struct reader *r)
+{
+    struct deletion d = {.hash = read_slice(r, JOB_HASH_BYTES)};
+    d.removal = read_u8(r);
+    d.text = read_slice(r, read_u8(r));
+    return d;
+}
+
+uint32_t
+job_deletions_count(struct slice deletions)
+{
+    uint32_t count = 0;
+    for (struct reader r = reader_of(deletions); reader_left(&r) > 0; count++) {
+        struct deletion d = read_deletion(&r);
+        if (r.bad || d.removal >= OUTCOME_REMOVALS ||
+            (d.text.size > 0 && !msg_history_is_text(d.text)))
+            return 0;
+    }
+    return count;
+}
+
+static uint8_t
+removal_of(const struct queue *q, const struct job_entry *job, uint8_t requested, uint64_t now_ms)
 {
     if (!job_index_is_expired(q, job, now_ms))
-        return REMOVED_DELETED;
+        return requested;
     return job->was_delivered ? REMOVED_EXPIRED : REMOVED_EXPIRED_UNDELIVERED;
 }
 
 void
-job_index_delete(struct state *s, struct queue *q, struct slice hashes, uint64_t now_ms)
+job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint64_t now_ms)
 {
-    for (size_t at = 0; at < hashes.size; at += JOB_HASH_BYTES) {
-        const struct job_entry *job = lookup(q, hashes.data + at);
+    for (struct reader r = reader_of(deletions); reader_left(&r) > 0;) {
+        const struct deletion d = read_deletion(&r);
+        const struct job_entry *job = lookup(q, d.hash.data);
         if (job == NULL || job->segment == 0)
             continue;
         const struct backlog_counts counts = {
@@ -267,11 +309,13 @@ job_index_delete(struct state *s, struct queue *q, struct slice hashes, uint64_t
         };
         if (!job_index_is_stale(q, job)) {
             struct ledger change = {0};
-            change.removed[removal_of(q, job, now_ms)] = 1;
+            uint8_t removal = removal_of(q, job, d.removal, now_ms);
+            change.removed[outcome_ledger_reason(removal)] = 1;
             ledger_add(s, q, &change);
+            outcomes_add_paged(q, &job->id, removal, job->was_delivered, d.text);
             backlog_delete_message(s, q, job->segment, job->number, &counts);
         }
-        set_entry(s, q, hashes.data + at, NULL);
+        set_entry(s, q, d.hash.data, NULL);
     }
 }
 

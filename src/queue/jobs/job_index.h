@@ -91,10 +91,17 @@ uint64_t job_index_cost_bytes(const struct job_entry *job);
 /* Returns the number of stale entries. O(segments of the queue). */
 uint64_t job_index_count_stale(const struct queue *q);
 
+/* Appends one deletion to the contents of a JOBS_DELETE record. `job` is the stored form of a job
+ * id, or only the hash of a stale entry. */
+void job_deletion_put(struct bytes *out, struct slice job, enum removal_reason removal);
+
+/* Returns the number of deletions in a JOBS_DELETE record, or 0 if one of them is invalid. */
+uint32_t job_deletions_count(struct slice deletions);
+
 /* Applies a JOBS_DELETE record, which deletes the entries with the listed hashes and their
  * paged-out messages. Ignores a hash that has no entry or a resident message, because an operator
  * may have skipped an earlier record. */
-void job_index_delete(struct state *s, struct queue *q, struct slice hashes, uint64_t now_ms);
+void job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint64_t now_ms);
 
 /* --- Internal to src/queue --- */
 

@@ -309,6 +309,28 @@ measure(const struct state *s,
     put_u64(row + ROW_DURATION, attempts << 32 | duration_ms);
 }
 
+/* A message also stores the reason for a snooze, which is not an error. */
+static struct slice
+last_error_of(const struct message *m)
+{
+    for (uint8_t i = m->history == NULL ? 0 : m->history->count; i > 0; i--) {
+        uint8_t kind = m->history->events[i - 1].kind;
+        if (kind == MSG_HISTORY_SNOOZED)
+            return slice_of(NULL, 0);
+        if (!msg_history_is_delivery(kind) && kind != MSG_HISTORY_PROMOTED)
+            break;
+    }
+    return msg_history_text(m);
+}
+
+/* An imported or corrupt message can have a job id that would make its chunk invalid. */
+static struct slice
+job_id_of(const struct message *m)
+{
+    bool is_valid = m->fields.job_size > 0 && msg_history_is_text(job_id_text(message_job_id(m)));
+    return is_valid ? job_id_text(message_job_id(m)) : slice_of(NULL, 0);
+}
+
 static __attribute__((noinline)) void
 add_with_texts(struct state *s, const struct message *m, uint8_t removal, uint8_t dead_reason)
 {
@@ -316,7 +338,8 @@ add_with_texts(struct state *s, const struct message *m, uint8_t removal, uint8_
     struct session *x = m->state == MESSAGE_UNACKED ? m->consumer : NULL;
     const struct slice texts[OUTCOME_TEXTS] = {
         [OUTCOME_TEXT_CONSUMER] = x == NULL ? slice_of(NULL, 0) : session_name(x),
-        [OUTCOME_TEXT_ERROR] = msg_history_text(m),
+        [OUTCOME_TEXT_ERROR] = last_error_of(m),
+        [OUTCOME_TEXT_JOB_ID] = job_id_of(m),
     };
     uint8_t fields[ROW_TEXTS];
     measure(s, m, removal, dead_reason, fields);
@@ -334,8 +357,8 @@ outcomes_add(struct state *s, const struct message *m, uint8_t removal, uint8_t 
 {
     const struct queue_outcomes *all = m->queue->outcomes;
     if (all == NULL || removal != REMOVED_ACKED || m->state != MESSAGE_UNACKED ||
-        m->history != NULL || m->consumer->name_chunk != all->newest->serial ||
-        !has_space(all->newest, ROW_BYTES)) {
+        m->history != NULL || m->fields.job_size > 0 ||
+        m->consumer->name_chunk != all->newest->serial || !has_space(all->newest, ROW_BYTES)) {
         add_with_texts(s, m, removal, dead_reason);
         return;
     }
@@ -352,12 +375,14 @@ void
 outcomes_add_paged(struct queue *q,
                    const struct uuid *id,
                    enum removal_reason removal,
+                   uint32_t attempts,
                    struct slice job_id)
 {
     uint8_t fields[ROW_TEXTS] = {0};
     memcpy(fields, id->b, UUID_SIZE);
     put_u64(fields + ROW_REMOVAL, q->state->outcomes.entry_ms << 16 | removal);
     put_u32(fields + ROW_DURATION, OUTCOMES_NO_DURATION);
+    put_u32(fields + ROW_ATTEMPTS, attempts);
     (void)append(q, fields, (struct slice[OUTCOME_TEXTS]){[OUTCOME_TEXT_JOB_ID] = job_id});
     struct undo_record *undo = undo_log_add(q->state, UNDO_PAGED_OUTCOME);
     if (undo != NULL)
@@ -445,15 +470,22 @@ bool
 outcomes_find_job(const struct queue *q, struct slice job_id, struct message_outcome *ret_outcome)
 {
     struct outcome_walk walk = {.queue = q};
-    while (outcomes_next(&walk, ret_outcome))
-        if (slice_equal(ret_outcome->texts[OUTCOME_TEXT_JOB_ID], job_id))
-            return true;
-    return false;
+    const uint8_t *row = next_row(&walk);
+    while (row != NULL &&
+           !slice_equal(text_at(walk.chunk, row_text(row, OUTCOME_TEXT_JOB_ID)), job_id)) {
+        *q->work_steps += 1;
+        row = next_row(&walk);
+    }
+    if (row != NULL)
+        read_row(walk.chunk, row, ret_outcome);
+    return row != NULL;
 }
 
 const char *
 outcome_name(const struct message_outcome *outcome)
 {
+    if (outcome->removal >= REMOVAL_REASONS)
+        return outcome->removal == REMOVED_CANCELLED ? "cancelled" : "replaced";
     return outcome->dead_reason != 0 ? "dead" : removal_reason_name(outcome->removal);
 }
 
@@ -498,7 +530,7 @@ row_is_valid(const uint8_t *row, struct slice texts)
         if (distance > 0 && !msg_history_is_text(read_slice(&r, read_u16(&r))))
             return false;
     }
-    return row[ROW_REMOVAL] < REMOVAL_REASONS && (row[ROW_FLAGS] & ~FLAG_VOLATILE) < DEAD_REASONS;
+    return row[ROW_REMOVAL] < OUTCOME_REMOVALS && (row[ROW_FLAGS] & ~FLAG_VOLATILE) < DEAD_REASONS;
 }
 
 bool

@@ -18,6 +18,11 @@
 #define OUTCOMES_QUEUE_MAX_BYTES (4u << 20)
 #define OUTCOMES_NO_DURATION     UINT32_MAX
 
+/* Records and outcomes distinguish these removals, which ledgers count as REMOVED_DELETED. */
+#define REMOVED_CANCELLED ((enum removal_reason)REMOVAL_REASONS)
+#define REMOVED_REPLACED  ((enum removal_reason)(REMOVAL_REASONS + 1))
+#define OUTCOME_REMOVALS  (REMOVAL_REASONS + 2)
+
 struct outcome_chunk;
 
 /* Each text has at most LIMIT_REASON_BYTES of UTF-8. */
@@ -48,6 +53,13 @@ struct outcome_walk {
     const struct outcome_chunk *chunk;
     uint32_t left;
 };
+
+/* Returns the reason under which a ledger counts a removal. */
+static inline uint8_t
+outcome_ledger_reason(uint8_t removal)
+{
+    return removal < REMOVAL_REASONS ? removal : REMOVED_DELETED;
+}
 
 /* Gets the next outcome, starting with the newest. Returns false at the end. Charges its work. */
 bool outcomes_next(struct outcome_walk *walk, struct message_outcome *ret_outcome) MUST_USE;
@@ -94,6 +106,7 @@ void outcomes_add(struct state *s, const struct message *m, uint8_t removal, uin
 void outcomes_add_paged(struct queue *q,
                         const struct uuid *id,
                         enum removal_reason removal,
+                        uint32_t attempts,
                         struct slice job_id);
 
 /* Reverts the last outcomes_add() for a durable message of q. */

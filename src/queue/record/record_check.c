@@ -8,6 +8,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/import.h"
+#include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
@@ -284,7 +285,7 @@ fields_are_valid(const struct record *record)
         return true;
     case RECORD_DELETE:
     case RECORD_DLQ_DELETE:
-        return record->message.removal < REMOVAL_REASONS;
+        return record->message.removal < OUTCOME_REMOVALS;
     case RECORD_LEDGER_ADD:
         return record->ledger.is_imported <= 1;
     case RECORD_TIME_LAG:
@@ -351,8 +352,7 @@ fields_are_valid(const struct record *record)
     case RECORD_RESCHEDULE:
         return is_time(record->message.ready_ms);
     case RECORD_JOBS_DELETE:
-        return record->jobs.size % JOB_HASH_BYTES == 0 &&
-               is_bulk_count((uint32_t)(record->jobs.size / JOB_HASH_BYTES));
+        return is_bulk_count(job_deletions_count(record->jobs));
     case RECORD_DEDUPS_FORGET:
     case RECORD_TOPIC_TRIM:
         return is_bulk_count(record->count);

@@ -47,7 +47,7 @@ __wrap_key_plan_touch(const struct queue *q, struct slice key)
 enum status
 __wrap_pending_job_change(struct broker *b, const struct queue *q, struct job_change *change)
 {
-    const struct job_entry *job = job_index_find(q, change->hash);
+    const struct job_entry *job = job_index_find(q, change->job_id.data);
     if (job != NULL && job->segment != 0 && change->at_ms == 0 && mutant_breaks(BROKEN_JOB_CANCEL))
         return ST_OK;
     return __real_pending_job_change(b, q, change);

@@ -429,7 +429,7 @@ rig_sample(enum record_type type)
     } else if (type == RECORD_REASON || type == RECORD_DISCARD_REASON) {
         record.reason.text = slice_from_text("?"); /* The shortest valid text. */
     } else if (type == RECORD_JOBS_DELETE) {
-        record.jobs = slice_of("twelve bytes", JOB_HASH_BYTES);
+        record.jobs = slice_of("twelve bytes\0\1a", JOB_HASH_BYTES + 3);
     } else if (type == RECORD_DEDUPS_FORGET || type == RECORD_TOPIC_TRIM) {
         record.count = 12;
     } else if (type == RECORD_SUBSCRIPTION_SET || type == RECORD_SUBSCRIPTION_SEEK ||

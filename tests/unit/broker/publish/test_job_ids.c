@@ -92,7 +92,7 @@ static unsigned
 change(uint32_t job, uint64_t at_ms, const char *request_id)
 {
     struct job_change c = {
-        .hash = id_of(job).data, .at_ms = at_ms, .request_id = slice_from_text(request_id)};
+        .job_id = id_of(job), .at_ms = at_ms, .request_id = slice_from_text(request_id)};
     enum status status;
     while ((status = pending_job_change(w.b, demo(), &c)) == ST_AGAIN)
         tick(1);
