@@ -90,7 +90,7 @@ export function openFindJobDialog(queue) {
     const { id } = await runCommand("job/show", { queue, job });
     location.hash = route("message", id, queue);
   }
-  const hint = "The id that the publisher chose. Only pending jobs can be found.";
+  const hint = "The id that the publisher chose. The job can be pending or recently finished.";
   openDialog({
     title: `Find a job in ${queue}`,
     view: () => form("Find", open, field("Job id", { name: "job", required: true, autofocus: true }, hint)),

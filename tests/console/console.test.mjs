@@ -578,6 +578,10 @@ describe("the console", () => {
     await tab.click("Cancel the job");
     await tab.answer("Delete the job");
     assert.equal(queue.show().messages, 0);
+    await tab.click("Find a job");
+    await tab.fill({ "Job id": job });
+    await tab.answer("Find");
+    await tab.sees(new RegExp(`left the queue: cancelled.* Job id ${job}`));
     ctl("queue", "delete", "trials", "--yes");
   });
 

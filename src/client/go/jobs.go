@@ -20,21 +20,34 @@ const (
 	JobInFlight JobResult = "in_flight"
 )
 
-// A Job is a pending message that has a job id.
+// A Job is a pending or finished message that has a job id.
 type Job struct {
 	ID      string    // the message id
-	State   string    // "waiting", "delayed", "retrying" or "in_flight"
-	ReadyAt time.Time // the time from which the job can be delivered
+	State   string    // "waiting", "delayed", "retrying", "in_flight" or "finished"
+	ReadyAt time.Time // the time from which a pending job can be delivered
+
+	// The remaining fields are zero unless the job has finished.
+	Outcome    string // for example "acked", "dead" or "cancelled"
+	FinishedAt time.Time
+	Attempts   int
+	Duration   time.Duration // the time from the last delivery to the outcome
+	Consumer   string        // empty without the inspect or manage permission
+	LastError  string        // empty without the inspect or manage permission
 }
 
-// GetJob looks up a pending job. It returns [ErrNoSuchJob] if none has this id.
+// GetJob looks up the pending job with this id, or else the last one that has finished. It returns [ErrNoSuchJob] if
+// the queue has no record of either.
 func (q *Queue) GetJob(ctx context.Context, jobID string) (Job, error) {
 	var result struct {
 		Job
-		ReadyMs int64 `json:"ready_ms"`
+		ReadyMs    int64  `json:"ready_ms"`
+		FinishedMs int64  `json:"finished_ms"`
+		DurationMs int64  `json:"duration_ms"`
+		ErrorText  string `json:"last_error"`
 	}
 	err := q.call(ctx, "job show", jobID, fields{"job": jobID}, &result)
-	result.ReadyAt = timeOf(result.ReadyMs)
+	result.ReadyAt, result.FinishedAt = timeOf(result.ReadyMs), timeOf(result.FinishedMs)
+	result.Duration, result.LastError = time.Duration(result.DurationMs)*time.Millisecond, result.ErrorText
 	return result.Job, err
 }
 

@@ -263,7 +263,7 @@ export interface Queue<T = any> extends Topic<T> {
     handler: (messages: Message<T>[], signal: AbortSignal) => unknown,
     options?: BatchOptions,
   ): Promise<Consumer>;
-  /** Resolves with null if no pending job has this id. */
+  /** Resolves with the pending job that has this id, or else the last finished one on record, or null. */
   getJob(jobId: string): Promise<Job | null>;
   /** Deletes a pending job, unless it is in flight. */
   cancelJob(jobId: string): Promise<"cancelled" | "not_found" | "in_flight">;
@@ -274,13 +274,23 @@ export interface Queue<T = any> extends Topic<T> {
   ): Promise<"rescheduled" | "not_found" | "in_flight">;
 }
 
-/** A pending message that has a job id. */
+/** A pending or finished message that has a job id. */
 export interface Job {
   /** The message id. */
   id: string;
-  state: "waiting" | "delayed" | "retrying" | "in_flight";
-  /** The time from which the job can be delivered. */
-  readyAt: Date;
+  state: "waiting" | "delayed" | "retrying" | "in_flight" | "finished";
+  /** The time from which a pending job can be delivered. */
+  readyAt?: Date;
+  /** For example "acked", "dead" or "cancelled". Only a finished job has this and the following fields. */
+  outcome?: string;
+  finishedAt?: Date;
+  attempts?: number;
+  /** The seconds from the last delivery to the outcome. */
+  duration?: number;
+  /** Requires the inspect or manage permission. */
+  consumer?: string;
+  /** Requires the inspect or manage permission. */
+  lastError?: string;
 }
 
 export interface ConsumeOptions {

@@ -12,9 +12,14 @@ const expect = (values) => (error) => {
   throw error;
 };
 
+function decodeJob({ id, state, ready_ms, outcome, finished_ms, attempts, duration_ms, consumer, last_error }) {
+  if (state !== "finished") return { id, state, readyAt: dateOf(ready_ms) };
+  const duration = duration_ms && duration_ms / 1000;
+  return { id, state, outcome, finishedAt: dateOf(finished_ms), attempts, duration, consumer, lastError: last_error };
+}
+
 export function getJob(run, job) {
-  const decode = ({ id, state, ready_ms }) => ({ id, state, readyAt: dateOf(ready_ms) });
-  return run({ cmd: "job show", job }).then(decode, expect({ [NO_SUCH_JOB]: null }));
+  return run({ cmd: "job show", job }).then(decodeJob, expect({ [NO_SUCH_JOB]: null }));
 }
 
 /** The request id lets the server recognize a retry, which could otherwise change a newer job with the same id. */

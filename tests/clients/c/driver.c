@@ -159,7 +159,7 @@ deliver_at_ms(void)
 static int
 get_job(const char *name, struct event *e, struct holdfast_error *error)
 {
-    static const char *const states[] = {"waiting", "delayed", "retrying", "in_flight"};
+    static const char *const states[] = {"waiting", "delayed", "retrying", "in_flight", "finished"};
     struct holdfast_job job;
     int code = holdfast_get_job(client, queues[0], name, &job, error);
     if (code != 0)
@@ -167,6 +167,11 @@ get_job(const char *name, struct event *e, struct holdfast_error *error)
     event_put(e, "id", job.id);
     event_put(e, "state", states[job.state]);
     json_put_u64(&e->w, "readyAt", job.ready_at_ms);
+    event_put(e, "outcome", job.outcome);
+    event_put(e, "consumer", job.consumer);
+    event_put(e, "lastError", job.last_error);
+    json_put_u64(&e->w, "attempts", job.attempts);
+    json_put_bool(&e->w, "hasFinished", job.finished_at_ms != 0);
     return 0;
 }
 

@@ -100,7 +100,9 @@ func callOne(ctx context.Context, client *holdfast.Client, verb, name string) (f
 	switch verb {
 	case "job":
 		job, err := queue.GetJob(ctx, name)
-		return fields{"id": job.ID, "state": job.State, "readyAt": job.ReadyAt.UnixMilli()}, err
+		return fields{"id": job.ID, "state": job.State, "readyAt": job.ReadyAt.UnixMilli(), "outcome": job.Outcome,
+			"attempts": job.Attempts, "consumer": job.Consumer, "lastError": job.LastError,
+			"hasFinished": !job.FinishedAt.IsZero()}, err
 	case "cancel":
 		return fields{}, queue.CancelJob(ctx, name)
 	case "at":

@@ -63,7 +63,7 @@ async function call(client) {
   };
   for (const [verb, name] of args.calls.split(",").map((text) => text.split(":"))) {
     const result = await verbs[verb](name).catch((error) => ({ ...failure(error), thrown: true }));
-    emit("result", { code: 0, ...result, readyAt: result?.readyAt?.getTime() });
+    emit("result", { code: 0, ...result, readyAt: result?.readyAt?.getTime(), hasFinished: result?.finishedAt > 0 });
   }
 }
 

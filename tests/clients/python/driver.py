@@ -75,7 +75,16 @@ def call_for_job(queue: holdfast.Queue, verb: str, name: str) -> dict[str, Any]:
     if verb == "after":
         return {"code": codes[queue.reschedule_job(name, delay=int(args["delay"]))]}
     if found := queue.get_job(name):
-        return {"id": found.id, "state": found.state, "readyAt": round(found.ready_at.timestamp() * 1000)}
+        return {
+            "id": found.id,
+            "state": found.state,
+            "readyAt": found.ready_at and round(found.ready_at.timestamp() * 1000),
+            "outcome": found.outcome,
+            "attempts": found.attempts,
+            "consumer": found.consumer,
+            "lastError": found.last_error,
+            "hasFinished": found.finished_at is not None,
+        }
     return {"code": 226}
 
 

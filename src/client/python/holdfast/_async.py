@@ -172,7 +172,7 @@ class AsyncQueue(AsyncTopic):
         return await self._client._consume(self.name, options)
 
     async def get_job(self, job_id: str) -> Job | None:
-        """Returns the pending job that has this id, or None."""
+        """Returns the pending job that has this id, or else the last finished one on record, or None."""
         return await _jobs.get_job(self._client._open_cluster(), self.name, job_id)
 
     async def cancel_job(self, job_id: str) -> CancelResult:

@@ -2,7 +2,7 @@
 
 import secrets
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime, timedelta
 from typing import Any, Literal, TypedDict, cast
 
 from . import _control
@@ -22,13 +22,23 @@ ScheduleBody = str | dict[str, Any] | list[Any]
 
 @dataclass(frozen=True)
 class Job:
-    """A pending message that has a job id."""
+    """A pending or finished message that has a job id."""
 
     id: str
     """The message id."""
-    state: Literal["waiting", "delayed", "retrying", "in_flight"]
-    ready_at: datetime
-    """The time from which the job can be delivered."""
+    state: Literal["waiting", "delayed", "retrying", "in_flight", "finished"]
+    ready_at: datetime | None
+    """The time from which a pending job can be delivered."""
+    outcome: str | None
+    """For example "acked", "dead" or "cancelled". This and the following fields are None for a pending job."""
+    finished_at: datetime | None
+    attempts: int | None
+    duration: timedelta | None
+    """The time from the last delivery to the outcome."""
+    consumer: str | None
+    """None without the inspect or manage permission."""
+    last_error: str | None
+    """None without the inspect or manage permission."""
 
 
 class ScheduleOptions(TypedDict, total=False):
@@ -77,7 +87,17 @@ async def get_job(cluster: Cluster, queue: str, job_id: str) -> Job | None:
         if error.code != NO_SUCH_JOB:
             raise
         return None
-    return Job(result["id"], result["state"], datetime.fromtimestamp(result["ready_ms"] / 1000, UTC))
+    return Job(
+        id=result["id"],
+        state=result["state"],
+        ready_at=from_milliseconds(result.get("ready_ms")),
+        outcome=result.get("outcome"),
+        finished_at=from_milliseconds(result.get("finished_ms")),
+        attempts=result.get("attempts"),
+        duration=timedelta(milliseconds=result["duration_ms"]) if "duration_ms" in result else None,
+        consumer=result.get("consumer"),
+        last_error=result.get("last_error"),
+    )
 
 
 async def _change_job(cluster: Cluster, verb: str, queue: str, job_id: str, fields: Frame) -> str:

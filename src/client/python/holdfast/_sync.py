@@ -185,7 +185,7 @@ class Queue(Topic):
         )
 
     def get_job(self, job_id: str) -> Job | None:
-        """Returns the pending job that has this id, or None."""
+        """Returns the pending job that has this id, or else the last finished one on record, or None."""
         return self._client._call(lambda client: client.queue(self.name).get_job(job_id))
 
     def cancel_job(self, job_id: str) -> CancelResult:
