@@ -208,6 +208,8 @@ store_reason(struct broker *b, struct queue *q, const struct settle_fields *sett
         return false;
     if (m == NULL)
         return store_discard_reason(b, q, &settle->id, text);
+    if (settle->outcome == OUTCOME_SNOOZE && m->deliveries > 0)
+        return false; /* The message keeps the reason for its last failure. */
     struct record record;
     record.type = RECORD_REASON;
     record.queue = m->queue->number;
