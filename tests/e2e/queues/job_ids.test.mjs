@@ -99,7 +99,12 @@ test("the publish permission suffices, and a repeated request has no second effe
   const app = new Api(t.cluster, t.node + 1, key);
   assert.equal((await app.ok("job/reschedule", { ...target, at: new Date(LATER).toISOString() })).ready_ms, LATER);
   await app.ok("job/cancel", target);
-  assert.equal(await app.status("job/show", target), 404);
+  assert.equal((await app.ok("job/show", target)).outcome, "cancelled");
+  const [id] = await t.publish("own", jobs(1));
+  await t.json("job cancel own j0");
+  const { events } = await api.ok("admin/events", { request: { cmd: "audit", count: 1000 } });
+  const audited = events.filter((e) => e.action === "msg.delete" && e.name === "own").map((e) => e.details.id);
+  assert.deepEqual(audited, [id], "only the operator's cancellation is audited");
   await control.drop();
 });
 
@@ -122,7 +127,8 @@ test("a dead letter frees its id, and a redrive, move or restore never takes an 
     await t.json(`queue create ${name}`, ...settings);
     const dead = await t.publish(name, jobs(2));
     for (const id of dead) await t.json(`dlq move ${name} ${id}`);
-    for (const queue of [name, "graves"]) assert.equal(await api.status("job/show", { queue, job: "j0" }), 404);
+    assert.equal((await api.ok("job/show", { queue: name, job: "j0" })).outcome, "dead");
+    assert.equal(await api.status("job/show", { queue: "graves", job: "j0" }), 404);
     const [owner] = await t.publish(name, jobs(1));
     await t.json(`dlq redrive ${name} --all`);
     const backup = join(t.cluster.dir, `${name}.backup`);
@@ -135,7 +141,7 @@ test("a dead letter frees its id, and a redrive, move or restore never takes an 
     await t.json(`queue create ${name}3`);
     await t.json(`msg move ${name} --to ${name}3`);
     assert.equal((await api.ok("job/show", { queue: `${name}3`, job: "j0" })).id, owner);
-    assert.equal(await api.status("job/show", { queue: name, job: "j0" }), 404);
+    assert.equal((await api.ok("job/show", { queue: name, job: "j0" })).outcome, "moved");
   }
 });
 
@@ -161,7 +167,9 @@ test("paged-out jobs survive a leader change and a restore, and a retried replac
   await t.json(`backup ${backup}`);
   await t.json(`queue restore deep ${backup} --as copy`);
   assert.equal((await t.json("job show copy j40")).id, ids[40]);
-  await t.refused(4, /no pending job/, "job show copy j32");
+  assert.equal((await t.json("job show copy j32")).outcome, "cancelled");
+  const [replaced] = (await t.json("msg outcomes deep --outcome replaced")).outcomes;
+  assert.deepEqual([replaced.id, replaced.job_id], [ids[31], "j31"]);
   await t.json("job reschedule deep j40 --at now");
   assert.deepEqual(
     (await t.consume("deep", 3)).map((m) => m.body),

@@ -56,6 +56,33 @@ test("a rejection has its reason, wherever the message goes", async () => {
     assert.deepEqual(summary(await runJob(queue, [{ ack: 0, reason: "no user" }])), [outcome, 1, "pod-1", "no user"]);
 });
 
+test("every acknowledged job is found by its id, and a snooze is no attempt or error", async () => {
+  await t.json("queue create named retry-delay-secs=1000 retry-delay-max-secs=2000");
+  const client = await t.client("named", "subscriber", { capacity: 1, clientname: "pod-2", extended: true });
+  const snooze = { snooze: 3600, reason: "busy" };
+  for (const [jobid, answers, state, attempts, error] of [
+    ["first", [], null, 1],
+    ["second", [], null, 1],
+    ["snoozed", [snooze], "delayed", 1],
+    ["failed", [{ retry: true, reason: "HTTP 500" }, snooze], "retrying", 2, "HTTP 500"],
+  ]) {
+    const show = () => t.json(`job show named ${jobid}`);
+    const [id] = await t.publish("named", [{ body: "x", jobid }]);
+    for (const answer of answers) {
+      await client.message();
+      await client.ask({ id, ack: 0, ...answer });
+      const job = await show();
+      assert.deepEqual([job.state, job.ready_ms], [state, (await t.ask(`msg inspect ${id}`)).ready_ms]);
+      await t.json(`msg promote named ${id}`);
+    }
+    await client.message();
+    await client.ask({ id, ack: 1 });
+    assert.deepEqual(summary(await show()), ["acked", attempts, "pod-2", error]);
+  }
+  await t.refused(4, /no pending job 'other' .* reach back to \d{4}-/, "job show named other");
+  await client.drop();
+});
+
 test("SQS and AMQP consumers are named", async () => {
   const headers = { "user-agent": "sdk/1 app/mailer" };
   const sqs = (action, more) =>
@@ -83,7 +110,7 @@ test("the list is filtered and limited, and an unknown id gets the horizon", asy
 });
 
 test("outcomes survive a failover, and a backup and restore", async () => {
-  const all = () => Promise.all(["jobs", "routed", "lossy"].map((queue) => t.json(`msg outcomes ${queue}`)));
+  const all = () => Promise.all(["jobs", "routed", "lossy", "named"].map((queue) => t.json(`msg outcomes ${queue}`)));
   const expected = await all();
   await t.failOver();
   assert.deepEqual(await all(), expected);

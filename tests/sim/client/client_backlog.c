@@ -211,10 +211,10 @@ change_job(struct sim *s, struct sim_node *n)
     struct deep *d = s->deep;
     struct broker *b = replica_broker(n->replica);
     uint8_t job[JOB_STORED_BYTES];
-    struct job_change change = {.hash = job};
     uint32_t number =
         d->rescheduling != 0 ? d->rescheduling : (uint32_t)sim_range(s, d->count / 2, d->count);
-    if (deep_job_id(d->messages[number].job, job).size == 0)
+    struct job_change change = {.job_id = deep_job_id(d->messages[number].job, job)};
+    if (change.job_id.size == 0)
         return;
     number = find_owner(s, n, d->messages[number].job, NULL);
     if (d->rescheduling != 0 || sim_chance(s, 250))

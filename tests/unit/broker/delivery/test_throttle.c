@@ -63,6 +63,25 @@ START_TEST(short_polls_get_evenly_spaced_messages_from_a_backlog_on_disk)
 }
 END_TEST
 
+START_TEST(an_unresponsive_consumer_takes_no_token_and_excuses_no_backlog)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 5);
+    set_rate(SETTING_DELIVERY_RATE, "1/m");
+    subscribe(&w, 7);
+    ck_assert(is_rate_limited());
+    struct signal *silent = world_signal(RPC_PROGRESS, 7);
+    silent->is_unresponsive = true;
+    broker_handle(w.b, &silent->rpc);
+    run_for(130000, 1000);
+    ck_assert(!is_rate_limited());
+    ck_assert_uint_eq(demo()->totals.delivered, 1);
+    broker_handle(w.b, &world_signal(RPC_PROGRESS, 7)->rpc);
+    tick(1);
+    ck_assert_uint_eq(demo()->totals.delivered, 2);
+}
+END_TEST
+
 START_TEST(a_rate_above_the_resolution_of_timers_is_reached)
 {
     begin(NO_PAGING, 0, KEY_MODE_NONE);
@@ -224,6 +243,7 @@ suite_throttle(void)
     tcase_add_test(c, invalid_rates_are_rejected);
     tcase_add_loop_test(c, short_polls_get_evenly_spaced_messages_from_a_backlog_on_disk, 0, 2);
     tcase_add_test(c, a_rate_above_the_resolution_of_timers_is_reached);
+    tcase_add_test(c, an_unresponsive_consumer_takes_no_token_and_excuses_no_backlog);
     tcase_add_loop_test(c, a_quiet_period_or_a_failover_gives_one_burst, 0, 2);
     tcase_add_loop_test(c, a_new_rate_applies_at_once_and_gives_no_extra_token, 0, 2);
     tcase_add_loop_test(c, a_key_stays_limited_without_messages_and_messages_without_a_key_are_not,

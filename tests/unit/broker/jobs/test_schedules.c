@@ -140,6 +140,31 @@ START_TEST(a_paged_out_or_leased_message_is_unfinished)
 }
 END_TEST
 
+START_TEST(a_snoozed_message_is_unfinished_and_needs_another_token)
+{
+    uint64_t rate;
+    ck_assert_int_eq(setting_parse(SETTING_DELIVERY_RATE, slice_from_text("1/m"), &rate), ST_OK);
+    set_setting(&w, SETTING_DELIVERY_RATE, rate);
+    subscribe(&w, 7);
+    create("s", (struct schedule_definition){.every_secs = 10, .skips_overlap = true});
+    run_for(11000, 1000);
+    struct request *r = world_request(RPC_SETTLE, 7);
+    r->settle = (struct settle_fields){.id = progress()->last_id,
+                                       .has_id = true,
+                                       .outcome = OUTCOME_SNOOZE,
+                                       .has_retry = true,
+                                       .retry_ms = 20000};
+    world_send(&w, r);
+    run_for(55000, 1000);
+    ck_assert_uint_eq(progress()->skipped, 5);
+    ck_assert_uint_eq(demo()->totals.delivered, 1);
+    run_for(6000, 1000);
+    ck_assert_uint_eq(demo()->totals.delivered, 2);
+    ck_assert_uint_eq(demo()->totals.failed, 0);
+    ck_assert_uint_eq(progress()->published, 1);
+}
+END_TEST
+
 START_TEST(a_leader_without_the_zone_reports_that_early_and_recovers)
 {
     create_nightly();
@@ -238,6 +263,7 @@ suite_schedules(void)
     tcase_add_loop_test(tc, one_message_stands_for_an_outage_or_a_restart, 0, 2);
     tcase_add_test(tc, an_occurrence_waits_for_the_disk_without_growing_the_log);
     tcase_add_test(tc, a_paged_out_or_leased_message_is_unfinished);
+    tcase_add_test(tc, a_snoozed_message_is_unfinished_and_needs_another_token);
     tcase_add_test(tc, a_leader_without_the_zone_reports_that_early_and_recovers);
     tcase_add_loop_test(tc, an_occurrence_that_new_zone_rules_move_runs_once, 0, 2);
     tcase_add_loop_test(tc, a_cron_schedule_keeps_its_time_of_day_while_cluster_time_lags, 0, 3);

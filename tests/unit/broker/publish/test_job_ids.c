@@ -4,10 +4,12 @@
 #include "tests/unit/broker/support/paging_helpers.h"
 
 #include "broker/admin/operate.h"
+#include "broker/admin/task.h"
 #include "broker/internal.h"
 #include "broker/jobs/pending.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
+#include "queue/message/outcomes.h"
 #include "queue/snapshot/snapshot_write.h"
 
 #include <stdio.h>
@@ -124,6 +126,74 @@ START_TEST(paged_jobs_are_replaced_and_cancelled_without_a_read)
         ck_assert_uint_eq(change(job, 0, ""), 0);
     ck_assert_uint_eq(w.read_bytes + demo()->counts.messages + demo()->segments.count, 0);
     ck_assert_ptr_null(demo()->jobs);
+}
+END_TEST
+
+static const char *
+outcome_of(uint32_t job)
+{
+    struct message_outcome o;
+    return outcomes_find_job(demo(), job_id_text(id_of(job)), &o) ? outcome_name(&o) : "none";
+}
+
+START_TEST(resident_and_paged_jobs_have_outcomes_unless_they_are_rolled_back)
+{
+    static const char *const expected[] = {"cancelled", "replaced", "none"};
+    fill(0);
+    for (uint32_t job = 0; job < JOBS; job += 3) {
+        ck_assert_uint_eq(change(job, 0, ""), 0);
+        ck_assert_uint_eq(publish_job(job + 1, 0, 0, true), PUBLISH_JOB_REPLACED);
+    }
+    for (uint32_t job = 2; job < JOBS; job += 3)
+        ck_assert_uint_eq(change(job, 0, ""), 0);
+    fail_over();
+    for (uint32_t job = 0; job < JOBS; job++)
+        ck_assert_str_eq(outcome_of(job), expected[job % 3]);
+    ck_assert_uint_eq(demo()->ledger.removed[REMOVED_DELETED], JOBS / 3 * 2);
+}
+END_TEST
+
+static void
+promote_all(void)
+{
+    ck_assert_uint_eq(broker_start_task(w.b, demo(), &(struct task_spec){.kind = TASK_PROMOTE}), 0);
+    run_for(2000, 5);
+}
+
+START_TEST(a_promotion_updates_the_ready_time_of_paged_jobs)
+{
+    fill(in_ms(3600000));
+    promote_all();
+    ck_assert_uint_gt(demo()->counts.paged, 0);
+    for (uint32_t job = 0; job < JOBS; job++)
+        ck_assert_int_eq(find(job).state, JOB_WAITING);
+}
+END_TEST
+
+START_TEST(no_change_of_a_job_releases_its_throttled_key)
+{
+    uint64_t rate;
+    ck_assert_int_eq(setting_parse(SETTING_KEY_DELIVERY_RATE, slice_from_text("1/m"), &rate),
+                     ST_OK);
+    set_setting(&w, SETTING_KEY_MODE, (uint64_t)_i);
+    set_setting(&w, SETTING_KEY_DELIVERY_RATE, rate);
+    (void)publish_job(0, 0, 0, false);
+    consume_in_order(0, 1);
+    (void)publish_job(0, 0, 0, false);
+    ck_assert_uint_eq(change(0, 0, ""), 0); /* This leaves the key without messages. */
+    for (uint32_t i = 0; i < JOBS; i++)
+        (void)publish_job(4 * i, i, in_ms(3600000), false);
+    run_for(200, 1);
+    ck_assert_uint_eq(change(4 * 30, in_ms(0), ""), 0);
+    ck_assert_uint_eq(publish_job(4 * 31, 0, 0, true), PUBLISH_JOB_REPLACED);
+    ck_assert_uint_eq(change(0, 0, ""), 0);
+    promote_all();
+    (void)publish_job(3, 99, 0, false);
+    consume_in_order(99, 1);
+    ck_assert_uint_eq(consume(10).count, 0);
+    run_for(60000, 1000);
+    ck_assert_uint_eq(consume(10).count, 1);
+    ck_assert_pstr_eq(world_check(&w), NULL);
 }
 END_TEST
 
@@ -337,6 +407,10 @@ suite_job_ids(void)
     TCase *tc = tcase_create("job_ids");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, paged_jobs_are_replaced_and_cancelled_without_a_read);
+    tcase_add_test(tc, resident_and_paged_jobs_have_outcomes_unless_they_are_rolled_back);
+    tcase_add_test(tc, a_promotion_updates_the_ready_time_of_paged_jobs);
+    tcase_add_loop_test(tc, no_change_of_a_job_releases_its_throttled_key, KEY_MODE_NONE,
+                        KEY_MODE_FAIR + 1);
     tcase_add_test(tc, a_repeated_cancellation_spares_a_later_job);
     tcase_add_loop_test(tc, dropped_segments_free_their_ids, 0, 2);
     tcase_add_test(tc, a_job_cannot_be_due_after_its_expiry);
