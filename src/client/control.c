@@ -141,10 +141,10 @@ control_check_login(struct holdfast *client, struct holdfast_error *error)
 }
 
 int
-control_request(struct holdfast *client,
-                struct slice request,
-                struct bytes *result,
-                struct holdfast_error *error)
+control_run_command(struct holdfast *client,
+                    struct slice request,
+                    struct bytes *result,
+                    struct holdfast_error *error)
 {
     struct control c = {.request = request, .result = result};
     int code = execute(client, &c);

@@ -10,9 +10,9 @@
 int control_check_login(struct holdfast *client, struct holdfast_error *error);
 /* Sends an idempotent command, and appends the JSON object of its result to `result`. Retries for up
  * to connect_timeout_ms. Returns 0 or an error code. Call it without the lock. */
-int control_request(struct holdfast *client,
-                    struct slice request,
-                    struct bytes *result,
-                    struct holdfast_error *error);
+int control_run_command(struct holdfast *client,
+                        struct slice request,
+                        struct bytes *result,
+                        struct holdfast_error *error);
 
 #endif

@@ -45,8 +45,8 @@ call_send(struct holdfast *client, struct call *c)
 {
     json_object_end(&c->w);
     return c->error.code == 0 &&
-           control_request(client, slice_of(c->request.data, c->request.size), &c->reply,
-                           &c->error) == 0 &&
+           control_run_command(client, slice_of(c->request.data, c->request.size), &c->reply,
+                               &c->error) == 0 &&
            fields_parse(&c->result, slice_of(c->reply.data, c->reply.size));
 }
 
