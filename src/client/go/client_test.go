@@ -133,3 +133,22 @@ func cancelledContext() context.Context {
 	cancel()
 	return ctx
 }
+
+func TestABurstOfCancellationsNeedsFewFileDescriptors(t *testing.T) {
+	_, queue, _ := open(t)
+	ctx, jobs, results := context.Background(), make([]holdfast.Outgoing, 1000), make(chan error, 1000)
+	for n := range jobs {
+		jobs[n] = holdfast.Outgoing{Body: []byte("a"), Options: holdfast.PublishOptions{JobID: fmt.Sprint(n)}}
+	}
+	_, err := queue.PublishMany(ctx, jobs)
+	must(t, err)
+	for _, job := range jobs {
+		go func(id string) { results <- queue.CancelJob(ctx, id) }(job.Options.JobID)
+	}
+	for range jobs {
+		must(t, <-results)
+		if files, _ := os.ReadDir("/proc/self/fd"); len(files) > 200 {
+			t.Fatalf("%d files are open", len(files))
+		}
+	}
+}

@@ -5,10 +5,14 @@ import (
 	"encoding/json"
 	"strings"
 	"sync"
+	"time"
 )
 
 // The server closes a control connection at a longer message.
 const maxCommandBytes = 16 << 10
+
+// Without a limit, a burst of calls would exhaust the file descriptors or time out.
+const maxControlConnections = 8
 
 // Settings maps the names of settings in holdfastctl(8) to integers or strings, for example
 // Settings{"max-failures": 5, "key-mode": "ordered"}. It may be nil.
@@ -116,8 +120,8 @@ func (c *Client) declare(ctx context.Context, request command) error {
 	return nil
 }
 
-// A controlRequest is the role that sends one command. Commands are rare and idempotent, so each one opens its own
-// connection and is repeated after a failure.
+// A controlRequest is the role that sends one command. Each command opens its own connection. All are idempotent, so
+// they are repeated after a failure.
 type controlRequest struct {
 	sync.Mutex
 	text  []byte
@@ -130,11 +134,24 @@ func (c *config) runCommand(ctx context.Context, text []byte) (*frame, error) {
 	if len(text) > maxCommandBytes {
 		return nil, errorf(CodeTooLarge, "the request has %d bytes, but the limit is %d", len(text), maxCommandBytes)
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.ConnectTimeout)
+	since := time.Now()
+	select {
+	case c.controlSlots <- struct{}{}:
+		defer func() { <-c.controlSlots }()
+	case <-ctx.Done(): // maintain reports the cause, and opens no connection.
+	}
+	// The wait for a slot counts only while no command gets a reply.
+	if at := c.controlRepliedAt.Load(); at != nil && at.After(since) {
+		since = *at
+	}
+	ctx, cancel := context.WithDeadline(ctx, since.Add(c.ConnectTimeout))
 	defer cancel()
 	request := &controlRequest{text: text}
 	ctx, request.stop = context.WithCancelCause(ctx)
 	err := c.maintain(ctx, target{}, request)
+	if now := time.Now(); err == nil {
+		c.controlRepliedAt.Store(&now)
+	}
 	return request.reply, err
 }
 

@@ -5,9 +5,11 @@ import (
 	"crypto/x509"
 	"fmt"
 	"log/slog"
+	"math/rand"
 	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -78,10 +80,15 @@ type config struct {
 	keyID, secret string
 	roots         *x509.CertPool
 	tlsSessions   *sessionCache
+
+	controlSlots     chan struct{}             // has one element for each open control connection
+	controlRepliedAt atomic.Pointer[time.Time] // the time of the last reply on any control connection
+	controlAttempt   atomic.Int64              // selects the address that gave that reply
 }
 
 func newConfig(options Options) (*config, error) {
-	c := &config{Options: options, tlsSessions: &sessionCache{}}
+	c := &config{Options: options, tlsSessions: &sessionCache{}, controlSlots: make(chan struct{}, maxControlConnections)}
+	c.controlAttempt.Store(rand.Int63n(1 << 16))
 	host, _ := os.Hostname() // The process id alone is still a useful name.
 	c.Name = orDefault(c.Name, fmt.Sprintf("%s:%d", host, os.Getpid()))
 	c.ConnectTimeout = orDefault(c.ConnectTimeout, 15*time.Second)

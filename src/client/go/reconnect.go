@@ -95,7 +95,11 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 	defer r.stopOutageTimer()
 	lastReason := "no response"
 	backoff := minBackoff
-	for attempt := rand.Intn(1 << 16); ctx.Err() == nil; {
+	attempt := rand.Intn(1 << 16)
+	if to.kind == "" {
+		attempt = int(c.controlAttempt.Load()) // A dead node must not delay every command.
+	}
+	for ctx.Err() == nil {
 		r.startOutageTimer()
 		rounds, index := attempt/len(c.URLs), attempt%len(c.URLs)
 		address, began := c.URLs[index]+to.path(), time.Now()
@@ -128,6 +132,9 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 	}
 	cause := context.Cause(ctx)
 	if cause == errStopped {
+		if to.kind == "" {
+			c.controlAttempt.Store(int64(attempt))
+		}
 		return nil
 	} else if err, ok := cause.(*Error); ok {
 		return err

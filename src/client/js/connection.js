@@ -165,6 +165,7 @@ class Connection {
  */
 export class Reconnector {
   lastError;
+  attempt; // Selects the address. It starts at the role's optional firstAttempt, or else at a random value.
   #config;
   #target;
   #role;
@@ -199,8 +200,9 @@ export class Reconnector {
     const path = this.#target ? prefix + encodeURIComponent(this.#target.name) : "$control";
     let backoff = MIN_BACKOFF_MS;
     let isPatient = false;
-    let attempt = Math.floor(Math.random() * 2 ** 16);
+    this.attempt = this.#role.firstAttempt ?? Math.floor(Math.random() * 2 ** 16);
     while (!signal.aborted) {
+      const { attempt } = this;
       this.#outageTimer ??= after(outageTimeout, () => this.stop(this.timeoutError(outageTimeout)));
       const url = `${urls[attempt % urls.length]}/${path}`;
       const rotation = Math.floor(attempt / urls.length) + (attempt % urls.length);
@@ -220,7 +222,7 @@ export class Reconnector {
       this.#reportDisconnection(url, error, wasStable);
       if (wasStable || this.#connection.replies > 1) backoff = MIN_BACKOFF_MS;
       if (error.code === CANNOT_RESUME) backoff = Math.min(backoff, RESUME_BACKOFF_MS);
-      else attempt++; // After a refused resume this node is up, whereas the next may be the silent one.
+      else this.attempt++; // After a refused resume this node is up, whereas the next may be the silent one.
       await sleep(backoff * (0.5 + Math.random() / 2), null, { signal }).catch(() => {});
       backoff = Math.min(2 * backoff, MAX_BACKOFF_MS);
     }

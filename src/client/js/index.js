@@ -34,9 +34,9 @@ class Connections {
     if (this.#closing) throw closedError();
   }
 
-  /** Returns a function that sends a command for this queue or topic. */
+  /** Returns a function that sends a command for this queue or topic. Handlers may use it in the grace period. */
   commandsFor({ kind, name }) {
-    this.checkOpen();
+    if (!this.#acceptsPublishes) throw closedError();
     return (command) => runCommand(this.config, { ...command, [kind]: name });
   }
 

@@ -2,6 +2,7 @@
 // examples.mjs to build/clients/javascript. The short form lacks the SQLite and OpenTelemetry packages.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Code, Retry, connect } from "holdfast";
@@ -141,4 +142,28 @@ test("spans follow the messaging conventions, and the trace continues across the
     batch.links.map(({ context }) => context.spanId),
     named("send js-traced").map(idOf),
   );
+});
+
+test("a handler can cancel a job during the grace period", async (t) => {
+  const client = await open(t);
+  const queue = await client.declareQueue("js-grace-job");
+  await queue.publishMany([{ body: "reminder", jobId: "a", delay: 3600 }, { body: "paid" }]);
+  let result;
+  await queue.consume(async () => {
+    client.close();
+    result = await queue.cancelJob("a").catch((error) => error);
+  });
+  await until(() => result);
+  assert.equal(result, "cancelled");
+});
+
+test("a burst of cancellations needs few file descriptors", long, async (t) => {
+  const queue = await (await open(t)).declareQueue("js-job-burst");
+  const ids = Array.from({ length: 1000 }, (_, n) => String(n));
+  await queue.publishMany(ids.map((jobId) => ({ body: "a", jobId })));
+  const cancel = async (id) => {
+    assert.equal(await queue.cancelJob(id), "cancelled");
+    assert.ok(readdirSync("/proc/self/fd").length < 200);
+  };
+  await Promise.all(ids.map(cancel));
 });

@@ -4,7 +4,7 @@ import asyncio
 import json
 from datetime import UTC, datetime, timedelta
 
-from support import WAIT_SECS, Case, ctl
+from support import WAIT_SECS, Case, ctl, long
 
 import holdfast
 
@@ -30,3 +30,17 @@ class Jobs(Case):
         next_ms = round(asyncio.run(declare()).next_at.timestamp() * 1000)
         shown = json.loads(ctl("schedule", "show", "s", "--queue", self.queue.name))
         self.assertEqual((shown["body"], shown["every_secs"], shown["next_ms"]), ('{"a":1}', 365 * 86400, next_ms))
+
+    @long
+    def test_a_burst_of_cancellations_needs_few_file_descriptors(self):
+        self.queue.publish_many([holdfast.Outgoing("a", job_id=str(n)) for n in range(1000)])
+        output = self.script("""
+            import resource
+            async def cancel():
+                async with holdfast.AsyncClient(on_event=print) as other:
+                    print(set(await asyncio.gather(*(other.queue(queue.name).cancel_job(str(n)) for n in range(1000)))))
+            resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))
+            asyncio.run(cancel())
+        """).finish()
+        self.assertIn("{'cancelled'}", output)
+        self.assertNotIn("open files", output)

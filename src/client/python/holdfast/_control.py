@@ -1,7 +1,7 @@
 """Requests on the control connection, which belongs to no queue.
 
-Each request opens its own connection. Requests are rare, and a process that forks its workers after it has declared its
-queues then has no connection open. All requests are idempotent, so they are repeated after a transient failure.
+Each request opens its own connection, so a process that forks its workers after it has declared its queues has no
+connection open. All requests are idempotent, so they are repeated after a transient failure.
 """
 
 import asyncio
@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from ._batch import Frame, to_json
 from ._connection import Connection
-from ._errors import Code, HoldfastError
+from ._errors import Code, HoldfastError, check
 from ._options import logger
 from ._reconnector import TRANSIENT_CODES, Cluster, Reconnector
 from ._threads import resolve
@@ -59,10 +59,16 @@ async def request(cluster: Cluster, action: str, frame: Frame | None = None) -> 
     if size > MAX_REQUEST_BYTES:
         raise HoldfastError(Code.TOO_LARGE, f"cannot {action}: the request has {size} bytes, but the limit is 16 KiB")
     role = _Request(text)
-    reconnector = Reconnector(cluster, None, role)
-    await reconnector.wait_for(role.reply, action, reconnector.stop)
-    reconnector.stop()
-    await reconnector.done
+    called_at, timeout = time.monotonic(), cluster.options.connect_timeout
+    async with cluster.control_slots:
+        # The wait for a slot counts only while no request gets a reply.
+        spent = time.monotonic() - max(called_at, cluster.control_replied_at)
+        check(spent < timeout, f"cannot {action} within {timeout:g} s: no response", Code.TIMEOUT)
+        reconnector = Reconnector(cluster, None, role)
+        await reconnector.wait_for(role.reply, action, reconnector.stop, spent)
+        cluster.control_replied_at = time.monotonic()
+        reconnector.stop()
+        await reconnector.done
     reply = role.reply.result()
     if "code" in reply:
         raise HoldfastError(reply["code"], f"cannot {action}: {reply['reason']}")

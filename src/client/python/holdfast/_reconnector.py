@@ -25,6 +25,7 @@ from ._tls import Tls
 
 CONTROL_PATH = "$control"
 MODE: Frame = {"queuetype": "distribute", "extended": True, "batch": True}  # in the login of a publisher or consumer
+MAX_CONTROL_CONNECTIONS = 8  # without a limit, a burst of calls would exhaust the file descriptors or time out
 MIN_BACKOFF_SECS = 0.1
 MAX_BACKOFF_SECS = 3.0
 RESUME_BACKOFF_SECS = 0.5  # the delay after a refused resume is short, because the refusal shows that the node is up
@@ -50,6 +51,8 @@ class Cluster:
         # delays only one connection.
         self.first_attempt = random.SystemRandom().randrange(2**16)
         self.declared_at: dict[str, float] = {}  # time.monotonic() by queue name
+        self.control_slots = asyncio.Semaphore(MAX_CONTROL_CONNECTIONS)
+        self.control_replied_at = -math.inf  # time.monotonic() of the last reply on any control connection
         self.key_id, _, secret = options.access_key.partition(":")
         self.credentials = {
             "username": self.key_id,
@@ -105,11 +108,13 @@ class Reconnector:
         if self._connection:
             self._connection.end(HoldfastError(Code.CLOSED, "the client closed the connection"))
 
-    async def wait_for(self, success: asyncio.Future[Any], action: str, on_cancel: Callable[[], None]) -> None:
-        """Waits at most connect_timeout until the future is done. Otherwise, stops and raises HoldfastError."""
+    async def wait_for(
+        self, success: asyncio.Future[Any], action: str, on_cancel: Callable[[], None], spent: float = 0
+    ) -> None:
+        """Waits at most connect_timeout - spent until the future is done. Otherwise, stops and raises HoldfastError."""
         timeout = self._cluster.options.connect_timeout
         try:
-            await asyncio.wait([success, self.done], timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([success, self.done], timeout=timeout - spent, return_when=asyncio.FIRST_COMPLETED)
         except asyncio.CancelledError:
             on_cancel()
             raise
