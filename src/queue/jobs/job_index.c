@@ -3,6 +3,7 @@
 #include "queue/jobs/job_index.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
@@ -15,13 +16,14 @@
 
 #include <string.h>
 
-#define READY_MASK  ((UINT64_C(1) << 61) - 1)
-#define BYTES_MASK  ((1u << 23) - 1)
-#define NUMBER_MASK ((1u << 18) - 1)
+#define READY_MASK    ((UINT64_C(1) << 61) - 1)
+#define ATTEMPTS_MASK ((1u << 15) - 1)
+#define BYTES_MASK    ((1u << 23) - 1)
+#define NUMBER_MASK   ((1u << 18) - 1)
 
 _Static_assert(sizeof(struct job_entry) + sizeof(size_t) <= JOB_COST_BYTES,
                "an entry uses more memory than is charged");
-_Static_assert(BACKLOG_PAGE_BYTES <= BYTES_MASK &&
+_Static_assert(ACCOUNT_ID_MAX == (UINT64_C(1) << 49) - 1 && BACKLOG_PAGE_BYTES <= BYTES_MASK &&
                    (BACKLOG_SEGMENT_BYTES + BACKLOG_PAGE_BYTES) /
                            (STORED_HEADER_BYTES + SNAPSHOT_MESSAGE_HEADER_BYTES) <=
                        NUMBER_MASK,
@@ -231,7 +233,8 @@ job_index_page_out(struct state *s,
     const struct job_entry job = {
         .id = m->id,
         .segment = segment,
-        .account = m->fields.account,
+        .account = m->fields.account & ACCOUNT_ID_MAX,
+        .attempts = min_u64(message_own_deliveries(m), ATTEMPTS_MASK) & ATTEMPTS_MASK,
         .ready_ms = m->ready_ms & READY_MASK,
         .has_lifetime = lifetime.ttl_ms != 0 || lifetime.retained_ms != uuid7_ms(&m->id),
         .has_handle = counts.with_handle != 0,
@@ -312,7 +315,7 @@ job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint6
             uint8_t removal = removal_of(q, job, d.removal, now_ms);
             change.removed[outcome_ledger_reason(removal)] = 1;
             ledger_add(s, q, &change);
-            outcomes_add_paged(q, &job->id, removal, job->was_delivered, d.text);
+            outcomes_add_paged(q, &job->id, removal, job->attempts, d.text);
             backlog_delete_message(s, q, job->segment, job->number, &counts);
         }
         set_entry(s, q, d.hash.data, NULL);
@@ -345,6 +348,12 @@ job_index_find_fault(const struct queue *q)
 }
 
 static uint64_t
+pack_account(const struct job_entry *job)
+{
+    return (uint64_t)job->attempts << 49 | (uint64_t)job->account;
+}
+
+static uint64_t
 pack_time(const struct job_entry *job)
 {
     return (uint64_t)job->ready_ms << 3 | (uint64_t)job->was_delivered << 2 |
@@ -362,7 +371,7 @@ uint64_t
 digest_job(const struct queue *q, const struct job_entry *job)
 {
     uint64_t h = digest_mix_id(digest_mix(DIGEST_SEED, q->number), &job->id);
-    h = digest_mix(digest_mix(h, job->segment), job->account);
+    h = digest_mix(digest_mix(h, job->segment), pack_account(job));
     h = digest_mix(digest_mix(h, pack_time(job)), pack_place(job));
     h = digest_mix(digest_mix(h, lifetime_of(job).retained_ms), lifetime_of(job).ttl_ms);
     return digest_mix_bytes(h, slice_of(job->hash, JOB_HASH_BYTES));
@@ -375,7 +384,7 @@ snapshot_job_put(struct bytes *out, const struct queue *q, const struct job_entr
     bytes_put(out, job->hash, JOB_HASH_BYTES);
     bytes_put(out, job->id.b, UUID_SIZE);
     bytes_put_u64(out, job->segment);
-    bytes_put_u64(out, job->account);
+    bytes_put_u64(out, pack_account(job));
     bytes_put_u64(out, pack_time(job));
     bytes_put_u64(out, pack_place(job));
     if (job->has_lifetime) {
@@ -392,11 +401,14 @@ snapshot_job_get(struct state *s, struct reader *r, uint64_t *digest)
     read_copy(r, job.hash, JOB_HASH_BYTES);
     read_copy(r, job.id.b, UUID_SIZE);
     job.segment = read_u64(r);
-    job.account = read_u64(r);
+    uint64_t account = read_u64(r);
     uint64_t time = read_u64(r);
     uint64_t place = read_u64(r);
     uint64_t ready_ms = time >> 3;
     uint64_t number = place >> 46;
+    uint64_t attempts = account >> 49;
+    job.account = account & ACCOUNT_ID_MAX;
+    job.attempts = attempts & ATTEMPTS_MASK;
     job.ready_ms = ready_ms & READY_MASK;
     job.was_delivered = (time & 4) != 0;
     job.has_handle = (time & 2) != 0;
@@ -409,7 +421,7 @@ snapshot_job_get(struct state *s, struct reader *r, uint64_t *digest)
         lifetime.retained_ms = read_u64(r);
         lifetime.ttl_ms = read_u32(r);
     }
-    if (!reader_done(r) || q == NULL || job.account > ACCOUNT_ID_MAX || lookup(q, job.hash) != NULL)
+    if (!reader_done(r) || q == NULL || lookup(q, job.hash) != NULL)
         return ST_CORRUPT;
     struct job_entry *loaded = entry_new(&job, &lifetime);
     swap(s, q, NULL, loaded);

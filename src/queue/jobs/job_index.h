@@ -38,7 +38,8 @@ struct job_entry {
     struct uuid id;               /* The message id. */
     /* The remaining fields are 0 while the message is resident. */
     uint64_t segment;
-    uint64_t account;
+    uint64_t account : 49;
+    uint64_t attempts : 15; /* For the outcome. The count stops at its maximum. */
     uint64_t ready_ms : 61;
     uint64_t has_lifetime : 1;
     /* The next four fields are the message's part of its segment's struct backlog_counts. */

@@ -153,6 +153,22 @@ START_TEST(resident_and_paged_jobs_have_outcomes_unless_they_are_rolled_back)
 }
 END_TEST
 
+START_TEST(a_paged_job_keeps_its_attempts_for_its_outcome)
+{
+    struct message_outcome o;
+    fill(0);
+    for (uint32_t i = 0; i < 2 * JOBS; i++)
+        settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
+    run_for(20000, 100);
+    ck_assert_uint_gt(demo()->counts.paged, 0);
+    for (uint32_t job = 0; job < JOBS; job++) {
+        ck_assert_uint_eq(change(job, 0, ""), 0);
+        ck_assert(outcomes_find_job(demo(), job_id_text(id_of(job)), &o));
+        ck_assert_uint_eq(o.attempts, 2);
+    }
+}
+END_TEST
+
 static void
 promote_all(void)
 {
@@ -408,6 +424,7 @@ suite_job_ids(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, paged_jobs_are_replaced_and_cancelled_without_a_read);
     tcase_add_test(tc, resident_and_paged_jobs_have_outcomes_unless_they_are_rolled_back);
+    tcase_add_test(tc, a_paged_job_keeps_its_attempts_for_its_outcome);
     tcase_add_test(tc, a_promotion_updates_the_ready_time_of_paged_jobs);
     tcase_add_loop_test(tc, no_change_of_a_job_releases_its_throttled_key, KEY_MODE_NONE,
                         KEY_MODE_FAIR + 1);
