@@ -645,8 +645,7 @@ queue_unpin(struct state *s, struct queue *q)
     free_sessions(q);
     outcomes_free(q);
     dedups_fini(q);
-    while (q->jobs != NULL)
-        job_index_free_first(s, q);
+    job_index_drop(s, q);
     producers_fini(q);
     backlog_fini(q);
     mem_free(q->tasks);

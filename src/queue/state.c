@@ -70,6 +70,7 @@ state_free(struct state *s)
     }
     while (!list_is_empty(&s->queues))
         free_last(s);
+    job_index_free_step(s, UINT64_MAX);
     map_fini(&s->by_name);
     map_fini(&s->by_number);
     bytes_fini(&s->changed_topics);
@@ -95,8 +96,10 @@ state_free_step(struct state *s, uint32_t objects)
             message_remove(s, CONTAINER_OF(first, struct message, in_ids), REMOVED_DELETED);
         else if (q->dedups.count > 0)
             dedups_forget(s, q, 1);
+        else if (s->dropped_jobs != NULL)
+            job_index_free_step(s, 1);
         else if (q->jobs != NULL)
-            job_index_free_first(s, q);
+            job_index_drop(s, q);
         else
             free_last(s);
     }

@@ -137,6 +137,8 @@ struct state {
     uint64_t producers_bytes;     /* The memory accounted to those producers. */
     /* The memory of the job ids of paged-out messages. A deleted queue counts until it is freed. */
     uint64_t jobs_bytes;
+    /* The indexes of freed queues that wait for job_index_free_step(). Not replicated. */
+    struct job_index *dropped_jobs;
     /* The size of all metadata and schedules. A deleted queue counts until it is freed. */
     uint64_t metadata_bytes;
     uint32_t format_version; /* See queue/record/format_version.h. */

@@ -128,7 +128,7 @@ void replica_event(struct replica *r, const char *name, uint64_t index);
 enum status replica_restore_cb(void *ctx, uint64_t index, uint64_t term);
 
 /* Loads one chunk of a snapshot or frees part of the previous state, if a step is
- * due. */
+ * due. A step also frees job ids of deleted queues. */
 void replica_continue_restoring(struct replica *r);
 
 /* Returns the monotonic time of the next restore step, or UINT64_MAX. */

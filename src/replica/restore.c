@@ -5,6 +5,8 @@
  * the old state remains in use. The old state is then also freed in steps. */
 #include "replica/internal.h"
 
+#include "queue/jobs/job_index.h"
+
 #include <assert.h>
 
 /* The pause between steps, which leaves CPU time for other processes. */
@@ -98,11 +100,13 @@ replica_continue_restoring(struct replica *r)
         r->restore.old = NULL;
     }
     r->restore.next_ms = r->now_ms + PAUSE_MS;
+    job_index_free_step(r->state, FREE_OBJECTS);
 }
 
 uint64_t
 replica_restore_deadline(const struct replica *r)
 {
-    bool is_busy = r->snapshotter.loader != NULL || r->restore.old != NULL;
+    bool is_busy =
+        r->snapshotter.loader != NULL || r->restore.old != NULL || r->state->dropped_jobs != NULL;
     return is_busy ? r->restore.next_ms : UINT64_MAX;
 }

@@ -15,9 +15,11 @@
 
 #include <string.h>
 
-#define READY_MASK  ((UINT64_C(1) << 61) - 1)
-#define BYTES_MASK  ((1u << 23) - 1)
-#define NUMBER_MASK ((1u << 18) - 1)
+#define READY_MASK   ((UINT64_C(1) << 61) - 1)
+#define BYTES_MASK   ((1u << 23) - 1)
+#define NUMBER_MASK  ((1u << 18) - 1)
+/* The number of entries that are freed together with their queue. */
+#define DROP_ENTRIES 256
 
 _Static_assert(sizeof(struct job_entry) + sizeof(size_t) <= JOB_COST_BYTES,
                "an entry uses more memory than is charged");
@@ -129,11 +131,11 @@ entry_new(const struct job_entry *fields, const struct job_lifetime *lifetime)
 
 /* Adds an entry to the counters if sign is 1, and subtracts it if sign is UINT64_MAX. */
 static void
-count_entry(struct state *s, struct queue *q, const struct job_entry *job, uint64_t sign)
+count_entry(struct state *s, struct job_index *index, const struct job_entry *job, uint64_t sign)
 {
     if (job->segment == 0)
         return;
-    q->jobs->paged_count += sign;
+    index->paged_count += sign;
     s->jobs_bytes += sign * job_index_cost_bytes(job);
     account_add(&s->accounts, job->account, ACCOUNT_DEDUPS, sign * job_index_cost_bytes(job));
 }
@@ -148,11 +150,11 @@ swap(struct state *s, struct queue *q, struct job_entry *old, struct job_entry *
     }
     if (old != NULL) {
         tree_remove(&q->jobs->entries, &old->in_jobs);
-        count_entry(s, q, old, UINT64_MAX);
+        count_entry(s, q->jobs, old, UINT64_MAX);
     }
     if (now != NULL) {
         tree_insert(&q->jobs->entries, &now->in_jobs);
-        count_entry(s, q, now, 1);
+        count_entry(s, q->jobs, now, 1);
     }
     if (q->jobs->entries.count == 0) {
         mem_free(q->jobs);
@@ -166,6 +168,7 @@ set_entry(struct state *s, struct queue *q, const uint8_t *hash, struct job_entr
 {
     struct job_entry *old = lookup(q, hash);
     s->work_steps += WORK_DECISION_STEPS;
+    job_index_free_step(s, 1); /* Nothing else frees them while a log is replayed. */
     if (now != NULL) {
         memcpy(now->hash, hash, JOB_HASH_BYTES);
         now->snapshot_generation = s->snapshot_generation;
@@ -191,11 +194,30 @@ job_index_undo(struct state *s, const struct undo_record *undo)
 }
 
 void
-job_index_free_first(struct state *s, struct queue *q)
+job_index_free_step(struct state *s, uint64_t count)
 {
-    struct job_entry *job = job_index_after(q, NULL);
-    swap(s, q, job, NULL);
-    mem_free(job);
+    for (; count > 0 && s->dropped_jobs != NULL; count--) {
+        struct job_index *index = s->dropped_jobs;
+        struct job_entry *job = entry_of(tree_first(&index->entries));
+        tree_remove(&index->entries, &job->in_jobs);
+        count_entry(s, index, job, UINT64_MAX);
+        mem_free(job);
+        if (index->entries.count == 0) {
+            s->dropped_jobs = index->next_dropped;
+            mem_free(index);
+        }
+    }
+}
+
+void
+job_index_drop(struct state *s, struct queue *q)
+{
+    if (q->jobs == NULL)
+        return;
+    q->jobs->next_dropped = s->dropped_jobs;
+    s->dropped_jobs = q->jobs;
+    q->jobs = NULL;
+    job_index_free_step(s, DROP_ENTRIES);
 }
 
 bool

@@ -58,6 +58,7 @@ struct job_index {
     uint64_t paged_count; /* The entries that name a segment, including the stale ones. */
     /* Leader only. The hash after which the search for stale entries continues. */
     uint8_t swept[JOB_HASH_BYTES];
+    struct job_index *next_dropped; /* The next index in state.dropped_jobs. */
 };
 
 /* Returns true if m is the message that its job id names. m needs no body. */
@@ -103,6 +104,9 @@ uint32_t job_deletions_count(struct slice deletions);
  * may have skipped an earlier record. */
 void job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint64_t now_ms);
 
+/* Frees up to `count` entries of deleted queues. An entry stays charged until it is freed. */
+void job_index_free_step(struct state *s, uint64_t count);
+
 /* --- Internal to src/queue --- */
 
 /* Updates the indexes for a message with a job id that is about to move to *to. Returns the
@@ -119,8 +123,9 @@ void job_index_page_out(struct state *s,
 /* Rolls back an UNDO_JOB record. */
 void job_index_undo(struct state *s, const struct undo_record *undo);
 
-/* Frees one entry of a queue that is being freed. q->jobs must not be NULL. */
-void job_index_free_first(struct state *s, struct queue *q);
+/* Frees a small index of a queue that is being freed, and leaves the rest of a large one to
+ * job_index_free_step(). */
+void job_index_drop(struct state *s, struct queue *q);
 
 /* Returns a static description of a violation of J1, or NULL. */
 const char *job_index_find_fault(const struct queue *q);

@@ -276,7 +276,7 @@ recount_queue(struct accounts *all, const struct queue *q)
 const char *
 accounts_find_fault(const struct state *s)
 {
-    if (s->deleted_queues > 0)
+    if (s->deleted_queues > 0 || s->dropped_jobs != NULL)
         return NULL;
     struct accounts difference;
     uint64_t shared_bytes = 0;

@@ -400,6 +400,23 @@ START_TEST(cancelling_a_delayed_job_unblocks_its_ordered_key)
 }
 END_TEST
 
+START_TEST(the_ids_of_a_deleted_queue_are_freed_in_steps)
+{
+    uint64_t batch;
+    for (uint32_t job = 0; job < 400; job++)
+        (void)publish_job(job, job, 0, false);
+    run_for(200, 1);
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
+    world_commit(&w);
+    world_drain(&w);
+    job_index_free_step(w.state, 10);
+    ck_assert_uint_gt(w.state->jobs_bytes, 0);
+    job_index_free_step(w.state, 400);
+    ck_assert_ptr_null(w.state->dropped_jobs);
+    ck_assert_uint_eq(w.state->jobs_bytes + w.state->accounts.sum.bytes[ACCOUNT_DEDUPS], 0);
+}
+END_TEST
+
 Suite *
 suite_job_ids(void)
 {
@@ -420,6 +437,7 @@ suite_job_ids(void)
     tcase_add_test(tc, rescheduling_reads_only_the_segment_of_the_job);
     tcase_add_test(tc, a_snapshot_with_a_wrong_index_is_rejected);
     tcase_add_test(tc, cancelling_a_delayed_job_unblocks_its_ordered_key);
+    tcase_add_test(tc, the_ids_of_a_deleted_queue_are_freed_in_steps);
     suite_add_tcase(suite, tc);
     return suite;
 }
