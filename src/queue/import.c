@@ -426,6 +426,7 @@ void
 import_record_code(struct record_codec c, struct record *record)
 {
     if (record->type == RECORD_IMPORT_PUBLISHED) {
+        CODE_U64(c, record->published.account);
         code_published(c, &record->published);
     } else if (record->type == RECORD_TOPIC_POSITION) {
         code_position(c, &record->position);
@@ -442,7 +443,8 @@ import_record_is_valid(const struct record *record)
 {
     struct stored_message stored;
     if (record->type == RECORD_IMPORT_PUBLISHED)
-        return published_is_valid(&record->published);
+        return record->published.account <= ACCOUNT_ID_MAX &&
+               published_is_valid(&record->published);
     if (record->type == RECORD_TOPIC_POSITION)
         return position_is_valid(&record->position);
     return record->import.order < RECORD_NUMBER_LIMIT &&
@@ -477,7 +479,7 @@ import_published(struct state *s, struct queue *q, const struct record_published
         .producer = {.producer = fields->producer, .seq = fields->seq},
     };
     publish.fields.received_ms = fields->received_ms;
-    publish.fields.account = q->tenant->account;
+    publish.fields.account = fields->account;
     if (fields->dedup.size > 0)
         dedup_add(s, q, &publish);
     if (fields->seq != 0)

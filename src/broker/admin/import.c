@@ -429,6 +429,7 @@ add_published(struct import *x, struct record_published published)
     const struct queue *q = x->queues[0];
     const struct dedup *last = dedup_last(q);
     bool has_dedup = published.dedup.size > 0;
+    published.account = q->tenant->account;
     if (has_dedup && last != NULL && uuid_compare(&published.id, &last->id) <= 0)
         return FAILURE_IMPORT_DATA;
     if (is_in_future(x->b, published.received_ms))

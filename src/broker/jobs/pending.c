@@ -4,6 +4,7 @@
 
 #include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/operate.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
@@ -117,19 +118,42 @@ dedup_of(const struct broker *b,
                            buffer);
 }
 
-/* Stores a request's deduplication id if there is memory for it. A tenant without memory must still
- * be able to cancel its jobs. */
+/* Returns the tenant that is charged for a request id. */
+static struct tenant *
+requester_of(const struct broker *b, const struct queue *q)
+{
+    struct tenant *t = operate_creator(b);
+    return t != NULL ? t : q->tenant;
+}
+
+/* Returns 0 if the request's id can be remembered, or else an error code. A tenant whose jobs fill
+ * its quota or the pool must still be able to cancel them. That excess is bounded, because each
+ * cancellation removes an admitted job, and the excess blocks new ones. */
+static unsigned
+admit_request_id(const struct broker *b, const struct queue *q, const struct job_change *change)
+{
+    if (change->request_id.size == 0)
+        return 0;
+    struct tenant *t = requester_of(b, q);
+    if (change->at_ms != 0)
+        return memory_admit(
+            b, t, (struct memory_charge){DEDUP_COST_BYTES, DEDUP_COST_BYTES, DEDUP_COST_BYTES});
+    return memory_available(b, MEMORY_PROGRESS, t->account, NULL) < DEDUP_COST_BYTES
+               ? FAILURE_NO_MEMORY
+               : 0;
+}
+
+/* Stores a request's deduplication id, which admit_request_id() has admitted. */
 static void
 remember(struct broker *b, struct leader_queue *lq, struct slice dedup)
 {
-    uint64_t account = lq->queue->tenant->account;
-    if (dedup.size == 0 || memory_available(b, MEMORY_PROGRESS, account, NULL) < DEDUP_COST_BYTES ||
-        !memory_pool_allows(b, ACCOUNT_DEDUPS, account, DEDUP_COST_BYTES))
+    if (dedup.size == 0)
         return;
     propose(b, lq, true,
             &(struct record){.type = RECORD_IMPORT_PUBLISHED,
                              .published = {.id = clock_message_id(&b->clock),
                                            .received_ms = b->clock.time_ms,
+                                           .account = requester_of(b, lq->queue)->account,
                                            .dedup = dedup}});
 }
 
@@ -145,7 +169,8 @@ check_change(const struct broker *b, const struct queue *q, struct job_change *c
         return FAILURE_NO_JOB;
     if (change->job.state == JOB_IN_FLIGHT)
         return FAILURE_JOB_IN_FLIGHT;
-    return change->at_ms != 0 && b->is_full ? FAILURE_NO_DISK_SPACE : 0;
+    return change->at_ms != 0 && b->is_full ? FAILURE_NO_DISK_SPACE
+                                            : admit_request_id(b, q, change);
 }
 
 enum status

@@ -74,6 +74,7 @@ struct record_published {
     uint64_t received_ms;
     uint64_t producer;  /* The number of the producer (queue/message/producer.h). */
     uint64_t seq;       /* The producer's sequence number for the publish, or 0. */
+    uint64_t account;   /* The account that is charged for `dedup`. An export omits it. */
     struct slice dedup; /* The deduplication id, or empty. */
 };
 

@@ -117,7 +117,10 @@ test("a key that is over its quota cannot add or replace a job, but can keep and
   for (const jobid of ["a", "b"]) assert.equal((await client.ask({ body: "y", jobid, replace: true })).code, 674);
   assert.equal((await client.ask({ body: "y", jobid: "a" })).job, "kept");
   const app = new Api(t.cluster, t.node + 1, key);
+  const later = { queue: "limited", job: "a", delay: 60, "request-id": "s" };
+  await assert.rejects(app.ok("job/reschedule", later), /max-stored-bytes/);
   assert.equal((await app.ok("job/cancel", { queue: "limited", job: "a", "request-id": "r" })).id, id);
+  assert.match(JSON.stringify(await t.json("key show small")), /"stored_bytes":256\b/);
   await client.drop();
 });
 

@@ -417,6 +417,19 @@ START_TEST(the_ids_of_a_deleted_queue_are_freed_in_steps)
 }
 END_TEST
 
+START_TEST(a_request_whose_id_cannot_be_remembered_changes_nothing)
+{
+    uint64_t budget_bytes = w.b->memory.budget_bytes;
+    (void)publish_job(1, 1, 0, false);
+    w.b->memory.budget_bytes = memory_used_bytes(w.b);
+    ck_assert_uint_eq(change(1, 0, "a"), FAILURE_NO_MEMORY);
+    ck_assert_uint_eq(change(1, in_ms(1000), "b"), FAILURE_NO_MEMORY);
+    ck_assert_int_eq(find(1).state, JOB_WAITING);
+    ck_assert_uint_eq(change(1, 0, ""), 0);
+    w.b->memory.budget_bytes = budget_bytes;
+}
+END_TEST
+
 Suite *
 suite_job_ids(void)
 {
@@ -438,6 +451,7 @@ suite_job_ids(void)
     tcase_add_test(tc, a_snapshot_with_a_wrong_index_is_rejected);
     tcase_add_test(tc, cancelling_a_delayed_job_unblocks_its_ordered_key);
     tcase_add_test(tc, the_ids_of_a_deleted_queue_are_freed_in_steps);
+    tcase_add_test(tc, a_request_whose_id_cannot_be_remembered_changes_nothing);
     suite_add_tcase(suite, tc);
     return suite;
 }
