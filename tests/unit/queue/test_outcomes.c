@@ -146,9 +146,9 @@ START_TEST(the_oldest_outcome_is_evicted_first_after_a_restart)
     struct queue *copy = state_queue(loaded, third->number);
     loaded->outcomes.entry_ms = rig.now_ms;
     outcomes_free(copy);
-    outcomes_add_paged(copy, &newer, REMOVED_DELETED, slice_of(NULL, 0));
+    outcomes_add_paged(copy, &newer, REMOVED_DELETED, 0, slice_of(NULL, 0));
     loaded->outcomes.budget_bytes = loaded->outcomes.used_bytes - 1;
-    outcomes_add_paged(copy, &older, REMOVED_DELETED, slice_of(NULL, 0));
+    outcomes_add_paged(copy, &older, REMOVED_DELETED, 0, slice_of(NULL, 0));
     ck_assert(has(state_queue(loaded, q->number), newer));
     ck_assert(!has(state_queue(loaded, other->number), older));
     state_free(loaded);
