@@ -175,49 +175,46 @@ apply_outcome(struct broker *b,
     return settle_message(b, lq, m, settle->outcome == OUTCOME_ACK);
 }
 
-/* Stores the consumer's reason with the outcome of a message that was just discarded. Returns true
- * if that has added a log record. */
-static bool
+/* Stores the consumer's reason with the outcome of a message that was just discarded. */
+static void
 store_discard_reason(struct broker *b, struct queue *q, const struct uuid *id, struct slice text)
 {
     struct message_outcome outcome;
     if (!outcomes_next(&(struct outcome_walk){.queue = q}, &outcome) ||
         outcome.removal != REMOVED_DISCARDED)
-        return false;
-    if (!outcome.is_volatile)
-        batch_begin(b, false);
-    (void)outcomes_amend(q, id, OUTCOME_TEXT_ERROR, text);
-    if (!outcome.is_volatile)
+        return;
+    if (outcomes_amend(q, id, OUTCOME_TEXT_ERROR, text) && !outcome.is_volatile)
         batch_add(b, leader_queue_of(q),
                   &(struct record){
                       .type = RECORD_DISCARD_REASON, .queue = q->number, .reason = {*id, text}});
-    return !outcome.is_volatile;
 }
 
-/* Stores the consumer's reason with the message, which may now be in the dead-letter
- * queue. Returns true if that has added a log record. */
-static bool
-store_reason(struct broker *b, struct queue *q, const struct settle_fields *settle)
+/* Stores the consumer's reason with the message, which may now be in the dead-letter queue.
+ *
+ * The record of a durable message's settlement has just been added. The reason follows it without
+ * a batch_begin(), because only the same log entry can amend the outcome. */
+static void
+store_reason(struct broker *b, struct queue *q, const struct settle_fields *settle, bool is_durable)
 {
     const struct queue *target = queue_dead_target(b->state, q);
     struct message *m = queue_message(q, &settle->id);
     struct slice text = blob_slice(settle->reason);
-    if (m == NULL && target != NULL)
+    if (m == NULL && target != NULL && is_durable)
         m = queue_message(target, &settle->id);
     if (!msg_history_is_text(text) || (m != NULL && m->history == NULL))
-        return false;
-    if (m == NULL)
-        return store_discard_reason(b, q, &settle->id, text);
+        return;
+    if (m == NULL) {
+        store_discard_reason(b, q, &settle->id, text);
+        return;
+    }
     if (settle->outcome == OUTCOME_SNOOZE && m->deliveries > 0)
-        return false; /* The message keeps the reason for its last failure. */
+        return; /* The message keeps the reason for its last failure. */
     struct record record;
     record.type = RECORD_REASON;
     record.queue = m->queue->number;
     record.reason = (struct record_reason){m->id, text};
-    batch_begin(b, false);
     message_set_reason(b->state, m, text);
     batch_add(b, leader_queue_of(m->queue), &record);
-    return true;
 }
 
 uint64_t
@@ -229,12 +226,14 @@ settle_apply(struct broker *b,
     consumer_message_leaves(c->consumer, m);
     if (settle->is_undeliverable_here && c->is_link)
         selective_exclude(b, c->consumer, &m->id);
+    bool is_durable = m->fields.durability > 0;
     uint64_t required_batch = apply_outcome(b, c->lq, m, settle);
     if (settle->reason == NULL)
         return required_batch;
     if (settle->outcome != OUTCOME_SNOOZE)
         failures_set_text(c->lq, settle->reason);
-    return store_reason(b, c->lq->queue, settle) ? batch_open_number(b) : required_batch;
+    store_reason(b, c->lq->queue, settle, is_durable);
+    return required_batch;
 }
 
 void

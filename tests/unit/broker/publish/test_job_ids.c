@@ -153,6 +153,33 @@ START_TEST(resident_and_paged_jobs_have_outcomes_unless_they_are_rolled_back)
 }
 END_TEST
 
+START_TEST(a_rejection_that_fills_its_log_entry_keeps_its_reason)
+{
+    if (_i == 1)
+        set_setting(&w, SETTING_ON_REJECT, POLICY_DISCARD);
+    (void)publish_job(0, 0, 0, false);
+    subscribe(&w, 8);
+    run_for(10, 1);
+    batch_begin(w.b, true);
+    world_tick(&w, 1);
+    while (w.b->batches.bytes.size + UUID_SIZE < LIMIT_ENTRY_CLOSE_BYTES)
+        batch_add(w.b, NULL, &(struct record){.type = RECORD_NOOP});
+    struct request *r = world_request(RPC_SETTLE, 8);
+    r->settle = (struct settle_fields){.id = find(0).id,
+                                       .has_id = true,
+                                       .outcome = OUTCOME_REJECT,
+                                       .reason = world_body("no user", NULL)};
+    world_send(&w, r);
+    world_commit(&w);
+    const struct queue *copies[] = {demo(), state_queue(w.other, demo()->number)};
+    for (int i = 0; i < 2; i++) {
+        struct message_outcome o;
+        ck_assert(outcomes_find_job(copies[i], job_id_text(id_of(0)), &o));
+        ck_assert(slice_equal(o.texts[OUTCOME_TEXT_ERROR], slice_from_text("no user")));
+    }
+}
+END_TEST
+
 static void
 promote_all(void)
 {
@@ -408,6 +435,7 @@ suite_job_ids(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, paged_jobs_are_replaced_and_cancelled_without_a_read);
     tcase_add_test(tc, resident_and_paged_jobs_have_outcomes_unless_they_are_rolled_back);
+    tcase_add_loop_test(tc, a_rejection_that_fills_its_log_entry_keeps_its_reason, 0, 2);
     tcase_add_test(tc, a_promotion_updates_the_ready_time_of_paged_jobs);
     tcase_add_loop_test(tc, no_change_of_a_job_releases_its_throttled_key, KEY_MODE_NONE,
                         KEY_MODE_FAIR + 1);
