@@ -9,7 +9,9 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "queue/message/ledger.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "queue/tenant/tenant.h"
 #include "queue/undo_records.h"
 #include "queue/work_steps.h"
 
@@ -26,6 +28,11 @@
 /* A new text is compared with those of this many preceding rows. */
 #define SHARING_ROWS     8
 #define FLAG_VOLATILE    0x80u
+
+/* See choose_victim(). */
+#define SMALL_SHARE_BYTES (256u << 10)
+#define OLD_AGE_MS        (UINT64_C(7) * 24 * 3600 * 1000)
+#define VICTIM_SAMPLES    8
 
 /* The offsets of a row's fields, which follow the message id. */
 enum {
@@ -157,6 +164,14 @@ update_victims(struct state *s, struct queue_outcomes *all)
                 full_bytes > 0 ? middle - full_bytes : middle + not_in_future_ms(s, end_ms));
 }
 
+/* A negated size_bytes releases the memory. */
+static void
+charge(const struct queue *q, uint64_t size_bytes)
+{
+    q->state->outcomes.used_bytes += size_bytes;
+    q->tenant->outcome_bytes += (uint32_t)size_bytes;
+}
+
 static struct outcome_chunk *
 add_chunk(struct queue *q, size_t size_bytes, uint64_t since_ms)
 {
@@ -164,7 +179,7 @@ add_chunk(struct queue *q, size_t size_bytes, uint64_t since_ms)
     if (q->outcomes == NULL) {
         q->outcomes = mem_calloc(1, sizeof *q->outcomes);
         q->outcomes->queue = q;
-        s->outcomes.used_bytes += QUEUE_OUTCOMES_COST_BYTES;
+        charge(q, QUEUE_OUTCOMES_COST_BYTES);
     }
     struct queue_outcomes *all = q->outcomes;
     struct outcome_chunk *c = mem_alloc(sizeof *c + size_bytes);
@@ -175,7 +190,7 @@ add_chunk(struct queue *q, size_t size_bytes, uint64_t since_ms)
     *(c->older == NULL ? &all->oldest : &c->older->newer) = c;
     all->newest = c;
     all->chunk_bytes += chunk_cost_bytes(c);
-    s->outcomes.used_bytes += chunk_cost_bytes(c);
+    charge(q, chunk_cost_bytes(c));
     update_victims(s, all);
     return c;
 }
@@ -188,14 +203,14 @@ free_chunk(struct queue *q, struct outcome_chunk *c)
     *(c == all->oldest ? &all->oldest : &c->older->newer) = c->newer;
     *(c == all->newest ? &all->newest : &c->newer->older) = c->older;
     all->chunk_bytes -= chunk_cost_bytes(c);
-    s->outcomes.used_bytes -= chunk_cost_bytes(c);
+    charge(q, -chunk_cost_bytes(c));
     mem_free(c);
     if (all->oldest != NULL) {
         update_victims(s, all);
         return;
     }
     heap_remove(&s->outcomes.victims, &all->in_victims);
-    s->outcomes.used_bytes -= QUEUE_OUTCOMES_COST_BYTES;
+    charge(q, -(uint64_t)QUEUE_OUTCOMES_COST_BYTES);
     mem_free(all);
     q->outcomes = NULL;
 }
@@ -222,13 +237,37 @@ evict(struct state *s, struct queue *q)
     free_chunk(q, all->oldest);
 }
 
+/* Returns the queue that has the most, unless so many queues have outcomes that its share is small.
+ * A queue with an old chunk is then preferred, and next a queue of a tenant that has more than half
+ * of the budget. Such queues matter only if they are numerous, so a few samples find one. */
+static struct queue *
+choose_victim(const struct state *s)
+{
+    const struct node_outcomes *node = &s->outcomes;
+    const struct queue_outcomes *victim =
+        CONTAINER_OF(heap_first(&node->victims), struct queue_outcomes, in_victims);
+    if (victim->chunk_bytes > SMALL_SHARE_BYTES)
+        return victim->queue;
+    uint64_t old_ms = excess_u64(not_in_future_ms(s, UINT64_MAX), OLD_AGE_MS);
+    uint64_t hash = digest_mix(node->last_serial, node->used_bytes);
+    for (uint64_t i = 0; i < VICTIM_SAMPLES; i++) {
+        struct heap_node *at = node->victims.nodes[digest_mix(hash, i) % node->victims.count];
+        const struct queue_outcomes *sample = CONTAINER_OF(at, struct queue_outcomes, in_victims);
+        const struct tenant *t = sample->queue->tenant;
+        if (chunk_end_ms(sample->oldest) < old_ms)
+            return sample->queue;
+        if (t->outcome_bytes > node->used_bytes / 2 &&
+            (t != victim->queue->tenant || at->at < victim->in_victims.at))
+            victim = sample;
+    }
+    return victim->queue;
+}
+
 static void
 enforce_budget(struct state *s)
 {
-    while (s->outcomes.used_bytes > s->outcomes.budget_bytes) {
-        struct heap_node *first = heap_first(&s->outcomes.victims);
-        evict(s, CONTAINER_OF(first, struct queue_outcomes, in_victims)->queue);
-    }
+    while (s->outcomes.used_bytes > s->outcomes.budget_bytes)
+        evict(s, choose_victim(s));
 }
 
 static void

@@ -3,7 +3,8 @@
  * Every node adds an outcome when it applies the change that removes, moves or dead-letters a
  * message, so outcomes need no log record of their own. A queue keeps them in a list of chunks,
  * oldest first. When the node exceeds its budget, the queue that has the most loses its oldest
- * chunk. If every queue has only one, the oldest chunk of the node is evicted.
+ * chunk. If every queue has only one, the oldest chunk of the node is evicted. If the shares have
+ * become small, old chunks and those of a tenant that has most of the budget are preferred.
  *
  * Nodes can have different budgets, and only the leader sees durability-0 messages. Outcomes are
  * therefore not part of the digest, and no decision may depend on them. Snapshots and the import

@@ -52,6 +52,7 @@ struct tenant {
     struct list_node in_tenants; /* The node in state->tenants. */
     struct map_node in_by_id;    /* Not linked if the id is empty. */
     uint32_t refs;
+    uint32_t outcome_bytes; /* The memory of its queues' outcomes (queue/message/outcomes.h). */
     /* The access key's id, or TENANT_ANONYMOUS_ID. Empty for a queue without an owner. */
     const char *id;
     uint64_t queue; /* If the id is empty, the number of the queue. Otherwise 0. */

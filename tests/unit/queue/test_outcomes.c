@@ -3,22 +3,31 @@
 
 #include "base/crc32c.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "queue/tenant/tenant.h"
 #include "rig.h"
 #include "suites.h"
 
 #include <stdio.h>
 
 #define BUDGET_BYTES (8u << 10)
+#define DAY_MS       UINT64_C(86400000)
 
 static struct rig rig;
 static struct queue *q;
 
 static void
-commit(void)
+commit_and_wait(uint64_t ms)
 {
     rig_end(&rig);
     rig_commit(&rig, 1);
+    rig.now_ms += ms;
     rig_begin(&rig);
+}
+
+static void
+commit(void)
+{
+    commit_and_wait(0);
 }
 
 static void
@@ -114,6 +123,61 @@ START_TEST(a_queue_that_loses_all_outcomes_keeps_a_horizon)
     struct state *loaded = load(snapshot_begin(rig.a));
     ck_assert_uint_ge(outcomes_horizon_ms(state_queue(loaded, q->number)), finished_ms);
     state_free(loaded);
+}
+END_TEST
+
+/* Creates `count` queues of the tenant `owner`, each with one outcome. */
+static void
+add_quiet_queues(const char *owner, int count)
+{
+    for (int i = 0; i < count; i++) {
+        char name[16];
+        struct record record = rig_sample(RECORD_QUEUE_CREATE);
+        (void)snprintf(name, sizeof name, "q%d", i);
+        record.queue = rig.a->next_queue;
+        record.create.name = slice_from_text(name);
+        record.create.owner = slice_from_text(owner);
+        rig_apply(&rig, &record);
+        (void)finish(state_queue(rig.a, record.queue), 1);
+    }
+}
+
+START_TEST(old_outcomes_of_many_queues_are_evicted_for_a_busy_queue)
+{
+    add_quiet_queues("", 40);
+    commit_and_wait(6 * DAY_MS);
+    (void)finish(q, 100);
+    ck_assert_uint_lt(count_after(q, 0), 10);
+    commit_and_wait(2 * DAY_MS);
+    (void)finish(q, 200);
+    ck_assert_uint_gt(count_after(q, 0), 100);
+}
+END_TEST
+
+START_TEST(old_outcomes_stay_while_the_busy_queue_has_a_large_share)
+{
+    struct queue *busy = rig_queue(&rig, "busy", 10);
+    struct uuid id = finish(q, 1);
+    rig.a->outcomes.budget_bytes = 300u << 10;
+    commit_and_wait(30 * DAY_MS);
+    for (int i = 0; i < 10000; i++)
+        outcomes_add_paged(busy, &id, REMOVED_DELETED, 0, slice_of(NULL, 0));
+    ck_assert_uint_lt(count_after(busy, 0), 10000);
+    ck_assert(has(q, id));
+    rig_rollback(&rig);
+}
+END_TEST
+
+START_TEST(the_queues_of_one_tenant_leave_half_of_the_budget_to_others)
+{
+    struct queue *quiet = rig_queue(&rig, "quiet", 10);
+    struct uuid id = finish(quiet, 1);
+    add_quiet_queues("careless", 40);
+    (void)finish(q, 200);
+    ck_assert(has(quiet, id));
+    ck_assert_uint_gt(count_after(q, 0), 50);
+    ck_assert_uint_gt(tenant_find(rig.a, slice_from_text("careless"))->outcome_bytes,
+                      BUDGET_BYTES / 3);
 }
 END_TEST
 
@@ -244,6 +308,9 @@ suite_outcomes(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_busy_queue_evicts_only_its_own_outcomes);
     tcase_add_test(tc, a_queue_that_loses_all_outcomes_keeps_a_horizon);
+    tcase_add_test(tc, old_outcomes_of_many_queues_are_evicted_for_a_busy_queue);
+    tcase_add_test(tc, old_outcomes_stay_while_the_busy_queue_has_a_large_share);
+    tcase_add_test(tc, the_queues_of_one_tenant_leave_half_of_the_budget_to_others);
     tcase_add_test(tc, an_imported_future_time_does_not_become_the_horizon_of_other_queues);
     tcase_add_test(tc, the_oldest_outcome_is_evicted_first_after_a_restart);
     tcase_add_test(tc, a_rollback_frees_the_chunks_that_it_empties);
