@@ -9,8 +9,8 @@
 #include "broker/jobs/pending.h"
 #include "queue/jobs/job_index.h"
 
-/* Returns the command's queue and the stored job id, which is in `buffer`. On failure, sends an error reply,
- * frees the command and returns NULL. */
+/* Returns the command's queue and the stored job id, which is in `buffer`. On failure, sends an
+ * error reply, frees the command and returns NULL. */
 static const struct queue *
 read_job(struct command *command, uint8_t buffer[JOB_STORED_BYTES], struct slice *ret_job_id)
 {
