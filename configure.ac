@@ -19,6 +19,10 @@ AC_PROG_MKDIR_P
 PKG_PROG_PKG_CONFIG
 AS_IF([test -z "$PKG_CONFIG"], [AC_MSG_ERROR([pkg-config was not found: run deploy/install-deps])])
 
+# Delivery rates use 128-bit integers, which compilers offer only on 64-bit architectures.
+AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[__extension__ typedef unsigned __int128 wide;]], [])], [],
+  [AC_MSG_ERROR([$CC has no 128-bit integers: build Holdfast for a 64-bit architecture])])
+
 # --- options -----------------------------------------------------------------------------------
 
 AC_ARG_WITH([raft],
