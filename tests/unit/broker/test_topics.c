@@ -454,6 +454,28 @@ START_TEST(a_subscription_looks_ahead_for_a_deliverable_message_within_the_reser
 }
 END_TEST
 
+START_TEST(a_subscription_looks_ahead_past_a_key_at_its_delivery_rate)
+{
+    uint64_t rate;
+    n.w.b->subscription_budget_bytes = BUDGET_BYTES;
+    ck_assert_int_eq(setting_parse(SETTING_KEY_DELIVERY_RATE, slice_from_text("1/h"), &rate),
+                     ST_OK);
+    set_setting(&n.w, SETTING_KEY_DELIVERY_RATE, rate);
+    news_publish_many(&n, 200);
+    struct api_request *other = api_request_new(API_SEND, 1, slice_from_text("news"), 1);
+    struct publish_parts parts = {.body = slice_from_text("x"), .key = slice_from_text("other")};
+    other->send[0].publish.fields.type = BODY_TEXT;
+    ck_assert(publish_set_parts(&other->send[0].publish, &parts));
+    broker_handle(n.w.b, &other->rpc);
+    world_commit(&n.w);
+    world_drain(&n.w);
+    ck_assert(demo()->is_behind);
+    consume_in_order(1);
+    news_advance(&n, 60);
+    ck_assert_str_eq(news_consume(&n), "201");
+}
+END_TEST
+
 START_TEST(only_a_complete_purge_also_removes_the_lag)
 {
     struct bulk bulk = {.states = BULK_STATE_WAITING, .max = 1};
@@ -517,6 +539,7 @@ suite_topics(void)
     tcase_add_test(tc, the_budget_counts_a_shared_body_once_and_no_dead_letters);
     tcase_add_test(tc, a_subscription_with_a_consumer_stays_live_beside_stalled_ones);
     tcase_add_test(tc, messages_in_flight_do_not_stop_a_subscription);
+    tcase_add_test(tc, a_subscription_looks_ahead_past_a_key_at_its_delivery_rate);
     tcase_add_test(tc, only_a_complete_purge_also_removes_the_lag);
     tcase_add_test(tc, without_an_archive_the_budget_rejects_no_publish);
     tcase_add_test(tc, a_low_resident_budget_does_not_shrink_the_budget_of_subscriptions);
