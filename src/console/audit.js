@@ -35,6 +35,7 @@ const ACTION_TEXTS = {
   "login.rotate": ({ role }) => `rotated the ${role} password of`,
   "metadata.set": () => "changed the tags or attributes of",
   "msg.delete": () => "deleted a message from",
+  "msg.promote": () => "promoted a message in",
   "msg.purge": (details) => `deleted ${count(details.count, "message")} from`,
   "queue.create": () => "created the queue",
   "queue.delete": () => "deleted the queue",

@@ -169,7 +169,7 @@ handle_removal(struct broker *b, struct client *c, struct request *r)
         admin_revoke(b, lq, m, REMOVED_MOVED);
     } else {
         batch_pin(b);
-        audit_delete(b, m->queue, &m->id);
+        audit_message(b, m->queue, EVENT_DELETE, &m->id);
         admin_revoke(b, lq, m, REMOVED_DELETED);
         batch_unpin(b);
     }

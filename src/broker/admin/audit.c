@@ -476,12 +476,15 @@ audit_bulk(struct broker *b,
 }
 
 void
-audit_delete(struct broker *b, const struct queue *q, const struct uuid *message_id)
+audit_message(struct broker *b,
+              const struct queue *q,
+              enum event_action action,
+              const struct uuid *message_id)
 {
     struct draft d;
     char id[UUID_TEXT_SIZE + 1] = "";
     uuid_format(message_id, id);
-    begin(b, &d, EVENT_DELETE, q);
+    begin(b, &d, action, q);
     json_put_string(&d.w, "id", id);
     finish(b, &d);
 }
@@ -525,8 +528,7 @@ audit_task(struct broker *b, const struct queue *q, const struct queue_task *tas
     begin(b, &d, has_ended ? EVENT_TASK_END : EVENT_TASK_START, q);
     set_topic(&d, subscription_of_task(b->state, q, task));
     uuid_format(&task->id, id);
-    if (!uuid_is_zero(&task->id))
-        json_put_string(&d.w, "task", id);
+    json_put_string(&d.w, "task", id);
     if (has_ended && b->actor.kind == ACTOR_CLUSTER)
         use_start_actor(b->state, &d, task->started_ms);
     json_put_string(&d.w, "kind", task_kind_name(task->kind));

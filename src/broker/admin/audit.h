@@ -73,8 +73,12 @@ void audit_bulk(struct broker *b,
                 const struct record_bulk *bulk,
                 bool is_by_text,
                 uint64_t count);
-/* Adds the event for an operator's deletion of one message, before the message is removed. */
-void audit_delete(struct broker *b, const struct queue *q, const struct uuid *message_id);
+/* Adds the event for an operator's change of one message. `action` is EVENT_PROMOTE, or
+ * EVENT_DELETE before the message is removed. */
+void audit_message(struct broker *b,
+                   const struct queue *q,
+                   enum event_action action,
+                   const struct uuid *message_id);
 /* Adds the event for `count` topic messages that the subscriptions of q skip because of a purge. */
 void audit_skip(struct broker *b, const struct queue *q, uint64_t count);
 /* Adds the event for the start or end of a task. If a task ends by itself, the event is

@@ -849,13 +849,7 @@ broker_promote(struct broker *b, struct message *m)
     record.step = (struct record_task_step){.moves = slice_of(step.moves.data, step.moves.size)};
     if (step.logged > 0)
         batch_add(b, leader_queue_of(q), &record);
-    const struct queue_task audited = {.kind = TASK_PROMOTE,
-                                       .state = TASK_FINISHED,
-                                       .started_ms = now_ms,
-                                       .before_ms = now_ms,
-                                       .moved = 1,
-                                       .total = 1};
-    audit_task(b, q, &audited, false);
+    audit_message(b, q, EVENT_PROMOTE, &m->id);
     batch_unpin(b);
     bytes_fini(&step.moves);
     return true;

@@ -179,7 +179,7 @@ pending_job_change(struct broker *b, const struct queue *q, struct job_change *c
     batch_pin(b);
     if (m == NULL) {
         if (change->is_audited)
-            audit_delete(b, q, &change->job.id);
+            audit_message(b, q, EVENT_DELETE, &change->job.id);
         pending_job_delete(b, lq, change->job_id, REMOVED_CANCELLED);
     } else {
         change->job.ready_ms = max_u64(change->at_ms, b->clock.time_ms);

@@ -227,6 +227,9 @@ test("msg promote of one id works during a promotion of all, and keeps the order
   await pagedOut("urgent");
   const { task } = await t.json("msg promote urgent --all --filter key=k0 --rate 1 --no-wait");
   assert.equal((await t.json(`msg promote urgent ${ids[61]}`)).promoted, 1);
+  const { out } = await t.ctl("audit urgent");
+  assert.match(out, new RegExp(`msg\\.promote.*${ids[61]}`));
+  assert.doesNotMatch(out, /task\.end/);
   await t.json(`task cancel ${task}`);
   await t.json("msg promote urgent --all");
   const ofKey = ids.filter((_, i) => i % 3 === 1);
