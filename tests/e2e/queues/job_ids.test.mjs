@@ -120,7 +120,7 @@ test("a key that is over its quota cannot add or replace a job, but can keep and
   const later = { queue: "limited", job: "a", delay: 60, "request-id": "s" };
   await assert.rejects(app.ok("job/reschedule", later), /max-stored-bytes/);
   assert.equal((await app.ok("job/cancel", { queue: "limited", job: "a", "request-id": "r" })).id, id);
-  assert.match(JSON.stringify(await t.json("key show small")), /"stored_bytes":256\b/);
+  assert.equal((await t.json("key show small")).quotas["max-stored-bytes"].usage, 256);
   await client.drop();
 });
 
