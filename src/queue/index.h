@@ -49,6 +49,10 @@ struct session_fields {
 /* Allocates a zeroed message from the state's message pool. */
 struct message *message_new(struct state *s) __attribute__((returns_nonnull));
 
+/* Works like message_new(), but bypasses the pool, which never shrinks. Messages with job ids use
+ * it, so that the job index can reuse their memory after it has displaced them. */
+struct message *message_new_unpooled(void) __attribute__((returns_nonnull));
+
 /* Returns a message to the pool and releases its body and history. The message must be
  * in MESSAGE_NONE. */
 void message_free(struct state *s, struct message *m);

@@ -148,6 +148,7 @@ struct message {
     /* Leader only. True if the message was paged in for consumers and has been waiting
      * since then. */
     bool is_read_ahead : 1;
+    bool is_unpooled : 1; /* True if the message is an allocation of its own. */
 };
 
 struct session {

@@ -162,6 +162,8 @@ current_budget_bytes(const struct broker *b)
 {
     uint64_t bytes = b->pager.limits.budget_bytes;
     bytes -= min_u64(b->state->dedicated_bytes, bytes / 2);
+    /* Job ids displace messages too, but leave enough for one selection of try_next_queue(). */
+    bytes -= min_u64(b->state->jobs_bytes, bytes - b->pager.limits.budget_bytes / 4);
     return b->memory.has_pressure || b->is_full ? bytes / 4 : bytes;
 }
 

@@ -427,6 +427,10 @@ store_job(struct broker *b,
           struct publish_fields *publish,
           struct publish_result *result)
 {
+    /* The body is in a network thread's arena, where the job index could not reuse its memory. */
+    struct blob *body = blob_copy(blob_slice(publish->body));
+    blob_put(publish->body);
+    publish->body = body;
     struct slice job_id = publish_job_id(publish);
     bool has_owner = job_index_find(c->lq->queue, job_id.data) != NULL;
     publish->replaces_job = result->outcome == PUBLISH_JOB_REPLACED;

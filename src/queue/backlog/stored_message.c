@@ -173,8 +173,9 @@ stored_message_load(struct state *s, struct queue *q, const struct stored_messag
                                          .attributes = stored->attributes,
                                          .job = stored->job,
                                          .envelope = stored->envelope};
-    struct message *m = message_new(s);
+    struct message *m = stored->job.size > 0 ? message_new_unpooled() : message_new(s);
     *m = stored->message;
+    m->is_unpooled = stored->job.size > 0;
     m->queue = q;
     m->is_damaged = !stored_message_is_intact(stored);
     message_hold_blob(s, m, message_blob_new(&parts, false));

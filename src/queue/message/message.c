@@ -25,7 +25,7 @@ create_message(struct state *s,
     assert(publish->order < RECORD_NUMBER_LIMIT);
     assert(body->size == message_fields_blob_bytes(f));
     assert(queue_id_is_free(q, &publish->id) && "the message id is already in the queue");
-    struct message *m = message_new(s);
+    struct message *m = f->job_size > 0 ? message_new_unpooled() : message_new(s);
     m->queue = q;
     m->id = publish->id;
     m->fields = *f;

@@ -45,10 +45,18 @@ refill(struct message_pool *pool)
 }
 
 struct message *
+message_new_unpooled(void)
+{
+    struct message *m = mem_calloc(1, sizeof *m);
+    m->is_unpooled = true;
+    return m;
+}
+
+struct message *
 message_new(struct state *s)
 {
     if (POOL_IS_PLAIN)
-        return mem_calloc(1, sizeof(struct message));
+        return message_new_unpooled();
     if (s->pool.free == NULL)
         refill(&s->pool);
     struct message *m = CONTAINER_OF(s->pool.free, struct message, in_by_id);
@@ -66,7 +74,7 @@ message_free(struct state *s, struct message *m)
         blob_put(m->history->text);
     mem_free(m->history);
     m->history = NULL;
-    if (POOL_IS_PLAIN) {
+    if (POOL_IS_PLAIN || m->is_unpooled) {
         mem_free(m);
         return;
     }

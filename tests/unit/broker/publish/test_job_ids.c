@@ -430,6 +430,16 @@ START_TEST(a_request_whose_id_cannot_be_remembered_changes_nothing)
 }
 END_TEST
 
+START_TEST(job_ids_displace_resident_messages)
+{
+    for (uint32_t job = 0; job < 400; job++)
+        (void)publish_job(job, job, in_ms(3600000 - 1000 * job), false);
+    run_for(200, 1);
+    ck_assert_uint_le(queue_resident_bytes(demo()), TINY_BUDGET / 4);
+    ck_assert_ptr_null(w.state->pool.chunks);
+}
+END_TEST
+
 Suite *
 suite_job_ids(void)
 {
@@ -452,6 +462,7 @@ suite_job_ids(void)
     tcase_add_test(tc, cancelling_a_delayed_job_unblocks_its_ordered_key);
     tcase_add_test(tc, the_ids_of_a_deleted_queue_are_freed_in_steps);
     tcase_add_test(tc, a_request_whose_id_cannot_be_remembered_changes_nothing);
+    tcase_add_test(tc, job_ids_displace_resident_messages);
     suite_add_tcase(suite, tc);
     return suite;
 }
