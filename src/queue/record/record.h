@@ -78,7 +78,7 @@ struct record {
             uint8_t segments_removal; /* An enum removal_reason. */
         };
         struct record_ledger ledger;
-        struct slice jobs;     /* For JOBS_DELETE, the hashes of the job ids. */
+        struct slice jobs;     /* For JOBS_DELETE, see job_deletion_put(). */
         struct slice outcomes; /* For IMPORT_OUTCOMES, an encoded chunk. */
         struct slice metadata; /* For METADATA_SET, the encoded map. */
         struct record_stats_row stats;
