@@ -34,13 +34,15 @@ class Jobs(Case):
     @long
     def test_a_burst_of_cancellations_needs_few_file_descriptors(self):
         self.queue.publish_many([holdfast.Outgoing("a", job_id=str(n)) for n in range(200)])
-        output = self.script("""
+        output = self.script(
+            """
             import resource
             async def cancel():
                 async with holdfast.AsyncClient(on_event=print) as other:
                     print(set(await asyncio.gather(*(other.queue(queue.name).cancel_job(str(n)) for n in range(200)))))
             resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))
             asyncio.run(cancel())
-        """).finish()
+        """
+        ).finish()
         self.assertIn("{'cancelled'}", output)
         self.assertNotIn("open files", output)

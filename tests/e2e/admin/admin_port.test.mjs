@@ -178,15 +178,23 @@ test("no command lets a key change or read objects outside its permissions", asy
   for (const command of commands) {
     const { schema, example = {} } = description.paths[`/v1/${command}`].post.requestBody.content["application/json"];
     const names = ["name", "queue", "topic", "subscription"].filter((field) => field in schema.properties);
-    const about = async (name) =>
+    const about = async (name, omitted) =>
       JSON.stringify(
-        await other.ask(command, { ...example, ...Object.fromEntries(names.map((field) => [field, name])) }),
+        await other.ask(command, {
+          ...example,
+          ...Object.fromEntries(names.map((field) => [field, name])),
+          ...omitted,
+        }),
       ).replaceAll(name, "NAME");
     assert.doesNotMatch(JSON.stringify(await other.ask(command, example)), /secret-|cluster_token/, command);
     if (names.length === 0) continue;
-    const absent = await about("not-there");
-    assert.match(absent, /"status":403/, command);
-    for (const name of ["secret-queue", "secret-topic", "secret-sub"]) assert.equal(await about(name), absent, command);
+    // The target of a schedule is either a queue or a topic.
+    for (const omitted of command.startsWith("schedule/") ? [{ queue: undefined }, { topic: undefined }] : [{}]) {
+      const absent = await about("not-there", omitted);
+      assert.match(absent, /"status":403/, command);
+      for (const name of ["secret-queue", "secret-topic", "secret-sub"])
+        assert.equal(await about(name, omitted), absent, command);
+    }
   }
   for (const argv of [
     ["backup", "stream"],
