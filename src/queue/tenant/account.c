@@ -229,6 +229,16 @@ recount_messages(struct accounts *all, const struct tree *ids)
 }
 
 static void
+recount_jobs(struct accounts *all, const struct job_index *index)
+{
+    for (struct tree_node *n = tree_first(&index->entries); n != NULL; n = tree_next(n)) {
+        const struct job_entry *job = CONTAINER_OF(n, struct job_entry, in_jobs);
+        if (job->segment != 0)
+            account_add(all, job->account, ACCOUNT_DEDUPS, job_index_cost_bytes(job));
+    }
+}
+
+static void
 recount_queue(struct accounts *all, const struct queue *q)
 {
     recount_messages(all, &q->messages);
@@ -247,9 +257,8 @@ recount_queue(struct accounts *all, const struct queue *q)
     for (struct tree_node *n = tree_first(&q->dedup_order); n != NULL; n = tree_next(n))
         account_add(all, CONTAINER_OF(n, struct dedup, in_order)->account, ACCOUNT_DEDUPS,
                     DEDUP_COST_BYTES);
-    for (struct job_entry *job = job_index_after(q, NULL); job != NULL; job = job_index_next(job))
-        if (job->segment != 0)
-            account_add(all, job->account, ACCOUNT_DEDUPS, job_index_cost_bytes(job));
+    if (q->jobs != NULL)
+        recount_jobs(all, q->jobs);
     for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
         account_add(all, p->account, ACCOUNT_PRODUCERS, PRODUCER_COST_BYTES);
         account_add(all, p->account, ACCOUNT_WINDOWS,
@@ -276,7 +285,7 @@ recount_queue(struct accounts *all, const struct queue *q)
 const char *
 accounts_find_fault(const struct state *s)
 {
-    if (s->deleted_queues > 0 || s->dropped_jobs != NULL)
+    if (s->deleted_queues > 0)
         return NULL;
     struct accounts difference;
     uint64_t shared_bytes = 0;
@@ -284,6 +293,8 @@ accounts_find_fault(const struct state *s)
     uint64_t archive_bytes = 0;
     const char *fault = NULL;
     accounts_init(&difference);
+    for (const struct job_index *x = s->dropped_jobs; x != NULL; x = x->next_dropped)
+        recount_jobs(&difference, x);
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         recount_queue(&difference, q);

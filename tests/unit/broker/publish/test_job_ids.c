@@ -454,6 +454,10 @@ START_TEST(the_ids_of_a_deleted_queue_are_freed_in_steps)
     world_drain(&w);
     job_index_free_step(w.state, 10);
     ck_assert_uint_gt(w.state->jobs_bytes, 0);
+    ck_assert_pstr_eq(accounts_find_fault(w.state), NULL);
+    account_add(&w.state->accounts, 0, ACCOUNT_DEDUPS, 1);
+    ck_assert_ptr_nonnull(accounts_find_fault(w.state));
+    account_add(&w.state->accounts, 0, ACCOUNT_DEDUPS, UINT64_MAX);
     job_index_free_step(w.state, 400);
     ck_assert_ptr_null(w.state->dropped_jobs);
     ck_assert_uint_eq(w.state->jobs_bytes + w.state->accounts.sum.bytes[ACCOUNT_DEDUPS], 0);
