@@ -126,16 +126,28 @@ requester_of(const struct broker *b, const struct queue *q)
     return t != NULL ? t : q->tenant;
 }
 
+/* Returns true if the pool has space for the request id of a cancellation. A tenant may use 95% of
+ * what the others leave, instead of the usual 90%. Job ids can fill the pool for months, so 1/32 of
+ * its size is always available to ids that expire. */
+static bool
+pool_allows_cancellation(const struct broker *b, const struct tenant *t)
+{
+    const struct accounts *all = &b->state->accounts;
+    uint64_t pool_bytes = memory_pool_bytes(b, ACCOUNT_DEDUPS);
+    uint64_t own_bytes = account_find(all, t->account)->bytes[ACCOUNT_DEDUPS] + DEDUP_COST_BYTES;
+    uint64_t free_bytes = excess_u64(pool_bytes, all->sum.bytes[ACCOUNT_DEDUPS] + DEDUP_COST_BYTES);
+    return own_bytes <= 19 * free_bytes || b->state->dedups * DEDUP_COST_BYTES < pool_bytes / 32;
+}
+
 /* Returns 0 if the request's id can be remembered, or else an error code. A tenant whose jobs fill
- * its quota or the pool must still be able to cancel them. That excess is bounded, because each
- * cancellation removes an admitted job, and the excess blocks new ones. */
+ * its quota must still be able to cancel them. */
 static unsigned
 admit_request_id(const struct broker *b, const struct queue *q, const struct job_change *change)
 {
     if (change->request_id.size == 0)
         return 0;
     struct tenant *t = requester_of(b, q);
-    if (change->at_ms != 0)
+    if (change->at_ms != 0 || !pool_allows_cancellation(b, t))
         return memory_admit(
             b, t, (struct memory_charge){DEDUP_COST_BYTES, DEDUP_COST_BYTES, DEDUP_COST_BYTES});
     return memory_available(b, MEMORY_PROGRESS, t->account, NULL) < DEDUP_COST_BYTES

@@ -487,6 +487,23 @@ START_TEST(job_ids_displace_resident_messages)
 }
 END_TEST
 
+START_TEST(a_mass_cancellation_leaves_deduplication_ids_to_other_tenants)
+{
+    uint64_t account = demo()->tenant->account;
+    uint32_t job = 0;
+    set_setting(&w, SETTING_DEDUP_WINDOW_SECS, 20);
+    w.b->memory.budget_bytes = 256u << 10;
+    for (; publish_job(job, job, 0, false) == PUBLISH_JOB_CREATED; job++)
+        run_for(2, 1);
+    ck_assert(!memory_pool_allows(w.b, ACCOUNT_DEDUPS, account, JOB_COST_BYTES));
+    ck_assert_uint_eq(change(--job, 0, "r"), 0);
+    while (change(--job, 0, "r") == 0)
+        ck_assert(memory_pool_allows(w.b, ACCOUNT_DEDUPS, account + 1, DEDUP_COST_BYTES));
+    run_for(100000, 1000);
+    ck_assert_uint_eq(change(job, 0, "r"), 0);
+}
+END_TEST
+
 Suite *
 suite_job_ids(void)
 {
@@ -512,6 +529,7 @@ suite_job_ids(void)
     tcase_add_test(tc, the_ids_of_a_deleted_queue_are_freed_in_steps);
     tcase_add_test(tc, a_request_whose_id_cannot_be_remembered_changes_nothing);
     tcase_add_test(tc, job_ids_displace_resident_messages);
+    tcase_add_test(tc, a_mass_cancellation_leaves_deduplication_ids_to_other_tenants);
     suite_add_tcase(suite, tc);
     return suite;
 }
