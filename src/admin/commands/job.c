@@ -76,16 +76,6 @@ put_job(struct command *command,
     json_object_end(&w);
 }
 
-/* Finds the outcome of the last job with an id that is not pending. An earlier job's outcome is no
- * answer if an expired job still has the id, or if a replacement has left without an outcome. */
-static bool
-find_outcome(const struct queue *q, struct slice job_id, struct message_outcome *ret_outcome)
-{
-    return job_index_find(q, job_id.data) == NULL &&
-           outcomes_find_job(q, job_id_text(job_id), ret_outcome) &&
-           ret_outcome->removal != REMOVED_REPLACED;
-}
-
 /* A publisher may not see the consumer or the error, which can quote another publisher's body. */
 static void
 put_finished(struct command *command, const struct queue *q, struct message_outcome o)
@@ -128,7 +118,7 @@ handle_job_show(struct command *command)
     struct pending_job job = pending_job_find(b, q, stored);
     if (job.state != JOB_ABSENT) {
         put_job(command, q, &job, "state", states[job.state]);
-    } else if (find_outcome(q, job_id, &outcome)) {
+    } else if (job_index_find_outcome(q, job_id, &outcome)) {
         put_finished(command, q, outcome);
     } else {
         const struct horizon_text horizon = command_describe_horizon(q);

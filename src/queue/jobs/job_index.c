@@ -73,6 +73,17 @@ job_index_find(const struct queue *q, const uint8_t *hash)
     return job == NULL || job_index_is_stale(q, job) ? NULL : job;
 }
 
+/* An earlier job's outcome is no answer if an expired or dropped job still has an entry, or if a
+ * replacement has left without an outcome. */
+bool
+job_index_find_outcome(const struct queue *q,
+                       struct slice job_id,
+                       struct message_outcome *ret_outcome)
+{
+    return lookup(q, job_id.data) == NULL && outcomes_find_job(q, job_id, ret_outcome) &&
+           ret_outcome->removal != REMOVED_REPLACED;
+}
+
 struct job_entry *
 job_index_after(const struct queue *q, const uint8_t *after)
 {
@@ -339,6 +350,8 @@ job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint6
             ledger_add(s, q, &change);
             outcomes_add_paged(q, &job->id, removal, job->attempts, d.text);
             backlog_delete_message(s, q, job->segment, job->number, &counts);
+        } else {
+            outcomes_hide_job(q, job->hash);
         }
         set_entry(s, q, d.hash.data, NULL);
     }

@@ -23,6 +23,7 @@
 /* The memory of an entry without a lifetime, including the allocator's overhead. */
 #define JOB_COST_BYTES 96
 
+struct message_outcome;
 struct undo_record;
 
 /* What determines when a message expires. */
@@ -73,6 +74,12 @@ message_owns_job_id(const struct message *m)
 /* Returns the entry of the pending job with this hash, or NULL. The entry is valid until the state
  * changes. */
 const struct job_entry *job_index_find(const struct queue *q, const uint8_t *hash);
+
+/* Gets the outcome of the last job with this stored id. Returns false if that job is pending or has
+ * no recorded outcome. */
+bool job_index_find_outcome(const struct queue *q,
+                            struct slice job_id,
+                            struct message_outcome *ret_outcome) MUST_USE;
 
 /* Returns the first entry whose hash is above `after`, or NULL. If `after` is NULL, returns the
  * first entry. The entry may be stale. */

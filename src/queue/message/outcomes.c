@@ -2,7 +2,10 @@
  * it from its end. A row refers to a text by its distance from the end, so rows can share a text,
  * and a chunk is encoded by omitting the free space in its middle.
  *
- * A text is freed only with its chunk. A chunk can be left without rows. */
+ * A text is freed only with its chunk. A chunk can be left without rows.
+ *
+ * A tombstone is a row whose message id is zero, and whose job id is a hash in hexadecimal. It hides
+ * the older outcomes for that job id from outcomes_find_job(). All other readers skip it. */
 #include "queue/message/outcomes.h"
 
 #include "base/crc32c.h"
@@ -28,6 +31,7 @@
 /* A new text is compared with those of this many preceding rows. */
 #define SHARING_ROWS     8
 #define FLAG_VOLATILE    0x80u
+#define TOMBSTONE_BYTES  ((size_t)2 * JOB_HASH_BYTES)
 
 /* See choose_victim(). */
 #define SMALL_SHARE_BYTES (256u << 10)
@@ -106,6 +110,20 @@ read_row(const struct outcome_chunk *c, const uint8_t *row, struct message_outco
         o->texts[which] = text_at(c, row_text(row, which));
 }
 
+static bool
+is_tombstone(const uint8_t *row)
+{
+    return get_u64(row) == 0 && get_u64(row + sizeof(uint64_t)) == 0;
+}
+
+static struct slice
+tombstone_text(const uint8_t *hash, char buffer[TOMBSTONE_BYTES])
+{
+    for (size_t i = 0; i < TOMBSTONE_BYTES; i++)
+        buffer[i] = "0123456789abcdef"[i % 2 == 0 ? hash[i / 2] >> 4 : hash[i / 2] & 15];
+    return slice_of(buffer, TOMBSTONE_BYTES);
+}
+
 static inline bool
 has_space(const struct outcome_chunk *c, size_t size_bytes)
 {
@@ -128,6 +146,22 @@ put_text(struct outcome_chunk *c, size_t which, struct slice text)
     put_u16(at, (uint16_t)text.size);
     memcpy(at + TEXT_SIZE_BYTES, text.data, text.size);
     return (uint16_t)c->text_bytes;
+}
+
+static inline const uint8_t *
+next_row(struct outcome_walk *walk)
+{
+    const struct queue *q = walk->queue;
+    while (walk->chunk == NULL || walk->left == 0) {
+        if (q->outcomes == NULL || walk->chunk == q->outcomes->oldest)
+            return NULL;
+        walk->chunk = walk->chunk == NULL ? q->outcomes->newest : walk->chunk->older;
+        walk->left = walk->chunk->row_bytes;
+        *q->work_steps += WORK_VISIT_STEPS;
+    }
+    *q->work_steps += 1;
+    walk->left -= ROW_BYTES;
+    return walk->chunk->data + walk->left;
 }
 
 /* --- Chunks and the budget --- */
@@ -438,6 +472,17 @@ outcomes_add_paged(struct queue *q,
     enforce_limits(q);
 }
 
+void
+outcomes_hide_job(struct queue *q, const uint8_t *hash)
+{
+    char buffer[TOMBSTONE_BYTES];
+    if (q->outcomes == NULL)
+        return;
+    if (q->state->snapshot != NULL)
+        snapshot_touch_queue(q->state->snapshot, q);
+    outcomes_add_paged(q, &(struct uuid){{0}}, REMOVED_DELETED, 0, tombstone_text(hash, buffer));
+}
+
 /* Removes the newest row and returns it, or returns NULL if there is none. */
 static const uint8_t *
 pop(const struct queue *q)
@@ -475,8 +520,12 @@ bool
 outcomes_amend(struct queue *q, const struct uuid *id, enum outcome_text which, struct slice text)
 {
     struct message_outcome o;
-    if (!outcomes_next(&(struct outcome_walk){.queue = q}, &o) || uuid_compare(&o.id, id) != 0 ||
-        (!o.is_volatile && o.at_ms != q->state->outcomes.entry_ms))
+    struct outcome_walk walk = {.queue = q};
+    const uint8_t *newest = next_row(&walk);
+    if (newest == NULL || is_tombstone(newest))
+        return false;
+    read_row(walk.chunk, newest, &o);
+    if (uuid_compare(&o.id, id) != 0 || (!o.is_volatile && o.at_ms != q->state->outcomes.entry_ms))
         return false;
     const uint8_t *row = pop(q);
     assert(row != NULL);
@@ -488,26 +537,12 @@ outcomes_amend(struct queue *q, const struct uuid *id, enum outcome_text which, 
 
 /* --- Reading --- */
 
-static inline const uint8_t *
-next_row(struct outcome_walk *walk)
-{
-    const struct queue *q = walk->queue;
-    while (walk->chunk == NULL || walk->left == 0) {
-        if (q->outcomes == NULL || walk->chunk == q->outcomes->oldest)
-            return NULL;
-        walk->chunk = walk->chunk == NULL ? q->outcomes->newest : walk->chunk->older;
-        walk->left = walk->chunk->row_bytes;
-        *q->work_steps += WORK_VISIT_STEPS;
-    }
-    *q->work_steps += 1;
-    walk->left -= ROW_BYTES;
-    return walk->chunk->data + walk->left;
-}
-
 bool
 outcomes_next(struct outcome_walk *walk, struct message_outcome *ret_outcome)
 {
     const uint8_t *row = next_row(walk);
+    while (row != NULL && is_tombstone(row))
+        row = next_row(walk);
     if (row == NULL)
         return false;
     *walk->queue->work_steps += OUTCOME_TEXTS;
@@ -522,24 +557,28 @@ outcomes_find(const struct queue *q, const struct uuid *id, struct message_outco
     const uint8_t *row = next_row(&walk);
     while (row != NULL && memcmp(row, id->b, UUID_SIZE) != 0)
         row = next_row(&walk);
-    if (row != NULL)
-        read_row(walk.chunk, row, ret_outcome);
-    return row != NULL;
+    if (row == NULL || is_tombstone(row))
+        return false;
+    read_row(walk.chunk, row, ret_outcome);
+    return true;
 }
 
 bool
 outcomes_find_job(const struct queue *q, struct slice job_id, struct message_outcome *ret_outcome)
 {
+    char buffer[TOMBSTONE_BYTES];
+    const struct slice hash = tombstone_text(job_id.data, buffer);
     struct outcome_walk walk = {.queue = q};
     const uint8_t *row = next_row(&walk);
-    while (row != NULL &&
-           !slice_equal(text_at(walk.chunk, row_text(row, OUTCOME_TEXT_JOB_ID)), job_id)) {
+    while (row != NULL && !slice_equal(text_at(walk.chunk, row_text(row, OUTCOME_TEXT_JOB_ID)),
+                                       is_tombstone(row) ? hash : job_id_text(job_id))) {
         *q->work_steps += 1;
         row = next_row(&walk);
     }
-    if (row != NULL)
-        read_row(walk.chunk, row, ret_outcome);
-    return row != NULL;
+    if (row == NULL || is_tombstone(row))
+        return false;
+    read_row(walk.chunk, row, ret_outcome);
+    return true;
 }
 
 const char *

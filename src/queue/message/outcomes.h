@@ -70,7 +70,7 @@ bool outcomes_find(const struct queue *q,
                    const struct uuid *id,
                    struct message_outcome *ret_outcome) MUST_USE;
 
-/* Works like outcomes_find() for a job id, which must not be empty. */
+/* Works like outcomes_find() for the stored form of a job id. */
 bool outcomes_find_job(const struct queue *q,
                        struct slice job_id,
                        struct message_outcome *ret_outcome) MUST_USE;
@@ -109,6 +109,10 @@ void outcomes_add_paged(struct queue *q,
                         enum removal_reason removal,
                         uint32_t attempts,
                         struct slice job_id);
+
+/* Hides the existing outcomes for a job id from outcomes_find_job(), because a later job with that
+ * id has left without an outcome. This is a state operation. */
+void outcomes_hide_job(struct queue *q, const uint8_t *hash);
 
 /* Reverts the last outcomes_add() for a durable message of q. */
 void outcomes_undo_add(struct queue *q);

@@ -263,7 +263,7 @@ START_TEST(a_rollback_removes_added_and_imported_outcomes)
     struct message_outcome o;
     outcomes_add_paged(q, &paged, REMOVED_CANCELLED, 0, slice_from_text("job-1"));
     message_remove(rig.a, rig_publish(&rig, q, 0, "x"), REMOVED_DELETED);
-    ck_assert(outcomes_find_job(q, slice_from_text("job-1"), &o));
+    ck_assert(outcomes_find_job(q, slice_from_text("hash-of-job:job-1"), &o));
     ck_assert_int_eq(uuid_compare(&o.id, &paged), 0);
     for (int i = 0; i < 20; i++)
         message_remove(rig.a, rig_publish(&rig, q, i % 2 == 0, "x"), REMOVED_DELETED);

@@ -133,7 +133,7 @@ static const char *
 outcome_of(uint32_t job)
 {
     struct message_outcome o;
-    return outcomes_find_job(demo(), job_id_text(id_of(job)), &o) ? outcome_name(&o) : "none";
+    return outcomes_find_job(demo(), id_of(job), &o) ? outcome_name(&o) : "none";
 }
 
 START_TEST(resident_and_paged_jobs_have_outcomes_unless_they_are_rolled_back)
@@ -163,7 +163,7 @@ START_TEST(a_paged_job_keeps_its_attempts_for_its_outcome)
     ck_assert_uint_gt(demo()->counts.paged, 0);
     for (uint32_t job = 0; job < JOBS; job++) {
         ck_assert_uint_eq(change(job, 0, ""), 0);
-        ck_assert(outcomes_find_job(demo(), job_id_text(id_of(job)), &o));
+        ck_assert(outcomes_find_job(demo(), id_of(job), &o));
         ck_assert_uint_eq(o.attempts, 2);
     }
 }
@@ -190,7 +190,7 @@ START_TEST(a_rejection_that_fills_its_log_entry_keeps_its_reason)
     const struct queue *copies[] = {demo(), state_queue(w.other, demo()->number)};
     for (int i = 0; i < 2; i++) {
         struct message_outcome o;
-        ck_assert(outcomes_find_job(copies[i], job_id_text(id_of(0)), &o));
+        ck_assert(outcomes_find_job(copies[i], id_of(0), &o));
         ck_assert(slice_equal(o.texts[OUTCOME_TEXT_ERROR], slice_from_text("no user")));
     }
 }
@@ -504,6 +504,35 @@ START_TEST(a_mass_cancellation_leaves_deduplication_ids_to_other_tenants)
 }
 END_TEST
 
+START_TEST(a_purged_job_does_not_get_the_outcome_of_an_earlier_job)
+{
+    struct bulk_result result;
+    struct message_outcome o;
+    for (uint32_t job = 0; job <= JOBS; job++) {
+        (void)publish_job(job, job, 0, false);
+        consume_in_order(job, 1);
+    }
+    fill(0);
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"),
+                                 &(struct bulk){.states = BULK_STATE_WAITING}, false, &result),
+                     ST_OK);
+    ck_assert_uint_gt(job_index_count_stale(demo()), 0);
+    if (_i == 1) {
+        run_for(100, 1);
+        fail_over();
+        ck_assert_ptr_null(demo()->jobs);
+        check_snapshot(snapshot_begin(w.state), state_digest(w.state));
+    }
+    for (uint32_t job = 0; job <= JOBS; job++) {
+        bool is_acked =
+            job_index_find_outcome(demo(), id_of(job), &o) && o.removal == REMOVED_ACKED;
+        ck_assert(is_acked == (job == JOBS));
+    }
+    for (struct outcome_walk walk = {.queue = demo()}; outcomes_next(&walk, &o);)
+        ck_assert(!uuid_is_zero(&o.id));
+}
+END_TEST
+
 Suite *
 suite_job_ids(void)
 {
@@ -530,6 +559,7 @@ suite_job_ids(void)
     tcase_add_test(tc, a_request_whose_id_cannot_be_remembered_changes_nothing);
     tcase_add_test(tc, job_ids_displace_resident_messages);
     tcase_add_test(tc, a_mass_cancellation_leaves_deduplication_ids_to_other_tenants);
+    tcase_add_loop_test(tc, a_purged_job_does_not_get_the_outcome_of_an_earlier_job, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
