@@ -183,6 +183,18 @@ is_reading_of_dead(const struct message *m, uint8_t kind)
            (msg_history_is_delivery(kind) || msg_history_is_return(kind));
 }
 
+/* A snooze stores its reason only while the message has no counted delivery. */
+bool
+msg_history_has_snooze_text(const struct message *m)
+{
+    if (m->history == NULL || m->history->text == NULL || m->deliveries > 0)
+        return false;
+    uint8_t count = m->history->count;
+    while (count > 1 && m->history->events[count - 1].kind == MSG_HISTORY_PROMOTED)
+        count--;
+    return m->history->events[count - 1].kind == MSG_HISTORY_SNOOZED;
+}
+
 void
 msg_history_add(struct state *s, struct message *m, const struct msg_history_event *event)
 {
@@ -191,6 +203,8 @@ msg_history_add(struct state *s, struct message *m, const struct msg_history_eve
     assert(event->kind > 0 && event->kind < MSG_HISTORY_KIND_COUNT);
     if (m->history != NULL && is_reading_of_dead(m, event->kind))
         return;
+    if (event->kind != MSG_HISTORY_PROMOTED && msg_history_has_snooze_text(m))
+        msg_history_set_text(s, m, slice_of(NULL, 0));
     struct msg_history *t = reserve_event(m);
     struct undo_record *undo = undo_log_add(s, UNDO_MSG_HISTORY);
     if (undo != NULL)
@@ -294,7 +308,7 @@ swap_text(struct state *s, struct message *m, struct blob *text)
 void
 msg_history_set_text(struct state *s, struct message *m, struct slice text)
 {
-    struct blob *old = swap_text(s, m, blob_copy(text));
+    struct blob *old = swap_text(s, m, text.size > 0 ? blob_copy(text) : NULL);
     struct undo_record *undo = undo_log_add(s, UNDO_TEXT);
     if (undo == NULL) {
         blob_put(old);

@@ -117,6 +117,9 @@ void msg_history_set_text(struct state *s, struct message *m, struct slice text)
 
 /* --- Internal to src/queue --- */
 
+/* Returns true if the message's text is the reason for a snooze and not for a failure. The next
+ * event other than a promotion removes such a text. */
+bool msg_history_has_snooze_text(const struct message *m);
 /* Appends an event, unless the message has durability 0. If a snapshot is in progress,
  * the caller must call snapshot_touch() first. */
 void msg_history_add(struct state *s, struct message *m, const struct msg_history_event *event);

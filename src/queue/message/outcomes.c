@@ -392,17 +392,11 @@ measure(const struct state *s,
     put_u64(row + ROW_DURATION, attempts << 32 | duration_ms);
 }
 
-/* The text of a message that was only snoozed is not an error. */
 static struct slice
 last_error_of(const struct message *m)
 {
-    for (uint8_t i = m->history == NULL ? 0 : m->history->count; i > 0; i--) {
-        uint8_t kind = m->history->events[i - 1].kind;
-        if (m->deliveries > 1 || (!msg_history_is_delivery(kind) && kind != MSG_HISTORY_SNOOZED &&
-                                  kind != MSG_HISTORY_PROMOTED))
-            return msg_history_text(m);
-    }
-    return slice_of(NULL, 0);
+    return m->history == NULL || msg_history_has_snooze_text(m) ? slice_of(NULL, 0)
+                                                                : msg_history_text(m);
 }
 
 /* An imported or corrupt message can have a job id that would make its chunk invalid. */

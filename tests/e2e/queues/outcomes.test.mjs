@@ -79,6 +79,13 @@ test("every acknowledged job is found by its id, and a snooze is no attempt or e
     await client.ask({ id, ack: 1 });
     assert.deepEqual(summary(await show()), ["acked", attempts, "pod-2", error]);
   }
+  const [id] = await t.publish("named", [{ body: "x", jobid: "silent" }]);
+  await client.message();
+  await client.ask({ id, ack: 0, ...snooze });
+  await t.json(`msg promote named ${id}`);
+  await client.message();
+  await client.ask({ id, ack: 0 });
+  assert.deepEqual(summary(await t.json("job show named silent")), ["dead", 1, "pod-2", undefined]);
   await t.refused(4, /no pending job 'other' .* reach back to \d{4}-/, "job show named other");
   await client.drop();
 });
