@@ -512,6 +512,7 @@ START_TEST(a_purged_job_does_not_get_the_outcome_of_an_earlier_job)
         (void)publish_job(job, job, 0, false);
         consume_in_order(job, 1);
     }
+    run_for(20000, 100); /* The pager spares a queue that has just had a consumer. */
     fill(0);
     ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"),
                                  &(struct bulk){.states = BULK_STATE_WAITING}, false, &result),
