@@ -521,7 +521,7 @@ void
 keys_segment_changed(struct queue *q, struct slice key)
 {
     /* After a snapshot is loaded, all messages with keys may be on disk. */
-    if (q->keys == NULL && key.size > 0)
+    if (q->keys == NULL && key.size > 0 && keys_are_used(q))
         (void)keys_of(q);
     if (q->key_plan != NULL)
         key_plan_touch(q, key);
