@@ -71,6 +71,8 @@ func TestErrorsMatchByCodeAndWrapTheirCause(t *testing.T) {
 	wantError(t, err, holdfast.ErrNoSuchQueue)
 	_, err = client.Queue("").Publish(ctx, nil, holdfast.PublishOptions{})
 	wantError(t, err, holdfast.ErrInvalid)
+	_, err = queue.DeclareSchedule(ctx, "s", []byte("a"), holdfast.ScheduleOptions{Every: time.Second / 2})
+	wantError(t, err, holdfast.ErrInvalid)
 	_, err = queue.PublishJSON(ctx, func() {}, holdfast.PublishOptions{})
 	wantError(t, err, holdfast.ErrInvalid)
 	_, err = holdfast.Connect(ctx, holdfast.Options{URLs: []string{"wss://localhost/jobs"}})

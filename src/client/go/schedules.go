@@ -9,7 +9,7 @@ import (
 type ScheduleOptions struct {
 	Cron        string        // a cron expression, such as "0 2 * * *"
 	TimeZone    string        // the zone of Cron, such as "Europe/Berlin". The default is UTC.
-	Every       time.Duration // an interval of up to 366 days, which is rounded up to whole seconds
+	Every       time.Duration // an interval of up to 366 days, in whole seconds
 	SkipOverlap bool          // skips an occurrence while the previous message is unfinished
 
 	Key, Kind, Subject string // as in [PublishOptions]
@@ -39,6 +39,9 @@ func (d Destination) DeclareSchedule(
 		if text != "" {
 			request[key] = text
 		}
+	}
+	if options.Every%time.Second != 0 {
+		return ScheduleStatus{}, errorf(CodeInvalid, "the option Every must be whole seconds, not %v", options.Every)
 	}
 	if options.Every != 0 {
 		request["every"] = wholeSeconds(options.Every)

@@ -186,7 +186,7 @@ export interface ScheduleOptions extends Pick<PublishOptions, "key" | "kind" | "
   cron?: string;
   /** The zone of `cron`, such as "Europe/Berlin". The default is UTC. */
   timeZone?: string;
-  /** An interval of up to 366 days. */
+  /** An interval of up to 366 days, in whole seconds. */
   every?: number;
   /** Skips an occurrence while the previous message is unfinished. */
   skipOverlap?: boolean;

@@ -47,7 +47,8 @@ export async function declareSchedule(run, name, content, options) {
   check((cron === undefined) !== (every === undefined), "declareSchedule needs either the option cron or every");
   const { body } = encodeMessage(content, {});
   check(typeof body === "string", "the body of a schedule must be text or JSON, not binary data");
-  const timing = { cron, "time-zone": timeZone, every: wholeSeconds("every", every) };
+  check(every === undefined || Number.isInteger(every), `every must be a whole number of seconds, but is ${every}`);
+  const timing = { cron, "time-zone": timeZone, every };
   const overlap = skipOverlap ? "skip" : undefined;
   const result = await run({ cmd: "schedule declare", name, ...timing, overlap, body, key, kind, subject });
   return { ...decodeStatus(result), created: result.created, changed: result.changed };

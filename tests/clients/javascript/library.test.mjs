@@ -50,6 +50,7 @@ test("mistakes in arguments are reported as INVALID", async (t) => {
   await assert.rejects(queue.rescheduleJob("a", new Date()), invalid(/either/));
   await assert.rejects(queue.declareSchedule("s", Buffer.from("a"), { every: 5 }), invalid(/binary/));
   await assert.rejects(queue.declareSchedule("s", "a", { cron: "0 2 * * *", tz: "UTC" }), invalid(/unknown.*tz/));
+  await assert.rejects(queue.declareSchedule("s", "a", { every: 0.5 }), invalid(/whole number.*0\.5/));
   assert.throws(() => client.queue(""), invalid(/name/));
   assert.throws(() => new Retry("busy", { after: -1 }), invalid(/retry delay/));
   assert.throws(() => new Retry("busy", { after: "2" }), invalid(/retry delay '2' is not a number/));

@@ -3,6 +3,7 @@
 import asyncio
 import json
 from datetime import UTC, datetime, timedelta
+from zoneinfo import ZoneInfo
 
 from support import WAIT_SECS, Case, ctl, long
 
@@ -18,6 +19,9 @@ class Jobs(Case):
             ("job id", lambda: holdfast.Message("a").publish_on_ack(self.queue, "b", job_id="c")),
             ("option: timezone", lambda: self.queue.declare_schedule("s", "a", cron="0 2 * * *", timezone="UTC")),
             ("not bytes", lambda: self.queue.declare_schedule("s", b"a", every=5)),
+            ("whole number.*0.5", lambda: self.queue.declare_schedule("s", "a", every=0.5)),
+            ("whole number.*1.5", lambda: self.queue.declare_schedule("s", "a", every=timedelta(seconds=1.5))),
+            ("time_zone must", lambda: self.queue.declare_schedule("s", "a", cron="@daily", time_zone=2)),
         ]:
             with self.assertRaisesRegex(holdfast.HoldfastError, f"{reason}.*901"):
                 call()
@@ -30,6 +34,10 @@ class Jobs(Case):
         next_ms = round(asyncio.run(declare()).next_at.timestamp() * 1000)
         shown = json.loads(ctl("schedule", "show", "s", "--queue", self.queue.name))
         self.assertEqual((shown["body"], shown["every_secs"], shown["next_ms"]), ('{"a":1}', 365 * 86400, next_ms))
+
+    def test_a_time_zone_can_be_a_zoneinfo(self):
+        status = self.queue.declare_schedule("s", "a", cron="0 12 1 1 *", time_zone=ZoneInfo("Asia/Tokyo"))
+        self.assertEqual(status.next_at.astimezone(UTC).hour, 3)
 
     @long
     def test_a_burst_of_cancellations_needs_few_file_descriptors(self):

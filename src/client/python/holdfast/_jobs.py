@@ -4,6 +4,7 @@ import secrets
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Literal, TypedDict, cast
+from zoneinfo import ZoneInfo
 
 from . import _control
 from ._batch import Frame
@@ -45,15 +46,15 @@ class ScheduleOptions(TypedDict, total=False):
     """The options of a schedule. Set either cron or every. None is the same as omitting an option.
 
     cron          A cron expression, such as "0 2 * * *".
-    time_zone     The zone of the expression, such as "Europe/Berlin". The default is UTC.
-    every         An interval of up to 366 days, in seconds or as a timedelta. It is rounded up to whole seconds.
+    time_zone     The zone of the expression, such as "Europe/Berlin", or a ZoneInfo. The default is UTC.
+    every         An interval of up to 366 days, in seconds or as a timedelta. It must be whole seconds.
     skip_overlap  If True, an occurrence is skipped while the previous message is unfinished.
 
     key, kind and subject are those of PublishOptions.
     """
 
     cron: str | None
-    time_zone: str | None
+    time_zone: str | ZoneInfo | None
     every: Duration | None
     skip_overlap: bool | None
     key: str | None
@@ -163,7 +164,12 @@ async def declare_schedule(
     fields: Frame = {option.replace("_", "-"): value for option, value in options.items() if value is not None}
     check(("cron" in fields) != ("every" in fields), "declare_schedule needs either cron or every")
     if "every" in fields:
-        fields["every"] = to_whole_seconds("every", fields["every"])
+        every = fields["every"].total_seconds() if isinstance(fields["every"], timedelta) else fields["every"]
+        fields["every"] = to_whole_seconds("every", every)
+        check(fields["every"] == every, f"every must be a whole number of seconds, not {every!r}")
+    if (zone := fields.get("time-zone")) is not None:
+        fields["time-zone"] = zone.key if isinstance(zone, ZoneInfo) else zone
+        check(isinstance(fields["time-zone"], str), f"time_zone must be a name or a named ZoneInfo, not {zone!r}")
     if fields.pop("skip-overlap", False):
         fields["overlap"] = "skip"
     fields["body"] = to_frame(body, {})["body"]
