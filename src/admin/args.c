@@ -241,7 +241,7 @@ command_read_time(struct command *command, const char *text, uint64_t *ret_ms)
     uint64_t ms = 0;
     if (text != NULL && calendar_parse(text, now_ms, &ms) != ST_OK) {
         command_fail(command, EXIT_USAGE,
-                     "invalid time '%.64s': use a time with a zone, such as "
+                     "invalid time '%.64s': use a date that exists and a time with a zone, such as "
                      "2026-11-09T10:00Z, or a relative time, such as '2h ago'",
                      text);
         return false;

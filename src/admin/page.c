@@ -79,6 +79,12 @@ pass(struct page *p, struct page_position position)
     p->has_more = work_turn_steps(broker_of(p)) >= p->end_steps;
 }
 
+void
+page_skip(struct page *p, uint64_t part)
+{
+    pass(p, (struct page_position){p->current.topic, p->current.name, part});
+}
+
 static void
 visit(struct page *p, struct slice topic, const struct name_entry *e)
 {
@@ -95,7 +101,7 @@ walk_of(const struct page *p, enum name_index index, struct slice prefix)
                               .index = index,
                               .prefix = prefix,
                               .viewer = index == NAMES_OF_KEYS ? NULL : p->command->caller,
-                              .permissions = ACCESS_TO_SEE,
+                              .permissions = ACCESS_TO_SEE | p->more_permissions,
                               .at = {.name = p->after.name, .part = p->after.part}};
 }
 

@@ -29,6 +29,8 @@ struct page {
     /* Also lists the queues that are bound to the caller's topics. rows_cb must then check what the
      * caller may see of a queue. */
     bool follows_topics;
+    /* Permissions that make a name visible in addition to ACCESS_TO_SEE. */
+    uint8_t more_permissions;
     const char *only_queue;         /* Restricts the list to one name, or is NULL. */
     const struct queue *only_topic; /* Restricts subscriptions to one topic, or is NULL. */
     /* Writes the rows of one entry to w, and calls page_add() before each of them. */
@@ -49,6 +51,9 @@ struct page {
 /* Returns true if the caller must write the row now. `part` identifies the row within its entry,
  * is above 0 and increases from row to row. An entry with one row passes its own part. */
 bool page_add(struct page *p, uint64_t part) MUST_USE;
+
+/* Omits a row, in place of page_add(). Sets has_more if the page has used up its work. */
+void page_skip(struct page *p, uint64_t part);
 
 /* Opens the reply's JSON object, and writes the page as the member `array`, followed by "next". If
  * --after is malformed, sends an error reply, frees the command and returns false. */

@@ -5,6 +5,7 @@
 #include "admin/commands/msg.h"
 #include "admin/commands/table.h"
 #include "base/mem.h"
+#include "base/text/calendar.h"
 #include "broker/admin/operate.h"
 #include "broker/jobs/pending.h"
 #include "queue/jobs/job_index.h"
@@ -193,6 +194,11 @@ handle_job_reschedule(struct command *command)
         broker_cluster_time_ms(replica_broker(command->node->replica)) + 1000 * o->delay_secs;
     if (o->given[OPTION_AT] == o->given[OPTION_DELAY])
         command_fail(command, EXIT_USAGE, "job reschedule needs either --at or --delay");
+    else if (o->at != NULL && calendar_parse(o->at, at_ms, &at_ms) != ST_OK)
+        command_fail(command, EXIT_USAGE,
+                     "invalid time '%.64s': --at takes a date that exists and a time with a zone, "
+                     "such as 2027-11-09T10:00Z. For a duration, use --delay",
+                     o->at);
     else if (o->at == NULL || command_read_time(command, o->at, &at_ms))
         change_job(command, at_ms);
 }

@@ -166,16 +166,27 @@ command_describe_horizon(const struct queue *q)
     return horizon;
 }
 
+/* Parses the first argument. After a result of false, the command has failed. */
+static bool
+read_message_id(struct command *command, struct uuid *ret_id)
+{
+    if (command_read_id(command->args[0], ret_id))
+        return true;
+    command_fail(
+        command, EXIT_USAGE,
+        "'%.128s' is not a valid message id: if it is a job id, 'job show' gives the message id",
+        command->args[0]);
+    return false;
+}
+
 void
 handle_msg_history(struct command *command)
 {
     struct broker *b = replica_broker(command->node->replica);
     struct uuid id;
     struct history_report history_report;
-    if (!command_read_id(command->args[0], &id)) {
-        command_fail(command, EXIT_USAGE, "'%s' is not a valid message id", command->args[0]);
+    if (!read_message_id(command, &id))
         return;
-    }
     const struct queue *q = command_find_queue(command);
     if (q == NULL)
         return;
@@ -291,10 +302,8 @@ promote_one(struct command *command, const struct queue *q)
     struct broker *b = replica_broker(command->node->replica);
     struct message *m = NULL;
     struct uuid id;
-    if (!command_read_id(command->args[0], &id)) {
-        command_fail(command, EXIT_USAGE, "'%s' is not a valid message id", command->args[0]);
+    if (!read_message_id(command, &id))
         return;
-    }
     if (!command_has_scanned(command, scan_find(b, q, &id, FIND_LIVE | FIND_PAGE_IN, &m),
                              command_run))
         return;

@@ -7,6 +7,7 @@
 #include "admin/commands/table.h"
 #include "admin/page.h"
 #include "base/reserved_name.h"
+#include "base/text/calendar.h"
 #include "base/text/cron.h"
 #include "base/text/text.h"
 #include "broker/jobs/occurrence.h"
@@ -110,7 +111,14 @@ find_schedule(struct command *command, uint8_t permissions)
         const struct queue *q = find_target(command, ACCESS_PUBLISH | ACCESS_TO_SEE);
         if (q == NULL)
             return NULL;
-        x = schedule_find(q, name_of(command));
+        if ((x = schedule_find(q, name_of(command))) == NULL) {
+            command_fail(
+                command, EXIT_NOT_FOUND, "%s has no schedule '%.128s'%s", q->name, command->args[0],
+                next_visible(command, 0) != NULL
+                    ? ": --queue and --topic select a schedule, and cannot change its target"
+                    : "");
+            return NULL;
+        }
     } else if ((x = next_visible(command, 0)) != NULL) {
         other = next_visible(command, x->queue->number);
     }
@@ -212,6 +220,22 @@ put_message(struct command *command, struct json_writer *w, const struct schedul
     }
 }
 
+/* Appends the local time of an occurrence to the text if the schedule's zone is not UTC. */
+static void
+put_local_time(struct command *command, const struct schedule_definition *d, uint64_t at_ms)
+{
+    struct broker *b = broker_of(command);
+    if (d->every_secs > 0 || slice_equal(d->zone, slice_from_text(OCCURRENCE_UTC)) ||
+        !occurrence_has_zone(b, d))
+        return;
+    int64_t secs = (int64_t)(at_ms / 1000) + schedules_zone_offset_secs(b, d, at_ms);
+    if (secs < 0)
+        return;
+    struct calendar_time t = calendar_time_of((uint64_t)secs);
+    bytes_printf(&command->text, "  (%04u-%02u-%02u %02u:%02u:%02u local time)", t.year, t.month,
+                 t.day, t.hour, t.minute, t.second);
+}
+
 /* Lists the occurrences after from_ms, or the next ones if that is 0. The list of a rare expression
  * can end early, at the end of the turn. */
 static void
@@ -232,6 +256,7 @@ put_upcoming(struct command *command,
         command_time(at_ms, text);
         json_put_string(w, NULL, text);
         put_line(&command->text, i == 1 ? "next" : "", slice_from_text(text));
+        put_local_time(command, &f->definition, at_ms);
         if (i == count || !work_may_continue(b))
             break;
         at_ms = occurrence_after(b, f, max_u64(at_ms, from_ms != 0 ? 0 : schedules_now_ms(b, f)));
@@ -534,10 +559,12 @@ handle_schedule_run(struct command *command)
         return;
     const struct queue *q = x->queue;
     unsigned code = schedules_run_now(broker_of(command), x, caller_id(command));
-    if (code != 0)
+    if (code != 0) {
         command_fail_code(command, code);
-    else
-        reply(command, q);
+        return;
+    }
+    bytes_printf(&command->text, "published one message to %s\n", q->name);
+    reply(command, q);
 }
 
 void
@@ -568,24 +595,29 @@ handle_schedule_show(struct command *command)
 static void
 list_of_queue(struct page *p, const struct name_entry *e)
 {
-    if (!caller_has(p->command, ACCESS_TO_SEE, e->queue->name))
-        return;
+    bool sees_all = caller_has(p->command, ACCESS_TO_SEE, e->queue->name);
     const struct schedule *x = schedule_after(e->queue, p->listed_part);
-    for (; x != NULL && page_add(p, x->number); x = schedule_after(e->queue, x->number)) {
+    for (; x != NULL && !p->has_more; x = schedule_after(e->queue, x->number)) {
         work_charge(broker_of(p->command), WORK_DECISION_STEPS);
-        json_object_begin(&p->w, NULL);
-        put_summary(&p->w, x);
-        json_object_end(&p->w);
+        if (!sees_all && !is_own(p->command, x)) {
+            page_skip(p, x->number);
+        } else if (page_add(p, x->number)) {
+            json_object_begin(&p->w, NULL);
+            put_summary(&p->w, x);
+            json_object_end(&p->w);
+        }
     }
 }
 
 void
 handle_schedule_list(struct command *command)
 {
-    struct page p = {
-        .command = command, .index = NAMES_OF_SCHEDULE_QUEUES, .rows_cb = list_of_queue};
+    struct page p = {.command = command,
+                     .index = NAMES_OF_SCHEDULE_QUEUES,
+                     .more_permissions = ACCESS_PUBLISH,
+                     .rows_cb = list_of_queue};
     if (names_target(command)) {
-        const struct queue *q = find_target(command, ACCESS_TO_SEE);
+        const struct queue *q = find_target(command, ACCESS_PUBLISH | ACCESS_TO_SEE);
         if (q == NULL)
             return;
         p.only_queue = q->name;

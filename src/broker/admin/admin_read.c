@@ -52,11 +52,17 @@ admin_find_message(struct broker *b,
 static struct message_view
 view_of(const struct message *m)
 {
-    return (struct message_view){
+    struct message_view view = {
         .id = m->id,
         .fields = m->fields,
         .is_damaged = m->is_damaged,
     };
+    /* A message with a job id can be rescheduled, which changes only its ready time. */
+    if (m->fields.job_size > 0) {
+        uint64_t delay_ms = excess_u64(m->ready_ms, m->fields.received_ms);
+        view.fields.delay_secs = (uint32_t)min_u64(delay_ms / 1000, LIMIT_SCHEDULE_SECS);
+    }
+    return view;
 }
 
 unsigned

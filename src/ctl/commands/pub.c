@@ -211,10 +211,13 @@ publish_all(const struct options *o, int argc, char **argv)
         return ctl_fail(o, CTL_USAGE,
                         "the argument can be a queue or a body: use 'pub QUEUE -' to publish "
                         "standard input, or 'pub QUEUE BODY'");
+    if (o->is_replace && o->job_id == NULL)
+        return ctl_fail(o, CTL_USAGE, "--replace needs --job-id");
     if (o->at != NULL &&
         (calendar_parse(o->at, 1000 * (uint64_t)time(NULL), &p.at_ms) != ST_OK || p.at_ms == 0))
         return ctl_fail(o, CTL_USAGE,
-                        "invalid time '%.64s': use a time with a zone, such as 2027-11-09T10:00Z",
+                        "invalid time '%.64s': --at takes a date that exists and a time with a "
+                        "zone, such as 2027-11-09T10:00Z. For a duration, use --delay",
                         o->at);
     enum ctl_exit code = open_transport(&p);
     if (code == CTL_DONE && (argc == 0 || strcmp(argv[0], "-") == 0))

@@ -40,6 +40,12 @@ test("holdfastctl keeps, replaces, reschedules and cancels a job until it is in 
   await t.refused(4, /no pending job 'b'/, "job cancel tool b");
   await t.refused(2, /either --at or --delay/, "job reschedule tool a");
   await t.refused(2, /invalid time 'noon'/, "pub tool x --at noon");
+  await t.refused(2, /a date that exists/, "pub tool x --at 2027-02-30T10:00Z");
+  await t.refused(2, /'2h'.*use --delay/, "job reschedule tool a --at 2h");
+  await t.refused(2, /--replace needs --job-id/, "pub tool x --replace");
+  for (const verb of ["history", "promote"]) await t.refused(2, /'job show'/, `msg ${verb} tool a`);
+  await t.json("job reschedule tool a --delay 30d");
+  assert.match((await t.ctl("msg list tool")).out, / 30d/);
 
   const consumer = await t.client("tool", "subscriber", { capacity: 5 });
   await t.json("job reschedule tool a --delay 0");
@@ -100,6 +106,8 @@ test("the publish permission suffices, and a repeated request has no second effe
   assert.equal((await app.ok("job/reschedule", { ...target, at: new Date(LATER).toISOString() })).ready_ms, LATER);
   await app.ok("job/cancel", target);
   assert.equal((await app.ok("job/show", target)).outcome, "cancelled");
+  const request = { cmd: "addmsg", extended: true, body: "x", jobid: "https", replace: true, deliverat: LATER };
+  assert.equal((await app.ok("admin/request", { queue: "own", request })).job, "created");
   const [id] = await t.publish("own", jobs(1));
   await t.json("job cancel own j0");
   const { events } = await api.ok("admin/events", { request: { cmd: "audit", count: 1000 } });

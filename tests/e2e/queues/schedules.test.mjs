@@ -16,6 +16,7 @@ after(async () => {
 });
 
 const ctl = (words, ...more) => cluster.ctl(1, ...words.split(" "), ...more);
+const text = (words) => printed("--socket", cluster.info.nodes[0].socket, ...words.split(" "));
 const show = (name) => ctl(`schedule show ${name}`);
 const problemOf = (queue) => ctl("problems").problems.find((p) => p.kind === "schedule-failing" && p.queue === queue);
 
@@ -58,7 +59,8 @@ test("a local time that is skipped or repeated occurs once", () => {
   assert.deepEqual(upcoming("2021-03-28"), ["2021-03-28T01:00:00.000Z", "2021-03-29T00:30:00.000Z"]);
   assert.deepEqual(upcoming("2021-10-31"), ["2021-10-31T00:30:00.000Z", "2021-11-01T01:30:00.000Z"]);
   assert.deepEqual(upcoming("9999-12-31"), ["9999-12-31T01:30:00.000Z"]);
-  assert.match(printed("--socket", cluster.info.nodes[0].socket, "schedule", "list"), /night +reports +active/);
+  assert.match(text("schedule list"), /night +reports +active/);
+  assert.match(text("schedule show night --from 2021-03-27"), /03-27 02:30:00 local.*\n.*03-28 03:00:00 local/);
 });
 
 test("set, pause and run keep the times, and an SQS consumer gets the attributes", async () => {
@@ -76,6 +78,8 @@ test("set, pause and run keep the times, and an SQS consumer gets the attributes
   const [message] = JSON.parse((await HttpConnection.once(cluster.info.nodes[0].sqs, request)).text).Messages;
   assert.deepEqual([message.MessageId, message.Body], [last_id, '{"a":"é"}']);
   assert.deepEqual(Object.keys(message.MessageAttributes), ["manual", "schedule", "scheduled_time"]);
+  assert.match(text("schedule run night"), /^published one message to reports\n/);
+  assert.throws(() => ctl("schedule set night --queue demo"), /demo has no schedule 'night'.*cannot change its target/);
 });
 
 test("a schedule is deleted and restored with its queue, and is paused in a renamed copy", async () => {
@@ -111,6 +115,12 @@ test("an application declares its own schedules within its quota, until its key 
   for (const other of [second, reader]) assert.equal((await other("declare", daily)).code, 660);
   for (const verb of ["show", "pause", "resume", "delete"]) assert.equal((await second(verb)).code, 660);
   assert.equal(ctl("schedule set own --body x").owner, "first");
+  succeeds(await second("declare", { ...daily, name: "other" }));
+  for (const queue of ["app", undefined]) {
+    const names = async (ask) =>
+      succeeds(await ask("list", { name: undefined, queue })).result.schedules.map((row) => row.name);
+    assert.deepEqual(await Promise.all([first, second, reader].map(names)), [["own"], ["other"], ["own", "other"]]);
+  }
 
   ctl("key delete first --yes");
   assert.match((await until(() => problemOf("app"))).cause, /access key/);
