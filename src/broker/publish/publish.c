@@ -117,11 +117,23 @@ is_dropped(enum publish_outcome outcome)
            outcome == PUBLISH_JOB_IN_FLIGHT;
 }
 
-static bool
-replaces_job(const struct broker *b, const struct queue *q, const struct publish_fields *publish)
+/* What a publish frees in its queue by replacing a job. */
+struct replaced {
+    uint32_t memory_bytes; /* 0 if it replaces none. */
+    uint32_t resident_bytes;
+};
+
+static struct replaced
+replaced_by(const struct broker *b, const struct queue *q, const struct publish_fields *publish)
 {
     struct uuid id;
-    return publish->replaces_job && outcome_of(b, q, publish, &id) == PUBLISH_JOB_REPLACED;
+    if (!publish->replaces_job || outcome_of(b, q, publish, &id) != PUBLISH_JOB_REPLACED)
+        return (struct replaced){0, 0};
+    const struct job_entry *job = job_index_find(q, publish_job_id(publish).data);
+    if (job->segment != 0)
+        return (struct replaced){job->memory_bytes, 0};
+    uint32_t bytes = (uint32_t)message_cost_bytes(queue_message(q, &id));
+    return (struct replaced){bytes, bytes};
 }
 
 bool
@@ -267,12 +279,14 @@ publish_check_capacity(const struct broker *b,
         return FAILURE_TIME_RANGE;
     if (!publish_fits_entry(q, 1, publish->body->size))
         return FAILURE_REQUEST_SIZE;
+    struct replaced replaced = replaced_by(b, q, publish);
     if (q->counts.messages + lq->admitted.messages >= q->settings[SETTING_MAX_MESSAGES] &&
-        !replaces_job(b, q, publish))
+        replaced.memory_bytes == 0)
         return FAILURE_QUEUE_FULL;
     uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
     uint64_t added_bytes = lq->presettled_bytes + lq->admitted.memory_bytes + cost;
-    if (queue_memory_bytes(q) + added_bytes > q->settings[SETTING_MAX_MESSAGES_MEMORY])
+    if (queue_memory_bytes(q) - replaced.memory_bytes + added_bytes >
+        q->settings[SETTING_MAX_MESSAGES_MEMORY])
         return FAILURE_QUEUE_MEMORY;
     if (!has_valid_fields(publish))
         return FAILURE_INTERNAL;
@@ -284,7 +298,8 @@ publish_check_capacity(const struct broker *b,
         publish->fields.durability > 0 || q->topic != NULL ? check_disk(b, lq, tenant, cost) : 0;
     if (code != 0)
         return code;
-    if (memory_queue_used_bytes(q) + added_bytes > memory_queue_max_bytes(b, q))
+    if (memory_queue_used_bytes(q) - replaced.resident_bytes + added_bytes >
+        memory_queue_max_bytes(b, q))
         return FAILURE_QUEUE_MEMORY;
     struct memory_charge charge = publish_charge(publish);
     code = q->topic != NULL ? fanout_check(b, lq, tenant, publish, charge)
