@@ -1,20 +1,21 @@
 /* Empties segments by paging in all their remaining messages. Page-out later writes those
  * messages to new segments, together with other messages, if the node exceeds its budget.
  *
- * A segment is compacted if it has not been used for ten minutes and less than a quarter
- * of it remains. If the node has very many segments, small neighbours in a stream are
- * compacted too.
+ * A segment is compacted if less than a quarter of it remains, unless consumers may be draining
+ * it. If the node has very many segments, small neighbours in a stream are compacted too.
  *
- * Each queue empties one segment at a time, and pages in at most one chunk every 10 ms. */
-#include "broker/backlog/pager.h"
+ * Each queue empties one segment at a time, and pages in about one chunk every 10 ms. */
+#include "broker/backlog/compaction.h"
 
 #include "base/mem.h"
 #include "broker/backlog/backlog_reader.h"
+#include "broker/backlog/pager.h"
 #include "broker/internal.h"
 
 #define CHUNK_BYTES       (256u << 10)
 #define STEP_PAUSE_MS     10
 #define BLOCKED_MS        200
+#define HURRY_MS          1000
 #define STEP_SEGMENTS_MAX 1024
 
 struct compaction {
@@ -26,6 +27,7 @@ struct compaction {
     /* The id of the small segment that precedes the one being emptied, or 0. It is
      * emptied next, so that page-out can combine the messages of both. */
     uint64_t neighbour;
+    bool must_repeat; /* True if a segment has become sparse after this search examined it. */
 };
 
 static struct compaction *
@@ -53,9 +55,10 @@ compaction_stop(struct broker *b, struct leader_queue *lq)
 }
 
 static void
-begin(struct broker *b, struct leader_queue *lq, const struct backlog_segment *g)
+begin(struct broker *b, struct leader_queue *lq, struct backlog_segment *g)
 {
     struct backlog_reader *reader = &compaction_of(lq)->reader;
+    g->leader.is_open = false; /* Appended messages would be paged in again at once. */
     backlog_reader_release(b, reader);
     backlog_reader_init(reader, READ_BACKGROUND, queue_timer(lq, TIMER_COMPACT));
     backlog_reader_seek(b, reader, g, g->front.offset, CHUNK_BYTES);
@@ -94,12 +97,44 @@ is_small(const struct broker *b, const struct backlog_segment *g)
     return g != NULL && g->left.stored_bytes < b->pager.limits.segment_bytes / 8 && is_unused(b, g);
 }
 
+/* Returns true if little of the segment remains, and waiting for its consumers is pointless. They
+ * take only due messages, and leave no gaps after the front. */
+static bool
+is_wasteful(const struct broker *b, const struct backlog_segment *g)
+{
+    if (g->left.stored_bytes >= g->size_bytes / 4)
+        return false;
+    bool is_mostly_gaps = g->left.stored_bytes < (g->size_bytes - g->front.offset) / 4;
+    bool is_due_late = g->stream.kind == BACKLOG_WAITING &&
+                       g->front.ready_ms > b->clock.time_ms + b->pager.limits.compact_after_ms;
+    return is_unused(b, g) || (!g->leader.is_unreadable && (is_mostly_gaps || is_due_late));
+}
+
+static void
+search_soon(struct broker *b, struct leader_queue *lq)
+{
+    timer_advance(b, queue_timer(lq, TIMER_COMPACT), b->clock.time_ms + HURRY_MS);
+}
+
+void
+compaction_hurry(struct broker *b, struct leader_queue *lq, uint64_t segment)
+{
+    const struct backlog_segment *g = backlog_find(lq->queue, segment);
+    struct compaction *c = lq->pager.compaction;
+    if (g == NULL || !is_wasteful(b, g))
+        return;
+    if (c == NULL)
+        search_soon(b, lq);
+    else if (segment <= c->examined)
+        c->must_repeat = true;
+}
+
 /* Examines the next segments, and begins to compact the first one that needs it. */
 static void
 search(struct broker *b, struct leader_queue *lq)
 {
     struct compaction *c = compaction_of(lq);
-    const struct backlog_segment *g = backlog_find(lq->queue, c->neighbour);
+    struct backlog_segment *g = backlog_find(lq->queue, c->neighbour);
     bool has_many = b->state->backlog_segments > PAGER_SEGMENTS_MAX / 2;
     c->neighbour = 0;
     if (g != NULL) {
@@ -110,15 +145,17 @@ search(struct broker *b, struct leader_queue *lq)
         g = backlog_after(lq->queue, c->examined);
         c->examined = g == NULL ? 0 : g->id;
         if (g == NULL) {
+            if (c->must_repeat)
+                search_soon(b, lq);
             compaction_stop(b, lq);
             return;
         }
         work_charge(b, WORK_VISIT_STEPS);
-        if (!is_unused(b, g) || !may_compact(b, g))
+        if (!may_compact(b, g))
             continue;
         if (has_many && is_small(b, g) && is_small(b, backlog_previous_in_stream(g)))
             c->neighbour = backlog_previous_in_stream(g)->id;
-        if (c->neighbour != 0 || g->left.stored_bytes < g->size_bytes / 4) {
+        if (c->neighbour != 0 || is_wasteful(b, g)) {
             begin(b, lq, g);
             return;
         }
@@ -145,6 +182,9 @@ page_in_chunk(struct broker *b, struct leader_queue *lq, struct backlog_segment 
             break;
     if (builder.count > 0)
         g->leader.is_unreadable = false;
+    /* Gaps cause no pause, or jobs could be replaced faster than their space is freed. */
+    c->next_ms = b->clock.time_ms +
+                 STEP_PAUSE_MS * min_u64(builder.messages.size, CHUNK_BYTES) / CHUNK_BYTES;
     pager_page_in(b, lq, &builder);
     return result;
 }
@@ -158,11 +198,14 @@ continue_segment(struct broker *b, struct leader_queue *lq)
         end(b, lq);
         return;
     }
-    if (b->is_quiet || b->clock.time_ms < c->next_ms || pager_is_throttled(b)) {
+    if (b->clock.time_ms < c->next_ms) {
+        timer_advance(b, queue_timer(lq, TIMER_COMPACT), c->next_ms);
+        return;
+    }
+    if (b->is_quiet || pager_is_throttled(b)) {
         timer_advance(b, queue_timer(lq, TIMER_COMPACT), b->clock.time_ms + STEP_PAUSE_MS);
         return;
     }
-    c->next_ms = b->clock.time_ms + STEP_PAUSE_MS;
     enum reader_result result = page_in_chunk(b, lq, g);
     g = backlog_find(lq->queue, c->reader.segment);
     if (g != NULL && result == READER_WAIT)

@@ -68,7 +68,9 @@ add_page_in(struct broker *b,
         record.type = RECORD_PAGE_IN;
         record.queue = q->number;
         record.page_in = builder->page;
-        g->leader.used_ms = b->clock.time_ms;
+        /* Taking a message from the middle must not postpone compaction. */
+        if (is_read_ahead || builder->page.front.number != g->front.number)
+            g->leader.used_ms = b->clock.time_ms;
         if (!is_read_ahead) /* The record may take the refused message. */
             g->leader.refused_bytes = 0;
         batch_begin(b, builder->count == g->left.messages); /* Invariant P6. */

@@ -5,6 +5,7 @@
 #include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/operate.h"
+#include "broker/backlog/compaction.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
@@ -67,14 +68,16 @@ pending_job_delete(struct broker *b,
         bool is_expired = message_is_expired(m, b->clock.time_ms);
         admin_revoke(b, lq, m, is_expired ? REMOVED_EXPIRED : removal);
     } else {
+        uint64_t segment = job->segment;
         /* The job may be the message for which the pager had no memory. */
-        backlog_find(lq->queue, job->segment)->leader.refused_bytes = 0;
+        backlog_find(lq->queue, segment)->leader.refused_bytes = 0;
         struct bytes deletion = {0};
         job_deletion_put(&deletion, job_id, removal);
         propose(
             b, lq, true,
             &(struct record){.type = RECORD_JOBS_DELETE, .jobs = {deletion.data, deletion.size}});
         bytes_fini(&deletion);
+        compaction_hurry(b, lq, segment);
     }
     selective_wake(lq);
     dispatch_soon(b, lq);
@@ -186,9 +189,11 @@ pending_job_change(struct broker *b, const struct queue *q, struct job_change *c
     change->code = check_change(b, q, change);
     const struct job_entry *job = job_index_find(q, change->job_id.data);
     if (change->code == 0 && change->at_ms != 0 && job->segment != 0) {
-        enum status status = scan_page_in_at(b, q, &change->job.id, job->segment, job->number);
+        uint64_t segment = job->segment;
+        enum status status = scan_page_in_at(b, q, &change->job.id, segment, job->number);
         if (status != ST_OK)
             return status;
+        compaction_hurry(b, leader_queue_of(q), segment);
         /* The page-in can reveal that the message is corrupt. */
         change->code = check_change(b, q, change);
     }

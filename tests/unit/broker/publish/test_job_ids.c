@@ -483,6 +483,85 @@ START_TEST(job_ids_displace_resident_messages)
 }
 END_TEST
 
+START_TEST(a_replacement_needs_only_the_memory_that_it_adds)
+{
+    teardown();
+    begin(_i == 0 ? 0 : TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    log_in();
+    publish_many((struct publication){.size_bytes = 60000}, 10);
+    (void)publish_job(0, 10, 0, false);
+    publish_many((struct publication){.size_bytes = 60000}, 10);
+    run_for(200, 1);
+    ck_assert_int_eq(job_index_find(demo(), id_of(0).data)->segment != 0, _i);
+    set_setting(&w, SETTING_MAX_MESSAGES_MEMORY, demo()->counts.memory_bytes);
+    ck_assert_uint_eq(publish_job(1, 1, 0, true), FAILURE_QUEUE_MEMORY);
+    ck_assert_uint_eq(publish_job(0, 100, 0, true), FAILURE_QUEUE_MEMORY);
+    ck_assert_uint_eq(publish_job(0, 11, 0, true), PUBLISH_JOB_REPLACED);
+}
+END_TEST
+
+/* --- Compaction --- */
+
+#define MANY_JOBS 200
+
+/* Restarts with the default times for compaction. Returns a segment that has nearly all jobs. */
+static uint64_t
+fill_segment(uint64_t delay_ms)
+{
+    teardown();
+    begin(TINY_BUDGET, BACKLOG_SEGMENT_BYTES, KEY_MODE_NONE);
+    log_in();
+    for (uint32_t job = 0; job < MANY_JOBS; job++)
+        (void)publish_job(job, job, in_ms(delay_ms), false);
+    run_for(200, 1);
+    uint64_t segment = job_index_find(demo(), id_of(MANY_JOBS / 2).data)->segment;
+    ck_assert_uint_gt(backlog_find(demo(), segment)->count, MANY_JOBS - 10);
+    return segment;
+}
+
+START_TEST(a_segment_that_job_changes_made_sparse_is_compacted_soon)
+{
+    enum { CANCEL, REPLACE, RESCHEDULE, RESCHEDULE_IN_ORDER, FAIL_OVER };
+    uint64_t segment = fill_segment(_i == RESCHEDULE_IN_ORDER ? 7200000 : 0);
+    for (uint32_t job = 0; job < MANY_JOBS; job++) {
+        if (_i == RESCHEDULE_IN_ORDER ? job >= MANY_JOBS - 20 : job % 10 == 0)
+            continue;
+        uint64_t at_ms = _i == CANCEL || _i == FAIL_OVER ? 0 : in_ms(3600000);
+        backlog_find(demo(), segment)->leader.is_open = false; /* As if it were full. */
+        if (_i == REPLACE)
+            ck_assert_uint_eq(publish_job(job, job, at_ms, true), PUBLISH_JOB_REPLACED);
+        else
+            ck_assert_uint_eq(change(job, at_ms, ""), 0);
+        world_commit(&w);
+    }
+    uint64_t count = demo()->counts.messages;
+    if (_i == FAIL_OVER) {
+        fail_over();
+        run_for(60000, 1000);
+    }
+    run_for(2000, 10);
+    ck_assert_ptr_null(backlog_find(demo(), segment));
+    ck_assert_uint_eq(demo()->counts.messages, count);
+}
+END_TEST
+
+START_TEST(a_drained_segment_is_compacted_after_ten_minutes_despite_job_changes)
+{
+    uint64_t segment = fill_segment(0);
+    for (uint32_t job = 0; job < MANY_JOBS - 40; job++) {
+        tick(200); /* A slow consumer keeps the read-ahead window small. */
+        consume_in_order(job, 1);
+    }
+    ck_assert_uint_eq(change(MANY_JOBS - 10, 0, ""), 0);
+    run_for(500000, 1000);
+    ck_assert_uint_eq(change(MANY_JOBS - 11, in_ms(1000), ""), 0);
+    run_for(5000, 100);
+    ck_assert_ptr_nonnull(backlog_find(demo(), segment));
+    run_for(200000, 1000);
+    ck_assert_ptr_null(backlog_find(demo(), segment));
+}
+END_TEST
+
 Suite *
 suite_job_ids(void)
 {
@@ -508,6 +587,9 @@ suite_job_ids(void)
     tcase_add_test(tc, the_ids_of_a_deleted_queue_are_freed_in_steps);
     tcase_add_test(tc, a_request_whose_id_cannot_be_remembered_changes_nothing);
     tcase_add_test(tc, job_ids_displace_resident_messages);
+    tcase_add_loop_test(tc, a_replacement_needs_only_the_memory_that_it_adds, 0, 2);
+    tcase_add_loop_test(tc, a_segment_that_job_changes_made_sparse_is_compacted_soon, 0, 5);
+    tcase_add_test(tc, a_drained_segment_is_compacted_after_ten_minutes_despite_job_changes);
     suite_add_tcase(suite, tc);
     return suite;
 }
