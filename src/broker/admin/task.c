@@ -12,6 +12,7 @@
 #include "broker/admin/audit.h"
 #include "broker/admin/fence.h"
 #include "broker/backlog/page_records.h"
+#include "broker/backlog/scan_narrow.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
@@ -478,7 +479,9 @@ walk(struct step *step)
     /* While a batch is pinned, the scan must not page messages in. A task pins the
      * batch only if it needs no paged-out message. */
     range.is_resident_only = b->batches.pins > 0;
-    enum status status = scan_range(b, &range, choose_cb, step, &progress);
+    enum status status = task_runner->kind == TASK_PROMOTE
+                             ? scan_delayed(b, &range, choose_cb, step, &progress)
+                             : scan_range(b, &range, choose_cb, step, &progress);
     step->is_waiting = status == ST_AGAIN;
     if (status != ST_OK) {
         step->error = step->is_waiting ? 0 : scan_failure(status);

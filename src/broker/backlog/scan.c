@@ -3,6 +3,7 @@
 #include "broker/backlog/scan.h"
 
 #include "broker/backlog/page_records.h"
+#include "broker/backlog/scan_narrow.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/internal.h"
 #include "queue/topic/envelope.h"
@@ -308,12 +309,13 @@ merge(struct visit *visit,
     return true;
 }
 
-enum status
-scan_range(struct broker *b,
-           const struct scan_range *range,
-           scan_visit_cb *visit_cb,
-           void *ctx,
-           struct scan_progress *ret_progress)
+static enum status
+visit_range(struct broker *b,
+            const struct scan_range *range,
+            uint64_t min_ready_ms,
+            scan_visit_cb *visit_cb,
+            void *ctx,
+            struct scan_progress *ret_progress)
 {
     const struct queue *q = range->queue;
     struct visit visit = {b,
@@ -331,7 +333,7 @@ scan_range(struct broker *b,
         return ST_OK;
     if (!range->is_resident_only &&
         (q->segments.count > 0 || (range->source != NULL && range->source->segments.count > 0))) {
-        enum status status = scan_window_request(b, &s, &view);
+        enum status status = scan_window_request_from(b, &s, min_ready_ms, &view);
         if (status != ST_OK)
             return status;
     }
@@ -357,6 +359,26 @@ scan_range(struct broker *b,
         ret_progress->seen = view.horizon;
     page_in_wanted(&visit);
     return ST_OK;
+}
+
+enum status
+scan_range(struct broker *b,
+           const struct scan_range *range,
+           scan_visit_cb *visit_cb,
+           void *ctx,
+           struct scan_progress *ret_progress)
+{
+    return visit_range(b, range, 0, visit_cb, ctx, ret_progress);
+}
+
+enum status
+scan_delayed(struct broker *b,
+             const struct scan_range *range,
+             scan_visit_cb *visit_cb,
+             void *ctx,
+             struct scan_progress *ret_progress)
+{
+    return visit_range(b, range, b->clock.time_ms + 1, visit_cb, ctx, ret_progress);
 }
 
 struct uuid
@@ -425,6 +447,37 @@ scan_ids(struct broker *b, const struct scan_ids *ids, scan_visit_cb *visit_cb, 
     assert(ids->count > 0 && ids->count <= SCAN_IDS_MAX);
     memcpy(s.ids, ids->ids, ids->count * sizeof s.ids[0]);
     return visit_ids(&visit, &s);
+}
+
+enum status
+scan_locate(struct broker *b,
+            const struct queue *q,
+            const struct uuid *id,
+            uint64_t *ret_segment,
+            uint32_t *ret_number)
+{
+    const struct scan_selection s = {.class = SCAN_FOR_TASK,
+                                     .queue = q->number,
+                                     .has_live = true,
+                                     .low = *id,
+                                     .high = *id,
+                                     .id_count = 1,
+                                     .ids = {*id}};
+    struct window_view view;
+    enum status status = scan_window_request(b, &s, &view);
+    if (status != ST_OK)
+        return status;
+    struct tree_node *n = view.entries == NULL ? NULL : tree_first(view.entries);
+    for (; n != NULL; n = tree_next(n)) {
+        const struct window_entry *entry = CONTAINER_OF(n, struct window_entry, in_window);
+        const struct backlog_segment *g = backlog_find(q, entry->segment);
+        if (g != NULL && backlog_has_message(g, entry->number)) {
+            *ret_segment = entry->segment;
+            *ret_number = entry->number;
+            return ST_OK;
+        }
+    }
+    return ST_NOTFOUND;
 }
 
 static struct message *

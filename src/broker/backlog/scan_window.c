@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "broker/backlog/backlog_reader.h"
+#include "broker/backlog/scan_narrow.h"
 #include "broker/internal.h"
 #include "broker/tenant/admin_jobs.h"
 
@@ -76,6 +77,7 @@ struct extent {
 
 struct scan_window {
     struct scan_selection selection;
+    uint64_t min_ready_ms; /* Messages with an earlier ready time are omitted. */
     unsigned slot;
     /* The tenant that first requested this scan window, as returned by
      * admin_job_owner(), or 0 for the operator. */
@@ -173,11 +175,19 @@ selects_segment(const struct state *state,
            selects_ids(s, &zone.min_id, &zone.max_id);
 }
 
+/* Only a segment that is sorted by ready time has a bound on that time in the manifest. */
+static bool
+is_all_ready_before(const struct backlog_segment *g, uint64_t time_ms)
+{
+    return g->stream.kind == BACKLOG_WAITING && g->last_ready_ms < time_ms;
+}
+
 /* Returns the selected segment that follows g, or the first one if g is NULL. Returns
  * NULL at the end. */
 static const struct backlog_segment *
 next_segment(const struct state *state,
              const struct scan_selection *s,
+             uint64_t min_ready_ms,
              const struct backlog_segment *g)
 {
     const struct queue *q;
@@ -191,7 +201,7 @@ next_segment(const struct state *state,
         struct tree_node *n = g != NULL ? tree_next(&g->in_segments) : tree_first(&q->segments);
         for (; n != NULL; n = tree_next(n)) {
             g = CONTAINER_OF(n, struct backlog_segment, in_segments);
-            if (selects_segment(state, s, g))
+            if (selects_segment(state, s, g) && !is_all_ready_before(g, min_ready_ms))
                 return g;
         }
         g = NULL;
@@ -343,10 +353,12 @@ shorten(struct scan_window *w)
     }
 }
 
-/* Adds a copy of a selected message to the scan window. */
+/* Adds a copy of a selected message to the scan window, unless min_ready_ms omits it. */
 static void
 add_entry(struct scan_window *w, uint64_t segment, const struct stored_message *stored)
 {
+    if (stored->message.ready_ms < w->min_ready_ms)
+        return;
     struct window_entry *entry = mem_alloc(sizeof *entry + stored->encoded.size);
     *entry = (struct window_entry){.id = scan_id_of(&w->selection, &stored->message),
                                    .queue = stored->queue,
@@ -419,10 +431,11 @@ compare_backward_cb(const void *a, const void *b)
 }
 
 static struct scan_window *
-window_new(struct broker *b, const struct scan_selection *s, unsigned slot)
+window_new(struct broker *b, const struct scan_selection *s, uint64_t min_ready_ms, unsigned slot)
 {
     struct scan_window *w = mem_calloc(1, sizeof *w);
     w->selection = *s;
+    w->min_ready_ms = min_ready_ms;
     w->slot = slot;
     w->status = ST_AGAIN;
     w->waiting_ms = UINT64_MAX;
@@ -431,7 +444,7 @@ window_new(struct broker *b, const struct scan_selection *s, unsigned slot)
     backlog_reader_init(&w->reader, s->class == SCAN_FOR_TASK ? READ_BACKGROUND : READ_SCAN,
                         &w->timer);
     const struct backlog_segment *g = NULL;
-    while ((g = next_segment(b->state, s, g)) != NULL)
+    while ((g = next_segment(b->state, s, min_ready_ms, g)) != NULL)
         add_extents(b, w, g);
     if (w->extents.size > 0)
         qsort(w->extents.data, w->extents.size / sizeof(struct extent), sizeof(struct extent),
@@ -681,11 +694,11 @@ take_slot(struct broker *b, const struct scan_selection *s)
 }
 
 static struct scan_window *
-find_window(const struct broker *b, const struct scan_selection *s)
+find_window(const struct broker *b, const struct scan_selection *s, uint64_t min_ready_ms)
 {
     for (unsigned slot = 0; slot < WINDOW_SLOTS; slot++) {
         struct scan_window *w = b->scans.windows[s->class][slot];
-        if (w != NULL && serves(w, s))
+        if (w != NULL && w->min_ready_ms <= min_ready_ms && serves(w, s))
             return w;
     }
     return NULL;
@@ -712,18 +725,28 @@ admit_walk(struct broker *b, const struct scan_selection *s)
 enum status
 scan_window_request(struct broker *b, const struct scan_selection *s, struct window_view *ret_view)
 {
-    struct scan_window *w = find_window(b, s);
+    return scan_window_request_from(b, s, 0, ret_view);
+}
+
+enum status
+scan_window_request_from(struct broker *b,
+                         const struct scan_selection *s,
+                         uint64_t min_ready_ms,
+                         struct window_view *ret_view)
+{
+    struct scan_window *w = find_window(b, s, min_ready_ms);
     *ret_view = (struct window_view){.entries = NULL};
     if (w == NULL) {
         if (!admit_walk(b, s))
             return ST_AGAIN;
-        if (b->state->backlog_segments == 0 || next_segment(b->state, s, NULL) == NULL)
+        if (b->state->backlog_segments == 0 ||
+            next_segment(b->state, s, min_ready_ms, NULL) == NULL)
             return ST_OK;
         uint64_t owner = admin_job_owner(admin_job_tenant(b, state_queue(b->state, s->queue)));
         unsigned slot = may_take_slot(b, s->class, owner) ? take_slot(b, s) : WINDOW_SLOTS;
         if (slot == WINDOW_SLOTS)
             return ST_AGAIN;
-        w = window_new(b, s, slot);
+        w = window_new(b, s, min_ready_ms, slot);
         w->owner = owner;
         w->requested_ms = b->clock.mono_ms;
         scan_window_step(b, w);
@@ -754,16 +777,16 @@ listed_id(const struct record_page_out *page, size_t i)
 }
 
 static bool
-selects_page(const struct scan_selection *s,
-             const struct queue *q,
-             const struct record_page_out *page)
+selects_page(const struct scan_window *w, const struct queue *q, const struct record_page_out *page)
 {
+    const struct scan_selection *s = &w->selection;
     if (!selects_stream(s, q->number, &page->stream))
         return false;
     for (size_t i = 0; i < page->ids.size / UUID_SIZE; i++) {
         struct uuid id = s->is_by_position ? scan_id_of(s, queue_message(q, listed_id(page, i)))
                                            : *listed_id(page, i);
-        if (selects_ids(s, &id, &id))
+        if (selects_ids(s, &id, &id) &&
+            queue_message(q, listed_id(page, i))->ready_ms >= w->min_ready_ms)
             return true;
     }
     return false;
@@ -804,8 +827,7 @@ scan_windows_before_page_out(struct broker *b,
 {
     for (unsigned i = 0; b->scans.window_count > 0 && i < SCAN_CLASSES * WINDOW_SLOTS; i++) {
         struct scan_window *w = b->scans.windows[i / WINDOW_SLOTS][i % WINDOW_SLOTS];
-        if (w == NULL || (w->status != ST_OK && w->status != ST_AGAIN) ||
-            !selects_page(&w->selection, q, page))
+        if (w == NULL || (w->status != ST_OK && w->status != ST_AGAIN) || !selects_page(w, q, page))
             continue;
         /* A scan window that was already returned to its caller is only a cache, so
          * free it instead of updating it. */

@@ -3,7 +3,7 @@
 
 #include "base/text/calendar.h"
 #include "broker/admin/audit.h"
-#include "broker/backlog/scan.h"
+#include "broker/backlog/scan_narrow.h"
 #include "broker/internal.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/authz.h"
@@ -199,50 +199,54 @@ publish_and_advance(struct broker *b,
     return 0;
 }
 
-/* --- Overlap. These functions return ST_OK for an unfinished message, ST_NOTFOUND if there is
- * none, or an error of scan_ids(). --- */
+/* --- Overlap. The searches return ST_OK for an unfinished message, ST_NOTFOUND if there is none,
+ * or an error of scan_locate(). --- */
 
-static enum scan_action
-note_unfinished_cb(void *ctx, struct message *m)
+/* Returns true if the last message of x is still where a search of q has found it. */
+static bool
+is_still_paged_out(const struct schedule *x, const struct queue *q)
 {
-    *(bool *)ctx |= m->state != MESSAGE_DEAD;
-    return SCAN_CONTINUE;
+    const struct backlog_segment *g = backlog_find(q, x->found_segment);
+    return g != NULL && backlog_has_message(g, x->found_number);
 }
 
 static enum status
-find_in_queue(struct broker *b, const struct queue *q, struct uuid id)
+find_in_queue(struct broker *b, struct schedule *x, const struct queue *q, struct uuid id)
 {
     const struct message *m = queue_message(q, &id);
     if (m != NULL)
         return m->state != MESSAGE_DEAD ? ST_OK : ST_NOTFOUND;
-    work_charge(b, WORK_VISIT_STEPS * (1 + q->segments.count));
-    if (!backlog_may_contain(q, &id))
-        return ST_NOTFOUND;
-    bool is_unfinished = false;
-    struct scan_ids ids = {.class = SCAN_FOR_TASK, .queue = q, .count = 1, .ids = {id}};
-    enum status status = scan_ids(b, &ids, note_unfinished_cb, &is_unfinished);
-    return status == ST_OK && !is_unfinished ? ST_NOTFOUND : status;
+    return scan_locate(b, q, &id, &x->found_segment, &x->found_number);
 }
 
 /* JMS subscribers and suspended subscriptions do not count, because their keys have no permission to
  * stop the schedule. */
+static bool
+can_overlap(const struct subscription *sub)
+{
+    return sub->queue != NULL && !sub->fields.position.is_suspended &&
+           !name_is_subscriber(sub->fields.queue);
+}
+
 static enum status
-find_last_message(struct broker *b, const struct schedule *x)
+find_last_message(struct broker *b, struct schedule *x)
 {
     const struct schedule_progress *p = &x->fields.progress;
     const struct topic *t = x->queue->topic;
     if (t == NULL)
-        return find_in_queue(b, x->queue, p->last_id);
+        return is_still_paged_out(x, x->queue) ? ST_OK : find_in_queue(b, x, x->queue, p->last_id);
     enum status status = ST_NOTFOUND;
     work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
+    for (uint32_t i = 0; i < t->subscription_count && x->found_segment != 0; i++)
+        if (can_overlap(t->subscriptions[i]) && is_still_paged_out(x, t->subscriptions[i]->queue))
+            return ST_OK;
     for (uint32_t i = 0; i < t->subscription_count && status == ST_NOTFOUND; i++) {
         const struct subscription *sub = t->subscriptions[i];
-        if (sub->queue == NULL || sub->fields.position.is_suspended ||
-            name_is_subscriber(sub->fields.queue))
+        if (!can_overlap(sub))
             continue;
         if (t->end.sequence - subscription_lag(sub) <= p->last_sequence)
             return ST_OK;
-        status = find_in_queue(b, sub->queue, subscription_copy_id(sub, &p->last_id));
+        status = find_in_queue(b, x, sub->queue, subscription_copy_id(sub, &p->last_id));
     }
     return status;
 }

@@ -276,6 +276,10 @@ schedule_apply(struct state *s, struct queue *q, const struct record *record)
     } else if (record->type == RECORD_SCHEDULE_PROGRESS) {
         now = schedule_new(q, old->number, blob_get(old->encoded));
         now->fields.progress = f->progress;
+        if (uuid_compare(&f->progress.last_id, &old->fields.progress.last_id) == 0) {
+            now->found_segment = old->found_segment;
+            now->found_number = old->found_number;
+        }
     }
     if (old != NULL && s->snapshot != NULL)
         snapshot_touch_schedule(s->snapshot, old);

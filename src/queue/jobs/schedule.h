@@ -24,6 +24,11 @@ struct schedule {
     /* The cluster time at which the leader next looks at the schedule. This is next_ms, unless the
      * schedule is paused or waits for a retry, or cluster time lags. Not replicated. */
     uint64_t wake_ms;
+    /* The segment in which this node last found the message last_id or a copy of it, or 0, and the
+     * message's number there. No other message ever gets that place (invariant P4 in
+     * queue/backlog/backlog.h), even after a rollback. Not replicated. */
+    uint64_t found_segment;
+    uint32_t found_number;
     uint32_t snapshot_generation;
     struct blob *encoded; /* The fields of the last SCHEDULE_SET, from which `fields` borrows. */
     struct schedule_fields fields;

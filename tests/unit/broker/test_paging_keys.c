@@ -1,7 +1,9 @@
 /* Tests that busy, blocked and delayed message keys do not starve other keys of a backlog. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
+#include "tests/unit/broker/support/segment_helpers.h"
 
+#include "broker/admin/task.h"
 #include "broker/delivery/delay.h"
 #include "broker/internal.h"
 
@@ -402,6 +404,51 @@ START_TEST(a_delivery_does_not_plan_the_keys_that_have_not_changed)
 }
 END_TEST
 
+static enum scan_action
+count_cb(void *ctx, struct message *m)
+{
+    (void)m;
+    ++*(unsigned *)ctx;
+    return SCAN_CONTINUE;
+}
+
+/* The segments have overlapping id ranges, and together exceed a scan window. In the `ordered`
+ * queue, the delayed message is in the middle of its segment. */
+START_TEST(a_promotion_reads_ready_messages_only_in_an_ordered_queue_and_only_once)
+{
+    enum { SEGMENTS = 40, EACH = 3, BYTES = 50000 };
+    struct message *messages[SEGMENTS][EACH];
+    const uint32_t delayed = _i == 0 ? 2 * SEGMENTS : SEGMENTS;
+    begin(0, SEGMENT, _i == 0 ? KEY_MODE_FAIR : KEY_MODE_ORDERED);
+    for (uint32_t i = 0; i < SEGMENTS * EACH; i++) {
+        publish(&w, (struct publication){
+                        .key = "k", .delay_secs = i == delayed ? 600 : 0, .size_bytes = BYTES});
+        messages[i % SEGMENTS][i / SEGMENTS] =
+            CONTAINER_OF(tree_last(&demo()->messages), struct message, in_ids);
+    }
+    for (unsigned i = 0; i < SEGMENTS; i++)
+        segments_write(&w, demo(), messages[i], EACH);
+    uint64_t all_bytes = demo()->counts.segment_bytes;
+    tick(1);
+    ck_assert_uint_eq(broker_start_task(w.b, demo(), &(struct task_spec){.kind = TASK_PROMOTE}), 0);
+    run_for(500, 1);
+    ck_assert_int_eq(task_by_age(demo(), 0)->state, TASK_FINISHED);
+    ck_assert_uint_eq(task_by_age(demo(), 0)->moved, 1);
+    ck_assert_uint_le(w.read_bytes, _i == 0 ? (EACH + 1) * (uint64_t)BYTES : all_bytes);
+
+    /* Another task must not use the promotion's scan window. */
+    const struct uuid zero = {{0}};
+    const struct uuid last = scan_max_id(demo(), false);
+    const struct scan_range range = {
+        .class = SCAN_FOR_TASK, .queue = demo(), .after = &zero, .last = &last};
+    struct scan_progress progress;
+    unsigned count = 0;
+    while (scan_range(w.b, &range, count_cb, &count, &progress) == ST_AGAIN)
+        tick(1);
+    ck_assert_uint_gt(count, SEGMENTS);
+}
+END_TEST
+
 Suite *
 suite_paging_keys(void)
 {
@@ -423,6 +470,8 @@ suite_paging_keys(void)
     tcase_add_test(c, a_crowded_queue_does_not_make_a_segment_for_each_delayed_message);
     tcase_add_loop_test(c, skipping_keys_behind_delay_segments_takes_turns, 0, 3);
     tcase_add_loop_test(c, a_delivery_does_not_plan_the_keys_that_have_not_changed, 0, 2);
+    tcase_add_loop_test(c, a_promotion_reads_ready_messages_only_in_an_ordered_queue_and_only_once,
+                        0, 2);
     suite_add_tcase(s, c);
     return s;
 }

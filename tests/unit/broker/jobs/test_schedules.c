@@ -6,6 +6,7 @@
 #include "broker/jobs/schedules.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
+#include "tests/unit/broker/support/scan_helpers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -140,6 +141,31 @@ START_TEST(a_paged_out_or_leased_message_is_unfinished)
 }
 END_TEST
 
+START_TEST(a_paged_out_message_is_searched_only_once)
+{
+    /* The interval is longer than a scan window is cached. */
+    create("s", (struct schedule_definition){.every_secs = 20, .skips_overlap = true});
+    publish_many((struct publication){.serial = 1}, 100);
+    tick(20000);
+    publish_many((struct publication){.serial = 101}, 100);
+    run_for(22000, 100);
+    ck_assert_uint_gt(w.read_bytes, 0);
+    w.read_bytes = 0;
+    run_for(40000, 200);
+    ck_assert_uint_eq(progress()->skipped, 3);
+    ck_assert_uint_eq(w.read_bytes, 0);
+
+    /* Only the last message counts, even if the one that was found remains. */
+    if (_i == 1)
+        ck_assert_uint_eq(schedules_run_now(w.b, schedule_after(demo(), 0), slice_of(NULL, 0)), 0);
+    world_log_in(&w, world_login(&w, ADMIN, ROLE_ADMIN), true);
+    tick(1);
+    world_send(&w, admin_request(ADMIN_DELMSG, &progress()->last_id));
+    run_for(20000, 200);
+    ck_assert_uint_eq(progress()->published, 2u + (unsigned)_i);
+}
+END_TEST
+
 START_TEST(a_snoozed_message_is_unfinished_and_needs_another_token)
 {
     uint64_t rate;
@@ -263,6 +289,7 @@ suite_schedules(void)
     tcase_add_loop_test(tc, one_message_stands_for_an_outage_or_a_restart, 0, 2);
     tcase_add_test(tc, an_occurrence_waits_for_the_disk_without_growing_the_log);
     tcase_add_test(tc, a_paged_out_or_leased_message_is_unfinished);
+    tcase_add_loop_test(tc, a_paged_out_message_is_searched_only_once, 0, 2);
     tcase_add_test(tc, a_snoozed_message_is_unfinished_and_needs_another_token);
     tcase_add_test(tc, a_leader_without_the_zone_reports_that_early_and_recovers);
     tcase_add_loop_test(tc, an_occurrence_that_new_zone_rules_move_runs_once, 0, 2);
