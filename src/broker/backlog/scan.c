@@ -333,7 +333,8 @@ visit_range(struct broker *b,
         return ST_OK;
     if (!range->is_resident_only &&
         (q->segments.count > 0 || (range->source != NULL && range->source->segments.count > 0))) {
-        enum status status = scan_window_request_from(b, &s, min_ready_ms, &view);
+        enum status status = scan_window_request_narrow(
+            b, &s, (struct scan_narrowing){.min_ready_ms = min_ready_ms}, &view);
         if (status != ST_OK)
             return status;
     }
@@ -453,6 +454,7 @@ enum status
 scan_locate(struct broker *b,
             const struct queue *q,
             const struct uuid *id,
+            struct slice likely_key,
             uint64_t *ret_segment,
             uint32_t *ret_number)
 {
@@ -464,7 +466,8 @@ scan_locate(struct broker *b,
                                      .id_count = 1,
                                      .ids = {*id}};
     struct window_view view;
-    enum status status = scan_window_request(b, &s, &view);
+    const struct scan_narrowing narrowing = {.needs_only_one = true, .likely_key = likely_key};
+    enum status status = scan_window_request_narrow(b, &s, narrowing, &view);
     if (status != ST_OK)
         return status;
     struct tree_node *n = view.entries == NULL ? NULL : tree_first(view.entries);

@@ -73,11 +73,14 @@ struct extent {
     uint64_t queue;
     uint64_t segment;
     struct zone zone;
+    unsigned rank; /* A forward scan reads the extents of a lower rank first. */
 };
 
 struct scan_window {
     struct scan_selection selection;
-    uint64_t min_ready_ms; /* Messages with an earlier ready time are omitted. */
+    /* See struct scan_narrowing. */
+    uint64_t min_ready_ms;
+    bool needs_only_one;
     unsigned slot;
     /* The tenant that first requested this scan window, as returned by
      * admin_job_owner(), or 0 for the operator. */
@@ -377,16 +380,28 @@ add_entry(struct scan_window *w, uint64_t segment, const struct stored_message *
 /* --- Creating and freeing scan windows --- */
 
 static void
-add_extent(struct scan_window *w, const struct backlog_segment *g, struct zone zone)
+add_extent(struct scan_window *w, const struct backlog_segment *g, struct zone zone, unsigned rank)
 {
-    struct extent extent = {g->queue, g->id, zone};
+    struct extent extent = {g->queue, g->id, zone, rank};
     if (zone.end > g->front.offset && zone.end > zone.offset &&
         selects_ids(&w->selection, &zone.min_id, &zone.max_id))
         bytes_put(&w->extents, &extent, sizeof extent);
 }
 
+static unsigned
+rank_of(const struct backlog_segment *g, struct scan_narrowing narrowing)
+{
+    if (!narrowing.needs_only_one ||
+        slice_equal(backlog_stream_key(&g->stream), narrowing.likely_key))
+        return 0;
+    return g->stream.key_size == 0 ? 1 : 2;
+}
+
 static void
-add_extents(const struct broker *b, struct scan_window *w, const struct backlog_segment *g)
+add_extents(const struct broker *b,
+            struct scan_window *w,
+            const struct backlog_segment *g,
+            unsigned rank)
 {
     const struct zone_map *map = find_zone_map(b, &w->selection, g);
     struct zone rest = zone_of(&w->selection, g);
@@ -394,13 +409,13 @@ add_extents(const struct broker *b, struct scan_window *w, const struct backlog_
     for (uint32_t i = 0; map != NULL && i < map->count; i++) {
         if (map->last_numbers[i] < w->selection.number)
             continue;
-        add_extent(w, g, map->zones[i]);
+        add_extent(w, g, map->zones[i], rank);
         if (w->selection.segment != 0)
             return;
     }
     if (map != NULL && is_sorted(&w->selection, g))
         rest.min_id = map->zones[map->count - 1].max_id;
-    add_extent(w, g, rest);
+    add_extent(w, g, rest, rank);
 }
 
 /* Orders extents with equal ids, so that the order does not depend on the C library. */
@@ -417,6 +432,8 @@ compare_forward_cb(const void *a, const void *b)
 {
     const struct extent *x = a;
     const struct extent *y = b;
+    if (x->rank != y->rank)
+        return x->rank < y->rank ? -1 : 1;
     int order = uuid_compare(&x->zone.min_id, &y->zone.min_id);
     return order != 0 ? order : compare_positions(x, y);
 }
@@ -431,11 +448,15 @@ compare_backward_cb(const void *a, const void *b)
 }
 
 static struct scan_window *
-window_new(struct broker *b, const struct scan_selection *s, uint64_t min_ready_ms, unsigned slot)
+window_new(struct broker *b,
+           const struct scan_selection *s,
+           struct scan_narrowing narrowing,
+           unsigned slot)
 {
     struct scan_window *w = mem_calloc(1, sizeof *w);
     w->selection = *s;
-    w->min_ready_ms = min_ready_ms;
+    w->min_ready_ms = narrowing.min_ready_ms;
+    w->needs_only_one = narrowing.needs_only_one;
     w->slot = slot;
     w->status = ST_AGAIN;
     w->waiting_ms = UINT64_MAX;
@@ -444,8 +465,8 @@ window_new(struct broker *b, const struct scan_selection *s, uint64_t min_ready_
     backlog_reader_init(&w->reader, s->class == SCAN_FOR_TASK ? READ_BACKGROUND : READ_SCAN,
                         &w->timer);
     const struct backlog_segment *g = NULL;
-    while ((g = next_segment(b->state, s, min_ready_ms, g)) != NULL)
-        add_extents(b, w, g);
+    while ((g = next_segment(b->state, s, narrowing.min_ready_ms, g)) != NULL)
+        add_extents(b, w, g, rank_of(g, narrowing));
     if (w->extents.size > 0)
         qsort(w->extents.data, w->extents.size / sizeof(struct extent), sizeof(struct extent),
               s->is_backward ? compare_backward_cb : compare_forward_cb);
@@ -507,7 +528,7 @@ read_extent(struct broker *b, struct scan_window *w, const struct extent *extent
     const struct zone *zone = &extent->zone;
     const struct queue *q = state_queue(b->state, extent->queue);
     const struct backlog_segment *g = q == NULL ? NULL : backlog_find(q, extent->segment);
-    if (g == NULL || g->front.offset >= zone->end ||
+    if (g == NULL || g->front.offset >= zone->end || (w->needs_only_one && w->entries.count > 0) ||
         !selects_ids(&w->selection, &zone->min_id, &zone->max_id))
         return true;
     if (!w->is_in_extent) {
@@ -694,11 +715,12 @@ take_slot(struct broker *b, const struct scan_selection *s)
 }
 
 static struct scan_window *
-find_window(const struct broker *b, const struct scan_selection *s, uint64_t min_ready_ms)
+find_window(const struct broker *b, const struct scan_selection *s, struct scan_narrowing narrowing)
 {
     for (unsigned slot = 0; slot < WINDOW_SLOTS; slot++) {
         struct scan_window *w = b->scans.windows[s->class][slot];
-        if (w != NULL && w->min_ready_ms <= min_ready_ms && serves(w, s))
+        if (w != NULL && w->min_ready_ms <= narrowing.min_ready_ms &&
+            w->needs_only_one == narrowing.needs_only_one && serves(w, s))
             return w;
     }
     return NULL;
@@ -725,28 +747,28 @@ admit_walk(struct broker *b, const struct scan_selection *s)
 enum status
 scan_window_request(struct broker *b, const struct scan_selection *s, struct window_view *ret_view)
 {
-    return scan_window_request_from(b, s, 0, ret_view);
+    return scan_window_request_narrow(b, s, (struct scan_narrowing){.min_ready_ms = 0}, ret_view);
 }
 
 enum status
-scan_window_request_from(struct broker *b,
-                         const struct scan_selection *s,
-                         uint64_t min_ready_ms,
-                         struct window_view *ret_view)
+scan_window_request_narrow(struct broker *b,
+                           const struct scan_selection *s,
+                           struct scan_narrowing narrowing,
+                           struct window_view *ret_view)
 {
-    struct scan_window *w = find_window(b, s, min_ready_ms);
+    struct scan_window *w = find_window(b, s, narrowing);
     *ret_view = (struct window_view){.entries = NULL};
     if (w == NULL) {
         if (!admit_walk(b, s))
             return ST_AGAIN;
         if (b->state->backlog_segments == 0 ||
-            next_segment(b->state, s, min_ready_ms, NULL) == NULL)
+            next_segment(b->state, s, narrowing.min_ready_ms, NULL) == NULL)
             return ST_OK;
         uint64_t owner = admin_job_owner(admin_job_tenant(b, state_queue(b->state, s->queue)));
         unsigned slot = may_take_slot(b, s->class, owner) ? take_slot(b, s) : WINDOW_SLOTS;
         if (slot == WINDOW_SLOTS)
             return ST_AGAIN;
-        w = window_new(b, s, min_ready_ms, slot);
+        w = window_new(b, s, narrowing, slot);
         w->owner = owner;
         w->requested_ms = b->clock.mono_ms;
         scan_window_step(b, w);

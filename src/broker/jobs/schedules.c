@@ -216,7 +216,7 @@ find_in_queue(struct broker *b, struct schedule *x, const struct queue *q, struc
     const struct message *m = queue_message(q, &id);
     if (m != NULL)
         return m->state != MESSAGE_DEAD ? ST_OK : ST_NOTFOUND;
-    return scan_locate(b, q, &id, &x->found_segment, &x->found_number);
+    return scan_locate(b, q, &id, x->fields.definition.key, &x->found_segment, &x->found_number);
 }
 
 /* JMS subscribers and suspended subscriptions do not count, because their keys have no permission to

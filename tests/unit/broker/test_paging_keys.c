@@ -427,7 +427,7 @@ START_TEST(a_promotion_reads_ready_messages_only_in_an_ordered_queue_and_only_on
             CONTAINER_OF(tree_last(&demo()->messages), struct message, in_ids);
     }
     for (unsigned i = 0; i < SEGMENTS; i++)
-        segments_write(&w, demo(), messages[i], EACH);
+        segments_write(&w, demo(), messages[i], EACH, false);
     uint64_t all_bytes = demo()->counts.segment_bytes;
     tick(1);
     ck_assert_uint_eq(broker_start_task(w.b, demo(), &(struct task_spec){.kind = TASK_PROMOTE}), 0);

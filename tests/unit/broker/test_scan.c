@@ -463,12 +463,12 @@ START_TEST(a_search_finds_a_message_that_is_paged_out_meanwhile)
     struct queue *q = world_queue(&w);
     struct message *outer[] = {queue_message(q, &ids[0]), queue_message(q, &ids[2])};
     struct message *inner = queue_message(q, &ids[1]);
-    segments_write(&w, q, outer, 2);
+    segments_write(&w, q, outer, 2, false);
     struct request *r = admin_request(ADMIN_PURGE, NULL);
     r->admin->bulk.key_size = 1;
     r->admin->bulk.key[0] = 'b';
     world_send(&w, r);
-    segments_write(&w, q, &inner, 1);
+    segments_write(&w, q, &inner, 1, false);
     ck_assert_ptr_eq(await_rpc(), r);
     ck_assert_uint_eq(r->reply.number, 1);
     ck_assert_uint_eq(q->counts.messages, 2);

@@ -7,6 +7,7 @@
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/support/scan_helpers.h"
+#include "tests/unit/broker/support/segment_helpers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -166,6 +167,33 @@ START_TEST(a_paged_out_message_is_searched_only_once)
 }
 END_TEST
 
+START_TEST(a_search_starts_with_the_segments_of_the_message_key)
+{
+    teardown();
+    begin(0, SEGMENT, KEY_MODE_FAIR);
+    create("s", (struct schedule_definition){
+                    .every_secs = 10, .skips_overlap = true, .key = slice_from_text("d")});
+    publish(&w, (struct publication){.key = "a"});
+    tick(10000);
+    publish(&w, (struct publication){.key = "a"});
+    struct message *own = queue_message(demo(), &progress()->last_id);
+    struct message *others[] = {CONTAINER_OF(tree_prev(&own->in_ids), struct message, in_ids),
+                                CONTAINER_OF(tree_next(&own->in_ids), struct message, in_ids)};
+    segments_write(&w, demo(), others, 2, true);
+    segments_write(&w, demo(), &own, 1, true);
+    world_commit(&w);
+    if (_i == 1) {
+        struct schedule_fields f = schedule_after(demo(), 0)->fields;
+        f.definition.key = slice_from_text("a");
+        schedules_change(w.b, demo(), EVENT_SCHEDULE_CREATE, &f);
+    }
+    ck_assert_ptr_null(queue_message(demo(), &progress()->last_id));
+    w.files[0].is_unavailable = _i == 0;
+    run_for(12000, 50);
+    ck_assert_uint_eq(progress()->skipped, 1);
+}
+END_TEST
+
 START_TEST(a_snoozed_message_is_unfinished_and_needs_another_token)
 {
     uint64_t rate;
@@ -290,6 +318,7 @@ suite_schedules(void)
     tcase_add_test(tc, an_occurrence_waits_for_the_disk_without_growing_the_log);
     tcase_add_test(tc, a_paged_out_or_leased_message_is_unfinished);
     tcase_add_loop_test(tc, a_paged_out_message_is_searched_only_once, 0, 2);
+    tcase_add_loop_test(tc, a_search_starts_with_the_segments_of_the_message_key, 0, 2);
     tcase_add_test(tc, a_snoozed_message_is_unfinished_and_needs_another_token);
     tcase_add_test(tc, a_leader_without_the_zone_reports_that_early_and_recovers);
     tcase_add_loop_test(tc, an_occurrence_that_new_zone_rules_move_runs_once, 0, 2);

@@ -14,7 +14,8 @@ seeded_below(uint64_t *seed, uint32_t below)
 }
 
 void
-segments_write(struct world *w, struct queue *q, struct message **messages, size_t count)
+segments_write(
+    struct world *w, struct queue *q, struct message **messages, size_t count, bool is_keyed)
 {
     struct bytes listed = {0};
     for (size_t i = 0; i < count; i++) {
@@ -24,7 +25,7 @@ segments_write(struct world *w, struct queue *q, struct message **messages, size
     struct record record = {.type = RECORD_PAGE_OUT, .queue = q->number};
     record.page_out = (struct record_page_out){
         .segment = ++last_segment,
-        .stream = backlog_stream_of(messages[0], false),
+        .stream = backlog_stream_of(messages[0], is_keyed),
         .ids = slice_of(listed.data, listed.size),
     };
     batch_begin(w->b, false);
@@ -60,7 +61,7 @@ segments_page_out(struct world *w, struct queue *q, size_t per_segment, uint64_t
             if (!backlog_is_same_stream(&stream, &other))
                 break;
         }
-        segments_write(w, q, all + begin, end - begin);
+        segments_write(w, q, all + begin, end - begin, false);
     }
     world_commit(w);
 }

@@ -10,7 +10,8 @@
 uint32_t seeded_below(uint64_t *seed, uint32_t below);
 
 /* Pages out these messages of one stream to a new segment. */
-void segments_write(struct world *w, struct queue *q, struct message **messages, size_t count);
+void segments_write(
+    struct world *w, struct queue *q, struct message **messages, size_t count, bool is_keyed);
 
 /* Pages out the queue's waiting messages and dead letters to segments of at most
  * per_segment messages, and commits. If seed is not NULL, a random quarter stays resident and the
