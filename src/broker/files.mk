@@ -55,7 +55,6 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/backlog/parked.c src/broker/backlog/parked.h \
 	src/broker/backlog/resident_walk.h \
 	src/broker/backlog/scan.c src/broker/backlog/scan.h \
-	src/broker/backlog/scan_narrow.h \
 	src/broker/backlog/scan_window.c src/broker/backlog/scan_window.h \
 	src/broker/backlog/segment_recovery.c src/broker/backlog/segment_recovery.h \
 	src/broker/client/client.c src/broker/client/client.h \

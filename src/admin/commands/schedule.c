@@ -228,7 +228,7 @@ put_local_time(struct command *command, const struct schedule_definition *d, uin
     if (d->every_secs > 0 || slice_equal(d->zone, slice_from_text(OCCURRENCE_UTC)) ||
         !occurrence_has_zone(b, d))
         return;
-    int64_t secs = (int64_t)(at_ms / 1000) + schedules_zone_offset_secs(b, d, at_ms);
+    int64_t secs = (int64_t)(at_ms / 1000) + occurrence_offset_secs(b, d, at_ms);
     if (secs < 0)
         return;
     struct calendar_time t = calendar_time_of((uint64_t)secs);

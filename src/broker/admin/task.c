@@ -12,7 +12,6 @@
 #include "broker/admin/audit.h"
 #include "broker/admin/fence.h"
 #include "broker/backlog/page_records.h"
-#include "broker/backlog/scan_narrow.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"

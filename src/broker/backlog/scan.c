@@ -3,7 +3,6 @@
 #include "broker/backlog/scan.h"
 
 #include "broker/backlog/page_records.h"
-#include "broker/backlog/scan_narrow.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/internal.h"
 #include "queue/topic/envelope.h"

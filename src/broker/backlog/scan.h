@@ -122,6 +122,24 @@ struct scan_ids {
 enum status
 scan_ids(struct broker *b, const struct scan_ids *ids, scan_visit_cb *visit_cb, void *ctx) MUST_USE;
 
+/* Works like scan_range(), but may omit the paged-out messages that are ready. */
+enum status scan_delayed(struct broker *b,
+                         const struct scan_range *range,
+                         scan_visit_cb *visit_cb,
+                         void *ctx,
+                         struct scan_progress *ret_progress) MUST_USE;
+
+/* Finds q's paged-out waiting message with this id, as SCAN_FOR_TASK. Stores its segment and its
+ * number in that segment, with which backlog_has_message() tells later whether it is still there.
+ * likely_key only affects the order of the reads.
+ * Returns ST_NOTFOUND if there is no such message, or an error of scan_range(). */
+enum status scan_locate(struct broker *b,
+                        const struct queue *q,
+                        const struct uuid *id,
+                        struct slice likely_key,
+                        uint64_t *ret_segment,
+                        uint32_t *ret_number) MUST_USE;
+
 /* The flags of scan_find(). At least one of the first two is required. */
 #define FIND_LIVE      1u /* Finds waiting and in-flight messages. */
 #define FIND_DEAD      2u /* Finds dead letters, also in a subscription's NAME.dlq. */

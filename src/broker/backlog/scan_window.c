@@ -12,7 +12,6 @@
 
 #include "base/mem.h"
 #include "broker/backlog/backlog_reader.h"
-#include "broker/backlog/scan_narrow.h"
 #include "broker/internal.h"
 #include "broker/tenant/admin_jobs.h"
 

@@ -104,6 +104,20 @@ enum status scan_window_request(struct broker *b,
                                 const struct scan_selection *selection,
                                 struct window_view *ret_view) MUST_USE;
 
+struct scan_narrowing {
+    uint64_t min_ready_ms; /* Messages with an earlier ready time may be omitted. */
+    /* If set, the search may end at the first selected message. It reads the key segments of
+     * likely_key first, and those of other keys last. */
+    bool needs_only_one;
+    struct slice likely_key;
+};
+
+/* Works like scan_window_request(), but with these exceptions to invariant W1. */
+enum status scan_window_request_narrow(struct broker *b,
+                                       const struct scan_selection *s,
+                                       struct scan_narrowing narrowing,
+                                       struct window_view *ret_view) MUST_USE;
+
 /* Returns the first entry with an id of at least *id, or the last entry with an id of
  * at most *id if is_backward is true. Returns NULL if there is none. */
 struct tree_node *

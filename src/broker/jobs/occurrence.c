@@ -5,7 +5,6 @@
 #include "base/mem.h"
 #include "base/text/cron.h"
 #include "broker/internal.h"
-#include "broker/jobs/schedules.h"
 #include "queue/jobs/schedule.h"
 
 #include <string.h>
@@ -109,7 +108,7 @@ occurrence_has_zone(struct broker *b, const struct schedule_definition *d)
 }
 
 int32_t
-schedules_zone_offset_secs(struct broker *b, const struct schedule_definition *d, uint64_t at_ms)
+occurrence_offset_secs(struct broker *b, const struct schedule_definition *d, uint64_t at_ms)
 {
     const struct zone *zone = d->every_secs > 0 ? NULL : find_zone(b, d->zone);
     return zone == NULL ? 0 : zone_period_at(zone, (int64_t)(at_ms / 1000)).offset_secs;

@@ -30,6 +30,10 @@ void zone_cache_fini(struct zone_cache *cache);
 /* Returns false if the definition has a time zone that this node cannot load. */
 bool occurrence_has_zone(struct broker *b, const struct schedule_definition *d);
 
+/* Returns local time minus UTC at at_ms, or 0 if the definition has no zone that can be loaded. */
+int32_t
+occurrence_offset_secs(struct broker *b, const struct schedule_definition *d, uint64_t at_ms);
+
 /* Returns the first occurrence after after_ms, and charges the work. An interval occurs at
  * progress.next_ms and at multiples after it. Returns SCHEDULE_NEVER_MS if there is no occurrence
  * before the year 10000, or if the expression or its zone is invalid. */

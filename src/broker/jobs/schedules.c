@@ -3,7 +3,7 @@
 
 #include "base/text/calendar.h"
 #include "broker/admin/audit.h"
-#include "broker/backlog/scan_narrow.h"
+#include "broker/backlog/scan.h"
 #include "broker/internal.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/authz.h"

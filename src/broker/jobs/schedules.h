@@ -28,10 +28,6 @@ void schedules_set_lag(struct broker *b, uint64_t max_ms, uint64_t confirmed_ms)
  * cron expression names times of day, so the confirmed lag is added for it. */
 uint64_t schedules_now_ms(const struct broker *b, const struct schedule_fields *f);
 
-/* Returns local time minus UTC at at_ms, or 0 if the definition has no zone that can be loaded. */
-int32_t
-schedules_zone_offset_secs(struct broker *b, const struct schedule_definition *d, uint64_t at_ms);
-
 /* Returns true if a schedule with this owner may publish to q. */
 bool schedules_allow_owner(struct broker *b, const struct queue *q, struct slice owner);
 
