@@ -402,7 +402,7 @@ read_notification(struct content *c,
         encode_raw_body(&published);
     if (published.own.size == 0)
         content_add_labels(&published, &envelope.labels);
-    notification_put(&json, id, &published, &envelope, fields->is_replayed != 0);
+    notification_put(&json, id, &published, &envelope, fields);
     *c = (struct content){.type = BODY_TEXT, .key = published.key, .is_notification = true};
     json_escape(&c->body_buffer, slice_of(json.data, json.size));
     c->body = slice_of(c->body_buffer.data, c->body_buffer.size);

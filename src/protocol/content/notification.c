@@ -6,6 +6,7 @@
  * that does not exist. Every attempt to verify the signature fails (decision 125). */
 #include "protocol/content/notification.h"
 
+#include "base/minmax.h"
 #include "base/text/calendar.h"
 #include "base/text/text.h"
 #include "base/topic_name.h"
@@ -80,7 +81,7 @@ notification_put(struct bytes *out,
                  const struct uuid *message_id,
                  const struct content *published,
                  const struct envelope *envelope,
-                 bool is_replayed)
+                 const struct message_fields *fields)
 {
     char id[UUID_TEXT_SIZE];
     struct sqs_block block;
@@ -102,8 +103,10 @@ notification_put(struct bytes *out,
     bytes_put_slice(out, published->body);
     bytes_put_u8(out, '"');
     bytes_put_text(out, ",\"Timestamp\":\"");
-    calendar_put(out, uuid7_ms(&envelope->publish_id));
-    bytes_put_text(out, is_replayed ? "\",\"Replayed\":\"true\"" : "\"");
+    /* A ReplayPolicy selects by the time of the publish. The ids of a new leader are ahead of that
+     * time, and a restore can shift received_ms forward. */
+    calendar_put(out, min_u64(uuid7_ms(&envelope->publish_id), fields->received_ms));
+    bytes_put_text(out, fields->is_replayed ? "\",\"Replayed\":\"true\"" : "\"");
     if (!is_fifo)
         put_joined(out,
                    ",\"SignatureVersion\":\"1\",\"Signature\":\"" SIGNATURE "\""

@@ -24,6 +24,6 @@ void notification_put(struct bytes *out,
                       const struct uuid *message_id,
                       const struct content *published,
                       const struct envelope *envelope,
-                      bool is_replayed);
+                      const struct message_fields *fields);
 
 #endif

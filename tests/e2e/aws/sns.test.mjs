@@ -550,6 +550,9 @@ test("a ReplayPolicy delivers archived messages before new ones, and pauses at i
     });
     assert.deepEqual(got, expected);
   }
+  // The ids of a new leader are ahead of the clock, but the Timestamp must not be.
+  const leader = await t.cluster.waitLeader();
+  await t.cluster.leadBy([1, 2, 3].find((id) => id !== leader && id !== t.node + 1));
   await send("a");
   const SubscriptionArn = await subscribe(name, name, { ReplayPolicy: replayPolicy(start) });
   const status = async () => (await attributesOf("GetSubscriptionAttributes", { SubscriptionArn })).ReplayStatus;
