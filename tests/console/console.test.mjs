@@ -327,7 +327,7 @@ describe("the console", () => {
     await tab.click("Send a test message");
     await tab.click("Send");
     await jobs.reject(1, "not a job");
-    await tab.sees("The message was dead-lettered and is waiting in failed-jobs.");
+    await tab.sees("Dead-lettered after 1 delivery: not a job");
     await tab.answer("Close");
     await tab.sees("where 1 message is waiting");
     await tab.examine("dead-letter-queue");
