@@ -178,7 +178,12 @@ function buttons({ id, queue, state, reason }) {
     text: "This cannot be undone.",
     verb: "Delete 1",
     async work() {
-      await sendAdminRequest(queue, { cmd: state === "dead" ? "deldlqmsg" : "delmsg", id });
+      const request = { cmd: state === "dead" ? "deldlqmsg" : "delmsg", id };
+      // With details, the request also searches a shared dead-letter queue, but needs the permission for that queue.
+      await sendAdminRequest(queue, request).catch((error) => {
+        if (state !== "dead" || error.status !== 404) throw error;
+        return sendAdminRequest(queue, { ...request, details: true });
+      });
       location.hash = route("queue", queue);
       return "Deleted 1.";
     },

@@ -334,6 +334,12 @@ describe("the console", () => {
     await tab.click("Redrive 1");
     await tab.answer("Redrive 1");
     await until(() => jobs.show().messages === 1);
+    await jobs.reject(1, "still not a job");
+    const { id } = await until(() => ctl("msg", "list", "--queue", "failed-jobs").messages[0]);
+    await tab.visit(`message/${id}/jobs`, "still not a job");
+    await tab.click("Delete 1");
+    await tab.answer("Delete 1");
+    assert.equal(ctl("queue", "show", "failed-jobs").messages, 0);
   });
 
   it("shows saved sessions, delayed messages, all settings and a topic without an archive", ONLY_FULL, async () => {
