@@ -7,7 +7,7 @@
  * reply immediately, because they are polled every second and each barrier would add to
  * the log. */
 #include "admin/authz.h"
-#include "admin/commands/bulk.h"
+#include "admin/commands/messages/bulk.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/table.h"
 #include "admin/commands/tags.h"

@@ -1,30 +1,30 @@
 # The handlers of admin commands, mostly one file per noun.
 noinst_LIBRARIES += src/admin/commands/libadmin_commands.a
 src_admin_commands_libadmin_commands_a_SOURCES = \
-	src/admin/commands/archive.c \
-	src/admin/commands/archive_scan.c src/admin/commands/archive_scan.h \
-	src/admin/commands/backlog.c \
+	src/admin/commands/storage/archive.c \
+	src/admin/commands/storage/archive_scan.c src/admin/commands/storage/archive_scan.h \
+	src/admin/commands/storage/backlog.c \
 	src/admin/commands/backup.c \
 	src/admin/commands/backup_section.c src/admin/commands/backup_section.h \
-	src/admin/commands/bulk.c src/admin/commands/bulk.h \
+	src/admin/commands/messages/bulk.c src/admin/commands/messages/bulk.h \
 	src/admin/commands/cluster.c \
 	src/admin/commands/create.c \
 	src/admin/commands/diagnostics.c \
-	src/admin/commands/dlq.c \
+	src/admin/commands/messages/dlq.c \
 	src/admin/commands/fence.c \
 	src/admin/commands/import.c \
-	src/admin/commands/job.c \
+	src/admin/commands/messages/job.c \
 	src/admin/commands/key.c \
 	src/admin/commands/key_quotas.c src/admin/commands/key_quotas.h \
 	src/admin/commands/login.c \
 	src/admin/commands/members.c \
-	src/admin/commands/msg.c src/admin/commands/msg.h \
+	src/admin/commands/messages/msg.c src/admin/commands/messages/msg.h \
 	src/admin/commands/queue.c \
 	src/admin/commands/queue_request.c \
 	src/admin/commands/schedule.c \
 	src/admin/commands/session.c \
 	src/admin/commands/settings.c src/admin/commands/settings.h \
-	src/admin/commands/store_status.c src/admin/commands/store_status.h \
+	src/admin/commands/storage/store_status.c src/admin/commands/storage/store_status.h \
 	src/admin/commands/table.c src/admin/commands/table.h \
 	src/admin/commands/subscription.c \
 	src/admin/commands/subscription.h \

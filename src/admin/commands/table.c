@@ -1,7 +1,7 @@
 /* The table of command handlers, and the command that lists all commands. */
 #include "admin/commands/table.h"
 
-#include "admin/commands/archive_scan.h"
+#include "admin/commands/storage/archive_scan.h"
 #include "base/json/json.h"
 
 void

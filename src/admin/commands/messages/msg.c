@@ -1,9 +1,9 @@
 /* Implements msg purge, move, promote, history and outcomes. Reading and adding messages uses the
  * admin requests of the base protocol, which queue_request.c handles. */
-#include "admin/commands/msg.h"
+#include "admin/commands/messages/msg.h"
 
 #include "admin/authz.h"
-#include "admin/commands/bulk.h"
+#include "admin/commands/messages/bulk.h"
 #include "admin/commands/table.h"
 #include "base/json/json.h"
 #include "base/minmax.h"

@@ -1,6 +1,6 @@
 /* The state machine of an archive scan. In each event loop iteration, a scan advances
  * through as many stages as it can. */
-#include "admin/commands/archive_scan.h"
+#include "admin/commands/storage/archive_scan.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"

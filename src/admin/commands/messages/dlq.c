@@ -1,6 +1,6 @@
 /* Implements the dlq commands, which group, redrive or purge dead letters. */
 #include "admin/authz.h"
-#include "admin/commands/bulk.h"
+#include "admin/commands/messages/bulk.h"
 #include "admin/commands/table.h"
 #include "base/json/json.h"
 #include "base/mem.h"

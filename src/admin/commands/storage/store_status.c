@@ -1,5 +1,5 @@
 /* Formats the reports that the nodes exchange about their segment stores. */
-#include "admin/commands/store_status.h"
+#include "admin/commands/storage/store_status.h"
 
 #include "replica/storage.h"
 

@@ -5,7 +5,7 @@
  * that recovery ends. A node runs only one "backlog drop" at a time. */
 #include "queue/backlog/backlog.h"
 #include "admin/args.h"
-#include "admin/commands/store_status.h"
+#include "admin/commands/storage/store_status.h"
 #include "admin/commands/table.h"
 #include "base/text/plural.h"
 #include "broker/admin/audit.h"

@@ -2,7 +2,7 @@
  * an application may act on the news that its job is gone or has started. */
 #include "admin/args.h"
 #include "admin/authz.h"
-#include "admin/commands/msg.h"
+#include "admin/commands/messages/msg.h"
 #include "admin/commands/table.h"
 #include "base/mem.h"
 #include "base/text/calendar.h"

@@ -2,8 +2,8 @@
  * "find" read this node's segment files through archive_scan.h. */
 #include "broker/topic/archive.h"
 #include "admin/args.h"
-#include "admin/commands/archive_scan.h"
-#include "admin/commands/store_status.h"
+#include "admin/commands/storage/archive_scan.h"
+#include "admin/commands/storage/store_status.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
 #include "base/mem.h"

@@ -4,7 +4,7 @@
  * Each record is atomic, but the command is not. If leadership is lost between two
  * records, the command ends and the earlier records remain applied. Messages that
  * arrive during the operation have higher ids than its range and are not affected. */
-#include "admin/commands/bulk.h"
+#include "admin/commands/messages/bulk.h"
 
 #include "admin/authz.h"
 #include "base/json/json.h"
