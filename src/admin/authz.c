@@ -161,10 +161,7 @@ caller_require(struct command *command, uint8_t permissions, const char *name)
         record_check(&command->grant, permissions, name);
         return true;
     }
-    const char *min = (permissions & ACCESS_PUBLISH) != 0   ? "publish"
-                      : (permissions & ACCESS_INSPECT) != 0 ? "inspect"
-                      : (permissions & ACCESS_MANAGE) != 0  ? "manage"
-                                                            : "admin";
+    const char *min = access_take_permission(&permissions);
     command_refuse(command, FAILURE_DENIED, "this command requires the %s permission on '%s'", min,
                    name);
     return false;

@@ -154,18 +154,16 @@ put_content(struct json_writer *w,
 static void
 put_description(struct json_writer *w, const struct command_def *c)
 {
-    /* The names are in the order of the ACCESS_ bits. */
-    static const char *const names[] = {"publish", "consume", "inspect", "manage", "admin"};
     const struct command_permission *p = &c->permission;
     uint8_t any_of = p->scope == PERMISSION_CLUSTER_ADMIN ? ACCESS_ADMIN : p->any_of;
     struct bytes text = {0};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-        if ((any_of & 1u << i) != 0)
-            bytes_printf(&text, "%s %s",
-                         text.size == 0           ? "Requires the"
-                         : any_of >> (i + 1) == 0 ? " or"
-                                                  : ",",
-                         names[i]);
+    uint8_t rest = any_of;
+    for (const char *name; (name = access_take_permission(&rest)) != NULL;)
+        bytes_printf(&text, "%s %s",
+                     text.size == 0 ? "Requires the"
+                     : rest == 0    ? " or"
+                                    : ",",
+                     name);
     if (any_of != 0)
         bytes_printf(&text, " permission on %s. ",
                      p->scope == PERMISSION_ON_QUEUE ? "the queue" : "*");

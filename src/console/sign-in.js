@@ -18,7 +18,7 @@ async function tryKey(id, secret) {
     return error.status === 401 ? WRONG_KEY : error.message;
   }
   if (!maySomewhere("inspect", "manage", "admin"))
-    return "This key cannot use the console. It needs the inspect, manage or admin permission.";
+    return "This key cannot use the console. It needs the monitor, inspect, manage or admin permission.";
   storeKey(id, secret);
   return null;
 }

@@ -9,12 +9,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Sorted from the least to the most powerful. */
 static const struct {
     const char *name;
     uint8_t permission;
 } permissions[] = {
-    {"publish", ACCESS_PUBLISH}, {"consume", ACCESS_CONSUME}, {"inspect", ACCESS_INSPECT},
-    {"manage", ACCESS_MANAGE},   {"admin", ACCESS_ADMIN},
+    {"publish", ACCESS_PUBLISH}, {"consume", ACCESS_CONSUME}, {"monitor", ACCESS_MONITOR},
+    {"inspect", ACCESS_INSPECT}, {"manage", ACCESS_MANAGE},   {"backup", ACCESS_BACKUP},
+    {"admin", ACCESS_ADMIN},
 };
 #define PERMISSION_COUNT (sizeof(permissions) / sizeof(permissions[0]))
 
@@ -203,7 +205,7 @@ access_check(const struct access_key *key,
         return !ret_verdict->denies_queue;
     struct slice subscription = slice_of(queue.data, queue.size - suffix.size);
     granted &= ~(unsigned)ACCESS_CONSUME;
-    granted |= access_permissions(key, subscription) & (ACCESS_INSPECT | ACCESS_MANAGE);
+    granted |= access_permissions(key, subscription) & (ACCESS_MONITOR | ACCESS_TO_READ);
     if ((granted & ACCESS_MANAGE) != 0)
         granted |= ACCESS_CONSUME;
     ret_verdict->denies_dlq = (granted & needed) == 0;
@@ -300,9 +302,12 @@ parse_rule(struct slice text, struct access_rule *rule, char *patterns)
         uint8_t permission = permission_of(next_chunk(&text, ','));
         if (permission == 0 || is_cut)
             return "a rule must end with a colon and comma-separated permissions: "
-                   "publish, consume, inspect, manage, admin";
+                   "publish, consume, inspect, manage, admin, monitor, backup";
         rule->permissions |= permission;
     } while (text.size > 0);
+    if ((rule->permissions & ACCESS_BACKUP) != 0 &&
+        (rule->pattern_size > 0 || rule->scope != ACCESS_QUEUES_AND_TOPICS))
+        return "a backup covers the whole cluster, so write its permission as *:backup";
     return NULL;
 }
 
@@ -341,6 +346,18 @@ access_rules_parse(struct slice text, struct access_key *ret_key, const char **r
     return ST_OK;
 }
 
+const char *
+access_take_permission(uint8_t *mask)
+{
+    for (size_t i = 0; i < PERMISSION_COUNT; i++) {
+        if ((*mask & permissions[i].permission) != 0) {
+            *mask ^= permissions[i].permission;
+            return permissions[i].name;
+        }
+    }
+    return NULL;
+}
+
 static void
 format_rule(const struct access_key *key, const struct access_rule *rule, struct bytes *out)
 {
@@ -349,11 +366,10 @@ format_rule(const struct access_key *key, const struct access_rule *rule, struct
     if (rule->is_prefix)
         bytes_put_u8(out, '*');
     uint8_t before = ':';
-    for (size_t i = 0; i < PERMISSION_COUNT; i++) {
-        if ((rule->permissions & permissions[i].permission) == 0)
-            continue;
+    uint8_t rest = rule->permissions;
+    for (const char *name; (name = access_take_permission(&rest)) != NULL;) {
         bytes_put_u8(out, before);
-        bytes_put_text(out, permissions[i].name);
+        bytes_put_text(out, name);
         before = ',';
     }
 }

@@ -36,14 +36,20 @@ enum access_permission {
     ACCESS_MANAGE = 1 << 3,
     /* Allows administering queues, access keys and the cluster. */
     ACCESS_ADMIN = 1 << 4,
+    /* Allows reading counters, settings and health, but no data of a message. */
+    ACCESS_MONITOR = 1 << 5,
+    /* Allows downloading backups. It is valid only with the pattern *. */
+    ACCESS_BACKUP = 1 << 6,
 };
 
 /* A client with any of these permissions on a queue may see that the queue exists, and
  * may read its counters and settings. */
-#define ACCESS_TO_SEE  (ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
+#define ACCESS_TO_SEE  (ACCESS_MONITOR | ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
 #define ACCESS_TO_SET  (ACCESS_MANAGE | ACCESS_ADMIN)
 #define ACCESS_TO_READ (ACCESS_INSPECT | ACCESS_MANAGE) /* Allows reading messages. */
 #define ACCESS_ANY     (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_TO_SEE)
+
+#define ACCESS_TO_BACK_UP (ACCESS_BACKUP | ACCESS_ADMIN)
 
 enum access_scope {
     ACCESS_QUEUES_AND_TOPICS,
@@ -67,6 +73,8 @@ struct access_key {
     /* The sizes of the current and the previous secret. 0 if that secret is absent. */
     uint8_t secret_size[2];
     uint8_t rule_count;
+    /* True if the key expires and lacks admin on *. It must not obtain a lasting credential. */
+    bool is_temporary;
     /* The number of the access key (see KEY_FIRST), or KEY_NONE if this struct holds
      * the permissions of a queue password. */
     uint32_t number;
@@ -89,7 +97,7 @@ struct access_keys {
     /* True if this node has been out of contact with the leader for so long that it accepts
      * no access key. The set is then empty. */
     bool is_suspended;
-    /* The earliest time at which the previous secret of a rotated key expires, or
+    /* The earliest time at which a key or the previous secret of a key expires, or
      * UINT64_MAX. The set must be rebuilt at that time. */
     uint64_t expires_ms;
     /* The keys sorted by number. The array is in the same allocation as the set. */
@@ -138,7 +146,7 @@ struct access_login {
     char secret[ACCESS_SECRET_BYTES + 1];
 };
 
-#define ACCESS_LOGIN_REFUSAL "there is no access key with this id and secret"
+#define ACCESS_LOGIN_REFUSAL "there is no access key with this id and secret, or it has expired"
 #define ACCESS_SUSPENDED_REFUSAL                                                                   \
     "this node is out of contact with the leader, so it accepts no access key: "                   \
     "use another node or this node's control socket"
@@ -165,7 +173,7 @@ bool access_is_same_secret(struct slice a, struct slice b);
 
 /* The result of a permission check. A zeroed struct allows everything.
  *
- * A subscription's dead-letter queue, NAME.dlq, has special rules. The inspect and
+ * A subscription's dead-letter queue, NAME.dlq, has special rules. The monitor, inspect and
  * manage permissions on NAME also apply to it, and consuming from it requires manage
  * instead of consume. Only the core thread knows whether a name is such a queue, so the
  * protocol computes the result for both cases. */
@@ -208,6 +216,10 @@ struct access_key *access_key_viewer(const struct access_key *key) MUST_USE;
  * ret_error. */
 enum status
 access_rules_parse(struct slice text, struct access_key *ret_key, const char **ret_error) MUST_USE;
+
+/* Returns the static name of the least powerful permission in *mask, and removes it from the mask.
+ * Returns NULL if the mask is empty. */
+const char *access_take_permission(uint8_t *mask);
 
 /* Appends the key's rules in the syntax that access_rules_parse() accepts. */
 void access_rules_format(const struct access_key *key, struct bytes *out);

@@ -9,7 +9,7 @@
  *   change the fallback queue       both of the above, and publish on the fallback queue
  *   delete                          manage or admin on the topic or on the queue, but manage
  *                                   on the queue suffices only if SNS created the subscription
- *   describe or list                inspect, manage or admin on the topic, or any permission
+ *   describe or list                monitor, inspect, manage or admin on the topic, or any permission
  *                                   on the queue
  *
  * The texts that SNS returns but the broker does not use are kept in the subscription's notes,

@@ -13,8 +13,6 @@
 #include <string.h>
 
 #define STORED_BYTES (256u << 10)
-#define ANY_PERMISSION                                                                             \
-    (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
 
 static const struct {
     struct api_request *(*request)(struct smq_request_state *a);
@@ -29,7 +27,7 @@ static const struct {
     [SMQ_OP_QUEUE_CREATE] = {smq_queue_create_request, smq_queue_create_respond, ACCESS_ADMIN},
     [SMQ_OP_QUEUE_SET] = {smq_queue_create_request, smq_queue_set_respond,
                           ACCESS_MANAGE | ACCESS_ADMIN},
-    [SMQ_OP_QUEUE_GET] = {smq_queue_get_request, smq_queue_get_respond, ANY_PERMISSION},
+    [SMQ_OP_QUEUE_GET] = {smq_queue_get_request, smq_queue_get_respond, ACCESS_ANY},
     [SMQ_OP_QUEUE_DELETE] = {smq_queue_get_request, smq_queue_delete_respond, ACCESS_ADMIN},
     [SMQ_OP_QUEUE_LIST] = {smq_queue_list_request, smq_queue_list_respond, 0},
 };

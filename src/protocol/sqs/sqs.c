@@ -15,10 +15,8 @@
 #include <assert.h>
 #include <string.h>
 
-#define NAMESPACE "http://queue.amazonaws.com/doc/2012-11-05/"
-#define JSON_TYPE "application/x-amz-json-1.0"
-#define PERMISSIONS_ANY                                                                            \
-    (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
+#define NAMESPACE     "http://queue.amazonaws.com/doc/2012-11-05/"
+#define JSON_TYPE     "application/x-amz-json-1.0"
 /* A larger scratch buffer is freed after the exchange. */
 #define STORED_BYTES  (256u << 10)
 /* The initial capacities of a response's headers and body, which suffice for SendMessage. */
@@ -42,19 +40,18 @@ static const struct {
     bool omits_result;   /* True if the XML response has no ...Result element. */
 } actions[SQS_ACTION_COUNT] = {
     [SQS_CREATE_QUEUE] = {create_queue_request, url_respond, IN_NAME, ACCESS_ADMIN, false},
-    [SQS_GET_QUEUE_URL] = {get_url_request, url_respond, IN_NAME, PERMISSIONS_ANY, false},
+    [SQS_GET_QUEUE_URL] = {get_url_request, url_respond, IN_NAME, ACCESS_ANY, false},
     [SQS_DELETE_QUEUE] = {delete_queue_request, nothing_respond, IN_URL, ACCESS_ADMIN, true},
     [SQS_LIST_QUEUES] = {list_queues_request, list_queues_respond, IN_NOTHING, 0, false},
-    [SQS_GET_QUEUE_ATTRIBUTES] = {get_queue_request, get_queue_respond, IN_URL, PERMISSIONS_ANY,
-                                  false},
+    [SQS_GET_QUEUE_ATTRIBUTES] = {get_queue_request, get_queue_respond, IN_URL, ACCESS_ANY, false},
     [SQS_SET_QUEUE_ATTRIBUTES] = {set_queue_request, nothing_respond, IN_URL,
                                   ACCESS_MANAGE | ACCESS_ADMIN, true},
     [SQS_PURGE_QUEUE] = {purge_request, nothing_respond, IN_URL, ACCESS_MANAGE, true},
     [SQS_LIST_DEAD_LETTER_SOURCE_QUEUES] = {list_sources_request, list_queues_respond, IN_URL,
-                                            PERMISSIONS_ANY, false},
+                                            ACCESS_ANY, false},
     [SQS_TAG_QUEUE] = {change_tags_request, nothing_respond, IN_URL, ACCESS_TO_SET, true},
     [SQS_UNTAG_QUEUE] = {change_tags_request, nothing_respond, IN_URL, ACCESS_TO_SET, true},
-    [SQS_LIST_QUEUE_TAGS] = {list_tags_request, list_tags_respond, IN_URL, PERMISSIONS_ANY, false},
+    [SQS_LIST_QUEUE_TAGS] = {list_tags_request, list_tags_respond, IN_URL, ACCESS_ANY, false},
     [SQS_ADD_PERMISSION] = {permission_request, permission_respond, IN_URL, ACCESS_TO_SET, true},
     [SQS_REMOVE_PERMISSION] = {permission_request, permission_respond, IN_URL, ACCESS_TO_SET, true},
     [SQS_SEND_MESSAGE] = {send_request, batch_respond, IN_URL, ACCESS_PUBLISH, false},
@@ -68,8 +65,7 @@ static const struct {
                                              false},
     [SQS_START_MESSAGE_MOVE_TASK] = {move_start_request, move_respond, IN_SOURCE, ACCESS_MANAGE,
                                      false},
-    [SQS_LIST_MESSAGE_MOVE_TASKS] = {move_list_request, move_respond, IN_SOURCE, PERMISSIONS_ANY,
-                                     false},
+    [SQS_LIST_MESSAGE_MOVE_TASKS] = {move_list_request, move_respond, IN_SOURCE, ACCESS_ANY, false},
     [SQS_CANCEL_MESSAGE_MOVE_TASK] = {move_cancel_request, move_respond, IN_TASK, ACCESS_MANAGE,
                                       false},
 };
