@@ -21,6 +21,20 @@ tests:
               description: Its requests are being rejected. holdfastctl key show shows the usage of an access key, and holdfastctl key set raises its quotas.
               runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-quota-is-exceeded
 
+  - name: an expiring access key raises an alert
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_problems{kind="key-expiry", severity="warn"}', values: 1x10}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: HoldfastKeyExpiry
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: An access key expires soon or has expired
+              description: holdfastctl key list shows the expiry and the last use of each key.
+              runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#an-access-key-expires
+
   - name: waiting for a delivery rate raises no alert
     interval: 1m
     input_series:

@@ -269,6 +269,15 @@ groups:
           description: Its requests are being rejected. holdfastctl key show shows the usage of an access key, and holdfastctl key set raises its quotas.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-quota-is-exceeded
 
+      - alert: HoldfastKeyExpiry
+        expr: sum(holdfast_problems{kind="key-expiry"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An access key expires soon or has expired
+          description: holdfastctl key list shows the expiry and the last use of each key.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#an-access-key-expires
+
       - alert: HoldfastLookAheadFull
         expr: sum(holdfast_problems{kind="look-ahead"}) > 0
         for: 5m

@@ -109,6 +109,12 @@ caller_controlling_topic(const struct command *command, const struct queue *q, u
 }
 
 bool
+caller_may_get_passwords(const struct command *command)
+{
+    return command->caller == NULL || !command->caller->is_temporary;
+}
+
+bool
 caller_may_see(const struct command *command, const struct queue *q)
 {
     const struct subscription *sub = NULL;

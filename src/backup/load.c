@@ -200,7 +200,8 @@ backup_disown_schedules(struct state *s, const struct queue *q)
             .type = RECORD_SCHEDULE_SET, .queue = q->number, .schedule = x->fields};
         number = x->number;
         record.schedule.owner.size = 0;
-        if (key != NULL && key->fields.quotas.is_exempt)
+        if (key != NULL && key->fields.quotas.is_exempt &&
+            !access_has_expired(&key->fields, s->timestamp_ms))
             state_apply_record(s, &record, s->timestamp_ms);
     }
 }

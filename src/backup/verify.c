@@ -168,6 +168,9 @@ drop_secrets(struct state *s)
         record.access.id = key->fields.id;
         record.access.rules = key->fields.rules;
         record.access.quotas = key->fields.quotas;
+        record.access.created_ms = key->fields.created_ms;
+        record.access.used_ms = key->fields.used_ms;
+        record.access.expires_ms = key->fields.expires_ms;
         next = tree_next(next);
         state_apply_record(s, &record, s->timestamp_ms);
     }

@@ -393,6 +393,30 @@ certificate(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+key_expiry(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct record_access *key;
+    uint64_t wall_ms = sample_wall_ms(of->cluster, of->now_ms);
+    uint32_t count = problems_count_expiring_keys(of->state, wall_ms, &key);
+    if (key == NULL)
+        bytes_put_text(&s->text, "An access key has just been extended or deleted.");
+    else if (key->expires_ms > wall_ms)
+        bytes_printf(&s->text, "The access key '%.*s' expires in %s.", (int)key->id.size,
+                     (const char *)key->id.data, duration(key->expires_ms - wall_ms).text);
+    else
+        bytes_printf(&s->text, "The access key '%.*s' expired %s ago.", (int)key->id.size,
+                     (const char *)key->id.data, duration(wall_ms - key->expires_ms).text);
+    if (count > 1)
+        bytes_printf(&s->text, " In total, %u keys have expired or will soon.", count);
+    bytes_put_text(
+        &s->cause,
+        "The clients of an expired key are rejected, and its schedules and subscriptions stop.");
+    advise(s, of,
+           "See 'holdfastctl key list'. Extend a key with 'holdfastctl key set KEY --expires 90d', "
+           "or delete it.");
+}
+
+static void
 archive(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
@@ -951,6 +975,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_MEMORY] = memory,
         [PROBLEM_QUOTA] = quota_exceeded,
         [PROBLEM_CERTIFICATE] = certificate,
+        [PROBLEM_KEY_EXPIRY] = key_expiry,
         [PROBLEM_ARCHIVE] = archive,
         [PROBLEM_BACKLOG_MISSING] = backlog_missing,
         [PROBLEM_UNREADABLE] = unreadable,

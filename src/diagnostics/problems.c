@@ -4,6 +4,7 @@
 
 #include "diagnostics/forecast.h"
 #include "diagnostics/rates.h"
+#include "queue/tenant/access.h"
 
 #include <stdlib.h>
 
@@ -72,6 +73,7 @@ problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint6
 {
     p->worst = SEVERITY_NONE;
     set(p, PROBLEM_NO_LEADER, critical_if(!f->is_serving, SEVERITY_NONE), now_ms);
+    set(p, PROBLEM_KEY_EXPIRY, f->expiring_keys > 0 ? SEVERITY_WARN : SEVERITY_NONE, now_ms);
     set(p, PROBLEM_NO_DISK_SPACE, critical_if(f->is_serving && !f->has_disk_space, SEVERITY_NONE),
         now_ms);
     set(p, PROBLEM_TIME_SKEW, skew_severity((uint64_t)llabs(f->time_skew_ms)), now_ms);
@@ -85,6 +87,28 @@ problems_first_certificate(const struct node_sample *f)
     return cluster_ms == 0 || (client_ms != 0 && client_ms <= cluster_ms)
                ? HEALTH_CLIENT_CERTIFICATE_MS
                : HEALTH_CLUSTER_CERTIFICATE_MS;
+}
+
+uint32_t
+problems_count_expiring_keys(const struct state *s,
+                             uint64_t wall_ms,
+                             const struct record_access **ret_nearest)
+{
+    uint32_t count = 0;
+    int64_t nearest_ms = INT64_MAX;
+    *ret_nearest = NULL;
+    for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
+        const struct record_access *key = &CONTAINER_OF(n, struct stored_access, in_access)->fields;
+        if (!access_has_expired(key, wall_ms + PROBLEM_KEY_EXPIRY_MS))
+            continue;
+        count++;
+        int64_t distance_ms = llabs((int64_t)key->expires_ms - (int64_t)wall_ms);
+        if (distance_ms < nearest_ms) {
+            nearest_ms = distance_ms;
+            *ret_nearest = key;
+        }
+    }
+    return count;
 }
 
 static enum severity

@@ -9,6 +9,7 @@
 #include "diagnostics/sample.h"
 
 #define PROBLEM_CERTIFICATE_DAYS 14
+#define PROBLEM_KEY_EXPIRY_MS    (UINT64_C(14) * 24 * 3600 * 1000)
 #define PROBLEM_SKEW_MS          2000
 #define PROBLEM_STUCK_MS         (UINT64_C(15) * 60 * 1000)
 
@@ -29,6 +30,7 @@
     X(PROBLEM_MEMORY, "memory") \
     X(PROBLEM_QUOTA, "quota-exceeded") \
     X(PROBLEM_CERTIFICATE, "certificate") \
+    X(PROBLEM_KEY_EXPIRY, "key-expiry") \
     X(PROBLEM_ARCHIVE, "archive") \
     X(PROBLEM_BACKLOG_MISSING, "segments-missing") \
     X(PROBLEM_UNREADABLE, "segment-unreadable") \
@@ -97,6 +99,12 @@ void problems_check_queue(struct problems *p, const struct queue_sample *f, uint
 /* Returns the next time at which the problems of a queue can change although the queue does not, or
  * UINT64_MAX. */
 uint64_t problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms);
+
+/* Counts the access keys that expire before wall_ms + PROBLEM_KEY_EXPIRY_MS, including expired
+ * ones. Stores the one whose expiry is nearest to wall_ms in *ret_nearest, or NULL. */
+uint32_t problems_count_expiring_keys(const struct state *s,
+                                      uint64_t wall_ms,
+                                      const struct record_access **ret_nearest);
 
 /* Returns the index in f->health of the node's certificate that expires first. */
 enum health problems_first_certificate(const struct node_sample *f);

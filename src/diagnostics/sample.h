@@ -164,6 +164,7 @@ struct cluster_sample {
     uint64_t time_lag_ms; /* See state.time_lag.ms. */
     uint32_t voters;
     uint32_t voters_connected;
+    uint32_t expiring_keys; /* The access keys that have expired or will soon. */
     uint32_t node_count;
     struct node_sample nodes[LIMIT_PEERS];
 };

@@ -135,10 +135,11 @@ struct fingerprint net_certificate_fingerprint(const struct net *n);
 void net_drain(struct net *n, uint64_t drain_ms);
 
 /* Receives a tenant's number (login_token.tenant), its open connections, and its rejections for
- * max-connections since the previous report. It must not call any net_*() function. */
-typedef void net_tenant_cb(void *ctx, uint64_t tenant, uint64_t connections, uint64_t rejected);
+ * max-connections since the previous report. is_key_used is true if a connection was authenticated with the tenant's access key at any time since then. It must not call any net_*() function. */
+typedef void net_tenant_cb(
+    void *ctx, uint64_t tenant, uint64_t connections, uint64_t rejected, bool is_key_used);
 
-/* Calls report_cb for each tenant that has connections or new rejections on this node. */
+/* Calls report_cb for each tenant that has connections, new rejections or a used key on this node. */
 void net_report_tenants(struct net *n, net_tenant_cb *report_cb, void *ctx);
 
 /* Counters summed over all threads, as of each thread's last iteration. */

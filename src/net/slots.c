@@ -1,5 +1,5 @@
 /* Implements the table of connection slots. A tenant has an entry while it has connections or
- * unreported rejections. Only authenticated clients create entries, so the number of access keys
+ * unreported rejections or uses. Only authenticated clients create entries, so the number of access keys
  * and queues bounds the table. */
 #include "net/slots.h"
 
@@ -12,7 +12,9 @@ struct tenant_slots {
     struct list_node in_tenants;
     uint64_t tenant;
     uint64_t used;
-    uint64_t rejected; /* The rejections since the last slots_report(). */
+    uint64_t rejected;  /* The rejections since the last slots_report(). */
+    uint64_t key_users; /* The connections that use the tenant's access key. */
+    bool is_key_used;   /* True if key_users has been above 0 since the last slots_report(). */
 };
 
 void
@@ -57,7 +59,7 @@ find_or_add(struct slots *s, uint64_t tenant)
 static void
 free_if_unused(struct slots *s, struct tenant_slots *t)
 {
-    if (t->used > 0 || t->rejected > 0)
+    if (t->used > 0 || t->rejected > 0 || t->is_key_used)
         return;
     map_remove(&s->by_tenant, &t->in_map);
     list_remove(&t->in_tenants);
@@ -116,6 +118,23 @@ slots_release(struct slots *s, uint64_t tenant)
 }
 
 void
+slots_use_key(struct slots *s, uint32_t *current, uint32_t key)
+{
+    if (*current == key)
+        return;
+    (void)pthread_mutex_lock(&s->lock);
+    if (*current >= KEY_FIRST)
+        find_or_add(s, *current)->key_users--;
+    if (key >= KEY_FIRST) {
+        struct tenant_slots *t = find_or_add(s, key);
+        t->key_users++;
+        t->is_key_used = true;
+    }
+    (void)pthread_mutex_unlock(&s->lock);
+    *current = key;
+}
+
+void
 slots_count_rejection(struct slots *s, uint64_t tenant)
 {
     (void)pthread_mutex_lock(&s->lock);
@@ -129,7 +148,8 @@ slots_report(struct slots *s, net_tenant_cb *report_cb, void *ctx)
     (void)pthread_mutex_lock(&s->lock);
     LIST_FOREACH_SAFE (node, &s->tenants) {
         struct tenant_slots *t = CONTAINER_OF(node, struct tenant_slots, in_tenants);
-        report_cb(ctx, t->tenant, t->used, t->rejected);
+        report_cb(ctx, t->tenant, t->used, t->rejected, t->is_key_used);
+        t->is_key_used = t->key_users > 0;
         t->rejected = 0;
         free_if_unused(s, t);
     }
@@ -143,6 +163,7 @@ slots_fini(struct slots *s)
     LIST_FOREACH_SAFE (node, &s->tenants) {
         struct tenant_slots *t = CONTAINER_OF(node, struct tenant_slots, in_tenants);
         t->rejected = 0;
+        t->is_key_used = false;
         free_if_unused(s, t);
     }
     map_fini(&s->by_tenant);

@@ -39,6 +39,11 @@ slots_take(struct slots *s, uint64_t tenant, uint64_t limit, const uint64_t *pre
 /* Releases one of the tenant's slots. */
 void slots_release(struct slots *s, uint64_t tenant);
 
+/* Notes that a connection now uses the access key with the number `key`. *current is the
+ * connection's previous key, and is updated. Numbers below KEY_FIRST stand for no key. This differs from
+ * a slot, which a queue's owner also needs for the clients that use the queue's passwords. */
+void slots_use_key(struct slots *s, uint32_t *current, uint32_t key);
+
 /* Counts a connection or request of the tenant that was rejected for lack of a slot. */
 void slots_count_rejection(struct slots *s, uint64_t tenant);
 

@@ -1,17 +1,21 @@
 /* Copies each tenant's connection count and rejections from the network threads to the core
- * thread, where admin commands, metrics and the log read them. */
+ * thread, where admin commands, metrics and the log read them. Also notes which access keys are in use. */
 #include "node/parts.h"
 
 #include "broker/tenant/quota.h"
+#include "replica/key_use.h"
 
 #define REPORT_MS      200
 /* The interval grows by 1 ms for this many tenants with connections, which bounds the CPU time. */
 #define TENANTS_PER_MS 5
 
 static void
-report_cb(void *ctx, uint64_t number, uint64_t connections, uint64_t rejected)
+report_cb(void *ctx, uint64_t number, uint64_t connections, uint64_t rejected, bool is_key_used)
 {
-    struct state *s = ctx;
+    struct replica *replica = ctx;
+    struct state *s = (void *)(uintptr_t)replica_state(replica);
+    if (is_key_used)
+        key_use_note(replica, (uint32_t)number);
     struct tenant *t = number >= TENANT_OF_QUEUE
                            ? tenant_of_key(s, KEY_NONE, state_queue(s, number - TENANT_OF_QUEUE))
                            : tenant_of_key(s, (uint32_t)number, NULL);
@@ -36,5 +40,5 @@ node_count_connections(struct node *n, uint64_t now_ms)
         count++;
     }
     n->connections_at_ms = now_ms + REPORT_MS + count / TENANTS_PER_MS;
-    net_report_tenants(n->net, report_cb, (void *)(uintptr_t)s);
+    net_report_tenants(n->net, report_cb, n->replica);
 }

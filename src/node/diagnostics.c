@@ -226,6 +226,9 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         c.voters += f->is_voter;
         c.voters_connected += f->is_voter && f->is_connected;
     }
+    const struct record_access *nearest;
+    c.expiring_keys = problems_count_expiring_keys(
+        replica_state(n->replica), sample_wall_ms(&c, diagnostics_time_ms(n)), &nearest);
     monitor_cluster(&n->diagnostics.monitor, &c, diagnostics_time_ms(n));
 }
 

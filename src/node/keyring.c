@@ -55,7 +55,8 @@ keyring_set_time_lag(struct keyring *k, uint64_t lag_ms)
 static struct access_keys *
 copy_keys(const struct keyring *k, const struct state *s, uint64_t wall_ms)
 {
-    struct access_keys *set = access_keys_of(s, excess_u64(wall_ms, k->time_lag_ms));
+    struct access_keys *set =
+        access_keys_of(s, excess_u64(wall_ms, k->time_lag_ms), k->time_lag_ms);
     if (set->expires_ms != UINT64_MAX)
         set->expires_ms += k->time_lag_ms;
     for (uint32_t i = 0; i < set->count; i++)

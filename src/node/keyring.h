@@ -29,7 +29,7 @@ void keyring_fini(struct keyring *k);
 void keyring_set_time_lag(struct keyring *k, uint64_t lag_ms);
 /* Updates the copy of the access keys that the network threads use, and returns true if
  * it has changed. The copy changes with the keys in the replicated state, with
- * may_be_old and is_suspended (see struct access_keys), and when a rotated secret has
+ * may_be_old and is_suspended (see struct access_keys), and when a key or a rotated secret has
  * expired at wall_ms. If is_suspended is true, the copy is empty.
  *
  * Call it on the core thread in every iteration, before sending RPC messages. A change

@@ -146,7 +146,7 @@ describe(const struct state *s,
         copy_printable(slice_from_text(q->name), f->queue);
     else if (number != 0)
         (void)snprintf(f->queue, sizeof f->queue, "#%" PRIu64, number);
-    if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE) {
+    if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE || type == RECORD_ACCESS_USED) {
         uint8_t size = read_u8(&r);
         copy_printable(read_slice(&r, size), f->id);
     } else if (decoded != NULL && type == RECORD_PUBLISH) {

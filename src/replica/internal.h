@@ -8,6 +8,7 @@
 #include "replica/catch_up.h"
 #include "replica/clock.h"
 #include "replica/consistency.h"
+#include "replica/key_use.h"
 #include "replica/paging.h"
 #include "replica/replica.h"
 #include "replica/snapshot.h"
@@ -117,6 +118,7 @@ struct replica {
     bool is_snapshot_watched;
     enum phase phase;
     enum rlog_role role;
+    struct key_uses key_uses;
 };
 
 /* Logs the event `name`, with the current term and the given log index as its

@@ -198,6 +198,8 @@ replica_receive(struct replica *r, uint64_t peer, uint8_t kind, struct blob *bod
         return consistency_receive(&r->consistency, peer, blob_slice(body));
     if (kind == LEADER_CHANGE_FRAME)
         return leader_change_receive(r, blob_slice(body));
+    if (kind == KEY_USE_FRAME)
+        return key_use_receive(r, blob_slice(body));
     if (kind == ARCHIVE_FRAME)
         return storage_receive(r, STORE_ARCHIVE, peer, body);
     if (kind == BACKLOG_FRAME)

@@ -369,6 +369,7 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
     }
     if (r->stores[STORE_ARCHIVE].is_active)
         archiving_watch(r);
+    key_use_tick(r);
     serving_begin_iteration(r);
 }
 

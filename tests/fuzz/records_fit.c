@@ -464,6 +464,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_LOGGED_REPLIES:
     case RECORD_ACCESS_SET:
     case RECORD_ACCESS_DELETE:
+    case RECORD_ACCESS_USED:
     case RECORD_QUEUE_CREATE:
     case RECORD_LOGIN_SET:
     case RECORD_SETTINGS_SET:
@@ -487,7 +488,7 @@ bool
 fit_record(struct fit *fit, struct record *record)
 {
     if (record->type == RECORD_NOOP || record->type == RECORD_EPOCH ||
-        record->type == RECORD_TIME_LAG)
+        record->type == RECORD_TIME_LAG || record->type == RECORD_ACCESS_USED)
         return true;
     if (record->type == RECORD_FORMAT_VERSION) {
         record->format_version = FORMAT_VERSION_CURRENT;

@@ -132,4 +132,7 @@ void bound_excuse_queue(struct sim *s, enum bound_queue queue);
 /* Checks that the queues are drained and that no owed copy is missing. */
 void bound_finish(struct sim *s, const struct state *state);
 
+/* Returns true if BOUND_GRANTOR exists and has not expired. It only ever expires at once. */
+bool bound_has_grantor(const struct state *state);
+
 #endif

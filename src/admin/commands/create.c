@@ -66,6 +66,11 @@ describe_creation(const struct creation *c)
         json_put_string(&w, "path", path);
         bytes_printf(&command->text, "; its address is wss://HOST:PORT%s", path);
     }
+    if (!caller_may_get_passwords(command)) {
+        bytes_put_text(&command->text, "\nIt has no passwords, because your access key expires.");
+        json_object_end(&w);
+        return;
+    }
     json_object_begin(&w, "logins");
     bytes_put_text(&command->text, "\nThese logins are shown once, and cannot be shown again:");
     for (int i = 0; i < ROLE_COUNT; i++) {
@@ -215,7 +220,8 @@ handle_create(struct command *command)
 {
     struct creation *c = mem_calloc(1, sizeof *c);
     if (read_creation(command, c))
-        reply(c, make_logins(c) ? create(c) : FAILURE_NO_MEMORY);
+        reply(c,
+              !caller_may_get_passwords(command) || make_logins(c) ? create(c) : FAILURE_NO_MEMORY);
     bytes_fini(&c->filter);
     mem_free_secret(c);
 }

@@ -11,6 +11,8 @@
 #include "auth/auth.h"
 #include "base/json/json.h"
 #include "base/mem.h"
+#include "base/text/calendar.h"
+#include "base/text/quantity.h"
 #include "base/text/text.h"
 #include "broker/admin/audit.h"
 #include "broker/tenant/access.h"
@@ -19,19 +21,100 @@
 
 #include <string.h>
 
+#define LIFETIME_MAX_SECS (UINT64_C(100) * 365 * 24 * 3600)
+
+static uint64_t
+wall_ms(const struct command *command)
+{
+    const struct broker *b = replica_broker(command->node->replica);
+    return broker_is_leading(b) ? broker_access_time_ms(b) : node_wall_ms();
+}
+
+/* Writes the JSON fields that every description of a key has. */
+static void
+put_key(const struct command *command, struct json_writer *w, const struct record_access *key)
+{
+    json_put_text(w, "id", key->id);
+    json_put_text(w, "allow", key->rules);
+    if (key->until_ms > broker_cluster_time_ms(replica_broker(command->node->replica)))
+        json_put_u64(w, "old_secret_until_ms", key->until_ms);
+    json_put_u64(w, "created_ms", key->created_ms);
+    if (key->used_ms != 0)
+        json_put_u64(w, "last_used_ms", key->used_ms);
+    if (key->expires_ms != 0) {
+        json_put_u64(w, "expires_ms", key->expires_ms);
+        json_put_bool(w, "expired", access_has_expired(key, wall_ms(command)));
+    }
+}
+
+static void
+print_time(struct command *command, const char *label, uint64_t ms)
+{
+    bytes_put_text(&command->text, label);
+    if (ms == 0)
+        bytes_put_text(&command->text, "never");
+    else
+        calendar_put(&command->text, ms);
+}
+
+/* Prints what the person who receives a new secret must know about its key. */
+static void
+print_notes(struct command *command, const struct record_access *key)
+{
+    struct access_key parsed = {0};
+    const char *error = NULL;
+    if (key->expires_ms != 0) {
+        print_time(command,
+                   access_has_expired(key, wall_ms(command))
+                       ? "The key is not accepted, because it expired at "
+                       : "The key expires at ",
+                   key->expires_ms);
+        bytes_put_text(&command->text, ".\n");
+    }
+    if (access_rules_parse(key->rules, &parsed, &error) == ST_OK &&
+        (access_permissions(&parsed, slice_from_text(ALL_NAMES)) & ACCESS_BACKUP) != 0)
+        bytes_put_text(
+            &command->text,
+            "A backup contains the secrets of all keys, so protect this key like an admin key.\n");
+}
+
+/* Applies --expires to the key. On failure, sends an error reply, frees the command and returns
+ * false. */
+static bool
+read_expiry(struct command *command, struct record_access *key)
+{
+    const char *text = command->options.expires;
+    uint64_t now_ms = wall_ms(command);
+    uint64_t secs = 0;
+    if (text == NULL)
+        return true;
+    key->expires_ms = 0;
+    if (strcmp(text, "never") == 0)
+        return true;
+    /* A number without a unit could mean seconds, days, a year or a UNIX time. */
+    if (!quantity_parse_integer(text, &secs) &&
+        quantity_parse(slice_from_text(text), UNIT_SECS, &secs) && secs <= LIFETIME_MAX_SECS) {
+        key->expires_ms = now_ms + secs * 1000;
+        return true;
+    }
+    if (calendar_parse(text, now_ms, &key->expires_ms) == ST_OK && key->expires_ms >= now_ms)
+        return true;
+    command_fail(command, EXIT_USAGE,
+                 "invalid expiry '%.64s': --expires takes a duration such as 90d, a future date "
+                 "(YYYY-MM-DD) or RFC 3339 time, 'now' or 'never'",
+                 text);
+    return false;
+}
+
 static void
 list_key(struct page *p, const struct name_entry *e)
 {
     struct command *command = p->command;
     const struct record_access *key = &e->key->fields;
-    uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
     if (!page_add(p, e->part))
         return;
     json_object_begin(&p->w, NULL);
-    json_put_text(&p->w, "id", key->id);
-    json_put_text(&p->w, "allow", key->rules);
-    if (key->until_ms > now_ms)
-        json_put_u64(&p->w, "old_secret_until_ms", key->until_ms);
+    put_key(command, &p->w, key);
     key_quotas_summarize(&p->w, e->key->tenant);
     json_object_end(&p->w);
     bytes_printf(&command->text, "%s%-24.*s %.*s", command->text.size > 0 ? "\n" : "",
@@ -64,13 +147,11 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
     if (st == ST_OK) {
         json_write_begin(&w, &command->json);
         json_object_begin(&w, NULL);
-        json_put_text(&w, "id", key->id);
+        put_key(command, &w, &access_find(replica_state(command->node->replica), key->id)->fields);
         json_put_string(&w, "secret", secret);
-        json_put_text(&w, "allow", key->rules);
-        if (key->until_ms != 0)
-            json_put_u64(&w, "old_secret_until_ms", key->until_ms);
         key_quotas_summarize(&w, tenant_find(replica_state(command->node->replica), key->id));
         json_object_end(&w);
+        print_notes(command, key);
         bytes_printf(&command->text,
                      "%sThis secret is shown once, and cannot be shown again:\n"
                      "  id %.*s  secret %s\n"
@@ -113,7 +194,7 @@ handle_key_create(struct command *command)
                      command->args[0]);
         return;
     }
-    if (key_quotas_read(command, &key.quotas))
+    if (read_expiry(command, &key) && key_quotas_read(command, &key.quotas))
         set_key(command, &key, "");
 }
 
@@ -136,12 +217,14 @@ describe_key(struct command *command, const struct record_access *key)
     struct json_writer w;
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
-    json_put_text(&w, "id", key->id);
-    json_put_text(&w, "allow", key->rules);
-    if (key->until_ms > broker_cluster_time_ms(replica_broker(command->node->replica)))
-        json_put_u64(&w, "old_secret_until_ms", key->until_ms);
+    put_key(command, &w, key);
     bytes_printf(&command->text, "key %.*s allows %.*s", (int)key->id.size,
                  (const char *)key->id.data, (int)key->rules.size, (const char *)key->rules.data);
+    print_time(command, "\ncreated    ", key->created_ms);
+    print_time(command, "\nlast used  ", key->used_ms);
+    print_time(command,
+               access_has_expired(key, wall_ms(command)) ? "\nEXPIRED    " : "\nexpires    ",
+               key->expires_ms);
     key_quotas_show(command, &w, tenant_find(replica_state(command->node->replica), key->id));
     json_object_end(&w);
 }
@@ -171,16 +254,16 @@ handle_key_set(struct command *command)
         return;
     struct record_access key = *old;
     struct access_key rules;
-    const char *error = "specify --allow or at least one QUOTA=VALUE";
+    const char *error = "specify --allow, --expires or at least one QUOTA=VALUE";
     uint64_t batch = 0;
     if (allow != NULL)
         key.rules = slice_from_text(allow);
     if (allow != NULL ? access_rules_parse(key.rules, &rules, &error) != ST_OK
-                      : command->arg_count == 1) {
+                      : command->arg_count == 1 && command->options.expires == NULL) {
         command_fail(command, EXIT_USAGE, "%s", error);
         return;
     }
-    if (!key_quotas_read(command, &key.quotas))
+    if (!read_expiry(command, &key) || !key_quotas_read(command, &key.quotas))
         return;
     enum status st = broker_set_access(replica_broker(command->node->replica), &key, &batch);
     if (st != ST_OK) {
@@ -198,7 +281,10 @@ handle_key_rotate(struct command *command)
     const struct record_access *old = find_key(command, command->args[0]);
     if (old == NULL)
         return;
-    struct record_access key = {.id = old->id, .rules = old->rules, .quotas = old->quotas};
+    struct record_access key = {
+        .id = old->id, .rules = old->rules, .quotas = old->quotas, .expires_ms = old->expires_ms};
+    if (!read_expiry(command, &key))
+        return;
     struct bytes text = {0};
     /* The key has no secret because it was restored from a backup without secrets. */
     if (old->secrets[0].size == 0) {
@@ -249,7 +335,7 @@ handle_key_export(struct command *command)
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_text(&w, "secret", key->secrets[0]);
-    json_put_text(&w, "allow", key->rules);
+    put_key(command, &w, key);
     json_put_text(&w, "data", slice_of(text.data, text.size));
     json_object_end(&w);
     bytes_fini(&encoded);

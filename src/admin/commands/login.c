@@ -6,6 +6,7 @@
  * stay open, so a rotation causes no outage. If a password has leaked, --close also
  * ends those connections and their sessions and tasks. */
 #include "admin/args.h"
+#include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
 #include "auth/auth.h"
@@ -123,6 +124,12 @@ handle_login_rotate(struct command *command)
     const struct queue *q = command_find_queue(command);
     if (q == NULL)
         return;
+    if (!caller_may_get_passwords(command)) {
+        command_refuse(command, FAILURE_DENIED,
+                       "an access key that expires cannot generate a password, which would outlast "
+                       "it: use a key without an expiry or with admin on *");
+        return;
+    }
     struct rotation *r = mem_calloc(1, sizeof *r);
     const struct login_secret old = queue_login(q, (enum login_role)role);
     r->command = command;

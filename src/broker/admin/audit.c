@@ -287,6 +287,7 @@ audit_key(struct broker *b, const struct record_access *key, bool is_deleted)
             if (quota_get(&key->quotas, id) != QUOTA_AUTO)
                 quota_put_json(&d.w, quota_info(id)->name, quota_get(&key->quotas, id));
         put_unless_zero(&d, "old_until_ms", key->until_ms);
+        put_unless_zero(&d, "expires_ms", key->expires_ms);
     }
     d.fields.name = key->id;
     finish(b, &d);

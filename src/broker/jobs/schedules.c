@@ -6,9 +6,9 @@
 #include "broker/backlog/scan.h"
 #include "broker/internal.h"
 #include "broker/publish/publish.h"
+#include "broker/tenant/access.h"
 #include "broker/tenant/authz.h"
 #include "broker/tenant/publish_rate.h"
-#include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 
 #include <string.h>
@@ -47,6 +47,9 @@ schedules_set_lag(struct broker *b, uint64_t max_ms, uint64_t confirmed_ms)
         return;
     b->schedule_lag.max_ms = max_ms;
     b->schedule_lag.confirmed_ms = confirmed_ms;
+    /* Access keys also expire by the calendar. */
+    if (b->is_leading && timer_is_set(&b->secret_expiry))
+        timer_advance(b, &b->secret_expiry, b->clock.time_ms);
     if (!b->is_leading || b->state->schedules.count == 0)
         return;
     /* The pass corrects the timers. Its first step must wait for a tick that may add entries. */
@@ -77,7 +80,8 @@ const char *
 schedules_failure_text(unsigned failure)
 {
     if (failure == FAILURE_DENIED)
-        return "The schedule's access key was deleted or has lost the publish permission.";
+        return "The schedule's access key was deleted, has expired or has lost the publish "
+               "permission.";
     if (failure == FAILURE_ZONE)
         return "The leader cannot load the schedule's time zone. Install tzdata on all nodes.";
     if (failure == FAILURE_QUEUE_FULL)
@@ -91,7 +95,7 @@ schedules_allow_owner(struct broker *b, const struct queue *q, struct slice owne
     if (owner.size == 0)
         return true;
     const struct stored_access *key = access_find(b->state, owner);
-    return key != NULL &&
+    return key != NULL && !access_has_expired(&key->fields, broker_access_time_ms(b)) &&
            (key->fields.quotas.is_exempt || authz_key_allows(b, owner, q->name, ACCESS_PUBLISH));
 }
 

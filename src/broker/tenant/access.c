@@ -27,17 +27,24 @@ access_fill_key(struct access_key *key, const struct record_access *fields)
     key->generation = fields->generation;
     key->number = fields->number;
     key->quotas = fields->quotas;
+    key->is_temporary = fields->expires_ms != 0 && !fields->quotas.is_exempt;
     if (access_rules_parse(fields->rules, key, &error) != ST_OK)
         key->rule_count = 0;
 }
 
 struct access_keys *
-access_keys_of(const struct state *s, uint64_t now_ms)
+access_keys_of(const struct state *s, uint64_t now_ms, uint64_t lag_ms)
 {
     struct access_keys *set = access_keys_new((uint32_t)s->access.count);
     struct access_key *key = set->keys;
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
         struct record_access fields = CONTAINER_OF(n, struct stored_access, in_access)->fields;
+        if (access_has_expired(&fields, now_ms + lag_ms)) {
+            set->count--;
+            continue;
+        }
+        if (fields.expires_ms != 0)
+            set->expires_ms = min_u64(set->expires_ms, fields.expires_ms - lag_ms);
         if (fields.until_ms <= now_ms)
             fields.secrets[1].size = 0;
         else if (fields.until_ms < set->expires_ms)
@@ -107,6 +114,12 @@ broker_set_access(struct broker *b, const struct record_access *access, uint64_t
     const struct stored_access *old = access_find(b->state, access->id);
     record.access.generation =
         (old != NULL ? old->fields.generation : 0) + !access_keeps_secret(b->state, access);
+    if (old != NULL) {
+        record.access.created_ms = old->fields.created_ms;
+        record.access.used_ms = old->fields.used_ms;
+    } else if (access->created_ms == 0) {
+        record.access.created_ms = broker_access_time_ms(b);
+    }
     record.access.quotas.is_exempt =
         (access_permissions(&key, slice_from_text("*")) & ACCESS_ADMIN) != 0;
     if (!record_decodes(&record))
@@ -135,4 +148,31 @@ broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch)
     *ret_batch = operate_apply(b, &record);
     authz_keys_changed(b);
     return ST_OK;
+}
+
+uint64_t
+broker_access_time_ms(const struct broker *b)
+{
+    return b->clock.time_ms + b->schedule_lag.confirmed_ms;
+}
+
+bool
+access_is_use_due(const struct state *s, uint32_t number, uint64_t wall_ms)
+{
+    const struct stored_access *key = access_find_number(s, number);
+    return key != NULL && key->fields.used_ms + ACCESS_USE_EVERY_MS <= wall_ms;
+}
+
+void
+broker_record_access_use(struct broker *b, uint32_t number)
+{
+    uint64_t wall_ms = broker_access_time_ms(b);
+    if (b->is_quiet || b->is_full || !access_is_use_due(b->state, number, wall_ms))
+        return;
+    const struct record record = {
+        .type = RECORD_ACCESS_USED,
+        .access = {.id = access_find_number(b->state, number)->fields.id, .used_ms = wall_ms},
+    };
+    state_apply_record(b->state, &record, batch_begin(b, true));
+    batch_add(b, NULL, &record);
 }

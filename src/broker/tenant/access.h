@@ -12,10 +12,10 @@ struct broker;
  * state stores an access key. If the permission rules cannot be parsed, the key gets no
  * permissions. */
 void access_fill_key(struct access_key *key, const struct record_access *fields);
-/* Returns a new set with all access keys in the replicated state, without the previous
- * secrets that have expired at now_ms. The caller owns one reference. Works on any
- * node. */
-struct access_keys *access_keys_of(const struct state *s, uint64_t now_ms)
+/* Returns a new set with all access keys in the replicated state, without the keys and previous
+ * secrets that have expired at the cluster time now_ms, which is lag_ms behind UNIX time. The caller
+ * owns one reference. Works on any node. */
+struct access_keys *access_keys_of(const struct state *s, uint64_t now_ms, uint64_t lag_ms)
     __attribute__((returns_nonnull));
 
 /* Returns true if `access` updates an existing access key and has the same secret as
@@ -24,7 +24,7 @@ struct access_keys *access_keys_of(const struct state *s, uint64_t now_ms)
 bool access_keeps_secret(const struct state *s, const struct record_access *access);
 
 /* Creates an access key, or replaces the fields of the key with the same id, and ends
- * the activity that the key no longer permits. Ignores access->generation. Stores in
+ * the activity that the key no longer permits. Ignores access->generation. An existing key keeps created_ms and used_ms, and a new key is created now unless created_ms is set. Stores in
  * *ret_batch the number of the batch that contains the change. The change is committed
  * when broker_committed_batch() reaches that number.
  *
@@ -38,6 +38,17 @@ enum status broker_set_access(struct broker *b,
  * broker_committed_batch() reaches *ret_batch. Returns ST_NOTLEADER, or ST_NOTFOUND if no key has
  * that id. */
 enum status broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch) MUST_USE;
+
+/* Returns the leader's UNIX time, against which access keys expire. */
+uint64_t broker_access_time_ms(const struct broker *b);
+
+/* The use of a key is recorded at most once in this time. */
+#define ACCESS_USE_EVERY_MS (UINT64_C(10) * 60 * 1000)
+/* Returns true if the key with this number exists, and a use at the UNIX time wall_ms is worth a record. */
+bool access_is_use_due(const struct state *s, uint32_t number, uint64_t wall_ms);
+/* Records that the key with this number is in use now. Does nothing if that is not due, or if the
+ * leader should not add to the log at the moment. */
+void broker_record_access_use(struct broker *b, uint32_t number);
 
 /* Returns true if `verdict`, the result of a network thread's permission check, denies
  * access to q. The verdict has one result for a subscription's dead-letter queue and

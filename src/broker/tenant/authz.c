@@ -23,14 +23,12 @@
 /* --- Checks --- */
 
 /* Returns the broker's parsed copy of the access keys, and creates the copy on first
- * use after each change. Also sets the timer for the expiry of rotated secrets. No
- * timer is needed before the first use, because no client can have used an access key
- * yet. */
+ * use after each change. Also sets the timer for the expiry of keys and rotated secrets. */
 static const struct access_keys *
 keys_of(struct broker *b)
 {
     if (b->keys == NULL) {
-        b->keys = access_keys_of(b->state, b->clock.time_ms);
+        b->keys = access_keys_of(b->state, b->clock.time_ms, b->schedule_lag.confirmed_ms);
         if (b->keys->expires_ms != UINT64_MAX)
             timer_set(b, &b->secret_expiry, b->keys->expires_ms);
     }
@@ -349,6 +347,7 @@ void
 authz_keys_changed(struct broker *b)
 {
     authz_drop_keys(b);
+    (void)keys_of(b); /* A key must expire even if only bindings or schedules use it. */
     ACTIVE_FOREACH (lq, b)
         (void)authz_enforce(b, lq);
     leader_queues_begin_pass(b);

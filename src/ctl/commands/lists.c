@@ -88,10 +88,13 @@ static const struct list KEYS = {{"key", "list"},
                                   {"queues", "queues", CELL_NUMBER},
                                   {"stored", "stored_bytes", CELL_NUMBER},
                                   {"exceeded", "exceeded", CELL_OPTIONAL},
+                                  {"created (UTC)", "created_ms", CELL_TIME},
+                                  {"last used (UTC)", "last_used_ms", CELL_TIME},
+                                  {"expires (UTC)", "expires_ms", CELL_TIME},
                                   {"old secret until (UTC)", "old_secret_until_ms", CELL_TIME},
                                   {"quotas", "limits", CELL_OPTIONAL},
                                   {"allows", "allow", CELL_TEXT}},
-                                 7};
+                                 10};
 
 static const struct list TASKS = {{"task", "list"},
                                   "tasks",

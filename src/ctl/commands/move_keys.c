@@ -96,9 +96,18 @@ move_key(const struct options *o,
                         "which would reject its clients. "
                         "Give them a key with a new name, or add '--keys ignore'",
                         id);
-    } else if (is_check && !is_same(&here, &there, "allow")) {
+    } else if (reply_bool(&there.fields, "expired") && !reply_bool(&here.fields, "expired")) {
+        code = ctl_fail(o, CTL_REFUSED,
+                        "the access key '%s' has expired in the target cluster, which would reject "
+                        "its clients. "
+                        "Extend it there with 'key set --expires', or add '--keys ignore'",
+                        id);
+    } else if (is_check &&
+               (!is_same(&here, &there, "allow") ||
+                reply_u64(&here.fields, "expires_ms") != reply_u64(&there.fields, "expires_ms"))) {
         ctl_note(o,
-                 "the access key '%s' has other permissions in the target cluster, and "
+                 "the access key '%s' has other permissions or another expiry in the target "
+                 "cluster, and "
                  "keeps them",
                  id);
     }

@@ -94,6 +94,7 @@ struct conn {
     bool read_wants_write : 1;
     /* The source address key, set at the first login request. */
     uint8_t source[LOGIN_SOURCE_BYTES];
+    uint32_t used_key; /* See slots_use_key(). */
     uint64_t accepted_ms;
     /* The last time that the socket accepted output or none was pending. */
     uint64_t last_write_ms;

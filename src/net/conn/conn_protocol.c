@@ -274,7 +274,9 @@ may_copy(struct stream *s)
 static bool
 admit(struct stream *s, uint64_t tenant)
 {
-    return conn_admit(CONTAINER_OF(s, struct conn, stream), tenant);
+    struct conn *c = CONTAINER_OF(s, struct conn, stream);
+    slots_use_key(&c->worker->shared->slots, &c->used_key, (uint32_t)tenant);
+    return conn_admit(c, tenant);
 }
 
 static uint64_t

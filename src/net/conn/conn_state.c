@@ -510,6 +510,7 @@ conn_drop(struct conn *c, const char *cause)
     forget_input(c);
     conn_leave_admission(c);
     conn_release_tenant_slot(c);
+    slots_use_key(&c->worker->shared->slots, &c->used_key, KEY_NONE);
     admission_close(c->pool, c->fd);
     c->fd = -1;
     w->counts.open_clients--;

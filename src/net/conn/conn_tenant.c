@@ -137,6 +137,8 @@ conn_admit_login(struct conn *c, struct request *r)
 {
     if (r->reply.code == FAILURE_QUOTA_CONNECTIONS)
         slots_count_rejection(&c->worker->shared->slots, c->login_tenant);
+    if (r->reply.code == 0)
+        slots_use_key(&c->worker->shared->slots, &c->used_key, r->login->login_token.key);
     if (r->reply.code != 0 || conn_admit(c, r->login->login_token.tenant))
         return;
     r->reply.after = AFTER_CLOSE;

@@ -362,6 +362,7 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
     case RECORD_LOGGED_REPLIES:
     case RECORD_ACCESS_SET:
     case RECORD_ACCESS_DELETE:
+    case RECORD_ACCESS_USED:
     case RECORD_QUEUE_CREATE:
     case RECORD_TYPE_COUNT:
         assert(record->type == RECORD_TYPE_COUNT + 1 &&
@@ -451,6 +452,10 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
     }
     if (record->type == RECORD_ACCESS_SET) {
         access_set(s, &record->access);
+        return;
+    }
+    if (record->type == RECORD_ACCESS_USED) {
+        access_set_used(s, record->access.id, record->access.used_ms);
         return;
     }
     if (record->type == RECORD_ACCESS_DELETE) {

@@ -316,6 +316,10 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
     case RECORD_ACCESS_SET:
         CODE_WITH(c, access_encode, access_decode, &record->access);
         return ST_OK;
+    case RECORD_ACCESS_USED:
+        CODE_SLICE(c, record->access.id, CODE_U8);
+        CODE_U64(c, record->access.used_ms);
+        return ST_OK;
     case RECORD_ACCESS_DELETE:
         CODE_SLICE(c, record->access.id, CODE_U8);
         return ST_OK;

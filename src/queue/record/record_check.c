@@ -103,6 +103,7 @@ record_access_is_valid(const struct record_access *access)
            access->secrets[0].size <= LIMIT_ACCESS_SECRET_BYTES &&
            access->secrets[1].size <= LIMIT_ACCESS_SECRET_BYTES &&
            access->rules.size <= LIMIT_ACCESS_RULES_BYTES && is_time(access->until_ms) &&
+           is_time(access->created_ms) && is_time(access->used_ms) && is_time(access->expires_ms) &&
            (access->until_ms != 0) == (access->secrets[1].size != 0);
 }
 
@@ -297,6 +298,8 @@ fields_are_valid(const struct record *record)
         return record_event_is_valid(&record->event);
     case RECORD_ACCESS_SET:
         return record_access_is_valid(&record->access);
+    case RECORD_ACCESS_USED:
+        return record_is_access_id(record->access.id) && is_time(record->access.used_ms);
     case RECORD_ACCESS_DELETE:
         return record_is_access_id(record->access.id);
     case RECORD_QUEUE_CREATE: /* The queue id plus 1 must fit in state.next_queue. */

@@ -250,6 +250,10 @@ struct record_access {
     /* The key's permission rules as text, for access_rules_parse(). */
     struct slice rules;
     struct quotas quotas;
+    /* These three are UNIX times, so they include the lag of cluster time. */
+    uint64_t created_ms;
+    uint64_t used_ms;    /* The last recorded use (replica/key_use.h), or 0. */
+    uint64_t expires_ms; /* 0 if the key does not expire. */
     /* The key's number. Records do not contain it. It is assigned when the record that
      * creates the key is applied. */
     uint32_t number;

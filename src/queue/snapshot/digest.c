@@ -111,6 +111,9 @@ mix_access(uint64_t h, const struct record_access *access)
     h = digest_mix_bytes(h, access->secrets[0]);
     h = digest_mix_bytes(h, access->secrets[1]);
     h = digest_mix(h, access->until_ms);
+    h = digest_mix(h, access->created_ms);
+    h = digest_mix(h, access->used_ms);
+    h = digest_mix(h, access->expires_ms);
     h = digest_mix(h, (uint64_t)access->quotas.is_exempt << 32 | access->number);
     for (unsigned id = 0; id < QUOTA_COUNT; id++)
         h = digest_mix(h, quota_get(&access->quotas, id));

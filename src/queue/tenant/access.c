@@ -159,6 +159,20 @@ access_set(struct state *s, const struct record_access *fields)
 }
 
 void
+access_set_used(struct state *s, struct slice id, uint64_t used_ms)
+{
+    const struct stored_access *old = find(s, id);
+    if (old == NULL)
+        return;
+    struct record_access fields = old->fields;
+    fields.used_ms = used_ms;
+    /* No permission changes, so the copies of the keys remain valid. */
+    uint64_t version = s->access_version;
+    access_set(s, &fields);
+    s->access_version = version;
+}
+
+void
 access_load(struct state *s, const struct record_access *fields)
 {
     access_replace(s, NULL, access_new(s, fields, fields->number));
@@ -186,6 +200,9 @@ code_access(struct record_codec c, struct record_access *fields)
     for (unsigned id = 0; id < QUOTA_COUNT; id++)
         if (quota_get(&fields->quotas, id) != QUOTA_AUTO)
             CODE_U64(c, fields->quotas.values[id]);
+    CODE_U64(c, fields->created_ms);
+    CODE_U64(c, fields->used_ms);
+    CODE_U64(c, fields->expires_ms);
 }
 
 void

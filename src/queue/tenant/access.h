@@ -25,11 +25,21 @@ const struct stored_access *access_find(const struct state *s, struct slice id);
 /* Returns the access key with this number, or NULL if there is none. Takes constant time. */
 const struct stored_access *access_find_number(const struct state *s, uint32_t number);
 
+/* Returns true if the key has expired at the UNIX time wall_ms. */
+static inline bool
+access_has_expired(const struct record_access *key, uint64_t wall_ms)
+{
+    return key->expires_ms != 0 && key->expires_ms <= wall_ms;
+}
+
 /* --- Internal to src/queue --- */
 
 /* Creates an access key from a copy of `fields`, or replaces the key that has the same
  * id. A new key gets the next number, and a replacement keeps the number. */
 void access_set(struct state *s, const struct record_access *fields);
+
+/* Sets the time of the last use of the access key with this id, if it exists. */
+void access_set_used(struct state *s, struct slice id, uint64_t used_ms);
 
 /* Adds an access key from a snapshot, with the number in `fields`. Its id and number must be
  * unused. */

@@ -353,6 +353,7 @@ const WAYS = [
     change: (id) => ctl("key", "set", id, "--allow", "short:inspect"),
     ends: (holding) => !holding.isBare,
   },
+  { name: "the expiry of the key", change: (id) => ctl("key", "set", id, "--expires", "1s"), ends: () => true },
   { name: "key rotate", change: (id) => ctl("key", "rotate", id), ends: hasSecret },
   { name: "the end of key rotate --keep", change: (id) => ctl("key", "rotate", id, "--keep", 1), ends: hasSecret },
   {

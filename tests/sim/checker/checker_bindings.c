@@ -6,7 +6,7 @@
  *   binding-once     A queue gets no more copies than it is owed, and no deleted copy returns.
  *   binding-form     A copy has the delivery form of its subscription, and the id and envelope of that form.
  *   binding-order    An ordered queue delivers the messages of one topic and key in the order of the topic.
- *   binding-grant    A subscription is paused while its access key is deleted (client_bindings.c).
+ *   binding-grant    A subscription is paused while its access key is revoked (client_bindings.c).
  *                    No publish reaches it, even before the leader has paused it.
  *   binding-drained  At the end, no queue has a message for its consumers, and no subscription is behind.
  *
@@ -61,6 +61,13 @@ bound_sending(struct sim *s, uint32_t number, enum bound_queue queue)
     owe(&add_publish(s, number)->copies[queue], FORM_NATIVE);
 }
 
+bool
+bound_has_grantor(const struct state *state)
+{
+    const struct stored_access *key = access_find(state, slice_from_text(BOUND_GRANTOR));
+    return key != NULL && key->fields.expires_ms == 0;
+}
+
 static void
 expect(const struct state *state, struct bound_publish *p, const struct subscription *sub)
 {
@@ -68,7 +75,7 @@ expect(const struct state *state, struct bound_publish *p, const struct subscrip
     struct bound_copies *own = &p->copies[bound_queue_named(subscription_queue_name(sub))];
     bool is_missing = state_queue_by_name(state, sub->fields.queue) == NULL;
     if (sub->fields.grantor.size > 0 && !sub->fields.position.is_behind &&
-        access_find(state, slice_from_text(BOUND_GRANTOR)) == NULL)
+        !bound_has_grantor(state))
         sim_violation(checker_world(), "binding-grant: n%u reaches %s", p->number,
                       subscription_queue_name(sub));
     if (is_missing && sub->fields.position.is_behind)
@@ -134,8 +141,7 @@ __wrap_fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
     for (uint32_t i = 0; is_short && i < q->topic->subscription_count; i++) {
         const struct subscription *sub = q->topic->subscriptions[i];
         const struct subscription_fields *f = &sub->fields;
-        if (f->position.is_paused && f->grantor.size > 0 &&
-            access_find(b->state, f->grantor) == NULL)
+        if (f->position.is_paused && f->grantor.size > 0 && !bound_has_grantor(b->state))
             excuse_range(checker_world(), sub, f->position.cursor.sequence,
                          topic_seek(q->topic, 0).sequence);
     }

@@ -145,18 +145,19 @@ has_archive(const struct queue *topic)
 static bool
 has_grantor(const struct broker *b)
 {
-    return access_find(b->state, slice_from_text(BOUND_GRANTOR)) != NULL;
+    return bound_has_grantor(b->state);
 }
 
-/* Creates the access key if it is missing, and otherwise deletes it. */
+/* Makes the access key valid if it is not, and otherwise deletes it or lets it expire. */
 static void
 toggle_grantor(struct broker *b)
 {
     const struct record_access key = {.id = slice_from_text(BOUND_GRANTOR),
                                       .secrets = {slice_from_text("secret")},
-                                      .rules = slice_from_text("*:manage,publish")};
+                                      .rules = slice_from_text("*:manage,publish"),
+                                      .expires_ms = has_grantor(b) ? 1 : 0};
     uint64_t batch;
-    if (has_grantor(b))
+    if (has_grantor(b) && b->state->applied % 2 == 0)
         (void)!broker_delete_access(b, key.id, &batch);
     else
         (void)!broker_set_access(b, &key, &batch);

@@ -6,6 +6,7 @@
 #include "broker/admin/operate.h"
 #include "broker/tenant/access.h"
 #include "queue/message/bulk.h"
+#include "replica/key_use.h"
 
 static bool
 is_fit(const struct sim *s, const struct known *m)
@@ -90,7 +91,7 @@ change_tag(struct sim_node *n, const struct known *m)
     bytes_fini(&map);
 }
 
-/* Creates, changes or deletes an access key, to check that all nodes reach the same
+/* Creates, changes, uses or deletes an access key, to check that all nodes reach the same
  * state. */
 static void
 change_access(struct sim_node *n, const struct known *m)
@@ -100,12 +101,14 @@ change_access(struct sim_node *n, const struct known *m)
     char secret[] = {(char)('a' + m->key / 5 % 26), '\0'};
     struct record_access key = {.id = slice_from_text(id),
                                 .secrets = {slice_from_text(secret)},
-                                .rules = slice_from_text("demo:publish,consume")};
+                                .rules = slice_from_text("demo:publish,consume"),
+                                .expires_ms = m->key % 2 == 0 ? 0 : broker_access_time_ms(b) + 500};
     uint64_t batch = 0;
     if (m->key % 3 == 0)
         (void)!broker_delete_access(b, key.id, &batch);
     else
         (void)!broker_set_access(b, &key, &batch);
+    key_use_note(n->replica, replica_state(n->replica)->next_key - 1);
 }
 
 static void

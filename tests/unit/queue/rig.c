@@ -369,7 +369,8 @@ rig_sample(enum record_type type)
         record.time_lag.ms = 40000;
     } else if (type == RECORD_FORMAT_VERSION) {
         record.format_version = FORMAT_VERSION_CURRENT;
-    } else if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE) {
+    } else if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE ||
+               type == RECORD_ACCESS_USED) {
         fill_sample_access(&record.access);
     } else if (type == RECORD_EVENT) {
         record.event = (struct record_event){.at_ms = 1796000000123u,

@@ -389,6 +389,11 @@ act_access(struct rig *rig)
     if (access_find(rig->a, record.access.id) != NULL && rig_random(rig, 2) == 0)
         record.type = RECORD_ACCESS_DELETE;
     record.access.until_ms += rig_random(rig, 1000);
+    record.access.created_ms = record.access.until_ms + 1;
+    record.access.used_ms = record.access.until_ms + 2;
+    record.access.expires_ms = record.access.until_ms + 3;
+    if (record.type == RECORD_ACCESS_DELETE && record.access.until_ms % 2 == 0)
+        record.type = RECORD_ACCESS_USED;
     rig_apply(rig, &record);
 }
 

@@ -2,6 +2,7 @@
 #include "broker/tenant/access.h"
 
 #include "broker/admin/operate.h"
+#include "broker/jobs/schedules.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/support/world.h"
@@ -173,7 +174,7 @@ START_TEST(a_key_is_created_changed_and_deleted_on_every_node)
     ck_assert_int_eq(set_key(&w, "a", "two", "x*:publish"), ST_OK);
     ck_assert_int_eq(set_key(&w, "b", "three", "*:inspect"), ST_OK);
     world_commit(&w);
-    struct access_keys *set = access_keys_of(w.other, 0);
+    struct access_keys *set = access_keys_of(w.other, 0, 0);
     ck_assert_uint_eq(set->count, 2);
     const struct access_key *key = access_key_find(set, slice_from_text("b"));
     ck_assert(slice_equal(slice_of(key->secret[0], key->secret_size[0]), slice_from_text("three")));
@@ -357,6 +358,72 @@ START_TEST(the_number_of_keys_is_limited)
 }
 END_TEST
 
+/* In the second run, the calendar reaches the expiry because cluster time turns out to lag. */
+START_TEST(a_new_leader_closes_the_clients_of_a_key_when_it_expires)
+{
+    struct world w;
+    struct queue_spec spec;
+    uint64_t batch;
+    world_init(&w, 1);
+    world_lead(&w);
+    world_spec(&spec, "demo");
+    world_create(&w, &spec);
+    const struct record_access key = {.id = slice_from_text("k"),
+                                      .secrets[0] = slice_from_text("s"),
+                                      .rules = slice_from_text("*:publish,admin"),
+                                      .expires_ms = broker_access_time_ms(w.b) + 20000};
+    ck_assert_int_eq(broker_set_access(w.b, &key, &batch), ST_OK);
+    world_commit(&w);
+    world_fail_over(&w);
+    log_in_with_key(&w, 1, ROLE_PUBLISHER);
+    world_tick(&w, key.expires_ms - broker_access_time_ms(w.b) - (_i == 0 ? 1 : 5000));
+    ck_assert_uint_eq(closed_conns(&w), 0);
+    ck_assert(schedules_allow_owner(w.b, world_queue(&w), key.id));
+    if (_i == 1)
+        schedules_set_lag(w.b, 5000, 5000);
+    world_tick(&w, 1);
+    ck_assert_uint_eq(closed_conns(&w), 1u << 1);
+    ck_assert(!schedules_allow_owner(w.b, world_queue(&w), key.id));
+    world_fini(&w);
+}
+END_TEST
+
+/* Reports a use of the first key, and returns the time that the follower then has. */
+static uint64_t
+use_key(struct world *w)
+{
+    broker_record_access_use(w->b, KEY_FIRST);
+    world_commit(w);
+    return access_find_number(w->other, KEY_FIRST)->fields.used_ms;
+}
+
+START_TEST(the_use_of_a_key_is_recorded_rarely_and_rebuilds_no_key_set)
+{
+    struct world w;
+    world_init(&w, 1);
+    world_lead(&w);
+    ck_assert_int_eq(set_key(&w, "k", "s", "*:publish"), ST_OK);
+    uint64_t first_ms = broker_access_time_ms(w.b);
+    uint64_t version = w.state->access_version;
+    ck_assert_uint_eq(use_key(&w), first_ms);
+    ck_assert_uint_eq(w.state->access_version, version);
+    world_tick(&w, ACCESS_USE_EVERY_MS - 1);
+    ck_assert_int_eq(set_key(&w, "k", "rotated", "*:publish"), ST_OK);
+    ck_assert_uint_eq(use_key(&w), first_ms);
+    world_tick(&w, 1);
+    broker_set_quiet(w.b, true);
+    ck_assert_uint_eq(use_key(&w), first_ms);
+    broker_set_quiet(w.b, false);
+    broker_set_disk_space(w.b, false);
+    ck_assert_uint_eq(use_key(&w), first_ms);
+    broker_set_disk_space(w.b, true);
+    ck_assert_uint_eq(use_key(&w), first_ms + ACCESS_USE_EVERY_MS);
+    ck_assert_uint_eq(access_find_number(w.other, KEY_FIRST)->fields.created_ms, first_ms);
+    ck_assert_ptr_null(world_check(&w));
+    world_fini(&w);
+}
+END_TEST
+
 Suite *
 suite_access(void)
 {
@@ -373,6 +440,8 @@ suite_access(void)
     tcase_add_loop_test(tcase, a_request_that_was_signed_before_a_revocation_is_rejected, 0, 4);
     tcase_add_test(tcase, a_new_leader_ends_the_remaining_leases_of_a_revoked_key);
     tcase_add_test(tcase, a_password_that_is_revoked_during_its_check_is_rejected);
+    tcase_add_loop_test(tcase, a_new_leader_closes_the_clients_of_a_key_when_it_expires, 0, 2);
+    tcase_add_test(tcase, the_use_of_a_key_is_recorded_rarely_and_rebuilds_no_key_set);
     tcase_add_test(tcase, the_number_of_keys_is_limited);
     suite_add_tcase(suite, tcase);
     return suite;

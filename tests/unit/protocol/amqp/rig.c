@@ -46,7 +46,7 @@ static void
 sync_keys(struct rig *r)
 {
     access_keys_put(r->keys);
-    r->keys = access_keys_of(r->world.state, r->world.wall_ms);
+    r->keys = access_keys_of(r->world.state, r->world.wall_ms, 0);
     if (r->sockets.stream.state != NULL && r->sockets.stream.ending == ENDING_NONE)
         amqp_protocol()->check_access(&r->sockets.stream);
 }
