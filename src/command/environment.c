@@ -34,8 +34,9 @@ environment_init(struct environment *e, const struct environment_source *s)
     add(e, "AWS_ENDPOINT_URL_SNS", s->sqs_url);
     add(e, "AWS_ACCESS_KEY_ID", s->key_id);
     add(e, "AWS_SECRET_ACCESS_KEY", s->secret);
-    /* The AWS SDKs require a region, and differ in the variable that they read it from. */
-    add(e, "AWS_REGION", REGION);
+    /* The AWS SDKs require a region, and differ in the variable that they read it from.
+     * Version 1 of the AWS CLI reads only the second. */
+    add(e, "AWS_REGION", s->region != NULL ? s->region : REGION);
     add(e, "AWS_DEFAULT_REGION", REGION);
     if (strncmp(s->sqs_url, "https:", strlen("https:")) != 0)
         return;

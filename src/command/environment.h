@@ -17,6 +17,8 @@ struct environment_source {
     const char *key; /* ID:SECRET */
     const char *key_id;
     const char *secret;
+    /* The real region that the cluster treats like the region "local", or NULL if there is none. */
+    const char *region;
 };
 
 struct environment {

@@ -92,6 +92,7 @@ struct config {
     char *default_queue;
     char *queue_domain;
     char *allowed_origins;
+    const struct http_filter *http_filter; /* Borrowed from --dev, and otherwise NULL. */
     char *log_file;
     char *boot_id_file;
     char *instance_type;

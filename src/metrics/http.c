@@ -432,6 +432,7 @@ metrics_http_open(const struct metrics_http_options *options,
     o->suspend.rpc.kind = RPC_ADMIN_REQUEST;
     http_context_init(&o->context, &handler, 1, NULL, 0);
     o->context.state[0] = o;
+    o->context.filter = options->filter;
     o->wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     enum status status = o->wakeup < 0 ? ST_IO : open_listener(o);
     if (status == ST_OK)

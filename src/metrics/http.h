@@ -43,6 +43,7 @@ struct metrics_http_options {
     const char *address; /* For example, "127.0.0.1:9463". */
     const struct metrics_http_page *pages;
     size_t page_count;
+    const struct http_filter *filter; /* May be NULL. */
     /* Wakes the core thread, which then calls metrics_http_reply(). Returns false if
      * the core thread cannot reply at present. Runs on the metrics thread. */
     bool (*request_cb)(void *ctx);

@@ -167,6 +167,7 @@ endpoints_open(struct node *n, struct endpoints **ret_endpoints)
         .address = n->config->metrics_listen,
         .pages = ENDPOINTS,
         .page_count = sizeof ENDPOINTS / sizeof ENDPOINTS[0],
+        .filter = n->config->http_filter,
         .request_cb = request_cb,
         .free_cb = free_cb,
         .ctx = p,

@@ -7,6 +7,9 @@
 
 /* Sets n->backup_id if the data directory was restored from a backup. */
 void node_read_backup_id(struct node *n);
+/* Creates the access key ID:SECRET in text with all permissions. Returns false if this node is not
+ * the serving leader or the broker rejects the key. */
+bool node_create_admin_key(struct node *n, const char *text);
 /* Creates the access key from initial-admin-key if this node leads a cluster that has never
  * had an access key. Call it in every iteration, before the replica submits its
  * records. */

@@ -98,21 +98,28 @@ node_read_backup_id(struct node *n)
                             "different backup"));
 }
 
-void
-node_create_initial_key(struct node *n)
+bool
+node_create_admin_key(struct node *n, const char *text)
 {
     struct broker *b = replica_broker(n->replica);
     struct record_access key = {.rules = slice_from_text("*:publish,consume,inspect,manage,admin")};
     uint64_t batch = 0;
+    if (!broker_is_leading(b) || !replica_accepts_requests(n->replica) ||
+        !config_parse_access_key(text, &key.id, &key.secrets[0]))
+        return false;
+    broker_set_actor(b, NULL);
+    if (broker_set_access(b, &key, &batch) != ST_OK)
+        return false;
+    log_event(LOG_INFO, "keys.initialized", "id=%.*s", (int)key.id.size, (const char *)key.id.data);
+    return true;
+}
+
+void
+node_create_initial_key(struct node *n)
+{
     /* Access key numbers are never reused, so next_key equals KEY_FIRST only if the cluster
      * has never had a key. If a failover loses the record that creates the key, next_key
      * reverts and the next leader retries. Backups preserve next_key. */
-    if (n->config->initial_admin_key == NULL || replica_state(n->replica)->next_key != KEY_FIRST ||
-        !broker_is_leading(b) || !replica_accepts_requests(n->replica) ||
-        !config_parse_access_key(n->config->initial_admin_key, &key.id, &key.secrets[0]))
-        return;
-    broker_set_actor(b, NULL);
-    if (broker_set_access(b, &key, &batch) == ST_OK)
-        log_event(LOG_INFO, "keys.initialized", "id=%.*s", (int)key.id.size,
-                  (const char *)key.id.data);
+    if (n->config->initial_admin_key != NULL && replica_state(n->replica)->next_key == KEY_FIRST)
+        (void)node_create_admin_key(n, n->config->initial_admin_key);
 }

@@ -5,6 +5,8 @@
 #include "base/exit_code.h"
 #include "base/mem.h"
 #include "base/text/quantity.h"
+#include "node/parts.h"
+#include "protocol/http/header.h"
 #include "server/dev_internal.h"
 #include "server/server.h"
 
@@ -37,8 +39,13 @@ static const char HELP[] =
     "  --port NAME=PORT  port of one listener: websocket, sqs, sqs-tls, amqp,\n"
     "                    amqp-tls, admin, metrics or cluster\n"
     "  --listen IP       listen on this address (default 127.0.0.1; all: 0.0.0.0)\n"
-    "  --host NAME       host name for the printed URLs and the certificate\n"
-    "  --json            print one line of JSON\n";
+    "  --host NAME       accept requests for this host name or *.DOMAIN\n"
+    "  --allow-origin ORIGIN\n"
+    "                    accept requests from web pages of this origin (all: *)\n"
+    "  --json            print one line of JSON\n"
+    "\n"
+    "--key, --port, --host and --allow-origin can be repeated. The printed variables\n"
+    "use the first key and the first host name.\n";
 
 bool
 dev_fail(const char *format, ...)
@@ -78,6 +85,28 @@ parse_port(struct dev *d, struct parsing *p, const char *text)
                     text);
 }
 
+static bool
+append(struct dev_list *list, const char *option, char *value)
+{
+    if (list->count == DEV_LIST_MAX)
+        return dev_fail("%s can be given at most %d times", option, DEV_LIST_MAX);
+    list->items[list->count++] = value;
+    return true;
+}
+
+static bool
+parse_origin(struct dev *d, char *text)
+{
+    const char *separator = strstr(text, "://");
+    struct slice name;
+    if (strcmp(text, "*") == 0 || (separator != NULL && strpbrk(text, "* ") == NULL &&
+                                   header_split_host(slice_from_text(separator + 3), &name)))
+        return append(&d->origin_options, "--allow-origin", text);
+    return dev_fail("--allow-origin %s: expected * or an origin without a path, such as "
+                    "http://localhost:3000",
+                    text);
+}
+
 /* Handles a result of getopt_long(). `word` is the argument that contains the option. */
 static bool
 parse_option(struct dev *d, struct parsing *p, int option, const char *word)
@@ -88,8 +117,7 @@ parse_option(struct dev *d, struct parsing *p, int option, const char *word)
         d->dir_option = optarg;
         return true;
     case 'k':
-        d->key_option = optarg;
-        return true;
+        return append(&d->key_options, "--key", optarg);
     case 'b':
         return (quantity_parse_integer(optarg, &p->base_port) && p->base_port <= BASE_PORT_MAX) ||
                dev_fail("--base-port %s: expected a number from 0 to %d", optarg, BASE_PORT_MAX);
@@ -103,8 +131,9 @@ parse_option(struct dev *d, struct parsing *p, int option, const char *word)
                         "0.0.0.0",
                         optarg);
     case 'n':
-        d->host_option = optarg;
-        return true;
+        return append(&d->hosts, "--host", optarg);
+    case 'o':
+        return parse_origin(d, optarg);
     case 'j':
         d->is_json = true;
         return true;
@@ -128,6 +157,7 @@ parse_arguments(struct dev *d, struct parsing *p, int argc, char **argv)
         {"port", required_argument, NULL, 'p'},
         {"listen", required_argument, NULL, 'l'},
         {"host", required_argument, NULL, 'n'},
+        {"allow-origin", required_argument, NULL, 'o'},
         {"json", no_argument, NULL, 'j'},
         {"help", no_argument, NULL, 'h'},
         {NULL, 0, NULL, 0},
@@ -170,6 +200,7 @@ static void
 stop(struct dev *d, int code)
 {
     d->code = code;
+    d->is_ready = false;
     (void)uv_timer_stop(&d->timer);
     node_stop(d->node);
 }
@@ -226,14 +257,41 @@ run_command(struct dev *d)
     }
 }
 
-/* Returns true if the node accepts d->key. The node creates that key only in a new data
- * directory. */
+/* Creates the keys from the second --key onwards if their ids are new. Returns true if it has
+ * created any. The first key is the initial admin key, which only a new data directory gets. */
 static bool
-has_key(const struct dev *d)
+add_keys(const struct dev *d)
+{
+    bool has_added = false;
+    for (size_t i = 1; i < d->key_options.count; i++) {
+        struct slice id = slice_of(d->keys[i], strcspn(d->keys[i], ":"));
+        if (access_find(replica_state(d->node->replica), id) == NULL)
+            has_added = node_create_admin_key(d->node, d->keys[i]) || has_added;
+    }
+    return has_added;
+}
+
+/* Returns true if the node accepts the key ID:SECRET in text. Otherwise prints an error. */
+static bool
+check_key(const struct dev *d, const char *text)
 {
     struct record_access key = {0};
-    return config_parse_access_key(d->key, &key.id, &key.secrets[0]) &&
-           access_keeps_secret(replica_state(d->node->replica), &key);
+    return (config_parse_access_key(text, &key.id, &key.secrets[0]) &&
+            access_keeps_secret(replica_state(d->node->replica), &key)) ||
+           dev_fail("%s: the existing data has no access key '%.*s' with this secret: pass a "
+                    "current key with --key, or delete the directory to start again",
+                    d->dir, (int)strcspn(text, ":"), text);
+}
+
+/* Lets the health checks succeed, and runs the user's command or prints the endpoints. */
+static void
+announce(struct dev *d)
+{
+    d->is_ready = true;
+    if (d->command != NULL)
+        run_command(d);
+    else if (!dev_print(d))
+        stop(d, EXIT_FAILED);
 }
 
 static void
@@ -242,19 +300,18 @@ poll_ready_cb(uv_timer_t *timer)
     struct dev *d = timer->data;
     struct node *n = d->node;
     if (!n->accepts_clients || n->keyring.keys->may_be_old ||
-        replica_state(n->replica)->next_key == KEY_FIRST)
+        !replica_accepts_requests(n->replica) || replica_state(n->replica)->next_key == KEY_FIRST)
         return;
+    bool has_keys = check_key(d, d->key);
+    if (has_keys && add_keys(d))
+        return; /* The network threads get the new keys in the node's next iteration. */
     (void)uv_timer_stop(timer);
-    if (!has_key(d)) {
-        (void)dev_fail("%s: the existing data has no access key '%.*s' with this secret: pass a "
-                       "current key with --key, or delete the directory to start again",
-                       d->dir, (int)strcspn(d->key, ":"), d->key);
+    for (size_t i = 1; has_keys && i < d->key_options.count; i++)
+        has_keys = check_key(d, d->keys[i]);
+    if (has_keys)
+        announce(d);
+    else
         stop(d, EXIT_FAILED);
-    } else if (d->command != NULL) {
-        run_command(d);
-    } else if (!dev_print(d)) {
-        stop(d, EXIT_FAILED);
-    }
 }
 
 void
@@ -277,6 +334,7 @@ void
 dev_detach(struct dev *d)
 {
     mask_signals(SIG_BLOCK);
+    d->is_ready = false;
     (void)uv_timer_stop(&d->timer);
     if (d->is_command_running)
         (void)uv_process_kill(&d->process, SIGTERM);

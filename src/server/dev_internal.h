@@ -3,6 +3,7 @@
 #define HF_SERVER_DEV_INTERNAL_H
 
 #include "base/limits.h"
+#include "protocol/http/filter.h"
 #include "server/dev.h"
 
 #include <limits.h>
@@ -10,6 +11,10 @@
 #define DEV_HOST_BYTES 256
 /* The buffer size for the path of any file in the directory of --dev. */
 #define DEV_PATH_BYTES (PATH_MAX + 32)
+/* The buffer size for ID:SECRET. */
+#define DEV_KEY_BYTES  (LIMIT_ACCESS_ID_BYTES + LIMIT_ACCESS_SECRET_BYTES + 2)
+#define DEV_LIST_MAX   24
+#define DEV_REGION     "us-east-1"
 
 enum dev_port_id {
     DEV_WEBSOCKET,
@@ -33,12 +38,19 @@ struct dev_port_info {
 
 extern const struct dev_port_info DEV_PORTS[DEV_PORT_COUNT];
 
+/* The values of an option that can be repeated. */
+struct dev_list {
+    char *items[DEV_LIST_MAX];
+    size_t count;
+};
+
 struct dev {
     /* The command line. The strings are borrowed, and are NULL if they were not given. */
     const char *dir_option;
     const char *listen_option;
-    const char *host_option;
-    char *key_option; /* dev_setup() overwrites its secret. */
+    struct dev_list hosts;
+    struct dev_list origin_options;
+    struct dev_list key_options; /* dev_setup() overwrites their secrets. */
     char **command;
     bool is_json;
 
@@ -46,10 +58,14 @@ struct dev {
     /* The sockets that reserve `ports` for the node. Each is bound but does not listen.
      * An element without a socket is -1. */
     int reservations[DEV_PORT_COUNT];
-    char dir[PATH_MAX]; /* The absolute path, or empty until the directory exists. */
-    int dir_fd;         /* Holds the lock on the directory, or is -1. */
-    char key[LIMIT_ACCESS_ID_BYTES + LIMIT_ACCESS_SECRET_BYTES + 2]; /* ID:SECRET */
+    char dir[PATH_MAX];      /* The absolute path, or empty until the directory exists. */
+    int dir_fd;              /* Holds the lock on the directory, or is -1. */
+    char key[DEV_KEY_BYTES]; /* The access key that is printed. */
+    char keys[DEV_LIST_MAX][DEV_KEY_BYTES]; /* The copies of key_options. */
     struct config *config;
+    struct http_filter filter;
+    struct bytes origins;  /* All allowed origins, as a string with spaces between them. */
+    _Atomic bool is_ready; /* True while health checks may succeed. */
 
     struct node *node;
     uv_timer_t timer;     /* Polls the node until it is ready. */
@@ -68,6 +84,9 @@ bool dev_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Reserves the ports, creates the files and sets d->config. Prints an error and returns false on
  * failure. Call dev_remove_setup() in either case. */
 bool dev_setup(struct dev *d) MUST_USE;
+
+/* Adds the filter for HTTP and WebSocket requests to d->config. */
+void dev_install_filter(struct dev *d);
 
 /* Releases everything that dev_setup() acquired, and deletes a temporary directory. */
 void dev_remove_setup(struct dev *d);

@@ -41,6 +41,7 @@ describe(const struct dev *d, struct endpoints_text *t)
         .key = d->key,
         .key_id = t->key_id,
         .secret = t->secret,
+        .region = DEV_REGION,
     };
     environment_init(&t->environment, &source);
 }
@@ -88,11 +89,15 @@ write_shell(const struct dev *d, const struct endpoints_text *t, struct bytes *o
         if (DEV_PORTS[id].scheme != NULL)
             bytes_printf(out, "#   %-26s %s\n", DEV_PORTS[id].title, t->urls[id]);
     bytes_printf(out, "#   %-26s id %s, secret %s\n", "Access key", t->key_id, t->secret);
+    for (size_t i = 1; i < d->key_options.count; i++)
+        bytes_printf(out, "#   %-26s id %.*s\n", "Access key", (int)strcspn(d->keys[i], ":"),
+                     d->keys[i]);
     bytes_printf(out, "#   %-26s %.*s (%s)\n#\n", "Data", (int)strcspn(d->dir, "\n"), d->dir,
                  d->dir_option != NULL ? "kept at exit" : "removed at exit");
     bytes_put_text(out, "# These lines configure holdfastctl, the client libraries and "
                         "the AWS tools:\n");
     environment_put_shell(&t->environment, out);
+    bytes_put_text(out, "# Ready.\n"); /* Testcontainers waits for this word from LocalStack. */
 }
 
 bool

@@ -50,8 +50,9 @@ const char *
 dev_host(const struct dev *d)
 {
     const char *address = dev_listen_address(d);
-    if (d->host_option != NULL)
-        return d->host_option;
+    for (size_t i = 0; i < d->hosts.count; i++)
+        if (d->hosts.items[i][0] != '*')
+            return d->hosts.items[i];
     if (strcmp(address, "::") == 0)
         return "::1";
     return strcmp(address, "0.0.0.0") == 0 ? LOOPBACK : address;
@@ -226,7 +227,7 @@ write_certificates(const struct dev *d)
 {
     const struct cert_request authority = {.kind = CERT_CA, .common = "Holdfast development CA"};
     const struct cert_request node = {.kind = CERT_NODE, .node_id = 1};
-    const struct cert_request server = {
+    struct cert_request server = {
         .kind = CERT_SERVER,
         .common = "holdfast-dev",
         .names = {"localhost", "*.q.localhost", LOOPBACK, "::1", dev_host(d)},
@@ -234,6 +235,10 @@ write_certificates(const struct dev *d)
     char reason[CERT_REASON_MAX];
     char path[DEV_PATH_BYTES];
     struct cert_pair ca = {0};
+    _Static_assert(5 + DEV_LIST_MAX <= CERT_NAMES_MAX, "the certificate must hold every --host");
+    for (size_t i = 0; i < d->hosts.count; i++)
+        if (d->hosts.items[i] != dev_host(d))
+            server.names[server.name_count++] = d->hosts.items[i];
     if (!has_file(d, "ca.pem") && !write_certificate(d, "ca", &authority, NULL))
         return false;
     bool is_done = (cert_read_file(path_of(d, "ca.pem", path), reason, &ca.cert_pem) == ST_OK &&
@@ -246,28 +251,34 @@ write_certificates(const struct dev *d)
 }
 
 static bool
-set_key(struct dev *d, const char *origin, const char *text)
+read_key(const char *origin, const char *text, char ret_key[DEV_KEY_BYTES])
 {
     struct slice id, secret;
     if (!config_parse_access_key(text, &id, &secret))
         return dev_fail("%s: expected ID:SECRET, each with 1 to 64 characters from "
                         "A-Z, a-z, 0-9, '-' and '_'",
                         origin);
-    (void)snprintf(d->key, sizeof d->key, "%s", text);
+    (void)snprintf(ret_key, DEV_KEY_BYTES, "%s", text);
     return true;
 }
 
-/* Sets d->key from the option --key, if that is given. */
+/* Copies the options --key to d->keys, and the first of them also to d->key. */
 static bool
-take_key_option(struct dev *d)
+take_key_options(struct dev *d)
 {
-    if (d->key_option == NULL)
-        return true;
-    if (!set_key(d, "--key", d->key_option))
-        return false;
-    /* Every user of the machine can read the command line in /proc. */
-    char *secret = strchr(d->key_option, ':') + 1;
-    memset(secret, '*', strlen(secret));
+    for (size_t i = 0; i < d->key_options.count; i++) {
+        char *option = d->key_options.items[i];
+        size_t id_size = strcspn(option, ":");
+        if (!read_key("--key", option, d->keys[i]))
+            return false;
+        for (size_t other = 0; other < i; other++)
+            if (strncmp(d->keys[other], option, id_size + 1) == 0)
+                return dev_fail("--key: the id '%.*s' occurs twice: give each key its own id",
+                                (int)id_size, option);
+        /* Every user of the machine can read the command line in /proc. */
+        memset(option + id_size + 1, '*', strlen(option + id_size + 1));
+    }
+    memcpy(d->key, d->keys[0], sizeof d->key);
     return true;
 }
 
@@ -287,7 +298,7 @@ complete_key(struct dev *d, bool is_new)
         if (cert_read_file(path_of(d, "access-key", path), reason, &text) != ST_OK)
             return dev_fail("%s", reason);
         text[strcspn(text, "\r\n")] = '\0';
-        bool is_valid = set_key(d, path, text);
+        bool is_valid = read_key(path, text, d->key);
         mem_free_secret(text);
         return is_valid;
     }
@@ -365,13 +376,14 @@ dev_setup(struct dev *d)
     d->dir_fd = -1;
     for (size_t id = 0; id < DEV_PORT_COUNT; id++)
         d->reservations[id] = -1;
-    if (!take_key_option(d) || !reserve_ports(d) || !open_dir(d))
+    if (!take_key_options(d) || !reserve_ports(d) || !open_dir(d))
         return false;
     bool is_new = disk_check_unused(path_of(d, "data", path), &error) == ST_OK;
     if (!write_certificates(d) || !build_config(d) || !complete_key(d, is_new))
         return false;
     if (d->config->initial_admin_key == NULL)
         d->config->initial_admin_key = mem_copy_text(d->key);
+    dev_install_filter(d);
     config_cluster_id(d->config, cluster_id);
     return !is_new ||
            disk_init(path, 1, cluster_id, &d->config->initial_cluster, &error) == ST_OK ||
@@ -397,4 +409,5 @@ dev_remove_setup(struct dev *d)
     if (d->dir_fd >= 0)
         (void)close(d->dir_fd);
     config_free(d->config);
+    bytes_fini(&d->origins);
 }

@@ -2,6 +2,7 @@
 noinst_LIBRARIES += src/server/libserver.a
 src_server_libserver_a_SOURCES = \
 	src/server/dev.c src/server/dev.h src/server/dev_internal.h src/server/dev_output.c src/server/dev_setup.c \
+	src/server/dev_http.c \
 	src/server/listeners.c src/server/listeners.h \
 	src/server/loop.c \
 	src/server/rejoin.c src/server/rejoin.h \

@@ -3,7 +3,7 @@
 #ifndef HF_PROTOCOL_HTTP_CONTEXT_H
 #define HF_PROTOCOL_HTTP_CONTEXT_H
 
-#include "protocol/http/exchange.h"
+#include "protocol/http/filter.h"
 
 #define HTTP_HANDLERS 4
 
@@ -12,6 +12,7 @@ struct http_context {
     void *state[HTTP_HANDLERS]; /* The per-thread state of each handler. */
     size_t handler_count;
     size_t max_body_bytes;
+    const struct http_filter *filter; /* NULL unless the caller sets it. */
     /* The allowed origin or "*", or NULL if CORS is disabled. */
     const char *cors_origin;
     uint64_t random;      /* The state of the generator for request ids. */

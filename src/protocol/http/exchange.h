@@ -58,6 +58,8 @@ struct http_exchange {
     const struct access_keys *keys;
     /* The wall clock in milliseconds since 1970, for detecting expired signatures. */
     uint64_t now_ms;
+    /* The region in the ARNs of a client that signs for the region "local", or NULL for that one. */
+    const char *local_region;
     uint64_t conn;
     struct stream *stream; /* See http_io.stream. */
     /* A pseudorandom number that is new for each exchange. Handlers build request ids

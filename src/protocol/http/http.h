@@ -11,6 +11,7 @@ struct http_options {
     size_t handler_count;
     const char *cors_origin; /* NULL if CORS is disabled. */
     bool has_tls;
+    const struct http_filter *filter; /* May be NULL. */
     /* All network threads call these callbacks. */
     uint64_t (*wall_ms_cb)(void *context);
     uint64_t (*random_cb)(void *context);

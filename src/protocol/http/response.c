@@ -56,8 +56,10 @@ http_response_write(const struct http_response *r,
     bytes_put_decimal(out, r->status);
     bytes_put_u8(out, ' ');
     bytes_put_text(out, phrase_of(r->status));
-    bytes_put_text(out, "\r\nDate: ");
-    bytes_put_slice(out, style->date);
+    if (style->date.size > 0) {
+        bytes_put_text(out, "\r\nDate: ");
+        bytes_put_slice(out, style->date);
+    }
     bytes_put_text(out, "\r\n");
     bytes_put(out, r->headers.data, r->headers.size);
     if (style->cors_origin != NULL)

@@ -118,6 +118,7 @@ exchange_of(struct http_conn *c, const struct http_request *request, struct http
         .request = request,
         .keys = io->keys,
         .now_ms = io->wall_ms,
+        .local_region = c->context->filter != NULL ? c->context->filter->local_region : NULL,
         .conn = c->closed.rpc.conn,
         .stream = io->stream,
         .random = http_context_random(c->context),
@@ -330,6 +331,10 @@ identify(struct client_identity *identity, const struct http_request *request, c
 static void
 dispatch(struct http_conn *c, const struct http_request *request, struct http_io *io)
 {
+    if (http_filter_respond(c->context->filter, request, io->out)) {
+        set_state(c, CONN_OVER, io);
+        return;
+    }
     /* Reject a large request before it is parsed if too many bytes are pending. Each tenant has a
      * lower limit, which http_io.admit_cb checks. */
     if (c->context->pending_bytes >= LIMIT_HTTP_PENDING_BYTES &&

@@ -90,7 +90,7 @@ sns_read_topic(struct sns_exchange *e, const char *parameter)
     struct arn arn = {.resource.size = 0};
     if (!read_arn(e, parameter, &arn))
         return false;
-    if (!slice_equal(arn.region, e->region))
+    if (!slice_equal(signature_region(e->x, arn.region), e->region))
         return sns_fail(e, SNS_PARAMETER,
                         "%s Reason: The ARN has the region '%.*s', but the request is "
                         "signed for '%.*s'",

@@ -290,7 +290,8 @@ check_claim(struct signature_checker *c,
         if (secret.size == 0 || (i == 1 && x->now_ms >= key->until_ms) ||
             !is_signed_with(c, claim, secret, to_sign))
             continue;
-        *ret_signer = (struct signer){key, claim->scope[2], access_credential(key, (unsigned)i)};
+        *ret_signer = (struct signer){key, signature_region(x, claim->scope[2]),
+                                      access_credential(key, (unsigned)i)};
         return sqs_no_error();
     }
     return sqs_refuse(FAULT_SIGNATURE, NULL);
@@ -340,4 +341,11 @@ signature_service(const struct http_request *r)
         if (slice_equal_text(name, "X-Amz-Credential"))
             return service_before(value, "%2F" TERMINATOR);
     return slice_of(NULL, 0);
+}
+
+struct slice
+signature_region(const struct http_exchange *x, struct slice name)
+{
+    bool is_alias = x->local_region != NULL && slice_equal_text(name, "local");
+    return is_alias ? slice_from_text(x->local_region) : name;
 }

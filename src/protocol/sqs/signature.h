@@ -43,8 +43,8 @@ struct signature_checker {
 /* The authenticated sender of a request. */
 struct signer {
     const struct access_key *key; /* Borrowed from the exchange's keys. */
-    /* The region that the client signed with. It points into the request or into the
-     * checker's buffer, and is valid until the next signature is checked. */
+    /* The result of signature_region() for the region that the client signed with. It is valid
+     * until the request ends or the next signature is checked. */
     struct slice region;
     struct credential credential;
 };
@@ -59,6 +59,9 @@ void signature_checker_fini(struct signature_checker *c);
  * verifying the signature. The name is borrowed from the request, and consists of
  * lower-case letters, digits and hyphens. It is empty if the request names no service. */
 struct slice signature_service(const struct http_request *r);
+
+/* Returns the region that `name` stands for. See http_exchange.local_region. */
+struct slice signature_region(const struct http_exchange *x, struct slice name);
 
 /* Verifies that the request is signed for `service`, whose name has
  * SIGNATURE_SERVICE_BYTES, and sets *ret_signer on success. Otherwise returns

@@ -3,6 +3,8 @@
  * control connection instead. */
 #include "protocol/websocket/internal.h"
 
+#include "protocol/http/filter.h"
+#include "protocol/http/request.h"
 #include "protocol/websocket/handshake.h"
 
 #include <string.h>
@@ -22,6 +24,22 @@ is_origin_allowed(const char *allowed, struct slice origin)
         allowed += size + strspn(allowed + size, " ");
     }
     return false;
+}
+
+/* Returns true if the listener has a filter and the upgrade request has not passed it. The response
+ * has then been written. */
+static bool
+is_filtered(struct stream *s, struct slice header)
+{
+    const struct websocket_thread_context *context = s->thread_context;
+    struct http_request request;
+    struct http_framing framing;
+    if (context->options.filter == NULL)
+        return false;
+    if (http_request_read(header, &request, &framing) == 0)
+        return http_filter_respond(context->options.filter, &request, output_begin(&s->out));
+    http_refusal(output_begin(&s->out));
+    return true;
 }
 
 static enum status
@@ -86,6 +104,10 @@ websocket_upgrade(struct stream *s, const uint8_t *data, size_t size)
     enum http_outcome outcome = http_parse(slice_of(data, size), &upgrade, &used);
     if (outcome == HTTP_NEED_MORE && size <= LIMIT_HTTP_HEADER_BYTES)
         return 0;
+    if (outcome == HTTP_UPGRADE && is_filtered(s, slice_of(data, used - strlen("\r\n")))) {
+        s->ending = ENDING_SILENT;
+        return used;
+    }
     enum status status = ST_NOTFOUND;
     const struct websocket_thread_context *context = s->thread_context;
     if (outcome == HTTP_UPGRADE &&

@@ -24,6 +24,7 @@ struct websocket_options {
     const char *queue_domain;
     /* A space-separated list, or empty to allow all origins. */
     const char *allowed_origins;
+    const struct http_filter *filter; /* May be NULL. */
     struct reply_names names;
     struct websocket_control_options control;
 };

@@ -18,6 +18,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, test } from "node:test";
 import { program, until } from "../lib/harness.mjs";
+import { HttpConnection, elements, httpRequest, outcome, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const server = program("server", "holdfastd");
 const tool = program("ctl", "holdfastctl");
@@ -132,9 +133,187 @@ test("the key comes from --key, or else from the variable or the file that the e
   assert.deepEqual(readdirSync(tmp), []);
 });
 
+const ask = (node, port, request) =>
+  HttpConnection.once(node.urls[port].replace("wss:", "https:"), request, { ca: readFileSync(node.ca) });
+
+test("every --key works at once, and a kept directory gains new keys but changes no secret", async () => {
+  const options = (...keys) => ["--dir", join(base, "keys"), ...keys.map((key) => `--key=${key}`)];
+  for (const keys of [
+    ["test:test", "x:hidden"],
+    ["test:test", "xy:hidden", "x:hidden"],
+  ]) {
+    const node = await startDev(...options(...keys));
+    for (const [id, secret] of keys.map((key) => key.split(":")))
+      assert.equal(
+        outcome(await ask(node, "sqs", sqsRequest({ id, secret }, "CreateQueue", { QueueName: id }))),
+        "200",
+      );
+    assert.equal(node.env.HOLDFAST_ACCESS_KEY, "test:test");
+    assert.doesNotMatch(readFileSync(`/proc/${node.pid}/cmdline`, "utf8"), /hidden/);
+    assert.equal(await node.stop(), 0);
+  }
+  const changed = run(server, [...DEV, ...options("test:test", "x:other"), "--", "true"]);
+  assert.equal(changed.status, 1);
+  assert.match(changed.stderr, /has no access key 'x' with this secret/);
+});
+
+const UPGRADE = {
+  upgrade: "websocket",
+  connection: "upgrade",
+  "sec-websocket-version": 13,
+  "sec-websocket-key": `${"A".repeat(22)}==`,
+};
+
+test("the health checks of ElasticMQ and LocalStack succeed, and nothing else is unauthenticated", async () => {
+  const node = await startDev();
+  for (const [path, ...texts] of [
+    ["/health", '"sqs": "running"', '"initScripts": "initialized"'],
+    ["/_localstack/health?reload", '"services": {"sns": "running", "sqs": "running"}', '"sqs": "available"'],
+    ["/_localstack/init", '"READY": true'],
+    ["/_localstack/init/ready", '"completed": true'],
+  ]) {
+    const response = await fetch(node.urls.sqs + path);
+    const body = await response.text();
+    assert.deepEqual(
+      [response.status, response.headers.get("content-type"), typeof JSON.parse(body)],
+      [200, "application/json", "object"],
+    );
+    for (const text of texts) assert.ok(body.includes(text), `${path}: ${body}`);
+    assert.equal((await fetch(node.urls.sqs + path, { method: "HEAD" })).status, 200);
+  }
+  assert.equal((await fetch(`${node.urls.sqs}/?Action=ListQueues`)).status, 403);
+  ctl(node.env, "queue", "declare", "health");
+  assert.equal((await ask(node, "websocket", httpRequest("GET", "/health", UPGRADE))).status, 101);
+  await node.stop();
+});
+
+test("literal ARNs and queue URLs in us-east-1 work for a client in the region local", async () => {
+  const node = await startDev();
+  assert.deepEqual([node.env.AWS_REGION, node.env.AWS_DEFAULT_REGION], ["us-east-1", "local"]);
+  async function call(...args) {
+    const { status, text } = await ask(node, "sqs", sqsRequest(node.key, ...args));
+    assert.equal(status, 200, text);
+    return text;
+  }
+  const sqs = async (...args) => JSON.parse(await call(...args));
+  const sns = (Action, more) => call(null, `${new URLSearchParams({ Action, ...more })}`, { service: "sns" });
+  const [jobs, dead] = ["jobs", "dead"].map((name) => `arn:aws:sqs:us-east-1:000000000000:${name}`);
+  const TopicArn = "arn:aws:sns:us-east-1:000000000000:news";
+  const redrive = { deadLetterTargetArn: dead, maxReceiveCount: 3 };
+  await sqs("CreateQueue", { QueueName: "dead" });
+  await sqs("CreateQueue", { QueueName: "jobs", Attributes: { RedrivePolicy: JSON.stringify(redrive) } });
+  assert.deepEqual(elements(await sns("CreateTopic", { Name: "news" }), "TopicArn"), [TopicArn]);
+  await sns("Subscribe", { TopicArn, Protocol: "sqs", Endpoint: jobs });
+  assert.deepEqual(elements(await sns("ListSubscriptionsByTopic", { TopicArn }), "Endpoint"), [jobs]);
+  for (const QueueUrl of [
+    "https://sqs.us-east-1.amazonaws.com/000000000000/jobs",
+    "http://sqs.us-east-1.localhost.localstack.cloud:4566/000000000000/jobs",
+    "http://localhost:4566/queue/us-east-1/000000000000/jobs",
+    "http://localhost:9324/queue/jobs",
+  ]) {
+    const { Attributes } = await sqs("GetQueueAttributes", { QueueUrl, AttributeNames: ["All"] });
+    assert.deepEqual([Attributes.QueueArn, JSON.parse(Attributes.RedrivePolicy)], [jobs, redrive]);
+    await sns("Publish", { TopicArn, Message: QueueUrl });
+    const body = JSON.parse((await sqs("ReceiveMessage", { QueueUrl, WaitTimeSeconds: 20 })).Messages[0].Body);
+    assert.deepEqual([body.TopicArn, body.Message], [TopicArn, QueueUrl]);
+  }
+  await sns("Publish", { TopicArn: TopicArn.replace("us-east-1", "local"), Message: "x" });
+  await assert.rejects(sns("Publish", { TopicArn: TopicArn.replace("us-", "sa-"), Message: "x" }), /has the region/);
+  await node.stop();
+});
+
+const PAGES = { sqs: "/health", "sqs-tls": "/health", admin: "/", metrics: "/status", websocket: "/jobs" };
+
+/** Sends each case's headers to each port. A case also gives the option that the rejection must name, if there is one. */
+async function checkRequests(node, cases, pages = PAGES) {
+  ctl(node.env, "queue", "declare", "jobs");
+  for (const [port, path] of Object.entries(pages))
+    for (const [headers, option] of cases) {
+      const all = { host: "localhost:4566", ...(port === "websocket" && UPGRADE), ...headers };
+      const { status, text } = await ask(node, port, httpRequest("GET", path, all));
+      assert.deepEqual(
+        [status, /allow it with (\S+)/.exec(text)?.[1]],
+        [option ? 403 : port === "websocket" ? 101 : 200, option],
+        `${port} ${JSON.stringify(headers)}`,
+      );
+    }
+}
+
+test("every HTTP and WebSocket port rejects a foreign Host and cross-site requests", async () => {
+  const node = await startDev();
+  assert.deepEqual(
+    Object.keys(node.urls).filter((port) => !PAGES[port]),
+    ["amqp", "amqp-tls"],
+  );
+  await checkRequests(node, [
+    ...["LocalHost", "jobs.q.localhost:1", "172.17.0.2:1", "[::1]:1", "host.docker.internal"].map((host) => [{ host }]),
+    ...["localhost.example.net", "127.0.0.1.example.net", "notlocalhost"].map((host) => [{ host }, "--host"]),
+    [{ host: "example.net:4566", origin: "http://example.net:4566", "sec-fetch-site": "same-origin" }, "--host"],
+    ...["http://example.net:4566", "https://example.net", "http://localhost:3000", "null"].map((origin) => [
+      { origin },
+      "--allow-origin",
+    ]),
+    ...["cross-site", "same-site"].map((site) => [{ "sec-fetch-site": site }, "--allow-origin"]),
+    [{ origin: "https://localhost:4566", "sec-fetch-site": "same-origin" }],
+    [{ "sec-fetch-site": "none" }],
+  ]);
+  // WebSocket libraries send these origins.
+  const origins = ["http://localhost:4566", "wss://127.0.0.1:4566", "http://localhost/", "localhost"];
+  await checkRequests(
+    node,
+    origins.map((origin) => [{ origin }]),
+    { websocket: "/jobs" },
+  );
+  await checkRequests(node, [[{ origin: "http://localhost" }, "--allow-origin"]], { sqs: "/health" });
+  // An image request to http://0.0.0.0 has only the User-Agent of a browser.
+  await checkRequests(node, [[{ "user-agent": "Mozilla/5.0" }, "--allow-origin"]], { sqs: "/?Action=ListQueues" });
+
+  const signed = sqsRequest(
+    node.key,
+    "CreateQueue",
+    { QueueName: "forged" },
+    { headers: { origin: "https://example.net" } },
+  );
+  assert.equal((await ask(node, "sqs", signed)).status, 403);
+  assert.doesNotMatch(ctl(node.env, "queue", "list"), /forged/);
+  await node.stop();
+});
+
+test("options and configuration keys allow further hosts and origins", async () => {
+  const started = launch(
+    [
+      ...DEV,
+      "--json",
+      "--listen=127.0.0.1",
+      "--host=*.example.org",
+      "--host=127.0.0.1",
+      "--host=mq.example.net",
+      "--allow-origin=http://a.test",
+    ],
+    { HOLDFAST_ALLOWED_ORIGINS: "http://b.test", HOLDFAST_SQS_CORS_ORIGIN: "http://c.test" },
+  );
+  const node = JSON.parse(await started.firstLine());
+  await checkRequests(node, [
+    ...["compose_service:4566", "mq.example.net", "sqs.us-east-1.example.org"].map((host) => [{ host }]),
+    [{ host: "badexample.org" }, "--host"],
+    [{ host: "holdfast:9443", origin: "https://holdfast:9443" }],
+    ...["a", "b", "c"].map((name) => [{ origin: `http://${name}.test`, "sec-fetch-site": "cross-site" }]),
+    [{ origin: "http://a.test.example.net" }, "--allow-origin"],
+  ]);
+  for (const [origin, ...expected] of [
+    ["http://a.test", 204, "*"],
+    ["http://d.test", 403, null],
+  ]) {
+    const { status, headers } = await fetch(node.urls.sqs, { method: "OPTIONS", headers: { origin } });
+    assert.deepEqual([status, headers.get("access-control-allow-origin")], expected);
+  }
+  (await HttpConnection.open(node.urls.admin, { ca: readFileSync(node.ca), servername: "mq.example.net" })).drop();
+  await started.stop();
+});
+
 test("a shell can read the output", () => {
   const dir = join(base, "it's $HOME");
-  const script = `"$@" | { eval "$(sed /AWS_DEFAULT_REGION/q)"; echo "$HOLDFAST_CA"; ${tool} queue declare jobs >&2 && echo served; kill "$(cat "$PID")"; }`;
+  const script = `"$@" | { eval "$(sed '/^# Ready[.]$/q')"; echo "$HOLDFAST_CA"; ${tool} queue declare jobs >&2 && echo served; kill "$(cat "$PID")"; }`;
   const withPid = ["sh", "-c", 'echo $$ >"$PID"; exec "$@"', "sh"];
   const { stdout, stderr } = run("sh", ["-c", script, "sh", ...withPid, server, ...DEV, "--dir", dir], {
     PID: join(base, "pid"),
@@ -178,6 +357,10 @@ test("bad input gives one error that names the fix, and leaves no files", async 
     [["--dir", foreign], 1, /choose a new or empty --dir/],
     [["--dir", shared, "--", "true"], 1, /other users can write to this directory: .*chmod go-w/],
     [["--key", "test"], 1, /--key: expected ID:SECRET/],
+    [["--key", "a:b", "--key", "test"], 1, /--key: expected ID:SECRET/],
+    [["--key", "a:b", "--key", "a:c"], 1, /the id 'a' occurs twice/],
+    [Array(25).fill("--key=a:b"), 2, /--key can be given at most 24 times/],
+    [["--allow-origin", "http://localhost:3000/"], 2, /origin without a path/],
     [["--host", "a b"], 1, /not a host name or address: a b/],
     [["--port", "4566"], 2, /expected NAME=PORT/],
     [["--listen", "0.0.0.0:80"], 2, /without a port/],
