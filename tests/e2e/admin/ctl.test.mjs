@@ -1,5 +1,5 @@
-// Tests holdfastctl as users and scripts run it: JSON output, exit codes, help, invalid options, contexts, credentials,
-// confirmation prompts, completions and tables.
+// Tests holdfastctl as users and scripts run it: JSON output, exit codes, contexts, credentials, confirmation prompts
+// and tables. ctl_usage.test.mjs has the tests that need no server.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import {
@@ -15,48 +15,27 @@ import {
 } from "node:fs";
 import net from "node:net";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
 import tls from "node:tls";
+import {
+  EXIT,
+  ctl,
+  document,
+  environment,
+  hasProgram,
+  home,
+  name,
+  program,
+  table,
+  testDocumentsWithJq,
+  words,
+} from "../lib/ctl.mjs";
 import { Cluster, program as programOf, root, sleep, until } from "../lib/harness.mjs";
 
-const program = programOf("ctl", "holdfastctl");
-const hasProgram = (name, ...args) => spawnSync(name, args).error === undefined;
-const hasJq = hasProgram("jq", "--version");
 const canScript = hasProgram("script", "--version");
-const EXIT = {
-  done: 0,
-  failed: 1,
-  usage: 2,
-  noLeader: 3,
-  notFound: 4,
-  exists: 5,
-  unreachable: 6,
-  refused: 7,
-  denied: 8,
-  timeout: 9,
-};
+let cluster, socket, logins;
 
-let cluster, home, socket, logins;
-const documents = []; // The JSON outputs, which the last test passes to jq together because jq is slow to start.
-
-/** Returns a minimal environment without the caller's HOLDFAST_ variables. */
-function environment(more = {}) {
-  const env = { PATH: process.env.PATH, HOME: home, ...more };
-  if (process.env.ASAN_OPTIONS) env.ASAN_OPTIONS = process.env.ASAN_OPTIONS;
-  return env;
-}
-function ctl(args, { env = {}, input = "" } = {}) {
-  const r = spawnSync(program, args, {
-    encoding: "utf8",
-    timeout: 60000,
-    input,
-    env: environment(env),
-    cwd: cluster?.dir,
-  });
-  assert.equal(r.error, undefined, `${args.join(" ")}: ${r.error}`);
-  return r;
-}
 async function ctlAsync(args) {
   const child = spawn(program, args, { env: environment(), stdio: ["ignore", "pipe", "pipe"] });
   let stdout = "";
@@ -83,40 +62,8 @@ async function subUntilTimeout(...args) {
   return r;
 }
 
-/** Parses standard output as one JSON document. Asserts that a failure includes its error and exit code. */
-function document(r, what) {
-  let value;
-  assert.doesNotThrow(() => {
-    value = JSON.parse(r.stdout);
-  }, `${what}: not a single JSON document: '${r.stdout}' (${r.stderr})`);
-  assert.equal(typeof value, "object", what);
-  documents.push(r.stdout);
-  if (r.status !== 0 && value.ok === undefined) {
-    assert.equal(typeof value.error, "string", `${what}: no error in ${r.stdout}`);
-    assert.notEqual(value.error, "", what);
-    assert.equal(value.exit, r.status, what);
-  }
-  return value;
-}
-const words = (c) => (c.verb ? [c.noun, c.verb] : [c.noun]);
-const name = (c) => words(c).join(" ");
-const table = () => JSON.parse(ctl(["help", "--json"]).stdout).commands;
-const anyArguments = (c) => {
-  const required = c.arguments.replace(/\[[^\]]*\]+/g, "").trim();
-  return required === ""
-    ? []
-    : required
-        .split(" ")
-        .map(
-          (w) =>
-            ({ "SETTING=VALUE...": "max-tasks=9", "HOST:PORT": "127.0.0.1:1", ROLE: "admin", DATE: "2026-11-30" })[w] ??
-            "9",
-        );
-};
-
 before(
   async () => {
-    home = mkdtempSync(join(tmpdir(), "holdfast-ctl-"));
     cluster = await Cluster.up({ nodes: 1 });
     socket = cluster.info.nodes[0].socket;
     logins = join(home, "logins.json");
@@ -126,146 +73,7 @@ before(
 );
 after(() => {
   cluster?.down();
-  rmSync(home, { recursive: true, force: true });
 });
-
-test("the first help fits in 50 lines, and help --all lists every command", () => {
-  const help = ctl(["--help"]).stdout;
-  assert.equal(ctl(["-h"]).stdout, help);
-  const lines = help.trimEnd().split("\n");
-  assert.ok(lines.length <= 50 && lines.every((line) => line.length <= 80), help);
-  const listed = (text) => table().filter((c) => new RegExp(`^  ${name(c)}\\b`, "m").test(text));
-  assert.equal(listed(help).length, 25); // A renamed command must not vanish from the help.
-  assert.deepEqual(listed(ctl(["help", "--all"]).stdout), table());
-});
-
-test("every command has help with an example and its own options, as text and as a document", () => {
-  const connection = ctl(["help", "connection"]).stdout;
-  for (const c of table()) {
-    const r = ctl([...words(c), "--help"]);
-    assert.equal(r.status, 0, name(c));
-    assert.ok(r.stdout.startsWith(`usage: holdfastctl ${name(c)}`), r.stdout);
-    assert.match(r.stdout, new RegExp(`^Examples?:\n  holdfastctl ${name(c)}`, "m"));
-    for (const option of c.options) {
-      const row = new RegExp(`^  --${option}\\s`, "m");
-      assert.equal(row.test(r.stdout), c.machine || !row.test(connection), `${name(c)} --${option}`);
-    }
-    const d = document(ctl([...words(c), "--help", "--json"]), name(c));
-    assert.deepEqual(d.commands[0], c);
-    assert.equal(ctl(["help", ...words(c)]).stdout, r.stdout);
-  }
-});
-
-test("help explains a noun, and a noun without a verb is a usage error", () => {
-  for (const noun of new Set(
-    table()
-      .filter((c) => c.verb)
-      .map((c) => c.noun),
-  )) {
-    const help = ctl(["help", noun]);
-    assert.equal(help.status, 0);
-    for (const c of table().filter((d) => d.noun === noun && d.verb))
-      assert.match(help.stdout, new RegExp(`^  ${name(c)}\\b`, "m"));
-    if (!table().some((c) => c.noun === noun && !c.verb)) {
-      assert.equal(ctl([noun, "help"]).stdout, help.stdout);
-      assert.equal(ctl([noun]).status, EXIT.usage);
-    }
-  }
-});
-
-/** Reads the help of all commands, and maps each option to a valid value, or to null for a flag. */
-function optionValues(commands) {
-  const values = {};
-  for (const c of [...commands, { noun: "connection" }])
-    for (const [, option, value] of ctl([...words(c), "--help"]).stdout.matchAll(
-      /^  --([a-z-]+)(?: (\S+))? *(?: {2}|\n)/gm,
-    ))
-      values[option] = value === undefined ? null : value.includes("|") ? value.split("|")[0] : "1";
-  values.state = "waiting"; // The help lists the values of this option in its description.
-  return values;
-}
-
-test("an option that a command does not accept is rejected by name", () => {
-  const commands = table();
-  const values = optionValues(commands);
-  const all = Object.keys(values);
-  let round = 0;
-  for (const c of commands) {
-    const accepted = c.noun === "queue" ? [...c.options, "queue"] : c.options; // It replaces the first argument.
-    const refused = all.filter((option) => !accepted.includes(option));
-    for (const option of [refused[round % refused.length], refused[(round * 7 + 3) % refused.length]]) {
-      const given = values[option] === null ? `--${option}` : `--${option}=${values[option]}`;
-      const r = ctl([...words(c), ...anyArguments(c), given, "--json"]);
-      assert.equal(r.status, EXIT.usage, `${name(c)} ${given}: ${r.stdout}`);
-      assert.equal(document(r, name(c)).error, `${name(c)} does not take --${option}`);
-    }
-    round++;
-  }
-});
-
-test("an unknown command, unknown option or extra argument prints one JSON error", () => {
-  for (const [args, error] of [
-    [[], /a command is required/],
-    [["nonsense"], /no command 'nonsense'/],
-    [["queue", "nonsense"], /no command 'queue nonsense'/],
-    [["queue"], /requires a verb/],
-    [["queue", "lst"], /no command 'queue lst' \('queue list'\?\): see/],
-    [["publish", "x"], /\('pub'\?\)/],
-    [["create", "queue", "x"], /\('queue create'\?\)/],
-    [["list_queues"], /\('queue list'\?\)/],
-    [["msg", "nack"], /\('sub --reject'\?\)/],
-    [["topic", "subscribe"], /\('subscription create'\?\)/],
-    [["backup", "list"], /no command 'backup list'/],
-    [["backup", "create", "x"], /\('backup FILE'\?\)/],
-    [["subscription", "bind", "a", "b"], /bind QUEUE --topic NAME$/],
-    [["quue", "list"], /\('queue'\?\)/],
-    [["queue", "list", "--sokcet", "x"], /no option --sokcet \(--socket\?\): add --help/],
-    [["queue", "list", "more"], /usage: holdfastctl queue list/],
-    [["queue", "show"], /usage: holdfastctl queue show NAME/],
-    [["--nonsense"], /no option --nonsense/],
-    [["queue", "list", "--timeout", "0"], /--timeout takes a duration from 1s to 1d, in whole seconds/],
-    [["queue", "create", "a", "--tier", "gold"], /--tier takes standard\|dev/],
-    [["help", "nonsense"], /no command 'nonsense'/],
-    [["completion", "csh"], /usage: holdfastctl completion/],
-    [["queue", "set", "demo", "a", ...wss()], /not of the form SETTING=VALUE/],
-    [["queue", "show", "\xff".repeat(3), "--socket"], /--socket needs a value/],
-    [["stats", "day", "30.11.2026", ...wss()], /invalid date/],
-  ]) {
-    const r = ctl(["--json", ...args]);
-    assert.equal(r.status, EXIT.usage, args.join(" "));
-    assert.match(document(r, args.join(" ")).error, error);
-    assert.match(r.stderr, /^holdfastctl: /);
-  }
-});
-
-test(
-  "every command fails with one JSON document if the server is unreachable",
-  () => {
-    const nowhere = join(home, "nowhere");
-    for (const c of table().filter((d) => d.noun !== "help" && d.noun !== "context")) {
-      const given = [...words(c), ...anyArguments(c), "--json"];
-      if (c.options.includes("yes")) given.push("--yes");
-      if (c.options.includes("config")) given.push("--config", nowhere);
-      const transports = [];
-      if (c.socket) transports.push(["--socket", nowhere]);
-      if (c.wss) transports.push(["--url", "wss://127.0.0.1:1/", "--login-file", logins, "--timeout", "5"]);
-      if (c.machine && !c.socket) transports.push([]);
-      for (const transport of transports) {
-        const r = ctl([...given, ...transport], { env: { HOME: home } });
-        if (c.machine) document(r, name(c));
-        else {
-          // A restore reads its file before it connects.
-          const expected = c.verb === "restore" ? [EXIT.notFound] : [EXIT.unreachable, EXIT.usage, EXIT.failed];
-          assert.ok(expected.includes(r.status), `${name(c)} ${transport}: ${r.status} ${r.stderr}`);
-          document(r, name(c));
-        }
-        if (!c.machine && c.wss && transport[0] === "--url")
-          assert.equal(r.status === EXIT.usage || r.status === EXIT.unreachable, true, r.stderr);
-      }
-    }
-  },
-  { timeout: 120000 },
-);
 
 /** Returns one invocation of every command: its name, its arguments, and its exit code if that is not 0. */
 function calls() {
@@ -1351,51 +1159,6 @@ test("deploy/rolling reports usage errors and unreachable nodes", () => {
   assert.equal(good.stdout, "order: a\n", good.stderr);
 });
 
-test("the completion scripts cover every command and option", () => {
-  const dir = join(root, "deploy", "completion");
-  for (const shell of ["bash", "zsh", "fish"]) {
-    const text = ctl(["completion", shell]).stdout;
-    for (const c of table())
-      for (const word of [...words(c), ...c.options])
-        assert.match(text, new RegExp(`\\b${word}\\b`), `${shell}: ${name(c)}`);
-  }
-  // The installed completion scripts call holdfastctl.
-  const env = { ...process.env, PATH: `${dirname(program)}:${process.env.PATH}` };
-  const complete = (line) =>
-    spawnSync(
-      "bash",
-      [
-        "-c",
-        `source "$1"; read -ra COMP_WORDS <<<"$2"; [[ $2 == *" " ]] && COMP_WORDS+=("")
-    COMP_CWORD=$((\${#COMP_WORDS[@]} - 1)); _holdfastctl; printf '%s\\n' "\${COMPREPLY[@]}"`,
-        "_",
-        join(dir, "holdfastctl"),
-        line,
-      ],
-      { encoding: "utf8", env },
-    )
-      .stdout.trim()
-      .split("\n");
-  assert.deepEqual(complete("holdfastctl qu"), ["queue"]);
-  assert.deepEqual(complete("holdfastctl --socket /x --json queue del"), ["delete"]);
-  assert.deepEqual(complete("holdfastctl queue create x --tier "), ["standard", "dev"]);
-  assert.deepEqual(
-    complete("holdfastctl context set x --"),
-    table()
-      .find((c) => name(c) === "context set")
-      .options.map((o) => `--${o}`),
-  );
-  if (hasProgram("fish", "--version")) {
-    const fish = (line) =>
-      spawnSync("fish", ["--no-config", "-c", `source ${join(dir, "holdfastctl.fish")}; complete -C '${line}'`], {
-        encoding: "utf8",
-        env,
-      }).stdout;
-    assert.match(fish("holdfastctl --socket /x queue cr"), /^create\t/);
-    assert.doesNotMatch(fish("holdfastctl queue list --"), /--tier/);
-  }
-});
-
 test("context set fails without removing a file that blocks its directory", () => {
   const blocked = join(home, "blocked");
   mkdirSync(blocked);
@@ -1406,7 +1169,4 @@ test("context set fails without removing a file that blocks its directory", () =
   assert.ok(existsSync(join(blocked, "holdfast")));
 });
 
-test("jq parses each collected output as one document", { skip: !hasJq }, () => {
-  const jq = spawnSync("jq", ["-s", "length"], { input: documents.join("\n"), encoding: "utf8" });
-  assert.equal(jq.stdout, `${documents.length}\n`, jq.stderr);
-});
+testDocumentsWithJq();
