@@ -17,7 +17,7 @@
 #include "base/json/json.h"
 
 #include "base/json/json_lexer.h"
-#include "base/mem.h"
+#include "base/json/json_yajl.h"
 #include "base/text/text.h"
 
 #include <assert.h>
@@ -79,28 +79,6 @@ close_level_cb(void *context)
     return d->now != 0;
 }
 
-/* yajl does not check for allocation failures, so these callbacks abort instead. */
-static void *
-alloc_cb(void *context, size_t size)
-{
-    (void)context;
-    return mem_alloc(size);
-}
-
-static void *
-realloc_cb(void *context, void *old, size_t size)
-{
-    (void)context;
-    return mem_realloc(old, size);
-}
-
-static void
-free_cb(void *context, void *p)
-{
-    (void)context;
-    mem_free(p);
-}
-
 static bool
 parse_nested(struct scan *s, struct json_value *ret)
 {
@@ -111,7 +89,7 @@ parse_nested(struct scan *s, struct json_value *ret)
         .yajl_start_array = open_level_cb,
         .yajl_end_array = close_level_cb,
     };
-    yajl_alloc_funcs memory = {alloc_cb, realloc_cb, free_cb, NULL};
+    yajl_alloc_funcs memory = JSON_YAJL_MEMORY;
     struct depth depth = {0, 0};
     yajl_handle yajl = yajl_alloc(&callbacks, &memory, &depth);
     /* The text is known to be valid UTF-8. */

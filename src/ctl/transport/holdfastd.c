@@ -2,6 +2,7 @@
 #include "ctl/transport/holdfastd.h"
 
 #include "base/json/json.h"
+#include "base/program.h"
 #include "base/text/text.h"
 
 #include <errno.h>
@@ -19,39 +20,12 @@
 #define CHUNK_BYTES     65536
 #define ERROR_BYTES_MAX 4096
 
-/* Looks for holdfastd in the directory of holdfastctl, in ../sbin, and in ../server for
- * the build tree. Returns false if it is in none of them. */
-static bool
-find_daemon(char *out, size_t size)
-{
-    static const char *const candidates[] = {"holdfastd", "../sbin/holdfastd",
-                                             "../server/holdfastd"};
-    char self[PATH_MAX];
-    ssize_t n = readlink("/proc/self/exe", self, sizeof self - 1);
-    if (n <= 0)
-        return false;
-    self[n] = '\0';
-    char *slash = strrchr(self, '/');
-    if (slash == NULL)
-        return false;
-    slash[1] = '\0';
-    for (size_t i = 0; i < sizeof candidates / sizeof candidates[0]; i++) {
-        int length = snprintf(out, size, "%s%s", self, candidates[i]);
-        if (length > 0 && (size_t)length < size && access(out, X_OK) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* Executes holdfastd. Returns only on failure, with errno set. */
 static void
 execute(const char *const *arguments)
 {
     char path[PATH_MAX];
-    if (find_daemon(path, sizeof path))
-        (void)execv(path, (char *const *)(uintptr_t)arguments);
-    else
-        (void)execvp("holdfastd", (char *const *)(uintptr_t)arguments);
+    (void)execvp(program_find("holdfastd", path), (char *const *)(uintptr_t)arguments);
 }
 
 enum ctl_exit
