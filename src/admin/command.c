@@ -39,7 +39,7 @@ command_free(struct command *command)
     if (command->node->replica != NULL) /* It is NULL if the node is stopping. */
         admin_job_end(replica_broker(command->node->replica), &command->charge);
     for (size_t i = 0; i < command->argc; i++)
-        mem_free(command->argv[i]);
+        mem_free_secret(command->argv[i]);
     bytes_fini(&command->json);
     bytes_fini(&command->text);
     bytes_fini(&command->grant.checks);

@@ -4,6 +4,8 @@
  * command generates no passwords, and only reports the differences if the object exists.
  * It checks and proposes in one step on the leader, so concurrent declarations cannot
  * conflict. */
+#include "admin/commands/create.h"
+
 #include "admin/authz.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/subscription.h"
@@ -86,8 +88,8 @@ describe_creation(const struct creation *c)
     json_object_end(&w);
 }
 
-static unsigned
-create_queue(struct broker *b, const struct queue_spec *spec)
+unsigned
+command_create_queue(struct broker *b, const struct queue_spec *spec)
 {
     uint64_t batch = 0;
     enum status st = broker_create_queue(b, spec, &batch);
@@ -99,6 +101,20 @@ create_queue(struct broker *b, const struct queue_spec *spec)
            : st == ST_NOMEM   ? FAILURE_NO_MEMORY
            : st == ST_FULL    ? FAILURE_NO_DISK_SPACE
                               : FAILURE_INTERNAL;
+}
+
+void
+command_initial_settings(enum queue_kind kind,
+                         const struct record_settings_set *given,
+                         uint64_t *values)
+{
+    struct record_settings_set set = *given;
+    if (kind == KIND_QUEUE)
+        command_protect_limits(&set, values[SETTING_DELETE_UNUSED_SECS]);
+    retry_complete_settings(&set, values, true);
+    broker_complete_key_mode(&set, values);
+    for (uint32_t i = 0; i < set.count; i++)
+        values[set.items[i].id] = set.items[i].value;
 }
 
 /* Proposes the creation. Returns 0 or an error code from rpc/error.h. */
@@ -113,14 +129,46 @@ create(struct creation *c)
     spec->tier = tier != NULL && strcmp(tier, "dev") == 0 ? TIER_DEV : TIER_STANDARD;
     memcpy(spec->logins, c->logins, sizeof spec->logins);
     command_default_settings(c->command, c->kind, spec->tier, spec->settings);
-    if (c->kind == KIND_QUEUE)
-        command_protect_limits(&c->settings, spec->settings[SETTING_DELETE_UNUSED_SECS]);
-    retry_complete_settings(&c->settings, spec->settings, true);
-    for (uint32_t i = 0; i < c->settings.count; i++)
-        spec->settings[c->settings.items[i].id] = c->settings.items[i].value;
+    command_initial_settings(c->kind, &c->settings, spec->settings);
     if (c->kind == KIND_SUBSCRIPTION)
         return broker_create_subscription(b, &c->spec);
-    return c->kind == KIND_TOPIC ? broker_create_topic(b, spec) : create_queue(b, spec);
+    return c->kind == KIND_TOPIC ? broker_create_topic(b, spec) : command_create_queue(b, spec);
+}
+
+void
+command_refuse_creation(struct command *command,
+                        enum queue_kind kind,
+                        const char *name,
+                        unsigned code)
+{
+    size_t suffix = kind == KIND_SUBSCRIPTION ? strlen(SUBSCRIPTION_DLQ_SUFFIX) : 0;
+    if (code == FAILURE_NAME && name_is_reserved(slice_from_text(name))) {
+        command_refuse(command, code,
+                       "cannot create '%.200s': names that begin with '" RESERVED_PREFIX
+                       "' are reserved for the temporary queues and subscribers of AMQP",
+                       name);
+    } else if (code == FAILURE_NAME) {
+        command_refuse(command, code,
+                       "'%.200s' is not a valid %s name: use 1 to %zu characters from "
+                       "A-Z, a-z, 0-9, '-', '_' and '.'",
+                       name, command_kind_name(kind),
+                       kind == KIND_TOPIC ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES - suffix);
+    } else if (code == FAILURE_QUEUES) {
+        command_refuse(
+            command, code,
+            "cannot create '%.200s': the cluster or this access key has the maximum number "
+            "of queues (one for each %u KiB of its share of memory, and at most %u): "
+            "delete unused queues or give the nodes more memory",
+            name, QUEUE_COST_BYTES >> 10, (unsigned)LIMIT_QUEUES);
+    } else if (code == FAILURE_NO_MEMORY) {
+        command_refuse(
+            command, code,
+            "cannot create '%.200s': the leader's memory budget is used up (each queue or "
+            "topic counts as %u KiB): delete unused queues or give the nodes more memory",
+            name, QUEUE_COST_BYTES >> 10);
+    } else {
+        command_fail_code(command, code);
+    }
 }
 
 static void
@@ -130,7 +178,6 @@ reply(const struct creation *c, unsigned code)
     const struct state *s = replica_state(command->node->replica);
     const struct queue *q = state_queue_by_name(s, c->spec.queue.name);
     const char *name = c->name;
-    size_t suffix = c->kind == KIND_SUBSCRIPTION ? strlen(SUBSCRIPTION_DLQ_SUFFIX) : 0;
     if (code == 0 && c->is_declared) {
         bytes_put_text(&command->json, "{\"created\":true,\"differences\":{}}");
         bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind), name);
@@ -148,34 +195,10 @@ reply(const struct creation *c, unsigned code)
         command_refuse(command, code, "a %s named '%s%s' already exists",
                        command_kind_name(q != NULL ? command_kind_of(command, q) : KIND_QUEUE),
                        name, q != NULL ? "" : SUBSCRIPTION_DLQ_SUFFIX);
-    } else if (code == FAILURE_NAME && name_is_reserved(slice_from_text(name))) {
-        command_refuse(command, code,
-                       "cannot create '%.200s': names that begin with '" RESERVED_PREFIX
-                       "' are reserved for the temporary queues and subscribers of AMQP",
-                       name);
-    } else if (code == FAILURE_NAME) {
-        command_refuse(command, code,
-                       "'%.200s' is not a valid %s name: use 1 to %zu characters from "
-                       "A-Z, a-z, 0-9, '-', '_' and '.'",
-                       name, command_kind_name(c->kind),
-                       c->kind == KIND_TOPIC ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES - suffix);
-    } else if (code == FAILURE_QUEUES) {
-        command_refuse(
-            command, code,
-            "cannot create '%.200s': the cluster or this access key has the maximum number "
-            "of queues (one for each %u KiB of its share of memory, and at most %u): "
-            "delete unused queues or give the nodes more memory",
-            name, QUEUE_COST_BYTES >> 10, (unsigned)LIMIT_QUEUES);
-    } else if (code == FAILURE_NO_MEMORY) {
-        command_refuse(
-            command, code,
-            "cannot create '%.200s': the leader's memory budget is used up (each queue or "
-            "topic counts as %u KiB): delete unused queues or give the nodes more memory",
-            name, QUEUE_COST_BYTES >> 10);
     } else if (code == FAILURE_RANGE) {
         command_refuse_range(command, state_topic_by_name(s, c->spec.topic), c->spec.from_ms, 0);
     } else {
-        command_fail_code(command, code);
+        command_refuse_creation(command, c->kind, name, code);
     }
 }
 

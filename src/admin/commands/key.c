@@ -286,7 +286,7 @@ handle_key_rotate(struct command *command)
     if (!read_expiry(command, &key))
         return;
     struct bytes text = {0};
-    /* The key has no secret because it was restored from a backup without secrets. */
+    /* The key has no secret because it comes from a backup or a definition without one. */
     if (old->secrets[0].size == 0) {
         bytes_put_text(&text, "The key had no secret, so no old secret stays valid.\n");
     } else if (o->keep_secs > 0) {
@@ -352,7 +352,7 @@ import_key(struct replica *replica, struct slice encoded, uint64_t *ret_batch)
     struct reader r = reader_of(encoded);
     struct record_access key = {.number = 0};
     access_decode(&r, &key);
-    if (!reader_done(&r))
+    if (!reader_done(&r) || key.secrets[0].size == 0)
         return ST_INVALID;
     if (access_find(replica_state(replica), key.id) != NULL)
         return ST_EXISTS;

@@ -2,6 +2,8 @@
  *
  * The publish permission on the target lets an access key create schedules and control its own.
  * Another owner's schedule also needs the permission to see or to change the target's settings. */
+#include "admin/commands/schedule.h"
+
 #include "admin/args.h"
 #include "admin/authz.h"
 #include "admin/commands/table.h"
@@ -63,9 +65,9 @@ is_revoked(const struct command *command, const struct schedule *x)
 }
 
 static bool
-require_publish(struct command *command, const struct queue *q)
+require_publish(struct command *command, const char *target)
 {
-    return is_operator(command) || caller_require(command, ACCESS_PUBLISH, q->name);
+    return is_operator(command) || caller_require(command, ACCESS_PUBLISH, target);
 }
 
 static bool
@@ -325,7 +327,7 @@ read_timing(struct command *command, struct schedule_definition *d)
 
 /* Applies the command's options to a definition. */
 static bool
-read_definition(struct command *command, const struct queue *q, struct schedule_definition *d)
+read_definition(struct command *command, const uint64_t *settings, struct schedule_definition *d)
 {
     const struct options *o = &command->options;
     override(&d->body, o->body);
@@ -334,7 +336,7 @@ read_definition(struct command *command, const struct queue *q, struct schedule_
     override(&d->subject, o->subject);
     if (o->overlap != NULL)
         d->skips_overlap = strcmp(o->overlap, "skip") == 0;
-    if (d->body.size > q->settings[SETTING_MAX_MESSAGE_BYTES])
+    if (d->body.size > settings[SETTING_MAX_MESSAGE_BYTES])
         command_fail_code(command, FAILURE_BODY_SIZE);
     else if (!labels_are_valid(&(struct labels){.kind = d->kind, .subject = d->subject}))
         command_fail_code(command, FAILURE_LABELS);
@@ -418,14 +420,11 @@ store(struct command *command,
     return code == 0;
 }
 
-/* Creates the schedule if `old` is NULL, and otherwise replaces its definition. The caller becomes
- * the owner, because its message must stop when its key is revoked. An operator leaves a working
- * schedule to its owner, whose next declaration would otherwise be denied. */
-static bool
-define(struct command *command,
-       const struct queue *q,
-       const struct schedule *old,
-       const struct schedule_definition *d)
+bool
+command_define_schedule(struct command *command,
+                        const struct queue *q,
+                        const struct schedule *old,
+                        const struct schedule_definition *d)
 {
     struct schedule_fields f = {
         .name = name_of(command), .owner = caller_id(command), .definition = *d};
@@ -441,27 +440,62 @@ define(struct command *command,
     return store(command, q, old == NULL ? EVENT_SCHEDULE_CREATE : EVENT_SCHEDULE_SET, &f);
 }
 
-/* Reads the arguments of create and declare, and returns the target or NULL. */
-static const struct queue *
-read_new(struct command *command, struct schedule_definition *ret_definition)
+bool
+command_read_schedule(struct command *command,
+                      const char *target,
+                      enum queue_kind kind,
+                      const uint64_t *settings,
+                      struct schedule_definition *ret_definition)
 {
-    const struct queue *q = find_target(command, ACCESS_PUBLISH | ACCESS_TO_SEE);
     *ret_definition = (struct schedule_definition){0};
-    if (q == NULL || !require_publish(command, q))
-        return NULL;
     if (!schedule_name_is_valid(name_of(command)))
         command_fail(command, EXIT_USAGE,
                      "invalid schedule name '%.128s': use 1 to %d letters, digits, hyphens, "
                      "underscores or periods",
                      command->args[0], SCHEDULE_NAME_MAX_BYTES);
-    else if (command_kind_of(command, q) == KIND_DLQ || name_is_reserved(slice_from_text(q->name)))
+    else if (kind == KIND_DLQ || name_is_reserved(slice_from_text(target)))
         command_fail(
             command, EXIT_REFUSED,
             "%s cannot have a schedule, because it belongs to a subscription or an AMQP client",
-            q->name);
-    else if (read_definition(command, q, ret_definition))
-        return q;
-    return NULL;
+            target);
+    else
+        return read_definition(command, settings, ret_definition);
+    return false;
+}
+
+/* Reads the arguments of create and declare, and returns the target or NULL. */
+static const struct queue *
+read_new(struct command *command, struct schedule_definition *ret_definition)
+{
+    const struct queue *q = find_target(command, ACCESS_PUBLISH | ACCESS_TO_SEE);
+    if (q == NULL || !require_publish(command, q->name) ||
+        !command_read_schedule(command, q->name, command_kind_of(command, q), q->settings,
+                               ret_definition))
+        return NULL;
+    return q;
+}
+
+bool
+command_check_timing(struct command *command, const struct schedule_definition *d)
+{
+    struct schedule_fields f = {.definition = *d,
+                                .progress.next_ms = broker_cluster_time_ms(broker_of(command))};
+    return start_from_now(command, &f);
+}
+
+bool
+caller_may_read_schedule(const struct command *command, const struct schedule *x)
+{
+    return is_own(command, x) || is_operator(command) ||
+           caller_has(command, ACCESS_TO_READ, x->queue->name);
+}
+
+bool
+caller_require_schedule(struct command *command, const char *target, const struct schedule *old)
+{
+    return require_publish(command, target) &&
+           (old == NULL || is_revoked(command, old) || is_own(command, old) ||
+            caller_require(command, ACCESS_TO_SET, target));
 }
 
 /* --- Handlers --- */
@@ -477,7 +511,7 @@ handle_schedule_create(struct command *command)
         command_fail(command, EXIT_EXISTS,
                      "the schedule '%s' of %s already exists: change it with 'schedule set'",
                      command->args[0], q->name);
-    else if (define(command, q, NULL, &d))
+    else if (command_define_schedule(command, q, NULL, &d))
         reply(command, q);
 }
 
@@ -493,10 +527,9 @@ handle_schedule_declare(struct command *command)
     bool is_new = old == NULL;
     bool is_free = is_new || is_revoked(command, old);
     bool differs = !is_new && !is_same_definition(&d, &old->fields.definition);
-    if (differs && !is_free && !is_own(command, old) &&
-        !caller_require(command, ACCESS_TO_SET, q->name))
+    if (differs && !caller_require_schedule(command, q->name, old))
         return;
-    if ((is_free || differs) && !define(command, q, old, &d))
+    if ((is_free || differs) && !command_define_schedule(command, q, old, &d))
         return;
     begin_reply(command, &w, q, 0);
     json_put_bool(&w, "created", is_new);
@@ -513,7 +546,8 @@ handle_schedule_set(struct command *command)
         return;
     const struct queue *q = x->queue;
     struct schedule_definition d = x->fields.definition;
-    if (require_publish(command, q) && read_definition(command, q, &d) && define(command, q, x, &d))
+    if (require_publish(command, q->name) && read_definition(command, q->settings, &d) &&
+        command_define_schedule(command, q, x, &d))
         reply(command, q);
 }
 
@@ -536,7 +570,7 @@ void
 handle_schedule_resume(struct command *command)
 {
     const struct schedule *x = find_schedule(command, ACCESS_TO_SET);
-    if (x == NULL || !require_publish(command, x->queue))
+    if (x == NULL || !require_publish(command, x->queue->name))
         return;
     const struct queue *q = x->queue;
     struct schedule_fields f = x->fields;
@@ -555,7 +589,7 @@ void
 handle_schedule_run(struct command *command)
 {
     const struct schedule *x = find_schedule(command, ACCESS_TO_SET);
-    if (x == NULL || !require_publish(command, x->queue))
+    if (x == NULL || !require_publish(command, x->queue->name))
         return;
     const struct queue *q = x->queue;
     unsigned code = schedules_run_now(broker_of(command), x, caller_id(command));

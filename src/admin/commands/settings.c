@@ -72,11 +72,8 @@ command_default_settings(const struct command *command,
 
 /* --- reading --- */
 
-/* Resolves the value of dead-letter-queue to a queue number, or to 0 if name is empty.
- * args[0] names the queue being configured. On failure, sends an error reply, frees the
- * command and returns false. */
-static bool
-read_target(struct command *command, const char *name, uint64_t *ret_number)
+bool
+command_read_target(struct command *command, const char *name, uint64_t *ret_number)
 {
     const struct queue *q = command_lookup(command, name);
     if (name[0] != '\0' && !caller_require(command, ACCESS_PUBLISH, name))
@@ -135,7 +132,7 @@ read_value(struct command *command,
         return true;
     }
     if (id == SETTING_DEAD_LETTER_QUEUE)
-        return read_target(command, text, ret_value);
+        return command_read_target(command, text, ret_value);
     if (setting_parse(id, slice_from_text(text), ret_value) == ST_OK)
         return true;
     setting_describe(id, range);

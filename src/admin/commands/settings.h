@@ -41,6 +41,10 @@ bool command_read_settings(struct command *command,
                            enum queue_kind kind,
                            enum settings_use use,
                            struct record_settings_set *ret_set) MUST_USE;
+/* Resolves the value of dead-letter-queue to a queue number, or to 0 if name is empty.
+ * args[0] names the queue being configured. On failure, sends an error reply, frees the
+ * command and returns false. */
+bool command_read_target(struct command *command, const char *name, uint64_t *ret_number) MUST_USE;
 /* Turns off the automatic deletion of a plain queue that gets a limit. If `set`
  * includes a limit but not delete-unused-secs, adds delete-unused-secs=0 to it.
  * Otherwise a client could wait until the queue is deleted, and have AMQP create it

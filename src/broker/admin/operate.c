@@ -381,8 +381,8 @@ broker_complete_key_mode(struct record_settings_set *set, const uint64_t *settin
     set->count += at == set->count;
 }
 
-static bool
-may_set_key_mode(const struct queue *q, uint64_t mode)
+bool
+operate_may_set_key_mode(const struct queue *q, uint64_t mode)
 {
     uint64_t old = q->settings[SETTING_KEY_MODE];
     return q->counts.messages == 0 || mode == old ||
@@ -406,7 +406,8 @@ broker_set_settings(struct broker *b,
         const struct setting_info *info = setting_info(set->items[i].id);
         if (set->items[i].value < info->min || set->items[i].value > info->max)
             return ST_RANGE;
-        if (set->items[i].id == SETTING_KEY_MODE && !may_set_key_mode(q, set->items[i].value))
+        if (set->items[i].id == SETTING_KEY_MODE &&
+            !operate_may_set_key_mode(q, set->items[i].value))
             return ST_EXISTS;
         if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE &&
             (queue_owns_dlq(q) || queue_of_dlq(b->state, q) != NULL) &&

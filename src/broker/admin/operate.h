@@ -136,6 +136,9 @@ uint64_t broker_logged_in(const struct queue *q, enum login_role role);
 /* Returns true if a queue, but not a topic, may have this name. */
 bool operate_is_queue_name(struct slice name);
 
+/* Returns true if the key-mode of q can change to `mode` now. */
+bool operate_may_set_key_mode(const struct queue *q, uint64_t mode);
+
 /* Adds to a change of these settings the key-mode that key_mode_for_rate() requires. */
 void broker_complete_key_mode(struct record_settings_set *set, const uint64_t *settings);
 

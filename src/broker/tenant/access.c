@@ -72,8 +72,8 @@ access_allows(const struct state *s, const struct access_key *key, const char *n
            !access_denies(s, state_queue_by_name(s, slice_from_text(name)), &verdict);
 }
 
-static bool
-is_valid_token(struct slice text, size_t max)
+bool
+access_is_token(struct slice text, size_t max)
 {
     for (size_t i = 0; i < text.size; i++) {
         uint8_t c = text.data[i];
@@ -99,9 +99,9 @@ broker_set_access(struct broker *b, const struct record_access *access, uint64_t
     const char *error = NULL;
     if (!b->is_leading)
         return ST_NOTLEADER;
-    if (!is_valid_token(access->id, LIMIT_ACCESS_ID_BYTES) ||
-        !(is_valid_token(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
-          access_keeps_secret(b->state, access)) ||
+    if (!access_is_token(access->id, LIMIT_ACCESS_ID_BYTES) ||
+        !(access_is_token(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
+          access->secrets[0].size == 0 || access_keeps_secret(b->state, access)) ||
         access_rules_parse(access->rules, &key, &error) != ST_OK)
         return ST_INVALID;
     if ((b->state->access.count >= LIMIT_ACCESS_KEYS || b->state->next_key == UINT32_MAX) &&

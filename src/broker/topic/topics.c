@@ -232,6 +232,19 @@ store_new(struct broker *b, const struct record *record, bool is_dedicated)
 }
 
 unsigned
+topics_admit_bindings(const struct broker *b, uint32_t count)
+{
+    struct tenant *creator = operate_creator(b);
+    /* A subscription counts towards max-queues only if that quota was set explicitly.
+     * The automatic quota is a share of the cluster's unused queues, and a subscription
+     * uses no queue. The limit on the memory of a tenant's subscriptions applies
+     * instead. */
+    if (creator == NULL || quota_get(&creator->quotas, QUOTA_QUEUES) == QUOTA_AUTO)
+        return 0;
+    return quota_admit(creator, QUOTA_QUEUES, count, 0);
+}
+
+unsigned
 broker_bind(struct broker *b,
             const struct queue *topic,
             struct slice queue,
@@ -248,12 +261,7 @@ broker_bind(struct broker *b,
         return code;
     if (q == NULL && !options->outlives_queue)
         return FAILURE_NO_QUEUE;
-    /* A subscription counts towards max-queues only if that quota was set explicitly.
-     * The automatic quota is a share of the cluster's unused queues, and a subscription
-     * uses no queue. The limit on the memory of a tenant's subscriptions applies
-     * instead. */
-    if (creator != NULL && quota_get(&creator->quotas, QUOTA_QUEUES) != QUOTA_AUTO)
-        code = quota_admit(creator, QUOTA_QUEUES, 1, 0);
+    code = topics_admit_bindings(b, 1);
     if (code != 0)
         return code;
     record.subscription.owner = slice_from_text(creator == NULL ? "" : creator->id);
@@ -440,8 +448,8 @@ spec_of_dlq(const struct queue_spec *of, char name[LIMIT_QUEUE_NAME_BYTES])
 
 /* Creates the dedicated queue and its dead-letter queue. Both count against the
  * creator's max-queues quota, so the subscription is not counted in addition. */
-unsigned
-broker_create_subscription(struct broker *b, const struct subscription_spec *spec)
+static unsigned
+create_dedicated(struct broker *b, const struct subscription_spec *spec, bool is_bound)
 {
     char dlq_name[LIMIT_QUEUE_NAME_BYTES];
     struct queue_spec queue = spec->queue;
@@ -452,8 +460,9 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
         return code;
     if (queue.name.size + SUFFIX_BYTES > LIMIT_QUEUE_NAME_BYTES)
         return FAILURE_NAME;
-    code = plan_subscription(b, state_topic_by_name(b->state, spec->topic), queue.name,
-                             &spec->options, spec->from_ms, false, &subscribe);
+    if (is_bound)
+        code = plan_subscription(b, state_topic_by_name(b->state, spec->topic), queue.name,
+                                 &spec->options, spec->from_ms, false, &subscribe);
     if (code != 0)
         return code;
     struct queue_spec dlq = spec_of_dlq(&queue, dlq_name);
@@ -465,7 +474,22 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
     dedicate.type = RECORD_QUEUE_DEDICATE;
     dedicate.queue = operate_create_queue(b, &queue)->number;
     operate_apply(b, &dedicate);
-    store_new(b, &subscribe, true);
+    if (is_bound)
+        store_new(b, &subscribe, true);
+    else
+        audit_creation(b, state_queue(b->state, dedicate.queue));
     batch_unpin(b);
     return 0;
+}
+
+unsigned
+broker_create_subscription(struct broker *b, const struct subscription_spec *spec)
+{
+    return create_dedicated(b, spec, true);
+}
+
+unsigned
+broker_create_dedicated(struct broker *b, const struct queue_spec *spec)
+{
+    return create_dedicated(b, &(struct subscription_spec){.queue = *spec}, false);
 }

@@ -60,13 +60,19 @@ void subscription_defaults(uint64_t *settings);
  * broker_bind(). */
 unsigned broker_create_subscription(struct broker *b,
                                     const struct subscription_spec *spec) MUST_USE;
-
-/* --- Private to src/broker --- */
+/* Works like broker_create_subscription(), but creates only the two queues. */
+unsigned broker_create_dedicated(struct broker *b, const struct queue_spec *spec) MUST_USE;
 
 /* Checks that the limits allow `count` more queues, and that spec is valid. Returns 0
  * or one of the errors of broker_create_topic(). */
 unsigned
 topics_check_queue(const struct broker *b, const struct queue_spec *spec, uint32_t count) MUST_USE;
+
+/* Returns 0 if the current actor's quota allows `count` more subscriptions, or else
+ * FAILURE_QUOTA_QUEUES. */
+unsigned topics_admit_bindings(const struct broker *b, uint32_t count) MUST_USE;
+
+/* --- Private to src/broker --- */
 
 /* Creates a subscription to `topic`, which may be NULL, from the validated fields of an
  * IMPORT_BINDING frame (queue/import.h), whose position must fit the topic.
