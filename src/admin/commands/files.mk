@@ -8,7 +8,14 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/backup_section.c src/admin/commands/backup_section.h \
 	src/admin/commands/messages/bulk.c src/admin/commands/messages/bulk.h \
 	src/admin/commands/cluster.c \
-	src/admin/commands/create.c \
+	src/admin/commands/create.c src/admin/commands/create.h \
+	src/admin/commands/definitions/define_key.c \
+	src/admin/commands/definitions/define_queue.c \
+	src/admin/commands/definitions/define_schedule.c \
+	src/admin/commands/definitions/define_subscription.c \
+	src/admin/commands/definitions/item.c \
+	src/admin/commands/definitions/item.h \
+	src/admin/commands/definitions/sections.c \
 	src/admin/commands/diagnostics.c \
 	src/admin/commands/messages/dlq.c \
 	src/admin/commands/fence.c \
@@ -21,7 +28,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/messages/msg.c src/admin/commands/messages/msg.h \
 	src/admin/commands/queue.c \
 	src/admin/commands/queue_request.c \
-	src/admin/commands/schedule.c \
+	src/admin/commands/schedule.c src/admin/commands/schedule.h \
 	src/admin/commands/session.c \
 	src/admin/commands/settings.c src/admin/commands/settings.h \
 	src/admin/commands/storage/store_status.c src/admin/commands/storage/store_status.h \

@@ -1,0 +1,193 @@
+/* The section "keys". No reply contains a secret. If the file supplies no secret, an existing key
+ * keeps its own, and a new key has none until `key rotate` generates one. */
+#include "admin/commands/definitions/item.h"
+#include "admin/commands/key_quotas.h"
+#include "base/text/calendar.h"
+#include "broker/tenant/access.h"
+#include "broker/tenant/quota.h"
+#include "broker/work.h"
+#include "queue/tenant/access.h"
+
+#include <string.h>
+
+#define TOKEN_RULE "use 1 to %d characters from A-Z, a-z, 0-9, '-' and '_'"
+
+struct key_fields {
+    struct field list[3];
+};
+
+/* The result borrows from `key` and from `expires`. */
+static struct key_fields
+fields_of(const struct record_access *key, char expires[COMMAND_TIME_BYTES])
+{
+    command_time(key->expires_ms, expires);
+    return (struct key_fields){{
+        {"allow", key->rules},
+        {"expires", slice_from_text(key->expires_ms != 0 ? expires : "")},
+    }};
+}
+
+static bool
+is_in_use(const struct command *command, struct slice id)
+{
+    return command->caller != NULL &&
+           slice_equal(slice_of(command->caller->id, command->caller->id_size), id);
+}
+
+static bool
+is_operator(const struct broker *b, const struct record_access *key)
+{
+    return key->quotas.is_exempt && key->secrets[0].size > 0 &&
+           !access_has_expired(key, broker_access_time_ms(b));
+}
+
+static void
+rows_cb(struct page *p, const struct name_entry *e)
+{
+    const struct record_access *key = &e->key->fields;
+    char expires[COMMAND_TIME_BYTES];
+    const struct key_fields fields = fields_of(key, expires);
+    if (!page_add(p, e->part))
+        return;
+    item_row_begin(p, "", key->id, !is_in_use(p->command, key->id));
+    json_put_bool(&p->w, "operator", is_operator(replica_broker(p->command->node->replica), key));
+    json_object_begin(&p->w, "definition");
+    item_put_fields(&p->w, fields.list);
+    if (key->quotas.explicit_mask != 0) {
+        json_object_begin(&p->w, "quotas");
+        for (enum quota_id id = 0; id < QUOTA_COUNT; id++)
+            if (quota_get(&key->quotas, id) != QUOTA_AUTO)
+                quota_put_json(&p->w, quota_info(id)->name, quota_get(&key->quotas, id));
+        json_object_end(&p->w);
+    }
+    json_object_end(&p->w);
+    json_object_end(&p->w);
+}
+
+/* A relative time would differ at each run. Parsing relative to 1970 rejects it. */
+static bool
+read_expiry(struct item *item, struct record_access *key)
+{
+    const char *text = item_at(item, "expires", NULL)->text;
+    key->expires_ms = 0;
+    return !json_tree_has(item->definition, "expires") || strcmp(text, "never") == 0 ||
+           (calendar_parse(text, 0, &key->expires_ms) == ST_OK && key->expires_ms != 0) ||
+           item_fail(
+               item, EXIT_USAGE,
+               "invalid expiry '%.64s': use a date such as 2030-03-01, an RFC 3339 time or 'never'",
+               text);
+}
+
+static bool
+read_key(struct item *item, struct record_access *key)
+{
+    const struct json_node *quotas = json_tree_get(item->definition, "quotas");
+    struct slice secret = slice_from_text(item->secret);
+    struct access_key rules = {0};
+    const char *error = "the rules are too long";
+    if (!access_is_token(key->id, LIMIT_ACCESS_ID_BYTES))
+        return item_fail(item, EXIT_USAGE, "invalid name of an access key: " TOKEN_RULE,
+                         LIMIT_ACCESS_ID_BYTES);
+    if (secret.size > 0 && !access_is_token(secret, LIMIT_ACCESS_SECRET_BYTES))
+        return item_fail(item, EXIT_USAGE, "invalid secret: " TOKEN_RULE,
+                         LIMIT_ACCESS_SECRET_BYTES);
+    if (secret.size > 0 && !slice_equal(secret, key->secrets[0])) {
+        key->secrets[0] = secret;
+        key->secrets[1] = slice_of(NULL, 0);
+        key->until_ms = 0;
+    }
+    key->rules = slice_from_text(item_at(item, "allow", NULL)->text);
+    if (key->rules.size > LIMIT_ACCESS_RULES_BYTES ||
+        access_rules_parse(key->rules, &rules, &error) != ST_OK)
+        return item_fail(item, EXIT_USAGE, "%s", error);
+    key->quotas = (struct quotas){
+        .is_exempt = (access_permissions(&rules, slice_from_text(ALL_NAMES)) & ACCESS_ADMIN) != 0};
+    for (uint32_t i = 0; i < quotas->count; i++) {
+        item_set_argument(item, item_at(item, "quotas", quotas->children[i].key));
+        if (!key_quotas_read(item->command, &key->quotas))
+            return false;
+    }
+    return read_expiry(item, key);
+}
+
+static void
+compare(struct item *item, const struct record_access *old, const struct record_access *key)
+{
+    char times[2][COMMAND_TIME_BYTES];
+    const struct key_fields from = fields_of(old, times[0]), to = fields_of(key, times[1]);
+    item_compare_fields(item, from.list, to.list);
+    for (enum quota_id id = 0; id < QUOTA_COUNT; id++)
+        item_compare(item, "quotas", quota_info(id)->name,
+                     slice_from_text(quota_format(quota_get(&old->quotas, id)).text),
+                     slice_from_text(quota_format(quota_get(&key->quotas, id)).text));
+    if (!access_keeps_secret(item->state, key))
+        item_compare(
+            item, NULL, "secret", slice_from_text(old->secrets[0].size > 0 ? "(hidden)" : ""),
+            slice_from_text(key->secrets[0].size > 0 ? "(new)"
+                                                     : "(none until 'key rotate' generates one)"));
+}
+
+/* Stores the key, or deletes it if `key` is NULL. */
+static bool
+store(struct item *item, const struct record_access *key)
+{
+    uint64_t batch;
+    if (item->is_dry_run || !item->is_changed)
+        return true;
+    /* Each change rebuilds the set of all keys. */
+    work_charge(item->broker, WORK_DECISION_STEPS * item->state->access.count);
+    enum status st = key != NULL
+                         ? broker_set_access(item->broker, key, &batch)
+                         : broker_delete_access(item->broker, slice_from_text(item->name), &batch);
+    if (st != ST_OK)
+        command_fail_status(item->command, st, "there is no such key");
+    return st == ST_OK;
+}
+
+static bool
+refuse_own(struct item *item)
+{
+    return item_fail(item, EXIT_REFUSED,
+                     "this command runs with that key, which must keep its secret and the admin "
+                     "permission on *: use another key or the control socket");
+}
+
+static bool
+define_cb(struct item *item)
+{
+    static const char *const members[] = {"quotas{}", "secret-env", "secret-file", NULL};
+    struct slice id = slice_from_text(item->name);
+    const struct stored_access *stored = access_find(item->state, id);
+    const struct record_access old =
+        stored != NULL ? stored->fields : (struct record_access){.id = id};
+    struct record_access key = old;
+    if (!caller_require(item->command, ACCESS_ADMIN, ALL_NAMES) ||
+        !item_read(item, "key", "create", members) || !read_key(item, &key))
+        return false;
+    (void)item_at(item, NULL, NULL);
+    item->is_changed = item->is_new = stored == NULL;
+    item->is_operator = is_operator(item->broker, &key);
+    if (is_in_use(item->command, id) &&
+        !(item->is_operator && access_keeps_secret(item->state, &key)))
+        return refuse_own(item);
+    if (item->is_new &&
+        item->state->access.count + item_tally(item, TALLY_KEYS, 1) > LIMIT_ACCESS_KEYS)
+        return item_fail(item, EXIT_REFUSED,
+                         "a cluster can have at most %d access keys: delete some first",
+                         LIMIT_ACCESS_KEYS);
+    compare(item, &old, &key);
+    return store(item, &key);
+}
+
+static bool
+remove_cb(struct item *item)
+{
+    struct slice id = slice_from_text(item->name);
+    if (!caller_require(item->command, ACCESS_ADMIN, ALL_NAMES))
+        return false;
+    item->is_changed = access_find(item->state, id) != NULL;
+    return is_in_use(item->command, id) ? refuse_own(item) : store(item, NULL);
+}
+
+const struct section SECTION_KEYS = {
+    "keys", {.index = NAMES_OF_KEYS, .rows_cb = rows_cb}, define_cb, remove_cb};

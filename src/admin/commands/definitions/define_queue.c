@@ -1,0 +1,538 @@
+/* The sections "queues" and "topics". A definition means the object that `create` would make from
+ * the same settings, so a setting that it omits has its default. */
+#include "admin/commands/create.h"
+#include "admin/commands/definitions/item.h"
+#include "admin/commands/settings.h"
+#include "base/text/plural.h"
+#include "broker/admin/metadata.h"
+#include "broker/admin/operate.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/delivery/retry.h"
+#include "broker/topic/topics.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* The value of dead-letter-queue for a queue that the file creates later. */
+#define TARGET_PLANNED UINT64_MAX
+
+struct queue_plan {
+    enum queue_kind kind;
+    const char *stored_name;
+    const struct queue *old; /* NULL if the object is new. */
+    struct queue_spec spec;
+    struct record_settings_set changes; /* From the old settings, or from the defaults. */
+    struct bytes tag_changes;
+    struct bytes metadata;
+};
+
+static void
+add_setting(struct record_settings_set *set, enum setting_id id, uint64_t value)
+{
+    set->items[set->count].id = id;
+    set->items[set->count++].value = value;
+}
+
+static enum queue_tier
+tier_of(const struct json_node *definition)
+{
+    return strcmp(json_tree_get(definition, "tier")->text, "dev") == 0 ? TIER_DEV : TIER_STANDARD;
+}
+
+static enum queue_kind
+kind_of(const char *stored_name, const struct json_node *definition)
+{
+    if (name_is_topic(slice_from_text(stored_name)))
+        return KIND_TOPIC;
+    return json_tree_get(definition, "dedicated")->type == JSON_TRUE ? KIND_SUBSCRIPTION
+                                                                     : KIND_QUEUE;
+}
+
+/* Stores the defaults of an existing object. The default of max-tasks follows the leader's memory,
+ * which differs slightly even between equal machines. That must not look like a change. */
+static void
+get_defaults(const struct command *command, const struct queue *q, uint64_t *ret_values)
+{
+    command_default_settings(command, command_kind_of(command, q), q->tier, ret_values);
+    uint64_t here = ret_values[SETTING_MAX_TASKS], stored = q->settings[SETTING_MAX_TASKS];
+    if (q->tier == TIER_STANDARD && !command->node->config->has_setting[SETTING_MAX_TASKS] &&
+        here < setting_info(SETTING_MAX_TASKS)->max &&
+        max_u64(here, stored) - min_u64(here, stored) <= here / 64)
+        ret_values[SETTING_MAX_TASKS] = stored;
+}
+
+/* Returns a setting of q. A deleted dead-letter queue counts as none. */
+static uint64_t
+value_of(const struct state *s, const struct queue *q, enum setting_id id)
+{
+    return id == SETTING_DEAD_LETTER_QUEUE && state_queue(s, q->settings[id]) == NULL
+               ? 0
+               : q->settings[id];
+}
+
+/* Advances to the next tag of an encoded map. */
+static bool
+next_tag(struct reader *r, char ret_name[METADATA_NAME_BYTES + 1], struct slice *ret_value)
+{
+    struct metadata_entry entry;
+    while (metadata_next(r, &entry)) {
+        if (entry.kind != METADATA_TAG)
+            continue;
+        *(char *)mempcpy(ret_name, entry.name.data, entry.name.size) = '\0';
+        *ret_value = entry.value;
+        return true;
+    }
+    return false;
+}
+
+/* --- Export --- */
+
+/* Finds the settings that reproduce q. The first round adds those that differ from their defaults,
+ * and the second adds the defaults that these would otherwise change. */
+static void
+find_changed(const struct command *command, const struct queue *q, struct record_settings_set *set)
+{
+    const struct state *s = replica_state(command->node->replica);
+    enum queue_kind kind = command_kind_of(command, q);
+    bool is_listed[SETTING_COUNT] = {false};
+    uint64_t values[SETTING_COUNT];
+    for (uint32_t count = UINT32_MAX; count != set->count;) {
+        count = set->count;
+        get_defaults(command, q, values);
+        command_initial_settings(kind, set, values);
+        for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+            if (is_listed[id] || !setting_exists_for(kind, id) || values[id] == value_of(s, q, id))
+                continue;
+            is_listed[id] = true;
+            add_setting(set, id, value_of(s, q, id));
+        }
+    }
+}
+
+static void
+put_settings(struct page *p, const struct queue *q)
+{
+    struct record_settings_set set = {.count = 0};
+    find_changed(p->command, q, &set);
+    if (set.count == 0)
+        return;
+    json_object_begin(&p->w, "settings");
+    for (uint32_t i = 0; i < set.count; i++)
+        if (setting_is_unlimited(set.items[i].id, set.items[i].value))
+            json_put_string(&p->w, setting_info(set.items[i].id)->name, SETTING_UNLIMITED);
+        else
+            command_put_setting(&p->w, replica_state(p->command->node->replica), set.items[i].id,
+                                set.items[i].value);
+    json_object_end(&p->w);
+}
+
+static void
+put_tags(struct json_writer *w, const struct queue *q)
+{
+    struct reader r = reader_of(metadata_slice(q->metadata));
+    char name[METADATA_NAME_BYTES + 1];
+    struct slice value;
+    if (!next_tag(&r, name, &value))
+        return;
+    json_object_begin(w, "tags");
+    do
+        json_put_text(w, name, value);
+    while (next_tag(&r, name, &value));
+    json_object_end(w);
+}
+
+static void
+rows_cb(struct page *p, const struct name_entry *e)
+{
+    const struct queue *q = e->queue;
+    enum queue_kind kind = command_kind_of(p->command, q);
+    if ((kind == KIND_TOPIC) != p->is_of_topics || kind == KIND_DLQ || name_is_reserved(e->name) ||
+        q->fence.phase == FENCE_MOVED || !caller_has(p->command, ACCESS_TO_SEE, q->name) ||
+        !page_add(p, e->part))
+        return;
+    item_row_begin(p, "", name_plain(e->name), caller_has(p->command, ACCESS_ADMIN, q->name));
+    json_object_begin(&p->w, "definition");
+    if (kind == KIND_SUBSCRIPTION)
+        json_put_bool(&p->w, "dedicated", true);
+    if (q->tier == TIER_DEV)
+        json_put_string(&p->w, "tier", "dev");
+    put_settings(p, q);
+    put_tags(&p->w, q);
+    json_object_end(&p->w);
+    json_object_end(&p->w);
+}
+
+/* --- References --- */
+
+bool
+item_find_target(struct item *item, const char *stored, struct item_target *ret_target)
+{
+    const struct json_node *planned = json_tree_get(item->planned, stored);
+    const struct json_node *settings = json_tree_get(planned, "settings");
+    const struct queue *q = ret_target->queue =
+        state_queue_by_name(item->state, slice_from_text(stored));
+    if (item->is_dry_run && json_tree_has(item->planned, stored)) {
+        /* holdfastctl passes null for the dead-letter queue of a dedicated queue. */
+        ret_target->kind = planned->type == JSON_NULL ? KIND_DLQ : kind_of(stored, planned);
+        command_default_settings(item->command, ret_target->kind, tier_of(planned),
+                                 ret_target->settings);
+        for (uint32_t i = 0; i < settings->count; i++) {
+            enum setting_id id = setting_find(slice_from_text(settings->children[i].key));
+            if (id != SETTING_COUNT) /* The target's own item reports a wrong setting. */
+                (void)!setting_parse(id, slice_from_text(settings->children[i].text),
+                                     &ret_target->settings[id]);
+        }
+        return true;
+    }
+    if (q == NULL)
+        return item_fail(item, EXIT_NOT_FOUND, "there is no %s '%.256s': define it in the file",
+                         command_kind_name(kind_of(stored, planned)), name_plain_text(stored));
+    ret_target->kind = command_kind_of(item->command, q);
+    memcpy(ret_target->settings, q->settings, sizeof ret_target->settings);
+    return true;
+}
+
+/* --- Checks --- */
+
+/* Reads dead-letter-queue. A value that stays the same needs no permission on the target. */
+static bool
+read_target(struct item *item, const struct queue *old, const char *name, uint64_t *ret_number)
+{
+    const struct queue *q = state_queue_by_name(item->state, slice_from_text(name));
+    *ret_number = q != NULL ? q->number : TARGET_PLANNED;
+    if (old != NULL && old->settings[SETTING_DEAD_LETTER_QUEUE] == *ret_number &&
+        !queue_dead_target_is_suspended(old))
+        return true;
+    if (q != NULL || !json_tree_has(item->planned, name))
+        return command_read_target(item->command, name, ret_number);
+    if (strcmp(name, item->name) == 0 || name_is_topic(slice_from_text(name)))
+        return item_fail(item, EXIT_USAGE,
+                         "'%.256s' is a topic or the queue itself, but another queue is required",
+                         name);
+    return caller_require(item->command, ACCESS_PUBLISH, name);
+}
+
+static bool
+read_settings(struct item *item, struct queue_plan *plan)
+{
+    const struct json_node *settings = json_tree_get(item->definition, "settings");
+    struct record_settings_set given = {.count = 0}, one;
+    for (uint32_t i = 0; i < settings->count; i++) {
+        const struct json_node *m = item_at(item, "settings", settings->children[i].key);
+        if (strchr(m->key, '=') != NULL)
+            return item_fail(item, EXIT_USAGE, "the name of a setting cannot contain '='");
+        item_set_argument(item, m);
+        if (!command_read_settings(item->command, plan->kind, SETTINGS_TO_COMPARE, &one) ||
+            (one.items[0].id == SETTING_DEAD_LETTER_QUEUE &&
+             !read_target(item, plan->old, m->text, &one.items[0].value)))
+            return false;
+        given.items[given.count++] = one.items[0];
+    }
+    command_initial_settings(plan->kind, &given, plan->spec.settings);
+    return true;
+}
+
+static bool
+check_change(struct item *item, const struct queue *q, enum setting_id id, uint64_t value)
+{
+    struct setting_permission needed = command_setting_permission(item->command, q, id);
+    if (id == SETTING_KEY_MODE && !operate_may_set_key_mode(q, value)) {
+        command_fail_status(item->command, ST_EXISTS, "");
+        return false;
+    }
+    if (value != TARGET_PLANNED && (value < setting_info(id)->min || value > setting_info(id)->max))
+        return item_fail(item, EXIT_REFUSED,
+                         "only a new queue can get the default %" PRIu64
+                         " of holdfast.conf: specify a value",
+                         value);
+    return caller_require(item->command, needed.permissions, needed.name);
+}
+
+static bool
+plan_settings(struct item *item, struct queue_plan *plan)
+{
+    const struct queue *q = plan->old;
+    uint64_t *wanted = plan->spec.settings, defaults[SETTING_COUNT];
+    if (q != NULL)
+        get_defaults(item->command, q, defaults);
+    else
+        command_default_settings(item->command, plan->kind, plan->spec.tier, defaults);
+    memcpy(wanted, defaults, sizeof defaults);
+    if (!read_settings(item, plan))
+        return false;
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+        char from[COMMAND_SETTING_BYTES], to[COMMAND_SETTING_BYTES];
+        uint64_t old = q != NULL ? value_of(item->state, q, id) : defaults[id];
+        bool is_target = id == SETTING_DEAD_LETTER_QUEUE;
+        bool is_suspended = is_target && q != NULL && old != 0 && queue_dead_target_is_suspended(q);
+        if (!setting_exists_for(plan->kind, id) || (old == wanted[id] && !is_suspended))
+            continue;
+        const struct json_node *m = item_at(item, "settings", setting_info(id)->name);
+        if (q != NULL && !check_change(item, q, id, wanted[id]))
+            return false;
+        command_format_setting(item->state, id, old, from);
+        command_format_setting(item->state, id, wanted[id], to);
+        item_compare(item, "settings", setting_info(id)->name,
+                     slice_from_text(is_suspended ? "(suspended)" : from),
+                     slice_from_text(is_target ? m->text : to));
+        if (is_target && wanted[id] == TARGET_PLANNED)
+            wanted[id] = old; /* holdfastctl sends the definition again after the target's. */
+        else
+            add_setting(&plan->changes, id, wanted[id]);
+    }
+    return true;
+}
+
+/* Distinguishes an empty tag from a missing one in a change. */
+static struct slice
+shown_tag(struct slice value)
+{
+    return value.size > 0 ? value : slice_from_text("\"\"");
+}
+
+static bool
+plan_tags(struct item *item, struct queue_plan *plan)
+{
+    const struct json_node *tags = item_at(item, "tags", NULL);
+    const struct slice none = slice_from_text("");
+    struct slice map = metadata_slice(plan->old != NULL ? plan->old->metadata : NULL), old;
+    struct reader r = reader_of(map);
+    char name[METADATA_NAME_BYTES + 1];
+    if (tags->count > METADATA_TAGS)
+        return item_check_code(item, FAILURE_TAGS);
+    while (next_tag(&r, name, &old)) {
+        if (json_tree_has(tags, name))
+            continue;
+        item_compare(item, "tags", name, shown_tag(old), none);
+        metadata_put_change(&plan->tag_changes, METADATA_REMOVE, METADATA_TAG,
+                            slice_from_text(name), none);
+    }
+    for (uint32_t i = 0; i < tags->count; i++) {
+        const struct json_node *m = item_at(item, "tags", tags->children[i].key);
+        struct slice key = slice_from_text(m->key), value = slice_from_text(m->text);
+        bool exists = metadata_find(map, METADATA_TAG, key, &old);
+        if (!metadata_is_tag(key, value))
+            return item_check_code(item, FAILURE_TAG);
+        if (exists && slice_equal(old, value))
+            continue;
+        item_compare(item, "tags", m->key, exists ? shown_tag(old) : none, shown_tag(value));
+        metadata_put_change(&plan->tag_changes, METADATA_SET, METADATA_TAG, key, value);
+    }
+    (void)item_at(item, NULL, NULL);
+    item->is_changed |= plan->tag_changes.size > 0;
+    return plan->tag_changes.size == 0 ||
+           caller_require(item->command, ACCESS_TO_SET, plan->stored_name);
+}
+
+static bool
+check_creation(struct item *item, enum queue_kind kind, unsigned code)
+{
+    if (code != 0)
+        command_refuse_creation(item->command, kind, item->name, code);
+    return code == 0;
+}
+
+static bool
+check_new(struct item *item, const struct queue_plan *plan)
+{
+    bool is_dedicated = plan->kind == KIND_SUBSCRIPTION;
+    char dlq[LIMIT_QUEUE_NAME_BYTES + 1];
+    if (!caller_require(item->command, ACCESS_ADMIN, plan->stored_name))
+        return false;
+    if (is_dedicated &&
+        snprintf(dlq, sizeof dlq, "%s" SUBSCRIPTION_DLQ_SUFFIX, item->name) >= (int)sizeof dlq)
+        return check_creation(item, plan->kind, FAILURE_NAME);
+    if (is_dedicated && state_queue_by_name(item->state, slice_from_text(dlq)) != NULL)
+        return item_fail(item, EXIT_EXISTS,
+                         "a dedicated queue needs the name '%s', but that queue exists", dlq);
+    return check_creation(item, plan->kind,
+                          topics_check_queue(item->broker, &plan->spec,
+                                             item_tally(item, TALLY_QUEUES, 1u + is_dedicated)));
+}
+
+/* Checks the properties that cannot change. */
+static bool
+check_existing(struct item *item, const struct queue_plan *plan)
+{
+    enum queue_kind kind = command_kind_of(item->command, plan->old);
+    if (kind == KIND_DLQ)
+        return item_fail(
+            item, EXIT_USAGE,
+            "this is the dead-letter queue of a dedicated queue: remove it from the file");
+    if (kind == plan->kind && plan->old->tier == plan->spec.tier)
+        return true;
+    (void)item_at(item, kind != plan->kind ? "dedicated" : "tier", NULL);
+    return item_fail(
+        item, EXIT_REFUSED,
+        "the value is %s and cannot be changed: specify that value, or delete '%s' first",
+        kind != plan->kind ? (kind == KIND_SUBSCRIPTION ? "true" : "false")
+                           : (plan->old->tier == TIER_DEV ? "dev" : "standard"),
+        item->name);
+}
+
+/* --- Changes --- */
+
+static bool
+store_settings(struct item *item, struct queue_plan *plan)
+{
+    struct record_settings_set *set = &plan->changes;
+    uint64_t batch;
+    if (set->count == 0)
+        return true;
+    /* The broker would derive further settings from these, so state their values too. */
+    retry_complete_settings(set, plan->old->settings, false);
+    for (uint32_t i = 0; i < set->count; i++)
+        set->items[i].value = plan->spec.settings[set->items[i].id];
+    enum status st = broker_set_settings(item->broker, plan->spec.name, set, &batch);
+    if (st != ST_OK)
+        command_fail_status(item->command, st, "there is no such queue");
+    return st == ST_OK;
+}
+
+static bool
+create(struct item *item, const struct queue_plan *plan)
+{
+    struct broker *b = item->broker;
+    return check_creation(item, plan->kind,
+                          plan->kind == KIND_TOPIC ? broker_create_topic(b, &plan->spec)
+                          : plan->kind == KIND_SUBSCRIPTION
+                              ? broker_create_dedicated(b, &plan->spec)
+                              : command_create_queue(b, &plan->spec));
+}
+
+static bool
+store(struct item *item, struct queue_plan *plan)
+{
+    struct slice tags = slice_of(plan->tag_changes.data, plan->tag_changes.size);
+    if (!(plan->old != NULL ? store_settings(item, plan) : create(item, plan)))
+        return false;
+    if (tags.size == 0)
+        return true;
+    const struct queue *q = state_queue_by_name(item->state, plan->spec.name);
+    if (!item_check_code(item, broker_metadata_prepare(item->broker, q, tags, &plan->metadata)))
+        return false;
+    (void)broker_metadata_store(item->broker, q,
+                                slice_of(plan->metadata.data, plan->metadata.size));
+    return true;
+}
+
+/* `noun` is KIND_QUEUE or KIND_TOPIC. */
+static bool
+define(struct item *item, enum queue_kind noun)
+{
+    const char *const members[] = {"settings{}", "tags{}", noun == KIND_QUEUE ? "dedicated?" : NULL,
+                                   NULL};
+    char buffer[STORED_NAME_BYTES + 1];
+    const char *stored = command_stored_name(noun, item->name, buffer);
+    struct queue_plan plan = {
+        .kind = kind_of(stored, item->definition),
+        .stored_name = stored,
+        .old = state_queue_by_name(item->state, slice_from_text(stored)),
+        .spec = {.name = slice_from_text(stored), .tier = tier_of(item->definition)}};
+    if (name_is_topic(slice_from_text(item->name)) || name_is_reserved(plan.spec.name))
+        return check_creation(item, noun, FAILURE_NAME);
+    item->is_changed = item->is_new = plan.old == NULL;
+    bool is_done = item_read(item, command_kind_name(noun), "create", members) &&
+                   caller_require(item->command, ACCESS_TO_SEE, stored) &&
+                   (item->is_new || check_existing(item, &plan)) && plan_settings(item, &plan) &&
+                   plan_tags(item, &plan) && (!item->is_new || check_new(item, &plan)) &&
+                   (!item->is_changed ||
+                    (item_check_open(item, plan.old) && (item->is_dry_run || store(item, &plan))));
+    bytes_fini(&plan.tag_changes);
+    bytes_fini(&plan.metadata);
+    return is_done;
+}
+
+/* --- Deletion --- */
+
+static uint64_t
+count_messages(const struct state *s, const struct queue *q)
+{
+    if (q->topic != NULL)
+        return q->topic->end.sequence - topic_seek(q->topic, 0).sequence;
+    const struct queue *dlq = dead_letters_queue(s, q);
+    uint64_t stored = q->counts.messages + (dlq != NULL ? dlq->counts.messages : 0);
+    return max_u64(stored, dead_letters_count(s, q)) + queue_lag(s, q);
+}
+
+/* Returns true if something depends on q that the caller's --prune does not delete. */
+static bool
+has_dependants(const struct item *item, const struct queue *q)
+{
+    struct name_walk sources = {
+        .broker = item->broker, .index = NAMES_OF_DEAD_SOURCES, .dead_target = q->number};
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
+        const struct subscription *sub = q->topic->subscriptions[i];
+        if (!item->is_dry_run || name_is_reserved(sub->fields.queue) ||
+            !caller_has(item->command, ACCESS_ADMIN, subscription_queue_name(sub)))
+            return true;
+    }
+    while (!caller_has(item->command, ACCESS_ADMIN, ALL_NAMES) && name_walk_next(&sources))
+        if (!caller_has(item->command, ACCESS_ADMIN, sources.at.queue->name))
+            return true;
+    return false;
+}
+
+static bool
+prune(struct item *item, enum queue_kind noun)
+{
+    char buffer[STORED_NAME_BYTES + 1];
+    const char *stored = command_stored_name(noun, item->name, buffer);
+    const char *word = command_kind_name(noun);
+    const struct queue *q = state_queue_by_name(item->state, slice_from_text(stored));
+    uint64_t batch;
+    if (!caller_require(item->command, ACCESS_ADMIN, stored) || !item_check_open(item, q))
+        return false;
+    if (q == NULL)
+        return true;
+    uint64_t count = count_messages(item->state, q);
+    if (q->fence.phase != FENCE_NONE)
+        return item_check_code(item, FAILURE_MOVING);
+    if (count > 0)
+        return item_fail(item, EXIT_REFUSED,
+                         "--prune deletes no %s that has messages, and this one has %" PRIu64
+                         " message%s: keep it in the file, or use '%s delete'",
+                         word, count, plural(count), word);
+    if (has_dependants(item, q))
+        return item_fail(item, EXIT_REFUSED,
+                         "--prune cannot delete the %s, because a subscriber or another queue "
+                         "still uses it: keep it in the file, or use '%s delete'",
+                         word, word);
+    item->is_changed = true;
+    enum status st = item->is_dry_run
+                         ? ST_OK
+                         : broker_delete_queue(item->broker, slice_from_text(stored), &batch);
+    if (st != ST_OK)
+        command_fail_status(item->command, st, "there is no such queue");
+    return st == ST_OK;
+}
+
+static bool
+define_queue_cb(struct item *item)
+{
+    return define(item, KIND_QUEUE);
+}
+
+static bool
+define_topic_cb(struct item *item)
+{
+    return define(item, KIND_TOPIC);
+}
+
+static bool
+remove_queue_cb(struct item *item)
+{
+    return prune(item, KIND_QUEUE);
+}
+
+static bool
+remove_topic_cb(struct item *item)
+{
+    return prune(item, KIND_TOPIC);
+}
+
+const struct section SECTION_QUEUES = {
+    "queues", {.rows_cb = rows_cb}, define_queue_cb, remove_queue_cb};
+const struct section SECTION_TOPICS = {
+    "topics", {.is_of_topics = true, .rows_cb = rows_cb}, define_topic_cb, remove_topic_cb};

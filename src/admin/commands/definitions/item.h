@@ -1,0 +1,117 @@
+/* Compares one definition from a file with the replicated state, and stores it (decision 203).
+ *
+ * An item has a command of its own, whose arguments come from the definition. The parsers and
+ * permission checks of the ordinary commands therefore apply unchanged. If a function here returns
+ * false, that command has failed and is freed, and the item has the error.
+ *
+ * A dry run and a real run execute the same checks. A real run checks and proposes in one step, so
+ * nothing can change in between. Leader only, core thread only. */
+#ifndef HF_ADMIN_COMMANDS_ITEM_H
+#define HF_ADMIN_COMMANDS_ITEM_H
+
+#include "admin/args.h"
+#include "admin/authz.h"
+#include "admin/page.h"
+#include "base/json/json_tree.h"
+
+/* The objects that the earlier items of a dry run would create. */
+enum tally_id {
+    TALLY_QUEUES, /* Everything that counts towards the quota max-queues. */
+    TALLY_KEYS,
+    TALLY_SIBLINGS, /* The objects with the same parent as the current item. */
+    TALLY_COUNT
+};
+
+struct item {
+    struct command *command;
+    struct broker *broker;
+    const struct state *state;
+    const char *name;
+    const char *parent; /* The topic of a subscription, or the target of a schedule. */
+    const char *secret; /* Empty if the file supplies none. */
+    const struct json_node *definition;
+    /* The file's definitions of the queues and topics that this one names, by stored name. */
+    const struct json_node *planned;
+    bool is_dry_run;
+    uint32_t *tally; /* Has TALLY_COUNT elements. */
+
+    /* The members that lead from the definition to the value that is being checked, or NULL. */
+    const char *path[2];
+    struct json_writer *w; /* Writes to the open array of the item's changes. */
+    bool is_new;
+    bool is_changed;
+    bool is_operator; /* See "operator" in sections.c. */
+};
+
+/* One kind of object, which has one section of the file. */
+struct section {
+    const char *name;
+    struct page page; /* Lists the objects. Its rows_cb calls item_row_begin(). */
+    bool (*define_cb)(struct item *item);
+    bool (*remove_cb)(struct item *item); /* Succeeds without a change if the object is missing. */
+};
+
+extern const struct section SECTION_KEYS, SECTION_QUEUES, SECTION_SCHEDULES, SECTION_SUBSCRIPTIONS,
+    SECTION_TOPICS;
+
+/* A member of a definition. The value is empty if it is the default. A NULL name ends a list. */
+struct field {
+    const char *name;
+    struct slice value;
+};
+
+/* Opens the JSON object of a row. */
+void item_row_begin(struct page *p, const char *parent, struct slice name, bool is_removable);
+
+/* Writes the fields that are not empty. */
+void item_put_fields(struct json_writer *w, const struct field *fields);
+
+/* Sets item->path, and returns the value there. */
+const struct json_node *item_at(struct item *item, const char *member, const char *inner);
+
+/* Fails the item, and returns false. */
+bool item_fail(struct item *item, enum control_exit exit, const char *format, ...)
+    PRINTF_LIKE(3, 4);
+
+/* Fails the item unless the error code (rpc/error.h) is 0. */
+bool item_check_code(struct item *item, unsigned code) MUST_USE;
+
+/* Checks the names and types of the definition's members, and stores those that are options of
+ * `noun verb` in the item's command. `others` ends with NULL and lists further members. A name with
+ * the suffix "{}" is an object of strings and numbers, and one with "?" is a boolean. */
+bool item_read(struct item *item,
+               const char *noun,
+               const char *verb,
+               const char *const *others) MUST_USE;
+
+/* Makes KEY=VALUE of `member` the command's only argument after the name. */
+void item_set_argument(struct item *item, const struct json_node *member);
+
+/* Reports a change unless the values are equal. `group` is the object with the member, or NULL. */
+void item_compare(
+    struct item *item, const char *group, const char *member, struct slice from, struct slice to);
+
+/* Calls item_compare() for two lists with the same names. */
+void item_compare_fields(struct item *item, const struct field *from, const struct field *to);
+
+/* Reports that the caller replaces the revoked key on which the object depends. */
+void item_take_over(struct item *item);
+
+/* Returns the number of objects that must fit if this item adds `count`. */
+uint32_t item_tally(struct item *item, enum tally_id id, uint32_t count);
+
+/* A queue or topic that a definition names, as it is after the file has been applied. */
+struct item_target {
+    const struct queue *queue; /* NULL if it is not created yet, which requires a dry run. */
+    enum queue_kind kind;
+    uint64_t settings[SETTING_COUNT]; /* dead-letter-queue is not valid. */
+};
+
+/* Looks up a stored name in the file and in the cluster. Checks no permission. */
+bool
+item_find_target(struct item *item, const char *stored, struct item_target *ret_target) MUST_USE;
+
+/* Checks that q, which may be NULL, is not closed for a move or a restore. */
+bool item_check_open(struct item *item, const struct queue *q) MUST_USE;
+
+#endif

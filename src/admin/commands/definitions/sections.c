@@ -1,0 +1,152 @@
+/* Implements the two commands with which holdfastctl exports and applies definitions. The node
+ * keeps no state between them, so each request can be repeated after a failover.
+ *
+ * `definitions page SECTION` returns rows with "parent", "name", "definition" and "removable", which
+ * is true if --prune may delete the object for this caller. A key has "operator" if it can log in
+ * with the admin permission on all names.
+ *
+ * `definitions batch` takes {"items":[...],"tally":[...]}. An item has "section", "first" if it is
+ * the first of its parent, and the inputs of struct item. Without "definition", it is a deletion.
+ * The reply has the new tally, and "results" for as many items as fit in one turn. A real run
+ * ends at the first error. */
+#include "admin/command.h"
+#include "admin/commands/definitions/item.h"
+#include "admin/commands/table.h"
+#include "broker/work.h"
+
+#include <string.h>
+
+#define BATCH_VALUES_MAX 32768
+#define REPLY_BYTES      (LIMIT_CONTROL_LINE_BYTES / 4)
+#define BYTE_STEPS       4
+#define ITEM_STEPS       (8 * WORK_DECISION_STEPS)
+
+static const struct section *const SECTIONS[] = {&SECTION_KEYS, &SECTION_QUEUES, &SECTION_SCHEDULES,
+                                                 &SECTION_SUBSCRIPTIONS, &SECTION_TOPICS};
+
+/* On failure, sends an error reply, frees the command and returns NULL. */
+static const struct section *
+find_section(struct command *command, const char *name)
+{
+    for (size_t i = 0; i < sizeof SECTIONS / sizeof SECTIONS[0]; i++)
+        if (strcmp(name, SECTIONS[i]->name) == 0)
+            return SECTIONS[i];
+    command_fail(command, EXIT_USAGE, "the leader has no section '%.64s': upgrade all nodes first",
+                 name);
+    return NULL;
+}
+
+void
+handle_definitions_page(struct command *command)
+{
+    const struct section *section = find_section(command, command->args[0]);
+    if (section == NULL)
+        return;
+    struct page p = section->page;
+    p.command = command;
+    if (p.index == NAMES_OF_KEYS && !caller_has(command, ACCESS_ADMIN, ALL_NAMES))
+        bytes_put_text(&command->json, "{\"rows\":[]}");
+    else if (page_write(&p, "rows"))
+        json_object_end(&p.w);
+    else
+        return;
+    command_reply(command);
+}
+
+/* Completes the result of an item. */
+static void
+item_done_cb(void *ctx, struct command *command)
+{
+    const struct item *item = ctx;
+    struct json_writer *w = item->w;
+    json_array_end(w);
+    if (command->exit != EXIT_DONE) {
+        json_put_raw(w, "failure", command_json(command));
+        json_array_begin(w, "path");
+        for (size_t i = 0; i < 2 && item->path[i] != NULL; i++)
+            json_put_string(w, NULL, item->path[i]);
+        json_array_end(w);
+    } else if (item->is_changed) {
+        json_put_string(w, "action",
+                        item->definition->type != JSON_OBJECT ? "delete"
+                        : item->is_new                        ? "create"
+                                                              : "change");
+    }
+    if (item->is_operator)
+        json_put_bool(w, "operator", true);
+    json_object_end(w);
+}
+
+static bool
+run_item(const struct command *batch,
+         const struct json_node *request,
+         uint32_t *tally,
+         struct json_writer *w)
+{
+    struct item item = {
+        .broker = replica_broker(batch->node->replica),
+        .state = replica_state(batch->node->replica),
+        .name = json_tree_get(request, "name")->text,
+        .parent = json_tree_get(request, "parent")->text,
+        .secret = json_tree_get(request, "secret")->text,
+        .definition = json_tree_get(request, "definition"),
+        .planned = json_tree_get(request, "planned"),
+        .is_dry_run = batch->options.is_dry_run,
+        .tally = tally,
+        .w = w,
+    };
+    item.command = command_new(batch->node, item_done_cb, &item);
+    item.command->caller = batch->caller;
+    item.command->actor = batch->actor;
+    if (json_tree_has(request, "first"))
+        tally[TALLY_SIBLINGS] = 0;
+    work_charge(item.broker, ITEM_STEPS);
+    json_object_begin(w, NULL);
+    json_array_begin(w, "changes");
+    const struct section *section =
+        find_section(item.command, json_tree_get(request, "section")->text);
+    if (section == NULL || !(item.definition->type == JSON_OBJECT ? section->define_cb(&item)
+                                                                  : section->remove_cb(&item)))
+        return false;
+    command_done(item.command);
+    return true;
+}
+
+static void
+run_batch(struct command *command, const struct json_node *request)
+{
+    const struct json_node *items = json_tree_get(request, "items");
+    const struct json_node *earlier = json_tree_get(request, "tally");
+    uint32_t tally[TALLY_COUNT] = {0};
+    struct json_writer w;
+    for (uint32_t i = 0; i < TALLY_COUNT && i < earlier->count; i++)
+        tally[i] = (uint32_t)min_u64(command_integer(earlier->children[i].text), LIMIT_QUEUES);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, "results");
+    for (uint32_t i = 0; i < items->count && command->json.size < REPLY_BYTES; i++)
+        if ((!run_item(command, &items->children[i], tally, &w) && !command->options.is_dry_run) ||
+            !work_may_continue(replica_broker(command->node->replica)))
+            break;
+    json_array_end(&w);
+    json_array_begin(&w, "tally");
+    for (size_t i = 0; i < TALLY_COUNT; i++)
+        json_put_u64(&w, NULL, tally[i]);
+    json_array_end(&w);
+    json_object_end(&w);
+    command_reply(command);
+}
+
+void
+handle_definitions_batch(struct command *command)
+{
+    struct slice text = slice_from_text(command->args[0]);
+    struct json_tree_error error;
+    struct json_node request;
+    work_charge(replica_broker(command->node->replica), BYTE_STEPS * text.size);
+    if (json_tree_parse(text, BATCH_VALUES_MAX, &request, &error) == ST_OK)
+        run_batch(command, &request);
+    else
+        command_fail(command, EXIT_USAGE, "malformed definitions: %s", error.text);
+    json_tree_fini(&request);
+}
