@@ -29,6 +29,12 @@ tests_fuzz_fuzz_filter_SOURCES = tests/fuzz/fuzz_filter.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_filter_LDADD = $(FUZZ_LIBS) $(FILTER_LIBS)
 tests_fuzz_fuzz_filter_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
+# The fuzz target of definitions files.
+check_PROGRAMS += tests/fuzz/fuzz-definitions
+tests_fuzz_fuzz_definitions_SOURCES = tests/fuzz/fuzz_definitions.c tests/fuzz/fuzz.h
+tests_fuzz_fuzz_definitions_LDADD = $(FUZZ_LIBS) $(CTL_LIBS)
+tests_fuzz_fuzz_definitions_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+
 # The fuzz target of cron expressions and time zones.
 check_PROGRAMS += tests/fuzz/fuzz-cron
 tests_fuzz_fuzz_cron_SOURCES = tests/fuzz/fuzz_cron.c tests/fuzz/fuzz.h

@@ -13,6 +13,11 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/cluster.c \
 	src/ctl/commands/commands.h \
 	src/ctl/commands/data.c \
+	src/ctl/commands/definitions/definitions.c \
+	src/ctl/commands/definitions/definitions_file.c \
+	src/ctl/commands/definitions/definitions_file.h \
+	src/ctl/commands/definitions/definitions_remote.c \
+	src/ctl/commands/definitions/definitions_remote.h \
 	src/ctl/commands/drill/drill.c \
 	src/ctl/commands/drill/drill_cluster.c src/ctl/commands/drill/drill_cluster.h \
 	src/ctl/commands/drill/drill_probes.c src/ctl/commands/drill/drill_probes.h \

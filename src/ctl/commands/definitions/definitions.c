@@ -1,0 +1,399 @@
+/* Implements `definitions export`, `diff` and `apply` (decision 203).
+ *
+ * diff and apply first let the leader check every definition and every deletion in a dry run. If
+ * that finds no error, apply stores what differs, and then deletes. Each object changes on its own,
+ * so a repeated command completes an interrupted one. */
+#include "base/file.h"
+#include "base/mem.h"
+#include "base/text/plural.h"
+#include "base/text/printable.h"
+#include "base/text/text.h"
+#include "ctl/cli/handlers.h"
+#include "ctl/commands/definitions/definitions_remote.h"
+#include "ctl/transport/access_key.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#define ERRORS_MAX        20
+#define SECRET_FILE_BYTES 65536
+
+struct run {
+    const struct options *o;
+    const char *path;
+    bool is_diff;
+    struct definitions_remote remote;
+    struct definitions file;
+    struct definitions live; /* The outline of the cluster. The selected objects are deleted. */
+    bool has_operator;       /* True if the file leaves a usable key with admin on all names. */
+    bool has_changed_keys;
+    enum ctl_exit code; /* The exit code of the first error. */
+    size_t error_count;
+    size_t change_count;
+    struct bytes report; /* The changes as text, or as JSON with --json. */
+    struct json_writer w;
+};
+
+static bool
+is_true(const struct json_node *object, const char *key)
+{
+    return json_tree_get(object, key)->type == JSON_TRUE;
+}
+
+/* --- Reports --- */
+
+/* Prints an error about an object. `path` is NULL or lists the members that lead to the value. */
+static void fail_at(struct run *r,
+                    const struct definition *d,
+                    const struct json_node *path,
+                    enum ctl_exit code,
+                    const char *format,
+                    ...) PRINTF_LIKE(5, 6);
+
+static void
+fail_at(struct run *r,
+        const struct definition *d,
+        const struct json_node *path,
+        enum ctl_exit code,
+        const char *format,
+        ...)
+{
+    const struct json_node *node = definitions_find(&r->file, d);
+    char rule[1024], line[16] = "";
+    struct bytes where = {0};
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(rule, sizeof rule, format, args);
+    va_end(args);
+    definition_put_path(d, &where);
+    for (uint32_t i = 0; node != NULL && path != NULL && i < path->count; i++) {
+        bytes_printf(&where, ".%s", path->children[i].text);
+        if (json_tree_has(node, path->children[i].text))
+            node = json_tree_get(node, path->children[i].text);
+    }
+    if (node != NULL)
+        (void)snprintf(line, sizeof line, ":%u", node->line);
+    if (r->error_count++ < ERRORS_MAX)
+        (void)ctl_fail(r->o, code, "%s%s: %.*s: %s", r->path, line,
+                       (int)utf8_prefix(slice_of(where.data, where.size), 400).size,
+                       (const char *)where.data, rule);
+    if (r->code == CTL_DONE)
+        r->code = code;
+    bytes_fini(&where);
+}
+
+static void
+put_value(struct bytes *out, const char *before, const struct json_node *value)
+{
+    bytes_put_text(out, before);
+    printable_put_inline(out, slice_from_text(value->text[0] != '\0' ? value->text : "(not set)"));
+}
+
+static void
+report_change(struct run *r, const struct definition *d, const struct json_node *result)
+{
+    const struct json_node *changes = json_tree_get(result, "changes");
+    const char *action = json_tree_get(result, "action")->text;
+    r->change_count++;
+    if (r->o->is_json) {
+        json_object_begin(&r->w, NULL);
+        json_put_string(&r->w, "action", action);
+        json_put_string(&r->w, "kind", d->section->noun);
+        if (d->section->has_parents)
+            json_put_string(&r->w, "of", d->parent);
+        json_put_string(&r->w, "name", d->node->key);
+        json_put_tree(&r->w, "members", changes);
+        json_object_end(&r->w);
+        return;
+    }
+    bytes_printf(&r->report, "%s %s %s%s%s\n", action, d->section->noun, d->node->key,
+                 d->section->has_parents ? " of " : "", d->parent);
+    for (uint32_t i = 0; i < changes->count; i++) {
+        const struct json_node *c = &changes->children[i];
+        bytes_printf(&r->report, "  %s", json_tree_get(c, "group")->text);
+        put_value(&r->report, json_tree_has(c, "group") ? "." : "", json_tree_get(c, "member"));
+        if (json_tree_has(c, "from"))
+            put_value(&r->report, ": ", json_tree_get(c, "from"));
+        put_value(&r->report, json_tree_has(c, "from") ? " -> " : ": ", json_tree_get(c, "to"));
+        bytes_put_u8(&r->report, '\n');
+    }
+}
+
+static void
+print_report(struct run *r)
+{
+    if (r->o->is_json) {
+        json_array_end(&r->w);
+        if (r->code != CTL_DONE) {
+            json_put_string(&r->w, "error", r->o->state->error);
+            json_put_u64(&r->w, "exit", r->code);
+        }
+        json_object_end(&r->w);
+    } else if (r->change_count == 0) {
+        bytes_put_text(&r->report, "no changes");
+    } else {
+        bytes_printf(&r->report, "%zu change%s %s", r->change_count, plural(r->change_count),
+                     r->is_diff ? "to apply" : "applied");
+    }
+    ctl_reply(r->o, slice_of(r->report.data, r->report.size),
+              slice_of(r->report.data, r->report.size));
+}
+
+/* --- Reading the file --- */
+
+/* Accepts a bare secret, or any form of --key-file for the same key. */
+static void
+take_secret(struct run *r, struct definition *d, struct slice text)
+{
+    struct admin_key key;
+    bool has_id = admin_key_parse(text, &key);
+    if (has_id)
+        text = slice_from_text(key.secret);
+    while (text.size > 0 && (text.data[text.size - 1] == '\n' || text.data[text.size - 1] == '\r'))
+        text.size--;
+    if (has_id && strcmp(key.id, d->node->key) != 0)
+        fail_at(r, d, NULL, CTL_USAGE,
+                "the secret has the form ID:SECRET, but with the id of another key");
+    else if (text.size == 0 || !utf8_is_valid(text) || memchr(text.data, 0, text.size) != NULL)
+        fail_at(r, d, NULL, CTL_USAGE, "the secret is empty or is not text");
+    else
+        d->secret = memcpy(mem_calloc(1, text.size + 1), text.data, text.size);
+    explicit_bzero(&key, sizeof key);
+}
+
+/* A relative path starts at the directory of the definitions file. */
+static void
+read_secret_file(struct run *r, struct definition *d, const char *name)
+{
+    const char *slash = name[0] == '/' ? NULL : strrchr(r->path, '/');
+    struct bytes path = {0}, text = {.is_secret = true};
+    bytes_printf(&path, "%.*s%s%c", slash != NULL ? (int)(slash + 1 - r->path) : 0, r->path, name,
+                 0);
+    enum status st = file_read((const char *)path.data, SECRET_FILE_BYTES, &text);
+    if (st == ST_OK)
+        take_secret(r, d, slice_of(text.data, text.size));
+    else
+        fail_at(r, d, NULL, CTL_USAGE, "cannot read the secret-file %s: %s",
+                (const char *)path.data, strerror(st == ST_IO ? errno : EFBIG));
+    bytes_fini(&path);
+    bytes_fini(&text);
+}
+
+static void
+read_secret(struct run *r, struct definition *d)
+{
+    bool has_file = json_tree_has(d->node, "secret-file"),
+         has_variable = json_tree_has(d->node, "secret-env");
+    const char *variable = json_tree_get(d->node, "secret-env")->text;
+    const char *value = getenv(variable);
+    if (has_file && has_variable)
+        fail_at(r, d, NULL, CTL_USAGE, "use either secret-file or secret-env");
+    else if (has_file)
+        read_secret_file(r, d, json_tree_get(d->node, "secret-file")->text);
+    else if (has_variable && value == NULL)
+        fail_at(r, d, NULL, CTL_USAGE, "the variable %s of secret-env is not set", variable);
+    else if (has_variable)
+        take_secret(r, d, slice_from_text(value));
+}
+
+static void
+read_file(struct run *r)
+{
+    struct bytes text = {0};
+    struct json_tree_error error;
+    enum status st =
+        file_read(strcmp(r->path, "-") == 0 ? "/dev/stdin" : r->path, DEFINITIONS_MAX_BYTES, &text);
+    if (st != ST_OK)
+        r->code = ctl_fail(r->o, st == ST_IO && errno == ENOENT ? CTL_NOT_FOUND : CTL_USAGE,
+                           "%s: %s", r->path, strerror(st == ST_IO ? errno : EFBIG));
+    else if (!definitions_parse(slice_of(text.data, text.size), &r->file, &error))
+        r->code = ctl_fail(r->o, CTL_USAGE, "%s:%u: %s", r->path, error.line, error.text);
+    bytes_fini(&text);
+    for (size_t i = 0; i < r->file.count; i++) {
+        r->file.items[i].is_selected = true;
+        if (r->file.items[i].section->has_secrets)
+            read_secret(r, &r->file.items[i]);
+    }
+}
+
+/* --- Passes --- */
+
+static bool
+result_cb(const struct definitions_pass *pass, struct definition *d, const struct json_node *result)
+{
+    struct run *r = pass->ctx;
+    const struct json_node *failure = json_tree_get(result, "failure");
+    if (failure->type == JSON_OBJECT) {
+        long code = strtol(json_tree_get(failure, "exit")->text, NULL, 10);
+        fail_at(r, d, json_tree_get(result, "path"), code != 0 ? (enum ctl_exit)code : CTL_FAILED,
+                "%s", json_tree_get(failure, "error")->text);
+        return pass->is_dry_run && r->error_count < ERRORS_MAX;
+    }
+    r->has_operator |= is_true(result, "operator");
+    if (!json_tree_has(result, "action"))
+        return true;
+    d->is_changed = true;
+    r->has_changed_keys |= d->section->has_secrets;
+    if (pass->is_dry_run == r->is_diff && !d->is_reported) {
+        d->is_reported = true;
+        report_change(r, d, result);
+    }
+    return true;
+}
+
+/* Sends the selected objects of r->file, or deletes those of r->live. Does nothing after an error. */
+static void
+run_pass(struct run *r, struct definitions *file, bool is_dry_run)
+{
+    const struct definitions_pass pass = {file, file == &r->live, is_dry_run, result_cb, r};
+    enum ctl_exit code = r->code == CTL_DONE ? definitions_send(&r->remote, &pass) : r->code;
+    if (r->code == CTL_DONE)
+        r->code = code;
+}
+
+/* Selects what --prune deletes. If the cluster has an operator's key, one must remain. */
+static void
+select_deletions(struct run *r)
+{
+    const struct definition *demoted = NULL;
+    bool keeps_operator = r->has_operator;
+    size_t extra = 0;
+    for (size_t i = 0; i < r->live.count; i++) {
+        struct definition *d = &r->live.items[i];
+        bool is_operator = is_true(d->node, "operator");
+        bool is_removable = is_true(d->node, "removable");
+        if (definitions_find(&r->file, d) != NULL) {
+            demoted = is_operator ? d : demoted;
+        } else if (is_operator && !(is_removable && r->has_operator)) {
+            keeps_operator = true;
+            if (r->o->is_prune)
+                ctl_note(r->o, "--prune keeps the key %s, because %s", d->node->key,
+                         is_removable ? "the file has no usable key with the admin permission on *"
+                                      : "this command uses it");
+        } else if (is_removable) {
+            d->is_selected = r->o->is_prune;
+            extra++;
+        }
+    }
+    if (demoted != NULL && !keeps_operator)
+        fail_at(r, demoted, NULL, CTL_REFUSED,
+                "no usable key with the admin permission on * would remain: define another one "
+                "with a secret, or use 'key set'");
+    if (r->is_diff && !r->o->is_prune && extra > 0)
+        ctl_note(r->o,
+                 "the cluster also has %zu object%s that the file does not define: add --prune to "
+                 "include deletions",
+                 extra, plural(extra));
+}
+
+/* Checks that the file depends on nothing that --prune deletes. */
+static void
+check_references(struct run *r, const struct definition *d)
+{
+    const struct references refs = definition_references(d);
+    for (size_t i = 0; i < refs.count; i++) {
+        const struct json_node *live = definitions_find_queue(&r->live, refs.names[i]);
+        if (live != NULL && is_true(live, "removable") &&
+            definitions_find_queue(&r->file, refs.names[i]) == NULL)
+            fail_at(r, d, NULL, CTL_USAGE,
+                    "this %s needs '%s', which --prune would delete: define it in the file",
+                    d->section->noun, refs.names[i]);
+    }
+}
+
+static void
+check(struct run *r)
+{
+    run_pass(r, &r->file, true);
+    if (r->code == CTL_DONE && (r->is_diff || r->o->is_prune || r->has_changed_keys))
+        r->code = definitions_fetch(&r->remote, true, &r->live);
+    if (r->code != CTL_DONE)
+        return;
+    select_deletions(r);
+    for (size_t i = 0; r->o->is_prune && i < r->file.count; i++)
+        check_references(r, &r->file.items[i]);
+    run_pass(r, &r->live, true);
+}
+
+/* Stores the changed objects with or without references, or all of them if is_all is set. */
+static void
+store(struct run *r, bool has_references, bool is_all)
+{
+    for (size_t i = 0; i < r->file.count; i++) {
+        struct definition *d = &r->file.items[i];
+        d->is_selected =
+            (is_all || d->is_changed) && (definition_references(d).count > 0) == has_references;
+    }
+    run_pass(r, &r->file, false);
+}
+
+static void
+apply(struct run *r)
+{
+    store(r, false, false);
+    store(r, true, false);
+    store(r, true, false); /* Completes chains and cycles of new dead-letter queues. */
+    run_pass(r, &r->live, false);
+    if (r->has_changed_keys) /* Takes over what depended on a key that has lost its permission. */
+        store(r, true, true);
+    if (r->code != CTL_DONE)
+        ctl_note(r->o, "the file may be partly applied: remove the cause and repeat the command");
+}
+
+static enum ctl_exit
+diff_or_apply(const struct options *o, const char *path, bool is_diff)
+{
+    struct run r = {.o = o, .path = path, .is_diff = is_diff, .remote.options = *o};
+    json_write_begin(&r.w, &r.report);
+    if (o->is_json) {
+        json_object_begin(&r.w, NULL);
+        json_array_begin(&r.w, "changes");
+    }
+    read_file(&r);
+    check(&r);
+    if (!is_diff && r.code == CTL_DONE)
+        apply(&r);
+    else if (!is_diff)
+        ctl_note(o, "nothing was changed");
+    if (r.code == CTL_DONE || (!is_diff && r.change_count > 0))
+        print_report(&r);
+    definitions_fini(&r.file);
+    definitions_fini(&r.live);
+    bytes_fini(&r.report);
+    return r.code == CTL_DONE && is_diff && r.change_count > 0 ? CTL_FAILED : r.code;
+}
+
+/* --- Handlers --- */
+
+enum ctl_exit
+ctl_definitions_diff(const struct options *o, int argc, char **argv)
+{
+    (void)argc;
+    return diff_or_apply(o, argv[0], true);
+}
+
+enum ctl_exit
+ctl_definitions_apply(const struct options *o, int argc, char **argv)
+{
+    (void)argc;
+    return diff_or_apply(o, argv[0], false);
+}
+
+enum ctl_exit
+ctl_definitions_export(const struct options *o, int argc, char **argv)
+{
+    struct definitions_remote remote = {.options = *o};
+    struct definitions live = {.count = 0};
+    struct bytes text = {0};
+    (void)argc, (void)argv;
+    enum ctl_exit code = definitions_fetch(&remote, false, &live);
+    if (code == CTL_DONE) {
+        json_tree_print(&live.root, !o->is_json, &text);
+        struct slice document = slice_of(text.data, text.size - (text.data[text.size - 1] == '\n'));
+        ctl_reply(o, document, document);
+    }
+    definitions_fini(&live);
+    bytes_fini(&text);
+    return code;
+}

@@ -1,0 +1,228 @@
+/* Turns the tree of a definitions file into a list of objects. */
+#include "ctl/commands/definitions/definitions_file.h"
+
+#include "base/mem.h"
+#include "base/text/text.h"
+
+#include <stdio.h>
+
+#define DLQ_SUFFIX ".dlq"
+
+static void
+refer(struct references *r, const char *prefix, const char *name)
+{
+    char *stored = r->names[r->count];
+    bool is_new = name[0] != '\0' && snprintf(stored, sizeof r->names[0], "%s%s", prefix, name) <=
+                                         (int)STORED_NAME_BYTES;
+    for (size_t i = 0; is_new && i < r->count; i++)
+        is_new = strcmp(r->names[i], stored) != 0;
+    r->count += is_new;
+}
+
+static void
+queue_references_cb(const struct definition *d, struct references *r)
+{
+    refer(r, "", json_tree_get(json_tree_get(d->node, "settings"), "dead-letter-queue")->text);
+}
+
+static void
+subscription_references_cb(const struct definition *d, struct references *r)
+{
+    refer(r, TOPIC_NAME_PREFIX, d->parent);
+    refer(r, "", d->node->key);
+    refer(r, "", json_tree_get(d->node, "fallback")->text);
+}
+
+static void
+schedule_references_cb(const struct definition *d, struct references *r)
+{
+    refer(r, "", d->parent);
+}
+
+const struct file_section FILE_SECTIONS[] = {
+    {"keys", "key", .has_secrets = true},
+    {"topics", "topic", .references_cb = NULL},
+    {"queues", "queue", .references_cb = queue_references_cb},
+    {"subscriptions", "subscription", .has_parents = true,
+     .references_cb = subscription_references_cb},
+    {"schedules", "schedule", .has_parents = true, .references_cb = schedule_references_cb},
+    {.name = NULL},
+};
+
+struct references
+definition_references(const struct definition *d)
+{
+    struct references r = {.count = 0};
+    if (d->section->references_cb != NULL)
+        d->section->references_cb(d, &r);
+    return r;
+}
+
+/* --- Lookups --- */
+
+static const struct json_node *
+member_or_null(const struct json_node *object, const char *key)
+{
+    return json_tree_has(object, key) ? json_tree_get(object, key) : NULL;
+}
+
+const struct json_node *
+definitions_find(const struct definitions *file, const struct definition *d)
+{
+    const struct json_node *group = json_tree_get(&file->root, d->section->name);
+    return member_or_null(d->section->has_parents ? json_tree_get(group, d->parent) : group,
+                          d->node->key);
+}
+
+/* Returns the dedicated queue whose dead-letter queue has this name, or NULL. */
+static const struct json_node *
+find_owner(const struct json_node *queues, const char *name)
+{
+    const char *suffix = strrchr(name, '.');
+    char owner[STORED_NAME_BYTES];
+    if (suffix == NULL || strcmp(suffix, DLQ_SUFFIX) != 0)
+        return NULL;
+    (void)snprintf(owner, sizeof owner, "%.*s", (int)(suffix - name), name);
+    const struct json_node *q = json_tree_get(queues, owner);
+    return json_tree_get(q, "dedicated")->type == JSON_TRUE ? q : NULL;
+}
+
+const struct json_node *
+definitions_find_queue(const struct definitions *file, const char *stored)
+{
+    const struct json_node *queues = json_tree_get(&file->root, "queues");
+    if (name_is_topic(slice_from_text(stored)))
+        return member_or_null(json_tree_get(&file->root, "topics"), name_plain_text(stored));
+    return json_tree_has(queues, stored) ? json_tree_get(queues, stored)
+                                         : find_owner(queues, stored);
+}
+
+/* --- Parsing --- */
+
+static bool
+fail(struct json_tree_error *error, const struct json_node *node, const char *rule)
+{
+    error->line = node->line;
+    (void)snprintf(error->text, sizeof error->text, "%.*s%s%s",
+                   (int)utf8_prefix(slice_from_text(node->key), 128).size, node->key,
+                   node->key[0] != '\0' ? ": " : "", rule);
+    return false;
+}
+
+/* Checks that the node and its members are objects. */
+static bool
+check_objects(const struct json_node *node, struct json_tree_error *error)
+{
+    const struct json_node *wrong = node->type != JSON_OBJECT ? node : NULL;
+    for (uint32_t i = 0; wrong == NULL && i < node->count; i++)
+        if (node->children[i].type != JSON_OBJECT)
+            wrong = &node->children[i];
+    return wrong == NULL || fail(error, wrong, "the value must be an object, such as {}");
+}
+
+static bool
+check_section(const struct json_node *node, struct json_tree_error *error)
+{
+    struct bytes rule = {0};
+    const struct file_section *s = FILE_SECTIONS;
+    for (; s->name != NULL && strcmp(s->name, node->key) != 0; s++)
+        bytes_printf(&rule, "%s %s", s == FILE_SECTIONS ? "unknown section: the sections are" : ",",
+                     s->name);
+    bytes_put_u8(&rule, 0);
+    bool is_valid =
+        s->name != NULL ? check_objects(node, error) : fail(error, node, (const char *)rule.data);
+    for (uint32_t i = 0; is_valid && s->has_parents && i < node->count; i++)
+        is_valid = check_objects(&node->children[i], error);
+    bytes_fini(&rule);
+    return is_valid;
+}
+
+static void
+add_group(struct bytes *items, const struct file_section *s, const struct json_node *group)
+{
+    for (uint32_t i = 0; i < group->count; i++) {
+        const struct definition d = {s, s->has_parents ? group->key : "", &group->children[i],
+                                     .is_first = i == 0};
+        bytes_put(items, &d, sizeof d);
+    }
+}
+
+bool
+definitions_parse(struct slice text, struct definitions *file, struct json_tree_error *ret_error)
+{
+    struct bytes items = {0};
+    if (json_tree_parse(text, DEFINITIONS_VALUES_MAX, &file->root, ret_error) != ST_OK)
+        return false;
+    if (file->root.type != JSON_OBJECT)
+        return fail(ret_error, &file->root, "the file must contain a JSON object");
+    for (uint32_t i = 0; i < file->root.count; i++)
+        if (!check_section(&file->root.children[i], ret_error))
+            return false;
+    const struct json_node *queues = json_tree_get(&file->root, "queues");
+    for (uint32_t i = 0; i < queues->count; i++)
+        if (find_owner(queues, queues->children[i].key) != NULL)
+            return fail(
+                ret_error, &queues->children[i],
+                "this is the dead-letter queue of a dedicated queue: remove it from the file");
+    for (const struct file_section *s = FILE_SECTIONS; s->name != NULL; s++) {
+        const struct json_node *section = json_tree_get(&file->root, s->name);
+        for (uint32_t i = 0; i < (s->has_parents ? section->count : 1); i++)
+            add_group(&items, s, s->has_parents ? &section->children[i] : section);
+    }
+    file->items = (void *)items.data;
+    file->count = items.size / sizeof *file->items;
+    return true;
+}
+
+void
+definitions_fini(struct definitions *file)
+{
+    for (size_t i = 0; i < file->count; i++)
+        mem_free_secret(file->items[i].secret);
+    mem_free(file->items);
+    json_tree_fini(&file->root);
+}
+
+/* --- Output --- */
+
+void
+definition_put_path(const struct definition *d, struct bytes *out)
+{
+    bytes_printf(out, "%s.%s%s%s", d->section->name, d->parent, d->section->has_parents ? "." : "",
+                 d->node->key);
+}
+
+static void
+put_planned(const struct definitions *file, const struct definition *d, struct json_writer *w)
+{
+    const struct references r = definition_references(d);
+    json_object_begin(w, "planned");
+    for (size_t i = 0; i < r.count; i++) {
+        const struct json_node *q = definitions_find_queue(file, r.names[i]);
+        if (q != NULL && strcmp(q->key, name_plain_text(r.names[i])) == 0)
+            json_put_tree(w, r.names[i], q);
+        else if (q != NULL)
+            json_put_raw(w, r.names[i], slice_from_text("null"));
+    }
+    json_object_end(w);
+}
+
+void
+definition_put_item(const struct definitions *file,
+                    const struct definition *d,
+                    struct json_writer *w)
+{
+    json_object_begin(w, NULL);
+    json_put_string(w, "section", d->section->name);
+    json_put_string(w, "parent", d->parent);
+    json_put_string(w, "name", d->node->key);
+    if (d->is_first)
+        json_put_bool(w, "first", true);
+    if (d->secret != NULL)
+        json_put_string(w, "secret", d->secret);
+    if (file != NULL) {
+        json_put_tree(w, "definition", d->node);
+        put_planned(file, d, w);
+    }
+    json_object_end(w);
+}

@@ -1,0 +1,79 @@
+/* Knows the outline of a definitions file (holdfast-definitions(5)): its sections, and the
+ * references between their objects. The leader checks the contents of each definition. This module
+ * does no input or output, so a reader for another format only has to produce the same JSON. */
+#ifndef HF_CTL_COMMANDS_DEFINITIONS_FILE_H
+#define HF_CTL_COMMANDS_DEFINITIONS_FILE_H
+
+#include "base/json/json_tree.h"
+#include "base/topic_name.h"
+
+#define DEFINITIONS_MAX_BYTES  (256u << 20)
+#define DEFINITIONS_VALUES_MAX (16u << 20)
+#define REFERENCES_MAX         3
+
+struct definition;
+
+/* The stored names of the queues and topics on which an object depends. */
+struct references {
+    size_t count;
+    char names[REFERENCES_MAX][STORED_NAME_BYTES + 2];
+};
+
+struct file_section {
+    const char *name;
+    const char *noun;
+    bool has_parents; /* True if the objects are grouped by their topic or target. */
+    bool has_secrets;
+    void (*references_cb)(const struct definition *d, struct references *r); /* May be NULL. */
+};
+
+/* The sections in the order of creation. A NULL name ends the array. */
+extern const struct file_section FILE_SECTIONS[];
+
+struct definition {
+    const struct file_section *section;
+    const char *parent;           /* Empty unless the section has parents. */
+    const struct json_node *node; /* Its key is the object's name. */
+    char *secret;                 /* Owned, or NULL. */
+    bool is_first;                /* True for the first object of its parent. */
+    /* The state of a diff or apply. */
+    bool is_selected;
+    bool is_changed;
+    bool is_reported;
+};
+
+struct definitions {
+    struct json_node root;
+    struct definition *items; /* In the order of FILE_SECTIONS, and then of their names. */
+    size_t count;
+};
+
+/* Parses a file into the zeroed *file. Returns false and fills in ret_error if its syntax or
+ * outline is wrong. The caller must call definitions_fini() in either case. */
+bool definitions_parse(struct slice text,
+                       struct definitions *file,
+                       struct json_tree_error *ret_error) MUST_USE;
+
+/* Frees the contents of a file, and wipes its secrets. */
+void definitions_fini(struct definitions *file);
+
+/* Returns the object of `file` that has the same section and names as d, or NULL. */
+const struct json_node *definitions_find(const struct definitions *file,
+                                         const struct definition *d);
+
+/* Returns the queue or topic with this stored name, or NULL. For the dead-letter queue of a
+ * dedicated queue, returns the dedicated queue. */
+const struct json_node *definitions_find_queue(const struct definitions *file, const char *stored);
+
+/* Returns the references of an object, without duplicates. */
+struct references definition_references(const struct definition *d);
+
+/* Appends the object's path in the file, such as subscriptions.news.cms. */
+void definition_put_path(const struct definition *d, struct bytes *out);
+
+/* Writes d as an item of `definitions batch`. If `file` is NULL, the item is a deletion. */
+void definition_put_item(const struct definitions *file,
+                         const struct definition *d,
+                         struct json_writer *w);
+
+#endif
