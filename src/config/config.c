@@ -102,6 +102,7 @@ static const struct key KEYS[] = {
     TEXT_KEY("cluster-key", cluster_key, true),
     {"default-queue", KEY_QUEUE, offsetof(struct config, default_queue), 0, 0, false},
     TEXT_KEY("queue-domain", queue_domain, false),
+    TEXT_KEY("definitions", definitions, false),
     TEXT_KEY("allowed-origins", allowed_origins, false),
     TEXT_KEY("log-file", log_file, false),
     TEXT_KEY("boot-id-file", boot_id_file, false),

@@ -91,6 +91,7 @@ struct config {
     char *cluster_key;
     char *default_queue;
     char *queue_domain;
+    char *definitions; /* The file that the node applies at startup, or NULL. */
     char *allowed_origins;
     const struct http_filter *http_filter; /* Borrowed from --dev, and otherwise NULL. */
     char *log_file;

@@ -29,5 +29,7 @@ metrics_not_ready(const struct metrics *m)
                "network between them in both directions";
     if (log->role != RLOG_LEADER && !m->accepts_clients)
         return "this node is behind on log entries or forwarded requests";
+    if (m->awaits_definitions)
+        return "this node is applying its definitions file";
     return NULL;
 }

@@ -146,6 +146,7 @@ struct metrics {
     struct commit_watch watch;
     struct rlog_members members;
     bool accepts_clients;
+    bool awaits_definitions;
     bool is_stopping;
     const char *membership;              /* The static string from node_membership(). */
     char waiting[METRICS_WAITING_BYTES]; /* The text from node_describe_bootstrap(). */

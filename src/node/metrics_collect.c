@@ -96,6 +96,7 @@ metrics_collect(struct node *n, struct metrics *m)
     m->watch = n->watch;
     rlog_get_members(replica_rlog(n->replica), &m->members);
     m->accepts_clients = n->accepts_clients;
+    m->awaits_definitions = n->definitions.is_pending;
     m->is_stopping = n->stop_until_ms != 0;
     m->membership = node_membership(n);
     node_describe_bootstrap(n, m->waiting, sizeof m->waiting);

@@ -55,6 +55,14 @@ struct bootstrap {
     uint64_t log_at_ms;         /* When to log again why the node is waiting. */
 };
 
+/* The loading of config->definitions (server/definitions.h). */
+struct startup_definitions {
+    bool is_pending; /* The node is not ready while this is true. */
+    bool must_wait;  /* True until --dev has created its keys. */
+    bool has_failed;
+    pid_t child; /* The running holdfastctl, or 0. */
+};
+
 struct node {
     struct config *config;           /* Borrowed. */
     struct log_failure *log_failure; /* Borrowed. Filled in if the log is corrupt. */
@@ -131,6 +139,8 @@ struct node {
     bool was_disk_slow;
     uint64_t store_check_ms; /* The time of the next check for slow I/O in the stores. */
     bool has_memory_pressure;
+
+    struct startup_definitions definitions;
 };
 
 /* Returns the monotonic time in milliseconds. */

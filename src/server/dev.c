@@ -42,6 +42,8 @@ static const char HELP[] =
     "  --host NAME       accept requests for this host name or *.DOMAIN\n"
     "  --allow-origin ORIGIN\n"
     "                    accept requests from web pages of this origin (all: *)\n"
+    "  --definitions FILE\n"
+    "                    create the queues, topics, schedules and keys of FILE\n"
     "  --json            print one line of JSON\n"
     "\n"
     "--key, --port, --host and --allow-origin can be repeated. The printed variables\n"
@@ -116,6 +118,9 @@ parse_option(struct dev *d, struct parsing *p, int option, const char *word)
     case 'd':
         d->dir_option = optarg;
         return true;
+    case 'f':
+        d->definitions_option = optarg;
+        return true;
     case 'k':
         return append(&d->key_options, "--key", optarg);
     case 'b':
@@ -152,6 +157,7 @@ parse_arguments(struct dev *d, struct parsing *p, int argc, char **argv)
 {
     static const struct option options[] = {
         {"dir", required_argument, NULL, 'd'},
+        {"definitions", required_argument, NULL, 'f'},
         {"key", required_argument, NULL, 'k'},
         {"base-port", required_argument, NULL, 'b'},
         {"port", required_argument, NULL, 'p'},
@@ -305,10 +311,13 @@ poll_ready_cb(uv_timer_t *timer)
     bool has_keys = check_key(d, d->key);
     if (has_keys && add_keys(d))
         return; /* The network threads get the new keys in the node's next iteration. */
+    n->definitions.must_wait = !has_keys;
+    if (has_keys && n->definitions.is_pending)
+        return;
     (void)uv_timer_stop(timer);
     for (size_t i = 1; has_keys && i < d->key_options.count; i++)
         has_keys = check_key(d, d->keys[i]);
-    if (has_keys)
+    if (has_keys && !n->definitions.has_failed)
         announce(d);
     else
         stop(d, EXIT_FAILED);
@@ -318,6 +327,7 @@ void
 dev_attach(struct dev *d, struct node *n)
 {
     d->node = n;
+    n->definitions.must_wait = true;
     (void)uv_timer_init(&n->loop, &d->timer);
     d->timer.data = d;
     (void)uv_timer_start(&d->timer, poll_ready_cb, READY_POLL_MS, READY_POLL_MS);

@@ -47,6 +47,7 @@ struct dev_list {
 struct dev {
     /* The command line. The strings are borrowed, and are NULL if they were not given. */
     const char *dir_option;
+    const char *definitions_option;
     const char *listen_option;
     struct dev_list hosts;
     struct dev_list origin_options;

@@ -354,6 +354,8 @@ build_config(struct dev *d)
     add(&v, "cluster-token", "holdfast-dev");
     if (d->key[0] != '\0')
         add(&v, "initial-admin-key", d->key);
+    if (d->definitions_option != NULL)
+        add(&v, "definitions", d->definitions_option);
     add(&v, "queue-domain", "q.localhost");
     add(&v, "allow-plaintext", d->listen_option != NULL ? "yes" : "no");
     const char *level = getenv("HOLDFAST_LOG_LEVEL");

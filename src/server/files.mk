@@ -5,6 +5,7 @@ src_server_libserver_a_SOURCES = \
 	src/server/dev_http.c \
 	src/server/listeners.c src/server/listeners.h \
 	src/server/loop.c \
+	src/server/definitions.c src/server/definitions.h \
 	src/server/rejoin.c src/server/rejoin.h \
 	src/server/server.c src/server/server.h \
 	src/server/shutdown.c

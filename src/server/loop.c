@@ -10,6 +10,7 @@
  *
  * Requests that arrive together therefore share one log entry, one disk write, one
  * frame per peer and one wakeup per network thread. */
+#include "server/definitions.h"
 #include "server/server.h"
 
 #include "admin/http_dispatch.h"
@@ -79,6 +80,7 @@ update_serving(struct node *n)
 {
     n->accepts_clients = !n->is_removed && replica_accepts_clients(n->replica);
     net_set_serving(n->net, n->accepts_clients);
+    definitions_tick(n);
 }
 
 /* Sends the reply to a WebSocket client's admin command, and takes ownership of it. A

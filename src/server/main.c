@@ -34,6 +34,7 @@
 #include "offline/recover.h"
 #include "raft/offline/init.h"
 #include "server/crash.h"
+#include "server/definitions.h"
 #include "server/dev.h"
 #include "server/server.h"
 
@@ -245,7 +246,9 @@ run_once(struct config *c, struct dev *dev, bool has_log_file)
         assert_hook_set(assertion_failed_cb, n);
         if (dev != NULL)
             dev_attach(dev, n);
+        definitions_begin(n);
         code = node_run(n);
+        definitions_end(n);
         if (dev != NULL)
             dev_detach(dev);
         assert_hook_set(NULL, NULL);

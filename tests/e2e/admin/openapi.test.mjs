@@ -27,8 +27,8 @@ test("the description is valid OpenAPI and is served without a key", async () =>
 test("the description has every command and option of the node", async () => {
   for (const usage of (await api.ok("command/list")).commands) {
     const [noun, verb] = usage.split(" ");
-    // Backups, restores and moves use /v1/control.
-    if (["backup", "import"].includes(noun) || ["queue fence", "key export", "key import"].includes(`${noun} ${verb}`))
+    // Backups, restores, moves and definitions use /v1/control.
+    if (["backup", "import", "definitions"].includes(noun) || ["queue fence", "key export", "key import"].includes(`${noun} ${verb}`))
       continue;
     const operation = description.paths[`/v1/${noun}/${verb}`]?.post;
     assert.ok(operation, usage);

@@ -1,0 +1,76 @@
+/* Runs holdfastctl with posix_spawn(), because a fork() would stall a node with a large state. */
+#include "server/definitions.h"
+
+#include "base/log.h"
+#include "base/program.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <spawn.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* Ends the loading. `error` is NULL on success. */
+static void
+finish(struct node *n, const char *error)
+{
+    const char *file = n->config->definitions;
+    n->definitions = (struct startup_definitions){.has_failed = error != NULL};
+    if (error == NULL)
+        log_event(LOG_INFO, "definitions.applied", "file=%s", log_quote(file));
+    else
+        log_event(LOG_ERROR, "definitions.failed", "file=%s detail=%s", log_quote(file),
+                  log_quote(error));
+}
+
+static void
+start(struct node *n)
+{
+    const char *const argv[] = {"holdfastctl", "--socket", n->config->control_socket, "definitions",
+                                "apply",       "--",       n->config->definitions,    NULL};
+    char path[PATH_MAX];
+    posix_spawn_file_actions_t actions;
+    (void)posix_spawn_file_actions_init(&actions);
+    (void)posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
+    int error = posix_spawnp(&n->definitions.child, program_find(argv[0], path), &actions, NULL,
+                             (char *const *)(uintptr_t)argv, environ);
+    (void)posix_spawn_file_actions_destroy(&actions);
+    if (error != 0)
+        finish(n, error == ENOENT ? "holdfastctl is not installed" : strerror(error));
+}
+
+/* The initial admin key must come first, because it is created only in a cluster without keys. */
+static bool
+may_start(const struct node *n)
+{
+    return n->accepts_clients && !n->definitions.must_wait && !n->bootstrap.is_incomplete &&
+           (n->config->initial_admin_key == NULL ||
+            replica_state(n->replica)->next_key != KEY_FIRST);
+}
+
+void
+definitions_begin(struct node *n)
+{
+    n->definitions.is_pending = n->config->definitions != NULL;
+}
+
+void
+definitions_tick(struct node *n)
+{
+    int status = -1;
+    if (!n->definitions.is_pending)
+        return;
+    if (n->definitions.child == 0 && may_start(n))
+        start(n);
+    else if (n->definitions.child != 0 && waitpid(n->definitions.child, &status, WNOHANG) != 0)
+        finish(n, status == 0 ? NULL : "holdfastctl has printed the reason on standard error");
+}
+
+void
+definitions_end(struct node *n)
+{
+    if (n->definitions.child != 0 && kill(n->definitions.child, SIGKILL) == 0)
+        (void)waitpid(n->definitions.child, NULL, 0);
+}

@@ -1,0 +1,21 @@
+/* Applies the file of the configuration key `definitions` once at startup (decision 203).
+ *
+ * When the node first serves clients, it runs `holdfastctl definitions apply` on its own control
+ * socket. It reports that it is ready only after that command has ended. A failure is logged but
+ * does not stop the node, so that a wrong file cannot take down a cluster that restarts. Core thread
+ * only. */
+#ifndef HF_SERVER_DEFINITIONS_H
+#define HF_SERVER_DEFINITIONS_H
+
+#include "node/node.h"
+
+/* Initializes n->definitions. Call it before node_run(). */
+void definitions_begin(struct node *n);
+
+/* Starts the command or collects its result. Call it once per event loop iteration. */
+void definitions_tick(struct node *n);
+
+/* Ends the command if it is still running. Call it after node_run(). */
+void definitions_end(struct node *n);
+
+#endif

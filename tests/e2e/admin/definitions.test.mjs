@@ -1,0 +1,349 @@
+// Tests the definitions commands, and the loading of a file at startup. HOLDFAST_TEST_DEFINITIONS sets the number of queues
+// in the test of interruptions.
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { after, before, test } from "node:test";
+import { Connection } from "../lib/amqp.mjs";
+import { Api } from "../lib/api.mjs";
+import { Cluster, program, root, until } from "../lib/harness.mjs";
+
+const [, EXAMPLE] = /```jsonc\n(.*?)```/s.exec(readFileSync(join(root, "docs/operations/definitions.md"), "utf8"));
+const tool = program("ctl", "holdfastctl");
+const dir = mkdtempSync(join(tmpdir(), "holdfast-e2e-definitions-"));
+process.env.SHOP_SECRET = "first-PRIVATE";
+let cluster, api, startupFile;
+let files = 0;
+
+function write(content) {
+  const path = join(dir, `${++files}.json`);
+  writeFileSync(path, typeof content === "string" ? content : JSON.stringify(content, null, 1));
+  return path;
+}
+
+async function run(file, args, env = {}) {
+  const result = await new Promise((done) =>
+    execFile(file, args, { env: { ...process.env, ...env }, maxBuffer: 1 << 28 }, (error, out, err) =>
+      done({ code: error ? (error.code ?? error.signal) : 0, out, err }),
+    ),
+  );
+  assert.doesNotMatch(result.out + result.err, /PRIVATE/);
+  return result;
+}
+
+/** Runs a definitions command. It uses the socket of a follower unless the arguments name another target. */
+function definitions(...args) {
+  const hasTarget = args.includes("--url") || args.includes("--socket");
+  return run(tool, ["definitions", ...args, ...(hasTarget ? [] : ["--socket", cluster.info.nodes[0].socket])]);
+}
+
+async function ok(running) {
+  const { code, out, err } = await running;
+  assert.equal(code, 0, err + out);
+  return out;
+}
+
+const ctl = (line) => cluster.ctl(1, ...line.split(" "));
+const exported = async (...args) => JSON.parse(await ok(definitions("export", ...args)));
+const dev = (args, env) => run(program("server", "holdfastd"), ["--dev", "--base-port", "0", ...args], env);
+const logsIn = async (id, secret) =>
+  (await new Api(cluster, cluster.leader(), { id, secret }).status("key/self")) === 200;
+
+function using({ id, secret }) {
+  return ["--url", cluster.info.nodes[1].admin, "--ca", cluster.info.ca, "--key-file", write(`${id}:${secret}`)];
+}
+
+/** Applies a file, and checks that no difference remains. */
+async function apply(content, ...args) {
+  const out = await ok(definitions("apply", write(content), ...args));
+  assert.equal(await ok(definitions("diff", write(content), ...args)), "no changes\n");
+  return out;
+}
+
+/** Checks that a file is refused with these errors, and that nothing changes. */
+async function refused(content, patterns, ...args) {
+  const original = await exported();
+  const { code, err } = await definitions("apply", write(content), ...args);
+  assert.ok(code > 1, `${code} ${err}`);
+  for (const pattern of [patterns, /nothing was changed/].flat()) assert.match(err, pattern);
+  assert.deepEqual(await exported(), original);
+}
+
+/** Applies a file through a relay that calls `hook` with each batch of changes. If that returns "lose", the node runs the
+ * batch, but its reply is lost. */
+async function applyWithHook(content, hook, ...args) {
+  const relay = createServer(async (client) => {
+    const [line] = await once(createInterface({ input: client }), "line");
+    const { argv } = JSON.parse(line);
+    const verdict = argv[1] === "batch" && !argv.includes("--dry-run") && (await hook());
+    const node = connect(cluster.info.nodes[0].socket);
+    node.write(`${line}\n`);
+    const [reply] = await once(createInterface({ input: node }), "line");
+    node.destroy();
+    client.end(verdict === "lose" ? "" : `${reply}\n`);
+  }).listen(join(dir, `${++files}.sock`));
+  return definitions("apply", write(content), "--socket", relay.address(), ...args).finally(() => relay.close());
+}
+
+const isReady = async (id) => (await fetch(new URL("/readyz", cluster.info.nodes[id - 1].metrics))).ok;
+
+before(async () => {
+  startupFile = write(EXAMPLE);
+  cluster = await Cluster.up({ set: { definitions: startupFile } });
+  api = new Api(cluster, 2);
+});
+after(() => {
+  cluster.down();
+  rmSync(dir, { recursive: true });
+});
+
+test("three nodes apply the guide's file at startup, and another run changes nothing", async () => {
+  for (const id of ["1", "2", "3"]) assert.match(cluster.run("logs", id), /definitions\.applied/);
+  assert.ok(await logsIn("shop", "first-PRIVATE"));
+  assert.equal(ctl("queue show cms").kind, "subscription");
+  assert.deepEqual((await exported()).queues.orders, {
+    settings: { "dead-letter-queue": "failed", "lease-secs": 120, "max-deliveries": 5 },
+    tags: { team: "billing" },
+  });
+  const audit = JSON.stringify(await api.administer("orders", { cmd: "audit" }));
+  assert.equal(audit.match(/queue\.create/g).length, 1);
+  assert.equal(await apply(EXAMPLE), "no changes\n");
+  assert.equal(JSON.stringify(await api.administer("orders", { cmd: "audit" })), audit);
+});
+
+test("what a definition omits returns to its default, and a pause remains", async () => {
+  ctl("schedule pause nightly");
+  const file = {
+    keys: { shop: { allow: "orders:publish" } },
+    queues: { orders: { tags: { empty: "" } } },
+    schedules: { orders: { nightly: { body: "", every: "1d" } } },
+    subscriptions: { news: { cms: { form: "raw" } } },
+  };
+  const diff = await definitions("diff", write(file));
+  assert.equal(diff.code, 1);
+  assert.match(diff.out, /change queue orders\n.*settings.lease-secs: 2m -> 30s\n.*tags.team: billing -> \(not set\)/s);
+  assert.equal(JSON.parse((await definitions("diff", write(file), "--json")).out).changes.length, 4);
+  assert.equal(await apply(file), diff.out.replace("to apply", "applied"));
+  const now = await exported();
+  for (const [section, objects] of Object.entries(file))
+    for (const [name, definition] of Object.entries(objects)) assert.deepEqual(now[section][name], definition);
+  assert.equal(ctl("schedule show nightly").state, "paused");
+  assert.ok(await logsIn("shop", "first-PRIVATE"));
+});
+
+test("settings imply the same further settings as in a create command", async () => {
+  const cases = [{ "max-failures": 7 }, { "max-deliveries": 3, "key-delivery-rate": "5/s", "key-mode": "none" }, {}];
+  for (const [i, settings] of cases.entries()) {
+    await api.ok("subscription/declare", { name: `implied${i}`, topic: "news", settings });
+    await apply({ queues: { cms: { dedicated: true, settings } } });
+    assert.deepEqual(ctl("queue show cms").settings, ctl(`queue show implied${i}`).settings);
+  }
+});
+
+test("an export gives the same export in an empty cluster", async () => {
+  const to = (name) => ({ settings: { "dead-letter-queue": name } });
+  await apply({
+    keys: {
+      dev: { allow: "*:admin" },
+      old: { allow: "*:monitor,backup", expires: "2020-01-01", quotas: { "max-links": "unlimited" } },
+    },
+    queues: {
+      a: to("b"),
+      b: to("c"),
+      c: to("a"),
+      d: to("e.dlq"),
+      e: { dedicated: true },
+      f: to("gone"),
+      gone: {},
+      news: { tier: "dev", settings: { "max-messages": "unlimited" }, tags: { 'é"\\': "\u202e😀" } },
+    },
+    schedules: {
+      "topics/news": { tick: { every: "36h", body: "a\n\u001b", kind: "k", subject: "s", key: "x", overlap: "skip" } },
+    },
+    subscriptions: {
+      news: {
+        a: { selector: "n > 1" },
+        absent: { "outlives-queue": true, fallback: "b", form: "sns", policy: '{"n": [1]}', "policy-scope": "body" },
+      },
+    },
+  });
+  ctl("queue delete gone --yes");
+  const text = await ok(definitions("export"));
+  JSON.parse(text, (name, value) => {
+    if (typeof value === "object") assert.deepEqual(Object.keys(value), Object.keys(value).sort(), name);
+    return value;
+  });
+  assert.equal(await ok(dev(["--definitions", write(text), "--", tool, "definitions", "export"])), text);
+  assert.equal(await apply(text, "--prune"), "no changes\n");
+});
+
+test("a wrong file gives the line and the rule, and changes nothing", async () => {
+  await refused('{\n"queues": {\n"x": {},,\n}}', /json:3: parse error/);
+  await refused('{"queues": {\n"x": {},\n"x": {}}}', /json:3: duplicate name 'x': line 2/);
+  await refused('{"queues": {"x": {}},\n"queue": {}}', /json:2: queue: unknown section/);
+  await refused(
+    '{"queues": {"x": {"settings": {\n\n"lease-sec": 1}}}}',
+    /json:3: queues.x.settings.lease-sec: .*lease-secs\?/,
+  );
+  await refused({ queues: { x: { dedicated: true }, "x.dlq": {} } }, /x.dlq: this is the dead-letter queue/);
+  await refused({ keys: { x: { "secret-env": "UNSET" }, y: { "secret-file": "none" } } }, [/UNSET/, /none: No such/]);
+  ctl("pub x --queue failed");
+  const file = { queues: { small: { settings: { "max-message-bytes": 1024 } } } };
+  const patterns = [
+    ["keys.k1", { allow: "x:publish", secret: "PRIVATE" }, "secret: unknown member"],
+    ["keys.k2", { allow: "x:fly" }, "allow: "],
+    ["keys.k3", { allow: "x:publish", expires: "90d" }, "invalid expiry"],
+    ["keys.k4", { allow: "x:publish", "secret-file": write("very PRIVATE") }, "invalid secret"],
+    ["keys.k5", { allow: "x:publish", quotas: { "max-links": -1 } }, "max-links: .*not valid"],
+    ["queues.a b", {}, "not a valid queue name"],
+    ["queues.cms", {}, "dedicated: the value is true and cannot be changed"],
+    ["queues.orders", { tier: "dev" }, "tier: .*cannot be changed"],
+    ["queues.failed", { settings: { "key-mode": "ordered" } }, "only while the queue is empty"],
+    ["queues.q1", { settings: { "dead-letter-queue": "none" } }, "no queue 'none'"],
+    ["queues.q2", { settings: { "dead-letter-queue": "q2" } }, "the queue itself"],
+    ["queues.q3", { tags: { a: [] } }, "a string or a number"],
+    ["topics.t1", { settings: { "lease-secs": 1 } }, "does not apply to a topic"],
+    ["subscriptions.none", { small: {} }, "no topic 'none'"],
+    ["subscriptions.news", { small: { selector: "(" } }, "invalid filter"],
+    ["schedules.small", { s: { every: "1h", body: "x".repeat(1025) } }, "max-message-bytes"],
+    ["schedules.orders", { s: { cron: "0 0 * * *", "time-zone": "Mars", body: "" } }, "unknown time zone"],
+    ["schedules.failed", { s: { every: "1h" } }, '"body" is required'],
+  ].map(([path, definition, rule]) => {
+    const [section, name] = path.split(".");
+    (file[section] ??= {})[name] = definition;
+    return new RegExp(`json:\\d+: ${path}.*${rule}`);
+  });
+  await refused(file, patterns);
+  const { code, out, err } = await dev(["--", "echo", "started"], { HOLDFAST_DEFINITIONS: write(file) });
+  assert.deepEqual([code, out], [1, ""]);
+  assert.match(err, patterns[0]);
+});
+
+test("a changed secret is replaced, and a new key without one cannot log in", async () => {
+  writeFileSync(join(dir, "shop.secret"), "second-PRIVATE\n");
+  const keys = { shop: { allow: "orders:publish", "secret-file": "shop.secret" }, later: { allow: "x:publish" } };
+  assert.match(await apply({ keys }), /key rotate.*change key shop\n {2}secret: /s);
+  assert.ok(await logsIn("shop", "second-PRIVATE"));
+  assert.ok(!(await logsIn("shop", "first-PRIVATE")) && !(await logsIn("later", "")));
+  const { secret } = ctl("key rotate later --yes");
+  assert.equal(await apply({ keys }), "no changes\n");
+  assert.ok(await logsIn("later", secret));
+});
+
+test("a limited key works within its names and its quota, and its objects survive its deletion", async () => {
+  const original = await exported();
+  const team = using(ctl("key create team max-queues=5 --allow t-*:admin,publish --allow orders:monitor"));
+  const file = {
+    queues: { "t-a": { settings: { "dead-letter-queue": "t-b" } }, "t-b": {} },
+    schedules: { "t-a": { s: { body: "x", every: "1d" } } },
+    subscriptions: { "t-news": { "t-a": {} } },
+    topics: { "t-news": {} },
+  };
+  await apply(file, "--prune", ...team);
+  assert.deepEqual(await exported(...team), {
+    ...file,
+    keys: {},
+    queues: { ...file.queues, orders: original.queues.orders },
+  });
+  assert.equal(ctl("schedule show s").owner, "team");
+  await refused(
+    {
+      keys: { team: { allow: "*:admin" } },
+      queues: { orders: {}, failed: {}, "t-c": { settings: { "dead-letter-queue": "orders" } }, "t-d": {}, "t-e": {} },
+      schedules: { orders: { nightly: { body: "guess", every: "1d" } } },
+      subscriptions: { news: { "t-a": {} } },
+    },
+    [
+      /keys.team: .*admin/,
+      /queues.orders: .*manage/,
+      /failed: .*permission/,
+      /t-c.*publish/,
+      /t-e: .*max-queues/,
+      /nightly: .*inspect/,
+      /news.t-a: .*manage/,
+    ],
+    ...team,
+  );
+  await refused(
+    { queues: { "t-c": {} }, subscriptions: { "t-news": { "t-c": {} } } },
+    /t-news.t-c: .*max-queues/,
+    ...team,
+  );
+  await apply({ ...(await exported()), keys: original.keys }, "--prune");
+  assert.equal(ctl("schedule show s").owner, undefined);
+  assert.equal(ctl("subscription show t-a").state, ctl("subscription show cms").state);
+  await apply(original, "--prune");
+  assert.deepEqual(await exported(), original);
+});
+
+test("--prune deletes no message, even one that arrives after the check", async () => {
+  const original = await exported();
+  await apply({
+    queues: { dead: {}, delayed: {}, lagging: {}, own: { dedicated: true } },
+    subscriptions: { full: { lagging: {} } },
+    topics: { full: {} },
+  });
+  await refused({ ...original, schedules: { dead: { s: { body: "", every: "1d" } } } }, /needs 'dead'/, "--prune");
+  const late = await applyWithHook(original, () => ctl("pub x --queue own.dlq"), "--prune");
+  assert.match(late.err, /queues.own: .* has 1 message.*partly applied/s);
+  ctl("subscription bind lagging --topic full");
+  ctl("subscription pause lagging");
+  ctl("pub x --queue topics/full");
+  ctl("pub x --queue delayed --delay 1h");
+  await api.addDeadLetter("dead");
+  const names = ["dead", "delayed", "lagging", "own"];
+  const paths = [...names.map((name) => `queues.${name}`), "topics.full", "subscriptions.full.lagging"];
+  await refused(
+    { ...original, topics: { ...original.topics, added: {} } },
+    paths.map((path) => new RegExp(`${path}: .*has messages`)),
+    "--prune",
+  );
+  for (const name of names) ctl(`queue delete ${name} --yes`);
+  ctl("topic delete full --yes");
+});
+
+test("--prune leaves temporary queues and does not lock the operator out", async () => {
+  const own = cluster.info.access_key;
+  const amqp = await Connection.open(cluster.info.nodes[1].amqp_login, { key: own });
+  await amqp.receiver("", { source: { dynamic: true } });
+  const file = { ...(await exported()), keys: { boss: { allow: "*:admin" } } };
+  await apply(file, "--prune");
+  assert.deepEqual(Object.keys((await exported()).keys), ["boss", own.id]);
+  assert.equal(ctl("queue list --prefix _amqp").queues.length, 1);
+  await amqp.end();
+  await refused({ keys: { [own.id]: { allow: "*:inspect" } } }, /would remain/);
+  const boss = ctl("key rotate boss --yes");
+  await refused({ keys: { boss: { allow: "*:admin", expires: "2020-01-01" } } }, /runs with that key/, ...using(boss));
+  assert.equal(await apply(file, "--prune", ...using(own)), "no changes\n");
+  assert.match(await apply(file, "--prune"), new RegExp(`delete key ${own.id}`));
+});
+
+test("a large file survives an interruption, a lost reply and a failover", async () => {
+  const original = await exported();
+  const file = structuredClone(original);
+  for (let i = 0; i < (process.env.HOLDFAST_TEST_DEFINITIONS ?? 1100); i++)
+    file.queues[`many${i}`] = { settings: { "lease-secs": 77 } };
+  assert.match((await applyWithHook(file, () => "lose", "--reconnect", "0")).err, /partly applied/);
+  const steps = [() => "lose", () => cluster.command("kill", "2")];
+  await ok(applyWithHook(file, () => steps.shift()?.()));
+  assert.equal(steps.length, 0);
+  assert.deepEqual(await exported(), file);
+  await apply(original, "--prune");
+});
+
+test("a node of a cluster is not ready while it loads its file, and survives a wrong one", async () => {
+  rmSync(startupFile);
+  await ok(run("mkfifo", [startupFile]));
+  const starting = cluster.command("start", "2");
+  const readiness = new URL("/readyz", cluster.info.nodes[1].metrics);
+  await until(async () => /applying its definitions/.test(await (await fetch(readiness)).text()));
+  writeFileSync(startupFile, "{");
+  await starting;
+  await until(() => isReady(2));
+  assert.match(cluster.run("logs", "2"), /definitions\.failed/);
+});
