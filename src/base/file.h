@@ -4,6 +4,8 @@
 
 #include "base/bytes.h"
 
+#include <limits.h>
+
 /* Appends the contents of a file to out. Returns ST_RANGE if the file is longer than
  * max_bytes, or ST_IO with errno set. */
 enum status file_read(const char *path, size_t max_bytes, struct bytes *out) MUST_USE;
@@ -15,5 +17,9 @@ enum status file_create(const char *path, struct slice text) MUST_USE;
  * ignored, so that the root of a new volume counts as empty. Returns false if path cannot
  * be opened as a directory for another reason. */
 bool file_is_empty_dir(const char *path);
+
+/* Returns the path of the named program in the installation or build tree of the running one,
+ * stored in `buffer`. If it is not there, returns `name`, for a search on PATH. */
+const char *file_find_program(const char *name, char buffer[PATH_MAX]);
 
 #endif

@@ -33,7 +33,6 @@ src_base_libbase_a_SOURCES = \
 	src/base/json/json.c src/base/json/json_lexer.h src/base/json/json_number.c src/base/json/json_write.c \
 	src/base/json/json.h \
 	src/base/json/json_tree.c src/base/json/json_tree.h src/base/json/json_yajl.h \
-	src/base/program.c src/base/program.h \
 	src/base/json/json_walk.c src/base/json/json_walk.h \
 	src/base/text/calendar.c src/base/text/calendar.h \
 	src/base/text/cron.c src/base/text/cron.h \

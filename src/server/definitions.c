@@ -1,8 +1,8 @@
 /* Runs holdfastctl with posix_spawn(), because a fork() would stall a node with a large state. */
 #include "server/definitions.h"
 
+#include "base/file.h"
 #include "base/log.h"
-#include "base/program.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -34,8 +34,8 @@ start(struct node *n)
     posix_spawn_file_actions_t actions;
     (void)posix_spawn_file_actions_init(&actions);
     (void)posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
-    int error = posix_spawnp(&n->definitions.child, program_find(argv[0], path), &actions, NULL,
-                             (char *const *)(uintptr_t)argv, environ);
+    int error = posix_spawnp(&n->definitions.child, file_find_program(argv[0], path), &actions,
+                             NULL, (char *const *)(uintptr_t)argv, environ);
     (void)posix_spawn_file_actions_destroy(&actions);
     if (error != 0)
         finish(n, error == ENOENT ? "holdfastctl is not installed" : strerror(error));

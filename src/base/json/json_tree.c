@@ -11,7 +11,10 @@
 #include <yajl/yajl_gen.h>
 #include <yajl/yajl_parse.h>
 
-static char EMPTY[1];
+/* All empty texts share this storage, which is never written or freed. */
+static const char NO_TEXT[] = "";
+#define EMPTY ((char *)(uintptr_t)NO_TEXT)
+
 static const struct json_node ABSENT = {.key = EMPTY, .text = EMPTY};
 
 struct builder {

@@ -1,8 +1,8 @@
 /* Locates and runs holdfastd, and collects its output. */
 #include "ctl/transport/holdfastd.h"
 
+#include "base/file.h"
 #include "base/json/json.h"
-#include "base/program.h"
 #include "base/text/text.h"
 
 #include <errno.h>
@@ -25,7 +25,7 @@ static void
 execute(const char *const *arguments)
 {
     char path[PATH_MAX];
-    (void)execvp(program_find("holdfastd", path), (char *const *)(uintptr_t)arguments);
+    (void)execvp(file_find_program("holdfastd", path), (char *const *)(uintptr_t)arguments);
 }
 
 enum ctl_exit
