@@ -101,7 +101,8 @@ broker_set_access(struct broker *b, const struct record_access *access, uint64_t
         return ST_NOTLEADER;
     if (!access_is_token(access->id, LIMIT_ACCESS_ID_BYTES) ||
         !(access_is_token(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
-          access->secrets[0].size == 0 || access_keeps_secret(b->state, access)) ||
+          (access->secrets[0].size == 0 && access_find(b->state, access->id) == NULL) ||
+          access_keeps_secret(b->state, access)) ||
         access_rules_parse(access->rules, &key, &error) != ST_OK)
         return ST_INVALID;
     if ((b->state->access.count >= LIMIT_ACCESS_KEYS || b->state->next_key == UINT32_MAX) &&

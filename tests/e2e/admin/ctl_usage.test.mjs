@@ -164,8 +164,10 @@ test(
         const r = ctl([...given, ...transport], { env: { SSL_CERT_FILE: "/dev/null" } });
         if (c.machine) document(r, name(c));
         else {
-          // A restore reads its file before it connects.
-          const expected = c.verb === "restore" ? [EXIT.notFound] : [EXIT.unreachable, EXIT.usage, EXIT.failed];
+          // These commands read their file before they connect.
+          const expected = ["restore", "diff", "apply"].includes(c.verb)
+            ? [EXIT.notFound]
+            : [EXIT.unreachable, EXIT.usage, EXIT.failed];
           assert.ok(expected.includes(r.status), `${name(c)} ${transport}: ${r.status} ${r.stderr}`);
           document(r, name(c));
         }

@@ -12,6 +12,7 @@ import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
 import { Cluster, program, root, until } from "../lib/harness.mjs";
+import { HttpConnection, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const [, EXAMPLE] = /```jsonc\n(.*?)```/s.exec(readFileSync(join(root, "docs/operations/definitions.md"), "utf8"));
 const tool = program("ctl", "holdfastctl");
@@ -226,10 +227,13 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
 
 test("a changed secret is replaced, and a new key without one cannot log in", async () => {
   writeFileSync(join(dir, "shop.secret"), "second-PRIVATE\n");
-  const keys = { shop: { allow: "orders:publish", "secret-file": "shop.secret" }, later: { allow: "x:publish" } };
+  const keys = { shop: { allow: "orders:publish", "secret-file": "shop.secret" }, later: { allow: "*:inspect" } };
   assert.match(await apply({ keys }), /key rotate.*change key shop\n {2}secret: /s);
   assert.ok(await logsIn("shop", "second-PRIVATE"));
   assert.ok(!(await logsIn("shop", "first-PRIVATE")) && !(await logsIn("later", "")));
+  const empty = { id: "later", secret: "" };
+  for (const request of [sqsRequest(empty, "ListQueues", {}), smqRequest(empty, "GET", "/queues")])
+    assert.equal((await HttpConnection.once(cluster.info.nodes[1].sqs, request)).status, 403);
   const { secret } = ctl("key rotate later --yes");
   assert.equal(await apply({ keys }), "no changes\n");
   assert.ok(await logsIn("later", secret));

@@ -168,10 +168,11 @@ START_TEST(a_key_is_created_changed_and_deleted_on_every_node)
     world_lead(&w);
     ck_assert_int_eq(set_key(&w, "", "b", "*:admin"), ST_INVALID);
     ck_assert_int_eq(set_key(&w, "a/b", "b", "*:admin"), ST_INVALID);
-    ck_assert_int_eq(set_key(&w, "a", "", "*:admin"), ST_INVALID);
     ck_assert_int_eq(set_key(&w, "a", "b", "*"), ST_INVALID);
     ck_assert_int_eq(set_key(&w, "b", "one", "*:admin"), ST_OK);
     ck_assert_int_eq(set_key(&w, "a", "two", "x*:publish"), ST_OK);
+    /* Only a new key may lack a secret. */
+    ck_assert_int_eq(set_key(&w, "a", "", "*:admin"), ST_INVALID);
     ck_assert_int_eq(set_key(&w, "b", "three", "*:inspect"), ST_OK);
     world_commit(&w);
     struct access_keys *set = access_keys_of(w.other, 0, 0);
