@@ -39,7 +39,9 @@ put_replay(struct command *command,
     command_time(task->before_ms, to);
     json_put_u64(w, "from_ms", task->from_ms);
     json_put_u64(w, "to_ms", task->before_ms);
-    if (task->key_size > 0)
+    const uint8_t needed = ACCESS_TO_READ | ACCESS_ADMIN;
+    if (task->key_size > 0 && (caller_has(command, needed, q->name) ||
+                               (topic != NULL && caller_has(command, needed, topic->name))))
         json_put_text(w, "key", slice_of(task->key, task->key_size));
     if (task->state != TASK_FINISHED)
         bytes_printf(text, " of at most %llu", (unsigned long long)task->total);

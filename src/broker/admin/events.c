@@ -13,6 +13,8 @@
 
 #include <assert.h>
 
+#include <string.h>
+
 #define PAGE_SCANNED 4096 /* The maximum number of events examined for one page. */
 
 enum sight {
@@ -51,8 +53,41 @@ put_unless_empty(struct json_writer *w, const char *key, struct slice text)
         json_put_text(w, key, text);
 }
 
+static bool
+may_see_message_key(const struct viewer *viewer, const struct record_event *f)
+{
+    if (viewer->key == NULL)
+        return true;
+    unsigned granted = access_permissions(viewer->key, f->name);
+    if (f->topic != 0)
+        granted |= access_permissions(viewer->key, f->topic_name);
+    return (granted & (ACCESS_TO_READ | ACCESS_ADMIN)) != 0;
+}
+
+/* Writes the details of an event without the message key by which it selected messages. The marker
+ * cannot occur within a JSON string, where quotes are escaped. */
 static void
-put_event(struct json_writer *w, const struct stored_event *e, enum sight sight)
+put_without_message_key(struct json_writer *w, struct slice details)
+{
+    static const char marker[] = ",\"key\":\"";
+    const uint8_t *end = slice_end(details);
+    const uint8_t *at =
+        details.size == 0 ? NULL : memmem(details.data, details.size, marker, strlen(marker));
+    json_put_raw(w, NULL,
+                 at == NULL ? details : slice_of(details.data, (size_t)(at - details.data)));
+    if (at == NULL)
+        return;
+    for (at += strlen(marker); at + 1 < end && *at != '"'; at++)
+        at += *at == '\\';
+    if (at < end)
+        bytes_put(w->out, at + 1, (size_t)(end - at - 1));
+}
+
+static void
+put_event(struct json_writer *w,
+          const struct stored_event *e,
+          const struct viewer *viewer,
+          enum sight sight)
 {
     static const char *const kinds[ACTOR_KINDS] = {"cluster", "user", "login", "key", "anonymous"};
     static const char *const vias[VIA_COUNT] = {"", "control", "wss", "sqs", "smq", "amqp"};
@@ -74,7 +109,10 @@ put_event(struct json_writer *w, const struct stored_event *e, enum sight sight)
             json_put_u64(w, "dropped_before", events_dropped_before(e));
     }
     json_object_begin(w, "details");
-    json_put_raw(w, NULL, f->details);
+    if (may_see_message_key(viewer, f))
+        json_put_raw(w, NULL, f->details);
+    else
+        put_without_message_key(w, f->details);
     json_object_end(w);
     json_object_end(w);
 }
@@ -114,7 +152,7 @@ broker_read_events(const struct broker *b,
         if (sight != SEES_NOTHING) {
             if (count++ == query->count || w->out->size >= full_size)
                 break;
-            put_event(w, e, sight);
+            put_event(w, e, viewer, sight);
         }
         last = e;
         e = events_next(e);
@@ -140,7 +178,7 @@ broker_read_latest(const struct broker *b,
         bool is_wanted = which == LATEST_AUDIT || e->fields.action == EVENT_LEADER;
         enum sight sight = is_wanted ? sight_of(viewer, &e->fields) : SEES_NOTHING;
         if (sight != SEES_NOTHING && fits(b, &query, &e->fields)) {
-            put_event(w, e, sight);
+            put_event(w, e, viewer, sight);
             count--;
         }
         e = events_prev(e);
@@ -224,7 +262,7 @@ push_to(struct broker *b, struct client *c, const struct stored_event *e)
     push->rpc.kind = RPC_PUSH;
     push->event_number = e->number;
     json_write_begin(&w, &push->event);
-    put_event(&w, e, sight);
+    put_event(&w, e, &viewer, sight);
     outbox_post(b, c, &push->rpc, batch_required_for_read(b));
 }
 

@@ -140,7 +140,7 @@ test("the key is read from the environment or from the output of key create, and
   const looker = at(follower.admin, "looker.key");
   await until(() => good(`queue show demo ${looker}`));
   await bad(`msg purge --queue demo --yes ${looker}`, EXIT.denied, /manage/);
-  await bad(`backup denied.backup ${looker}`, EXIT.denied, /admin/);
+  await bad(`backup denied.backup ${looker}`, EXIT.denied, /backup permission/);
 });
 
 test("a context stores the URLs, CA and key privately, and sends the key to no other address", async () => {

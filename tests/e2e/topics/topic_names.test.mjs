@@ -64,8 +64,8 @@ test("a password applies only to the queue or topic that it was made for", async
     assert.ok(client.loginReply.code > 0, `the password of ${own} was accepted by ${other}`);
     await client.drop();
   }
-  assert.match((await t.remote("two", "topic show two")).err, /requires the inspect permission on 'topics\/two'/);
-  assert.match((await t.remote("topics/two", "subscription show two")).err, /requires the inspect permission on 'two'/);
+  assert.match((await t.remote("two", "topic show two")).err, /requires the monitor permission on 'topics\/two'/);
+  assert.match((await t.remote("topics/two", "subscription show two")).err, /requires the monitor permission on 'two'/);
   assert.equal((await t.remote("topics/two", "topic show two")).code, 0);
 });
 
