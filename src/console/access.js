@@ -2,7 +2,7 @@
 import { ApiError, runCommand, parseRules, self } from "./api.js";
 import { storeKey } from "./credentials.js";
 import { h } from "./dom.js";
-import { date } from "./format.js";
+import { DAY, MINUTE, ago, now, date } from "./format.js";
 import { pager } from "./pager.js";
 import {
   buttonRow,
@@ -16,16 +16,22 @@ import {
   form,
   head,
   mainButton,
+  mark,
   table,
 } from "./parts.js";
 import { openQuotaDialog, usageCell } from "./quotas.js";
-import { action, openDialog } from "./screen.js";
+import { action, closeDialog, openDialog } from "./screen.js";
+
+const EXPIRY_WARNING = 14 * DAY;
+const USE_RESOLUTION = 10 * MINUTE;
 
 const PERMISSIONS = {
   publish: "Send messages",
   consume: "Receive and acknowledge messages",
+  monitor: "View counters, settings and health, but no messages",
   inspect: "View counters, settings and messages",
   manage: "Change settings, and redrive, replay and delete messages",
+  backup: "Only on *: download backups, which contain all messages and secrets",
   admin: "Create and delete queues. On *, also manage access keys and nodes",
 };
 
@@ -49,15 +55,43 @@ function showSecret({ id, secret }) {
   });
 }
 
+const expiryField = (attributes) =>
+  field(
+    "Expires",
+    { name: "expires", required: true, ...attributes },
+    "A duration such as 90d, a UTC date (YYYY-MM-DD), or never.",
+  );
+
+function openExpiryDialog({ id, expires_ms: time }) {
+  async function save({ expires }) {
+    await runCommand("key/set", { name: id, expires });
+    closeDialog();
+  }
+  const value = time ? new Date(time).toISOString() : "never";
+  openDialog({ title: `Expiry of ${id}`, view: () => form("Save", save, expiryField({ value, autofocus: true })) });
+}
+
+function expiry({ expires_ms: time, expired }) {
+  return (
+    time &&
+    h("small", time < now() + EXPIRY_WARNING && [mark("warn"), " "], `${expired ? "Expired" : "Expires"} ${date(time)}`)
+  );
+}
+
+function times({ created_ms: created, last_used_ms: used }) {
+  const lastUse = !used ? "Never used" : now() - used < USE_RESOLUTION ? "Used recently" : `Used ${ago(used)}`;
+  return [h("div", lastUse), h("small", `Created ${date(created)}`)];
+}
+
 function openNewKeyDialog() {
-  async function create({ name, patterns, ...checked }) {
+  async function create({ name, patterns, expires, ...checked }) {
     const permissions = Object.keys(checked).join(",");
     if (!permissions) throw new ApiError(400, "Select at least one permission.");
     const rules = patterns
       .split(/[\s,]+/)
       .filter(Boolean)
       .map((pattern) => `${pattern}:${permissions}`);
-    showSecret(await runCommand("key/create", { name, allow: rules.join(" ") }));
+    showSecret(await runCommand("key/create", { name, allow: rules.join(" "), expires }));
   }
   const checkbox = ([name, meaning]) => checkField(h("span", name, h("small", meaning)), { name });
   openDialog({
@@ -77,6 +111,7 @@ function openNewKeyDialog() {
           "Separate names with spaces. orders* matches names that start with orders, and * matches all names.",
         ),
         h("fieldset", h("legend", "Permissions"), Object.entries(PERMISSIONS).map(checkbox)),
+        expiryField({ value: "never" }),
       ),
   });
 }
@@ -124,14 +159,16 @@ function confirmRevoke(name) {
 const showQuotas = (name) => action(() => openQuotaDialog(name));
 
 export function accessScreen() {
-  const name = ({ id, allow, old_secret_until_ms: until }) => [
+  const name = ({ id, allow, old_secret_until_ms: until, ...key }) => [
     id,
     id === self?.id && h("small", "You are signed in with this key"),
     until && h("small", `The old secret is valid until ${date(until)}`),
-    h("small.narrow", ruleList(allow)),
+    expiry(key),
+    h("small.narrow", ruleList(allow), times(key)),
   ];
-  const buttons = ({ id }) => [
+  const buttons = ({ id, expires_ms }) => [
     button("Quotas", showQuotas(id), { "aria-label": `Quotas of ${id}` }),
+    button("Expiry", () => openExpiryDialog({ id, expires_ms }), { "aria-label": `Expiry of ${id}` }),
     button("New secret", () => openRotateDialog(id), { "aria-label": `New secret for ${id}` }),
     button("Revoke", () => confirmRevoke(id), { "aria-label": `Revoke ${id}` }),
   ];
@@ -146,6 +183,7 @@ export function accessScreen() {
           { title: "Key", kind: "name", cell: name },
           { title: "Permissions", kind: "mid", cell: (key) => ruleList(key.allow) },
           { title: "Usage", kind: "mid", cell: usageCell },
+          { title: "Activity", kind: "mid", cell: times },
           { kind: "do", cell: buttons },
         ],
         rows: page.rows,

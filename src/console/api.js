@@ -60,7 +60,7 @@ export function may(name, ...permissions) {
     .some(([, pattern]) => (pattern.endsWith("*") ? plain.startsWith(pattern.slice(0, -1)) : plain === pattern));
 }
 
-export const maySee = (name) => may(name, "inspect", "manage", "admin");
+export const maySee = (name) => may(name, "monitor", "inspect", "manage", "admin");
 export const maySomewhere = (...permissions) => patternsWith(permissions).length > 0;
 export const mayAdministerCluster = () => patternsWith(["admin"]).includes("*");
 

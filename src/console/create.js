@@ -14,12 +14,14 @@ function showCreated(created) {
     load: loadPorts,
     view: (ports) => [
       h("div", ports && connectionCode(name, kind, ports)),
-      h("h3", "Passwords for the base protocol"),
-      h("p.soft", "Clients with an access key do not need these passwords. They are shown only once."),
-      detailList(Object.values(logins).map(({ username, password }) => [username, h("code", password)])),
+      logins && [
+        h("h3", "Passwords for the base protocol"),
+        h("p.soft", "Clients with an access key do not need these passwords. They are shown only once."),
+        detailList(Object.values(logins).map(({ username, password }) => [username, h("code", password)])),
+      ],
       buttonRow(
         h("a.main.button", { href: route(kind === "topic" ? "topic" : "queue", name) }, `Open the ${kind}`),
-        copyButton("Copy the passwords", JSON.stringify(created)),
+        logins && copyButton("Copy the passwords", JSON.stringify(created)),
         closeButton("Close"),
       ),
     ],

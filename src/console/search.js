@@ -1,6 +1,6 @@
 // The search field in the header. It finds queues by part of their name, pages by title, and messages by id.
 // A job id is unique only within its queue, so a separate dialog finds jobs.
-import { runCommand } from "./api.js";
+import { maySomewhere, runCommand } from "./api.js";
 import { connection } from "./connection.js";
 import { byId, fill, h } from "./dom.js";
 import { MESSAGE_ID, route } from "./format.js";
@@ -30,12 +30,13 @@ async function find(text, pages) {
   if (!text) return [];
   const queues = await findQueues(text).catch(() => []);
   queues.sort((a, b) => a.queue.length - b.queue.length); // the closest match first
+  const isMessage = MESSAGE_ID.test(text) && maySomewhere("inspect", "manage");
   return [
     ...queues.slice(0, MAX_QUEUES).map(({ queue, kind }) => ({ name: queue, kind, address: route("queue", queue) })),
     ...pages
       .filter(({ title }) => title.toLowerCase().startsWith(text.toLowerCase()))
       .map(({ title, path }) => ({ name: title, kind: "page", address: route(path) })),
-    ...(MESSAGE_ID.test(text) ? [{ name: text, kind: "message", address: route("message", text.toLowerCase()) }] : []),
+    ...(isMessage ? [{ name: text, kind: "message", address: route("message", text.toLowerCase()) }] : []),
   ];
 }
 

@@ -17,7 +17,7 @@ async function tryKey(id, secret) {
   } catch (error) {
     return error.status === 401 ? WRONG_KEY : error.message;
   }
-  if (!maySomewhere("inspect", "manage", "admin"))
+  if (!maySomewhere("monitor", "inspect", "manage", "admin"))
     return "This key cannot use the console. It needs the monitor, inspect, manage or admin permission.";
   storeKey(id, secret);
   return null;

@@ -635,13 +635,18 @@ describe("the console", () => {
     const rules = () => ctl("key", "list").keys.find((key) => key.id === "shop")?.allow;
     await tab.visit("access", "You are signed in with this key");
     await tab.click("New key");
-    await tab.fill({ "Key id": "shop", "Queues and topics": "orders* emails" });
+    await tab.fill({ "Key id": "shop", "Queues and topics": "orders* emails", Expires: "90d" });
     await page.getByLabel(/^publish/).check();
     await tab.examineIfFull("new-key");
     await tab.click("Create");
     await tab.sees(/Secret \w{32}/);
     await tab.answer("Close");
     assert.equal(rules(), "orders*:publish emails:publish");
+    await tab.sees(/shop Expires .* Never used Created/);
+    await tab.click("Expiry of shop");
+    await tab.fill({ Expires: "now" });
+    await tab.answer("Save");
+    await tab.sees(/shop .*Expired /);
     await tab.click("New secret for shop");
     await tab.click("Rotate the secret");
     await tab.answer("Close");
@@ -658,6 +663,26 @@ describe("the console", () => {
 
     await tab.visit("audit", /local revoked the key shop .* local created the key shop/);
     await tab.examine("audit");
+  });
+
+  it("shows counters but no messages to a key with the monitor permission", async () => {
+    const admin = await newQueue("watched").client("admin");
+    const { id } = await admin.ask({ cmd: "addmsg", body: "private", publisherkey: "private", durability: 1 });
+    await admin.ask({ cmd: "movetodlq", id });
+    ctl("topic", "create", "watched-topic");
+    const watcher = await Tab.open(browser, served.admin);
+    await watcher.signIn(newKey("watcher", "*:monitor"));
+    const denied = [];
+    watcher.page.on("response", (response) => response.status() === 403 && denied.push(response.url()));
+    await watcher.visit("", "watched");
+    await watcher.visit("topic/watched-topic", "Subscriptions");
+    await watcher.visit("audit", "created the queue watched");
+    await watcher.visit("queue/watched", /Dead 1 .* You need the inspect or manage permission to view messages/);
+    assert.doesNotMatch(await watcher.page.content(), /private|Purge/);
+    assert.deepEqual([denied, watcher.errors], [[], []]);
+    await watcher.page.close();
+    ctl("queue", "delete", "watched", "--yes");
+    ctl("topic", "delete", "watched-topic", "--yes");
   });
 
   it("adds new events to the audit log, and searches far back in it", ONLY_FULL, async () => {
