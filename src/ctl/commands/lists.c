@@ -22,6 +22,9 @@ enum cell {
     CELL_FLAG, /* A boolean that is shown as "yes" or "-". */
     CELL_TIME, /* Milliseconds since 1970, or "-" if missing. */
     CELL_RATE, /* A number with a fraction, or "-" if missing. */
+    /* Like CELL_OPTIONAL and CELL_TIME, but the column is omitted if no row has a value. */
+    CELL_RARE_TEXT,
+    CELL_RARE_TIME,
 };
 
 struct column {
@@ -87,12 +90,12 @@ static const struct list KEYS = {{"key", "list"},
                                  {{"key", "id", CELL_TEXT},
                                   {"queues", "queues", CELL_NUMBER},
                                   {"stored", "stored_bytes", CELL_NUMBER},
-                                  {"exceeded", "exceeded", CELL_OPTIONAL},
+                                  {"exceeded", "exceeded", CELL_RARE_TEXT},
                                   {"created (UTC)", "created_ms", CELL_TIME},
                                   {"last used (UTC)", "last_used_ms", CELL_TIME},
-                                  {"expires (UTC)", "expires_ms", CELL_TIME},
-                                  {"old secret until (UTC)", "old_secret_until_ms", CELL_TIME},
-                                  {"quotas", "limits", CELL_OPTIONAL},
+                                  {"expires (UTC)", "expires_ms", CELL_RARE_TIME},
+                                  {"old secret until (UTC)", "old_secret_until_ms", CELL_RARE_TIME},
+                                  {"quotas", "limits", CELL_RARE_TEXT},
                                   {"allows", "allow", CELL_TEXT}},
                                  10};
 
@@ -179,6 +182,7 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
             grid_put_text(g, "-");
         break;
     case CELL_OPTIONAL:
+    case CELL_RARE_TEXT:
         grid_put(g, is_present ? reply_text(row, c->key) : slice_from_text("-"));
         break;
     case CELL_DURATION:
@@ -195,10 +199,31 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
         grid_put(g, is_present ? json_find(row, c->key)->value : slice_from_text("-"));
         break;
     case CELL_TIME:
+    case CELL_RARE_TIME:
         terminal_time(number / 1000, time);
         grid_put_text(g, number != 0 ? time : "-");
         break;
     }
+}
+
+/* Returns the list without its rare columns that no row has, which leaves room for the others. */
+static struct list
+without_unused_columns(const struct list *l, struct slice rows)
+{
+    struct list shown = *l;
+    struct json_object row;
+    json_object_init(&row);
+    shown.count = 0;
+    for (const struct column *c = l->columns; c < l->columns + l->count; c++) {
+        bool is_shown = c->kind != CELL_RARE_TEXT && c->kind != CELL_RARE_TIME;
+        for (struct slice rest = rows, element; !is_shown && reply_next(&rest, &element);)
+            is_shown =
+                json_parse(&row, element) == JSON_IS_OBJECT && json_find(&row, c->key) != NULL;
+        if (is_shown)
+            shown.columns[shown.count++] = *c;
+    }
+    json_object_fini(&row);
+    return shown;
 }
 
 /* Replaces the reply's text with a table. Keeps the node's text if there are no
@@ -213,14 +238,16 @@ make_table(const struct list *l, struct control_reply *a)
     uint32_t right_mask = 0;
     json_object_init(&document);
     json_object_init(&row);
+    (void)json_parse(&document, slice_of(a->json.data, a->json.size));
+    struct slice rest = reply_array(&document, l->array);
+    const struct list shown = without_unused_columns(l, rest);
+    l = &shown;
     for (size_t i = 0; i < l->count; i++)
         right_mask |=
             l->columns[i].kind == CELL_NUMBER || l->columns[i].kind == CELL_RATE ? 1u << i : 0;
     grid_init(&g, l->count, right_mask);
     for (size_t i = 0; i < l->count; i++)
         grid_put_text(&g, l->columns[i].header);
-    (void)json_parse(&document, slice_of(a->json.data, a->json.size));
-    struct slice rest = reply_array(&document, l->array);
     while (reply_next(&rest, &element))
         if (json_parse(&row, element) == JSON_IS_OBJECT)
             for (size_t i = 0; i < l->count; i++)

@@ -2,6 +2,7 @@
  * parsing. */
 #include "net/admission.h"
 #include "net/queue_cache.h"
+#include "net/slots.h"
 #include "net/socket.h"
 #include "suites.h"
 
@@ -210,6 +211,31 @@ START_TEST(addresses_are_split_into_host_and_port)
 }
 END_TEST
 
+static void
+count_use_cb(void *ctx, uint64_t tenant, uint64_t connections, uint64_t rejected, bool is_key_used)
+{
+    ck_assert(tenant == KEY_FIRST && connections == 0 && rejected == 0);
+    *(unsigned *)ctx += is_key_used;
+}
+
+START_TEST(a_key_is_reported_as_used_until_its_connection_has_closed)
+{
+    struct slots slots;
+    uint32_t key = KEY_NONE;
+    unsigned uses = 0;
+    slots_init(&slots, 1);
+    slots_use_key(&slots, &key, KEY_FIRST);
+    for (int i = 0; i < 6; i++) {
+        if (i == 3)
+            slots_use_key(&slots, &key, KEY_NONE);
+        slots_report(&slots, count_use_cb, &uses);
+    }
+    ck_assert_uint_eq(uses, 4);
+    ck_assert(list_is_empty(&slots.tenants));
+    slots_fini(&slots);
+}
+END_TEST
+
 Suite *
 suite_admission(void)
 {
@@ -223,6 +249,7 @@ suite_admission(void)
     tcase_add_test(t, eviction_before_ownership_is_reported_by_admission_own);
     tcase_add_test(t, queue_cache_tracks_limits_and_the_longest_login_timeout);
     tcase_add_test(t, addresses_are_split_into_host_and_port);
+    tcase_add_test(t, a_key_is_reported_as_used_until_its_connection_has_closed);
     suite_add_tcase(s, t);
     return s;
 }
