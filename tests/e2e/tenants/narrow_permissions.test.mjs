@@ -14,7 +14,7 @@ const words = (text) => text.trim().split(/\s+/);
 
 // These commands accept any key, and omit what it may not see.
 const FILTERED = `cluster/leader command/list key/self node/ports overview/show problem/list admin/events
-  queue/list topic/list subscription/list schedule/list task/list consumer/list login/list`;
+  queue/list topic/list subscription/list schedule/list task/list consumer/list login/list definitions/page`;
 const ALLOWED = {
   backup: words(`${FILTERED} backup/stream backup/position`),
   monitor: words(`${FILTERED} cluster/status cluster/members node/health archive/status backlog/status
@@ -30,6 +30,12 @@ const ARGV = {
   "backup/stream": [],
   "backup/position": ["state", "1"],
   "queue/fence": ["orders", "status"],
+  "definitions/page": ["schedules"],
+  "definitions/batch": [
+    JSON.stringify({
+      items: [{ section: "schedules", parent: "orders", name: "nightly", definition: { every: "1d", body: "" } }],
+    }),
+  ],
   "key/export": ["local"],
   "key/import": ["AA=="],
   "import/begin": ["AA=="],
@@ -101,7 +107,7 @@ async function* adminReplies(key) {
       const body = JSON.stringify({ argv: [...command, ...(ARGV[name] ?? [])] });
       const response = await new Api(cluster, 1, key).fetch("POST", "/v1/control", { body });
       const [text] = /.*"exit":.*/.exec(response.body);
-      yield [name, JSON.parse(text).exit === 0 ? 200 : /requires the \w+ permission/.test(text) && 403, text];
+      yield [name, /requires the \w+ permission/.test(text) ? 403 : JSON.parse(text).exit === 0 && 200, text];
     }
   }
   for (const request of adminRequests()) {
