@@ -155,9 +155,9 @@ reject_web_page(const struct dev *d, const struct http_request *r, struct http_r
 static bool
 answer_health(const struct dev *d, const struct http_request *r, struct http_response *response)
 {
-    /* The path of a WebSocket request names a queue, which may be called "health". */
+    /* The path of a WebSocket or SQS request names a queue, which may be called "health". */
     if ((!slice_equal_text(r->method, "GET") && !slice_equal_text(r->method, "HEAD")) ||
-        is_websocket(r))
+        is_websocket(r) || memmem(r->target.data, r->target.size, "Action=", 7) != NULL)
         return false;
     for (size_t i = 0; i < sizeof HEALTH_PATHS / sizeof HEALTH_PATHS[0]; i++) {
         if (!slice_equal_text(r->path, HEALTH_PATHS[i].path))

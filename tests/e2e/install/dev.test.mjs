@@ -181,7 +181,8 @@ test("the health checks of ElasticMQ and LocalStack succeed, and nothing else is
     for (const text of texts) assert.ok(body.includes(text), `${path}: ${body}`);
     assert.equal((await fetch(node.urls.sqs + path, { method: "HEAD" })).status, 200);
   }
-  assert.equal((await fetch(`${node.urls.sqs}/?Action=ListQueues`)).status, 403);
+  for (const target of ["/?Action=ListQueues", "/health?Action=ReceiveMessage"])
+    assert.equal((await fetch(node.urls.sqs + target)).status, 403);
   ctl(node.env, "queue", "declare", "health");
   assert.equal((await ask(node, "websocket", httpRequest("GET", "/health", UPGRADE))).status, 101);
   await node.stop();
