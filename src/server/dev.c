@@ -257,17 +257,20 @@ run_command(struct dev *d)
     }
 }
 
-/* Creates the keys from the second --key onwards if their ids are new. Returns true if it has
- * created any. The first key is the initial admin key, which only a new data directory gets. */
+static bool
+is_new_key(const struct dev *d, const char *text)
+{
+    return access_find(replica_state(d->node->replica), slice_of(text, strcspn(text, ":"))) == NULL;
+}
+
+/* Creates the keys from --key whose ids are new. Returns true if it has created any. */
 static bool
 add_keys(const struct dev *d)
 {
     bool has_added = false;
-    for (size_t i = 1; i < d->key_options.count; i++) {
-        struct slice id = slice_of(d->keys[i], strcspn(d->keys[i], ":"));
-        if (access_find(replica_state(d->node->replica), id) == NULL)
+    for (size_t i = 0; i < d->key_options.count; i++)
+        if (is_new_key(d, d->keys[i]))
             has_added = node_create_admin_key(d->node, d->keys[i]) || has_added;
-    }
     return has_added;
 }
 
@@ -302,8 +305,12 @@ poll_ready_cb(uv_timer_t *timer)
     if (!n->accepts_clients || n->keyring.keys->may_be_old ||
         !replica_accepts_requests(n->replica) || replica_state(n->replica)->next_key == KEY_FIRST)
         return;
-    bool has_keys = check_key(d, d->key);
-    if (has_keys && add_keys(d))
+    bool has_keys = true;
+    for (size_t i = 0; has_keys && i < d->key_options.count; i++)
+        has_keys = is_new_key(d, d->keys[i]) || check_key(d, d->keys[i]);
+    bool has_added = has_keys && add_keys(d);
+    has_keys = has_keys && check_key(d, d->key);
+    if (has_keys && has_added)
         return; /* The network threads get the new keys in the node's next iteration. */
     (void)uv_timer_stop(timer);
     for (size_t i = 1; has_keys && i < d->key_options.count; i++)

@@ -141,6 +141,7 @@ test("every --key works at once, and a kept directory gains new keys but changes
   for (const keys of [
     ["test:test", "x:hidden"],
     ["test:test", "xy:hidden", "x:hidden"],
+    ["first:hidden", "test:test"],
   ]) {
     const node = await startDev(...options(...keys));
     for (const [id, secret] of keys.map((key) => key.split(":")))
@@ -148,13 +149,15 @@ test("every --key works at once, and a kept directory gains new keys but changes
         outcome(await ask(node, "sqs", sqsRequest({ id, secret }, "CreateQueue", { QueueName: id }))),
         "200",
       );
-    assert.equal(node.env.HOLDFAST_ACCESS_KEY, "test:test");
+    assert.equal(node.env.HOLDFAST_ACCESS_KEY, keys[0]);
     assert.doesNotMatch(readFileSync(`/proc/${node.pid}/cmdline`, "utf8"), /hidden/);
     assert.equal(await node.stop(), 0);
   }
-  const changed = run(server, [...DEV, ...options("test:test", "x:other"), "--", "true"]);
+  const changed = run(server, [...DEV, ...options("test:test", "unwanted:key", "x:other"), "--", "true"]);
   assert.equal(changed.status, 1);
   assert.match(changed.stderr, /has no access key 'x' with this secret/);
+  const { keys } = JSON.parse(run(server, [...DEV, ...options(), "--", tool, "key", "list", "--json"]).stdout);
+  assert.deepEqual(keys.map((key) => key.id).sort(), ["first", "test", "x", "xy"]);
 });
 
 const UPGRADE = {
