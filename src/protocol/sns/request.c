@@ -90,7 +90,10 @@ sns_read_topic(struct sns_exchange *e, const char *parameter)
     struct arn arn = {.resource.size = 0};
     if (!read_arn(e, parameter, &arn))
         return false;
-    if (!slice_equal(signature_region(e->x, arn.region), e->region))
+    /* A development node accepts the ARNs of its own region from every client. */
+    struct slice region = signature_region(e->x, arn.region);
+    bool is_own = e->x->local_region != NULL && slice_equal_text(region, e->x->local_region);
+    if (!is_own && !slice_equal(region, e->region))
         return sns_fail(e, SNS_PARAMETER,
                         "%s Reason: The ARN has the region '%.*s', but the request is "
                         "signed for '%.*s'",

@@ -191,7 +191,7 @@ test("the health checks of ElasticMQ and LocalStack succeed, and nothing else is
   await node.stop();
 });
 
-test("literal ARNs and queue URLs in us-east-1 work for a client in the region local", async () => {
+test("literal ARNs and queue URLs in us-east-1 work for a client in any region", async () => {
   const node = await startDev();
   assert.deepEqual([node.env.AWS_REGION, node.env.AWS_DEFAULT_REGION], ["us-east-1", "local"]);
   async function call(...args) {
@@ -200,7 +200,8 @@ test("literal ARNs and queue URLs in us-east-1 work for a client in the region l
     return text;
   }
   const sqs = async (...args) => JSON.parse(await call(...args));
-  const sns = (Action, more) => call(null, `${new URLSearchParams({ Action, ...more })}`, { service: "sns" });
+  const sns = (Action, more, region) =>
+    call(null, `${new URLSearchParams({ Action, ...more })}`, { service: "sns", region });
   const [jobs, dead] = ["jobs", "dead"].map((name) => `arn:aws:sqs:us-east-1:000000000000:${name}`);
   const TopicArn = "arn:aws:sns:us-east-1:000000000000:news";
   const redrive = { deadLetterTargetArn: dead, maxReceiveCount: 3 };
@@ -220,6 +221,13 @@ test("literal ARNs and queue URLs in us-east-1 work for a client in the region l
     await sns("Publish", { TopicArn, Message: QueueUrl });
     const body = JSON.parse((await sqs("ReceiveMessage", { QueueUrl, WaitTimeSeconds: 20 })).Messages[0].Body);
     assert.deepEqual([body.TopicArn, body.Message], [TopicArn, QueueUrl]);
+  }
+  for (const region of ["us-east-1", "eu-west-1", "elasticmq"]) {
+    await sqs("CreateQueue", { QueueName: region, Attributes: { RedrivePolicy: JSON.stringify(redrive) } }, { region });
+    await sns("Subscribe", { TopicArn, Protocol: "sqs", Endpoint: jobs.replace("jobs", region) }, region);
+    await sns("Publish", { TopicArn, Message: region }, region);
+    const { Messages } = await sqs("ReceiveMessage", { QueueUrl: `http://localhost/0/${region}`, WaitTimeSeconds: 20 });
+    assert.equal(JSON.parse(Messages[0].Body).Message, region);
   }
   await sns("Publish", { TopicArn: TopicArn.replace("us-east-1", "local"), Message: "x" });
   await assert.rejects(sns("Publish", { TopicArn: TopicArn.replace("us-", "sa-"), Message: "x" }), /has the region/);

@@ -20,11 +20,11 @@ export function sqsRequest(
   { id, secret },
   action,
   parameters,
-  { at = new Date(), headers = {}, service = "sqs" } = {},
+  { at = new Date(), headers = {}, service = "sqs", region = "local" } = {},
 ) {
   const body = parameters.constructor === Object ? JSON.stringify(parameters) : parameters;
   const date = at.toISOString().replace(/[-:]|\.\d+/g, "");
-  const scope = `${date.slice(0, 8)}/local/${service}/aws4_request`;
+  const scope = `${date.slice(0, 8)}/${region}/${service}/aws4_request`;
   const type = action ? "application/x-amz-json-1.0" : "application/x-www-form-urlencoded";
   const signed = {
     "content-type": type,
