@@ -191,6 +191,35 @@ test("the health checks of ElasticMQ and LocalStack succeed, and nothing else is
   await node.stop();
 });
 
+test("the health checks fail while the node is not ready", async () => {
+  // The data directory of a member of a cluster without a quorum keeps the node from becoming ready.
+  const { dir, ca, urls, stop } = await startDev("--dir", join(base, "not-ready"));
+  await stop();
+  rmSync(join(dir, "data"), { recursive: true });
+  const variables = {
+    HOLDFAST_NODE_ID: "1",
+    HOLDFAST_CLUSTER_TOKEN: "holdfast-dev",
+    HOLDFAST_DATA_DIR: join(dir, "data"),
+    HOLDFAST_INITIAL_CLUSTER: "1=127.0.0.1:1,2=127.0.0.1:2,3=127.0.0.1:3",
+    HOLDFAST_CLUSTER_LISTEN: "127.0.0.1:1",
+    HOLDFAST_WEBSOCKET_LISTEN: "127.0.0.1:4",
+    HOLDFAST_TLS_CERT: `${dir}/server.pem`,
+    HOLDFAST_TLS_KEY: `${dir}/server.key`,
+    HOLDFAST_CLUSTER_CA: ca,
+    HOLDFAST_CLUSTER_CERT: `${dir}/cluster.pem`,
+    HOLDFAST_CLUSTER_KEY: `${dir}/cluster.key`,
+  };
+  ctl(variables, "data", "init", "--config", "env");
+  const ports = ["admin", "metrics"]; // Connections to the SQS ports wait for a leader.
+  const node = launch([...DEV, "--dir", dir, ...ports.map((port) => `--port=${port}=${new URL(urls[port]).port}`)]);
+  for (const port of ports) {
+    await until(() => accepts("127.0.0.1", urls[port]));
+    for (const path of ["/health", "/_localstack/health", "/_localstack/init", "/_localstack/init/ready", "/readyz"])
+      assert.equal((await ask({ ca, urls }, port, httpRequest("GET", path))).status, 503, `${port} ${path}`);
+  }
+  assert.equal(await node.stop(), 0);
+});
+
 test("literal ARNs and queue URLs in us-east-1 work for a client in any region", async () => {
   const node = await startDev();
   assert.deepEqual([node.env.AWS_REGION, node.env.AWS_DEFAULT_REGION], ["us-east-1", "local"]);
