@@ -141,6 +141,7 @@ test("every --key works at once, and a kept directory gains new keys but changes
   for (const keys of [
     ["test:test", "x:hidden"],
     ["test:test", "xy:hidden", "x:hidden"],
+    ["first:hidden", "test:test"],
   ]) {
     const node = await startDev(...options(...keys));
     for (const [id, secret] of keys.map((key) => key.split(":")))
@@ -148,13 +149,15 @@ test("every --key works at once, and a kept directory gains new keys but changes
         outcome(await ask(node, "sqs", sqsRequest({ id, secret }, "CreateQueue", { QueueName: id }))),
         "200",
       );
-    assert.equal(node.env.HOLDFAST_ACCESS_KEY, "test:test");
+    assert.equal(node.env.HOLDFAST_ACCESS_KEY, keys[0]);
     assert.doesNotMatch(readFileSync(`/proc/${node.pid}/cmdline`, "utf8"), /hidden/);
     assert.equal(await node.stop(), 0);
   }
-  const changed = run(server, [...DEV, ...options("test:test", "x:other"), "--", "true"]);
+  const changed = run(server, [...DEV, ...options("test:test", "unwanted:key", "x:other"), "--", "true"]);
   assert.equal(changed.status, 1);
   assert.match(changed.stderr, /has no access key 'x' with this secret/);
+  const { keys } = JSON.parse(run(server, [...DEV, ...options(), "--", tool, "key", "list", "--json"]).stdout);
+  assert.deepEqual(keys.map((key) => key.id).sort(), ["first", "test", "x", "xy"]);
 });
 
 const UPGRADE = {
@@ -181,13 +184,43 @@ test("the health checks of ElasticMQ and LocalStack succeed, and nothing else is
     for (const text of texts) assert.ok(body.includes(text), `${path}: ${body}`);
     assert.equal((await fetch(node.urls.sqs + path, { method: "HEAD" })).status, 200);
   }
-  assert.equal((await fetch(`${node.urls.sqs}/?Action=ListQueues`)).status, 403);
+  for (const target of ["/?Action=ListQueues", "/health?Action=ReceiveMessage"])
+    assert.equal((await fetch(node.urls.sqs + target)).status, 403);
   ctl(node.env, "queue", "declare", "health");
   assert.equal((await ask(node, "websocket", httpRequest("GET", "/health", UPGRADE))).status, 101);
   await node.stop();
 });
 
-test("literal ARNs and queue URLs in us-east-1 work for a client in the region local", async () => {
+test("the health checks fail while the node is not ready", async () => {
+  // The data directory of a member of a cluster without a quorum keeps the node from becoming ready.
+  const { dir, ca, urls, stop } = await startDev("--dir", join(base, "not-ready"));
+  await stop();
+  rmSync(join(dir, "data"), { recursive: true });
+  const variables = {
+    HOLDFAST_NODE_ID: "1",
+    HOLDFAST_CLUSTER_TOKEN: "holdfast-dev",
+    HOLDFAST_DATA_DIR: join(dir, "data"),
+    HOLDFAST_INITIAL_CLUSTER: "1=127.0.0.1:1,2=127.0.0.1:2,3=127.0.0.1:3",
+    HOLDFAST_CLUSTER_LISTEN: "127.0.0.1:1",
+    HOLDFAST_WEBSOCKET_LISTEN: "127.0.0.1:4",
+    HOLDFAST_TLS_CERT: `${dir}/server.pem`,
+    HOLDFAST_TLS_KEY: `${dir}/server.key`,
+    HOLDFAST_CLUSTER_CA: ca,
+    HOLDFAST_CLUSTER_CERT: `${dir}/cluster.pem`,
+    HOLDFAST_CLUSTER_KEY: `${dir}/cluster.key`,
+  };
+  ctl(variables, "data", "init", "--config", "env");
+  const ports = ["admin", "metrics"]; // Connections to the SQS ports wait for a leader.
+  const node = launch([...DEV, "--dir", dir, ...ports.map((port) => `--port=${port}=${new URL(urls[port]).port}`)]);
+  for (const port of ports) {
+    await until(() => accepts("127.0.0.1", urls[port]));
+    for (const path of ["/health", "/_localstack/health", "/_localstack/init", "/_localstack/init/ready", "/readyz"])
+      assert.equal((await ask({ ca, urls }, port, httpRequest("GET", path))).status, 503, `${port} ${path}`);
+  }
+  assert.equal(await node.stop(), 0);
+});
+
+test("literal ARNs and queue URLs in us-east-1 work for a client in any region", async () => {
   const node = await startDev();
   assert.deepEqual([node.env.AWS_REGION, node.env.AWS_DEFAULT_REGION], ["us-east-1", "local"]);
   async function call(...args) {
@@ -196,7 +229,8 @@ test("literal ARNs and queue URLs in us-east-1 work for a client in the region l
     return text;
   }
   const sqs = async (...args) => JSON.parse(await call(...args));
-  const sns = (Action, more) => call(null, `${new URLSearchParams({ Action, ...more })}`, { service: "sns" });
+  const sns = (Action, more, region) =>
+    call(null, `${new URLSearchParams({ Action, ...more })}`, { service: "sns", region });
   const [jobs, dead] = ["jobs", "dead"].map((name) => `arn:aws:sqs:us-east-1:000000000000:${name}`);
   const TopicArn = "arn:aws:sns:us-east-1:000000000000:news";
   const redrive = { deadLetterTargetArn: dead, maxReceiveCount: 3 };
@@ -216,6 +250,13 @@ test("literal ARNs and queue URLs in us-east-1 work for a client in the region l
     await sns("Publish", { TopicArn, Message: QueueUrl });
     const body = JSON.parse((await sqs("ReceiveMessage", { QueueUrl, WaitTimeSeconds: 20 })).Messages[0].Body);
     assert.deepEqual([body.TopicArn, body.Message], [TopicArn, QueueUrl]);
+  }
+  for (const region of ["us-east-1", "eu-west-1", "elasticmq"]) {
+    await sqs("CreateQueue", { QueueName: region, Attributes: { RedrivePolicy: JSON.stringify(redrive) } }, { region });
+    await sns("Subscribe", { TopicArn, Protocol: "sqs", Endpoint: jobs.replace("jobs", region) }, region);
+    await sns("Publish", { TopicArn, Message: region }, region);
+    const { Messages } = await sqs("ReceiveMessage", { QueueUrl: `http://localhost/0/${region}`, WaitTimeSeconds: 20 });
+    assert.equal(JSON.parse(Messages[0].Body).Message, region);
   }
   await sns("Publish", { TopicArn: TopicArn.replace("us-east-1", "local"), Message: "x" });
   await assert.rejects(sns("Publish", { TopicArn: TopicArn.replace("us-", "sa-"), Message: "x" }), /has the region/);
