@@ -16,9 +16,9 @@ src_net_libnet_a_SOURCES = \
 	src/net/slots.c src/net/slots.h \
 	src/net/socket.c src/net/socket.h \
 	src/net/thread.c src/net/thread.h \
-	src/net/tickets.c src/net/tickets.h \
+	src/net/tls/tickets.c src/net/tls/tickets.h \
 	src/net/timers.c src/net/timers.h \
-	src/net/tls.c src/net/tls.h \
+	src/net/tls/tls.c src/net/tls/tls.h \
 	src/net/watchdog.c src/net/watchdog.h \
 	src/net/worker.c src/net/worker.h \
 	src/net/conn/conn.c src/net/conn/conn.h \

@@ -42,7 +42,7 @@ struct net_memory {
 /* A protocol and the addresses on which it is served. */
 struct net_listener {
     /* Identifies the listener in log events. The name is also an input to the keys that
-     * encrypt TLS session tickets (net/tickets.h). */
+     * encrypt TLS session tickets (net/tls/tickets.h). */
     const char *name;
     const struct protocol *protocol;
     const void *options; /* Passed to the protocol's thread_new(). */
@@ -64,7 +64,7 @@ struct net_options {
     const char *cert_file;
     const char *key_file;
     const char *client_ca_file; /* The CA for client certificates, or NULL. */
-    /* An input to the keys of TLS session tickets (net/tickets.h). Must not be NULL. */
+    /* An input to the keys of TLS session tickets (net/tls/tickets.h). Must not be NULL. */
     const char *cluster_token;
     uint32_t threads; /* The number of network threads, 1 to 256. */
     /* The descriptor limit for clients, including the admin port's reserve. */

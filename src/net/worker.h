@@ -15,7 +15,7 @@
 #include "net/slots.h"
 #include "net/socket.h"
 #include "net/timers.h"
-#include "net/tls.h"
+#include "net/tls/tls.h"
 
 #include <pthread.h>
 

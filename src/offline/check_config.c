@@ -4,7 +4,7 @@
 
 #include "base/exit_code.h"
 #include "cluster/tls.h"
-#include "net/tls.h"
+#include "net/tls/tls.h"
 #include "offline/check_listen.h"
 #include "offline/check_user.h"
 

@@ -12,7 +12,7 @@
 #include "queue/index.h"
 #include "queue/message/waiting.h"
 #include "queue/record/record_check.h"
-#include "tests/fuzz/valid_state.h"
+#include "tests/fuzz/support/valid_state.h"
 
 uint32_t __wrap_crc32c(uint32_t crc, const void *data, size_t size);
 

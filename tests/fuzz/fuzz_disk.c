@@ -19,7 +19,7 @@
 #include "base/mem.h"
 #include "raft/disk/internal.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/fuzz/logmaker.h"
+#include "tests/fuzz/support/logmaker.h"
 
 #include <fcntl.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
  * and must leave a valid state. */
 #include "broker/admin/import.h"
 #include "broker/topic/topics.h"
-#include "tests/fuzz/valid_state.h"
+#include "tests/fuzz/support/valid_state.h"
 #include "tests/unit/broker/support/world.h"
 
 #define WRITES_MAX 64

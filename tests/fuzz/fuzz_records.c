@@ -17,8 +17,8 @@
 #include "queue/record/salvage.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo.h"
-#include "tests/fuzz/records_fit.h"
-#include "tests/fuzz/valid_state.h"
+#include "tests/fuzz/support/records_fit.h"
+#include "tests/fuzz/support/valid_state.h"
 
 #include <string.h>
 

@@ -19,7 +19,7 @@
 #include "queue/snapshot/snapshot_scan.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/stats_history.h"
-#include "tests/fuzz/valid_state.h"
+#include "tests/fuzz/support/valid_state.h"
 
 #include <string.h>
 

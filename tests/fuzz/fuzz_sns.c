@@ -17,7 +17,7 @@
 #include "protocol/http/xml.h"
 #include "protocol/sns/internal.h"
 #include "rpc/api_subscription.h"
-#include "tests/fuzz/aws_signing.h"
+#include "tests/fuzz/support/aws_signing.h"
 
 enum mode {
     MODE_SNS,

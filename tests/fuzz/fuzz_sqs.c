@@ -21,7 +21,7 @@
 #include "protocol/http/xml.h"
 #include "protocol/sqs/internal.h"
 #include "protocol/sqs/policy.h"
-#include "tests/fuzz/aws_signing.h"
+#include "tests/fuzz/support/aws_signing.h"
 #include "tests/unit/protocol/sqs/core.h"
 
 #include <stdio.h>

@@ -24,11 +24,11 @@ tests_fuzz_fuzz_batch_LDADD = $(FUZZ_LIBS) $(WEBSOCKET_LIBS)
 tests_fuzz_fuzz_batch_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
 check_PROGRAMS += tests/fuzz/fuzz-sns
-tests_fuzz_fuzz_sns_SOURCES = tests/fuzz/fuzz_sns.c tests/fuzz/aws_signing.h tests/fuzz/fuzz.h
+tests_fuzz_fuzz_sns_SOURCES = tests/fuzz/fuzz_sns.c tests/fuzz/support/aws_signing.h tests/fuzz/fuzz.h
 tests_fuzz_fuzz_sns_LDADD = $(FUZZ_LIBS) $(SNS_LIBS)
 tests_fuzz_fuzz_sns_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 check_PROGRAMS += tests/fuzz/fuzz-sqs
-tests_fuzz_fuzz_sqs_SOURCES = tests/fuzz/fuzz_sqs.c tests/fuzz/aws_signing.h tests/fuzz/fuzz.h tests/unit/protocol/sqs/core.c tests/unit/protocol/sqs/core.h
+tests_fuzz_fuzz_sqs_SOURCES = tests/fuzz/fuzz_sqs.c tests/fuzz/support/aws_signing.h tests/fuzz/fuzz.h tests/unit/protocol/sqs/core.c tests/unit/protocol/sqs/core.h
 tests_fuzz_fuzz_sqs_LDADD = $(FUZZ_LIBS) src/broker/libbroker.a $(SQS_LIBS)
 tests_fuzz_fuzz_sqs_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 tests_fuzz_fuzz_websocket_SOURCES = tests/fuzz/fuzz_websocket.c tests/fuzz/fuzz.h \

@@ -1,6 +1,6 @@
 /* Tests the rotation and the separation of the keys for TLS session tickets.
  * tests/e2e/websocket/resumption.test.mjs tests the handshakes. */
-#include "net/tickets.h"
+#include "net/tls/tickets.h"
 #include "suites.h"
 
 #include <openssl/x509.h>

@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/tls/tls_pace.h"
-#include "net/tickets.h"
+#include "net/tls/tickets.h"
 
 #include <openssl/ssl.h>
 #include <pthread.h>

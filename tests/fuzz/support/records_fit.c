@@ -1,5 +1,5 @@
 /* Implements records_fit.h, with one function per kind of record. */
-#include "tests/fuzz/records_fit.h"
+#include "tests/fuzz/support/records_fit.h"
 
 #include "base/limits.h"
 #include "queue/message/bulk.h"

@@ -7,7 +7,7 @@
  * - Released buffers: most connections are idle.
  * - Read-ahead: one read() fetches many records. Code that stops reading must allow for
  *   input that OpenSSL has buffered and poll does not report. */
-#include "net/tls.h"
+#include "net/tls/tls.h"
 
 #include "base/log.h"
 #include "base/mem.h"

@@ -3,7 +3,7 @@
  * Each ticket begins with an unencrypted key name, in which this module stores the day.
  * A ticket from another listener, cluster or certificate fails OpenSSL's check of the
  * MAC. */
-#include "net/tickets.h"
+#include "net/tls/tickets.h"
 
 #include <assert.h>
 #include <openssl/core_names.h>

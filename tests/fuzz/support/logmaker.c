@@ -1,5 +1,5 @@
 /* Builds and damages log segments for fuzz_disk.c (see logmaker.h). */
-#include "tests/fuzz/logmaker.h"
+#include "tests/fuzz/support/logmaker.h"
 
 #include "base/crc32c.h"
 
