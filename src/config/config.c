@@ -45,6 +45,7 @@ enum key_type {
     KEY_SWITCH,
     KEY_LISTEN,
     KEY_MEMBERS,
+    KEY_NETWORKS,
     KEY_LEVEL,
     KEY_FORMAT,
 };
@@ -92,6 +93,9 @@ static const struct key KEYS[] = {
     {"auto-init", KEY_SWITCH, offsetof(struct config, is_auto_init), 0, 0, false},
     {"auto-create", KEY_SWITCH, offsetof(struct config, auto_create), 0, 0, false},
     {"allow-plaintext", KEY_SWITCH, offsetof(struct config, allow_plaintext), 0, 0, false},
+    {"proxy-protocol-from", KEY_NETWORKS, offsetof(struct config, proxy_protocol_from), 0, 0,
+     false},
+    {"forwarded-for-from", KEY_NETWORKS, offsetof(struct config, forwarded_for_from), 0, 0, false},
     TEXT_KEY("sqs-cors-origin", sqs_cors_origin, false),
     TEXT_KEY("metrics-listen", metrics_listen, false),
     TEXT_KEY("control-socket", control_socket, false),
@@ -231,6 +235,17 @@ parse_listen(struct config_listen *l, char *text)
     return true;
 }
 
+static bool
+parse_networks(struct ip_networks *networks, char *text)
+{
+    char *rest = text[0] == '\0' ? NULL : text;
+    char *item;
+    while ((item = strsep(&rest, ",")) != NULL)
+        if (!ip_networks_add(networks, slice_from_text(trim(item))))
+            return false;
+    return true;
+}
+
 /* Records an error that names the invalid value and the expected form. Returns
  * false. */
 static bool
@@ -243,6 +258,7 @@ reject_value(struct reading *r, const struct key *key, const char *value)
         [KEY_SWITCH] = "yes or no",
         [KEY_LISTEN] = "IP:PORT or a list of them",
         [KEY_MEMBERS] = "a list of ID=HOST:PORT",
+        [KEY_NETWORKS] = "up to 32 IP addresses or networks such as 192.0.2.0/24, but not /0",
         [KEY_LEVEL] = "error, warn, info or debug",
         [KEY_FORMAT] = "logfmt or json",
     };
@@ -380,6 +396,9 @@ set_key(struct reading *r, const struct key *key, const char *value)
     case KEY_MEMBERS:
         is_valid = parse_members(field, scratch);
         break;
+    case KEY_NETWORKS:
+        is_valid = parse_networks(field, scratch);
+        break;
     case KEY_LEVEL:
         is_valid = log_level_parse(value, field) == ST_OK;
         break;
@@ -438,7 +457,8 @@ set_value(struct reading *r, const char *name, const char *value)
         enum source earlier = r->key_sources[row];
         if (earlier != SOURCE_NONE && earlier != r->source)
             return true;
-        if (earlier != SOURCE_NONE && KEYS[i].type != KEY_LISTEN && KEYS[i].type != KEY_MEMBERS)
+        if (earlier != SOURCE_NONE && KEYS[i].type != KEY_LISTEN && KEYS[i].type != KEY_MEMBERS &&
+            KEYS[i].type != KEY_NETWORKS)
             return fail(r, "%s is set more than once%.0s", KEYS[row].name, "");
         r->key_sources[row] = r->source;
         return set_key(r, &KEYS[i], value);

@@ -11,6 +11,7 @@
 #define HF_CONFIG_CONFIG_H
 
 #include "base/log.h"
+#include "base/text/ip.h"
 #include "queue/settings.h"
 #include "raft/rlog.h"
 
@@ -79,6 +80,8 @@ struct config {
     bool auto_create;
     bool is_auto_init;
     bool allow_plaintext;
+    struct ip_networks proxy_protocol_from;
+    struct ip_networks forwarded_for_from;
     char *sqs_cors_origin; /* If empty, CORS is disabled. */
     char *cluster_listen;
     /* NULL if disabled. A bare port is expanded to 127.0.0.1:PORT. */

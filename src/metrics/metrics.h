@@ -169,6 +169,8 @@ struct metrics {
 /* Fills in a snapshot, except for its queues, subscriptions and quotas (node/metrics_rows.h). Core
  * thread only. */
 void metrics_collect(struct node *n, struct metrics *m);
+/* Returns true if metrics_not_ready() would accept a snapshot of the node. Core thread only. */
+bool metrics_node_is_ready(struct node *n);
 
 /* Frees a snapshot on any thread. Accepts NULL. */
 void metrics_free(struct metrics *m);

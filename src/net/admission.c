@@ -15,7 +15,6 @@
 #include "base/mem.h"
 
 #include <assert.h>
-#include <netinet/in.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -79,16 +78,12 @@ admission_fini(struct admission *a)
 }
 
 static void
-make_key(const struct sockaddr_storage *from, uint8_t out[KEY_BYTES])
+make_key(const struct ip_address *from, uint8_t phase, uint8_t out[KEY_BYTES])
 {
     memset(out, 0, KEY_BYTES);
-    if (from->ss_family == AF_INET) {
-        out[0] = 4;
-        memcpy(out + 1, &((const struct sockaddr_in *)from)->sin_addr, 4);
-    } else if (from->ss_family == AF_INET6) {
-        out[0] = 6;
-        memcpy(out + 1, &((const struct sockaddr_in6 *)from)->sin6_addr, 8);
-    }
+    out[0] = from->version;
+    memcpy(out + 1, from->bytes, 8);
+    out[PHASE_AT] = phase;
 }
 
 /* --- Functions that require the lock --- */
@@ -194,12 +189,12 @@ put_in(struct admission *a, struct admission_entry *e, const uint8_t key[KEY_BYT
 
 struct admission_entry *
 admission_enter(struct admission *a,
-                const struct sockaddr_storage *from,
+                const struct ip_address *from,
                 unsigned thread,
                 uint64_t now_ms)
 {
     uint8_t key[KEY_BYTES];
-    make_key(from, key);
+    make_key(from, ADMISSION_SILENT, key);
     atomic_fetch_add(&a->sockets, 1);
     struct admission_entry *e = mem_try_calloc(1, sizeof(*e));
     if (e == NULL)
@@ -225,6 +220,17 @@ admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, void 
     return !entry->is_gone;
 }
 
+static bool
+change_key(struct admission *a, struct admission_entry *entry, const uint8_t key[KEY_BYTES])
+{
+    (void)pthread_mutex_lock(&a->lock);
+    /* An entry without a source is being evicted, and its key no longer changes. */
+    bool is_done =
+        entry->source == NULL || memcmp(key, entry->key, KEY_BYTES) == 0 || put_in(a, entry, key);
+    (void)pthread_mutex_unlock(&a->lock);
+    return is_done;
+}
+
 bool
 admission_advance(struct admission *a, struct admission_entry *entry, enum admission_phase phase)
 {
@@ -233,12 +239,17 @@ admission_advance(struct admission *a, struct admission_entry *entry, enum admis
      * without the lock. */
     memcpy(key, entry->key, KEY_BYTES);
     key[PHASE_AT] = (uint8_t)phase;
-    (void)pthread_mutex_lock(&a->lock);
-    /* An entry without a source is being evicted, and its phase no longer changes. */
-    bool is_done =
-        entry->source == NULL || memcmp(key, entry->key, KEY_BYTES) == 0 || put_in(a, entry, key);
-    (void)pthread_mutex_unlock(&a->lock);
-    return is_done;
+    return change_key(a, entry, key);
+}
+
+void
+admission_set_source(struct admission *a,
+                     struct admission_entry *entry,
+                     const struct ip_address *from)
+{
+    uint8_t key[KEY_BYTES];
+    make_key(from, entry->key[PHASE_AT], key);
+    (void)change_key(a, entry, key);
 }
 
 void

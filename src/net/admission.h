@@ -24,11 +24,11 @@
 #include "base/container/heap.h"
 #include "base/container/list.h"
 #include "base/container/map.h"
+#include "base/text/ip.h"
 #include "rpc/rpc.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
-#include <sys/socket.h>
 
 #define ADMISSION_GRACE_MS 100
 
@@ -86,7 +86,7 @@ void admission_fini(struct admission *a);
  * once. Returns NULL if memory runs out, or if the limit is reached and all connections
  * are authenticated. The socket is counted in either case. */
 struct admission_entry *admission_enter(struct admission *a,
-                                        const struct sockaddr_storage *from,
+                                        const struct ip_address *from,
                                         unsigned thread,
                                         uint64_t now_ms);
 /* Sets the callback that admission_run_evictions() calls to evict the connection.
@@ -98,6 +98,11 @@ bool admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, 
  * memory runs out. Only the connection's network thread may call this function. */
 bool
 admission_advance(struct admission *a, struct admission_entry *entry, enum admission_phase phase);
+/* Counts a connection for the client that its proxy has reported. Does nothing if memory runs out.
+ * Only the connection's network thread may call this function. */
+void admission_set_source(struct admission *a,
+                          struct admission_entry *entry,
+                          const struct ip_address *from);
 /* Copies the source address key of entry, for other per-address limits. entry must not
  * be NULL. */
 void admission_copy_key(const struct admission_entry *entry, uint8_t out[LOGIN_SOURCE_BYTES]);

@@ -29,6 +29,7 @@ src_net_libnet_a_SOURCES = \
 	src/net/conn/conn_output_limit.c \
 	src/net/conn/conn_preauth.c \
 	src/net/conn/conn_protocol.c \
+	src/net/conn/conn_proxy.c \
 	src/net/conn/conn_read.c \
 	src/net/conn/conn_reserve.c \
 	src/net/conn/conn_silence.c \

@@ -161,16 +161,13 @@ choose_pool(const struct listener *l)
 }
 
 static void
-hand_out(const struct listener *l,
-         struct admission *pool,
-         int fd,
-         const struct sockaddr_storage *from)
+hand_out(const struct listener *l, struct admission *pool, int fd, struct ip_address from)
 {
     struct acceptor *a = l->acceptor;
     struct worker *w = a->worker;
     w->counts.accepted_total++;
     unsigned index = a->next_worker++ % w->shared->worker_count;
-    struct admission_entry *admission = admission_enter(pool, from, index, worker_now_ms(w));
+    struct admission_entry *admission = admission_enter(pool, &from, index, worker_now_ms(w));
     struct arrival *arrival = admission == NULL ? NULL : mem_try_calloc(1, sizeof(*arrival));
     if (arrival == NULL) {
         log_refusal("authenticated clients use all available descriptors, or memory ran out");
@@ -186,6 +183,7 @@ hand_out(const struct listener *l,
     arrival->admission = admission;
     arrival->accepted_ms = worker_now_ms(w);
     arrival->fd = fd;
+    arrival->peer = from;
     mail_list_add(&w->hand_out[index], &arrival->control.mail);
 }
 
@@ -207,7 +205,7 @@ on_acceptable(evutil_socket_t fd, short what, void *ctx)
         socklen_t size = sizeof(from);
         int client = accept4(fd, (struct sockaddr *)&from, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (client >= 0) {
-            hand_out(l, pool, client, &from);
+            hand_out(l, pool, client, socket_ip(&from));
             continue;
         }
         int error = errno;

@@ -71,6 +71,8 @@ init_shared(struct net *n, const struct net_options *options)
     s->wakeup_ctx = options->wakeup_ctx;
     s->keys_cb = options->keys_cb;
     s->keys_ctx = options->keys_ctx;
+    s->tcp_proxies = options->tcp_proxies;
+    s->http_proxies = options->http_proxies;
     s->workers = n->workers;
     s->worker_count = options->threads;
     s->pending_output_max = options->memory.pending_output_bytes / options->threads;
@@ -229,6 +231,13 @@ net_set_serving(struct net *n, bool is_serving)
         .is_serving = is_serving,
     };
     post_to_all(n, &serving.control, sizeof(serving));
+}
+
+void
+net_set_ready(struct net *n, bool is_ready)
+{
+    if (atomic_load(&n->shared.is_ready) != is_ready)
+        atomic_store(&n->shared.is_ready, is_ready);
 }
 
 void

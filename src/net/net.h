@@ -70,7 +70,9 @@ struct net_options {
     /* The descriptor limit for clients, including the admin port's reserve. */
     uint64_t max_sockets;
     struct net_memory memory;
-    struct mailbox *core_box; /* Receives the RPC messages for the core. */
+    struct ip_networks tcp_proxies;  /* The peers that must send a PROXY header. */
+    struct ip_networks http_proxies; /* The peers whose X-Forwarded-For is trusted. */
+    struct mailbox *core_box;        /* Receives the RPC messages for the core. */
     /* Called on a network thread when core_box becomes non-empty. */
     void (*wakeup_cb)(void *ctx);
     void *wakeup_ctx;
@@ -104,6 +106,9 @@ void net_remove_queue(struct net *n, uint64_t number);
  * false, new connections wait for up to LIMIT_LEADER_WAIT_MS and are then closed. Open
  * connections are not affected. */
 void net_set_serving(struct net *n, bool is_serving);
+/* Sets the result of readiness checks, which is false after net_open(). The checks also fail while
+ * net_report_alive() is overdue. */
+void net_set_ready(struct net *n, bool is_ready);
 /* Reports that the core thread is running. After the first call, call it at least once per second.
  * Otherwise all clients are disconnected and refused until the next call (net/watchdog.h). */
 void net_report_alive(struct net *n);

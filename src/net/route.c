@@ -2,7 +2,10 @@
  *
  * Nothing is read from a waiting connection. It starts as soon as the node can reach a
  * leader, so a short election only delays the client. After LIMIT_LEADER_WAIT_MS it is
- * closed, so that the client can try another node. */
+ * closed, so that the client can try another node.
+ *
+ * An HTTP connection may carry a readiness check, which must not wait. Such a connection starts
+ * immediately, and any other request waits in its input for the same time. */
 #include "net/route.h"
 
 #include "net/conn/conn.h"
@@ -31,10 +34,12 @@ void
 route_arrival(struct arrival *a)
 {
     struct worker *w = a->worker;
+    const struct net_listener *listener = &w->shared->listeners[a->listener];
+    bool awaits_leader = !w->is_serving && !listener->is_admin;
     if (w->is_draining || !admission_own(a->admission, close_waiting, a)) {
         arrival_free(a);
-    } else if (w->is_serving || w->shared->listeners[a->listener].is_admin) {
-        conn_start(a);
+    } else if (!awaits_leader || listener->protocol->reports_readiness) {
+        conn_start(a, awaits_leader);
     } else {
         list_push_back(&w->waiting, &a->in_waiting);
         a->timer.cb = on_timeout;
@@ -48,6 +53,7 @@ route_set_serving(struct worker *w, bool is_serving)
     w->is_serving = is_serving;
     if (!is_serving)
         return;
+    conn_resume_leaderless(w);
     LIST_FOREACH_SAFE (node, &w->waiting) {
         struct arrival *a = CONTAINER_OF(node, struct arrival, in_waiting);
         stop_waiting(a);

@@ -16,7 +16,6 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -163,21 +162,16 @@ socket_last_received_ms(int fd)
     return now_monotonic_ms() - info.tcpi_last_data_recv;
 }
 
-void
-socket_peer_text(int fd, char ret_text[SOCKET_PEER_TEXT_BYTES])
+struct ip_address
+socket_ip(const struct sockaddr_storage *address)
 {
-    struct sockaddr_storage address = {0};
-    socklen_t size = sizeof(address);
-    char host[INET6_ADDRSTRLEN];
-    char port[8];
-    if (getpeername(fd, (struct sockaddr *)&address, &size) != 0 ||
-        getnameinfo((struct sockaddr *)&address, size, host, sizeof host, port, sizeof port,
-                    NI_NUMERICHOST | NI_NUMERICSERV) != 0)
-        (void)snprintf(ret_text, SOCKET_PEER_TEXT_BYTES, "unknown");
-    else if (address.ss_family == AF_INET6)
-        (void)snprintf(ret_text, SOCKET_PEER_TEXT_BYTES, "[%s]:%s", host, port);
-    else
-        (void)snprintf(ret_text, SOCKET_PEER_TEXT_BYTES, "%s:%s", host, port);
+    const struct sockaddr_in *v4 = (const struct sockaddr_in *)address;
+    const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)address;
+    if (address->ss_family == AF_INET)
+        return ip_from_bytes(slice_of(&v4->sin_addr, sizeof v4->sin_addr), ntohs(v4->sin_port));
+    if (address->ss_family == AF_INET6)
+        return ip_from_bytes(slice_of(&v6->sin6_addr, sizeof v6->sin6_addr), ntohs(v6->sin6_port));
+    return (struct ip_address){0};
 }
 
 uint16_t
@@ -187,11 +181,7 @@ socket_port(int fd)
     socklen_t size = sizeof(address);
     if (getsockname(fd, (struct sockaddr *)&address, &size) != 0)
         return 0;
-    if (address.ss_family == AF_INET)
-        return ntohs(((const struct sockaddr_in *)&address)->sin_port);
-    if (address.ss_family == AF_INET6)
-        return ntohs(((const struct sockaddr_in6 *)&address)->sin6_port);
-    return 0;
+    return socket_ip(&address).port;
 }
 
 bool

@@ -3,6 +3,7 @@
 #define HF_NET_SOCKET_H
 
 #include "base/status.h"
+#include "base/text/ip.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -39,10 +40,8 @@ void socket_cork(int fd, bool is_corked);
 /* Returns the monotonic time in ms at which the socket last received data, or the
  * current time if that is unknown. */
 uint64_t socket_last_received_ms(int fd);
-#define SOCKET_PEER_TEXT_BYTES 64
-/* Writes the remote address and port of a socket, such as "192.0.2.1:50000" or
- * "[2001:db8::1]:50000". Writes "unknown" if the socket is not connected. */
-void socket_peer_text(int fd, char ret_text[SOCKET_PEER_TEXT_BYTES]);
+/* Returns the IP address and port of a socket address. */
+struct ip_address socket_ip(const struct sockaddr_storage *address);
 /* Returns the local port of a socket, or 0 if it is not bound. */
 uint16_t socket_port(int fd);
 

@@ -34,6 +34,7 @@ init_lists(struct worker *w)
     map_init(&w->by_number);
     list_init(&w->conns);
     list_init(&w->waiting);
+    list_init(&w->leaderless);
     list_init(&w->ready);
     list_init(&w->dirty);
     list_init(&w->drained);

@@ -37,6 +37,8 @@ struct net_shared {
     void *wakeup_ctx;
     struct access_keys *(*keys_cb)(void *ctx); /* See net_options.keys_cb. */
     void *keys_ctx;
+    struct ip_networks tcp_proxies; /* See struct net_options. */
+    struct ip_networks http_proxies;
     struct tls tls;
     struct queue_cache queue_cache;
     /* The descriptor pools for all clients and for the admin port. A connection to the
@@ -49,6 +51,7 @@ struct net_shared {
     uint64_t pending_output_max; /* Each thread's share of the memory limits. */
     uint64_t pending_request_max;
     _Atomic bool has_memory_pressure;
+    _Atomic bool is_ready;          /* See net_set_ready(). */
     _Atomic uint64_t core_alive_ms; /* The time of the last net_report_alive(), or 0. */
     _Atomic uint64_t watchdog_delay_ms;
     _Atomic uint64_t target_us; /* See net_set_target_delay(). */
@@ -68,6 +71,7 @@ struct arrival {
     struct admission *pool; /* The pool that counts the descriptor. */
     struct admission_entry *admission;
     uint64_t accepted_ms;
+    struct ip_address peer;
     int fd;
 };
 
@@ -93,10 +97,11 @@ struct worker {
     /* Accepted connections (struct arrival) that wait until the node can reach a
      * leader. */
     struct list waiting;
-    struct list ready;   /* Connections to resume at the end of the iteration. */
-    struct list dirty;   /* Connections with new output. */
-    struct list drained; /* Connections whose backlog can be delivered. */
-    struct list dead;    /* Connections to free at the end of the iteration. */
+    struct list leaderless; /* Started connections that wait too (stream.awaits_leader). */
+    struct list ready;      /* Connections to resume at the end of the iteration. */
+    struct list dirty;      /* Connections with new output. */
+    struct list drained;    /* Connections whose backlog can be delivered. */
+    struct list dead;       /* Connections to free at the end of the iteration. */
     /* For each network thread, the newly accepted connections that are about to be
      * passed to it. Only the accepting thread uses this field. */
     struct mail_list *hand_out;

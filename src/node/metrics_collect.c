@@ -65,6 +65,25 @@ commit_watch_tick(struct commit_watch *w, const struct rlog_status *log, uint64_
 
 /* --- the snapshot --- */
 
+/* Fills in the fields that metrics_not_ready() reads. */
+static void
+collect_readiness(struct node *n, struct metrics *m)
+{
+    replica_get_status(n->replica, &m->replica);
+    m->accepts_clients = n->accepts_clients;
+    m->is_stopping = n->stop_until_ms != 0;
+    m->membership = node_membership(n);
+    node_describe_bootstrap(n, m->waiting, sizeof m->waiting);
+}
+
+bool
+metrics_node_is_ready(struct node *n)
+{
+    struct metrics m = {0};
+    collect_readiness(n, &m);
+    return metrics_not_ready(&m) == NULL;
+}
+
 void
 metrics_collect(struct node *n, struct metrics *m)
 {
@@ -72,7 +91,7 @@ metrics_collect(struct node *n, struct metrics *m)
     const struct broker *b = replica_broker(n->replica);
     m->node_id = n->config->node_id;
     m->started_ms = n->started_ms;
-    replica_get_status(n->replica, &m->replica);
+    collect_readiness(n, m);
     m->verified_index = replica_verified_index(n->replica);
     m->archive = *storage_status(n->replica, STORE_ARCHIVE);
     m->stats_discarded = broker_stats_discarded(replica_broker(n->replica));
@@ -95,10 +114,6 @@ metrics_collect(struct node *n, struct metrics *m)
     m->iteration.limit_steps = work_iteration_max_steps(b);
     m->watch = n->watch;
     rlog_get_members(replica_rlog(n->replica), &m->members);
-    m->accepts_clients = n->accepts_clients;
-    m->is_stopping = n->stop_until_ms != 0;
-    m->membership = node_membership(n);
-    node_describe_bootstrap(n, m->waiting, sizeof m->waiting);
     m->client_certificate_s = (int64_t)net_certificate_expires_secs(n->net);
     m->cluster_certificate_s = cluster_certificate_expires_s(n->cluster);
     for (unsigned code = FAILURE_FIRST; code < FAILURE_END; code++)

@@ -83,8 +83,9 @@ struct node {
     struct mailbox box;
     /* The items that were removed from the mailbox `box` but are not handled yet. */
     struct mail *mail;
-    uint64_t known_leader; /* The leader's node id, or 0 if it is unknown. */
-    bool accepts_clients;  /* False while new connections wait for a leader. */
+    uint64_t known_leader;   /* The leader's node id, or 0 if it is unknown. */
+    bool accepts_clients;    /* False while new connections wait for a leader. */
+    uint64_t ready_until_ms; /* The time at which a ready node checks its readiness again. */
     /* The version of the member list that the peer links use. */
     uint64_t members_generation;
     uint64_t members_committed;

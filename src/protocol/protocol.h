@@ -39,6 +39,10 @@ struct protocol {
     /* If true, the protocol receives deliveries even while the socket is blocked, and
      * stores them until there is output space. See stream.wants_output_space. */
     bool keeps_deliveries;
+    /* If true, connections start even while the node has no leader, so that a readiness check gets
+     * its reply. The protocol must then leave other requests unconsumed while stream.awaits_leader
+     * is set. tick() runs when that field is cleared. */
+    bool reports_readiness;
 
     /* Creates the state that the connections of one network thread share
      * (stream.thread_context), such as parsers and buffers. options is the pointer that

@@ -6,6 +6,7 @@
 #ifndef HF_PROTOCOL_STREAM_H
 #define HF_PROTOCOL_STREAM_H
 
+#include "base/text/ip.h"
 #include "protocol/output.h"
 #include "rpc/auth_failure.h"
 #include "rpc/transaction.h"
@@ -74,6 +75,10 @@ struct stream_ops {
     /* Counts and logs a failed authentication. Call it as soon as the check fails, because the
      * client may disconnect before it gets a delayed reply. */
     void (*auth_failed)(struct stream *s, const struct auth_failure *failure);
+    /* Attributes the connection to another client address, in peer_address and in the limits. */
+    void (*set_client)(struct stream *s, const struct ip_address *client);
+    /* Returns true if the node is ready for clients. */
+    bool (*is_ready)(struct stream *s);
 };
 
 /* The state that a thread's connections share during an event loop iteration. */
@@ -151,7 +156,14 @@ struct stream {
     struct stream_tick *tick;
     void *thread_context; /* The result of protocol.thread_new(). */
     bool is_plaintext;    /* True if the connection does not use TLS. */
-    /* The client's address and port, such as "192.0.2.1:50000" or "[2001:db8::1]:50000". */
+    /* True until the node has a leader for this new connection. See protocol.reports_readiness. */
+    bool awaits_leader;
+    /* The origin of the connection: the client in its PROXY header, or else the socket's peer. */
+    struct ip_address sender;
+    /* The trusted HTTP proxies if `sender` is one of them, otherwise NULL. */
+    const struct ip_networks *http_proxies;
+    /* The client's address and port, such as "192.0.2.1:50000" or "[2001:db8::1]:50000". Behind an
+     * HTTP proxy, it is the client of the latest request, with port 0. */
     char peer_address[IDENTITY_ADDRESS_BYTES + 1];
     /* The id of the connection and of its first client. See rpc_client_id(). */
     uint64_t number;

@@ -126,6 +126,8 @@ listeners_open(struct node *n, struct net_options options)
     options.listener_count = 0;
     options.keys_cb = keyring_get;
     options.keys_ctx = &n->keyring;
+    options.tcp_proxies = n->config->proxy_protocol_from;
+    options.http_proxies = n->config->forwarded_for_from;
     for (enum listener_id id = 0; id < LISTENER_COUNT; id++) {
         const struct config_listen *listen = &n->config->listen[id];
         struct listener *l = &listeners[id];

@@ -33,6 +33,7 @@
 
 #define STORE_CHECK_MS 20
 #define SYNC_CHECK_MS  100
+#define READY_CHECK_MS 50
 
 static void
 handle_mail(struct node *n)
@@ -79,6 +80,18 @@ update_serving(struct node *n)
 {
     n->accepts_clients = !n->is_removed && replica_accepts_clients(n->replica);
     net_set_serving(n->net, n->accepts_clients);
+}
+
+/* Passes the result of /readyz to the network threads. A node that is ready and serves clients
+ * skips most iterations, so that requests do not pay for the check. */
+static void
+update_readiness(struct node *n, uint64_t now_ms)
+{
+    if (now_ms < n->ready_until_ms && n->accepts_clients && n->stop_until_ms == 0)
+        return;
+    bool is_ready = metrics_node_is_ready(n);
+    n->ready_until_ms = is_ready ? now_ms + READY_CHECK_MS : 0;
+    net_set_ready(n->net, is_ready);
 }
 
 /* Sends the reply to a WebSocket client's admin command, and takes ownership of it. A
@@ -231,6 +244,7 @@ tick_cb(uv_prepare_t *prepare)
     node_count_connections(n, now);
     update_serving(n);
     net_report_alive(n->net);
+    update_readiness(n, now);
     update_target_delay(n, now);
     watch_stores(n, now);
     node_watch_disk(n);

@@ -151,6 +151,7 @@ create_conn(struct arrival *a)
     c->tenant = &w->budget.unauthenticated;
     c->pool = a->pool;
     c->admission = a->admission;
+    conn_set_peer(c, &a->peer);
     c->timer.cb = on_timer;
     int result = event_assign(&c->read_event, w->base, c->fd, EV_READ | EV_PERSIST, on_readable, c);
     assert(result == 0);
@@ -165,7 +166,7 @@ create_conn(struct arrival *a)
 }
 
 void
-conn_start(struct arrival *a)
+conn_start(struct arrival *a, bool awaits_leader)
 {
     struct worker *w = a->worker;
     struct conn *c = create_conn(a);
@@ -175,9 +176,26 @@ conn_start(struct arrival *a)
     map_insert(&w->by_number, &c->in_map, map_hash_u64(c->stream.number));
     list_push_back(&w->conns, &c->in_conns);
     w->counts.open_clients++;
+    c->stream.awaits_leader = awaits_leader;
+    if (awaits_leader)
+        list_push_back(&w->leaderless, &c->in_leaderless);
     conn_want_read(c, true);
     if (c->state != CONN_DEAD)
         conn_set_deadline(c);
+}
+
+void
+conn_resume_leaderless(struct worker *w)
+{
+    struct list_node *node;
+    while ((node = list_pop_front(&w->leaderless)) != NULL) {
+        struct conn *c = CONTAINER_OF(node, struct conn, in_leaderless);
+        c->stream.awaits_leader = false;
+        if (c->stream.state != NULL) {
+            c->stream.due_ms = 0;
+            conn_tick(c);
+        }
+    }
 }
 
 void

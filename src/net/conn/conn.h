@@ -1,6 +1,7 @@
 /* A client connection, from its first byte until it is closed.
  *
  *   conn.c               creation, socket events and deadlines
+ *   conn_proxy.c         the client's address, and the PROXY header
  *   conn_handshake.c     first byte and TLS handshake
  *   conn_read.c          input and back-pressure
  *   conn_protocol.c      calls into the protocol, and its callbacks
@@ -66,6 +67,7 @@ struct conn {
     struct list_node in_wait_list;
     struct list_node in_long;
     struct list_node in_copies;
+    struct list_node in_leaderless;
     struct list_node in_reply_waiters;
     struct worker *worker;
     /* The listener that accepted the connection. */
@@ -92,6 +94,7 @@ struct conn {
     bool is_unresponsive : 1; /* True after stream.unresponsive_ms without input. */
     bool write_wants_read : 1;
     bool read_wants_write : 1;
+    bool needs_proxy_header : 1; /* True in CONN_SNIFF until the PROXY header is complete. */
     /* The source address key, set at the first login request. */
     uint8_t source[LOGIN_SOURCE_BYTES];
     uint64_t accepted_ms;
@@ -143,7 +146,7 @@ struct conn {
     struct list logins;
 
     /* Input that the protocol has not consumed yet. In CONN_SNIFF, it holds the bytes
-     * read so far of the header with which a client can request TLS
+     * read so far of the PROXY header, or of the header with which a client can request TLS
      * (protocol.tls_header). */
     struct bytes rest;
     /* The value of stream.pending_bytes that was last added to the thread's request
@@ -170,8 +173,10 @@ struct conn {
 };
 
 /* Creates a connection for an accepted socket and starts reading. Takes ownership of
- * the arrival. Closes the socket if memory runs out. */
-void conn_start(struct arrival *a);
+ * the arrival. Closes the socket if memory runs out. See stream.awaits_leader. */
+void conn_start(struct arrival *a, bool awaits_leader);
+/* Lets the connections that were started with awaits_leader process their requests. */
+void conn_resume_leaderless(struct worker *w);
 /* Recomputes the deadlines of all connections after a timeout setting has changed. */
 void conn_set_all_deadlines(struct worker *w);
 /* Makes every connection that has started its protocol check whether its credential is

@@ -11,8 +11,6 @@
  * connections. */
 #include "net/conn/conn_steps.h"
 
-#include "net/socket.h"
-
 #include <errno.h>
 #include <openssl/err.h>
 #include <string.h>
@@ -127,6 +125,8 @@ peek(struct conn *c)
 void
 conn_sniff(struct conn *c)
 {
+    if (c->needs_proxy_header && !conn_read_proxy_header(c))
+        return;
     int first = c->rest.size > 0 ? c->rest.data[0] : peek(c);
     if (first < 0)
         return;
@@ -156,7 +156,6 @@ report_rejected_certificate(struct conn *c)
     long result = SSL_get_verify_result(c->ssl);
     if (result == X509_V_OK)
         return;
-    socket_peer_text(c->fd, c->stream.peer_address);
     c->stream.ops->auth_failed(
         &c->stream, &(struct auth_failure){.protocol = AUTH_AMQP,
                                            .reason = X509_verify_cert_error_string(result)});

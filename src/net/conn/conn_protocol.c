@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "net/auth_log.h"
-#include "net/socket.h"
+#include "net/watchdog.h"
 
 #include <string.h>
 
@@ -67,7 +67,6 @@ act_on(struct conn *c, uint64_t start)
 bool
 conn_open_protocol(struct conn *c)
 {
-    socket_peer_text(c->fd, c->stream.peer_address);
     c->stream.state = c->listener->protocol->open(&c->stream);
     if (c->stream.state == NULL)
         conn_drop(c, "out of memory");
@@ -291,10 +290,25 @@ auth_failed(struct stream *s, const struct auth_failure *failure)
     auth_log_failure(failure, s->peer_address);
 }
 
+static void
+set_client(struct stream *s, const struct ip_address *client)
+{
+    conn_set_client(CONTAINER_OF(s, struct conn, stream), client);
+}
+
+static bool
+is_ready(struct stream *s)
+{
+    const struct net_shared *shared = CONTAINER_OF(s, struct conn, stream)->worker->shared;
+    return atomic_load(&shared->is_ready) &&
+           s->tick->now_ms < atomic_load(&shared->core_alive_ms) + WATCHDOG_OVERDUE_MS;
+}
+
 const struct stream_ops *
 conn_stream_ops(void)
 {
     static const struct stream_ops calls = {
-        find_queue, log_in, log_out, peer_name, may_copy, admit, tenant_pending_bytes, auth_failed};
+        find_queue,           log_in,      log_out,    peer_name, may_copy, admit,
+        tenant_pending_bytes, auth_failed, set_client, is_ready};
     return &calls;
 }

@@ -146,6 +146,8 @@ login_deadline(const struct conn *c)
     const struct queue_cache *d = &c->worker->shared->queue_cache;
     if (c->state >= CONN_OPEN)
         return UINT64_MAX;
+    if (c->stream.awaits_leader)
+        return c->accepted_ms + LIMIT_LEADER_WAIT_MS;
     uint64_t secs =
         limit_load(c->queue == NULL ? &d->longest_login_secs : &c->queue->login_timeout_secs);
     uint64_t at = c->accepted_ms + secs * MS_A_SECOND;
@@ -484,6 +486,8 @@ leave_lists(struct conn *c)
         list_remove(&c->in_drained);
     if (list_is_linked(&c->in_copies))
         list_remove(&c->in_copies);
+    if (list_is_linked(&c->in_leaderless))
+        list_remove(&c->in_leaderless);
     list_remove(&c->in_conns);
     map_remove(&w->by_number, &c->in_map);
     list_push_back(&w->dead, &c->in_conns);

@@ -13,6 +13,15 @@
  * queue's message-timeout-secs, is known. */
 #define CONN_NO_QUEUE_SECS  30
 
+/* --- conn_proxy.c --- */
+
+/* Records the socket's peer, and whether it is a trusted proxy. */
+void conn_set_peer(struct conn *c, const struct ip_address *peer);
+/* Implements stream_ops.set_client(). */
+void conn_set_client(struct conn *c, const struct ip_address *client);
+/* Reads and applies the PROXY header. Returns false if it is incomplete or c was dropped. */
+bool conn_read_proxy_header(struct conn *c);
+
 /* --- conn_handshake.c --- */
 
 /* Examines the first bytes, and then starts TLS, starts plaintext or rejects the

@@ -5,6 +5,7 @@ src_protocol_http_libhttp_a_SOURCES = \
 	src/protocol/http/context.c src/protocol/http/context.h \
 	src/protocol/http/date.c src/protocol/http/date.h \
 	src/protocol/http/exchange.c src/protocol/http/exchange.h \
+	src/protocol/http/forwarded.c src/protocol/http/forwarded.h \
 	src/protocol/http/hash.c src/protocol/http/hash.h \
 	src/protocol/http/header.c src/protocol/http/header.h \
 	src/protocol/http/http.c src/protocol/http/http.h \

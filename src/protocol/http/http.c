@@ -175,6 +175,10 @@ large_reply_bytes(const struct rpc_msg *rpc)
 static size_t
 parse(struct stream *s, uint8_t *data, size_t size)
 {
+    if (s->awaits_leader && !http_may_be_readiness_check(slice_of(data, size))) {
+        s->is_busy = true;
+        return 0;
+    }
     struct access_keys *keys;
     struct mail_list pending = {NULL, NULL};
     struct http_io io = begin(s, &keys);
@@ -257,6 +261,7 @@ http_protocol(void)
 {
     static const struct protocol protocol = {
         .name = "http",
+        .reports_readiness = true,
         .thread_new = thread_new,
         .thread_free = thread_free,
         .open = open_state,

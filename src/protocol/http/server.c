@@ -14,7 +14,9 @@
 #include "protocol/http/server.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "protocol/http/chunks.h"
+#include "protocol/http/forwarded.h"
 #include "protocol/http/header.h"
 #include "protocol/http/request.h"
 #include "protocol/http/response.h"
@@ -28,6 +30,7 @@
  * many bytes of its body. */
 #define PREAUTH_UNIT_BYTES         1024
 #define NO_HANDLER                 HTTP_HANDLERS
+#define READINESS_PATH             "/readyz"
 
 enum conn_state {
     CONN_HEADER,
@@ -205,6 +208,33 @@ reply_by_server(const struct http_context *context, struct http_exchange *x)
     return true;
 }
 
+bool
+http_may_be_readiness_check(struct slice data)
+{
+    const char *line =
+        slice_begins_with(data, "H") ? "HEAD " READINESS_PATH " " : "GET " READINESS_PATH " ";
+    return data.size == 0 || memcmp(data.data, line, min_u64(data.size, strlen(line))) == 0;
+}
+
+/* Responds to a readiness check, and returns false for other requests. The check needs no
+ * credential, so the response gives no reason and ends the connection. The target must have no
+ * query, because SQS could then be addressing a queue with that name. */
+static bool
+reply_readiness(struct http_conn *c, struct http_exchange *x, struct http_io *io)
+{
+    const struct http_request *r = x->request;
+    if (io->stream == NULL || !slice_equal_text(r->target, READINESS_PATH) ||
+        !(c->is_head || slice_equal_text(r->method, "GET")))
+        return false;
+    bool is_ready = io->stream->ops->is_ready(io->stream);
+    x->response.status = is_ready ? 200 : 503;
+    bytes_put_text(&x->response.headers, "Content-Type: text/plain\r\nCache-Control: no-store\r\n");
+    bytes_put_text(&x->response.body, is_ready ? "ok\n" : "not ready\n");
+    c->framing.keeps_alive = false;
+    reply_now(c, x, io);
+    return true;
+}
+
 /* Returns the memory that a large API request occupies until its reply, or 0 for a
  * small request. A request that receives messages never counts as large, because it
  * may be a long poll, and other requests would have to wait for its memory all that
@@ -338,6 +368,8 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
         return;
     }
     struct http_exchange x = exchange_of(c, request, io);
+    if (reply_readiness(c, &x, io))
+        return;
     if (c->handler != NO_HANDLER && c->context->handlers[c->handler]->step != NULL) {
         step_handler(c, &x, NULL, io);
         return;
@@ -405,6 +437,8 @@ use_header(struct http_conn *c, struct slice header, struct slice *data, struct 
     struct http_request request;
     unsigned status = http_request_read(header, &request, &c->framing);
     request.is_tls = has_tls(c, &request);
+    if (io->stream != NULL)
+        forwarded_apply(io->stream, header);
     if (status == 0 && !c->framing.is_chunked && c->framing.length > c->context->max_body_bytes)
         status = 413;
     if (status != 0) {

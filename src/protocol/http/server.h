@@ -41,6 +41,9 @@ struct http_memory {
 
 struct http_conn;
 
+/* Returns true if a request that begins with data is a readiness check, or can still become one. */
+bool http_may_be_readiness_check(struct slice data);
+
 /* Creates a connection whose id is `number`. `context` must outlive the connection.
  * Returns NULL if out of memory. */
 struct http_conn *

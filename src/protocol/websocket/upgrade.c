@@ -3,6 +3,7 @@
  * control connection instead. */
 #include "protocol/websocket/internal.h"
 
+#include "protocol/http/forwarded.h"
 #include "protocol/websocket/handshake.h"
 
 #include <string.h>
@@ -86,6 +87,8 @@ websocket_upgrade(struct stream *s, const uint8_t *data, size_t size)
     enum http_outcome outcome = http_parse(slice_of(data, size), &upgrade, &used);
     if (outcome == HTTP_NEED_MORE && size <= LIMIT_HTTP_HEADER_BYTES)
         return 0;
+    if (outcome == HTTP_UPGRADE)
+        forwarded_apply(s, slice_of(data, used - strlen("\r\n")));
     enum status status = ST_NOTFOUND;
     const struct websocket_thread_context *context = s->thread_context;
     if (outcome == HTTP_UPGRADE &&
