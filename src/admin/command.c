@@ -198,11 +198,14 @@ read_actor(struct command *command, const struct json_object *o)
 {
     const struct json_member *user = json_find(o, "user");
     const struct json_member *key = json_find(o, "key");
+    const struct json_member *address = json_find(o, "address");
     struct access_login login;
     if (key != NULL && access_login_read(key->value, &login))
         command_set_login(command, &login);
     else if (user != NULL && user->type == JSON_STRING)
         actor_set(&command->actor, ACTOR_USER, VIA_CONTROL, user->value);
+    if (address != NULL && address->type == JSON_STRING)
+        command->actor.address = actor_address_of(address->value);
     explicit_bzero(&login, sizeof login);
 }
 
@@ -240,6 +243,9 @@ command_write(const struct command *command, struct bytes *out)
                      command->login->given.secret);
     if (command->actor.kind == ACTOR_USER)
         json_put_text(&w, "user", slice_of(command->actor.name, command->actor.name_size));
+    if (command->actor.address.size > 0)
+        json_put_text(&w, "address",
+                      slice_of(command->actor.address.text, command->actor.address.size));
     json_object_end(&w);
 }
 

@@ -320,6 +320,7 @@ run(struct http_job *job)
     job->command = command;
     command->progress_cb = progress_cb;
     command_set_login(command, &q->login);
+    command->actor.address = q->address;
     if (job->form == ADMIN_REQUEST_LINE)
         dispatcher_begin(control_dispatcher(n->control), command, text);
     else if (job->form == ADMIN_REQUEST_CONTROL ? json_request_read(command, text)

@@ -453,6 +453,7 @@ handle_request(struct broker *b, struct client *c, struct request *r)
         return;
     case RPC_ADMIN:
         authz_actor(b, c, &b->actor);
+        b->actor.address = r->admin->address;
         admin_handle(b, c, r);
         broker_set_actor(b, NULL);
         return;

@@ -140,7 +140,11 @@ export function auditScreen() {
               h("small", describeDetails(event)),
             ],
           },
-          { title: "Source", kind: "time mid", cell: ({ by, via }) => via && `${by} via ${via}` },
+          {
+            title: "Source",
+            kind: "time mid",
+            cell: ({ by, via, address }) => via && `${by} via ${via}${address ? ` from ${address}` : ""}`,
+          },
         ],
         rows: rows.slice(0, wanted),
         key: (event) => event.number,

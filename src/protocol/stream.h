@@ -13,6 +13,7 @@
 
 #include <assert.h>
 #include <stdatomic.h>
+#include <string.h>
 
 /* A message body of at least this size counts as long. A connection may have to wait
  * for memory before it can copy such a body. */
@@ -185,6 +186,14 @@ struct stream {
     size_t large_reply_bytes;
     struct output out;
 };
+
+/* Returns peer_address without the port. */
+static inline struct slice
+stream_peer_host(const struct stream *s)
+{
+    const char *port = strrchr(s->peer_address, ':');
+    return slice_of(s->peer_address, port != NULL ? (size_t)(port - s->peer_address) : 0);
+}
 
 /* Returns the message size limit of the first queue that find_queue() found. The limit
  * may change at any time. */

@@ -18,6 +18,14 @@ enum actor_kind {
 
 enum actor_via { VIA_NONE, VIA_CONTROL, VIA_WSS, VIA_SQS, VIA_SMQ, VIA_AMQP, VIA_COUNT };
 
+#define ACTOR_ADDRESS_BYTES 47
+
+/* A client's IP address without the port, or empty if the action did not come from the network. */
+struct actor_address {
+    uint8_t size;
+    uint8_t text[ACTOR_ADDRESS_BYTES];
+};
+
 /* Identifies the originator of an action and the interface that it used. A zeroed
  * struct means the cluster itself. */
 struct actor {
@@ -25,9 +33,10 @@ struct actor {
     uint8_t via;  /* An enum actor_via. */
     uint8_t name_size;
     uint8_t name[LIMIT_USERNAME_BYTES];
+    struct actor_address address;
 };
 
-/* Fills in an actor. Truncates a name that is too long, and replaces spaces and all
+/* Fills in an actor without an address. Truncates a name that is too long, and replaces spaces and all
  * bytes that are not printable ASCII with '?'. */
 static inline void
 actor_set(struct actor *actor, enum actor_kind kind, enum actor_via via, struct slice name)
@@ -35,9 +44,20 @@ actor_set(struct actor *actor, enum actor_kind kind, enum actor_via via, struct 
     size_t size = name.size < sizeof actor->name ? name.size : sizeof actor->name;
     actor->kind = (uint8_t)kind;
     actor->via = (uint8_t)via;
+    actor->address.size = 0;
     actor->name_size = (uint8_t)size;
     for (size_t i = 0; i < size; i++)
         actor->name[i] = name.data[i] > ' ' && name.data[i] <= '~' ? name.data[i] : '?';
+}
+
+/* Returns text as an address, truncated if it is too long. */
+static inline struct actor_address
+actor_address_of(struct slice text)
+{
+    struct actor_address address = {0};
+    for (; address.size < text.size && address.size < sizeof address.text; address.size++)
+        address.text[address.size] = text.data[address.size];
+    return address;
 }
 
 /* The lists in which an event can appear: the audit log, the notifications, or both. */
@@ -117,6 +137,7 @@ struct record_event {
     uint8_t actor_kind; /* actor_kind, via and actor correspond to struct actor. */
     uint8_t via;
     struct slice actor;
+    struct slice address; /* See struct actor_address. */
     /* The queue id, or 0 for an event about an access key or the cluster. */
     uint64_t queue;
     uint64_t topic;    /* The topic id if the queue is a subscription, otherwise 0. */

@@ -408,6 +408,7 @@ code_event(struct record_codec c, struct record_event *fields)
     CODE_U8(c, fields->actor_kind);
     CODE_U8(c, fields->via);
     CODE_SLICE(c, fields->actor, CODE_U32);
+    CODE_SLICE(c, fields->address, CODE_U32);
     CODE_SLICE(c, fields->name, CODE_U32);
     CODE_SLICE(c, fields->topic_name, CODE_U32);
     CODE_SLICE(c, fields->details, CODE_U32);

@@ -28,6 +28,7 @@ struct admin_request {
     struct access_login login;
     char name[ADMIN_REQUEST_NAME_BYTES]; /* The command, such as "queue list". */
     struct bytes text;
+    struct actor_address address; /* For the audit log. */
     /* Set by the core thread: */
     unsigned status; /* The HTTP status, or 0 if there is no reply yet. */
     uint16_t code;   /* For ADMIN_REQUEST_CONTROL, an error from rpc/error.h or 0. */

@@ -60,6 +60,7 @@ code_actor(struct codec *c, struct actor *actor)
     CODE_UP_TO(c, actor->kind, ACTOR_KINDS - 1);
     CODE_UP_TO(c, actor->via, VIA_COUNT - 1);
     CODE_TEXT(c, actor->name, actor->name_size);
+    CODE_TEXT(c, actor->address.text, actor->address.size);
 }
 
 static void
@@ -179,6 +180,7 @@ code_admin(struct codec *c, struct admin_fields *a)
 {
     CODE_UP_TO(c, a->command, ADMIN_REMOTE);
     CODE(c, a->has_subscribe);
+    CODE_TEXT(c, a->address.text, a->address.size);
     CODE(c, a->subscribe_secs);
     CODE(c, a->flag);
     CODE(c, a->has_date);

@@ -383,6 +383,7 @@ struct admin_fields {
     struct event_query events; /* For ADMIN_AUDIT and ADMIN_NOTIFICATIONS. */
     struct bytes members;      /* The JSON members of a REPLY_MEMBERS reply. */
     struct admin_remote remote;
+    struct actor_address address; /* For the audit log. */
 };
 
 /* A client address consists of a family byte (4, 6, or 0 if unknown) and the IPv4

@@ -63,6 +63,7 @@ begin(const struct broker *b, struct draft *d, enum event_action action, const s
     d->fields.actor_kind = b->actor.kind;
     d->fields.via = b->actor.via;
     d->fields.actor = slice_of(b->actor.name, b->actor.name_size);
+    d->fields.address = slice_of(b->actor.address.text, b->actor.address.size);
     json_write_begin(&d->w, &d->details);
     if (q == NULL)
         return;
@@ -512,6 +513,7 @@ use_start_actor(const struct state *s, struct draft *d, uint64_t started_ms)
             d->fields.actor_kind = e->fields.actor_kind;
             d->fields.via = e->fields.via;
             d->fields.actor = e->fields.actor;
+            d->fields.address = e->fields.address;
             return;
         }
     }

@@ -55,9 +55,9 @@ static void
 reject_header(struct conn *c)
 {
     /* Omit the port, so that the rate limit recognizes repeated lines. */
-    const char *address = c->stream.peer_address;
-    log_limited(LOG_WARN, "proxy.rejected", "address=%.*s protocol=%s reason=%s",
-                (int)(strrchr(address, ':') - address), address, log_quote(c->listener->name),
+    struct slice host = stream_peer_host(&c->stream);
+    log_limited(LOG_WARN, "proxy.rejected", "address=%.*s protocol=%s reason=%s", (int)host.size,
+                (const char *)host.data, log_quote(c->listener->name),
                 log_quote("the address is in proxy-protocol-from but sent no valid PROXY header"));
     conn_drop(c, "invalid PROXY header");
 }

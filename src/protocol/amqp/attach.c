@@ -261,6 +261,7 @@ send_broker_login(struct amqp *a,
     memcpy(fields->name, name.data, name.size);
     actor_set(&fields->actor, a->identity.id_size > 0 ? ACTOR_KEY : ACTOR_ANONYMOUS, VIA_AMQP,
               slice_of(a->identity.id, a->identity.id_size));
+    fields->actor.address = actor_address_of(stream_peer_host(a->stream));
     IDENTITY_SET(identity->access_key, slice_of(a->identity.id, a->identity.id_size));
     IDENTITY_SET(identity->name, slice_from_text(a->client_name));
     IDENTITY_SET(identity->library, slice_from_text(a->client_library));

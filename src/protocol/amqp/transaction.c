@@ -164,6 +164,7 @@ amqp_transaction_submit(struct amqp *a, struct amqp_link *link, struct transacti
         has_key ? a->identity.credential : (struct credential){.key = KEY_ANONYMOUS};
     actor_set(&parts->actor, has_key ? ACTOR_KEY : ACTOR_ANONYMOUS, VIA_AMQP,
               slice_of(a->identity.id, a->identity.id_size));
+    parts->actor.address = actor_address_of(stream_peer_host(a->stream));
     struct request *r =
         transaction_request_new(parts, a->stream->number, slice_of(&origin, sizeof origin));
     if (r == NULL) {

@@ -285,6 +285,8 @@ send_admin_request(struct http_conn *c, struct admin_request *q, struct http_io 
         refuse(c, NULL, status, io);
         return;
     }
+    if (io->stream != NULL)
+        q->address = actor_address_of(stream_peer_host(io->stream));
     c->needs_close_signal = true;
     send_to_core(c, &q->rpc, large_bytes, io);
 }
@@ -395,6 +397,8 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
     }
     if (api_has_identity(api_request))
         identify(&api_request->identity, request, io->peer_address);
+    else if (api_request->actor.kind == ACTOR_KEY && io->stream != NULL)
+        api_request->actor.address = actor_address_of(stream_peer_host(io->stream));
     api_request->generation = c->credential.generation;
     send_api_request(c, &x, api_request, io);
 }

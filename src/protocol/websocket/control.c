@@ -192,6 +192,7 @@ send_command(struct stream *s)
     q->rpc = (struct rpc_msg){.kind = RPC_ADMIN_REQUEST, .conn = s->number};
     q->form = ADMIN_REQUEST_CONTROL;
     q->login = c->login;
+    q->address = actor_address_of(stream_peer_host(s));
     bytes_put_slice(&q->text, blob_slice(c->request->admin->remote.request));
     s->is_busy = true;
     /* The command's text counts twice, because c->request and q each have a copy. */

@@ -155,6 +155,8 @@ on_request(struct stream *s, const struct ws_event *e)
         stream_send_transaction(s, r, expected_reply(s, r));
         return;
     }
+    if (r->rpc.kind == RPC_ADMIN)
+        r->admin->address = actor_address_of(stream_peer_host(s));
     size_t fields_bytes = r->rpc.kind == RPC_ADMIN ? sizeof(*r->admin) : 0;
     stream_send_request(s, r, e->payload.size + fields_bytes, expected_reply(s, r));
 }
