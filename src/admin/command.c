@@ -199,6 +199,7 @@ read_actor(struct command *command, const struct json_object *o)
     const struct json_member *user = json_find(o, "user");
     const struct json_member *key = json_find(o, "key");
     const struct json_member *address = json_find(o, "address");
+    const struct json_member *person = json_find(o, "person");
     struct access_login login;
     if (key != NULL && access_login_read(key->value, &login))
         command_set_login(command, &login);
@@ -206,6 +207,8 @@ read_actor(struct command *command, const struct json_object *o)
         actor_set(&command->actor, ACTOR_USER, VIA_CONTROL, user->value);
     if (address != NULL && address->type == JSON_STRING)
         command->actor.address = actor_address_of(address->value);
+    if (person != NULL && person->type == JSON_STRING)
+        IDENTITY_SET(command->actor.person, person->value);
     explicit_bzero(&login, sizeof login);
 }
 
@@ -243,6 +246,8 @@ command_write(const struct command *command, struct bytes *out)
                      command->login->given.secret);
     if (command->actor.kind == ACTOR_USER)
         json_put_text(&w, "user", slice_of(command->actor.name, command->actor.name_size));
+    if (command->actor.person[0] != '\0')
+        json_put_string(&w, "person", command->actor.person);
     if (command->actor.address.size > 0)
         json_put_text(&w, "address",
                       slice_of(command->actor.address.text, command->actor.address.size));

@@ -12,6 +12,7 @@ src_admin_libadmin_a_SOURCES = \
 	src/admin/openapi.c src/admin/openapi.h \
 	src/admin/page.c src/admin/page.h \
 	src/admin/registry.c src/admin/registry.h \
+	src/admin/sign_in.c src/admin/sign_in.h \
 	src/admin/socket.c src/admin/socket.h \
 	src/admin/stream.c src/admin/stream.h
 nodist_src_admin_libadmin_a_SOURCES = src/admin/embedded.c

@@ -9,11 +9,13 @@
  * because a follower may learn of a new key shortly after the client does.
  *
  * The API uses no cookies. Cross-site requests are rejected nevertheless, because a
- * browser remembers credentials that were once entered in its address bar. */
+ * browser remembers credentials that were once entered in its address bar, and because
+ * an authenticating proxy (sign_in.h) has a cookie of its own. */
 #include "admin/http_api.h"
 
 #include "admin/embedded.h"
 #include "admin/openapi.h"
+#include "admin/sign_in.h"
 #include "base/exit_code.h"
 #include "base/json/json.h"
 #include "base/mem.h"
@@ -28,6 +30,10 @@
 #define LOGIN_TRIES    10
 #define LOGIN_RETRY_MS 50
 #define OVERVIEW       "overview"
+/* Sent with status 403, because the console takes 401 to mean that the proxy's session ended. */
+#define PROXY_REFUSAL                                                                              \
+    "the proxy is not authenticated: it must send a valid ID:SECRET of the access key that "       \
+    "sign-in-key names on this node"
 
 /* --- Responses --- */
 
@@ -129,8 +135,22 @@ is_cross_site(const struct http_request *r)
            !(slice_skip_prefix(&origin, "https://") && slice_equal(origin, http_header(r, "host")));
 }
 
+/* Removes the user from Basic credentials of the form USER:ID:SECRET. A proxy sends that form if
+ * its access key is configured as a password. Returns false for any other form. */
 static bool
-read_login(const struct http_request *r, struct access_login *ret_login)
+skip_user(struct slice *text)
+{
+    for (size_t at = text->size, colons = 0; at > 0; at--) {
+        if (text->data[at - 1] == ':' && ++colons == 2) {
+            *text = slice_of(text->data + at, text->size - at);
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool
+read_login(const struct http_request *r, struct access_login *ret_login, bool *ret_has_user)
 {
     struct slice value = http_header(r, "authorization");
     const uint8_t *space = value.size == 0 ? NULL : memchr(value.data, ' ', value.size);
@@ -141,19 +161,51 @@ read_login(const struct http_request *r, struct access_login *ret_login)
     if (header_token_equal(scheme, "bearer"))
         return access_login_read(token, ret_login);
     struct bytes pair = {.is_secret = true};
-    bool is_valid = header_token_equal(scheme, "basic") && base64_decode(token, &pair) == ST_OK &&
-                    access_login_read(slice_of(pair.data, pair.size), ret_login);
+    bool is_valid = header_token_equal(scheme, "basic") && base64_decode(token, &pair) == ST_OK;
+    struct slice text = slice_of(pair.data, pair.size);
+    *ret_has_user = skip_user(&text);
+    is_valid = is_valid && access_login_read(text, ret_login);
     bytes_fini(&pair);
     return is_valid;
 }
 
-/* Rejects a request that has no well-formed credentials. */
-static void
-reject_missing_login(struct http_exchange *x)
+/* Reads the credentials without verifying them. Returns false if it has written an error
+ * response. */
+static bool
+read_credentials(struct http_exchange *x, struct admin_request *q)
 {
+    bool has_user = false;
+    if (read_login(x->request, &q->login, &has_user)) {
+        sign_in_read(x->options, x, q);
+        /* Otherwise, everyone behind a misconfigured proxy would act as the proxy's key. */
+        if (!has_user || q->sign_in.is_used)
+            return true;
+    }
     if (http_header(x->request, "authorization").data != NULL)
         http_auth_failed(x, AUTH_ADMIN, slice_of(NULL, 0), AUTH_MALFORMED);
-    (void)fail(x, 401, "an access key is required, for example: curl --user ID:SECRET");
+    if (has_user)
+        (void)fail(x, 403, PROXY_REFUSAL);
+    else
+        (void)fail(x, 401, "an access key is required, for example: curl --user ID:SECRET");
+    return false;
+}
+
+/* Continues admit() for a request whose proxy has authenticated itself. Returns the person's access
+ * key, or NULL if the request is rejected or its stream must end. */
+static const struct access_key *
+admit_person(struct http_exchange *x, struct admin_request *q)
+{
+    struct bytes reason = {0};
+    if (!q->has_begun && !sign_in_assume_key(x->options, x, q, &reason)) {
+        bytes_put_u8(&reason, 0);
+        (void)fail(x, 403, (const char *)reason.data);
+        bytes_fini(&reason);
+        return NULL;
+    }
+    if (q->has_begun && q->form == ADMIN_REQUEST_WATCH &&
+        x->now_ms - q->sign_in.began_ms >= SIGN_IN_STREAM_MS)
+        return NULL;
+    return access_log_in(x->keys, &q->login, x->now_ms);
 }
 
 /* Checks the access key of the request q, and takes ownership of q. Returns q if the
@@ -163,7 +215,12 @@ reject_missing_login(struct http_exchange *x)
 static struct admin_request *
 admit(struct http_exchange *x, struct admin_request *q)
 {
-    const struct access_key *key = access_log_in(x->keys, &q->login, x->now_ms);
+    const struct access_key *key =
+        access_log_in(x->keys, q->sign_in.is_used ? &q->sign_in.proxy : &q->login, x->now_ms);
+    if (key != NULL && q->sign_in.is_used && (key = admit_person(x, q)) == NULL) {
+        rpc_free(&q->rpc);
+        return NULL;
+    }
     if (key != NULL) {
         x->credential = access_login_credential(key, &q->login);
         return q;
@@ -182,6 +239,8 @@ admit(struct http_exchange *x, struct admin_request *q)
         (void)fail(x, 503,
                    "this node does not know the access key, and its keys may be out of "
                    "date because it has no leader");
+    } else if (q->sign_in.is_used) {
+        (void)fail(x, 403, PROXY_REFUSAL);
     } else {
         (void)fail(x, 401, ACCESS_LOGIN_REFUSAL);
     }
@@ -279,9 +338,11 @@ parse_request(struct http_exchange *x)
     struct admin_request *q = mem_calloc(1, sizeof *q);
     q->rpc = (struct rpc_msg){.kind = RPC_ADMIN_REQUEST, .conn = x->conn};
     q->reply.is_secret = true;
-    if (!read_login(r, &q->login))
-        reject_missing_login(x);
-    else if (!slice_equal_text(r->method, method))
+    if (!read_credentials(x, q)) {
+        rpc_free(&q->rpc);
+        return NULL;
+    }
+    if (!slice_equal_text(r->method, method))
         (void)fail_method(x, method);
     /* Reject query parameters, because silently ignoring one such as ?dry-run would be
      * dangerous. */

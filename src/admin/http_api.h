@@ -12,7 +12,8 @@
 
 #include "protocol/http/exchange.h"
 
-/* Returns the admin port's handler, which is a static object. */
+/* Returns the admin port's handler, which is a static object. Its options are a
+ * struct sign_in_config. */
 const struct http_handler *admin_http_handler(void);
 
 #endif

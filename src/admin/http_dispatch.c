@@ -321,6 +321,8 @@ run(struct http_job *job)
     command->progress_cb = progress_cb;
     command_set_login(command, &q->login);
     command->actor.address = q->address;
+    memcpy(command->actor.person, q->sign_in.person, sizeof command->actor.person);
+    command->login->groups = q->sign_in.groups;
     if (job->form == ADMIN_REQUEST_LINE)
         dispatcher_begin(control_dispatcher(n->control), command, text);
     else if (job->form == ADMIN_REQUEST_CONTROL ? json_request_read(command, text)

@@ -38,6 +38,7 @@ struct control_stream;
 struct command_login {
     struct access_login given;
     struct access_key key; /* Has no permissions until caller_admit() succeeds. */
+    uint64_t groups;       /* See sign_in.groups. It is not forwarded to the leader. */
 };
 
 /* The credential of a command's caller, and the permission checks that it has passed. A

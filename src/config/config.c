@@ -41,6 +41,7 @@ enum key_type {
      * supplies the value of the key in the preceding row of KEYS, here
      * cluster-token. */
     KEY_SECRET_FILE,
+    KEY_TEXT_LIST, /* Text whose repeated lines are joined with commas. */
     KEY_NUMBER,
     KEY_SWITCH,
     KEY_LISTEN,
@@ -107,6 +108,8 @@ static const struct key KEYS[] = {
     {"default-queue", KEY_QUEUE, offsetof(struct config, default_queue), 0, 0, false},
     TEXT_KEY("queue-domain", queue_domain, false),
     TEXT_KEY("allowed-origins", allowed_origins, false),
+    TEXT_KEY("sign-in-key", sign_in_key, false),
+    {"sign-in-groups", KEY_TEXT_LIST, offsetof(struct config, sign_in_groups), 0, 0, false},
     TEXT_KEY("log-file", log_file, false),
     TEXT_KEY("boot-id-file", boot_id_file, false),
     TEXT_KEY("instance-type", instance_type, false),
@@ -360,6 +363,17 @@ set_secret_file(struct reading *r, const struct key *file_key, const char *path)
     return is_valid;
 }
 
+static void
+append_text(char **field, const char *value)
+{
+    struct bytes text = {0};
+    if (*field != NULL)
+        bytes_printf(&text, "%s,", *field);
+    bytes_put(&text, value, strlen(value) + 1);
+    mem_free(*field);
+    *field = (char *)text.data;
+}
+
 static bool
 set_key(struct reading *r, const struct key *key, const char *value)
 {
@@ -374,6 +388,10 @@ set_key(struct reading *r, const struct key *key, const char *value)
     case KEY_SECRET_FILE:
         mem_free(scratch);
         return set_secret_file(r, key, value);
+    case KEY_TEXT_LIST:
+        append_text(field, value);
+        is_valid = true;
+        break;
     case KEY_ADDRESS:
     case KEY_QUEUE:
     case KEY_TEXT:
@@ -458,7 +476,7 @@ set_value(struct reading *r, const char *name, const char *value)
         if (earlier != SOURCE_NONE && earlier != r->source)
             return true;
         if (earlier != SOURCE_NONE && KEYS[i].type != KEY_LISTEN && KEYS[i].type != KEY_MEMBERS &&
-            KEYS[i].type != KEY_NETWORKS)
+            KEYS[i].type != KEY_NETWORKS && KEYS[i].type != KEY_TEXT_LIST)
             return fail(r, "%s is set more than once%.0s", KEYS[row].name, "");
         r->key_sources[row] = r->source;
         return set_key(r, &KEYS[i], value);
@@ -664,7 +682,7 @@ config_free(struct config *c)
         return;
     for (size_t i = 0; i < KEY_COUNT; i++)
         if (KEYS[i].type == KEY_TEXT || KEYS[i].type == KEY_ADDRESS || KEYS[i].type == KEY_QUEUE ||
-            KEYS[i].type == KEY_SECRET_FILE)
+            KEYS[i].type == KEY_TEXT_LIST || KEYS[i].type == KEY_SECRET_FILE)
             mem_free(*text_field(c, &KEYS[i]));
         else if (KEYS[i].type == KEY_SECRET || KEYS[i].type == KEY_ACCESS_KEY)
             mem_free_secret(*text_field(c, &KEYS[i]));
@@ -797,10 +815,23 @@ check_origin(const struct config *c, char *error, size_t error_size)
     return ST_INVALID;
 }
 
+static enum status
+complete_sign_in(struct config *c, char *error, size_t error_size)
+{
+    set_default(&c->sign_in_key, "");
+    set_default(&c->sign_in_groups, "");
+    const char *problem = sign_in_config_parse(c->sign_in_key, c->sign_in_groups, &c->sign_in);
+    if (problem == NULL)
+        return ST_OK;
+    (void)snprintf(error, error_size, "%s: %s", c->file, problem);
+    return ST_INVALID;
+}
+
 enum status
 config_complete(struct config *c, char *error, size_t error_size)
 {
     if (check_members(c, error, error_size) != ST_OK ||
+        complete_sign_in(c, error, error_size) != ST_OK ||
         check_plaintext(c, error, error_size) != ST_OK ||
         check_origin(c, error, error_size) != ST_OK)
         return ST_INVALID;

@@ -12,6 +12,7 @@
 
 #include "base/log.h"
 #include "base/text/ip.h"
+#include "config/sign_in.h"
 #include "queue/settings.h"
 #include "raft/rlog.h"
 
@@ -95,6 +96,9 @@ struct config {
     char *default_queue;
     char *queue_domain;
     char *allowed_origins;
+    char *sign_in_key;
+    char *sign_in_groups;
+    struct sign_in_config sign_in; /* The parsed form of the previous two fields. */
     char *log_file;
     char *boot_id_file;
     char *instance_type;

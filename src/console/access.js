@@ -84,7 +84,7 @@ function openNewKeyDialog() {
 function openRotateDialog(name) {
   // The signed-in key needs a grace period in which both secrets are valid. Otherwise the user could be signed out
   // before the new secret is displayed.
-  const isOwn = name === self.id;
+  const isOwn = name === self.id && !self.person;
   async function rotate({ keep }) {
     const key = await runCommand("key/rotate", { name, keep: keep === "0" && !isOwn ? undefined : keep });
     showSecret(key);

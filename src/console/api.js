@@ -1,6 +1,6 @@
 // The client for the admin API of the node that served this page (see holdfast-admin(7)). This module also checks the
 // permissions of the signed-in access key.
-import { storedKey } from "./credentials.js";
+import { selectedKey, storedKey } from "./credentials.js";
 import { SECOND, sentence, splitName } from "./format.js";
 
 const REQUEST_TIMEOUT = 15 * SECOND; // longer than a node waits for a reply from the leader
@@ -22,8 +22,14 @@ export class ApiError extends Error {
 
 // --- The access key ---
 
-/** The signed-in access key as { id, allow }, or null. */
+/** The signed-in access key as { id, allow }, or null. Behind an authenticating proxy it also has person and keys. */
 export let self = null;
+
+export const isSignedIn = () => Boolean(storedKey() || self?.person);
+
+export function forgetPerson() {
+  self = null;
+}
 
 export async function loadPermissions(signal) {
   self = await runCommand("key/self", {}, signal);
@@ -67,9 +73,13 @@ export const mayAdministerCluster = () => patternsWith(["admin"]).includes("*");
 // --- Requests ---
 
 async function request(path, options, key = storedKey()) {
-  const headers = { Authorization: `Bearer ${key}`, ...options.headers };
-  const response = await fetch(`v1/${path}`, { ...options, headers, cache: "no-store" });
+  // The Accept header makes oauth2-proxy report an expired session with 401. Other proxies redirect.
+  const login = key ? { Authorization: `Bearer ${key}` } : { "Holdfast-Key": selectedKey() };
+  const headers = { Accept: "application/json, text/event-stream", ...login, ...options.headers };
+  const response = await fetch(`v1/${path}`, { ...options, headers, cache: "no-store", redirect: "manual" });
   if (response.ok) return response;
+  if (!key && (response.status === 401 || response.type === "opaqueredirect"))
+    throw new ApiError(401, "your session has ended, so you must sign in again");
   const reply = await response.json().catch(() => ({}));
   throw new ApiError(
     response.status,

@@ -60,7 +60,7 @@ const ACTION_TEXTS = {
   "topic.delete": () => "deleted the topic",
 };
 
-export const actor = ({ who, by }) => who ?? by ?? "unknown user";
+export const actor = ({ person, who, by }) => (person ? `${person} (${who})` : who) ?? by ?? "unknown user";
 export const describeAction = ({ action, details, name = "" }) =>
   `${ACTION_TEXTS[action]?.(details) ?? action} ${name}`;
 

@@ -4,8 +4,8 @@
 //   live       Overviews are arriving from a leader.
 //   no-leader  The node responds but cannot reach a leader.
 //   lost       The stream ended or timed out. Retries follow after 1, 2 and 4 seconds, then every 5 seconds.
-//   refused    The access key is not valid.
-import { loadPermissions, watch } from "./api.js";
+//   refused    The access key is not valid, or the person behind an authenticating proxy no longer has access.
+import { loadPermissions, self, watch } from "./api.js";
 import { SECOND, setClusterTime } from "./format.js";
 
 const IDLE_TIMEOUT = 6 * SECOND;
@@ -57,14 +57,17 @@ export async function connect() {
   stop();
   const stream = new AbortController();
   current = stream;
+  const began = performance.now();
   const failure = await follow(stream).catch((error) => error);
   if (stream !== current) return;
   stop();
-  if (failure?.status === 401) {
+  // The node ends a person's stream every minute, so that the proxy checks the session again.
+  if (self?.person && !failure && performance.now() - began > MAX_BACKOFF) return connect();
+  connection.rejection = failure?.status ? failure.message : null;
+  if (failure?.status === 401 || (self?.person && failure?.status === 403)) {
     setState("refused");
   } else {
     timer = setTimeout(connect, Math.min(MAX_BACKOFF, 2 ** failures++ * SECOND));
-    connection.rejection = failure?.status ? failure.message : null;
     setState("lost");
   }
 }

@@ -8,6 +8,7 @@
 
 const SIGN_IN_ID = "holdfast-sign-in";
 const MASKED_KEY = "holdfast-key";
+const SELECTED_KEY = "holdfast-selected-key";
 const HANDOVER_TIMEOUT_MS = 1000;
 
 const channel = new BroadcastChannel("holdfast-key");
@@ -41,6 +42,10 @@ function recall() {
 
 /** Returns the signed-in key as "ID:SECRET", or null. */
 export const storedKey = () => (isCurrent(current) ? current.key : null);
+
+/** Returns the id of the key that a person behind an authenticating proxy has selected, or "" for the default. */
+export const selectedKey = () => sessionStorage.getItem(SELECTED_KEY) ?? "";
+export const selectKey = (id) => sessionStorage.setItem(SELECTED_KEY, id);
 
 /** Signs in all tabs with this key. */
 export function storeKey(id, secret) {

@@ -1,5 +1,5 @@
 // Keyboard shortcuts. The user can disable them, because single-letter shortcuts interfere with speech input.
-import { storedKey } from "./credentials.js";
+import { isSignedIn } from "./api.js";
 import { byId, h } from "./dom.js";
 import { route } from "./format.js";
 import { buttonRow, checkField, closeButton } from "./parts.js";
@@ -55,7 +55,7 @@ export function startKeyboard(pages) {
   byId("help").onclick = commands["?"];
   addEventListener("keydown", (event) => {
     if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches("input, textarea, select")) return;
-    if (!storedKey() || byId("dialog").open || !areOn()) return;
+    if (!isSignedIn() || byId("dialog").open || !areOn()) return;
     const page = previous === "g" && pages().find(({ shortcut }) => shortcut === event.key);
     previous = event.key;
     if (page) {

@@ -1,9 +1,9 @@
 // The console's entry point. It maps URLs to screens and draws the header and the connection banner.
 import { accessScreen } from "./access.js";
-import { mayAdministerCluster, self } from "./api.js";
+import { isSignedIn, mayAdministerCluster, self } from "./api.js";
 import { auditScreen } from "./audit.js";
 import { connect, connection, disconnect, isLive } from "./connection.js";
-import { restoreKey, storedKey } from "./credentials.js";
+import { restoreKey } from "./credentials.js";
 import { byId, fill, h } from "./dom.js";
 import { clock, route } from "./format.js";
 import { startKeyboard } from "./keyboard.js";
@@ -17,7 +17,7 @@ import { scheduleScreen, schedulesScreen } from "./schedules.js";
 import { tasksScreen } from "./tasks.js";
 import { refresh, scheduleUpdate, showToast, showScreen, shownAt } from "./screen.js";
 import { startSearch } from "./search.js";
-import { showAccount, signInScreen, signOut } from "./sign-in.js";
+import { askProxy, endProxySession, showAccount, signInScreen, signOut } from "./sign-in.js";
 import { subscriptionsScreen, topicScreen, topicsScreen } from "./topics.js";
 
 // "#/queue/emails" maps to queueScreen("emails"). Routes with a title appear in the navigation bar. For the other
@@ -66,26 +66,30 @@ function drawFrame() {
   const here = currentRoute();
   const link = ({ path, title }) =>
     h("a", { href: route(path), "aria-current": path === (here.under ?? here.path) && "page" }, title);
-  document.body.classList.toggle("signed-out", !storedKey());
-  document.body.classList.toggle("stale", Boolean(storedKey()) && !isLive());
+  document.body.classList.toggle("signed-out", !isSignedIn());
+  document.body.classList.toggle("stale", isSignedIn() && !isLive());
   fill("pages", pages().map(link));
-  fill("account", h("span.unseen", "Signed in as "), self?.id ?? "…");
+  fill("account", h("span.unseen", "Signed in as "), self?.person ?? self?.id ?? "…");
   fill("live-status", isLive() ? [h("span", "Live"), h("time.wide", clock(connection.overview.at_ms))] : "Not live");
   fill("connection", banner());
 }
 
 function navigate() {
   const { screen, args } = currentRoute();
-  showScreen(storedKey() ? screen(...args) : signInScreen(start));
+  showScreen(isSignedIn() ? screen(...args) : signInScreen(start));
   drawFrame();
 }
 
 function start() {
   navigate();
-  if (storedKey() && !document.hidden) connect();
+  if (isSignedIn() && !document.hidden) connect();
 }
 
 connection.onchange = (before) => {
+  if (connection.state === "refused" && self?.person) {
+    endProxySession(connection.rejection);
+    return navigate();
+  }
   if (connection.state === "refused") return signOut("The key was revoked or its secret was rotated.");
   if (!isLive() && before === "live") showToast("");
   if (isLive() && before === "lost") showToast("Reconnected.");
@@ -98,6 +102,7 @@ connection.onchange = (before) => {
 
 // A reload discards all data that was loaded with the previous key.
 await restoreKey(() => location.reload());
+if (!isSignedIn()) await askProxy();
 
 addEventListener("hashchange", () => {
   navigate();
@@ -109,7 +114,7 @@ addEventListener("hashchange", () => {
 // all requests.
 document.addEventListener("visibilitychange", () => {
   if (document.hidden) disconnect();
-  else if (storedKey()) connect();
+  else if (isSignedIn()) connect();
 });
 
 byId("skip").onclick = (event) => {

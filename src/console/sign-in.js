@@ -1,13 +1,48 @@
 // The sign-in screen, the account dialog and sign-out.
-import { checkKey, maySomewhere, self } from "./api.js";
+import { checkKey, forgetPerson, loadPermissions, maySomewhere, self } from "./api.js";
 import { ruleList } from "./access.js";
-import { forgetKey, storeKey } from "./credentials.js";
+import { forgetKey, selectKey, storeKey } from "./credentials.js";
 import { h } from "./dom.js";
 import { buttonRow, closeButton, field, localButton, section } from "./parts.js";
 import { draw, openDialog } from "./screen.js";
 
 const STORED_REASON = "holdfast-signed-out";
 const WRONG_KEY = "The key id or secret is incorrect.";
+const PROXY_SIGN_OUT = "/oauth2/sign_out";
+
+let proxyRefusal = null; // the reason why a person behind an authenticating proxy has no access
+
+export function endProxySession(reason) {
+  proxyRefusal = reason;
+  selectKey("");
+  forgetPerson();
+}
+
+/** Signs in without a key if an authenticating proxy adds its own. Without such a proxy, the node responds with 401. */
+export async function askProxy() {
+  await loadPermissions().catch((error) => [0, 401].includes(error.status) || endProxySession(error.message));
+}
+
+function leaveProxy() {
+  selectKey("");
+  location.assign(PROXY_SIGN_OUT);
+}
+
+function switchKey(id) {
+  selectKey(id);
+  location.reload();
+}
+
+const refusalView = () =>
+  h(
+    "div.sign-in",
+    h("h1", "No access"),
+    h("p.lead", { role: "alert" }, proxyRefusal),
+    buttonRow(
+      localButton("Try again", () => location.reload(), { class: "main" }),
+      localButton("Sign out", leaveProxy),
+    ),
+  );
 
 /** Signs in. Returns an error message, or null on success. */
 async function tryKey(id, secret) {
@@ -24,6 +59,7 @@ async function tryKey(id, secret) {
 }
 
 export function signInScreen(onSignedIn) {
+  if (proxyRefusal) return { title: "No access", isPublic: true, view: refusalView };
   let failure = sessionStorage.getItem(STORED_REASON);
   sessionStorage.removeItem(STORED_REASON);
 
@@ -71,15 +107,17 @@ export function signOut(reason) {
 
 export function showAccount() {
   openDialog({
-    title: self ? `Signed in as ${self.id}` : "Signed in",
+    title: self ? `Signed in as ${self.person ?? self.id}` : "Signed in",
     view: () => [
+      self?.person && h("p", "You are using the access key ", h("code", self.id), " of one of your groups."),
       self && [
         h("p", "The console shows only the actions that these permissions allow:"),
         h("div.lead", ruleList(self.allow)),
       ],
       buttonRow(
         closeButton("Close", { autofocus: true }),
-        localButton("Sign out", () => signOut()),
+        self?.keys?.filter((id) => id !== self.id).map((id) => localButton(`Switch to ${id}`, () => switchKey(id))),
+        localButton("Sign out", () => (self?.person ? leaveProxy() : signOut())),
       ),
     ],
   });

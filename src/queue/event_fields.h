@@ -34,6 +34,9 @@ struct actor {
     uint8_t name_size;
     uint8_t name[LIMIT_USERNAME_BYTES];
     struct actor_address address;
+    /* The person who uses the access key (admin/sign_in.h), or "". Only admin commands have one, so
+     * RPC requests do not encode it. */
+    char person[LIMIT_USERNAME_BYTES + 1];
 };
 
 /* Fills in an actor without an address. Truncates a name that is too long, and replaces spaces and all
@@ -45,6 +48,7 @@ actor_set(struct actor *actor, enum actor_kind kind, enum actor_via via, struct 
     actor->kind = (uint8_t)kind;
     actor->via = (uint8_t)via;
     actor->address.size = 0;
+    actor->person[0] = '\0';
     actor->name_size = (uint8_t)size;
     for (size_t i = 0; i < size; i++)
         actor->name[i] = name.data[i] > ' ' && name.data[i] <= '~' ? name.data[i] : '?';
@@ -137,6 +141,7 @@ struct record_event {
     uint8_t actor_kind; /* actor_kind, via and actor correspond to struct actor. */
     uint8_t via;
     struct slice actor;
+    struct slice person;
     struct slice address; /* See struct actor_address. */
     /* The queue id, or 0 for an event about an access key or the cluster. */
     uint64_t queue;

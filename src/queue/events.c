@@ -96,6 +96,8 @@ compare_actor_key(const void *key, const struct tree_node *node)
     const struct record_event *b = key_of(node);
     if (a->actor_kind != b->actor_kind)
         return a->actor_kind - b->actor_kind;
+    if (!slice_equal(a->person, b->person))
+        return slice_compare(a->person, b->person);
     return a->action != b->action ? a->action - b->action : slice_compare(a->actor, b->actor);
 }
 
@@ -408,6 +410,7 @@ code_event(struct record_codec c, struct record_event *fields)
     CODE_U8(c, fields->actor_kind);
     CODE_U8(c, fields->via);
     CODE_SLICE(c, fields->actor, CODE_U32);
+    CODE_SLICE(c, fields->person, CODE_U32);
     CODE_SLICE(c, fields->address, CODE_U32);
     CODE_SLICE(c, fields->name, CODE_U32);
     CODE_SLICE(c, fields->topic_name, CODE_U32);

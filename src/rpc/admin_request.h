@@ -22,6 +22,18 @@ enum admin_request_form {
     ADMIN_REQUEST_CONTROL,
 };
 
+/* The identity of a person behind an authenticating proxy (admin/sign_in.h). */
+struct sign_in {
+    bool is_used; /* If false, the request is not from the proxy and all fields are zero. */
+    struct access_login proxy;
+    char person[LIMIT_USERNAME_BYTES + 1];
+    /* Bit i of these masks stands for entry i of sign-in-groups. */
+    uint64_t groups; /* The entries that apply to the person. */
+    uint64_t wanted; /* The entries with the key that the request selects. */
+    uint64_t began_ms;
+    const char *error; /* A static text if the headers are unacceptable, otherwise NULL. */
+};
+
 struct admin_request {
     struct rpc_msg rpc;
     enum admin_request_form form;
@@ -29,6 +41,7 @@ struct admin_request {
     char name[ADMIN_REQUEST_NAME_BYTES]; /* The command, such as "queue list". */
     struct bytes text;
     struct actor_address address; /* For the audit log. */
+    struct sign_in sign_in;
     /* Set by the core thread: */
     unsigned status; /* The HTTP status, or 0 if there is no reply yet. */
     uint16_t code;   /* For ADMIN_REQUEST_CONTROL, an error from rpc/error.h or 0. */

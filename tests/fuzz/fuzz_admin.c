@@ -42,14 +42,21 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct http_handler *protocol = admin_http_handler();
-    struct access_keys *keys = access_keys_new(1);
+    struct access_keys *keys = access_keys_new(2);
+    const struct sign_in_config sign_in = {
+        .proxy_key = slice_from_text("sso"),
+        .group_count = 1,
+        .groups = {{slice_from_text("ops"), slice_from_text("anna")}}};
     struct http_context site;
     struct bytes out = {0};
     struct mail_list to_core = {NULL, NULL};
     struct http_io io = {.now_ms = 1, .wall_ms = 1, .keys = keys, .out = &out, .to_core = &to_core};
     keys->keys[0] =
         (struct access_key){.id = "anna", .id_size = 4, .secret = {"secret"}, .secret_size = {6}};
+    keys->keys[1] =
+        (struct access_key){.id = "sso", .id_size = 3, .secret = {"proxy"}, .secret_size = {5}};
     http_context_init(&site, &protocol, 1, NULL, 1);
+    site.handler_options = &sign_in;
     struct http_conn *c = http_conn_new(&site, 1, true, 1);
     require(c != NULL);
     for (size_t i = 0, used = 0; i < ITERATIONS; i++, io.now_ms += 1000) {

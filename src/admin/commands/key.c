@@ -8,6 +8,7 @@
 #include "admin/commands/key_quotas.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
+#include "admin/sign_in.h"
 #include "auth/auth.h"
 #include "base/json/json.h"
 #include "base/mem.h"
@@ -142,6 +143,10 @@ describe_key(struct command *command, const struct record_access *key)
         json_put_u64(&w, "old_secret_until_ms", key->until_ms);
     bytes_printf(&command->text, "key %.*s allows %.*s", (int)key->id.size,
                  (const char *)key->id.data, (int)key->rules.size, (const char *)key->rules.data);
+    if (command->actor.person[0] != '\0' && strcmp(command->argv[1], "self") == 0) {
+        json_put_string(&w, "person", command->actor.person);
+        sign_in_put_keys(&command->node->config->sign_in, command->login->groups, &w);
+    }
     key_quotas_show(command, &w, tenant_find(replica_state(command->node->replica), key->id));
     json_object_end(&w);
 }

@@ -63,6 +63,7 @@ begin(const struct broker *b, struct draft *d, enum event_action action, const s
     d->fields.actor_kind = b->actor.kind;
     d->fields.via = b->actor.via;
     d->fields.actor = slice_of(b->actor.name, b->actor.name_size);
+    d->fields.person = slice_from_text(b->actor.person);
     d->fields.address = slice_of(b->actor.address.text, b->actor.address.size);
     json_write_begin(&d->w, &d->details);
     if (q == NULL)
@@ -513,6 +514,7 @@ use_start_actor(const struct state *s, struct draft *d, uint64_t started_ms)
             d->fields.actor_kind = e->fields.actor_kind;
             d->fields.via = e->fields.via;
             d->fields.actor = e->fields.actor;
+            d->fields.person = e->fields.person;
             d->fields.address = e->fields.address;
             return;
         }

@@ -69,6 +69,7 @@ put_event(struct json_writer *w, const struct stored_event *e, enum sight sight)
     if (sight == SEES_ALL) {
         json_put_string(w, "by", kinds[f->actor_kind]);
         put_unless_empty(w, "who", f->actor);
+        put_unless_empty(w, "person", f->person);
         put_unless_empty(w, "via", slice_from_text(is_https ? "https" : vias[f->via]));
         put_unless_empty(w, "address", f->address);
         if (events_dropped_before(e) > 0)

@@ -92,8 +92,8 @@ put_member(struct bytes *out, const struct json_member *m)
 static void
 put_line(struct bytes *out, struct json_object *event)
 {
-    static const char *const names[] = {"name",    "topic",         "by", "who", "via",
-                                        "address", "dropped_before"};
+    static const char *const names[] = {"name",   "topic", "by",      "who",
+                                        "person", "via",   "address", "dropped_before"};
     bytes_printf(out, "%llu ", (unsigned long long)reply_u64(event, "number"));
     put_time(out, reply_u64(event, "at_ms"));
     bytes_put_u8(out, ' ');

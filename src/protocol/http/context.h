@@ -9,7 +9,8 @@
 
 struct http_context {
     const struct http_handler *handlers[HTTP_HANDLERS];
-    void *state[HTTP_HANDLERS]; /* The per-thread state of each handler. */
+    void *state[HTTP_HANDLERS];  /* The per-thread state of each handler. */
+    const void *handler_options; /* See http_exchange.options. */
     size_t handler_count;
     size_t max_body_bytes;
     /* The allowed origin or "*", or NULL if CORS is disabled. */

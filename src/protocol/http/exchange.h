@@ -63,7 +63,8 @@ struct http_exchange {
     /* A pseudorandom number that is new for each exchange. Handlers build request ids
      * from it. */
     uint64_t random;
-    void *state; /* The handler's per-thread state from state_new(). */
+    void *state;         /* The handler's per-thread state from state_new(). */
+    const void *options; /* The listener's read-only options for its handlers, or NULL. */
     struct http_response response;
     /* The handler sets this when it has authenticated the request. The server closes the
      * connection when the credential of its latest request is revoked. */

@@ -27,6 +27,7 @@ thread_new(const void *options)
     t->options = *(const struct http_options *)options;
     http_context_init(&t->context, t->options.handlers, t->options.handler_count,
                       t->options.cors_origin, t->options.random_cb(t->options.context));
+    t->context.handler_options = t->options.handler_options;
     return t;
 }
 

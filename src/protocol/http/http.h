@@ -8,6 +8,7 @@
 
 struct http_options {
     const struct http_handler *const *handlers; /* See http_context_init(). */
+    const void *handler_options;                /* See http_exchange.options. */
     size_t handler_count;
     const char *cors_origin; /* NULL if CORS is disabled. */
     bool has_tls;

@@ -125,6 +125,7 @@ exchange_of(struct http_conn *c, const struct http_request *request, struct http
         .stream = io->stream,
         .random = http_context_random(c->context),
         .state = c->handler == NO_HANDLER ? NULL : c->context->state[c->handler],
+        .options = c->context->handler_options,
         .credential = c->credential,
         .saved_state = c->saved_state,
     };

@@ -113,6 +113,7 @@ record_event_is_valid(const struct record_event *event)
            event->actor_kind < ACTOR_KINDS && event->via < VIA_COUNT &&
            event->actor.size <= LIMIT_USERNAME_BYTES && event->name.size <= STORED_NAME_BYTES &&
            event->topic_name.size <= STORED_NAME_BYTES &&
+           event->person.size <= LIMIT_USERNAME_BYTES &&
            event->address.size <= ACTOR_ADDRESS_BYTES && event->details.size <= EVENT_DETAILS_BYTES;
 }
 

@@ -18,10 +18,7 @@
     }
 #define ACTOR                                                                                      \
     {                                                                                              \
-        ACTOR_KINDS - 1, VIA_COUNT - 1, 3, "who",                                                  \
-        {                                                                                          \
-            5, "[::1]"                                                                             \
-        }                                                                                          \
+        ACTOR_KINDS - 1, VIA_COUNT - 1, 3, "who", {5, "[::1]"}, ""                                 \
     }
 
 /* Checks that the decoder rejects every truncation of the message, and also one extra

@@ -1,6 +1,7 @@
 /* Tests the admin HTTP API (admin/http_api) and streamed responses. The test acts as
  * the core. */
 #include "admin/http_api.h"
+#include "admin/sign_in.h"
 #include "tests/unit/protocol/http/rig.h"
 
 #define HEADER  "Host: h\r\nAuthorization: Bearer anna:secret\r\n\r\n"
@@ -100,6 +101,36 @@ START_TEST(watch_polls_once_a_second_while_its_secret_is_valid)
 }
 END_TEST
 
+START_TEST(watch_of_a_person_ends_after_a_minute)
+{
+    static struct sign_in_config config;
+    config = (struct sign_in_config){.proxy_key = slice_from_text("anna"),
+                                     .group_count = 1,
+                                     .groups = {{slice_from_text("ops"), slice_from_text("anna")}}};
+    r.context.handler_options = &config;
+    rig_send_text(&r, "GET /v1/watch HTTP/1.1\r\nX-Forwarded-User: bob\r\n"
+                      "X-Forwarded-Groups: ops\r\n" HEADER);
+    (void)reply("{}", true);
+    r.io.wall_ms += SIGN_IN_STREAM_MS - 1;
+    rig_wait(&r, 1000);
+    (void)reply("{}", true);
+    r.io.wall_ms++;
+    rig_wait(&r, 1000);
+    ck_assert_ptr_null(r.to_core.first);
+    ck_assert_str_eq(rig_written(&r), "0\r\n\r\n");
+}
+END_TEST
+
+START_TEST(proxy_is_refused_while_sign_in_is_off)
+{
+    /* The credentials are bob:anna:secret. */
+    rig_send_text(&r, "GET /v1/watch HTTP/1.1\r\nHost: h\r\n"
+                      "Authorization: Basic Ym9iOmFubmE6c2VjcmV0\r\n\r\n");
+    ck_assert_ptr_nonnull(strstr(rig_written(&r), "HTTP/1.1 403 "));
+    ck_assert_ptr_null(r.to_core.first);
+}
+END_TEST
+
 START_TEST(access_key_that_arrives_shortly_after_the_request_is_accepted)
 {
     keys->count = 0;
@@ -132,6 +163,8 @@ suite_admin(void)
     tcase_add_test(tc, stalled_stream_is_closed_and_reported_to_the_core);
     tcase_add_test(tc, http_1_0_client_gets_no_chunked_encoding);
     tcase_add_test(tc, watch_polls_once_a_second_while_its_secret_is_valid);
+    tcase_add_test(tc, watch_of_a_person_ends_after_a_minute);
+    tcase_add_test(tc, proxy_is_refused_while_sign_in_is_off);
     tcase_add_test(tc, access_key_that_arrives_shortly_after_the_request_is_accepted);
     tcase_add_test(tc, a_wrong_secret_never_reaches_the_core);
     suite_add_tcase(suite, tc);
