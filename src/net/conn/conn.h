@@ -97,6 +97,7 @@ struct conn {
     bool needs_proxy_header : 1; /* True in CONN_SNIFF until the PROXY header is complete. */
     /* The source address key, set at the first login request. */
     uint8_t source[LOGIN_SOURCE_BYTES];
+    uint32_t used_key; /* See slots_use_key(). */
     uint64_t accepted_ms;
     /* The last time that the socket accepted output or none was pending. */
     uint64_t last_write_ms;
