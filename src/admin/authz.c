@@ -32,6 +32,9 @@ log_in(struct command *command)
         return false;
     }
     command->login->key = *key;
+    /* A person's access ends with the membership of a group. */
+    if (command->actor.person[0] != '\0' && !key->quotas.is_exempt)
+        command->login->key.is_temporary = true;
     command->grant.credential = access_login_credential(key, given);
     return true;
 }

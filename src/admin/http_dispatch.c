@@ -21,6 +21,7 @@
 #include "admin/json_request.h"
 #include "admin/stream.h"
 #include "base/mem.h"
+#include "replica/key_use.h"
 #include "rpc/admin_request.h"
 
 #include <string.h>
@@ -364,6 +365,11 @@ begin(struct http_dispatcher *d, struct admin_request *q)
     const struct access_key *key =
         access_key_find(d->node->keyring.keys, slice_from_text(q->login.id));
     bool is_operator = key != NULL && key->quotas.is_exempt;
+    /* The connection counts only as a use of the person's key. */
+    const struct access_key *proxy =
+        access_key_find(d->node->keyring.keys, slice_from_text(q->sign_in.proxy.id));
+    if (proxy != NULL)
+        key_use_note(d->node->replica, proxy->number);
     if (!has_capacity(d, q, is_operator, max)) {
         reject(d, q, max);
         return;

@@ -67,7 +67,7 @@ describe_creation(const struct creation *c)
         bytes_printf(&command->text, "; its address is wss://HOST:PORT%s", path);
     }
     if (!caller_may_get_passwords(command)) {
-        bytes_put_text(&command->text, "\nIt has no passwords, because your access key expires.");
+        bytes_put_text(&command->text, "\nIt has no passwords, because your access is temporary.");
         json_object_end(&w);
         return;
     }

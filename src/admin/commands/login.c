@@ -125,9 +125,10 @@ handle_login_rotate(struct command *command)
     if (q == NULL)
         return;
     if (!caller_may_get_passwords(command)) {
-        command_refuse(command, FAILURE_DENIED,
-                       "an access key that expires cannot generate a password, which would outlast "
-                       "it: use a key without an expiry or with admin on *");
+        command_refuse(
+            command, FAILURE_DENIED,
+            "a person or an access key that expires cannot generate a password, "
+            "which would outlast their access: use a key without an expiry or with admin on *");
         return;
     }
     struct rotation *r = mem_calloc(1, sizeof *r);

@@ -117,6 +117,10 @@ test("tasks and schedules belong to the group's key, and their events name the p
     assert.equal((await until(() => lastEvent(action))).person, "ann@example.net", action);
 });
 
+test("the proxy's key and the group's key both count as used", async () => {
+  for (const name of ["sso", "operators"]) await until(async () => (await api.ok("key/show", { name })).last_used_ms);
+});
+
 test("deleting the group's key or the proxy's key ends streams and access", async () => {
   for (const [group, name, reason] of [
     ["dev", "readers", /no group with a valid access key/],
