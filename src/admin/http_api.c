@@ -218,6 +218,9 @@ admit(struct http_exchange *x, struct admin_request *q)
     const struct access_key *key =
         access_log_in(x->keys, q->sign_in.is_used ? &q->sign_in.proxy : &q->login, x->now_ms);
     if (key != NULL && q->sign_in.is_used && (key = admit_person(x, q)) == NULL) {
+        /* The core thread keeps an unfinished stream until its connection closes, and would
+         * continue it for the proxy's next request. */
+        x->closes = q->has_begun;
         rpc_free(&q->rpc);
         return NULL;
     }

@@ -116,7 +116,7 @@ START_TEST(watch_of_a_person_ends_after_a_minute)
     (void)reply("{}", true);
     r.io.wall_ms++;
     rig_wait(&r, 1000);
-    ck_assert_ptr_null(r.to_core.first);
+    ck_assert(r.to_core.first == NULL && http_conn_has_ended(r.conn));
     ck_assert_str_eq(rig_written(&r), "0\r\n\r\n");
 }
 END_TEST
