@@ -41,10 +41,12 @@ enum key_type {
      * supplies the value of the key in the preceding row of KEYS, here
      * cluster-token. */
     KEY_SECRET_FILE,
+    KEY_TEXT_LIST, /* Text whose repeated lines are joined with commas. */
     KEY_NUMBER,
     KEY_SWITCH,
     KEY_LISTEN,
     KEY_MEMBERS,
+    KEY_NETWORKS,
     KEY_LEVEL,
     KEY_FORMAT,
 };
@@ -92,6 +94,9 @@ static const struct key KEYS[] = {
     {"auto-init", KEY_SWITCH, offsetof(struct config, is_auto_init), 0, 0, false},
     {"auto-create", KEY_SWITCH, offsetof(struct config, auto_create), 0, 0, false},
     {"allow-plaintext", KEY_SWITCH, offsetof(struct config, allow_plaintext), 0, 0, false},
+    {"proxy-protocol-from", KEY_NETWORKS, offsetof(struct config, proxy_protocol_from), 0, 0,
+     false},
+    {"forwarded-for-from", KEY_NETWORKS, offsetof(struct config, forwarded_for_from), 0, 0, false},
     TEXT_KEY("sqs-cors-origin", sqs_cors_origin, false),
     TEXT_KEY("metrics-listen", metrics_listen, false),
     TEXT_KEY("control-socket", control_socket, false),
@@ -104,6 +109,8 @@ static const struct key KEYS[] = {
     TEXT_KEY("queue-domain", queue_domain, false),
     TEXT_KEY("definitions", definitions, false),
     TEXT_KEY("allowed-origins", allowed_origins, false),
+    TEXT_KEY("sign-in-key", sign_in_key, false),
+    {"sign-in-groups", KEY_TEXT_LIST, offsetof(struct config, sign_in_groups), 0, 0, false},
     TEXT_KEY("log-file", log_file, false),
     TEXT_KEY("boot-id-file", boot_id_file, false),
     TEXT_KEY("instance-type", instance_type, false),
@@ -232,6 +239,17 @@ parse_listen(struct config_listen *l, char *text)
     return true;
 }
 
+static bool
+parse_networks(struct ip_networks *networks, char *text)
+{
+    char *rest = text[0] == '\0' ? NULL : text;
+    char *item;
+    while ((item = strsep(&rest, ",")) != NULL)
+        if (!ip_networks_add(networks, slice_from_text(trim(item))))
+            return false;
+    return true;
+}
+
 /* Records an error that names the invalid value and the expected form. Returns
  * false. */
 static bool
@@ -244,6 +262,7 @@ reject_value(struct reading *r, const struct key *key, const char *value)
         [KEY_SWITCH] = "yes or no",
         [KEY_LISTEN] = "IP:PORT or a list of them",
         [KEY_MEMBERS] = "a list of ID=HOST:PORT",
+        [KEY_NETWORKS] = "up to 32 IP addresses or networks such as 192.0.2.0/24, but not /0",
         [KEY_LEVEL] = "error, warn, info or debug",
         [KEY_FORMAT] = "logfmt or json",
     };
@@ -345,6 +364,17 @@ set_secret_file(struct reading *r, const struct key *file_key, const char *path)
     return is_valid;
 }
 
+static void
+append_text(char **field, const char *value)
+{
+    struct bytes text = {0};
+    if (*field != NULL)
+        bytes_printf(&text, "%s,", *field);
+    bytes_put(&text, value, strlen(value) + 1);
+    mem_free(*field);
+    *field = (char *)text.data;
+}
+
 static bool
 set_key(struct reading *r, const struct key *key, const char *value)
 {
@@ -359,6 +389,10 @@ set_key(struct reading *r, const struct key *key, const char *value)
     case KEY_SECRET_FILE:
         mem_free(scratch);
         return set_secret_file(r, key, value);
+    case KEY_TEXT_LIST:
+        append_text(field, value);
+        is_valid = true;
+        break;
     case KEY_ADDRESS:
     case KEY_QUEUE:
     case KEY_TEXT:
@@ -380,6 +414,9 @@ set_key(struct reading *r, const struct key *key, const char *value)
         break;
     case KEY_MEMBERS:
         is_valid = parse_members(field, scratch);
+        break;
+    case KEY_NETWORKS:
+        is_valid = parse_networks(field, scratch);
         break;
     case KEY_LEVEL:
         is_valid = log_level_parse(value, field) == ST_OK;
@@ -439,7 +476,8 @@ set_value(struct reading *r, const char *name, const char *value)
         enum source earlier = r->key_sources[row];
         if (earlier != SOURCE_NONE && earlier != r->source)
             return true;
-        if (earlier != SOURCE_NONE && KEYS[i].type != KEY_LISTEN && KEYS[i].type != KEY_MEMBERS)
+        if (earlier != SOURCE_NONE && KEYS[i].type != KEY_LISTEN && KEYS[i].type != KEY_MEMBERS &&
+            KEYS[i].type != KEY_NETWORKS && KEYS[i].type != KEY_TEXT_LIST)
             return fail(r, "%s is set more than once%.0s", KEYS[row].name, "");
         r->key_sources[row] = r->source;
         return set_key(r, &KEYS[i], value);
@@ -645,7 +683,7 @@ config_free(struct config *c)
         return;
     for (size_t i = 0; i < KEY_COUNT; i++)
         if (KEYS[i].type == KEY_TEXT || KEYS[i].type == KEY_ADDRESS || KEYS[i].type == KEY_QUEUE ||
-            KEYS[i].type == KEY_SECRET_FILE)
+            KEYS[i].type == KEY_TEXT_LIST || KEYS[i].type == KEY_SECRET_FILE)
             mem_free(*text_field(c, &KEYS[i]));
         else if (KEYS[i].type == KEY_SECRET || KEYS[i].type == KEY_ACCESS_KEY)
             mem_free_secret(*text_field(c, &KEYS[i]));
@@ -778,10 +816,23 @@ check_origin(const struct config *c, char *error, size_t error_size)
     return ST_INVALID;
 }
 
+static enum status
+complete_sign_in(struct config *c, char *error, size_t error_size)
+{
+    set_default(&c->sign_in_key, "");
+    set_default(&c->sign_in_groups, "");
+    const char *problem = sign_in_config_parse(c->sign_in_key, c->sign_in_groups, &c->sign_in);
+    if (problem == NULL)
+        return ST_OK;
+    (void)snprintf(error, error_size, "%s: %s", c->file, problem);
+    return ST_INVALID;
+}
+
 enum status
 config_complete(struct config *c, char *error, size_t error_size)
 {
     if (check_members(c, error, error_size) != ST_OK ||
+        complete_sign_in(c, error, error_size) != ST_OK ||
         check_plaintext(c, error, error_size) != ST_OK ||
         check_origin(c, error, error_size) != ST_OK)
         return ST_INVALID;

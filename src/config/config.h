@@ -11,6 +11,8 @@
 #define HF_CONFIG_CONFIG_H
 
 #include "base/log.h"
+#include "base/text/ip.h"
+#include "config/sign_in.h"
 #include "queue/settings.h"
 #include "raft/rlog.h"
 
@@ -79,6 +81,8 @@ struct config {
     bool auto_create;
     bool is_auto_init;
     bool allow_plaintext;
+    struct ip_networks proxy_protocol_from;
+    struct ip_networks forwarded_for_from;
     char *sqs_cors_origin; /* If empty, CORS is disabled. */
     char *cluster_listen;
     /* NULL if disabled. A bare port is expanded to 127.0.0.1:PORT. */
@@ -94,6 +98,9 @@ struct config {
     char *definitions; /* The file that the node applies at startup, or NULL. */
     char *allowed_origins;
     const struct http_filter *http_filter; /* Borrowed from --dev, and otherwise NULL. */
+    char *sign_in_key;
+    char *sign_in_groups;
+    struct sign_in_config sign_in; /* The parsed form of the previous two fields. */
     char *log_file;
     char *boot_id_file;
     char *instance_type;

@@ -8,6 +8,7 @@
 #include "admin/commands/key_quotas.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
+#include "admin/sign_in.h"
 #include "auth/auth.h"
 #include "base/json/json.h"
 #include "base/mem.h"
@@ -220,6 +221,10 @@ describe_key(struct command *command, const struct record_access *key)
     put_key(command, &w, key);
     bytes_printf(&command->text, "key %.*s allows %.*s", (int)key->id.size,
                  (const char *)key->id.data, (int)key->rules.size, (const char *)key->rules.data);
+    if (command->actor.person[0] != '\0' && strcmp(command->argv[1], "self") == 0) {
+        json_put_string(&w, "person", command->actor.person);
+        sign_in_put_keys(&command->node->config->sign_in, command->login->groups, &w);
+    }
     print_time(command, "\ncreated    ", key->created_ms);
     print_time(command, "\nlast used  ", key->used_ms);
     print_time(command,

@@ -28,6 +28,7 @@ thread_new(const void *options)
     http_context_init(&t->context, t->options.handlers, t->options.handler_count,
                       t->options.cors_origin, t->options.random_cb(t->options.context));
     t->context.filter = t->options.filter;
+    t->context.handler_options = t->options.handler_options;
     return t;
 }
 
@@ -176,6 +177,10 @@ large_reply_bytes(const struct rpc_msg *rpc)
 static size_t
 parse(struct stream *s, uint8_t *data, size_t size)
 {
+    if (s->awaits_leader && !http_may_be_readiness_check(slice_of(data, size))) {
+        s->is_busy = true;
+        return 0;
+    }
     struct access_keys *keys;
     struct mail_list pending = {NULL, NULL};
     struct http_io io = begin(s, &keys);
@@ -258,6 +263,7 @@ http_protocol(void)
 {
     static const struct protocol protocol = {
         .name = "http",
+        .reports_readiness = true,
         .thread_new = thread_new,
         .thread_free = thread_free,
         .open = open_state,

@@ -4,6 +4,7 @@
 #include "protocol/websocket/internal.h"
 
 #include "protocol/http/filter.h"
+#include "protocol/http/forwarded.h"
 #include "protocol/http/request.h"
 #include "protocol/websocket/handshake.h"
 
@@ -108,6 +109,8 @@ websocket_upgrade(struct stream *s, const uint8_t *data, size_t size)
         s->ending = ENDING_SILENT;
         return used;
     }
+    if (outcome == HTTP_UPGRADE)
+        forwarded_apply(s, slice_of(data, used - strlen("\r\n")));
     enum status status = ST_NOTFOUND;
     const struct websocket_thread_context *context = s->thread_context;
     if (outcome == HTTP_UPGRADE &&
