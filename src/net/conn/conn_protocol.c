@@ -67,7 +67,7 @@ act_on(struct conn *c, uint64_t start)
 bool
 conn_open_protocol(struct conn *c)
 {
-    c->stream.state = c->listener->protocol->open(&c->stream);
+    c->stream.state = c->listener->protocol->open(stream_of(c));
     if (c->stream.state == NULL)
         conn_drop(c, "out of memory");
     return c->stream.state != NULL;
