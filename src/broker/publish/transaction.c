@@ -464,6 +464,7 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     };
     if (c != NULL && c->key != KEY_NONE)
         authz_actor(b, c, &x.actor);
+    x.actor.address = t->actor.address;
     x.tenant = tenant_of_key(b->state, x.credential.key, NULL);
     work_set_tenant(b, x.tenant);
     work_charge(b, WORK_DECISION_STEPS * (t->target_count + t->send_count + t->settlement_count));

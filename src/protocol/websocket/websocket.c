@@ -152,6 +152,7 @@ on_request(struct stream *s, const struct ws_event *e)
      * command (ADMIN_REMOTE), so input pauses until that reply arrives. */
     s->is_busy = request_is_remote(r);
     if (r->rpc.kind == RPC_TRANSACTION) {
+        r->transaction->actor.address = actor_address_of(stream_peer_host(s));
         stream_send_transaction(s, r, expected_reply(s, r));
         return;
     }
