@@ -18,6 +18,7 @@ examples_DATA = \
 	deploy/holdfast.conf \
 	deploy/dns/q.example.net.zone \
 	deploy/grafana/holdfast.json \
+	deploy/haproxy/haproxy.cfg \
 	deploy/prometheus/holdfast.rules.test.yml \
 	deploy/prometheus/holdfast.rules.yml \
 	deploy/prometheus/prometheus.yml

@@ -19,5 +19,6 @@ tests_unit_test_net_SOURCES = \
 	tests/unit/net/test_admission.c \
 	tests/unit/net/test_memory.c \
 	tests/unit/net/test_tickets.c \
+	tests/unit/net/test_proxy.c \
 	tests/unit/net/test_waiting.c
 tests_unit_test_net_LDADD = $(NET_LIBS) $(UNIT_LIBS)

@@ -131,6 +131,7 @@ test("a follower whose packets reach no other node is not ready after two electi
     const { status, text } = await readyz(follower);
     assert.equal(status, 503);
     assert.match(text, /does not acknowledge this node's heartbeats/);
+    await until(async () => (await get(`${follower.sqs}/readyz`)).status === 503);
     assert.equal((await readyz(other)).status, 200);
   } finally {
     await proxies.heal();

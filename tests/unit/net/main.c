@@ -13,7 +13,7 @@ enum { PROCESSES = 3, SUITES = 8 };
 
 static Suite *(*const suites[PROCESSES][SUITES])(void) = {
     {suite_waiting, suite_flow, suite_windows},
-    {suite_metrics_listener, suite_limits, suite_tickets},
+    {suite_metrics_listener, suite_limits, suite_tickets, suite_proxy},
     {suite_admission, suite_line, suite_login, suite_memory, suite_invalid_input, suite_node,
      suite_many},
 };

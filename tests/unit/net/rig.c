@@ -194,6 +194,8 @@ open_net(struct rig *r, const struct rig_options *options)
         .memory = {OR_DEFAULT(options->memory.pending_output_bytes, 128u << 20),
                    OR_DEFAULT(options->memory.pending_request_bytes, 32u << 20),
                    OR_DEFAULT(options->memory.preauth_bytes, 32u << 20)},
+        .tcp_proxies = options->tcp_proxies,
+        .http_proxies = options->http_proxies,
         .core_box = &r->core_box,
         .wakeup_cb = wake_core,
         .wakeup_ctx = r,

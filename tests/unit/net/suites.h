@@ -13,6 +13,7 @@ Suite *suite_windows(void);
 Suite *suite_memory(void);
 Suite *suite_waiting(void);
 Suite *suite_tickets(void);
+Suite *suite_proxy(void);
 Suite *suite_invalid_input(void);
 Suite *suite_node(void);
 Suite *suite_many(void);

@@ -8,17 +8,17 @@
 #include <netinet/in.h>
 #include <string.h>
 
-static struct sockaddr_storage
+static struct ip_address
 v4(uint32_t address)
 {
     struct sockaddr_storage out = {0};
     struct sockaddr_in *in = (struct sockaddr_in *)&out;
     in->sin_family = AF_INET;
     in->sin_addr.s_addr = htonl(address);
-    return out;
+    return socket_ip(&out);
 }
 
-static struct sockaddr_storage
+static struct ip_address
 v6(uint8_t prefix, uint8_t last)
 {
     struct sockaddr_storage out = {0};
@@ -26,7 +26,7 @@ v6(uint8_t prefix, uint8_t last)
     in->sin6_family = AF_INET6;
     in->sin6_addr.s6_addr[7] = prefix;
     in->sin6_addr.s6_addr[15] = last;
-    return out;
+    return socket_ip(&out);
 }
 
 /* --- Admission --- */
@@ -61,7 +61,7 @@ open_admission(uint64_t max_sockets)
 
 /* Admits a new connection that the test identifies by number. */
 static struct admission_entry *
-admit(struct sockaddr_storage from, int number)
+admit(struct ip_address from, int number)
 {
     static int numbers[8];
     struct admission_entry *e = admission_enter(&admission, &from, 0, 1000);
@@ -156,7 +156,7 @@ END_TEST
 START_TEST(eviction_before_ownership_is_reported_by_admission_own)
 {
     open_admission(1);
-    struct sockaddr_storage from = v4(1);
+    struct ip_address from = v4(1);
     struct admission_entry *early = admission_enter(&admission, &from, 0, 1000);
     struct admission_entry *e[] = {early, admit(v4(1), 1)};
     admission_run_evictions(&admission, 0);
