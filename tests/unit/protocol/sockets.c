@@ -74,7 +74,8 @@ void
 sockets_open(struct sockets *s, const struct protocol *protocol, const void *options)
 {
     static const struct stream_ops ops = {
-        find_queue, log_in, log_out, peer_name, may_copy, admit, tenant_pending_bytes, auth_failed};
+        find_queue,           log_in,      log_out, peer_name, may_copy, admit,
+        tenant_pending_bytes, auth_failed, NULL,    NULL};
     memset(s, 0, sizeof(*s));
     s->protocol = protocol;
     s->tick.now_ms = 1000;
