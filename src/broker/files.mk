@@ -20,6 +20,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/admin/admin.c src/broker/admin/admin.h \
 	src/broker/admin/admin_read.c src/broker/admin/admin_read.h \
 	src/broker/admin/audit.c src/broker/admin/audit.h \
+	src/broker/admin/backup_status.c src/broker/admin/backup_status.h \
 	src/broker/admin/bulk.c \
 	src/broker/admin/events.c src/broker/admin/events.h \
 	src/broker/admin/fence.c src/broker/admin/fence.h \

@@ -21,6 +21,7 @@ const ACTION_TEXTS = {
   "archive.trimmed": () => "freed disk space by trimming the archive of",
   "backlog.drop": (details) => `deleted ${count(details.count, "unreadable message")} from`,
   "backup.download": () => "downloaded a backup",
+  "backup.expect": ({ secs }) => (secs ? "set the maximum age of backups" : "stopped expecting backups"),
   "cluster.add": ({ node }) => `added node ${node}`,
   "cluster.invite": ({ node }) => `invited node ${node}`,
   "cluster.remove": ({ node }) => `removed node ${node}`,

@@ -166,6 +166,22 @@ time_skew(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+backup_overdue(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct backup_status *b = &of->cluster->backup;
+    if (b->last_ms == 0)
+        bytes_put_text(&s->text, "No backup has succeeded yet.");
+    else
+        bytes_printf(&s->text, "The last good backup is %s old.",
+                     duration(sample_age_ms(b->last_ms, of->now_ms)).text);
+    bytes_printf(&s->cause, "One is expected within %s, so the backup job fails or does not run.",
+                 duration(b->max_age_ms).text);
+    advise(s, of,
+           "Read the job's log with 'journalctl -u holdfast-backup'. If you have stopped "
+           "backups on purpose, run 'holdfastctl backup expect off'.");
+}
+
+static void
 node_down(struct problem_text *s, const struct problem_subject *of)
 {
     const struct cluster_sample *c = of->cluster;
@@ -940,6 +956,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_NO_LEADER] = no_leader,
         [PROBLEM_NO_DISK_SPACE] = no_disk_space,
         [PROBLEM_TIME_SKEW] = time_skew,
+        [PROBLEM_BACKUP] = backup_overdue,
         [PROBLEM_NODE_DOWN] = node_down,
         [PROBLEM_NODE_EMPTY] = node_empty,
         [PROBLEM_NODE_BEHIND] = node_behind,

@@ -67,6 +67,16 @@ skew_severity(uint64_t skew_ms)
     return critical_if(skew_ms >= MINUTE_MS, warn_if(skew_ms > PROBLEM_SKEW_MS));
 }
 
+static enum severity
+backup_severity(const struct cluster_sample *f, uint64_t now_ms)
+{
+    const struct backup_status *b = &f->backup;
+    uint64_t age_ms = sample_age_ms(max_u64(b->last_ms, b->expected_ms), now_ms);
+    if (!f->is_serving || b->max_age_ms == 0)
+        return SEVERITY_NONE;
+    return critical_if(age_ms > 2 * b->max_age_ms, warn_if(age_ms > b->max_age_ms));
+}
+
 void
 problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint64_t now_ms)
 {
@@ -75,6 +85,7 @@ problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint6
     set(p, PROBLEM_NO_DISK_SPACE, critical_if(f->is_serving && !f->has_disk_space, SEVERITY_NONE),
         now_ms);
     set(p, PROBLEM_TIME_SKEW, skew_severity((uint64_t)llabs(f->time_skew_ms)), now_ms);
+    set(p, PROBLEM_BACKUP, backup_severity(f, now_ms), now_ms);
 }
 
 enum health

@@ -18,6 +18,7 @@
     X(PROBLEM_NO_LEADER, "no-leader") \
     X(PROBLEM_NO_DISK_SPACE, "no-disk-space") \
     X(PROBLEM_TIME_SKEW, "time-skew") \
+    X(PROBLEM_BACKUP, "backup-overdue") \
     X(PROBLEM_NODE_DOWN, "node-down") \
     X(PROBLEM_NODE_EMPTY, "node-empty") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \

@@ -592,3 +592,13 @@ report_topic(struct report *r, const struct queue *q)
     put_hours(r, q->topic);
     put_subscriptions(r, q->topic);
 }
+
+void
+report_backup(struct json_writer *w, const struct backup_status *status, uint64_t now_ms)
+{
+    json_object_begin(w, "backup");
+    if (status->last_ms != 0)
+        json_put_u64(w, "age_ms", sample_age_ms(status->last_ms, now_ms));
+    json_put_u64(w, "max_age_ms", status->max_age_ms);
+    json_object_end(w);
+}

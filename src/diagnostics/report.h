@@ -94,4 +94,7 @@ void report_topic(struct report *r, const struct queue *q);
 /* Writes the member "ledger" with the counts of the messages that entered and left the queue. */
 void report_ledger(struct json_writer *w, const struct queue *q);
 
+/* Writes the member "backup", with the age of the last good backup at the cluster time now_ms. */
+void report_backup(struct json_writer *w, const struct backup_status *status, uint64_t now_ms);
+
 #endif

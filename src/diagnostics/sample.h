@@ -162,6 +162,7 @@ struct cluster_sample {
     /* Cluster time minus the wall clock time on a majority of the nodes. */
     int64_t time_skew_ms;
     uint64_t time_lag_ms; /* See state.time_lag.ms. */
+    struct backup_status backup;
     uint32_t voters;
     uint32_t voters_connected;
     uint32_t node_count;

@@ -127,6 +127,8 @@ struct metrics {
     struct store_status archive;
     uint64_t archive_trimmed_bytes;
     uint64_t stats_discarded;
+    struct backup_status backup;
+    uint64_t cluster_time_ms;
     struct {
         struct store_status store;
         uint64_t segments; /* The number and total size of the segments in the manifest. */

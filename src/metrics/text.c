@@ -767,6 +767,20 @@ put_clock(struct prom *p, const struct metrics *m)
 }
 
 static void
+put_backup(struct prom *p, const struct metrics *m)
+{
+    prom_family(p, "holdfast_backup_age_seconds", PROM_GAUGE,
+                "Age of the cluster's last good full backup. Absent if there was none.");
+    if (m->backup.last_ms != 0) {
+        prom_begin(p);
+        prom_seconds_of_ms(p, excess_u64(m->cluster_time_ms, m->backup.last_ms));
+    }
+    prom_single(p, "holdfast_backup_max_age_seconds", PROM_GAUGE,
+                "Age at which a backup is overdue, or 0 if no backups are expected.",
+                m->backup.max_age_ms / 1000);
+}
+
+static void
 put_problems(struct prom *p, const struct metrics *m)
 {
     prom_family(p, "holdfast_problems", PROM_GAUGE,
@@ -798,6 +812,7 @@ metrics_text(const struct metrics *m, const struct process_status *process, stru
     put_clock(&p, m);
     put_archives(&p, m);
     put_backlog(&p, m);
+    put_backup(&p, m);
     put_net(&p, m);
     prom_single(&p, "holdfast_queues", PROM_GAUGE, "Number of queues in the cluster.",
                 m->queues_total);

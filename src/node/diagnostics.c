@@ -208,6 +208,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         .has_disk_space = status->log.has_capacity,
         .time_skew_ms = status->cluster_skew_ms,
         .time_lag_ms = replica_state(n->replica)->time_lag.ms,
+        .backup = replica_state(n->replica)->backup,
         .node_count = members.count,
     };
     for (uint32_t i = 0; i < members.count; i++) {

@@ -77,6 +77,8 @@ metrics_collect(struct node *n, struct metrics *m)
     m->archive = *storage_status(n->replica, STORE_ARCHIVE);
     m->stats_discarded = broker_stats_discarded(replica_broker(n->replica));
     m->archive_trimmed_bytes = archiving_trimmed_bytes(n->replica);
+    m->backup = s->backup;
+    m->cluster_time_ms = (uint64_t)((int64_t)node_wall_ms() - m->replica.node_skew_ms);
     m->backlog.store = *storage_status(n->replica, STORE_BACKLOG);
     m->backlog.segments = s->backlog_segments;
     m->backlog.segment_bytes = s->backlog_bytes;

@@ -85,6 +85,8 @@ create_directory(const struct backup_options *o, struct loaded_backup *l, uint8_
     enum status st = disk_restore_begin(&target, &p.restore, &p.error);
     if (st != ST_OK)
         return backup_fail(o, st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED, "%s", p.error.text);
+    /* The state knows only earlier backups, but this one has just proved to be good. */
+    l->state->backup.last_ms = l->state->timestamp_ms;
     begin_backup_id(&p, &target);
     int code = backup_restore_segments(o, l);
     if (code == 0)

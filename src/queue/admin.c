@@ -203,6 +203,15 @@ state_set_time_lag(struct state *s, struct time_lag lag)
 }
 
 void
+state_set_backup_status(struct state *s, struct backup_status status)
+{
+    struct undo_record *undo = undo_log_add(s, UNDO_BACKUP_STATUS);
+    if (undo != NULL)
+        undo->old_backup = s->backup;
+    s->backup = status;
+}
+
+void
 state_epoch(struct state *s, uint64_t leader, uint64_t now_ms)
 {
     struct undo_record *undo = undo_log_add(s, UNDO_EPOCH);

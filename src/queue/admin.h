@@ -45,6 +45,8 @@ void queue_trim(struct state *s, struct queue *q, bool is_usage, uint64_t before
 void state_raise_format_version(struct state *s, uint32_t version);
 /* Sets s->time_lag. */
 void state_set_time_lag(struct state *s, struct time_lag lag);
+/* Sets s->backup. */
+void state_set_backup_status(struct state *s, struct backup_status status);
 /* Applies a new leader's EPOCH record. Marks every session as saved, which means
  * disconnected but resumable. s->timestamp_ms must still be the timestamp of the
  * previous log entry. */

@@ -160,6 +160,7 @@ struct state {
      * current leader's tenure. */
     uint64_t epoch_floor_ms;
     struct time_lag time_lag;
+    struct backup_status backup;
     /* The undo log for rolling back uncommitted changes (queue/undo.h). NULL except on
      * the leader. */
     struct undo_log *undo_log;

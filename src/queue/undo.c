@@ -255,6 +255,7 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_EPOCH:
     case UNDO_FORMAT_VERSION:
     case UNDO_TIME_LAG:
+    case UNDO_BACKUP_STATUS:
     case UNDO_MSG_HISTORY:
         break;
     }
@@ -426,6 +427,9 @@ undo_one(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_TIME_LAG:
         s->time_lag = undo->old_time_lag;
+        break;
+    case UNDO_BACKUP_STATUS:
+        s->backup = undo->old_backup;
         break;
     case UNDO_TEXT:
         msg_history_undo_text(s, undo->text.message, undo->text.old);

@@ -40,6 +40,7 @@ enum undo_kind {
     UNDO_EPOCH,
     UNDO_FORMAT_VERSION,
     UNDO_TIME_LAG,
+    UNDO_BACKUP_STATUS,
     UNDO_MSG_HISTORY,  /* An event was added to a message history. */
     UNDO_TEXT,         /* A message's failure reason changed. */
     UNDO_ACCESS,       /* An access key was created, replaced or deleted. */
@@ -141,6 +142,7 @@ struct undo_record {
             uint32_t old;
         } format_version;
         struct time_lag old_time_lag;
+        struct backup_status old_backup;
         /* The added or removed event. The undo record borrows it for UNDO_EVENT_NEW and
          * owns it for UNDO_EVENT_GONE. */
         struct stored_event *event;

@@ -459,6 +459,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_NOOP:
     case RECORD_EPOCH:
     case RECORD_TIME_LAG:
+    case RECORD_BACKUP_STATUS:
     case RECORD_FORMAT_VERSION:
     case RECORD_EVENT:
     case RECORD_LOGGED_REPLIES:
@@ -487,7 +488,7 @@ bool
 fit_record(struct fit *fit, struct record *record)
 {
     if (record->type == RECORD_NOOP || record->type == RECORD_EPOCH ||
-        record->type == RECORD_TIME_LAG)
+        record->type == RECORD_TIME_LAG || record->type == RECORD_BACKUP_STATUS)
         return true;
     if (record->type == RECORD_FORMAT_VERSION) {
         record->format_version = FORMAT_VERSION_CURRENT;

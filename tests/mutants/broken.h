@@ -130,6 +130,7 @@ enum broken {
     BROKEN_CLOCK_LAG,
     BROKEN_CLOCK_LAG_FAILOVER,
     BROKEN_CLOCK_LAG_KEPT,
+    BROKEN_BACKUP_STATUS,
 
     BROKEN_FILTER, /* The topic mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_RESTAMP,

@@ -25,8 +25,11 @@
 #include "base/json/json.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/text/quantity.h"
 #include "base/version.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/backup_status.h"
+#include "diagnostics/report.h"
 #include "queue/snapshot/snapshot_scan.h"
 #include "queue/topic/topic.h"
 #include "raft/disk/snapshot_read.h"
@@ -43,6 +46,10 @@
 #define SNAPSHOT_MS  60000 /* The timeout if a snapshot makes no progress. */
 #define PROGRESS_MS  500
 #define CHUNK_CHUNKS 4
+
+/* The default allows a daily backup to take half a day. */
+#define DEFAULT_AGE_SECS (UINT64_C(36) * 3600)
+#define AGE_MAX_SECS     (UINT64_C(366) * 86400)
 
 static const char REVOKED[] =
     "the backup was aborted, because this node's disk is full and it had to delete "
@@ -594,4 +601,60 @@ handle_backup_position(struct command *command)
         batch = broker_audit_node(broker, &event);
     command->then_cb = reply_position_cb;
     command_wait_batch(command, batch);
+}
+
+/* --- The age of the last good backup --- */
+
+/* Parses the first argument. On failure, sends an error reply and returns false. */
+static bool
+read_age(struct command *command, uint64_t min_secs, uint64_t *ret_secs)
+{
+    if (quantity_parse(slice_from_text(command->args[0]), UNIT_SECS, ret_secs) &&
+        *ret_secs >= min_secs && *ret_secs <= AGE_MAX_SECS)
+        return true;
+    command_fail(command, EXIT_USAGE, "the age '%s' must be %s", command->args[0],
+                 quantity_describe(min_secs, AGE_MAX_SECS, UNIT_SECS).text);
+    return false;
+}
+
+static void
+reply_status(struct command *command)
+{
+    struct json_writer w;
+    struct replica *r = command->node->replica;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    report_backup(&w, &replica_state(r)->backup, broker_cluster_time_ms(replica_broker(r)));
+    json_object_end(&w);
+    command_reply(command);
+}
+
+void
+handle_backup_expect(struct command *command)
+{
+    uint64_t secs = replica_state(command->node->replica)->backup.max_age_ms / 1000;
+    if (command->arg_count == 0)
+        secs = secs != 0 ? secs : DEFAULT_AGE_SECS;
+    else if (strcmp(command->args[0], "off") == 0)
+        secs = 0;
+    else if (!read_age(command, 1, &secs))
+        return;
+    broker_expect_backups(replica_broker(command->node->replica), secs * 1000);
+    if (secs == 0)
+        bytes_put_text(&command->text, "no backups are expected until a scheduled one runs");
+    else
+        bytes_printf(&command->text, "a backup is overdue after %s",
+                     quantity_format(secs, UNIT_SECS).text);
+    reply_status(command);
+}
+
+void
+handle_backup_record(struct command *command)
+{
+    uint64_t secs = 0;
+    if (!read_age(command, 0, &secs))
+        return;
+    broker_record_backup(replica_broker(command->node->replica), secs * 1000);
+    bytes_put_text(&command->text, "the backup is recorded as good");
+    reply_status(command);
 }

@@ -185,6 +185,8 @@ handle_overview_show(struct command *command)
     struct report r = begin(command);
     put_source(&r);
     report_nodes(&r);
+    if (r.can_see_nodes)
+        report_backup(&r.w, &r.state->backup, r.now_ms);
     if (!put_monitored(command, &r, command->options.match != NULL ? command->options.match : ""))
         return;
     json_array_begin(&r.w, "recent");

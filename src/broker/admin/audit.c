@@ -415,6 +415,15 @@ broker_audit_step_time(struct broker *b, uint64_t step_ms)
     return batch_open_number(b);
 }
 
+void
+audit_backup_expect(struct broker *b)
+{
+    struct draft d;
+    begin(b, &d, EVENT_BACKUP_EXPECT, NULL);
+    json_put_u64(&d.w, "secs", b->state->backup.max_age_ms / 1000);
+    finish(b, &d);
+}
+
 uint64_t
 broker_audit_node(struct broker *b, const struct node_event *event)
 {

@@ -57,6 +57,8 @@ void audit_record(struct broker *b, const struct record *record);
 
 /* Adds the event for a raised format version, after the change is applied. */
 void audit_format_version(struct broker *b);
+/* Adds the event for a new maximum age of backups, after the change is applied. */
+void audit_backup_expect(struct broker *b);
 /* Adds the event for a new queue or topic. */
 void audit_creation(struct broker *b, const struct queue *q);
 /* Adds the event for a new subscription. If has_new_queue is true, the event also stands for the

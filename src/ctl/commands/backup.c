@@ -5,6 +5,7 @@
  * `backup -` copies the stream to standard output without verifying it. If the backup must be
  * filtered first, the command creates it in a temporary directory and then copies it. */
 #include "base/limits.h"
+#include "base/now.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/progress.h"
 #include "ctl/commands/commands.h"
@@ -390,11 +391,35 @@ backup_to_stdout(const struct options *o)
     return code;
 }
 
+/* Tells the cluster about a verified full backup. The file is good even if that fails. */
+static void
+record_backup(const struct options *o, uint64_t begun_ms)
+{
+    char age[24];
+    const char *const words[] = {"backup", "record", age};
+    struct control_reply reply = {.exit = CTL_FAILED};
+    struct options plain = *o;
+    plain.given[OPTION_WITH_ARCHIVE] = false;
+    plain.given[OPTION_YES] = false;
+    (void)snprintf(age, sizeof age, "%llu",
+                   (unsigned long long)(now_monotonic_ms() - begun_ms) / 1000);
+    ctl_advanced(o);
+    if (control_request(&plain, 3, words, &reply) != CTL_DONE || reply.exit != CTL_DONE)
+        ctl_note(o, "the backup is good, but the cluster has not recorded its time");
+    control_reply_fini(&reply);
+}
+
 enum ctl_exit
 ctl_backup(const struct options *o, int argc, char **argv)
 {
     (void)argc;
-    return strcmp(argv[0], "-") == 0 ? backup_to_stdout(o) : backup_to_file(o, argv[0], false);
+    if (strcmp(argv[0], "-") == 0)
+        return backup_to_stdout(o);
+    uint64_t begun_ms = now_monotonic_ms();
+    enum ctl_exit code = backup_to_file(o, argv[0], false);
+    if (code == CTL_DONE && o->queue == NULL && !o->has_no_secrets)
+        record_backup(o, begun_ms);
+    return code;
 }
 
 enum ctl_exit

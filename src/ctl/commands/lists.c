@@ -321,6 +321,24 @@ put_problems(const struct json_object *overview, struct bytes *out)
     json_object_fini(&problem);
 }
 
+/* Appends a line with the age of the last good backup, if there is one or one is expected. */
+static void
+put_backup(const struct json_object *overview, struct bytes *out)
+{
+    char age[TERMINAL_TIME_BYTES];
+    struct json_object backup;
+    const struct json_member *m = json_find(overview, "backup");
+    json_object_init(&backup);
+    if (m != NULL && reply_parse(m->value, &backup)) {
+        terminal_duration(reply_u64(&backup, "age_ms") / 1000 + 1, age);
+        if (json_find(&backup, "age_ms") != NULL)
+            bytes_printf(out, "last good backup: %s ago\n", age);
+        else if (reply_u64(&backup, "max_age_ms") != 0)
+            bytes_put_text(out, "last good backup: none\n");
+    }
+    json_object_fini(&backup);
+}
+
 /* Replaces the text of a reply to "overview show" with the screen of "status". */
 static void
 make_status(struct control_reply *a)
@@ -333,6 +351,7 @@ make_status(struct control_reply *a)
     if (text.size == 0)
         bytes_put_text(&text,
                        "The nodes and the queues that this key may not inspect are omitted.\n\n");
+    put_backup(&object, &text);
     put_problems(&object, &text);
     put_table(&STATUS_QUEUES, a, "\n", &text);
     const struct json_member *total = json_find(&object, "total");

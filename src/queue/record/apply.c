@@ -357,6 +357,7 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
     case RECORD_NOOP:
     case RECORD_EPOCH:
     case RECORD_TIME_LAG:
+    case RECORD_BACKUP_STATUS:
     case RECORD_FORMAT_VERSION:
     case RECORD_EVENT:
     case RECORD_LOGGED_REPLIES:
@@ -439,6 +440,10 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
     }
     if (record->type == RECORD_TIME_LAG) {
         state_set_time_lag(s, record->time_lag);
+        return;
+    }
+    if (record->type == RECORD_BACKUP_STATUS) {
+        state_set_backup_status(s, record->backup);
         return;
     }
     if (record->type == RECORD_FORMAT_VERSION) {

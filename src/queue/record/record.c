@@ -251,6 +251,14 @@ code_bulk(struct record_codec c, enum record_type type, struct record_bulk *bulk
 }
 
 static void
+code_backup_status(struct record_codec c, struct backup_status *status)
+{
+    CODE_U64(c, status->last_ms);
+    CODE_U64(c, status->max_age_ms);
+    CODE_U64(c, status->expected_ms);
+}
+
+static void
 code_time_lag(struct record_codec c, struct time_lag *lag)
 {
     CODE_U64(c, lag->ms);
@@ -300,6 +308,9 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         return ST_OK;
     case RECORD_EPOCH:
         CODE_U64(c, record->leader);
+        return ST_OK;
+    case RECORD_BACKUP_STATUS:
+        code_backup_status(c, &record->backup);
         return ST_OK;
     case RECORD_TIME_LAG:
         code_time_lag(c, &record->time_lag);

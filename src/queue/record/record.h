@@ -44,6 +44,7 @@ struct record {
         uint32_t count;
         uint8_t is_paused; /* For QUEUE_PAUSE, 1 to pause or 0 to resume. */
         struct queue_fence fence;
+        struct backup_status backup;
         struct record_access access;
         struct record_event event;
         struct record_logged_replies logged_replies;

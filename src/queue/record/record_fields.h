@@ -56,6 +56,13 @@ struct time_lag {
     uint64_t stepped_to_ms; /* The cluster time after the last such step. */
 };
 
+/* The fields of BACKUP_STATUS (broker/admin/backup_status.h). The times are cluster times. */
+struct backup_status {
+    uint64_t last_ms;     /* The start of the last good full backup, or 0 if there was none. */
+    uint64_t max_age_ms;  /* The age at which a backup is overdue, or 0 if none is expected. */
+    uint64_t expected_ms; /* Since when backups are expected, or 0. */
+};
+
 /* The fields of IMPORT_MESSAGE (queue/import.h). */
 struct record_import {
     /* The message's position in the delivery order, and the number of the queue that

@@ -128,6 +128,9 @@ digest_frame(const struct state *s)
     if ((s->time_lag.ms | s->time_lag.stepped_ms | s->time_lag.stepped_to_ms) != 0)
         h = digest_mix(digest_mix(digest_mix(h, s->time_lag.ms), s->time_lag.stepped_ms),
                        s->time_lag.stepped_to_ms);
+    if ((s->backup.last_ms | s->backup.max_age_ms | s->backup.expected_ms) != 0)
+        h = digest_mix(digest_mix(digest_mix(h, s->backup.last_ms), s->backup.max_age_ms),
+                       s->backup.expected_ms);
     if (s->next_key != KEY_FIRST)
         h = digest_mix(h, s->next_key);
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))

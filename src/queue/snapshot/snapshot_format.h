@@ -62,6 +62,7 @@ enum snapshot_frame {
     SNAPSHOT_SCHEDULE = 32,    /* A schedule of any earlier queue. */
     SNAPSHOT_OUTCOMES = 40,    /* A chunk of outcomes. Those of one queue are in order. */
     SNAPSHOT_HORIZON = 41,     /* Contains state.outcomes.horizon_ms, unless that is 0. */
+    SNAPSHOT_BACKUP = 42,      /* Contains state.backup, unless that is 0. */
 };
 
 struct snapshot_counts {

@@ -239,6 +239,18 @@ load_header(struct snapshot_loader *l, struct slice unit)
 }
 
 static enum status
+load_backup_status(struct backup_status *status, struct reader *r)
+{
+    bool is_first = (status->last_ms | status->max_age_ms | status->expected_ms) == 0;
+    status->last_ms = read_u64(r);
+    status->max_age_ms = read_u64(r);
+    status->expected_ms = read_u64(r);
+    uint64_t max_ms = max_u64(status->last_ms, max_u64(status->max_age_ms, status->expected_ms));
+    bool is_valid = max_ms != 0 && max_ms < RECORD_TIME_LIMIT;
+    return reader_done(r) && is_first && is_valid ? ST_OK : ST_CORRUPT;
+}
+
+static enum status
 load_time_lag(struct state *s, struct reader *r)
 {
     struct time_lag *lag = &s->time_lag;
@@ -606,6 +618,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return snapshot_notified_get(l->queue, &r);
     case SNAPSHOT_METADATA:
         return snapshot_metadata_get(l->state, l->queue, &r);
+    case SNAPSHOT_BACKUP:
+        return load_backup_status(&l->state->backup, &r);
     case SNAPSHOT_TIME_LAG:
         return load_time_lag(l->state, &r);
     case SNAPSHOT_NEXT_KEY:

@@ -315,6 +315,12 @@ write_header(struct snapshot *snapshot, const struct state *s)
         bytes_put_u64(b, s->time_lag.stepped_to_ms);
         write_frame(snapshot, SNAPSHOT_TIME_LAG, slice_of(NULL, 0));
     }
+    if ((s->backup.last_ms | s->backup.max_age_ms | s->backup.expected_ms) != 0) {
+        bytes_put_u64(b, s->backup.last_ms);
+        bytes_put_u64(b, s->backup.max_age_ms);
+        bytes_put_u64(b, s->backup.expected_ms);
+        write_frame(snapshot, SNAPSHOT_BACKUP, slice_of(NULL, 0));
+    }
     if (s->outcomes.horizon_ms != 0) {
         bytes_put_u64(b, s->outcomes.horizon_ms);
         write_frame(snapshot, SNAPSHOT_HORIZON, slice_of(NULL, 0));

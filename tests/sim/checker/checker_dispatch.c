@@ -8,6 +8,7 @@
  *   outage          During an outage, a default limit dead-letters no message that backs off.
  *   snooze          A snooze delays its message and uses no attempt.
  *   max-deliveries  A message exceeds the delivery limit only after a shared loss. */
+#include "broker/admin/backup_status.h"
 #include "broker/delivery/ack_timeout.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
@@ -82,6 +83,10 @@ dispatch_operate(struct sim *s)
     if (s->options.world % 4 == 1) {
         pause_or_resume(s, n, LINKS_QUEUE);
         pause_or_resume(s, n, PULL_QUEUE);
+    }
+    if (s->options.world % 4 == 2 && !s->is_stopping && sim_chance(s, 60)) {
+        broker_expect_backups(replica_broker(n->replica), sim_chance(s, 300) ? 0 : 60000);
+        broker_record_backup(replica_broker(n->replica), 1000);
     }
     throttle_operate(s, n);
     sim_node_wake(s, n);

@@ -5,6 +5,7 @@
 #include "broker/delivery/session.h"
 #include "broker/internal.h"
 #include "gateway/internal.h"
+#include "queue/admin.h"
 #include "rpc/api_request.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/outputs.h"
@@ -249,4 +250,13 @@ __wrap_channel_receive(struct channel *ch,
     if (mutant_breaks(header->type == GATEWAY_UP ? BROKEN_ECHO_UP : BROKEN_ECHO_DOWN))
         taken.echo_ms = now_ms;
     return __real_channel_receive(ch, &taken, frame, now_ms);
+}
+
+WRAPPED(state_set_backup_status);
+
+void
+__wrap_state_set_backup_status(struct state *s, struct backup_status status)
+{
+    if (!mutant_breaks(BROKEN_BACKUP_STATUS) || s->leader != NULL)
+        __real_state_set_backup_status(s, status);
 }

@@ -365,6 +365,8 @@ rig_sample(enum record_type type)
     record.queue = record_has_queue(type) ? 9 : 0;
     if (type == RECORD_EPOCH) {
         record.leader = 3;
+    } else if (type == RECORD_BACKUP_STATUS) {
+        record.backup = (struct backup_status){9000, 7000, 5000};
     } else if (type == RECORD_TIME_LAG) {
         record.time_lag.ms = 40000;
     } else if (type == RECORD_FORMAT_VERSION) {

@@ -415,6 +415,9 @@ act_rare(struct rig *rig, struct queue *q)
         record = (struct record){.type = RECORD_TIME_LAG,
                                  .time_lag = {40000 * (record.leader - 2), 7000, 9000}};
         rig_apply(rig, &record);
+        record = (struct record){.type = RECORD_BACKUP_STATUS,
+                                 .backup = {rig->a->backup.last_ms + 1, 7000, 5000}};
+        rig_apply(rig, &record);
     } else if (choice == 2) {
         record.type = RECORD_FORMAT_VERSION;
         record.format_version = FORMAT_VERSION_CURRENT;
