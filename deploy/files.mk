@@ -1,8 +1,10 @@
-# The files that `make install` installs besides the compiled programs: holdfast-rolling, shell completions and examples.
-# If configure was given a systemd unit directory, it also installs the unit and the files that create its user and data
-# directory.
-bin_SCRIPTS = scripts/holdfast-rolling
+# The files that `make install` installs besides the compiled programs: scripts, shell completions and examples.
+# If configure was given a systemd unit directory, it also installs the units and the files that create their user and
+# directories.
+bin_SCRIPTS = scripts/holdfast-backup scripts/holdfast-rolling
 CLEANFILES += $(bin_SCRIPTS)
+scripts/holdfast-backup: $(srcdir)/deploy/backup
+	$(AM_V_GEN)$(MKDIR_P) scripts && cp $(srcdir)/deploy/backup $@
 scripts/holdfast-rolling: $(srcdir)/deploy/rolling
 	$(AM_V_GEN)$(MKDIR_P) scripts && cp $(srcdir)/deploy/rolling $@
 
@@ -15,6 +17,7 @@ fishcompletion_DATA = deploy/completion/holdfastctl.fish
 
 examplesdir = $(docdir)/examples
 examples_DATA = \
+	deploy/backup.conf \
 	deploy/holdfast.conf \
 	deploy/dns/q.example.net.zone \
 	deploy/grafana/holdfast.json \
@@ -23,15 +26,18 @@ examples_DATA = \
 	deploy/prometheus/prometheus.yml
 
 if HAVE_SYSTEMD
-systemdsystemunit_DATA = units/holdfast.service
+systemdsystemunit_DATA = units/holdfast.service units/holdfast-backup.service deploy/systemd/holdfast-backup.timer
 sysusersdir = $(prefix)/lib/sysusers.d
 sysusers_DATA = deploy/systemd/holdfast-users.conf
 tmpfilesdir = $(prefix)/lib/tmpfiles.d
 tmpfiles_DATA = deploy/systemd/holdfast-data.conf
 endif
 
-# The unit contains the absolute path of holdfastd.
-CLEANFILES += units/holdfast.service
+# The units contain the absolute paths of their programs.
+CLEANFILES += units/holdfast.service units/holdfast-backup.service
 units/holdfast.service: $(srcdir)/deploy/systemd/holdfast.service Makefile
 	$(AM_V_GEN)$(MKDIR_P) units && \
 	    sed 's|/usr/local/sbin/|$(sbindir)/|' $(srcdir)/deploy/systemd/holdfast.service >$@.new && mv $@.new $@
+units/holdfast-backup.service: $(srcdir)/deploy/systemd/holdfast-backup.service Makefile
+	$(AM_V_GEN)$(MKDIR_P) units && \
+	    sed 's|/usr/local/bin/|$(bindir)/|' $(srcdir)/deploy/systemd/holdfast-backup.service >$@.new && mv $@.new $@

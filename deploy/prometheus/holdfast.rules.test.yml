@@ -70,6 +70,23 @@ tests:
               runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#deliveries-are-failing
       - {eval_time: 5m, alertname: HoldfastDeliveriesFailing, exp_alerts: []}
 
+  - name: an overdue backup is one alert, which outlasts a failover and ends with a good backup
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_problems{instance="a",kind="backup-overdue",severity="warn"}', values: 0x9 1x9 0x20}
+      - {series: 'holdfast_problems{instance="b",kind="backup-overdue",severity="warn"}', values: 0x20 1x9 0x9}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: HoldfastBackupOverdue, exp_alerts: []}
+      - eval_time: 22m
+        alertname: HoldfastBackupOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: The cluster has no recent good backup
+              description: holdfastctl status shows the age of the last one, and journalctl -u holdfast-backup shows why the job fails.
+              runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-backup-is-overdue
+      - {eval_time: 35m, alertname: HoldfastBackupOverdue, exp_alerts: []}
+
   - name: the share of failures matters, and not their number
     interval: 1m
     input_series:

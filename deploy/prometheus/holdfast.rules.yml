@@ -73,6 +73,16 @@ groups:
           description: Check the last log lines before each restart, especially node.fatal and disk.damaged.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-node-does-not-start
 
+      # `holdfastctl backup expect` sets the threshold. The range keeps the alert firing during a failover.
+      - alert: HoldfastBackupOverdue
+        expr: sum(max_over_time(holdfast_problems{kind="backup-overdue"}[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster has no recent good backup
+          description: holdfastctl status shows the age of the last one, and journalctl -u holdfast-backup shows why the job fails.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-backup-is-overdue
+
       - alert: HoldfastCertificateExpires
         expr: holdfast_certificate_not_after_seconds - time() < 14 * 86400
         labels: {severity: warning}

@@ -119,6 +119,8 @@ backup:
   # Creates a CronJob that writes verified backups to a volume.
   enabled: false
   schedule: "17 3 * * *"
+  # The age at which the last good backup becomes the problem backup-overdue. It must exceed the schedule's interval.
+  maxAge: 36h
   # The number of backups to retain.
   keep: 7
   # Includes the topic archives.

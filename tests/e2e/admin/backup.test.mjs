@@ -125,6 +125,8 @@ test(
       shared[name] = before;
     }
     await load.stop();
+    const { age_ms, max_age_ms } = cluster.ctl(leader, "status").backup;
+    assert.ok(age_ms < 120000 && max_age_ms === 0, "a manual backup counts, but no further ones are expected");
     for (const name of ["of-follower", "of-leader"]) {
       const found = verify(name);
       assert.equal(found.status, 0);
@@ -331,6 +333,8 @@ test(
     const cfg = await admin.ask({ cmd: "getcfg" });
     assert.equal(cfg["max-ws-msg-len"][1], 200000);
     assert.deepEqual(cluster.ctl(1, "schedule", "show", "s"), shared.schedule);
+    // This backup was the cluster's first, so its state has no record of one.
+    assert.ok(cluster.ctl(1, "status").backup.age_ms < 600000);
     assert.match((await admin.ask({ cmd: "getdlqmsgs", after: "", count: 10 })).csv, new RegExp(`^${shared.dead},`));
     const bodies = new Set();
     const subscriber = await until(() => cluster.subscriber(200, { node: 2 }));

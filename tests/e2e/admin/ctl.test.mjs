@@ -372,6 +372,8 @@ function calls() {
     ["key rotate", ["json", "--yes"]],
     ["key delete", ["json", "--yes"]],
     ["backup", [join(home, "backup"), "--yes"]],
+    ["backup expect", ["off"]],
+    ["backup record", ["1h"]],
     ["backup verify", [join(home, "backup")]],
     ["restore", [join(home, "backup"), "--config", join(home, "none")], EXIT.notFound],
     ["queue restore", ["demo", join(home, "backup")], EXIT.exists],

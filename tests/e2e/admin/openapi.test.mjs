@@ -164,6 +164,8 @@ test("keys, events and the cluster", async () => {
   await api.ok("cluster/add", { id: 4, address: "127.0.0.1:1", standby: true });
   await until(async () => (await api.ok("cluster/remove", { id: 4 })).done);
   await api.ok("cluster/step-time");
+  await api.ok("backup/expect", { max_age: "36h" });
+  await api.ok("backup/record", { age: "90s" });
   await api.ok("cluster/step-down", { to: api.nodeId });
 });
 
