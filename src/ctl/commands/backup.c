@@ -391,7 +391,7 @@ backup_to_stdout(const struct options *o)
     return code;
 }
 
-/* Tells the cluster about a verified full backup. The file is good even if that fails. */
+/* Reports a verified full backup to the cluster. The file is good even if that fails. */
 static void
 record_backup(const struct options *o, uint64_t begun_ms)
 {

@@ -27,6 +27,8 @@ function sh(command) {
   return result.stdout + result.stderr;
 }
 
+const printed = (line) => sh(`holdfastctl $BACKUP_OPTIONS ${line}`);
+
 /** Returns the code blocks that follow a heading of the page. */
 const blocks = (heading) =>
   [...PAGE.split(`### ${heading}\n`)[1].matchAll(/```\w+\n(?:\$ )?(.*?)```/gs)].map((m) =>
@@ -58,7 +60,7 @@ before(async () => {
     ...process.env,
     PATH: `${dirname(CTL)}:${process.env.PATH}`,
     HOME: cluster.dir,
-    HOLDFAST_SOCKET: cluster.info.nodes[1].socket,
+    BACKUP_OPTIONS: `--socket ${cluster.info.nodes[1].socket}`,
     BACKUP_DIR: path("backups"),
     BACKUP_KEEP: "1",
     BACKUP_MIN_FREE_PERCENT: "0",
@@ -77,7 +79,7 @@ before(async () => {
 after(() => cluster?.down());
 
 test("partial and unverified backups do not count", async () => {
-  sh("holdfastctl backup ./a --queue demo; holdfastctl backup ./b --no-secrets; holdfastctl backup - >c");
+  for (const rest of ["a --queue demo", "b --no-secrets", "- >c"]) printed(`backup ${rest}`);
   assert.deepEqual(status(), { max_age_ms: 0 });
   assert.doesNotMatch(await metrics(1), /^holdfast_backup_age/m);
 });
@@ -86,14 +88,14 @@ test("an attempt with a broken configuration makes the cluster expect backups", 
   assert.notEqual((await backup("BACKUP_COMMAND='age")).code, 0);
   assert.deepEqual(status(), { max_age_ms: 36 * 3600000 });
   assert.equal(overdue(), undefined);
-  for (const age of ["0", "367d", "soon"]) sh(`holdfastctl backup expect ${age} || (($? == 2))`);
+  for (const age of ["0", "367d", "soon"]) printed(`backup expect ${age} || (($? == 2))`);
   assert.equal(status().max_age_ms, 36 * 3600000);
   ctl("backup expect 1s");
 });
 
 for (const [name, settings, error] of [
   ["a misspelled setting", () => "BACKUP_COMAND=age", /no setting BACKUP_COMAND/],
-  ["a node that is down", () => "HOLDFAST_SOCKET=/nonexistent", /nonexistent/],
+  ["a node that is down", () => "BACKUP_OPTIONS='--socket /nonexistent'", /nonexistent/],
   ["a truncated stream", () => spoiled("head -c -1") + COMMITTING, /incomplete/],
   ["a corrupt stream", () => spoiled("sed s/confidential/CONFIDENTIAL/") + COMMITTING, /at offset/],
   ["an error after the last byte", () => spoiled("cat; exit 1") + COMMITTING, /the backup failed/],
@@ -133,13 +135,13 @@ test("a hung backup excludes a second one, and SIGTERM does not commit it", asyn
 test("a job that has never succeeded is a problem until backups are turned off", async () => {
   await until(() => overdue()?.severity === "critical");
   assert.match(overdue().text, /No backup has succeeded/);
-  assert.match(sh("holdfastctl status"), /last good backup: none/);
+  assert.match(printed("status"), /last good backup: none/);
   ctl("backup record 3d");
   ctl("backup record 9d");
   assert.match(overdue().text, /is 3 days old/);
   ctl("backup expect off");
   assert.equal(overdue(), undefined);
-  assert.equal(sh("holdfastctl audit").match(/backup\.expect/g).length, 3);
+  assert.equal(printed("audit").match(/backup\.expect/g).length, 3);
 });
 
 test("a key with only the backup permission makes and rotates backups", async () => {
@@ -147,13 +149,13 @@ test("a key with only the backup permission makes and rotates backups", async ()
   writeFileSync(path("backups/.partial.age"), "from a power failure");
   writeFileSync(path("backups/notes"), "");
   const [options] = blocks("Run the timer on another machine");
-  await succeeds(`${options.replace(/https\S+/, cluster.info.nodes[2].admin)}unset HOLDFAST_SOCKET; BACKUP_KEEP=2`);
+  await succeeds(`${options.replace(/https\S+/, cluster.info.nodes[2].admin)}BACKUP_KEEP=2`);
   const [made, ...others] = files();
   assert.deepEqual(others, [OLD[2], "notes"]);
   rmSync(path("backups/notes"));
   assert.equal(statSync(path(`backups/${made}`)).mode & 0o777, 0o600);
   assert.match(sh(`holdfastctl backup verify backups/${made}`), /demo +1 messages/);
-  assert.match(sh("holdfastctl status"), /last good backup: \d+s ago/);
+  assert.match(printed("status"), /last good backup: \d+s ago/);
 });
 
 test("the recipe for age leaves only an encrypted file", async () => {
@@ -187,6 +189,10 @@ test("the last good backup survives a failover and a restart", async () => {
     await until(async () => /^holdfast_backup_age_seconds \d{1,3}\b/m.test(await metrics(id)));
     assert.match(await metrics(id), /^holdfast_backup_max_age_seconds 129600$/m);
   }
+});
+
+test("a manual backup with options is recorded", () => {
+  assert.doesNotMatch(printed("backup d --with-archive --yes"), /not recorded/);
 });
 
 test("systemd accepts the units", { skip: Boolean(spawnSync("systemd-analyze", ["--version"]).error) }, () => {

@@ -256,6 +256,27 @@ START_TEST(problem_keeps_its_start_time_until_it_ends)
 }
 END_TEST
 
+START_TEST(a_backup_is_overdue_only_while_backups_are_expected)
+{
+    const struct {
+        struct backup_status backup;
+        enum severity severity;
+    } steps[] = {
+        {{.last_ms = 1}, SEVERITY_NONE},
+        {{.last_ms = 1, .max_age_ms = 100, .expected_ms = NOW - 100}, SEVERITY_NONE},
+        {{.last_ms = 0, .max_age_ms = 100, .expected_ms = NOW - 101}, SEVERITY_WARN},
+        {{.last_ms = NOW - 201, .max_age_ms = 100, .expected_ms = 1}, SEVERITY_CRITICAL},
+        {{.last_ms = NOW - 100, .max_age_ms = 100, .expected_ms = 1}, SEVERITY_NONE},
+    };
+    struct problems p = {0};
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        const struct cluster_sample c = {.is_serving = true, .backup = steps[i].backup};
+        problems_check_cluster(&p, &c, NOW);
+        ck_assert_int_eq(p.severity[PROBLEM_BACKUP], steps[i].severity);
+    }
+}
+END_TEST
+
 START_TEST(disk_filling_ends_only_well_above_its_threshold)
 {
     static const struct {
@@ -355,6 +376,7 @@ suite_problems(void)
     tcase_add_loop_test(tc, node_sample_yields_the_expected_problem, 0, ROWS(NODES));
     tcase_add_loop_test(tc, a_problem_text_agrees_with_its_count, 0, ROWS(NUMBERS));
     tcase_add_test(tc, problem_keeps_its_start_time_until_it_ends);
+    tcase_add_test(tc, a_backup_is_overdue_only_while_backups_are_expected);
     tcase_add_test(tc, disk_filling_ends_only_well_above_its_threshold);
     tcase_add_test(tc, the_forecast_ignores_compaction_snapshots_and_single_steps);
     tcase_add_test(tc, the_forecast_follows_steady_growth);
