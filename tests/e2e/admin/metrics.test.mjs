@@ -134,6 +134,7 @@ test("a follower exports no per-queue gauges", async () => {
 });
 
 test("the alert rules and the dashboard use existing metrics with the correct types", async () => {
+  cluster.ctl(1, "backup", "record", "0");
   cluster.ctl(leader.id, "topic", "create", "news");
   cluster.ctl(leader.id, "subscription", "create", "cms", "--topic", "news");
   cluster.ctl(leader.id, "key", "create", "limited", "max-links=5", "--allow", "news:publish");
