@@ -5,6 +5,7 @@
  * `backup -` copies the stream to standard output without verifying it. If the backup must be
  * filtered first, the command creates it in a temporary directory and then copies it. */
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "base/now.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/progress.h"
@@ -16,10 +17,12 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define COPY_BYTES      (256u << 10)
@@ -27,6 +30,13 @@
 /* An upper bound on the size of the error reply that a node sends when it aborts a
  * backup. */
 #define ERROR_MAX_BYTES 1024
+
+/* A node disconnects a client that stops reading (LIMIT_STREAM_STUCK_MS), but an uploader can pause
+ * for minutes. While its pipe is full, the command therefore reads AHEAD_BYTES into memory every
+ * AHEAD_MS. That rate is high enough for the node to see progress through large TCP buffers. */
+#define AHEAD_MS        4000
+#define AHEAD_BYTES     (1u << 20)
+#define AHEAD_MAX_BYTES (120u << 20)
 
 struct download {
     const struct options *o;
@@ -37,9 +47,11 @@ struct download {
     char filtered[PATH_MAX];
     struct control_call call;
     int fd;              /* The open partial file, or standard output. */
+    bool is_pipe;        /* If true, fd is a non-blocking descriptor of standard output. */
     bool is_quiet;       /* If true, the summary of the verified backup is not printed. */
     struct bytes tail;   /* The last bytes written to fd, at most ERROR_MAX_BYTES. */
     struct bytes buffer; /* Received bytes that are not yet processed. */
+    enum status ahead;   /* The result of reading ahead. read_more() reports an error. */
     struct control_reply reply;
     struct progress progress;
 };
@@ -70,10 +82,18 @@ fail_closed(struct download *d)
 static enum ctl_exit
 read_more(struct download *d)
 {
-    enum status st = control_read(d->o, &d->call, &d->buffer);
+    enum status st = d->ahead != ST_OK ? d->ahead : control_read(d->o, &d->call, &d->buffer);
     if (st == ST_TIMEOUT)
         return ctl_fail(d->o, CTL_TIMEOUT, "timed out waiting for the node");
     return st == ST_OK ? CTL_DONE : fail_closed(d);
+}
+
+static void
+read_ahead(struct download *d, uint64_t left_bytes)
+{
+    uint64_t goal = min_u64(d->buffer.size + AHEAD_BYTES, min_u64(left_bytes, AHEAD_MAX_BYTES));
+    while (d->ahead == ST_OK && d->buffer.size < goal)
+        d->ahead = control_read(d->o, &d->call, &d->buffer);
 }
 
 static void
@@ -144,14 +164,24 @@ open_partial(struct download *d)
     return CTL_DONE;
 }
 
+/* Moves size bytes from the buffer to d->fd, or fewer if d->fd is non-blocking and is full after
+ * AHEAD_MS. */
 static enum ctl_exit
 write_out(struct download *d, size_t size)
 {
+    uint64_t deadline_ms = now_monotonic_ms() + AHEAD_MS;
     size_t done = 0;
     while (done < size) {
         ssize_t n = write(d->fd, d->buffer.data + done, size - done);
         if (n < 0 && errno == EINTR)
             continue;
+        if (n < 0 && errno == EAGAIN && d->is_pipe) {
+            struct pollfd p = {.fd = d->fd, .events = POLLOUT};
+            int wait_ms = (int)excess_u64(deadline_ms, now_monotonic_ms());
+            if (wait_ms == 0 || poll(&p, 1, wait_ms) == 0)
+                size = done;
+            continue;
+        }
         if (n < 0)
             return fail_file(d, d->partial);
         done += (size_t)n;
@@ -170,11 +200,15 @@ receive(struct download *d)
     uint64_t total = d->reply.stream_bytes;
     uint64_t left = total;
     while (left > 0) {
-        size_t part = d->buffer.size < left ? d->buffer.size : (size_t)left;
+        size_t before = d->buffer.size;
+        size_t part = before < left ? before : (size_t)left;
         enum ctl_exit code = part > 0 ? write_out(d, part) : read_more(d);
         if (code != CTL_DONE)
             return code;
-        left -= part;
+        uint64_t written = excess_u64(before, d->buffer.size);
+        left -= written;
+        if (written < part)
+            read_ahead(d, left);
         ctl_progress_update(&d->progress, total - left, total);
         ctl_advanced(d->o);
     }
@@ -377,6 +411,23 @@ copy_filtered(struct download *d)
     return code;
 }
 
+/* Streams the backup to standard output. A pipe is reopened, because O_NONBLOCK on the inherited
+ * descriptor would affect other processes. If that fails, the command does not read ahead. */
+static enum ctl_exit
+copy_stream(struct download *d)
+{
+    struct stat st;
+    bool is_fifo = fstat(d->fd, &st) == 0 && S_ISFIFO(st.st_mode);
+    int fd = is_fifo ? open("/proc/self/fd/1", O_WRONLY | O_NONBLOCK | O_CLOEXEC) : -1;
+    d->is_pipe = fd >= 0;
+    if (d->is_pipe)
+        d->fd = fd;
+    enum ctl_exit code = download_state(d);
+    if (d->is_pipe)
+        (void)close(fd);
+    return code;
+}
+
 static enum ctl_exit
 backup_to_stdout(const struct options *o)
 {
@@ -386,7 +437,7 @@ backup_to_stdout(const struct options *o)
                         "'backup -' writes binary data to standard output: redirect it "
                         "to a file or a pipe, and do not use --json");
     bool is_part = o->queue != NULL || o->has_no_secrets;
-    enum ctl_exit code = is_part ? copy_filtered(&d) : download_state(&d);
+    enum ctl_exit code = is_part ? copy_filtered(&d) : copy_stream(&d);
     download_fini(&d);
     return code;
 }

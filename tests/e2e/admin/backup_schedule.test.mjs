@@ -195,6 +195,17 @@ test("a manual backup with options is recorded", () => {
   assert.doesNotMatch(printed("backup d --with-archive --yes"), /not recorded/);
 });
 
+test("a receiver may pause for longer than a node waits", { skip: !process.env.HOLDFAST_LONG }, async () => {
+  const publisher = await cluster.publisher();
+  for (let i = 0; i < 600; i++) await publisher.ask({ body: `${i}`.padEnd(60000, "x"), durability: 1 });
+  publisher.drop();
+  const [remote] = blocks("Run the timer on another machine");
+  writeFileSync(path("remote.conf"), remote.replace(/https\S+/, cluster.info.nodes[2].admin));
+  sh(`mkdir remote; BACKUP_COMMAND='sleep 45; cat >"$BACKUP_FILE"'
+      BACKUP_DIR=$PWD/remote ${SCRIPT} remote.conf & ${SCRIPT} /dev/null; wait $!`);
+  for (const dir of ["backups", "remote"]) assert.match(sh(`holdfastctl backup verify ${dir}/*`), /demo +601 messages/);
+});
+
 test("systemd accepts the units", { skip: Boolean(spawnSync("systemd-analyze", ["--version"]).error) }, () => {
   sh(`cp ${root}/deploy/systemd/holdfast-backup.* .; sed -i 's|^ExecStart=.*|ExecStart=${SCRIPT}|' *.service`);
   assert.doesNotMatch(sh("systemd-analyze verify --man=no ./holdfast-backup.*"), /holdfast-backup/);
