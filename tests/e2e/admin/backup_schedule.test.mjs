@@ -96,6 +96,7 @@ test("an attempt with a broken configuration makes the cluster expect backups", 
 for (const [name, settings, error] of [
   ["a misspelled setting", () => "BACKUP_COMAND=age", /no setting BACKUP_COMAND/],
   ["a node that is down", () => "BACKUP_OPTIONS='--socket /nonexistent'", /nonexistent/],
+  ["a missing directory", () => "BACKUP_DIR+=/new", /does not exist/],
   ["a truncated stream", () => spoiled("head -c -1") + COMMITTING, /incomplete/],
   ["a corrupt stream", () => spoiled("sed s/confidential/CONFIDENTIAL/") + COMMITTING, /at offset/],
   ["an error after the last byte", () => spoiled("cat; exit 1") + COMMITTING, /the backup failed/],
@@ -125,11 +126,19 @@ test("a hung backup excludes a second one, and SIGTERM does not commit it", asyn
     await until(() => statSync(path("backups/.partial")).size > 0);
     assert.match((await backup("")).errors, /another backup is running/);
     assert.ok(existsSync(path("backups/.partial")));
+    assert.equal(readFileSync(`/proc/${first.child.pid}/oom_score_adj`, "utf8"), "1000\n");
   } finally {
     first.child.kill();
   }
   assert.equal((await first).code, 1);
   assert.deepEqual(files(), OLD);
+});
+
+test("root leaves no files in another user's directory", async (t) => {
+  mkdirSync(path("foreign"));
+  if (spawnSync("chown", ["65534", path("foreign")]).status !== 0) return t.skip("needs root");
+  assert.match((await backup(`BACKUP_DIR=${path("foreign")}`)).errors, /could not read root's files/);
+  assert.deepEqual(readdirSync(path("foreign")), []);
 });
 
 test("a job that has never succeeded is a problem until backups are turned off", async () => {
