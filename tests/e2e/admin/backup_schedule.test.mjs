@@ -182,9 +182,12 @@ test("the recipe for restic stores only complete backups", { skip: !process.env.
   const settings = recipe.replace(/s3:\S+/, path("repository"));
   const local = files();
   sh(`${settings}echo secret >restic.password; restic init`);
-  const truncate = `head -c -1; until ls ${path("repository/locks")} | grep -q .; do sleep 0.1; done`;
+  const truncate = `head -c -1; until ls ${path("repository/locks")} | grep -qv tmp; do sleep 0.1; done`;
   assert.notEqual((await backup(spoiled(truncate) + settings)).code, 0);
   assert.deepEqual(readdirSync(path("repository/snapshots")), []);
+  // The lock is stale only after init has reaped the killed process.
+  const [, pid] = sh(`${settings}restic --no-lock cat lock $(ls repository/locks)`).match(/"pid": *(\d+)/);
+  await until(() => !existsSync(`/proc/${pid}`));
   await succeeds(settings);
   assert.match(sh(settings + readBack), /demo +1 messages/);
   assert.deepEqual(files(), local);
