@@ -256,14 +256,15 @@ enum status rlog_change_members(struct rlog *r,
                                 uint64_t *ret_index) MUST_USE;
 
 /* Returns true if the node has only the initial data from `holdfastctl data init`,
- * which is entry 1 in term 1. */
-bool rlog_is_new(const struct rlog *r);
+ * which is entry 1 in term 1.
+ * If restored_index is not 0, the initial data is a restored snapshot with that index. */
+bool rlog_is_new(const struct rlog *r, uint64_t restored_index);
 /* Prevents a node that has only the initial data (rlog_is_new()) from voting until it
  * has caught up with a leader (rule GATE_STRICT in docs/internals/raft.md). Call it if
  * the other nodes already have more data, because this node may then be a voter that
  * lost its disk and was initialized again. Returns false and does nothing if the node
  * has more than the initial data. */
-bool rlog_mark_empty(struct rlog *r);
+bool rlog_mark_empty(struct rlog *r, uint64_t restored_index);
 
 /* ---- Snapshots ---- */
 

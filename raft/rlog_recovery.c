@@ -47,16 +47,18 @@ rlog_members_committed(const struct rlog *r)
 }
 
 bool
-rlog_is_new(const struct rlog *r)
+rlog_is_new(const struct rlog *r, uint64_t restored_index)
 {
-    return !r->is_stopped && !r->options.is_rejoining && r->snapshot.index == 0 &&
-           r->log.last <= 1 && raft_current_term(&r->raft) <= 1;
+    uint64_t index = restored_index != 0 ? restored_index : 1;
+    uint64_t term = restored_index != 0 ? r->snapshot.term : 1;
+    return !r->is_stopped && !r->options.is_rejoining && r->snapshot.index == restored_index &&
+           r->log.last <= index && raft_current_term(&r->raft) <= term;
 }
 
 bool
-rlog_mark_empty(struct rlog *r)
+rlog_mark_empty(struct rlog *r, uint64_t restored_index)
 {
-    if (!rlog_is_new(r))
+    if (!rlog_is_new(r, restored_index))
         return false;
     r->options.is_rejoining = true;
     rlog_recovery_begin(r);

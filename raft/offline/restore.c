@@ -170,7 +170,9 @@ disk_restore_finish(struct disk_restore *s,
 }
 
 enum status
-disk_read_backup_id(const char *dir, uint8_t ret_backup_id[DISK_BACKUP_ID_BYTES])
+disk_read_backup_id(const char *dir,
+                    uint8_t ret_backup_id[DISK_BACKUP_ID_BYTES],
+                    uint64_t *ret_index)
 {
     uint8_t bytes[BACKUP_ID_FILE_BYTES];
     int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -188,5 +190,6 @@ disk_read_backup_id(const char *dir, uint8_t ret_backup_id[DISK_BACKUP_ID_BYTES]
         get_u32(bytes + BACKUP_ID_FILE_BYTES - 4) != crc32c(0, bytes, BACKUP_ID_FILE_BYTES - 4))
         return ST_CORRUPT;
     memcpy(ret_backup_id, bytes + 16, DISK_BACKUP_ID_BYTES);
+    *ret_index = get_u64(bytes + 32);
     return ST_OK;
 }

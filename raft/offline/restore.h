@@ -45,9 +45,10 @@ enum status disk_restore_finish(struct disk_restore *s,
 /* Frees s, which may be NULL, without completing the directory. */
 void disk_restore_abandon(struct disk_restore *s);
 
-/* Reads the backup id of a data directory. Returns ST_NOTFOUND if it was not restored
+/* Reads a data directory's backup id and that backup's log index. Returns ST_NOTFOUND if it was not restored
  * from a backup, ST_CORRUPT or ST_IO. */
 enum status disk_read_backup_id(const char *dir,
-                                uint8_t ret_backup_id[DISK_BACKUP_ID_BYTES]) MUST_USE;
+                                uint8_t ret_backup_id[DISK_BACKUP_ID_BYTES],
+                                uint64_t *ret_index) MUST_USE;
 
 #endif

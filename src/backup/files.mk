@@ -1,6 +1,7 @@
 # The backup file format, and the loading and verification of backups.
 noinst_LIBRARIES += src/backup/libbackup.a
 src_backup_libbackup_a_SOURCES = \
+	src/backup/admin_key.c src/backup/admin_key.h \
 	src/backup/export.c src/backup/export.h \
 	src/backup/format.c src/backup/format.h \
 	src/backup/load.c src/backup/load.h \

@@ -2,6 +2,7 @@
  * resulting state. */
 #include "backup/load.h"
 
+#include "backup/admin_key.h"
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/text/plural.h"
@@ -126,7 +127,7 @@ check_state(const struct backup_options *o, const struct loaded_backup *l)
 int
 backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
 {
-    struct loaded_backup l = {.file = fopen(o->file, "rbe")};
+    struct loaded_backup l = {.file = strcmp(o->file, "-") == 0 ? stdin : fopen(o->file, "rbe")};
     if (l.file == NULL)
         return backup_fail(o, errno == ENOENT ? EXIT_NOT_FOUND : EXIT_FAILED, "%s: %s",
                            backup_name(o), strerror(errno));
@@ -327,7 +328,13 @@ backup_print_json(const struct backup_options *o, const struct loaded_backup *l,
     json_put_u64(&w, "saved_sessions", t.saved_sessions);
     json_put_u64(&w, "backlog_segments", backlog_file_count(l->state));
     json_put_u64(&w, "backlog_bytes", backlog_file_bytes(l->state));
-    put_queues(&w, l);
+    /* The setup commands pass a key. They need no list of queues, which can be very long. */
+    if (o->admin_key != NULL) {
+        json_put_bool(&w, "accepts_admin_key", backup_accepts_admin_key(l->state, o->admin_key));
+        json_put_u64(&w, "snapshot_crc", l->info.snapshot_crc);
+    } else {
+        put_queues(&w, l);
+    }
     if (origin != NULL)
         json_put_string(&w, "origin", origin);
     json_object_end(&w);

@@ -20,6 +20,9 @@ struct backup_options {
     bool has_no_secrets;
     /* The configuration of the node for backup_restore(). */
     const struct config *config;
+    /* ID:SECRET or NULL. backup_check() reports whether the backup accepts this admin key, and
+     * backup_restore() adds the key if it is missing. */
+    const char *admin_key;
     bool is_json;
 };
 

@@ -32,8 +32,8 @@ file_read(const char *path, size_t max_bytes, struct bytes *out)
     return out->size - begin <= max_bytes ? ST_OK : ST_RANGE;
 }
 
-static bool
-write_all(int fd, struct slice text)
+bool
+file_write_all(int fd, struct slice text)
 {
     size_t done = 0;
     while (done < text.size) { /* Bounded by text.size. */
@@ -42,7 +42,7 @@ write_all(int fd, struct slice text)
             return false;
         done += (size_t)n;
     }
-    return fsync(fd) == 0;
+    return true;
 }
 
 enum status
@@ -51,7 +51,7 @@ file_create(const char *path, struct slice text)
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return errno == EEXIST ? ST_EXISTS : ST_IO;
-    bool is_valid = write_all(fd, text);
+    bool is_valid = file_write_all(fd, text) && fsync(fd) == 0;
     int error = errno;
     if (close(fd) != 0 && is_valid) {
         is_valid = false;
@@ -66,10 +66,21 @@ file_create(const char *path, struct slice text)
 bool
 file_is_empty_dir(const char *path)
 {
+    return file_is_empty_dir_at(AT_FDCWD, path);
+}
+
+bool
+file_is_empty_dir_at(int dir_fd, const char *path)
+{
     const struct dirent *entry;
-    DIR *listing = opendir(path);
-    if (listing == NULL)
+    int fd = openat(dir_fd, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
         return errno == ENOENT;
+    DIR *listing = fdopendir(fd);
+    if (listing == NULL) {
+        (void)close(fd);
+        return false;
+    }
     bool is_empty = true;
     while (is_empty && (entry = readdir(listing)) != NULL)
         is_empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||

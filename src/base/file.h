@@ -15,5 +15,9 @@ enum status file_create(const char *path, struct slice text) MUST_USE;
  * ignored, so that the root of a new volume counts as empty. Returns false if path cannot
  * be opened as a directory for another reason. */
 bool file_is_empty_dir(const char *path);
+/* Works like file_is_empty_dir() for a path that is relative to the directory dir_fd. */
+bool file_is_empty_dir_at(int dir_fd, const char *path);
+/* Writes all of text to fd. Returns false with errno set on failure. */
+bool file_write_all(int fd, struct slice text) MUST_USE;
 
 #endif

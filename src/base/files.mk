@@ -23,6 +23,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/reserved_name.h \
 	src/base/status.c src/base/status.h \
 	src/base/tls/tls_pace.c src/base/tls/tls_pace.h \
+	src/base/user/owner.c src/base/user/owner.h \
 	src/base/uuid.c src/base/uuid.h \
 	src/base/version.c src/base/version.h \
 	src/base/container/heap.c src/base/container/heap.h \

@@ -112,6 +112,8 @@ static char
 list_separator(const struct parameter *p)
 {
     size_t size = strlen(p->value);
+    if (p->is_repeated)
+        return '\n';
     return size > 4 && strcmp(p->value + size - 3, "...") == 0 ? p->value[size - 4] : '\0';
 }
 
@@ -124,12 +126,18 @@ set_value(struct options *o, const struct parameter *p, const char *text, char *
     if (p->type == TYPE_NUMBER)
         return quantity_parse(slice_from_text(text), parameter_unit(p), field);
     if (o->given[p->id] && list_separator(p) != '\0') {
+        const char *earlier = option_text(o, p->id);
+        size_t size = strlen(earlier) + 1;
+        /* The list that was joined last grows in place. */
+        if (size <= o->lists_used && earlier == o->lists + o->lists_used - size)
+            o->lists_used -= size;
         char *joined = o->lists + o->lists_used;
-        size_t left = sizeof o->lists - o->lists_used;
-        int size = snprintf(joined, left, "%s%c%s", option_text(o, p->id), list_separator(p), text);
-        if (size < 0 || (size_t)size >= left)
+        if (size + strlen(text) >= sizeof o->lists - o->lists_used)
             return options_fail(error, "the combined values of --%s are too long", p->name);
-        o->lists_used += (size_t)size + 1;
+        memmove(joined, earlier, size);
+        joined[size - 1] = list_separator(p);
+        memcpy(joined + size, text, strlen(text) + 1);
+        o->lists_used += size + strlen(text) + 1;
         text = joined;
     }
     *(const char **)field = text;

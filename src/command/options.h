@@ -59,6 +59,7 @@ struct parameter {
     uint64_t min;
     uint64_t max;
     bool is_required;
+    bool is_repeated; /* True if each use of the option adds a line to its value. */
     /* True for a command's only argument if a JSON request may begin it with "--". */
     bool is_free_text;
     /* An fnmatch() pattern that distinguishes an optional argument from a queue name, or NULL. */

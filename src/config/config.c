@@ -83,6 +83,7 @@ static const struct key KEYS[] = {
     {"initial-admin-key", KEY_ACCESS_KEY, offsetof(struct config, initial_admin_key), 0, 0, false},
     {"initial-admin-key-file", KEY_SECRET_FILE, offsetof(struct config, initial_admin_key_file), 0,
      0, false},
+    TEXT_KEY("one-time-admin-key-file", one_time_key_file, false),
     {"initial-cluster", KEY_MEMBERS, offsetof(struct config, initial_cluster), 0, 0, true},
     TEXT_KEY("data-dir", data_dir, true),
     {"cluster-listen", KEY_ADDRESS, offsetof(struct config, cluster_listen), 0, 0, true},
@@ -607,6 +608,19 @@ config_read(const char *path, char *error, size_t error_size, struct config **re
     if (st == ST_OK && strcmp(path, CONFIG_ENVIRONMENT) != 0)
         st = read_file(&r, path, error, error_size);
     return finish(&r, st, error, error_size, ret_config);
+}
+
+char *
+config_read_key_file(const char *path, char *error, size_t error_size)
+{
+    struct reading r = {.config = config_new(path), .source = SOURCE_PROGRAM};
+    char *key = NULL;
+    if (set_value(&r, "initial-admin-key-file", path))
+        key = mem_copy_text(r.config->initial_admin_key);
+    else /* The message begins with the name of the configuration key. */
+        (void)snprintf(error, error_size, "%s", r.what + strcspn(r.what, " ") + 1);
+    config_free(r.config);
+    return key;
 }
 
 enum status

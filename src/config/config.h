@@ -70,6 +70,8 @@ struct config {
     char *initial_admin_key;  /* "ID:SECRET", or NULL. */
     /* The file that initial_admin_key was read from, or NULL. */
     char *initial_admin_key_file;
+    /* The file with an initial admin key that the node has yet to delete, or NULL. */
+    char *one_time_key_file;
     struct rlog_members initial_cluster;
     char *data_dir;
     struct config_listen listen[LISTENER_COUNT];
@@ -118,6 +120,13 @@ struct config {
  * invalid. In both cases, error receives a message such as "FILE:LINE: reason". */
 enum status
 config_read(const char *path, char *error, size_t error_size, struct config **ret_config) MUST_USE;
+
+/* The permissions of an initial admin key. */
+#define CONFIG_ADMIN_RULES "*:publish,consume,inspect,manage,admin"
+
+/* Reads a file that contains ID:SECRET. The caller frees the key with mem_free_secret(). Returns
+ * NULL and writes a message to error if the file is unreadable or invalid. */
+char *config_read_key_file(const char *path, char *error, size_t error_size) MUST_USE;
 
 struct config_value {
     const char *key;

@@ -39,7 +39,7 @@ node_features(const struct node *n)
     return CLUSTER_FEATURE_FORMAT_VERSION(FORMAT_VERSION_CURRENT) |
            CLUSTER_FEATURE_BACKUP_ID(n->backup_id) |
            (node_is_joining(n) ? CLUSTER_FEATURE_EMPTY : 0) |
-           (rlog_is_new(r) || rlog_is_blank(r) ? CLUSTER_FEATURE_NEW : 0);
+           (rlog_is_new(r, n->restored_index) || rlog_is_blank(r) ? CLUSTER_FEATURE_NEW : 0);
 }
 
 static void
@@ -207,10 +207,11 @@ node_on_peer_hello(struct node *n, uint64_t peer)
     /* If this node is newly initialized but a peer already has data, this node may be a
      * voter that lost its disk, so it must not vote until it has caught up. A node with
      * auto-init needs no such check, because it asked all members for their data before
-     * it initialized its directory. */
-    if (n->config->is_auto_init || cluster_peer(n->cluster, peer, &info) != ST_OK ||
+     * it initialized its directory, unless a restore created that directory. */
+    if ((n->config->is_auto_init && n->restored_index == 0) ||
+        cluster_peer(n->cluster, peer, &info) != ST_OK ||
         (info.features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_EMPTY)) != 0 ||
-        !rlog_mark_empty(replica_rlog(n->replica)))
+        !rlog_mark_empty(replica_rlog(n->replica), n->restored_index))
         return;
     log_event(LOG_WARN, "node.empty_data_dir", "peer=%llu detail=%s consequence=%s",
               (unsigned long long)peer,

@@ -76,7 +76,8 @@ struct node {
     struct archive_scan *archive_tasks;
     struct command *backlog_drop; /* The "backlog drop" in progress, or NULL. */
     struct backup *backup;        /* The backup in progress, or NULL. */
-    uint32_t backup_id; /* Identifies the backup that the node was restored from, or is 0. */
+    uint32_t backup_id;      /* Identifies the backup that the node was restored from, or is 0. */
+    uint64_t restored_index; /* The last log index in that backup, or 0. */
     struct endpoints *endpoints; /* NULL if metrics-listen is not set. */
     struct commit_watch watch;
     struct diagnostics diagnostics;

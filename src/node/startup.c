@@ -9,6 +9,10 @@
 #include "raft/offline/restore.h"
 #include "replica/storage.h"
 
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
 void
 node_scan_progress_cb(void *ctx, uint64_t done, uint64_t total)
 {
@@ -88,7 +92,7 @@ void
 node_read_backup_id(struct node *n)
 {
     uint8_t origin[DISK_BACKUP_ID_BYTES];
-    enum status st = disk_read_backup_id(n->config->data_dir, origin);
+    enum status st = disk_read_backup_id(n->config->data_dir, origin, &n->restored_index);
     if (st == ST_OK)
         n->backup_id = get_u32(origin) | 1; /* 0 is reserved for "not restored". */
     else if (st != ST_NOTFOUND)
@@ -98,12 +102,33 @@ node_read_backup_id(struct node *n)
                             "different backup"));
 }
 
+/* Deletes one-time-admin-key-file if the cluster's first key is committed. Only the state of a
+ * leader can contain uncommitted changes. */
+static void
+delete_one_time_key(struct node *n)
+{
+    const struct broker *b = replica_broker(n->replica);
+    struct config *c = n->config;
+    struct rlog_status log;
+    if (c->one_time_key_file == NULL || replica_state(n->replica)->next_key == KEY_FIRST)
+        return;
+    rlog_get_status(replica_rlog(n->replica), &log);
+    if (broker_is_leading(b) && (!broker_is_settled(b) || log.commit_index < log.last_index))
+        return;
+    if (unlink(c->one_time_key_file) != 0 && errno != ENOENT)
+        log_event(LOG_WARN, "keys.file_remains", "file=%s detail=%s",
+                  log_quote(c->one_time_key_file), log_quote(strerror(errno)));
+    mem_free(c->one_time_key_file);
+    c->one_time_key_file = NULL;
+}
+
 void
 node_create_initial_key(struct node *n)
 {
     struct broker *b = replica_broker(n->replica);
-    struct record_access key = {.rules = slice_from_text("*:publish,consume,inspect,manage,admin")};
+    struct record_access key = {.rules = slice_from_text(CONFIG_ADMIN_RULES)};
     uint64_t batch = 0;
+    delete_one_time_key(n);
     /* Access key numbers are never reused, so next_key equals KEY_FIRST only if the cluster
      * has never had a key. If a failover loses the record that creates the key, next_key
      * reverts and the next leader retries. Backups preserve next_key. */

@@ -1,10 +1,11 @@
-/* Selects the user for --check-config from --user, the current user, the systemd unit
+/* Selects the node's user from --user, the current user, the systemd unit
  * or the owner of the data directory. */
 #include "offline/check_user.h"
 
 #include <errno.h>
 #include <glob.h>
-#include <grp.h>
+#include <libgen.h>
+#include <limits.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -130,47 +131,94 @@ name_id(uid_t id, struct config_user *u)
         (void)snprintf(u->name, sizeof u->name, "%u", (unsigned)id);
 }
 
-static void
-choose(const struct config *c, const char *named, struct config_user *u)
+static bool
+fail(const char *action, const char *object)
 {
-    struct stat data;
+    (void)fprintf(stderr, "holdfastd: cannot %s %s: %s\n", action, object, strerror(errno));
+    return false;
+}
+
+static bool
+choose(const struct config *c,
+       const char *dir,
+       const char *named,
+       struct config_user *u,
+       struct owner *ret_owner)
+{
+    memset(u, 0, sizeof *u);
     if (named != NULL) {
         (void)snprintf(u->name, sizeof u->name, "%s", named);
         (void)snprintf(u->reason, sizeof u->reason, "--user");
-    } else if (geteuid() != 0) {
-        name_id(geteuid(), u);
-        (void)snprintf(u->reason, sizeof u->reason, "the current user");
-    } else if (config_user_of_unit("", c->file, u) == ST_OK) {
-        return;
-    } else if (stat(c->data_dir, &data) == 0) {
-        name_id(data.st_uid, u);
-        (void)snprintf(u->reason, sizeof u->reason, "the owner of %.400s", c->data_dir);
-    } else {
-        name_id(0, u);
-        (void)snprintf(u->reason, sizeof u->reason,
-                       "the current user; use --user to select another");
+    } else if (geteuid() != 0 || c == NULL || strcmp(dir, c->data_dir) != 0 ||
+               config_user_of_unit("", c->file, u) != ST_OK) {
+        if (!owner_of(dir, ret_owner))
+            return fail("safely follow the path", dir);
+        bool is_self = ret_owner->uid == OWNER_SELF.uid;
+        name_id(is_self ? geteuid() : ret_owner->uid, u);
+        if (is_self)
+            (void)snprintf(u->reason, sizeof u->reason, "the current user%s",
+                           geteuid() == 0 ? "; use --user to select another" : "");
+        else
+            (void)snprintf(u->reason, sizeof u->reason, "the owner of %.400s", dir);
+        return true;
     }
+    if (find(u->name, &ret_owner->uid, &ret_owner->gid))
+        return true;
+    (void)fprintf(stderr, "holdfastd: user '%s' does not exist (%s)\n", u->name, u->reason);
+    return false;
 }
 
 enum status
 config_user_become(const struct config *c, const char *named, struct config_user *ret_user)
 {
-    memset(ret_user, 0, sizeof *ret_user);
-    choose(c, named, ret_user);
-    uid_t uid;
-    gid_t gid;
-    if (!find(ret_user->name, &uid, &gid)) {
-        (void)fprintf(stderr, "holdfastd: user '%s' does not exist (%s)\n", ret_user->name,
-                      ret_user->reason);
+    struct owner owner;
+    if (!choose(c, c->data_dir, named, ret_user, &owner))
         return ST_DENIED;
-    }
-    if (uid == geteuid())
+    if (owner_become(owner))
         return ST_OK;
-    if (initgroups(ret_user->name, gid) != 0 || setresgid(gid, gid, gid) != 0 ||
-        setresuid(uid, uid, uid) != 0) {
-        (void)fprintf(stderr, "holdfastd: only root can run the check as user '%s' (%s): %s\n",
-                      ret_user->name, ret_user->reason, strerror(errno));
-        return ST_DENIED;
-    }
-    return ST_OK;
+    (void)fprintf(stderr, "holdfastd: only root can run the check as user '%s' (%s): %s\n",
+                  ret_user->name, ret_user->reason, strerror(errno));
+    return ST_DENIED;
+}
+
+bool
+config_user_find(const struct config *c, const char *dir, struct owner *ret_owner)
+{
+    struct config_user user;
+    return choose(c, dir, NULL, &user, ret_owner);
+}
+
+bool
+config_user_enter(const struct config *c, const char *dir, bool may_create)
+{
+    struct config_user user;
+    struct owner owner;
+    if (!choose(c, dir, NULL, &user, &owner))
+        return false;
+    if (may_create && !owner_claim_dir(dir, 0700, owner))
+        return fail("create", dir);
+    if (!owner_become(owner))
+        return fail("switch to the user", user.name);
+    if (owner.uid == OWNER_SELF.uid || access(dir, R_OK | W_OK | X_OK) == 0 || errno != EACCES)
+        return true;
+    (void)fprintf(stderr,
+                  "holdfastd: the node's user %s cannot use %s: run 'chown -R %s: %s', and check "
+                  "the directories above it\n",
+                  user.name, dir, user.name, dir);
+    return false;
+}
+
+bool
+config_user_enter_node(const struct config *c)
+{
+    char socket[PATH_MAX];
+    struct owner owner;
+    (void)snprintf(socket, sizeof socket, "%s", c->control_socket);
+    const char *dir = dirname(socket);
+    if (!config_user_find(c, c->data_dir, &owner))
+        return false;
+    if (strncmp(dir, "/run/", 5) == 0 && access(dir, F_OK) != 0 &&
+        !owner_claim_dir(dir, 0750, owner))
+        return fail("create", dir);
+    return config_user_enter(c, c->data_dir, c->is_auto_init);
 }

@@ -4,6 +4,7 @@
 
 #include "base/exit_code.h"
 #include "base/json/json.h"
+#include "offline/check_user.h"
 #include "offline/data_archive.h"
 #include "offline/data_backlog.h"
 #include "offline/log_trial.h"
@@ -11,8 +12,6 @@
 #include "raft/offline/check.h"
 
 #include <errno.h>
-#include <grp.h>
-#include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -29,42 +28,6 @@ data_fail(enum status st, const struct disk_error *e)
     if (st == ST_NOTFOUND)
         return EXIT_NOT_FOUND;
     return st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED;
-}
-
-/* Stats dir, or its parent if dir does not exist yet. */
-static bool
-find_owner(const char *dir, struct stat *ret_owner)
-{
-    char parent[PATH_MAX];
-    if (stat(dir, ret_owner) == 0)
-        return true;
-    (void)snprintf(parent, sizeof parent, "%s", dir);
-    return errno == ENOENT && stat(dirname(parent), ret_owner) == 0;
-}
-
-int
-data_become_owner(const char *dir)
-{
-    struct stat owner;
-    if (geteuid() != 0 || !find_owner(dir, &owner) || owner.st_uid == 0)
-        return EXIT_DONE;
-    if (setgroups(0, NULL) == 0 && setgid(owner.st_gid) == 0 && setuid(owner.st_uid) == 0)
-        return EXIT_DONE;
-    (void)fprintf(stderr,
-                  "holdfastd: %s belongs to user %u, but switching to that user failed: %s\n", dir,
-                  (unsigned)owner.st_uid, strerror(errno));
-    return EXIT_FAILED;
-}
-
-int
-data_chown_file(const char *path, const char *dir)
-{
-    struct stat owner;
-    if (geteuid() != 0 || !find_owner(dir, &owner) || owner.st_uid == 0 ||
-        chown(path, owner.st_uid, owner.st_gid) == 0)
-        return EXIT_DONE;
-    (void)fprintf(stderr, "holdfastd: %s: %s\n", path, strerror(errno));
-    return EXIT_FAILED;
 }
 
 struct disk_options
@@ -377,7 +340,7 @@ data_repair(const struct data_options *options)
     struct disk_options disk = data_disk_options(options, boot_id);
     struct disk_error error;
     struct disk_repair m;
-    if (data_become_owner(options->dir) != EXIT_DONE)
+    if (!config_user_enter(options->config, options->dir, false))
         return EXIT_FAILED;
     enum status st = disk_repair_plan(&disk, &m, &error);
     if (st != ST_OK)

@@ -39,15 +39,6 @@ int data_skip_record(const struct data_options *options);
  * treated as if its machine had crashed. */
 struct disk_options data_disk_options(const struct data_options *o, char *boot_id);
 
-/* If the process runs as root, permanently switches to the owner of dir, or of its
- * parent if dir does not exist. Call it before writing to a data directory, because the
- * node could not open files that belong to root. Returns EXIT_DONE, or prints an error
- * and returns EXIT_FAILED. */
-int data_become_owner(const char *dir) MUST_USE;
-/* If the process runs as root, changes the owner of path to the user that
- * data_become_owner() would select for dir. Returns EXIT_DONE, or prints an error and
- * returns EXIT_FAILED. */
-int data_chown_file(const char *path, const char *dir) MUST_USE;
 /* Prints the error to stderr and returns the exit code that corresponds to st. */
 int data_fail(enum status st, const struct disk_error *e);
 /* Returns true if is_confirmed is set or the user confirms at a prompt. Returns false

@@ -8,6 +8,7 @@
  * the same hash, and a node that applied the original entry has a different one, so the
  * consistency check finds a node that the operator forgot. */
 #include "base/exit_code.h"
+#include "offline/check_user.h"
 #include "offline/data.h"
 #include "offline/log_trial.h"
 #include "queue/record/record_skip.h"
@@ -220,7 +221,7 @@ data_skip_record(const struct data_options *options)
     char boot_id[DISK_BOOT_ID_MAX + 1];
     struct skip s = {.options = options, .disk = data_disk_options(options, boot_id)};
     struct disk_error error;
-    if (data_become_owner(options->dir) != EXIT_DONE)
+    if (!config_user_enter(options->config, options->dir, false))
         return EXIT_FAILED;
     enum status st = disk_entries_open(&s.disk, true, &s.entries, &error);
     int code = st == ST_OK ? skip_or_explain(&s) : data_fail(st, &error);

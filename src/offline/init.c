@@ -3,6 +3,7 @@
 
 #include "base/exit_code.h"
 #include "base/json/json.h"
+#include "offline/check_user.h"
 #include "offline/data.h"
 #include "raft/disk/disk.h"
 #include "raft/members.h"
@@ -40,7 +41,7 @@ init_data(const struct config *c, bool is_json)
                       (unsigned long long)c->node_id);
         return EXIT_FAILED;
     }
-    if (data_become_owner(c->data_dir) != EXIT_DONE)
+    if (!config_user_enter(c, c->data_dir, true))
         return EXIT_FAILED;
     config_cluster_id(c, cluster_id);
     /* With auto-init, leave the log empty. The node writes the first entry itself,

@@ -8,6 +8,7 @@
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/text/text.h"
+#include "offline/check_user.h"
 #include "offline/data.h"
 #include "offline/init.h"
 #include "raft/disk/disk.h"
@@ -54,16 +55,17 @@ static int
 put_file(const struct json_object *o, const char *key, const char *path, const struct config *c)
 {
     struct bytes text = {0};
+    struct owner owner;
     int code = EXIT_DONE;
+    if (!config_user_find(c, c->data_dir, &owner))
+        return EXIT_FAILED;
     if (access(path, F_OK) != 0) {
         if (!find_text(o, key, &text))
             code = fail("%s does not exist and is not included in the invitation (run "
                         "'cluster invite' with --ca-cert and --ca-key to include it)",
                         path);
-        else if (file_create(path, slice_of(text.data, text.size - 1)) != ST_OK)
+        else if (!owner_write(path, (const char *)text.data, 0600, owner, false))
             code = fail("%s: %s", path, strerror(errno));
-        else
-            code = data_chown_file(path, c->data_dir);
     }
     bytes_fini(&text);
     return code;
@@ -188,7 +190,7 @@ join_cluster(const struct config *c, const char *invite, bool is_json)
     }
     if (code != EXIT_DONE)
         return code;
-    if (data_become_owner(c->data_dir) != EXIT_DONE)
+    if (!config_user_enter(c, c->data_dir, true))
         return EXIT_FAILED;
     config_cluster_id(c, cluster_id);
     enum status st = disk_join(c->data_dir, c->node_id, cluster_id, &error);

@@ -6,6 +6,7 @@
 #include "base/crc32c.h"
 #include "base/exit_code.h"
 #include "base/json/json.h"
+#include "offline/check_user.h"
 #include "offline/data.h"
 #include "offline/data_backlog.h"
 #include "queue/record/salvage.h"
@@ -151,7 +152,7 @@ recover(const struct recover_options *o)
         (void)fprintf(stderr, "holdfastd: %s: %s\n", c->boot_id_file, strerror(errno));
         return EXIT_FAILED;
     }
-    if (data_become_owner(c->data_dir) != EXIT_DONE)
+    if (!config_user_enter(c, c->data_dir, false))
         return EXIT_FAILED;
     config_cluster_id(c, options.cluster_id);
     r.missing_segments = data_report_missing_backlog(&options);

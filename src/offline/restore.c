@@ -1,7 +1,9 @@
 /* Creates the data directory of a new cluster from a backup. The backup's state becomes
  * the node's first snapshot. */
 #include "raft/offline/restore.h"
+#include "backup/admin_key.h"
 #include "backup/load.h"
+#include "offline/check_user.h"
 #include "offline/data.h"
 #include "raft/members.h"
 #include "raft/offline/init.h"
@@ -79,7 +81,7 @@ create_directory(const struct backup_options *o, struct loaded_backup *l, uint8_
         .term = l->info.term,
         .applied_hash = l->info.applied_hash,
     };
-    if (data_become_owner(target.dir) != EXIT_DONE)
+    if (!config_user_enter(o->config, target.dir, true))
         return EXIT_FAILED;
     config_cluster_id(o->config, target.cluster_id);
     enum status st = disk_restore_begin(&target, &p.restore, &p.error);
@@ -142,6 +144,8 @@ backup_restore(const struct backup_options *options)
     code = check_cluster(options, &l);
     if (code == EXIT_DONE)
         code = backup_keep_queue(options, &l);
+    if (code == EXIT_DONE && options->admin_key != NULL)
+        backup_add_admin_key(l.state, options->admin_key);
     if (code == EXIT_DONE)
         code = create_directory(options, &l, origin);
     if (code == EXIT_DONE) {

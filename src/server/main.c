@@ -4,6 +4,7 @@
  *   --dev [OPTION]...                  run a single node for development (dev.h)
  *   --config FILE                      run a node
  *   --config FILE --check-config       check the configuration
+ *   --config FILE --check-values       check only the keys and their values
  *   --config FILE --init               create the data directory of a new cluster
  *   --config FILE --join               create the data directory of a joining node
  *   --config FILE --recover            make this node the only member
@@ -24,10 +25,12 @@
 #include "base/assert_hook.h"
 #include "base/container/map.h"
 #include "base/log.h"
+#include "base/mem.h"
 #include "base/text/quantity.h"
 #include "base/version.h"
 #include "metrics/process.h"
 #include "offline/check_config.h"
+#include "offline/check_user.h"
 #include "offline/data.h"
 #include "offline/init.h"
 #include "offline/join.h"
@@ -67,6 +70,8 @@ struct arguments {
     const char *config;
     bool is_check;
     const char *user; /* The user for --check-config, or NULL for the node's user. */
+    bool is_value_check;
+    const char *key_file; /* The file with backup.admin_key, or NULL. */
     bool is_init;
     bool is_join;
     bool is_recovery;
@@ -92,6 +97,8 @@ read_options(int argc, char **argv, struct arguments *a)
     } rows[] = {
         {"config", .value = &a->config},
         {"check-config", .is_given = &a->is_check},
+        {"check-values", .is_given = &a->is_value_check},
+        {"key-file", .value = &a->key_file},
         {"user", .value = &a->user},
         {"init", .is_given = &a->is_init},
         {"join", .is_given = &a->is_join},
@@ -152,13 +159,22 @@ has_valid_backup_arguments(const struct arguments *a)
 static int
 run_backup(struct arguments *a, const struct config *c)
 {
+    char error[512];
+    char *key = NULL;
     a->backup.config = c;
     a->backup.is_json = a->data.is_json;
-    if (a->is_export)
-        return backup_export(&a->backup);
-    if (a->is_restore)
-        return backup_restore(&a->backup);
-    return a->backup.to != NULL ? backup_extract(&a->backup) : backup_check(&a->backup);
+    if (a->key_file != NULL &&
+        (key = config_read_key_file(a->key_file, error, sizeof error)) == NULL) {
+        (void)fprintf(stderr, "holdfastd: %s\n", error);
+        return 1;
+    }
+    a->backup.admin_key = key;
+    int code = a->is_export           ? backup_export(&a->backup)
+               : a->is_restore        ? backup_restore(&a->backup)
+               : a->backup.to != NULL ? backup_extract(&a->backup)
+                                      : backup_check(&a->backup);
+    mem_free_secret(key);
+    return code;
 }
 
 static bool
@@ -285,6 +301,26 @@ run_node(struct config *c, struct dev *dev)
     return code;
 }
 
+/* Runs a configured node as its user. That user controls one-time-admin-key-file, so root does
+ * not read the file. */
+static int
+run_configured(struct config *c)
+{
+    char error[512];
+    if (!config_user_enter_node(c))
+        return 1;
+    if (c->one_time_key_file != NULL && c->initial_admin_key == NULL &&
+        (access(c->one_time_key_file, F_OK) == 0 || errno != ENOENT)) {
+        c->initial_admin_key = config_read_key_file(c->one_time_key_file, error, sizeof error);
+        if (c->initial_admin_key == NULL) {
+            log_event(LOG_ERROR, "config.refused", "detail=%s consequence=exiting",
+                      log_quote(error));
+            return 1;
+        }
+    }
+    return run_node(c, NULL);
+}
+
 static int
 run_dev(int argc, char **argv)
 {
@@ -299,8 +335,10 @@ run_dev(int argc, char **argv)
 static void
 report_config_error(const struct arguments *a, const char *error)
 {
-    if (a->is_check || a->is_init || a->is_join || a->is_recovery || a->data.dir != NULL ||
-        a->data.index != 0 || a->backup.file != NULL)
+    if (a->is_value_check) /* holdfastctl reports the error, without the temporary file's name. */
+        (void)fputs(error + strcspn(error, " ") + 1, stdout);
+    else if (a->is_check || a->is_init || a->is_join || a->is_recovery || a->data.dir != NULL ||
+             a->data.index != 0 || a->backup.file != NULL)
         (void)fprintf(stderr, "holdfastd: %s\n", error);
     else
         log_event(LOG_ERROR, "config.refused", "detail=%s consequence=exiting", log_quote(error));
@@ -359,8 +397,8 @@ main(int argc, char **argv)
         code = recover(&(struct recover_options){.config = c,
                                                  .is_json = arguments.data.is_json,
                                                  .is_confirmed = arguments.data.is_confirmed});
-    else
-        code = arguments.is_check ? config_check(c, arguments.user) : run_node(c, NULL);
+    else if (!arguments.is_value_check && c != NULL)
+        code = arguments.is_check ? config_check(c, arguments.user) : run_configured(c);
     config_free(c);
     return code;
 }

@@ -1,23 +1,22 @@
 /* Implements cert ca, cert node, cert server and cert show. Private keys are readable
- * only by their owner, and existing files are replaced only with --yes. */
+ * only by their owner and the node, and existing files are replaced only with --yes. */
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/text/quantity.h"
 #include "base/text/text.h"
 #include "base/tls/cert.h"
+#include "base/user/owner.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/cert_show.h"
 #include "ctl/commands/commands.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
 #include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 /* The longest directory name that is included in a CA's common name. */
@@ -44,7 +43,7 @@ set_paths(const struct options *o, const char *dir, const char *name, struct pat
     if (snprintf(p->cert, sizeof p->cert, "%s/%s.pem", dir, name) >= PATH_MAX ||
         snprintf(p->key, sizeof p->key, "%s/%s.key", dir, name) >= PATH_MAX)
         return ctl_fail(o, CTL_USAGE, "the path is too long");
-    if (mkdir(dir, 0700) != 0 && errno != EEXIST)
+    if (!owner_make_dir_inherited(dir))
         return fail_file(o, dir);
     errno = EEXIST;
     if (!o->is_sure && access(p->cert, F_OK) == 0)
@@ -53,46 +52,6 @@ set_paths(const struct options *o, const char *dir, const char *name, struct pat
     if (!o->is_sure && access(p->key, F_OK) == 0)
         return fail_file(o, p->key);
     return CTL_DONE;
-}
-
-static bool
-write_text(int fd, const char *text)
-{
-    size_t left = strlen(text);
-    while (left > 0) {
-        ssize_t n = write(fd, text, left);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            return false;
-        text += n;
-        left -= (size_t)n;
-    }
-    return true;
-}
-
-/* Writes a file atomically. Replaces an existing file only with --yes. */
-static enum ctl_exit
-write_file(const struct options *o, const char *path, const char *text, mode_t mode)
-{
-    char temporary[PATH_MAX + 8];
-    (void)snprintf(temporary, sizeof temporary, "%s.tmp", path);
-    (void)unlink(temporary);
-    int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-    if (fd < 0)
-        return fail_file(o, temporary);
-    bool is_valid = write_text(fd, text) && fchmod(fd, mode) == 0 && fsync(fd) == 0;
-    int error = errno;
-    (void)close(fd);
-    errno = error;
-    if (is_valid)
-        is_valid =
-            renameat2(AT_FDCWD, temporary, AT_FDCWD, path, o->is_sure ? 0 : RENAME_NOREPLACE) == 0;
-    if (is_valid)
-        return CTL_DONE;
-    enum ctl_exit code = fail_file(o, path);
-    (void)unlink(temporary);
-    return code;
 }
 
 static void
@@ -129,10 +88,15 @@ make(const struct options *o,
     enum status st = cert_make(request, ca_cert, ca_key, reason, &pair);
     if (st != ST_OK)
         return ctl_fail(o, st == ST_RANGE ? CTL_USAGE : CTL_FAILED, "%s", reason);
-    enum ctl_exit code = write_file(o, paths->key, pair.key_pem, 0600);
-    if (code == CTL_DONE)
-        code = write_file(o, paths->cert, pair.cert_pem, 0644);
-    if (code == CTL_DONE)
+    enum ctl_exit code = CTL_DONE;
+    /* No node needs the key of a CA. */
+    if (request->kind == CERT_CA
+            ? !owner_write(paths->key, pair.key_pem, 0600, OWNER_SELF, o->is_sure)
+            : !owner_write_inherited(paths->key, pair.key_pem, 0600, o->is_sure))
+        code = fail_file(o, paths->key);
+    else if (!owner_write_inherited(paths->cert, pair.cert_pem, 0644, o->is_sure))
+        code = fail_file(o, paths->cert);
+    else
         reply(o, paths, pair.cert_pem);
     cert_pair_fini(&pair);
     return code;

@@ -127,7 +127,7 @@ write_state(const struct options *o, const struct setup_dir *d)
     json_object_end(&w);
     bytes_put(&text, "\n", 2);
     enum ctl_exit code =
-        setup_write(o, d->path, SETUP_STATE_FILE, text_of(&text), 0600, SETUP_OWN_GROUP);
+        setup_write(o, d->path, SETUP_STATE_FILE, text_of(&text), 0600, OWNER_SELF);
     bytes_fini(&text);
     return code;
 }
@@ -605,7 +605,7 @@ write_part(const struct options *o,
     char file[FILE_NAME_BYTES];
     (void)snprintf(file, sizeof file, "%s%s", name, extension);
     return setup_write(o, d->path, file, text_of(text),
-                       strcmp(extension, ".pem") == 0 ? 0644 : 0600, SETUP_OWN_GROUP);
+                       strcmp(extension, ".pem") == 0 ? 0644 : 0600, OWNER_SELF);
 }
 
 /* Writes a certificate to NAME.pem in the setup directory. Writes its private key to

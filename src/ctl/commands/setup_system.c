@@ -57,36 +57,29 @@ setup_read(const struct options *o, const char *dir, const char *name, struct by
     return code;
 }
 
-static bool
-sync_path(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    bool is_synced = fd >= 0 && fsync(fd) == 0;
-    if (fd >= 0)
-        (void)close(fd);
-    return is_synced;
-}
-
 enum ctl_exit
 setup_write(const struct options *o,
             const char *dir,
             const char *name,
             const char *text,
             mode_t mode,
-            gid_t group)
+            struct owner owner)
 {
     char path[PATH_MAX];
-    char temporary[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/%s", dir, name);
-    (void)snprintf(temporary, sizeof temporary, "%s/.%s.tmp", dir, name);
-    (void)unlink(temporary); /* An interrupted command may have left this file. */
-    if (file_create(temporary, slice_from_text(text)) == ST_OK &&
-        chown(temporary, (uid_t)-1, group) == 0 && chmod(temporary, mode) == 0 &&
-        sync_path(temporary) && rename(temporary, path) == 0 && sync_path(dir))
-        return CTL_DONE;
-    enum ctl_exit code = ctl_fail_file(o, path);
-    (void)unlink(temporary);
-    return code;
+    return owner_write(path, text, mode, owner, true) ? CTL_DONE : ctl_fail_file(o, path);
+}
+
+int
+setup_share(const char *text, char ret_path[SETUP_NAME_BYTES])
+{
+    int fd = memfd_create("shared", 0);
+    if (fd >= 0 && !file_write_all(fd, slice_from_text(text))) {
+        (void)close(fd);
+        fd = -1;
+    }
+    (void)snprintf(ret_path, SETUP_NAME_BYTES, "/proc/self/fd/%d", fd);
+    return fd;
 }
 
 enum ctl_exit

@@ -3,13 +3,13 @@
 #ifndef HF_CTL_COMMANDS_SETUP_SYSTEM_H
 #define HF_CTL_COMMANDS_SETUP_SYSTEM_H
 
+#include "base/user/owner.h"
 #include "ctl/cli/options.h"
 #include "ctl/commands/setup_bundle.h"
 
 #include <sys/types.h>
 
 #define SETUP_PATH_BYTES 1024 /* The size of a buffer for the path of a directory. */
-#define SETUP_OWN_GROUP  ((gid_t)-1)
 
 /* Returns true if the directory dir has an entry with this name. */
 bool setup_exists(const char *dir, const char *name);
@@ -23,7 +23,10 @@ enum ctl_exit setup_write(const struct options *o,
                           const char *name,
                           const char *text,
                           mode_t mode,
-                          gid_t group) MUST_USE;
+                          struct owner owner) MUST_USE;
+/* Puts text into a file in memory, which child processes can open as ret_path. Returns a
+ * descriptor that the caller closes, or -1 with errno set. */
+int setup_share(const char *text, char ret_path[SETUP_NAME_BYTES]) MUST_USE;
 /* Creates the directory and its missing parents with the given mode. */
 enum ctl_exit setup_make_dirs(const struct options *o, const char *dir, mode_t mode) MUST_USE;
 /* Locks dir against other setup commands until the caller closes *ret_fd. */

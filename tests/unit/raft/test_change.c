@@ -252,8 +252,8 @@ START_TEST(a_new_node_in_an_existing_cluster_is_marked_as_rejoining)
     diskrig_init(&g);
     /* A single node elects itself and is not new. */
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
-    ck_assert(!rlog_is_new(g.r));
-    ck_assert(!rlog_mark_empty(g.r));
+    ck_assert(!rlog_is_new(g.r, 0));
+    ck_assert(!rlog_mark_empty(g.r, 0));
     rlog_get_status(g.r, &s);
     ck_assert(!s.is_recovering);
     diskrig_fini(&g);

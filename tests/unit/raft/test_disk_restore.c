@@ -174,14 +174,14 @@ START_TEST(the_backup_id_is_stored_with_a_checksum)
 {
     uint8_t backup_id[DISK_BACKUP_ID_BYTES];
     size_t size = 0;
-    ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id), ST_NOTFOUND);
+    ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id, &(uint64_t){0}), ST_NOTFOUND);
     restore(INDEX);
-    ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id), ST_OK);
+    ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id, &(uint64_t){0}), ST_OK);
     ck_assert_mem_eq(backup_id, BACKUP_ID, sizeof backup_id);
     uint8_t *bytes = diskrig_read(&g, "origin", &size);
     bytes[20] ^= 1;
     diskrig_write(&g, "origin", bytes, size);
-    ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id), ST_CORRUPT);
+    ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id, &(uint64_t){0}), ST_CORRUPT);
     free(bytes);
 }
 END_TEST
