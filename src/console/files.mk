@@ -12,8 +12,6 @@ console_files = \
 	src/console/dead-letters.js \
 	src/console/dom.js \
 	src/console/format.js \
-	src/console/icon.svg \
-	src/console/index.html \
 	src/console/json.js \
 	src/console/keyboard.js \
 	src/console/main.js \
@@ -36,9 +34,11 @@ console_files = \
 	src/console/settings.js \
 	src/console/sign-in.js \
 	src/console/snippets.js \
-	src/console/style.css \
 	src/console/subscriptions.js \
 	src/console/test-message.js \
 	src/console/topics.js \
+	src/console/page/icon.svg \
+	src/console/page/index.html \
+	src/console/page/style.css \
 	src/console/uplot/uPlot.esm.js \
 	src/console/uplot/uPlot.min.css
