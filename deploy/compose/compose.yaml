@@ -27,6 +27,7 @@ x-node: &node
 
 x-environment: &environment
   HOLDFAST_AUTO_INIT: "yes"
+  HOLDFAST_CLUSTER_NAME: ${COMPOSE_PROJECT_NAME:-compose}
   HOLDFAST_INITIAL_CLUSTER: 1=node1:9453,2=node2:9453,3=node3:9453
   HOLDFAST_CLUSTER_TOKEN_FILE: /etc/holdfast/cluster-token
   HOLDFAST_INITIAL_ADMIN_KEY_FILE: /etc/holdfast/admin.key

@@ -8,10 +8,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#define PAGE_ROWS_MAX 1000
-/* The JSON and the escaped text together must fit in one line. */
-#define PAGE_BYTES    (LIMIT_CONTROL_LINE_BYTES / 2)
-#define PAGE_STEPS    (WORK_TURN_STEPS / 2)
+#define PAGE_STEPS (WORK_TURN_STEPS / 2)
 
 static const struct broker *
 broker_of(const struct page *p)

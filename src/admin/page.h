@@ -14,6 +14,10 @@
 #include "base/json/json.h"
 #include "broker/tenant/name_walk.h"
 
+#define PAGE_ROWS_MAX 1000
+/* The JSON and the escaped text together must fit in one line. */
+#define PAGE_BYTES    (LIMIT_CONTROL_LINE_BYTES / 2)
+
 /* The text form is NAME[,PART[,TOPIC]]. */
 struct page_position {
     struct slice topic; /* Empty until the walk over the caller's topics has begun. */

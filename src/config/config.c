@@ -8,6 +8,7 @@
 #include "base/file.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/text/printable.h"
 #include "base/text/quantity.h"
 #include "cluster/address.h"
 #include "protocol/websocket/handshake.h"
@@ -28,6 +29,7 @@
 #define VARIABLE_BYTES         64 /* The buffer size for the name of an environment variable. */
 #define SECRET_MAX_BYTES       160
 #define ADMIN_SECRET_MIN_BYTES 16
+#define LABEL_MAX_BYTES        64
 
 enum source { SOURCE_NONE, SOURCE_PROGRAM, SOURCE_ENVIRONMENT, SOURCE_FILE };
 
@@ -35,6 +37,7 @@ enum key_type {
     KEY_TEXT,
     KEY_ADDRESS,    /* HOST:PORT. Can be empty if the key is optional. */
     KEY_QUEUE,      /* A queue name, or empty. */
+    KEY_LABEL,      /* A short text for people, or empty. */
     KEY_SECRET,     /* Text that no message may show. */
     KEY_ACCESS_KEY, /* A secret of the form ID:SECRET. */
     /* The path of a file that contains a secret, as in cluster-token-file. The file
@@ -77,6 +80,7 @@ const struct listener_info LISTENER_INFO[] = {LISTENERS(LISTENER_ROW)};
 
 static const struct key KEYS[] = {
     NUMBER_KEY("node-id", node_id, 1, NODE_ID_MAX, true),
+    {"cluster-name", KEY_LABEL, offsetof(struct config, cluster_name), 0, 0, false},
     {"cluster-token", KEY_SECRET, offsetof(struct config, cluster_token), 0, 0, true},
     {"cluster-token-file", KEY_SECRET_FILE, offsetof(struct config, cluster_token_file), 0, 0,
      false},
@@ -240,6 +244,7 @@ reject_value(struct reading *r, const struct key *key, const char *value)
         [KEY_TEXT] = "a non-empty string",
         [KEY_ADDRESS] = "HOST:PORT",
         [KEY_QUEUE] = "a queue name",
+        [KEY_LABEL] = "at most 64 bytes of printable text",
         [KEY_SWITCH] = "yes or no",
         [KEY_LISTEN] = "IP:PORT or a list of them",
         [KEY_MEMBERS] = "a list of ID=HOST:PORT",
@@ -345,6 +350,15 @@ set_secret_file(struct reading *r, const struct key *file_key, const char *path)
 }
 
 static bool
+is_label(const char *text)
+{
+    size_t at = 0, size = 0;
+    while (text[at] != '\0' && printable_next(slice_from_text(text + at), &size))
+        at += size;
+    return text[at] == '\0' && at <= LABEL_MAX_BYTES;
+}
+
+static bool
 set_key(struct reading *r, const struct key *key, const char *value)
 {
     void *field = (char *)r->config + key->offset;
@@ -360,12 +374,14 @@ set_key(struct reading *r, const struct key *key, const char *value)
         return set_secret_file(r, key, value);
     case KEY_ADDRESS:
     case KEY_QUEUE:
+    case KEY_LABEL:
     case KEY_TEXT:
         mem_free(*(char **)field);
         *(char **)field = mem_copy_text(value);
         is_valid = value[0] == '\0'           ? !key->is_required
                    : key->type == KEY_ADDRESS ? config_is_address(value)
                    : key->type == KEY_QUEUE   ? is_queue(value)
+                   : key->type == KEY_LABEL   ? is_label(value)
                                               : true;
         break;
     case KEY_NUMBER:
@@ -644,7 +660,7 @@ config_free(struct config *c)
         return;
     for (size_t i = 0; i < KEY_COUNT; i++)
         if (KEYS[i].type == KEY_TEXT || KEYS[i].type == KEY_ADDRESS || KEYS[i].type == KEY_QUEUE ||
-            KEYS[i].type == KEY_SECRET_FILE)
+            KEYS[i].type == KEY_LABEL || KEYS[i].type == KEY_SECRET_FILE)
             mem_free(*text_field(c, &KEYS[i]));
         else if (KEYS[i].type == KEY_SECRET || KEYS[i].type == KEY_ACCESS_KEY)
             mem_free_secret(*text_field(c, &KEYS[i]));
@@ -691,6 +707,19 @@ set_default(char **field, const char *text)
 {
     if (*field == NULL)
         *field = mem_copy_text(text);
+}
+
+/* The default of cluster-name is queue-domain, or else the host of the first initial member. */
+static void
+complete_cluster_name(struct config *c)
+{
+    struct address first;
+    if (c->cluster_name != NULL && c->cluster_name[0] != '\0')
+        return;
+    bool uses_host = c->queue_domain[0] == '\0' &&
+                     address_parse(c->initial_cluster.members[0].address, &first) == ST_OK;
+    mem_free(c->cluster_name);
+    c->cluster_name = mem_copy_text(uses_host ? first.host : c->queue_domain);
 }
 
 /* Expands a bare port number in metrics-listen to a loopback address. */
@@ -798,6 +827,7 @@ config_complete(struct config *c, char *error, size_t error_size)
     }
     set_default(&c->default_queue, "");
     set_default(&c->queue_domain, "");
+    complete_cluster_name(c);
     set_default(&c->allowed_origins, "");
     set_default(&c->sqs_cors_origin, "");
     set_default(&c->log_file, "");

@@ -65,6 +65,7 @@ struct config {
      * CONFIG_ENVIRONMENT. */
     char *file;
     uint64_t node_id;
+    char *cluster_name; /* For display only. */
     char *cluster_token;
     char *cluster_token_file; /* The file that cluster_token was read from, or NULL. */
     char *initial_admin_key;  /* "ID:SECRET", or NULL. */

@@ -178,6 +178,12 @@ report_nodes(struct report *r)
         json_object_begin(w, NULL);
         json_put_u64(w, "id", n->id);
         json_put_string(w, "role", n->role);
+        json_put_string(w, "address", n->address);
+        json_put_bool(w, "voter", n->is_voter);
+        if (n->health[HEALTH_MEMORY_BYTES] != 0) {
+            json_put_u64(w, "connections", n->health[HEALTH_CONNECTIONS]);
+            json_put_u64(w, "memory_percent", n->health[HEALTH_MEMORY_PERCENT]);
+        }
         if (c->is_serving && n->is_connected) {
             json_put_u64(w, "lag_entries", n->lag_entries);
             json_put_u64(w, "lag_ms", n->lag_ms);

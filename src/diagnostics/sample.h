@@ -123,6 +123,7 @@ enum health {
     HEALTH_MEMORY_BYTES,
     HEALTH_MEMORY_PRESSURE, /* 1 if memory is short, otherwise 0. */
     HEALTH_MEMORY_PERCENT,  /* The percentage of the message memory budget in use. */
+    HEALTH_CONNECTIONS,     /* Authenticated client connections. */
     /* The expiry time of the certificate that clients see, or 0 if it is unknown. */
     HEALTH_CLIENT_CERTIFICATE_MS,
     HEALTH_CLUSTER_CERTIFICATE_MS,
@@ -146,7 +147,8 @@ enum health {
 
 struct node_sample {
     uint64_t id;
-    const char *role; /* A static string. */
+    const char *role;  /* A static string. */
+    char address[128]; /* See rlog_member.address. */
     bool is_voter;
     bool is_connected;
     uint64_t lag_entries; /* Only the leader knows lag_entries and lag_ms. */

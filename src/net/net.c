@@ -140,6 +140,7 @@ free_shared(struct net_shared *s)
     admission_fini(&s->admission);
     admission_fini(&s->admin_reserve);
     slots_fini(&s->slots);
+    registry_fini(&s->registry);
     preauth_fini(&s->preauth);
     queue_cache_fini(&s->queue_cache);
     mem_free(s->listeners);
@@ -159,6 +160,7 @@ net_open(const struct net_options *options, struct net **ret_net)
     n->workers = mem_calloc(options->threads, sizeof(*n->workers));
     n->outgoing = mem_calloc(options->threads, sizeof(*n->outgoing));
     queue_cache_init(&n->shared.queue_cache);
+    registry_init(&n->shared.registry);
     preauth_init(&n->shared.preauth, options->memory.preauth_bytes);
     init_admission(n, options);
     init_shared(n, options);
@@ -323,6 +325,18 @@ void
 net_report_tenants(struct net *n, net_tenant_cb *report_cb, void *ctx)
 {
     slots_report(&n->shared.slots, report_cb, ctx);
+}
+
+bool
+net_next_connection(struct net *n, uint64_t after, struct net_connection *ret_connection)
+{
+    return registry_next(&n->shared.registry, after, ret_connection);
+}
+
+uint64_t
+net_connection_count(struct net *n)
+{
+    return registry_count(&n->shared.registry);
 }
 
 void

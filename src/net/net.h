@@ -141,6 +141,23 @@ typedef void net_tenant_cb(void *ctx, uint64_t tenant, uint64_t connections, uin
 /* Calls report_cb for each tenant that has connections or new rejections on this node. */
 void net_report_tenants(struct net *n, net_tenant_cb *report_cb, void *ctx);
 
+/* An authenticated connection. */
+struct net_connection {
+    uint64_t id;          /* Increases in order of authentication, from 1. */
+    const char *listener; /* See net_listener.name. */
+    uint64_t accepted_ms; /* Monotonic time. */
+    uint64_t queue;       /* The queue that the connection has logged in to, or 0. */
+    uint32_t key;         /* See login_token.key. For HTTP, the key of the latest request. */
+    bool is_plaintext;
+    char address[IDENTITY_ADDRESS_BYTES + 1];
+};
+
+/* Copies the connection with the lowest id above `after`. Returns false if there is none. */
+bool net_next_connection(struct net *n, uint64_t after, struct net_connection *ret_connection);
+
+/* Returns the number of authenticated connections. */
+uint64_t net_connection_count(struct net *n);
+
 /* Counters summed over all threads, as of each thread's last iteration. */
 struct net_counts {
     /* The connections in any state, except those that still wait for a leader. */

@@ -7,6 +7,7 @@
 #include "base/container/map.h"
 #include "net/admission.h"
 #include "net/budget.h"
+#include "net/conn/registry.h"
 #include "net/control.h"
 #include "net/flows.h"
 #include "net/net.h"
@@ -45,6 +46,7 @@ struct net_shared {
     struct admission admission;
     struct admission admin_reserve;
     struct slots slots;
+    struct registry registry;
     struct preauth preauth;
     uint64_t pending_output_max; /* Each thread's share of the memory limits. */
     uint64_t pending_request_max;

@@ -37,6 +37,7 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_MEMORY_BYTES] = "memory_bytes",
     [HEALTH_MEMORY_PRESSURE] = "memory_pressure",
     [HEALTH_MEMORY_PERCENT] = "memory_percent",
+    [HEALTH_CONNECTIONS] = "connections",
     [HEALTH_CLIENT_CERTIFICATE_MS] = "client_certificate_ms",
     [HEALTH_CLUSTER_CERTIFICATE_MS] = "cluster_certificate_ms",
     [HEALTH_SEGMENTS_MISSING] = "segments_missing",
@@ -83,6 +84,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_MEMORY_PRESSURE] = n->has_memory_pressure;
     health[HEALTH_MEMORY_PERCENT] =
         n->memory.messages_bytes == 0 ? 0 : 100 * admitted_bytes / n->memory.messages_bytes;
+    health[HEALTH_CONNECTIONS] = net_connection_count(n->net);
     health[HEALTH_CLIENT_CERTIFICATE_MS] = 1000 * net_certificate_expires_secs(n->net);
     health[HEALTH_CLUSTER_CERTIFICATE_MS] = cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;
     health[HEALTH_SEGMENTS_MISSING] = archive->missing;
@@ -214,6 +216,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         struct node_sample *f = &c.nodes[i];
         f->id = members.members[i].id;
         f->is_voter = members.members[i].is_voter;
+        memcpy(f->address, members.members[i].address, sizeof f->address);
         if (f->id == c.node) {
             f->is_connected = true;
             f->role = c.is_serving                        ? "leader"

@@ -340,6 +340,8 @@ build_config(struct dev *d)
     (void)snprintf(text, sizeof text, "1=" LOOPBACK ":%u", d->ports[DEV_CLUSTER]);
     add(&v, "initial-cluster", text);
     add(&v, "node-id", "1");
+    if (getenv("HOLDFAST_CLUSTER_NAME") == NULL)
+        add(&v, "cluster-name", "dev");
     add(&v, "cluster-token", "holdfast-dev");
     if (d->key[0] != '\0')
         add(&v, "initial-admin-key", d->key);

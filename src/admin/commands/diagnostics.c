@@ -184,6 +184,7 @@ handle_overview_show(struct command *command)
     const struct viewer viewer = {.is_operator = command->caller == NULL, .key = command->caller};
     struct report r = begin(command);
     put_source(&r);
+    json_put_string(&r.w, "cluster_name", command->node->config->cluster_name);
     report_nodes(&r);
     if (!put_monitored(command, &r, command->options.match != NULL ? command->options.match : ""))
         return;

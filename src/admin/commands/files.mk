@@ -8,6 +8,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/backup_section.c src/admin/commands/backup_section.h \
 	src/admin/commands/bulk.c src/admin/commands/bulk.h \
 	src/admin/commands/cluster.c \
+	src/admin/commands/connection.c \
 	src/admin/commands/create.c \
 	src/admin/commands/diagnostics.c \
 	src/admin/commands/dlq.c \

@@ -74,6 +74,16 @@ static const struct list SESSIONS = {{"consumer", "list"},
                                       {"library", "client_library", CELL_OPTIONAL},
                                       {"access key", "access_key", CELL_OPTIONAL}},
                                      10};
+static const struct list CONNECTIONS = {{"connection", "list"},
+                                        "connections",
+                                        {{"node", "node", CELL_NUMBER},
+                                         {"protocol", "protocol", CELL_TEXT},
+                                         {"tls", "tls", CELL_FLAG},
+                                         {"address", "address", CELL_OPTIONAL},
+                                         {"access key", "access_key", CELL_OPTIONAL},
+                                         {"queue", "queue", CELL_OPTIONAL},
+                                         {"age", "age_ms", CELL_DURATION}},
+                                        7};
 static const struct list LOGINS = {{"login", "list"},
                                    "logins",
                                    {{"queue", "queue", CELL_TEXT},
@@ -244,8 +254,9 @@ make_table(const struct list *l, struct control_reply *a)
 static const struct list *
 find_list(const struct command_def *c)
 {
-    static const struct list *const lists[] = {&QUEUES, &MEMBERS, &SESSIONS,      &LOGINS,   &KEYS,
-                                               &TASKS,  &TOPICS,  &SUBSCRIPTIONS, &SCHEDULES};
+    static const struct list *const lists[] = {&QUEUES,    &MEMBERS,    &SESSIONS, &LOGINS,
+                                               &KEYS,      &TASKS,      &TOPICS,   &SUBSCRIPTIONS,
+                                               &SCHEDULES, &CONNECTIONS};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         if (strcmp(lists[i]->words[0], c->noun) == 0 && strcmp(lists[i]->words[1], c->verb) == 0)
             return lists[i];

@@ -167,6 +167,7 @@ struct conn {
 
     struct event read_event;
     struct event write_event;
+    struct registry_entry entry;
 };
 
 /* Creates a connection for an accepted socket and starts reading. Takes ownership of

@@ -274,7 +274,11 @@ may_copy(struct stream *s)
 static bool
 admit(struct stream *s, uint64_t tenant)
 {
-    return conn_admit(CONTAINER_OF(s, struct conn, stream), tenant);
+    struct conn *c = CONTAINER_OF(s, struct conn, stream);
+    if (!conn_admit(c, tenant))
+        return false;
+    registry_put(c, (uint32_t)tenant, 0);
+    return true;
 }
 
 static uint64_t

@@ -510,6 +510,7 @@ conn_drop(struct conn *c, const char *cause)
     forget_input(c);
     conn_leave_admission(c);
     conn_release_tenant_slot(c);
+    registry_remove(c);
     admission_close(c->pool, c->fd);
     c->fd = -1;
     w->counts.open_clients--;

@@ -137,8 +137,13 @@ conn_admit_login(struct conn *c, struct request *r)
 {
     if (r->reply.code == FAILURE_QUOTA_CONNECTIONS)
         slots_count_rejection(&c->worker->shared->slots, c->login_tenant);
-    if (r->reply.code != 0 || conn_admit(c, r->login->login_token.tenant))
+    if (r->reply.code != 0)
         return;
+    const struct login_token *token = &r->login->login_token;
+    if (conn_admit(c, token->tenant)) {
+        registry_put(c, token->key, token->queue);
+        return;
+    }
     r->reply.after = AFTER_CLOSE;
     if (r->login->publish.body != NULL)
         /* The login included a message, which the leader has stored. The reply must

@@ -226,6 +226,26 @@ START_TEST(two_members_with_one_address_are_refused)
 }
 END_TEST
 
+START_TEST(cluster_name_has_a_default_and_must_be_printable)
+{
+    static const char *const cases[][2] = {
+        {"cluster-name = Prod EU\nqueue-domain = q.example", "Prod EU"},
+        {"cluster-name =\nqueue-domain = q.example", "q.example"},
+        {"", "a"},
+        {"cluster-name = a\x1b[0m", NULL},
+        {"cluster-name = a\xff", NULL},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char text[2048], error[256];
+        struct config *c = NULL;
+        snprintf(text, sizeof text, "%s%s\n", VALID, cases[i][0]);
+        enum status status = read_text(text, error, sizeof error, &c);
+        ck_assert_pstr_eq(status == ST_OK ? c->cluster_name : NULL, cases[i][1]);
+        config_free(c);
+    }
+}
+END_TEST
+
 START_TEST(overlong_line_is_refused)
 {
     char text[4096];
@@ -446,6 +466,7 @@ config_suite(void)
     tcase_add_test(t, a_missing_key_is_named);
     tcase_add_test(t, two_members_with_one_address_are_refused);
     tcase_add_test(t, overlong_line_is_refused);
+    tcase_add_test(t, cluster_name_has_a_default_and_must_be_printable);
     tcase_add_test(t, a_nul_byte_is_refused_with_its_line);
     tcase_add_test(t, service_user_is_read_from_the_systemd_unit);
     tcase_add_test(t, a_missing_file_is_named);

@@ -46,6 +46,7 @@
 {{- end -}}
 {{- $_ := set $config $key (toString $value) -}}
 {{- end -}}
+{{- $config = merge $config (dict "cluster-name" (printf "%s/%s" .Release.Namespace .Release.Name | trunc 64)) -}}
 
 apiVersion: apps/v1
 kind: StatefulSet

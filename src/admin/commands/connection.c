@@ -1,0 +1,253 @@
+/* Implements "connection list", which needs no leader (decision 208).
+ *
+ * The list is ordered by node and then by connection id, and a position is "NODE,ID". Each page has
+ * the rows of one node. If that is another node, this node asks it for the page. Nodes that cannot
+ * be reached are skipped, and every page names them. No state is kept between pages. */
+#include "admin/args.h"
+#include "admin/authz.h"
+#include "admin/commands/table.h"
+#include "admin/page.h"
+#include "base/minmax.h"
+#include "base/now.h"
+#include "base/text/text.h"
+#include "broker/work.h"
+#include "node/members.h"
+#include "queue/tenant/tenant.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* A page examines at most this many connections, even if --prefix matches none of them. */
+#define VISITS_MAX 4096
+
+struct position {
+    uint64_t node;
+    uint64_t id;
+};
+
+static bool
+read_position(const char *text, struct position *ret_position)
+{
+    char *end = NULL;
+    ret_position->node = strtoull(text, &end, 10);
+    if (*end != ',')
+        return false;
+    ret_position->id = strtoull(end + 1, &end, 10);
+    return *end == '\0';
+}
+
+static void
+put_position(struct json_writer *w, const char *key, struct position position)
+{
+    char text[48];
+    (void)snprintf(text, sizeof text, "%" PRIu64 ",%" PRIu64, position.node, position.id);
+    json_put_string(w, key, text);
+}
+
+static uint64_t
+rows_max(const struct options *o)
+{
+    return o->given[OPTION_COUNT] ? min_u64(o->count, PAGE_ROWS_MAX) : PAGE_ROWS_MAX;
+}
+
+/* --- Nodes --- */
+
+static bool
+is_reachable(const struct node *n, uint64_t id)
+{
+    struct cluster_peer_info link;
+    return id == n->config->node_id ||
+           (cluster_peer(n->cluster, id, &link) == ST_OK &&
+            (link.is_relayed || (link.is_connected && !link.is_silent)));
+}
+
+/* Returns the lowest id from `from` upwards of a requested member that is reachable, or of one that
+ * is not. Returns 0 if there is none. */
+static uint64_t
+find_member(const struct command *command, uint64_t from, bool wants_reachable)
+{
+    uint64_t only = command_integer(command->args[0]), found = 0;
+    struct rlog_members members;
+    node_members(command->node, &members);
+    for (uint32_t i = 0; i < members.count; i++) {
+        uint64_t id = members.members[i].id;
+        if (id >= from && (found == 0 || id < found) && (only == 0 || id == only) &&
+            is_reachable(command->node, id) == wants_reachable)
+            found = id;
+    }
+    return found;
+}
+
+/* Writes "next" after the last page of a node, if another node follows. */
+static void
+put_next_node(const struct command *command, struct json_writer *w, uint64_t finished)
+{
+    uint64_t next = find_member(command, finished + 1, true);
+    if (next != 0)
+        put_position(w, "next", (struct position){.node = next});
+}
+
+/* Names the unreachable nodes, closes the reply's object and sends it. */
+static void
+finish(struct command *command, struct json_writer *w)
+{
+    struct bytes note = {0};
+    json_array_begin(w, "unreachable");
+    for (uint64_t id = 0; (id = find_member(command, id + 1, false)) != 0;) {
+        json_put_u64(w, NULL, id);
+        bytes_printf(&note, "%s%" PRIu64,
+                     note.size > 0 ? ", " : "the list omits the unreachable nodes: ", id);
+    }
+    json_array_end(w);
+    if (note.size > 0)
+        json_put_text(w, "note", slice_of(note.data, note.size));
+    /* holdfastctl prints the text of all pages in place of an empty table. */
+    if (command->options.after == NULL)
+        bytes_put(&command->text, note.data, note.size);
+    bytes_fini(&note);
+    json_object_end(w);
+    command_done(command);
+}
+
+/* --- This node's page --- */
+
+/* Writes the row if one of its texts begins with --prefix, and returns true if it did. */
+static bool
+put_row(const struct command *command, struct json_writer *w, const struct net_connection *c)
+{
+    const struct state *s = replica_state(command->node->replica);
+    const struct tenant *t = tenant_of_key(s, c->key, NULL);
+    const struct queue *q = state_queue(s, c->queue);
+    const char *prefix = command->options.prefix != NULL ? command->options.prefix : "";
+    const struct {
+        const char *key;
+        struct slice value;
+    } texts[] = {
+        /* The name of a listener is its protocol and a suffix such as "-tls". */
+        {"protocol", slice_of(c->listener, strcspn(c->listener, "-"))},
+        {"address", slice_from_text(c->address)},
+        {"access_key", slice_from_text(t != NULL ? t->id : "")},
+        {"queue", slice_from_text(q != NULL ? q->name : "")},
+    };
+    bool matches = false;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
+        matches = matches || name_has_prefix(texts[i].value, slice_from_text(prefix));
+    if (!matches)
+        return false;
+    json_object_begin(w, NULL);
+    json_put_u64(w, "node", command->node->config->node_id);
+    json_put_u64(w, "id", c->id);
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
+        if (texts[i].value.size > 0)
+            json_put_text(w, texts[i].key, texts[i].value);
+    json_put_bool(w, "tls", !c->is_plaintext);
+    json_put_u64(w, "age_ms", excess_u64(now_monotonic_ms(), c->accepted_ms));
+    json_object_end(w);
+    return true;
+}
+
+/* Replies with this node's connections after `at`, or with an empty last page if at.node is 0. */
+static void
+reply_here(struct command *command, struct position at)
+{
+    struct node *n = command->node;
+    struct net_connection c;
+    struct json_writer w;
+    uint64_t rows = 0, visits = 0;
+    bool has_more = at.node != 0 && net_next_connection(n->net, at.id, &c);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, "connections");
+    for (; has_more && rows < rows_max(&command->options) && visits < VISITS_MAX &&
+           command->json.size < PAGE_BYTES;
+         visits++) {
+        rows += put_row(command, &w, &c);
+        at.id = c.id;
+        has_more = net_next_connection(n->net, at.id, &c);
+    }
+    json_array_end(&w);
+    work_charge(replica_broker(n->replica), visits * WORK_VISIT_STEPS + command->json.size);
+    if (has_more)
+        put_position(&w, "next", at);
+    else if (at.node != 0)
+        put_next_node(command, &w, at.node);
+    finish(command, &w);
+}
+
+/* --- Another node's page --- */
+
+static void
+peer_replied_cb(void *ctx, struct command *reply)
+{
+    struct command *command = ctx;
+    struct slice json = slice_of(reply->json.data, reply->json.size);
+    const struct json_member *rows = NULL;
+    struct json_object page;
+    struct json_writer w;
+    json_object_init(&page);
+    if (reply->exit == EXIT_DONE && utf8_is_valid(json) &&
+        json_parse(&page, json) == JSON_IS_OBJECT)
+        rows = json_find(&page, "connections");
+    if (rows == NULL) {
+        command_fail(command, EXIT_NO_LEADER,
+                     "node %" PRIu64 " did not list its connections: try again", reply->peer);
+    } else if (caller_recheck(command)) {
+        const struct json_member *next = json_find(&page, "next");
+        json_write_begin(&w, &command->json);
+        json_object_begin(&w, NULL);
+        json_put_raw(&w, "connections", rows->value);
+        if (next != NULL)
+            json_put_text(&w, "next", next->value);
+        else
+            put_next_node(command, &w, reply->peer);
+        finish(command, &w);
+    }
+    json_object_fini(&page);
+}
+
+/* The request names the peer as the only node, so the peer never passes it on. */
+static void
+ask_peer(struct command *command, struct position at)
+{
+    struct bytes line = {0};
+    struct json_writer w;
+    bytes_printf(&line,
+                 "{\"argv\":[\"connection\",\"list\",\"%" PRIu64 "\",\"--count\",\"%" PRIu64 "\",",
+                 at.node, rows_max(&command->options));
+    json_write_begin(&w, &line);
+    json_put_string(&w, NULL, "--after");
+    put_position(&w, NULL, at);
+    if (command->options.prefix != NULL) {
+        json_put_string(&w, NULL, "--prefix");
+        json_put_string(&w, NULL, command->options.prefix);
+    }
+    bytes_put(&line, "]}", sizeof "]}");
+    control_request_peer(command->node, at.node, (const char *)line.data, peer_replied_cb, command);
+    bytes_fini(&line);
+}
+
+void
+handle_connection_list(struct command *command)
+{
+    struct position after = {0};
+    if (command->options.after != NULL && !read_position(command->options.after, &after)) {
+        command_fail(command, EXIT_USAGE,
+                     "--after must be the \"next\" value of the previous page");
+        return;
+    }
+    if (command->args[0] != NULL && find_member(command, 0, true) == 0 &&
+        find_member(command, 0, false) == 0) {
+        command_fail(command, EXIT_NOT_FOUND,
+                     "node %s is not a member: 'cluster members' lists the nodes",
+                     command->args[0]);
+        return;
+    }
+    uint64_t node = find_member(command, after.node, true);
+    struct position at = {.node = node, .id = node == after.node ? after.id : 0};
+    if (node == 0 || node == command->node->config->node_id)
+        reply_here(command, at);
+    else
+        ask_peer(command, at);
+}

@@ -1,0 +1,96 @@
+/* Implements the registry as a tree in order of authentication, so that a page of the list can
+ * continue after a connection that has closed. */
+#include "net/conn/registry.h"
+
+#include "net/conn/conn.h"
+
+#include <string.h>
+
+static const struct net_connection *
+info_of(const struct tree_node *node)
+{
+    return &CONTAINER_OF(node, const struct registry_entry, in_registry)->info;
+}
+
+static int
+compare_id_cb(const void *key, const struct tree_node *node)
+{
+    uint64_t id = *(const uint64_t *)key;
+    return (id > info_of(node)->id) - (id < info_of(node)->id);
+}
+
+static int
+compare_cb(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_id_cb(&info_of(a)->id, b);
+}
+
+void
+registry_init(struct registry *r)
+{
+    int result = pthread_mutex_init(&r->lock, NULL);
+    assert(result == 0);
+    tree_init(&r->by_id, compare_cb);
+    r->last_id = 0;
+}
+
+void
+registry_fini(struct registry *r)
+{
+    assert(r->by_id.count == 0);
+    (void)pthread_mutex_destroy(&r->lock);
+}
+
+void
+registry_put(struct conn *c, uint32_t key, uint64_t queue)
+{
+    struct registry *r = &c->worker->shared->registry;
+    struct net_connection *info = &c->entry.info;
+    if (info->id != 0 && info->key == key && info->queue == queue &&
+        strcmp(info->address, c->stream.peer_address) == 0)
+        return;
+    (void)pthread_mutex_lock(&r->lock);
+    if (info->id == 0) {
+        info->id = ++r->last_id;
+        tree_insert(&r->by_id, &c->entry.in_registry);
+    }
+    info->listener = c->listener->name;
+    info->accepted_ms = c->accepted_ms;
+    info->queue = queue;
+    info->key = key;
+    info->is_plaintext = c->stream.is_plaintext;
+    memcpy(info->address, c->stream.peer_address, sizeof info->address);
+    (void)pthread_mutex_unlock(&r->lock);
+}
+
+void
+registry_remove(struct conn *c)
+{
+    struct registry *r = &c->worker->shared->registry;
+    if (c->entry.info.id == 0)
+        return;
+    (void)pthread_mutex_lock(&r->lock);
+    tree_remove(&r->by_id, &c->entry.in_registry);
+    c->entry.info.id = 0;
+    (void)pthread_mutex_unlock(&r->lock);
+}
+
+bool
+registry_next(struct registry *r, uint64_t after, struct net_connection *ret_connection)
+{
+    (void)pthread_mutex_lock(&r->lock);
+    const struct tree_node *node = tree_lower(&r->by_id, &after, true, compare_id_cb);
+    if (node != NULL)
+        *ret_connection = *info_of(node);
+    (void)pthread_mutex_unlock(&r->lock);
+    return node != NULL;
+}
+
+uint64_t
+registry_count(struct registry *r)
+{
+    (void)pthread_mutex_lock(&r->lock);
+    uint64_t count = r->by_id.count;
+    (void)pthread_mutex_unlock(&r->lock);
+    return count;
+}

@@ -1,0 +1,46 @@
+/* Lists the authenticated connections of all network threads, for "connection list".
+ *
+ * Each connection contains its entry. The entry is a copy of what the list shows, so the core thread
+ * never reads the rest of a connection and never waits for a network thread's event loop. Only the
+ * connection's thread changes an entry, and it holds the lock while it does. */
+#ifndef HF_NET_REGISTRY_H
+#define HF_NET_REGISTRY_H
+
+#include "base/container/tree.h"
+#include "net/net.h"
+
+#include <pthread.h>
+
+struct conn;
+
+struct registry_entry {
+    struct tree_node in_registry;
+    struct net_connection info; /* Its id is 0 while the entry is not in the registry. */
+};
+
+struct registry {
+    pthread_mutex_t lock; /* Protects all fields and entries. */
+    struct tree by_id;
+    uint64_t last_id;
+};
+
+/* Initializes an empty registry. */
+void registry_init(struct registry *r);
+
+/* Frees a registry, which must be empty. */
+void registry_fini(struct registry *r);
+
+/* Adds a connection that has authenticated, or updates its entry. Takes no lock if nothing has
+ * changed. See struct net_connection for `key` and `queue`. */
+void registry_put(struct conn *c, uint32_t key, uint64_t queue);
+
+/* Removes the connection if it is listed. */
+void registry_remove(struct conn *c);
+
+/* Implements net_next_connection(). */
+bool registry_next(struct registry *r, uint64_t after, struct net_connection *ret_connection);
+
+/* Returns the number of entries. */
+uint64_t registry_count(struct registry *r);
+
+#endif
