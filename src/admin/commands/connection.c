@@ -3,7 +3,6 @@
  * The list is ordered by node and then by connection id, and a position is "NODE,ID". Each page has
  * the rows of one node. If that is another node, this node asks it for the page. Nodes that cannot
  * be reached are skipped, and every page names them. No state is kept between pages. */
-#include "admin/args.h"
 #include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
@@ -68,7 +67,7 @@ is_reachable(const struct node *n, uint64_t id)
 static uint64_t
 find_member(const struct command *command, uint64_t from, bool wants_reachable)
 {
-    uint64_t only = command_integer(command->args[0]), found = 0;
+    uint64_t only = command->options.node, found = 0;
     struct rlog_members members;
     node_members(command->node, &members);
     for (uint32_t i = 0; i < members.count; i++) {
@@ -214,7 +213,8 @@ ask_peer(struct command *command, struct position at)
     struct bytes line = {0};
     struct json_writer w;
     bytes_printf(&line,
-                 "{\"argv\":[\"connection\",\"list\",\"%" PRIu64 "\",\"--count\",\"%" PRIu64 "\",",
+                 "{\"argv\":[\"connection\",\"list\",\"--node\",\"%" PRIu64
+                 "\",\"--count\",\"%" PRIu64 "\",",
                  at.node, rows_max(&command->options));
     json_write_begin(&w, &line);
     json_put_string(&w, NULL, "--after");
@@ -237,11 +237,11 @@ handle_connection_list(struct command *command)
                      "--after must be the \"next\" value of the previous page");
         return;
     }
-    if (command->args[0] != NULL && find_member(command, 0, true) == 0 &&
+    if (command->options.node != 0 && find_member(command, 0, true) == 0 &&
         find_member(command, 0, false) == 0) {
         command_fail(command, EXIT_NOT_FOUND,
-                     "node %s is not a member: 'cluster members' lists the nodes",
-                     command->args[0]);
+                     "node %" PRIu64 " is not a member: 'cluster members' lists the nodes",
+                     command->options.node);
         return;
     }
     uint64_t node = find_member(command, after.node, true);

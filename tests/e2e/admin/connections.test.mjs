@@ -13,6 +13,7 @@ const ALL = ["1 websocket tls - demo", "1 websocket tls shop demo", "2 amqp tls 
 
 before(async () => {
   cluster = await Cluster.up();
+  await cluster.leadBy(1);
   const { nodes } = cluster.info;
   const key = cluster.ctl(1, "key", "create", "shop", "--allow", "demo:publish");
   publisher = await cluster.publisher();
@@ -28,11 +29,11 @@ after(() => cluster?.down());
 
 test("a follower lists the authenticated connections of all nodes, and filters them", () => {
   assert.deepEqual(brief(list()), ALL);
-  assert.deepEqual(brief(list("1")), ALL.slice(0, 2));
+  assert.deepEqual(brief(list("--node", "1")), ALL.slice(0, 2));
   assert.deepEqual(brief(list("--prefix", "sho")), ALL.slice(1));
   assert.deepEqual(brief(list("--prefix", `127.0.0.1:${sqs.socket.localPort}`)), ALL.slice(3));
   for (const prefix of ['"\\', "--count", ""]) assert.deepEqual(brief(list(`--prefix=${prefix}`)), prefix ? [] : ALL);
-  assert.throws(() => list("4"), { status: 4 });
+  assert.throws(() => list("--node", "4"), { status: 4 });
   assert.throws(() => list("--after", "x"), { status: 2 });
 });
 
@@ -47,7 +48,7 @@ test("pages continue after a connection that has closed", async () => {
 
 test("an HTTP connection has the key of its latest request", async () => {
   await sqs.ask(sqsRequest(cluster.info.access_key, "ListQueues", {}));
-  assert.deepEqual(brief(list("3")), ["3 sqs plain local -"]);
+  assert.deepEqual(brief(list("--node", "3")), ["3 sqs plain local -"]);
 });
 
 test("the list names the unreachable nodes, and needs no leader", async () => {
