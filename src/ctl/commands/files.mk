@@ -26,7 +26,9 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/move_keys.c \
 	src/ctl/commands/pub.c \
 	src/ctl/commands/setup.c \
+	src/ctl/commands/setup_backup.c src/ctl/commands/setup_backup.h \
 	src/ctl/commands/setup_bundle.c src/ctl/commands/setup_bundle.h \
+	src/ctl/commands/setup_config.c src/ctl/commands/setup_config.h \
 	src/ctl/commands/setup_dir.c src/ctl/commands/setup_dir.h \
 	src/ctl/commands/setup_install.c \
 	src/ctl/commands/setup_system.c src/ctl/commands/setup_system.h \

@@ -1,4 +1,4 @@
-/* Implements the setup commands that run on the operator's machine: create, invite and
+/* Implements the setup commands that run on the operator's machine: create, restore, invite and
  * renew. setup_install.c implements the command that runs on a node.
  *
  * Renewal reaches the nodes through SSH instead of the admin API. A node with an expired
@@ -20,23 +20,16 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <time.h>
 
 #define MEMBERS_MAX              9
 #define DEFAULT_VIA              "ssh -o ConnectTimeout=10 root@{}"
 /* A node may need 90 s to start its service, and 60 s to present its new certificates. */
 #define DEFAULT_VIA_TIMEOUT_SECS 300
+/* For this long, `setup restore` with the same backup and hosts continues the same restore. */
+#define RESTORE_REPEAT_SECS      86400
 
 /* --- Hosts --- */
-
-/* Returns the index of the node with this host name, or nodes->count if there is none. */
-static size_t
-find_host(const struct setup_nodes *nodes, const char *host)
-{
-    size_t i = 0;
-    while (i < nodes->count && strcasecmp(nodes->nodes[i].host, host) != 0)
-        i++;
-    return i;
-}
 
 static enum ctl_exit
 add_host(const struct options *o, struct setup_nodes *nodes, uint64_t id, const char *host)
@@ -46,7 +39,7 @@ add_host(const struct options *o, struct setup_nodes *nodes, uint64_t id, const 
                         "'%.200s' is not a valid host: use a host name or an IP address "
                         "of at most %d bytes, without a port",
                         host, SETUP_HOST_BYTES);
-    if (find_host(nodes, host) < nodes->count)
+    if (setup_nodes_index(nodes, host) < nodes->count)
         return ctl_fail(o, CTL_USAGE, "%s is listed twice: give each node its own host", host);
     if (nodes->count == SETUP_NODES_MAX)
         return ctl_fail(o, CTL_REFUSED,
@@ -57,6 +50,20 @@ add_host(const struct options *o, struct setup_nodes *nodes, uint64_t id, const 
     *node = (struct setup_node){.id = id, .port = SETUP_CLUSTER_PORT};
     memcpy(node->host, host, strlen(host) + 1);
     return CTL_DONE;
+}
+
+static enum ctl_exit
+read_hosts(const struct options *o, int argc, char **argv, struct setup_nodes *hosts)
+{
+    enum ctl_exit code = CTL_DONE;
+    if (argc % 2 == 0 || argc > MEMBERS_MAX)
+        return ctl_fail(o, CTL_USAGE,
+                        "%d hosts were given: use an odd number of at most %d, normally "
+                        "three",
+                        argc, MEMBERS_MAX);
+    for (int i = 0; i < argc && code == CTL_DONE; i++)
+        code = add_host(o, hosts, (uint64_t)i + 1, argv[i]);
+    return code;
 }
 
 /* Returns true if host is "localhost", a loopback address or a wildcard address such as
@@ -124,6 +131,21 @@ put_install(const struct setup_dir *d,
                  option, d->path, node->host);
 }
 
+/* Appends how to reach the cluster after the installation. */
+static void
+put_access(const struct setup_dir *d, struct bytes *text)
+{
+    bytes_printf(text,
+                 "\n\nThen check the cluster:\n  holdfastctl --context %s "
+                 "status\n\nConsole:     https://",
+                 d->context);
+    setup_put_address(d->founders.nodes[0].host, setup_config_port(d->settings, "admin-listen"),
+                      text);
+    bytes_printf(text, "/\nAccess key:  %s/admin.key (ID:SECRET)", d->path);
+    if (setup_exists(d->path, "ca.pem"))
+        bytes_printf(text, "\nClients' CA: %s/ca.pem", d->path);
+}
+
 /* Prints text, or with --json a document that lists the given nodes. Frees text. */
 static void
 reply(const struct options *o,
@@ -183,7 +205,7 @@ static const char *
 find_changed_option(const struct options *o, const struct setup_dir *d)
 {
     char path[PATH_MAX];
-    if (o->dns != NULL && strcmp(o->dns, d->dns) != 0)
+    if (!setup_dir_has_names(o, d))
         return "dns";
     if (o->days != 0 && o->days != d->days)
         return "days";
@@ -204,14 +226,18 @@ create_again(const struct options *o, struct setup_dir *d, const struct setup_no
     bool is_same = hosts->count == d->founders.count &&
                    (o->queue_domain == NULL || strcmp(o->queue_domain, d->queue_domain) == 0);
     for (size_t i = 0; i < hosts->count && is_same; i++)
-        is_same = find_host(&d->founders, hosts->nodes[i].host) < hosts->count;
+        is_same = setup_nodes_index(&d->founders, hosts->nodes[i].host) < hosts->count;
     if (!is_same)
         return ctl_fail(o, CTL_EXISTS,
                         "%s belongs to a cluster with other hosts or another queue "
                         "domain: use --dir for a new cluster, or 'setup invite' to add a "
                         "node",
                         d->path);
-    const char *option = find_changed_option(o, d);
+    char settings[SETUP_SETTINGS_BYTES];
+    memcpy(settings, d->settings, sizeof settings);
+    if ((code = setup_settings_update(o, settings)) != CTL_DONE)
+        return code;
+    const char *option = strcmp(settings, d->settings) != 0 ? "set" : find_changed_option(o, d);
     if (option != NULL)
         return ctl_fail(o, CTL_EXISTS,
                         "%s was created with another value of --%s: use 'setup renew "
@@ -225,14 +251,7 @@ ctl_setup_create(const struct options *o, int argc, char **argv)
 {
     struct setup_nodes hosts = {.count = 0};
     struct bytes text = {0};
-    enum ctl_exit code = CTL_DONE;
-    if (argc % 2 == 0 || argc > MEMBERS_MAX)
-        return ctl_fail(o, CTL_USAGE,
-                        "%d hosts were given: use an odd number of at most %d, normally "
-                        "three",
-                        argc, MEMBERS_MAX);
-    for (int i = 0; i < argc && code == CTL_DONE; i++)
-        code = add_host(o, &hosts, (uint64_t)i + 1, argv[i]);
+    enum ctl_exit code = read_hosts(o, argc, argv, &hosts);
     struct setup_dir *d = setup_dir_new(o);
     if (code == CTL_DONE)
         code = setup_exists(d->path, SETUP_STATE_FILE) ? create_again(o, d, &hosts)
@@ -245,14 +264,7 @@ ctl_setup_create(const struct options *o, int argc, char **argv)
                      d->is_new ? "the directory" : "the existing directory", d->path);
         for (size_t i = 0; i < d->founders.count; i++)
             put_install(d, &d->founders.nodes[i], "", &text);
-        bytes_printf(&text,
-                     "\n\nThen check the cluster:\n  holdfastctl --context %s "
-                     "status\n\nConsole:     https://",
-                     d->context);
-        setup_put_address(d->founders.nodes[0].host, SETUP_ADMIN_PORT, &text);
-        bytes_printf(&text, "/\nAccess key:  %s/admin.key (ID:SECRET)", d->path);
-        if (setup_exists(d->path, "ca.pem"))
-            bytes_printf(&text, "\nClients' CA: %s/ca.pem", d->path);
+        put_access(d, &text);
         reply(o, d, &d->founders, &text);
     }
     setup_dir_free(d);
@@ -332,13 +344,137 @@ refresh_members(const struct options *o, struct setup_dir *d, struct setup_nodes
     for (size_t i = 0; i < all.count; i++)
         max_id = all.nodes[i].id > max_id ? all.nodes[i].id : max_id;
     for (size_t i = 0; i < d->nodes.count && all.count < SETUP_NODES_MAX; i++)
-        if (d->nodes.nodes[i].id > max_id && find_host(&all, d->nodes.nodes[i].host) == all.count)
+        if (d->nodes.nodes[i].id > max_id &&
+            setup_nodes_index(&all, d->nodes.nodes[i].host) == all.count)
             all.nodes[all.count++] = d->nodes.nodes[i];
     d->nodes = all;
     d->member_count = ret_members->count;
     if (d->next_id <= max_id)
         d->next_id = max_id + 1;
     return CTL_DONE;
+}
+
+/* --- restore --- */
+
+/* Selects the hosts in argv, or else the last known members. */
+static enum ctl_exit
+choose_members(const struct options *o,
+               const struct setup_dir *d,
+               int argc,
+               char **argv,
+               struct setup_nodes *hosts)
+{
+    enum ctl_exit code = CTL_DONE;
+    if (argc > 0)
+        code = read_hosts(o, argc, argv, hosts);
+    else if (d->member_count > 0 && d->member_count < d->nodes.count)
+        code = ctl_fail(o, CTL_USAGE,
+                        "%s was invited, and %s does not show whether it has joined: name all "
+                        "hosts after the backup",
+                        d->nodes.nodes[d->member_count].host, d->path);
+    else
+        *hosts = d->nodes;
+    if (code == CTL_DONE)
+        code = check_loopback(o, hosts);
+    return code == CTL_DONE ? check_hosts(o, hosts->nodes, hosts->count) : code;
+}
+
+/* Returns true if the command repeats a restore whose bundles may be installed on some nodes. */
+static bool
+is_same_restore(const struct setup_dir *d,
+                const struct setup_nodes *hosts,
+                const struct setup_backup *backup)
+{
+    bool is_same = strcmp(d->backup, backup->id) == 0 && d->member_count == 0 &&
+                   hosts->count == d->founders.count &&
+                   (uint64_t)time(NULL) - d->restored_secs < RESTORE_REPEAT_SECS;
+    for (size_t i = 0; i < hosts->count && is_same; i++)
+        is_same = setup_nodes_index(&d->founders, hosts->nodes[i].host) < hosts->count;
+    return is_same;
+}
+
+/* Checks that the directory's cluster does not run, because it would lose its directory. */
+static enum ctl_exit
+check_lost(const struct options *o, const struct setup_dir *d)
+{
+    struct control_reply answer = {0};
+    struct setup_nodes members;
+    ctl_silence(o, true);
+    enum ctl_exit code = request(o, d, 2, (const char *[]){"cluster", "members"}, &answer);
+    ctl_silence(o, false);
+    bool is_running =
+        code == CTL_DENIED || (code == CTL_DONE && parse_members(&answer.json, &members));
+    control_reply_fini(&answer);
+    return !is_running ? CTL_DONE
+                       : ctl_fail(o, CTL_REFUSED,
+                                  "the cluster of %s still runs: stop its nodes, or use --force "
+                                  "with a copy of the directory to restore a second cluster",
+                                  d->path);
+}
+
+static void
+put_restore(const struct setup_dir *d,
+            const char *file,
+            const struct setup_backup *backup,
+            struct bytes *text)
+{
+    char when[32] = "";
+    struct tm tm;
+    bool is_piped = strcmp(file, "-") == 0;
+    if (gmtime_r(&(time_t){(time_t)(backup->time_ms / 1000)}, &tm) != NULL)
+        (void)strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", &tm);
+    bytes_printf(text, "The backup of %s is complete. Messages in queues: %" PRIu64 ".\n", when,
+                 backup->messages);
+    if (d->has_new_token)
+        bytes_printf(text, "%s now belongs to the restored cluster, so back it up again.", d->path);
+    else
+        bytes_put_text(text, "This continues the earlier restore. If that cluster has run and is "
+                             "lost too, add --force.");
+    if (!backup->accepts_key)
+        bytes_printf(
+            text,
+            "\nThe backup does not accept the earlier admin key, so the restore adds the key %s.",
+            d->admin_key.id);
+    bytes_put_text(text, "\n\nSend each node its bundle, followed by the same backup:");
+    for (size_t i = 0; i < d->founders.count; i++)
+        bytes_printf(text, "\n  %scat %s/%s.bundle %s | ssh root@%s holdfastctl setup install -",
+                     is_piped ? "BACKUP-COMMAND | " : "", d->path, d->founders.nodes[i].host, file,
+                     d->founders.nodes[i].host);
+    put_access(d, text);
+}
+
+enum ctl_exit
+ctl_setup_restore(const struct options *o, int argc, char **argv)
+{
+    char key[sizeof(struct admin_key)];
+    struct setup_nodes hosts = {.count = 0};
+    struct setup_backup backup = {0};
+    struct bytes text = {0};
+    struct setup_dir *d = setup_dir_new(o);
+    enum ctl_exit code = setup_dir_load(o, d);
+    if (code == CTL_DONE)
+        code = choose_members(o, d, argc - 1, argv + 1, &hosts);
+    (void)snprintf(key, sizeof key, "%s:%s", d->admin_key.id, d->admin_key.secret);
+    if (code == CTL_DONE)
+        code = setup_backup_verify(o, argv[0], key, &backup);
+    explicit_bzero(key, sizeof key);
+    bool is_new = o->is_forced || !is_same_restore(d, &hosts, &backup);
+    if (code == CTL_DONE && is_new && !o->is_forced)
+        code = check_lost(o, d);
+    if (code == CTL_DONE && is_new)
+        code = setup_dir_begin_restore(o, d, &hosts, &backup);
+    if (code == CTL_DONE)
+        code = setup_dir_configure(o, d);
+    for (size_t i = 0; i < d->founders.count && code == CTL_DONE; i++)
+        code = setup_dir_issue(o, d, i, &d->founders);
+    if (code == CTL_DONE)
+        code = setup_dir_save(o, d);
+    if (code == CTL_DONE) {
+        put_restore(d, argv[0], &backup, &text);
+        reply(o, d, &d->founders, &text);
+    }
+    setup_dir_free(d);
+    return code;
 }
 
 /* --- invite --- */
@@ -423,7 +559,7 @@ ctl_setup_invite(const struct options *o, int argc, char **argv)
     enum ctl_exit code = setup_dir_load(o, d);
     if (code == CTL_DONE)
         code = refresh_members(o, d, &members);
-    size_t index = find_host(&d->nodes, argv[0]);
+    size_t index = setup_nodes_index(&d->nodes, argv[0]);
     if (code == CTL_DONE && index == d->nodes.count)
         code = add_host(o, &d->nodes, d->next_id++, argv[0]);
     if (code == CTL_DONE)
@@ -451,13 +587,13 @@ choose_nodes(const struct options *o,
     if (argc > 0)
         ret_chosen->count = 0;
     for (int i = 0; i < argc; i++) {
-        size_t index = find_host(&d->nodes, argv[i]);
+        size_t index = setup_nodes_index(&d->nodes, argv[i]);
         if (index == d->nodes.count)
             return ctl_fail(o, CTL_NOT_FOUND,
                             "%.200s is not a node of this cluster: use the host names in "
                             "%s/%s, or none to renew all nodes",
                             argv[i], d->path, SETUP_STATE_FILE);
-        if (find_host(ret_chosen, argv[i]) == ret_chosen->count)
+        if (setup_nodes_index(ret_chosen, argv[i]) == ret_chosen->count)
             ret_chosen->nodes[ret_chosen->count++] = d->nodes.nodes[index];
     }
     return CTL_DONE;
@@ -468,7 +604,7 @@ choose_nodes(const struct options *o,
 static enum ctl_exit
 push_bundle(const struct options *o, const struct setup_dir *d, const char *host, bool is_trial)
 {
-    const struct bytes *bundle = &d->issues[find_host(&d->nodes, host)].bundle;
+    const struct bytes *bundle = &d->issues[setup_nodes_index(&d->nodes, host)].bundle;
     char line[OPTIONS_ERROR_BYTES];
     struct bytes command = {0};
     for (const char *p = o->via != NULL ? o->via : DEFAULT_VIA; *p != '\0'; p++) {
@@ -508,7 +644,8 @@ renew(const struct options *o, struct setup_dir *d, const struct setup_nodes *ch
     if (code == CTL_DONE)
         code = setup_dir_configure(o, d);
     for (size_t i = 0; i < chosen->count && code == CTL_DONE; i++)
-        code = setup_dir_issue(o, d, find_host(&d->nodes, chosen->nodes[i].host), &d->nodes);
+        code =
+            setup_dir_issue(o, d, setup_nodes_index(&d->nodes, chosen->nodes[i].host), &d->nodes);
     for (size_t i = 0; i < push_count && code == CTL_DONE; i++)
         code = push_bundle(o, d, chosen->nodes[i].host, true);
     if (code == CTL_DONE)

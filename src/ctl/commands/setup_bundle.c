@@ -8,6 +8,7 @@
 #include "base/tls/cert.h"
 #include "command/table.h"
 #include "ctl/cli/answer.h"
+#include "ctl/commands/setup_config.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -18,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #define ALPHANUMERIC     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 #define SECRET_BYTES_MIN 32
@@ -25,10 +27,15 @@
 #define CA_FILE_CERTS    256
 
 static const char *const FIELD_NAMES[BUNDLE_FIELDS] = {
-    [BUNDLE_CLUSTER_TOKEN] = "cluster_token", [BUNDLE_INITIAL_CLUSTER] = "initial_cluster",
-    [BUNDLE_QUEUE_DOMAIN] = "queue_domain",   [BUNDLE_ADMIN_KEY] = "admin_key",
-    [BUNDLE_CLUSTER_CA] = "cluster_ca",       [BUNDLE_CLUSTER_PEM] = "cluster_pem",
+    [BUNDLE_CLUSTER_TOKEN] = "cluster_token",
+    [BUNDLE_INITIAL_CLUSTER] = "initial_cluster",
+    [BUNDLE_QUEUE_DOMAIN] = "queue_domain",
+    [BUNDLE_ADMIN_KEY] = "admin_key",
+    [BUNDLE_CLUSTER_CA] = "cluster_ca",
+    [BUNDLE_CLUSTER_PEM] = "cluster_pem",
     [BUNDLE_SERVER_PEM] = "server_pem",
+    [BUNDLE_SETTINGS] = "settings",
+    [BUNDLE_BACKUP] = "backup",
 };
 
 /* --- Lists of nodes --- */
@@ -120,6 +127,15 @@ setup_nodes_find(const struct setup_nodes *nodes, uint64_t id)
     return NULL;
 }
 
+size_t
+setup_nodes_index(const struct setup_nodes *nodes, const char *host)
+{
+    size_t i = 0;
+    while (i < nodes->count && strcasecmp(nodes->nodes[i].host, host) != 0)
+        i++;
+    return i;
+}
+
 void
 setup_node_name(uint64_t id, char ret_name[SETUP_NAME_BYTES])
 {
@@ -152,19 +168,29 @@ is_secret(const char *text)
     return text[size] == '\0' && size >= SECRET_BYTES_MIN && size <= SECRET_BYTES_MAX;
 }
 
+/* Returns true for ID:SECRET with a secret from `setup create` or `key rotate`. */
+static bool
+is_admin_key(const char *text)
+{
+    const char *colon = text + strspn(text, ALPHANUMERIC "-_");
+    size_t size = colon > text && *colon == ':' ? strspn(colon + 1, ALPHANUMERIC "-_") : 0;
+    return size >= SECRET_BYTES_MIN && size <= SECRET_BYTES_MAX && colon[size + 1] == '\0';
+}
+
 static const char *
 check_fields(struct bundle *b)
 {
     const char *domain = b->text[BUNDLE_QUEUE_DOMAIN];
     const char *key = b->text[BUNDLE_ADMIN_KEY];
-    size_t id_size = strspn(key, ALPHANUMERIC);
     if (!is_secret(b->text[BUNDLE_CLUSTER_TOKEN]))
         return FIELD_NAMES[BUNDLE_CLUSTER_TOKEN];
     if (!setup_nodes_parse(b->text[BUNDLE_INITIAL_CLUSTER], &b->members))
         return FIELD_NAMES[BUNDLE_INITIAL_CLUSTER];
     if (domain[0] != '\0' && !setup_is_host(domain))
         return FIELD_NAMES[BUNDLE_QUEUE_DOMAIN];
-    if (key[0] != '\0' && (id_size == 0 || key[id_size] != ':' || !is_secret(key + id_size + 1)))
+    if (setup_settings_find_invalid(b->text[BUNDLE_SETTINGS]) != NULL)
+        return FIELD_NAMES[BUNDLE_SETTINGS];
+    if (key[0] != '\0' && !is_admin_key(key))
         return FIELD_NAMES[BUNDLE_ADMIN_KEY];
     if (b->text[BUNDLE_CLUSTER_CA][0] == '\0')
         return FIELD_NAMES[BUNDLE_CLUSTER_CA];

@@ -35,6 +35,8 @@ enum bundle_field {
     BUNDLE_CLUSTER_CA,
     BUNDLE_CLUSTER_PEM, /* The node certificate with its chain and private key. */
     BUNDLE_SERVER_PEM,  /* The server certificate with its chain and private key. */
+    BUNDLE_SETTINGS,    /* The values of --set (setup_config.h). */
+    BUNDLE_BACKUP,      /* The id of the backup that must follow the bundle, or empty. */
     BUNDLE_FIELDS,
 };
 
@@ -52,7 +54,7 @@ struct bundle {
 void bundle_write(const struct bundle *b, struct bytes *out);
 /* Parses text into the zeroed bundle b. Returns NULL, or the static name of the first
  * invalid field, which is "bundle" if text is not a bundle at all. The caller calls
- * bundle_fini() in both cases. No accepted value can add a line to a configuration file. */
+ * bundle_fini() in both cases. Only the settings can add a line to a configuration file. */
 const char *bundle_parse(struct slice text, struct bundle *b) MUST_USE;
 /* Wipes and frees the strings that bundle_parse() has allocated. */
 void bundle_fini(struct bundle *b);
@@ -66,6 +68,8 @@ bool setup_nodes_parse(const char *text, struct setup_nodes *ret_nodes) MUST_USE
 void setup_nodes_write(const struct setup_nodes *nodes, struct bytes *out);
 /* Returns the node with this id, or NULL. */
 const struct setup_node *setup_nodes_find(const struct setup_nodes *nodes, uint64_t id);
+/* Returns the index of the node with this host name, or nodes->count if there is none. */
+size_t setup_nodes_index(const struct setup_nodes *nodes, const char *host);
 /* Appends HOST:PORT, with brackets around an IPv6 address. */
 void setup_put_address(const char *host, unsigned port, struct bytes *out);
 /* Writes the name that the certificate of the node `id` must contain. */

@@ -2,7 +2,7 @@
  *
  * Each file is replaced atomically, and cluster.json is written last. A new directory
  * becomes valid only with that file, so an interrupted `setup create` starts again. In an
- * existing directory, the CA keys and the secrets are never written. */
+ * existing directory, the CA keys are never written, and only a restore replaces secrets. */
 #include "ctl/commands/setup_dir.h"
 
 #include "base/file.h"
@@ -19,6 +19,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
+#include <time.h>
 #include <unistd.h>
 
 #define RANDOM_BYTES    20
@@ -84,7 +86,10 @@ parse_state(struct setup_dir *d, const struct bytes *text)
         parse_nodes(&s, "founders", &d->founders) && parse_nodes(&s, "nodes", &d->nodes) &&
         reply_copy_text(&s, "dns", d->dns, sizeof d->dns) &&
         reply_copy_text(&s, "queue_domain", d->queue_domain, sizeof d->queue_domain) &&
-        reply_copy_text(&s, "certs", d->certs, sizeof d->certs);
+        reply_copy_text(&s, "certs", d->certs, sizeof d->certs) &&
+        reply_copy_text(&s, "backup", d->backup, sizeof d->backup) &&
+        reply_copy_text(&s, "settings", d->settings, sizeof d->settings);
+    d->restored_secs = reply_u64(&s, "restored_secs");
     d->next_id = reply_u64(&s, "next_id");
     d->days = reply_u64(&s, "days");
     while (is_valid && d->member_count < d->nodes.count &&
@@ -124,6 +129,9 @@ write_state(const struct options *o, const struct setup_dir *d)
     json_put_string(&w, "dns", d->dns);
     json_put_string(&w, "queue_domain", d->queue_domain);
     json_put_string(&w, "certs", d->certs);
+    json_put_string(&w, "settings", d->settings);
+    json_put_string(&w, "backup", d->backup);
+    json_put_u64(&w, "restored_secs", d->restored_secs);
     json_object_end(&w);
     bytes_put(&text, "\n", 2);
     enum ctl_exit code =
@@ -156,6 +164,9 @@ setup_dir_load(const struct options *o, struct setup_dir *d)
     (void)snprintf(path, sizeof path, "%s/admin.key", d->path);
     if (code == CTL_DONE)
         code = admin_key_read(o, path, &d->admin_key);
+    d->earlier_nodes = d->nodes;
+    d->earlier_key = d->admin_key;
+    d->earlier_admin_port = setup_config_port(d->settings, "admin-listen");
     bytes_fini(&state);
     bytes_fini(&token);
     return code;
@@ -174,8 +185,9 @@ generate_secret(char *out)
     return true;
 }
 
-enum ctl_exit
-setup_dir_begin(const struct options *o, struct setup_dir *d, const struct setup_nodes *members)
+/* Names the context after the directory. */
+static enum ctl_exit
+name_context(const struct options *o, struct setup_dir *d)
 {
     char path[PATH_MAX];
     if (realpath(d->path, path) == NULL)
@@ -189,6 +201,16 @@ setup_dir_begin(const struct options *o, struct setup_dir *d, const struct setup
                         "--dir with 1 to 64 letters, digits, dots, dashes or underscores",
                         name);
     memcpy(d->context, name, strlen(name) + 1);
+    return CTL_DONE;
+}
+
+enum ctl_exit
+setup_dir_begin(const struct options *o, struct setup_dir *d, const struct setup_nodes *members)
+{
+    enum ctl_exit code = name_context(o, d);
+    if (code != CTL_DONE)
+        return code;
+    (void)snprintf(d->settings, sizeof d->settings, "cluster-name=%s\n", d->context);
     d->is_new = true;
     d->founders = d->nodes = *members;
     d->next_id = members->count + 1;
@@ -196,6 +218,80 @@ setup_dir_begin(const struct options *o, struct setup_dir *d, const struct setup
     if (!generate_secret(d->token) || !generate_secret(d->admin_key.secret))
         return ctl_fail(o, CTL_FAILED, "the system provides no random numbers");
     return CTL_DONE;
+}
+
+/* Returns the position of a name in a list with commas, or NULL. */
+static char *
+find_name(char *list, const char *name, size_t size)
+{
+    for (char *at = list; *at != '\0'; at += strspn(at, ",")) {
+        if (strcspn(at, ",") == size && strncasecmp(at, name, size) == 0)
+            return at;
+        at += strcspn(at, ",");
+    }
+    return NULL;
+}
+
+/* Adds the names in `changes` to a list with commas, and removes those that follow a dash. Returns
+ * false if the result does not fit into max_bytes. */
+static bool
+change_names(char *list, size_t max_bytes, const char *changes)
+{
+    for (const char *name = changes; *name != '\0'; name += strspn(name, ", ")) {
+        bool is_removal = *name == '-';
+        name += is_removal;
+        size_t size = strcspn(name, ", ");
+        size_t used = strlen(list);
+        char *at = find_name(list, name, size);
+        if (at != NULL && is_removal) {
+            const char *rest = at + size + (at == list && at[size] == ',');
+            memmove(at - (at != list), rest, strlen(rest) + 1);
+        } else if (at == NULL && !is_removal && size > 0) {
+            if (used + size + 2 > max_bytes)
+                return false;
+            (void)snprintf(list + used, max_bytes - used, "%s%.*s", used > 0 ? "," : "", (int)size,
+                           name);
+        }
+        name += size;
+    }
+    return true;
+}
+
+bool
+setup_dir_has_names(const struct options *o, const struct setup_dir *d)
+{
+    char dns[sizeof d->dns];
+    memcpy(dns, d->dns, sizeof dns);
+    return o->dns == NULL || (change_names(dns, sizeof dns, o->dns) && strcmp(dns, d->dns) == 0);
+}
+
+enum ctl_exit
+setup_dir_begin_restore(const struct options *o,
+                        struct setup_dir *d,
+                        const struct setup_nodes *members,
+                        const struct setup_backup *backup)
+{
+    char suffix[2 * RANDOM_BYTES + 1];
+    for (size_t i = 0; i < d->nodes.count; i++) {
+        const char *host = d->nodes.nodes[i].host;
+        if (setup_nodes_index(members, host) == members->count &&
+            !change_names(d->dns, sizeof d->dns, host))
+            ctl_note(o, "the server certificate has no room for the earlier host %s", host);
+    }
+    d->has_new_token = true;
+    d->founders = d->nodes = *members;
+    d->member_count = 0;
+    if (d->next_id <= members->count)
+        d->next_id = members->count + 1;
+    d->restored_secs = (uint64_t)time(NULL);
+    memcpy(d->backup, backup->id, sizeof d->backup);
+    if (!generate_secret(d->token) || !generate_secret(suffix) ||
+        (!backup->accepts_key && !generate_secret(d->admin_key.secret)))
+        return ctl_fail(o, CTL_FAILED, "the system provides no random numbers");
+    /* A secret that was revoked must not return, and a rotated key must keep working. */
+    if (!backup->accepts_key)
+        (void)snprintf(d->admin_key.id, sizeof d->admin_key.id, "admin-%.8s", suffix);
+    return name_context(o, d);
 }
 
 /* --- Certificates --- */
@@ -328,15 +424,15 @@ setup_dir_configure(const struct options *o, struct setup_dir *d)
                         "as q.example.net",
                         o->queue_domain);
     if (o->dns != NULL &&
-        (strlen(o->dns) >= sizeof d->dns || !utf8_is_valid(slice_from_text(o->dns))))
+        (!change_names(d->dns, sizeof d->dns, o->dns) || !utf8_is_valid(slice_from_text(o->dns))))
         return ctl_fail(o, CTL_USAGE, "--dns is too long or is not UTF-8 text");
     if (o->queue_domain != NULL)
         (void)snprintf(d->queue_domain, sizeof d->queue_domain, "%s", o->queue_domain);
-    if (o->dns != NULL)
-        (void)snprintf(d->dns, sizeof d->dns, "%s", o->dns);
     if (o->days != 0)
         d->days = o->days;
     enum ctl_exit code = certs[0] != '\0' ? set_certs(o, d, certs) : CTL_DONE;
+    if (code == CTL_DONE)
+        code = setup_settings_update(o, d->settings);
     if (code == CTL_DONE)
         code = load_ca(o, d, "cluster-ca", &d->cluster_ca);
     if (code == CTL_DONE && !uses_system_ca(d))
@@ -371,7 +467,8 @@ generate_server(const struct options *o, struct setup_dir *d)
         if (name[0] == '\0')
             continue;
         if (r.name_count == CERT_NAMES_MAX)
-            return ctl_fail(o, CTL_USAGE, "a certificate has at most %d names: shorten --dns",
+            return ctl_fail(o, CTL_USAGE,
+                            "a certificate has at most %d names: remove one with --dns -NAME",
                             CERT_NAMES_MAX);
         r.names[r.name_count++] = name;
     }
@@ -442,15 +539,22 @@ put_certificate(
     return code;
 }
 
-/* Checks that `setup install` will accept the secrets in the bundle. */
+/* Checks that `setup install` will accept the secrets and the settings in the bundle. */
 static enum ctl_exit
 check_bundle(const struct options *o, const struct setup_dir *d, const struct bytes *text)
 {
     struct bundle parsed = {0};
     const char *invalid = bundle_parse(slice_from_text(text_of(text)), &parsed);
+    struct bytes config = {.is_secret = true};
+    enum ctl_exit code = CTL_DONE;
+    if (invalid == NULL && o->node_settings != NULL) {
+        setup_config_generate(&parsed, "", &config);
+        code = setup_config_check(o, text_of(&config));
+    }
+    bytes_fini(&config);
     bundle_fini(&parsed);
     if (invalid == NULL)
-        return CTL_DONE;
+        return code;
     return ctl_fail(o, CTL_FAILED,
                     "the %s in %s is not the one that 'setup create' wrote: restore the "
                     "directory from your backup",
@@ -490,6 +594,8 @@ setup_dir_issue(const struct options *o,
         b.text[BUNDLE_CLUSTER_CA] = text_of(&d->cluster_ca.cert);
         b.text[BUNDLE_CLUSTER_PEM] = text_of(&cluster);
         b.text[BUNDLE_SERVER_PEM] = text_of(&server);
+        b.text[BUNDLE_SETTINGS] = d->settings;
+        b.text[BUNDLE_BACKUP] = is_founder && !is_member ? d->backup : "";
         d->issues[index].bundle.is_secret = true;
         bundle_write(&b, &d->issues[index].bundle);
         code = check_bundle(o, d, &d->issues[index].bundle);
@@ -504,27 +610,33 @@ setup_dir_issue(const struct options *o,
 /* --- Context --- */
 
 static void
-put_url(const struct setup_node *node, struct bytes *out)
+put_url(const struct setup_node *node, unsigned port, struct bytes *out)
 {
     bytes_put_text(out, "https://");
-    setup_put_address(node->host, SETUP_ADMIN_PORT, out);
+    setup_put_address(node->host, port, out);
     bytes_put_u8(out, 0);
 }
 
-/* Returns true if the URLs of the holdfastctl context c include the default admin URL
- * of one of d's nodes. */
+/* Returns true if the URLs of the holdfastctl context c include that of one of the nodes. */
 static bool
-has_node_url(const struct setup_dir *d, const struct context *c)
+has_url(const struct context *c, const struct setup_nodes *nodes, unsigned port)
 {
     struct bytes url = {0};
     bool is_found = false;
-    for (size_t i = 0; i < d->nodes.count && !is_found; i++) {
+    for (size_t i = 0; i < nodes->count && !is_found; i++) {
         bytes_clear(&url);
-        put_url(&d->nodes.nodes[i], &url);
+        put_url(&nodes->nodes[i], port, &url);
         is_found = strstr(c->url, text_of(&url)) != NULL;
     }
     bytes_fini(&url);
     return is_found;
+}
+
+static bool
+has_node_url(const struct setup_dir *d, const struct context *c)
+{
+    return has_url(c, &d->nodes, setup_config_port(d->settings, "admin-listen")) ||
+           has_url(c, &d->earlier_nodes, d->earlier_admin_port);
 }
 
 /* Sets c->url to the admin URLs of d's nodes. If the list is too long for c->url, omits
@@ -536,7 +648,7 @@ set_urls(const struct setup_dir *d, struct context *c)
     for (size_t i = 0, used = 0; i < d->nodes.count; i++) {
         bytes_clear(&url);
         bytes_put_text(&url, used > 0 ? "," : "");
-        put_url(&d->nodes.nodes[i], &url);
+        put_url(&d->nodes.nodes[i], setup_config_port(d->settings, "admin-listen"), &url);
         if (used + url.size > sizeof c->url)
             break;
         memcpy(c->url + used, url.data, url.size);
@@ -555,12 +667,18 @@ setup_dir_context(const struct options *o, const struct setup_dir *d, struct con
     enum ctl_exit code = context_exists(d->context) ? context_load(o, d->context, c) : CTL_DONE;
     if (code != CTL_DONE)
         return code;
-    if (strcmp(c->key.secret, d->admin_key.secret) != 0 && (d->is_new || !has_node_url(d, c)))
+    if (strcmp(c->key.secret, d->admin_key.secret) != 0 &&
+        (d->is_new || (strcmp(c->key.secret, d->earlier_key.secret) != 0 && !has_node_url(d, c))))
         return ctl_fail(o, CTL_EXISTS,
                         "the context '%s' belongs to another cluster: %srun 'holdfastctl "
                         "context delete %s'",
                         d->context, d->is_new ? "choose another name with --dir, or " : "",
                         d->context);
+    /* The backup may lack the operator's key, and a load balancer may be lost too. */
+    if (d->has_new_token) {
+        *c = (struct context){.key = d->admin_key};
+        memcpy(c->name, d->context, sizeof c->name);
+    }
     /* Keep the URLs if the operator has replaced them, for example with the URL of a
      * load balancer. */
     bool has_own_urls = c->url[0] != '\0' && !has_node_url(d, c);
@@ -623,14 +741,29 @@ write_pair(const struct options *o,
     return code;
 }
 
+static enum ctl_exit
+write_secrets(const struct options *o, const struct setup_dir *d)
+{
+    struct bytes token = {.is_secret = true};
+    struct bytes key = {.is_secret = true};
+    bytes_printf(&token, "%s\n", d->token);
+    bytes_printf(&key, "%s:%s\n", d->admin_key.id, d->admin_key.secret);
+    bytes_put_u8(&token, 0);
+    bytes_put_u8(&key, 0);
+    enum ctl_exit code = write_part(o, d, "cluster-token", "", &token);
+    if (code == CTL_DONE)
+        code = write_part(o, d, "admin", ".key", &key);
+    bytes_fini(&token);
+    bytes_fini(&key);
+    return code;
+}
+
 /* Creates and locks a new setup directory. Writes the secrets, and a marker file that
  * identifies the directory as an unfinished setup. */
 static enum ctl_exit
 write_new(const struct options *o, struct setup_dir *d)
 {
     char path[PATH_MAX];
-    struct bytes token = {.is_secret = true};
-    struct bytes key = {.is_secret = true};
     enum ctl_exit code = setup_make_dirs(o, d->path, 0700);
     if (code == CTL_DONE)
         code = setup_lock(o, d->path, &d->lock_fd);
@@ -642,17 +775,30 @@ write_new(const struct options *o, struct setup_dir *d)
     (void)snprintf(path, sizeof path, "%s/%s", d->path, SETUP_MARKER_FILE);
     if (code == CTL_DONE && file_create(path, slice_from_text("")) == ST_IO)
         code = ctl_fail_file(o, path);
-    bytes_printf(&token, "%s\n", d->token);
-    bytes_printf(&key, "%s:%s\n", d->admin_key.id, d->admin_key.secret);
-    bytes_put_u8(&token, 0);
-    bytes_put_u8(&key, 0);
-    if (code == CTL_DONE)
-        code = write_part(o, d, "cluster-token", "", &token);
-    if (code == CTL_DONE)
-        code = write_part(o, d, "admin", ".key", &key);
-    bytes_fini(&token);
-    bytes_fini(&key);
-    return code;
+    return code == CTL_DONE ? write_secrets(o, d) : code;
+}
+
+/* Replaces the secrets for a restore. Keeps copies with which the operator can return to the
+ * earlier cluster, and deletes that cluster's bundles. The context comes first, because only the
+ * earlier state shows that it belongs to this directory. */
+static enum ctl_exit
+write_restored(const struct options *o, const struct setup_dir *d)
+{
+    static const char *const files[] = {SETUP_STATE_FILE, "cluster-token", "admin.key"};
+    char bundle[FILE_NAME_BYTES];
+    enum ctl_exit code = setup_dir_save_context(o, d);
+    for (size_t i = 0; i < sizeof files / sizeof files[0] && code == CTL_DONE; i++) {
+        struct bytes text = {0};
+        code = setup_read(o, d->path, files[i], &text);
+        if (code == CTL_DONE)
+            code = write_part(o, d, files[i], ".old", &text);
+        bytes_fini(&text);
+    }
+    for (size_t i = 0; i < d->earlier_nodes.count && code == CTL_DONE; i++) {
+        (void)snprintf(bundle, sizeof bundle, "%s.bundle", d->earlier_nodes.nodes[i].host);
+        (void)unlinkat(d->lock_fd, bundle, 0);
+    }
+    return code == CTL_DONE ? write_secrets(o, d) : code;
 }
 
 /* Renames ca.pem to ca.pem.old after the operator has switched to certificates from a
@@ -670,7 +816,9 @@ enum ctl_exit
 setup_dir_save(const struct options *o, struct setup_dir *d)
 {
     char name[SETUP_NAME_BYTES];
-    enum ctl_exit code = d->is_new ? write_new(o, d) : CTL_DONE;
+    enum ctl_exit code = d->is_new          ? write_new(o, d)
+                         : d->has_new_token ? write_restored(o, d)
+                                            : CTL_DONE;
     if (code == CTL_DONE)
         code = write_pair(o, d, "cluster-ca", &d->cluster_ca);
     if (code == CTL_DONE)

@@ -8,7 +8,8 @@
 #define HF_CTL_COMMANDS_SETUP_DIR_H
 
 #include "base/tls/cert.h"
-#include "ctl/commands/setup_system.h"
+#include "ctl/commands/setup_backup.h"
+#include "ctl/commands/setup_config.h"
 #include "ctl/transport/context.h"
 
 #define SETUP_DEFAULT_DIR "holdfast-cluster"
@@ -34,6 +35,10 @@ struct setup_dir {
     const char *path;
     int lock_fd; /* -1 while the directory is not locked. */
     bool is_new;
+    bool has_new_token;               /* True after setup_dir_begin_restore(). */
+    struct setup_nodes earlier_nodes; /* The value of `nodes` that was loaded. */
+    struct admin_key earlier_key;
+    unsigned earlier_admin_port;
     /* The number of leading entries in `nodes` that the running cluster last reported as
      * its members, to this command or to an earlier one. It is 0 if the cluster has never
      * answered. */
@@ -48,6 +53,10 @@ struct setup_dir {
     char dns[2048];              /* Further names for the server certificate. */
     char queue_domain[SETUP_HOST_BYTES + 1];
     char certs[SETUP_PATH_BYTES]; /* The directory of the operator's own certificates. */
+    char settings[SETUP_SETTINGS_BYTES];
+    /* The backup from which the founders start, or empty, and the UNIX time of `setup restore`. */
+    char backup[SETUP_BACKUP_ID_BYTES];
+    uint64_t restored_secs;
 
     char token[65];
     struct admin_key admin_key;
@@ -72,7 +81,16 @@ enum ctl_exit setup_dir_load(const struct options *o, struct setup_dir *d) MUST_
 enum ctl_exit setup_dir_begin(const struct options *o,
                               struct setup_dir *d,
                               const struct setup_nodes *members) MUST_USE;
-/* Applies the options --days, --dns, --queue-domain and --certs to d, if they are
+/* Turns a loaded directory into that of a new cluster that starts from a backup, in memory. The
+ * cluster gets a new token, and a new admin key if the backup does not accept the present one. The
+ * server certificate keeps the names of the earlier hosts. */
+enum ctl_exit setup_dir_begin_restore(const struct options *o,
+                                      struct setup_dir *d,
+                                      const struct setup_nodes *members,
+                                      const struct setup_backup *backup) MUST_USE;
+/* Returns true if --dns would leave the directory's names unchanged. */
+bool setup_dir_has_names(const struct options *o, const struct setup_dir *d);
+/* Applies the options --days, --dns, --set, --queue-domain and --certs to d, if they are
  * given. Then reads the CAs for node certificates and for server certificates. For a
  * new cluster, generates each CA that the --certs directory does not contain. */
 enum ctl_exit setup_dir_configure(const struct options *o, struct setup_dir *d) MUST_USE;

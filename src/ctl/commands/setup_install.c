@@ -1,13 +1,12 @@
 /* Implements `holdfastctl setup install`, which turns a bundle into a running node.
  *
  * The command first checks the bundle, the machine and the peers, and changes nothing if a
- * check fails. It then writes the configuration, the certificates and the first admin
- * key, and starts the service. Each step is atomic and is skipped if its result exists,
+ * check fails. It then writes the configuration, the first admin key or the data from a backup, and the certificates, and starts the service. Each step is atomic and is skipped if its result exists,
  * so the same command resumes an interrupted installation. The configuration is written
  * first, because its node id and cluster token mark the other files as belonging to this
  * bundle.
  *
- * The node initializes its own data directory (auto-init). Unlike `data init`, that is
+ * Without a backup, the node initializes its own data directory (auto-init). Unlike `data init`, that is
  * safe if the bundle is installed again on a machine that has lost its disk. Each
  * certificate shares one file with its private key, so a renewal cannot leave a
  * certificate with the wrong key. */
@@ -16,19 +15,22 @@
 #include "base/now.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/commands.h"
-#include "ctl/commands/setup_system.h"
+#include "ctl/commands/setup_dir.h"
 #include "ctl/transport/holdfastd.h"
 
 #include <openssl/x509v3.h>
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <limits.h>
 #include <poll.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define CONFIG_FILE       "holdfast.conf"
@@ -37,24 +39,14 @@
 #define RELOAD_TIMEOUT_MS 30000
 #define READY_TIMEOUT_MS  30000
 #define POLL_INTERVAL_MS  100
-#define SQS_PORT          9513
-
-/* The listeners that accept connections from other machines. */
-static const struct {
-    const char *key;
-    unsigned port;
-} LISTENERS[] = {
-    {"websocket-listen", 9443},
-    {"sqs-tls-listen", SQS_PORT},
-    {"amqp-tls-listen", 5671},
-    {"admin-listen", SETUP_ADMIN_PORT},
-};
-#define LISTENER_COUNT (sizeof LISTENERS / sizeof LISTENERS[0])
-#define METRICS_PORT   9463
 
 struct install {
     const struct options *o;
     struct bundle bundle;
+    FILE *input;             /* The bundle's file, positioned after the bundle. */
+    struct bytes text;       /* The bundle as it was read. */
+    struct bytes new_config; /* The configuration to write, or empty to keep the existing one. */
+    bool must_restore;
     char root[SETUP_PATH_BYTES]; /* The absolute path in --root, or empty. */
     char etc[SETUP_PATH_BYTES + 32];
     char state[SETUP_PATH_BYTES + 32];
@@ -76,18 +68,7 @@ struct install {
 static void
 get_config(const struct install *in, const char *key, char out[PATH_MAX])
 {
-    out[0] = '\0';
-    const char *line = in->config.size > 0 ? (const char *)in->config.data : "";
-    for (; *line != '\0'; line += strcspn(line, "\n")) {
-        line += strspn(line, " \t\r\n");
-        if (strncmp(line, key, strlen(key)) != 0)
-            continue;
-        const char *value = line + strlen(key) + strspn(line + strlen(key), " \t");
-        if (*value != '=')
-            continue;
-        value += 1 + strspn(value + 1, " \t");
-        (void)snprintf(out, PATH_MAX, "%.*s", (int)strcspn(value, " \t\r\n"), value);
-    }
+    setup_config_get(in->config.size > 0 ? (const char *)in->config.data : "", key, out);
 }
 
 /* Returns true if `key` in the existing configuration file is set to the path of the
@@ -105,21 +86,24 @@ is_configured_file(const struct install *in, const char *key, const char *name)
 static enum ctl_exit
 read_bundle(struct install *in, const char *path)
 {
-    struct bytes text = {.is_secret = true};
-    enum status st = ST_OK;
-    if (strcmp(path, "-") == 0) {
-        text.size = fread(bytes_extend(&text, SETUP_FILE_BYTES), 1, SETUP_FILE_BYTES, stdin);
+    struct bytes *text = &in->text;
+    in->input = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+    if (in->input == NULL)
+        return ctl_fail_file(in->o, path);
+    if (in->input == stdin)
         path = "the standard input";
-    } else {
-        st = file_read(path, SETUP_FILE_BYTES, &text);
+    /* A bundle contains no nested object, so it ends with the first line that ends with a brace. */
+    for (int c, last = 0; text->size < SETUP_FILE_BYTES && (c = getc(in->input)) != EOF; last = c) {
+        bytes_put_u8(text, (uint8_t)c);
+        if (last == '}' && c == '\n')
+            break;
     }
-    enum ctl_exit code = st == ST_IO ? ctl_fail_file(in->o, path) : CTL_DONE;
-    const char *invalid = bundle_parse(slice_of(text.data, text.size), &in->bundle);
-    bool is_empty = st == ST_OK && text.size == 0;
-    bytes_fini(&text);
-    if (code != CTL_DONE || invalid == NULL)
-        return code;
-    if (is_empty)
+    if (ferror(in->input))
+        return ctl_fail_file(in->o, path);
+    const char *invalid = bundle_parse(slice_of(text->data, text->size), &in->bundle);
+    if (invalid == NULL)
+        return CTL_DONE;
+    if (text->size == 0)
         return ctl_fail(in->o, CTL_FAILED,
                         "%s is empty: name the bundle's file, or use 'setup install - "
                         "<HOST.bundle'",
@@ -145,9 +129,9 @@ find_machine(struct install *in)
     if (strlen(root) >= sizeof in->root || strpbrk(root, " \t\r\n#;") != NULL)
         return ctl_fail(o, CTL_USAGE, "--root needs a short path without spaces, # or ;");
     memcpy(in->root, root, strlen(root) + 1);
-    (void)snprintf(in->etc, sizeof in->etc, "%s/etc/holdfast", in->root);
-    (void)snprintf(in->state, sizeof in->state, "%s/var/lib/holdfast", in->root);
-    (void)snprintf(in->data, sizeof in->data, "%s/var/lib/holdfast/data", in->root);
+    (void)snprintf(in->etc, sizeof in->etc, "%s" SETUP_ETC_DIR, in->root);
+    (void)snprintf(in->state, sizeof in->state, "%s" SETUP_STATE_DIR, in->root);
+    (void)snprintf(in->data, sizeof in->data, "%s" SETUP_STATE_DIR "/data", in->root);
     if (o->root != NULL)
         return CTL_DONE;
     if (geteuid() != 0)
@@ -191,7 +175,13 @@ check_identity(struct install *in)
     if (code != CTL_DONE ||
         (value[0] == '\0' && (token[0] == '\0' || strcmp(token, SAMPLE_TOKEN) == 0)))
         return code;
-    if (strcmp(token, b->text[BUNDLE_CLUSTER_TOKEN]) != 0)
+    bool is_other = strcmp(token, b->text[BUNDLE_CLUSTER_TOKEN]) != 0;
+    if (is_other && b->text[BUNDLE_BACKUP][0] != '\0')
+        return ctl_fail(in->o, CTL_EXISTS,
+                        "this machine has a node of an earlier cluster, whose data may be newer "
+                        "than the backup: to replace it, stop the node, and move %s and %s away",
+                        in->etc, in->data);
+    if (is_other)
         return ctl_fail(in->o, CTL_EXISTS,
                         "the bundle is for another cluster than %s/%s: use a bundle of "
                         "this machine's cluster. To reuse the machine instead, stop the "
@@ -263,7 +253,6 @@ static enum ctl_exit
 check_unused(const struct install *in)
 {
     static const char *const files[] = {"cluster-ca.pem", "cluster.pem", "server.pem", "admin.key"};
-    unsigned ports[LISTENER_COUNT + 2] = {in->bundle.self.port, METRICS_PORT};
     if (!file_is_empty_dir(in->data))
         return ctl_fail(in->o, CTL_EXISTS,
                         "the data directory %s is not empty: restore the %s that belongs "
@@ -274,14 +263,12 @@ check_unused(const struct install *in)
             return ctl_fail(in->o, CTL_EXISTS,
                             "%s/%s belongs to an earlier installation: move %s away", in->etc,
                             files[i], in->etc);
-    for (size_t i = 0; i < LISTENER_COUNT; i++)
-        ports[i + 2] = LISTENERS[i].port;
-    for (size_t i = 0; i < LISTENER_COUNT + 2 && in->uses_systemd; i++)
-        if (setup_is_port_used(ports[i]))
-            return ctl_fail(in->o, CTL_EXISTS,
-                            "port %u is in use: stop the program that listens on it, or "
-                            "use --no-start and change the port in %s/%s",
-                            ports[i], in->etc, CONFIG_FILE);
+    unsigned port = in->uses_systemd ? setup_config_used_port(&in->bundle) : 0;
+    if (port != 0)
+        return ctl_fail(in->o, CTL_EXISTS,
+                        "port %u is in use: stop the program that listens on it, or "
+                        "use --no-start and change the port in %s/%s",
+                        port, in->etc, CONFIG_FILE);
     return CTL_DONE;
 }
 
@@ -437,46 +424,55 @@ check(struct install *in)
     return code == CTL_DONE && !in->o->has_no_host_check ? check_peers(in) : code;
 }
 
-/* --- Files --- */
-
-static void
-put_config(const struct install *in, struct bytes *out)
+/* Prepares and checks the configuration of a new node, or the changed settings of a renewal. */
+static enum ctl_exit
+check_config(struct install *in)
 {
-    const struct bundle *b = &in->bundle;
-    const char *etc = in->etc;
-    bytes_printf(out,
-                 "# Written by 'holdfastctl setup install', which never changes this file "
-                 "again.\n# See holdfast.conf(5). Restart the node after you edit it.\n\n"
-                 "node-id = %" PRIu64 "\ncluster-token = %s\n",
-                 b->node_id, b->text[BUNDLE_CLUSTER_TOKEN]);
-    for (size_t i = 0; i < b->members.count; i++) {
-        bytes_printf(out, "initial-cluster = %" PRIu64 "=", b->members.nodes[i].id);
-        setup_put_address(b->members.nodes[i].host, b->members.nodes[i].port, out);
-        bytes_put_u8(out, '\n');
-    }
-    bytes_printf(out, "data-dir = %s\nauto-init = yes\n", in->data);
-    if (b->text[BUNDLE_ADMIN_KEY][0] != '\0')
-        bytes_printf(out, "initial-admin-key-file = %s/admin.key\n", etc);
-    bytes_printf(out,
-                 "\ncluster-listen = :%u\ncluster-ca = %s/cluster-ca.pem\n"
-                 "cluster-cert = %s/cluster.pem\ncluster-key = %s/cluster.pem\n\n"
-                 "tls-cert = %s/server.pem\ntls-key = %s/server.pem\n",
-                 b->self.port, etc, etc, etc, etc, etc);
-    if (b->text[BUNDLE_QUEUE_DOMAIN][0] != '\0')
-        bytes_printf(out, "queue-domain = %s\n", b->text[BUNDLE_QUEUE_DOMAIN]);
-    for (size_t i = 0; i < LISTENER_COUNT; i++) {
-        bytes_printf(out, "%s = 0.0.0.0:%u\n", LISTENERS[i].key, LISTENERS[i].port);
-        if (setup_has_ipv6())
-            bytes_printf(out, "%s = [::]:%u\n", LISTENERS[i].key, LISTENERS[i].port);
-    }
-    bytes_printf(out,
-                 "\n# Metrics use no TLS and no authentication, so they are served on "
-                 "loopback only.\nmetrics-listen = %u\n",
-                 METRICS_PORT);
-    if (in->user != NULL)
-        bytes_put_text(out, "control-socket = /run/holdfast/control.sock\n");
-    bytes_put_u8(out, 0);
+    const char *old = (const char *)in->config.data;
+    if (!in->is_configured)
+        setup_config_generate(&in->bundle, in->root, &in->new_config);
+    else if (in->o->is_renewal)
+        setup_config_apply(old, in->bundle.text[BUNDLE_SETTINGS], &in->new_config);
+    else
+        return CTL_DONE;
+    if (!in->is_configured || strcmp(old, (const char *)in->new_config.data) != 0)
+        return setup_config_check(in->o, (const char *)in->new_config.data);
+    bytes_clear(&in->new_config);
+    return CTL_DONE;
 }
+
+static bool
+has_data(const struct install *in)
+{
+    return !file_is_empty_dir(in->data) && !setup_exists(in->data, "initialising");
+}
+
+/* Receives and verifies the backup that follows the bundle, unless the node is restored. */
+static enum ctl_exit
+check_backup(struct install *in)
+{
+    char unused[BUFSIZ];
+    if (in->bundle.text[BUNDLE_BACKUP][0] == '\0') {
+        if (fscanf(in->input, " %c", unused) != 1)
+            return CTL_DONE;
+        return ctl_fail(
+            in->o, CTL_USAGE,
+            "data follows the bundle: to restore a backup, use the bundles from 'setup restore'");
+    }
+    in->must_restore = !has_data(in);
+    if (in->must_restore)
+        return setup_backup_receive(in->o, &in->bundle, in->input, in->state);
+    if (!setup_exists(in->data, "origin"))
+        return ctl_fail(in->o, CTL_EXISTS,
+                        "this node was started without the backup: to restore it, stop the node "
+                        "and move %s away",
+                        in->data);
+    while (fread(unused, 1, sizeof unused, in->input) == sizeof unused)
+        continue; /* The sender would fail if the pipe closed early. */
+    return CTL_DONE;
+}
+
+/* --- Files --- */
 
 /* Writes a file that only root and the service can read. An existing file is replaced only
  * if may_replace is true. */
@@ -485,65 +481,94 @@ put_file(const struct install *in, const char *name, const char *text, bool may_
 {
     if (!may_replace && setup_exists(in->etc, name))
         return CTL_DONE;
-    return in->user != NULL ? setup_write(in->o, in->etc, name, text, 0640, in->user->pw_gid)
-                            : setup_write(in->o, in->etc, name, text, 0600, SETUP_OWN_GROUP);
+    return in->user != NULL
+               ? setup_write(in->o, in->etc, name, text, 0640, (struct owner){0, in->user->pw_gid})
+               : setup_write(in->o, in->etc, name, text, 0600, OWNER_SELF);
 }
 
 static enum ctl_exit
 write_config(struct install *in)
 {
-    struct bytes text = {.is_secret = true};
     enum ctl_exit code = setup_make_dirs(in->o, in->etc, 0755);
     if (code == CTL_DONE && in->lock_fd < 0)
         code = setup_lock(in->o, in->etc, &in->lock_fd);
-    if (code == CTL_DONE && in->config.size > 0)
+    if (code == CTL_DONE && in->config.size > 0 && !in->is_configured)
         code = put_file(in, CONFIG_COPY, (const char *)in->config.data, false);
-    put_config(in, &text);
-    if (code == CTL_DONE)
-        code = put_file(in, CONFIG_FILE, (const char *)text.data, true);
-    bytes_fini(&text);
+    return code == CTL_DONE ? put_file(in, CONFIG_FILE, (const char *)in->new_config.data, true)
+                            : code;
+}
+
+/* Gives a node without data what it starts from: the backup, the data directory of a joining node,
+ * or the first admin key, which the node deletes when the cluster has a key. */
+static enum ctl_exit
+write_state(const struct install *in)
+{
+    const char *key = in->bundle.text[BUNDLE_ADMIN_KEY];
+    char config[PATH_MAX];
+    struct owner owner = OWNER_SELF;
+    enum ctl_exit code = setup_make_dirs(in->o, in->state, in->user != NULL ? 0700 : 0755);
+    if (in->user != NULL)
+        owner = (struct owner){in->user->pw_uid, in->user->pw_gid};
+    /* The directory may be a newly mounted disk, which belongs to root. Only root can replace it. */
+    if (code == CTL_DONE && in->user != NULL && chown(in->state, owner.uid, owner.gid) != 0)
+        code = ctl_fail_file(in->o, in->state);
+    if (code != CTL_DONE || has_data(in))
+        return code;
+    if (!owner_claim_dir(in->data, 0700, owner))
+        return ctl_fail_file(in->o, in->data);
+    (void)snprintf(config, sizeof config, "%s/%s", in->etc, CONFIG_FILE);
+    if (in->must_restore)
+        return setup_backup_restore(in->o, config, key);
+    if (!in->bundle.is_joining)
+        return key[0] != '\0' ? setup_write(in->o, in->state, "admin.key", key, 0600, owner)
+                              : CTL_DONE;
+    struct bytes out = {0};
+    code =
+        daemon_run(in->o, (const char *[]){"holdfastd", "--join", "--config", config, NULL}, &out);
+    bytes_fini(&out);
     return code;
 }
 
+/* The certificates come last, so that an incomplete node cannot reach its peers. */
 static enum ctl_exit
 write_files(struct install *in)
 {
     const struct bundle *b = &in->bundle;
     bool is_renewal = in->o->is_renewal;
-    enum ctl_exit code = in->is_configured ? CTL_DONE : write_config(in);
+    enum ctl_exit code = in->new_config.size > 0 ? write_config(in) : CTL_DONE;
+    if (code == CTL_DONE && !is_renewal)
+        code = write_state(in);
     if (code == CTL_DONE)
         code = put_file(in, "cluster-ca.pem", b->text[BUNDLE_CLUSTER_CA], is_renewal);
     if (code == CTL_DONE)
         code = put_file(in, "cluster.pem", b->text[BUNDLE_CLUSTER_PEM], is_renewal);
     if (code == CTL_DONE)
         code = put_file(in, "server.pem", b->text[BUNDLE_SERVER_PEM], is_renewal);
-    if (code != CTL_DONE || is_renewal)
-        return code;
-    if (b->text[BUNDLE_ADMIN_KEY][0] != '\0' &&
-        (!in->is_configured || is_configured_file(in, "initial-admin-key-file", "admin.key")))
-        code = put_file(in, "admin.key", b->text[BUNDLE_ADMIN_KEY], false);
-    if (code == CTL_DONE)
-        code = setup_make_dirs(in->o, in->state, in->user != NULL ? 0700 : 0755);
-    /* The directory may be a newly mounted disk, which belongs to root. */
-    if (code == CTL_DONE && in->user != NULL &&
-        chown(in->state, in->user->pw_uid, in->user->pw_gid) != 0)
-        code = ctl_fail_file(in->o, in->state);
     return code;
 }
 
-/* Creates the data directory of a joining node, unless the directory is complete. */
-static enum ctl_exit
-join(const struct install *in)
+/* Overwrites the admin key in a bundle that was copied to this node. The file remains a valid
+ * bundle, so the command can be repeated. The original in a setup directory is kept. */
+static void
+erase_key(const struct install *in, int input_fd)
 {
+    const char *key = in->bundle.text[BUNDLE_ADMIN_KEY];
+    const uint8_t *at = memmem(in->text.data, in->text.size, key, strlen(key));
+    char link[SETUP_NAME_BYTES];
     char path[PATH_MAX];
-    struct bytes out = {0};
-    if (!file_is_empty_dir(in->data) && !setup_exists(in->data, "initialising"))
-        return CTL_DONE;
-    (void)snprintf(path, sizeof path, "%s/%s", in->etc, CONFIG_FILE);
-    const char *arguments[] = {"holdfastd", "--join", "--config", path, NULL};
-    enum ctl_exit code = daemon_run(in->o, arguments, &out);
-    bytes_fini(&out);
-    return code;
+    struct stat info;
+    struct bytes blank = {0};
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", input_fd);
+    if (key[0] == '\0' || at == NULL || fstat(input_fd, &info) != 0 || !S_ISREG(info.st_mode) ||
+        realpath(link, path) == NULL || setup_exists(dirname(path), SETUP_STATE_FILE))
+        return;
+    bytes_printf(&blank, "\"%*s", (int)strlen(key), "");
+    int fd = info.st_nlink == 1 ? open(link, O_WRONLY | O_CLOEXEC) : -1;
+    if (fd < 0 || pwrite(fd, blank.data, blank.size, at - in->text.data) != (ssize_t)blank.size)
+        ctl_note(in->o, "the bundle's file contains the admin key: delete it");
+    if (fd >= 0)
+        (void)close(fd);
+    bytes_fini(&blank);
 }
 
 /* --- Service --- */
@@ -577,11 +602,14 @@ wait_for_certificate(const struct install *in, const char *key, const char *pem)
         return CTL_DONE;
     unsigned port = (unsigned)strtoul(colon + 1, NULL, 10);
     uint64_t deadline_ms = now_monotonic_ms() + RELOAD_TIMEOUT_MS;
+    setup_config_get(in->bundle.text[BUNDLE_SETTINGS], key, value);
     X509 *expected = setup_read_certificate(pem);
     bool is_presented = false;
     while (!is_presented && now_monotonic_ms() < deadline_ms) {
         struct probe p = setup_probe("127.0.0.1", port, pem);
-        is_presented = p.cert != NULL && X509_cmp(p.cert, expected) == 0;
+        /* A port that a setting has changed stays closed until the node restarts. */
+        is_presented = p.cert != NULL ? X509_cmp(p.cert, expected) == 0
+                                      : p.result == PROBE_CLOSED && value[0] != '\0';
         X509_free(p.cert);
         if (!is_presented)
             (void)poll(NULL, 0, POLL_INTERVAL_MS);
@@ -636,8 +664,9 @@ wait_until_ready(struct install *in)
         in->absent.size > 0)
         return;
     uint64_t deadline_ms = now_monotonic_ms() + READY_TIMEOUT_MS;
+    unsigned port = setup_config_port(in->bundle.text[BUNDLE_SETTINGS], "sqs-tls-listen");
     while (!in->is_late) {
-        struct probe p = setup_probe("127.0.0.1", SQS_PORT, in->bundle.text[BUNDLE_SERVER_PEM]);
+        struct probe p = setup_probe("127.0.0.1", port, in->bundle.text[BUNDLE_SERVER_PEM]);
         X509_free(p.cert);
         if (p.result == PROBE_ANSWERED)
             return;
@@ -659,6 +688,7 @@ put_outcome(const struct install *in, struct bytes *text)
         return;
     }
     bytes_put_text(text, o->is_renewal       ? "has new certificates"
+                         : in->must_restore  ? "is restored"
                          : in->is_configured ? "was already installed"
                                              : "is installed");
     if (in->is_running)
@@ -669,6 +699,8 @@ put_outcome(const struct install *in, struct bytes *text)
         bytes_put_text(text, ". Send SIGHUP to holdfastd to load them.");
     else
         bytes_printf(text, ". Start it with: holdfastd --config %s/%s", in->etc, CONFIG_FILE);
+    if (o->is_renewal && in->new_config.size > 0)
+        bytes_put_text(text, " Restart it to apply the changed settings.");
     if (in->is_configured)
         return;
     if (b->is_joining) {
@@ -705,15 +737,22 @@ reply(const struct install *in)
 enum ctl_exit
 ctl_setup_install(const struct options *o, int argc, char **argv)
 {
-    struct install in = {.o = o, .lock_fd = -1};
+    struct install in = {
+        .o = o, .lock_fd = -1, .text.is_secret = true, .new_config.is_secret = true};
     (void)argc;
     enum ctl_exit code = read_bundle(&in, argv[0]);
     if (code == CTL_DONE)
         code = check(&in);
+    if (code == CTL_DONE)
+        code = check_config(&in);
+    /* check_backup() replaces the standard input. */
+    int input_fd = code == CTL_DONE ? fcntl(fileno(in.input), F_DUPFD_CLOEXEC, 0) : -1;
+    if (code == CTL_DONE && !o->is_renewal)
+        code = check_backup(&in);
     if (code == CTL_DONE && !o->is_dry_run) {
         code = write_files(&in);
-        if (code == CTL_DONE && in.bundle.is_joining && !o->is_renewal)
-            code = join(&in);
+        if (code == CTL_DONE)
+            erase_key(&in, input_fd);
         if (code == CTL_DONE && in.uses_systemd)
             code = apply_to_service(&in);
         if (code == CTL_DONE && in.uses_systemd)
@@ -723,6 +762,12 @@ ctl_setup_install(const struct options *o, int argc, char **argv)
         reply(&in);
     if (in.lock_fd >= 0)
         (void)close(in.lock_fd);
+    if (input_fd >= 0)
+        (void)close(input_fd);
+    if (in.input != NULL && in.input != stdin)
+        (void)fclose(in.input);
+    bytes_fini(&in.text);
+    bytes_fini(&in.new_config);
     bundle_fini(&in.bundle);
     bytes_fini(&in.config);
     bytes_fini(&in.absent);

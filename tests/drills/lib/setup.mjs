@@ -433,10 +433,42 @@ async function maintain() {
   });
 }
 
+async function restore() {
+  const count = await stored(1);
+  const fromBackup = (id) => `cat holdfast-cluster/${name(id)}.bundle backup | ssh root@${name(id)} holdfastctl setup install -`;
+  await step("no host has a file with the admin key", async () => {
+    for (const id of hosts.keys())
+      assert.equal((await run(on(id, "grep -rFf - /etc/holdfast /var/lib/holdfast"), key())).status, 1);
+  });
+  await step("a lost site returns beside a surviving node, which is replaced last", async () => {
+    const credentials = [key(), ca()];
+    await must("holdfastctl backup backup");
+    await send(sqsClient(1, false), "after the backup");
+    for (const id of [2, 4]) await powerOff(id);
+    for (const id of [2, 3]) rmSync(join(work, name(id)), { recursive: true });
+    await Promise.all([2, 3].map(boot));
+    await until(async () => (await must(on(1, "journalctl -u holdfast --lines 30"))).includes("keys.suspended"), 60000, 500);
+    await must(`holdfastctl setup restore backup ${[1, 2, 3].map(name).join(" ")}`);
+    await must(`${fromBackup(3)} && ${fromBackup(2)}`);
+    assert.equal(await stored(2), count);
+    await rejects(fromBackup(1), /may be newer than the backup/, () => certificates(1));
+    await must(on(1, "systemctl stop holdfast && mv /etc/holdfast /var/lib/holdfast/data /root"));
+    const [, start] = /Start it with: (.*)/.exec(await must(`${fromBackup(1)} --no-start`));
+    await must(on(1, `systemd-run --unit as-root ${start}`));
+    await whole(1, 2, 3);
+    await must(on(1, "systemctl stop as-root"));
+    assert.equal(await must(on(1, "find /var/lib/holdfast /run/holdfast ! -user holdfast")), "");
+    await must(fromBackup(1));
+    await whole(1, 2, 3);
+    assert.deepEqual([await stored(1), key(), ca()], [count, ...credentials]);
+  });
+}
+
 try {
   prepare();
   await setUp();
   await maintain();
+  await restore();
   console.log(`${passed} passed, 0 failed`);
   process.exit(0);
 } catch (error) {

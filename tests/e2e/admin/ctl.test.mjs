@@ -381,6 +381,7 @@ function calls() {
     ["cert show", [cluster.info.ca]],
     ["setup create", ["a", "b"], EXIT.usage],
     ["setup install", [join(home, "none")], EXIT.notFound],
+    ["setup restore", [join(home, "none")], EXIT.notFound],
     ["setup invite", ["a"], EXIT.notFound],
     ["setup renew", [], EXIT.notFound],
     ["cluster step-time", ["--yes"]],

@@ -195,11 +195,10 @@ test("an interrupted create or install is completed by running it again", () => 
   assert.deepEqual(tree(), complete);
   const steps = [
     "etc/holdfast/holdfast.conf",
+    "var",
     "etc/holdfast/cluster-ca.pem",
     "etc/holdfast/cluster.pem",
     "etc/holdfast/server.pem",
-    "etc/holdfast/admin.key",
-    "var",
   ];
   for (let done = 0; done < steps.length; done++) {
     for (const file of steps.slice(done)) rmSync(path(`${host}/${file}`), { recursive: true });
@@ -226,6 +225,30 @@ test("renew replaces expired certificates on all nodes or on none, and an old bu
   const renewed = tree(a);
   must(install(a, "old.bundle"));
   assert.deepEqual(tree(a), renewed);
+});
+
+test("settings reach every node, and renew keeps the earlier settings, names and edits", () => {
+  const [a, b] = HOSTS;
+  const file = (host) => `${host}/etc/holdfast/holdfast.conf`;
+  const values = (host, key) => [...read(file(host)).matchAll(new RegExp(`^${key} = (.*)`, "gm"))].map((m) => m[1]);
+  const names = () => certificate(`${a}/etc/holdfast/server.pem`).subjectAltName.match(/lb\d/g);
+  rejects([...CREATE, "--set", "log-levle=warn"], /unknown key 'log-levle'/);
+  rejects([...CREATE, "--set", "log-level=loud"], /log-level: invalid value 'loud'/);
+  for (const text of ["node-id=7", "region"]) rejects([...CREATE, "--set", text], /cannot set/);
+  setUp([a, b], "--dns", "lb1", "--set", "region=x=1, y=2", "--set", "metrics-listen=0.0.0.0:9999");
+  assert.deepEqual(values(b, "metrics-listen"), ["0.0.0.0:9999"]);
+  rejects([...CREATE, "--set", "region=z"], /use 'setup renew --set'/);
+  write(file(a), `${read(file(a))}drain-secs = 9\nheartbeat-interval-ms = 300\n`);
+  rejects(["setup", "renew", b, a, "--set", "election-timeout-ms=600", ...VIA], /three times.* Nothing was changed/);
+  must(["setup", "renew", a, b, "--dns", "lb2,lb3", "--set", "metrics-listen=", "--set", "drain-secs=1", ...VIA]);
+  for (const host of [a, b])
+    assert.deepEqual(
+      ["cluster-name", "region", "metrics-listen", "drain-secs"].flatMap((key) => values(host, key)),
+      ["holdfast-cluster", "x=1, y=2", "9463", "1"],
+    );
+  assert.deepEqual(names(), ["lb1", "lb2", "lb3"]);
+  must(["setup", "renew", a, "--dns", "-lb1,lb2,-lb3", "--set", "drain-secs=", ...VIA]);
+  assert.deepEqual([names(), values(a, "drain-secs")], [["lb2"], ["9"]]);
 });
 
 test("renew ends a remote shell that hangs", async () => {

@@ -1,0 +1,166 @@
+// Restores a lost cluster with `holdfastctl setup`. Each host is a loopback address and a directory that is installed
+// with --root. The setup drill covers systemd and SSH.
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { after, test } from "node:test";
+import { program, until } from "../lib/harness.mjs";
+
+const home = mkdtempSync(join(tmpdir(), "holdfast-site-"));
+const [old, a, b, c] = [1, 2, 3, 4].map((n) => `127.49.${process.pid % 256}.${n}`);
+const server = program("server", "holdfastd");
+const env = {
+  PATH: `${dirname(program("ctl", "holdfastctl"))}:${process.env.PATH}`,
+  HOME: home,
+  ASAN_OPTIONS: process.env.ASAN_OPTIONS ?? "",
+};
+const asRoot = { skip: process.getuid() !== 0 && "needs root" };
+const nodes = new Map();
+chmodSync(home, 0o755);
+
+const read = (name) => readFileSync(join(home, name), "utf8");
+const sh = (line) => spawnSync("bash", ["-eo", "pipefail", "-c", line], { cwd: home, env, encoding: "utf8" });
+function must(line) {
+  const result = sh(line);
+  assert.equal(result.status, 0, `${line}: ${result.stderr}`);
+  return result.stdout;
+}
+/** Checks that a command fails with `pattern`, and changes nothing below `dir`. */
+function rejects(line, pattern, dir) {
+  const list = () => must(`find ${dir} -printf '%p %u %m\\n' -type f -exec cksum {} +`);
+  const before = list();
+  const result = sh(line);
+  assert.notEqual(result.status, 0);
+  assert.match(result.stderr, pattern);
+  assert.equal(list(), before);
+}
+const config = (host) => `${host}/etc/holdfast/holdfast.conf`;
+const data = (host) => `${host}/var/lib/holdfast/data`;
+const install = (host, source) =>
+  `${source} | cat holdfast-cluster/${host}.bundle - | holdfastctl setup install - --root ${host}`;
+const ready = () => until(() => sh("holdfastctl --timeout 1 queue list").status === 0);
+const logged = (host, text) => until(() => read(`${host}.log`).includes(text));
+
+function start(host) {
+  const ports = { CLUSTER: 9453, WEBSOCKET: 9443, SQS_TLS: 9513, AMQP_TLS: 5671, ADMIN: 9523, METRICS: 9463 };
+  const listeners = Object.entries(ports).map(([name, port]) => [`HOLDFAST_${name}_LISTEN`, `${host}:${port}`]);
+  const stdio = ["ignore", "ignore", openSync(join(home, `${host}.log`), "w")];
+  const child = spawn(server, ["--config", config(host)], { cwd: home, env: { ...env, ...Object.fromEntries(listeners) }, stdio });
+  nodes.set(host, { child, exit: once(child, "exit") });
+}
+async function kill(...hosts) {
+  for (const host of hosts) {
+    nodes.get(host).child.kill("SIGKILL");
+    await nodes.get(host).exit;
+  }
+}
+after(async () => {
+  await kill(...nodes.keys());
+  rmSync(home, { recursive: true });
+});
+
+test("a node keeps no file with the admin key, even if its installation is repeated", async () => {
+  const installCopy = `holdfastctl setup install ${old}/bundle --root ${old}`;
+  const copies = () => sh(`grep -rlFf first.key ${old}`).stdout;
+  must(`holdfastctl setup create ${old} --set election-timeout-ms=300 --set resident-bytes=4KiB
+    mkdir ${old} ${a} ${b} ${c}; cp holdfast-cluster/${old}.bundle ${old}/bundle
+    cp holdfast-cluster/admin.key first.key; cp holdfast-cluster/ca.pem .; ${installCopy}`);
+  assert.equal(copies(), `${old}/var/lib/holdfast/admin.key\n`);
+  start(old);
+  await ready();
+  await until(() => copies() === "");
+  must(`${installCopy}; ${install(old, "true")}`);
+  assert.equal(copies(), "");
+});
+
+test("setup restore refuses a running cluster, and a truncated or partial backup", async () => {
+  must("holdfastctl queue create orders; seq -f %04000g 600 | holdfastctl pub orders -");
+  await until(() => JSON.parse(must("holdfastctl backup early --yes --json")).backlog_segments > 0);
+  must("holdfastctl backup part --queue orders; holdfastctl key rotate admin --yes >rotated.key");
+  must(`holdfastctl --socket ${data(old)}/control.sock backup late`);
+  rejects("holdfastctl setup restore early", /still runs/, "holdfast-cluster");
+  must("holdfastctl context set holdfast-cluster --key-file rotated.key");
+  rejects("holdfastctl setup restore early", /still runs/, "holdfast-cluster");
+  await kill(old);
+  rejects("head -c -1 early | holdfastctl setup restore -", /incomplete/, "holdfast-cluster");
+  rejects("holdfastctl setup restore part", /only one queue/, "holdfast-cluster");
+  rejects(install(old, "cat early"), /use the bundles from 'setup restore'/, old);
+});
+
+test("the admin key is kept if the backup accepts it, and a surviving node is not overwritten", () => {
+  must("holdfastctl setup restore early");
+  assert.equal(read("holdfast-cluster/admin.key"), read("first.key"));
+  assert.ok(!read(config(old)).includes(read("holdfast-cluster/cluster-token")));
+  rejects(install(old, "cat early"), /may be newer than the backup/, old);
+});
+
+test("a cluster returns on new hosts in any order, despite wrong, interrupted and repeated commands", async () => {
+  const restore = `cat late | holdfastctl setup restore - ${a} ${b} ${c}`;
+  assert.match(must(restore), /adds the key admin-/);
+  rejects(install(c, "true"), /backup must follow/, c);
+  rejects(install(c, "head -c -1 late"), /incomplete/, c);
+  rejects(install(c, "cat early"), /for another backup/, c);
+  // The file size limit ends the restore in the middle of its first large file.
+  must(`${install(c, "cat late")}; rm -r ${data(c)} ${c}/etc/holdfast/*.pem`);
+  assert.notEqual(sh(`ulimit -c 0 -f 1; holdfastctl restore late --config ${config(c)}`).status, 0);
+  assert.match(must(install(c, "cat late")), /Node 3 is restored/);
+  start(c);
+  assert.match(must(restore), /continues the earlier restore/);
+  for (const host of [a, b]) {
+    must(install(host, "cat late"));
+    start(host);
+  }
+  await ready();
+  const client = `holdfastctl --url https://${a}:9523 --host ${old} --ca ca.pem queue list --key-file`;
+  await until(() => sh(`${client} rotated.key`).status === 0);
+  assert.notEqual(sh(`${client} first.key`).status, 0);
+  const bodies = must("holdfastctl sub orders --count 600").trim().split("\n");
+  assert.deepEqual(bodies.map(Number), Array.from({ length: 600 }, (_, i) => i + 1));
+  assert.match(must(install(a, "cat late")), /already installed/);
+  assert.match(read(config(b)), /^resident-bytes = 4KiB$/m);
+  assert.equal(sh(`grep -rlFf holdfast-cluster/admin.key ${a} ${b} ${c}`).stdout, "");
+});
+
+test("a node that is restored a second time does not vote until it has caught up", async () => {
+  await until(() => {
+    const status = JSON.parse(sh(`holdfastctl --socket ${data(b)}/control.sock --json cluster status`).stdout);
+    return status.ready && !status.rejoining;
+  });
+  await kill(c);
+  must(`rm -r ${c}/*; ${install(c, "cat late")}`);
+  start(c);
+  await logged(c, "node.empty_data_dir");
+  await until(() => sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 1 queue create later`).status === 0);
+  must(`holdfastctl setup invite ${old}`);
+  const invited = JSON.parse(read(`holdfast-cluster/${old}.bundle`));
+  assert.deepEqual([invited.backup, /resident-bytes=4KiB/.test(invited.settings)], ["", true]);
+  await kill(a, b, c);
+});
+
+test("root leaves only files of the node's user", asRoot, async () => {
+  must(`rm -r ${data(c)}; chown -R nobody: ${c}; mkdir ${data(c)}; ${install(c, "cat late")}`);
+  start(c);
+  await until(() => sh(`test -S ${data(c)}/control.sock`).status === 0);
+  await kill(c);
+  must(`rm ${data(c)}/{lock,meta-2}`);
+  for (const verb of ["check", "repair --yes"]) sh(`holdfastctl data ${verb} ${data(c)}`);
+  const cert = "holdfastctl cert node 3 --ca-cert ca.pem --ca-key holdfast-cluster/ca.key --yes --out";
+  must(`${cert} ${c}/tls`);
+  assert.equal(must(`find ${c} ! -user nobody`), "");
+  must(`install -D -m 640 -g 65534 /dev/null etc/holdfast.conf; ${cert} etc/tls; holdfastctl cert ca etc`);
+  assert.equal(must("stat -c %g:%a etc/tls etc/tls/node-3.key etc/ca.key"), "65534:750\n65534:640\n0:600\n");
+});
+
+test("root does not follow a link of the node's user to another user's directory", asRoot, () => {
+  must(`rm -r ${data(c)}; mkdir victim; ln -s ${home}/victim ${data(c)}; chown -h nobody ${data(c)}`);
+  for (const line of [
+    `holdfastctl data init --config ${config(c)}`,
+    `holdfastctl cert ca ${data(c)}`,
+    `timeout 20 ${server} --config ${config(c)}`,
+    install(c, "cat late"),
+  ])
+    rejects(line, /Permission denied/, "victim");
+});
