@@ -275,6 +275,7 @@ static bool
 admit(struct stream *s, uint64_t tenant)
 {
     struct conn *c = CONTAINER_OF(s, struct conn, stream);
+    slots_use_key(&c->worker->shared->slots, &c->used_key, (uint32_t)tenant);
     if (!conn_admit(c, tenant))
         return false;
     registry_put(c, (uint32_t)tenant, 0);

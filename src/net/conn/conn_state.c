@@ -511,6 +511,7 @@ conn_drop(struct conn *c, const char *cause)
     conn_leave_admission(c);
     conn_release_tenant_slot(c);
     registry_remove(c);
+    slots_use_key(&c->worker->shared->slots, &c->used_key, KEY_NONE);
     admission_close(c->pool, c->fd);
     c->fd = -1;
     w->counts.open_clients--;

@@ -140,6 +140,7 @@ conn_admit_login(struct conn *c, struct request *r)
     if (r->reply.code != 0)
         return;
     const struct login_token *token = &r->login->login_token;
+    slots_use_key(&c->worker->shared->slots, &c->used_key, token->key);
     if (conn_admit(c, token->tenant)) {
         registry_put(c, token->key, token->queue);
         return;
