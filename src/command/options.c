@@ -2,6 +2,7 @@
 #include "command/options.h"
 
 #include "base/text/nearest.h"
+#include "command/table.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
