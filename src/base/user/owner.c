@@ -192,7 +192,7 @@ inherit(int dir_fd, const char *name)
     const struct {
         const char *dir;
         const char *path;
-    } models[] = {{".", name}, {".", "."}, {".", "holdfast.conf"}, {"..", "../holdfast.conf"}};
+    } models[] = {{".", name}, {".", "."}, {".", "./holdfast.conf"}, {"..", "../holdfast.conf"}};
     for (size_t i = 0; i < sizeof models / sizeof models[0] && geteuid() == 0; i++) {
         struct stat info;
         if (fstatat(dir_fd, models[i].dir, &info, 0) != 0 || (info.st_mode & S_IWOTH) != 0)

@@ -80,6 +80,7 @@ function prepare() {
   const copy = (from, to, mode) => put(to, readFileSync(from), mode);
   copy(join(work, "hosts"), "files/etc/hosts");
   copy(program("ctl", "holdfastctl"), "bin/holdfastctl", 0o755);
+  copy(program("server", "holdfastd"), "bin/holdfastd", 0o755);
   if (process.env.DRILL_DEB) {
     copyFileSync(process.env.DRILL_DEB, join(work, "files/holdfast.deb"));
   } else {
@@ -435,7 +436,8 @@ async function maintain() {
 
 async function restore() {
   const count = await stored(1);
-  const fromBackup = (id) => `cat holdfast-cluster/${name(id)}.bundle backup | ssh root@${name(id)} holdfastctl setup install -`;
+  const fromBackup = (id) =>
+    `cat holdfast-cluster/${name(id)}.bundle backup | ssh root@${name(id)} holdfastctl setup install -`;
   await step("no host has a file with the admin key", async () => {
     for (const id of hosts.keys())
       assert.equal((await run(on(id, "grep -rFf - /etc/holdfast /var/lib/holdfast"), key())).status, 1);
@@ -447,7 +449,11 @@ async function restore() {
     for (const id of [2, 4]) await powerOff(id);
     for (const id of [2, 3]) rmSync(join(work, name(id)), { recursive: true });
     await Promise.all([2, 3].map(boot));
-    await until(async () => (await must(on(1, "journalctl -u holdfast --lines 30"))).includes("keys.suspended"), 60000, 500);
+    await until(
+      async () => (await must(on(1, "journalctl -u holdfast --lines 30"))).includes("keys.suspended"),
+      60000,
+      500,
+    );
     await must(`holdfastctl setup restore backup ${[1, 2, 3].map(name).join(" ")}`);
     await must(`${fromBackup(3)} && ${fromBackup(2)}`);
     assert.equal(await stored(2), count);

@@ -48,7 +48,11 @@ function start(host) {
   const ports = { CLUSTER: 9453, WEBSOCKET: 9443, SQS_TLS: 9513, AMQP_TLS: 5671, ADMIN: 9523, METRICS: 9463 };
   const listeners = Object.entries(ports).map(([name, port]) => [`HOLDFAST_${name}_LISTEN`, `${host}:${port}`]);
   const stdio = ["ignore", "ignore", openSync(join(home, `${host}.log`), "w")];
-  const child = spawn(server, ["--config", config(host)], { cwd: home, env: { ...env, ...Object.fromEntries(listeners) }, stdio });
+  const child = spawn(server, ["--config", config(host)], {
+    cwd: home,
+    env: { ...env, ...Object.fromEntries(listeners) },
+    stdio,
+  });
   nodes.set(host, { child, exit: once(child, "exit") });
 }
 async function kill(...hosts) {
@@ -117,8 +121,11 @@ test("a cluster returns on new hosts in any order, despite wrong, interrupted an
   const client = `holdfastctl --url https://${a}:9523 --host ${old} --ca ca.pem queue list --key-file`;
   await until(() => sh(`${client} rotated.key`).status === 0);
   assert.notEqual(sh(`${client} first.key`).status, 0);
-  const bodies = must("holdfastctl sub orders --count 600").trim().split("\n");
-  assert.deepEqual(bodies.map(Number), Array.from({ length: 600 }, (_, i) => i + 1));
+  const bodies = must("holdfastctl sub orders --count 600 | cut -c 3990-").trim().split("\n");
+  assert.deepEqual(
+    bodies.map(Number),
+    Array.from({ length: 600 }, (_, i) => i + 1),
+  );
   assert.match(must(install(a, "cat late")), /already installed/);
   assert.match(read(config(b)), /^resident-bytes = 4KiB$/m);
   assert.equal(sh(`grep -rlFf holdfast-cluster/admin.key ${a} ${b} ${c}`).stdout, "");
