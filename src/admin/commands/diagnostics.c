@@ -184,6 +184,7 @@ handle_overview_show(struct command *command)
     const struct viewer viewer = {.is_operator = command->caller == NULL, .key = command->caller};
     struct report r = begin(command);
     put_source(&r);
+    json_put_string(&r.w, "cluster_name", command->node->config->cluster_name);
     report_nodes(&r);
     if (r.can_see_nodes)
         report_backup(&r.w, &r.state->backup, r.now_ms);

@@ -275,7 +275,10 @@ admit(struct stream *s, uint64_t tenant)
 {
     struct conn *c = CONTAINER_OF(s, struct conn, stream);
     slots_use_key(&c->worker->shared->slots, &c->used_key, (uint32_t)tenant);
-    return conn_admit(c, tenant);
+    if (!conn_admit(c, tenant))
+        return false;
+    registry_put(c, (uint32_t)tenant, 0);
+    return true;
 }
 
 static uint64_t

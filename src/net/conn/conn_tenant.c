@@ -137,10 +137,14 @@ conn_admit_login(struct conn *c, struct request *r)
 {
     if (r->reply.code == FAILURE_QUOTA_CONNECTIONS)
         slots_count_rejection(&c->worker->shared->slots, c->login_tenant);
-    if (r->reply.code == 0)
-        slots_use_key(&c->worker->shared->slots, &c->used_key, r->login->login_token.key);
-    if (r->reply.code != 0 || conn_admit(c, r->login->login_token.tenant))
+    if (r->reply.code != 0)
         return;
+    const struct login_token *token = &r->login->login_token;
+    slots_use_key(&c->worker->shared->slots, &c->used_key, token->key);
+    if (conn_admit(c, token->tenant)) {
+        registry_put(c, token->key, token->queue);
+        return;
+    }
     r->reply.after = AFTER_CLOSE;
     if (r->login->publish.body != NULL)
         /* The login included a message, which the leader has stored. The reply must
