@@ -17,6 +17,7 @@ const MAX_BACKOFF = 5 * SECOND;
  */
 export const connection = { state: "idle", overview: null, rejection: null, onchange: null };
 export const isLive = () => connection.state === "live";
+export const isNodeResponding = () => isLive() || connection.state === "no-leader";
 
 let current = null; // the AbortController of the stream
 let timer; // the idle timeout while a stream is open, otherwise the reconnect delay

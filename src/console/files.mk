@@ -17,6 +17,7 @@ console_files = \
 	src/console/main.js \
 	src/console/message.js \
 	src/console/messages.js \
+	src/console/nodes.js \
 	src/console/outcomes.js \
 	src/console/overview.js \
 	src/console/pager.js \

@@ -1,6 +1,6 @@
 // The console's entry point. It maps URLs to screens and draws the header and the connection banner.
 import { accessScreen } from "./access.js";
-import { mayAdministerCluster, self } from "./api.js";
+import { mayAdministerCluster, maySee, self } from "./api.js";
 import { auditScreen } from "./audit.js";
 import { connect, connection, disconnect, isLive } from "./connection.js";
 import { restoreKey, storedKey } from "./credentials.js";
@@ -8,6 +8,7 @@ import { byId, fill, h } from "./dom.js";
 import { clock, route } from "./format.js";
 import { startKeyboard } from "./keyboard.js";
 import { messageScreen } from "./message.js";
+import { failedNodes, nodesScreen } from "./nodes.js";
 import { overviewScreen } from "./overview.js";
 import { localButton, mark } from "./parts.js";
 import { announceProblems } from "./problems.js";
@@ -33,6 +34,7 @@ const ROUTES = [
   { path: "schedules", screen: schedulesScreen, title: "Schedules", shortcut: "s" },
   { path: "schedule", screen: scheduleScreen, under: "schedules" },
   { path: "tasks", screen: tasksScreen, title: "Tasks", shortcut: "r" },
+  { path: "nodes", screen: nodesScreen, title: "Nodes", shortcut: "n", isOffered: () => maySee("*") },
   { path: "access", screen: accessScreen, title: "Access", shortcut: "a", isOffered: mayAdministerCluster },
   { path: "audit", screen: auditScreen, title: "Audit", shortcut: "l" },
 ];
@@ -53,13 +55,14 @@ function banner() {
     return [
       h("p", mark("critical"), h("b", " Connection lost. "), age, connection.rejection ?? advice),
       localButton("Retry now", connect),
+      connection.rejection && failedNodes(), // A node rejects all keys after some time without a leader.
     ];
   }
   if (connection.state === "no-leader") {
     const advice = "The last known data is shown. You cannot make changes until a leader is elected.";
-    return h("p", mark("critical"), h("b", " This node cannot reach a leader. "), advice);
+    return [h("p", mark("critical"), h("b", " This node cannot reach a leader. "), advice), failedNodes()];
   }
-  return [];
+  return failedNodes() ?? [];
 }
 
 function drawFrame() {
@@ -71,6 +74,7 @@ function drawFrame() {
   fill("pages", pages().map(link));
   fill("account", h("span.unseen", "Signed in as "), self?.id ?? "…");
   fill("live-status", isLive() ? [h("span", "Live"), h("time.wide", clock(connection.overview.at_ms))] : "Not live");
+  fill("cluster", connection.overview?.cluster_name ?? "Holdfast");
   fill("connection", banner());
 }
 

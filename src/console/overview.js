@@ -1,10 +1,10 @@
 // The overview screen, which shows current problems with suggested actions, followed by tasks, queues and nodes.
 import { actor, describeAction } from "./audit.js";
-import { axis } from "./charts.js";
 import { connection, isLive } from "./connection.js";
 import { h } from "./dom.js";
-import { DAY, MINUTE, SECOND, ago, count, duration, number, rate, route, size } from "./format.js";
-import { mark, section } from "./parts.js";
+import { ago, count, rate, route } from "./format.js";
+import { nodeSummary } from "./nodes.js";
+import { section } from "./parts.js";
 import { problemList } from "./problems.js";
 import { noQueues, queueTable } from "./queues.js";
 import { isRecent, taskList } from "./tasks.js";
@@ -20,41 +20,6 @@ function healthSummary(overview, problems) {
     h("h1", isLive() ? "No problems" : "No problems at the last update"),
     total.queues > 0 && h("p.lead", summary),
   );
-}
-
-const isReachable = (node) => !["unreachable", "unknown"].includes(node.role);
-
-/** Returns a node's status. The bar represents the last minute of the log and is filled as far as the node has it. */
-function nodeItem(node) {
-  const isKnown = isReachable(node) && node.lag_ms != null;
-  const filled = isKnown ? Math.max(0.02, 1 - node.lag_ms / MINUTE) : 0;
-  const tape = (kind, share) => h("line", { class: kind, x1: 0, x2: `${share * 100}%`, y1: 7, y2: 7 });
-  const lag = node.lag_ms >= 2 * SECOND ? `${duration(node.lag_ms)} behind` : "up to date";
-  return h(
-    "div.node",
-    { "data-key": node.id, class: !isReachable(node) && node.severity && "down" },
-    h(
-      "p",
-      node.severity && mark(node.severity),
-      h("b", `Node ${node.id}`),
-      ` ${node.role} `,
-      isKnown && h("span.soft", lag),
-    ),
-    h("svg.tape", { "aria-hidden": "true" }, tape("rest", 1), tape("has", filled)),
-    node.disk_bytes > 0 &&
-      h(
-        "p.soft",
-        `Disk ${number(100 * (1 - node.disk_free_bytes / node.disk_bytes))} % full, ${size(node.disk_free_bytes)} free`,
-        node.disk_full_in_ms < 30 * DAY && `, full in about ${duration(node.disk_full_in_ms)}`,
-      ),
-  );
-}
-
-function redundancy(nodes) {
-  const voters = nodes.filter((node) => node.role !== "learner");
-  const spare = voters.filter(isReachable).length - (Math.floor(voters.length / 2) + 1);
-  if (spare <= 0) return "If one more node fails, the cluster becomes unavailable.";
-  return `The cluster tolerates the failure of ${count(spare, "node")}.`;
 }
 
 /** What happened to the previous leader, by the reason in the event cluster.leader. */
@@ -83,7 +48,7 @@ export function overviewScreen() {
 
   function view() {
     const { overview } = connection;
-    const { nodes, recent, leader, total, leader_changes: leaderChanges } = overview;
+    const { nodes, recent, total, leader_changes: leaderChanges } = overview;
     const tasks = overview.tasks.filter(isRecent);
     const eventItem = (event) =>
       h("li", h("b", actor(event)), ` ${describeAction(event)}`, h("small", ago(event.at_ms)));
@@ -97,14 +62,7 @@ export function overviewScreen() {
       ),
       h(
         "div.side",
-        nodes &&
-          section(
-            "Nodes",
-            null,
-            h("div.nodes", nodes.map(nodeItem)),
-            axis("log, 60 s ago", "now"),
-            leader > 0 && h("p.soft", redundancy(nodes)),
-          ),
+        nodes && nodeSummary(overview),
         recent?.length > 0 &&
           section("Recent changes", h("a", { href: route("audit") }, "Audit"), h("ul.recent", recent.map(eventItem))),
         leaderChanges?.length > 0 &&

@@ -5,18 +5,19 @@ import { button, buttonRow, filterField } from "./parts.js";
 import { refresh } from "./screen.js";
 
 /**
- * Returns up to `count` rows of a list as { rows, next }. `array` is the member of the reply that has the rows. A node
- * may end a page early, so this function can send several requests.
+ * Returns up to `count` rows of a list as { rows, next, reply }. `array` is the member of the reply that has the rows.
+ * A node may end a page early, so this function can send several requests. `reply` is the last reply.
  */
 export async function fetchRows(command, array, { count, after, ...fields }) {
   const rows = [];
   let next = after;
+  let reply;
   do {
-    const reply = await runCommand(command, { ...fields, after: next, count: count - rows.length });
+    reply = await runCommand(command, { ...fields, after: next, count: count - rows.length });
     rows.push(...reply[array]);
     next = reply.next;
   } while (next && rows.length < count);
-  return { rows, next };
+  return { rows, next, reply };
 }
 
 /** Returns the state and the controls of a paged list. `fields` are added to each request. */
@@ -42,7 +43,8 @@ export function pager(command, array, fields = {}) {
     },
     filter: (label = "Name begins with") => filterField(label, prefix, filter),
     /** Returns the text for a page without rows. `text` applies if the whole list is empty. */
-    empty: (text) => (starts.length > 0 ? "The list has ended." : prefix ? "No name begins with this text." : text),
+    empty: (text, noMatch = "No name begins with this text.") =>
+      starts.length > 0 ? "The list has ended." : prefix ? noMatch : text,
     buttons: ({ pages, next }) =>
       (pages.length > 0 || next) &&
       buttonRow(

@@ -5,9 +5,11 @@
 //   view(data)  Returns the elements for the latest result of load().
 //   onclose()   Optional, for dialogs only. Runs when the dialog closes.
 //
+// If a screen sets needsNoLeader, load() also runs without a leader, and view() also runs before there is data.
+//
 // Screens and dialogs store their own UI state, such as a filter, and run draw() or refresh() when it changes.
 import { ApiError } from "./api.js";
-import { connection, isLive } from "./connection.js";
+import { connection, isLive, isNodeResponding } from "./connection.js";
 import { byId, fill, h } from "./dom.js";
 import { SECOND, clock, now } from "./format.js";
 
@@ -28,7 +30,7 @@ let toastText = "";
 export const shownAt = () => (screen?.load ? screen.loadedAt : connection.overview?.at_ms);
 
 async function load(panel) {
-  if (!panel?.load || !isLive()) return;
+  if (!panel?.load || !(panel.needsNoLeader ? isNodeResponding() : isLive())) return;
   panel.isOutdated = panel.isLoading;
   if (panel.isLoading) return;
   panel.isLoading = true;
@@ -51,9 +53,11 @@ const errorAlert = (text) => h("p.error", { role: "alert" }, text);
 
 function screenContent() {
   const { data, loadError, loadedAt } = screen;
-  if (screen.load ? data : screen.isPublic || connection.overview) {
+  const needsData = screen.load && (!screen.needsNoLeader || loadError?.isRejection);
+  if (needsData ? data : screen.isPublic || connection.overview) {
     const isBehind = isLive() && loadError;
-    return [isBehind && errorAlert(`${loadError.message} The data is from ${clock(loadedAt)}.`), screen.view(data)];
+    const age = data ? ` The data is from ${clock(loadedAt)}.` : "";
+    return [isBehind && errorAlert(loadError.message + age), screen.view(data)];
   }
   return h(
     "div",
@@ -81,7 +85,9 @@ function drawDialog() {
 export function draw() {
   const start = performance.now();
   const problems = isLive() && connection.overview.problem_count;
-  document.title = `${problems ? `(${problems}) ` : ""}${screen.title} · Holdfast`;
+  // The cluster comes first, because a narrow tab shows only the start of its title.
+  const title = [connection.overview?.cluster_name, screen.title, "Holdfast"].filter(Boolean).join(" · ");
+  document.title = problems ? `(${problems}) ${title}` : title;
   fill("main", h("div", { "data-key": screensShown }, screenContent()));
   if (dialog) drawDialog();
   drawDuration = performance.now() - start;

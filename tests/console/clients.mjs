@@ -13,8 +13,8 @@ export class Queue {
     this.logins = cluster.ctl(1, kind, "create", name, ...options).logins;
   }
 
-  async client(role, more) {
-    const client = await Client.open(this.cluster.info.nodes[0].url + this.name, this.cluster.ca);
+  async client(role, more, nodeIndex = 0) {
+    const client = await Client.open(this.cluster.info.nodes[nodeIndex].url + this.name, this.cluster.ca);
     await askAll(client, [{ ...this.logins[role], role, queuetype: "distribute", ...more }]);
     return client;
   }

@@ -18,11 +18,12 @@ const email = (n) => ({
   attributes: { campaign: "winter" },
 });
 
+const NAME = "payments/production-eu-west";
 const ONLY_FULL = { skip: !isFull };
 
 describe("the console", () => {
   before(async () => {
-    cluster = await Cluster.up();
+    cluster = await Cluster.up({ set: { "cluster-name": NAME } });
     const leader = await cluster.waitLeader();
     served = cluster.info.nodes.find((node) => node.id !== leader);
     ctl("queue", "delete", cluster.info.queue, "--yes");
@@ -739,6 +740,7 @@ describe("the console", () => {
     assert.equal(await tab.button("Redrive 1").count(), 1);
     assert.doesNotMatch(await tab.front.innerText(), /foreign|Access|Nodes/);
     await tab.visit("access", "Permission denied");
+    await tab.visit("nodes", "Permission denied");
     await tab.visit("queue/foreign", "Permission denied");
     await tab.examineIfFull("refused");
 
@@ -781,6 +783,34 @@ describe("the console", () => {
     });
   }
 
+  it("names the cluster and the hosts, and lists the connections of all nodes in pages", async () => {
+    const { id: username, secret: password } = newKey("fleet", "fleet:publish");
+    const queue = newQueue("fleet");
+    const clients = await Promise.all(
+      Array.from({ length: 51 }, (_, n) => queue.client("publisher", { username, password }, n % 3)),
+    );
+    const rows = page.getByRole("table", { name: "Connections" }).getByRole("rowheader");
+    await tab.link("Nodes").click();
+    for (const { id, address } of ctl("cluster", "members").members) await tab.sees(`Node ${id} ${address}`);
+    await tab.sees("follower In sync");
+    await page.getByRole("banner").getByText(NAME).waitFor();
+    assert.equal((await page.title()).replace(/^\(\d+\) /, ""), `${NAME} · Nodes · Holdfast`);
+
+    await tab.fill({ "Address, key": "fleet" });
+    await tab.sees(/Connected for( \S+:\d+ WebSocket fleet fleet [123] (< )?\d+ s){50} Previous/);
+    await tab.click("Next page");
+    await tab.sees(/fleet fleet 3 .* Page 2/);
+    assert.equal(await rows.count(), 1);
+    for (const client of clients.splice(6)) client.drop();
+    await tab.link("Node 2").click();
+    await tab.sees(/Connections of node 2 .* fleet fleet 2 /);
+    assert.doesNotMatch(await tab.front.innerText(), /fleet\s+[13]\s/);
+    await tab.link("All nodes").click();
+    await tab.sees(`Admin API local – ${served.id}`);
+    await tab.examine("nodes");
+    for (const client of clients) client.drop();
+  });
+
   it("continues after the leader is killed, and reports when there is no leader", async () => {
     if ((await cluster.waitLeader()) === served.id) ctl("cluster", "step-down");
     const leader = await cluster.waitLeader(served.id);
@@ -794,15 +824,26 @@ describe("the console", () => {
     const fifthQueue = await page.getByRole("table", { name: "Queues" }).getByRole("row").nth(5).boundingBox();
     assert.ok(fifthQueue.y + fifthQueue.height < page.viewportSize().height, "The queues are on the first screen.");
     await tab.examine("node-down");
+    const notice = new RegExp(`Node ${leader} \\(127.0.0.1:\\d+\\) is unreachable`);
+    for (const path of ["queues", "queue/paused-1", "topics", "schedules", "tasks", "access", "audit"])
+      await tab.visit(path, notice);
+    await tab.link("Show the nodes").click();
+    await tab.sees(new RegExp(`The connections of node ${leader} are unknown.* Admin API local`));
+    await tab.examineIfFull("nodes-down");
+    await tab.visit("", notice);
 
     await cluster.command("kill", String(third));
     await tab.sees(/This node cannot reach a leader.* Cluster: /);
+    await tab.visit("nodes", /are unreachable.* needs 2 of its 3 nodes.* Connections/);
+    await tab.examineIfFull("nodes-no-leader");
+    await tab.visit("", "Cluster: ");
     await tab.examineIfFull("no-leader");
     await tab.visit("tasks", "Waiting for the cluster.");
     await cluster.command("start", String(third));
     await tab.isLive();
     await tab.sees("The latest tasks are listed.");
     await cluster.command("start", String(leader));
+    await tab.link("Show the nodes").waitFor({ state: "detached" });
   });
 
   it("shows the number of unlisted queues, and finds them with the filter", ONLY_FULL, async () => {
