@@ -1,8 +1,9 @@
 /* Copies each tenant's connection count and rejections from the network threads to the core
  * thread, where admin commands, metrics and the log read them. */
-#include "node/parts.h"
+#include "node/connections.h"
 
 #include "broker/tenant/quota.h"
+#include "node/parts.h"
 
 #define REPORT_MS      200
 /* The interval grows by 1 ms for this many tenants with connections, which bounds the CPU time. */
@@ -37,4 +38,10 @@ node_count_connections(struct node *n, uint64_t now_ms)
     }
     n->connections_at_ms = now_ms + REPORT_MS + count / TENANTS_PER_MS;
     net_report_tenants(n->net, report_cb, (void *)(uintptr_t)s);
+}
+
+bool
+node_next_connection(struct node *n, uint64_t after, struct net_connection *ret_connection)
+{
+    return n->net != NULL && net_next_connection(n->net, after, ret_connection);
 }

@@ -3,7 +3,7 @@ noinst_LIBRARIES += src/node/libnode.a
 src_node_libnode_a_SOURCES = \
 	src/node/bootstrap.c src/node/bootstrap.h \
 	src/node/certificates.c src/node/certificates.h \
-	src/node/connections.c \
+	src/node/connections.c src/node/connections.h \
 	src/node/diagnostics.c src/node/diagnostics.h \
 	src/node/disk.c \
 	src/node/http_endpoints.c src/node/http_endpoints.h \

@@ -10,6 +10,7 @@
 #include "base/now.h"
 #include "base/text/text.h"
 #include "broker/work.h"
+#include "node/connections.h"
 #include "node/members.h"
 #include "queue/tenant/tenant.h"
 
@@ -155,7 +156,7 @@ reply_here(struct command *command, struct position at)
     struct net_connection c;
     struct json_writer w;
     uint64_t rows = 0, visits = 0;
-    bool has_more = at.node != 0 && net_next_connection(n->net, at.id, &c);
+    bool has_more = at.node != 0 && node_next_connection(n, at.id, &c);
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_array_begin(&w, "connections");
@@ -164,7 +165,7 @@ reply_here(struct command *command, struct position at)
          visits++) {
         rows += put_row(command, &w, &c);
         at.id = c.id;
-        has_more = net_next_connection(n->net, at.id, &c);
+        has_more = node_next_connection(n, at.id, &c);
     }
     json_array_end(&w);
     work_charge(replica_broker(n->replica), visits * WORK_VISIT_STEPS + command->json.size);
