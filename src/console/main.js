@@ -65,6 +65,9 @@ function banner() {
   return failedNodes() ?? [];
 }
 
+/** Allows a line break after each slash and dot. */
+const breakable = (name) => name.split(/(?<=[/.])/).map((part) => [part, h("wbr")]);
+
 function drawFrame() {
   const here = currentRoute();
   const link = ({ path, title }) =>
@@ -74,7 +77,7 @@ function drawFrame() {
   fill("pages", pages().map(link));
   fill("account", h("span.unseen", "Signed in as "), self?.id ?? "…");
   fill("live-status", isLive() ? [h("span", "Live"), h("time.wide", clock(connection.overview.at_ms))] : "Not live");
-  fill("cluster", connection.overview?.cluster_name ?? "Holdfast");
+  fill("cluster", breakable(connection.overview?.cluster_name ?? "Holdfast"));
   fill("connection", banner());
 }
 
