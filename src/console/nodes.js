@@ -121,7 +121,7 @@ function connectionTable(rows, empty) {
 /** Shows all nodes, and the connections of the node `id` or of all nodes. */
 export function nodesScreen(id) {
   const only = Number(id) || undefined;
-  const pages = pager("connection/list", "connections", { node: only });
+  const pages = pager("client/list", "connections", { node: only });
 
   function connections(page) {
     if (!page) return h("p.empty", "Waiting for the cluster.");

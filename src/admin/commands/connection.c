@@ -1,4 +1,4 @@
-/* Implements "connection list", which needs no leader (decision 208).
+/* Implements "client list", which needs no leader (decision 208).
  *
  * The list is ordered by node and then by connection id, and a position is "NODE,ID". Each page has
  * the rows of one node. If that is another node, this node asks it for the page. Nodes that cannot
@@ -214,8 +214,8 @@ ask_peer(struct command *command, struct position at)
     struct bytes line = {0};
     struct json_writer w;
     bytes_printf(&line,
-                 "{\"argv\":[\"connection\",\"list\",\"--node\",\"%" PRIu64
-                 "\",\"--count\",\"%" PRIu64 "\",",
+                 "{\"argv\":[\"client\",\"list\",\"--node\",\"%" PRIu64 "\",\"--count\",\"%" PRIu64
+                 "\",",
                  at.node, rows_max(&command->options));
     json_write_begin(&w, &line);
     json_put_string(&w, NULL, "--after");
@@ -230,7 +230,7 @@ ask_peer(struct command *command, struct position at)
 }
 
 void
-handle_connection_list(struct command *command)
+handle_client_list(struct command *command)
 {
     struct position after = {0};
     if (command->options.after != NULL && !read_position(command->options.after, &after)) {

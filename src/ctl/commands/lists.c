@@ -74,7 +74,7 @@ static const struct list SESSIONS = {{"consumer", "list"},
                                       {"library", "client_library", CELL_OPTIONAL},
                                       {"access key", "access_key", CELL_OPTIONAL}},
                                      10};
-static const struct list CONNECTIONS = {{"connection", "list"},
+static const struct list CONNECTIONS = {{"client", "list"},
                                         "connections",
                                         {{"node", "node", CELL_NUMBER},
                                          {"protocol", "protocol", CELL_TEXT},

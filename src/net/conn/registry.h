@@ -1,4 +1,4 @@
-/* Lists the authenticated connections of all network threads, for "connection list".
+/* Lists the authenticated connections of all network threads, for "client list".
  *
  * Each connection contains its entry. The entry is a copy of what the list shows, so the core thread
  * never reads the rest of a connection and never waits for a network thread's event loop. Only the

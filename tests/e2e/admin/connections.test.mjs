@@ -1,4 +1,4 @@
-// Tests `connection list` with clients of each protocol on three nodes.
+// Tests `client list` with clients of each protocol on three nodes.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
@@ -6,7 +6,7 @@ import { Cluster, printed, until } from "../lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 
 let cluster, sqs, publisher;
-const list = (...words) => cluster.ctl(2, "connection", "list", ...words);
+const list = (...words) => cluster.ctl(2, "client", "list", ...words);
 const brief = ({ connections }) =>
   connections.map((c) => `${c.node} ${c.protocol} ${c.tls ? "tls" : "plain"} ${c.access_key ?? "-"} ${c.queue ?? "-"}`);
 const ALL = ["1 websocket tls - demo", "1 websocket tls shop demo", "2 amqp tls shop -", "3 sqs plain shop -"];
@@ -57,5 +57,5 @@ test("the list names the unreachable nodes, and needs no leader", async () => {
   assert.deepEqual(brief(list()), ALL.slice(1, 3));
   await cluster.command("kill", "1");
   await until(() => list().unreachable.length === 2);
-  assert.match(printed("--socket", cluster.info.nodes[1].socket, "connection", "list"), /unreachable nodes: 1, 3/);
+  assert.match(printed("--socket", cluster.info.nodes[1].socket, "client", "list"), /unreachable nodes: 1, 3/);
 });

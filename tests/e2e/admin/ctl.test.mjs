@@ -315,7 +315,7 @@ function calls() {
     ["dlq redrive", ["--all", "--queue", "demo", "--dry-run"]],
     ["dlq purge", ["--queue", "demo", "--yes"]],
     ["consumer list", ["--queue", "demo"]],
-    ["connection list", []],
+    ["client list", []],
     ["consumer end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
     ["msg move", ["--queue", "second"]],
     ["msg promote", ["--queue", "second", "--all"]],

@@ -226,7 +226,7 @@ test("a key sees no other queues, and needs inspect or manage to read messages",
     ["queue/inspect", "absent"],
     ["topic/inspect", topic],
     ["node/health"],
-    ["connection/list"],
+    ["client/list"],
   ])
     assert.equal((await outsider(path, { name })).status, 403, path);
 

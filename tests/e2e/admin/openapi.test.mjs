@@ -157,7 +157,7 @@ test("keys, events and the cluster", async () => {
   for (const id of [1, 2, 3]) await api.at(id).ok("cluster/status");
   await api.ok("node/health");
   await api.ok("node/ports");
-  await api.ok("connection/list");
+  await api.ok("client/list");
   await api.ok("node/endpoint");
   for (const verb of ["leader", "digest", "members"]) await api.ok(`cluster/${verb}`);
   await api.ok("cluster/format-version", { format_version: (await api.ok("cluster/format-version")).format_version });
