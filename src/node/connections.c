@@ -1,8 +1,9 @@
 /* Copies each tenant's connection count and rejections from the network threads to the core
  * thread, where admin commands, metrics and the log read them. Also notes which access keys are in use. */
-#include "node/parts.h"
+#include "node/connections.h"
 
 #include "broker/tenant/quota.h"
+#include "node/parts.h"
 #include "replica/key_use.h"
 
 #define REPORT_MS      200
@@ -41,4 +42,10 @@ node_count_connections(struct node *n, uint64_t now_ms)
     }
     n->connections_at_ms = now_ms + REPORT_MS + count / TENANTS_PER_MS;
     net_report_tenants(n->net, report_cb, n->replica);
+}
+
+bool
+node_next_connection(struct node *n, uint64_t after, struct net_connection *ret_connection)
+{
+    return n->net != NULL && net_next_connection(n->net, after, ret_connection);
 }
