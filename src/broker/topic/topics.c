@@ -428,6 +428,15 @@ subscription_defaults(uint64_t *settings)
     settings[SETTING_KEY_MODE] = KEY_MODE_ORDERED;
 }
 
+void
+topics_dlq_defaults(enum queue_tier tier, const uint64_t *owner, uint64_t *ret_settings)
+{
+    settings_defaults(tier, 0, ret_settings);
+    memcpy(ret_settings, owner, SETTING_BASE_COUNT * sizeof *ret_settings);
+    ret_settings[SETTING_RETENTION_SECS] = owner[SETTING_DLQ_RETENTION_SECS];
+    ret_settings[SETTING_DLQ_RETENTION_SECS] = owner[SETTING_DLQ_RETENTION_SECS];
+}
+
 /* Returns the definition of a dedicated queue's dead-letter queue, NAME.dlq. That queue
  * gets the dedicated queue's limits but not its delivery policies. It therefore never
  * dead-letters messages, and messages with the same message key do not wait for each
@@ -439,10 +448,7 @@ spec_of_dlq(const struct queue_spec *of, char name[LIMIT_QUEUE_NAME_BYTES])
                              .tier = of->tier};
     memcpy(mempcpy(name, of->name.data, of->name.size), SUBSCRIPTION_DLQ_SUFFIX, SUFFIX_BYTES);
     dlq.logins[ROLE_ADMIN] = of->logins[ROLE_ADMIN];
-    settings_defaults(of->tier, 0, dlq.settings);
-    memcpy(dlq.settings, of->settings, SETTING_BASE_COUNT * sizeof *dlq.settings);
-    dlq.settings[SETTING_RETENTION_SECS] = of->settings[SETTING_DLQ_RETENTION_SECS];
-    dlq.settings[SETTING_DLQ_RETENTION_SECS] = of->settings[SETTING_DLQ_RETENTION_SECS];
+    topics_dlq_defaults(of->tier, of->settings, dlq.settings);
     return dlq;
 }
 

@@ -55,6 +55,8 @@ struct subscription_spec {
 
 /* Overwrites queue defaults with the defaults for a dedicated queue. */
 void subscription_defaults(uint64_t *settings);
+/* Stores the initial settings of NAME.dlq. `owner` has the settings of the dedicated queue. */
+void topics_dlq_defaults(enum queue_tier tier, const uint64_t *owner, uint64_t *ret_settings);
 /* Atomically creates the dedicated queue NAME, its subscription and the queue NAME.dlq, which gets
  * only NAME's admin credentials. Fails with the errors of broker_create_topic() and
  * broker_bind(). */

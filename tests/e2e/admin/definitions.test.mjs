@@ -146,6 +146,18 @@ test("settings imply the same further settings as in a create command", async ()
   }
 });
 
+test("the settings of NAME.dlq are exported, and survive a change of the dedicated queue", async () => {
+  await apply({ queues: { kept: { dedicated: true, settings: { "max-messages": 9 } } } });
+  assert.equal((await exported()).queues["kept.dlq"], undefined);
+  ctl("queue set kept.dlq retention-secs=60d");
+  const { kept, "kept.dlq": dlq } = (await exported()).queues;
+  assert.deepEqual(dlq, { settings: { "retention-secs": 60 * 86400 } });
+  kept.settings["dlq-retention-secs"] = "20d";
+  dlq.settings["dlq-retention-secs"] = "14d";
+  await apply({ queues: { kept, "kept.dlq": dlq } });
+  assert.equal(ctl("queue show kept.dlq").settings["retention-secs"], 60 * 86400);
+});
+
 test("an export gives the same export in an empty cluster", async () => {
   const to = (name) => ({ settings: { "dead-letter-queue": name } });
   await apply({
@@ -191,7 +203,8 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
     '{"queues": {"x": {"settings": {\n\n"lease-sec": 1}}}}',
     /json:3: queues.x.settings.lease-sec: .*lease-secs\?/,
   );
-  await refused({ queues: { x: { dedicated: true }, "x.dlq": {} } }, /x.dlq: this is the dead-letter queue/);
+  await refused({ queues: { x: { dedicated: true }, "x.dlq": { tier: "dev" } } }, /x.dlq: .*only settings/);
+  await refused({ queues: { "cms.dlq": {} } }, /cms.dlq: .*define that queue too/);
   await refused({ keys: { x: { "secret-env": "UNSET" }, y: { "secret-file": "none" } } }, [/UNSET/, /none: No such/]);
   ctl("pub x --queue failed");
   const file = { queues: { small: { settings: { "max-message-bytes": 1024 } } } };

@@ -22,6 +22,7 @@ struct queue_plan {
     const char *stored_name;
     const struct queue *old; /* NULL if the object is new. */
     struct queue_spec spec;
+    struct item_target owner;           /* The dedicated queue, if the kind is KIND_DLQ. */
     struct record_settings_set changes; /* From the old settings, or from the defaults. */
     struct bytes tag_changes;
     struct bytes metadata;
@@ -54,6 +55,11 @@ kind_of(const char *stored_name, const struct json_node *definition)
 static void
 get_defaults(const struct command *command, const struct queue *q, uint64_t *ret_values)
 {
+    const struct queue *owner = queue_of_dlq(replica_state(command->node->replica), q);
+    if (owner != NULL) {
+        topics_dlq_defaults(q->tier, owner->settings, ret_values);
+        return;
+    }
     command_default_settings(command, command_kind_of(command, q), q->tier, ret_values);
     uint64_t here = ret_values[SETTING_MAX_TASKS], stored = q->settings[SETTING_MAX_TASKS];
     if (q->tier == TIER_STANDARD && !command->node->config->has_setting[SETTING_MAX_TASKS] &&
@@ -142,20 +148,35 @@ put_tags(struct json_writer *w, const struct queue *q)
     json_object_end(w);
 }
 
+/* Returns true if NAME.dlq needs a definition in addition to that of its dedicated queue. */
+static bool
+is_dlq_listed(const struct command *command, const struct queue *q)
+{
+    const struct queue *owner = queue_of_dlq(replica_state(command->node->replica), q);
+    struct record_settings_set set = {.count = 0};
+    struct reader r = reader_of(metadata_slice(q->metadata));
+    char name[METADATA_NAME_BYTES + 1];
+    struct slice value;
+    find_changed(command, q, &set);
+    return caller_has(command, ACCESS_TO_SEE, owner->name) &&
+           (set.count > 0 || next_tag(&r, name, &value));
+}
+
 static void
 rows_cb(struct page *p, const struct name_entry *e)
 {
     const struct queue *q = e->queue;
     enum queue_kind kind = command_kind_of(p->command, q);
-    if ((kind == KIND_TOPIC) != p->is_of_topics || kind == KIND_DLQ || name_is_reserved(e->name) ||
+    if ((kind == KIND_TOPIC) != p->is_of_topics || name_is_reserved(e->name) ||
         q->fence.phase == FENCE_MOVED || !caller_has(p->command, ACCESS_TO_SEE, q->name) ||
-        !page_add(p, e->part))
+        (kind == KIND_DLQ && !is_dlq_listed(p->command, q)) || !page_add(p, e->part))
         return;
-    item_row_begin(p, "", name_plain(e->name), caller_has(p->command, ACCESS_ADMIN, q->name));
+    item_row_begin(p, "", name_plain(e->name),
+                   kind != KIND_DLQ && caller_has(p->command, ACCESS_ADMIN, q->name));
     json_object_begin(&p->w, "definition");
     if (kind == KIND_SUBSCRIPTION)
         json_put_bool(&p->w, "dedicated", true);
-    if (q->tier == TIER_DEV)
+    if (q->tier == TIER_DEV && kind != KIND_DLQ)
         json_put_string(&p->w, "tier", "dev");
     put_settings(p, q);
     put_tags(&p->w, q);
@@ -177,6 +198,8 @@ item_find_target(struct item *item, const char *stored, struct item_target *ret_
         ret_target->kind = planned->type == JSON_NULL ? KIND_DLQ : kind_of(stored, planned);
         command_default_settings(item->command, ret_target->kind, tier_of(planned),
                                  ret_target->settings);
+        if (q != NULL && command_kind_of(item->command, q) == ret_target->kind)
+            get_defaults(item->command, q, ret_target->settings);
         for (uint32_t i = 0; i < settings->count; i++) {
             enum setting_id id = setting_find(slice_from_text(settings->children[i].key));
             if (id != SETTING_COUNT) /* The target's own item reports a wrong setting. */
@@ -194,6 +217,28 @@ item_find_target(struct item *item, const char *stored, struct item_target *ret_
 }
 
 /* --- Checks --- */
+
+/* Makes the plan one for NAME.dlq if the file defines NAME as a dedicated queue. */
+static bool
+read_owner(struct item *item, struct queue_plan *plan)
+{
+    const char *suffix = strrchr(item->name, '.');
+    char name[STORED_NAME_BYTES + 1];
+    if (plan->kind == KIND_TOPIC || suffix == NULL || strcmp(suffix, SUBSCRIPTION_DLQ_SUFFIX) != 0)
+        return true;
+    (void)snprintf(name, sizeof name, "%.*s", (int)(suffix - item->name), item->name);
+    const struct json_node *owner = json_tree_get(item->planned, name);
+    if (kind_of(name, owner) != KIND_SUBSCRIPTION)
+        return true;
+    if (json_tree_has(item->definition, "dedicated") || json_tree_has(item->definition, "tier"))
+        return item_fail(item, EXIT_USAGE,
+                         "this is the dead-letter queue of a dedicated queue, so it can have only "
+                         "settings and tags");
+    plan->kind = KIND_DLQ;
+    plan->spec.tier = tier_of(owner);
+    return caller_require(item->command, ACCESS_TO_SEE, name) &&
+           item_find_target(item, name, &plan->owner);
+}
 
 /* Reads dead-letter-queue. A value that stays the same needs no permission on the target. */
 static bool
@@ -254,7 +299,9 @@ plan_settings(struct item *item, struct queue_plan *plan)
 {
     const struct queue *q = plan->old;
     uint64_t *wanted = plan->spec.settings, defaults[SETTING_COUNT];
-    if (q != NULL)
+    if (plan->kind == KIND_DLQ)
+        topics_dlq_defaults(plan->spec.tier, plan->owner.settings, defaults);
+    else if (q != NULL)
         get_defaults(item->command, q, defaults);
     else
         command_default_settings(item->command, plan->kind, plan->spec.tier, defaults);
@@ -340,6 +387,8 @@ check_new(struct item *item, const struct queue_plan *plan)
     char dlq[LIMIT_QUEUE_NAME_BYTES + 1];
     if (!caller_require(item->command, ACCESS_ADMIN, plan->stored_name))
         return false;
+    if (plan->kind == KIND_DLQ) /* Only the dedicated queue's item creates it. */
+        return item->is_dry_run || item_check_code(item, FAILURE_NO_QUEUE);
     if (is_dedicated &&
         snprintf(dlq, sizeof dlq, "%s" SUBSCRIPTION_DLQ_SUFFIX, item->name) >= (int)sizeof dlq)
         return check_creation(item, plan->kind, FAILURE_NAME);
@@ -356,10 +405,10 @@ static bool
 check_existing(struct item *item, const struct queue_plan *plan)
 {
     enum queue_kind kind = command_kind_of(item->command, plan->old);
-    if (kind == KIND_DLQ)
+    if (kind == KIND_DLQ && plan->kind != KIND_DLQ)
         return item_fail(
             item, EXIT_USAGE,
-            "this is the dead-letter queue of a dedicated queue: remove it from the file");
+            "this is the dead-letter queue of a dedicated queue: define that queue too");
     if (kind == plan->kind && plan->old->tier == plan->spec.tier)
         return true;
     (void)item_at(item, kind != plan->kind ? "dedicated" : "tier", NULL);
@@ -435,8 +484,9 @@ define(struct item *item, enum queue_kind noun)
     item->is_changed = item->is_new = plan.old == NULL;
     bool is_done = item_read(item, command_kind_name(noun), "create", members) &&
                    caller_require(item->command, ACCESS_TO_SEE, stored) &&
-                   (item->is_new || check_existing(item, &plan)) && plan_settings(item, &plan) &&
-                   plan_tags(item, &plan) && (!item->is_new || check_new(item, &plan)) &&
+                   read_owner(item, &plan) && (item->is_new || check_existing(item, &plan)) &&
+                   plan_settings(item, &plan) && plan_tags(item, &plan) &&
+                   (!item->is_new || check_new(item, &plan)) &&
                    (!item->is_changed ||
                     (item_check_open(item, plan.old) && (item->is_dry_run || store(item, &plan))));
     bytes_fini(&plan.tag_changes);

@@ -322,8 +322,9 @@ store(struct run *r, bool has_references, bool is_all)
 {
     for (size_t i = 0; i < r->file.count; i++) {
         struct definition *d = &r->file.items[i];
-        d->is_selected =
-            (is_all || d->is_changed) && (definition_references(d).count > 0) == has_references;
+        /* A change of a dedicated queue can overwrite the retention of its NAME.dlq. */
+        d->is_selected = (is_all || d->is_changed || d->owner != NULL) &&
+                         (definition_references(d).count > 0) == has_references;
     }
     run_pass(r, &r->file, false);
 }

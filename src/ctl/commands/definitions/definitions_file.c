@@ -22,6 +22,7 @@ refer(struct references *r, const char *prefix, const char *name)
 static void
 queue_references_cb(const struct definition *d, struct references *r)
 {
+    refer(r, "", d->owner != NULL ? d->owner->key : "");
     refer(r, "", json_tree_get(json_tree_get(d->node, "settings"), "dead-letter-queue")->text);
 }
 
@@ -93,8 +94,8 @@ definitions_find_queue(const struct definitions *file, const char *stored)
     const struct json_node *queues = json_tree_get(&file->root, "queues");
     if (name_is_topic(slice_from_text(stored)))
         return member_or_null(json_tree_get(&file->root, "topics"), name_plain_text(stored));
-    return json_tree_has(queues, stored) ? json_tree_get(queues, stored)
-                                         : find_owner(queues, stored);
+    const struct json_node *owner = find_owner(queues, stored);
+    return owner != NULL ? owner : member_or_null(queues, stored);
 }
 
 /* --- Parsing --- */
@@ -142,6 +143,7 @@ add_group(struct bytes *items, const struct file_section *s, const struct json_n
 {
     for (uint32_t i = 0; i < group->count; i++) {
         const struct definition d = {s, s->has_parents ? group->key : "", &group->children[i],
+                                     .owner = find_owner(group, group->children[i].key),
                                      .is_first = i == 0};
         bytes_put(items, &d, sizeof d);
     }
@@ -158,12 +160,6 @@ definitions_parse(struct slice text, struct definitions *file, struct json_tree_
     for (uint32_t i = 0; i < file->root.count; i++)
         if (!check_section(&file->root.children[i], ret_error))
             return false;
-    const struct json_node *queues = json_tree_get(&file->root, "queues");
-    for (uint32_t i = 0; i < queues->count; i++)
-        if (find_owner(queues, queues->children[i].key) != NULL)
-            return fail(
-                ret_error, &queues->children[i],
-                "this is the dead-letter queue of a dedicated queue: remove it from the file");
     for (const struct file_section *s = FILE_SECTIONS; s->name != NULL; s++) {
         const struct json_node *section = json_tree_get(&file->root, s->name);
         for (uint32_t i = 0; i < (s->has_parents ? section->count : 1); i++)

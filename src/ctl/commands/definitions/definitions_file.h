@@ -32,10 +32,11 @@ extern const struct file_section FILE_SECTIONS[];
 
 struct definition {
     const struct file_section *section;
-    const char *parent;           /* Empty unless the section has parents. */
-    const struct json_node *node; /* Its key is the object's name. */
-    char *secret;                 /* Owned, or NULL. */
-    bool is_first;                /* True for the first object of its parent. */
+    const char *parent;            /* Empty unless the section has parents. */
+    const struct json_node *node;  /* Its key is the object's name. */
+    const struct json_node *owner; /* The dedicated queue of NAME.dlq, or NULL. */
+    char *secret;                  /* Owned, or NULL. */
+    bool is_first;                 /* True for the first object of its parent. */
     /* The state of a diff or apply. */
     bool is_selected;
     bool is_changed;
