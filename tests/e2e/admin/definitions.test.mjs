@@ -252,6 +252,20 @@ test("a changed secret is replaced, and a new key without one cannot log in", as
   assert.ok(await logsIn("later", secret));
 });
 
+test("a monitor key can compare its own export, but can neither read nor guess a body or a secret", async () => {
+  await apply({ schedules: { failed: { hidden: { body: "confidential", every: "1d" } } } });
+  const watcher = using(ctl("key create watcher --allow news:monitor --allow failed:monitor"));
+  const seen = await exported(...watcher);
+  assert.deepEqual([seen.keys, seen.schedules, "cms" in seen.subscriptions.news], [{}, {}, true]);
+  assert.equal(await ok(definitions("diff", write(seen), ...watcher)), "no changes\n");
+  const guess = async (body, secret) => {
+    const keys = { shop: { allow: "orders:publish", "secret-file": write(secret) } };
+    const path = write({ keys, schedules: { failed: { hidden: { body, every: "1d" } } } });
+    return JSON.stringify(await definitions("diff", path, ...watcher)).replaceAll(path, "");
+  };
+  assert.equal(await guess("confidential", "second-PRIVATE"), await guess("wrong", "wrong"));
+});
+
 test("a limited key works within its names and its quota, and its objects survive its deletion", async () => {
   const original = await exported();
   const team = using(ctl("key create team max-queues=5 --allow t-*:admin,publish --allow orders:monitor"));

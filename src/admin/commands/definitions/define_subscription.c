@@ -153,7 +153,8 @@ define_cb(struct item *item)
                          "the topic's name must not begin with '" TOPIC_NAME_PREFIX
                          "' or '" RESERVED_PREFIX "'");
     bool is_done = item_read(item, "subscription", "bind", members) &&
-                   caller_require(item->command, ACCESS_TO_SEE, item->name) &&
+                   ((old != NULL && caller_may_see_subscription(item->command, old)) ||
+                    caller_require(item->command, ACCESS_TO_SEE, item->name)) &&
                    command_read_subscription_options(item->command, &options, &filter);
     if (is_done) {
         compare(item, old, &options);
