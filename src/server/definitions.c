@@ -3,26 +3,34 @@
 
 #include "base/file.h"
 #include "base/log.h"
+#include "server/server.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Ends the loading. `error` is NULL on success. */
+/* Ends the loading. `error` is NULL on success. A node that stops because of the error stays
+ * pending, so it never reports that it is ready. */
 static void
 finish(struct node *n, const char *error)
 {
     const char *file = n->config->definitions;
-    n->definitions = (struct startup_definitions){.has_failed = error != NULL};
+    bool must_stop =
+        error != NULL && n->stop_until_ms == 0 && replica_state(n->replica)->queue_count == 0;
+    n->definitions =
+        (struct startup_definitions){.is_pending = must_stop, .has_failed = error != NULL};
     if (error == NULL)
         log_event(LOG_INFO, "definitions.applied", "file=%s", log_quote(file));
     else
         log_event(LOG_ERROR, "definitions.failed", "file=%s detail=%s", log_quote(file),
                   log_quote(error));
+    if (must_stop)
+        node_stop(n);
 }
 
 static void
@@ -30,12 +38,20 @@ start(struct node *n)
 {
     const char *const argv[] = {"holdfastctl", "--socket", n->config->control_socket, "definitions",
                                 "apply",       "--",       n->config->definitions,    NULL};
-    char path[PATH_MAX];
+    char path[PATH_MAX], stamp[PATH_MAX + 64];
+    struct bytes variables = {0};
+    const char *const last[] = {stamp, NULL};
+    (void)snprintf(stamp, sizeof stamp, "HOLDFAST_APPLIED_KEYS=%s/applied-keys",
+                   n->config->data_dir);
+    for (char **v = environ; *v != NULL; v++)
+        bytes_put(&variables, v, sizeof *v);
+    bytes_put(&variables, last, sizeof last);
     posix_spawn_file_actions_t actions;
     (void)posix_spawn_file_actions_init(&actions);
     (void)posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
     int error = posix_spawnp(&n->definitions.child, file_find_program(argv[0], path), &actions,
-                             NULL, (char *const *)(uintptr_t)argv, environ);
+                             NULL, (char *const *)(uintptr_t)argv, (void *)variables.data);
+    bytes_fini(&variables);
     (void)posix_spawn_file_actions_destroy(&actions);
     if (error != 0)
         finish(n, error == ENOENT ? "holdfastctl is not installed" : strerror(error));
@@ -60,7 +76,7 @@ void
 definitions_tick(struct node *n)
 {
     int status = -1;
-    if (!n->definitions.is_pending)
+    if (!n->definitions.is_pending || n->definitions.has_failed)
         return;
     if (n->definitions.child == 0 && may_start(n))
         start(n);
@@ -68,9 +84,10 @@ definitions_tick(struct node *n)
         finish(n, status == 0 ? NULL : "holdfastctl has printed the reason on standard error");
 }
 
-void
+bool
 definitions_end(struct node *n)
 {
     if (n->definitions.child != 0 && kill(n->definitions.child, SIGKILL) == 0)
         (void)waitpid(n->definitions.child, NULL, 0);
+    return !(n->definitions.is_pending && n->definitions.has_failed);
 }

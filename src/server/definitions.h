@@ -1,9 +1,9 @@
 /* Applies the file of the configuration key `definitions` once at startup (decision 203).
  *
  * When the node first serves clients, it runs `holdfastctl definitions apply` on its own control
- * socket. It reports that it is ready only after that command has ended. A failure is logged but
- * does not stop the node, so that a wrong file cannot take down a cluster that restarts. Core thread
- * only. */
+ * socket. It reports that it is ready only after that command has ended. A failure stops the node
+ * only if the cluster has no queue or topic, so a wrong file cannot take down a cluster that is in
+ * use. Core thread only. */
 #ifndef HF_SERVER_DEFINITIONS_H
 #define HF_SERVER_DEFINITIONS_H
 
@@ -15,7 +15,8 @@ void definitions_begin(struct node *n);
 /* Starts the command or collects its result. Call it once per event loop iteration. */
 void definitions_tick(struct node *n);
 
-/* Ends the command if it is still running. Call it after node_run(). */
-void definitions_end(struct node *n);
+/* Ends the command if it is still running. Call it after node_run(). Returns false if a failure
+ * has stopped the node. */
+bool definitions_end(struct node *n) MUST_USE;
 
 #endif

@@ -248,7 +248,8 @@ run_once(struct config *c, struct dev *dev, bool has_log_file)
             dev_attach(dev, n);
         definitions_begin(n);
         code = node_run(n);
-        definitions_end(n);
+        if (!definitions_end(n))
+            code = 1;
         if (dev != NULL)
             dev_detach(dev);
         assert_hook_set(NULL, NULL);

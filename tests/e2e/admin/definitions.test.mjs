@@ -378,3 +378,35 @@ test("a node of a cluster is not ready while it loads its file, and survives a w
   await until(() => isReady(2));
   assert.match(cluster.run("logs", "2"), /definitions\.failed/);
 });
+
+test("a restart does not undo a revocation, but applies a key that has changed in the file", async () => {
+  const key = { allow: "orders:publish", "secret-env": "SHOP_SECRET" };
+  const keys = { boss: { allow: "*:admin" }, deleted: key, rotated: key };
+  const restart = async () => {
+    await cluster.command("stop", "2");
+    rmSync(startupFile);
+    writeFileSync(startupFile, JSON.stringify({ keys }));
+    await cluster.command("start", "2");
+    await until(() => isReady(2));
+  };
+  keys.renewed = { allow: key.allow, "secret-file": write("old-PRIVATE") };
+  await restart();
+  ctl("key delete deleted --yes");
+  const { secret } = ctl("key rotate rotated --yes");
+  writeFileSync(keys.renewed["secret-file"], "new-PRIVATE");
+  await restart();
+  assert.ok(await logsIn("renewed", "new-PRIVATE"));
+  assert.ok(await logsIn("rotated", secret));
+  assert.ok(!(await logsIn("deleted", "first-PRIVATE")));
+});
+
+test("a node of an empty cluster exits if its file is wrong", async (t) => {
+  const empty = await Cluster.up({ nodes: 1 });
+  t.after(() => empty.down());
+  empty.ctl(1, "queue", "delete", "demo", "--yes");
+  await empty.command("stop", "1");
+  const args = ["60", program("server", "holdfastd"), "--config", empty.info.nodes[0].config];
+  const { code, err } = await run("timeout", args, { HOLDFAST_DEFINITIONS: write("{") });
+  assert.equal(code, 1);
+  assert.match(err, /json:1: parse error/);
+});

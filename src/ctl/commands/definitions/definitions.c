@@ -10,6 +10,7 @@
 #include "base/text/text.h"
 #include "ctl/cli/handlers.h"
 #include "ctl/commands/definitions/definitions_remote.h"
+#include "ctl/commands/definitions/definitions_stamp.h"
 #include "ctl/transport/access_key.h"
 
 #include <errno.h>
@@ -198,6 +199,13 @@ read_secret(struct run *r, struct definition *d)
 }
 
 static void
+fail_stamp(struct run *r)
+{
+    const char *reason = strerror(errno);
+    r->code = ctl_fail(r->o, CTL_FAILED, "cannot access the node's file applied-keys: %s", reason);
+}
+
+static void
 read_file(struct run *r)
 {
     struct bytes text = {0};
@@ -215,6 +223,8 @@ read_file(struct run *r)
         if (r->file.items[i].section->has_secrets)
             read_secret(r, &r->file.items[i]);
     }
+    if (r->code == CTL_DONE && !definitions_stamp_read(&r->file))
+        fail_stamp(r);
 }
 
 /* --- Passes --- */
@@ -252,6 +262,16 @@ run_pass(struct run *r, struct definitions *file, bool is_dry_run)
         r->code = code;
 }
 
+/* Returns true if the stamp has excluded this key of the file. */
+static bool
+is_skipped(const struct run *r, const struct json_node *key)
+{
+    for (size_t i = 0; i < r->file.count; i++)
+        if (r->file.items[i].node == key)
+            return !r->file.items[i].is_selected;
+    return false;
+}
+
 /* Selects what --prune deletes. If the cluster has an operator's key, one must remain. */
 static void
 select_deletions(struct run *r)
@@ -263,7 +283,9 @@ select_deletions(struct run *r)
         struct definition *d = &r->live.items[i];
         bool is_operator = is_true(d->node, "operator");
         bool is_removable = is_true(d->node, "removable");
-        if (definitions_find(&r->file, d) != NULL) {
+        const struct json_node *defined = definitions_find(&r->file, d);
+        if (defined != NULL) {
+            keeps_operator |= is_operator && is_skipped(r, defined);
             demoted = is_operator ? d : demoted;
         } else if (is_operator && !(is_removable && r->has_operator)) {
             keeps_operator = true;
@@ -340,6 +362,8 @@ apply(struct run *r)
         store(r, true, true);
     if (r->code != CTL_DONE)
         ctl_note(r->o, "the file may be partly applied: remove the cause and repeat the command");
+    else if (!definitions_stamp_write(&r->file))
+        fail_stamp(r);
 }
 
 static enum ctl_exit
