@@ -352,7 +352,7 @@ import_key(struct replica *replica, struct slice encoded, uint64_t *ret_batch)
     struct reader r = reader_of(encoded);
     struct record_access key = {.number = 0};
     access_decode(&r, &key);
-    if (!reader_done(&r) || key.secrets[0].size == 0)
+    if (!reader_done(&r))
         return ST_INVALID;
     if (access_find(replica_state(replica), key.id) != NULL)
         return ST_EXISTS;
@@ -381,8 +381,7 @@ handle_key_import(struct command *command)
                      "the cluster has the maximum of %d access keys: delete one first",
                      LIMIT_ACCESS_KEYS);
     else if (st == ST_INVALID || st == ST_CORRUPT)
-        command_fail(command, EXIT_USAGE,
-                     "the argument is not the result of 'key export' for a key with a secret");
+        command_fail(command, EXIT_USAGE, "the argument is not the result of 'key export'");
     else
         command_fail_status(command, st, "");
 }

@@ -74,9 +74,9 @@ move_key(const struct options *o,
     if (code == CTL_DONE)
         code = export_key(target, id, &there);
     bool is_missing = there.reply.exit == CTL_NOT_FOUND;
-    if (code != CTL_DONE || reply_text(&here.fields, "secret").size == 0) {
+    if (code != CTL_DONE || here.reply.exit == CTL_NOT_FOUND) {
         /* Skip the key after an error. Also skip a key that has been deleted from the
-         * source cluster or has no secret, because no client can use it. */
+         * source cluster. A key without a secret can still have clients with certificates. */
     } else if (is_missing && o->keys == NULL) {
         code = ctl_fail(o, CTL_REFUSED,
                         "clients or subscriptions may use the access key '%s', which "
@@ -90,7 +90,7 @@ move_key(const struct options *o,
                  (const char *)reply_text(&here.fields, "allow").data);
     } else if (is_missing) {
         code = import_key(target, &here);
-    } else if (!is_same(&here, &there, "secret")) {
+    } else if (reply_text(&here.fields, "secret").size > 0 && !is_same(&here, &there, "secret")) {
         code = ctl_fail(o, CTL_REFUSED,
                         "the access key '%s' has another secret in the target cluster, "
                         "which would reject its clients. "

@@ -333,6 +333,16 @@ test("a move checks and copies the key that a subscription depends on", async ()
   assert.equal(target.ctl(1, "subscription", "show", "wire-own").state, "live");
 });
 
+test("a move copies a key without a secret, which clients with certificates can use", () => {
+  const input = JSON.stringify({ keys: { device: { allow: "sensor:publish" } }, queues: { sensor: {} } });
+  const script = 'cat | "$0" definitions apply - --socket "$1"';
+  const args = ["-c", script, program("ctl", "holdfastctl"), source.info.nodes[0].socket];
+  succeeds(spawnSync("sh", args, { input, encoding: "utf8" }));
+  fails(move("queue", "sensor"), /the access key 'device'/);
+  succeeds(move("queue", "sensor", "--keys", "copy"));
+  assert.ok(target.ctl(1, "key", "list").keys.some(({ id }) => id === "device"));
+});
+
 test("a move stops before its commit if the target lacks a subscription or a dead-letter link", async () => {
   source.ctl(1, "topic", "create", "feed");
   for (const name of ["feed-bound", "work", "work-dead"]) source.ctl(1, "queue", "create", name);
