@@ -19,8 +19,6 @@ const STREAM_COMMANDS = [
   "queue fence",
   "key export",
   "key import",
-  "definitions page",
-  "definitions batch",
 ];
 const CONTROL_PATH = "/v1/control";
 // A password hash takes about 0.1 s of CPU time, so the run earns one hash in this many steps.
@@ -146,6 +144,35 @@ function fromSchema(context) {
   );
 }
 
+/** Returns an item of `definitions batch`, which has no OpenAPI operation. */
+function definitionItem(random, pools) {
+  const members = (...names) =>
+    random.fields(Object.fromEntries(names.map((name) => [name, () => ARGUMENTS[name]({ random, pools })])));
+  const queue = () => random.mutate({ ...members("settings"), dedicated: random.chance(0.3) });
+  const [name, topic] = [pools.name(random, "source"), pools.name(random, "topic")];
+  const [section, parent, object, definition] = random.pick([
+    ["keys", "", pools.name(random, "key"), { allow: accessRules(random) }],
+    ["queues", "", name, queue()],
+    ["queues", "", `${name}.dlq`, members("settings")],
+    ["topics", "", topic, { ...members("settings"), tags: { [random.text("a")]: random.text("", "b") } }],
+    ["subscriptions", topic, name, { ...members("kinds", "prefix", "policy"), "outlives-queue": random.chance(0.3) }],
+    ["schedules", name, random.text("a", "b"), { ...members("cron", "every", "key"), body: random.text("x") }],
+  ]);
+  return random.mutate({
+    ...{ section, parent, name: object },
+    ...random.fields({ definition: () => random.mutate(definition), planned: () => ({ [name]: queue() }) }, 0.8),
+  });
+}
+
+/** The generators of the arguments of the definitions commands, by verb. */
+const DEFINITIONS = {
+  page: (random) => [random.text("keys", "queues", "topics", "subscriptions", "schedules")],
+  batch: (random, pools) => [
+    toJson(random.mutate({ items: random.list(1, 4, () => definitionItem(random, pools)) })),
+    ...(random.chance(0.3) ? ["--dry-run"] : []),
+  ],
+};
+
 /** Converts the fields of a request to the arguments of the control socket. */
 function toArgv(random, command, fields) {
   const argv = [command.noun, command.verb];
@@ -251,6 +278,11 @@ export class Admin {
       weight: 0.2,
       run: async (random) => (await this.#sendArgv(random, name.split(" "))).isOk,
     }));
+    for (const [verb, generate] of Object.entries(DEFINITIONS)) {
+      const argv = (random) => ["definitions", verb, ...generate(random, this.fuzzer.pools)];
+      const run = async (random) => (await this.#sendArgv(random, argv(random))).isOk;
+      actions.push({ name: `definitions ${verb}`, weight: 1.5, run });
+    }
     for (const [path, { get, post, ...others }] of Object.entries(document.paths)) {
       const name = path.split("/").slice(2).join(" ");
       if (Object.keys(others).length > 0 || (post && path !== CONTROL_PATH && !usages.has(name)))

@@ -107,7 +107,9 @@ async function* adminReplies(key) {
       const body = JSON.stringify({ argv: [...command, ...(ARGV[name] ?? [])] });
       const response = await new Api(cluster, 1, key).fetch("POST", "/v1/control", { body });
       const [text] = /.*"exit":.*/.exec(response.body);
-      yield [name, /requires the \w+ permission/.test(text) ? 403 : JSON.parse(text).exit === 0 && 200, text];
+      const reply = JSON.parse(text);
+      const { exit } = (name === "definitions/batch" && reply.json.results[0].failure) || reply;
+      yield [name, exit === 0 ? 200 : /requires the \w+ permission/.test(text) && 403, text];
     }
   }
   for (const request of adminRequests()) {
