@@ -266,6 +266,12 @@ test("a monitor key can compare its own export, but can neither read nor guess a
   assert.equal(await guess("confidential", "second-PRIVATE"), await guess("wrong", "wrong"));
 });
 
+test("a file can take a permission from the caller's key that its other changes need", async () => {
+  const queues = { narrowed: { settings: { "dead-letter-queue": "failed" } } };
+  await apply({ keys: { ci: { allow: "*:admin" } }, queues }, ...using(ctl("key create ci --allow *:admin,publish")));
+  ctl("key delete ci --yes");
+});
+
 test("a limited key works within its names and its quota, and its objects survive its deletion", async () => {
   const original = await exported();
   const team = using(ctl("key create team max-queues=5 --allow t-*:admin,publish --allow orders:monitor"));
@@ -405,7 +411,7 @@ test("a node of an empty cluster exits if its file is wrong", async (t) => {
   t.after(() => empty.down());
   empty.ctl(1, "queue", "delete", "demo", "--yes");
   await empty.command("stop", "1");
-  const args = ["60", program("server", "holdfastd"), "--config", empty.info.nodes[0].config];
+  const args = ["60", program("server", "holdfastd"), "--config", join(empty.dir, "node1/holdfast.conf")];
   const { code, err } = await run("timeout", args, { HOLDFAST_DEFINITIONS: write("{") });
   assert.equal(code, 1);
   assert.match(err, /json:1: parse error/);

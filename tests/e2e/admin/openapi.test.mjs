@@ -28,7 +28,10 @@ test("the description has every command and option of the node", async () => {
   for (const usage of (await api.ok("command/list")).commands) {
     const [noun, verb] = usage.split(" ");
     // Backups, restores, moves and definitions use /v1/control.
-    if (["backup", "import", "definitions"].includes(noun) || ["queue fence", "key export", "key import"].includes(`${noun} ${verb}`))
+    if (
+      ["backup", "import", "definitions"].includes(noun) ||
+      ["queue fence", "key export", "key import"].includes(`${noun} ${verb}`)
+    )
       continue;
     const operation = description.paths[`/v1/${noun}/${verb}`]?.post;
     assert.ok(operation, usage);

@@ -338,6 +338,15 @@ check(struct run *r)
     run_pass(r, &r->live, true);
 }
 
+/* Returns true if d changes the key that runs the command, which is the only one not removable. */
+static bool
+is_own_key(const struct run *r, const struct definition *d)
+{
+    const struct json_node *live =
+        d->section->has_secrets && d->is_changed ? definitions_find(&r->live, d) : NULL;
+    return live != NULL && !is_true(live, "removable");
+}
+
 /* Stores the changed objects with or without references, or all of them if is_all is set. */
 static void
 store(struct run *r, bool has_references, bool is_all)
@@ -345,7 +354,8 @@ store(struct run *r, bool has_references, bool is_all)
     for (size_t i = 0; i < r->file.count; i++) {
         struct definition *d = &r->file.items[i];
         /* A change of a dedicated queue can overwrite the retention of its NAME.dlq. */
-        d->is_selected = (is_all || d->is_changed || d->owner != NULL) &&
+        bool may_differ = d->is_changed || (d->owner != NULL && r->change_count > 0);
+        d->is_selected = (is_all || may_differ) && !is_own_key(r, d) &&
                          (definition_references(d).count > 0) == has_references;
     }
     run_pass(r, &r->file, false);
@@ -360,6 +370,10 @@ apply(struct run *r)
     run_pass(r, &r->live, false);
     if (r->has_changed_keys) /* Takes over what depended on a key that has lost its permission. */
         store(r, true, true);
+    /* The caller's key comes last, because the dry run has assumed its old permissions. */
+    for (size_t i = 0; i < r->file.count; i++)
+        r->file.items[i].is_selected = is_own_key(r, &r->file.items[i]);
+    run_pass(r, &r->file, false);
     if (r->code != CTL_DONE)
         ctl_note(r->o, "the file may be partly applied: remove the cause and repeat the command");
     else if (!definitions_stamp_write(&r->file))
