@@ -187,4 +187,7 @@ remove_cb(struct item *item)
 }
 
 const struct section SECTION_SUBSCRIPTIONS = {
-    "subscriptions", {.index = NAMES_OF_SUBSCRIPTIONS, .rows_cb = rows_cb}, define_cb, remove_cb};
+    "subscriptions",
+    {.index = NAMES_OF_SUBSCRIPTIONS, .follows_topics = true, .rows_cb = rows_cb},
+    define_cb,
+    remove_cb};
