@@ -146,6 +146,18 @@ test("settings imply the same further settings as in a create command", async ()
   }
 });
 
+test("the settings of NAME.dlq are exported, and survive a change of the dedicated queue", async () => {
+  await apply({ queues: { kept: { dedicated: true, settings: { "max-messages": 9 } } } });
+  assert.equal((await exported()).queues["kept.dlq"], undefined);
+  ctl("queue set kept.dlq retention-secs=60d");
+  const { kept, "kept.dlq": dlq } = (await exported()).queues;
+  assert.deepEqual(dlq, { settings: { "retention-secs": 60 * 86400 } });
+  kept.settings["dlq-retention-secs"] = "20d";
+  dlq.settings["dlq-retention-secs"] = "14d";
+  await apply({ queues: { kept, "kept.dlq": dlq } });
+  assert.equal(ctl("queue show kept.dlq").settings["retention-secs"], 60 * 86400);
+});
+
 test("an export gives the same export in an empty cluster", async () => {
   const to = (name) => ({ settings: { "dead-letter-queue": name } });
   await apply({
@@ -191,7 +203,8 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
     '{"queues": {"x": {"settings": {\n\n"lease-sec": 1}}}}',
     /json:3: queues.x.settings.lease-sec: .*lease-secs\?/,
   );
-  await refused({ queues: { x: { dedicated: true }, "x.dlq": {} } }, /x.dlq: this is the dead-letter queue/);
+  await refused({ queues: { x: { dedicated: true }, "x.dlq": { tier: "dev" } } }, /x.dlq: .*only settings/);
+  await refused({ queues: { "cms.dlq": {} } }, /cms.dlq: .*define that queue too/);
   await refused({ keys: { x: { "secret-env": "UNSET" }, y: { "secret-file": "none" } } }, [/UNSET/, /none: No such/]);
   ctl("pub x --queue failed");
   const file = { queues: { small: { settings: { "max-message-bytes": 1024 } } } };
@@ -237,6 +250,26 @@ test("a changed secret is replaced, and a new key without one cannot log in", as
   const { secret } = ctl("key rotate later --yes");
   assert.equal(await apply({ keys }), "no changes\n");
   assert.ok(await logsIn("later", secret));
+});
+
+test("a monitor key can compare its own export, but can neither read nor guess a body or a secret", async () => {
+  await apply({ schedules: { failed: { hidden: { body: "confidential", every: "1d" } } } });
+  const watcher = using(ctl("key create watcher --allow news:monitor --allow failed:monitor"));
+  const seen = await exported(...watcher);
+  assert.deepEqual([seen.keys, seen.schedules, "cms" in seen.subscriptions.news], [{}, {}, true]);
+  assert.equal(await ok(definitions("diff", write(seen), ...watcher)), "no changes\n");
+  const guess = async (body, secret) => {
+    const keys = { shop: { allow: "orders:publish", "secret-file": write(secret) } };
+    const path = write({ keys, schedules: { failed: { hidden: { body, every: "1d" } } } });
+    return JSON.stringify(await definitions("diff", path, ...watcher)).replaceAll(path, "");
+  };
+  assert.equal(await guess("confidential", "second-PRIVATE"), await guess("wrong", "wrong"));
+});
+
+test("a file can take a permission from the caller's key that its other changes need", async () => {
+  const queues = { narrowed: { settings: { "dead-letter-queue": "failed" } } };
+  await apply({ keys: { ci: { allow: "*:admin" } }, queues }, ...using(ctl("key create ci --allow *:admin,publish")));
+  ctl("key delete ci --yes");
 });
 
 test("a limited key works within its names and its quota, and its objects survive its deletion", async () => {
@@ -350,4 +383,36 @@ test("a node of a cluster is not ready while it loads its file, and survives a w
   await starting;
   await until(() => isReady(2));
   assert.match(cluster.run("logs", "2"), /definitions\.failed/);
+});
+
+test("a restart does not undo a revocation, but applies a key that has changed in the file", async () => {
+  const key = { allow: "orders:publish", "secret-env": "SHOP_SECRET" };
+  const keys = { boss: { allow: "*:admin" }, deleted: key, rotated: key };
+  const restart = async () => {
+    await cluster.command("stop", "2");
+    rmSync(startupFile);
+    writeFileSync(startupFile, JSON.stringify({ keys }));
+    await cluster.command("start", "2");
+    await until(() => isReady(2));
+  };
+  keys.renewed = { allow: key.allow, "secret-file": write("old-PRIVATE") };
+  await restart();
+  ctl("key delete deleted --yes");
+  const { secret } = ctl("key rotate rotated --yes");
+  writeFileSync(keys.renewed["secret-file"], "new-PRIVATE");
+  await restart();
+  assert.ok(await logsIn("renewed", "new-PRIVATE"));
+  assert.ok(await logsIn("rotated", secret));
+  assert.ok(!(await logsIn("deleted", "first-PRIVATE")));
+});
+
+test("a node of an empty cluster exits if its file is wrong", async (t) => {
+  const empty = await Cluster.up({ nodes: 1 });
+  t.after(() => empty.down());
+  empty.ctl(1, "queue", "delete", "demo", "--yes");
+  await empty.command("stop", "1");
+  const args = ["60", program("server", "holdfastd"), "--config", join(empty.dir, "node1/holdfast.conf")];
+  const { code, err } = await run("timeout", args, { HOLDFAST_DEFINITIONS: write("{") });
+  assert.equal(code, 1);
+  assert.match(err, /json:1: parse error/);
 });
