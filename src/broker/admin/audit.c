@@ -34,7 +34,8 @@ struct draft {
 void
 broker_set_actor(struct broker *b, const struct actor *actor)
 {
-    if (actor != NULL)
+    /* API requests for messages have an empty actor, which is too large to copy each time. */
+    if (actor != NULL && actor->kind != ACTOR_CLUSTER)
         b->actor = *actor;
     else
         actor_set(&b->actor, ACTOR_CLUSTER, VIA_NONE, slice_of(NULL, 0));
