@@ -28,17 +28,21 @@ read_person(struct slice name, struct sign_in *s)
     return size > 0 && size < sizeof s->person;
 }
 
-/* Returns true if the comma-separated list contains exactly this name, in the same letter case. */
-static bool
-has_group(struct slice list, struct slice name)
+/* Returns the mask of the entries whose group is in the comma-separated list, in the same letter
+ * case. The sender is not authenticated yet, so the list is read only once. */
+static uint64_t
+read_groups(const struct sign_in_config *config, struct slice list)
 {
+    uint64_t groups = 0;
     for (size_t begin = 0, end = 0; begin < list.size; begin = ++end) {
         while (end < list.size && list.data[end] != ',')
             end++;
-        if (slice_equal(header_trim(slice_of(list.data + begin, end - begin)), name))
-            return true;
+        struct slice name = header_trim(slice_of(list.data + begin, end - begin));
+        for (size_t i = 0; name.size > 0 && i < config->group_count; i++)
+            if (slice_equal(name, config->groups[i].name))
+                groups |= group_bit(i);
     }
-    return false;
+    return groups;
 }
 
 /* Returns true if a page on another site could have sent the request without a preflight. The
@@ -66,9 +70,8 @@ sign_in_read(const struct sign_in_config *config,
         s->error = "the proxy must send one X-Forwarded-User header with 1 to 128 characters";
     else if (could_be_form(x->request))
         s->error = "a request through the proxy requires Content-Type: application/json";
+    s->groups = read_groups(config, groups);
     for (size_t i = 0; i < config->group_count; i++) {
-        if (has_group(groups, config->groups[i].name))
-            s->groups |= group_bit(i);
         if (wanted.size == 0 || slice_equal(wanted, config->groups[i].key))
             s->wanted |= group_bit(i);
     }

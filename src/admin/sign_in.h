@@ -17,6 +17,11 @@
  * groups only when a request begins. */
 #define SIGN_IN_STREAM_MS 60000
 
+/* The admin port's limit on a header section while sign-in is on. The proxy passes on its cookies,
+ * which contain the provider's tokens, and all of the person's groups. With 200 groups, these
+ * take 46 KB. */
+#define SIGN_IN_HEADER_BYTES (64u << 10)
+
 /* If q->login names the proxy's key, reads the identity headers into q->sign_in. They are only a
  * claim until the caller has verified q->sign_in.proxy. config may be NULL. */
 void sign_in_read(const struct sign_in_config *config,

@@ -4,6 +4,7 @@
 
 #include "admin/http_api.h"
 #include "admin/http_dispatch.h"
+#include "admin/sign_in.h"
 #include "protocol/amqp/amqp.h"
 #include "protocol/http/http.h"
 #include "protocol/websocket/websocket.h"
@@ -96,6 +97,8 @@ configure_admin(struct node *n, struct listener *l)
     l->options.http.put_cb = http_dispatcher_post;
     l->options.http.put_context = n->http_dispatcher;
     l->options.http.handler_options = &n->config->sign_in;
+    if (n->config->sign_in.proxy_key.size > 0)
+        l->options.http.max_header_bytes = SIGN_IN_HEADER_BYTES;
     l->net->is_admin = true;
 }
 

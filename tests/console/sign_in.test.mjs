@@ -3,10 +3,13 @@
 //   OAUTH2_PROXY  the path of the proxy (default: `oauth2-proxy` on PATH)
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
+import { request } from "node:https";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { OAuth2Server } from "oauth2-mock-server";
 import { Cluster, root, until } from "../e2e/lib/harness.mjs";
@@ -14,7 +17,7 @@ import { launch, Tab } from "./browser.mjs";
 
 const guide = readFileSync(join(root, "docs/operations/sign-in.md"), "utf8");
 const block = (language) => guide.split(`\`\`\`${language}\n`)[1].split("```")[0];
-const pairs = (text) => Object.fromEntries([...text.matchAll(/^(\S+) = (.*)$/gm)].map((match) => match.slice(1)));
+const pairs = (lines) => Object.fromEntries([...lines.matchAll(/^(\S+) = (.*)$/gm)].map((match) => match.slice(1)));
 
 const PROXY_ADDRESS = "127.0.0.2"; // The nodes see this address. The browser has 127.0.0.1.
 const FORGED = { "X-Forwarded-User": "boss", "X-Forwarded-Groups": "platform", "X-Forwarded-For": "203.0.113.9" };
@@ -97,8 +100,8 @@ async function signIn(t, name, groups) {
 /** Creates a queue with a request from the page, and returns the status. */
 function createQueue(tab, name, more) {
   const headers = { "Content-Type": "application/json", Accept: "application/json", ...more };
-  const request = { method: "POST", headers, body: JSON.stringify({ name }) };
-  return tab.page.evaluate(async (options) => (await fetch("/v1/queue/create", options)).status, request);
+  const init = { method: "POST", headers, body: JSON.stringify({ name }) };
+  return tab.page.evaluate(async (options) => (await fetch("/v1/queue/create", options)).status, init);
 }
 
 test("a person signs in, is named in the audit log, switches keys and signs out", async (t) => {
@@ -130,6 +133,42 @@ test("forged headers fail through the proxy and directly at a node", async (t) =
   await tab.page.goto(cluster.info.nodes[0].admin);
   await tab.sees("Enter an access key");
   assert.equal(await createQueue(tab, "forged"), 401);
+});
+
+test("headers that no browser sends cannot change a person's name, key or address", async (t) => {
+  const tab = await signIn(t, "dan", ["developers", "platform"]);
+  const outsider = await signIn(t, "eve", []);
+  async function post({ page }, command, fields, more) {
+    const cookie = (await page.context().cookies()).map(({ name, value }) => `${name}=${value}`).join("; ");
+    const headers = { cookie, "Content-Type": "application/json", ...FORGED, ...more };
+    const options = { method: "POST", headers, ca: readFileSync(cluster.info.ca), agent: false };
+    const [response] = await once(request(`${url}/v1/${command}`, options).end(JSON.stringify(fields)), "response");
+    return { status: response.statusCode, body: await text(response) };
+  }
+  const attacks = [
+    [200, { X_Forwarded_User: "boss", X_Forwarded_Groups: "platform", X_Forwarded_For: "203.0.113.9" }],
+    [200, { "X-Forwarded-Groups": ["platform", "platform"], "Holdfast-Key": "operators" }],
+    [200, { Authorization: "Bearer sso:guess" }],
+    [200, { Connection: "X-Forwarded-For" }],
+    [200, { Connection: "upgrade", Upgrade: "websocket" }],
+    [403, { Connection: "X-Forwarded-User" }],
+    [403, { Connection: "X-Forwarded-User, X-Forwarded-Groups" }],
+    [401, { Connection: "Authorization" }],
+  ];
+  for (const [i, [status, more]] of attacks.entries()) {
+    account = { sub: "eve", email: "eve@example.net", groups: [] }; // The proxy may refresh the session.
+    assert.equal((await post(outsider, "key/self", {}, more)).status, status === 401 ? 401 : 403, `attack ${i}`);
+    account = { sub: "dan", email: "dan@example.net", groups: ["platform"] };
+    assert.equal((await post(tab, "queue/create", { name: `attack${i}` }, more)).status, status, `attack ${i}`);
+  }
+  const { body } = await post(tab, "admin/events", { request: { cmd: "audit", after: 0, count: 1000 } });
+  const events = JSON.parse(body).events.filter(({ name }) => name?.startsWith("attack"));
+  assert.deepEqual([...new Set(events.map((e) => `${e.person} ${e.address}`))], ["dan@example.net 127.0.0.1"]);
+});
+
+test("a person with 200 groups and large cookies signs in", async (t) => {
+  const tab = await signIn(t, "fay", [...Array.from({ length: 199 }, () => randomUUID()), "developers"]);
+  await tab.isLive();
 });
 
 test("a page that shares the proxy's cookie cannot run a command", async (t) => {

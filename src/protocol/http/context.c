@@ -16,6 +16,7 @@ http_context_init(struct http_context *context,
     assert(handler_count > 0 && handler_count <= HTTP_HANDLERS);
     *context = (struct http_context){
         .handler_count = handler_count, .cors_origin = cors_origin, .random = random};
+    context->max_header_bytes = LIMIT_HTTP_HEADER_BYTES;
     context->max_body_bytes =
         handlers[0]->max_body_bytes != 0 ? handlers[0]->max_body_bytes : LIMIT_HTTP_BODY_BYTES;
     for (size_t i = 0; i < handler_count; i++) {

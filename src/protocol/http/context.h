@@ -12,6 +12,7 @@ struct http_context {
     void *state[HTTP_HANDLERS];  /* The per-thread state of each handler. */
     const void *handler_options; /* See http_exchange.options. */
     size_t handler_count;
+    size_t max_header_bytes;
     size_t max_body_bytes;
     /* The allowed origin or "*", or NULL if CORS is disabled. */
     const char *cors_origin;

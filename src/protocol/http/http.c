@@ -28,6 +28,8 @@ thread_new(const void *options)
     http_context_init(&t->context, t->options.handlers, t->options.handler_count,
                       t->options.cors_origin, t->options.random_cb(t->options.context));
     t->context.handler_options = t->options.handler_options;
+    if (t->options.max_header_bytes != 0)
+        t->context.max_header_bytes = t->options.max_header_bytes;
     return t;
 }
 

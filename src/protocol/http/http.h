@@ -10,6 +10,7 @@ struct http_options {
     const struct http_handler *const *handlers; /* See http_context_init(). */
     const void *handler_options;                /* See http_exchange.options. */
     size_t handler_count;
+    size_t max_header_bytes; /* 0 for LIMIT_HTTP_HEADER_BYTES. */
     const char *cors_origin; /* NULL if CORS is disabled. */
     bool has_tls;
     /* All network threads call these callbacks. */

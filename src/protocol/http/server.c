@@ -489,7 +489,7 @@ step_header(struct http_conn *c, struct slice *data, struct http_io *io)
         c->has_begun = true;
         c->begun_ms = io->now_ms;
     }
-    size_t seen = data->size < LIMIT_HTTP_HEADER_BYTES ? data->size : LIMIT_HTTP_HEADER_BYTES;
+    size_t seen = min_u64(data->size, c->context->max_header_bytes);
     const uint8_t *end = find_header_end(slice_of(data->data, seen));
     size_t size = end == NULL ? seen : (size_t)(end - data->data) + 2;
     struct slice header = slice_of(data->data, size);
@@ -498,7 +498,7 @@ step_header(struct http_conn *c, struct slice *data, struct http_io *io)
     } else if (end != NULL) {
         skip(data, size + 2);
         use_header(c, header, data, io);
-    } else if (seen == LIMIT_HTTP_HEADER_BYTES) {
+    } else if (seen == c->context->max_header_bytes) {
         refuse(c, NULL, memmem(header.data, size, "\r\n", 2) == NULL ? 414 : 431, io);
     } else {
         return false;

@@ -75,6 +75,13 @@ test("missing, repeated and similar headers give no access", async () => {
     await refused(member("ops", { "x-forwarded-user": user }), /one X-Forwarded-User/);
 });
 
+test("the proxy's cookies and the groups may use up to 64 KiB", async () => {
+  const groups = `${"other,".repeat(1200)}dev`;
+  await ok("key/self", {}, member(groups, { cookie: "c".repeat(57000) }));
+  const headers = member(groups, { cookie: "c".repeat(59000) });
+  assert.equal((await api.fetch("POST", "/v1/key/self", { headers })).status, 431);
+});
+
 test("a forged identity has no effect, even from the proxy's address", async () => {
   assert.equal(await api.status("queue/list", {}, member("ops", { authorization: undefined })), 401);
   for (const key of [{ id: "sso", secret: "guess" }, keys.readers])
