@@ -29,6 +29,8 @@ thread_new(const void *options)
                       t->options.cors_origin, t->options.random_cb(t->options.context));
     t->context.filter = t->options.filter;
     t->context.handler_options = t->options.handler_options;
+    if (t->options.max_header_bytes != 0)
+        t->context.max_header_bytes = t->options.max_header_bytes;
     return t;
 }
 
