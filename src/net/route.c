@@ -5,7 +5,8 @@
  * closed, so that the client can try another node.
  *
  * An HTTP connection may carry a readiness check, which must not wait. Such a connection starts
- * immediately, and any other request waits in its input for the same time. */
+ * immediately, and any other request waits in its input for the same time. A connection from a TCP
+ * proxy also starts, and waits after its PROXY header, so that it counts for its client's address. */
 #include "net/route.h"
 
 #include "net/conn/conn.h"
@@ -38,7 +39,8 @@ route_arrival(struct arrival *a)
     bool awaits_leader = !w->is_serving && !listener->is_admin;
     if (w->is_draining || !admission_own(a->admission, close_waiting, a)) {
         arrival_free(a);
-    } else if (!awaits_leader || listener->protocol->reports_readiness) {
+    } else if (!awaits_leader || listener->protocol->reports_readiness ||
+               ip_networks_contain(&w->shared->tcp_proxies, &a->peer)) {
         conn_start(a, awaits_leader);
     } else {
         list_push_back(&w->waiting, &a->in_waiting);

@@ -191,7 +191,9 @@ conn_resume_leaderless(struct worker *w)
     while ((node = list_pop_front(&w->leaderless)) != NULL) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_leaderless);
         c->stream.awaits_leader = false;
-        if (c->stream.state != NULL) {
+        if (c->state == CONN_SNIFF) {
+            conn_want_read(c, true);
+        } else if (c->stream.state != NULL) {
             c->stream.due_ms = 0;
             conn_tick(c);
         }

@@ -127,6 +127,10 @@ conn_sniff(struct conn *c)
 {
     if (c->needs_proxy_header && !conn_read_proxy_header(c))
         return;
+    if (c->stream.awaits_leader && !c->listener->protocol->reports_readiness) {
+        conn_want_read(c, false); /* Until conn_resume_leaderless(). */
+        return;
+    }
     int first = c->rest.size > 0 ? c->rest.data[0] : peek(c);
     if (first < 0)
         return;

@@ -187,6 +187,13 @@ has_read_much(const struct worker *w)
 static size_t
 fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
 {
+    if (c->stream.awaits_leader) {
+        /* Leave most of a waiting request in the socket. Such requests would otherwise exhaust the
+         * memory for unauthenticated connections during an election. */
+        size_t got = read_record(c, c->worker->buffer, PREAUTH_FREE_BYTES / 4, ret_end);
+        *ret_is_empty = got == 0;
+        return got;
+    }
     size_t size = 0;
     unsigned max = budget_is_free(&c->worker->budget, c->tenant) && !has_read_much(c->worker)
                        ? RECORDS_A_READ

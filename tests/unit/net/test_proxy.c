@@ -171,10 +171,13 @@ START_TEST(a_flood_through_a_proxy_evicts_only_its_own_connections)
 {
     struct client oldest, flood[3];
     char byte;
-    rig_open(&rig, &(struct rig_options){.tcp_proxies = networks("127.0.0.1"), .max_sockets = 3});
+    rig_open(&rig, &(struct rig_options){.tcp_proxies = networks("127.0.0.1"),
+                                         .max_sockets = 3,
+                                         .is_waiting = _i == 1});
     connect_with(&oldest, rig.port, V1("192.0.2.1"));
     for (int i = 0; i < COUNT(flood); i++)
         connect_with(&flood[i], rig.port, V1("192.0.2.6"));
+    rig_set_serving(&rig, true);
     log_in(&oldest);
     ck_assert_uint_eq(client_read_plain(&flood[0], &byte, 1), 0);
     for (int i = 0; i < COUNT(flood); i++)
@@ -250,9 +253,12 @@ START_TEST(only_a_readiness_check_is_answered_without_a_leader)
                                           .listen_addresses = &address,
                                           .listen_count = 1};
     struct client waiting;
-    rig_open(&rig, &(struct rig_options){.is_waiting = true, .listener = &listener});
+    rig_open(&rig, &(struct rig_options){
+                       .is_waiting = true, .listener = &listener, .memory.preauth_bytes = 1});
     client_connect(&waiting, rig.line_port);
-    client_send_raw(&waiting, SIZED("GET /other HTTP/1.0\r\n\r\n"));
+    /* The request exceeds the memory for unauthenticated clients, so it must wait in the socket. */
+    static const char request[8192] = "PUT /other HTTP/1.0\r\nContent-Length: 8000\r\n\r\n";
+    client_send_raw(&waiting, request, strlen(request) + 8000);
     AWAIT(rig_counts(&rig).received_bytes_total > 0);
     ck_assert_uint_eq(rig_counts(&rig).sent_bytes_total, 0);
     ck_assert(check_receives(" 503 "));
@@ -277,7 +283,7 @@ suite_proxy(void)
     tcase_add_loop_test(t, the_client_is_the_rightmost_untrusted_address, 0, COUNT(lists));
     tcase_add_loop_test(t, logins_are_throttled_by_the_address_from_a_trusted_proxy, 0,
                         COUNT(routes));
-    tcase_add_test(t, a_flood_through_a_proxy_evicts_only_its_own_connections);
+    tcase_add_loop_test(t, a_flood_through_a_proxy_evicts_only_its_own_connections, 0, 2);
     tcase_add_test(t, an_incomplete_proxy_header_times_out);
     tcase_add_test(t, only_a_readiness_check_is_answered_without_a_leader);
     suite_add_tcase(s, t);
