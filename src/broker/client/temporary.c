@@ -199,6 +199,10 @@ temporary_close_link(struct broker *b, struct client *c, struct request *r)
     }
     actor_set(&b->actor, c->key >= KEY_FIRST ? ACTOR_KEY : ACTOR_ANONYMOUS, VIA_AMQP,
               authz_key_id(b, c));
+    const char *peer = c->consumer != NULL ? c->consumer->identity.address : "";
+    const char *port = strrchr(peer, ':');
+    if (port != NULL)
+        b->actor.address = actor_address_of(slice_of(peer, (size_t)(port - peer)));
     (void)!broker_delete_queue(b, name, &batch);
     broker_set_actor(b, NULL);
     reply_ok(b, NULL, r, REPLY_STATUS, batch_open_number(b));

@@ -92,8 +92,7 @@ put_member(struct bytes *out, const struct json_member *m)
 static void
 put_line(struct bytes *out, struct json_object *event)
 {
-    static const char *const names[] = {"name",    "topic",         "by", "who", "via",
-                                        "address", "dropped_before"};
+    static const char *const names[] = {"name", "topic", "by", "who", "via", "dropped_before"};
     bytes_printf(out, "%llu ", (unsigned long long)reply_u64(event, "number"));
     put_time(out, reply_u64(event, "at_ms"));
     bytes_put_u8(out, ' ');
@@ -101,6 +100,12 @@ put_line(struct bytes *out, struct json_object *event)
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         if (json_find(event, names[i]) != NULL)
             put_member(out, json_find(event, names[i]));
+    if (json_find(event, "address") != NULL) {
+        /* The details of an event about a node also have an address. */
+        struct json_member client = *json_find(event, "address");
+        client.key = slice_from_text("client_address");
+        put_member(out, &client);
+    }
     const struct json_member *details = json_find(event, "details");
     if (details != NULL && reply_parse(details->value, event))
         for (size_t i = 0; i < event->count; i++)

@@ -6,7 +6,7 @@ import { readdirSync, rmSync } from "node:fs";
 import { after, afterEach, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection } from "../lib/amqp.mjs";
-import { Client, Cluster, program, until } from "../lib/harness.mjs";
+import { Client, Cluster, printed, program, until } from "../lib/harness.mjs";
 import { HttpConnection, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
 
@@ -189,6 +189,8 @@ test("a durable subscriber belongs to its key and client id until it unsubscribe
   assert.equal(found.rhea.remote.attach.source.address, "news2");
   assert.match(await found.close(), /without an error/);
   assert.ok(!queueNames().includes(queue));
+  const events = printed("audit", "--socket", leader.socket);
+  assert.match(events, /queue.delete name=_amqp.durable.app.audit.* via=amqp client_address=/);
 });
 
 test("a durable subscriber with another selector or topic replaces the old one", async () => {
