@@ -405,11 +405,12 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
 
 /* --- Parsing --- */
 
-/* Returns true if the client uses TLS, including when a proxy terminates it. */
+/* Returns true if the client uses TLS, including when a trusted proxy terminates it. */
 static bool
-has_tls(const struct http_conn *c, const struct http_request *r)
+has_tls(const struct http_conn *c, const struct http_request *r, const struct stream *s)
 {
-    return c->is_tls || header_token_equal(http_header(r, "x-forwarded-proto"), "https");
+    return c->is_tls || (s != NULL && s->http_proxies != NULL &&
+                         header_token_equal(http_header(r, "x-forwarded-proto"), "https"));
 }
 
 static void
@@ -440,7 +441,7 @@ use_header(struct http_conn *c, struct slice header, struct slice *data, struct 
 {
     struct http_request request;
     unsigned status = http_request_read(header, &request, &c->framing);
-    request.is_tls = has_tls(c, &request);
+    request.is_tls = has_tls(c, &request, io->stream);
     if (io->stream != NULL)
         forwarded_apply(io->stream, header);
     if (status == 0 && !c->framing.is_chunked && c->framing.length > c->context->max_body_bytes)
@@ -518,7 +519,7 @@ use_partial(struct http_conn *c, unsigned status, struct http_io *io)
     struct http_framing framing;
     unsigned before = http_request_read(header, &request, &framing);
     assert(before == 0); /* The same header section was parsed successfully before. */
-    request.is_tls = has_tls(c, &request);
+    request.is_tls = has_tls(c, &request, io->stream);
     request.body = slice_of(slice_end(header), partial.size - header.size);
     c->partial = (struct bytes){0};
     if (status == 0)

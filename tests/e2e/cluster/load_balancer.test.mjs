@@ -111,6 +111,12 @@ test("X-Forwarded-For applies to one request, and only from a trusted proxy", as
   assert.deepEqual(addresses(...Object.keys(expected)), Object.values(expected));
 });
 
+test("X-Forwarded-Proto counts only from a trusted proxy", async () => {
+  const request = create("scheme", { "x-forwarded-proto": "https" });
+  assert.match((await ask(node.sqs, request, HTTP_PROXY)).text, /"https:/);
+  assert.match((await ask(node.sqs, request)).text, /"http:/);
+});
+
 test("the load balancer must send exactly one PROXY header, and nobody else may send one", async () => {
   assert.equal((await ask(node.sqs, PROXY_HEADER + CHECK, BALANCER)).status, 200);
   assert.equal((await ask(node.sqs, PROXY_HEADER + PROXY_HEADER + CHECK, BALANCER)).status, 400);

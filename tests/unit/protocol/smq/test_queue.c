@@ -1,6 +1,15 @@
 /* Tests the SMQ queue operations by checking their API requests and XML responses. */
 #include "tests/unit/protocol/smq/rig.h"
 
+#include "protocol/stream.h"
+
+static void
+ignore_client(struct stream *s, const struct ip_address *client)
+{
+    (void)s;
+    (void)client;
+}
+
 START_TEST(queue_is_created_with_all_attributes)
 {
     struct rig r;
@@ -21,6 +30,9 @@ START_TEST(queue_is_created_with_all_attributes)
     ck_assert_ptr_nonnull(
         strstr(rig_header(&r), "\r\nLocation: http://localhost:8100/queues/a-1\r\n"));
     ck_assert_str_eq(rig_body(&r), "");
+    struct stream proxy = {.ops = &(struct stream_ops){.set_client = ignore_client},
+                           .http_proxies = &(struct ip_networks){.count = 0}};
+    r.io.stream = &proxy;
     rig_reply(&r, rig_request(&r, "PUT /queues/a-1", "X-Forwarded-Proto: https\r\n", ""));
     ck_assert_uint_eq(rig_status(&r), 204);
     ck_assert_ptr_nonnull(

@@ -227,7 +227,7 @@ START_TEST(access_key_permissions_are_enforced)
 }
 END_TEST
 
-START_TEST(queue_url_uses_the_host_and_scheme_of_the_request)
+START_TEST(queue_url_uses_the_host_and_ignores_a_forged_scheme)
 {
     struct rig r;
     rig_init(&r);
@@ -238,7 +238,7 @@ START_TEST(queue_url_uses_the_host_and_scheme_of_the_request)
                                     "x-forwarded-proto: https\r\n",
                                     LITERAL("{\"QueueName\":\"jobs\"}"));
     assert_has(rig_send(&r, slice_of(request.data, request.size)),
-               "{\"QueueUrl\":\"https://localhost:8100/000000000000/jobs\"}");
+               "{\"QueueUrl\":\"http://localhost:8100/000000000000/jobs\"}");
     bytes_fini(&request);
     rig_fini(&r);
 }
@@ -307,7 +307,7 @@ suite_queues(void)
                                   redrive_policy_sets_the_dead_letter_queue,
                                   queues_are_listed_by_pages,
                                   access_key_permissions_are_enforced,
-                                  queue_url_uses_the_host_and_scheme_of_the_request,
+                                  queue_url_uses_the_host_and_ignores_a_forged_scheme,
                                   move_task_can_be_started_listed_and_cancelled,
                                   a_failed_move_task_is_listed_with_its_reason};
     return suite_of("queues", tests, COUNT_OF(tests));
