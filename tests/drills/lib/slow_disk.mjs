@@ -100,6 +100,7 @@ async function keepsClients(nodes, set) {
     await sleep(1000);
     published = publish(client);
     assert.ok(await Promise.race([published, sleep(4000).then(() => true)]), "the core thread was not blocked");
+    assert.equal((await fetch(`${cluster.info.nodes[node].sqs}/readyz`)).status, 503);
   } finally {
     execFileSync("fsfreeze", ["-u", disk]);
   }

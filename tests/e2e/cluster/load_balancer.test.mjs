@@ -34,7 +34,7 @@ function configuration() {
     .replace(/^ +(user|group) .*\n/gm, "")
     .replace("log /dev/log local0", "log stderr local0\n    maxconn 100\n    nbthread 1")
     .replace("mode tcp", `mode tcp\n    source ${BALANCER}`)
-    .replace("inter 2s", "inter 300ms")
+    .replace("inter 2s", "inter 2s fastinter 100ms downinter 300ms")
     .replace("option httpchk", "timeout check 20s\n    option httpchk")
     .replaceAll("/etc/haproxy/holdfast-ca.pem", cluster.info.ca)
     .replace(/bind :(\d+)/g, (_, port) => `bind 127.0.0.1:${new URL(front[LISTENERS[port]]).port}`)
