@@ -34,7 +34,7 @@ function configuration() {
     .replace(/^ +(user|group) .*\n/gm, "")
     .replace("log /dev/log local0", "log stderr local0\n    maxconn 100\n    nbthread 1")
     .replace("mode tcp", `mode tcp\n    source ${BALANCER}`)
-    .replace("inter 2s", "inter 300ms")
+    .replace("inter 2s", "inter 2s fastinter 100ms downinter 300ms")
     .replace("option httpchk", "timeout check 20s\n    option httpchk")
     .replaceAll("/etc/haproxy/holdfast-ca.pem", cluster.info.ca)
     .replace(/bind :(\d+)/g, (_, port) => `bind 127.0.0.1:${new URL(front[LISTENERS[port]]).port}`)
@@ -109,6 +109,12 @@ test("X-Forwarded-For applies to one request, and only from a trusted proxy", as
   await ask(node.admin, command, HTTP_PROXY);
   const expected = { first: "192.0.2.1", second: "[2001:db8::2]", third: HTTP_PROXY, direct: CLIENT, api: "192.0.2.4" };
   assert.deepEqual(addresses(...Object.keys(expected)), Object.values(expected));
+});
+
+test("X-Forwarded-Proto counts only from a trusted proxy", async () => {
+  const request = create("scheme", { "x-forwarded-proto": "https" });
+  assert.match((await ask(node.sqs, request, HTTP_PROXY)).text, /"https:/);
+  assert.match((await ask(node.sqs, request)).text, /"http:/);
 });
 
 test("the load balancer must send exactly one PROXY header, and nobody else may send one", async () => {
