@@ -8,6 +8,7 @@
 #include "base/limits.h"
 #include "raft/disk/snapshot_read.h"
 #include "raft/offline/init.h"
+#include "raft/wire.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -20,6 +21,7 @@
 #define TERM           7
 
 static struct diskrig g;
+static uint32_t member_count;
 static uint8_t snapshot[SNAPSHOT_BYTES];
 static const uint8_t BACKUP_ID[DISK_BACKUP_ID_BYTES] = "made of this one";
 
@@ -28,6 +30,7 @@ setup(void)
 {
     diskrig_init(&g);
     dir_remove(g.dir);
+    member_count = 1;
     for (size_t i = 0; i < SNAPSHOT_BYTES; i++)
         snapshot[i] = (uint8_t)(i * 31 / 7);
     put_u64(snapshot, INDEX);
@@ -46,10 +49,12 @@ options(uint64_t index)
     struct disk_restore_options o = {
         .dir = g.dir, .node_id = 1, .index = index, .term = TERM, .applied_hash = 99};
     memcpy(o.cluster_id, "0123456789abcdef", sizeof o.cluster_id);
-    o.members.count = 1;
-    o.members.members[0].id = 1;
-    o.members.members[0].is_voter = true;
-    (void)snprintf(o.members.members[0].address, 128, "node1:7000");
+    o.members.count = member_count;
+    for (uint32_t i = 0; i < member_count; i++) {
+        o.members.members[i].id = i + 1;
+        o.members.members[i].is_voter = true;
+        (void)snprintf(o.members.members[i].address, 128, "node%u:7000", i + 1);
+    }
     return o;
 }
 
@@ -89,6 +94,54 @@ START_TEST(a_node_starts_from_the_restored_snapshot)
     diskrig_close(&g, true);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert_uint_ge(g.applied, index);
+}
+END_TEST
+
+/* Asks for a vote for node 2, which has only the backup, and returns true if a restart finds it. */
+static bool
+votes_for_restored_peer(void)
+{
+    struct bytes body = {0};
+    struct raft_request_vote m = {.version = 2,
+                                  .term = TERM + 1,
+                                  .candidate_id = 2,
+                                  .last_log_index = INDEX,
+                                  .last_log_term = TERM};
+    rlog_wire_put_vote(&body, &m);
+    struct blob *frame = blob_copy(slice_of(body.data, body.size));
+    rlog_peer_up(g.r, 2, g.now_ms);
+    ck_assert_int_eq(rlog_receive(g.r, 2, RLOG_FRAME_VOTE, frame, g.now_ms), ST_OK);
+    blob_put(frame);
+    bytes_fini(&body);
+    diskrig_close(&g, true);
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    return disk_rlog(g.disk)->found.vote == 2;
+}
+
+START_TEST(a_restored_node_is_new_until_its_first_election)
+{
+    member_count = 3;
+    restore(INDEX);
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    /* If a node that waits alone raised its term, the second node would never vote. */
+    for (int i = 0; i < 100; i++)
+        rlog_tick(g.r, g.now_ms += 100);
+    ck_assert(rlog_is_new(g.r, INDEX));
+    ck_assert(!rlog_is_new(g.r, INDEX - 1));
+    ck_assert(votes_for_restored_peer());
+    ck_assert(!rlog_mark_empty(g.r, INDEX));
+}
+END_TEST
+
+START_TEST(a_restored_node_that_is_marked_as_empty_does_not_vote)
+{
+    member_count = 3;
+    restore(INDEX);
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    ck_assert(rlog_mark_empty(g.r, INDEX));
+    ck_assert_int_eq(disk_mark_empty(g.disk), ST_OK);
+    ck_assert(!votes_for_restored_peer());
+    ck_assert(!votes_for_restored_peer()); /* The mark has survived the restart. */
 }
 END_TEST
 
@@ -173,10 +226,12 @@ END_TEST
 START_TEST(the_backup_id_is_stored_with_a_checksum)
 {
     uint8_t backup_id[DISK_BACKUP_ID_BYTES];
+    uint64_t index = 0;
     size_t size = 0;
     ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id, &(uint64_t){0}), ST_NOTFOUND);
     restore(INDEX);
-    ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id, &(uint64_t){0}), ST_OK);
+    ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id, &index), ST_OK);
+    ck_assert_uint_eq(index, INDEX);
     ck_assert_mem_eq(backup_id, BACKUP_ID, sizeof backup_id);
     uint8_t *bytes = diskrig_read(&g, "origin", &size);
     bytes[20] ^= 1;
@@ -256,6 +311,8 @@ suite_disk_restore(void)
     TCase *tc = tcase_create("disk_restore");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_node_starts_from_the_restored_snapshot);
+    tcase_add_test(tc, a_restored_node_is_new_until_its_first_election);
+    tcase_add_test(tc, a_restored_node_that_is_marked_as_empty_does_not_vote);
     tcase_add_test(tc, a_restore_requires_an_empty_directory);
     tcase_add_test(tc, a_write_error_names_the_file);
     tcase_add_test(tc, a_non_member_is_rejected);
