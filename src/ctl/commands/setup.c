@@ -26,8 +26,6 @@
 #define DEFAULT_VIA              "ssh -o ConnectTimeout=10 root@{}"
 /* A node may need 90 s to start its service, and 60 s to present its new certificates. */
 #define DEFAULT_VIA_TIMEOUT_SECS 300
-/* For this long, `setup restore` with the same backup and hosts continues the same restore. */
-#define RESTORE_REPEAT_SECS      86400
 
 /* --- Hosts --- */
 
@@ -379,20 +377,6 @@ choose_members(const struct options *o,
     return code == CTL_DONE ? check_hosts(o, hosts->nodes, hosts->count) : code;
 }
 
-/* Returns true if the command repeats a restore whose bundles may be installed on some nodes. */
-static bool
-is_same_restore(const struct setup_dir *d,
-                const struct setup_nodes *hosts,
-                const struct setup_backup *backup)
-{
-    bool is_same = strcmp(d->backup, backup->id) == 0 && d->member_count == 0 &&
-                   hosts->count == d->founders.count &&
-                   (uint64_t)time(NULL) - d->restored_secs < RESTORE_REPEAT_SECS;
-    for (size_t i = 0; i < hosts->count && is_same; i++)
-        is_same = setup_nodes_index(&d->founders, hosts->nodes[i].host) < hosts->count;
-    return is_same;
-}
-
 /* Checks that the directory's cluster does not run, because it would lose its directory. */
 static enum ctl_exit
 check_lost(const struct options *o, const struct setup_dir *d)
@@ -425,11 +409,10 @@ put_restore(const struct setup_dir *d,
         (void)strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", &tm);
     bytes_printf(text, "The backup of %s is complete. Messages in queues: %" PRIu64 ".\n", when,
                  backup->messages);
-    if (d->has_new_token)
-        bytes_printf(text, "%s now belongs to the restored cluster, so back it up again.", d->path);
-    else
-        bytes_put_text(text, "This continues the earlier restore. If that cluster has run and is "
-                             "lost too, add --force.");
+    bytes_printf(text,
+                 "%s now belongs to the restored cluster, so back it up again.\n"
+                 "Nodes from earlier bundles cannot join that cluster.",
+                 d->path);
     if (!backup->accepts_key)
         bytes_printf(
             text,
@@ -458,10 +441,11 @@ ctl_setup_restore(const struct options *o, int argc, char **argv)
     if (code == CTL_DONE)
         code = setup_backup_verify(o, argv[0], key, &backup);
     explicit_bzero(key, sizeof key);
-    bool is_new = o->is_forced || !is_same_restore(d, &hosts, &backup);
-    if (code == CTL_DONE && is_new && !o->is_forced)
+    if (code == CTL_DONE && !o->is_forced)
         code = check_lost(o, d);
-    if (code == CTL_DONE && is_new)
+    /* A repeated restore needs a new token too. A survivor of the earlier one has other entries
+     * with the same terms and indexes, which Raft would treat as equal. */
+    if (code == CTL_DONE)
         code = setup_dir_begin_restore(o, d, &hosts, &backup);
     if (code == CTL_DONE)
         code = setup_dir_configure(o, d);

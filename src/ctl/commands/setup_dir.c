@@ -89,7 +89,6 @@ parse_state(struct setup_dir *d, const struct bytes *text)
         reply_copy_text(&s, "certs", d->certs, sizeof d->certs) &&
         reply_copy_text(&s, "backup", d->backup, sizeof d->backup) &&
         reply_copy_text(&s, "settings", d->settings, sizeof d->settings);
-    d->restored_secs = reply_u64(&s, "restored_secs");
     d->next_id = reply_u64(&s, "next_id");
     d->days = reply_u64(&s, "days");
     while (is_valid && d->member_count < d->nodes.count &&
@@ -131,7 +130,6 @@ write_state(const struct options *o, const struct setup_dir *d)
     json_put_string(&w, "certs", d->certs);
     json_put_string(&w, "settings", d->settings);
     json_put_string(&w, "backup", d->backup);
-    json_put_u64(&w, "restored_secs", d->restored_secs);
     json_object_end(&w);
     bytes_put(&text, "\n", 2);
     enum ctl_exit code =
@@ -283,7 +281,6 @@ setup_dir_begin_restore(const struct options *o,
     d->member_count = 0;
     if (d->next_id <= members->count)
         d->next_id = members->count + 1;
-    d->restored_secs = (uint64_t)time(NULL);
     memcpy(d->backup, backup->id, sizeof d->backup);
     if (!generate_secret(d->token) || !generate_secret(suffix) ||
         (!backup->accepts_key && !generate_secret(d->admin_key.secret)))

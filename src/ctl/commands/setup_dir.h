@@ -54,9 +54,8 @@ struct setup_dir {
     char queue_domain[SETUP_HOST_BYTES + 1];
     char certs[SETUP_PATH_BYTES]; /* The directory of the operator's own certificates. */
     char settings[SETUP_SETTINGS_BYTES];
-    /* The backup from which the founders start, or empty, and the UNIX time of `setup restore`. */
+    /* The backup from which the founders start, or empty. */
     char backup[SETUP_BACKUP_ID_BYTES];
-    uint64_t restored_secs;
 
     char token[65];
     struct admin_key admin_key;

@@ -101,6 +101,11 @@ test("the admin key is kept if the backup accepts it, and a surviving node is no
   rejects(install(old, "cat early"), /may be newer than the backup/, old);
 });
 
+test("a second restore of the same backup excludes the nodes of the first one", () => {
+  must(`rm -r ${old}/*; ${install(old, "cat early")}; holdfastctl setup restore early`);
+  rejects(install(old, "cat early"), /node of an earlier cluster/, old);
+});
+
 test("a cluster returns on new hosts in any order, despite wrong, interrupted and repeated commands", async () => {
   const restore = `cat late | holdfastctl setup restore - ${a} ${b} ${c}`;
   assert.match(must(restore), /adds the key admin-/);
@@ -112,12 +117,11 @@ test("a cluster returns on new hosts in any order, despite wrong, interrupted an
   assert.notEqual(sh(`ulimit -c 0 -f 1; holdfastctl restore late --config ${config(c)}`).status, 0);
   assert.match(must(install(c, "cat late")), /Node 3 is restored/);
   start(c);
-  assert.match(must(restore), /continues the earlier restore/);
   for (const host of [a, b]) {
     must(install(host, "cat late"));
     start(host);
+    await ready(); // Two of the three nodes are enough.
   }
-  await ready();
   const client = `holdfastctl --url https://${a}:9523 --host ${old} --ca ca.pem queue list --key-file`;
   await until(() => sh(`${client} rotated.key`).status === 0);
   assert.notEqual(sh(`${client} first.key`).status, 0);
