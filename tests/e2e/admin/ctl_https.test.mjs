@@ -73,6 +73,8 @@ after(() => cluster?.down());
 
 test("output and exit codes match those of the control socket", async () => {
   const { id } = await json(`pub hello ${remote}`);
+  // The first use of the key would otherwise be recorded between two listings.
+  await until(async () => (await json(`key show ${cluster.info.access_key.id} ${remote}`)).last_used_ms);
   for (const line of [
     "cluster leader",
     "queue list",
