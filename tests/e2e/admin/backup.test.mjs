@@ -108,6 +108,7 @@ test(
     admin.drop();
     publisher.drop();
     shared.schedule = cluster.ctl(leader, ..."schedule create s --queue demo --every 1d --body x".split(" "));
+    shared.key = cluster.ctl(leader, ..."key create ended --allow demo:publish --expires now".split(" "));
     const load = publishing();
     for (const [name, id] of [
       ["of-follower", follower],
@@ -331,6 +332,8 @@ test(
     const cfg = await admin.ask({ cmd: "getcfg" });
     assert.equal(cfg["max-ws-msg-len"][1], 200000);
     assert.deepEqual(cluster.ctl(1, "schedule", "show", "s"), shared.schedule);
+    const { created_ms, expires_ms } = cluster.ctl(1, "key", "show", "ended");
+    assert.deepEqual([created_ms, expires_ms], [shared.key.created_ms, shared.key.expires_ms]);
     assert.match((await admin.ask({ cmd: "getdlqmsgs", after: "", count: 10 })).csv, new RegExp(`^${shared.dead},`));
     const bodies = new Set();
     const subscriber = await until(() => cluster.subscriber(200, { node: 2 }));

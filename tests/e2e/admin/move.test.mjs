@@ -333,6 +333,19 @@ test("a move checks and copies the key that a subscription depends on", async ()
   assert.equal(target.ctl(1, "subscription", "show", "wire-own").state, "live");
 });
 
+test("a move copies the expiry of a key, and is refused if the key has expired only in the target", () => {
+  const key = source.ctl(1, "key", "create", "brief", "--allow", "brief*:publish", "--expires", "30d");
+  for (const name of ["brief1", "brief2"]) source.ctl(1, "queue", "create", name);
+  succeeds(move("queue", "brief1", "--keys", "copy"));
+  assert.equal(target.ctl(1, "key", "show", "brief").expires_ms, key.expires_ms);
+  target.ctl(1, "key", "set", "brief", "--expires", "now");
+  fails(move("queue", "brief2", "--keys", "copy"), /'brief' has expired in the target/);
+  target.ctl(1, "key", "set", "brief", "--expires", "never");
+  const moved = move("queue", "brief2");
+  succeeds(moved);
+  assert.match(moved.stderr, /another expiry/);
+});
+
 test("a move stops before its commit if the target lacks a subscription or a dead-letter link", async () => {
   source.ctl(1, "topic", "create", "feed");
   for (const name of ["feed-bound", "work", "work-dead"]) source.ctl(1, "queue", "create", name);
