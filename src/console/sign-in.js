@@ -7,7 +7,7 @@ import { buttonRow, closeButton, field, localButton, section } from "./parts.js"
 import { draw, openDialog } from "./screen.js";
 
 const STORED_REASON = "holdfast-signed-out";
-const WRONG_KEY = "The key id or secret is incorrect.";
+const WRONG_KEY = "The key id or secret is incorrect, or the key has expired.";
 
 /** Signs in. Returns an error message, or null on success. */
 async function tryKey(id, secret) {

@@ -41,7 +41,7 @@ describe("the console", () => {
   it("signs in only with a valid key, and stores the secret in no browser storage", async () => {
     await tab.sees("holdfastctl key create");
     await tab.submitKey({ id: "local", secret: "wrong" });
-    await tab.sees("The key id or secret is incorrect.");
+    await tab.sees("The key id or secret is incorrect, or the key has expired.");
     await tab.examine("sign-in");
     await tab.signIn(cluster.info.access_key);
     await page.reload();

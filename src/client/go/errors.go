@@ -52,7 +52,7 @@ const (
 
 // Targets for [errors.Is]. Each matches every [*Error] with its code.
 var (
-	ErrWrongLogin      error = errorf(CodeWrongLogin, "the access key does not exist or its secret is wrong")
+	ErrWrongLogin      error = errorf(CodeWrongLogin, "the access key is unknown or has expired, or its secret is wrong")
 	ErrQueueFull       error = errorf(CodeQueueFull, "the queue has reached max-messages")
 	ErrQueueMemoryFull error = errorf(CodeQueueMemoryFull, "the queue has reached max-messages-memory")
 	ErrNoSuchJob       error = errorf(CodeNoSuchJob, "no pending job has this id")

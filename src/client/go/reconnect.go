@@ -204,7 +204,7 @@ func (r *reconnector) isPermanent(err *Error) bool {
 func (r *reconnector) explain(err *Error) *Error {
 	switch {
 	case err.Code == CodeWrongLogin:
-		return errorf(err.Code, "the access key %q does not exist or its secret is wrong", r.keyID)
+		return errorf(err.Code, "the access key %q is unknown or has expired, or its secret is wrong", r.keyID)
 	case err.Code == CodeNotPermitted:
 		return errorf(err.Code, "%s: the access key %q lacks a permission: %s", r.target, r.keyID, err.Reason)
 	case err.Code == CodeNoSuchQueue && r.target.kind != "":

@@ -266,7 +266,7 @@ export class Reconnector {
     const method = kind === "topic" ? "declareTopic" : "declareQueue";
     const remedy = `call client.${method}("${name}") or run holdfastctl ${kind} declare ${name}`;
     const reason = {
-      [Code.WRONG_LOGIN]: `${key} does not exist or its secret is wrong`,
+      [Code.WRONG_LOGIN]: `${key} is unknown or has expired, or its secret is wrong`,
       [Code.NOT_PERMITTED]: `${this.#label}: ${key} lacks a permission: ${error.reason}`,
       [Code.NO_SUCH_QUEUE]: name && `the ${this.#label} does not exist: ${remedy}`,
     }[error.code];

@@ -409,7 +409,7 @@ export class HoldfastError extends Error {
 }
 
 export const Code: {
-  /** The access key does not exist, or its secret is wrong. */
+  /** The access key is unknown or has expired, or its secret is wrong. */
   readonly WRONG_LOGIN: 107;
   /** The queue has reached `max-messages`. */
   readonly QUEUE_FULL: 210;

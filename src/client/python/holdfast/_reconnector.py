@@ -168,7 +168,7 @@ class Reconnector:
         """Adds context, such as the name of the queue or access key, and a remedy to the server's error."""
         key = f"the access key {self._cluster.key_id!r}"
         if error.code == Code.WRONG_LOGIN:
-            reason = f"the server rejected {key}: it does not exist, or the secret is wrong"
+            reason = f"the server rejected {key}: it is unknown or has expired, or the secret is wrong"
         elif error.code == Code.NOT_PERMITTED and self._queue:
             reason = f"{key} is not permitted to use {self._label}: {error.reason}"
         elif error.code == Code.NO_SUCH_QUEUE and self._queue:
