@@ -7,7 +7,7 @@ import { buttonRow, closeButton, field, localButton, section } from "./parts.js"
 import { draw, openDialog } from "./screen.js";
 
 const STORED_REASON = "holdfast-signed-out";
-const WRONG_KEY = "The key id or secret is incorrect.";
+const WRONG_KEY = "The key id or secret is incorrect, or the key has expired.";
 const PROXY_SIGN_OUT = "/oauth2/sign_out";
 
 let proxyRefusal = null; // the reason why a person behind an authenticating proxy has no access
