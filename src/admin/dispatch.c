@@ -476,6 +476,10 @@ tick_forwarded(struct dispatcher *e, uint64_t now_ms)
         replica_get_status(n->replica, &status);
         bool is_connected = cluster_peer(n->cluster, command->peer, &info) == ST_OK &&
                             (info.is_connected || info.is_relayed);
+        /* The requests of control_request_peer() only read, so they need not wait for a peer that
+         * has become silent. */
+        if (is_connected && info.is_silent && !info.is_relayed)
+            is_connected = command_routing(command) != COMMAND_HERE;
         if (command->peer != status.log.leader && is_idempotent(command))
             redispatch(e, command);
         else if (is_connected)

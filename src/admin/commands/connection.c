@@ -80,20 +80,15 @@ find_member(const struct command *command, uint64_t from, bool wants_reachable)
     return found;
 }
 
-/* Writes "next" after the last page of a node, if another node follows. */
+/* Names the unreachable nodes, closes the reply's object and sends it. Unless the page of `node`
+ * already has "next", the list continues with the following node. */
 static void
-put_next_node(const struct command *command, struct json_writer *w, uint64_t finished)
-{
-    uint64_t next = find_member(command, finished + 1, true);
-    if (next != 0)
-        put_position(w, "next", (struct position){.node = next});
-}
-
-/* Names the unreachable nodes, closes the reply's object and sends it. */
-static void
-finish(struct command *command, struct json_writer *w)
+finish(struct command *command, struct json_writer *w, uint64_t node, bool has_next)
 {
     struct bytes note = {0};
+    uint64_t following = has_next || node == 0 ? 0 : find_member(command, node + 1, true);
+    if (following != 0)
+        put_position(w, "next", (struct position){.node = following});
     json_array_begin(w, "unreachable");
     for (uint64_t id = 0; (id = find_member(command, id + 1, false)) != 0;) {
         json_put_u64(w, NULL, id);
@@ -103,8 +98,9 @@ finish(struct command *command, struct json_writer *w)
     json_array_end(w);
     if (note.size > 0)
         json_put_text(w, "note", slice_of(note.data, note.size));
-    /* holdfastctl prints the text of all pages in place of an empty table. */
-    if (command->options.after == NULL)
+    /* holdfastctl prints the text of all pages in place of an empty table. Only the last page has
+     * a text, because a node can fail between two pages. */
+    if (!has_next && following == 0)
         bytes_put(&command->text, note.data, note.size);
     bytes_fini(&note);
     json_object_end(w);
@@ -171,9 +167,7 @@ reply_here(struct command *command, struct position at)
     work_charge(replica_broker(n->replica), visits * WORK_VISIT_STEPS + command->json.size);
     if (has_more)
         put_position(&w, "next", at);
-    else if (at.node != 0)
-        put_next_node(command, &w, at.node);
-    finish(command, &w);
+    finish(command, &w, at.node, has_more);
 }
 
 /* --- Another node's page --- */
@@ -190,19 +184,19 @@ peer_replied_cb(void *ctx, struct command *reply)
     if (reply->exit == EXIT_DONE && utf8_is_valid(json) &&
         json_parse(&page, json) == JSON_IS_OBJECT)
         rows = json_find(&page, "connections");
-    if (rows == NULL) {
+    /* A peer that has become unreachable since the request gets an empty last page. */
+    bool is_lost = reply->exit == EXIT_NO_LEADER && !is_reachable(command->node, reply->peer);
+    if (rows == NULL && !is_lost) {
         command_fail(command, EXIT_NO_LEADER,
                      "node %" PRIu64 " did not list its connections: try again", reply->peer);
     } else if (caller_recheck(command)) {
-        const struct json_member *next = json_find(&page, "next");
+        const struct json_member *next = is_lost ? NULL : json_find(&page, "next");
         json_write_begin(&w, &command->json);
         json_object_begin(&w, NULL);
-        json_put_raw(&w, "connections", rows->value);
+        json_put_raw(&w, "connections", is_lost ? slice_from_text("[]") : rows->value);
         if (next != NULL)
             json_put_text(&w, "next", next->value);
-        else
-            put_next_node(command, &w, reply->peer);
-        finish(command, &w);
+        finish(command, &w, reply->peer, next != NULL);
     }
     json_object_fini(&page);
 }

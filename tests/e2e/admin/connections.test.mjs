@@ -51,6 +51,12 @@ test("an HTTP connection has the key of its latest request", async () => {
   assert.deepEqual(brief(list("--node", "3")), ["3 sqs plain local -"]);
 });
 
+test("the list skips and names a node that stops responding during the command", () => {
+  process.kill(cluster.pids()[2], "SIGSTOP");
+  const text = printed("--socket", cluster.info.nodes[1].socket, "client", "list", "--prefix", "sqs");
+  assert.equal(text.trim(), "the list omits the unreachable nodes: 3");
+});
+
 test("the list names the unreachable nodes, and needs no leader", async () => {
   await cluster.command("kill", "3");
   await until(() => list().unreachable.length === 1);
