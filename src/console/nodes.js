@@ -1,6 +1,6 @@
 // The status of the nodes: a list for the overview, a notice for every page, and the screen with their connections.
 // The overview has nodes only if the access key may see all queues.
-import { connection } from "./connection.js";
+import { connection, isLive } from "./connection.js";
 import { h } from "./dom.js";
 import { DAY, SECOND, count, duration, number, rate, route, size } from "./format.js";
 import { pager } from "./pager.js";
@@ -21,15 +21,21 @@ function hostOf(node) {
   return isShared ? node.address : withoutPort(node);
 }
 
-/** Without a leader, the server does not know the roles of the other nodes. */
-const role = (node) =>
-  h("span", { class: isDown(node) && "critical" }, node.role === "unknown" ? "connected" : node.role);
+/** True if the overview is from a leader that the console no longer hears. A hidden tab can miss a whole failure. */
+const isOutdated = () => !isLive() && connection.overview.leader > 0;
+
+function role(node) {
+  // Without a leader, the server does not know the roles of the other nodes.
+  const name = node.role === "unknown" ? "connected" : node.role;
+  return h("span", { class: isDown(node) && "critical" }, isOutdated() ? `was ${name}` : name);
+}
+
 const nodeMark = (node) => mark(isDown(node) ? "critical" : node.severity);
 const nodeLink = ({ id }) => h("a", { href: route("nodes", id) }, h("b", `Node ${id}`));
 
 /** Describes how current the node's copy of the data is. Returns null if that is unknown. */
 function replication({ lag_ms: lag }) {
-  if (lag == null) return null;
+  if (lag == null || isOutdated()) return null;
   return lag >= 2 * SECOND ? h("span.warn", `${duration(lag)} behind the leader`) : "In sync";
 }
 
@@ -38,6 +44,7 @@ const diskFree = ({ disk_free_bytes: free, disk_full_in_ms: fullIn }) =>
   `${size(free)} free${fullIn < 30 * DAY ? `, full in about ${duration(fullIn)}` : ""}`;
 
 function redundancy({ nodes, leader }) {
+  if (isOutdated()) return "The current state of the nodes is unknown.";
   const voters = nodes.filter((node) => node.voter);
   const quorum = Math.floor(voters.length / 2) + 1;
   const spare = voters.filter((node) => !isDown(node)).length - quorum;
@@ -81,7 +88,7 @@ function nodeTable(nodes) {
     columns: [
       { title: "Node", kind: "name", cell: name },
       { title: "Role", kind: "word", cell: (node) => [role(node), h("small.narrow", replication(node))] },
-      { title: "Replication", kind: "word mid", cell: ifKnown("lag_ms", replication) },
+      { title: "Replication", kind: "word mid", cell: (node) => replication(node) ?? amount(null) },
       { title: "Disk", kind: "word mid", cell: ifKnown("disk_bytes", (n) => [diskUsed(n), h("small", diskFree(n))]) },
       { title: "Time per fsync", kind: "n wide", cell: ifKnown("sync_us", (n) => `${rate(n.sync_us / 1000)} ms`) },
       { title: "Message memory", kind: "n mid", cell: ifKnown("memory_percent", (n) => `${n.memory_percent} % used`) },

@@ -774,6 +774,9 @@ describe("the console", () => {
         await tab.sees(/Connection lost\. The data is from \d\d:\d\d:\d\d/);
         assert.ok(await tab.button("New queue").isDisabled());
         await tab.examine(`lost-${fault}`);
+        await tab.visit("nodes", /state of the nodes is unknown.* was leader/);
+        assert.doesNotMatch(await tab.front.innerText(), /In sync|tolerates/);
+        await tab.visit("queues", "Connection lost");
       } finally {
         await cluster.command(repair, String(served.id));
       }
