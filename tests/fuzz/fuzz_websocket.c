@@ -154,6 +154,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         "demo",
         "",
         "",
+        NULL,
         {"", ""},
         {.wall_ms_cb = wall_ms_cb, .keys_cb = keys_cb, .put_cb = put_cb, .put_context = &d}};
     size_t prefix = data[0] % (sizeof PREFIXES / sizeof PREFIXES[0]);
