@@ -1,0 +1,568 @@
+/* Builds the problem texts of queues, with one function for each kind of problem. */
+#include "diagnostics/problem_text_queue.h"
+
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "base/text/plural.h"
+#include "base/topic_name.h"
+#include "broker/delivery/session.h"
+#include "broker/jobs/schedules.h"
+#include "diagnostics/consumers.h"
+#include "diagnostics/groups.h"
+#include "diagnostics/phrase.h"
+#include "diagnostics/reasons.h"
+#include "queue/fence.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define SAMPLE_MESSAGES 100 /* The messages scanned to find a dominant key or reason. */
+
+/* Appends advice to the recommended action, and replaces each NAME in it with the queue's
+ * name. */
+static void
+advise(struct problem_text *s, const struct problem_subject *of, const char *advice)
+{
+    const char *at;
+    while (of->name != NULL && (at = strstr(advice, "NAME")) != NULL) {
+        bytes_printf(&s->next, "%.*s%s", (int)(at - advice), advice, of->name);
+        advice = at + strlen("NAME");
+    }
+    bytes_put_text(&s->next, advice);
+}
+
+static void
+unreadable(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    bytes_printf(&s->text, "%s in %s cannot be read.",
+                 phrase_counted(f->unreadable_messages, "message").text,
+                 phrase_counted(f->unreadable_segments, "backlog segment").text);
+    bytes_put_text(&s->cause, "No reachable node has an intact copy. Later messages "
+                              "wait, and other queues are not affected.");
+    advise(s, of,
+           "Start any node that is down. Otherwise get the file name from 'holdfastctl "
+           "backlog status', and restore the file or run 'holdfastctl backlog drop "
+           "FILE'.");
+}
+
+static void
+look_ahead(struct problem_text *s, const struct problem_subject *of)
+{
+    (void)of;
+    bytes_put_text(&s->text, "A consumer is idle although messages are waiting on disk.");
+    bytes_put_text(&s->cause, "The leader has read ahead as far as its memory limit allows, and "
+                              "all those messages wait for others with the same key, belong to "
+                              "other consumers' groups, or do not match the consumer's selector.");
+    advise(s, of,
+           "Acknowledge or dead-letter the in-flight messages that block their keys, "
+           "or consume or delete the messages that no selector matches.");
+}
+
+/* Explains why a queue's messages are not being consumed, if delivery is paused,
+ * blocked or failing. Otherwise writes nothing and returns false. */
+static bool
+explain_stall(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    if (f->is_delivery_paused) {
+        bytes_put_text(&s->cause, "Delivery is paused.");
+        advise(s, of, "Run 'holdfastctl queue resume NAME'.");
+    } else if (f->unreadable_segments > 0) {
+        bytes_put_text(&s->cause, "Messages wait behind a backlog segment that cannot be read.");
+        advise(s, of, "See 'holdfastctl backlog status'.");
+    } else if (f->consumers_unresponsive > 0 && f->consumers_unresponsive == f->consumers) {
+        bytes_put_text(&s->cause, "No connected consumer sends heartbeats.");
+        advise(s, of, "Restart the consumers.");
+    } else if (f->outage_ms != 0 || f->high_share_ms != 0) {
+        bytes_put_text(&s->cause, "Deliveries are failing.");
+        advise(s, of, "Fix the consumers. More of them would not help.");
+    } else if (f->has_key_limit && f->retrying > 0 && f->in_flight == 0) {
+        bytes_put_text(&s->cause, "Messages wait for a retrying message with the same key.");
+        advise(s, of,
+               "Find it with 'holdfastctl msg search --queue NAME --state retrying', "
+               "and fix the consumer or run 'holdfastctl dlq move ID --queue NAME'.");
+    } else {
+        return false;
+    }
+    return true;
+}
+
+/* Explains a queue that contains more dead letters than other messages. */
+static void
+explain_dead(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    if (!f->has_foreign_dead_letter) {
+        bytes_printf(&s->cause, "The queue consists mostly of %s, which consumers do not receive.",
+                     phrase_counted(f->dead, "dead letter").text);
+        advise(s, of,
+               "See 'holdfastctl dlq groups --queue NAME'. Then run 'holdfastctl dlq "
+               "redrive --queue NAME --all' or 'holdfastctl dlq purge --queue NAME'.");
+        return;
+    }
+    bytes_put_text(&s->cause, "The queue contains the dead letters of another queue.");
+    advise(s, of,
+           f->is_subscription_dlq
+               ? "Run 'holdfastctl dlq redrive --all' or 'holdfastctl dlq purge' with "
+                 "--queue and the name of the subscription."
+               : "Return them with 'holdfastctl msg move --queue NAME', or delete them "
+                 "with 'holdfastctl msg purge --queue NAME'.");
+}
+
+/* Explains what fills the queue, such as dead letters, retrying messages or
+ * deduplication ids, and recommends how to reduce it. */
+static void
+explain_contents(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    /* A subscription's dead letters are in a separate queue. */
+    uint64_t dead = f->is_subscription ? 0 : f->dead;
+    uint64_t max =
+        max_u64(max_u64(max_u64(dead, f->retrying), max_u64(f->delayed, f->in_flight)), f->waiting);
+    if (f->memory_percent > f->messages_percent && f->dedup_ids > 10 * max) {
+        bytes_printf(&s->cause, "Most of the memory is used by %s.",
+                     phrase_counted(f->dedup_ids, "deduplication id").text);
+        advise(s, of, "Lower dedup-window-secs with 'holdfastctl queue set NAME'.");
+    } else if (max > 0 && (max == dead || f->has_foreign_dead_letter)) {
+        explain_dead(s, of);
+    } else if (max > 0 && max == f->retrying) {
+        bytes_printf(&s->cause,
+                     "The queue consists mostly of %s in back-off after a failed delivery.",
+                     phrase_counted(max, "message").text);
+        advise(s, of,
+               "Read their failure reasons with 'holdfastctl msg search --queue NAME "
+               "--state retrying', and fix the consumers.");
+    } else if (max > 0 && max == f->delayed) {
+        bytes_printf(&s->cause, "The queue consists mostly of %s whose delay has not ended.",
+                     phrase_counted(max, "message").text);
+        advise(s, of,
+               "Use shorter delays, or delete waiting and delayed messages with "
+               "'holdfastctl msg purge --queue NAME'.");
+    } else if (max > 0 && max == f->in_flight) {
+        bytes_printf(&s->cause, "The queue consists mostly of %s in flight.",
+                     phrase_counted(max, "message").text);
+        advise(s, of, "Look for stuck consumers with 'holdfastctl consumer list --queue NAME'.");
+    } else if (!explain_stall(s, of)) {
+        bytes_put_text(&s->cause, "Messages arrive faster than consumers process them.");
+        advise(s, of,
+               f->consumers + f->polls + f->in_flight == 0 ? "Start a consumer."
+                                                           : "Add consumers.");
+    }
+}
+
+static void
+nearly_full(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    bool is_memory = f->memory_percent > f->messages_percent;
+    const char *limit =
+        setting_info(is_memory ? SETTING_MAX_MESSAGES_MEMORY : SETTING_MAX_MESSAGES)->name;
+    explain_contents(s, of);
+    if (f->resident_percent > f->memory_percent && f->resident_percent > f->messages_percent) {
+        bytes_printf(&s->text, "%" PRIu64 "%% of the memory that one queue may use is full.",
+                     f->resident_percent);
+        bytes_put_text(&s->cause, " The messages have durability 0, are in flight, or are not "
+                                  "paged out because resident-bytes is 0. At 100%, the queue "
+                                  "rejects new messages.");
+        advise(s, of, " Otherwise publish with durability 1 or 2, or set max-messages-memory.");
+        return;
+    }
+    bytes_printf(&s->text, "%" PRIu64 "%% full.",
+                 is_memory ? f->memory_percent : f->messages_percent);
+    bytes_printf(&s->cause, " At %s, %s.", limit,
+                 f->is_subscription ? "the subscription falls behind its topic"
+                                    : "the queue rejects new messages");
+    advise(s, of, " Otherwise raise the limit with 'holdfastctl queue set NAME ");
+    bytes_printf(&s->next, "%s=N'.", limit);
+}
+
+static void
+put_latest_failure(struct bytes *out, const struct problem_subject *of)
+{
+    static const char *const causes[DELIVERY_FAILURE_COUNT] = {
+        [DELIVERY_NO_FAILURE] = "is unknown",
+        [DELIVERY_REJECTED] = "was rejected",
+        [DELIVERY_RETRIED] = "was returned for a retry",
+        [DELIVERY_LEASE_EXPIRED] = "exceeded its visibility timeout",
+        [DELIVERY_CONSUMER_LOST] = "lost its consumer",
+        [DELIVERY_ACK_TIMEOUT] = "exceeded ack-timeout-secs",
+    };
+    const struct failures *latest =
+        of->readable == NULL ? NULL : failures_current(of->readable, of->now_ms);
+    bytes_printf(out, " The latest %s",
+                 causes[latest != NULL ? latest->cause : of->queue->failure_cause]);
+    if (latest != NULL && latest->text != NULL) {
+        bytes_put_text(out, ": ");
+        phrase_put_quoted(out, blob_slice(latest->text));
+    }
+    bytes_put_u8(out, '.');
+}
+
+static void
+failing(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    if (f->high_share_ms != 0 && f->share.acked > 0)
+        bytes_printf(&s->text, "%u%% of the last %s deliveries have failed.",
+                     failure_share_percent(f->share),
+                     phrase_number(f->share.failed + f->share.acked).text);
+    else
+        bytes_printf(&s->text, "%s deliveries have failed and nothing was acknowledged for %s.",
+                     phrase_number(f->failed).text,
+                     phrase_duration(sample_age_ms(f->failing_since_ms, of->now_ms)).text);
+    put_latest_failure(&s->text, of);
+    if (f->high_share_ms == 0 && f->failed_messages < FAILURES_OUTAGE) {
+        bytes_printf(&s->cause, "The failures concern only %s.",
+                     phrase_counted(f->failed_messages, "message").text);
+        if (f->blocked > 0)
+            bytes_printf(&s->cause, " The failures block %s with the same key.",
+                         phrase_counted(f->blocked, "other message").text);
+        advise(s, of,
+               "Look in 'holdfastctl msg search --queue NAME --state retrying' and in "
+               "the consumers' logs. To give up on a message, run 'holdfastctl dlq "
+               "move ID --queue NAME'.");
+        return;
+    }
+    bytes_put_text(&s->cause,
+                   f->failure_cause == DELIVERY_CONSUMER_LOST
+                       ? "The consumers crash or lose their connections while they have messages."
+                   : f->failure_cause == DELIVERY_LEASE_EXPIRED ||
+                           f->failure_cause == DELIVERY_ACK_TIMEOUT
+                       ? "The consumers fail, hang, or need more time than the timeout allows."
+                       : "The consumers report errors, probably because of a bug or a "
+                         "service that they need.");
+    advise(s, of,
+           "Check the consumers' logs. Until they are fixed, 'holdfastctl queue pause "
+           "NAME' keeps the messages from using up their attempts.");
+}
+
+static void
+missed(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(&s->text, "The subscription has missed %s from its topic.",
+                 phrase_counted(of->queue->missed, "message").text);
+    bytes_printf(&s->cause, "The %s deleted from the archive before the subscription caught up.",
+                 of->queue->missed == 1 ? "message was" : "messages were");
+    bytes_printf(&s->next, "Publish the message%s again. ", plural(of->queue->missed));
+    advise(s, of,
+           "Find out why the subscription was behind, or "
+           "raise its retention-secs and the topic's archive-max-bytes.");
+}
+
+static void
+queue_missing(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(&s->text, "The topic has %s whose queue does not exist.",
+                 phrase_counted(of->queue->missing_queues, "subscription").text);
+    bytes_put_text(&s->cause,
+                   "An SNS subscription remains when its queue is deleted. Its messages go to its "
+                   "fallback queue if it has one, and are otherwise missed.");
+    bytes_printf(&s->next,
+                 "See 'holdfastctl topic show %s'. Create each missing queue, or remove its "
+                 "subscription with 'holdfastctl subscription unbind QUEUE --topic %s'.",
+                 name_plain_text(of->name), name_plain_text(of->name));
+}
+
+/* Returns the group that contains more than half of the scanned messages, or NULL. */
+static const struct group *
+dominant(const struct groups *groups)
+{
+    return groups->count > 0 && 2 * groups->top[0].count > groups->scanned ? &groups->top[0] : NULL;
+}
+
+/* If more than half of the newest dead letters have the same failure reason, describes
+ * that reason. */
+static void
+put_dominant_reason(struct problem_text *s, const struct problem_subject *of)
+{
+    /* Each reason has a singular and a plural form. */
+    static const char *const causes[DEAD_REASONS][2] = {
+        [0] = {"", ""},
+        [DEAD_NACK] = {"A consumer rejected it. ", "A consumer rejected them. "},
+        [DEAD_MOVED] = {"An administrator dead-lettered it. ",
+                        "An administrator dead-lettered them. "},
+        [DEAD_DAMAGED] = {"Its body was corrupted on disk. ",
+                          "Their bodies were corrupted on disk. "},
+        [DEAD_ATTEMPTS] = {"It used up its attempts. ", "They used up their attempts. "},
+    };
+    struct reasons *reasons = reasons_new(of->state, of->readable, SAMPLE_MESSAGES);
+    const struct reason_group *g = &reasons->groups[0];
+    bool is_dominant = 2 * g->count > reasons->scanned;
+    if (is_dominant && g->text_size > 0) {
+        bytes_put_text(&s->text, g->count == reasons->total          ? ": "
+                                 : reasons->scanned < reasons->total ? ", the newest mostly "
+                                                                     : ", mostly ");
+        phrase_put_quoted(&s->text, g->count == 1 ? slice_of(g->example, g->example_size)
+                                                  : slice_of(g->text, g->text_size));
+    }
+    if (is_dominant)
+        bytes_put_text(&s->cause, causes[g->reason][of->queue->dead != 1]);
+    mem_free(reasons);
+}
+
+static void
+dead_letters(struct problem_text *s, const struct problem_subject *of)
+{
+    if (of->queue->dead == 0) {
+        bool is_one = of->queue->dead_elsewhere == 1;
+        const char *pronoun = is_one ? "it" : "them";
+        bytes_printf(&s->text, "%s dead-lettered within the last hour.",
+                     is_one ? "A message was" : "Messages were");
+        bytes_printf(&s->cause, "%s moved to the queue named by the dead-letter-queue setting.",
+                     is_one ? "It was" : "They were");
+        bytes_printf(&s->next,
+                     "Inspect %s in that queue, fix the cause, and return %s with "
+                     "'holdfastctl msg move'.",
+                     pronoun, pronoun);
+        return;
+    }
+    bytes_put_text(&s->text, phrase_counted(of->queue->dead, "dead letter").text);
+    if (of->readable != NULL)
+        put_dominant_reason(s, of);
+    bytes_put_u8(&s->text, '.');
+    bytes_put_text(&s->cause, "Dead letters are retained and do not block other messages.");
+    advise(s, of,
+           of->queue->dead == 1
+               ? "See 'holdfastctl dlq list --queue NAME' and fix the cause. Then run "
+                 "'holdfastctl dlq redrive --queue NAME --all'."
+               : "See 'holdfastctl dlq groups --queue NAME' and fix the cause. Then try "
+                 "'holdfastctl dlq redrive --queue NAME --count 10' before you redrive "
+                 "the "
+                 "rest.");
+}
+
+static void
+no_consumer(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    bytes_printf(&s->text, "%s waiting with no consumer.",
+                 phrase_counted(f->waiting, "message").text);
+    bytes_printf(&s->cause,
+                 "No consumer is connected, and nothing has been delivered for at least %s.",
+                 phrase_duration(sample_age_ms(f->delivered_ms, of->now_ms)).text);
+    advise(s, of, "Start a consumer, or check why it cannot log in.");
+}
+
+static void
+explain_waiting(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    struct groups groups = {.count = 0};
+    bool has_capacity = f->consumers_ready + f->polls > 0;
+    if (explain_stall(s, of))
+        return;
+    bool is_key_bound = has_capacity && f->has_key_limit;
+    if (is_key_bound)
+        bytes_put_text(&s->cause, "Consumers have spare capacity, but key-mode makes "
+                                  "messages wait for others with the same key.");
+    else if (has_capacity || f->consumers == 0)
+        bytes_put_text(&s->cause, "Consumers are not receiving messages fast enough.");
+    else if (f->consumers == 1)
+        bytes_put_text(&s->cause, "The only consumer is at full capacity.");
+    else
+        bytes_printf(&s->cause, "All %s consumers are at full capacity.",
+                     phrase_number(f->consumers).text);
+    advise(s, of,
+           is_key_bound ? "Spread the messages over more keys, or process each message faster."
+           : f->slowest_age_ms >= PROBLEM_STUCK_MS
+               ? "Look for stuck consumers with 'holdfastctl consumer list --queue "
+                 "NAME' before you add more."
+               : "Add consumers, or raise their capacity.");
+    if (of->readable != NULL)
+        groups_by_key(of->readable, SAMPLE_MESSAGES, &groups);
+    const struct group *g = dominant(&groups);
+    if (g == NULL || g->name.size == 0)
+        return;
+    bytes_put_text(&s->cause, groups.scanned == 1 ? " The oldest message has the key "
+                                                  : " Most of the oldest messages have the key ");
+    phrase_put_quoted(&s->cause, g->name);
+    bytes_put_u8(&s->cause, '.');
+}
+
+static void
+growing(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    bytes_printf(&s->text, "%s waiting, up by %s in the last %s.",
+                 phrase_counted(f->waiting, "message").text,
+                 phrase_number(f->waiting - f->earlier_waiting).text,
+                 phrase_duration(sample_age_ms(f->earlier_ms, of->now_ms)).text);
+    explain_waiting(s, of);
+}
+
+static void
+backlog(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(&s->text, "%s waiting, the oldest for %s.",
+                 phrase_counted(of->queue->waiting, "message").text,
+                 phrase_duration(of->queue->oldest_age_ms).text);
+    explain_waiting(s, of);
+}
+
+static void
+unresponsive(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(&s->text, "%s of %s stopped sending heartbeats.",
+                 phrase_number(of->queue->consumers_unresponsive).text,
+                 phrase_counted(of->queue->consumers, "consumer").text);
+    bytes_put_text(&s->cause, "An unresponsive consumer is frozen, blocked or cut off. It gets no "
+                              "new messages until it answers.");
+    advise(s, of,
+           "Find it with 'holdfastctl consumer list --queue NAME'. To requeue its messages now, "
+           "run 'holdfastctl consumer end --queue NAME ID'.");
+}
+
+static void
+stuck_consumer(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(&s->text, "Consumer %" PRIu64, of->queue->slowest_session);
+    if (of->slowest != NULL)
+        consumer_put_label(&s->text, session_identity(of->slowest));
+    bytes_printf(&s->text, " has had a message in flight for %s.",
+                 phrase_duration(of->queue->slowest_age_ms).text);
+    bytes_put_text(&s->cause, "The consumer has neither acknowledged nor returned the message.");
+    advise(s, of,
+           "If the consumer is stuck, requeue its messages with 'holdfastctl consumer "
+           "end --queue NAME ");
+    bytes_printf(&s->next, "%" PRIu64 "'. The setting ack-timeout-secs does that automatically.",
+                 of->queue->slowest_session);
+}
+
+static void
+behind(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(&s->text, "%s behind its topic.", phrase_counted(of->queue->lag, "message").text);
+    explain_contents(s, of);
+    bytes_put_text(&s->cause, " The subscription misses messages if they expire from "
+                              "the archive before it has caught up.");
+}
+
+static void
+paused(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    if (f->is_delivery_paused) {
+        bytes_printf(&s->text, "Delivery is paused, with %s waiting.",
+                     phrase_counted(f->waiting + f->lag, "message").text);
+        bytes_put_text(&s->cause, "The queue still accepts messages until it is full. "
+                                  "The audit log shows who paused it.");
+        advise(s, of, "Run 'holdfastctl queue resume NAME' when the consumers are ready.");
+        return;
+    }
+    bytes_printf(&s->text, "Paused, %s behind its topic.", phrase_counted(f->lag, "message").text);
+    bytes_put_text(&s->cause, "The subscription was paused manually. The audit log shows by whom.");
+    advise(s, of,
+           "Run 'holdfastctl subscription resume NAME' before its messages expire "
+           "from the archive, or delete the subscription. If the queue has several "
+           "topics, "
+           "add --topic.");
+}
+
+static void
+suspended(struct problem_text *s, const struct problem_subject *of)
+{
+    bool is_binding = of->queue->has_suspended_binding;
+    bytes_printf(&s->text, "%s is suspended.",
+                 is_binding ? "A subscription" : "The setting dead-letter-queue");
+    bytes_put_text(&s->cause, "The access key that set it up has lost its permission.");
+    bytes_put_text(&s->next, "Restore the permission, or take over with 'holdfastctl ");
+    advise(s, of,
+           is_binding ? "subscription resume NAME'." : "queue set NAME dead-letter-queue=QUEUE'.");
+}
+
+static void
+schedule_failing(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue *q =
+        of->state == NULL ? NULL : state_queue_by_name(of->state, slice_from_text(of->name));
+    const struct schedule *x = q == NULL ? NULL : schedule_first_failing(q);
+    if (x == NULL) {
+        bytes_put_text(&s->text, "A schedule could not publish.");
+        bytes_put_text(&s->cause, "It has just recovered or was changed.");
+    } else {
+        bytes_printf(&s->text, "The schedule '%.*s' cannot publish.", (int)x->fields.name.size,
+                     (const char *)x->fields.name.data);
+        bytes_put_text(&s->cause, schedules_failure_text(x->fields.progress.failure));
+    }
+    advise(s, of,
+           "See 'holdfastctl schedule list NAME'. The schedule continues when the cause is fixed. "
+           "'schedule resume' takes it over from a revoked key.");
+}
+
+static void
+task_failed(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(&s->text, "The last task failed after moving %s.",
+                 phrase_counted(of->queue->task_moved, "message").text);
+    bytes_put_text(&s->cause, failure_text(of->queue->task_failure));
+    advise(s, of,
+           "Fix the cause and start the task again. Messages that were already "
+           "moved are not moved back.");
+}
+
+static bool
+is_about_topic(const struct problem_subject *of)
+{
+    return of->name != NULL && name_is_topic(slice_from_text(of->name));
+}
+
+static void
+move_stalled(struct problem_text *s, const struct problem_subject *of)
+{
+    enum fence_phase phase = of->queue->move_phase;
+    bytes_printf(&s->text, "A move to another cluster remains in the phase '%s', so %s.",
+                 fence_phase_name(phase),
+                 phase == FENCE_DRAINING ? "nothing is delivered" : "clients are rejected");
+    bytes_put_text(&s->cause, "The move command was interrupted, or its copy makes no progress.");
+    bytes_printf(&s->next, "If the command has ended, resume it with 'holdfastctl %s",
+                 is_about_topic(of) ? "topic" : "queue");
+    advise(s, of, " move NAME --to CONTEXT'.");
+    if (phase != FENCE_COMMITTED)
+        bytes_put_text(&s->next, " To cancel the move, add --abort.");
+}
+
+static void
+import_stalled(struct problem_text *s, const struct problem_subject *of)
+{
+    char task[UUID_TEXT_SIZE + 1] = "";
+    uuid_format(&of->queue->import_task, task);
+    bytes_put_text(&s->text, "An import is making no progress, and clients are rejected.");
+    bytes_put_text(&s->cause, "A restore or a move from another cluster was interrupted, "
+                              "or it is waiting for space or for other queues.");
+    bytes_printf(&s->next, "Resume a restore with 'holdfastctl %s",
+                 is_about_topic(of) ? "topic" : "queue");
+    advise(s, of, " restore NAME FILE'");
+    bytes_printf(&s->next,
+                 ", or delete the incomplete copy with 'holdfastctl task cancel %s'. "
+                 "Resume or abort a move in its source cluster.",
+                 task);
+}
+
+void
+problem_text_queue(struct problem_text *s, enum problem_kind kind, const struct problem_subject *of)
+{
+    static void (*const writers[PROBLEM_KIND_COUNT])(struct problem_text *,
+                                                     const struct problem_subject *) = {
+        [PROBLEM_UNREADABLE] = unreadable,
+        [PROBLEM_SUSPENDED] = suspended,
+        [PROBLEM_SCHEDULE] = schedule_failing,
+        [PROBLEM_MOVE_STALLED] = move_stalled,
+        [PROBLEM_IMPORT_STALLED] = import_stalled,
+        [PROBLEM_FAILING] = failing,
+        [PROBLEM_NEARLY_FULL] = nearly_full,
+        [PROBLEM_MISSED] = missed,
+        [PROBLEM_QUEUE_MISSING] = queue_missing,
+        [PROBLEM_DEAD_LETTERS] = dead_letters,
+        [PROBLEM_LOOK_AHEAD] = look_ahead,
+        [PROBLEM_NO_CONSUMER] = no_consumer,
+        [PROBLEM_GROWING] = growing,
+        [PROBLEM_BACKLOG] = backlog,
+        [PROBLEM_UNRESPONSIVE] = unresponsive,
+        [PROBLEM_STUCK_CONSUMER] = stuck_consumer,
+        [PROBLEM_BEHIND] = behind,
+        [PROBLEM_PAUSED] = paused,
+        [PROBLEM_TASK_FAILED] = task_failed,
+    };
+    writers[kind](s, of);
+}
