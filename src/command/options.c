@@ -2,7 +2,6 @@
 #include "command/options.h"
 
 #include "base/text/nearest.h"
-#include "command/table.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
