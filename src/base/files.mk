@@ -39,6 +39,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/text/cron.c src/base/text/cron.h \
 	src/base/text/ip.c src/base/text/ip.h \
 	src/base/text/job_id.c src/base/text/job_id.h \
+	src/base/text/key_token.h \
 	src/base/text/mask.c src/base/text/mask.h \
 	src/base/text/nearest.c src/base/text/nearest.h \
 	src/base/text/plural.h \

@@ -8,6 +8,7 @@
 #include "base/file.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/text/key_token.h"
 #include "base/text/printable.h"
 #include "base/text/quantity.h"
 #include "cluster/address.h"
@@ -286,16 +287,13 @@ reject_value(struct reading *r, const struct key *key, const char *value)
 bool
 config_parse_access_key(const char *text, struct slice *ret_id, struct slice *ret_secret)
 {
-    static const char allowed[] = "abcdefghijklmnopqrstuvwxyz"
-                                  "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
-    size_t id_size = strspn(text, allowed);
-    if (id_size == 0 || id_size > LIMIT_ACCESS_ID_BYTES || text[id_size] != ':')
+    const char *colon = strchr(text, ':');
+    if (colon == NULL)
         return false;
-    const char *secret = text + id_size + 1;
-    size_t size = strspn(secret, allowed);
-    *ret_id = slice_of(text, id_size);
-    *ret_secret = slice_of(secret, size);
-    return size > 0 && size <= LIMIT_ACCESS_SECRET_BYTES && secret[size] == '\0';
+    *ret_id = slice_of(text, (size_t)(colon - text));
+    *ret_secret = slice_from_text(colon + 1);
+    return key_token_is_valid(*ret_id, LIMIT_ACCESS_ID_BYTES) &&
+           key_token_is_valid(*ret_secret, LIMIT_ACCESS_SECRET_BYTES);
 }
 
 /* Returns true if secret looks like the text of an example or an unexpanded template. */

@@ -2,18 +2,9 @@
 #include "config/sign_in.h"
 
 #include "base/limits.h"
+#include "base/text/key_token.h"
 
-#include <ctype.h>
 #include <string.h>
-
-static bool
-is_key_id(struct slice id)
-{
-    for (size_t i = 0; i < id.size; i++)
-        if (!isalnum(id.data[i]) && id.data[i] != '-' && id.data[i] != '_')
-            return false;
-    return id.size > 0 && id.size <= LIMIT_ACCESS_ID_BYTES;
-}
 
 static struct slice
 trim(const char *begin, const char *end)
@@ -33,7 +24,7 @@ add_group(struct sign_in_config *config, const char *entry, size_t size)
     struct sign_in_group group = {0};
     if (equals != NULL)
         group = (struct sign_in_group){trim(entry, equals), trim(equals + 1, entry + size)};
-    if (group.name.size == 0 || !is_key_id(group.key))
+    if (group.name.size == 0 || !key_token_is_valid(group.key, LIMIT_ACCESS_ID_BYTES))
         return "sign-in-groups: expected GROUP=KEY entries that are separated by commas, "
                "where KEY is the id of an access key";
     if (slice_equal(group.key, config->proxy_key))
@@ -51,7 +42,7 @@ sign_in_config_parse(const char *key, const char *groups, struct sign_in_config 
     *ret_config = (struct sign_in_config){.proxy_key = slice_from_text(key)};
     if ((key[0] == '\0') != (groups[0] == '\0'))
         return "sign-in-key and sign-in-groups must be set together";
-    if (key[0] != '\0' && !is_key_id(ret_config->proxy_key))
+    if (key[0] != '\0' && !key_token_is_valid(ret_config->proxy_key, LIMIT_ACCESS_ID_BYTES))
         return "sign-in-key: expected the id of an access key, without its secret";
     while (*groups != '\0' && error == NULL) {
         size_t size = strcspn(groups, ",");

@@ -1,6 +1,7 @@
 /* Changes access keys and converts them for the network threads. */
 #include "broker/tenant/access.h"
 
+#include "base/text/key_token.h"
 #include "broker/admin/operate.h"
 #include "broker/internal.h"
 #include "broker/tenant/authz.h"
@@ -73,19 +74,6 @@ access_allows(const struct state *s, const struct access_key *key, const char *n
 }
 
 bool
-access_is_token(struct slice text, size_t max)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t c = text.data[i];
-        bool is_valid = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-                        (c >= '0' && c <= '9') || c == '-' || c == '_';
-        if (!is_valid)
-            return false;
-    }
-    return text.size > 0 && text.size <= max;
-}
-
-bool
 access_keeps_secret(const struct state *s, const struct record_access *access)
 {
     const struct stored_access *old = access_find(s, access->id);
@@ -99,8 +87,8 @@ broker_set_access(struct broker *b, const struct record_access *access, uint64_t
     const char *error = NULL;
     if (!b->is_leading)
         return ST_NOTLEADER;
-    if (!access_is_token(access->id, LIMIT_ACCESS_ID_BYTES) ||
-        !(access_is_token(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
+    if (!key_token_is_valid(access->id, LIMIT_ACCESS_ID_BYTES) ||
+        !(key_token_is_valid(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
           (access->secrets[0].size == 0 && access_find(b->state, access->id) == NULL) ||
           access_keeps_secret(b->state, access)) ||
         access_rules_parse(access->rules, &key, &error) != ST_OK)

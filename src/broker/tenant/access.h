@@ -23,9 +23,6 @@ struct access_keys *access_keys_of(const struct state *s, uint64_t now_ms, uint6
  * secrets. */
 bool access_keeps_secret(const struct state *s, const struct record_access *access);
 
-/* Returns true if the text has 1 to `max` bytes, and only the characters of ids and secrets. */
-bool access_is_token(struct slice text, size_t max);
-
 /* Creates an access key, or replaces the fields of the key with the same id, and ends
  * the activity that the key no longer permits. Ignores access->generation. An existing key keeps created_ms and used_ms, and a new key is created now unless created_ms is set. Stores in
  * *ret_batch the number of the batch that contains the change. The change is committed

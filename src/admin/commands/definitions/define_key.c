@@ -3,6 +3,7 @@
 #include "admin/commands/definitions/item.h"
 #include "admin/commands/key_quotas.h"
 #include "base/text/calendar.h"
+#include "base/text/key_token.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/quota.h"
 #include "broker/work.h"
@@ -85,10 +86,10 @@ read_key(struct item *item, struct record_access *key)
     struct slice secret = slice_from_text(item->secret);
     struct access_key rules = {0};
     const char *error = "the rules are too long";
-    if (!access_is_token(key->id, LIMIT_ACCESS_ID_BYTES))
+    if (!key_token_is_valid(key->id, LIMIT_ACCESS_ID_BYTES))
         return item_fail(item, EXIT_USAGE, "invalid name of an access key: " TOKEN_RULE,
                          LIMIT_ACCESS_ID_BYTES);
-    if (secret.size > 0 && !access_is_token(secret, LIMIT_ACCESS_SECRET_BYTES))
+    if (secret.size > 0 && !key_token_is_valid(secret, LIMIT_ACCESS_SECRET_BYTES))
         return item_fail(item, EXIT_USAGE, "invalid secret: " TOKEN_RULE,
                          LIMIT_ACCESS_SECRET_BYTES);
     if (secret.size > 0 && !slice_equal(secret, key->secrets[0])) {
