@@ -2,6 +2,7 @@
  * on the control socket, and has all permissions. */
 #include "admin/authz.h"
 
+#include "admin/sign_in.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/quota.h"
@@ -25,15 +26,17 @@ static bool
 log_in(struct command *command)
 {
     const struct access_login *given = &command->login->given;
-    const struct access_key *key =
-        access_log_in(command->node->keyring.keys, given, node_wall_ms());
+    const struct access_keys *keys = command->node->keyring.keys;
+    bool is_person = command->actor.person[0] != '\0';
+    const struct access_key *key = is_person ? sign_in_log_in(keys, given, node_wall_ms())
+                                             : access_log_in(keys, given, node_wall_ms());
     if (key == NULL) {
         refuse(command, FAILURE_LOGIN, ACCESS_LOGIN_REFUSAL);
         return false;
     }
     command->login->key = *key;
     /* A person's access ends with the membership of a group. */
-    if (command->actor.person[0] != '\0' && !key->quotas.is_exempt)
+    if (is_person && !key->quotas.is_exempt)
         command->login->key.is_temporary = true;
     command->grant.credential = access_login_credential(key, given);
     return true;

@@ -192,6 +192,17 @@ argv_name(const struct command *command)
     return command->login != NULL ? "key_argv" : "argv";
 }
 
+/* Reads ID:SECRET from a forwarded command. The key of a person's group may have no secret. */
+static bool
+read_login(struct slice pair, struct access_login *ret_login)
+{
+    if (pair.size < 2 || pair.size > sizeof ret_login->id || pair.data[pair.size - 1] != ':')
+        return access_login_read(pair, ret_login);
+    memset(ret_login, 0, sizeof *ret_login);
+    memcpy(ret_login->id, pair.data, pair.size - 1);
+    return true;
+}
+
 /* Reads the access key or user name from a forwarded command. */
 static void
 read_actor(struct command *command, const struct json_object *o)
@@ -201,7 +212,7 @@ read_actor(struct command *command, const struct json_object *o)
     const struct json_member *address = json_find(o, "address");
     const struct json_member *person = json_find(o, "person");
     struct access_login login;
-    if (key != NULL && access_login_read(key->value, &login))
+    if (key != NULL && read_login(key->value, &login))
         command_set_login(command, &login);
     else if (user != NULL && user->type == JSON_STRING)
         actor_set(&command->actor, ACTOR_USER, VIA_CONTROL, user->value);

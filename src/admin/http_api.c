@@ -205,7 +205,7 @@ admit_person(struct http_exchange *x, struct admin_request *q)
     if (q->has_begun && q->form == ADMIN_REQUEST_WATCH &&
         x->now_ms - q->sign_in.began_ms >= SIGN_IN_STREAM_MS)
         return NULL;
-    return access_log_in(x->keys, &q->login, x->now_ms);
+    return sign_in_log_in(x->keys, &q->login, x->now_ms);
 }
 
 /* Checks the access key of the request q, and takes ownership of q. Returns q if the

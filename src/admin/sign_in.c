@@ -77,6 +77,15 @@ sign_in_read(const struct sign_in_config *config,
     }
 }
 
+const struct access_key *
+sign_in_log_in(const struct access_keys *set, const struct access_login *login, uint64_t now_ms)
+{
+    if (login->secret[0] != '\0')
+        return access_log_in(set, login, now_ms);
+    const struct access_key *key = access_key_find(set, slice_from_text(login->id));
+    return key != NULL && key->secret_size[0] == 0 ? key : NULL;
+}
+
 /* Returns true and fills in ret_login if the access key `id` exists and can log in. */
 static bool
 find_login(const struct http_exchange *x, struct slice id, struct access_login *ret_login)
@@ -87,7 +96,7 @@ find_login(const struct http_exchange *x, struct slice id, struct access_login *
     memset(ret_login, 0, sizeof *ret_login);
     memcpy(ret_login->id, key->id, key->id_size);
     memcpy(ret_login->secret, key->secret[0], key->secret_size[0]);
-    return access_log_in(x->keys, ret_login, x->now_ms) != NULL;
+    return sign_in_log_in(x->keys, ret_login, x->now_ms) != NULL;
 }
 
 bool

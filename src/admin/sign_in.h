@@ -36,6 +36,11 @@ bool sign_in_assume_key(const struct sign_in_config *config,
                         struct admin_request *q,
                         struct bytes *reason) MUST_USE;
 
+/* Like access_log_in(), for a login from sign_in_assume_key(). Also accepts an empty secret if the
+ * key has none, as after `definitions apply`. Never pass a login that a client has supplied. */
+const struct access_key *
+sign_in_log_in(const struct access_keys *set, const struct access_login *login, uint64_t now_ms);
+
 /* Writes the array "keys" with the ids of the access keys of `groups` (see sign_in.groups). */
 void sign_in_put_keys(const struct sign_in_config *config, uint64_t groups, struct json_writer *w);
 

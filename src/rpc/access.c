@@ -443,7 +443,8 @@ access_log_in(const struct access_keys *set, const struct access_login *login, u
 struct credential
 access_login_credential(const struct access_key *key, const struct access_login *login)
 {
-    bool is_current = access_is_same_secret(slice_of(key->secret[0], key->secret_size[0]),
+    bool is_current = key->secret_size[0] == 0 ||
+                      access_is_same_secret(slice_of(key->secret[0], key->secret_size[0]),
                                             slice_from_text(login->secret));
     return access_credential(key, is_current ? 0 : 1);
 }

@@ -1,6 +1,7 @@
 // Tests sign-in through an authenticating proxy by sending that proxy's headers. tests/console/sign_in.test.mjs uses a
 // real proxy and a browser.
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
 import { Cluster, until } from "../lib/harness.mjs";
@@ -40,7 +41,7 @@ async function lastEvent(action) {
 before(async () => {
   const set = {
     "sign-in-key": "sso",
-    "sign-in-groups": "old=absent, ops=operators, /Shop Team=shop, dev=readers, qa=readers",
+    "sign-in-groups": "old=absent, ops=operators, /Shop Team=shop, dev=readers, qa=readers, git=defined",
     "forwarded-for-from": "127.0.0.1,::1",
   };
   cluster = await Cluster.up({ set });
@@ -126,6 +127,39 @@ test("tasks and schedules belong to the group's key, and their events name the p
 
 test("the proxy's key and the group's key both count as used", async () => {
   for (const name of ["sso", "operators"]) await until(async () => (await api.ok("key/show", { name })).last_used_ms);
+});
+
+function define(keys) {
+  writeFileSync(`${cluster.dir}/keys.json`, JSON.stringify({ keys }));
+  cluster.ctl(api.nodeId, "definitions", "apply", `${cluster.dir}/keys.json`);
+}
+
+test("a group's key needs no secret, and only the proxy can use such a key", async () => {
+  define({ defined: { allow: "git*:admin" } });
+  for (const id of [1, 2, 3]) {
+    await until(() => ok("key/self", {}, member("git"), api.at(id)));
+    await ok("queue/create", { name: `git${id}` }, member("git"), api.at(id));
+    assert.equal((await lastEvent("queue.create")).who, "defined");
+    assert.equal(await api.at(id).status("queue/create", { name: "no" }, member("git")), 403);
+  }
+  for (const authorization of ["Bearer defined:", "Bearer defined", "Bearer defined:x", `Basic ${btoa("defined:")}`])
+    assert.equal(await api.status("key/self", {}, member("git", { authorization })), 401);
+  await refused(member("git", { authorization: basic({ id: "defined", secret: "" }) }), /proxy is not authenticated/);
+});
+
+test("the expiry of the group's key or the proxy's key ends streams and access until it is extended", async () => {
+  for (const [name, reason] of [
+    ["defined", /no group with a valid access key/],
+    ["sso", /proxy is not authenticated/],
+  ]) {
+    const stream = await api.watch("", member("git"));
+    await stream.next();
+    define({ [name]: { allow: "git*:admin", expires: "2020-01-01" } });
+    await until(() => stream.response.destroyed, 20000);
+    await until(() => refused(member("git"), reason).then(() => true));
+    define({ [name]: { allow: "git*:admin" } });
+    await until(() => ok("key/self", {}, member("git")));
+  }
 });
 
 test("deleting the group's key or the proxy's key ends streams and access", async () => {
