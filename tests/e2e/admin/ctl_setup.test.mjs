@@ -251,6 +251,19 @@ test("settings reach every node, and renew keeps the earlier settings, names and
   assert.deepEqual([names(), values(a, "drain-secs")], [["lb2"], ["9"]]);
 });
 
+test("--set configures sign-in, and a definitions file that exists only on the nodes", () => {
+  const [a] = HOSTS;
+  const settings = [
+    "sign-in-key=sso",
+    "sign-in-groups=cn=ops=operators, /Team #1=shop",
+    "definitions=/etc/absent.json",
+  ];
+  rejects([...CREATE, "--set", settings[0]], /must be set together/);
+  setUp([a], ...settings.flatMap((text) => ["--set", text]));
+  const lines = read(`${a}/etc/holdfast/holdfast.conf`).split("\n");
+  for (const text of settings) assert.ok(lines.includes(text.replace("=", " = ")), text);
+});
+
 test("renew ends a remote shell that hangs", async () => {
   const [a] = HOSTS;
   must(CREATE);

@@ -12,7 +12,7 @@ import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
 import { Cluster, program, root, until } from "../lib/harness.mjs";
-import { HttpConnection, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
+import { HttpConnection, httpRequest, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const [, EXAMPLE] = /```jsonc\n(.*?)```/s.exec(readFileSync(join(root, "docs/operations/definitions.md"), "utf8"));
 const tool = program("ctl", "holdfastctl");
@@ -379,8 +379,13 @@ test("a node of a cluster is not ready while it loads its file, and survives a w
   const starting = cluster.command("start", "2");
   const readiness = new URL("/readyz", cluster.info.nodes[1].metrics);
   await until(async () => /applying its definitions/.test(await (await fetch(readiness)).text()));
+  const { sqs, sqs_tls, admin } = cluster.info.nodes[1];
+  const check = async (url) =>
+    (await HttpConnection.once(url, httpRequest("GET", "/readyz"), { ca: cluster.ca })).status;
+  for (const url of [sqs, sqs_tls, admin]) assert.equal(await check(url), 503, url);
   writeFileSync(startupFile, "{");
   await starting;
+  for (const url of [sqs, sqs_tls, admin]) await until(async () => (await check(url)) === 200);
   await until(() => isReady(2));
   assert.match(cluster.run("logs", "2"), /definitions\.failed/);
 });

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
 import { Client, Cluster, printed, root, until } from "../lib/harness.mjs";
-import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
+import { HttpConnection, httpRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const [BALANCER, HTTP_PROXY, CLIENT, FORGED] = ["127.0.0.2", "127.0.0.3", "127.0.0.9", "192.0.2.66"];
 const LISTENERS = { 9443: "url", 9513: "sqs_tls", 5671: "amqps", 9523: "admin" };
@@ -47,7 +47,7 @@ function configuration() {
 before(async () => {
   // The second network includes the load balancer, which must not let its clients use X-Forwarded-For.
   const set = { "proxy-protocol-from": `2001:db8::/32, ${BALANCER}`, "forwarded-for-from": `${BALANCER}/31` };
-  cluster = await Cluster.up({ set });
+  cluster = await Cluster.up({ set: { ...set, "sign-in-key": "sso", "sign-in-groups": "ops=local" } });
   [node, key] = [cluster.info.nodes[0], cluster.info.access_key];
   for (const name of Object.values(LISTENERS))
     front[name] = node[name].replace(/:(\d+)/, (_, port) => `:${Number(port) + 8}`);
@@ -87,10 +87,11 @@ test("every protocol and holdfastctl work through HAProxy, and the audit log has
   assert.deepEqual(addresses("by-sqs", "by-amqp", "topics/by-wss", "by-tool"), [CLIENT, CLIENT, CLIENT, "127.0.0.1"]);
 });
 
-test("the consumer list and the log have the real client", async () => {
+test("the consumer list, the client list and the log have the real client", async () => {
   const consumer = await Client.open(front.url, cluster.ca, from(CLIENT));
   await consumer.ask(cluster.login("subscriber", { capacity: 1 }));
   assert.ok(ctl("consumer", "list", "demo", "--json").includes(`"${CLIENT}:`));
+  assert.ok(ctl("client", "list", "--prefix", "websocket", "--json").includes(`"${CLIENT}:`));
   await consumer.drop();
   await ask(front.sqs_tls, create("denied", forged, { ...key, secret: "wrong" }));
   await until(() => new RegExp(`auth.failed.*address="?${CLIENT}`).test(logs()));
@@ -100,6 +101,7 @@ test("X-Forwarded-For applies to one request, and only from a trusted proxy", as
   const sqs = await HttpConnection.open(node.sqs, from(HTTP_PROXY));
   await sqs.ask(create("first", { "x-forwarded-for": `${FORGED}, 192.0.2.1` }));
   await sqs.ask(create("second", { "x-forwarded-for": "2001:db8::2" }));
+  assert.match(ctl("client", "list"), /2001:db8::2/);
   await sqs.ask(create("third"));
   sqs.drop();
   await ask(node.sqs, create("direct", forged));
@@ -109,6 +111,21 @@ test("X-Forwarded-For applies to one request, and only from a trusted proxy", as
   await ask(node.admin, command, HTTP_PROXY);
   const expected = { first: "192.0.2.1", second: "[2001:db8::2]", third: HTTP_PROXY, direct: CLIENT, api: "192.0.2.4" };
   assert.deepEqual(addresses(...Object.keys(expected)), Object.values(expected));
+});
+
+test("a sign-in proxy in front of HAProxy reports the person's address only if it is trusted", async () => {
+  const { secret } = cluster.ctl(1, "key", "create", "sso", "--allow", "none:monitor");
+  const headers = {
+    authorization: `Basic ${btoa(`ann:sso:${secret}`)}`,
+    "content-type": "application/json",
+    "x-forwarded-user": "ann",
+    "x-forwarded-groups": "ops",
+    "x-forwarded-for": "192.0.2.5",
+  };
+  for (const [name, address] of Object.entries({ trusted: HTTP_PROXY, untrusted: CLIENT }))
+    await ask(front.admin, httpRequest("POST", "/v1/queue/create", headers, JSON.stringify({ name })), address);
+  assert.deepEqual(addresses("trusted", "untrusted"), ["192.0.2.5", CLIENT]);
+  assert.match(ctl("audit"), /name=trusted .*person=ann .*client_address=192\.0\.2\.5/);
 });
 
 test("X-Forwarded-Proto counts only from a trusted proxy", async () => {

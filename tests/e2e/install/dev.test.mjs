@@ -210,11 +210,14 @@ test("the health checks fail while the node is not ready", async () => {
     HOLDFAST_CLUSTER_KEY: `${dir}/cluster.key`,
   };
   ctl(variables, "data", "init", "--config", "env");
-  const ports = ["admin", "metrics"]; // Connections to the SQS ports wait for a leader.
+  const ports = ["admin", "metrics", "sqs"];
   const node = launch([...DEV, "--dir", dir, ...ports.map((port) => `--port=${port}=${new URL(urls[port]).port}`)]);
   for (const port of ports) {
     await until(() => accepts("127.0.0.1", urls[port]));
-    for (const path of ["/health", "/_localstack/health", "/_localstack/init", "/_localstack/init/ready", "/readyz"])
+    // On the SQS ports, every request except /readyz waits for a leader.
+    const others =
+      port === "sqs" ? [] : ["/health", "/_localstack/health", "/_localstack/init", "/_localstack/init/ready"];
+    for (const path of ["/readyz", ...others])
       assert.equal((await ask({ ca, urls }, port, httpRequest("GET", path))).status, 503, `${port} ${path}`);
   }
   assert.equal(await node.stop(), 0);

@@ -80,6 +80,25 @@ test("a node keeps no file with the admin key, even if its installation is repea
   assert.equal(copies(), "");
 });
 
+test("the announced admin key works if the backup's one has expired or has no secret", async () => {
+  const local = `holdfastctl --socket ${data(old)}/control.sock`;
+  const keys = { admin: { allow: "*:admin", expires: "2020-01-01" } };
+  must(`${local} backup secretless --no-secrets
+    ${local} definitions export >before.json; ${local} key create spare --allow '*:admin'
+    echo '${JSON.stringify({ keys })}' | ${local} definitions apply -; ${local} backup expired
+    ${local} definitions apply before.json; ${local} key delete spare --yes`);
+  for (const backup of ["expired", "secretless"]) {
+    const inCopy = `cd ${backup}.home; HOME=$PWD`;
+    must(`mkdir ${backup}.home; cp -a holdfast-cluster ${backup}.home`);
+    assert.match(must(`${inCopy} holdfastctl setup restore ../${backup} ${a} --force`), /adds the key admin-/);
+    must(`cat ${backup}.home/holdfast-cluster/${a}.bundle ${backup} | holdfastctl setup install - --root ${a}`);
+    start(a);
+    await until(() => sh(`${inCopy} holdfastctl --timeout 1 key list`).status === 0);
+    await kill(a);
+    must(`rm -r ${a}/*`);
+  }
+});
+
 test("setup restore refuses a running cluster, and a truncated or partial backup", async () => {
   must("holdfastctl queue create orders; seq -f %04000g 600 | holdfastctl pub orders -");
   await until(() => JSON.parse(must("holdfastctl backup early --yes --json")).backlog_segments > 0);

@@ -16,10 +16,10 @@ const words = (text) => text.trim().split(/\s+/);
 const FILTERED = `cluster/leader command/list key/self node/ports overview/show problem/list admin/events
   queue/list topic/list subscription/list schedule/list task/list consumer/list login/list definitions/page`;
 const ALLOWED = {
-  backup: words(`${FILTERED} backup/stream backup/position`),
+  backup: words(`${FILTERED} backup/stream backup/position backup/record`),
   monitor: words(`${FILTERED} cluster/status cluster/members node/health archive/status backlog/status
     queue/show queue/explain queue/inspect topic/show topic/inspect subscription/show schedule/show task/show
-    topic/declare subscription/declare
+    topic/declare subscription/declare client/list
     getlivestats getstats getusage getcfg audit notifications
     GetQueueUrl GetQueueAttributes ListQueueTags ListDeadLetterSourceQueues ListMessageMoveTasks GetTopicAttributes`),
 };
