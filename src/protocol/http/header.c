@@ -147,6 +147,12 @@ header_split_host(struct slice value, struct slice *ret_name)
 bool
 header_is_invalid(struct slice data)
 {
+    return header_is_invalid_after(data, 0);
+}
+
+bool
+header_is_invalid_after(struct slice data, size_t valid_bytes)
+{
     size_t method = 0;
     while (method < data.size && header_is_token_char(data.data[method]))
         method++;
@@ -154,12 +160,12 @@ header_is_invalid(struct slice data)
         return true;
     if (data.size == 0)
         return false;
-    const uint8_t *at = data.data;
+    const uint8_t *at = data.data + valid_bytes;
     const uint8_t *end = slice_end(data);
     while ((at = memchr(at, '\n', (size_t)(end - at))) != NULL) {
         if (at == data.data || at[-1] != '\r')
             return true;
         at++;
     }
-    return memchr(data.data, 0, data.size) != NULL;
+    return memchr(data.data + valid_bytes, 0, data.size - valid_bytes) != NULL;
 }

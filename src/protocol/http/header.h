@@ -31,5 +31,7 @@ bool header_split_host(struct slice value, struct slice *ret_name);
  * section starts with a method and a space, contains no NUL, and has an LF only after a
  * CR. */
 bool header_is_invalid(struct slice data);
+/* Works like header_is_invalid() if the first valid_bytes of data have passed that check. */
+bool header_is_invalid_after(struct slice data, size_t valid_bytes);
 
 #endif

@@ -67,7 +67,8 @@ struct http_conn {
     struct admin_request *delayed;
     struct http_framing framing;
     struct http_chunks chunks;
-    size_t header_size; /* The size of the header section in the buffer `partial`. */
+    size_t scanned_bytes; /* The checked part of an incomplete header section. */
+    size_t header_size;   /* The size of the header section in the buffer `partial`. */
     /* The size of the pending request if it is large, otherwise 0. */
     size_t pending_bytes;
     /* The number of responses sent so far. Until one of its requests has gone to the
@@ -496,10 +497,13 @@ step_header(struct http_conn *c, struct slice *data, struct http_io *io)
         c->begun_ms = io->now_ms;
     }
     size_t seen = min_u64(data->size, c->context->max_header_bytes);
-    const uint8_t *end = find_header_end(slice_of(data->data, seen));
+    /* Do not scan a slowly sent section again. Its end can begin in the last three old bytes. */
+    size_t from = excess_u64(min_u64(c->scanned_bytes, seen), 3);
+    const uint8_t *end = find_header_end(slice_of(data->data + from, seen - from));
+    c->scanned_bytes = end == NULL ? seen : 0;
     size_t size = end == NULL ? seen : (size_t)(end - data->data) + 2;
     struct slice header = slice_of(data->data, size);
-    if (header_is_invalid(header)) {
+    if (header_is_invalid_after(header, from)) {
         refuse(c, NULL, 400, io);
     } else if (end != NULL) {
         skip(data, size + 2);

@@ -33,6 +33,19 @@ START_TEST(responses_are_in_order_for_any_input_split)
 }
 END_TEST
 
+START_TEST(an_invalid_byte_in_a_slow_header_is_rejected_at_once)
+{
+    struct rig r;
+    rig_init(&r);
+    for (const char *at = "GET / HTTP/1.1\r\n" HOST "A: b"; *at != '\0'; at++)
+        rig_send(&r, slice_of(at, 1));
+    ck_assert(!http_conn_has_ended(r.conn));
+    rig_send(&r, LITERAL("\n"));
+    ck_assert(http_conn_has_ended(r.conn));
+    rig_fini(&r);
+}
+END_TEST
+
 START_TEST(pipelined_request_waits_for_the_previous_request)
 {
     struct rig r;
@@ -240,6 +253,7 @@ suite_server(void)
 {
     const TTest *const tests[] = {
         responses_are_in_order_for_any_input_split,
+        an_invalid_byte_in_a_slow_header_is_rejected_at_once,
         pipelined_request_waits_for_the_previous_request,
         no_request_starts_while_too_much_output_is_unsent,
         client_disconnect_cancels_the_api_request,
