@@ -96,8 +96,7 @@ compare_actor_key(const void *key, const struct tree_node *node)
     const struct record_event *b = key_of(node);
     if (a->actor_kind != b->actor_kind)
         return a->actor_kind - b->actor_kind;
-    if (!slice_equal(a->person, b->person))
-        return slice_compare(a->person, b->person);
+    /* The person is ignored, because many invented names would evict the events of other keys. */
     return a->action != b->action ? a->action - b->action : slice_compare(a->actor, b->actor);
 }
 

@@ -16,6 +16,7 @@
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/support/segment_helpers.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* More events than the audit log has space for. */
@@ -227,8 +228,14 @@ START_TEST(A1_a_flood_evicts_only_events_of_the_same_actor_and_action)
     set_setting(&w, SETTING_LEASE_SECS, 7);
     act_as(&w, "mallory");
     create_queue(&w, "loot");
-    for (unsigned i = 0; i < FLOOD; i++)
+    for (unsigned i = 0; i < FLOOD; i++) {
+        struct actor actor;
+        actor_set(&actor, ACTOR_KEY, VIA_SQS, slice_from_text("mallory"));
+        /* Invented people must not get a share of their own. */
+        (void)snprintf(actor.person, sizeof actor.person, "%u", i);
+        broker_set_actor(w.b, &actor);
         set_setting(&w, SETTING_LEASE_SECS, 1);
+    }
     advance(&w, 1);
     ck_assert_uint_gt(broker_event_totals(w.b)->dropped, 0);
     act_as(&w, "bob"); /* The rollback of these events frees their space. */
@@ -240,7 +247,7 @@ START_TEST(A1_a_flood_evicts_only_events_of_the_same_actor_and_action)
     const char *text = audit(&w, &OPERATOR);
     expect(text, 1, "'who':'ann'");
     expect(text, 1, "'queue.create','name':'loot'");
-    expect(text, 1, "'who':'mallory','via':'sqs','dropped_before':");
+    expect(text, 1, "'via':'sqs','dropped_before':");
     expect(text, 1, "'more':true");
     expect(audit(&w, &(struct viewer){.queue = 99}), 1, "'more':true");
     fixture_end(&w);
