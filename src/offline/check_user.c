@@ -188,6 +188,25 @@ config_user_find(const struct config *c, const char *dir, struct owner *ret_owne
     return choose(c, dir, NULL, &user, ret_owner);
 }
 
+static bool
+is_root_only(const char *path)
+{
+    struct stat info;
+    return path != NULL && lstat(path, &info) == 0 && S_ISREG(info.st_mode) && info.st_uid == 0 &&
+           (info.st_mode & S_IROTH) == 0 && (info.st_gid == 0 || (info.st_mode & S_IRGRP) == 0);
+}
+
+/* Returns true if only root can run the node, although its data may be in another user's checkout
+ * or bind mount. That never applies to a node of the systemd unit or with a one-time key file. */
+static bool
+needs_root(const struct config *c)
+{
+    struct config_user user;
+    return c != NULL && c->one_time_key_file == NULL &&
+           (is_root_only(c->tls_key) || is_root_only(c->cluster_key)) &&
+           config_user_of_unit("", c->file, &user) != ST_OK;
+}
+
 bool
 config_user_enter(const struct config *c, const char *dir, bool may_create)
 {
@@ -197,7 +216,7 @@ config_user_enter(const struct config *c, const char *dir, bool may_create)
         return false;
     if (may_create && !owner_claim_dir(dir, 0700, owner))
         return fail("create", dir);
-    if (!owner_become(owner))
+    if (needs_root(c) ? !owner_create_files_as(owner) : !owner_become(owner))
         return fail("switch to the user", user.name);
     if (owner.uid == OWNER_SELF.uid || access(dir, R_OK | W_OK | X_OK) == 0 || errno != EACCES)
         return true;

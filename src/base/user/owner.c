@@ -13,12 +13,14 @@
 #include <pwd.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #define LINK_DEPTH_MAX 8
+#define OVERFLOW_UID   65534
 #define DIR_FLAGS      (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
 
 /* Closes fd unless it is negative, and preserves errno. */
@@ -29,6 +31,33 @@ release(int fd)
     if (fd >= 0)
         (void)close(fd);
     errno = error;
+}
+
+/* Returns true for root, unless a container or `unshare -r` keeps it from acting as other users. */
+static bool
+is_privileged(void)
+{
+    const uint32_t needed = 1u << CAP_CHOWN | 1u << CAP_SETGID | 1u << CAP_SETUID;
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct held[2] = {{0}};
+    char policy[4];
+    if (geteuid() != 0 ||
+        (syscall(SYS_capget, &header, held) == 0 && (held[0].effective & needed) != needed))
+        return false;
+    int fd = open("/proc/self/setgroups", O_RDONLY | O_CLOEXEC);
+    bool is_denied = fd >= 0 && read(fd, policy, 4) == 4 && memcmp(policy, "deny", 4) == 0;
+    release(fd);
+    return !is_denied;
+}
+
+/* Returns true if the owner of a directory does not exist in this user namespace. stat() reports
+ * such an owner as nobody, but root may use O_NOATIME only if the owner really is nobody. */
+static bool
+is_unmapped(int dir_fd)
+{
+    struct stat info;
+    return fstat(dir_fd, &info) == 0 && info.st_uid == OVERFLOW_UID &&
+           fcntl(dir_fd, F_SETFL, O_NOATIME) != 0 && errno == EPERM;
 }
 
 static int walk(int from_fd, const char *path, int depth);
@@ -74,7 +103,7 @@ walk(int from_fd, const char *path, int depth)
 static int
 open_dir(const char *dir)
 {
-    if (geteuid() != 0)
+    if (!is_privileged())
         return open(dir, DIR_FLAGS);
     int path_fd = walk(AT_FDCWD, dir, 0);
     int fd = path_fd < 0 ? -1 : openat(path_fd, ".", DIR_FLAGS);
@@ -98,12 +127,12 @@ owner_of(const char *dir, struct owner *ret_owner)
 {
     char name[PATH_MAX];
     *ret_owner = OWNER_SELF;
-    for (int level = 0; level < 2 && geteuid() == 0; level++) {
+    for (int level = 0; level < 2 && is_privileged(); level++) {
         struct stat info;
         int fd = level == 0 ? open_dir(dir) : open_parent(dir, name);
         if (fd < 0 && errno != ENOENT && errno != ENOTDIR)
             return false;
-        bool is_found = fd >= 0 && fstat(fd, &info) == 0 && info.st_uid != 0;
+        bool is_found = fd >= 0 && fstat(fd, &info) == 0 && info.st_uid != 0 && !is_unmapped(fd);
         release(fd);
         if (is_found) {
             *ret_owner = (struct owner){info.st_uid, info.st_gid};
@@ -147,6 +176,20 @@ owner_become(struct owner owner)
            prctl(PR_SET_KEEPCAPS, 1) == 0 && setresgid(gid, gid, gid) == 0 &&
            setresuid(owner.uid, owner.uid, owner.uid) == 0 &&
            (syscall(SYS_capset, &header, kept) == 0 || syscall(SYS_capset, &header, none) == 0);
+}
+
+bool
+owner_create_files_as(struct owner owner)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct held[2] = {{0}};
+    if (owner.uid == OWNER_SELF.uid)
+        return true;
+    if (syscall(SYS_capget, &header, held) != 0)
+        return false;
+    (void)setfsgid(owner.gid);
+    (void)setfsuid(owner.uid); /* This call also clears the capabilities for file access. */
+    return syscall(SYS_capset, &header, held) == 0;
 }
 
 static bool
@@ -193,7 +236,7 @@ inherit(int dir_fd, const char *name)
         const char *dir;
         const char *path;
     } models[] = {{".", name}, {".", "."}, {".", "./holdfast.conf"}, {"..", "../holdfast.conf"}};
-    for (size_t i = 0; i < sizeof models / sizeof models[0] && geteuid() == 0; i++) {
+    for (size_t i = 0; i < sizeof models / sizeof models[0] && is_privileged(); i++) {
         struct stat info;
         if (fstatat(dir_fd, models[i].dir, &info, 0) != 0 || (info.st_mode & S_IWOTH) != 0)
             break;
