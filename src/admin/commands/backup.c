@@ -18,6 +18,7 @@
  * A backup therefore costs one snapshot, and a slow reader costs only the disk space of the
  * files that are not sent yet. Only one backup at a time can be in steps 1 to 4. */
 #include "admin/args.h"
+#include "admin/authz.h"
 #include "admin/commands/backup_section.h"
 #include "admin/commands/table.h"
 #include "admin/stream.h"
@@ -633,6 +634,9 @@ void
 handle_backup_expect(struct command *command)
 {
     uint64_t secs = replica_state(command->node->replica)->backup.max_age_ms / 1000;
+    /* The key of a backup job may turn the alert on, but must not delay it or turn it off. */
+    if (command->arg_count > 0 && !caller_require(command, ACCESS_ADMIN, ALL_NAMES))
+        return;
     if (command->arg_count == 0)
         secs = secs != 0 ? secs : DEFAULT_AGE_SECS;
     else if (strcmp(command->args[0], "off") == 0)

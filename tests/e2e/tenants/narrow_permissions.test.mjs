@@ -16,7 +16,7 @@ const words = (text) => text.trim().split(/\s+/);
 const FILTERED = `cluster/leader command/list key/self node/ports overview/show problem/list admin/events
   queue/list topic/list subscription/list schedule/list task/list consumer/list login/list definitions/page`;
 const ALLOWED = {
-  backup: words(`${FILTERED} backup/stream backup/position`),
+  backup: words(`${FILTERED} backup/stream backup/position backup/record`),
   monitor: words(`${FILTERED} cluster/status cluster/members node/health archive/status backlog/status
     queue/show queue/explain queue/inspect topic/show topic/inspect subscription/show schedule/show task/show
     topic/declare subscription/declare
@@ -222,6 +222,8 @@ test("holdfastctl works with each permission, and backup needs the pattern *", a
     return execFileSync(program("ctl", "holdfastctl"), [...args, ...remote], { encoding: "utf8" });
   };
   assert.match(ctl(keys.backup, "backup", `${cluster.dir}/backup`), /orders/);
+  assert.match(ctl(keys.backup, "backup", "expect"), /overdue after/);
+  for (const age of ["off", "366d"]) assert.throws(() => ctl(keys.backup, "backup", "expect", age), /admin permission/);
   assert.match(ctl(keys.monitor, "queue", "show", "orders"), /orders/);
   for (const allow of ["orders:backup", "o*:backup", "queues/*:backup"])
     assert.equal(await api.status("key/create", { name: "partial", allow }), 400);
