@@ -15,6 +15,12 @@ backup_accepts_admin_key(const struct state *s, const char *key)
            slice_equal(stored->fields.secrets[0], secret);
 }
 
+bool
+backup_has_room_for_key(const struct state *s)
+{
+    return s->access.count < LIMIT_ACCESS_KEYS && s->next_key < UINT32_MAX;
+}
+
 void
 backup_add_admin_key(struct state *s, const char *key)
 {
@@ -24,7 +30,6 @@ backup_add_admin_key(struct state *s, const char *key)
                                            .rules = slice_from_text(CONFIG_ADMIN_RULES),
                                            .quotas.is_exempt = true};
     if (config_parse_access_key(key, &record.access.id, &record.access.secrets[0]) &&
-        access_find(s, record.access.id) == NULL && s->access.count < LIMIT_ACCESS_KEYS &&
-        s->next_key < UINT32_MAX)
+        access_find(s, record.access.id) == NULL && backup_has_room_for_key(s))
         state_apply_record(s, &record, s->timestamp_ms);
 }

@@ -7,6 +7,9 @@
 /* Returns true if `key`, which is ID:SECRET, has `admin` on `*` in the state and will keep it. */
 bool backup_accepts_admin_key(const struct state *s, const char *key);
 
+/* Returns true if the state can take another access key. */
+bool backup_has_room_for_key(const struct state *s);
+
 /* Adds `key` with all permissions, unless its id exists or the state has no room for a key. The
  * result is the same on every node. */
 void backup_add_admin_key(struct state *s, const char *key);

@@ -333,6 +333,7 @@ backup_print_json(const struct backup_options *o, const struct loaded_backup *l,
     /* The setup commands pass a key. They need no list of queues, which can be very long. */
     if (o->admin_key != NULL) {
         json_put_bool(&w, "accepts_admin_key", backup_accepts_admin_key(l->state, o->admin_key));
+        json_put_bool(&w, "has_room_for_key", backup_has_room_for_key(l->state));
         json_put_u64(&w, "snapshot_crc", l->info.snapshot_crc);
     } else {
         put_queues(&w, l);

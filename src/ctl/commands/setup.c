@@ -413,7 +413,13 @@ put_restore(const struct setup_dir *d,
                  "%s now belongs to the restored cluster, so back it up again.\n"
                  "Nodes from earlier bundles cannot join that cluster.",
                  d->path);
-    if (!backup->accepts_key)
+    if (!backup->accepts_key && !backup->gets_new_key)
+        bytes_put_text(
+            text,
+            "\nWarning: the backup does not accept admin.key, and has no room for another key.\n"
+            "After the restore, run 'holdfastctl key delete' and 'holdfastctl key create' on a "
+            "node.");
+    if (backup->gets_new_key)
         bytes_printf(
             text,
             "\nThe backup does not accept the earlier admin key, so the restore adds the key %s.",

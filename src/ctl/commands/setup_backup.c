@@ -63,6 +63,7 @@ setup_backup_verify(const struct options *o,
     *ret_backup = (struct setup_backup){.time_ms = reply_u64(&s, "time_ms"),
                                         .messages = reply_u64(&s, "messages"),
                                         .accepts_key = reply_bool(&s, "accepts_admin_key")};
+    ret_backup->gets_new_key = !ret_backup->accepts_key && reply_bool(&s, "has_room_for_key");
     (void)snprintf(ret_backup->id, sizeof ret_backup->id,
                    "%s-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIx64, cluster,
                    reply_u64(&s, "index"), ret_backup->time_ms, reply_u64(&s, "size_bytes"),

@@ -14,6 +14,7 @@ struct setup_backup {
     uint64_t time_ms;
     uint64_t messages;
     bool accepts_key;
+    bool gets_new_key; /* True if it does not accept the admin key, and has room for another. */
 };
 
 /* Reads and verifies the backup of an entire cluster. The path "-" is the standard input. */

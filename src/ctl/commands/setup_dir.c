@@ -283,10 +283,10 @@ setup_dir_begin_restore(const struct options *o,
         d->next_id = members->count + 1;
     memcpy(d->backup, backup->id, sizeof d->backup);
     if (!generate_secret(d->token) || !generate_secret(suffix) ||
-        (!backup->accepts_key && !generate_secret(d->admin_key.secret)))
+        (backup->gets_new_key && !generate_secret(d->admin_key.secret)))
         return ctl_fail(o, CTL_FAILED, "the system provides no random numbers");
     /* A secret that was revoked must not return, and a rotated key must keep working. */
-    if (!backup->accepts_key)
+    if (backup->gets_new_key)
         (void)snprintf(d->admin_key.id, sizeof d->admin_key.id, "admin-%.8s", suffix);
     return name_context(o, d);
 }
