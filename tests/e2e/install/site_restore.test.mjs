@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { chmodSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
@@ -44,11 +44,11 @@ const install = (host, source) =>
 const ready = () => until(() => sh("holdfastctl --timeout 1 queue list").status === 0);
 const logged = (host, text) => until(() => read(`${host}.log`).includes(text));
 
-function start(host) {
+function start(host, prefix = "") {
   const ports = { CLUSTER: 9453, WEBSOCKET: 9443, SQS_TLS: 9513, AMQP_TLS: 5671, ADMIN: 9523, METRICS: 9463 };
   const listeners = Object.entries(ports).map(([name, port]) => [`HOLDFAST_${name}_LISTEN`, `${host}:${port}`]);
   const stdio = ["ignore", "ignore", openSync(join(home, `${host}.log`), "w")];
-  const child = spawn(server, ["--config", config(host)], {
+  const child = spawn("sh", ["-c", `exec ${prefix} "$0" --config ${config(host)}`, server], {
     cwd: home,
     env: { ...env, ...Object.fromEntries(listeners) },
     stdio,
@@ -85,6 +85,10 @@ test("setup restore refuses a running cluster, and a truncated or partial backup
   await until(() => JSON.parse(must("holdfastctl backup early --yes --json")).backlog_segments > 0);
   must("holdfastctl backup part --queue orders; holdfastctl key rotate admin --yes >rotated.key");
   must(`holdfastctl --socket ${data(old)}/control.sock backup late`);
+  const keys = Array.from({ length: 999 }, (_, i) => [`k${i}`, { allow: "orders:publish" }]);
+  writeFileSync(join(home, "keys.json"), JSON.stringify({ keys: Object.fromEntries(keys) }));
+  for (const line of ["definitions apply keys.json", "backup full"])
+    must(`holdfastctl --socket ${data(old)}/control.sock ${line}`);
   rejects("holdfastctl setup restore early", /still runs/, "holdfast-cluster");
   must("holdfastctl context set holdfast-cluster --key-file rotated.key");
   rejects("holdfastctl setup restore early", /still runs/, "holdfast-cluster");
@@ -92,6 +96,13 @@ test("setup restore refuses a running cluster, and a truncated or partial backup
   rejects("head -c -1 early | holdfastctl setup restore -", /incomplete/, "holdfast-cluster");
   rejects("holdfastctl setup restore part", /only one queue/, "holdfast-cluster");
   rejects(install(old, "cat early"), /use the bundles from 'setup restore'/, old);
+});
+
+test("no new admin key is announced if the backup has no room for it", () => {
+  const text = must("holdfastctl setup restore full");
+  assert.match(text, /no room for another key/);
+  assert.doesNotMatch(text, /adds the key/);
+  assert.equal(read("holdfast-cluster/admin.key"), read("first.key"));
 });
 
 test("the admin key is kept if the backup accepts it, and a surviving node is not overwritten", () => {
@@ -175,3 +186,19 @@ test("root does not follow a link of the node's user to another user's directory
   ])
     rejects(line, /Permission denied/, "victim");
 });
+
+for (const [name, prefix, uid] of [
+  ["with keys that only root can read", "", 4321],
+  ["without CAP_SETUID", "setpriv --bounding-set -setuid", 0],
+  ["in a user namespace", "unshare -r", 0],
+])
+  test(`root runs a node in another user's directory ${name}`, asRoot, async (t) => {
+    if (sh(`${prefix} true`).status !== 0) return t.skip(`cannot run ${prefix}`);
+    must(`rm -rf ${data(b)}; chown 4321 ${dirname(data(b))}; chmod 777 ${dirname(data(b))}
+      sed -i /^one-time-admin-key-file/d ${config(b)}; ${prefix} holdfastctl data init --config ${config(b)}`);
+    start(b, prefix);
+    const status = `holdfastctl --socket ${data(b)}/control.sock --json cluster status`;
+    await until(() => sh(status).stdout.includes('"ready"'));
+    await kill(b);
+    assert.equal(must(`find ${data(b)} ! -uid ${uid}`), "");
+  });
