@@ -222,6 +222,8 @@ test("holdfastctl works with each permission, and backup needs the pattern *", a
     return execFileSync(program("ctl", "holdfastctl"), [...args, ...remote], { encoding: "utf8" });
   };
   assert.match(ctl(keys.backup, "backup", `${cluster.dir}/backup`), /orders/);
+  assert.match(ctl(keys.backup, "backup", "expect"), /overdue after/);
+  for (const age of ["off", "366d"]) assert.throws(() => ctl(keys.backup, "backup", "expect", age), /admin permission/);
   assert.match(ctl(keys.monitor, "queue", "show", "orders"), /orders/);
   for (const allow of ["orders:backup", "o*:backup", "queues/*:backup"])
     assert.equal(await api.status("key/create", { name: "partial", allow }), 400);
