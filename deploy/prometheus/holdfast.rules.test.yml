@@ -21,6 +21,21 @@ tests:
               description: Its requests are being rejected. holdfastctl key show shows the usage of an access key, and holdfastctl key set raises its quotas.
               runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-quota-is-exceeded
 
+  - name: a definitions file that is not applied raises an alert
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_problems{kind="definitions-failed", severity="warn"}', values: 0x4 1x5}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: HoldfastDefinitionsFailed, exp_alerts: []}
+      - eval_time: 7m
+        alertname: HoldfastDefinitionsFailed
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: A node could not apply its definitions file
+              description: holdfastctl problems names the node, whose standard error has the reason.
+              runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#the-definitions-file-is-not-applied
+
   - name: an expiring access key raises an alert
     interval: 1m
     input_series:

@@ -279,6 +279,15 @@ groups:
           description: Its requests are being rejected. holdfastctl key show shows the usage of an access key, and holdfastctl key set raises its quotas.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-quota-is-exceeded
 
+      - alert: HoldfastDefinitionsFailed
+        expr: sum(holdfast_problems{kind="definitions-failed"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A node could not apply its definitions file
+          description: holdfastctl problems names the node, whose standard error has the reason.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#the-definitions-file-is-not-applied
+
       - alert: HoldfastKeyExpiry
         expr: sum(holdfast_problems{kind="key-expiry"}) > 0
         for: 5m

@@ -340,6 +340,14 @@ key_expiry(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+definitions_failed(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_put_text(&s->text, "The node could not apply its definitions file at startup.");
+    bytes_put_text(&s->cause, "Some or all of the changes in the file are missing.");
+    advise(s, of, "Read the node's standard error, remove the cause and restart the node.");
+}
+
+static void
 archive(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
@@ -392,6 +400,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_QUOTA] = quota_exceeded,
         [PROBLEM_CERTIFICATE] = certificate,
         [PROBLEM_KEY_EXPIRY] = key_expiry,
+        [PROBLEM_DEFINITIONS] = definitions_failed,
         [PROBLEM_ARCHIVE] = archive,
         [PROBLEM_BACKLOG_MISSING] = backlog_missing,
     };

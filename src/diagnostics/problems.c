@@ -59,7 +59,7 @@ set(struct problems *p, enum problem_kind kind, enum severity severity, uint64_t
         p->since_ms[kind % PROBLEM_SLOTS] = since_ms;
     p->severity[kind] = (uint8_t)severity;
     if (severity > p->worst)
-        p->worst = severity;
+        p->worst = (uint8_t)severity;
 }
 
 static enum severity
@@ -176,6 +176,7 @@ problems_check_node(struct problems *p,
                 h[HEALTH_QUOTA_CODE] <= FAILURE_QUOTA_LAST),
         now_ms);
     set(p, PROBLEM_CERTIFICATE, certificate_severity(f, wall_ms), now_ms);
+    set(p, PROBLEM_DEFINITIONS, warn_if(h[HEALTH_DEFINITIONS_FAILED] != 0), now_ms);
     set(p, PROBLEM_ARCHIVE,
         critical_if(h[HEALTH_SEGMENTS_LOST] > 0, warn_if(h[HEALTH_SEGMENTS_MISSING] > 0)), now_ms);
     set(p, PROBLEM_BACKLOG_MISSING, warn_if(h[HEALTH_BACKLOG_MISSING] > 0), now_ms);

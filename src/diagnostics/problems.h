@@ -32,6 +32,7 @@
     X(PROBLEM_QUOTA, "quota-exceeded") \
     X(PROBLEM_CERTIFICATE, "certificate") \
     X(PROBLEM_KEY_EXPIRY, "key-expiry") \
+    X(PROBLEM_DEFINITIONS, "definitions-failed") \
     X(PROBLEM_ARCHIVE, "archive") \
     X(PROBLEM_BACKLOG_MISSING, "segments-missing") \
     X(PROBLEM_UNREADABLE, "segment-unreadable") \
@@ -77,10 +78,11 @@ _Static_assert(PROBLEM_UNREADABLE <= PROBLEM_SLOTS, "each problem of a node need
 /* The problems of the cluster, one node or one queue. A zeroed struct has no
  * problems. */
 struct problems {
-    enum severity worst;
+    uint8_t worst; /* An enum severity. */
     uint8_t severity[PROBLEM_KIND_COUNT];
     uint64_t since_ms[PROBLEM_SLOTS]; /* Indexed by the kind modulo PROBLEM_SLOTS. */
 };
+_Static_assert(sizeof(struct problems) <= 192, "every idle queue has this struct");
 
 /* Updates the cluster's problems in p from a sample. A continuing problem retains its
  * since_ms. */

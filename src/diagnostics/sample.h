@@ -142,6 +142,8 @@ enum health {
     HEALTH_QUOTA_OTHERS,
     HEALTH_WAIT,      /* An enum node_wait. */
     HEALTH_WAIT_PEER, /* The member that HEALTH_WAIT refers to, or 0. */
+    /* 1 if the node could not apply its definitions file at startup, otherwise 0. */
+    HEALTH_DEFINITIONS_FAILED,
     HEALTH_COUNT
 };
 

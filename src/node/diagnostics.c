@@ -50,6 +50,7 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_QUOTA_OTHERS] = "quota_others",
     [HEALTH_WAIT] = "wait",
     [HEALTH_WAIT_PEER] = "wait_peer",
+    [HEALTH_DEFINITIONS_FAILED] = "definitions_failed",
 };
 
 static uint64_t
@@ -103,6 +104,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_QUOTA_TENANT] = report->tenant;
     health[HEALTH_QUOTA_OTHERS] = report->others;
     health[HEALTH_WAIT] = node_bootstrap_wait(n, &health[HEALTH_WAIT_PEER]);
+    health[HEALTH_DEFINITIONS_FAILED] = n->definitions.has_failed;
 }
 
 void

@@ -91,6 +91,7 @@ async function applyWithHook(content, hook, ...args) {
   return definitions("apply", write(content), "--socket", relay.address(), ...args).finally(() => relay.close());
 }
 
+const startupProblem = () => ctl("problems").problems.find(({ kind }) => kind === "definitions-failed");
 const isReady = async (id) => (await fetch(new URL("/readyz", cluster.info.nodes[id - 1].metrics))).ok;
 
 before(async () => {
@@ -383,6 +384,7 @@ test("a node of a cluster is not ready while it loads its file, and survives a w
   await starting;
   await until(() => isReady(2));
   assert.match(cluster.run("logs", "2"), /definitions\.failed/);
+  assert.equal((await until(startupProblem)).node, 2);
 });
 
 test("a restart does not undo a revocation, but applies a key that has changed in the file", async () => {
@@ -397,6 +399,7 @@ test("a restart does not undo a revocation, but applies a key that has changed i
   };
   keys.renewed = { allow: key.allow, "secret-file": write("old-PRIVATE") };
   await restart();
+  await until(() => !startupProblem());
   ctl("key delete deleted --yes");
   const { secret } = ctl("key rotate rotated --yes");
   writeFileSync(keys.renewed["secret-file"], "new-PRIVATE");
