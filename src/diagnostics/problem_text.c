@@ -329,7 +329,7 @@ key_expiry(struct problem_text *s, const struct problem_subject *of)
         bytes_printf(&s->text, "The access key '%.*s' expired %s ago.", (int)key->id.size,
                      (const char *)key->id.data, phrase_duration(wall_ms - key->expires_ms).text);
     if (count > 1)
-        bytes_printf(&s->text, " In total, %u keys have expired or will soon.", count);
+        bytes_printf(&s->text, " In total, %u keys have just expired or will soon.", count);
     bytes_put_text(
         &s->cause,
         "The clients of an expired key are rejected, and its schedules and subscriptions stop.");

@@ -110,7 +110,8 @@ problems_count_expiring_keys(const struct state *s,
     *ret_nearest = NULL;
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
         const struct record_access *key = &CONTAINER_OF(n, struct stored_access, in_access)->fields;
-        if (!access_has_expired(key, wall_ms + PROBLEM_KEY_EXPIRY_MS))
+        if (!access_has_expired(key, wall_ms + PROBLEM_KEY_EXPIRY_MS) ||
+            sample_age_ms(key->expires_ms, wall_ms) >= DAY_MS)
             continue;
         count++;
         int64_t distance_ms = llabs((int64_t)key->expires_ms - (int64_t)wall_ms);

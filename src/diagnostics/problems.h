@@ -103,8 +103,9 @@ void problems_check_queue(struct problems *p, const struct queue_sample *f, uint
  * UINT64_MAX. */
 uint64_t problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms);
 
-/* Counts the access keys that expire before wall_ms + PROBLEM_KEY_EXPIRY_MS, including expired
- * ones. Stores the one whose expiry is nearest to wall_ms in *ret_nearest, or NULL. */
+/* Counts the access keys that expire before wall_ms + PROBLEM_KEY_EXPIRY_MS, including those that
+ * have expired in the last day. An older one would hide the next expiry behind a permanent alert.
+ * Stores the one whose expiry is nearest to wall_ms in *ret_nearest, or NULL. */
 uint32_t problems_count_expiring_keys(const struct state *s,
                                       uint64_t wall_ms,
                                       const struct record_access **ret_nearest);

@@ -169,7 +169,7 @@ struct cluster_sample {
     struct backup_status backup;
     uint32_t voters;
     uint32_t voters_connected;
-    uint32_t expiring_keys; /* The access keys that have expired or will soon. */
+    uint32_t expiring_keys; /* The access keys that have just expired or will soon. */
     uint32_t node_count;
     struct node_sample nodes[LIMIT_PEERS];
 };

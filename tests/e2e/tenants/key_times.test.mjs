@@ -51,6 +51,18 @@ test("an expiry is a problem beforehand, and only --expires changes it", async (
   assert.equal(await problem(api), undefined);
 });
 
+test("an expired key is a problem for only a day", async () => {
+  const expireAgo = (hours) => {
+    const expires = new Date(Date.now() - hours * 3600000).toISOString().replace(/\.\d+/, "");
+    const items = [{ section: "keys", name: "former", definition: { allow: "a:monitor", expires } }];
+    return control("definitions", "batch", JSON.stringify({ items }));
+  };
+  await expireAgo(23);
+  assert.match((await problem(api)).text, /'former' expired 23/);
+  await expireAgo(25);
+  assert.equal(await problem(api), undefined);
+});
+
 test("only a key with admin on * can outlast its expiry", async () => {
   const team = await create("team", "t*:admin", "30d");
   for (const verb of ["set", "rotate"])
