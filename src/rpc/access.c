@@ -78,8 +78,10 @@ access_keys_get(struct access_keys *set)
 void
 access_keys_put(struct access_keys *set)
 {
-    if (set != NULL && atomic_fetch_sub_explicit(&set->refs, 1, memory_order_acq_rel) == 1)
+    if (set != NULL && atomic_fetch_sub_explicit(&set->refs, 1, memory_order_acq_rel) == 1) {
+        mem_free(set->expired);
         mem_free_secret(set);
+    }
 }
 
 const struct access_key *

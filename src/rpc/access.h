@@ -100,6 +100,9 @@ struct access_keys {
     /* The earliest time at which a key or the previous secret of a key expires, or
      * UINT64_MAX. The set must be rebuilt at that time. */
     uint64_t expires_ms;
+    /* The expired keys without their secrets and rules, or NULL. Their quotas still apply to the
+     * passwords of their queues. They are freed with this set. */
+    struct access_keys *expired;
     /* The keys sorted by number. The array is in the same allocation as the set. */
     const struct access_key **by_number;
     struct access_key keys[]; /* Sorted by id. */

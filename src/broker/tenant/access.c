@@ -32,6 +32,23 @@ access_fill_key(struct access_key *key, const struct record_access *fields)
         key->rule_count = 0;
 }
 
+/* Returns the ids, numbers and quotas of the `count` keys that have expired at wall_ms. */
+static struct access_keys *
+expired_keys_of(const struct state *s, uint64_t wall_ms, uint32_t count)
+{
+    struct access_keys *set = access_keys_new(count);
+    struct access_key *key = set->keys;
+    for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
+        const struct record_access *f = &CONTAINER_OF(n, struct stored_access, in_access)->fields;
+        const struct record_access owner = {
+            .id = f->id, .number = f->number, .quotas = f->quotas, .rules = slice_from_text("")};
+        if (access_has_expired(f, wall_ms))
+            access_fill_key(key++, &owner);
+    }
+    access_keys_sort(set);
+    return set;
+}
+
 struct access_keys *
 access_keys_of(const struct state *s, uint64_t now_ms, uint64_t lag_ms)
 {
@@ -51,6 +68,8 @@ access_keys_of(const struct state *s, uint64_t now_ms, uint64_t lag_ms)
             set->expires_ms = fields.until_ms;
         access_fill_key(key++, &fields);
     }
+    if (set->count < s->access.count)
+        set->expired = expired_keys_of(s, now_ms + lag_ms, (uint32_t)s->access.count - set->count);
     access_keys_sort(set);
     return set;
 }

@@ -31,6 +31,8 @@ quotas_of(const struct conn *c, uint64_t tenant)
     struct access_keys *keys = tenant < TENANT_OF_QUEUE ? get_keys(c) : NULL;
     const struct access_key *key =
         keys == NULL ? NULL : access_key_by_number(keys, (uint32_t)tenant);
+    if (key == NULL && keys != NULL && keys->expired != NULL)
+        key = access_key_by_number(keys->expired, (uint32_t)tenant);
     struct quotas quotas = key == NULL ? (struct quotas){0} : key->quotas;
     access_keys_put(keys);
     return quotas;
@@ -115,6 +117,8 @@ predict_tenant(const struct conn *c, const struct login_fields *login)
             access_is_same_secret(password, slice_of(key->secret[i], key->secret_size[i]));
     if (!has_secret)
         key = access_key_find(keys, slice_from_text(c->queue->owner));
+    if (key == NULL && keys->expired != NULL)
+        key = access_key_find(keys->expired, slice_from_text(c->queue->owner));
     uint64_t tenant = key != NULL ? key->number : TENANT_OF_QUEUE | c->queue->number;
     access_keys_put(keys);
     return tenant;

@@ -103,6 +103,22 @@ test("an expired key's binding and schedule stop, and continue without a loss wh
   await app.ok("key/self");
 });
 
+test("max-connections of an expired key still applies to the passwords of its queues", async () => {
+  const owner = await create("owner", "owned:admin");
+  const { logins } = await owner.ok("queue/create", { name: "owned" });
+  cluster.ctl(1, "key", "set", "owner", "max-connections=1", "--expires", "now");
+  // The quota is per node, and the owner's HTTP connection has not used this one.
+  const other = (api.nodeId % 3) + 1;
+  await until(async () => (await new Api(cluster, other).ok("key/show", { name: "owner" })).expired);
+  const open = () => Client.open(`${cluster.info.nodes[other - 1].url}owned`, cluster.ca);
+  const [first, second] = [await open(), await open()];
+  const login = { ...logins.publisher, role: "publisher", queuetype: "distribute" };
+  succeeds(await first.ask(login));
+  assert.equal((await second.ask({ ...login, body: "x", durability: 1 })).code, 670);
+  await first.drop();
+  await second.drop();
+});
+
 test("a key keeps its expiry in a move, and in a backup without secrets", async () => {
   const { key } = await create("moved", "*:publish", "now");
   const { data } = await control("key", "export", key.id);
