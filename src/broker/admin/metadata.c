@@ -67,13 +67,9 @@ admit(const struct broker *b, const struct queue *q, uint64_t more_bytes)
                       : memory_admit_objects(b, owner, ACCOUNT_METADATA, more_bytes);
 }
 
-unsigned
-broker_metadata_prepare(const struct broker *b,
-                        const struct queue *q,
-                        struct slice changes,
-                        struct bytes *ret_map)
+static unsigned
+apply_changes(struct slice old, struct slice changes, struct bytes *ret_map)
 {
-    struct slice old = metadata_slice(q == NULL ? NULL : q->metadata);
     struct reader r = reader_of(changes);
     struct metadata_entry entry;
     enum metadata_change change;
@@ -88,11 +84,29 @@ broker_metadata_prepare(const struct broker *b,
     }
     if (!reader_done(&r))
         return FAILURE_ARGUMENT;
-    if (count_tags(contents(ret_map)) > METADATA_TAGS)
-        return FAILURE_TAGS;
-    if (slice_equal(contents(ret_map), old))
-        return 0;
-    unsigned code = ret_map->size > old.size ? admit(b, q, ret_map->size - old.size) : 0;
+    return count_tags(contents(ret_map)) > METADATA_TAGS ? FAILURE_TAGS : 0;
+}
+
+unsigned
+broker_metadata_check(struct slice map, struct slice changes)
+{
+    struct bytes result = {0};
+    unsigned code = apply_changes(map, changes, &result);
+    bytes_fini(&result);
+    return code;
+}
+
+unsigned
+broker_metadata_prepare(const struct broker *b,
+                        const struct queue *q,
+                        struct slice changes,
+                        struct bytes *ret_map)
+{
+    struct slice old = metadata_slice(q == NULL ? NULL : q->metadata);
+    unsigned code = apply_changes(old, changes, ret_map);
+    if (code != 0 || slice_equal(contents(ret_map), old))
+        return code;
+    code = ret_map->size > old.size ? admit(b, q, ret_map->size - old.size) : 0;
     return code != 0 ? code : change_rate_admit(b, q, ret_map->size);
 }
 

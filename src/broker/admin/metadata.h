@@ -29,6 +29,10 @@ unsigned broker_metadata_prepare(const struct broker *b,
                                  struct slice changes,
                                  struct bytes *ret_map) MUST_USE;
 
+/* Returns 0 or the error of broker_metadata_prepare() for these changes to `map`, without the
+ * checks of memory, disk space and the change rate. Has no effect. */
+unsigned broker_metadata_check(struct slice map, struct slice changes) MUST_USE;
+
 /* Replaces the metadata of q with a map from broker_metadata_prepare(), unless the two are equal.
  * The queue keeps its current struct dead_grant and METADATA_LEFT_IN.
  * Returns the number of the batch whose commit the reply must wait for. */

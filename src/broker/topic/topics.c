@@ -156,9 +156,8 @@ new_id(struct broker *b, uint16_t slot)
     return subscription_id_from_mask(mask);
 }
 
-/* Returns the number of subscriptions for this queue name, which can outlive their queue. */
-static uint32_t
-count_subscriptions(const struct state *s, struct slice queue)
+uint32_t
+topics_count_subscriptions(const struct state *s, struct slice queue)
 {
     const struct queue *q = state_queue_by_name(s, queue);
     if (q != NULL)
@@ -187,7 +186,7 @@ plan_subscription(struct broker *b,
     if (subscription_find(topic, queue) != NULL)
         return FAILURE_BOUND;
     if (topic->topic->subscription_count >= LIMIT_SUBSCRIPTIONS ||
-        count_subscriptions(b->state, queue) >= LIMIT_QUEUE_SUBSCRIPTIONS)
+        topics_count_subscriptions(b->state, queue) >= LIMIT_QUEUE_SUBSCRIPTIONS)
         return FAILURE_SUBSCRIPTIONS;
     if (from_ms != 0 && !topic_reaches_back(b, topic, from_ms))
         return FAILURE_RANGE;

@@ -74,6 +74,9 @@ topics_check_queue(const struct broker *b, const struct queue_spec *spec, uint32
  * FAILURE_QUOTA_QUEUES. */
 unsigned topics_admit_bindings(const struct broker *b, uint32_t count) MUST_USE;
 
+/* Returns the number of subscriptions for this queue name, which can outlive their queue. */
+uint32_t topics_count_subscriptions(const struct state *s, struct slice queue);
+
 /* --- Private to src/broker --- */
 
 /* Creates a subscription to `topic`, which may be NULL, from the validated fields of an

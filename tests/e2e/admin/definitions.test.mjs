@@ -239,6 +239,22 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
   assert.match(err, patterns[0]);
 });
 
+test("the checks add the file's subscriptions and tags to what a queue already has", async () => {
+  const file = { topics: {}, subscriptions: {} };
+  for (let i = 0; i < 10000; i++) [file.topics[`t${i}`], file.subscriptions[`t${i}`]] = [{}, { cms: {} }];
+  file.subscriptions.t5.failed = {};
+  await refused(file, /^.*json:\d+: subscriptions.t9999.cms: .*at most 10000 subscriptions/);
+
+  const Attributes = { Policy: JSON.stringify({ Id: "x".repeat(20400), Statement: [] }) };
+  const request = sqsRequest(cluster.info.access_key, "CreateQueue", { QueueName: "tagged", Attributes });
+  const created = await HttpConnection.once(cluster.info.nodes[0].sqs, request);
+  assert.equal(created.status, 200, created.text);
+  const wide = (i, length) => String.fromCodePoint(0x20000 + i).repeat(length);
+  const tags = Object.fromEntries(Array.from({ length: 50 }, (_, i) => [wide(i, 128), wide(i, 256)]));
+  await refused({ queues: { earlier: {}, tagged: { tags } } }, /json:\d+: queues.tagged: .*96 KiB/);
+  ctl("queue delete tagged --yes");
+});
+
 test("a changed secret is replaced, and a new key without one cannot log in", async () => {
   writeFileSync(join(dir, "shop.secret"), "second-PRIVATE\n");
   const keys = { shop: { allow: "orders:publish", "secret-file": "shop.secret" }, later: { allow: "*:inspect" } };

@@ -367,9 +367,10 @@ plan_tags(struct item *item, struct queue_plan *plan)
         metadata_put_change(&plan->tag_changes, METADATA_SET, METADATA_TAG, key, value);
     }
     (void)item_at(item, NULL, NULL);
-    item->is_changed |= plan->tag_changes.size > 0;
-    return plan->tag_changes.size == 0 ||
-           caller_require(item->command, ACCESS_TO_SET, plan->stored_name);
+    struct slice changes = slice_of(plan->tag_changes.data, plan->tag_changes.size);
+    item->is_changed |= changes.size > 0;
+    return changes.size == 0 || (caller_require(item->command, ACCESS_TO_SET, plan->stored_name) &&
+                                 item_check_code(item, broker_metadata_check(map, changes)));
 }
 
 static bool

@@ -106,6 +106,8 @@ change(struct item *item, const struct subscription *old, const struct subscript
     uint32_t count = topic.queue != NULL ? topic.queue->topic->subscription_count : 0;
     if (old == NULL && count + item_tally(item, TALLY_SIBLINGS, 1) > LIMIT_SUBSCRIPTIONS)
         return item_check_code(item, FAILURE_SUBSCRIPTIONS);
+    if (item->is_dry_run && old == NULL)
+        item->bindings = topics_count_subscriptions(item->state, slice_from_text(item->name)) + 1;
     if (item->is_dry_run)
         return old != NULL ||
                item_check_code(

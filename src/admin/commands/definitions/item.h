@@ -40,7 +40,8 @@ struct item {
     struct json_writer *w; /* Writes to the open array of the item's changes. */
     bool is_new;
     bool is_changed;
-    bool is_operator; /* See "operator" in sections.c. */
+    bool is_operator;  /* See "operator" in sections.c. */
+    uint32_t bindings; /* See "bindings" in sections.c. */
 };
 
 /* One kind of object, which has one section of the file. */

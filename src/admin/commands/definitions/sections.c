@@ -8,7 +8,8 @@
  * `definitions batch` takes {"items":[...],"tally":[...]}. An item has "section", "first" if it is
  * the first of its parent, and the inputs of struct item. Without "definition", it is a deletion.
  * The reply has the new tally, and "results" for as many items as fit in one turn. A real run
- * ends at the first error. */
+ * ends at the first error. In a dry run, the result of a new subscription has "bindings", the number
+ * of subscriptions that its queue has after adding only this one. */
 #include "admin/command.h"
 #include "admin/commands/definitions/item.h"
 #include "admin/commands/table.h"
@@ -72,6 +73,8 @@ item_done_cb(void *ctx, struct command *command)
                         : item->is_new                        ? "create"
                                                               : "change");
     }
+    if (item->bindings > 0)
+        json_put_u64(w, "bindings", item->bindings);
     if (item->is_operator)
         json_put_bool(w, "operator", true);
     json_object_end(w);

@@ -4,6 +4,7 @@
  * that finds no error, apply stores what differs, and then deletes. Each object changes on its own,
  * so a repeated command completes an interrupted one. */
 #include "base/file.h"
+#include "base/limits.h"
 #include "base/mem.h"
 #include "base/text/plural.h"
 #include "base/text/printable.h"
@@ -244,6 +245,7 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
     if (!json_tree_has(result, "action"))
         return true;
     d->is_changed = true;
+    d->bindings = (uint32_t)strtoul(json_tree_get(result, "bindings")->text, NULL, 10);
     r->has_changed_keys |= d->section->has_secrets;
     if (pass->is_dry_run == r->is_diff && !d->is_reported) {
         d->is_reported = true;
@@ -324,10 +326,43 @@ check_references(struct run *r, const struct definition *d)
     }
 }
 
+static int
+compare_bindings_cb(const void *left, const void *right)
+{
+    const struct definition *a = left, *b = right;
+    int order = strcmp(a->node->key, b->node->key);
+    return order != 0 ? order : strcmp(a->parent, b->parent);
+}
+
+/* Adds up the new subscriptions of each queue, which the leader sees only by topic. */
+static void
+check_bindings(struct run *r)
+{
+    struct bytes copies = {0};
+    for (size_t i = 0; i < r->file.count; i++)
+        if (r->file.items[i].bindings > 0)
+            bytes_put(&copies, &r->file.items[i], sizeof r->file.items[i]);
+    struct definition *added = (void *)copies.data;
+    size_t count = copies.size / sizeof *added;
+    if (count > 0)
+        qsort(added, count, sizeof *added, compare_bindings_cb);
+    for (size_t i = 0, first = 0; i < count; i++) {
+        if (strcmp(added[i].node->key, added[first].node->key) != 0)
+            first = i;
+        if (added[i].bindings + (i - first) > LIMIT_QUEUE_SUBSCRIPTIONS)
+            fail_at(r, &added[i], NULL, CTL_REFUSED,
+                    "a queue can have at most %d subscriptions: use another queue, or unbind some "
+                    "first",
+                    LIMIT_QUEUE_SUBSCRIPTIONS);
+    }
+    bytes_fini(&copies);
+}
+
 static void
 check(struct run *r)
 {
     run_pass(r, &r->file, true);
+    check_bindings(r);
     if (r->code == CTL_DONE && (r->is_diff || r->o->is_prune || r->has_changed_keys))
         r->code = definitions_fetch(&r->remote, true, &r->live);
     if (r->code != CTL_DONE)

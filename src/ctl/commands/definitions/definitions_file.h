@@ -38,6 +38,7 @@ struct definition {
     char *secret;                  /* Owned, or NULL. */
     bool is_first;                 /* True for the first object of its parent. */
     /* The state of a diff or apply. */
+    uint32_t bindings; /* The leader's "bindings" for a new subscription, otherwise 0. */
     bool is_selected;
     bool is_changed;
     bool is_reported;
