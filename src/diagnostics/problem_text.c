@@ -342,9 +342,11 @@ key_expiry(struct problem_text *s, const struct problem_subject *of)
 static void
 definitions_failed(struct problem_text *s, const struct problem_subject *of)
 {
+    (void)of;
     bytes_put_text(&s->text, "The node could not apply its definitions file at startup.");
     bytes_put_text(&s->cause, "Some or all of the changes in the file are missing.");
-    advise(s, of, "Read the node's standard error, remove the cause and restart the node.");
+    bytes_put_text(&s->next,
+                   "Read the node's standard error, remove the cause and restart the node.");
 }
 
 static void
