@@ -245,7 +245,10 @@ test("the checks add the file's subscriptions and tags to what a queue already h
   file.subscriptions.t5.failed = {};
   await refused(file, /^.*json:\d+: subscriptions.t9999.cms: .*at most 10000 subscriptions/);
 
-  const Attributes = { Policy: JSON.stringify({ Id: "x".repeat(20400), Statement: [] }) };
+  const Attributes = {
+    Policy: JSON.stringify({ Id: "x".repeat(20400), Statement: [] }),
+    KmsMasterKeyId: "k".repeat(1000),
+  };
   const request = sqsRequest(cluster.info.access_key, "CreateQueue", { QueueName: "tagged", Attributes });
   const created = await HttpConnection.once(cluster.info.nodes[0].sqs, request);
   assert.equal(created.status, 200, created.text);

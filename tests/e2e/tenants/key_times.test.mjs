@@ -115,8 +115,10 @@ test("max-connections of an expired key still applies to the passwords of its qu
   const login = { ...logins.publisher, role: "publisher", queuetype: "distribute" };
   succeeds(await first.ask(login));
   assert.equal((await second.ask({ ...login, body: "x", durability: 1 })).code, 670);
+  assert.equal((await api.ok("queue/show", { name: "owned" })).messages, 0);
   await first.drop();
   await second.drop();
+  await api.ok("key/delete", { name: "owner" });
 });
 
 test("a key keeps its expiry in a move, and in a backup without secrets", async () => {
