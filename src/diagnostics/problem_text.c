@@ -329,7 +329,7 @@ key_expiry(struct problem_text *s, const struct problem_subject *of)
         bytes_printf(&s->text, "The access key '%.*s' expired %s ago.", (int)key->id.size,
                      (const char *)key->id.data, phrase_duration(wall_ms - key->expires_ms).text);
     if (count > 1)
-        bytes_printf(&s->text, " In total, %u keys have expired or will soon.", count);
+        bytes_printf(&s->text, " In total, %u keys have just expired or will soon.", count);
     bytes_put_text(
         &s->cause,
         "The clients of an expired key are rejected, and its schedules and subscriptions stop.");
@@ -337,6 +337,16 @@ key_expiry(struct problem_text *s, const struct problem_subject *of)
         &s->next,
         "See 'holdfastctl key list'. Extend a key with 'holdfastctl key set KEY --expires 90d', "
         "or delete it.");
+}
+
+static void
+definitions_failed(struct problem_text *s, const struct problem_subject *of)
+{
+    (void)of;
+    bytes_put_text(&s->text, "The node could not apply its definitions file at startup.");
+    bytes_put_text(&s->cause, "Some or all of the changes in the file are missing.");
+    bytes_put_text(&s->next,
+                   "Read the node's standard error, remove the cause and restart the node.");
 }
 
 static void
@@ -392,6 +402,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_QUOTA] = quota_exceeded,
         [PROBLEM_CERTIFICATE] = certificate,
         [PROBLEM_KEY_EXPIRY] = key_expiry,
+        [PROBLEM_DEFINITIONS] = definitions_failed,
         [PROBLEM_ARCHIVE] = archive,
         [PROBLEM_BACKLOG_MISSING] = backlog_missing,
     };

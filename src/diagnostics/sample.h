@@ -142,6 +142,8 @@ enum health {
     HEALTH_QUOTA_OTHERS,
     HEALTH_WAIT,      /* An enum node_wait. */
     HEALTH_WAIT_PEER, /* The member that HEALTH_WAIT refers to, or 0. */
+    /* 1 if the node could not apply its definitions file at startup, otherwise 0. */
+    HEALTH_DEFINITIONS_FAILED,
     HEALTH_COUNT
 };
 
@@ -167,7 +169,7 @@ struct cluster_sample {
     struct backup_status backup;
     uint32_t voters;
     uint32_t voters_connected;
-    uint32_t expiring_keys; /* The access keys that have expired or will soon. */
+    uint32_t expiring_keys; /* The access keys that have just expired or will soon. */
     uint32_t node_count;
     struct node_sample nodes[LIMIT_PEERS];
 };

@@ -91,6 +91,7 @@ async function applyWithHook(content, hook, ...args) {
   return definitions("apply", write(content), "--socket", relay.address(), ...args).finally(() => relay.close());
 }
 
+const startupProblem = () => ctl("problems").problems.find(({ kind }) => kind === "definitions-failed");
 const isReady = async (id) => (await fetch(new URL("/readyz", cluster.info.nodes[id - 1].metrics))).ok;
 
 before(async () => {
@@ -236,6 +237,25 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
   const { code, out, err } = await dev(["--", "echo", "started"], { HOLDFAST_DEFINITIONS: write(file) });
   assert.deepEqual([code, out], [1, ""]);
   assert.match(err, patterns[0]);
+});
+
+test("the checks add the file's subscriptions and tags to what a queue already has", async () => {
+  const file = { topics: {}, subscriptions: {} };
+  for (let i = 0; i < 10000; i++) [file.topics[`t${i}`], file.subscriptions[`t${i}`]] = [{}, { cms: {} }];
+  file.subscriptions.t5.failed = {};
+  await refused(file, /^.*json:\d+: subscriptions.t9999.cms: .*at most 10000 subscriptions/);
+
+  const Attributes = {
+    Policy: JSON.stringify({ Id: "x".repeat(20400), Statement: [] }),
+    KmsMasterKeyId: "k".repeat(1000),
+  };
+  const request = sqsRequest(cluster.info.access_key, "CreateQueue", { QueueName: "tagged", Attributes });
+  const created = await HttpConnection.once(cluster.info.nodes[0].sqs, request);
+  assert.equal(created.status, 200, created.text);
+  const wide = (i, length) => String.fromCodePoint(0x20000 + i).repeat(length);
+  const tags = Object.fromEntries(Array.from({ length: 50 }, (_, i) => [wide(i, 128), wide(i, 256)]));
+  await refused({ queues: { earlier: {}, tagged: { tags } } }, /json:\d+: queues.tagged: .*96 KiB/);
+  ctl("queue delete tagged --yes");
 });
 
 test("a changed secret is replaced, and a new key without one cannot log in", async () => {
@@ -388,6 +408,7 @@ test("a node of a cluster is not ready while it loads its file, and survives a w
   for (const url of [sqs, sqs_tls, admin]) await until(async () => (await check(url)) === 200);
   await until(() => isReady(2));
   assert.match(cluster.run("logs", "2"), /definitions\.failed/);
+  assert.equal((await until(startupProblem)).node, 2);
 });
 
 test("a restart does not undo a revocation, but applies a key that has changed in the file", async () => {
@@ -402,6 +423,7 @@ test("a restart does not undo a revocation, but applies a key that has changed i
   };
   keys.renewed = { allow: key.allow, "secret-file": write("old-PRIVATE") };
   await restart();
+  await until(() => !startupProblem());
   ctl("key delete deleted --yes");
   const { secret } = ctl("key rotate rotated --yes");
   writeFileSync(keys.renewed["secret-file"], "new-PRIVATE");
