@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Boots one host of the setup drill. The caller starts this script as process 1 of new mount, PID, network, IPC, UTS and
+# Boots one host for site.mjs. The caller starts this script as process 1 of new mount, PID, network, IPC, UTS and
 # cgroup namespaces, and the script ends by executing systemd.
 #
 #   host.sh DIRECTORY NAME
@@ -17,11 +17,12 @@ if [[ ! -e $root/etc/holdfast-drill ]]; then
     units=$root/lib/systemd/system
     rm -rf "$root"/etc/systemd/system/* "$root"/lib/systemd/system-generators "$units" "$root"/{etc,var/lib}/holdfast
     mkdir -p "$units/sysinit.target.wants"
-    cp /lib/systemd/system/systemd-journald.{service,socket} "$units"
+    cp /lib/systemd/system/systemd-journald{.service,.socket,-dev-log.socket} "$units"
     ln -s ../systemd-journald.service "$units/sysinit.target.wants"
-    printf '[Unit]\nDefaultDependencies=no\n' | tee "$units"/{sysinit,basic}.target >/dev/null
-    printf '[Unit]\nWants=sysinit.target basic.target\n' >"$units/multi-user.target"
+    printf '[Unit]\nDefaultDependencies=no\n' | tee "$units"/{sysinit,basic,timers}.target >/dev/null
+    printf '[Unit]\nWants=sysinit.target basic.target timers.target\n' >"$units/multi-user.target"
     cp -r "$dir/../files/." "$root"
+    rm -f "$root/usr/sbin/policy-rc.d" # In a container image, it forbids packages to start or stop services.
     touch "$root/etc/holdfast-drill"
 fi
 
