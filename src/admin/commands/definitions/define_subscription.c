@@ -153,7 +153,8 @@ define_cb(struct item *item)
                          "the topic's name must not begin with '" TOPIC_NAME_PREFIX
                          "' or '" RESERVED_PREFIX "'");
     bool is_done = item_read(item, "subscription", "bind", members) &&
-                   caller_require(item->command, ACCESS_TO_SEE, item->name) &&
+                   ((old != NULL && caller_may_see_subscription(item->command, old)) ||
+                    caller_require(item->command, ACCESS_TO_SEE, item->name)) &&
                    command_read_subscription_options(item->command, &options, &filter);
     if (is_done) {
         compare(item, old, &options);
@@ -186,4 +187,7 @@ remove_cb(struct item *item)
 }
 
 const struct section SECTION_SUBSCRIPTIONS = {
-    "subscriptions", {.index = NAMES_OF_SUBSCRIPTIONS, .rows_cb = rows_cb}, define_cb, remove_cb};
+    "subscriptions",
+    {.index = NAMES_OF_SUBSCRIPTIONS, .follows_topics = true, .rows_cb = rows_cb},
+    define_cb,
+    remove_cb};
