@@ -13,10 +13,12 @@
 #include "base/file.h"
 #include "base/json/json.h"
 #include "base/now.h"
+#include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/setup_dir.h"
 #include "ctl/transport/holdfastd.h"
+#include "ctl/transport/socket.h"
 
 #include <openssl/x509v3.h>
 
@@ -653,10 +655,33 @@ apply_to_service(struct install *in)
     return code;
 }
 
+/* Returns true if the new node reports on its control socket that it serves clients. An open port
+ * does not show that, because the ports also answer health checks. */
+static bool
+is_ready(const struct install *in)
+{
+    char path[PATH_MAX];
+    struct options local = *in->o;
+    struct control_reply status = {0};
+    struct json_object parsed;
+    setup_config_get((const char *)in->new_config.data, "control-socket", path);
+    local.socket = path;
+    memset(local.given, 0, sizeof local.given);
+    json_object_init(&parsed);
+    ctl_silence(&local, true);
+    bool is_serving =
+        control_request(&local, 2, (const char *[]){"cluster", "status"}, &status) == CTL_DONE &&
+        reply_parse(slice_of(status.json.data, status.json.size), &parsed) &&
+        reply_bool(&parsed, "ready");
+    ctl_silence(&local, false);
+    json_object_fini(&parsed);
+    control_reply_fini(&status);
+    return is_serving;
+}
+
 /* If this command has started the last of the initial members, waits until the node serves
- * clients, so that the operator's next command finds a cluster. A node opens its SQS port
- * only when it is ready. A timeout is not an error, because a node that has lost its disk
- * can take much longer to fetch its data. */
+ * clients, so that the operator's next command finds a cluster. A timeout is not an error,
+ * because a node that has lost its disk can take much longer to fetch its data. */
 static void
 wait_until_ready(struct install *in)
 {
@@ -664,12 +689,7 @@ wait_until_ready(struct install *in)
         in->absent.size > 0)
         return;
     uint64_t deadline_ms = now_monotonic_ms() + READY_TIMEOUT_MS;
-    unsigned port = setup_config_port(in->bundle.text[BUNDLE_SETTINGS], "sqs-tls-listen");
-    while (!in->is_late) {
-        struct probe p = setup_probe("127.0.0.1", port, in->bundle.text[BUNDLE_SERVER_PEM]);
-        X509_free(p.cert);
-        if (p.result == PROBE_ANSWERED)
-            return;
+    while (!in->is_late && !is_ready(in)) {
         in->is_late = now_monotonic_ms() >= deadline_ms;
         (void)poll(NULL, 0, POLL_INTERVAL_MS);
     }

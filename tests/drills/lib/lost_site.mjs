@@ -73,6 +73,13 @@ const eventually = (condition) => until(condition, 120000, 200);
 const restoreNode = (id, backup) =>
   `${backup} | cat holdfast-cluster/${name(id)}.bundle - | ssh root@${name(id)} holdfastctl setup install -`;
 
+/** Runs commandFor(ID) for each node, and checks that the last command waits until its node is ready. */
+async function installAll(commandFor) {
+  for (const id of NODES) assert.doesNotMatch(await operate(commandFor(id)), /not ready/);
+  assert.equal(JSON.parse(await must(on(NODES.at(-1), "holdfastctl --json cluster status"))).ready, true);
+  await whole(...NODES);
+}
+
 async function startBalancer() {
   await must(`${on(BALANCER, "cat >/etc/systemd/system/haproxy.service")} </lib/systemd/system/haproxy.service`);
   await operate(
@@ -240,8 +247,7 @@ async function setUp() {
       `holdfastctl setup create ${NODES.map(name).join(" ")} --dns ${MQ} ` +
         `--set proxy-protocol-from=10.98.0.${BALANCER} --set resident-bytes=1048576`,
     );
-    for (const id of NODES) await operate(install(id));
-    await whole(...NODES);
+    await installAll(install);
     await startBalancer();
   });
   await step("the definitions are applied", async () => {
@@ -325,8 +331,7 @@ async function restore() {
       (backup) => restoreNode(1, backup),
       () => files(1),
     );
-    for (const id of NODES) await operate(restoreNode(id, DECRYPT));
-    await whole(...NODES);
+    await installAll((id) => restoreNode(id, DECRYPT));
     assert.deepEqual([key(), ca()], credentials);
   });
   await step("the definitions are unchanged", async () => {
