@@ -42,7 +42,7 @@ describe("the console", () => {
   it("signs in only with a valid key, and stores the secret in no browser storage", async () => {
     await tab.sees("holdfastctl key create");
     await tab.submitKey({ id: "local", secret: "wrong" });
-    await tab.sees("The key id or secret is incorrect.");
+    await tab.sees("The key id or secret is incorrect, or the key has expired.");
     await tab.examine("sign-in");
     await tab.signIn(cluster.info.access_key);
     await page.reload();
@@ -799,6 +799,9 @@ describe("the console", () => {
         await tab.sees(/Connection lost\. The data is from \d\d:\d\d:\d\d/);
         assert.ok(await tab.button("New queue").isDisabled());
         await tab.examine(`lost-${fault}`);
+        await tab.visit("nodes", /state of the nodes is unknown.* was leader/);
+        assert.doesNotMatch(await tab.front.innerText(), /In sync|tolerates/);
+        await tab.visit("queues", "Connection lost");
       } finally {
         await cluster.command(repair, String(served.id));
       }

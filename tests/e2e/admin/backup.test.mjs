@@ -108,6 +108,7 @@ test(
     admin.drop();
     publisher.drop();
     shared.schedule = cluster.ctl(leader, ..."schedule create s --queue demo --every 1d --body x".split(" "));
+    shared.key = cluster.ctl(leader, ..."key create ended --allow demo:publish --expires now".split(" "));
     const load = publishing();
     for (const [name, id] of [
       ["of-follower", follower],
@@ -335,6 +336,8 @@ test(
     assert.deepEqual(cluster.ctl(1, "schedule", "show", "s"), shared.schedule);
     // This backup was the cluster's first, so its state has no record of one.
     assert.ok(cluster.ctl(1, "status").backup.age_ms < 600000);
+    const { created_ms, expires_ms } = cluster.ctl(1, "key", "show", "ended");
+    assert.deepEqual([created_ms, expires_ms], [shared.key.created_ms, shared.key.expires_ms]);
     assert.match((await admin.ask({ cmd: "getdlqmsgs", after: "", count: 10 })).csv, new RegExp(`^${shared.dead},`));
     const bodies = new Set();
     const subscriber = await until(() => cluster.subscriber(200, { node: 2 }));
