@@ -344,6 +344,9 @@ cluster_peer(const struct cluster *c, uint64_t peer, struct cluster_peer_info *r
     *ret_info = *peer_info(p);
     ret_info->is_relayed = relay_is_used(&c->relay, peer);
     uint64_t heard_ms = inbound_heard_ms(&c->inbound, peer);
+    /* The link from a hung peer is closed after 10 s, but the link to it can stay up longer. */
+    if (heard_ms == 0 && ret_info->is_connected)
+        heard_ms = peer_up_ms(p);
     ret_info->is_silent =
         heard_ms != 0 && keepalive_is_overdue(heard_ms, c->relay.resumed_ms, c->relay.ticked_ms);
     return ST_OK;

@@ -489,6 +489,12 @@ peer_id(const struct peer *p)
     return p->info.id;
 }
 
+uint64_t
+peer_up_ms(const struct peer *p)
+{
+    return p->up_ms;
+}
+
 const struct cluster_peer_info *
 peer_info(const struct peer *p)
 {

@@ -69,6 +69,9 @@ uint64_t peer_id(const struct peer *p);
 
 /* Returns the peer's current information, which is valid until the peer is closed. */
 const struct cluster_peer_info *peer_info(const struct peer *p);
+
+/* Returns the loop time at which the link to the peer last came up. */
+uint64_t peer_up_ms(const struct peer *p);
 /* Updates the peer's information from a hello that arrived on an inbound or outbound
  * link. */
 void peer_apply_hello(struct peer *p, const struct frame_hello *hello);
