@@ -73,6 +73,16 @@ groups:
           description: Check the last log lines before each restart, especially node.fatal and disk.damaged.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-node-does-not-start
 
+      # `holdfastctl backup expect` sets the threshold. The range keeps the alert firing during a failover.
+      - alert: HoldfastBackupOverdue
+        expr: sum(max_over_time(holdfast_problems{kind="backup-overdue"}[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster has no recent good backup
+          description: holdfastctl status shows the age of the last one, and journalctl -u holdfast-backup shows why the job fails.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-backup-is-overdue
+
       - alert: HoldfastCertificateExpires
         expr: holdfast_certificate_not_after_seconds - time() < 14 * 86400
         labels: {severity: warning}
@@ -268,6 +278,15 @@ groups:
           summary: Tenant {{ $labels.tenant }} keeps exceeding {{ $labels.quota }}
           description: Its requests are being rejected. holdfastctl key show shows the usage of an access key, and holdfastctl key set raises its quotas.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-quota-is-exceeded
+
+      - alert: HoldfastKeyExpiry
+        expr: sum(holdfast_problems{kind="key-expiry"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An access key expires soon or has expired
+          description: holdfastctl key list shows the expiry and the last use of each key.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#an-access-key-expires
 
       - alert: HoldfastLookAheadFull
         expr: sum(holdfast_problems{kind="look-ahead"}) > 0

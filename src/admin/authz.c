@@ -32,6 +32,9 @@ log_in(struct command *command)
         return false;
     }
     command->login->key = *key;
+    /* A person's access ends with the membership of a group. */
+    if (command->actor.person[0] != '\0' && !key->quotas.is_exempt)
+        command->login->key.is_temporary = true;
     command->grant.credential = access_login_credential(key, given);
     return true;
 }
@@ -109,6 +112,12 @@ caller_controlling_topic(const struct command *command, const struct queue *q, u
 }
 
 bool
+caller_may_get_passwords(const struct command *command)
+{
+    return command->caller == NULL || !command->caller->is_temporary;
+}
+
+bool
 caller_may_see(const struct command *command, const struct queue *q)
 {
     const struct subscription *sub = NULL;
@@ -161,10 +170,7 @@ caller_require(struct command *command, uint8_t permissions, const char *name)
         record_check(&command->grant, permissions, name);
         return true;
     }
-    const char *min = (permissions & ACCESS_PUBLISH) != 0   ? "publish"
-                      : (permissions & ACCESS_INSPECT) != 0 ? "inspect"
-                      : (permissions & ACCESS_MANAGE) != 0  ? "manage"
-                                                            : "admin";
+    const char *min = access_take_permission(&permissions);
     command_refuse(command, FAILURE_DENIED, "this command requires the %s permission on '%s'", min,
                    name);
     return false;

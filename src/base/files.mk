@@ -23,6 +23,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/reserved_name.h \
 	src/base/status.c src/base/status.h \
 	src/base/tls/tls_pace.c src/base/tls/tls_pace.h \
+	src/base/user/owner.c src/base/user/owner.h \
 	src/base/uuid.c src/base/uuid.h \
 	src/base/version.c src/base/version.h \
 	src/base/container/heap.c src/base/container/heap.h \
@@ -32,9 +33,11 @@ src_base_libbase_a_SOURCES = \
 	src/base/container/tree.c src/base/container/tree.h \
 	src/base/json/json.c src/base/json/json_lexer.h src/base/json/json_number.c src/base/json/json_write.c \
 	src/base/json/json.h \
+	src/base/json/json_tree.c src/base/json/json_tree.h src/base/json/json_yajl.h \
 	src/base/json/json_walk.c src/base/json/json_walk.h \
 	src/base/text/calendar.c src/base/text/calendar.h \
 	src/base/text/cron.c src/base/text/cron.h \
+	src/base/text/ip.c src/base/text/ip.h \
 	src/base/text/job_id.c src/base/text/job_id.h \
 	src/base/text/mask.c src/base/text/mask.h \
 	src/base/text/nearest.c src/base/text/nearest.h \

@@ -44,10 +44,12 @@ enum key_type {
      * supplies the value of the key in the preceding row of KEYS, here
      * cluster-token. */
     KEY_SECRET_FILE,
+    KEY_TEXT_LIST, /* Text whose repeated lines are joined with commas. */
     KEY_NUMBER,
     KEY_SWITCH,
     KEY_LISTEN,
     KEY_MEMBERS,
+    KEY_NETWORKS,
     KEY_LEVEL,
     KEY_FORMAT,
 };
@@ -87,6 +89,7 @@ static const struct key KEYS[] = {
     {"initial-admin-key", KEY_ACCESS_KEY, offsetof(struct config, initial_admin_key), 0, 0, false},
     {"initial-admin-key-file", KEY_SECRET_FILE, offsetof(struct config, initial_admin_key_file), 0,
      0, false},
+    TEXT_KEY("one-time-admin-key-file", one_time_key_file, false),
     {"initial-cluster", KEY_MEMBERS, offsetof(struct config, initial_cluster), 0, 0, true},
     TEXT_KEY("data-dir", data_dir, true),
     {"cluster-listen", KEY_ADDRESS, offsetof(struct config, cluster_listen), 0, 0, true},
@@ -96,6 +99,9 @@ static const struct key KEYS[] = {
     {"auto-init", KEY_SWITCH, offsetof(struct config, is_auto_init), 0, 0, false},
     {"auto-create", KEY_SWITCH, offsetof(struct config, auto_create), 0, 0, false},
     {"allow-plaintext", KEY_SWITCH, offsetof(struct config, allow_plaintext), 0, 0, false},
+    {"proxy-protocol-from", KEY_NETWORKS, offsetof(struct config, proxy_protocol_from), 0, 0,
+     false},
+    {"forwarded-for-from", KEY_NETWORKS, offsetof(struct config, forwarded_for_from), 0, 0, false},
     TEXT_KEY("sqs-cors-origin", sqs_cors_origin, false),
     TEXT_KEY("metrics-listen", metrics_listen, false),
     TEXT_KEY("control-socket", control_socket, false),
@@ -106,7 +112,10 @@ static const struct key KEYS[] = {
     TEXT_KEY("cluster-key", cluster_key, true),
     {"default-queue", KEY_QUEUE, offsetof(struct config, default_queue), 0, 0, false},
     TEXT_KEY("queue-domain", queue_domain, false),
+    TEXT_KEY("definitions", definitions, false),
     TEXT_KEY("allowed-origins", allowed_origins, false),
+    TEXT_KEY("sign-in-key", sign_in_key, false),
+    {"sign-in-groups", KEY_TEXT_LIST, offsetof(struct config, sign_in_groups), 0, 0, false},
     TEXT_KEY("log-file", log_file, false),
     TEXT_KEY("boot-id-file", boot_id_file, false),
     TEXT_KEY("instance-type", instance_type, false),
@@ -235,6 +244,17 @@ parse_listen(struct config_listen *l, char *text)
     return true;
 }
 
+static bool
+parse_networks(struct ip_networks *networks, char *text)
+{
+    char *rest = text[0] == '\0' ? NULL : text;
+    char *item;
+    while ((item = strsep(&rest, ",")) != NULL)
+        if (!ip_networks_add(networks, slice_from_text(trim(item))))
+            return false;
+    return true;
+}
+
 /* Records an error that names the invalid value and the expected form. Returns
  * false. */
 static bool
@@ -248,6 +268,7 @@ reject_value(struct reading *r, const struct key *key, const char *value)
         [KEY_SWITCH] = "yes or no",
         [KEY_LISTEN] = "IP:PORT or a list of them",
         [KEY_MEMBERS] = "a list of ID=HOST:PORT",
+        [KEY_NETWORKS] = "up to 32 IP addresses or networks such as 192.0.2.0/24, but not /0",
         [KEY_LEVEL] = "error, warn, info or debug",
         [KEY_FORMAT] = "logfmt or json",
     };
@@ -349,6 +370,17 @@ set_secret_file(struct reading *r, const struct key *file_key, const char *path)
     return is_valid;
 }
 
+static void
+append_text(char **field, const char *value)
+{
+    struct bytes text = {0};
+    if (*field != NULL)
+        bytes_printf(&text, "%s,", *field);
+    bytes_put(&text, value, strlen(value) + 1);
+    mem_free(*field);
+    *field = (char *)text.data;
+}
+
 static bool
 is_label(const char *text)
 {
@@ -372,6 +404,10 @@ set_key(struct reading *r, const struct key *key, const char *value)
     case KEY_SECRET_FILE:
         mem_free(scratch);
         return set_secret_file(r, key, value);
+    case KEY_TEXT_LIST:
+        append_text(field, value);
+        is_valid = true;
+        break;
     case KEY_ADDRESS:
     case KEY_QUEUE:
     case KEY_LABEL:
@@ -395,6 +431,9 @@ set_key(struct reading *r, const struct key *key, const char *value)
         break;
     case KEY_MEMBERS:
         is_valid = parse_members(field, scratch);
+        break;
+    case KEY_NETWORKS:
+        is_valid = parse_networks(field, scratch);
         break;
     case KEY_LEVEL:
         is_valid = log_level_parse(value, field) == ST_OK;
@@ -454,7 +493,8 @@ set_value(struct reading *r, const char *name, const char *value)
         enum source earlier = r->key_sources[row];
         if (earlier != SOURCE_NONE && earlier != r->source)
             return true;
-        if (earlier != SOURCE_NONE && KEYS[i].type != KEY_LISTEN && KEYS[i].type != KEY_MEMBERS)
+        if (earlier != SOURCE_NONE && KEYS[i].type != KEY_LISTEN && KEYS[i].type != KEY_MEMBERS &&
+            KEYS[i].type != KEY_NETWORKS && KEYS[i].type != KEY_TEXT_LIST)
             return fail(r, "%s is set more than once%.0s", KEYS[row].name, "");
         r->key_sources[row] = r->source;
         return set_key(r, &KEYS[i], value);
@@ -625,6 +665,19 @@ config_read(const char *path, char *error, size_t error_size, struct config **re
     return finish(&r, st, error, error_size, ret_config);
 }
 
+char *
+config_read_key_file(const char *path, char *error, size_t error_size)
+{
+    struct reading r = {.config = config_new(path), .source = SOURCE_PROGRAM};
+    char *key = NULL;
+    if (set_value(&r, "initial-admin-key-file", path))
+        key = mem_copy_text(r.config->initial_admin_key);
+    else /* The message begins with the name of the configuration key. */
+        (void)snprintf(error, error_size, "%s", r.what + strcspn(r.what, " ") + 1);
+    config_free(r.config);
+    return key;
+}
+
 enum status
 config_build(const char *name,
              const struct config_value *values,
@@ -660,7 +713,8 @@ config_free(struct config *c)
         return;
     for (size_t i = 0; i < KEY_COUNT; i++)
         if (KEYS[i].type == KEY_TEXT || KEYS[i].type == KEY_ADDRESS || KEYS[i].type == KEY_QUEUE ||
-            KEYS[i].type == KEY_LABEL || KEYS[i].type == KEY_SECRET_FILE)
+            KEYS[i].type == KEY_TEXT_LIST || KEYS[i].type == KEY_LABEL ||
+            KEYS[i].type == KEY_SECRET_FILE)
             mem_free(*text_field(c, &KEYS[i]));
         else if (KEYS[i].type == KEY_SECRET || KEYS[i].type == KEY_ACCESS_KEY)
             mem_free_secret(*text_field(c, &KEYS[i]));
@@ -806,10 +860,23 @@ check_origin(const struct config *c, char *error, size_t error_size)
     return ST_INVALID;
 }
 
+static enum status
+complete_sign_in(struct config *c, char *error, size_t error_size)
+{
+    set_default(&c->sign_in_key, "");
+    set_default(&c->sign_in_groups, "");
+    const char *problem = sign_in_config_parse(c->sign_in_key, c->sign_in_groups, &c->sign_in);
+    if (problem == NULL)
+        return ST_OK;
+    (void)snprintf(error, error_size, "%s: %s", c->file, problem);
+    return ST_INVALID;
+}
+
 enum status
 config_complete(struct config *c, char *error, size_t error_size)
 {
     if (check_members(c, error, error_size) != ST_OK ||
+        complete_sign_in(c, error, error_size) != ST_OK ||
         check_plaintext(c, error, error_size) != ST_OK ||
         check_origin(c, error, error_size) != ST_OK)
         return ST_INVALID;

@@ -11,6 +11,8 @@
 #define HF_CONFIG_CONFIG_H
 
 #include "base/log.h"
+#include "base/text/ip.h"
+#include "config/sign_in.h"
 #include "queue/settings.h"
 #include "raft/rlog.h"
 
@@ -71,6 +73,8 @@ struct config {
     char *initial_admin_key;  /* "ID:SECRET", or NULL. */
     /* The file that initial_admin_key was read from, or NULL. */
     char *initial_admin_key_file;
+    /* The file with an initial admin key that the node has yet to delete, or NULL. */
+    char *one_time_key_file;
     struct rlog_members initial_cluster;
     char *data_dir;
     struct config_listen listen[LISTENER_COUNT];
@@ -80,6 +84,8 @@ struct config {
     bool auto_create;
     bool is_auto_init;
     bool allow_plaintext;
+    struct ip_networks proxy_protocol_from;
+    struct ip_networks forwarded_for_from;
     char *sqs_cors_origin; /* If empty, CORS is disabled. */
     char *cluster_listen;
     /* NULL if disabled. A bare port is expanded to 127.0.0.1:PORT. */
@@ -92,7 +98,12 @@ struct config {
     char *cluster_key;
     char *default_queue;
     char *queue_domain;
+    char *definitions; /* The file that the node applies at startup, or NULL. */
     char *allowed_origins;
+    const struct http_filter *http_filter; /* Borrowed from --dev, and otherwise NULL. */
+    char *sign_in_key;
+    char *sign_in_groups;
+    struct sign_in_config sign_in; /* The parsed form of the previous two fields. */
     char *log_file;
     char *boot_id_file;
     char *instance_type;
@@ -119,6 +130,13 @@ struct config {
  * invalid. In both cases, error receives a message such as "FILE:LINE: reason". */
 enum status
 config_read(const char *path, char *error, size_t error_size, struct config **ret_config) MUST_USE;
+
+/* The permissions of an initial admin key. */
+#define CONFIG_ADMIN_RULES "*:publish,consume,inspect,manage,admin"
+
+/* Reads a file that contains ID:SECRET. The caller frees the key with mem_free_secret(). Returns
+ * NULL and writes a message to error if the file is unreadable or invalid. */
+char *config_read_key_file(const char *path, char *error, size_t error_size) MUST_USE;
 
 struct config_value {
     const char *key;

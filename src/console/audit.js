@@ -21,6 +21,7 @@ const ACTION_TEXTS = {
   "archive.trimmed": () => "freed disk space by trimming the archive of",
   "backlog.drop": (details) => `deleted ${count(details.count, "unreadable message")} from`,
   "backup.download": () => "downloaded a backup",
+  "backup.expect": ({ secs }) => (secs ? "set the maximum age of backups" : "stopped expecting backups"),
   "cluster.add": ({ node }) => `added node ${node}`,
   "cluster.invite": ({ node }) => `invited node ${node}`,
   "cluster.remove": ({ node }) => `removed node ${node}`,
@@ -60,7 +61,7 @@ const ACTION_TEXTS = {
   "topic.delete": () => "deleted the topic",
 };
 
-export const actor = ({ who, by }) => who ?? by ?? "unknown user";
+export const actor = ({ person, who, by }) => (person ? `${person} (${who})` : who) ?? by ?? "unknown user";
 export const describeAction = ({ action, details, name = "" }) =>
   `${ACTION_TEXTS[action]?.(details) ?? action} ${name}`;
 
@@ -140,7 +141,11 @@ export function auditScreen() {
               h("small", describeDetails(event)),
             ],
           },
-          { title: "Source", kind: "time mid", cell: ({ by, via }) => via && `${by} via ${via}` },
+          {
+            title: "Source",
+            kind: "time mid",
+            cell: ({ by, via, address }) => via && `${by} via ${via}${address ? ` from ${address}` : ""}`,
+          },
         ],
         rows: rows.slice(0, wanted),
         key: (event) => event.number,

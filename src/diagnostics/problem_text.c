@@ -166,6 +166,22 @@ time_skew(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+backup_overdue(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct backup_status *b = &of->cluster->backup;
+    if (b->last_ms == 0)
+        bytes_put_text(&s->text, "No backup has succeeded yet.");
+    else
+        bytes_printf(&s->text, "The last good backup is %s old.",
+                     duration(sample_age_ms(b->last_ms, of->now_ms)).text);
+    bytes_printf(&s->cause, "One is expected within %s, so the backup job fails or does not run.",
+                 duration(b->max_age_ms).text);
+    advise(s, of,
+           "Read the job's log with 'journalctl -u holdfast-backup'. If you have stopped "
+           "backups on purpose, run 'holdfastctl backup expect off'.");
+}
+
+static void
 node_down(struct problem_text *s, const struct problem_subject *of)
 {
     const struct cluster_sample *c = of->cluster;
@@ -390,6 +406,30 @@ certificate(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->cause, "%s cannot connect to a node whose certificate has expired.",
                  is_client ? "Clients" : "Other nodes");
     advise(s, of, "Install a new certificate and send SIGHUP to the node.");
+}
+
+static void
+key_expiry(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct record_access *key;
+    uint64_t wall_ms = sample_wall_ms(of->cluster, of->now_ms);
+    uint32_t count = problems_count_expiring_keys(of->state, wall_ms, &key);
+    if (key == NULL)
+        bytes_put_text(&s->text, "An access key has just been extended or deleted.");
+    else if (key->expires_ms > wall_ms)
+        bytes_printf(&s->text, "The access key '%.*s' expires in %s.", (int)key->id.size,
+                     (const char *)key->id.data, duration(key->expires_ms - wall_ms).text);
+    else
+        bytes_printf(&s->text, "The access key '%.*s' expired %s ago.", (int)key->id.size,
+                     (const char *)key->id.data, duration(wall_ms - key->expires_ms).text);
+    if (count > 1)
+        bytes_printf(&s->text, " In total, %u keys have expired or will soon.", count);
+    bytes_put_text(
+        &s->cause,
+        "The clients of an expired key are rejected, and its schedules and subscriptions stop.");
+    advise(s, of,
+           "See 'holdfastctl key list'. Extend a key with 'holdfastctl key set KEY --expires 90d', "
+           "or delete it.");
 }
 
 static void
@@ -940,6 +980,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_NO_LEADER] = no_leader,
         [PROBLEM_NO_DISK_SPACE] = no_disk_space,
         [PROBLEM_TIME_SKEW] = time_skew,
+        [PROBLEM_BACKUP] = backup_overdue,
         [PROBLEM_NODE_DOWN] = node_down,
         [PROBLEM_NODE_EMPTY] = node_empty,
         [PROBLEM_NODE_BEHIND] = node_behind,
@@ -951,6 +992,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_MEMORY] = memory,
         [PROBLEM_QUOTA] = quota_exceeded,
         [PROBLEM_CERTIFICATE] = certificate,
+        [PROBLEM_KEY_EXPIRY] = key_expiry,
         [PROBLEM_ARCHIVE] = archive,
         [PROBLEM_BACKLOG_MISSING] = backlog_missing,
         [PROBLEM_UNREADABLE] = unreadable,

@@ -138,7 +138,10 @@ offer_all_problems(const struct report *r, struct ranking *ranking)
 {
     const struct monitor *v = r->monitor;
     *ranking = r->survey->problems;
-    offer_problems(ranking, &v->cluster_problems, 0, 0);
+    struct problems of_cluster = v->cluster_problems;
+    if (!r->can_see_nodes) /* A tenant must not learn the ids of other keys. */
+        of_cluster.severity[PROBLEM_KEY_EXPIRY] = SEVERITY_NONE;
+    offer_problems(ranking, &of_cluster, 0, 0);
     for (uint32_t i = 0; r->can_see_nodes && i < v->cluster.node_count; i++)
         offer_problems(ranking, &v->node_problems[i], 0, i + 1);
 }
@@ -597,4 +600,14 @@ report_topic(struct report *r, const struct queue *q)
         json_put_u64(&r->w, "archive_since_ms", topic_replayable_since_ms(q, r->now_ms));
     put_hours(r, q->topic);
     put_subscriptions(r, q->topic);
+}
+
+void
+report_backup(struct json_writer *w, const struct backup_status *status, uint64_t now_ms)
+{
+    json_object_begin(w, "backup");
+    if (status->last_ms != 0)
+        json_put_u64(w, "age_ms", sample_age_ms(status->last_ms, now_ms));
+    json_put_u64(w, "max_age_ms", status->max_age_ms);
+    json_object_end(w);
 }

@@ -164,8 +164,10 @@ struct cluster_sample {
     /* Cluster time minus the wall clock time on a majority of the nodes. */
     int64_t time_skew_ms;
     uint64_t time_lag_ms; /* See state.time_lag.ms. */
+    struct backup_status backup;
     uint32_t voters;
     uint32_t voters_connected;
+    uint32_t expiring_keys; /* The access keys that have expired or will soon. */
     uint32_t node_count;
     struct node_sample nodes[LIMIT_PEERS];
 };

@@ -127,6 +127,8 @@ struct metrics {
     struct store_status archive;
     uint64_t archive_trimmed_bytes;
     uint64_t stats_discarded;
+    struct backup_status backup;
+    uint64_t cluster_time_ms;
     struct {
         struct store_status store;
         uint64_t segments; /* The number and total size of the segments in the manifest. */
@@ -146,6 +148,7 @@ struct metrics {
     struct commit_watch watch;
     struct rlog_members members;
     bool accepts_clients;
+    bool awaits_definitions;
     bool is_stopping;
     const char *membership;              /* The static string from node_membership(). */
     char waiting[METRICS_WAITING_BYTES]; /* The text from node_describe_bootstrap(). */
@@ -169,6 +172,8 @@ struct metrics {
 /* Fills in a snapshot, except for its queues, subscriptions and quotas (node/metrics_rows.h). Core
  * thread only. */
 void metrics_collect(struct node *n, struct metrics *m);
+/* Returns true if metrics_not_ready() would accept a snapshot of the node. Core thread only. */
+bool metrics_node_is_ready(struct node *n);
 
 /* Frees a snapshot on any thread. Accepts NULL. */
 void metrics_free(struct metrics *m);

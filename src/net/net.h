@@ -42,7 +42,7 @@ struct net_memory {
 /* A protocol and the addresses on which it is served. */
 struct net_listener {
     /* Identifies the listener in log events. The name is also an input to the keys that
-     * encrypt TLS session tickets (net/tickets.h). */
+     * encrypt TLS session tickets (net/tls/tickets.h). */
     const char *name;
     const struct protocol *protocol;
     const void *options; /* Passed to the protocol's thread_new(). */
@@ -64,13 +64,15 @@ struct net_options {
     const char *cert_file;
     const char *key_file;
     const char *client_ca_file; /* The CA for client certificates, or NULL. */
-    /* An input to the keys of TLS session tickets (net/tickets.h). Must not be NULL. */
+    /* An input to the keys of TLS session tickets (net/tls/tickets.h). Must not be NULL. */
     const char *cluster_token;
     uint32_t threads; /* The number of network threads, 1 to 256. */
     /* The descriptor limit for clients, including the admin port's reserve. */
     uint64_t max_sockets;
     struct net_memory memory;
-    struct mailbox *core_box; /* Receives the RPC messages for the core. */
+    struct ip_networks tcp_proxies;  /* The peers that must send a PROXY header. */
+    struct ip_networks http_proxies; /* The peers whose X-Forwarded-For is trusted. */
+    struct mailbox *core_box;        /* Receives the RPC messages for the core. */
     /* Called on a network thread when core_box becomes non-empty. */
     void (*wakeup_cb)(void *ctx);
     void *wakeup_ctx;
@@ -104,6 +106,9 @@ void net_remove_queue(struct net *n, uint64_t number);
  * false, new connections wait for up to LIMIT_LEADER_WAIT_MS and are then closed. Open
  * connections are not affected. */
 void net_set_serving(struct net *n, bool is_serving);
+/* Sets the result of readiness checks, which is false after net_open(). The checks also fail while
+ * net_report_alive() is overdue. */
+void net_set_ready(struct net *n, bool is_ready);
 /* Reports that the core thread is running. After the first call, call it at least once per second.
  * Otherwise all clients are disconnected and refused until the next call (net/watchdog.h). */
 void net_report_alive(struct net *n);
@@ -135,10 +140,11 @@ struct fingerprint net_certificate_fingerprint(const struct net *n);
 void net_drain(struct net *n, uint64_t drain_ms);
 
 /* Receives a tenant's number (login_token.tenant), its open connections, and its rejections for
- * max-connections since the previous report. It must not call any net_*() function. */
-typedef void net_tenant_cb(void *ctx, uint64_t tenant, uint64_t connections, uint64_t rejected);
+ * max-connections since the previous report. is_key_used is true if a connection was authenticated with the tenant's access key at any time since then. It must not call any net_*() function. */
+typedef void net_tenant_cb(
+    void *ctx, uint64_t tenant, uint64_t connections, uint64_t rejected, bool is_key_used);
 
-/* Calls report_cb for each tenant that has connections or new rejections on this node. */
+/* Calls report_cb for each tenant that has connections, new rejections or a used key on this node. */
 void net_report_tenants(struct net *n, net_tenant_cb *report_cb, void *ctx);
 
 /* An authenticated connection. */

@@ -55,6 +55,14 @@ struct bootstrap {
     uint64_t log_at_ms;         /* When to log again why the node is waiting. */
 };
 
+/* The loading of config->definitions (server/definitions.h). */
+struct startup_definitions {
+    bool is_pending; /* The node is not ready while this is true. */
+    bool must_wait;  /* True until --dev has created its keys. */
+    bool has_failed;
+    pid_t child; /* The running holdfastctl, or 0. */
+};
+
 struct node {
     struct config *config;           /* Borrowed. */
     struct log_failure *log_failure; /* Borrowed. Filled in if the log is corrupt. */
@@ -76,15 +84,17 @@ struct node {
     struct archive_scan *archive_tasks;
     struct command *backlog_drop; /* The "backlog drop" in progress, or NULL. */
     struct backup *backup;        /* The backup in progress, or NULL. */
-    uint32_t backup_id; /* Identifies the backup that the node was restored from, or is 0. */
+    uint32_t backup_id;      /* Identifies the backup that the node was restored from, or is 0. */
+    uint64_t restored_index; /* The last log index in that backup, or 0. */
     struct endpoints *endpoints; /* NULL if metrics-listen is not set. */
     struct commit_watch watch;
     struct diagnostics diagnostics;
     struct mailbox box;
     /* The items that were removed from the mailbox `box` but are not handled yet. */
     struct mail *mail;
-    uint64_t known_leader; /* The leader's node id, or 0 if it is unknown. */
-    bool accepts_clients;  /* False while new connections wait for a leader. */
+    uint64_t known_leader;   /* The leader's node id, or 0 if it is unknown. */
+    bool accepts_clients;    /* False while new connections wait for a leader. */
+    uint64_t ready_until_ms; /* The time at which a ready node checks its readiness again. */
     /* The version of the member list that the peer links use. */
     uint64_t members_generation;
     uint64_t members_committed;
@@ -131,6 +141,8 @@ struct node {
     bool was_disk_slow;
     uint64_t store_check_ms; /* The time of the next check for slow I/O in the stores. */
     bool has_memory_pressure;
+
+    struct startup_definitions definitions;
 };
 
 /* Returns the monotonic time in milliseconds. */

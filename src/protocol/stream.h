@@ -6,12 +6,14 @@
 #ifndef HF_PROTOCOL_STREAM_H
 #define HF_PROTOCOL_STREAM_H
 
+#include "base/text/ip.h"
 #include "protocol/output.h"
 #include "rpc/auth_failure.h"
 #include "rpc/transaction.h"
 
 #include <assert.h>
 #include <stdatomic.h>
+#include <string.h>
 
 /* A message body of at least this size counts as long. A connection may have to wait
  * for memory before it can copy such a body. */
@@ -74,6 +76,10 @@ struct stream_ops {
     /* Counts and logs a failed authentication. Call it as soon as the check fails, because the
      * client may disconnect before it gets a delayed reply. */
     void (*auth_failed)(struct stream *s, const struct auth_failure *failure);
+    /* Attributes the connection to another client address, in peer_address and in the limits. */
+    void (*set_client)(struct stream *s, const struct ip_address *client);
+    /* Returns true if the node is ready for clients. */
+    bool (*is_ready)(struct stream *s);
 };
 
 /* The state that a thread's connections share during an event loop iteration. */
@@ -151,7 +157,14 @@ struct stream {
     struct stream_tick *tick;
     void *thread_context; /* The result of protocol.thread_new(). */
     bool is_plaintext;    /* True if the connection does not use TLS. */
-    /* The client's address and port, such as "192.0.2.1:50000" or "[2001:db8::1]:50000". */
+    /* True until the node has a leader for this new connection. See protocol.reports_readiness. */
+    bool awaits_leader;
+    /* The origin of the connection: the client in its PROXY header, or else the socket's peer. */
+    struct ip_address sender;
+    /* The trusted HTTP proxies if `sender` is one of them, otherwise NULL. */
+    const struct ip_networks *http_proxies;
+    /* The client's address and port, such as "192.0.2.1:50000" or "[2001:db8::1]:50000". Behind an
+     * HTTP proxy, it is the client of the latest request, with port 0. */
     char peer_address[IDENTITY_ADDRESS_BYTES + 1];
     /* The id of the connection and of its first client. See rpc_client_id(). */
     uint64_t number;
@@ -173,6 +186,14 @@ struct stream {
     size_t large_reply_bytes;
     struct output out;
 };
+
+/* Returns peer_address without the port. */
+static inline struct slice
+stream_peer_host(const struct stream *s)
+{
+    const char *port = strrchr(s->peer_address, ':');
+    return slice_of(s->peer_address, port != NULL ? (size_t)(port - s->peer_address) : 0);
+}
 
 /* Returns the message size limit of the first queue that find_queue() found. The limit
  * may change at any time. */

@@ -4,6 +4,7 @@
 
 #include "admin/http_api.h"
 #include "admin/http_dispatch.h"
+#include "admin/sign_in.h"
 #include "protocol/amqp/amqp.h"
 #include "protocol/http/http.h"
 #include "protocol/websocket/websocket.h"
@@ -51,6 +52,7 @@ configure_websocket(struct node *n, struct listener *l)
         .default_queue = c->default_queue,
         .queue_domain = c->queue_domain,
         .allowed_origins = c->allowed_origins,
+        .filter = c->http_filter,
         .names = {.instance_type = c->instance_type, .region = c->region},
         .control = {.wall_ms_cb = wall_ms_cb,
                     .keys_cb = keyring_get,
@@ -71,6 +73,7 @@ configure_http(struct node *n,
         .handlers = handlers,
         .handler_count = handler_count,
         .has_tls = !l->net->is_plain,
+        .filter = n->config->http_filter,
         .wall_ms_cb = wall_ms_cb,
         .random_cb = random_cb,
         .keys_cb = keyring_get,
@@ -95,6 +98,9 @@ configure_admin(struct node *n, struct listener *l)
     configure_http(n, l, &l->handler, 1);
     l->options.http.put_cb = http_dispatcher_post;
     l->options.http.put_context = n->http_dispatcher;
+    l->options.http.handler_options = &n->config->sign_in;
+    if (n->config->sign_in.proxy_key.size > 0)
+        l->options.http.max_header_bytes = SIGN_IN_HEADER_BYTES;
     l->net->is_admin = true;
 }
 
@@ -126,6 +132,8 @@ listeners_open(struct node *n, struct net_options options)
     options.listener_count = 0;
     options.keys_cb = keyring_get;
     options.keys_ctx = &n->keyring;
+    options.tcp_proxies = n->config->proxy_protocol_from;
+    options.http_proxies = n->config->forwarded_for_from;
     for (enum listener_id id = 0; id < LISTENER_COUNT; id++) {
         const struct config_listen *listen = &n->config->listen[id];
         struct listener *l = &listeners[id];

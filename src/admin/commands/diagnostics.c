@@ -7,7 +7,7 @@
  * reply immediately, because they are polled every second and each barrier would add to
  * the log. */
 #include "admin/authz.h"
-#include "admin/commands/bulk.h"
+#include "admin/commands/messages/bulk.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/table.h"
 #include "admin/commands/tags.h"
@@ -186,6 +186,8 @@ handle_overview_show(struct command *command)
     put_source(&r);
     json_put_string(&r.w, "cluster_name", command->node->config->cluster_name);
     report_nodes(&r);
+    if (r.can_see_nodes)
+        report_backup(&r.w, &r.state->backup, r.now_ms);
     if (!put_monitored(command, &r, command->options.match != NULL ? command->options.match : ""))
         return;
     json_array_begin(&r.w, "recent");

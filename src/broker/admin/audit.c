@@ -34,7 +34,8 @@ struct draft {
 void
 broker_set_actor(struct broker *b, const struct actor *actor)
 {
-    if (actor != NULL)
+    /* API requests for messages have an empty actor, which is too large to copy each time. */
+    if (actor != NULL && actor->kind != ACTOR_CLUSTER)
         b->actor = *actor;
     else
         actor_set(&b->actor, ACTOR_CLUSTER, VIA_NONE, slice_of(NULL, 0));
@@ -63,6 +64,8 @@ begin(const struct broker *b, struct draft *d, enum event_action action, const s
     d->fields.actor_kind = b->actor.kind;
     d->fields.via = b->actor.via;
     d->fields.actor = slice_of(b->actor.name, b->actor.name_size);
+    d->fields.person = slice_from_text(b->actor.person);
+    d->fields.address = slice_of(b->actor.address.text, b->actor.address.size);
     json_write_begin(&d->w, &d->details);
     if (q == NULL)
         return;
@@ -287,6 +290,7 @@ audit_key(struct broker *b, const struct record_access *key, bool is_deleted)
             if (quota_get(&key->quotas, id) != QUOTA_AUTO)
                 quota_put_json(&d.w, quota_info(id)->name, quota_get(&key->quotas, id));
         put_unless_zero(&d, "old_until_ms", key->until_ms);
+        put_unless_zero(&d, "expires_ms", key->expires_ms);
     }
     d.fields.name = key->id;
     finish(b, &d);
@@ -415,6 +419,15 @@ broker_audit_step_time(struct broker *b, uint64_t step_ms)
     return batch_open_number(b);
 }
 
+void
+audit_backup_expect(struct broker *b)
+{
+    struct draft d;
+    begin(b, &d, EVENT_BACKUP_EXPECT, NULL);
+    json_put_u64(&d.w, "secs", b->state->backup.max_age_ms / 1000);
+    finish(b, &d);
+}
+
 uint64_t
 broker_audit_node(struct broker *b, const struct node_event *event)
 {
@@ -512,6 +525,8 @@ use_start_actor(const struct state *s, struct draft *d, uint64_t started_ms)
             d->fields.actor_kind = e->fields.actor_kind;
             d->fields.via = e->fields.via;
             d->fields.actor = e->fields.actor;
+            d->fields.person = e->fields.person;
+            d->fields.address = e->fields.address;
             return;
         }
     }

@@ -232,6 +232,19 @@ store_new(struct broker *b, const struct record *record, bool is_dedicated)
 }
 
 unsigned
+topics_admit_bindings(const struct broker *b, uint32_t count)
+{
+    struct tenant *creator = operate_creator(b);
+    /* A subscription counts towards max-queues only if that quota was set explicitly.
+     * The automatic quota is a share of the cluster's unused queues, and a subscription
+     * uses no queue. The limit on the memory of a tenant's subscriptions applies
+     * instead. */
+    if (creator == NULL || quota_get(&creator->quotas, QUOTA_QUEUES) == QUOTA_AUTO)
+        return 0;
+    return quota_admit(creator, QUOTA_QUEUES, count, 0);
+}
+
+unsigned
 broker_bind(struct broker *b,
             const struct queue *topic,
             struct slice queue,
@@ -248,12 +261,7 @@ broker_bind(struct broker *b,
         return code;
     if (q == NULL && !options->outlives_queue)
         return FAILURE_NO_QUEUE;
-    /* A subscription counts towards max-queues only if that quota was set explicitly.
-     * The automatic quota is a share of the cluster's unused queues, and a subscription
-     * uses no queue. The limit on the memory of a tenant's subscriptions applies
-     * instead. */
-    if (creator != NULL && quota_get(&creator->quotas, QUOTA_QUEUES) != QUOTA_AUTO)
-        code = quota_admit(creator, QUOTA_QUEUES, 1, 0);
+    code = topics_admit_bindings(b, 1);
     if (code != 0)
         return code;
     record.subscription.owner = slice_from_text(creator == NULL ? "" : creator->id);
@@ -420,6 +428,15 @@ subscription_defaults(uint64_t *settings)
     settings[SETTING_KEY_MODE] = KEY_MODE_ORDERED;
 }
 
+void
+topics_dlq_defaults(enum queue_tier tier, const uint64_t *owner, uint64_t *ret_settings)
+{
+    settings_defaults(tier, 0, ret_settings);
+    memcpy(ret_settings, owner, SETTING_BASE_COUNT * sizeof *ret_settings);
+    ret_settings[SETTING_RETENTION_SECS] = owner[SETTING_DLQ_RETENTION_SECS];
+    ret_settings[SETTING_DLQ_RETENTION_SECS] = owner[SETTING_DLQ_RETENTION_SECS];
+}
+
 /* Returns the definition of a dedicated queue's dead-letter queue, NAME.dlq. That queue
  * gets the dedicated queue's limits but not its delivery policies. It therefore never
  * dead-letters messages, and messages with the same message key do not wait for each
@@ -431,17 +448,14 @@ spec_of_dlq(const struct queue_spec *of, char name[LIMIT_QUEUE_NAME_BYTES])
                              .tier = of->tier};
     memcpy(mempcpy(name, of->name.data, of->name.size), SUBSCRIPTION_DLQ_SUFFIX, SUFFIX_BYTES);
     dlq.logins[ROLE_ADMIN] = of->logins[ROLE_ADMIN];
-    settings_defaults(of->tier, 0, dlq.settings);
-    memcpy(dlq.settings, of->settings, SETTING_BASE_COUNT * sizeof *dlq.settings);
-    dlq.settings[SETTING_RETENTION_SECS] = of->settings[SETTING_DLQ_RETENTION_SECS];
-    dlq.settings[SETTING_DLQ_RETENTION_SECS] = of->settings[SETTING_DLQ_RETENTION_SECS];
+    topics_dlq_defaults(of->tier, of->settings, dlq.settings);
     return dlq;
 }
 
 /* Creates the dedicated queue and its dead-letter queue. Both count against the
  * creator's max-queues quota, so the subscription is not counted in addition. */
-unsigned
-broker_create_subscription(struct broker *b, const struct subscription_spec *spec)
+static unsigned
+create_dedicated(struct broker *b, const struct subscription_spec *spec, bool is_bound)
 {
     char dlq_name[LIMIT_QUEUE_NAME_BYTES];
     struct queue_spec queue = spec->queue;
@@ -452,8 +466,9 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
         return code;
     if (queue.name.size + SUFFIX_BYTES > LIMIT_QUEUE_NAME_BYTES)
         return FAILURE_NAME;
-    code = plan_subscription(b, state_topic_by_name(b->state, spec->topic), queue.name,
-                             &spec->options, spec->from_ms, false, &subscribe);
+    if (is_bound)
+        code = plan_subscription(b, state_topic_by_name(b->state, spec->topic), queue.name,
+                                 &spec->options, spec->from_ms, false, &subscribe);
     if (code != 0)
         return code;
     struct queue_spec dlq = spec_of_dlq(&queue, dlq_name);
@@ -465,7 +480,22 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
     dedicate.type = RECORD_QUEUE_DEDICATE;
     dedicate.queue = operate_create_queue(b, &queue)->number;
     operate_apply(b, &dedicate);
-    store_new(b, &subscribe, true);
+    if (is_bound)
+        store_new(b, &subscribe, true);
+    else
+        audit_creation(b, state_queue(b->state, dedicate.queue));
     batch_unpin(b);
     return 0;
+}
+
+unsigned
+broker_create_subscription(struct broker *b, const struct subscription_spec *spec)
+{
+    return create_dedicated(b, spec, true);
+}
+
+unsigned
+broker_create_dedicated(struct broker *b, const struct queue_spec *spec)
+{
+    return create_dedicated(b, &(struct subscription_spec){.queue = *spec}, false);
 }

@@ -13,6 +13,13 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/cluster.c \
 	src/ctl/commands/commands.h \
 	src/ctl/commands/data.c \
+	src/ctl/commands/definitions/definitions.c \
+	src/ctl/commands/definitions/definitions_file.c \
+	src/ctl/commands/definitions/definitions_file.h \
+	src/ctl/commands/definitions/definitions_remote.c \
+	src/ctl/commands/definitions/definitions_remote.h \
+	src/ctl/commands/definitions/definitions_stamp.c \
+	src/ctl/commands/definitions/definitions_stamp.h \
 	src/ctl/commands/drill/drill.c \
 	src/ctl/commands/drill/drill_cluster.c src/ctl/commands/drill/drill_cluster.h \
 	src/ctl/commands/drill/drill_probes.c src/ctl/commands/drill/drill_probes.h \
@@ -26,7 +33,9 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/move_keys.c \
 	src/ctl/commands/pub.c \
 	src/ctl/commands/setup.c \
+	src/ctl/commands/setup_backup.c src/ctl/commands/setup_backup.h \
 	src/ctl/commands/setup_bundle.c src/ctl/commands/setup_bundle.h \
+	src/ctl/commands/setup_config.c src/ctl/commands/setup_config.h \
 	src/ctl/commands/setup_dir.c src/ctl/commands/setup_dir.h \
 	src/ctl/commands/setup_install.c \
 	src/ctl/commands/setup_system.c src/ctl/commands/setup_system.h \

@@ -3,15 +3,18 @@
 #ifndef HF_PROTOCOL_HTTP_CONTEXT_H
 #define HF_PROTOCOL_HTTP_CONTEXT_H
 
-#include "protocol/http/exchange.h"
+#include "protocol/http/filter.h"
 
 #define HTTP_HANDLERS 4
 
 struct http_context {
     const struct http_handler *handlers[HTTP_HANDLERS];
-    void *state[HTTP_HANDLERS]; /* The per-thread state of each handler. */
+    void *state[HTTP_HANDLERS];  /* The per-thread state of each handler. */
+    const void *handler_options; /* See http_exchange.options. */
     size_t handler_count;
+    size_t max_header_bytes;
     size_t max_body_bytes;
+    const struct http_filter *filter; /* NULL unless the caller sets it. */
     /* The allowed origin or "*", or NULL if CORS is disabled. */
     const char *cors_origin;
     uint64_t random;      /* The state of the generator for request ids. */

@@ -58,12 +58,15 @@ struct http_exchange {
     const struct access_keys *keys;
     /* The wall clock in milliseconds since 1970, for detecting expired signatures. */
     uint64_t now_ms;
+    /* The region in the ARNs of a client that signs for the region "local", or NULL for that one. */
+    const char *local_region;
     uint64_t conn;
     struct stream *stream; /* See http_io.stream. */
     /* A pseudorandom number that is new for each exchange. Handlers build request ids
      * from it. */
     uint64_t random;
-    void *state; /* The handler's per-thread state from state_new(). */
+    void *state;         /* The handler's per-thread state from state_new(). */
+    const void *options; /* The listener's read-only options for its handlers, or NULL. */
     struct http_response response;
     /* The handler sets this when it has authenticated the request. The server closes the
      * connection when the credential of its latest request is revoked. */

@@ -14,7 +14,9 @@
 #include "protocol/http/server.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "protocol/http/chunks.h"
+#include "protocol/http/forwarded.h"
 #include "protocol/http/header.h"
 #include "protocol/http/request.h"
 #include "protocol/http/response.h"
@@ -28,6 +30,7 @@
  * many bytes of its body. */
 #define PREAUTH_UNIT_BYTES         1024
 #define NO_HANDLER                 HTTP_HANDLERS
+#define READINESS_PATH             "/readyz"
 
 enum conn_state {
     CONN_HEADER,
@@ -118,10 +121,12 @@ exchange_of(struct http_conn *c, const struct http_request *request, struct http
         .request = request,
         .keys = io->keys,
         .now_ms = io->wall_ms,
+        .local_region = c->context->filter != NULL ? c->context->filter->local_region : NULL,
         .conn = c->closed.rpc.conn,
         .stream = io->stream,
         .random = http_context_random(c->context),
         .state = c->handler == NO_HANDLER ? NULL : c->context->state[c->handler],
+        .options = c->context->handler_options,
         .credential = c->credential,
         .saved_state = c->saved_state,
     };
@@ -205,6 +210,33 @@ reply_by_server(const struct http_context *context, struct http_exchange *x)
     return true;
 }
 
+bool
+http_may_be_readiness_check(struct slice data)
+{
+    const char *line =
+        slice_begins_with(data, "H") ? "HEAD " READINESS_PATH " " : "GET " READINESS_PATH " ";
+    return data.size == 0 || memcmp(data.data, line, min_u64(data.size, strlen(line))) == 0;
+}
+
+/* Responds to a readiness check, and returns false for other requests. The check needs no
+ * credential, so the response gives no reason and ends the connection. The target must have no
+ * query, because SQS could then be addressing a queue with that name. */
+static bool
+reply_readiness(struct http_conn *c, struct http_exchange *x, struct http_io *io)
+{
+    const struct http_request *r = x->request;
+    if (io->stream == NULL || !slice_equal_text(r->target, READINESS_PATH) ||
+        !(c->is_head || slice_equal_text(r->method, "GET")))
+        return false;
+    bool is_ready = io->stream->ops->is_ready(io->stream);
+    x->response.status = is_ready ? 200 : 503;
+    bytes_put_text(&x->response.headers, "Content-Type: text/plain\r\nCache-Control: no-store\r\n");
+    bytes_put_text(&x->response.body, is_ready ? "ok\n" : "not ready\n");
+    c->framing.keeps_alive = false;
+    reply_now(c, x, io);
+    return true;
+}
+
 /* Returns the memory that a large API request occupies until its reply, or 0 for a
  * small request. A request that receives messages never counts as large, because it
  * may be a long poll, and other requests would have to wait for its memory all that
@@ -255,6 +287,8 @@ send_admin_request(struct http_conn *c, struct admin_request *q, struct http_io 
         refuse(c, NULL, status, io);
         return;
     }
+    if (io->stream != NULL)
+        q->address = actor_address_of(stream_peer_host(io->stream));
     c->needs_close_signal = true;
     send_to_core(c, &q->rpc, large_bytes, io);
 }
@@ -330,6 +364,10 @@ identify(struct client_identity *identity, const struct http_request *request, c
 static void
 dispatch(struct http_conn *c, const struct http_request *request, struct http_io *io)
 {
+    if (http_filter_respond(c->context->filter, request, io->out)) {
+        set_state(c, CONN_OVER, io);
+        return;
+    }
     /* Reject a large request before it is parsed if too many bytes are pending. Each tenant has a
      * lower limit, which http_io.admit_cb checks. */
     if (c->context->pending_bytes >= LIMIT_HTTP_PENDING_BYTES &&
@@ -338,6 +376,8 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
         return;
     }
     struct http_exchange x = exchange_of(c, request, io);
+    if (reply_readiness(c, &x, io))
+        return;
     if (c->handler != NO_HANDLER && c->context->handlers[c->handler]->step != NULL) {
         step_handler(c, &x, NULL, io);
         return;
@@ -363,17 +403,20 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
     }
     if (api_has_identity(api_request))
         identify(&api_request->identity, request, io->peer_address);
+    else if (api_request->actor.kind == ACTOR_KEY && io->stream != NULL)
+        api_request->actor.address = actor_address_of(stream_peer_host(io->stream));
     api_request->generation = c->credential.generation;
     send_api_request(c, &x, api_request, io);
 }
 
 /* --- Parsing --- */
 
-/* Returns true if the client uses TLS, including when a proxy terminates it. */
+/* Returns true if the client uses TLS, including when a trusted proxy terminates it. */
 static bool
-has_tls(const struct http_conn *c, const struct http_request *r)
+has_tls(const struct http_conn *c, const struct http_request *r, const struct stream *s)
 {
-    return c->is_tls || header_token_equal(http_header(r, "x-forwarded-proto"), "https");
+    return c->is_tls || (s != NULL && s->http_proxies != NULL &&
+                         header_token_equal(http_header(r, "x-forwarded-proto"), "https"));
 }
 
 static void
@@ -404,7 +447,9 @@ use_header(struct http_conn *c, struct slice header, struct slice *data, struct 
 {
     struct http_request request;
     unsigned status = http_request_read(header, &request, &c->framing);
-    request.is_tls = has_tls(c, &request);
+    request.is_tls = has_tls(c, &request, io->stream);
+    if (io->stream != NULL)
+        forwarded_apply(io->stream, header);
     if (status == 0 && !c->framing.is_chunked && c->framing.length > c->context->max_body_bytes)
         status = 413;
     if (status != 0) {
@@ -450,7 +495,7 @@ step_header(struct http_conn *c, struct slice *data, struct http_io *io)
         c->has_begun = true;
         c->begun_ms = io->now_ms;
     }
-    size_t seen = data->size < LIMIT_HTTP_HEADER_BYTES ? data->size : LIMIT_HTTP_HEADER_BYTES;
+    size_t seen = min_u64(data->size, c->context->max_header_bytes);
     const uint8_t *end = find_header_end(slice_of(data->data, seen));
     size_t size = end == NULL ? seen : (size_t)(end - data->data) + 2;
     struct slice header = slice_of(data->data, size);
@@ -459,7 +504,7 @@ step_header(struct http_conn *c, struct slice *data, struct http_io *io)
     } else if (end != NULL) {
         skip(data, size + 2);
         use_header(c, header, data, io);
-    } else if (seen == LIMIT_HTTP_HEADER_BYTES) {
+    } else if (seen == c->context->max_header_bytes) {
         refuse(c, NULL, memmem(header.data, size, "\r\n", 2) == NULL ? 414 : 431, io);
     } else {
         return false;
@@ -480,7 +525,7 @@ use_partial(struct http_conn *c, unsigned status, struct http_io *io)
     struct http_framing framing;
     unsigned before = http_request_read(header, &request, &framing);
     assert(before == 0); /* The same header section was parsed successfully before. */
-    request.is_tls = has_tls(c, &request);
+    request.is_tls = has_tls(c, &request, io->stream);
     request.body = slice_of(slice_end(header), partial.size - header.size);
     c->partial = (struct bytes){0};
     if (status == 0)

@@ -357,11 +357,13 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
     case RECORD_NOOP:
     case RECORD_EPOCH:
     case RECORD_TIME_LAG:
+    case RECORD_BACKUP_STATUS:
     case RECORD_FORMAT_VERSION:
     case RECORD_EVENT:
     case RECORD_LOGGED_REPLIES:
     case RECORD_ACCESS_SET:
     case RECORD_ACCESS_DELETE:
+    case RECORD_ACCESS_USED:
     case RECORD_QUEUE_CREATE:
     case RECORD_TYPE_COUNT:
         assert(record->type == RECORD_TYPE_COUNT + 1 &&
@@ -441,6 +443,10 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
         state_set_time_lag(s, record->time_lag);
         return;
     }
+    if (record->type == RECORD_BACKUP_STATUS) {
+        state_set_backup_status(s, record->backup);
+        return;
+    }
     if (record->type == RECORD_FORMAT_VERSION) {
         state_raise_format_version(s, record->format_version);
         return;
@@ -451,6 +457,10 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
     }
     if (record->type == RECORD_ACCESS_SET) {
         access_set(s, &record->access);
+        return;
+    }
+    if (record->type == RECORD_ACCESS_USED) {
+        access_set_used(s, record->access.id, record->access.used_ms);
         return;
     }
     if (record->type == RECORD_ACCESS_DELETE) {

@@ -103,6 +103,7 @@ record_access_is_valid(const struct record_access *access)
            access->secrets[0].size <= LIMIT_ACCESS_SECRET_BYTES &&
            access->secrets[1].size <= LIMIT_ACCESS_SECRET_BYTES &&
            access->rules.size <= LIMIT_ACCESS_RULES_BYTES && is_time(access->until_ms) &&
+           is_time(access->created_ms) && is_time(access->used_ms) && is_time(access->expires_ms) &&
            (access->until_ms != 0) == (access->secrets[1].size != 0);
 }
 
@@ -113,7 +114,8 @@ record_event_is_valid(const struct record_event *event)
            event->actor_kind < ACTOR_KINDS && event->via < VIA_COUNT &&
            event->actor.size <= LIMIT_USERNAME_BYTES && event->name.size <= STORED_NAME_BYTES &&
            event->topic_name.size <= STORED_NAME_BYTES &&
-           event->details.size <= EVENT_DETAILS_BYTES;
+           event->person.size <= LIMIT_USERNAME_BYTES &&
+           event->address.size <= ACTOR_ADDRESS_BYTES && event->details.size <= EVENT_DETAILS_BYTES;
 }
 
 bool
@@ -288,6 +290,9 @@ fields_are_valid(const struct record *record)
         return record->message.removal < OUTCOME_REMOVALS;
     case RECORD_LEDGER_ADD:
         return record->ledger.is_imported <= 1;
+    case RECORD_BACKUP_STATUS:
+        return is_time(record->backup.last_ms) && is_time(record->backup.max_age_ms) &&
+               is_time(record->backup.expected_ms);
     case RECORD_TIME_LAG:
         return is_time(record->time_lag.ms) && is_time(record->time_lag.stepped_ms) &&
                is_time(record->time_lag.stepped_to_ms);
@@ -297,6 +302,8 @@ fields_are_valid(const struct record *record)
         return record_event_is_valid(&record->event);
     case RECORD_ACCESS_SET:
         return record_access_is_valid(&record->access);
+    case RECORD_ACCESS_USED:
+        return record_is_access_id(record->access.id) && is_time(record->access.used_ms);
     case RECORD_ACCESS_DELETE:
         return record_is_access_id(record->access.id);
     case RECORD_QUEUE_CREATE: /* The queue id plus 1 must fit in state.next_queue. */

@@ -56,6 +56,13 @@ struct time_lag {
     uint64_t stepped_to_ms; /* The cluster time after the last such step. */
 };
 
+/* The fields of BACKUP_STATUS (broker/admin/backup_status.h). The times are cluster times. */
+struct backup_status {
+    uint64_t last_ms;     /* The start of the last good full backup, or 0 if there was none. */
+    uint64_t max_age_ms;  /* The age at which a backup is overdue, or 0 if none is expected. */
+    uint64_t expected_ms; /* Since when backups are expected, or 0. */
+};
+
 /* The fields of IMPORT_MESSAGE (queue/import.h). */
 struct record_import {
     /* The message's position in the delivery order, and the number of the queue that
@@ -250,6 +257,10 @@ struct record_access {
     /* The key's permission rules as text, for access_rules_parse(). */
     struct slice rules;
     struct quotas quotas;
+    /* These three are UNIX times, so they include the lag of cluster time. */
+    uint64_t created_ms;
+    uint64_t used_ms;    /* The last recorded use (replica/key_use.h), or 0. */
+    uint64_t expires_ms; /* 0 if the key does not expire. */
     /* The key's number. Records do not contain it. It is assigned when the record that
      * creates the key is applied. */
     uint32_t number;

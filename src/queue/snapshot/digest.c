@@ -111,6 +111,9 @@ mix_access(uint64_t h, const struct record_access *access)
     h = digest_mix_bytes(h, access->secrets[0]);
     h = digest_mix_bytes(h, access->secrets[1]);
     h = digest_mix(h, access->until_ms);
+    h = digest_mix(h, access->created_ms);
+    h = digest_mix(h, access->used_ms);
+    h = digest_mix(h, access->expires_ms);
     h = digest_mix(h, (uint64_t)access->quotas.is_exempt << 32 | access->number);
     for (unsigned id = 0; id < QUOTA_COUNT; id++)
         h = digest_mix(h, quota_get(&access->quotas, id));
@@ -128,6 +131,9 @@ digest_frame(const struct state *s)
     if ((s->time_lag.ms | s->time_lag.stepped_ms | s->time_lag.stepped_to_ms) != 0)
         h = digest_mix(digest_mix(digest_mix(h, s->time_lag.ms), s->time_lag.stepped_ms),
                        s->time_lag.stepped_to_ms);
+    if ((s->backup.last_ms | s->backup.max_age_ms | s->backup.expected_ms) != 0)
+        h = digest_mix(digest_mix(digest_mix(h, s->backup.last_ms), s->backup.max_age_ms),
+                       s->backup.expected_ms);
     if (s->next_key != KEY_FIRST)
         h = digest_mix(h, s->next_key);
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))

@@ -73,6 +73,8 @@ after(() => cluster?.down());
 
 test("output and exit codes match those of the control socket", async () => {
   const { id } = await json(`pub hello ${remote}`);
+  // The first use of the key would otherwise be recorded between two listings.
+  await until(async () => (await json(`key show ${cluster.info.access_key.id} ${remote}`)).last_used_ms);
   for (const line of [
     "cluster leader",
     "queue list",
@@ -140,7 +142,7 @@ test("the key is read from the environment or from the output of key create, and
   const looker = at(follower.admin, "looker.key");
   await until(() => good(`queue show demo ${looker}`));
   await bad(`msg purge --queue demo --yes ${looker}`, EXIT.denied, /manage/);
-  await bad(`backup denied.backup ${looker}`, EXIT.denied, /admin/);
+  await bad(`backup denied.backup ${looker}`, EXIT.denied, /backup permission/);
 });
 
 test("a context stores the URLs, CA and key privately, and sends the key to no other address", async () => {

@@ -27,8 +27,11 @@ test("the description is valid OpenAPI and is served without a key", async () =>
 test("the description has every command and option of the node", async () => {
   for (const usage of (await api.ok("command/list")).commands) {
     const [noun, verb] = usage.split(" ");
-    // Backups, restores and moves use /v1/control.
-    if (["backup", "import"].includes(noun) || ["queue fence", "key export", "key import"].includes(`${noun} ${verb}`))
+    // Backups, restores, moves and definitions use /v1/control.
+    if (
+      ["backup", "import", "definitions"].includes(noun) ||
+      ["queue fence", "key export", "key import"].includes(`${noun} ${verb}`)
+    )
       continue;
     const operation = description.paths[`/v1/${noun}/${verb}`]?.post;
     assert.ok(operation, usage);
@@ -165,6 +168,8 @@ test("keys, events and the cluster", async () => {
   await api.ok("cluster/add", { id: 4, address: "127.0.0.1:1", standby: true });
   await until(async () => (await api.ok("cluster/remove", { id: 4 })).done);
   await api.ok("cluster/step-time");
+  await api.ok("backup/expect", { max_age: "36h" });
+  await api.ok("backup/record", { age: "90s" });
   await api.ok("cluster/step-down", { to: api.nodeId });
 });
 

@@ -2,23 +2,24 @@
  * parsing. */
 #include "net/admission.h"
 #include "net/queue_cache.h"
+#include "net/slots.h"
 #include "net/socket.h"
 #include "suites.h"
 
 #include <netinet/in.h>
 #include <string.h>
 
-static struct sockaddr_storage
+static struct ip_address
 v4(uint32_t address)
 {
     struct sockaddr_storage out = {0};
     struct sockaddr_in *in = (struct sockaddr_in *)&out;
     in->sin_family = AF_INET;
     in->sin_addr.s_addr = htonl(address);
-    return out;
+    return socket_ip(&out);
 }
 
-static struct sockaddr_storage
+static struct ip_address
 v6(uint8_t prefix, uint8_t last)
 {
     struct sockaddr_storage out = {0};
@@ -26,7 +27,7 @@ v6(uint8_t prefix, uint8_t last)
     in->sin6_family = AF_INET6;
     in->sin6_addr.s6_addr[7] = prefix;
     in->sin6_addr.s6_addr[15] = last;
-    return out;
+    return socket_ip(&out);
 }
 
 /* --- Admission --- */
@@ -61,7 +62,7 @@ open_admission(uint64_t max_sockets)
 
 /* Admits a new connection that the test identifies by number. */
 static struct admission_entry *
-admit(struct sockaddr_storage from, int number)
+admit(struct ip_address from, int number)
 {
     static int numbers[8];
     struct admission_entry *e = admission_enter(&admission, &from, 0, 1000);
@@ -156,7 +157,7 @@ END_TEST
 START_TEST(eviction_before_ownership_is_reported_by_admission_own)
 {
     open_admission(1);
-    struct sockaddr_storage from = v4(1);
+    struct ip_address from = v4(1);
     struct admission_entry *early = admission_enter(&admission, &from, 0, 1000);
     struct admission_entry *e[] = {early, admit(v4(1), 1)};
     admission_run_evictions(&admission, 0);
@@ -210,6 +211,31 @@ START_TEST(addresses_are_split_into_host_and_port)
 }
 END_TEST
 
+static void
+count_use_cb(void *ctx, uint64_t tenant, uint64_t connections, uint64_t rejected, bool is_key_used)
+{
+    ck_assert(tenant == KEY_FIRST && connections == 0 && rejected == 0);
+    *(unsigned *)ctx += is_key_used;
+}
+
+START_TEST(a_key_is_reported_as_used_until_its_connection_has_closed)
+{
+    struct slots slots;
+    uint32_t key = KEY_NONE;
+    unsigned uses = 0;
+    slots_init(&slots, 1);
+    slots_use_key(&slots, &key, KEY_FIRST);
+    for (int i = 0; i < 6; i++) {
+        if (i == 3)
+            slots_use_key(&slots, &key, KEY_NONE);
+        slots_report(&slots, count_use_cb, &uses);
+    }
+    ck_assert_uint_eq(uses, 4);
+    ck_assert(list_is_empty(&slots.tenants));
+    slots_fini(&slots);
+}
+END_TEST
+
 Suite *
 suite_admission(void)
 {
@@ -223,6 +249,7 @@ suite_admission(void)
     tcase_add_test(t, eviction_before_ownership_is_reported_by_admission_own);
     tcase_add_test(t, queue_cache_tracks_limits_and_the_longest_login_timeout);
     tcase_add_test(t, addresses_are_split_into_host_and_port);
+    tcase_add_test(t, a_key_is_reported_as_used_until_its_connection_has_closed);
     suite_add_tcase(s, t);
     return s;
 }

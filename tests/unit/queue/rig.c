@@ -365,11 +365,14 @@ rig_sample(enum record_type type)
     record.queue = record_has_queue(type) ? 9 : 0;
     if (type == RECORD_EPOCH) {
         record.leader = 3;
+    } else if (type == RECORD_BACKUP_STATUS) {
+        record.backup = (struct backup_status){9000, 7000, 5000};
     } else if (type == RECORD_TIME_LAG) {
         record.time_lag.ms = 40000;
     } else if (type == RECORD_FORMAT_VERSION) {
         record.format_version = FORMAT_VERSION_CURRENT;
-    } else if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE) {
+    } else if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE ||
+               type == RECORD_ACCESS_USED) {
         fill_sample_access(&record.access);
     } else if (type == RECORD_EVENT) {
         record.event = (struct record_event){.at_ms = 1796000000123u,

@@ -389,6 +389,11 @@ act_access(struct rig *rig)
     if (access_find(rig->a, record.access.id) != NULL && rig_random(rig, 2) == 0)
         record.type = RECORD_ACCESS_DELETE;
     record.access.until_ms += rig_random(rig, 1000);
+    record.access.created_ms = record.access.until_ms + 1;
+    record.access.used_ms = record.access.until_ms + 2;
+    record.access.expires_ms = record.access.until_ms + 3;
+    if (record.type == RECORD_ACCESS_DELETE && record.access.until_ms % 2 == 0)
+        record.type = RECORD_ACCESS_USED;
     rig_apply(rig, &record);
 }
 
@@ -414,6 +419,9 @@ act_rare(struct rig *rig, struct queue *q)
     } else if (choice == 2 && record.leader > 1) {
         record = (struct record){.type = RECORD_TIME_LAG,
                                  .time_lag = {40000 * (record.leader - 2), 7000, 9000}};
+        rig_apply(rig, &record);
+        record = (struct record){.type = RECORD_BACKUP_STATUS,
+                                 .backup = {rig->a->backup.last_ms + 1, 7000, 5000}};
         rig_apply(rig, &record);
     } else if (choice == 2) {
         record.type = RECORD_FORMAT_VERSION;

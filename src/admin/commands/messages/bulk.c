@@ -1,0 +1,261 @@
+/* Runs bulk operations in steps. Each step scans at most LIMIT_BULK_MESSAGES messages
+ * and produces one record, so it does not block the leader or a follower for long.
+ *
+ * Each record is atomic, but the command is not. If leadership is lost between two
+ * records, the command ends and the earlier records remain applied. Messages that
+ * arrive during the operation have higher ids than its range and are not affected. */
+#include "admin/commands/messages/bulk.h"
+
+#include "admin/authz.h"
+#include "base/json/json.h"
+#include "base/mem.h"
+#include "base/text/quantity.h"
+#include "broker/admin/operate.h"
+#include "broker/delivery/dead_letters.h"
+#include "queue/message/bulk.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct bulk_job {
+    struct bulk bulk;
+    struct bulk_result result; /* The result of the last step. */
+    uint64_t done;
+    uint64_t skipped; /* These two are from the result of the first step. */
+    uint64_t lag;
+    uint32_t records;
+    /* How many more messages --count allows. Ignored if is_all is set. */
+    uint32_t left;
+    bool is_all;
+    bool is_dry;
+    char queue[STORED_NAME_BYTES + 1];
+    struct filter_storage storage;
+};
+
+static bool
+read_reason(struct bulk *bulk, const char *value)
+{
+    static const char *const names[DEAD_REASONS] = {[DEAD_NACK] = "nack",
+                                                    [DEAD_MOVED] = "moved",
+                                                    [DEAD_DAMAGED] = "damaged",
+                                                    [DEAD_ATTEMPTS] = "attempts"};
+    for (unsigned i = DEAD_NACK; i < DEAD_REASONS; i++)
+        if (strcmp(names[i], value) == 0)
+            bulk->reasons |= (uint8_t)(1u << i);
+    return bulk->reasons != 0;
+}
+
+static bool
+read_older(struct bulk *bulk, const char *value, uint64_t now_ms)
+{
+    uint64_t secs = 0;
+    if (!quantity_parse(slice_from_text(value), UNIT_SECS, &secs) || secs == 0 ||
+        secs > RECORD_TIME_LIMIT / 1000)
+        return false;
+    bulk->before_ms = 1000 * secs < now_ms ? now_ms - 1000 * secs : 1;
+    return true;
+}
+
+/* Parses one NAME=VALUE term of --filter. Only `key=` applies to every operation. */
+static bool
+read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
+{
+    char *value = strchr(pair, '=');
+    bool is_dead = bulk->states == BULK_STATE_DEAD;
+    if (value == NULL || value[1] == '\0')
+        return false;
+    *value++ = '\0';
+    if (strcmp(pair, "key") == 0) {
+        bulk->key = slice_from_text(value);
+        return bulk->key.size <= LIMIT_KEY_BYTES;
+    }
+    if (bulk->is_promotion && strcmp(pair, "state") == 0) {
+        bulk->scope = strcmp(value, "delayed") == 0 ? PROMOTE_DELAYED : PROMOTE_RETRYING;
+        return bulk->scope == PROMOTE_DELAYED || strcmp(value, "retrying") == 0;
+    }
+    if (is_dead && strcmp(pair, "reason") == 0)
+        return read_reason(bulk, value);
+    return is_dead && strcmp(pair, "older") == 0 && read_older(bulk, value, now_ms);
+}
+
+static bool
+read_filters(struct bulk *bulk, struct filter_storage *storage, const char *filter, uint64_t now_ms)
+{
+    if (strlen(filter) >= sizeof storage->terms)
+        return false;
+    memcpy(storage->terms, filter, strlen(filter) + 1);
+    const char *text = option_filter_text(storage->terms);
+    if (text != NULL && (bulk->states == BULK_STATE_DEAD || bulk->is_promotion)) {
+        storage->text = slice_from_text(text + strlen(FILTER_TEXT));
+        bulk->text = &storage->text;
+        storage->terms[text - storage->terms] = '\0';
+    }
+    bool is_valid = filter[0] != '\0';
+    for (const char *at = storage->terms; is_valid && at != NULL && *at != '\0';) {
+        char *pair = storage->terms + (at - storage->terms);
+        at = option_read_term(at, pair);
+        is_valid = read_filter(bulk, pair, now_ms);
+    }
+    return is_valid;
+}
+
+bool
+command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filter_storage *storage)
+{
+    const char *filter = command->options.filter;
+    uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
+    if (filter == NULL || read_filters(bulk, storage, filter, now_ms))
+        return true;
+    command_fail(
+        command, EXIT_USAGE,
+        bulk->states == BULK_STATE_DEAD ? "--filter takes a comma-separated list of "
+                                          "reason=nack|moved|damaged|attempts, key=PUBLISHERKEY, "
+                                          "older=DURATION and text=TEXT, where text= must be last"
+        : bulk->is_promotion ? "--filter takes a comma-separated list of state=delayed|retrying, "
+                               "key=PUBLISHERKEY and text=TEXT, where text= must be last"
+                             : "--filter takes key=PUBLISHERKEY");
+    return false;
+}
+
+static void
+reply(struct command *command, const struct bulk_job *job)
+{
+    const char *verb = job->bulk.is_redrive ? "redriven" : "purged";
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", job->queue);
+    json_put_u64(&w, verb, job->done);
+    json_put_u64(&w, "records", job->records);
+    json_put_bool(&w, "dry_run", job->is_dry);
+    bytes_printf(&command->text, "%s%s: %llu message%s in queue %s", job->is_dry ? "would be " : "",
+                 verb, (unsigned long long)job->done, job->done == 1 ? "" : "s", job->queue);
+    if (job->skipped > 0) {
+        json_put_u64(&w, "skipped", job->skipped);
+        bytes_printf(&command->text, ", and %llu not yet read from a topic's archive",
+                     (unsigned long long)job->skipped);
+    }
+    if (job->lag > 0) {
+        json_put_u64(&w, "remaining_archived", job->lag);
+        bytes_printf(&command->text, "; remaining: %llu not yet read from a topic's archive",
+                     (unsigned long long)job->lag);
+    }
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *q = state_queue_by_name(s, slice_from_text(job->queue));
+    if (q != NULL && job->bulk.states == BULK_STATE_DEAD)
+        dead_letters_report_left(s, q, &w, "; ", &command->text);
+    json_object_end(&w);
+    command_done(command);
+}
+
+static void step(struct command *command);
+
+/* Called when a step has been committed. Replies or starts the next step. */
+static void
+step_done_cb(struct command *command)
+{
+    struct bulk_job *job = command->job;
+    const struct bulk_result *result = &job->result;
+    if (!job->bulk.has_after) {
+        job->skipped = result->skipped;
+        job->lag = result->lag;
+    }
+    job->done += result->count;
+    job->records += result->count > 0;
+    job->left -= (uint32_t)result->count;
+    if (!result->has_more || (!job->is_all && job->left == 0)) {
+        reply(command, job);
+        return;
+    }
+    job->bulk.after = result->seen;
+    job->bulk.last = result->last;
+    job->bulk.has_after = job->bulk.has_last = true;
+    step(command);
+}
+
+static void
+step(struct command *command)
+{
+    struct bulk_job *job = command->job;
+    const struct queue *q =
+        state_queue_by_name(replica_state(command->node->replica), slice_from_text(job->queue));
+    /* The queue can get another dead-letter queue between two steps. */
+    if (q != NULL && job->bulk.states == BULK_STATE_DEAD &&
+        !caller_require_shared(command, ACCESS_MANAGE, q))
+        return;
+    job->bulk.max = job->is_all ? 0 : job->left;
+    enum status st =
+        broker_bulk(replica_broker(command->node->replica), slice_from_text(job->queue), &job->bulk,
+                    job->is_dry, &job->result);
+    if (!command_has_scanned(command, st, step))
+        return;
+    if (st != ST_OK) {
+        command_fail_status(command, st, "the queue no longer exists");
+        return;
+    }
+    command->then_cb = step_done_cb;
+    command->deadline_ms = node_now_ms() + CONTROL_DEADLINE_MS;
+    command_wait_batch(command, job->result.batch);
+}
+
+/* Creates the job and parses --filter. On failure, sends an error reply, frees the
+ * command and returns NULL. */
+static struct bulk_job *
+job_new(struct command *command, const struct queue *q, struct bulk bulk)
+{
+    const struct options *o = &command->options;
+    struct bulk_job *job = mem_calloc(1, sizeof *job);
+    command->job = job; /* The command frees the job. */
+    job->bulk = bulk;
+    job->is_all = o->count == 0;
+    job->left = (uint32_t)o->count;
+    job->is_dry = o->is_dry_run;
+    (void)snprintf(job->queue, sizeof job->queue, "%s", q->name);
+    return command_read_bulk_filter(command, &job->bulk, &job->storage) ? job : NULL;
+}
+
+void
+command_bulk(struct command *command, bool is_redrive, uint8_t states)
+{
+    const struct queue *q = command_find_queue(command);
+    struct bulk_job *job = q == NULL ? NULL : job_new(command, q, (struct bulk){.states = states});
+    if (job == NULL || !command_begin_job(command))
+        return;
+    job->bulk.is_redrive = is_redrive;
+    step(command);
+}
+
+void
+command_bulk_task(struct command *command, enum task_kind kind)
+{
+    const struct options *o = &command->options;
+    struct broker *b = replica_broker(command->node->replica);
+    uint8_t states = kind == TASK_REDRIVE ? BULK_STATE_DEAD : BULK_STATE_WAITING;
+    const struct queue *q = command_find_queue(command);
+    if (q == NULL)
+        return;
+    if (kind == TASK_REDRIVE && o->count > 0 &&
+        !command_has_scanned(command, broker_prepare_redrive(b, q), command_run))
+        return;
+    const struct bulk_job *job =
+        job_new(command, q, (struct bulk){.states = states, .is_promotion = kind == TASK_PROMOTE});
+    if (job == NULL)
+        return;
+    struct task_spec spec = {
+        .kind = kind,
+        .credential = command->grant.credential,
+        .rate = (uint32_t)o->rate,
+        .target = slice_from_text(o->to != NULL ? o->to : ""),
+        .key = job->bulk.key,
+        .reasons = job->bulk.reasons,
+        .scope = job->bulk.scope,
+        .before_ms = job->bulk.before_ms,
+        .max = (uint32_t)o->count,
+        .text = job->bulk.text,
+    };
+    /* A command that had to read from the disk counts against max-admin-jobs. The new
+     * task counts too, so release the command's charge first. */
+    admin_job_end(b, &command->charge);
+    command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
+}

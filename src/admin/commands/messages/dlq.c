@@ -1,0 +1,276 @@
+/* Implements the dlq commands, which group, redrive or purge dead letters. */
+#include "admin/authz.h"
+#include "admin/commands/messages/bulk.h"
+#include "admin/commands/table.h"
+#include "base/json/json.h"
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "base/text/printable.h"
+#include "broker/backlog/scan.h"
+#include "broker/delivery/dead_letters.h"
+#include "diagnostics/reasons.h"
+#include "queue/message/bulk.h"
+#include "queue/message/message_history.h"
+
+/* `dlq groups` stops after this many dead letters or after this time. */
+#define GROUPS_SCANNED_MAX   100000
+#define GROUPS_SCAN_MS       4000
+#define GROUPS_STEP_MESSAGES 5000
+#define GROUPS_LISTED        50
+
+/* Checks that the command can cover all dead letters of q. On failure, sends an error reply,
+ * frees the command and returns false. */
+static bool
+admit(struct command *command, const struct queue *q, uint8_t permissions)
+{
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *dlq = queue_dead_target(s, q);
+    if (!caller_require_shared(command, permissions, q))
+        return false;
+    if (dead_letters_are_foreign(s, q))
+        command_fail_code(command, FAILURE_IS_DLQ);
+    else if (permissions == ACCESS_MANAGE && dlq != NULL && queue_is_fenced(dlq))
+        command_fail_code(command, FAILURE_MOVING);
+    else
+        return true;
+    return false;
+}
+
+/* Redrives one message of a dead-letter queue. Every such redrive is a task, so that a
+ * subscription's paused state and limits apply. */
+static void
+redrive_one_as_task(struct command *command, const struct queue *q, struct message *m)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    const struct task_spec spec = {
+        .kind = TASK_REDRIVE, .credential = command->grant.credential, .max = 1, .only = m};
+    /* A command that had to read from the disk counts against max-admin-jobs. A new
+     * task counts too, so release the command's charge first. */
+    admin_job_end(b, &command->charge);
+    if (m->state != MESSAGE_WAITING)
+        command_fail(command, EXIT_REFUSED,
+                     "the message is not waiting in %s: check its state with 'msg "
+                     "history' on that queue",
+                     m->queue->name);
+    else
+        command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
+}
+
+static void
+redrive_one(struct command *command, const struct queue *q)
+{
+    const struct options *o = &command->options;
+    struct uuid id;
+    uint64_t batch = 0;
+    struct json_writer w;
+    if (!command_read_id(command->args[0], &id)) {
+        command_fail(command, EXIT_USAGE, "'%s' is not a valid message id", command->args[0]);
+        return;
+    }
+    struct broker *b = replica_broker(command->node->replica);
+    struct message *m = NULL;
+    enum status st =
+        scan_find(b, q, &id, FIND_DEAD | FIND_SHARED | (o->is_dry_run ? 0 : FIND_PAGE_IN), &m);
+    if (!command_has_scanned(command, st, command_run))
+        return;
+    bool is_there = st == ST_OK;
+    if (is_there && m->queue != q && !o->is_dry_run) {
+        redrive_one_as_task(command, q, m);
+        return;
+    }
+    scan_release(b, m);
+    if (is_there && o->is_dry_run)
+        batch = broker_barrier(b);
+    else if (is_there)
+        st = broker_redrive(b, slice_from_text(q->name), &id, &batch);
+    if (st == ST_CORRUPT) {
+        command_fail(command, EXIT_REFUSED, "cannot redrive the message: its body is corrupt");
+        return;
+    }
+    if (st != ST_OK) {
+        command_fail_status(command, st, "there is no such message in the DLQ");
+        return;
+    }
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", q->name);
+    json_put_string(&w, "id", command->args[0]);
+    json_put_u64(&w, "redriven", 1);
+    json_put_bool(&w, "dry_run", o->is_dry_run);
+    json_object_end(&w);
+    bytes_printf(&command->text, "%s %s in queue %s",
+                 o->is_dry_run ? "would be redriven:" : "redriven:", command->args[0], q->name);
+    command_wait_batch(command, batch);
+}
+
+void
+handle_dlq_redrive(struct command *command)
+{
+    const struct options *o = &command->options;
+    if ((command->args[0] != NULL) + o->is_all + (o->count > 0) != 1 ||
+        (command->args[0] != NULL && o->filter != NULL)) {
+        command_fail(command, EXIT_USAGE,
+                     "specify exactly one of ID, --all and --count; --filter requires "
+                     "--all or --count");
+        return;
+    }
+    const struct queue *q = command_find_queue(command);
+    if (q == NULL || !caller_require(command, ACCESS_MANAGE, q->name))
+        return;
+    bool needs_task = o->rate != 0 || o->has_no_wait;
+    bool has_dlq = queue_dead_target(replica_state(command->node->replica), q) != NULL;
+    if (needs_task && !o->is_all)
+        command_fail(command, EXIT_USAGE, "--rate and --no-wait require --all");
+    else if (q->topic != NULL)
+        command_fail_code(command, FAILURE_IS_TOPIC);
+    else if (command_kind_of(command, q) == KIND_DLQ)
+        command_fail(command, EXIT_USAGE,
+                     "%s is the dead-letter queue of a subscription: specify the "
+                     "subscription instead",
+                     q->name);
+    else if (has_dlq && o->count > TASK_STEP_MESSAGES)
+        command_fail(command, EXIT_USAGE,
+                     "--count must be at most %d for a queue with a dead-letter queue: "
+                     "use --all for more",
+                     TASK_STEP_MESSAGES);
+    else if (!admit(command, q, ACCESS_MANAGE))
+        return;
+    else if (command->args[0] != NULL)
+        redrive_one(command, q);
+    else if ((o->is_all || has_dlq) && !o->is_dry_run)
+        command_bulk_task(command, TASK_REDRIVE);
+    else
+        command_bulk(command, true, BULK_STATE_DEAD);
+}
+
+void
+handle_dlq_purge(struct command *command)
+{
+    const struct queue *q = command_find_queue(command);
+    if (q != NULL && admit(command, q, ACCESS_MANAGE))
+        command_bulk(command, false, BULK_STATE_DEAD);
+}
+
+/* --- Groups --- */
+
+struct groups_job {
+    uint64_t queue;    /* The queue's number. */
+    uint64_t until_ms; /* When the scan stops, on the node's monotonic clock. */
+    /* The current call of groups_step() ends when reasons.scanned reaches this
+     * value. */
+    uint32_t step_end;
+    bool has_seen;
+    struct uuid seen; /* The last id that an earlier step has visited. */
+    struct reasons reasons;
+};
+
+static enum scan_action
+add_to_group_cb(void *ctx, struct message *m)
+{
+    struct groups_job *job = ctx;
+    if (job->reasons.scanned == job->step_end)
+        return SCAN_STOP;
+    reasons_add(&job->reasons, m);
+    return SCAN_CONTINUE;
+}
+
+static void
+print_groups(struct bytes *out, const struct queue *q, const struct reasons *reasons)
+{
+    uint32_t listed = 0;
+    if (reasons->total == 0) {
+        bytes_put_text(out, "there are no dead letters");
+        return;
+    }
+    bytes_put_text(out, "  count  reason    text\n");
+    for (uint32_t i = 0; i < reasons->count && i < GROUPS_LISTED; i++) {
+        const struct reason_group *g = &reasons->groups[i];
+        bytes_printf(out, "%7u  %-8s  ", g->count, msg_history_dead_reason_name(g->reason));
+        printable_put_inline(out, slice_of(g->text, g->text_size));
+        bytes_put_u8(out, '\n');
+        listed += g->count;
+    }
+    if (listed < reasons->scanned)
+        bytes_printf(out, "%7u  with other texts\n", reasons->scanned - listed);
+    if (reasons->scanned < reasons->total)
+        bytes_printf(out,
+                     "the counts are partial: they cover the newest %u of up to %llu "
+                     "dead letters\n",
+                     reasons->scanned, (unsigned long long)reasons->total);
+    bytes_printf(out, "list a group with: holdfastctl dlq list --queue %s --filter 'text=TEXT'",
+                 q->name);
+}
+
+/* Replies with the groups. is_complete is true if the scan has reached the oldest dead letter. */
+static void
+reply_groups(struct command *command, const struct queue *q, bool is_complete)
+{
+    struct reasons *reasons = &((struct groups_job *)command->job)->reasons;
+    struct json_writer w;
+    /* Dead letters can come and go during the scan. */
+    if (is_complete || reasons->total < reasons->scanned)
+        reasons->total = reasons->scanned;
+    reasons_sort(reasons);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", q->name);
+    reasons_put(&w, reasons, GROUPS_LISTED);
+    print_groups(&command->text, q, reasons);
+    dead_letters_report_left(replica_state(command->node->replica), q, &w, "\n", &command->text);
+    json_object_end(&w);
+    command->then_cb = NULL;
+    command_reply_query(command);
+}
+
+/* Scans the next GROUPS_STEP_MESSAGES dead letters, newest first. The command then
+ * waits for a log barrier before it continues, so that other work can run in between. */
+static void
+groups_step(struct command *command)
+{
+    struct groups_job *job = command->job;
+    const struct state *s = replica_state(command->node->replica);
+    struct broker *b = replica_broker(command->node->replica);
+    const struct queue *q = state_queue(s, job->queue);
+    struct scan_progress progress;
+    if (q == NULL) {
+        command_fail_status(command, ST_NOTFOUND, "the queue no longer exists");
+        return;
+    }
+    if (node_now_ms() >= job->until_ms || job->reasons.scanned >= GROUPS_SCANNED_MAX ||
+        command_is_abandoned(command)) {
+        reply_groups(command, q, false);
+        return;
+    }
+    if (!caller_require_shared(command, ACCESS_TO_READ, q))
+        return;
+    struct scan_range range = scan_range_of_all_dead(s, q);
+    range.is_backward = true;
+    range.after = job->has_seen ? &job->seen : NULL;
+    job->step_end =
+        (uint32_t)min_u64(job->reasons.scanned + GROUPS_STEP_MESSAGES, GROUPS_SCANNED_MAX);
+    enum status st = scan_range(b, &range, add_to_group_cb, job, &progress);
+    if (st == ST_TIMEOUT || (st == ST_OK && progress.is_end)) {
+        reply_groups(command, q, st == ST_OK);
+        return;
+    }
+    if (!command_has_scanned(command, st, groups_step))
+        return;
+    job->seen = progress.seen;
+    job->has_seen = true;
+    command->then_cb = groups_step;
+    command_wait_batch(command, broker_barrier(b));
+}
+
+void
+handle_dlq_groups(struct command *command)
+{
+    const struct queue *q = command_find_queue(command);
+    if (q == NULL || !admit(command, q, ACCESS_TO_READ) || !command_begin_job(command))
+        return;
+    struct groups_job *job = mem_calloc(1, sizeof *job);
+    command->job = job; /* The command frees the job. */
+    job->queue = q->number;
+    job->until_ms = node_now_ms() + GROUPS_SCAN_MS;
+    job->reasons.total = queue_dead_letters(replica_state(command->node->replica), q);
+    groups_step(command);
+}

@@ -1,0 +1,350 @@
+/* Implements msg purge, move, promote, history and outcomes. Reading and adding messages uses the
+ * admin requests of the base protocol, which queue_request.c handles. */
+#include "admin/commands/messages/msg.h"
+
+#include "admin/authz.h"
+#include "admin/commands/messages/bulk.h"
+#include "admin/commands/table.h"
+#include "base/json/json.h"
+#include "base/minmax.h"
+#include "base/text/plural.h"
+#include "base/text/printable.h"
+#include "broker/admin/message_history.h"
+#include "broker/backlog/scan.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/work.h"
+#include "queue/message/bulk.h"
+#include "queue/message/ledger.h"
+#include "queue/message/message_history.h"
+#include "queue/message/outcomes.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define OUTCOMES_COUNT          20
+#define OUTCOMES_COUNT_MAX      1000
+#define OUTCOMES_JSON_MAX_BYTES (256u << 10)
+
+void
+handle_msg_purge(struct command *command)
+{
+    command_bulk(command, false,
+                 command->options.is_all ? BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT
+                                         : BULK_STATE_WAITING);
+}
+
+/* Returns the text form of a state or reason, given its name in the JSON reply. */
+static const char *
+readable(const char *name)
+{
+    if (strcmp(name, "in_flight") == 0)
+        return "in flight";
+    return strcmp(name, msg_history_reason(MSG_HISTORY_RELEASED)) == 0 ? "retry" : name;
+}
+
+/* Returns the index of the event after which a full history has dropped events. The stored events
+ * follow the acceptance and the first delivery, and never begin with a delivery. */
+static uint32_t
+last_before_gap(const struct history_report *history_report)
+{
+    const char *delivered = msg_history_name(MSG_HISTORY_DELIVERED);
+    return MSG_HISTORY_FIRST + (strcmp(history_report->events[1].name, delivered) == 0 ? 1u : 0u);
+}
+
+static void
+put_event(struct command *command, struct json_writer *w, const struct history_report_event *e)
+{
+    char time[COMMAND_TIME_BYTES] = "-";
+    if (e->at_ms != 0)
+        command_time(e->at_ms, time);
+    message_history_write_event(w, e);
+    bytes_printf(&command->text, "\n%-24s  %s", time, e->name);
+    if (e->reason[0] != '\0')
+        bytes_printf(&command->text, " (%s)", readable(e->reason));
+    if (e->session != 0)
+        bytes_printf(&command->text, ", consumer %llu", (unsigned long long)e->session);
+}
+
+void
+command_put_outcome(struct command *command, struct json_writer *w, const struct message_outcome *o)
+{
+    static const char *const keys[OUTCOME_TEXTS] = {"consumer", "last_error", "job_id"};
+    static const char *const labels[OUTCOME_TEXTS] = {"consumer", "last error:", "job id"};
+    json_put_string(w, "outcome", outcome_name(o));
+    bytes_put_text(&command->text, outcome_name(o));
+    if (o->dead_reason != 0) {
+        json_put_string(w, "reason", msg_history_dead_reason_name(o->dead_reason));
+        bytes_printf(&command->text, " (%s)", msg_history_dead_reason_name(o->dead_reason));
+    }
+    json_put_u64(w, "finished_ms", o->at_ms);
+    json_put_u64(w, "attempts", o->attempts);
+    bytes_printf(&command->text, ", attempts %u", o->attempts);
+    if (o->duration_ms != OUTCOMES_NO_DURATION) {
+        json_put_u64(w, "duration_ms", o->duration_ms);
+        bytes_printf(&command->text, ", duration %u ms", o->duration_ms);
+    }
+    for (enum outcome_text which = 0; which < OUTCOME_TEXTS; which++) {
+        if (o->texts[which].size == 0)
+            continue;
+        json_put_text(w, keys[which], o->texts[which]);
+        bytes_printf(&command->text, ", %s ", labels[which]);
+        printable_put_inline(&command->text, o->texts[which]);
+    }
+}
+
+/* `outcome` may be NULL. */
+static void
+put_history_report(struct command *command,
+                   const struct queue *q,
+                   const struct history_report *history_report,
+                   const struct message_outcome *outcome)
+{
+    char id[UUID_TEXT_SIZE + 1] = {0};
+    struct json_writer w;
+    uuid_format(&history_report->id, id);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", q->name);
+    json_put_string(&w, "id", id);
+    json_put_string(&w, "state", history_report->state);
+    json_put_u64(&w, "deliveries", history_report->deliveries);
+    json_put_u64(&w, "dropped", history_report->dropped);
+    json_array_begin(&w, "events");
+    bytes_printf(&command->text, "message %s in queue %s: %s, deliveries %u", id, q->name,
+                 readable(history_report->state), history_report->deliveries);
+    for (uint32_t i = 0; i < history_report->count; i++) {
+        put_event(command, &w, &history_report->events[i]);
+        if (history_report->dropped > 0 && i == last_before_gap(history_report))
+            bytes_printf(&command->text, "\n%-24s  (%u event%s not retained)", "...",
+                         history_report->dropped, plural(history_report->dropped));
+    }
+    json_array_end(&w);
+    if (history_report->lease_until_ms != 0) {
+        char time[COMMAND_TIME_BYTES];
+        command_time(history_report->lease_until_ms, time);
+        json_put_u64(&w, "lease_until_ms", history_report->lease_until_ms);
+        bytes_printf(&command->text, "\n%-24s  the lease will end", time);
+    }
+    if (outcome != NULL) {
+        bytes_put_text(&command->text, "\noutcome: ");
+        command_put_outcome(command, &w, outcome);
+    }
+    if (history_report->text_size > 0) {
+        json_put_text(&w, "text", slice_of(history_report->text, history_report->text_size));
+        bytes_put_text(&command->text, "\nlast reason given: ");
+        printable_put_inline(&command->text,
+                             slice_of(history_report->text, history_report->text_size));
+    }
+    json_object_end(&w);
+}
+
+static struct history_report
+report_of_finished(const struct message_outcome *o)
+{
+    struct history_report r = {.id = o->id, .state = "finished", .deliveries = o->attempts};
+    if (o->duration_ms != OUTCOMES_NO_DURATION)
+        r.events[r.count++] = (struct history_report_event){
+            excess_u64(o->at_ms, o->duration_ms), 0, msg_history_name(MSG_HISTORY_DELIVERED), ""};
+    r.events[r.count++] = (struct history_report_event){o->at_ms, 0, "finished", ""};
+    return r;
+}
+
+struct horizon_text
+command_describe_horizon(const struct queue *q)
+{
+    const uint64_t *removed = q->ledger.removed;
+    bool may_have_dropped =
+        removed[REMOVED_DELETED] + removed[REMOVED_EXPIRED] + removed[REMOVED_EXPIRED_UNDELIVERED] >
+        0;
+    char time[COMMAND_TIME_BYTES];
+    command_time(outcomes_horizon_ms(q), time);
+    struct horizon_text horizon;
+    (void)snprintf(horizon.text, sizeof horizon.text,
+                   "the records of finished messages reach back to %s%s", time,
+                   may_have_dropped ? ", but can omit messages that were purged or expired on disk"
+                                    : "");
+    return horizon;
+}
+
+/* Parses the first argument. After a result of false, the command has failed. */
+static bool
+read_message_id(struct command *command, struct uuid *ret_id)
+{
+    if (command_read_id(command->args[0], ret_id))
+        return true;
+    command_fail(
+        command, EXIT_USAGE,
+        "'%.128s' is not a valid message id: if it is a job id, 'job show' gives the message id",
+        command->args[0]);
+    return false;
+}
+
+void
+handle_msg_history(struct command *command)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    struct uuid id;
+    struct history_report history_report;
+    if (!read_message_id(command, &id))
+        return;
+    const struct queue *q = command_find_queue(command);
+    if (q == NULL)
+        return;
+    struct message *m = NULL;
+    unsigned flags = FIND_LIVE | FIND_DEAD;
+    if (caller_may_read_shared(command, q))
+        flags |= FIND_SHARED;
+    if (!command_has_scanned(command, scan_find(b, q, &id, flags, &m), command_run))
+        return;
+    struct message_outcome outcome;
+    bool has_outcome =
+        (m == NULL || m->state == MESSAGE_DEAD || m->queue != q) && outcomes_find(q, &id, &outcome);
+    if (m != NULL) {
+        message_history_report(q, m, broker_cluster_time_ms(b), &history_report);
+        scan_release(b, m);
+    } else if (has_outcome) {
+        history_report = report_of_finished(&outcome);
+    } else {
+        command_fail(command, EXIT_NOT_FOUND, "there is no message %s in queue %s: %s",
+                     command->args[0], q->name, command_describe_horizon(q).text);
+        return;
+    }
+    put_history_report(command, q, &history_report, has_outcome ? &outcome : NULL);
+    /* Wait for a barrier, a batch that commits only if this node is still the
+     * leader. */
+    command_wait_batch(command, broker_barrier(b));
+}
+
+/* Returns true if --outcome is absent or valid. Otherwise sends an error reply and frees the
+ * command. */
+static bool
+check_outcome_option(struct command *command)
+{
+    const char *wanted = command->options.outcome;
+    struct bytes names = {0};
+    bool is_valid = wanted == NULL || strcmp(wanted, "dead") == 0;
+    for (struct message_outcome o = {.removal = 0}; !is_valid && o.removal < OUTCOME_REMOVALS;
+         o.removal++) {
+        is_valid = strcmp(wanted, outcome_name(&o)) == 0;
+        bytes_printf(&names, ", %s", outcome_name(&o));
+    }
+    if (!is_valid)
+        command_fail(command, EXIT_USAGE, "'%s' is not an outcome: use one of dead%.*s", wanted,
+                     (int)names.size, (const char *)names.data);
+    bytes_fini(&names);
+    return is_valid;
+}
+
+/* Lists the newest outcomes that match. Returns true if there are more. */
+static bool
+put_outcomes(struct command *command, struct json_writer *w, const struct queue *q)
+{
+    const struct options *options = &command->options;
+    uint64_t left =
+        options->count == 0 ? OUTCOMES_COUNT : min_u64(options->count, OUTCOMES_COUNT_MAX);
+    struct outcome_walk walk = {.queue = q};
+    struct message_outcome o;
+    while (outcomes_next(&walk, &o)) {
+        char id[UUID_TEXT_SIZE + 1] = {0};
+        char time[COMMAND_TIME_BYTES];
+        if (options->outcome != NULL && strcmp(options->outcome, outcome_name(&o)) != 0)
+            continue;
+        if (left == 0 || command->json.size > OUTCOMES_JSON_MAX_BYTES)
+            return true;
+        left--;
+        uuid_format(&o.id, id);
+        command_time(o.at_ms, time);
+        bytes_printf(&command->text, "%s  %s  ", time, id);
+        json_object_begin(w, NULL);
+        json_put_string(w, "id", id);
+        command_put_outcome(command, w, &o);
+        json_object_end(w);
+        bytes_put_u8(&command->text, '\n');
+    }
+    return false;
+}
+
+void
+handle_msg_outcomes(struct command *command)
+{
+    const struct queue *q = check_outcome_option(command) ? command_find_queue(command) : NULL;
+    if (q == NULL)
+        return;
+    char time[COMMAND_TIME_BYTES];
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", q->name);
+    json_array_begin(&w, "outcomes");
+    bool has_more = put_outcomes(command, &w, q);
+    json_array_end(&w);
+    json_put_bool(&w, "has_more", has_more);
+    json_put_u64(&w, "horizon_ms", outcomes_horizon_ms(q));
+    json_object_end(&w);
+    command_time(outcomes_horizon_ms(q), time);
+    bytes_printf(&command->text, "%sthe records reach back to %s",
+                 has_more ? "older outcomes are not shown: " : "", time);
+    work_charge(replica_broker(command->node->replica), command->json.size);
+    command_reply_query(command);
+}
+
+void
+handle_msg_move(struct command *command)
+{
+    if (command->options.to == NULL || caller_require(command, ACCESS_PUBLISH, command->options.to))
+        command_bulk_task(command, TASK_MOVE);
+}
+
+/* A message that is ready or in flight is not an error, because its delay can end at any moment. */
+static void
+promote_one(struct command *command, const struct queue *q)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    struct message *m = NULL;
+    struct uuid id;
+    if (!read_message_id(command, &id))
+        return;
+    if (!command_has_scanned(command, scan_find(b, q, &id, FIND_LIVE | FIND_PAGE_IN, &m),
+                             command_run))
+        return;
+    if (m == NULL) {
+        command_fail(command, EXIT_NOT_FOUND,
+                     "there is no pending message %s in queue %s: see 'msg history'",
+                     command->args[0], q->name);
+        return;
+    }
+    bool is_promoted = broker_promote(b, m);
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", q->name);
+    json_put_string(&w, "id", command->args[0]);
+    json_put_u64(&w, "promoted", is_promoted);
+    json_object_end(&w);
+    bytes_printf(&command->text, "message %s of queue %s %s", command->args[0], q->name,
+                 is_promoted ? "promoted" : "is already ready or in flight");
+    command_reply(command);
+}
+
+void
+handle_msg_promote(struct command *command)
+{
+    const struct options *o = &command->options;
+    if ((command->args[0] != NULL) == o->is_all ||
+        (!o->is_all && (o->filter != NULL || o->rate != 0))) {
+        command_fail(command, EXIT_USAGE,
+                     "specify either ID or --all; --filter and --rate require --all");
+        return;
+    }
+    const struct queue *q = command_find_queue(command);
+    if (q == NULL)
+        return;
+    if (q->topic != NULL)
+        command_fail_code(command, FAILURE_IS_TOPIC);
+    else if (queue_is_fenced(q))
+        command_fail_code(command, FAILURE_MOVING);
+    else if (o->is_all)
+        command_bulk_task(command, TASK_PROMOTE);
+    else
+        promote_one(command, q);
+}
