@@ -160,11 +160,11 @@ on_inbound_frame(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
 }
 
 static void
-on_inbound_ended(void *ctx, uint64_t peer)
+on_inbound_ended(void *ctx, uint64_t peer, uint64_t heard_ms)
 {
     struct peer *p = find_peer(ctx, peer);
     if (p != NULL)
-        peer_lost_inbound(p);
+        peer_lost_inbound(p, heard_ms);
 }
 
 static void
@@ -346,7 +346,7 @@ cluster_peer(const struct cluster *c, uint64_t peer, struct cluster_peer_info *r
     uint64_t heard_ms = inbound_heard_ms(&c->inbound, peer);
     /* The link from a hung peer is closed after 10 s, but the link to it can stay up longer. */
     if (heard_ms == 0 && ret_info->is_connected)
-        heard_ms = peer_up_ms(p);
+        heard_ms = peer_alive_ms(p);
     ret_info->is_silent =
         heard_ms != 0 && keepalive_is_overdue(heard_ms, c->relay.resumed_ms, c->relay.ticked_ms);
     return ST_OK;

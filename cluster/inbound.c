@@ -158,6 +158,7 @@ on_closed(void *ctx, const struct link_end *end)
     struct inbound_link *il = ctx;
     struct inbound *in = il->in;
     uint64_t peer = il->peer;
+    uint64_t heard_ms = link_heard_ms(il->link);
 
     if (peer != 0) {
         log_limited(end->was_reset ? LOG_INFO : LOG_WARN, "peer.disconnected",
@@ -172,7 +173,7 @@ on_closed(void *ctx, const struct link_end *end)
     }
     forget(il);
     if (peer != 0)
-        in->o.callbacks->ended_cb(in->o.ctx, peer);
+        in->o.callbacks->ended_cb(in->o.ctx, peer, heard_ms);
 }
 
 static const struct link_callbacks link_callbacks = {

@@ -17,8 +17,8 @@ struct inbound_callbacks {
     void (*open_cb)(void *ctx, uint64_t peer);
     enum status (*frame_cb)(void *ctx, uint64_t peer, uint8_t kind, struct blob *body);
     /* Reports that a peer's connection has ended. It is not called if this node
-     * replaced or dropped the connection. */
-    void (*ended_cb)(void *ctx, uint64_t peer);
+     * replaced or dropped the connection. heard_ms is the loop time of its last data. */
+    void (*ended_cb)(void *ctx, uint64_t peer, uint64_t heard_ms);
     /* As in struct cluster_callbacks. */
     void (*data_cb)(void *ctx, uint64_t peer);
 };

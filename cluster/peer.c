@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "cluster/lookup.h"
 
 #include <assert.h>
@@ -78,6 +79,7 @@ struct peer {
     uint64_t period_start_ms; /* The start of the rate limit period. */
     uint32_t wait_ms;
     uint64_t up_ms;
+    uint64_t heard_ms; /* The time of the last data on an inbound link that has ended. */
     struct cluster_peer_info info;
 };
 
@@ -383,8 +385,9 @@ on_probe_closed(void *ctx, const struct link_end *end)
 static const struct link_callbacks probe_callbacks = {.closed_cb = on_probe_closed};
 
 void
-peer_lost_inbound(struct peer *p)
+peer_lost_inbound(struct peer *p, uint64_t heard_ms)
 {
+    p->heard_ms = heard_ms;
     if (p->state == PEER_WAITING && try_immediate_dial(p)) {
         redial(p);
     } else if (p->state == PEER_UP && p->probe == NULL && try_immediate_dial(p)) {
@@ -490,9 +493,9 @@ peer_id(const struct peer *p)
 }
 
 uint64_t
-peer_up_ms(const struct peer *p)
+peer_alive_ms(const struct peer *p)
 {
-    return p->up_ms;
+    return max_u64(p->up_ms, p->heard_ms);
 }
 
 const struct cluster_peer_info *

@@ -70,8 +70,9 @@ uint64_t peer_id(const struct peer *p);
 /* Returns the peer's current information, which is valid until the peer is closed. */
 const struct cluster_peer_info *peer_info(const struct peer *p);
 
-/* Returns the loop time at which the link to the peer last came up. */
-uint64_t peer_up_ms(const struct peer *p);
+/* Returns the loop time at which the link to the peer last came up, or at which the last inbound
+ * link that has ended carried data, whichever is later. */
+uint64_t peer_alive_ms(const struct peer *p);
 /* Updates the peer's information from a hello that arrived on an inbound or outbound
  * link. */
 void peer_apply_hello(struct peer *p, const struct frame_hello *hello);
@@ -79,8 +80,8 @@ void peer_apply_hello(struct peer *p, const struct frame_hello *hello);
  * this node was waiting to dial the peer again, it dials immediately. */
 void peer_heard(struct peer *p);
 /* Reports that the inbound link from the peer has ended. Dials or probes to find out
- * whether its process is gone. */
-void peer_lost_inbound(struct peer *p);
+ * whether its process is gone. heard_ms is the loop time of the link's last data. */
+void peer_lost_inbound(struct peer *p, uint64_t heard_ms);
 
 /* Queues a frame. Drops the entire frame if the link is down or its queue is full. */
 void peer_send(struct peer *p, const struct rlog_frame *frame);

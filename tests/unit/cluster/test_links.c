@@ -7,7 +7,7 @@
 #include "cluster/frame.h"
 #include "cluster/pulse.h"
 #include "cluster/tls_io.h"
-#include "rig.h"
+#include "raw.h"
 
 #include <netinet/tcp.h>
 #include <stdlib.h>
@@ -449,6 +449,58 @@ START_TEST(a_link_changes_its_key_at_the_record_limit_and_continues)
 }
 END_TEST
 
+/* --- Silent peers --- */
+
+static bool
+is_dialled(void *ctx)
+{
+    (void)ctx;
+    return rig_is_up(&rig, 1, 2);
+}
+
+static bool
+is_silent(void *ctx)
+{
+    struct cluster_peer_info info;
+    (void)ctx;
+    return cluster_peer(rig.nodes[1].cluster, 2, &info) == ST_OK && info.is_silent;
+}
+
+/* Closes the link and waits until the node has closed its end. */
+static void
+end_link(struct raw *raw)
+{
+    (void)SSL_shutdown(raw->ssl);
+    ck_assert(raw_is_ended(raw));
+    raw_close(raw);
+}
+
+/* Node 2 has a wrong address for node 1, so that a raw client can replace its link. */
+START_TEST(the_end_of_an_inbound_link_does_not_change_whether_a_peer_is_silent)
+{
+    struct raw raw;
+    struct cluster_options options = rig_options(&rig, 2);
+    struct rlog_member *members = options.members.members;
+    memcpy(members[0].address, members[2].address, sizeof members[0].address);
+    ck_assert_int_eq(rig_start_with(&rig, &options), ST_OK);
+    rig_start(&rig, 1);
+    ck_assert(rig_run(&rig, 2000, is_dialled, NULL));
+    ck_assert(!is_silent(NULL));
+
+    ck_assert(raw_connect(&raw, &rig, 1, 2) && raw_greet(&raw, 2));
+    ck_assert(rig_run(&rig, 4000, is_silent, NULL));
+    end_link(&raw);
+    /* This waits only if the process was suspended, which restarts the period of silence. */
+    ck_assert_msg(rig_run(&rig, 2000, is_silent, NULL), "a hung peer counts as reachable");
+
+    ck_assert(raw_connect(&raw, &rig, 1, 2) && raw_greet(&raw, 2));
+    ck_assert(!is_silent(NULL));
+    end_link(&raw);
+    ck_assert_msg(!is_silent(NULL), "a peer that was just heard counts as silent");
+    ck_assert_uint_eq(rig.nodes[1].downs[2], 0);
+}
+END_TEST
+
 Suite *
 links_suite(void)
 {
@@ -470,6 +522,7 @@ links_suite(void)
     tcase_add_test(tcase, sending_to_an_absent_peer_does_nothing);
     tcase_add_test(tcase, a_port_in_use_is_reported);
     tcase_add_test(tcase, a_link_changes_its_key_at_the_record_limit_and_continues);
+    tcase_add_test(tcase, the_end_of_an_inbound_link_does_not_change_whether_a_peer_is_silent);
     suite_add_tcase(suite, tcase);
     return suite;
 }
