@@ -184,13 +184,15 @@ peer_replied_cb(void *ctx, struct command *reply)
     if (reply->exit == EXIT_DONE && utf8_is_valid(json) &&
         json_parse(&page, json) == JSON_IS_OBJECT)
         rows = json_find(&page, "connections");
+    const struct json_member *next = json_find(&page, "next");
+    bool is_valid =
+        rows != NULL && rows->type == JSON_ARRAY && (next == NULL || next->type == JSON_STRING);
     /* A peer that has become unreachable since the request gets an empty last page. */
     bool is_lost = reply->exit == EXIT_NO_LEADER && !is_reachable(command->node, reply->peer);
-    if (rows == NULL && !is_lost) {
+    if (!is_valid && !is_lost) {
         command_fail(command, EXIT_NO_LEADER,
                      "node %" PRIu64 " did not list its connections: try again", reply->peer);
     } else if (caller_recheck(command)) {
-        const struct json_member *next = is_lost ? NULL : json_find(&page, "next");
         json_write_begin(&w, &command->json);
         json_object_begin(&w, NULL);
         json_put_raw(&w, "connections", is_lost ? slice_from_text("[]") : rows->value);
