@@ -32,6 +32,7 @@
     X(PROBLEM_QUOTA, "quota-exceeded") \
     X(PROBLEM_CERTIFICATE, "certificate") \
     X(PROBLEM_KEY_EXPIRY, "key-expiry") \
+    X(PROBLEM_DEFINITIONS, "definitions-failed") \
     X(PROBLEM_ARCHIVE, "archive") \
     X(PROBLEM_BACKLOG_MISSING, "segments-missing") \
     X(PROBLEM_UNREADABLE, "segment-unreadable") \
@@ -77,10 +78,11 @@ _Static_assert(PROBLEM_UNREADABLE <= PROBLEM_SLOTS, "each problem of a node need
 /* The problems of the cluster, one node or one queue. A zeroed struct has no
  * problems. */
 struct problems {
-    enum severity worst;
+    uint8_t worst; /* An enum severity. */
     uint8_t severity[PROBLEM_KIND_COUNT];
     uint64_t since_ms[PROBLEM_SLOTS]; /* Indexed by the kind modulo PROBLEM_SLOTS. */
 };
+_Static_assert(sizeof(struct problems) <= 192, "every idle queue has this struct");
 
 /* Updates the cluster's problems in p from a sample. A continuing problem retains its
  * since_ms. */
@@ -101,8 +103,9 @@ void problems_check_queue(struct problems *p, const struct queue_sample *f, uint
  * UINT64_MAX. */
 uint64_t problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms);
 
-/* Counts the access keys that expire before wall_ms + PROBLEM_KEY_EXPIRY_MS, including expired
- * ones. Stores the one whose expiry is nearest to wall_ms in *ret_nearest, or NULL. */
+/* Counts the access keys that expire before wall_ms + PROBLEM_KEY_EXPIRY_MS, including those that
+ * have expired in the last day. An older one would hide the next expiry behind a permanent alert.
+ * Stores the one whose expiry is nearest to wall_ms in *ret_nearest, or NULL. */
 uint32_t problems_count_expiring_keys(const struct state *s,
                                       uint64_t wall_ms,
                                       const struct record_access **ret_nearest);

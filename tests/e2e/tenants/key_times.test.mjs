@@ -51,6 +51,18 @@ test("an expiry is a problem beforehand, and only --expires changes it", async (
   assert.equal(await problem(api), undefined);
 });
 
+test("an expired key is a problem for only a day", async () => {
+  const expireAgo = (hours) => {
+    const expires = new Date(Date.now() - hours * 3600000).toISOString().replace(/\.\d+/, "");
+    const items = [{ section: "keys", name: "former", definition: { allow: "a:monitor", expires } }];
+    return control("definitions", "batch", JSON.stringify({ items }));
+  };
+  await expireAgo(23);
+  assert.match((await problem(api)).text, /'former' expired 23/);
+  await expireAgo(25);
+  assert.equal(await problem(api), undefined);
+});
+
 test("only a key with admin on * can outlast its expiry", async () => {
   const team = await create("team", "t*:admin", "30d");
   for (const verb of ["set", "rotate"])
@@ -89,6 +101,24 @@ test("an expired key's binding and schedule stop, and continue without a loss wh
   await expire("app", "30d");
   await until(async () => (await messages()) === 1 && !(await failure()));
   await app.ok("key/self");
+});
+
+test("max-connections of an expired key still applies to the passwords of its queues", async () => {
+  const owner = await create("owner", "owned:admin");
+  const { logins } = await owner.ok("queue/create", { name: "owned" });
+  cluster.ctl(1, "key", "set", "owner", "max-connections=1", "--expires", "now");
+  // The quota is per node, and the owner's HTTP connection has not used this one.
+  const other = (api.nodeId % 3) + 1;
+  await until(async () => (await new Api(cluster, other).ok("key/show", { name: "owner" })).expired);
+  const open = () => Client.open(`${cluster.info.nodes[other - 1].url}owned`, cluster.ca);
+  const [first, second] = [await open(), await open()];
+  const login = { ...logins.publisher, role: "publisher", queuetype: "distribute" };
+  succeeds(await first.ask(login));
+  assert.equal((await second.ask({ ...login, body: "x", durability: 1 })).code, 670);
+  assert.equal((await api.ok("queue/show", { name: "owned" })).messages, 0);
+  await first.drop();
+  await second.drop();
+  await api.ok("key/delete", { name: "owner" });
 });
 
 test("a key keeps its expiry in a move, and in a backup without secrets", async () => {
