@@ -247,7 +247,13 @@ START_TEST(A1_a_flood_evicts_only_events_of_the_same_actor_and_action)
     const char *text = audit(&w, &OPERATOR);
     expect(text, 1, "'who':'ann'");
     expect(text, 1, "'queue.create','name':'loot'");
-    expect(text, 1, "'via':'sqs','dropped_before':");
+    expect(text, 1, "'dropped_before':");
+    const char *count = strstr(text, "dropped_before") + strlen("dropped_before':");
+    char oldest[128]; /* The name of the first remaining person is the number of evicted events. */
+    (void)snprintf(oldest, sizeof oldest,
+                   "'who':'mallory','person':'%.*s','via':'sqs','dropped_before':",
+                   (int)strspn(count, "0123456789"), count);
+    expect(text, 1, oldest);
     expect(text, 1, "'more':true");
     expect(audit(&w, &(struct viewer){.queue = 99}), 1, "'more':true");
     fixture_end(&w);
