@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/tls/cert.h"
+#include "base/user/owner.h"
 
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
@@ -142,6 +143,7 @@ load(const struct cluster_tls *t,
     SSL_CTX *context = new_context();
     X509 *cert;
 
+    owner_use_root_access(true);
     if (context == NULL) {
         status = format_error(reason, "out of memory for", "a TLS context");
     } else if (SSL_CTX_load_verify_locations(context, t->ca_file, NULL) != 1) {
@@ -162,9 +164,11 @@ load(const struct cluster_tls *t,
     } else {
         *ret_context = context;
         *ret_expires_s = expiry_of(cert);
-        return ST_OK;
+        status = ST_OK;
     }
-    SSL_CTX_free(context);
+    owner_use_root_access(false);
+    if (status != ST_OK)
+        SSL_CTX_free(context);
     return status;
 }
 

@@ -174,7 +174,7 @@ config_user_become(const struct config *c, const char *named, struct config_user
     struct owner owner;
     if (!choose(c, c->data_dir, named, ret_user, &owner))
         return ST_DENIED;
-    if (owner_become(owner))
+    if (owner_become(owner, false))
         return ST_OK;
     (void)fprintf(stderr, "holdfastd: only root can run the check as user '%s' (%s): %s\n",
                   ret_user->name, ret_user->reason, strerror(errno));
@@ -216,7 +216,7 @@ config_user_enter(const struct config *c, const char *dir, bool may_create)
         return false;
     if (may_create && !owner_claim_dir(dir, 0700, owner))
         return fail("create", dir);
-    if (needs_root(c) ? !owner_create_files_as(owner) : !owner_become(owner))
+    if (!owner_become(owner, needs_root(c)))
         return fail("switch to the user", user.name);
     if (owner.uid == OWNER_SELF.uid || access(dir, R_OK | W_OK | X_OK) == 0 || errno != EACCES)
         return true;

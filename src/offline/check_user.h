@@ -37,8 +37,8 @@ enum status config_user_become(const struct config *c,
 bool config_user_find(const struct config *c, const char *dir, struct owner *ret_owner) MUST_USE;
 
 /* Permanently switches to that user. Call it before writing to dir. If may_create is true, a
- * missing or empty dir first becomes that user's. If the configuration needs root's privileges,
- * only the owner of new files changes. */
+ * missing or empty dir first becomes that user's. If only root can read the TLS keys, the
+ * process can still load them. */
 bool config_user_enter(const struct config *c, const char *dir, bool may_create) MUST_USE;
 
 /* Works like config_user_enter() for a starting node. Also creates a missing directory for the

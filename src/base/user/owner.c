@@ -12,8 +12,8 @@
 #include <linux/capability.h>
 #include <pwd.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
-#include <sys/fsuid.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -22,6 +22,9 @@
 #define LINK_DEPTH_MAX 8
 #define OVERFLOW_UID   65534
 #define DIR_FLAGS      (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+
+/* The capabilities that owner_use_root_access() enables. They are set before any thread starts. */
+static uint32_t reserved_capabilities;
 
 /* Closes fd unless it is negative, and preserves errno. */
 static void
@@ -33,21 +36,46 @@ release(int fd)
     errno = error;
 }
 
-/* Returns true for root, unless a container or `unshare -r` keeps it from acting as other users. */
+/* Returns true for root, unless `unshare -r` has only given that name to an ordinary user. */
 static bool
-is_privileged(void)
+is_root(void)
 {
-    const uint32_t needed = 1u << CAP_CHOWN | 1u << CAP_SETGID | 1u << CAP_SETUID;
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct held[2] = {{0}};
     char policy[4];
-    if (geteuid() != 0 ||
-        (syscall(SYS_capget, &header, held) == 0 && (held[0].effective & needed) != needed))
+    if (geteuid() != 0)
         return false;
     int fd = open("/proc/self/setgroups", O_RDONLY | O_CLOEXEC);
     bool is_denied = fd >= 0 && read(fd, policy, 4) == 4 && memcmp(policy, "deny", 4) == 0;
     release(fd);
     return !is_denied;
+}
+
+/* Returns those of the capabilities in mask that the thread has, or all if that is unknown. */
+static uint32_t
+held_capabilities(uint32_t mask)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct held[2] = {{0}};
+    return syscall(SYS_capget, &header, held) == 0 ? held[0].permitted & mask : mask;
+}
+
+/* Drops all capabilities of the thread, except for binding ports and the reserved ones. */
+static bool
+limit_capabilities(bool uses_reserved)
+{
+    uint32_t bind = held_capabilities(1u << CAP_NET_BIND_SERVICE);
+    uint32_t all = bind | reserved_capabilities;
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct kept[2] = {
+        {.effective = uses_reserved ? all : bind, .permitted = all}};
+    return syscall(SYS_capset, &header, kept) == 0;
+}
+
+/* Returns true for root, unless a container keeps it from acting as other users. */
+static bool
+is_privileged(void)
+{
+    const uint32_t needed = 1u << CAP_CHOWN | 1u << CAP_SETGID | 1u << CAP_SETUID;
+    return is_root() && held_capabilities(needed) == needed;
 }
 
 /* Returns true if the owner of a directory does not exist in this user namespace. stat() reports
@@ -103,7 +131,7 @@ walk(int from_fd, const char *path, int depth)
 static int
 open_dir(const char *dir)
 {
-    if (!is_privileged())
+    if (!is_root())
         return open(dir, DIR_FLAGS);
     int path_fd = walk(AT_FDCWD, dir, 0);
     int fd = path_fd < 0 ? -1 : openat(path_fd, ".", DIR_FLAGS);
@@ -162,34 +190,26 @@ owner_claim_dir(const char *dir, mode_t mode, struct owner owner)
 }
 
 bool
-owner_become(struct owner owner)
+owner_become(struct owner owner, bool reserves_root_access)
 {
-    const uint32_t bind = 1u << CAP_NET_BIND_SERVICE;
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct kept[2] = {{.effective = bind, .permitted = bind}};
-    struct __user_cap_data_struct none[2] = {{0}};
     if (owner.uid == OWNER_SELF.uid || owner.uid == geteuid())
         return true;
+    if (reserves_root_access) { /* Containers usually have only the broader capability. */
+        uint32_t reading = held_capabilities(1u << CAP_DAC_READ_SEARCH);
+        reserved_capabilities = reading != 0 ? reading : held_capabilities(1u << CAP_DAC_OVERRIDE);
+    }
     const struct passwd *user = getpwuid(owner.uid);
     gid_t gid = user != NULL ? user->pw_gid : owner.gid;
     return (user != NULL ? initgroups(user->pw_name, gid) : setgroups(0, NULL)) == 0 &&
            prctl(PR_SET_KEEPCAPS, 1) == 0 && setresgid(gid, gid, gid) == 0 &&
-           setresuid(owner.uid, owner.uid, owner.uid) == 0 &&
-           (syscall(SYS_capset, &header, kept) == 0 || syscall(SYS_capset, &header, none) == 0);
+           setresuid(owner.uid, owner.uid, owner.uid) == 0 && limit_capabilities(false);
 }
 
-bool
-owner_create_files_as(struct owner owner)
+void
+owner_use_root_access(bool is_enabled)
 {
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct held[2] = {{0}};
-    if (owner.uid == OWNER_SELF.uid)
-        return true;
-    if (syscall(SYS_capget, &header, held) != 0)
-        return false;
-    (void)setfsgid(owner.gid);
-    (void)setfsuid(owner.uid); /* This call also clears the capabilities for file access. */
-    return syscall(SYS_capset, &header, held) == 0;
+    if (reserved_capabilities != 0 && !limit_capabilities(is_enabled) && !is_enabled)
+        abort();
 }
 
 static bool

@@ -6,8 +6,8 @@
  *
  * For root, every function follows another user's symbolic link only to a directory of that
  * user, and otherwise fails with EACCES. For other users, no function changes an owner. All of
- * them return false with errno set if they fail. Root counts as an ordinary user if it cannot switch
- * users, as in some containers, except that it still tries to set an owner that the caller names. */
+ * them return false with errno set if they fail. If root cannot switch users, as in some
+ * containers, it sets only an owner that the caller names. */
 #ifndef HF_BASE_USER_OWNER_H
 #define HF_BASE_USER_OWNER_H
 
@@ -34,11 +34,11 @@ bool owner_claim_dir(const char *dir, mode_t mode, struct owner owner) MUST_USE;
 
 /* Permanently switches the process to `owner` and that user's groups. Like the systemd unit, the
  * process may still bind privileged ports. Call it before starting a thread. */
-bool owner_become(struct owner owner) MUST_USE;
+bool owner_become(struct owner owner, bool reserves_root_access) MUST_USE;
 
-/* Makes `owner` the owner of the files that the process creates, but keeps root's privileges. Call
- * it before starting a thread. */
-bool owner_create_files_as(struct owner owner) MUST_USE;
+/* Lets the calling thread read root's files, or ends that. Does nothing unless owner_become() has
+ * reserved that access. While it is enabled, the thread must only load TLS files. */
+void owner_use_root_access(bool is_enabled);
 
 /* Writes a file atomically and durably. Fails with EEXIST if the file exists, unless may_replace
  * is true. */

@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/user/owner.h"
 #include "net/net.h"
 
 #include <assert.h>
@@ -163,6 +164,7 @@ load(struct tls *t, bool need_dates, uint64_t *ret_expires)
     if (context == NULL)
         return NULL;
     struct tls_fault fault;
+    owner_use_root_access(true);
     bool is_valid = load_files(context, t->cert_file, t->key_file, t->ca_file, &fault);
     if (!is_valid) {
         log_refusal(fault.file, fault.step, fault.reason);
@@ -177,6 +179,7 @@ load(struct tls *t, bool need_dates, uint64_t *ret_expires)
         is_valid = blame(&fault, t->key_file, "tickets");
         log_refusal(fault.file, fault.step, fault.reason);
     }
+    owner_use_root_access(false);
     if (is_valid)
         return context;
     SSL_CTX_free(context);

@@ -181,6 +181,7 @@ test("root does not follow a link of the node's user to another user's directory
   for (const line of [
     `holdfastctl data init --config ${config(c)}`,
     `holdfastctl cert ca ${data(c)}`,
+    `setpriv --bounding-set -setuid holdfastctl cert ca ${data(c)}`,
     `timeout 20 ${server} --config ${config(c)}`,
     install(c, "cat late"),
   ])
@@ -199,6 +200,16 @@ for (const [name, prefix, uid] of [
     start(b, prefix);
     const status = `holdfastctl --socket ${data(b)}/control.sock --json cluster status`;
     await until(() => sh(status).stdout.includes('"ready"'));
+    nodes.get(b).child.kill("SIGHUP");
+    await until(() => /client_certificate="?new"? cluster_certificate="?new/.test(read(`${b}.log`)));
+    const threads = must(`cat /proc/${nodes.get(b).child.pid}/task/*/status`);
+    if (uid !== 0) assert.doesNotMatch(threads, /^(Uid:.*\b0\b|CapEff:\t(?!0+(400)?$))/m);
     await kill(b);
     assert.equal(must(`find ${data(b)} ! -uid ${uid}`), "");
   });
+
+test("keys that only root can read do not let the directory's owner write as root", asRoot, () => {
+  const log = `${dirname(data(b))}/log`;
+  must(`rm -rf ${data(b)}; ln -s ${home}/victim/planted ${log}; chown -h 4321 ${log}`);
+  rejects(`HOLDFAST_LOG_FILE=${log} timeout 20 ${server} --config ${config(b)}`, /Permission denied/, "victim");
+});
