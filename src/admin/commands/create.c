@@ -128,7 +128,7 @@ create(struct creation *c)
     spec->name = slice_from_text(c->stored_name);
     spec->tier = tier != NULL && strcmp(tier, "dev") == 0 ? TIER_DEV : TIER_STANDARD;
     memcpy(spec->logins, c->logins, sizeof spec->logins);
-    command_default_settings(c->command, c->kind, spec->tier, spec->settings);
+    command_default_settings(c->command, c->stored_name, c->kind, spec->tier, spec->settings);
     command_initial_settings(c->kind, &c->settings, spec->settings);
     if (c->kind == KIND_SUBSCRIPTION)
         return broker_create_subscription(b, &c->spec);

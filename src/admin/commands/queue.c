@@ -180,7 +180,7 @@ describe_settings(struct command *command, const struct queue *q)
 {
     const char *heading = "Changed settings";
     uint64_t defaults[SETTING_COUNT];
-    command_default_settings(command, command_kind_of(command, q), q->tier, defaults);
+    command_default_settings(command, q->name, command_kind_of(command, q), q->tier, defaults);
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
         if (q->settings[id] != defaults[id])
             describe_setting(command, q, id, defaults[id], &heading);

@@ -61,6 +61,7 @@ command_put_setting(struct json_writer *w,
 
 void
 command_default_settings(const struct command *command,
+                         const char *name,
                          enum queue_kind kind,
                          enum queue_tier tier,
                          uint64_t *ret_values)
@@ -68,6 +69,9 @@ command_default_settings(const struct command *command,
     node_queue_settings(command->node, tier, ret_values);
     if (kind == KIND_SUBSCRIPTION)
         subscription_defaults(ret_values);
+    /* SQS clients expect order from the name alone. A FIFO topic needs no setting. */
+    if (kind != KIND_TOPIC && name_is_fifo(slice_from_text(name)))
+        ret_values[SETTING_KEY_MODE] = KEY_MODE_ORDERED;
 }
 
 /* --- reading --- */

@@ -22,6 +22,7 @@ struct setting_permission command_setting_permission(const struct command *comma
 /* Stores in ret_values the SETTING_COUNT values that a create or declare command on this node
  * gives to an object for which it specifies no settings. */
 void command_default_settings(const struct command *command,
+                              const char *name,
                               enum queue_kind kind,
                               enum queue_tier tier,
                               uint64_t *ret_values);

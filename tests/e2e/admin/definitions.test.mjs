@@ -159,6 +159,18 @@ test("the settings of NAME.dlq are exported, and survive a change of the dedicat
   assert.equal(ctl("queue show kept.dlq").settings["retention-secs"], 60 * 86400);
 });
 
+test("a queue whose name ends in .fifo is ordered by default", async () => {
+  const queues = { "a.fifo": {}, "b.fifo": { dedicated: true }, "loose.fifo": { settings: { "key-mode": "none" } } };
+  await apply({ queues, topics: { "t.fifo": {} } });
+  ctl("queue create c.fifo");
+  for (const name of "abc") assert.equal(ctl(`queue show ${name}.fifo`).settings["key-mode"], "ordered");
+  const now = await exported();
+  for (const name in queues) assert.deepEqual(now.queues[name], queues[name]);
+  const input = { QueueName: "a.fifo", Attributes: { FifoQueue: "true" } };
+  const request = sqsRequest(cluster.info.access_key, "CreateQueue", input);
+  assert.equal((await HttpConnection.once(cluster.info.nodes[0].sqs, request)).status, 200);
+});
+
 test("an export gives the same export in an empty cluster", async () => {
   const to = (name) => ({ settings: { "dead-letter-queue": name } });
   await apply({

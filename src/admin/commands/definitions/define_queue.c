@@ -60,7 +60,7 @@ get_defaults(const struct command *command, const struct queue *q, uint64_t *ret
         topics_dlq_defaults(q->tier, owner->settings, ret_values);
         return;
     }
-    command_default_settings(command, command_kind_of(command, q), q->tier, ret_values);
+    command_default_settings(command, q->name, command_kind_of(command, q), q->tier, ret_values);
     uint64_t here = ret_values[SETTING_MAX_TASKS], stored = q->settings[SETTING_MAX_TASKS];
     if (q->tier == TIER_STANDARD && !command->node->config->has_setting[SETTING_MAX_TASKS] &&
         here < setting_info(SETTING_MAX_TASKS)->max &&
@@ -196,7 +196,7 @@ item_find_target(struct item *item, const char *stored, struct item_target *ret_
     if (item->is_dry_run && json_tree_has(item->planned, stored)) {
         /* holdfastctl passes null for the dead-letter queue of a dedicated queue. */
         ret_target->kind = planned->type == JSON_NULL ? KIND_DLQ : kind_of(stored, planned);
-        command_default_settings(item->command, ret_target->kind, tier_of(planned),
+        command_default_settings(item->command, stored, ret_target->kind, tier_of(planned),
                                  ret_target->settings);
         if (q != NULL && command_kind_of(item->command, q) == ret_target->kind)
             get_defaults(item->command, q, ret_target->settings);
@@ -304,7 +304,8 @@ plan_settings(struct item *item, struct queue_plan *plan)
     else if (q != NULL)
         get_defaults(item->command, q, defaults);
     else
-        command_default_settings(item->command, plan->kind, plan->spec.tier, defaults);
+        command_default_settings(item->command, plan->stored_name, plan->kind, plan->spec.tier,
+                                 defaults);
     memcpy(wanted, defaults, sizeof defaults);
     if (!read_settings(item, plan))
         return false;
