@@ -287,6 +287,8 @@ test("a changed secret is replaced, and a new key without one cannot log in", as
 test("a monitor key can compare its own export, but can neither read nor guess a body or a secret", async () => {
   await apply({ schedules: { failed: { hidden: { body: "confidential", every: "1d" } } } });
   const watcher = using(ctl("key create watcher --allow news:monitor --allow failed:monitor"));
+  assert.match((await definitions("export", ...watcher)).err, /warning: .*omits all keys.*--prune/);
+  assert.equal((await definitions("export", ...using(cluster.info.access_key))).err, "");
   const seen = await exported(...watcher);
   assert.deepEqual([seen.keys, seen.schedules, "cms" in seen.subscriptions.news], [{}, {}, true]);
   assert.equal(await ok(definitions("diff", write(seen), ...watcher)), "no changes\n");

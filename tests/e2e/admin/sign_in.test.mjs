@@ -134,6 +134,15 @@ function define(keys) {
   cluster.ctl(api.nodeId, "definitions", "apply", `${cluster.dir}/keys.json`);
 }
 
+test("--prune refuses to delete the keys of the proxy and of the groups", () => {
+  const file = cluster.ctl(api.nodeId, "definitions", "export");
+  const path = `${cluster.dir}/pruned.json`;
+  for (const name of ["sso", "readers"]) {
+    writeFileSync(path, JSON.stringify({ ...file, keys: { ...file.keys, [name]: undefined } }));
+    assert.throws(() => cluster.ctl(api.nodeId, "definitions", "apply", path, "--prune"), /no key that sign-in-key/);
+  }
+});
+
 test("a group's key needs no secret, and only the proxy can use such a key", async () => {
   define({ defined: { allow: "git*:admin" } });
   for (const id of [1, 2, 3]) {

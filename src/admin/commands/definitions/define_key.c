@@ -181,12 +181,25 @@ define_cb(struct item *item)
 }
 
 static bool
+is_for_sign_in(const struct sign_in_config *config, struct slice id)
+{
+    for (size_t i = 0; i < config->group_count; i++)
+        if (slice_equal(config->groups[i].key, id))
+            return true;
+    return slice_equal(config->proxy_key, id);
+}
+
+static bool
 remove_cb(struct item *item)
 {
     struct slice id = slice_from_text(item->name);
     if (!caller_require(item->command, ACCESS_ADMIN, ALL_NAMES))
         return false;
     item->is_changed = access_find(item->state, id) != NULL;
+    if (item->is_changed && is_for_sign_in(&item->command->node->config->sign_in, id))
+        return item_fail(item, EXIT_REFUSED,
+                         "--prune deletes no key that sign-in-key or sign-in-groups names: keep "
+                         "it in the file, or use 'key delete'");
     return is_in_use(item->command, id) ? refuse_own(item) : store(item, NULL);
 }
 

@@ -3,7 +3,8 @@
  *
  * `definitions page SECTION` returns rows with "parent", "name", "definition" and "removable", which
  * is true if --prune may delete the object for this caller. A key has "operator" if it can log in
- * with the admin permission on all names.
+ * with the admin permission on all names. For a caller without that permission, the page of keys
+ * is empty and has "partial".
  *
  * `definitions batch` takes {"items":[...],"tally":[...]}. An item has "section", "first" if it is
  * the first of its parent, and the inputs of struct item. Without "definition", it is a deletion.
@@ -46,7 +47,7 @@ handle_definitions_page(struct command *command)
     struct page p = section->page;
     p.command = command;
     if (p.index == NAMES_OF_KEYS && !caller_has(command, ACCESS_ADMIN, ALL_NAMES))
-        bytes_put_text(&command->json, "{\"rows\":[]}");
+        bytes_put_text(&command->json, "{\"rows\":[],\"partial\":true}");
     else if (page_write(&p, "rows"))
         json_object_end(&p.w);
     else

@@ -466,6 +466,11 @@ ctl_definitions_export(const struct options *o, int argc, char **argv)
         json_tree_print(&live.root, !o->is_json, &text);
         struct slice document = slice_of(text.data, text.size - (text.data[text.size - 1] == '\n'));
         ctl_reply(o, document, document);
+        if (remote.is_partial)
+            ctl_note(o,
+                     "warning: without the admin permission on *, the export omits all keys, and "
+                     "the schedules and other objects that this key may not read: 'apply --prune' "
+                     "with a stronger key would delete them");
     }
     definitions_fini(&live);
     bytes_fini(&text);

@@ -146,6 +146,7 @@ fetch_section(struct definitions_remote *r,
         struct json_node page = {.count = 0};
         code = request(r, "page", s->name, &page);
         const struct json_node *list = json_tree_get(&page, "rows");
+        r->is_partial |= json_tree_has(&page, "partial");
         rows = mem_realloc(rows, (count + list->count + 1) * sizeof *rows);
         for (uint32_t i = 0; i < list->count; i++)
             rows[count++] = pack_row(&list->children[i], is_outline);

@@ -10,6 +10,7 @@
 struct definitions_remote {
     struct options options;
     bool has_replied; /* Until the first reply, an unreachable node is not tried again. */
+    bool is_partial;  /* True if the caller may not see all objects. */
 };
 
 /* Reads the cluster's objects into the zeroed *live. If is_outline is set, each object has only
