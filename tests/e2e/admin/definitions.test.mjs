@@ -273,7 +273,7 @@ test("the checks add the file's subscriptions and tags to what a queue already h
 test("a changed secret is replaced, and a new key without one cannot log in", async () => {
   writeFileSync(join(dir, "shop.secret"), "second-PRIVATE\n");
   const keys = { shop: { allow: "orders:publish", "secret-file": "shop.secret" }, later: { allow: "*:inspect" } };
-  assert.match(await apply({ keys }), /key rotate.*change key shop\n {2}secret: /s);
+  assert.match(await apply({ keys }), /key rotate.*change key shop\n {2}secret: .*stops working.*undoes/s);
   assert.ok(await logsIn("shop", "second-PRIVATE"));
   assert.ok(!(await logsIn("shop", "first-PRIVATE")) && !(await logsIn("later", "")));
   const empty = { id: "later", secret: "" };
@@ -282,6 +282,20 @@ test("a changed secret is replaced, and a new key without one cannot log in", as
   const { secret } = ctl("key rotate later --yes");
   assert.equal(await apply({ keys }), "no changes\n");
   assert.ok(await logsIn("later", secret));
+});
+
+test("an expired key stays expired unless the file states an expiry", async () => {
+  const keys = { disabled: { allow: "orders:publish", "secret-env": "SHOP_SECRET" } };
+  await apply({ keys });
+  ctl("key set disabled --expires now");
+  keys.disabled.allow = "orders:consume";
+  const { code, err } = await definitions("apply", write({ keys }));
+  assert.equal(code, 0);
+  assert.match(err, /keys.disabled: the key stays expired/);
+  assert.ok(!(await logsIn("disabled", "first-PRIVATE")));
+  keys.disabled.expires = "never";
+  await apply({ keys });
+  assert.ok(await logsIn("disabled", "first-PRIVATE"));
 });
 
 test("a monitor key can compare its own export, but can neither read nor guess a body or a secret", async () => {

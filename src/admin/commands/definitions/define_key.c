@@ -70,6 +70,11 @@ static bool
 read_expiry(struct item *item, struct record_access *key)
 {
     const char *text = item_at(item, "expires", NULL)->text;
+    if (!json_tree_has(item->definition, "expires") &&
+        access_has_expired(key, broker_access_time_ms(item->broker))) {
+        item->note = "the key stays expired: to enable it, set \"expires\" to a time or \"never\"";
+        return true;
+    }
     key->expires_ms = 0;
     return !json_tree_has(item->definition, "expires") || strcmp(text, "never") == 0 ||
            (calendar_parse(text, 0, &key->expires_ms) == ST_OK && key->expires_ms != 0) ||
@@ -121,11 +126,17 @@ compare(struct item *item, const struct record_access *old, const struct record_
         item_compare(item, "quotas", quota_info(id)->name,
                      slice_from_text(quota_format(quota_get(&old->quotas, id)).text),
                      slice_from_text(quota_format(quota_get(&key->quotas, id)).text));
-    if (!access_keeps_secret(item->state, key))
-        item_compare(
-            item, NULL, "secret", slice_from_text(old->secrets[0].size > 0 ? "(hidden)" : ""),
-            slice_from_text(key->secrets[0].size > 0 ? "(new)"
-                                                     : "(none until 'key rotate' generates one)"));
+    if (access_keeps_secret(item->state, key))
+        return;
+    if (old->secrets[0].size > 0)
+        item_compare(item, NULL, "secret",
+                     slice_from_text("(the current secret, which stops working)"),
+                     slice_from_text("(the file's secret, which undoes any 'key rotate')"));
+    else
+        item_compare(item, NULL, "secret", slice_from_text(""),
+                     slice_from_text(key->secrets[0].size > 0
+                                         ? "(new)"
+                                         : "(none until 'key rotate' generates one)"));
 }
 
 /* Stores the key, or deletes it if `key` is NULL. */

@@ -38,6 +38,7 @@ struct item {
     /* The members that lead from the definition to the value that is being checked, or NULL. */
     const char *path[2];
     struct json_writer *w; /* Writes to the open array of the item's changes. */
+    const char *note;      /* A static text for the operator, or NULL. */
     bool is_new;
     bool is_changed;
     bool is_operator;  /* See "operator" in sections.c. */

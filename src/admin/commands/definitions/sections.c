@@ -74,6 +74,8 @@ item_done_cb(void *ctx, struct command *command)
                         : item->is_new                        ? "create"
                                                               : "change");
     }
+    if (item->note != NULL)
+        json_put_string(w, "note", item->note);
     if (item->bindings > 0)
         json_put_u64(w, "bindings", item->bindings);
     if (item->is_operator)

@@ -241,6 +241,9 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
                 "%s", json_tree_get(failure, "error")->text);
         return pass->is_dry_run && r->error_count < ERRORS_MAX;
     }
+    if (pass->is_dry_run && json_tree_has(result, "note"))
+        ctl_note(r->o, "%s.%s: %s", d->section->name, d->node->key,
+                 json_tree_get(result, "note")->text);
     r->has_operator |= is_true(result, "operator");
     if (!json_tree_has(result, "action"))
         return true;
