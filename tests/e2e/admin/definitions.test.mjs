@@ -298,6 +298,16 @@ test("an expired key stays expired unless the file states an expiry", async () =
   assert.ok(await logsIn("disabled", "first-PRIVATE"));
 });
 
+test("diff does not need the variables with the secrets", async () => {
+  const shop = { allow: "orders:publish", "secret-env": "UNSET" };
+  const same = await definitions("diff", write({ keys: { shop } }));
+  assert.deepEqual([same.code, same.out], [0, "no changes\n"]);
+  assert.match(same.err, /keys.shop: the secret was not compared.*UNSET/);
+  const added = await dev(["--", tool, "definitions", "diff", write(EXAMPLE)], { SHOP_SECRET: "" });
+  assert.equal(added.code, 1);
+  assert.match(added.out, /secret: \(new\)/);
+});
+
 test("a monitor key can compare its own export, but can neither read nor guess a body or a secret", async () => {
   await apply({ schedules: { failed: { hidden: { body: "confidential", every: "1d" } } } });
   const watcher = using(ctl("key create watcher --allow news:monitor --allow failed:monitor"));

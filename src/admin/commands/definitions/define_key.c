@@ -97,6 +97,10 @@ read_key(struct item *item, struct record_access *key)
     if (secret.size > 0 && !key_token_is_valid(secret, LIMIT_ACCESS_SECRET_BYTES))
         return item_fail(item, EXIT_USAGE, "invalid secret: " TOKEN_RULE,
                          LIMIT_ACCESS_SECRET_BYTES);
+    /* diff may lack the variable, but must predict an apply that gives the key a secret. */
+    if (item->is_dry_run && key->secrets[0].size == 0 &&
+        json_tree_has(item->definition, "secret-env"))
+        secret = slice_from_text("unknown");
     if (secret.size > 0 && !slice_equal(secret, key->secrets[0])) {
         key->secrets[0] = secret;
         key->secrets[1] = slice_of(NULL, 0);

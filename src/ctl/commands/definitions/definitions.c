@@ -193,6 +193,9 @@ read_secret(struct run *r, struct definition *d)
         fail_at(r, d, NULL, CTL_USAGE, "use either secret-file or secret-env");
     else if (has_file)
         read_secret_file(r, d, json_tree_get(d->node, "secret-file")->text);
+    else if (has_variable && r->is_diff && (value == NULL || value[0] == '\0'))
+        ctl_note(r->o, "keys.%s: the secret was not compared, because the variable %s has no value",
+                 d->node->key, variable);
     else if (has_variable && value == NULL)
         fail_at(r, d, NULL, CTL_USAGE, "the variable %s of secret-env is not set", variable);
     else if (has_variable)
