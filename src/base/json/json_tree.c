@@ -192,7 +192,11 @@ json_tree_parse(struct slice text,
     }
     if (status == yajl_status_error) {
         unsigned char *reason = yajl_get_error(b.yajl, 0, NULL, 0);
-        (void)fail(&b, (const char *)reason);
+        size_t end = yajl_get_bytes_consumed(b.yajl);
+        bool is_comma = strstr((const char *)reason, "invalid object key") != NULL && end > 0 &&
+                        b.text.data[end - 1] == '}';
+        (void)fail(&b, is_comma ? "parse error: trailing comma: remove the comma before this '}'"
+                                : (const char *)reason);
         yajl_free_error(b.yajl, reason);
     }
     yajl_free(b.yajl);

@@ -209,7 +209,8 @@ test("an export gives the same export in an empty cluster", async () => {
 });
 
 test("a wrong file gives the line and the rule, and changes nothing", async () => {
-  await refused('{\n"queues": {\n"x": {},,\n}}', /json:3: parse error/);
+  await refused('{\n"queues": {\n"x": {},,\n}}', /json:3: parse error: invalid/);
+  await refused('{"queues": {\n"x": {}, // Last.\n}}', /json:3: .*trailing comma/);
   await refused('{"queues": {\n"x": {},\n"x": {}}}', /json:3: duplicate name 'x': line 2/);
   await refused('{"queues": {"x": {}},\n"queue": {}}', /json:2: queue: unknown section/);
   await refused(
@@ -239,6 +240,7 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
     ["subscriptions.news", { small: { selector: "(" } }, "invalid filter"],
     ["schedules.small", { s: { every: "1h", body: "x".repeat(1025) } }, "max-message-bytes"],
     ["schedules.orders", { s: { cron: "0 0 * * *", "time-zone": "Mars", body: "" } }, "unknown time zone"],
+    ["schedules.t1", { s: { every: "1h", body: "" } }, "write 'topics/t1'"],
     ["schedules.failed", { s: { every: "1h" } }, '"body" is required'],
   ].map(([path, definition, rule]) => {
     const [section, name] = path.split(".");

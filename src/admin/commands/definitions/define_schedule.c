@@ -61,6 +61,21 @@ find(const struct item *item)
     return q != NULL ? schedule_find(q, slice_from_text(item->name)) : NULL;
 }
 
+/* The advice does not depend on whether the topic exists, which the caller may not know. */
+static bool
+find_target(struct item *item, struct item_target *ret_target)
+{
+    struct slice name = slice_from_text(item->parent);
+    if (name_is_topic(name) || json_tree_has(item->planned, item->parent) ||
+        state_queue_by_name(item->state, name) != NULL)
+        return item_find_target(item, item->parent, ret_target);
+    (void)item_fail(item, EXIT_NOT_FOUND,
+                    "there is no queue '%.80s': define it in the file, or write "
+                    "'" TOPIC_NAME_PREFIX "%.80s' for a topic",
+                    item->parent, item->parent);
+    return false;
+}
+
 static void
 compare(struct item *item, const struct schedule *old, const struct schedule_definition *d)
 {
@@ -86,7 +101,7 @@ define_cb(struct item *item)
         !caller_require(command, ACCESS_TO_SEE, item->parent) ||
         (old != NULL && !caller_may_read_schedule(command, old) &&
          !caller_require(command, ACCESS_TO_READ, item->parent)) ||
-        !item_find_target(item, item->parent, &target) ||
+        !find_target(item, &target) ||
         !command_read_schedule(command, item->parent, target.kind, target.settings, &d))
         return false;
     compare(item, old, &d);
