@@ -166,7 +166,7 @@ test("the expiry of the group's key or the proxy's key ends streams and access u
     define({ [name]: { allow: "git*:admin", expires: "2020-01-01" } });
     await until(() => stream.response.destroyed, 20000);
     await until(() => refused(member("git"), reason).then(() => true));
-    define({ [name]: { allow: "git*:admin" } });
+    define({ [name]: { allow: "git*:admin", expires: "never" } });
     await until(() => ok("key/self", {}, member("git")));
   }
 });
