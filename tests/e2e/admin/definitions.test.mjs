@@ -159,6 +159,18 @@ test("the settings of NAME.dlq are exported, and survive a change of the dedicat
   assert.equal(ctl("queue show kept.dlq").settings["retention-secs"], 60 * 86400);
 });
 
+test("a queue whose name ends in .fifo is ordered by default", async () => {
+  const queues = { "a.fifo": {}, "b.fifo": { dedicated: true }, "loose.fifo": { settings: { "key-mode": "none" } } };
+  await apply({ queues, topics: { "t.fifo": {} } });
+  ctl("queue create c.fifo");
+  for (const name of "abc") assert.equal(ctl(`queue show ${name}.fifo`).settings["key-mode"], "ordered");
+  const now = await exported();
+  for (const name in queues) assert.deepEqual(now.queues[name], queues[name]);
+  const input = { QueueName: "a.fifo", Attributes: { FifoQueue: "true" } };
+  const request = sqsRequest(cluster.info.access_key, "CreateQueue", input);
+  assert.equal((await HttpConnection.once(cluster.info.nodes[0].sqs, request)).status, 200);
+});
+
 test("an export gives the same export in an empty cluster", async () => {
   const to = (name) => ({ settings: { "dead-letter-queue": name } });
   await apply({
@@ -197,7 +209,8 @@ test("an export gives the same export in an empty cluster", async () => {
 });
 
 test("a wrong file gives the line and the rule, and changes nothing", async () => {
-  await refused('{\n"queues": {\n"x": {},,\n}}', /json:3: parse error/);
+  await refused('{\n"queues": {\n"x": {},,\n}}', /json:3: parse error: invalid/);
+  await refused('{"queues": {\n"x": {}, // Last.\n}}', /json:3: .*trailing comma/);
   await refused('{"queues": {\n"x": {},\n"x": {}}}', /json:3: duplicate name 'x': line 2/);
   await refused('{"queues": {"x": {}},\n"queue": {}}', /json:2: queue: unknown section/);
   await refused(
@@ -227,6 +240,7 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
     ["subscriptions.news", { small: { selector: "(" } }, "invalid filter"],
     ["schedules.small", { s: { every: "1h", body: "x".repeat(1025) } }, "max-message-bytes"],
     ["schedules.orders", { s: { cron: "0 0 * * *", "time-zone": "Mars", body: "" } }, "unknown time zone"],
+    ["schedules.t1", { s: { every: "1h", body: "" } }, "write 'topics/t1'"],
     ["schedules.failed", { s: { every: "1h" } }, '"body" is required'],
   ].map(([path, definition, rule]) => {
     const [section, name] = path.split(".");
@@ -261,7 +275,7 @@ test("the checks add the file's subscriptions and tags to what a queue already h
 test("a changed secret is replaced, and a new key without one cannot log in", async () => {
   writeFileSync(join(dir, "shop.secret"), "second-PRIVATE\n");
   const keys = { shop: { allow: "orders:publish", "secret-file": "shop.secret" }, later: { allow: "*:inspect" } };
-  assert.match(await apply({ keys }), /key rotate.*change key shop\n {2}secret: /s);
+  assert.match(await apply({ keys }), /key rotate.*change key shop\n {2}secret: .*stops working.*undoes/s);
   assert.ok(await logsIn("shop", "second-PRIVATE"));
   assert.ok(!(await logsIn("shop", "first-PRIVATE")) && !(await logsIn("later", "")));
   const empty = { id: "later", secret: "" };
@@ -272,9 +286,35 @@ test("a changed secret is replaced, and a new key without one cannot log in", as
   assert.ok(await logsIn("later", secret));
 });
 
+test("an expired key stays expired unless the file states an expiry", async () => {
+  const keys = { disabled: { allow: "orders:publish", "secret-env": "SHOP_SECRET" } };
+  await apply({ keys });
+  ctl("key set disabled --expires now");
+  keys.disabled.allow = "orders:consume";
+  const { code, err } = await definitions("apply", write({ keys }));
+  assert.equal(code, 0);
+  assert.match(err, /keys.disabled: the key stays expired/);
+  assert.ok(!(await logsIn("disabled", "first-PRIVATE")));
+  keys.disabled.expires = "never";
+  await apply({ keys });
+  assert.ok(await logsIn("disabled", "first-PRIVATE"));
+});
+
+test("diff does not need the variables with the secrets", async () => {
+  const shop = { allow: "orders:publish", "secret-env": "UNSET" };
+  const same = await definitions("diff", write({ keys: { shop } }));
+  assert.deepEqual([same.code, same.out], [0, "no changes\n"]);
+  assert.match(same.err, /keys.shop: the secret was not compared.*UNSET/);
+  const added = await dev(["--", tool, "definitions", "diff", write(EXAMPLE)], { SHOP_SECRET: "" });
+  assert.equal(added.code, 1);
+  assert.match(added.out, /secret: \(new\)/);
+});
+
 test("a monitor key can compare its own export, but can neither read nor guess a body or a secret", async () => {
   await apply({ schedules: { failed: { hidden: { body: "confidential", every: "1d" } } } });
   const watcher = using(ctl("key create watcher --allow news:monitor --allow failed:monitor"));
+  assert.match((await definitions("export", ...watcher)).err, /warning: .*omits all keys.*--prune/);
+  assert.equal((await definitions("export", ...using(cluster.info.access_key))).err, "");
   const seen = await exported(...watcher);
   assert.deepEqual([seen.keys, seen.schedules, "cms" in seen.subscriptions.news], [{}, {}, true]);
   assert.equal(await ok(definitions("diff", write(seen), ...watcher)), "no changes\n");

@@ -134,6 +134,15 @@ function define(keys) {
   cluster.ctl(api.nodeId, "definitions", "apply", `${cluster.dir}/keys.json`);
 }
 
+test("--prune refuses to delete the keys of the proxy and of the groups", () => {
+  const file = cluster.ctl(api.nodeId, "definitions", "export");
+  const path = `${cluster.dir}/pruned.json`;
+  for (const name of ["sso", "readers"]) {
+    writeFileSync(path, JSON.stringify({ ...file, keys: { ...file.keys, [name]: undefined } }));
+    assert.throws(() => cluster.ctl(api.nodeId, "definitions", "apply", path, "--prune"), /no key that sign-in-key/);
+  }
+});
+
 test("a group's key needs no secret, and only the proxy can use such a key", async () => {
   define({ defined: { allow: "git*:admin" } });
   for (const id of [1, 2, 3]) {
@@ -157,7 +166,7 @@ test("the expiry of the group's key or the proxy's key ends streams and access u
     define({ [name]: { allow: "git*:admin", expires: "2020-01-01" } });
     await until(() => stream.response.destroyed, 20000);
     await until(() => refused(member("git"), reason).then(() => true));
-    define({ [name]: { allow: "git*:admin" } });
+    define({ [name]: { allow: "git*:admin", expires: "never" } });
     await until(() => ok("key/self", {}, member("git")));
   }
 });
