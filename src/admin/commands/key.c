@@ -234,14 +234,18 @@ describe_key(struct command *command, const struct record_access *key)
     json_object_end(&w);
 }
 
+static bool
+is_own_key(const struct command *command, const char *id)
+{
+    const struct access_key *caller = command->caller;
+    return caller != NULL && slice_equal_text(slice_of(caller->id, caller->id_size), id);
+}
+
 void
 handle_key_show(struct command *command)
 {
-    const struct access_key *caller = command->caller;
     const char *id = command->args[0];
-    bool is_own =
-        caller != NULL && slice_equal(slice_of(caller->id, caller->id_size), slice_from_text(id));
-    if (!is_own && !caller_require(command, ACCESS_ADMIN, ALL_NAMES))
+    if (!is_own_key(command, id) && !caller_require(command, ACCESS_ADMIN, ALL_NAMES))
         return;
     const struct record_access *key = find_key(command, id);
     if (key == NULL)
@@ -270,6 +274,13 @@ handle_key_set(struct command *command)
     }
     if (!read_expiry(command, &key) || !key_quotas_read(command, &key.quotas))
         return;
+    if (is_own_key(command, command->args[0]) && access_has_expired(&key, wall_ms(command))) {
+        command_fail(command, EXIT_REFUSED,
+                     "disabling the key '%s' would lock you out, because this command uses it: "
+                     "use another admin key or a node's control socket",
+                     command->args[0]);
+        return;
+    }
     enum status st = broker_set_access(replica_broker(command->node->replica), &key, &batch);
     if (st != ST_OK) {
         command_fail_status(command, st, "");

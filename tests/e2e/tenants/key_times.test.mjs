@@ -103,6 +103,13 @@ test("an expired key's binding and schedule stop, and continue without a loss wh
   await app.ok("key/self");
 });
 
+test("a key cannot disable itself", async () => {
+  const own = await create("own", "*:admin");
+  for (const expires of ["now", "0s"])
+    assert.match((await own.ask("key/set", { name: "own", expires })).json.error, /lock you out/);
+  await own.ok("key/set", { name: "own", expires: "90d" });
+});
+
 test("max-connections of an expired key still applies to the passwords of its queues", async () => {
   const owner = await create("owner", "owned:admin");
   const { logins } = await owner.ok("queue/create", { name: "owned" });
