@@ -1,6 +1,7 @@
 /* Reads the identity headers of an authenticating proxy, and selects the person's access key. */
 #include "admin/sign_in.h"
 
+#include "base/log.h"
 #include "protocol/http/header.h"
 
 #include <stdio.h>
@@ -54,6 +55,17 @@ could_be_form(const struct http_request *r)
            !header_token_equal(http_header(r, "content-type"), "application/json");
 }
 
+/* Logs a warning if the access key `id`, which `setting` names, is missing or has expired. */
+static void
+warn_if_missing(const struct access_keys *keys, const char *setting, struct slice id)
+{
+    if (!keys->may_be_old && access_key_find(keys, id) == NULL)
+        log_limited(
+            LOG_WARN, "signin.key_missing", "setting=%s key=%.*s reason=%s", setting, (int)id.size,
+            (const char *)id.data,
+            "\"the access key does not exist or has expired: check 'holdfastctl key list'\"");
+}
+
 void
 sign_in_read(const struct sign_in_config *config,
              const struct http_exchange *x,
@@ -61,6 +73,7 @@ sign_in_read(const struct sign_in_config *config,
 {
     if (config == NULL || !slice_equal_text(config->proxy_key, q->login.id))
         return;
+    warn_if_missing(x->keys, "sign-in-key", config->proxy_key);
     /* A repeated header counts as missing, because the client may have supplied one copy. */
     struct slice groups = http_header(x->request, "x-forwarded-groups");
     struct slice wanted = http_header(x->request, "holdfast-key");
@@ -115,8 +128,10 @@ sign_in_assume_key(const struct sign_in_config *config,
                                          : "has no group with a valid access key: ask the "
                                            "operator to check the keys in sign-in-groups";
     for (size_t i = 0; i < config->group_count; i++)
-        if ((s->groups & group_bit(i)) != 0 && !find_login(x, config->groups[i].key, &q->login))
+        if ((s->groups & group_bit(i)) != 0 && !find_login(x, config->groups[i].key, &q->login)) {
+            warn_if_missing(x->keys, "sign-in-groups", config->groups[i].key);
             s->groups &= ~group_bit(i);
+        }
     for (size_t i = 0; i < config->group_count; i++)
         if ((s->groups & s->wanted & group_bit(i)) != 0 &&
             find_login(x, config->groups[i].key, &q->login))

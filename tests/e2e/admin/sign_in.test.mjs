@@ -157,6 +157,10 @@ test("the expiry of the group's key or the proxy's key ends streams and access u
     define({ [name]: { allow: "git*:admin", expires: "2020-01-01" } });
     await until(() => stream.response.destroyed, 20000);
     await until(() => refused(member("git"), reason).then(() => true));
+    await until(async () => {
+      await refused(member("git"), reason); // The event has a rate limit.
+      return new RegExp(`signin.key_missing.* key=${name} `).test(cluster.run("logs", `${api.nodeId}`));
+    });
     define({ [name]: { allow: "git*:admin" } });
     await until(() => ok("key/self", {}, member("git")));
   }
