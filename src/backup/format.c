@@ -10,6 +10,10 @@
 #include <stdio.h>
 #include <string.h>
 
+/* The first bytes of a file that age(1) has encrypted, without and with --armor. */
+#define AGE_MAGIC "age-encryption.org/"
+#define AGE_ARMOR "-----BEGIN AGE "
+
 #define HEADER_MAGIC       "HFBACKUP"
 /* The file header stores the queue name in two parts: this many bytes before the
  * program version, and the rest after it. */
@@ -175,6 +179,10 @@ parse_header(struct backup_reader *r, struct slice s)
 {
     struct reader in = reader_of(s);
     struct backup_info *i = &r->info;
+    if (memcmp(s.data, AGE_MAGIC, strlen(AGE_MAGIC)) == 0 ||
+        memcmp(s.data, AGE_ARMOR, strlen(AGE_ARMOR)) == 0)
+        return fail(r, ST_CORRUPT,
+                    "the file is encrypted: decrypt it with 'age -d -i IDENTITY FILE'");
     if (memcmp(s.data, HEADER_MAGIC, MAGIC_BYTES) != 0)
         return fail(r, ST_CORRUPT, "the file is not a Holdfast backup");
     if (get_u32(s.data + BACKUP_HEADER_BYTES - 4) != crc32c(0, s.data, BACKUP_HEADER_BYTES - 4))

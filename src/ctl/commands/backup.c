@@ -479,7 +479,7 @@ ctl_backup_verify(const struct options *o, int argc, char **argv)
     const char *arguments[] = {"holdfastd", "--backup-check", argv[0], o->is_json ? "--json" : NULL,
                                NULL};
     (void)argc;
-    enum ctl_exit code = ctl_check_file(o, argv[0]);
+    enum ctl_exit code = strcmp(argv[0], "-") == 0 ? CTL_DONE : ctl_check_file(o, argv[0]);
     return code == CTL_DONE ? daemon_command(o, arguments) : code;
 }
 

@@ -117,6 +117,13 @@ test("setup restore refuses a running cluster, and a truncated or partial backup
   rejects(install(old, "cat early"), /use the bundles from 'setup restore'/, old);
 });
 
+test("an encrypted backup is recognized, and can be verified through a pipe", () => {
+  must("age-keygen -o identity; age -e -i identity -o binary early; age -e -a -i identity -o armored early");
+  for (const line of ["setup restore binary", "backup verify armored"])
+    rejects(`holdfastctl ${line}`, /^.*age -d.*\n$/, "holdfast-cluster");
+  assert.match(must("age -d -i identity binary | holdfastctl backup verify -"), /orders/);
+});
+
 test("no new admin key is announced if the backup has no room for it", () => {
   const text = must("holdfastctl setup restore full");
   assert.match(text, /no room for another key/);
