@@ -95,6 +95,7 @@ test("an attempt with a broken configuration makes the cluster expect backups", 
 
 for (const [name, settings, error] of [
   ["a misspelled setting", () => "BACKUP_COMAND=age", /no setting BACKUP_COMAND/],
+  ["a command in double quotes", () => 'BACKUP_COMMAND="cat >$BACKUP_FILE"', /single quotes/],
   ["a node that is down", () => "BACKUP_OPTIONS='--socket /nonexistent'", /nonexistent/],
   ["a missing directory", () => "BACKUP_DIR+=/new", /does not exist/],
   ["a truncated stream", () => spoiled("head -c -1") + COMMITTING, /incomplete/],
