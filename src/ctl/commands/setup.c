@@ -397,7 +397,8 @@ check_lost(const struct options *o, const struct setup_dir *d)
 }
 
 static void
-put_restore(const struct setup_dir *d,
+put_restore(const struct options *o,
+            const struct setup_dir *d,
             const char *file,
             const struct setup_backup *backup,
             struct bytes *text)
@@ -424,6 +425,10 @@ put_restore(const struct setup_dir *d,
             text,
             "\nThe backup does not accept the earlier admin key, so the restore adds the key %s.",
             d->admin_key.id);
+    if (o->is_forced &&
+        (o->node_settings == NULL || strstr(o->node_settings, "cluster-name=") == NULL))
+        bytes_put_text(text, "\nThe name in the console is unchanged. For a rehearsal, "
+                             "repeat this command with --set cluster-name=NAME.");
     bytes_put_text(text, "\n\nSend each node its bundle, followed by the same backup:");
     for (size_t i = 0; i < d->founders.count; i++)
         bytes_printf(text, "\n  %scat %s/%s.bundle %s | ssh root@%s holdfastctl setup install -",
@@ -460,7 +465,7 @@ ctl_setup_restore(const struct options *o, int argc, char **argv)
     if (code == CTL_DONE)
         code = setup_dir_save(o, d);
     if (code == CTL_DONE) {
-        put_restore(d, argv[0], &backup, &text);
+        put_restore(o, d, argv[0], &backup, &text);
         reply(o, d, &d->founders, &text);
     }
     setup_dir_free(d);

@@ -144,15 +144,16 @@ find_machine(struct install *in)
                         "there is no user holdfast: install the package, or run "
                         "systemd-sysusers after 'make install'");
     in->uses_systemd = !o->has_no_start;
+    /* The output of a renewal also reaches the user of `setup renew`, which has no --no-start. */
+    const char *advice = o->is_renewal ? "run 'setup renew --no-install', add --no-start to the "
+                                         "commands that it prints, and reload holdfastd yourself"
+                                       : "use --no-start, and start holdfastd yourself";
     if (in->uses_systemd && !setup_exists("/run/systemd", "system"))
-        return ctl_fail(o, CTL_FAILED,
-                        "systemd is not running: use --no-start, and start or reload "
-                        "holdfastd yourself");
+        return ctl_fail(o, CTL_FAILED, "systemd is not running: %s", advice);
     char line[OPTIONS_ERROR_BYTES];
     if (in->uses_systemd && !setup_run("systemctl cat holdfast.service", "", 0, line))
         return ctl_fail(o, CTL_NOT_FOUND,
-                        "there is no holdfast.service: install the package, or use "
-                        "--no-start");
+                        "there is no holdfast.service: install the package, or %s", advice);
     in->is_running =
         in->uses_systemd && setup_run("systemctl is-active holdfast.service", "", 0, line);
     return CTL_DONE;

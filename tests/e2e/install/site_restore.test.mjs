@@ -124,6 +124,13 @@ test("an encrypted backup is recognized, and can be verified through a pipe", ()
   assert.match(must("age -d -i identity binary | holdfastctl backup verify -"), /orders/);
 });
 
+test("a rehearsal is reminded to change the cluster's name", () => {
+  const restore = `HOME=$PWD/other holdfastctl setup restore early ${a} --dir rehearsal --force`;
+  assert.match(must(`mkdir other; cp -a holdfast-cluster rehearsal; ${restore}`), /--set cluster-name=/);
+  assert.doesNotMatch(must(`${restore} --set cluster-name=rehearsal`), /--set/);
+  assert.match(read(`rehearsal/${a}.bundle`), /cluster-name=rehearsal/);
+});
+
 test("no new admin key is announced if the backup has no room for it", () => {
   const text = must("holdfastctl setup restore full");
   assert.match(text, /no room for another key/);
