@@ -10,6 +10,7 @@
 #include "diagnostics/sample.h"
 #include "queue/message/leased.h"
 #include "queue/message/message_history.h"
+#include "rpc/shown_address.h"
 
 #include <stdlib.h>
 
@@ -151,7 +152,8 @@ consumer_put(struct json_writer *w, const struct consumer_row *row, uint64_t now
     }
     json_put_string(w, "protocol", consumer_protocol(row));
     json_put_string(w, "state", consumer_state(row));
-    put_known(w, "address", row->identity->address);
+    if (row->identity->address[0] != '\0')
+        json_put_text(w, "address", shown_address(row->identity->address));
     put_known(w, "client_name", row->identity->name);
     put_known(w, "client_library", row->identity->library);
     put_known(w, "access_key", row->identity->access_key);
@@ -165,8 +167,8 @@ void
 consumer_put_label(struct bytes *out, const struct client_identity *identity)
 {
     const char *name = identity->name;
-    const char *address = identity->address;
-    if (name[0] != '\0' || address[0] != '\0')
-        bytes_printf(out, " (%s%s%s)", name, name[0] != '\0' && address[0] != '\0' ? " at " : "",
-                     address);
+    struct slice address = shown_address(identity->address);
+    if (name[0] != '\0' || address.size > 0)
+        bytes_printf(out, " (%s%s%.*s)", name, name[0] != '\0' && address.size > 0 ? " at " : "",
+                     (int)address.size, (const char *)address.data);
 }

@@ -18,4 +18,5 @@ src_rpc_librpc_a_SOURCES = \
 	src/rpc/node_fields.h \
 	src/rpc/reattach.h \
 	src/rpc/rpc.c src/rpc/rpc.h \
+	src/rpc/shown_address.h \
 	src/rpc/transaction.c src/rpc/transaction.h

@@ -3,6 +3,7 @@
 
 #include "base/text/printable.h"
 #include "base/text/text.h"
+#include "rpc/shown_address.h"
 
 #include <string.h>
 
@@ -46,7 +47,7 @@ identity_read_user_agent(struct client_identity *identity, struct slice header)
 struct slice
 identity_name(const struct client_identity *identity)
 {
-    struct slice name =
-        slice_from_text(identity->name[0] != '\0' ? identity->name : identity->address);
+    struct slice name = identity->name[0] != '\0' ? slice_from_text(identity->name)
+                                                  : shown_address(identity->address);
     return utf8_is_valid(name) ? name : slice_of(NULL, 0);
 }

@@ -13,6 +13,7 @@
 #include "node/connections.h"
 #include "node/members.h"
 #include "queue/tenant/tenant.h"
+#include "rpc/shown_address.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -123,7 +124,7 @@ put_row(const struct command *command, struct json_writer *w, const struct net_c
     } texts[] = {
         /* The name of a listener is its protocol and a suffix such as "-tls". */
         {"protocol", slice_of(c->listener, strcspn(c->listener, "-"))},
-        {"address", slice_from_text(c->address)},
+        {"address", shown_address(c->address)},
         {"access_key", slice_from_text(t != NULL ? t->id : "")},
         {"queue", slice_from_text(q != NULL ? q->name : "")},
     };

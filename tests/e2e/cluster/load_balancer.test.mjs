@@ -101,7 +101,7 @@ test("X-Forwarded-For applies to one request, and only from a trusted proxy", as
   const sqs = await HttpConnection.open(node.sqs, from(HTTP_PROXY));
   await sqs.ask(create("first", { "x-forwarded-for": `${FORGED}, 192.0.2.1` }));
   await sqs.ask(create("second", { "x-forwarded-for": "2001:db8::2" }));
-  assert.match(ctl("client", "list"), /2001:db8::2/);
+  assert.match(ctl("client", "list"), /\[2001:db8::2\](?!:)/);
   await sqs.ask(create("third"));
   sqs.drop();
   await ask(node.sqs, create("direct", forged));
