@@ -159,8 +159,9 @@ static const struct list STATUS_NODES = {{"overview", "show"},
                                          {{"node", "id", CELL_NUMBER},
                                           {"role", "role", CELL_TEXT},
                                           {"lag", "lag_entries", CELL_NUMBER},
-                                          {"problem", "severity", CELL_OPTIONAL}},
-                                         4};
+                                          {"problem", "severity", CELL_OPTIONAL},
+                                          {"address", "address", CELL_TEXT}},
+                                         5};
 static const struct list STATUS_QUEUES = {{"overview", "show"},
                                           "busiest",
                                           {{"queue", "queue", CELL_TEXT},

@@ -311,7 +311,7 @@ test("one context serves all commands, also if a node is down", async () => {
   await good(`dlq move orders ${id}`, env);
   assert.match(await good("dlq list orders", env), new RegExp(id));
   await until(async () => /^orders +0 +0 +1 /m.test(await good("status", env)));
-  assert.match(await good("status", env), /^node +role[^]* leader [^]*problem/);
+  assert.match(await good("status", env), /^node +role[^]* leader .* 127\.0\.0\.1:\d+\n[^]*problem/);
   assert.equal((await json("dlq redrive orders --all", env)).redriven, 1);
   assert.equal(await good("sub orders --count 1", env), "hello\n");
   await bad("sub --host absent.q.localhost", EXIT.refused, /holdfastctl sub QUEUE/, env);
