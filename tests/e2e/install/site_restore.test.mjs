@@ -117,6 +117,20 @@ test("setup restore refuses a running cluster, and a truncated or partial backup
   rejects(install(old, "cat early"), /use the bundles from 'setup restore'/, old);
 });
 
+test("an encrypted backup is recognized, and can be verified through a pipe", () => {
+  must("age-keygen -o identity; age -e -i identity -o binary early; age -e -a -i identity -o armored early");
+  for (const line of ["setup restore binary", "backup verify armored"])
+    rejects(`holdfastctl ${line}`, /^.*age -d.*\n$/, "holdfast-cluster");
+  assert.match(must("age -d -i identity binary | holdfastctl backup verify -"), /orders/);
+});
+
+test("a rehearsal is reminded to change the cluster's name", () => {
+  const restore = `HOME=$PWD/other holdfastctl setup restore early ${a} --dir rehearsal --force`;
+  assert.match(must(`mkdir other; cp -a holdfast-cluster rehearsal; ${restore}`), /--set cluster-name=/);
+  assert.doesNotMatch(must(`${restore} --set cluster-name=rehearsal`), /--set/);
+  assert.match(read(`rehearsal/${a}.bundle`), /cluster-name=rehearsal/);
+});
+
 test("no new admin key is announced if the backup has no room for it", () => {
   const text = must("holdfastctl setup restore full");
   assert.match(text, /no room for another key/);
