@@ -395,6 +395,16 @@ broker_set_settings(struct broker *b,
                     const struct record_settings_set *set,
                     uint64_t *ret_batch)
 {
+    return operate_set_settings(b, name, set, false, ret_batch);
+}
+
+enum status
+operate_set_settings(struct broker *b,
+                     struct slice name,
+                     const struct record_settings_set *set,
+                     bool keeps_dlq,
+                     uint64_t *ret_batch)
+{
     struct queue *q = NULL;
     enum status st = leader_queue_find(b, name, &q);
     if (st != ST_OK)
@@ -423,7 +433,7 @@ broker_set_settings(struct broker *b,
     if (old_dlq != queue_dead_target(b->state, q))
         dead_letters_leave(b, q, old_dlq);
     for (uint32_t i = 0; i < set->count; i++)
-        if (set->items[i].id == SETTING_DLQ_RETENTION_SECS)
+        if (set->items[i].id == SETTING_DLQ_RETENTION_SECS && !keeps_dlq)
             copy_retention_to_dlq(b, q);
         else if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE)
             grants_adopt_dead_target(b, q);

@@ -136,6 +136,14 @@ uint64_t broker_logged_in(const struct queue *q, enum login_role role);
 /* Returns true if a queue, but not a topic, may have this name. */
 bool operate_is_queue_name(struct slice name);
 
+/* Works like broker_set_settings(). If keeps_dlq is true, the dlq-retention-secs of a dedicated
+ * queue is not copied to its NAME.dlq. */
+enum status operate_set_settings(struct broker *b,
+                                 struct slice name,
+                                 const struct record_settings_set *set,
+                                 bool keeps_dlq,
+                                 uint64_t *ret_batch) MUST_USE;
+
 /* Returns true if the key-mode of q can change to `mode` now. */
 bool operate_may_set_key_mode(const struct queue *q, uint64_t mode);
 

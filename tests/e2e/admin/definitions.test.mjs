@@ -364,6 +364,62 @@ test("--prune deletes no message, even one that arrives after the check", async 
   ctl("topic delete full --yes");
 });
 
+test("between two batches, each queue has its old or new definition, and receivers precede senders", async () => {
+  const original = await exported();
+  const to = (name) => ({ settings: { "dead-letter-queue": name, "dlq-retention-secs": 2 } });
+  // A batch ends after a definition with these tags.
+  const tags = Object.fromEntries(Array.from({ length: 40 }, (_, i) => [`t${i}`, "😀".repeat(256)]));
+  const own = {
+    own: { dedicated: true },
+    "own.dlq": { settings: { "retention-secs": "14d", "dlq-retention-secs": "14d" } },
+  };
+  await apply({ queues: { ...own, m1: {}, r1: {} }, subscriptions: { news: { m1: {} } } });
+  own.own.settings = { "dlq-retention-secs": 2 };
+  const chain = { m1: to("m2"), m2: { ...to("m3"), tags }, m3: to("failed") };
+  const file = {
+    queues: { ...own, ...chain, r1: to("r2"), r2: to("r3"), r3: to("r1") },
+    subscriptions: { news: { m1: { kinds: "a" }, r2: { kinds: "b" } } },
+  };
+  const faults = new Set();
+  const inspect = async () => {
+    const { queues, subscriptions } = await exported();
+    if (ctl("queue show own.dlq").settings["retention-secs"] !== 14 * 86400) faults.add("own.dlq");
+    for (const name of ["m1", "m2", "r1", ...(subscriptions.news.r2 ? ["r2"] : [])])
+      if (queues[name]?.settings && !queues[name].settings["dead-letter-queue"]) faults.add(name);
+  };
+  const out = await ok(applyWithHook(file, inspect));
+  assert.deepEqual([...faults], []);
+  assert.match(out, /create subscription r2.*change subscription m1/s);
+  assert.equal(await apply(file), "no changes\n");
+  await apply({ queues: { own: { dedicated: true, settings: { "dlq-retention-secs": 99 } } } });
+  assert.equal(ctl("queue show own.dlq").settings["retention-secs"], 99);
+  await apply(original, "--prune");
+});
+
+test("--prune keeps a neighbour's fallback queue and dead-letter queue", async () => {
+  const original = await exported();
+  const team = using(ctl("key create pruner --allow p-*:admin"));
+  const to = (fallback) => ({ "outlives-queue": true, fallback });
+  const dedicated = { dedicated: true };
+  const queues = { "p-a": {}, "p-b": dedicated, "p-c": dedicated };
+  await apply({
+    queues: { ...queues, "p-d": dedicated, n1: { settings: { "dead-letter-queue": "p-b.dlq" } } },
+    subscriptions: { news: { n2: to("p-a"), n3: to("p-c.dlq"), "p-own": to("p-d") } },
+  });
+  await refused({}, [/p-a: .*still uses/, /p-b: .*still uses/, /p-c: .*still uses/], "--prune", ...team);
+  assert.match(await apply({ queues }, "--prune", ...team), /delete queue p-d/);
+  await apply(original, "--prune");
+});
+
+test("a schedule may keep a body that exceeds a later max-message-bytes", async () => {
+  const schedules = (letter) => ({ shrunk: { s: { every: "1d", body: letter.repeat(3000) } } });
+  await apply({ queues: { shrunk: {} }, schedules: schedules("x") });
+  ctl("queue set shrunk max-message-bytes=1024");
+  assert.equal(await apply(await exported()), "no changes\n");
+  await refused({ schedules: schedules("y") }, /max-message-bytes/);
+  ctl("queue delete shrunk --yes");
+});
+
 test("--prune leaves temporary queues and does not lock the operator out", async () => {
   const own = cluster.info.access_key;
   const amqp = await Connection.open(cluster.info.nodes[1].amqp_login, { key: own });

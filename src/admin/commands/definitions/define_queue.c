@@ -24,6 +24,7 @@ struct queue_plan {
     struct queue_spec spec;
     struct item_target owner;           /* The dedicated queue, if the kind is KIND_DLQ. */
     struct record_settings_set changes; /* From the old settings, or from the defaults. */
+    bool lacks_target;                  /* True if its dead-letter queue is not created yet. */
     struct bytes tag_changes;
     struct bytes metadata;
 };
@@ -323,10 +324,12 @@ plan_settings(struct item *item, struct queue_plan *plan)
         item_compare(item, "settings", setting_info(id)->name,
                      slice_from_text(is_suspended ? "(suspended)" : from),
                      slice_from_text(is_target ? m->text : to));
-        if (is_target && wanted[id] == TARGET_PLANNED)
+        if (is_target && wanted[id] == TARGET_PLANNED) {
+            plan->lacks_target = true;
             wanted[id] = old; /* holdfastctl sends the definition again after the target's. */
-        else
+        } else {
             add_setting(&plan->changes, id, wanted[id]);
+        }
     }
     return true;
 }
@@ -434,7 +437,8 @@ store_settings(struct item *item, struct queue_plan *plan)
     retry_complete_settings(set, plan->old->settings, false);
     for (uint32_t i = 0; i < set->count; i++)
         set->items[i].value = plan->spec.settings[set->items[i].id];
-    enum status st = broker_set_settings(item->broker, plan->spec.name, set, &batch);
+    enum status st =
+        operate_set_settings(item->broker, plan->spec.name, set, item->has_dlq_item, &batch);
     if (st != ST_OK)
         command_fail_status(item->command, st, "there is no such queue");
     return st == ST_OK;
@@ -455,6 +459,8 @@ static bool
 store(struct item *item, struct queue_plan *plan)
 {
     struct slice tags = slice_of(plan->tag_changes.data, plan->tag_changes.size);
+    if (plan->old != NULL && plan->lacks_target)
+        return true; /* The new settings could lose dead letters without the new target. */
     if (!(plan->old != NULL ? store_settings(item, plan) : create(item, plan)))
         return false;
     if (tags.size == 0)
@@ -507,22 +513,37 @@ count_messages(const struct state *s, const struct queue *q)
     return max_u64(stored, dead_letters_count(s, q)) + queue_lag(s, q);
 }
 
+/* Returns true if q is the dead-letter queue or the fallback of an object that the caller cannot
+ * prune. holdfastctl checks the other objects against the file. */
+static bool
+has_foreign_sender(const struct item *item, const struct queue *q)
+{
+    struct name_walk sources = {
+        .broker = item->broker, .index = NAMES_OF_DEAD_SOURCES, .dead_target = q->number};
+    struct name_walk subs = {.broker = item->broker, .index = NAMES_OF_SUBSCRIPTIONS};
+    while (name_walk_next(&sources))
+        if (!caller_has(item->command, ACCESS_ADMIN, sources.at.queue->name))
+            return true;
+    while (name_walk_next(&subs))
+        if (slice_equal_text(subs.at.subscription->fields.options.fallback, q->name) &&
+            !caller_has(item->command, ACCESS_ADMIN, subscription_queue_name(subs.at.subscription)))
+            return true;
+    return false;
+}
+
 /* Returns true if something depends on q that the caller's --prune does not delete. */
 static bool
 has_dependants(const struct item *item, const struct queue *q)
 {
-    struct name_walk sources = {
-        .broker = item->broker, .index = NAMES_OF_DEAD_SOURCES, .dead_target = q->number};
+    const struct queue *dlq = dead_letters_queue(item->state, q);
     for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
         const struct subscription *sub = q->topic->subscriptions[i];
         if (!item->is_dry_run || name_is_reserved(sub->fields.queue) ||
             !caller_has(item->command, ACCESS_ADMIN, subscription_queue_name(sub)))
             return true;
     }
-    while (!caller_has(item->command, ACCESS_ADMIN, ALL_NAMES) && name_walk_next(&sources))
-        if (!caller_has(item->command, ACCESS_ADMIN, sources.at.queue->name))
-            return true;
-    return false;
+    return q->topic == NULL && !caller_has(item->command, ACCESS_ADMIN, ALL_NAMES) &&
+           (has_foreign_sender(item, q) || (dlq != NULL && has_foreign_sender(item, dlq)));
 }
 
 static bool

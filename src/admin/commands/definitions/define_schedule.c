@@ -75,6 +75,20 @@ compare(struct item *item, const struct schedule *old, const struct schedule_def
         item_take_over(item);
 }
 
+/* A body that stays the same is valid even if max-message-bytes has been lowered since. */
+static bool
+read_schedule(struct item *item,
+              const struct schedule *old,
+              struct item_target *target,
+              struct schedule_definition *ret_definition)
+{
+    if (old != NULL && slice_equal_text(old->fields.definition.body,
+                                        json_tree_get(item->definition, "body")->text))
+        target->settings[SETTING_MAX_MESSAGE_BYTES] = UINT64_MAX;
+    return command_read_schedule(item->command, item->parent, target->kind, target->settings,
+                                 ret_definition);
+}
+
 static bool
 define_cb(struct item *item)
 {
@@ -86,8 +100,7 @@ define_cb(struct item *item)
         !caller_require(command, ACCESS_TO_SEE, item->parent) ||
         (old != NULL && !caller_may_read_schedule(command, old) &&
          !caller_require(command, ACCESS_TO_READ, item->parent)) ||
-        !item_find_target(item, item->parent, &target) ||
-        !command_read_schedule(command, item->parent, target.kind, target.settings, &d))
+        !item_find_target(item, item->parent, &target) || !read_schedule(item, old, &target, &d))
         return false;
     compare(item, old, &d);
     if (!item->is_changed)

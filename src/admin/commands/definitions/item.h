@@ -32,6 +32,7 @@ struct item {
     const struct json_node *definition;
     /* The file's definitions of the queues and topics that this one names, by stored name. */
     const struct json_node *planned;
+    bool has_dlq_item; /* True if the file also defines the NAME.dlq of this dedicated queue. */
     bool is_dry_run;
     uint32_t *tally; /* Has TALLY_COUNT elements. */
 

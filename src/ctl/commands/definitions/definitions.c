@@ -245,6 +245,9 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
     if (!json_tree_has(result, "action"))
         return true;
     d->is_changed = true;
+    if (pass->is_dry_run && !pass->is_deletion)
+        d->stage = definition_stage(&r->file, d,
+                                    strcmp(json_tree_get(result, "action")->text, "create") == 0);
     d->bindings = (uint32_t)strtoul(json_tree_get(result, "bindings")->text, NULL, 10);
     r->has_changed_keys |= d->section->has_secrets;
     if (pass->is_dry_run == r->is_diff && !d->is_reported) {
@@ -382,29 +385,30 @@ is_own_key(const struct run *r, const struct definition *d)
     return live != NULL && !is_true(live, "removable");
 }
 
-/* Stores the changed objects with or without references, or all of them if is_all is set. */
+/* Stores the changed objects of one stage. */
 static void
-store(struct run *r, bool has_references, bool is_all)
+store(struct run *r, enum stage stage)
 {
     for (size_t i = 0; i < r->file.count; i++) {
         struct definition *d = &r->file.items[i];
-        /* A change of a dedicated queue can overwrite the retention of its NAME.dlq. */
-        bool may_differ = d->is_changed || (d->owner != NULL && r->change_count > 0);
-        d->is_selected = (is_all || may_differ) && !is_own_key(r, d) &&
-                         (definition_references(d).count > 0) == has_references;
+        d->is_selected = d->is_changed && d->stage == stage && !is_own_key(r, d);
     }
     run_pass(r, &r->file, false);
+    if (stage == STAGE_CYCLES) /* All targets exist only now. */
+        run_pass(r, &r->file, false);
 }
 
 static void
 apply(struct run *r)
 {
-    store(r, false, false);
-    store(r, true, false);
-    store(r, true, false); /* Completes chains and cycles of new dead-letter queues. */
+    for (enum stage stage = 0; stage < STAGE_COUNT; stage++)
+        store(r, stage);
     run_pass(r, &r->live, false);
-    if (r->has_changed_keys) /* Takes over what depended on a key that has lost its permission. */
-        store(r, true, true);
+    /* Takes over what depended on a key that has lost its permission. */
+    for (size_t i = 0; i < r->file.count; i++)
+        r->file.items[i].is_selected =
+            r->has_changed_keys && definition_references(&r->file.items[i]).count > 0;
+    run_pass(r, &r->file, false);
     /* The caller's key comes last, because the dry run has assumed its old permissions. */
     for (size_t i = 0; i < r->file.count; i++)
         r->file.items[i].is_selected = is_own_key(r, &r->file.items[i]);

@@ -19,11 +19,17 @@ refer(struct references *r, const char *prefix, const char *name)
     r->count += is_new;
 }
 
+static const char *
+dead_target_of(const struct json_node *queue)
+{
+    return json_tree_get(json_tree_get(queue, "settings"), "dead-letter-queue")->text;
+}
+
 static void
 queue_references_cb(const struct definition *d, struct references *r)
 {
     refer(r, "", d->owner != NULL ? d->owner->key : "");
-    refer(r, "", json_tree_get(json_tree_get(d->node, "settings"), "dead-letter-queue")->text);
+    refer(r, "", dead_target_of(d->node));
 }
 
 static void
@@ -41,12 +47,13 @@ schedule_references_cb(const struct definition *d, struct references *r)
 }
 
 const struct file_section FILE_SECTIONS[] = {
-    {"keys", "key", .has_secrets = true},
-    {"topics", "topic", .references_cb = NULL},
-    {"queues", "queue", .references_cb = queue_references_cb},
-    {"subscriptions", "subscription", .has_parents = true,
+    {"keys", "key", STAGE_KEYS, .has_secrets = true},
+    {"topics", "topic", STAGE_TOPICS, .references_cb = NULL},
+    {"queues", "queue", STAGE_QUEUES, .references_cb = queue_references_cb},
+    {"subscriptions", "subscription", STAGE_SUBSCRIPTIONS, .has_parents = true,
      .references_cb = subscription_references_cb},
-    {"schedules", "schedule", .has_parents = true, .references_cb = schedule_references_cb},
+    {"schedules", "schedule", STAGE_SCHEDULES, .has_parents = true,
+     .references_cb = schedule_references_cb},
     {.name = NULL},
 };
 
@@ -96,6 +103,32 @@ definitions_find_queue(const struct definitions *file, const char *stored)
         return member_or_null(json_tree_get(&file->root, "topics"), name_plain_text(stored));
     const struct json_node *owner = find_owner(queues, stored);
     return owner != NULL ? owner : member_or_null(queues, stored);
+}
+
+enum stage
+definition_stage(const struct definitions *file, const struct definition *d, bool is_new)
+{
+    const struct json_node *queues = json_tree_get(&file->root, "queues");
+    enum stage stage = d->section->stage;
+    if (stage != STAGE_QUEUES)
+        return stage == STAGE_SUBSCRIPTIONS && is_new ? STAGE_NEW_SUBSCRIPTIONS : stage;
+    for (const char *name = d->node->key; stage < STAGE_CYCLES; stage++) {
+        const struct json_node *owner = find_owner(queues, name);
+        name = owner != NULL ? owner->key : dead_target_of(json_tree_get(queues, name));
+        if (name[0] == '\0')
+            break;
+    }
+    return stage;
+}
+
+/* Returns true if d is a dedicated queue, and the file defines its NAME.dlq. */
+static bool
+has_dlq_item(const struct definitions *file, const struct definition *d)
+{
+    const struct json_node *queues = json_tree_get(&file->root, "queues");
+    char name[STORED_NAME_BYTES + sizeof DLQ_SUFFIX];
+    (void)snprintf(name, sizeof name, "%s" DLQ_SUFFIX, d->node->key);
+    return json_tree_has(queues, name) && find_owner(queues, name) == d->node;
 }
 
 /* --- Parsing --- */
@@ -219,6 +252,8 @@ definition_put_item(const struct definitions *file,
     if (file != NULL) {
         json_put_tree(w, "definition", d->node);
         put_planned(file, d, w);
+        if (has_dlq_item(file, d))
+            json_put_bool(w, "dlq", true);
     }
     json_object_end(w);
 }

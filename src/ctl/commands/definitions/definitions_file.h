@@ -19,15 +19,29 @@ struct references {
     char names[REFERENCES_MAX][STORED_NAME_BYTES + 2];
 };
 
+/* The order in which apply stores objects. Whatever receives messages is complete before anything
+ * sends to it. */
+enum stage {
+    STAGE_KEYS,
+    STAGE_QUEUES, /* A queue's stage is one after that of the queue to which it refers. */
+    STAGE_CYCLES = STAGE_QUEUES + 8, /* Cycles and very long chains of dead-letter queues. */
+    STAGE_TOPICS,
+    STAGE_NEW_SUBSCRIPTIONS, /* They may take over messages that a changed filter excludes. */
+    STAGE_SUBSCRIPTIONS,
+    STAGE_SCHEDULES,
+    STAGE_COUNT
+};
+
 struct file_section {
     const char *name;
     const char *noun;
+    enum stage stage;
     bool has_parents; /* True if the objects are grouped by their topic or target. */
     bool has_secrets;
     void (*references_cb)(const struct definition *d, struct references *r); /* May be NULL. */
 };
 
-/* The sections in the order of creation. A NULL name ends the array. */
+/* The sections in the reverse order of deletion. A NULL name ends the array. */
 extern const struct file_section FILE_SECTIONS[];
 
 struct definition {
@@ -39,6 +53,7 @@ struct definition {
     bool is_first;                 /* True for the first object of its parent. */
     /* The state of a diff or apply. */
     uint32_t bindings; /* The leader's "bindings" for a new subscription, otherwise 0. */
+    enum stage stage;  /* Valid if is_changed is set. */
     bool is_selected;
     bool is_changed;
     bool is_reported;
@@ -69,6 +84,10 @@ const struct json_node *definitions_find_queue(const struct definitions *file, c
 
 /* Returns the references of an object, without duplicates. */
 struct references definition_references(const struct definition *d);
+
+/* Returns the stage in which an object of the file is created or changed. */
+enum stage
+definition_stage(const struct definitions *file, const struct definition *d, bool is_new);
 
 /* Appends the object's path in the file, such as subscriptions.news.cms. */
 void definition_put_path(const struct definition *d, struct bytes *out);
