@@ -70,6 +70,11 @@ static bool
 read_expiry(struct item *item, struct record_access *key)
 {
     const char *text = item_at(item, "expires", NULL)->text;
+    if (!json_tree_has(item->definition, "expires") &&
+        access_has_expired(key, broker_access_time_ms(item->broker))) {
+        item->note = "the key stays expired: to enable it, set \"expires\" to a time or \"never\"";
+        return true;
+    }
     key->expires_ms = 0;
     return !json_tree_has(item->definition, "expires") || strcmp(text, "never") == 0 ||
            (calendar_parse(text, 0, &key->expires_ms) == ST_OK && key->expires_ms != 0) ||
@@ -92,6 +97,10 @@ read_key(struct item *item, struct record_access *key)
     if (secret.size > 0 && !key_token_is_valid(secret, LIMIT_ACCESS_SECRET_BYTES))
         return item_fail(item, EXIT_USAGE, "invalid secret: " TOKEN_RULE,
                          LIMIT_ACCESS_SECRET_BYTES);
+    /* diff may lack the variable, but must predict an apply that gives the key a secret. */
+    if (item->is_dry_run && key->secrets[0].size == 0 &&
+        json_tree_has(item->definition, "secret-env"))
+        secret = slice_from_text("unknown");
     if (secret.size > 0 && !slice_equal(secret, key->secrets[0])) {
         key->secrets[0] = secret;
         key->secrets[1] = slice_of(NULL, 0);
@@ -121,11 +130,17 @@ compare(struct item *item, const struct record_access *old, const struct record_
         item_compare(item, "quotas", quota_info(id)->name,
                      slice_from_text(quota_format(quota_get(&old->quotas, id)).text),
                      slice_from_text(quota_format(quota_get(&key->quotas, id)).text));
-    if (!access_keeps_secret(item->state, key))
-        item_compare(
-            item, NULL, "secret", slice_from_text(old->secrets[0].size > 0 ? "(hidden)" : ""),
-            slice_from_text(key->secrets[0].size > 0 ? "(new)"
-                                                     : "(none until 'key rotate' generates one)"));
+    if (access_keeps_secret(item->state, key))
+        return;
+    if (old->secrets[0].size > 0)
+        item_compare(item, NULL, "secret",
+                     slice_from_text("(the current secret, which stops working)"),
+                     slice_from_text("(the file's secret, which undoes any 'key rotate')"));
+    else
+        item_compare(item, NULL, "secret", slice_from_text(""),
+                     slice_from_text(key->secrets[0].size > 0
+                                         ? "(new)"
+                                         : "(none until 'key rotate' generates one)"));
 }
 
 /* Stores the key, or deletes it if `key` is NULL. */
@@ -181,12 +196,25 @@ define_cb(struct item *item)
 }
 
 static bool
+is_for_sign_in(const struct sign_in_config *config, struct slice id)
+{
+    for (size_t i = 0; i < config->group_count; i++)
+        if (slice_equal(config->groups[i].key, id))
+            return true;
+    return slice_equal(config->proxy_key, id);
+}
+
+static bool
 remove_cb(struct item *item)
 {
     struct slice id = slice_from_text(item->name);
     if (!caller_require(item->command, ACCESS_ADMIN, ALL_NAMES))
         return false;
     item->is_changed = access_find(item->state, id) != NULL;
+    if (item->is_changed && is_for_sign_in(&item->command->node->config->sign_in, id))
+        return item_fail(item, EXIT_REFUSED,
+                         "--prune deletes no key that sign-in-key or sign-in-groups names: keep "
+                         "it in the file, or use 'key delete'");
     return is_in_use(item->command, id) ? refuse_own(item) : store(item, NULL);
 }
 

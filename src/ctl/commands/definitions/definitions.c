@@ -193,6 +193,9 @@ read_secret(struct run *r, struct definition *d)
         fail_at(r, d, NULL, CTL_USAGE, "use either secret-file or secret-env");
     else if (has_file)
         read_secret_file(r, d, json_tree_get(d->node, "secret-file")->text);
+    else if (has_variable && r->is_diff && (value == NULL || value[0] == '\0'))
+        ctl_note(r->o, "keys.%s: the secret was not compared, because the variable %s has no value",
+                 d->node->key, variable);
     else if (has_variable && value == NULL)
         fail_at(r, d, NULL, CTL_USAGE, "the variable %s of secret-env is not set", variable);
     else if (has_variable)
@@ -241,6 +244,9 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
                 "%s", json_tree_get(failure, "error")->text);
         return pass->is_dry_run && r->error_count < ERRORS_MAX;
     }
+    if (pass->is_dry_run && json_tree_has(result, "note"))
+        ctl_note(r->o, "%s.%s: %s", d->section->name, d->node->key,
+                 json_tree_get(result, "note")->text);
     r->has_operator |= is_true(result, "operator");
     if (!json_tree_has(result, "action"))
         return true;
@@ -470,6 +476,11 @@ ctl_definitions_export(const struct options *o, int argc, char **argv)
         json_tree_print(&live.root, !o->is_json, &text);
         struct slice document = slice_of(text.data, text.size - (text.data[text.size - 1] == '\n'));
         ctl_reply(o, document, document);
+        if (remote.is_partial)
+            ctl_note(o,
+                     "warning: without the admin permission on *, the export omits all keys, and "
+                     "the schedules and other objects that this key may not read: 'apply --prune' "
+                     "with a stronger key would delete them");
     }
     definitions_fini(&live);
     bytes_fini(&text);
