@@ -12,6 +12,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/metadata.c src/queue/metadata.h \
 	src/queue/metadata_fields.h \
 	src/queue/model.h \
+	src/queue/name_defaults.h \
 	src/queue/number.h \
 	src/queue/ops.h \
 	src/queue/settings.c src/queue/settings.h \

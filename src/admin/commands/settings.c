@@ -16,6 +16,7 @@
 #include "broker/delivery/retry.h"
 #include "broker/topic/topics.h"
 #include "node/parts.h"
+#include "queue/name_defaults.h"
 #include "rpc/error.h"
 
 #include <stdio.h>
@@ -69,9 +70,7 @@ command_default_settings(const struct command *command,
     node_queue_settings(command->node, tier, ret_values);
     if (kind == KIND_SUBSCRIPTION)
         subscription_defaults(ret_values);
-    /* SQS clients expect order from the name alone. A FIFO topic needs no setting. */
-    if (kind != KIND_TOPIC && name_is_fifo(slice_from_text(name)))
-        ret_values[SETTING_KEY_MODE] = KEY_MODE_ORDERED;
+    name_defaults_apply(slice_from_text(name), ret_values);
 }
 
 /* --- reading --- */

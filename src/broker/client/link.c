@@ -21,6 +21,7 @@
 #include "broker/tenant/client_share.h"
 #include "broker/tenant/quota.h"
 #include "broker/topic/topics.h"
+#include "queue/name_defaults.h"
 
 #include <string.h>
 
@@ -96,6 +97,7 @@ link_create(struct broker *b, struct slice name, uint16_t options, const struct 
     struct queue_spec spec = {.name = name, .tier = TIER_STANDARD, .may_be_reserved = true};
     uint64_t batch;
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
+    name_defaults_apply(name, spec.settings);
     adjust_settings(name, options, spec.settings);
     if (topic != NULL) {
         inherit_limit(spec.settings, topic, SETTING_MAX_MESSAGES);

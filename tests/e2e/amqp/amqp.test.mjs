@@ -134,6 +134,12 @@ for (const [kind, prefix] of [
   });
 }
 
+test("a link creates an ordered queue if the name ends in .fifo", async () => {
+  const { sender, receiver } = await links("auto.fifo");
+  for (const body of ["a1", "a2", "b1"]) await sender.send({ body, group_id: body[0] });
+  assert.deepEqual(bodies(await receiver.drain()), ["a1", "b1"]);
+});
+
 test("key-limit counts a group's in-flight messages over all links", async () => {
   ctl("queue", "create", "limit", "key-mode=limit", "key-limit=2");
   const { connection, sender, receiver } = await links("limit");
