@@ -86,7 +86,8 @@ test("the announced admin key works if the backup's one has expired or has no se
   must(`${local} backup secretless --no-secrets
     ${local} definitions export >before.json; ${local} key create spare --allow '*:admin'
     echo '${JSON.stringify({ keys })}' | ${local} definitions apply -; ${local} backup expired
-    ${local} definitions apply before.json; ${local} key delete spare --yes`);
+    ${local} definitions apply before.json; ${local} key set admin --expires never
+    ${local} key delete spare --yes`);
   for (const backup of ["expired", "secretless"]) {
     const inCopy = `cd ${backup}.home; HOME=$PWD`;
     must(`mkdir ${backup}.home; cp -a holdfast-cluster ${backup}.home`);
