@@ -25,6 +25,7 @@
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/expiry.h"
+#include "broker/delivery/forward.h"
 #include "broker/delivery/lease.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/settle.h"

@@ -134,6 +134,8 @@ struct leader_queue {
     /* The state of the search for expired paged-out messages (broker/backlog/backlog_expiry.h),
      * or NULL. */
     struct backlog_expiry *backlog_expiry;
+    /* NULL unless dead letters wait to be forwarded (broker/delivery/forward.h). */
+    struct forwarder *forwarder;
     /* The last retry pass (parking.pass) in which a parked request with receipt handles
      * for this queue still had to wait. That pass skips the queue's other such
      * requests. */

@@ -61,6 +61,10 @@ struct memory_admission {
     /* The earlier sends of the transaction that is being checked, which count as stored. Zero at
      * any other time. */
     struct memory_charge pending;
+    /* True while a publish is checked that replaces a stored message, for destinations that have
+     * almost nothing to deliver. Nobody could free space without it, so it has the need
+     * MEMORY_PROGRESS, and neither max-stored-bytes nor the disk's limits apply. */
+    bool is_for_progress;
 };
 
 /* Initializes the admission. A budget of 0 means that memory is unlimited. */

@@ -11,6 +11,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/lookup.c \
 	src/queue/metadata.c src/queue/metadata.h \
 	src/queue/metadata_fields.h \
+	src/queue/forward_fields.h \
 	src/queue/model.h \
 	src/queue/name_defaults.h \
 	src/queue/number.h \

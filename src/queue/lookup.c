@@ -1,6 +1,6 @@
 /* Finds queues, messages and sessions by name, number or id. */
 #include "base/minmax.h"
-#include "queue/metadata_fields.h"
+#include "queue/forward_fields.h"
 #include "queue/state.h"
 
 #include <string.h>
@@ -89,6 +89,13 @@ bool
 queue_dead_target_is_suspended(const struct queue *q)
 {
     return metadata_dead_grant(metadata_slice(q->metadata)).is_suspended;
+}
+
+bool
+queue_forwards(const struct queue *q)
+{
+    struct forward_target target;
+    return q->metadata != NULL && forward_target_get(blob_slice(q->metadata), &target);
 }
 
 bool

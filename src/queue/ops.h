@@ -109,9 +109,8 @@ struct requeue {
     /* Leader only, may be NULL. Called for each message that becomes waiting, possibly
      * in another queue. */
     void (*waits_cb)(void *ctx, struct message *m);
-    /* Leader only, may be NULL. Called with the source queue of each new dead
-     * letter. */
-    void (*dead_letter_cb)(void *ctx, struct queue *q, enum dead_reason reason);
+    /* Leader only, may be NULL. Called for each message just before it becomes a dead letter. */
+    void (*dead_letter_cb)(void *ctx, const struct message *m, enum dead_reason reason);
     /* Leader only, may be NULL. Called with `kind` for each message whose delivery counts,
      * while the message is still in flight. */
     void (*counts_cb)(void *ctx, const struct message *m, uint8_t kind);

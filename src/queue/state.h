@@ -279,6 +279,8 @@ struct queue *queue_dead_target(const struct state *s, const struct queue *q);
 /* Returns true if q must not move dead letters to its dead-letter queue
  * (broker/tenant/grants.h). */
 bool queue_dead_target_is_suspended(const struct queue *q);
+/* Returns true if the leader publishes the dead letters of q again (queue/forward_fields.h). */
+bool queue_forwards(const struct queue *q);
 /* Returns the number of dead letters in q plus the number of all messages in its
  * dead-letter queue. */
 uint64_t queue_dead_letters(const struct state *s, const struct queue *q);

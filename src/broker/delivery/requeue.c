@@ -41,8 +41,9 @@ on_counted(void *ctx, const struct message *m, uint8_t kind)
 }
 
 static void
-on_dead_lettered(void *ctx, struct queue *q, enum dead_reason reason)
+on_dead_lettered(void *ctx, const struct message *m, enum dead_reason reason)
 {
+    struct queue *q = m->queue;
     q->totals.dead_for[reason]++;
     notifications_schedule(ctx, leader_queue_of(q));
 }

@@ -286,7 +286,7 @@ message_dead_letter(struct state *s,
     }
     events_count_dead_letter(s, m->queue);
     if (how->dead_letter_cb != NULL)
-        how->dead_letter_cb(how->ctx, m->queue, reason);
+        how->dead_letter_cb(how->ctx, m, reason);
     /* If the dead-letter queue is full, the dead letter stays in its own queue and counts towards
      * that queue's limits. The exception is a dedicated queue (queue/topic/subscription.h). Its
      * dead letters always move, because its subscriptions stop adding messages while its

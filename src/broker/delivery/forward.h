@@ -1,0 +1,41 @@
+/* Publishes the dead letters of a queue to its dead-letter exchange (decision 217).
+ *
+ * A message first becomes a dead letter in its own queue. A timer then routes it, and one log entry
+ * deletes it and publishes its successor. The dead letters are thus the only replicated state.
+ *
+ * - Dead letters leave in the order in which they arose. Those that were paged out, exceed the
+ *   leader's list or come from an earlier leader leave in the order of their ids.
+ * - If any destination is full, the queue's forwarding waits.
+ * - A dead letter without a permitted destination is skipped. A rare pass tries it again.
+ *
+ * Leader only, core thread only. */
+#ifndef HF_BROKER_FORWARD_H
+#define HF_BROKER_FORWARD_H
+
+#include "queue/forward_fields.h"
+
+struct broker;
+struct leader_queue;
+struct message;
+struct queue;
+
+/* Returns false if the metadata has a forwarding target to which the current actor may not
+ * publish. */
+bool forward_is_permitted(struct broker *b, struct slice map);
+/* Makes the current actor, who has just declared q, the grantor of its forwarding
+ * (broker/tenant/grants.h). Unless the queue is new, that happens only if the actor has the
+ * permission and the grantor has lost it. */
+void forward_adopt(struct broker *b, const struct queue *q, bool is_new);
+
+/* Schedules the forwarding of a message that is becoming a dead letter, if its queue forwards. */
+void forward_soon(struct broker *b, const struct message *m);
+/* Begins a pass over all dead letters of the queue, if it forwards. */
+void forward_all(struct broker *b, struct leader_queue *lq);
+/* Works like forward_all() when TIMER_FORWARD_RETRY fires, but new dead letters go first. */
+void forward_retry(struct broker *b, struct leader_queue *lq);
+/* Forwards for one turn when TIMER_FORWARD fires. */
+void forward_step(struct broker *b, struct leader_queue *lq);
+/* Frees lq->forwarder. */
+void forward_drop(struct leader_queue *lq);
+
+#endif

@@ -1,0 +1,52 @@
+/* Defines how a queue stores the exchange to which it forwards its dead letters
+ * (broker/delivery/forward.h). The target consists of names, because it is looked up for each
+ * message. They are attributes of the queue's metadata, so snapshots, backups and moves include them.
+ *
+ * This header contains only plain data and inline functions. Any thread may call them. */
+#ifndef HF_QUEUE_FORWARD_FIELDS_H
+#define HF_QUEUE_FORWARD_FIELDS_H
+
+#include "queue/metadata_fields.h"
+
+#define METADATA_FORWARD_EXCHANGE "deadLetterExchange"
+#define METADATA_FORWARD_PREFIX   "deadLetterPrefix"
+#define METADATA_FORWARD_KEY      "deadLetterRoutingKey"
+
+/* Each text has at most 255 bytes of UTF-8. */
+struct forward_target {
+    struct slice prefix;   /* The name prefix of the virtual host. */
+    struct slice exchange; /* The original name. If it is empty, the routing key names a queue. */
+    struct slice key;
+    bool has_key; /* If false, each message keeps its own routing key. */
+};
+
+/* Appends the changes that store the target to an encoded list of changes. */
+static inline void
+forward_target_put(struct bytes *changes, const struct forward_target *t)
+{
+    metadata_put_change(changes, METADATA_SET, METADATA_ATTRIBUTE,
+                        slice_from_text(METADATA_FORWARD_EXCHANGE), t->exchange);
+    if (t->prefix.size > 0)
+        metadata_put_change(changes, METADATA_SET, METADATA_ATTRIBUTE,
+                            slice_from_text(METADATA_FORWARD_PREFIX), t->prefix);
+    if (t->has_key)
+        metadata_put_change(changes, METADATA_SET, METADATA_ATTRIBUTE,
+                            slice_from_text(METADATA_FORWARD_KEY), t->key);
+}
+
+/* Stores the target, which borrows from the map, in *ret. Returns false if there is no valid one. */
+static inline bool
+forward_target_get(struct slice map, struct forward_target *ret)
+{
+    *ret = (struct forward_target){.has_key = false};
+    if (!metadata_find(map, METADATA_ATTRIBUTE, slice_from_text(METADATA_FORWARD_EXCHANGE),
+                       &ret->exchange))
+        return false;
+    ret->prefix = metadata_attribute(map, METADATA_FORWARD_PREFIX);
+    ret->has_key =
+        metadata_find(map, METADATA_ATTRIBUTE, slice_from_text(METADATA_FORWARD_KEY), &ret->key);
+    return ret->prefix.size <= UINT8_MAX && ret->exchange.size <= UINT8_MAX &&
+           ret->key.size <= UINT8_MAX;
+}
+
+#endif
