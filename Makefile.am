@@ -23,10 +23,11 @@ BASE_LIBS = src/base/libbase.a $(YAJL_LIBS) $(OPENSSL_LIBS) $(ISAL_LIBS)
 FILTER_LIBS = src/filter/libfilter.a src/encoding/libencoding.a $(BASE_LIBS)
 QUEUE_LIBS = src/queue/libqueue.a $(FILTER_LIBS)
 RPC_LIBS = src/rpc/librpc.a $(QUEUE_LIBS)
-BROKER_LIBS = src/broker/libbroker.a $(RPC_LIBS)
+BROKER_LIBS = src/broker/libbroker.a src/protocol/content/libcontent.a $(RPC_LIBS)
 WEBSOCKET_LIBS = src/protocol/websocket/libwebsocket.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a $(RPC_LIBS) $(ZLIB_LIBS)
 HTTP_LIBS = src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a $(RPC_LIBS) $(EXPAT_LIBS)
 AMQP_LIBS = src/protocol/amqp/libamqp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a $(RPC_LIBS)
+AMQP091_LIBS = src/protocol/amqp091/libamqp091.a $(AMQP_LIBS)
 SMQ_LIBS = src/protocol/smq/libsmq.a $(HTTP_LIBS)
 SQS_LIBS = src/protocol/sqs/libsqs.a $(HTTP_LIBS)
 SNS_LIBS = src/protocol/sns/libsns.a $(SQS_LIBS)
@@ -36,15 +37,15 @@ CLUSTER_LIBS = cluster/libcluster.a $(RLOG_LIBS) $(LIBUV_LIBS)
 STORE_LIBS = src/store/disk/libstore_disk.a src/store/libstore.a $(QUEUE_LIBS)
 GATEWAY_LIBS = src/gateway/libgateway.a $(BROKER_LIBS)
 REPLICA_LIBS = src/replica/libreplica.a src/gateway/libgateway.a src/store/libstore.a raft/librlog.a $(RAFT_LIBS) $(BROKER_LIBS)
-DIAGNOSTICS_LIBS = src/diagnostics/libdiagnostics.a src/protocol/content/libcontent.a $(BROKER_LIBS)
+DIAGNOSTICS_LIBS = src/diagnostics/libdiagnostics.a $(BROKER_LIBS)
 NET_LIBS = src/metrics/libmetrics.a src/net/libnet.a $(WEBSOCKET_LIBS) $(LIBEVENT_LIBS)
 SERVER_LIBS = src/server/libserver.a src/admin/commands/libadmin_commands.a src/admin/libadmin.a src/command/libcommand.a src/node/libnode.a src/offline/liboffline.a \
 	src/backup/libbackup.a src/metrics/libmetrics.a src/config/libconfig.a src/diagnostics/libdiagnostics.a src/auth/libauth.a \
 	src/net/libnet.a src/replica/libreplica.a src/gateway/libgateway.a src/store/disk/libstore_disk.a src/store/libstore.a cluster/libcluster.a \
 	raft/offline/libraft_offline.a raft/disk/libraft_disk.a raft/librlog.a $(RAFT_LIBS) \
 	src/protocol/websocket/libwebsocket.a src/protocol/sns/libsns.a src/protocol/sqs/libsqs.a src/protocol/smq/libsmq.a \
-	src/protocol/amqp/libamqp.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a \
-	src/broker/libbroker.a src/rpc/librpc.a src/queue/libqueue.a src/filter/libfilter.a src/encoding/libencoding.a src/base/libbase.a \
+	src/protocol/amqp091/libamqp091.a src/protocol/amqp/libamqp.a src/protocol/http/libhttp.a src/protocol/libprotocol.a \
+	src/broker/libbroker.a src/protocol/content/libcontent.a src/rpc/librpc.a src/queue/libqueue.a src/filter/libfilter.a src/encoding/libencoding.a src/base/libbase.a \
 	$(LIBEVENT_LIBS) $(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ZLIB_LIBS) $(INIH_LIBS) $(EXPAT_LIBS) $(ISAL_LIBS)
 CTL_LIBS = src/ctl/libctl.a src/ctl/commands/libctl_commands.a src/ctl/transport/libctl_transport.a src/ctl/cli/libcli.a \
 	src/command/libcommand.a src/client/libclient.a src/rpc/librpc.a $(BASE_LIBS) $(CURL_LIBS)
@@ -60,6 +61,7 @@ include $(srcdir)/src/protocol/files.mk
 include $(srcdir)/src/broker/files.mk
 include $(srcdir)/src/protocol/content/files.mk
 include $(srcdir)/src/protocol/amqp/files.mk
+include $(srcdir)/src/protocol/amqp091/files.mk
 include $(srcdir)/src/protocol/http/files.mk
 include $(srcdir)/src/protocol/smq/files.mk
 include $(srcdir)/src/protocol/sqs/files.mk

@@ -1,6 +1,8 @@
 # The encodings in which messages are stored, and their decoders.
 noinst_LIBRARIES += src/encoding/libencoding.a
 src_encoding_libencoding_a_SOURCES = \
+	src/encoding/amqp091_block.c src/encoding/amqp091_block.h \
+	src/encoding/amqp091_table.c src/encoding/amqp091_table.h \
 	src/encoding/amqp_sections.c src/encoding/amqp_sections.h \
 	src/encoding/amqp_value.c src/encoding/amqp_value.h \
 	src/encoding/kinds.h src/encoding/label.h \

@@ -33,9 +33,10 @@ body_public_type(enum body_type type)
  * the body. */
 enum attributes_kind {
     ATTRIBUTES_NONE,
-    ATTRIBUTES_JSON, /* A JSON object of strings, from the WebSocket protocol. */
-    ATTRIBUTES_SQS,  /* See encoding/sqs_block.h. */
-    ATTRIBUTES_SMQ,  /* See encoding/smq_block.h. */
+    ATTRIBUTES_JSON,    /* A JSON object of strings, from the WebSocket protocol. */
+    ATTRIBUTES_SQS,     /* See encoding/sqs_block.h. */
+    ATTRIBUTES_SMQ,     /* See encoding/smq_block.h. */
+    ATTRIBUTES_AMQP091, /* See encoding/amqp091_block.h. */
 };
 
 #endif

@@ -37,7 +37,7 @@ add(struct content *c, struct slice name, struct slice value, enum attribute_typ
         type = ATTRIBUTE_BINARY;
     if (c->attributes == NULL)
         c->attributes = mem_alloc(CONTENT_ATTRIBUTES * sizeof *c->attributes);
-    c->attributes[c->attribute_count++] = (struct attribute){name, value, type};
+    c->attributes[c->attribute_count++] = (struct attribute){name, value, .type = type};
 }
 
 /* --- WebSocket, SQS and SMQ messages --- */

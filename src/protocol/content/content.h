@@ -23,6 +23,10 @@ struct attribute {
     struct slice name; /* Non-empty UTF-8. */
     struct slice value;
     enum attribute_type type;
+    /* True if the publisher sent a binary floating-point number. A NUL then follows the value. */
+    bool is_float;
+    /* True if the attribute stands for a standard property of AMQP, such as the content type. */
+    bool is_property;
 };
 
 /* A message in a protocol-neutral form. The slices point into the stored message,

@@ -69,7 +69,7 @@ message_fields_default(void)
  * differs from its default, so an unused field takes no space. */
 #define LATE_FIELDS(X)                                                                             \
     X(1, priority, 1, MESSAGE_PRIORITIES)                                                          \
-    X(2, attributes_kind, 0, 3)                                                                    \
+    X(2, attributes_kind, 0, ATTRIBUTES_AMQP091)                                                   \
     X(3, delay_rest_ms, 0, 999)                                                                    \
     X(4, ttl_ms, 0, UINT32_MAX)                                                                    \
     X(5, is_replayed, 0, 1)                                                                        \

@@ -1,0 +1,184 @@
+/* Encodes and decodes AMQP 0-9-1 properties and the block that stores them. */
+#include "encoding/amqp091_block.h"
+
+#include "encoding/amqp_sections.h"
+
+#include <assert.h>
+#include <string.h>
+
+#define FIRST_FLAG 0x8000u /* The flag of the first property. The others follow downwards. */
+
+static const struct {
+    uint8_t width; /* Of a number, or 0. */
+    const char *attribute;
+} properties[AMQP091_PROPERTY_COUNT] = {
+    [AMQP091_PROPERTY_CONTENT_TYPE] = {.attribute = AMQP_CONTENT_TYPE_NAME},
+    [AMQP091_PROPERTY_CONTENT_ENCODING] = {.attribute = "content-encoding"},
+    [AMQP091_PROPERTY_DELIVERY_MODE] = {.width = 1},
+    [AMQP091_PROPERTY_PRIORITY] = {.width = 1},
+    [AMQP091_PROPERTY_CORRELATION_ID] = {.attribute = AMQP_CORRELATION_ID_NAME},
+    [AMQP091_PROPERTY_REPLY_TO] = {.attribute = "reply-to"},
+    [AMQP091_PROPERTY_MESSAGE_ID] = {.attribute = "message-id"},
+    [AMQP091_PROPERTY_TIMESTAMP] = {.width = 8},
+};
+
+bool
+amqp091_properties_read(struct slice encoded, struct amqp091_properties *ret)
+{
+    struct reader r = reader_of(encoded);
+    uint16_t flags = (uint16_t)amqp091_read_number(&r, 2);
+    memset(ret, 0, sizeof *ret);
+    for (unsigned id = 0; flags != 0 && id < AMQP091_PROPERTY_COUNT; id++) {
+        if (flags & FIRST_FLAG)
+            ret->values[id] = properties[id].width > 0
+                                  ? read_slice(&r, properties[id].width)
+                                  : amqp091_read_sized(&r, id == AMQP091_PROPERTY_HEADERS ? 4 : 1);
+        flags = (uint16_t)(flags << 1);
+    }
+    if (flags == 0 && reader_done(&r))
+        return true;
+    memset(ret, 0, sizeof *ret);
+    return false;
+}
+
+uint64_t
+amqp091_property_number(const struct amqp091_properties *p, enum amqp091_property id)
+{
+    assert(properties[id].width > 0);
+    return amqp091_number_of(p->values[id]);
+}
+
+uint64_t
+amqp091_created_ms(const struct amqp091_properties *p, uint64_t fallback_ms)
+{
+    uint64_t secs = amqp091_property_number(p, AMQP091_PROPERTY_TIMESTAMP);
+    return secs > 0 && secs <= AMQP091_TIMESTAMP_MAX_SECS ? secs * 1000 : fallback_ms;
+}
+
+static void
+put_headers(struct bytes *out, struct slice headers, struct slice new_headers)
+{
+    struct amqp091_field old;
+    struct amqp091_field replacement;
+    bytes_put_u32(out, 0);
+    size_t begin = out->size;
+    while (amqp091_table_next(&headers, &old))
+        if (!amqp091_table_find(new_headers, old.name, &replacement))
+            bytes_put_slice(out, old.encoded);
+    bytes_put_slice(out, new_headers);
+    amqp091_end_nested(out, begin);
+}
+
+void
+amqp091_properties_put(struct bytes *out,
+                       const struct amqp091_properties *p,
+                       struct slice new_headers)
+{
+    size_t flags_at = out->size;
+    unsigned flags = 0;
+    bytes_put_u16(out, 0);
+    for (unsigned id = 0; id < AMQP091_PROPERTY_COUNT; id++) {
+        struct slice value = p->values[id];
+        if (value.data == NULL && (id != AMQP091_PROPERTY_HEADERS || new_headers.size == 0))
+            continue;
+        flags |= FIRST_FLAG >> id;
+        if (id == AMQP091_PROPERTY_HEADERS)
+            put_headers(out, value, new_headers);
+        else if (properties[id].width > 0)
+            bytes_put_slice(out, value);
+        else
+            amqp091_put_short(out, value);
+    }
+    amqp091_set_number(out->data + flags_at, 2, flags);
+}
+
+struct amqp091_block
+amqp091_block_read(struct slice stored)
+{
+    static const uint8_t no_flags[2];
+    struct reader r = reader_of(stored);
+    struct amqp091_block block = {.is_forwarded = read_u8(&r) != 0};
+    block.exchange = amqp091_read_sized(&r, 1);
+    block.routing_key = amqp091_read_sized(&r, 1);
+    block.properties = slice_of(r.at, reader_left(&r));
+    if (r.bad || block.properties.size < sizeof no_flags)
+        return (struct amqp091_block){.properties = slice_of(no_flags, sizeof no_flags)};
+    return block;
+}
+
+struct amqp091_properties
+amqp091_block_properties(struct slice stored)
+{
+    struct amqp091_properties p;
+    (void)amqp091_properties_read(amqp091_block_read(stored).properties, &p);
+    return p;
+}
+
+struct slice
+amqp091_block_headers(struct slice stored)
+{
+    return amqp091_block_properties(stored).values[AMQP091_PROPERTY_HEADERS];
+}
+
+size_t
+amqp091_block_size(const struct amqp091_block *block)
+{
+    return 3 + block->exchange.size + block->routing_key.size + block->properties.size;
+}
+
+static uint8_t *
+copy(uint8_t *at, struct slice part)
+{
+    return part.size == 0 ? at : mempcpy(at, part.data, part.size);
+}
+
+void
+amqp091_block_write(uint8_t *out, const struct amqp091_block *block)
+{
+    assert(block->exchange.size <= AMQP091_SHORT_BYTES &&
+           block->routing_key.size <= AMQP091_SHORT_BYTES);
+    *out++ = block->is_forwarded;
+    *out++ = (uint8_t)block->exchange.size;
+    out = copy(out, block->exchange);
+    *out++ = (uint8_t)block->routing_key.size;
+    (void)copy(copy(out, block->routing_key), block->properties);
+}
+
+void
+amqp091_block_put(struct bytes *out, const struct amqp091_block *block)
+{
+    amqp091_block_write(bytes_extend(out, amqp091_block_size(block)), block);
+}
+
+const char *
+amqp091_attribute_name(enum amqp091_property id)
+{
+    return properties[id].attribute;
+}
+
+struct amqp091_attributes
+amqp091_attributes_of(struct slice stored)
+{
+    return (struct amqp091_attributes){.properties = amqp091_block_properties(stored)};
+}
+
+bool
+amqp091_attributes_next(struct amqp091_attributes *cursor, struct amqp091_field *ret)
+{
+    struct slice *values = cursor->properties.values;
+    bool is_header = amqp091_table_next(&values[AMQP091_PROPERTY_HEADERS], ret);
+    for (unsigned id = 0; id < AMQP091_PROPERTY_COUNT; id++) {
+        const char *name = properties[id].attribute;
+        if (name == NULL || values[id].size == 0)
+            continue;
+        if (!is_header) {
+            *ret =
+                (struct amqp091_field){slice_from_text(name), AMQP091_STRING, .data = values[id]};
+            values[id].size = 0;
+            return true;
+        }
+        if (slice_equal_text(ret->name, name))
+            values[id].size = 0;
+    }
+    return is_header;
+}

@@ -1,0 +1,85 @@
+/* Converts between AMQP 0-9-1 messages and stored messages. */
+#include "protocol/amqp091/message.h"
+
+#include "base/text/text.h"
+#include "encoding/amqp_sections.h"
+#include "protocol/content/to_amqp091.h"
+
+#include <string.h>
+
+#define EXPIRATION_MAX_MS UINT64_C(315360000000) /* Ten years, as in RabbitMQ. */
+
+/* Sets the time to live. Returns false if the expiration is invalid. */
+static bool
+read_expiration(struct slice expiration, struct message_fields *fields)
+{
+    uint64_t ttl_ms;
+    if (expiration.data == NULL)
+        return true;
+    if (!decimal_parse(expiration, EXPIRATION_MAX_MS, &ttl_ms))
+        return false;
+    if (ttl_ms <= UINT32_MAX)
+        fields->ttl_ms = ttl_ms == 0 ? 1 : (uint32_t)ttl_ms;
+    return true;
+}
+
+enum status
+amqp091_message_publish(const struct amqp091_block *block,
+                        const struct amqp091_properties *p,
+                        struct slice body,
+                        struct publish_fields *ret_publish)
+{
+    struct message_fields *fields = &ret_publish->fields;
+    struct slice priority = p->values[AMQP091_PROPERTY_PRIORITY];
+    *fields = message_fields_default();
+    if (!read_expiration(p->values[AMQP091_PROPERTY_EXPIRATION], fields))
+        return ST_INVALID;
+    /* protocol/content decides whether the body is text, if another protocol asks for it. */
+    fields->type = BODY_RAW_TEXT;
+    fields->durability = amqp091_property_number(p, AMQP091_PROPERTY_DELIVERY_MODE) == 2 ? 2 : 1;
+    if (priority.size > 0)
+        fields->priority = amqp_queue_priority(priority.data[0]);
+    fields->attributes_kind = ATTRIBUTES_AMQP091;
+    fields->attributes_size = (uint32_t)amqp091_block_size(block);
+    ret_publish->uses_default_delay = true;
+    ret_publish->allows_late_delay = true;
+    ret_publish->counted_bytes = (uint32_t)body.size;
+    ret_publish->body = blob_try_new(body.size + fields->attributes_size);
+    if (ret_publish->body == NULL)
+        return ST_NOMEM;
+    if (body.data != NULL)
+        memcpy(ret_publish->body->data, body.data, body.size);
+    amqp091_block_write(ret_publish->body->data + body.size, block);
+    return ST_OK;
+}
+
+void
+amqp091_message_init(struct amqp091_message *m,
+                     const struct delivery *d,
+                     struct slice queue,
+                     struct slice new_headers)
+{
+    const struct message_fields *f = &d->fields;
+    m->properties = (struct bytes){0};
+    m->body = slice_of(d->body->data, f->body_size);
+    if (f->attributes_kind == ATTRIBUTES_AMQP091) {
+        m->block = amqp091_block_read(
+            slice_of(d->body->data + f->body_size + f->key_size, f->attributes_size));
+        if (new_headers.size == 0 && body_is_raw(f->type) && f->form != FORM_SNS)
+            return;
+    } else {
+        m->block = (struct amqp091_block){.routing_key = queue};
+    }
+    content_to_amqp091(&m->content, &d->id, d->body, f, new_headers, &m->properties);
+    m->body = m->content.body;
+    m->block.properties = slice_of(m->properties.data, m->properties.size);
+}
+
+void
+amqp091_message_fini(struct amqp091_message *m)
+{
+    if (m->properties.size == 0)
+        return;
+    content_fini(&m->content);
+    bytes_fini(&m->properties);
+}

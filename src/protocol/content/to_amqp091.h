@@ -1,0 +1,17 @@
+/* Gives any stored message the body and the properties of an AMQP 0-9-1 message. Deliveries need
+ * this form, and so does the broker when it forwards a dead letter to an exchange. Any thread. */
+#ifndef HF_PROTOCOL_CONTENT_TO_AMQP091_H
+#define HF_PROTOCOL_CONTENT_TO_AMQP091_H
+
+#include "protocol/content/content.h"
+
+/* Initializes c like content_init_raw(), and appends the message's encoded properties to out. The
+ * table new_headers is merged into the headers. The caller must call content_fini(). */
+void content_to_amqp091(struct content *c,
+                        const struct uuid *id,
+                        const struct blob *message,
+                        const struct message_fields *fields,
+                        struct slice new_headers,
+                        struct bytes *out);
+
+#endif
