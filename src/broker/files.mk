@@ -108,6 +108,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/tenant/storage_quota.c src/broker/tenant/storage_quota.h \
 	src/broker/topic/archive.h \
 	src/broker/topic/backfill.c src/broker/topic/backfill.h \
+	src/broker/topic/exchanges.c src/broker/topic/exchanges.h \
 	src/broker/topic/fanout.c src/broker/topic/fanout.h \
 	src/broker/topic/overflow.c src/broker/topic/overflow.h \
 	src/broker/topic/rewind.c src/broker/topic/rewind.h \

@@ -91,7 +91,7 @@ struct metrics_queue {
 
 /* One subscription. The fields `dead` and `replayed` describe its queue as a whole. */
 struct metrics_subscription {
-    char queue[LIMIT_QUEUE_NAME_BYTES + 1];
+    char queue[STORED_NAME_BYTES + 1];
     char topic[TOPIC_NAME_BYTES + 1];
     uint64_t lag;
     uint64_t paused;        /* 1 if the subscription is paused. */

@@ -62,6 +62,8 @@ metadata_swap(struct state *s, struct queue *q, struct blob *map)
     struct blob *old = q->metadata;
     uint64_t growth = (uint64_t)metadata_slice(map).size - metadata_slice(old).size;
     q->metadata = map;
+    if (q->topic != NULL)
+        topic_load_routing(q);
     s->metadata_bytes += growth;
     if (growth != 0)
         account_add(&s->accounts, q->tenant->account, ACCOUNT_METADATA, growth);

@@ -59,6 +59,10 @@ enum api_operation {
     API_SUBSCRIPTION_GET,
     API_SUBSCRIPTION_DELETE,
     API_SUBSCRIPTION_LIST, /* Lists the subscriptions of all topics if `queue` is empty. */
+    /* Operations on one binding of the exchange that `queue` names. api_request.subscription holds
+     * their argument (rpc/exchange.h). */
+    API_BIND,
+    API_UNBIND,
 };
 
 enum api_flag {

@@ -448,8 +448,7 @@ code_signal(struct codec *c, struct signal *signal)
 static struct rpc_msg *
 code_new_api(struct codec *c, struct api_request *api_request)
 {
-    uint64_t verb =
-        code_number(c, api_request == NULL ? 0 : api_request->operation, API_SUBSCRIPTION_LIST);
+    uint64_t verb = code_number(c, api_request == NULL ? 0 : api_request->operation, API_UNBIND);
     uint64_t entries = code_number(c, api_request == NULL ? 0 : api_request->entries, API_ENTRIES);
     if (api_request == NULL)
         api_request =

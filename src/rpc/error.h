@@ -110,6 +110,14 @@ enum failure_kind {
     X(FAILURE_NO_JOB, 226, ABSENT, "The queue has no pending job with this id.")       \
     X(FAILURE_JOB_IN_FLIGHT, 227, CONFLICT,                                            \
       "The job is already in flight, so it was not changed.")                          \
+    X(FAILURE_IS_EXCHANGE, 238, CONFLICT,                                              \
+      "This topic is an exchange. It has only AMQP 0-9-1 bindings, and no archive.")   \
+    X(FAILURE_NOT_EXCHANGE, 239, CONFLICT,                                             \
+      "A topic that was not declared as an exchange can be bound only to queues.")     \
+    X(FAILURE_BINDING, 240, REQUEST,                                                   \
+      "Invalid binding. Its arguments are too large or have an unknown x-match.")      \
+    X(FAILURE_BINDINGS, 241, CONFLICT,                                                 \
+      "The bindings from one exchange to one destination may use at most 512 KiB.")    \
     /* Subscribers */                                                                  \
     X(FAILURE_CAPACITY, 300, REQUEST, "Invalid capacity.")                             \
     X(FAILURE_NO_MESSAGE, 301, ABSENT, "Invalid message id.")                          \

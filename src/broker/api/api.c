@@ -164,6 +164,8 @@ api_handle(struct broker *b, struct api_request *request)
     case API_SUBSCRIPTION_SET:
     case API_SUBSCRIPTION_GET:
     case API_SUBSCRIPTION_DELETE:
+    case API_BIND:
+    case API_UNBIND:
     case API_SUBSCRIPTION_LIST:
         break;
     }

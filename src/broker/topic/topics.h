@@ -87,6 +87,11 @@ unsigned topics_import_binding(struct broker *b,
                                const struct queue *topic,
                                const struct subscription_fields *from) MUST_USE;
 
+/* Replaces the text of a subscription's filter, and logs only the part that differs. `sub` stays
+ * valid. Fails like broker_set_subscription(), but a shorter text needs no capacity. */
+unsigned
+topics_edit_filter(struct broker *b, const struct subscription *sub, struct slice text) MUST_USE;
+
 /* Works like broker_set_paused() for a suspension (broker/tenant/grants.h). */
 void topics_set_suspended(struct broker *b, const struct subscription *sub, bool is_suspended);
 /* Changes the grantor of a subscription. Invalidates `sub` and returns its replacement. */

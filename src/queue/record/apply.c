@@ -296,6 +296,10 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
     case RECORD_SUBSCRIPTION_SET:
         (void)subscription_set(s, q, &record->subscription);
         break;
+    case RECORD_SUBSCRIPTION_EDIT:
+        subscription_edit(s, subscription_find(q, record->subscription.queue),
+                          &record->subscription);
+        break;
     case RECORD_SUBSCRIPTION_SEEK:
         subscription_seek(s, subscription_find(q, record->subscription.queue),
                           &record->subscription.position);
@@ -508,6 +512,9 @@ has_its_subscription(const struct state *s, const struct queue *q, const struct 
     if (record->type == RECORD_FEED)
         return subscription_find(state_queue(s, record->feed.topic), slice_from_text(q->name)) !=
                NULL;
+    if (record->type == RECORD_SUBSCRIPTION_EDIT)
+        return subscription_edit_fits(subscription_find(q, record->subscription.queue),
+                                      &record->subscription);
     return (record->type != RECORD_SUBSCRIPTION_SEEK &&
             record->type != RECORD_SUBSCRIPTION_DELETE) ||
            subscription_find(q, record->subscription.queue) != NULL;

@@ -422,6 +422,7 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         code_rest(c, &record->step.moves);
         return ST_OK;
     case RECORD_SUBSCRIPTION_SET:
+    case RECORD_SUBSCRIPTION_EDIT:
     case RECORD_SUBSCRIPTION_SEEK:
     case RECORD_SUBSCRIPTION_DELETE:
         CODE_WITH(c, subscription_encode, subscription_decode, record->type, &record->subscription);

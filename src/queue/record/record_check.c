@@ -152,8 +152,13 @@ bool
 record_subscription_is_valid(enum record_type type, const struct subscription_fields *fields)
 {
     const struct subscription_position *position = &fields->position;
-    if (!is_queue_name(fields->queue))
+    struct slice name = fields->queue;
+    if (name_is_topic(name)
+            ? name.size > STORED_NAME_BYTES || memchr(name.data, '\0', name.size) != NULL
+            : !is_queue_name(name))
         return false;
+    if (type == RECORD_SUBSCRIPTION_EDIT)
+        return fields->account <= ACCOUNT_ID_MAX && fields->cost_bytes <= LIMIT_SUBSCRIPTIONS_BYTES;
     if (type == RECORD_SUBSCRIPTION_DELETE)
         return true;
     if ((position->is_paused && !position->is_behind) ||
@@ -368,6 +373,7 @@ fields_are_valid(const struct record *record)
     case RECORD_TASK_STEP:
         return step_is_valid(&record->step);
     case RECORD_SUBSCRIPTION_SET:
+    case RECORD_SUBSCRIPTION_EDIT:
     case RECORD_SUBSCRIPTION_SEEK:
     case RECORD_SUBSCRIPTION_DELETE:
         return record_subscription_is_valid(record->type, &record->subscription);

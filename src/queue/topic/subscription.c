@@ -5,6 +5,7 @@
  * state's tree, which finds the subscriptions of a queue name. */
 #include "queue/topic/subscription.h"
 
+#include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "base/reserved_name.h"
@@ -227,8 +228,8 @@ static struct subscription *
 subscription_new(struct state *s, struct queue *topic, const struct subscription_fields *fields)
 {
     const struct subscription_options *options = &fields->options;
-    size_t texts_bytes = fields->queue.size + fields->owner.size + options->filter.size +
-                         options->fallback.size + options->notes.size + fields->grantor.size + 6;
+    size_t texts_bytes = fields->queue.size + fields->owner.size + options->fallback.size +
+                         options->notes.size + fields->grantor.size + 5;
     struct subscription *sub = mem_calloc(1, sizeof *sub + texts_bytes);
     char *at = sub->texts;
     sub->topic = topic;
@@ -237,9 +238,10 @@ subscription_new(struct state *s, struct queue *topic, const struct subscription
     sub->fields.queue = copy_text(&at, fields->queue);
     sub->fields.owner = copy_text(&at, fields->owner);
     sub->fields.grantor = copy_text(&at, fields->grantor);
-    sub->fields.options.filter = copy_text(&at, options->filter);
     sub->fields.options.fallback = copy_text(&at, options->fallback);
     sub->fields.options.notes = copy_text(&at, options->notes);
+    at = sub->filter = mem_calloc(1, options->filter.size + 1);
+    sub->fields.options.filter = copy_text(&at, options->filter);
     if (fields->owner.size > 0)
         sub->tenant = tenant_acquire(s, fields->owner);
     return sub;
@@ -252,6 +254,7 @@ subscription_free(struct state *s, struct subscription *sub)
         return;
     predicate_free(sub->predicate);
     tenant_put(s, sub->tenant);
+    mem_free(sub->filter);
     mem_free(sub);
 }
 
@@ -273,11 +276,12 @@ add_counts(struct state *s, const struct subscription *sub, uint64_t sign)
         queue_request_scan(sub->queue);
 }
 
-static struct queue *
-find_queue(const struct state *s, struct slice name)
+/* q is the queue or topic that the subscription names, or NULL. */
+static void
+set_receiver(struct subscription *sub, struct queue *q)
 {
-    struct queue *q = state_queue_by_name(s, name);
-    return q != NULL && q->topic == NULL ? q : NULL;
+    sub->queue = q != NULL && q->topic == NULL ? q : NULL;
+    sub->next_topic = sub->queue == NULL ? q : NULL;
 }
 
 /* Gives the topic's arrays room for twice its subscriptions. */
@@ -307,7 +311,7 @@ link_subscription(struct state *s, struct subscription *sub)
     t->subscriptions[at] = sub;
     sub->in_state = (struct tree_node){0};
     tree_insert(&s->subscriptions, &sub->in_state);
-    sub->queue = find_queue(s, sub->fields.queue);
+    set_receiver(sub, state_queue_by_name(s, sub->fields.queue));
     add_counts(s, sub, 1);
 }
 
@@ -344,12 +348,11 @@ void
 subscriptions_connect(struct state *s, struct queue *q, bool is_present)
 {
     struct subscription *sub = subscription_first_of(s, slice_from_text(q->name));
-    is_present = is_present && q->topic == NULL;
     q->subscription_count = 0;
     for (; sub != NULL; sub = subscription_next_of(sub)) {
-        sub->queue = is_present ? q : NULL;
+        set_receiver(sub, is_present ? q : NULL);
         queue_request_scan(sub->topic);
-        q->subscription_count += is_present;
+        q->subscription_count += sub->queue != NULL;
     }
 }
 
@@ -398,9 +401,74 @@ replace(struct state *s, struct subscription *old, struct subscription *now)
     undo->subscription.now = now;
 }
 
+static void
+splice_filter(struct state *s, struct subscription *sub, const struct subscription_fields *edit)
+{
+    struct slice inserted = edit->options.filter;
+    size_t end = (size_t)edit->edit.offset + edit->edit.removed_bytes;
+    size_t tail_bytes = sub->fields.options.filter.size - end;
+    size_t size = edit->edit.offset + inserted.size + tail_bytes;
+    char *text = mem_alloc(size + 1);
+    char *at = mempcpy(text, sub->filter, edit->edit.offset);
+    if (inserted.size > 0)
+        at = mempcpy(at, inserted.data, inserted.size);
+    memcpy(at, sub->filter + end, tail_bytes + 1);
+    mem_free(sub->filter);
+    sub->filter = text;
+    sub->fields.options.filter = slice_of(text, size);
+    predicate_free(sub->predicate);
+    sub->predicate = NULL;
+    sub->is_compiled = false;
+    add_counts(s, sub, UINT64_MAX);
+    sub->fields.account = edit->account;
+    sub->fields.cost_bytes = edit->cost_bytes;
+    add_counts(s, sub, 1);
+}
+
+bool
+subscription_edit_fits(const struct subscription *sub, const struct subscription_fields *edit)
+{
+    if (sub == NULL)
+        return false;
+    struct subscription_fields result = sub->fields;
+    struct slice old = result.options.filter;
+    result.options.filter.size += edit->options.filter.size - edit->edit.removed_bytes;
+    return (uint64_t)edit->edit.offset + edit->edit.removed_bytes <= old.size &&
+           crc32c(0, old.data, old.size) == edit->edit.old_crc &&
+           record_subscription_is_valid(RECORD_SUBSCRIPTION_SET, &result);
+}
+
+/* The undo record holds the reverse edit, in a subscription without a topic. Uncommitted edits thus
+ * keep no copies of a large filter. */
+void
+subscription_edit(struct state *s, struct subscription *sub, const struct subscription_fields *edit)
+{
+    assert(subscription_edit_fits(sub, edit) && "the record edits an unknown filter");
+    if (s->snapshot != NULL)
+        snapshot_touch_subscription(s->snapshot, sub);
+    struct undo_record *undo = undo_log_add(s, UNDO_SUBSCRIPTION);
+    if (undo != NULL) {
+        struct subscription_fields reverse = {
+            .account = sub->fields.account,
+            .cost_bytes = sub->fields.cost_bytes,
+            .edit = {.offset = edit->edit.offset,
+                     .removed_bytes = (uint32_t)edit->options.filter.size},
+            .options.filter = slice_of(sub->filter + edit->edit.offset, edit->edit.removed_bytes),
+        };
+        undo->subscription.old = subscription_new(s, NULL, &reverse);
+        undo->subscription.now = sub;
+    }
+    splice_filter(s, sub, edit);
+}
+
 void
 subscription_undo(struct state *s, const struct undo_record *undo)
 {
+    if (undo->subscription.old != NULL && undo->subscription.old->topic == NULL) {
+        splice_filter(s, undo->subscription.now, &undo->subscription.old->fields);
+        subscription_free(s, undo->subscription.old);
+        return;
+    }
     if (undo->subscription.now != NULL)
         unlink_subscription(s, undo->subscription.now);
     subscription_free(s, undo->subscription.now);
@@ -456,8 +524,7 @@ subscriptions_release(struct state *s, struct queue *q)
         bookmark_leave(s, last);
         subscription_delete(s, last);
     }
-    struct subscription *next =
-        q->subscription_count == 0 ? NULL : subscription_first_of(s, slice_from_text(q->name));
+    struct subscription *next = subscription_first_of(s, slice_from_text(q->name));
     while (next != NULL) {
         struct subscription *sub = next;
         struct subscription_position position = sub->fields.position;
@@ -494,7 +561,7 @@ subscriptions_find_fault(const struct state *s)
         const struct subscription *sub = subscription_of(n);
         if (sub->topic->is_deleted || subscription_find(sub->topic, sub->fields.queue) != sub)
             return "a subscription is missing from its topic";
-        if (sub->queue != find_queue(s, sub->fields.queue))
+        if (subscription_receiver(sub) != state_queue_by_name(s, sub->fields.queue))
             return "a subscription is not connected to the queue that it names";
         if (!position_fits(sub->topic->topic, &sub->fields.position))
             return "a subscription's cursor is beyond the end of its topic";
@@ -544,6 +611,15 @@ code_subscription(struct record_codec c, enum record_type type, struct subscript
     CODE_SLICE(c, fields->queue, CODE_VARINT);
     if (type == RECORD_SUBSCRIPTION_DELETE)
         return;
+    if (type == RECORD_SUBSCRIPTION_EDIT) {
+        CODE_U64(c, fields->account);
+        CODE_U32(c, fields->cost_bytes);
+        CODE_U32(c, fields->edit.offset);
+        CODE_U32(c, fields->edit.removed_bytes);
+        CODE_U32(c, fields->edit.old_crc);
+        CODE_SLICE(c, options->filter, CODE_VARINT);
+        return;
+    }
     uint8_t state = (uint8_t)(position->is_behind + position->is_paused + position->is_suspended);
     CODE_U8(c, state);
     if (c.is_decoding) {

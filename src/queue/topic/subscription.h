@@ -19,6 +19,9 @@
  * outlives_queue is set. While the queue is missing, a matching message goes to the subscription's
  * fallback queue, or is counted as missed. Deleting a topic deletes its subscriptions.
  *
+ * The subscriptions of an exchange (queue/topic/routing_fields.h) have filters that list bindings.
+ * Such a subscription may name another exchange instead of a queue, and ends with that exchange.
+ *
  * A dedicated queue is one that was created together with its first subscription. Its dead
  * letters wait in a queue of its own, NAME.dlq. Its messages are never paged out, because its
  * backlog waits in the topic's archive (broker/topic/subscription_budget.h). */
@@ -43,9 +46,11 @@ struct subscription {
      * compiled it. The subscription owns a reference. */
     struct predicate *predicate;
     bool is_compiled;
-    /* The slices point into `texts`, where a zero byte follows each of them. */
+    /* The slices point into `filter` and `texts`, where a zero byte follows each of them. */
     struct subscription_fields fields;
     struct queue *topic;
+    struct queue *next_topic; /* The destination if it is a topic. `queue` is then NULL. */
+    char *filter;
     struct tenant *tenant;        /* A reference to fields.owner, or NULL. */
     struct tree_node in_state;    /* The node in state->subscriptions. */
     uint32_t snapshot_generation; /* See message.snapshot_generation. */
@@ -59,6 +64,13 @@ static inline const char *
 subscription_queue_name(const struct subscription *sub)
 {
     return (const char *)sub->fields.queue.data;
+}
+
+/* Returns the queue or topic that the subscription names, or NULL if it is missing. */
+static inline struct queue *
+subscription_receiver(const struct subscription *sub)
+{
+    return sub->queue != NULL ? sub->queue : sub->next_topic;
 }
 
 /* Returns the index in t->subscriptions of the first subscription whose queue name sorts at or
@@ -170,6 +182,13 @@ void subscription_put_copy(struct bytes *out,
  * in `fields`, and returns the new subscription. */
 struct subscription *
 subscription_set(struct state *s, struct queue *topic, const struct subscription_fields *fields);
+/* Returns true if `sub`, which may be NULL, has the filter for which this SUBSCRIPTION_EDIT record
+ * was made. */
+bool subscription_edit_fits(const struct subscription *sub, const struct subscription_fields *edit);
+/* Applies a SUBSCRIPTION_EDIT record. `sub` stays valid, but its old filter and predicate do not. */
+void subscription_edit(struct state *s,
+                       struct subscription *sub,
+                       const struct subscription_fields *edit);
 /* Changes the subscription's position. An increase of `missed` is reported in the next
  * notification about the subscription's queue. */
 void subscription_seek(struct state *s,
@@ -218,7 +237,7 @@ void subscription_undo(struct state *s, const struct undo_record *undo);
 /* Returns a static description of the first inconsistency among the subscriptions, or NULL. */
 const char *subscriptions_find_fault(const struct state *s);
 
-/* Appends the fields of a SUBSCRIPTION_SET, SUBSCRIPTION_SEEK or SUBSCRIPTION_DELETE record. */
+/* Appends the fields of one of the SUBSCRIPTION records. */
 void subscription_encode(struct bytes *out,
                          enum record_type type,
                          const struct subscription_fields *fields);

@@ -8,6 +8,7 @@
 #include "queue/import.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
+#include "queue/metadata_fields.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/tenant/tenant.h"
@@ -142,6 +143,24 @@ topic_note_change(struct queue *q)
         s->has_untracked_topics = true;
 }
 
+void
+topic_load_routing(struct queue *q)
+{
+    struct slice map = metadata_slice(q->metadata);
+    struct slice name = metadata_attribute(map, METADATA_ROUTING_TYPE);
+    bool is_delayed = slice_equal(name, slice_from_text(ROUTING_DELAYED_NAME));
+    if (is_delayed)
+        name = metadata_attribute(map, METADATA_DELAYED_TYPE);
+    struct topic_routing *routing = &q->topic->routing;
+    *routing = (struct topic_routing){.type = (uint8_t)routing_type_parse(name)};
+    if (routing->type == ROUTING_NONE)
+        return;
+    routing->is_delayed = is_delayed;
+    routing->is_internal = metadata_attribute(map, METADATA_INTERNAL).size > 0;
+    routing->alternate = metadata_attribute(map, METADATA_ALTERNATE_TOPIC);
+    routing->is_alternate_suspended = metadata_dead_grant(map).is_suspended;
+}
+
 /* Creating a topic needs no undo record. The same log entry creates the topic's queue,
  * so a rollback removes it entirely. */
 void
@@ -152,7 +171,8 @@ topic_create(struct state *s, struct queue *q)
            "the queue is already a topic or a dedicated queue");
     s->has_had_topic = true;
     q->topic = mem_calloc(1, sizeof *q->topic);
-    subscriptions_connect(s, q, false);
+    subscriptions_connect(s, q, true);
+    topic_load_routing(q);
     q->topic->account = q->tenant->account;
     q->topic->end.sequence = 1;
     q->topic->since_ms = q->topic->last_ms = q->created_ms;

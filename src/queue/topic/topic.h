@@ -45,7 +45,8 @@ struct archive_segment {
 #define TOPIC_UNFILTERED UINT16_MAX
 
 struct topic {
-    bool is_changed; /* True if the topic is in state->changed_topics. */
+    bool is_changed;              /* True if the topic is in state->changed_topics. */
+    struct topic_routing routing; /* Derived from the metadata. */
     /* The subscriptions, ordered by the name of their queue. The topic owns them. */
     struct subscription **subscriptions;
     /* For each element of `subscriptions`, its bit number in `matches` if it has a filter, and
@@ -73,6 +74,13 @@ struct topic {
 };
 
 /* --- Lookups. A returned segment is valid until the next operation on its topic --- */
+
+/* Returns true if q, which may be NULL, is a topic that routes by bindings. */
+static inline bool
+topic_is_exchange(const struct queue *q)
+{
+    return q != NULL && q->topic != NULL && q->topic->routing.type != ROUTING_NONE;
+}
 
 /* Returns the segment that contains this byte position, or NULL. */
 const struct archive_segment *topic_segment_at(const struct topic *t, uint64_t position);
@@ -153,6 +161,9 @@ void topic_trim(struct state *s, struct queue *q, uint32_t count);
 /* Corrects the manifest after a message with a corrupt body (queue/record/salvage.h) was just
  * archived, so that the segment checksum matches the original body. */
 void topic_record_damage(struct topic *t, const struct record_publish *publish);
+
+/* Derives q->topic->routing from the current metadata of the topic q. */
+void topic_load_routing(struct queue *q);
 
 /* Frees the topic of a queue that is being freed. t may be NULL. */
 void topic_free(struct state *s, struct topic *t);

@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "queue/message/message_fields.h"
+#include "queue/topic/routing_fields.h"
 
 #define SUBSCRIPTION_DLQ_SUFFIX ".dlq"
 
@@ -79,11 +80,19 @@ struct subscription_options {
     struct slice notes;
 };
 
+/* The bytes of a filter's text that a SUBSCRIPTION_EDIT record replaces. */
+struct filter_edit {
+    uint32_t offset;
+    uint32_t removed_bytes;
+    uint32_t old_crc; /* The CRC-32C of the entire text before the edit. */
+};
+
 /* The fields of a SUBSCRIPTION_SET record, whose queue number is that of the topic.
- * SUBSCRIPTION_SEEK uses only `queue` and `position`, and SUBSCRIPTION_DELETE only `queue`. The
- * slices are borrowed. */
+ * SUBSCRIPTION_SEEK uses only `queue` and `position`, and SUBSCRIPTION_DELETE only `queue`.
+ * SUBSCRIPTION_EDIT uses `queue`, `account`, cost_bytes and `edit`, and has the inserted text in
+ * options.filter. The slices are borrowed. */
 struct subscription_fields {
-    struct slice queue; /* The name of the queue that receives the messages. */
+    struct slice queue; /* The stored name of the queue or topic that receives the messages. */
     struct uuid id;     /* queue/topic/envelope.h describes its structure. */
     /* A number below LIMIT_SUBSCRIPTIONS that is unique in the topic. It is the subscription's
      * bit in MATCHES records. */
@@ -98,6 +107,7 @@ struct subscription_fields {
     /* The memory that the subscription uses with its compiled filter, as the leader
      * measured it. */
     uint32_t cost_bytes;
+    struct filter_edit edit;
     struct subscription_options options;
     struct subscription_position position;
 };

@@ -1,6 +1,7 @@
 /* Implements records_fit.h, with one function per kind of record. */
 #include "tests/fuzz/support/records_fit.h"
 
+#include "base/crc32c.h"
 #include "base/limits.h"
 #include "queue/message/bulk.h"
 #include "queue/message/leased.h"
@@ -154,6 +155,10 @@ fit_subscription(const struct state *s,
         fields->queue = name;
     fields->position.cursor = topic_seek(t, fields->position.from_ms);
     const struct subscription *old = subscription_find(q, fields->queue);
+    if (type == RECORD_SUBSCRIPTION_EDIT && old != NULL) {
+        fields->edit.old_crc = crc32c(0, old->filter, old->fields.options.filter.size);
+        return subscription_edit_fits(old, fields);
+    }
     if (type != RECORD_SUBSCRIPTION_SET)
         return old != NULL;
     for (uint32_t i = 0; i < t->subscription_count; i++)
@@ -390,6 +395,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_TOPIC_TRIM:
         return q->topic != NULL && record->count <= q->topic->count - q->topic->first;
     case RECORD_SUBSCRIPTION_SET:
+    case RECORD_SUBSCRIPTION_EDIT:
     case RECORD_SUBSCRIPTION_SEEK:
     case RECORD_SUBSCRIPTION_DELETE:
         return fit_subscription(fit->state, q, record->type, &record->subscription);

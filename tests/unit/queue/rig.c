@@ -436,7 +436,7 @@ rig_sample(enum record_type type)
     } else if (type == RECORD_DEDUPS_FORGET || type == RECORD_TOPIC_TRIM) {
         record.count = 12;
     } else if (type == RECORD_SUBSCRIPTION_SET || type == RECORD_SUBSCRIPTION_SEEK ||
-               type == RECORD_SUBSCRIPTION_DELETE) {
+               type == RECORD_SUBSCRIPTION_DELETE || type == RECORD_SUBSCRIPTION_EDIT) {
         record.subscription = (struct subscription_fields){
             .queue = slice_from_text("q"),
             .id.b[UUID_SIZE - 1] = 4,

@@ -487,6 +487,8 @@ core_reply(struct core *core, struct api_request *api_request)
     case API_SUBSCRIPTION_SET:
     case API_SUBSCRIPTION_GET:
     case API_SUBSCRIPTION_DELETE:
+    case API_BIND:
+    case API_UNBIND:
     case API_SUBSCRIPTION_LIST:
         api_request->code = FAILURE_COMMAND;
         break;

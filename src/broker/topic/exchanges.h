@@ -1,0 +1,36 @@
+/* Adds and removes the bindings of exchanges (decision 214). Leader only, core thread only.
+ *
+ * An exchange is a topic with a routing type (queue/topic/routing_fields.h), and is declared like a
+ * queue. All bindings from one exchange to one destination are one subscription, whose filter lists
+ * them (filter/bindings.h). An ordinary topic accepts bindings to queues, which match as patterns. */
+#ifndef HF_BROKER_EXCHANGES_H
+#define HF_BROKER_EXCHANGES_H
+
+#include "queue/topic/topic.h"
+
+struct api_request;
+struct binding_spec;
+struct broker;
+
+/* Adds a binding for the current actor, whose permissions the caller must have checked. If the
+ * binding exists, only calls broker_adopt_binding(). Returns 0, an error of broker_bind(), or:
+ * - FAILURE_NO_TOPIC for a missing source, and FAILURE_NO_QUEUE for a missing destination.
+ * - FAILURE_BOUND if the two have a subscription of another kind.
+ * - FAILURE_NOT_EXCHANGE, FAILURE_BINDING, FAILURE_BINDINGS or FAILURE_MOVING. */
+unsigned exchange_bind(struct broker *b, const struct binding_spec *spec) MUST_USE;
+/* Removes a binding if it exists, which can delete the source. Returns 0 or FAILURE_MOVING. */
+unsigned exchange_unbind(struct broker *b, const struct binding_spec *spec) MUST_USE;
+/* Checks the permissions of an API_BIND or API_UNBIND request and executes it. Returns 0 or an error
+ * code. */
+unsigned exchange_execute(struct broker *b, const struct api_request *request) MUST_USE;
+
+/* Returns the alternate exchange of the topic q. Returns NULL if there is none, or if its grantor
+ * (broker/tenant/grants.h) may no longer publish to it. Adds no record. */
+struct queue *exchange_alternate(struct broker *b, const struct queue *q);
+
+/* Records that `topic` has a subscription, if it is an auto-delete exchange. */
+void exchange_mark_bound(struct broker *b, const struct queue *topic);
+/* Returns true if `topic` is an auto-delete exchange that has lost its last binding. */
+bool exchange_has_ended(const struct queue *topic);
+
+#endif
