@@ -71,6 +71,8 @@
  * copy for each subscription of the topic. The limit bounds the time that the core thread spends on
  * a transaction. */
 #define LIMIT_TRANSACTION_COPIES      100000
+/* The maximum number of sends in a request with is_plain_publish and has_send_results. */
+#define LIMIT_PLAIN_SENDS             64
 
 /* Access keys (rpc/access.h). */
 #define LIMIT_ACCESS_KEYS         1000
@@ -165,6 +167,8 @@
 #define LIMIT_QUEUE_SUBSCRIPTIONS      10000
 /* The maximum number of subscriptions per topic. */
 #define LIMIT_SUBSCRIPTIONS            2000
+/* The maximum number of queues that one message reaches through bindings. */
+#define LIMIT_ROUTE_QUEUES             4000
 /* The maximum memory of all subscriptions with their filters, without any messages. If a quarter of
  * the leader's memory limit for messages is smaller, that quarter is the maximum. */
 #define LIMIT_SUBSCRIPTIONS_BYTES      (128u << 20)

@@ -301,6 +301,22 @@ uint64_t broker_config_version(const struct broker *b);
  * description of the first violation, or NULL. */
 const char *broker_check(const struct broker *b);
 
+#define UNROUTABLE_ROWS 32
+
+/* Counts the unroutable messages whose target did not exist, while this node was the leader. */
+struct unroutable_totals {
+    uint64_t without_queue; /* Messages to a missing queue, as through the default exchange. */
+    uint64_t unlisted;      /* Messages to missing topics for which no row was free. */
+    uint32_t row_count;
+    struct unroutable_row {
+        char topic[STORED_NAME_BYTES + 1];
+        uint64_t messages;
+    } rows[UNROUTABLE_ROWS];
+};
+
+/* Returns the counters since the broker was created. */
+const struct unroutable_totals *broker_unroutable(const struct broker *b);
+
 /* Counts the transactions that this node has handled while it was the leader. */
 struct transaction_totals {
     uint64_t committed; /* Includes transactions that a failover then rolled back. */

@@ -154,7 +154,11 @@ struct leader_queue {
     /* For a topic, `matches` caches which subscriptions' filters match one message.
      * matched_body identifies that message and is never dereferenced. It is NULL if
      * nothing is cached. */
-    const struct blob *matched_body;
+    union {
+        const struct blob *matched_body;
+        /* For a queue or routing topic, the last walk that reached it (broker/topic/route.h). */
+        uint64_t last_walk;
+    };
     uint8_t *matches; /* MATCHES_BYTES, or NULL before the first publish. */
     /* For a subscription, a cached pointer to its dead-letter queue NAME.dlq, or NULL.
      * The pointer is valid while dlq_version equals state.queue_cache_version. */
@@ -393,6 +397,7 @@ struct broker {
     uint64_t presettled_bytes;
     uint64_t stats_discarded; /* See broker_stats_discarded(). */
     struct transaction_totals transactions;
+    struct router *router; /* See broker/topic/route.h. */
     struct selective_totals selective;
     struct pager pager;
     struct disk_budget disk;

@@ -16,7 +16,7 @@ filter_parts_of(const struct subscription_options *options)
         filter_labels_split(options->filter, &parts.kinds, &parts.prefix);
     else if (options->language == FILTER_JMS_SELECTOR)
         parts.selector = options->filter;
-    else if (options->language != FILTER_NONE)
+    else if (options->language != FILTER_NONE && options->language != FILTER_BINDINGS)
         parts.policy = options->filter;
     return parts;
 }

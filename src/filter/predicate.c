@@ -21,6 +21,8 @@ compile(struct builder *b, enum filter_language language, struct slice text)
         return sns_policy_compile(b, SOURCE_BODY, text);
     case FILTER_JMS_SELECTOR:
         return selector_compile(b, text);
+    case FILTER_BINDINGS:
+        return bindings_compile(b, text);
     case FILTER_LANGUAGE_COUNT:
         break;
     }

@@ -157,6 +157,7 @@ struct metrics {
     int64_t cluster_certificate_s;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
     struct transaction_totals transactions;
+    struct unroutable_totals unroutable;
     struct event_totals events;
     uint32_t problems[PROBLEM_KIND_COUNT][SEVERITY_COUNT];
     struct metrics_quota *quotas; /* An owned array of quota_count elements. May be NULL. */

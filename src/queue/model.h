@@ -256,6 +256,7 @@ struct queue_totals {
     uint64_t redriven;
     uint64_t replayed;
     uint64_t tasks_failed;
+    uint64_t unroutable; /* Messages of a routing topic for which there was no queue. */
     uint64_t rejected[REJECTION_REASONS]; /* Messages whose publish was rejected. */
     uint64_t dead_for[DEAD_REASONS];
     uint64_t paged_out; /* Messages moved from memory to segment files. */

@@ -217,6 +217,7 @@ code_target(struct codec *c, struct transaction_target *target)
     CODE_TEXT(c, target->name, target->name_size);
     CODE(c, target->may_create);
     CODE(c, target->may_share_topic_name);
+    CODE(c, target->is_optional);
     CODE(c, target->options);
     code_verdict(c, &target->verdict);
 }
@@ -228,6 +229,7 @@ code_transaction(struct codec *c, struct transaction *t)
     CODE(c, t->credential.generation);
     code_actor(c, &t->actor);
     CODE(c, t->is_plain_publish);
+    CODE(c, t->has_send_results);
     CODE_COUNT(c, t->targets, t->target_count, LIMIT_TRANSACTION_TARGETS);
     for (uint32_t i = 0; i < t->target_count; i++)
         code_target(c, &t->targets[i]);

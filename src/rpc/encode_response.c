@@ -195,6 +195,18 @@ code_batch_results(struct codec *c, struct client_batch *batch)
 }
 
 static void
+code_send_results(struct codec *c, struct transaction *t)
+{
+    for (uint32_t i = 0; i < t->send_count; i++) {
+        struct transaction_send *send = &t->sends[i];
+        if (!t->has_send_results)
+            CODE_ID(c, send->id);
+        else if (CODE_UP_TO(c, send->result, SEND_SKIPPED) >= SEND_OVERFLOWED)
+            CODE_UP_TO(c, send->code, FAILURE_END - 1);
+    }
+}
+
+static void
 code_reply(struct codec *c, struct request *request)
 {
     struct reply *r = &request->reply;
@@ -226,8 +238,7 @@ code_reply(struct codec *c, struct request *request)
     if (kind == RPC_BATCH && r->code == 0)
         code_batch_results(c, request->batch);
     if (kind == RPC_TRANSACTION && r->code == 0)
-        for (uint32_t i = 0; i < request->transaction->send_count; i++)
-            CODE_ID(c, request->transaction->sends[i].id);
+        code_send_results(c, request->transaction);
 }
 
 /* --- Replies to API requests --- */

@@ -118,6 +118,11 @@ enum failure_kind {
       "Invalid binding. Its arguments are too large or have an unknown x-match.")      \
     X(FAILURE_BINDINGS, 241, CONFLICT,                                                 \
       "The bindings from one exchange to one destination may use at most 512 KiB.")    \
+    X(FAILURE_TOPIC_INTERNAL, 242, REQUEST,                                            \
+      "Cannot publish: the exchange is internal. Publish to an exchange that is "      \
+      "bound to it.")                                                                  \
+    X(FAILURE_ROUTE_SIZE, 243, REQUEST,                                                \
+      "Cannot publish: the bindings lead to more than 4,000 queues. Remove some.")     \
     /* Subscribers */                                                                  \
     X(FAILURE_CAPACITY, 300, REQUEST, "Invalid capacity.")                             \
     X(FAILURE_NO_MESSAGE, 301, ABSENT, "Invalid message id.")                          \

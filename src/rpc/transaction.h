@@ -31,8 +31,20 @@ struct transaction_target {
     char name[STORED_NAME_BYTES];
     bool may_create;
     bool may_share_topic_name;
+    /* If set with has_send_results, a send is unroutable if the target does not exist. */
+    bool is_optional;
     uint16_t options;
     struct access_verdict verdict;
+};
+
+/* What has happened to one send of a request with has_send_results. */
+enum send_result {
+    SEND_STORED,
+    SEND_UNROUTABLE, /* No queue was meant to get the message. */
+    /* A queue was at a length limit. Any other queues have the message, so do not retry it. */
+    SEND_OVERFLOWED,
+    SEND_FAILED,  /* No queue has the message. Only a plain publish has this result. */
+    SEND_SKIPPED, /* The send follows one with SEND_FAILED, and has the same code. */
 };
 
 struct transaction_send {
@@ -42,6 +54,9 @@ struct transaction_send {
     uint32_t target; /* An index into transaction.targets. */
     /* In a successful reply, the message id. A duplicate gets the id of the original message. */
     struct uuid id;
+    /* With has_send_results, a successful reply sets these two fields instead of the id. */
+    uint8_t result; /* An enum send_result. */
+    uint16_t code;  /* The error code from SEND_OVERFLOWED on, and otherwise 0. */
 };
 
 struct transaction_settlement {
@@ -61,6 +76,10 @@ struct transaction {
      * anonymous relay. It must have one send and no settlement. Its message may have durability 0,
      * and the metrics do not count it as a transaction. */
     bool is_plain_publish;
+    /* If set, each send has its own result, and neither a missing route nor a queue's length limit
+     * fails the request. A plain publish then has 0 to LIMIT_PLAIN_SENDS sends, which are stored one
+     * by one up to the first that fails. It creates no target. */
+    bool has_send_results;
     uint32_t target_count;
     uint32_t send_count;
     uint32_t settlement_count;
@@ -107,6 +126,14 @@ size_t transaction_send_bytes(const struct publish_fields *publish);
 
 /* Returns an upper bound in bytes on the log records that one settlement causes. */
 size_t transaction_settlement_bytes(const struct settle_fields *settle);
+
+/* Returns the error code of the send with SEND_FAILED in a successful reply, or 0. */
+static inline unsigned
+transaction_failure(const struct transaction *t)
+{
+    const struct transaction_send *last = t->send_count == 0 ? NULL : &t->sends[t->send_count - 1];
+    return last != NULL && last->result >= SEND_FAILED ? last->code : 0;
+}
 
 /* Returns true if rpc is a transaction whose sender needs no login. */
 static inline bool

@@ -42,6 +42,11 @@ void publish_explain(const struct broker *b,
 /* Returns what one message in a queue adds to its tenant's usage. For a topic, pass the result to
  * fanout_charge(). */
 struct memory_charge publish_charge(const struct publish_fields *publish);
+/* Returns 0 if the limits in the queue's own settings leave room for the message, or else an error
+ * code. This is one of the checks of publish_check_capacity(). */
+unsigned publish_check_length(const struct broker *b,
+                              const struct leader_queue *lq,
+                              const struct publish_fields *publish);
 /* Returns 0 if the queue can accept the tenant's message now, or else an error code. A message is
  * rejected if it has invalid fields, if the queue is full, if the tenant has reached
  * max-stored-bytes, if memory is low, if it needs a record and the disks are full, or if it would

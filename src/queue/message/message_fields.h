@@ -83,6 +83,16 @@ message_fields_ready_ms(const struct message_fields *f)
     return f->received_ms + (uint64_t)1000 * f->delay_secs + f->delay_rest_ms;
 }
 
+/* Lengthens the publish delay to delay_ms if it is shorter. */
+static inline void
+message_fields_raise_delay(struct message_fields *f, uint32_t delay_ms)
+{
+    if (f->received_ms + delay_ms <= message_fields_ready_ms(f))
+        return;
+    f->delay_secs = delay_ms / 1000;
+    f->delay_rest_ms = (uint16_t)(delay_ms % 1000);
+}
+
 static inline uint64_t
 message_fields_blob_bytes(const struct message_fields *f)
 {

@@ -307,6 +307,9 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
     case RECORD_SUBSCRIPTION_DELETE:
         subscription_delete(s, subscription_find(q, record->subscription.queue));
         break;
+    case RECORD_ROUTE:
+        topic_set_route(q->topic, record->route);
+        break;
     case RECORD_MATCHES:
         topic_set_matches(q->topic, record->matches);
         break;

@@ -427,6 +427,9 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
     case RECORD_SUBSCRIPTION_DELETE:
         CODE_WITH(c, subscription_encode, subscription_decode, record->type, &record->subscription);
         return ST_OK;
+    case RECORD_ROUTE:
+        code_rest(c, &record->route);
+        break;
     case RECORD_MATCHES:
         code_rest(c, &record->matches);
         return ST_OK;

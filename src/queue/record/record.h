@@ -68,6 +68,7 @@ struct record {
         /* For MATCHES, a bitmap of the subscriptions whose filters match, in 1 to MATCHES_BYTES
          * bytes. */
         struct slice matches;
+        struct slice route; /* For ROUTE, see route_entry_put(). */
         struct daily_tasks daily_tasks;
         struct record_import import;
         struct record_published published;

@@ -377,6 +377,8 @@ fields_are_valid(const struct record *record)
     case RECORD_SUBSCRIPTION_SEEK:
     case RECORD_SUBSCRIPTION_DELETE:
         return record_subscription_is_valid(record->type, &record->subscription);
+    case RECORD_ROUTE:
+        return route_is_valid(record->route);
     case RECORD_MATCHES:
         return record->matches.size > 0 && record->matches.size <= MATCHES_BYTES;
     case RECORD_DAILY_TASKS:

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "base/reserved_name.h"
+#include "filter/bindings.h"
 #include "queue/events.h"
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
@@ -293,6 +294,7 @@ resize_subscriptions(struct topic *t)
         mem_realloc(t->subscriptions, t->subscription_capacity * sizeof(struct subscription *));
     t->filter_slots =
         mem_realloc(t->filter_slots, t->subscription_capacity * sizeof *t->filter_slots);
+    t->key_masks = mem_realloc(t->key_masks, t->subscription_capacity * sizeof *t->key_masks);
 }
 
 static void
@@ -306,6 +308,12 @@ link_subscription(struct state *s, struct subscription *sub)
             (t->subscription_count - at) * sizeof *t->filter_slots);
     t->filter_slots[at] =
         sub->fields.options.language == FILTER_NONE ? TOPIC_UNFILTERED : sub->fields.slot;
+    memmove(t->key_masks + at + 1, t->key_masks + at,
+            (t->subscription_count - at) * sizeof *t->key_masks);
+    t->key_masks[at] = sub->fields.options.language == FILTER_BINDINGS
+                           ? bindings_mask(sub->fields.options.filter)
+                           : UINT64_MAX;
+    t->may_have_lag |= sub->fields.position.is_behind;
     memmove(t->subscriptions + at + 1, t->subscriptions + at,
             (t->subscription_count++ - at) * sizeof(struct subscription *));
     t->subscriptions[at] = sub;
@@ -324,6 +332,8 @@ unlink_subscription(struct state *s, struct subscription *sub)
             (--t->subscription_count - at) * sizeof(struct subscription *));
     memmove(t->filter_slots + at, t->filter_slots + at + 1,
             (t->subscription_count - at) * sizeof *t->filter_slots);
+    memmove(t->key_masks + at, t->key_masks + at + 1,
+            (t->subscription_count - at) * sizeof *t->key_masks);
     if (t->subscription_count < t->subscription_capacity / 8)
         resize_subscriptions(t);
     tree_remove(&s->subscriptions, &sub->in_state);
@@ -511,6 +521,7 @@ subscription_seek(struct state *s,
     if (sub->queue != NULL && position->missed > sub->fields.position.missed)
         events_count_missed(s, sub->queue, position->missed - sub->fields.position.missed);
     sub->fields.position = *position;
+    sub->topic->topic->may_have_lag |= position->is_behind;
     if (sub->queue != NULL)
         queue_request_scan(sub->queue);
 }

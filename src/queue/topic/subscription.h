@@ -224,7 +224,7 @@ void subscriptions_connect(struct state *s, struct queue *q, bool is_present);
  * its unread archived messages unless it is paused. */
 void subscriptions_release(struct state *s, struct queue *q);
 /* Copies a newly published message to the queues of the topic's live subscriptions that have no
- * filter or are listed in topic->matches. Calls waits_cb, which may be NULL, for each copy. */
+ * filter or are listed in topic->matches. A routing topic uses topic->route instead. Calls waits_cb, which may be NULL, for each copy. */
 void subscriptions_deliver(struct state *s,
                            const struct queue *topic,
                            const struct record_publish *publish,

@@ -90,6 +90,36 @@ count_missed(struct state *s, struct subscription *sub)
 }
 
 void
+route_entry_put(struct bytes *out, struct route_entry entry)
+{
+    bytes_put_varint(out, entry.queue);
+    bytes_put_varint(out, entry.delay_ms);
+}
+
+bool
+route_entry_next(struct reader *r, struct route_entry *ret_entry)
+{
+    if (reader_left(r) == 0)
+        return false;
+    ret_entry->queue = read_varint(r);
+    uint64_t delay_ms = read_varint(r);
+    ret_entry->delay_ms = (uint32_t)delay_ms;
+    r->bad |= delay_ms > UINT32_MAX;
+    return !r->bad;
+}
+
+bool
+route_is_valid(struct slice route)
+{
+    struct reader r = reader_of(route);
+    struct route_entry entry;
+    uint32_t count = 0;
+    while (count < LIMIT_ROUTE_QUEUES && route_entry_next(&r, &entry))
+        count++;
+    return count > 0 && reader_done(&r);
+}
+
+void
 subscriptions_deliver(struct state *s,
                       const struct queue *topic,
                       const struct record_publish *publish,

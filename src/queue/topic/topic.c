@@ -207,6 +207,8 @@ topic_free(struct state *s, struct topic *t)
     mem_free(t->segments);
     mem_free(t->subscriptions);
     mem_free(t->filter_slots);
+    mem_free(t->key_masks);
+    blob_put(t->route);
     mem_free(t);
 }
 
@@ -264,6 +266,14 @@ topic_set_matches(struct topic *t, struct slice matches)
 }
 
 void
+topic_set_route(struct topic *t, struct slice route)
+{
+    assert(t != NULL && "the ROUTE record refers to a queue that is not a topic");
+    blob_put(t->route);
+    t->route = blob_copy(route);
+}
+
+void
 topic_publish(struct state *s,
               struct queue *q,
               const struct record_publish *publish,
@@ -297,6 +307,8 @@ topic_publish(struct state *s,
         subscriptions_deliver(s, q, publish, waits_cb, ctx);
     }
     memset(t->matches, 0, sizeof t->matches);
+    blob_put(t->route);
+    t->route = NULL;
 }
 
 /* The corrupt body is the last part of the segment, and a CRC is linear. XORing the

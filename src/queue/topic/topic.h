@@ -53,6 +53,11 @@ struct topic {
      * otherwise TOPIC_UNFILTERED. With this array, a publish can skip a subscription that does not
      * match without loading it from memory. */
     uint16_t *filter_slots;
+    /* For each element of `subscriptions`, the bindings_mask() of its filter. */
+    uint64_t *key_masks;
+    /* The contents of a ROUTE record, until its PUBLISH record is applied. Otherwise NULL. */
+    struct blob *route;
+    bool may_have_lag; /* False if no subscription has been behind. Not replicated. */
     uint32_t subscription_count;
     uint32_t subscription_capacity;
     /* The bitmap of a MATCHES record, until the PUBLISH record that follows it in the same log
@@ -137,6 +142,8 @@ bool entry_next_archived(struct entry_reader *r, struct archived_record *ret_rec
 void topic_create(struct state *s, struct queue *q);
 /* Applies a MATCHES record. The caller must then call topic_publish(). */
 void topic_set_matches(struct topic *t, struct slice matches);
+/* Applies a ROUTE record. The caller must then call topic_publish(). */
+void topic_set_route(struct topic *t, struct slice route);
 /* Applies a publish to a topic. Updates the size and checksum of the last archive
  * segment in the manifest, and copies the message to the matching subscriptions.
  * publish->encoded must be set. Calls waits_cb, which may be NULL, for each copy. */

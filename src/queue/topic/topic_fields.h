@@ -115,6 +115,21 @@ struct subscription_fields {
 /* The size of a bitmap that has one bit for each subscription slot of a topic. */
 #define MATCHES_BYTES ((LIMIT_SUBSCRIPTIONS + 7) / 8)
 
+/* One copy in a ROUTE record. */
+struct route_entry {
+    uint64_t queue;
+    uint32_t delay_ms; /* The minimum delay of this copy. */
+};
+
+#define ROUTE_ENTRY_BYTES 12 /* The maximum size of an encoded entry. */
+
+/* Appends an entry to the contents of a ROUTE record. */
+void route_entry_put(struct bytes *out, struct route_entry entry);
+/* Reads the next entry. Returns false at the end, or after marking the reader as bad. */
+bool route_entry_next(struct reader *r, struct route_entry *ret_entry);
+/* Returns true if the contents of a ROUTE record are 1 to LIMIT_ROUTE_QUEUES entries. */
+bool route_is_valid(struct slice route);
+
 /* The replays and redrives that were started for a queue on one day. The counts enforce
  * max-replays-per-day and max-redrives-per-day. */
 struct daily_tasks {

@@ -403,7 +403,8 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return topic_position_fits(q->topic, &record->position);
     case RECORD_IMPORT_MESSAGE: /* fuzz_import.c covers the next two types. */
     case RECORD_IMPORT_PUBLISHED:
-    case RECORD_MATCHES: /* A leader writes it only directly before a PUBLISH record. */
+    case RECORD_ROUTE:
+    case RECORD_MATCHES: /* A leader writes these two only directly before a PUBLISH record. */
         return false;
     case RECORD_PAGE_OUT:
     case RECORD_PAGE_IN:

@@ -448,6 +448,8 @@ rig_sample(enum record_type type)
             .name = slice_from_text("abc"),
             .progress.next_ms = 1796000030123u,
             .definition = {.every_secs = 2, .body = slice_from_text("tick")}};
+    } else if (type == RECORD_ROUTE) {
+        record.route = slice_from_text("\5\1");
     } else if (type == RECORD_MATCHES) {
         record.matches = slice_from_text("\5");
     } else if (type == RECORD_QUEUE_FENCE) {
